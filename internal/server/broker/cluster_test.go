@@ -108,7 +108,8 @@ func (c *trio) serving(nodes ...int) {
 func serves(t *testing.T, b *Broker) (s *parts) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("node %d serves", b.opt.Config.Node.ID), func() error {
-		if s = partsOf(b); !s.serving.Load() {
+		s = partsOf(b)
+		if !s.serving.Load() {
 			return fmt.Errorf("it is at: %v", s.phaseName())
 		}
 		return nil

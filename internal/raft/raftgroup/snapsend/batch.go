@@ -87,7 +87,7 @@ func captureAll(ctx context.Context, tickets []*ticket) []Capture {
 	g := sched.NewGathering(len(tickets))
 	for i, t := range tickets {
 		t.attempt.offers.leader.Capture(func(c Capture) {
-			// Nobody else releases a capture that comes too late.
+			// The batch does not get a capture that arrives after ctx has ended, so it is released here.
 			if !g.Answer(func() { all[i] = c }) && c != nil {
 				c.Release()
 			}

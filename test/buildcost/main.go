@@ -72,13 +72,13 @@ func run(commit string) error {
 	return errors.Join(first, c.measure(ctx, "after a change of an admin operation", "test", "./..."))
 }
 
-// operationFile declares the admin operation DrainNode. operationRoute is the first key in its struct tag.
+// operationFile declares admin operations. The first parameter with the tag operationTag is changed.
 const (
-	operationFile  = "internal/client/adminapi/cluster.go"
-	operationRoute = `route:"POST /v1/cluster/nodes/{node}/drain" `
+	operationFile = "internal/client/adminapi/cluster.go"
+	operationTag  = `path:"node" min:"`
 )
 
-// changeOperation doubles a space in the struct tag of an operation. The behaviour stays, but the programs differ, so
+// changeOperation gives the minimum of a parameter a leading zero. The behaviour stays, but the programs differ, so
 // the go command cannot use the cached results of their tests.
 func changeOperation(file string) error {
 	src, err := os.ReadFile(file)
@@ -86,9 +86,9 @@ func changeOperation(file string) error {
 		return err
 	}
 
-	changed := strings.Replace(string(src), operationRoute, operationRoute+" ", 1)
+	changed := strings.Replace(string(src), operationTag, operationTag+"0", 1)
 	if changed == string(src) {
-		return fmt.Errorf("%s has no operation with %s", file, operationRoute)
+		return fmt.Errorf("%s has no operation with %s", file, operationTag)
 	}
 	return os.WriteFile(file, []byte(changed), 0o600)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestChangeOfAnOperationAddsOneSpace(t *testing.T) {
+func TestChangeOfAnOperationAddsOneZero(t *testing.T) {
 	before, err := os.ReadFile(filepath.Join("../..", operationFile))
 	if err != nil {
 		t.Fatal(err)
@@ -22,7 +22,7 @@ func TestChangeOfAnOperationAddsOneSpace(t *testing.T) {
 	}
 
 	after, err := os.ReadFile(file)
-	if err != nil || len(after) != len(before)+1 || !strings.Contains(string(after), `/drain"  needs:`) {
+	if err != nil || len(after) != len(before)+1 || !strings.Contains(string(after), `path:"node" min:"0`) {
 		t.Errorf("the file has %d bytes after %d: %v", len(after), len(before), err)
 	}
 }

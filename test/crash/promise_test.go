@@ -240,7 +240,7 @@ func (noEvents) LeaderChanged(ident.RaftGroupID, ident.ReplicaID, ident.NodeID, 
 func (noEvents) Quarantined(ident.RaftGroupID, ident.ReplicaID, error)                            {}
 func (noEvents) ReplacementNeeded(ident.RaftGroupID, ident.ReplicaID, string)                     {}
 func (noEvents) MembersChanged(ident.RaftGroupID, []raftgroup.Member)                             {}
-func (noEvents) Saw(ident.NodeID, ident.DirectoryID, uint64)                                      {}
+func (noEvents) PeerLSN(ident.NodeID, ident.DirectoryID, uint64)                                  {}
 func (noEvents) Fatal(error)                                                                      {}
 
 // counter is a state machine that counts its entries.

@@ -217,7 +217,7 @@ func (cs *changes) hurryForClients() {
 	}
 	cs.clientsAt = time.Now()
 	for _, ch := range cs.open {
-		if ch.ticket != nil && ch.replica.Wanted() {
+		if ch.ticket != nil && ch.replica.InDemand() {
 			cs.window.hurry(ch.ticket)
 		}
 	}

@@ -117,7 +117,7 @@ func (cs *changes) hasTurn(ch *change, p *metadata.Partition, fresh metadata.Rep
 	}
 	cs.returnTicket(ch)
 	ch.ticket = &ticket{group: p.RaftGroup, node: fresh.Node, replica: fresh.ID}
-	cs.window.enter(ch.ticket, ch.replica.Wanted())
+	cs.window.enter(ch.ticket, ch.replica.InDemand())
 	return false
 }
 

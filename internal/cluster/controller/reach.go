@@ -134,7 +134,7 @@ func (l *leaderships) ledWithAway() []*raftgroup.Replica {
 	for _, r := range l.groups.Replicas() {
 		switch {
 		case !r.IsLeader() || !slices.ContainsFunc(r.Status().Members, isAway):
-		case r.Wanted():
+		case r.InDemand():
 			first = append(first, r)
 		default:
 			last = append(last, r)

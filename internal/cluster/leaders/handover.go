@@ -24,7 +24,7 @@ func Hindrance(f raftgroup.Follower) string {
 		return fmt.Sprintf("the replica on node %d waits for a file from another replica", f.Node)
 	case f.Halted:
 		return fmt.Sprintf("the replica on node %d is corrupt and waits to be replaced", f.Node)
-	case f.Damaged:
+	case f.Corrupt:
 		return fmt.Sprintf("the replica on node %d is corrupt and is being repaired", f.Node)
 	case f.Full:
 		return fmt.Sprintf("the disk of node %d is full", f.Node)

@@ -248,7 +248,7 @@ func (c *capture) readSegment(name string, p []byte, off int64) error {
 	}
 	err := c.open.Fill(p, off)
 	if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrUnreadable) {
-		c.r.Damaged(fmt.Errorf("%w: %w", raftgroup.ErrCorrupt, err))
+		c.r.ReportCorruption(fmt.Errorf("%w: %w", raftgroup.ErrCorrupt, err))
 		return fmt.Errorf("%w: %w", layout.ErrReplicaDamaged, err)
 	}
 	return err

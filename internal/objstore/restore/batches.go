@@ -24,7 +24,7 @@ func findBadBatches(ctx context.Context, l *salvage.Loaded) (badBatches, error) 
 	if !ok {
 		return badBatches{}, nil
 	}
-	bad := badBatches{cause: cmp.Or(p.DamageAtOpen(), p.Verify(ctx))}
+	bad := badBatches{cause: cmp.Or(p.CorruptionAtOpen(), p.Verify(ctx))}
 	if bad.cause == nil {
 		return bad, nil
 	}

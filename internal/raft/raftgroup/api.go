@@ -218,7 +218,7 @@ type Status struct {
 	Kind            ident.RaftGroupKind
 	Role            Role
 	State           State
-	Reason          string // why it is halted or quarantined, or which damage was found
+	Reason          string // why it is halted or quarantined, or which corruption was found
 	Leader          ident.ReplicaID
 	LeaderNode      ident.NodeID // 0: unknown
 	Term            ident.Term

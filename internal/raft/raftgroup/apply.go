@@ -143,7 +143,7 @@ func (a *applySide) applyOne(it *applyItem) (done bool) {
 }
 
 // applyEntries applies the entries that are neither applied yet nor part of an installed snapshot. On a full disk it
-// applies them one by one, so that an entry that frees room does not wait for one that needs room, and leaves the
+// applies them one by one, so that an entry that frees space does not wait for one that needs it, and leaves the
 // rest in the item.
 func (a *applySide) applyEntries(it *applyItem) bool {
 	es := it.entries

@@ -43,9 +43,9 @@ func (n *benchNode) Frame(p transport.PeerInfo, _ transport.Class, f []byte) {
 func (n *benchNode) Call(context.Context, transport.PeerInfo, string, []byte) ([]byte, error) {
 	return nil, context.Canceled
 }
-func (n *benchNode) PeerUp(p transport.PeerInfo)                 { <-n.ready; n.host.PeerUp(p) }
-func (n *benchNode) PeerDown(p ident.NodeID)                     { <-n.ready; n.host.PeerDown(p) }
-func (n *benchNode) Saw(ident.NodeID, ident.DirectoryID, uint64) {}
+func (n *benchNode) PeerUp(p transport.PeerInfo)                     { <-n.ready; n.host.PeerUp(p) }
+func (n *benchNode) PeerDown(p ident.NodeID)                         { <-n.ready; n.host.PeerDown(p) }
+func (n *benchNode) PeerLSN(ident.NodeID, ident.DirectoryID, uint64) {}
 
 type countdown struct {
 	sem chan struct{}

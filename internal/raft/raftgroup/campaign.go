@@ -227,7 +227,7 @@ func (r *campaign) isFirstChoice() bool {
 
 // delay orders the voters: a sole voter and one that voted for itself
 // last go first. The others follow in the order of their succession, 100 ms apart, so
-// that two rarely stand for election at once. A voter that is damaged, or whose node is not fit, comes last.
+// that two rarely stand for election at once. A voter that is corrupt, or whose node is not fit, comes last.
 func (r *campaign) delay() time.Duration {
 	voters := r.membership().Conf().GetVoters()
 	if len(voters) == 1 && !r.membership().IsJoint() && r.attempts == 0 {

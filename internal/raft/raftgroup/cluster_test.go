@@ -104,7 +104,7 @@ type recorder struct {
 	quarantined map[ident.ReplicaID]error
 	told        int // calls of Quarantined
 	replace     map[ident.ReplicaID]string
-	damage      []DamageKind
+	damage      []CorruptionKind
 	leaders     []leadership
 	members     []Member
 	saw         map[ident.NodeID]uint64
@@ -137,14 +137,14 @@ func (e *recorder) ReplacementNeeded(_ ident.RaftGroupID, r ident.ReplicaID, why
 	e.replace[r] = why
 }
 
-func (e *recorder) damaged(d Damage) {
+func (e *recorder) damaged(d Corruption) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.damage = append(e.damage, d.Kind)
 }
 
 // wantDamage checks the kinds of all damage that was reported.
-func (e *recorder) wantDamage(t *testing.T, want ...DamageKind) {
+func (e *recorder) wantDamage(t *testing.T, want ...CorruptionKind) {
 	t.Helper()
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -159,7 +159,7 @@ func (e *recorder) MembersChanged(_ ident.RaftGroupID, ms []Member) {
 	e.members = ms
 }
 
-func (e *recorder) Saw(n ident.NodeID, _ ident.DirectoryID, lsn uint64) {
+func (e *recorder) PeerLSN(n ident.NodeID, _ ident.DirectoryID, lsn uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.saw[n] = max(e.saw[n], lsn)
@@ -239,7 +239,7 @@ func (c *cluster) boot(id ident.NodeID, dirID ident.DirectoryID, fs *vfs.MemFS) 
 		Server:            nd.srv,
 		Receiver:          nd.rcv,
 		Events:            nd.ev,
-		OnDamage:          nd.ev.damaged,
+		OnCorruption:      nd.ev.damaged,
 		Logger:            log,
 		ElectionTimeout:   time.Second,
 		HeartbeatInterval: 100 * time.Millisecond,

@@ -18,23 +18,23 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
-// DamageKind names the corrupt part of a replica's stored data, or how corrupt records were found.
-type DamageKind string
+// CorruptionKind names the corrupt part of a replica's stored data, or how corrupt records were found.
+type CorruptionKind string
 
 // Kinds of corruption.
 const (
-	DamagedLog        DamageKind = "log"        // entries in the raftlog
-	DamagedCheckpoint DamageKind = "checkpoint" // a checkpoint, or the files that belong to it, at the start
-	DamagedFiles      DamageKind = "files"      // files that cannot be written, synced or applied to
-	DamagedRead       DamageKind = "read"       // records, found by a read
-	DamagedTransfer   DamageKind = "transfer"   // records or files, found while they were sent to another node
+	CorruptLog        CorruptionKind = "log"        // entries in the raftlog
+	CorruptCheckpoint CorruptionKind = "checkpoint" // a checkpoint, or the files that belong to it, at the start
+	CorruptFiles      CorruptionKind = "files"      // files that cannot be written, synced or applied to
+	CorruptRead       CorruptionKind = "read"       // records, found by a read
+	CorruptTransfer   CorruptionKind = "transfer"   // records or files, found while they were sent to another node
 )
 
 // ErrMissedCompaction is the reason of a replica that was away for several passes of compaction. Nothing is corrupt.
 var ErrMissedCompaction = errors.New("apply waits for a file that was replaced")
 
 // knownReasons are the errors that ParseReason finds. Nodes of other releases know their texts, so these never change.
-var knownReasons = append([]error{ErrNoSoundCopy, ErrRepairFailed, syscall.ENOSPC}, benignErrors...)
+var knownReasons = append([]error{ErrNoIntactCopy, ErrRepairFailed, syscall.ENOSPC}, benignErrors...)
 
 // ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only
 // as a text.
@@ -59,27 +59,27 @@ func isCorruption(err error) bool {
 	return !vfs.IsNoSpace(err) && !slices.ContainsFunc(benignErrors, func(e error) bool { return errors.Is(err, e) })
 }
 
-// notifyCorruption reports corruption to Options.OnDamage.
-func (r *shared) notifyCorruption(kind DamageKind, err error) {
-	if on := r.h.opt.OnDamage; on != nil && isCorruption(err) {
-		on(Damage{Kind: kind, Replica: r.spec.Replica, Name: r.spec.Name, Err: err})
+// notifyCorruption reports corruption to Options.OnCorruption.
+func (r *shared) notifyCorruption(kind CorruptionKind, err error) {
+	if on := r.h.opt.OnCorruption; on != nil && isCorruption(err) {
+		on(Corruption{Kind: kind, Replica: r.spec.Replica, Name: r.spec.Name, Err: err})
 	}
 }
 
-// Damage is corrupt data of a replica on this node.
-type Damage struct {
-	Kind    DamageKind
+// Corruption is corrupt data of a replica on this node.
+type Corruption struct {
+	Kind    CorruptionKind
 	Replica ident.ReplicaID
 	Name    string // of the group
 	Err     error
 }
 
 // corruptionKindAtStart returns the kind of an error of load.
-func corruptionKindAtStart(err error) DamageKind {
+func corruptionKindAtStart(err error) CorruptionKind {
 	if errors.Is(err, raftlog.ErrCorrupt) {
-		return DamagedLog
+		return CorruptLog
 	}
-	return DamagedCheckpoint
+	return CorruptCheckpoint
 }
 
 // corruptionState is the corruption found in a replica's own stored data.
@@ -98,16 +98,17 @@ type corruptionState struct {
 	repairs repairs
 }
 
-// Damaged reports that stored data of the replica has changed since it was written. Unlike a quarantined replica it
-// goes on voting: its log is intact, and the group may need the vote to replace it. It is repaired, or else
+// ReportCorruption reports that stored data of the replica has changed since it was written. Unlike a quarantined
+// replica it goes on voting: its log is intact, and the group may need the vote to replace it. It is repaired, or else
 // replaced. Meanwhile it leads only while no intact voter can.
-func (r *Replica) Damaged(err error) {
+func (r *Replica) ReportCorruption(err error) {
 	if r.markCorrupt(err) {
-		r.notifyCorruption(DamagedRead, err)
+		r.notifyCorruption(CorruptRead, err)
 	}
 }
 
-// markCorrupt is Damaged without a report to Options.OnDamage. It returns false if corruption was known before.
+// markCorrupt is ReportCorruption without a report to Options.OnCorruption. It returns false if corruption was known
+// before.
 func (r *shared) markCorrupt(err error) bool {
 	if r.corruptOrHalted.Swap(true) {
 		return false

@@ -33,14 +33,14 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		hurt := c.leader()
-		hurt.replica().Damaged(errors.New("a flipped bit"))
+		hurt.replica().ReportCorruption(errors.New("a flipped bit"))
 		c.eventually("another node leads", func() bool { l := c.leads(); return l != nil && l != hurt })
 		hurt.ev.mu.Lock()
 		if why := hurt.ev.replace[hurt.replica().ID()]; why != "a flipped bit" {
 			t.Errorf("asked for a replacement because of %q", why)
 		}
 		hurt.ev.mu.Unlock()
-		hurt.ev.wantDamage(t, DamagedRead)
+		hurt.ev.wantDamage(t, CorruptRead)
 		for _, nd := range c.nodes {
 			if nd != hurt && nd != c.leads() {
 				nd.kill(0)
@@ -76,7 +76,7 @@ func TestLostCheckpointLeavesTheFiles(t *testing.T) {
 		before := opened.Load()
 		nd = c.boot(nd.id, nd.dirID, disk)
 		isErr(c.t, nd.ev.quarantine(id), ErrCorrupt)
-		nd.ev.wantDamage(t, DamagedCheckpoint)
+		nd.ev.wantDamage(t, CorruptCheckpoint)
 		if n := opened.Load() - before; n != 0 {
 			t.Errorf("opened %d times", n)
 		}
@@ -88,7 +88,7 @@ func TestDamagedSoleVoterStays(t *testing.T) {
 	inCluster(t, 1, nil, func(c *cluster) {
 		c.create(1)
 		nd := c.leader()
-		nd.replica().Damaged(errors.New("a flipped bit"))
+		nd.replica().ReportCorruption(errors.New("a flipped bit"))
 		<-time.After(3 * slowInterval)
 		c.fill("k", 0, 3)
 		nd.ev.mu.Lock()
@@ -155,7 +155,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 			st := back.replica().Status()
 			return st.AppliedIndex >= hurt.replica().Status().CommitIndex
 		})
-		hurt.ev.wantDamage(t, DamagedTransfer)
+		hurt.ev.wantDamage(t, CorruptTransfer)
 		back.ev.wantDamage(t)
 	})
 }
@@ -341,7 +341,7 @@ func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
 				if l != c.leader() {
 					t.Error("another node leads")
 				}
-				l.ev.wantDamage(t, DamagedTransfer)
+				l.ev.wantDamage(t, CorruptTransfer)
 				if _, _, err := checkpoint.Read(l.fs, path.Dir(name)); err != nil {
 					t.Error(err)
 				}
@@ -376,7 +376,7 @@ func TestDamageOnTheWay(t *testing.T) {
 		if last := hurt.log.Replica(r.ID()).LastIndex(); last >= c.leader().replica().Status().LastIndex {
 			t.Errorf("the damaged entry is in the log, which ends at %d", last)
 		}
-		hurt.ev.wantDamage(t, DamagedLog)
+		hurt.ev.wantDamage(t, CorruptLog)
 		c.fill("l", 0, 5) // the others go on
 	})
 }
@@ -402,13 +402,13 @@ func TestSourceWithoutCheckpoint(t *testing.T) {
 // TestShortageIsNoDamage: a replica that stops for lack of room, descriptors or memory does not blame its disk.
 func TestShortageIsNoDamage(t *testing.T) {
 	var ev recorder
-	r := &shared{h: &engine{opt: Options{OnDamage: ev.damaged}}}
+	r := &shared{h: &engine{opt: Options{OnCorruption: ev.damaged}}}
 	for _, err := range []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
-		r.notifyCorruption(DamagedFiles, fmt.Errorf("open 0.log: %w", err))
+		r.notifyCorruption(CorruptFiles, fmt.Errorf("open 0.log: %w", err))
 	}
 	ev.wantDamage(t)
-	r.notifyCorruption(DamagedFiles, fmt.Errorf("sync 0.log: %w", syscall.EIO))
-	ev.wantDamage(t, DamagedFiles)
+	r.notifyCorruption(CorruptFiles, fmt.Errorf("sync 0.log: %w", syscall.EIO))
+	ev.wantDamage(t, CorruptFiles)
 }
 
 // The raftlog relocates a quiet group's entries and cannot read the last one: the replica, whose

@@ -90,8 +90,8 @@
 //     files are repaired in place (repair.go). Meanwhile the replica offers no snapshot, and leads only if no intact
 //     voter can. It asks to be replaced if the repair fails for another reason than the lack of an intact copy
 //     (corruption.go).
-//   - Options.OnDamage receives each of these when it is found, unless the cause is no corruption: a full disk, a lack
-//     of descriptors or memory, or a file that compaction has replaced everywhere (isCorruption).
+//   - Options.OnCorruption receives each of these when it is found, unless the cause is no corruption: a full disk, a
+//     lack of descriptors or memory, or a file that compaction has replaced everywhere (isCorruption).
 //   - Data of a newer release quarantines or halts a replica, too, but it is not replaced (askForReplacement in
 //     corruption.go).
 //   - A write on a full disk makes apply wait (rule 31). If a disk hangs, the node accepts no more entries from leaders

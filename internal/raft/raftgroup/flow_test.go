@@ -292,13 +292,13 @@ func TestProposalsCountAfterTheirTimeout(t *testing.T) {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
 		defer cancel()
 		n := 0
-		for ; n < 100 && h.AwaitRoom(ctx) == nil; n++ {
+		for ; n < 100 && h.AwaitAdmission(ctx) == nil; n++ {
 			c.begin(n%flowGroups, flowEntry)
 		}
 		if n != flowShare/flowEntry {
 			t.Errorf("%d entries were proposed", n)
 		}
 		c.openValves()
-		must(c.t, h.AwaitRoom(c.t.Context()))
+		must(c.t, h.AwaitAdmission(c.t.Context()))
 	})
 }

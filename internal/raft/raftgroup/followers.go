@@ -111,7 +111,7 @@ func (r *raftDriver) handleReport(it *raftwire.Item) {
 
 	switch it.Code {
 	case raftwire.TransferCorrupt:
-		r.notifyCorruption(DamagedTransfer, snaprecv.ErrSenderCorrupt)
+		r.notifyCorruption(CorruptTransfer, snaprecv.ErrSenderCorrupt)
 		r.h.opt.Server.ForgetHashes()
 		r.verifySelf()
 		r.renewCheckpoint(snaprecv.ErrSenderCorrupt) // the receiver does not report which file it was

@@ -15,7 +15,7 @@ import (
 // A halted replica takes no checkpoint, so its log only grows. A failing disk halts many replicas at once, and together
 // they must not fill the raftlog. But the group may need such a replica for its majority (correctness rule 36):
 //
-//  1. The raftlog needs room and the replica's log is large. From now on, its reports say that its log is full.
+//  1. The raftlog needs space and the replica's log is large. From now on, its reports say that its log is full.
 //  2. At each report, the leader looks at what the other voters have stored since the report before.
 //  3. If a majority without halted replicas has stored a new entry, the leader answers NotNeeded, and the replica is
 //     quarantined. A voter that is only connected is no proof, because its disk may be wiped.

@@ -205,9 +205,9 @@ func (h *Host) Timings() Timings {
 // MemoryUse returns the bytes of entries that are in memory.
 func (h *Host) MemoryUse() MemoryUse { return h.flow.Use() }
 
-// AwaitRoom waits until the node has memory for proposals, or ctx ends. Who can wait calls it before Propose, which
-// never waits and returns ErrBusy far beyond the limit.
-func (h *Host) AwaitRoom(ctx context.Context) error { return h.flow.AwaitAdmission(ctx) }
+// AwaitAdmission waits until the node has memory for proposals, or ctx ends. Who can wait calls it before Propose,
+// which never waits and returns ErrBusy far beyond the limit.
+func (h *Host) AwaitAdmission(ctx context.Context) error { return h.flow.AwaitAdmission(ctx) }
 
 // Fitness returns how well a node can lead, as far as this node knows.
 func (h *Host) Fitness(node ident.NodeID) Fitness { return h.monitor.Fitness(node) }

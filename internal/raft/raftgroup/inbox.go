@@ -203,7 +203,7 @@ func (r *shared) notify(change func(in *inbox)) {
 		return
 	}
 	change(b.inboxLocked())
-	if r.Wanted() {
+	if r.InDemand() {
 		b.wakeLocked()
 	} else {
 		b.wakeLaterLocked()

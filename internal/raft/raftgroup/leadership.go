@@ -168,7 +168,7 @@ const successorLag = 16
 func (t *handover) bestSuccessor() ident.ReplicaID {
 	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.KeepsUp() })
 	fs = fittestFollowers(fs)
-	if intact := slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Damaged }); len(intact) > 0 {
+	if intact := slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Corrupt }); len(intact) > 0 {
 		fs = intact
 	}
 	if len(fs) == 0 {

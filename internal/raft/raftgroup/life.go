@@ -15,7 +15,7 @@ import (
 // fail ends the replica's state machine or, if its log is corrupt, the replica.
 func (r *raftSide) fail(f *failure) {
 	if f.log {
-		r.notifyCorruption(DamagedLog, f.err)
+		r.notifyCorruption(CorruptLog, f.err)
 		r.quarantine(f.err)
 	} else {
 		r.halt(f.err)
@@ -46,7 +46,7 @@ func (r *raftSide) quarantinePermanently(err error) {
 	if r.ended() {
 		return
 	}
-	r.notifyCorruption(DamagedLog, err)
+	r.notifyCorruption(CorruptLog, err)
 	r.quarantine(err)
 	r.tasks.Go(func() {
 		r.dir.Exclusively(func() {
@@ -168,7 +168,7 @@ func (r *raftSide) halt(err error) {
 	if r.ended() || r.state == StateHalted {
 		return
 	}
-	r.notifyCorruption(DamagedFiles, err)
+	r.notifyCorruption(CorruptFiles, err)
 	if len(r.membership().Voters()) < 2 {
 		r.quarantine(err)
 		return

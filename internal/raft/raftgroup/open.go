@@ -104,8 +104,8 @@ func (h *Host) open(c raftlog.Creation) error {
 	case d != nil:
 		r.failLog(d) // found after load checked, when the replica was not known yet
 	default:
-		if sm, ok := r.sm.(DamageReporter); ok && sm.DamageAtOpen() != nil {
-			r.Damaged(sm.DamageAtOpen())
+		if sm, ok := r.sm.(CorruptionReporter); ok && sm.CorruptionAtOpen() != nil {
+			r.ReportCorruption(sm.CorruptionAtOpen())
 		}
 	}
 	return nil
@@ -360,7 +360,7 @@ func (r *Replica) startRaft() error {
 type Chooser func(Spec) OpenFunc
 
 // OpenAll opens every replica the raftlog has a creation of. A replica whose state cannot be read is quarantined and
-// does not fail the call; a full disk does, since the replica may be undamaged (correctness rule 31). Replicas wait
+// does not fail the call; a full disk does, since the replica may be intact (correctness rule 31). Replicas wait
 // for Start. choose is kept for Create.
 func (h *Host) OpenAll(choose Chooser) error {
 	h.mu.Lock()
@@ -433,7 +433,7 @@ func (h *Host) Create(specs []Spec) error {
 		}
 	}
 	if !slices.ContainsFunc(specs, func(s Spec) bool { return len(s.Members) > 0 }) {
-		// These join groups that serve without them, so they leave most processors to the clients.
+		// These join groups that serve without them, so they leave most CPUs to the clients.
 		return each(cs, max(1, h.opt.Workers/4), h.open)
 	}
 	return h.openEach(cs)

@@ -32,8 +32,8 @@ type Events interface {
 	ReplacementNeeded(group ident.RaftGroupID, replica ident.ReplicaID, why string)
 	// MembersChanged: a membership change or an install was applied here.
 	MembersChanged(group ident.RaftGroupID, members []Member)
-	// Saw: a peer's frame carried its durable LSN (correctness rule 18).
-	Saw(node ident.NodeID, dirID ident.DirectoryID, lsn uint64)
+	// PeerLSN: a peer's frame carried its durable LSN (correctness rule 18).
+	PeerLSN(node ident.NodeID, dirID ident.DirectoryID, lsn uint64)
 	// Fatal: the raftlog failed permanently; the process must end.
 	Fatal(err error)
 }
@@ -78,12 +78,12 @@ type Options struct {
 	Compression checkpoint.Compression
 	// DiskReserve is how many bytes a snapshot transfer leaves free.
 	DiskReserve int64
-	// DiskFull, if set, reports whether the disk has no room for more entries of a group. While it returns true, the
+	// DiskFull, if set, reports whether the disk has no space for more entries of a group. While it returns true, the
 	// group's proposals (own) are refused, and entries from a leader are dropped as if the network had lost them,
 	// except the smallest. Votes, commits and heartbeats go on. Raft workers call it often.
 	DiskFull func(s Spec, own bool) bool
 	// RefusesRecords, if set, reports whether this node refuses clients' records because its disk is full, and will do
-	// so for a while. Its leaderships then go to nodes that have room. Raft workers call it often.
+	// so for a while. Its leaderships then go to nodes that have space. Raft workers call it often.
 	RefusesRecords func() bool
 	// Fitness, if set, returns how well a node can lead, apart from a full disk. Raft workers call it often.
 	Fitness func(node ident.NodeID) Fitness
@@ -104,10 +104,10 @@ type Options struct {
 	Checksum func(kind ident.RaftGroupKind, data []byte) (size, sum uint32)
 	// Verify, if set, checks a received snapshot before it is installed.
 	Verify VerifyFunc
-	// Repair, if set, repairs a damaged replica. Without it, the replica is replaced.
+	// Repair, if set, repairs a corrupt replica. Without it, the replica is replaced.
 	Repair RepairFunc
-	// OnDamage, if set, receives damaged data when it is found. It must not block.
-	OnDamage func(Damage)
+	// OnCorruption, if set, receives corrupt data when it is found. It must not block.
+	OnCorruption func(Corruption)
 	// OnWork, if set, is called before each step of the ticker and the workers. A simulation lets time pass in it.
 	OnWork func(Work)
 }

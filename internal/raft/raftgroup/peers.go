@@ -35,7 +35,7 @@ func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
 		}
 	})
 	if src != nil && src.Node == from.Node && src.DirectoryID == from.DirectoryID {
-		h.opt.Events.Saw(src.Node, src.DirectoryID, src.LSN)
+		h.opt.Events.PeerLSN(src.Node, src.DirectoryID, src.LSN)
 	}
 	if err != nil {
 		return fmt.Errorf("from node %d: %w", from.Node, err)
@@ -150,10 +150,10 @@ func (h *Host) onCorruptFile(s snapshot.DamagedFile) {
 	case r == nil || r.dying.Load() || s.Dir != r.dir.LivePath(): // it is being removed
 	case errors.Is(s.Err, checkpoint.ErrNoCheckpoint) && r.snapIndex.Load() == 0: // it has not written one yet
 	case s.Name == checkpoint.FileName:
-		r.notifyCorruption(DamagedTransfer, s.Err)
+		r.notifyCorruption(CorruptTransfer, s.Err)
 		r.renewCheckpoint(s.Err)
 	case r.markCorrupt(s.Err):
-		r.notifyCorruption(DamagedTransfer, s.Err)
+		r.notifyCorruption(CorruptTransfer, s.Err)
 	}
 }
 

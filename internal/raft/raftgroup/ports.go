@@ -66,7 +66,7 @@ func (p senderPort) Rank(to ident.ReplicaID) snapsend.Rank {
 	switch {
 	case r.priority(true, snapshot.Offer{Peers: r.offers.PeersFor(to, 0)}) <= snapshot.PriorityUnderMinISR:
 		return snapsend.RankUrgent
-	case r.Wanted():
+	case r.InDemand():
 		return snapsend.RankInUse
 	case !member.Learner:
 		return snapsend.RankVoter

@@ -15,7 +15,7 @@ type Recovery struct {
 	Waiting, Running int
 	// Awake is the number of replicas that are ticked.
 	Awake int
-	// Late is how late this node's ticks were in the last seconds. It is 0 on a node with enough processor time.
+	// Late is how late this node's ticks were in the last seconds. It is 0 on a node with enough CPU time.
 	Late time.Duration
 }
 
@@ -26,15 +26,16 @@ func (h *Host) Recovery() Recovery {
 }
 
 const (
-	// wantedFor is how long a group counts as used after its last records, or after a client has asked for its leader.
-	wantedFor = 30 * time.Second
+	// inDemandFor is how long a group counts as used after its last records, or after a client has asked for its
+	// leader.
+	inDemandFor = 30 * time.Second
 	// wakeTicks is the number of raft's ticks for which a wake-up keeps its slot. A healthy group is idle again sooner.
 	wakeTicks = 4
 )
 
-// Want records that a client waits for the group's leader.
-func (r *Replica) Want() {
-	known := r.Wanted()
+// NoteDemand records that a client waits for the group's leader.
+func (r *Replica) NoteDemand() {
+	known := r.InDemand()
 	r.noteUse(time.Now())
 	if !known {
 		r.toRaft.raise(flagSlot)
@@ -42,16 +43,16 @@ func (r *Replica) Want() {
 }
 
 func (r *shared) noteUse(now time.Time) {
-	r.wantedUntil.Store(int64(now.Sub(r.h.started) + wantedFor))
+	r.inDemandUntil.Store(int64(now.Sub(r.h.started) + inDemandFor))
 }
 
-// Wanted reports whether clients have used the group lately or wait for it. They need the metadata and the coordinators
-// at any time.
-func (r *shared) Wanted() bool {
+// InDemand reports whether clients have used the group lately or wait for it. They need the metadata and the
+// coordinators at any time.
+func (r *shared) InDemand() bool {
 	if r.spec.Priority || r.spec.Kind.IsCoordinator() {
 		return true
 	}
-	until := r.wantedUntil.Load()
+	until := r.inDemandUntil.Load()
 	return until != 0 && int64(time.Since(r.h.started)) < until
 }
 
@@ -105,7 +106,7 @@ func (r *raftSide) dueWork() (u sched.Urgency, due bool) {
 	case r.campaign.due && r.campaign.attempts >= campaignAttempts:
 		return sched.Routine, true // also with clients: groups that cannot elect must not keep out those that can
 	case r.campaign.due && !r.campaign.isFirstChoice():
-		if r.Wanted() {
+		if r.InDemand() {
 			return sched.SecondForClients, true
 		}
 		return sched.SecondChoice, true
@@ -116,7 +117,7 @@ func (r *raftSide) dueWork() (u sched.Urgency, due bool) {
 	default:
 		return 0, false
 	}
-	if r.Wanted() {
+	if r.InDemand() {
 		u = sched.ForClients
 	}
 	return u, true

@@ -123,7 +123,7 @@ func TestRuleB1AndB2ElectionsWaitForASlot(t *testing.T) {
 		for begun[wanted] {
 			wanted++
 		}
-		second.host.Replica(wanted).Want()
+		second.host.Replica(wanted).NoteDemand()
 		if !third.groupsHeard(300*time.Millisecond, false, ofType(pb.MsgPreVote))[wanted] {
 			t.Error("the group with a client still waits")
 		}

@@ -29,24 +29,24 @@ func (nd *node) wantsReplacement() bool {
 
 // Rule 35: the sound voter gets the leadership at the first attempt, and keeps it. When it is damaged too, it stays.
 func TestDamagedVoterIsNoSuccessor(t *testing.T) {
-	inCluster(t, 3, repairsEndWith(ErrNoSoundCopy), func(c *cluster) {
+	inCluster(t, 3, repairsEndWith(ErrNoIntactCopy), func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		first, next := c.leader(), c.follower() // the lowest id: with equal logs it is the first candidate
 		term := first.replica().Status().Term
-		next.replica().Damaged(errFlipped)
+		next.replica().ReportCorruption(errFlipped)
 		time.Sleep(2 * slowInterval)
-		first.replica().Damaged(errFlipped)
+		first.replica().ReportCorruption(errFlipped)
 		time.Sleep(3 * requestInterval)
 		sound := c.leader()
-		sound.replica().Damaged(errFlipped)
+		sound.replica().ReportCorruption(errFlipped)
 		time.Sleep(3 * requestInterval)
 		if st := sound.replica().Status(); sound == first || sound == next || !st.Serving || st.Term != term+1 {
 			t.Errorf("node %d leads, %d terms later", c.leader().id, st.Term-term)
 		}
 		c.fill("k", 10, 20)
 		for _, nd := range c.nodes {
-			if nd.wantsReplacement() || !errors.Is(ParseReason(nd.replica().Status().Reason), ErrNoSoundCopy) {
+			if nd.wantsReplacement() || !errors.Is(ParseReason(nd.replica().Status().Reason), ErrNoIntactCopy) {
 				t.Errorf("node %d gives up its copy, or has the reason %q", nd.id, nd.replica().Status().Reason)
 			}
 		}
@@ -59,7 +59,7 @@ func TestFailedRepair(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		for range c.nodes {
-			c.leader().replica().Damaged(errFlipped)
+			c.leader().replica().ReportCorruption(errFlipped)
 			time.Sleep(3 * requestInterval)
 		}
 		for _, nd := range c.nodes {
@@ -82,7 +82,7 @@ func TestRepairsThatFindNothing(t *testing.T) {
 		c.fill("k", 0, 10)
 		hurt := c.follower()
 		for i := range maxEmptyRepairs + 1 {
-			hurt.replica().Damaged(errFlipped)
+			hurt.replica().ReportCorruption(errFlipped)
 			time.Sleep(slowInterval)
 			if hurt.wantsReplacement() != (i == maxEmptyRepairs) {
 				t.Errorf("report %d: wants a replacement: %v", i+1, hurt.wantsReplacement())

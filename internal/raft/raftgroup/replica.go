@@ -60,8 +60,8 @@ type shared struct {
 	count   counters
 	// dropped counts the appends from leaders that found no memory or space.
 	dropped atomic.Uint64
-	// wantedUntil is the time after the start of the host until which the group is Wanted.
-	wantedUntil atomic.Int64
+	// inDemandUntil is the time after the start of the host until which the group is in demand.
+	inDemandUntil atomic.Int64
 	// refusesUntil is the time after the start of the host until which Status says RefusesWrites.
 	refusesUntil atomic.Int64
 }

@@ -28,7 +28,7 @@ func addKafkaServer(
 	server := wire.NewServer(wire.Options{
 		Handler: handler.Guard(meter), Observe: meter.Observe, Admit: handler.Admit, Logins: logins, Logger: n.log,
 		Memory: limits.requests, Responses: limits.responses, Backlog: wire.NewBacklog(n.cfg.Budget().Requests),
-		AwaitRoom: raft.host.AwaitRoom, MaxConns: maxConns(n), MaxConnsPerIP: n.cfg.Kafka.MaxConnectionsPerIP,
+		AwaitRoom: raft.host.AwaitAdmission, MaxConns: maxConns(n), MaxConnsPerIP: n.cfg.Kafka.MaxConnectionsPerIP,
 		MaxConnsOf: n.cfg.ConnectionOverrides(),
 	})
 	counts.Include(server.ConnectionUsage)

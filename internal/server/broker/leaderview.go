@@ -44,7 +44,7 @@ func (v *leaderView) Changing(g ident.RaftGroupID) bool {
 // Want implements kafka.Leaders.
 func (v *leaderView) Want(g ident.RaftGroupID) {
 	if r := v.host.Replica(g); r != nil {
-		r.Want()
+		r.NoteDemand()
 	}
 }
 

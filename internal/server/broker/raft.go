@@ -51,7 +51,7 @@ func addRaft(
 	opt := raftgroup.Options{
 		Node: n.id, DirectoryID: store.dataDir.ID(), FS: limits.waitingFS, Dir: store.replicasDir(), Log: store.raftlog,
 		Sender: n.process.opt.Net.send(nw.transport), Server: snapshots.server, Receiver: snapshots.receiver,
-		Events: r.events, OnDamage: n.process.metrics.damage.Add, Logger: n.log, Lateness: &nw.lateness,
+		Events: r.events, OnCorruption: n.process.metrics.damage.Add, Logger: n.log, Lateness: &nw.lateness,
 		ElectionTimeout: cfg.Raft.ElectionTimeout, HeartbeatInterval: cfg.Raft.HeartbeatInterval,
 		Workers: runtime.GOMAXPROCS(0), MaxInflightBytes: int64(cfg.Raft.MaxInflightBytes),
 		NeverQuiesce: !cfg.Raft.Quiesce, Compression: compression, Checksum: checksum, Verify: verifyStaged,
@@ -169,8 +169,8 @@ func (e *raftEvents) Quarantined(group ident.RaftGroupID, replica ident.ReplicaI
 	e.served.ReplicasChanged()
 }
 
-// Saw implements raftgroup.Events.
-func (e *raftEvents) Saw(_ ident.NodeID, dirID ident.DirectoryID, lsn uint64) {
+// PeerLSN implements raftgroup.Events.
+func (e *raftEvents) PeerLSN(_ ident.NodeID, dirID ident.DirectoryID, lsn uint64) {
 	e.memory.Witness.Saw(dirID, lsn)
 }
 

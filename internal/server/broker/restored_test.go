@@ -275,7 +275,7 @@ func TestAcceptHello(t *testing.T) {
 		})
 		// A durable LSN that a peer reports later counts too, and is in the next Hello.
 		lsn := three.rlog.DurableLSN() + 1<<40
-		s.exports.raft.events.Saw(3, three.dataDir.ID(), lsn)
+		s.exports.raft.events.PeerLSN(3, three.dataDir.ID(), lsn)
 		h := good
 		h.Boot, h.Run = h.Boot+1, h.Run+2
 		b, err := h.Encode()

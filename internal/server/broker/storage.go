@@ -198,8 +198,8 @@ func (s *storage) renewDataDir() error {
 
 func (s *storage) replicasDir() string { return path.Join(s.cfg.Node.DataDir, "replicas") }
 
-// diskRoom returns how many more bytes the data directory can take before the node is short of space.
-func (s *storage) diskRoom() int64 {
+// freeDiskBytes returns how many more bytes the data directory can take before the node is short of space.
+func (s *storage) freeDiskBytes() int64 {
 	_, free := s.disk.Size()
 	if free < 0 {
 		return math.MaxInt64

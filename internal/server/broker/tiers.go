@@ -41,7 +41,7 @@ func addTiers(
 	clones := clone.New(clone.Options{
 		Self: cl.self, Bucket: objects.bucket, Partitions: &served.partitions, Coordinators: &served.coordinators,
 		Tiers: tiers, Rights: access.authorizer, Audit: access.audit, Upload: backups.UploadNow,
-		Swept: upkeep.upkeep.Swept, WriteFailure: backups.WriteFailure, Room: store.diskRoom,
+		Swept: upkeep.upkeep.Swept, WriteFailure: backups.WriteFailure, Room: store.freeDiskBytes,
 		Yield: snapshot.NewYield(n.process.traffic.Waits(), yieldRate).Wait,
 	})
 	t := &tierService{tiers: tiers, clones: clones}

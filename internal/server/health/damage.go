@@ -38,7 +38,7 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 		case stopped:
 			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
 		case row.State != stateRunning:
-		case row.because(raftgroup.ErrNoSoundCopy):
+		case row.because(raftgroup.ErrNoIntactCopy):
 			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
 			if len(d.offsets) < len(d.noCopy.groups) {
 				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))

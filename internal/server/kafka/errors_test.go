@@ -42,7 +42,7 @@ var unmapped = map[string]string{
 	"group.ErrTopicExists":           "only a clone proposes the entries that get it",
 	"raftgroup.ErrRepairFailed":      "only the status of a replica has it",
 	"raftgroup.ErrMissedCompaction":  "it is the reason of a halted replica",
-	"raftgroup.ErrNoSoundCopy":       "only the repair of a replica returns it",
+	"raftgroup.ErrNoIntactCopy":      "only the repair of a replica returns it",
 	"raftgroup.ErrReleased":          "only uploads to the object store read captures",
 	"raftgroup.ErrMisplaced":         "the engine applies the entry again when the raftlog has it whole",
 }

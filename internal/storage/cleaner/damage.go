@@ -12,7 +12,7 @@ import (
 )
 
 // damagedScrub is the kind of damage in records that the regular check of all records found.
-const damagedScrub raftgroup.DamageKind = "scrub"
+const damagedScrub raftgroup.CorruptionKind = "scrub"
 
 // damageIsRecent is the time for which the state of a node mentions damage. Within it, the check of all records has run
 // again.
@@ -28,7 +28,7 @@ type Damage struct {
 	// scrubbed is the replica whose records are being checked.
 	scrubbed ident.ReplicaID
 	count    int
-	last     raftgroup.Damage
+	last     raftgroup.Corruption
 	at       time.Time
 }
 
@@ -43,20 +43,20 @@ func NewDamage(reg *prometheus.Registry, dir string, wall func() time.Time) *Dam
 		Name: "chronik_broker_scrubbed_bytes_total", Help: "Bytes that the regular check of all records has read.",
 	})}
 	reg.MustRegister(d.found, d.read)
-	for _, kind := range []raftgroup.DamageKind{
-		raftgroup.DamagedLog, raftgroup.DamagedCheckpoint, raftgroup.DamagedFiles, damagedScrub, raftgroup.DamagedRead,
-		raftgroup.DamagedTransfer,
+	for _, kind := range []raftgroup.CorruptionKind{
+		raftgroup.CorruptLog, raftgroup.CorruptCheckpoint, raftgroup.CorruptFiles, damagedScrub, raftgroup.CorruptRead,
+		raftgroup.CorruptTransfer,
 	} {
 		d.found.WithLabelValues(string(kind))
 	}
 	return d
 }
 
-// Add is raftgroup's Options.OnDamage.
-func (d *Damage) Add(found raftgroup.Damage) {
+// Add is raftgroup's Options.OnCorruption.
+func (d *Damage) Add(found raftgroup.Corruption) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if found.Kind == raftgroup.DamagedRead && found.Replica == d.scrubbed {
+	if found.Kind == raftgroup.CorruptRead && found.Replica == d.scrubbed {
 		found.Kind = damagedScrub
 	}
 	d.found.WithLabelValues(string(found.Kind)).Inc()

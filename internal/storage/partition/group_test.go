@@ -183,7 +183,7 @@ func (n *node) PeerDown(peer ident.NodeID)  { <-n.ready; n.host.PeerDown(peer) }
 func (n *node) LeaderChanged(ident.RaftGroupID, ident.ReplicaID, ident.NodeID, ident.Term, bool) {}
 func (n *node) ReplacementNeeded(ident.RaftGroupID, ident.ReplicaID, string)                     {}
 func (n *node) MembersChanged(ident.RaftGroupID, []raftgroup.Member)                             {}
-func (n *node) Saw(ident.NodeID, ident.DirectoryID, uint64)                                      {}
+func (n *node) PeerLSN(ident.NodeID, ident.DirectoryID, uint64)                                  {}
 func (n *node) Fatal(err error) {
 	n.t.Errorf("node %d: %v", n.id, err)
 }

@@ -137,7 +137,7 @@ func (r *fakeReplica) IsLeader() bool {
 
 func (r *fakeReplica) Alive() int { return r.alive }
 
-func (r *fakeReplica) Damaged(err error) {
+func (r *fakeReplica) ReportCorruption(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.damage = err

@@ -33,8 +33,8 @@ type Replica interface {
 	SentReaders(to ident.NodeID)
 	// Alive is the number of voters on connected nodes.
 	Alive() int
-	// Damaged reports stored data that is damaged.
-	Damaged(err error)
+	// ReportCorruption reports stored data that is corrupt.
+	ReportCorruption(err error)
 	// Prepare returns nil when a majority of the voters has a prepared file on disk.
 	Prepare(ctx context.Context, f raftgroup.PreparedFile) error
 	// ReleasePrepared removes a prepared file that no entry names.
@@ -272,7 +272,7 @@ func (p *Partition) read(fn func(*view) error) error { return p.report(p.sm.read
 // report returns err. If data is damaged, or the device cannot read it any more, the engine repairs the replica.
 func (p *Partition) report(err error) error {
 	if errors.Is(err, raftgroup.ErrCorrupt) || errors.Is(err, segment.ErrUnreadable) {
-		p.replica.Damaged(err)
+		p.replica.ReportCorruption(err)
 	}
 	return err
 }

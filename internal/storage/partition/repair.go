@@ -28,5 +28,5 @@ func (s *StateMachine) ReadFile(name string, p []byte, off int64) (int, error) {
 	return s.view.Load().log.ReadFile(name, p, off)
 }
 
-// DamageAtOpen implements raftgroup.DamageReporter.
-func (s *StateMachine) DamageAtOpen() error { return fromSegment(s.view.Load().log.DamageAtOpen()) }
+// CorruptionAtOpen implements raftgroup.CorruptionReporter.
+func (s *StateMachine) CorruptionAtOpen() error { return fromSegment(s.view.Load().log.DamageAtOpen()) }

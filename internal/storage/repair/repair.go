@@ -110,7 +110,7 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	case len(silent) > 0:
 		offsets += " (no response from " + strings.Join(silent, ", ") + ")"
 	}
-	return done.Batches, fmt.Errorf("%w of %s", raftgroup.ErrNoSoundCopy, offsets)
+	return done.Batches, fmt.Errorf("%w of %s", raftgroup.ErrNoIntactCopy, offsets)
 }
 
 // shownRanges is how many ranges of offsets an error names.

@@ -41,8 +41,8 @@ type Follower struct {
 	Halted bool
 	// Waits: it has reported lately that Apply waits for a file.
 	Waits bool
-	// Damaged: it has reported lately that it has corrupt files, and repairs them.
-	Damaged bool
+	// Corrupt: it has reported lately that it has corrupt files, and repairs them.
+	Corrupt bool
 	// Full: its node refuses records, because its disk is full.
 	Full bool
 	// Fitness is that of its node.
@@ -210,7 +210,7 @@ func (c *Followers) List(rn *raft.RawNode, last ident.Index, meanBytes int64) []
 		why, lacks := c.lacksState(f.Replica)
 		f.Halted = f.Alive && lacks
 		f.Waits = f.Halted && why == raftwire.FileMissing
-		f.Damaged = f.Alive && c.IsCorrupt(f.Replica)
+		f.Corrupt = f.Alive && c.IsCorrupt(f.Replica)
 		f.Full = f.Alive && monitor.IsFull(f.Node)
 		f.Fitness = monitor.Fitness(f.Node)
 		out = append(out, f)

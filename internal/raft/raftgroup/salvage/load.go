@@ -51,7 +51,7 @@ type Loaded struct {
 	fs         vfs.FS
 	membership raftgroup.Membership
 	closed     bool
-	// bring brings a prepared file of the old replica. It returns false if there is none that is undamaged.
+	// bring brings a prepared file of the old replica. It returns false if there is none that is intact.
 	bring func(raftgroup.PreparedFile) (bool, error)
 }
 

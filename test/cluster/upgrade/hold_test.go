@@ -74,6 +74,9 @@ func heldUpgrade(t *testing.T, from release) {
 		}
 	}
 	before.useFeatures("first", source)
+	after.until("group retry --all jobs-first", func(_ string, err error) bool {
+		return err != nil && strings.Contains(err.Error(), "runs a release before 0.8")
+	})
 
 	// The sentence comes from a node of the release, or from the command if that node does not know the request.
 	after.until("cluster upgrade hold", func(out string, err error) bool {

@@ -8,7 +8,8 @@ import (
 
 // clientAccess decides what the users of Kafka clients and of the HTTP ports may do.
 type clientAccess struct {
-	audit      *audit.Log
+	audit *audit.Log
+	// lease is renewed by addSecurity.
 	lease      *auth.Lease
 	authorizer *kafka.Authorizer
 }
@@ -16,7 +17,6 @@ type clientAccess struct {
 func addAccess(n *node, cl *cluster, auditLog *audit.Log) *clientAccess {
 	lease := auth.NewLease(&cl.self)
 	lease.AddMethods(n.methods)
-	n.Go(n.runJob(lease.Job()))
 
 	authorizer := kafka.NewAuthorizer(cl.client, auditLog, lease.Expired)
 	n.admin.Permissions = authorizer

@@ -92,8 +92,8 @@ func addServices(
 		},
 		meta: meta, store: store, served: served, raft: raft, cluster: cl, leaders: leaders,
 		forTests: []any{
-			snapshots, network, upkeep, schemas, clientUsage, producers, txns, groups, handler, server, security,
-			clients, judge,
+			snapshots, network, access, upkeep, schemas, clientUsage, producers, txns, groups, handler, server,
+			security, clients, judge,
 		},
 	}
 }

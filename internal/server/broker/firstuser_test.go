@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"chronik/internal/base/testkit"
 )
@@ -27,6 +28,9 @@ func TestNodeServesOnlyWithItsFirstUser(t *testing.T) {
 			at := `" at=` + c.Host(id)
 			if !regexp.MustCompile(`(?s)superuser` + at + `.*serving Kafka clients` + at).MatchString(c.env.Logs()) {
 				t.Errorf("node %d has served clients before there was a superuser", id)
+			}
+			if !component[*clientAccess](c.parts(id).exports).lease.Expired(time.Now().Add(time.Hour)) {
+				t.Errorf("node %d serves clients without a lease of its users", id)
 			}
 		}
 	})

@@ -56,10 +56,15 @@ func addHostLimits(n *node) *hostLimits {
 		return nil
 	})
 
-	// A stop that runs out of time waits for nothing any more.
+	// A stop that runs out of time waits for nothing any more. Neither does a stop during the start, because no stop
+	// step runs while a start step waits.
 	waits, endWaits := context.WithCancel(n.Life())
 	l.waits = waits
 	n.OnStopping(func(ctx context.Context) {
+		if !n.serving.Load() {
+			endWaits()
+			return
+		}
 		n.Spawn(func() {
 			defer endWaits()
 			select {

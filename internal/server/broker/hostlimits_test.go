@@ -3,6 +3,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -143,6 +144,29 @@ func TestWaitForAFileEnds(t *testing.T) {
 		time.Sleep(shortageLasts)
 		if problem := s.files.problem(); problem != "" {
 			t.Error(problem)
+		}
+	})
+}
+
+// A start step that waits for a file descriptor does not delay the stop.
+func TestStopEndsTheWaitsOfTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := newLimitedDisk()
+		disk.limit.Store(hostLimitsToMeet["open files"])
+		n := newNode(&process{opt: Options{FS: disk, Config: testConfig(t, nil), Log: slog.New(slog.DiscardHandler)}})
+		s := addHostLimits(n)
+		n.OnStart(func(context.Context) error { return vfs.SyncDir(s.waitingFS, "/") })
+
+		running, interrupt := context.WithTimeout(t.Context(), time.Minute)
+		defer interrupt()
+		testkit.NoErr(t, n.Run(running))
+
+		began := time.Now()
+		stopping, cancel := context.WithTimeout(t.Context(), stopTimeout)
+		defer cancel()
+		testkit.NoErr(t, n.Stop(stopping))
+		if took := time.Since(began); took > 0 {
+			t.Errorf("the stop took %s", took)
 		}
 	})
 }

@@ -44,6 +44,10 @@ func addSecurity(
 			return ctx.Err()
 		}
 	})
+
+	// A renewal that finds no users grants an endless lease, so the first one must follow that attempt.
+	n.Go(n.runJob(access.lease.Job()))
+
 	n.OnClose(func() error {
 		clients.Wait()
 		return nil

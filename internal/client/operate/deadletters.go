@@ -226,7 +226,7 @@ func (c *Cluster) ScanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 		}
 		if len(found.Errors) > 0 {
 			e := found.Errors[0]
-			return nil, api.Errorf(records.ErrNoRecords, "%s: %s", records.PartitionName(topic, e.Partition), e.Error)
+			return nil, api.Errorf(records.ErrNoRecords, "%s: %s", api.PartitionName(topic, e.Partition), e.Error)
 		}
 		l.warn(found.Warnings...)
 		l.addPage(page.Next, found, jobs, q.Handled)

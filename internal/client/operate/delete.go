@@ -18,7 +18,6 @@ import (
 	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/client/records"
 	"chronik/internal/security/acl"
 )
 
@@ -218,7 +217,7 @@ func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicT
 		}
 		row.SizeBytes = -1
 		for p := range details[name].Partitions {
-			if n, ok := bytes[records.PartitionName(name, p)]; ok {
+			if n, ok := bytes[api.PartitionName(name, p)]; ok {
 				row.SizeBytes = max(row.SizeBytes, 0) + n
 			}
 		}
@@ -231,7 +230,7 @@ func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicT
 }
 
 // hasRemote reports whether a partition of a topic has records before its first one on the disks.
-func hasRemote(sizes records.Sizes, local map[int32]kadm.ListedOffset) bool {
+func hasRemote(sizes api.PartitionSizes, local map[int32]kadm.ListedOffset) bool {
 	for _, o := range local {
 		if size, ok := sizes.Of(o.Topic, o.Partition); ok && o.Err == nil && o.Offset > size.Start {
 			return true

@@ -13,7 +13,6 @@ import (
 	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/client/records"
 )
 
 // removal says which records removeRecords removes.
@@ -22,13 +21,13 @@ type removal struct {
 	action     string
 	partitions []int32 // empty: all
 	// newStart returns the offset of the first record that stays.
-	newStart func(partition int32, size records.Size) (int64, error)
+	newStart func(partition int32, size api.PartitionSize) (int64, error)
 }
 
 // allRecords is the removal of EmptyTopic.
 var allRecords = removal{
 	action:   "empty",
-	newStart: func(_ int32, size records.Size) (int64, error) { return size.End, nil },
+	newStart: func(_ int32, size api.PartitionSize) (int64, error) { return size.End, nil },
 }
 
 // chosen returns the partitions of the topic that the removal concerns.
@@ -55,8 +54,8 @@ func (c *Cluster) PlanDeleteRecords(
 	if !before.Time.IsZero() {
 		since, _ = c.adm.ListOffsetsAfterMilli(ctx, before.Time.UnixMilli(), topic) // only the chosen partitions count
 	}
-	newStart := func(p int32, size records.Size) (int64, error) {
-		name := records.PartitionName(topic, p)
+	newStart := func(p int32, size api.PartitionSize) (int64, error) {
+		name := api.PartitionName(topic, p)
 		first, found := since.Lookup(topic, p)
 		if !before.Time.IsZero() && (!found || first.Err != nil || first.Offset < 0) {
 			return 0, fmt.Errorf("nothing was deleted: the offset of %s at this time is unknown", name)
@@ -74,7 +73,7 @@ func (c *Cluster) PlanDeleteRecords(
 // DeleteRecords carries out a plan of PlanDeleteRecords. Records that were produced since then stay.
 func (c *Cluster) DeleteRecords(ctx context.Context, plan *adminapi.Emptied) (*adminapi.Emptied, error) {
 	planned := newStarts(plan)
-	newStart := func(p int32, size records.Size) (int64, error) { return max(size.Start, planned[p]), nil }
+	newStart := func(p int32, size api.PartitionSize) (int64, error) { return max(size.Start, planned[p]), nil }
 	partitions := slices.Collect(maps.Keys(planned))
 	return c.removeRecords(ctx, plan.Topic, removal{deleteRecordsAction, partitions, newStart}, false)
 }

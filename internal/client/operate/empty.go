@@ -51,7 +51,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 	for _, p := range partitions {
 		size, ok := sizes.Of(topic, p)
 		if !ok {
-			return nil, fmt.Errorf("nothing was removed: %s: %w", records.PartitionName(topic, p), records.ErrNoLeader)
+			return nil, fmt.Errorf("nothing was removed: %s: %w", api.PartitionName(topic, p), records.ErrNoLeader)
 		}
 		start, err := r.newStart(p, size)
 		if err != nil {

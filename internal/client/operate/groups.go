@@ -17,7 +17,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/client/records"
 )
 
 // Groups lists the groups that the user may describe, with their lag if that is wanted.
@@ -175,7 +174,7 @@ func (c *Cluster) Group(ctx context.Context, group string) (*adminapi.GroupDetai
 		return nil, err
 	}
 	var topics kadm.TopicDetails
-	var sizes records.Sizes
+	var sizes api.PartitionSizes
 	if names := groupTopics(g, at); len(names) > 0 {
 		topics, err = c.adm.ListTopics(ctx, names...)
 	}
@@ -204,7 +203,7 @@ func groupTopics(g *adminapi.GroupDetail, at groupOffsets) []string {
 }
 
 // addPartitions adds the partitions of the group's topics, and the sum of their lag.
-func addPartitions(g *adminapi.GroupDetail, at groupOffsets, topics kadm.TopicDetails, sizes records.Sizes) {
+func addPartitions(g *adminapi.GroupDetail, at groupOffsets, topics kadm.TopicDetails, sizes api.PartitionSizes) {
 	owners := map[topicPartition][]*adminapi.Member{}
 	for p := range at {
 		owners[p] = nil
@@ -236,7 +235,9 @@ func addPartitions(g *adminapi.GroupDetail, at groupOffsets, topics kadm.TopicDe
 }
 
 // progressIn returns the offsets and the lag of a group in a partition.
-func progressIn(g *adminapi.GroupDetail, p topicPartition, at groupOffsets, sizes records.Sizes) adminapi.Committed {
+func progressIn(
+	g *adminapi.GroupDetail, p topicPartition, at groupOffsets, sizes api.PartitionSizes,
+) adminapi.Committed {
 	place := at.in(p)
 	row := adminapi.Committed{Topic: p.topic, Partition: p.number, Committed: place.offset, End: -1, Lag: place.lag}
 	size, ok := sizes.Of(p.topic, p.number)

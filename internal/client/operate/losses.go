@@ -14,7 +14,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 )
 
@@ -203,7 +202,7 @@ func (c *Cluster) firstKept(ctx context.Context, changes map[string]SettingsChan
 
 // lossCounter has the answers of the nodes. The local values are needed only if sizes has no bytes.
 type lossCounter struct {
-	sizes                 records.Sizes
+	sizes                 api.PartitionSizes
 	firstKept, localStart kadm.ListedOffsets
 	localBytes            map[string]int64
 }
@@ -229,7 +228,7 @@ func (n *lossCounter) count(topic string, partition int32, s SettingsChange) Los
 	if s.lowersSize() {
 		bytes, from := size.Bytes+size.RemoteBytes, size.Start
 		if local, ok := n.localStart.Lookup(topic, partition); ok && local.Err == nil {
-			bytes = n.localBytes[records.PartitionName(topic, partition)]
+			bytes = n.localBytes[api.PartitionName(topic, partition)]
 			from = local.Offset
 		}
 		if bytes <= 0 || from >= size.End {
@@ -247,7 +246,7 @@ func (c *Cluster) replicaBytes(ctx context.Context) map[string]int64 {
 	bytes := map[string]int64{}
 	dirs.Each(func(d kadm.DescribedLogDir) {
 		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			name := records.PartitionName(p.Topic, p.Partition)
+			name := api.PartitionName(p.Topic, p.Partition)
 			bytes[name] = max(bytes[name], p.Size)
 		})
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/client/records"
 )
 
@@ -36,13 +37,13 @@ type Cluster struct {
 
 	client *kgo.Client
 	adm    *kadm.Client
-	sizes  func(context.Context) records.Sizes
+	sizes  func(context.Context) api.PartitionSizes
 	// reached has the groups whose coordinator has answered.
 	reached sync.Map
 }
 
 // New returns the cluster as the user of the client sees it. sizes may be nil, as for records.New.
-func New(client *kgo.Client, sizes func(context.Context) records.Sizes) *Cluster {
+func New(client *kgo.Client, sizes func(context.Context) api.PartitionSizes) *Cluster {
 	return &Cluster{Records: records.New(client, sizes), client: client, adm: kadm.NewClient(client), sizes: sizes}
 }
 

@@ -76,7 +76,7 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*adminapi.Skipped, error) 
 	}
 	if err != nil && out.Copy != nil {
 		return out, fmt.Errorf("the copy is at offset %d of %s, so do not copy again; but the skip has failed: %w",
-			out.Copy.Offset, records.PartitionName(out.Copy.Topic, out.Copy.Partition), err)
+			out.Copy.Offset, api.PartitionName(out.Copy.Topic, out.Copy.Partition), err)
 	}
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (c *Cluster) committedOffset(ctx context.Context, s *Skip) (int64, error) {
 	err = cmp.Or(err, at.err, all.refuseNotes(s.Group))
 	if err == nil && at.offset < 0 && s.Offset < 0 {
 		err = hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s", s.Group,
-			records.PartitionName(s.Topic, s.Partition)), "if it is stuck at the first record, name that one with --offset")
+			api.PartitionName(s.Topic, s.Partition)), "if it is stuck at the first record, name that one with --offset")
 	}
 	return at.offset, err
 }
@@ -99,15 +99,15 @@ func (c *Cluster) committedOffset(ctx context.Context, s *Skip) (int64, error) {
 func (s *Skip) movedOn(committed, offset int64) error {
 	if committed < 0 {
 		return hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s, so it can only skip the "+
-			"first record", s.Group, records.PartitionName(s.Topic, s.Partition)), "'chronik group reset' sets any offset")
+			"first record", s.Group, api.PartitionName(s.Topic, s.Partition)), "'chronik group reset' sets any offset")
 	}
 	return api.Errorf(api.ErrConflict, "group %s does not stand at offset %d of %s: it has committed %d", s.Group,
-		offset, records.PartitionName(s.Topic, s.Partition), committed)
+		offset, api.PartitionName(s.Topic, s.Partition), committed)
 }
 
 // offsetToSkip returns the offset of the record. It is the waiting one, or an aborted one before it.
 func (c *Cluster) offsetToSkip(ctx context.Context, s *Skip, committed int64) (int64, error) {
-	name := records.PartitionName(s.Topic, s.Partition)
+	name := api.PartitionName(s.Topic, s.Partition)
 	t, err := c.Records.Topic(ctx, s.Topic)
 	if err != nil {
 		return 0, err

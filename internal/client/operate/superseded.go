@@ -71,7 +71,7 @@ func (k *KeyTracker) CatchUp(ctx context.Context, c *Cluster, late func() bool) 
 		return err
 	}
 
-	name := records.PartitionName(k.partition.Topic, k.partition.Partition)
+	name := api.PartitionName(k.partition.Topic, k.partition.Partition)
 	for k.next = max(k.next, start); k.next < end; {
 		page, err := c.Records.Scan(ctx, &records.Query{
 			Topic: k.partition.Topic, Partition: k.partition.Partition, Limit: supersededPage, Whole: true,
@@ -215,7 +215,7 @@ func (c *Cluster) Bounds(ctx context.Context, p kafkaext.TopicPartition) (start,
 			return 0, 0, cmp.Or(err, records.ErrNoLeader)
 		}
 		answer := resp.Topics[0].Partitions[0]
-		if err := kafkaerr.FromCode(records.PartitionName(p.Topic, p.Partition), answer.ErrorCode, nil); err != nil {
+		if err := kafkaerr.FromCode(api.PartitionName(p.Topic, p.Partition), answer.ErrorCode, nil); err != nil {
 			return 0, 0, err
 		}
 		bounds[i] = answer.Offset

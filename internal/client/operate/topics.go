@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
@@ -26,7 +26,7 @@ func (c *Cluster) Topics(ctx context.Context) ([]adminapi.Topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	var sizes records.Sizes
+	var sizes api.PartitionSizes
 	if c.sizes != nil {
 		sizes = c.sizes(ctx)
 	}
@@ -58,7 +58,7 @@ func rowOf(t kadm.TopicDetail) adminapi.Topic {
 	return row
 }
 
-func totalsOf(s records.Sizes, t kadm.TopicDetail) *adminapi.Totals {
+func totalsOf(s api.PartitionSizes, t kadm.TopicDetail) *adminapi.Totals {
 	sum := &adminapi.Totals{}
 	for p := range t.Partitions {
 		if size, ok := s.Of(t.Topic, p); ok {
@@ -97,7 +97,7 @@ func (c *Cluster) Topic(ctx context.Context, topic string) (*adminapi.TopicDetai
 	for _, p := range t.Partitions.Sorted() {
 		s, ok := sizes.Of(topic, p.Partition)
 		if !ok {
-			s = records.Size{Start: -1, End: -1, Stable: -1, Bytes: -1}
+			s = api.PartitionSize{Start: -1, End: -1, Stable: -1, Bytes: -1}
 		}
 		row := adminapi.Partition{
 			Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR,

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/client/records"
 )
 
 // States of a transactional id whose transaction has not ended in all partitions.
@@ -53,7 +53,7 @@ func transactionOf(t *kadm.DescribedTransaction) adminapi.Transaction {
 	}
 	for _, topic := range t.Topics.IntoList() {
 		for _, p := range topic.Partitions {
-			out.Partitions = append(out.Partitions, records.PartitionName(topic.Topic, p))
+			out.Partitions = append(out.Partitions, api.PartitionName(topic.Topic, p))
 		}
 	}
 	switch out.State {
@@ -157,7 +157,7 @@ func (c *Cluster) Participants(
 	producers, _ := c.adm.DescribeProducers(ctx, written)
 	for _, topic := range written.IntoList() {
 		for _, p := range topic.Partitions {
-			part := Participant{Partition: records.PartitionName(topic.Topic, p), FirstOffset: -1}
+			part := Participant{Partition: api.PartitionName(topic.Topic, p), FirstOffset: -1}
 			if known, ok := producers[topic.Topic].Partitions[p].ActiveProducers[t.ProducerID]; ok {
 				part.FirstOffset = known.CurrentTxnStartOffset
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/storage/record"
 )
@@ -46,7 +47,7 @@ func (r *Reader) At(ctx context.Context, offset int64) (*record.Record, error) {
 		p.err = cmp.Or(p.err, ctx.Err())
 	}
 	if p.err != nil {
-		return nil, fmt.Errorf("%s: %w", PartitionName(r.Topic, p.id), p.err)
+		return nil, fmt.Errorf("%s: %w", api.PartitionName(r.Topic, p.id), p.err)
 	}
 	if found := r.foundAt(offset); found.Whole != nil {
 		return new(Plain(found.Whole)), nil

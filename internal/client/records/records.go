@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -30,12 +31,12 @@ const requestTimeout = 10 * time.Second
 type Client struct {
 	client *kgo.Client
 	adm    *kadm.Client
-	sizes  func(context.Context) Sizes
+	sizes  func(context.Context) api.PartitionSizes
 }
 
 // New returns a Client. sizes asks the nodes for the sizes of partitions. Without it, the client asks for offsets,
 // which wakes the idle Raft groups of the topics.
-func New(client *kgo.Client, sizes func(context.Context) Sizes) *Client {
+func New(client *kgo.Client, sizes func(context.Context) api.PartitionSizes) *Client {
 	return &Client{client: client, adm: kadm.NewClient(client), sizes: sizes}
 }
 
@@ -58,36 +59,14 @@ func (c *Client) Topic(ctx context.Context, topic string) (kadm.TopicDetail, err
 	return t, nil
 }
 
-// Size describes the records of a partition, as its leader reports them.
-type Size struct {
-	Start, End  int64 // the first offset, and the one after the last record
-	Stable      int64 // the last stable offset
-	Bytes       int64 // on the disk
-	RemoteBytes int64 // only in the object store
-}
-
-// Sizes has the partitions whose leader answers, by the names of their Raft groups, such as "orders-0".
-type Sizes map[string]Size
-
-// Of returns the size of a partition.
-func (s Sizes) Of(topic string, partition int32) (Size, bool) {
-	size, ok := s[PartitionName(topic, partition)]
-	return size, ok
-}
-
-// PartitionName returns a name such as "orders-0".
-func PartitionName(topic string, partition int32) string {
-	return fmt.Sprintf("%s-%d", topic, partition)
-}
-
 // Sizes returns the sizes of the topics. Without a function for them, the bytes are unknown, and an error that comes
 // with the sizes names the leaders that do not answer.
-func (c *Client) Sizes(ctx context.Context, topics ...string) (Sizes, error) {
+func (c *Client) Sizes(ctx context.Context, topics ...string) (api.PartitionSizes, error) {
 	if c.sizes != nil {
 		return c.sizes(ctx), nil
 	}
 	if len(topics) == 0 {
-		return Sizes{}, nil
+		return api.PartitionSizes{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -106,12 +85,14 @@ func (c *Client) Sizes(ctx context.Context, topics ...string) (Sizes, error) {
 		}
 		missing = cmp.Or(missing, silent)
 	}
-	sizes := Sizes{}
+	sizes := api.PartitionSizes{}
 	starts.Each(func(start kadm.ListedOffset) {
 		end, hasEnd := ends.Lookup(start.Topic, start.Partition)
 		stable, hasStable := stables.Lookup(start.Topic, start.Partition)
 		if hasEnd && hasStable && cmp.Or(start.Err, end.Err, stable.Err) == nil {
-			sizes[PartitionName(start.Topic, start.Partition)] = Size{start.Offset, end.Offset, stable.Offset, -1, 0}
+			sizes[api.PartitionName(start.Topic, start.Partition)] = api.PartitionSize{
+				Start: start.Offset, End: end.Offset, Stable: stable.Offset, Bytes: -1,
+			}
 		}
 	})
 	return sizes, missing

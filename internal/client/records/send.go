@@ -89,14 +89,14 @@ func (c *Client) SendAgain(ctx context.Context, to Destination, offset int64) (*
 		return nil, err
 	}
 	if r == nil {
-		return nil, api.Errorf(api.ErrConflict, "%s has no record at offset %d", PartitionName(to.Topic, to.Partition),
+		return nil, api.Errorf(api.ErrConflict, "%s has no record at offset %d", api.PartitionName(to.Topic, to.Partition),
 			offset)
 	}
 	if outcome != adminapi.OutcomeCommitted && !to.Uncommitted {
 		return nil, api.Errorf(api.ErrConflict,
 			"the record at offset %d of %s belongs to %s. Consumers with read_committed "+
 				"would get the copy like a committed record. uncommitted=true sends it anyway",
-			offset, PartitionName(to.Topic, to.Partition), outcome.Describe())
+			offset, api.PartitionName(to.Topic, to.Partition), outcome.Describe())
 	}
 	r.Timestamp = time.Now().UnixMilli()
 	if to.CopyTo != "" && to.CopyTo != to.Topic {
@@ -122,7 +122,7 @@ func (c *Client) sendCopy(ctx context.Context, to Destination, r record.Record) 
 func (c *Client) SendBatch(
 	ctx context.Context, t kadm.TopicDetail, to Destination, b *record.Builder,
 ) (*adminapi.Sent, error) {
-	name := PartitionName(to.Topic, to.Partition)
+	name := api.PartitionName(to.Topic, to.Partition)
 	if t.Partitions[to.Partition].Leader < 0 {
 		return nil, fmt.Errorf("%s: %w", name, ErrNoLeader)
 	}
@@ -159,7 +159,7 @@ func (c *Client) SendBatch(
 
 // produce sends one request, and returns the offset of the batch.
 func (c *Client) produce(ctx context.Context, t kadm.TopicDetail, to Destination, batch []byte) (int64, error) {
-	name, leader := PartitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
+	name, leader := api.PartitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(requestTimeout.Milliseconds())
 	req.Topics = []kmsg.ProduceRequestTopic{{

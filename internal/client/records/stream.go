@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/task"
 	"chronik/internal/client/kafkaerr"
 )
@@ -56,7 +57,7 @@ var errDamagedBatch = errors.New("the next batch is corrupt; 'chronik health' sa
 func (s *Stream) onlyRetries(fetches kgo.Fetches) bool {
 	only := true
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		name := PartitionName(p.Topic, p.Partition)
+		name := api.PartitionName(p.Topic, p.Partition)
 		if len(p.Records) > 0 {
 			delete(s.reported, name)
 		}
@@ -76,7 +77,7 @@ func (s *Stream) report(p kgo.FetchTopicPartition, cause error) {
 	if s.reported == nil {
 		s.reported = map[string]bool{}
 	}
-	s.reported[PartitionName(p.Topic, p.Partition)] = true
+	s.reported[api.PartitionName(p.Topic, p.Partition)] = true
 	s.Unreadable(fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, cause))
 }
 

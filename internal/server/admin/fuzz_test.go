@@ -19,7 +19,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/records"
 	"chronik/internal/cluster/upgrade"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -73,7 +72,7 @@ func (silentRegistry) Serve(w http.ResponseWriter, _ *http.Request, _ *acl.Clien
 	w.WriteHeader(http.StatusServiceUnavailable)
 }
 
-func (f *fake) Sizes(context.Context) records.Sizes { return nil }
+func (f *fake) Sizes(context.Context) api.PartitionSizes { return nil }
 
 func (f *fake) TopicStorage(context.Context, string) (api.TopicStorage, error) {
 	return api.TopicStorage{}, nil

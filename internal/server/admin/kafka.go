@@ -14,7 +14,6 @@ import (
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
-	"chronik/internal/client/records"
 	"chronik/internal/client/search"
 	"chronik/internal/security/acl"
 )
@@ -41,7 +40,7 @@ type KafkaFunc func(c *acl.Client) (*kgo.Client, error)
 // Storage knows where records are.
 type Storage interface {
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
-	Sizes(ctx context.Context) records.Sizes
+	Sizes(ctx context.Context) api.PartitionSizes
 	// TopicStorage asks all nodes where the records of a topic are.
 	TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error)
 }

@@ -8,16 +8,15 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/client/records"
 	"chronik/internal/coordinator/group/consumerlag"
 	"chronik/internal/server/health"
 )
 
 // Sizes implements admin.Storage.
-func (v *View) Sizes(ctx context.Context) records.Sizes {
-	sizes := records.Sizes{}
+func (v *View) Sizes(ctx context.Context) api.PartitionSizes {
+	sizes := api.PartitionSizes{}
 	for group, l := range v.askLeaders(ctx, v.opt.Nodes()) {
-		sizes[group] = records.Size{
+		sizes[group] = api.PartitionSize{
 			Start: l.Start, End: l.End, Stable: l.Stable, Bytes: l.SizeBytes, RemoteBytes: l.RemoteBytes,
 		}
 	}

@@ -215,7 +215,7 @@ func (s *sender) marksOfBatch(ctx context.Context, sent sentBatch) (letternotes.
 }
 
 func errUnknownRecords(sent string, queue kafkaext.TopicPartition) error {
-	name := records.PartitionName(queue.Topic, queue.Partition)
+	name := api.PartitionName(queue.Topic, queue.Partition)
 	return hint.With(api.Errorf(api.ErrConflict, "some records %s by a redrive that did not finish, and the records "+
 		"that would identify them have been removed from %s", sent, name),
 		"dismiss the dead-letter records that were processed, and repeat the command for the others")

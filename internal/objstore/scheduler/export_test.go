@@ -1,3 +1,5 @@
+//go:build integration
+
 package scheduler
 
 // The intervals for which the tests wait.

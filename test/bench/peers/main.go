@@ -1,4 +1,4 @@
-//go:build linux
+//go:build integration && linux
 
 // Command peers measures Chronik beside Apache Kafka and NATS JetStream: clusters of the same size on one machine, in
 // interleaved rounds, with the same client and data. It keeps every round's values as JSON and prints Markdown tables
@@ -10,14 +10,17 @@
 // The default part, workloads, starts each cluster once and lets the clusters take turns, so that Kafka needs only one
 // warm-up. In the other parts, each measurement has a fresh cluster that is alone on the machine.
 //
-//	go run ./test/bench/peers -docs docs    # the table and the chart of docs/benchmarks.md
-//	go run ./test/bench/peers -peers chronik -build old=PROGRAM -only REGEXP    # beside another build
-//	go run ./test/bench/peers -part recovery [-partitions 2000 -steps kill,wipe]    # failover and rejoin
-//	go run ./test/bench/peers -part degraded [-faults frozen-data,starved]    # one host has a fault
-//	go run ./test/bench/peers -part retention [-length 30m]    # p99 and memory over time
-//	go run ./test/bench/peers -part throughput,latency -peers chronik,kafka,kafka-flush,nats
-//	go run ./test/bench/peers -render    # measure nothing, print the tables
-//	go run ./test/bench/peers -bootstrap ADDRESS    # the cost of transactions on a running cluster
+// The package has the build tag integration, so that 'go test ./...' does not compile it. Run it with
+// 'make bench WHAT=peers ARGS=…', for example with these flags:
+//
+//	-docs docs    # the table and the chart of docs/benchmarks.md
+//	-peers chronik -build old=PROGRAM -only REGEXP    # beside another build
+//	-part recovery [-partitions 2000 -steps kill,wipe]    # failover and rejoin
+//	-part degraded [-faults frozen-data,starved]    # one host has a fault
+//	-part retention [-length 30m]    # p99 and memory over time
+//	-part throughput,latency -peers chronik,kafka,kafka-flush,nats
+//	-render    # measure nothing, print the tables
+//	-bootstrap ADDRESS    # the cost of transactions on a running cluster
 package main
 
 import (

@@ -52,9 +52,11 @@ func TestManualDrill(t *testing.T) {
 	state := func() string {
 		folders, err := os.ReadDir(store)
 		folders = slices.DeleteFunc(folders, func(f os.DirEntry) bool { return f.Name() == ".tmp" })
-		return fmt.Sprint(folders, err, c.Must("topic", "list"), c.Must("group", "list"),
-			c.Must("group", "describe", "billing"), len(c.Must("consume", "orders", "--from-beginning", "--max",
-				"100")))
+
+		// A group with lag and without members counts as stuck after some time, with or without a drill.
+		group := regexp.MustCompile(`(?m)^stuck: .*\n`).ReplaceAllString(c.Must("group", "describe", "billing"), "")
+		return fmt.Sprint(folders, err, c.Must("topic", "list"), c.Must("group", "list"), group,
+			len(c.Must("consume", "orders", "--from-beginning", "--max", "100")))
 	}
 	before := state()
 	command := func(args ...string) *exec.Cmd {

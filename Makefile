@@ -52,12 +52,12 @@ race: ## the packages with goroutines under the race detector
 		$$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
 
 long.packages = CHRONIK_TEST_LONG=1 go test -tags integration -count=1 -v -vet=off -timeout 30m -run '^TestLong' \
-	$(call first,./test/crash/,$(call packages,^func TestLong[A-Z]))
+	$(call first,./test/suites/crash/,$(call packages,^func TestLong[A-Z]))
 # Real processes mostly wait, for elections and timeouts. So three packages run at a time.
 long.processes = $(TEST) -vet=off -p 3 -timeout 30m -skip '^TestRecoveryStorm$$' \
 	$(call first,$(addprefix ./test/,chaos/ cluster/upgrade/ console/ secure/ cluster/nodes/ cluster/clients/),$(call packages,^//go:build long))
 # This one takes all processors, so it runs alone.
-long.recovery = $(TEST) -vet=off -run '^TestRecoveryStorm$$' ./test/cluster/nodes
+long.recovery = $(TEST) -vet=off -run '^TestRecoveryStorm$$' ./test/suites/cluster/nodes
 long.all = $(long.packages) && $(long.processes) && $(long.recovery)
 long: ## the tests named TestLong..., and all with real processes (WHAT=packages|processes|recovery)
 	$(call variant,all)
@@ -67,36 +67,36 @@ slice: ## the slow tests that CI runs for this change (BASE=COMMIT; SLICE=1 to 1
 
 docs: ## write docs/reference and the console's types again
 	go run ./cmd/chronik reference >docs/reference/commands.md
-	CHRONIK_TEST_UPDATE=1 go test -count=1 ./test/reference
-	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -run '^TestCommands$$' ./test/cli
+	CHRONIK_TEST_UPDATE=1 go test -count=1 ./test/suites/reference
+	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -run '^TestCommands$$' ./test/suites/cli
 
 # The checks of 'go vet' from the sources: macOS with all tests and tags, and the program for Windows. The vet of our
 # version of Go does not have scannererr.
-systems.vet = go build -C test/systems -o $(CURDIR)/bin/vet . && export CGO_ENABLED=0 && \
+systems.vet = go build -C test/tools/systems -o $(CURDIR)/bin/vet . && export CGO_ENABLED=0 && \
 	GOOS=darwin GOARCH=arm64 GOFLAGS="$$GOFLAGS -tags=integration,long,bench" bin/vet -scannererr=false ./... && \
 	GOOS=windows GOARCH=amd64 bin/vet -scannererr=false -test=false ./cmd/chronik ./internal/cli/...
 # Without optimizations, the compiler needs half the time. No file of ours depends on the architecture.
 systems.build = CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 go build '-gcflags=all=-N -l -dwarf=false' -o /dev/null ./cmd/chronik
 # The code for other systems runs on this one, in a real cluster.
 systems.portable = GOFLAGS="$$GOFLAGS '-gcflags=chronik/...=-N -l -dwarf=false'" \
-	go test -tags portable -count=1 -vet=off ./internal/base/vfs ./test/cluster
+	go test -tags portable -count=1 -vet=off ./internal/base/vfs ./test/suites/cluster
 systems.all = $(systems.portable) && $(systems.vet) && $(systems.build)
 systems: ## vet for macOS and Windows, compile for macOS, and run their code here (WHAT=build|portable|vet)
 	$(call variant,all)
 
 ##@ faults
 
-sim.seeds = go run ./test/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(or $(N),1000))
-sim.ci = go run ./test/sim -steps 150 -n 80 -least 80
-sim.new = go run ./test/sim -steps $(STEPS) -from $$(date +%y%m%d00000) -n 100000 -for $(MINUTES)m
+sim.seeds = go run ./test/tools/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(or $(N),1000))
+sim.ci = go run ./test/tools/sim -steps 150 -n 80 -least 80
+sim.new = go run ./test/tools/sim -steps $(STEPS) -from $$(date +%y%m%d00000) -n 100000 -for $(MINUTES)m
 sim: ## deterministic simulation (N=1000, or SEED=17 STEPS=340; WHAT=ci: fixed seeds; WHAT=new: today's, for MINUTES)
 	$(call variant,seeds)
 
 crash: ## cut the power at every step, leave out every sync in turn; all orders of events in a group
 	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -tags integration -count=1 -timeout 30m -v \
-		./test/crash ./internal/objstore/restore ./internal/coordinator/group/nextgen
+		./test/suites/crash ./internal/objstore/restore ./internal/coordinator/group/nextgen
 
-CHAOS := $(TEST) -timeout 12h ./test/chaos
+CHAOS := $(TEST) -timeout 12h ./test/suites/chaos
 # All faults in random order. As root, also cut networks and full disks.
 chaos.storm = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestStorm$$'
 # kill -9 of random nodes 50 times, and of all nodes 20 times.
@@ -104,7 +104,7 @@ chaos.kill = CHRONIK_ROUNDS=50 $(CHAOS) -run TestKillRounds && CHRONIK_ROUNDS=20
 # Each named test, 20 times.
 chaos.rounds = CHRONIK_ROUNDS=$${CHRONIK_ROUNDS:-20} $(CHAOS)
 # Transactions of all clients while nodes and clients die. run.sh installs the clients.
-chaos.txn = test/compat/run.sh && CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestTransactions$$'
+chaos.txn = test/suites/compat/run.sh && CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestTransactions$$'
 # An application runs while an operator does the manual's procedures in random order, with faults.
 chaos.operator = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestOperator$$'
 chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator) or in rounds (WHAT=kill|rounds)
@@ -112,79 +112,79 @@ chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator
 
 STRESS := $(TEST) -timeout 60m
 # Hundreds of partitions move while nodes come, go and restart. It fails if clients wait too long.
-stress.balance = CHRONIK_FULL=1 CHRONIK_TEST_NIGHTLY=1 $(STRESS) -parallel 1 ./test/cluster/nodes \
+stress.balance = CHRONIK_FULL=1 CHRONIK_TEST_NIGHTLY=1 $(STRESS) -parallel 1 ./test/suites/cluster/nodes \
 	-run '^Test(GrowAndShrink|RollingRestart|Drain|KillsDuringADrain|CancelledMove|Manual)$$'
 # Every line of GOROOT/src goes through a cluster while a node dies.
-stress.input = CHRONIK_FULL=1 $(STRESS) ./test/cluster
+stress.input = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster
 # Ten times the sustained load for a minute; 5,000 idle connections and 500 slow readers.
-stress.limits = CHRONIK_FULL=1 $(STRESS) ./test/cluster/clients -run '^TestNightly(Crowd|Overload)$$'
+stress.limits = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/clients -run '^TestNightly(Crowd|Overload)$$'
 # Random restore points of a cluster with transactions and faults; the records that are lost with all disks.
-stress.past = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/cluster/objstore -run '^TestNightly(Past|AllDisksLost)$$'
+stress.past = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/suites/cluster/objstore -run '^TestNightly(Past|AllDisksLost)$$'
 # A million records go through a share group of ten members while nodes and members die.
-stress.shares = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/cluster/clients -run '^TestNightlyMillionRecords$$'
+stress.shares = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/suites/cluster/clients -run '^TestNightlyMillionRecords$$'
 # From the exec to the first acknowledged record, with 5 GB after kill -9.
-stress.start = CHRONIK_TEST_BYTES=$${CHRONIK_TEST_BYTES:-5000000000} $(STRESS) ./test/cluster/nodes -run '^TestFirstRecord'
+stress.start = CHRONIK_TEST_BYTES=$${CHRONIK_TEST_BYTES:-5000000000} $(STRESS) ./test/suites/cluster/nodes -run '^TestFirstRecord'
 # A snapshot of 2 GiB against a bare copy of the same bytes; kills, reuse, memory.
-stress.transfer = CHRONIK_TEST_BYTES=$${CHRONIK_TEST_BYTES:-2147483648} $(STRESS) ./test/cluster/transfer
+stress.transfer = CHRONIK_TEST_BYTES=$${CHRONIK_TEST_BYTES:-2147483648} $(STRESS) ./test/suites/cluster/transfer
 stress: ## tests of real nodes at their full size (WHAT=balance|input|limits|past|shares|start|transfer)
 	$(call variant)
 
 fuzz: ## fuzz the decoders of files and frames for 30 seconds, the others for 10 (ARGS=10m; ONLY=REGEXP)
-	@test/fuzz/run.sh $(or $(ARGS),30s 10s)
+	@test/tools/fuzz/run.sh $(or $(ARGS),30s 10s)
 
 fuzz-corpus: ## keep the inputs that fuzzing has found in the repository
-	@test/fuzz/corpus.sh
+	@test/tools/fuzz/corpus.sh
 
 mutation: ## break the code on purpose and see which tests notice (ARGS='-only 07,12 -layers packages')
-	go run ./test/mutation $(ARGS)
+	go run ./test/tools/mutation $(ARGS)
 
 ##@ other programs
 
 KAFKA := CHRONIK_TEST_KAFKA=1 $(TEST) -timeout 60m
 # Clients in several languages. It skips those whose tools are missing.
-compat.clients = test/compat/run.sh
+compat.clients = test/suites/compat/run.sh
 # Kafka Connect, Debezium, Flink, Spark and Spring, while nodes are killed. Debezium needs PostgreSQL's server programs.
-compat.connect = test/compat/run.sh connect debezium flink spark spring
+compat.connect = test/suites/compat/run.sh connect debezium flink spark spring
 # Racks and the consumer protocol: more kills, the same on Apache Kafka, a million shared records.
-compat.groups = test/compat/run.sh --install confluent-kafka aiokafka && CHRONIK_FULL=1 \
-	CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' $(TEST) -timeout 60m ./test/compat/groups
+compat.groups = test/suites/compat/run.sh --install confluent-kafka aiokafka && CHRONIK_FULL=1 \
+	CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' $(TEST) -timeout 60m ./test/suites/compat/groups
 # Idempotent producers with latency, refused records and killed nodes: more rounds, and the short form on Apache Kafka.
-compat.latency = test/compat/run.sh --install confluent-kafka && \
+compat.latency = test/suites/compat/run.sh --install confluent-kafka && \
 	export CHRONIK_TEST_CLIENTS='java confluent-kafka franz-go' && \
-	CHRONIK_FULL=1 $(TEST) -timeout 60m ./test/compat/latency && $(KAFKA) ./test/compat/latency -run '^TestKafka$$'
+	CHRONIK_FULL=1 $(TEST) -timeout 60m ./test/suites/compat/latency && $(KAFKA) ./test/suites/compat/latency -run '^TestKafka$$'
 # Workers of share groups: a job of ten minutes, and their pauses after each kind of fault.
-compat.queues = test/compat/run.sh --install queues-java confluent-kafka && CHRONIK_FULL=1 \
-	CHRONIK_TEST_CLIENTS='java confluent-kafka franz-go' $(TEST) -timeout 60m ./test/compat/queues
+compat.queues = test/suites/compat/run.sh --install queues-java confluent-kafka && CHRONIK_FULL=1 \
+	CHRONIK_TEST_CLIENTS='java confluent-kafka franz-go' $(TEST) -timeout 60m ./test/suites/compat/queues
 # Kafka Streams with its own protocol: more kills, queries, static members, Kafka's tool, and bad input beside Kafka.
-compat.streams = test/compat/run.sh --install streams && CHRONIK_FULL=1 CHRONIK_TEST_CLIENTS=java \
-	$(KAFKA) ./test/compat/streams
+compat.streams = test/suites/compat/run.sh --install streams && CHRONIK_FULL=1 CHRONIK_TEST_CLIENTS=java \
+	$(KAFKA) ./test/suites/compat/streams
 # The same requests to Apache Kafka get the same answers.
-compat.kafka = $(KAFKA) -p 1 ./test/compat/peers ./test/harness/apache && \
-	$(KAFKA) ./test/secure -run '^TestImportFromKafka$$'
+compat.kafka = $(KAFKA) -p 1 ./test/suites/compat/peers ./test/lib/harness/apache && \
+	$(KAFKA) ./test/suites/secure -run '^TestImportFromKafka$$'
 # The commands of docs/migrate/from-kafka.md against Apache Kafka.
-compat.migrating = $(KAFKA) -vet=off ./test/cluster/mirror -run '^TestManual'
+compat.migrating = $(KAFKA) -vet=off ./test/suites/cluster/mirror -run '^TestManual'
 # Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients, and the way back.
-compat.mirror = test/compat/run.sh --install java kafka-python confluent-kafka && \
-	CHRONIK_TEST_NIGHTLY=1 $(KAFKA) ./test/cluster/mirror
+compat.mirror = test/suites/compat/run.sh --install java kafka-python confluent-kafka && \
+	CHRONIK_TEST_NIGHTLY=1 $(KAFKA) ./test/suites/cluster/mirror
 # Where another schema registry, which must be empty, answers differently.
 compat.registry = CHRONIK_TEST_REGISTRY='$(or $(REGISTRY),$(error name an empty registry: REGISTRY=http://HOST:PORT))' \
-	$(TEST) ./test/compat/schemas -run '^TestOtherRegistry$$'
+	$(TEST) ./test/suites/compat/schemas -run '^TestOtherRegistry$$'
 # Backups and tiers in a real S3 server program.
 compat.s3 = bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && GOBIN=$$bin go install $(VERSITYGW) && \
-	CHRONIK_TEST_S3_SERVER=$$bin/versitygw $(TEST) ./test/cluster/objstore -run '^TestS3'
+	CHRONIK_TEST_S3_SERVER=$$bin/versitygw $(TEST) ./test/suites/cluster/objstore -run '^TestS3'
 # Backups and tiers in Microsoft's emulator of Azure Blob Storage.
 compat.azure = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund $(AZURITE) && \
-	CHRONIK_TEST_AZURITE=$$dir/node_modules/.bin/azurite-blob $(TEST) -timeout 20m ./test/cluster/objstore -run '^TestAzure'
+	CHRONIK_TEST_AZURITE=$$dir/node_modules/.bin/azurite-blob $(TEST) -timeout 20m ./test/suites/cluster/objstore -run '^TestAzure'
 # The serializers of five libraries while the registry's leader is killed. One of them needs cc.
-compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go && \
-	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^Test(Clients|Encoded)$$'
+compat.schemas = test/suites/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go && \
+	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/suites/compat/schemas -run '^Test(Clients|Encoded)$$'
 # The console signs in at a real OIDC provider, in chromium and behind nginx.
-compat.sso = test/console/signon.sh $(TEST) ./test/console -run '^TestSingleSignOn$$'
+compat.sso = test/suites/console/signon.sh $(TEST) ./test/suites/console -run '^TestSingleSignOn$$'
 # Terraform's Kafka provider, in OpenTofu from micromamba, and the OpenTelemetry Collector. Both are compiled first.
 compat.tools = $(call conda,$(OPENTOFU)) && export PATH CHRONIK_TEST_TOOLS="$$dir" && \
-	go -C test/compat/tools/provider build -o "$$dir" github.com/Mongey/terraform-provider-kafka && \
-	go -C test/compat/tools/collector build -o "$$dir" . && $(TEST) ./test/compat/tools
+	go -C test/suites/compat/tools/provider build -o "$$dir" github.com/Mongey/terraform-provider-kafka && \
+	go -C test/suites/compat/tools/collector build -o "$$dir" . && $(TEST) ./test/suites/compat/tools
 # The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 	go test -tags integration -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
@@ -212,12 +212,12 @@ image: ## lint and test the builder of the container image, which is a module of
 	cd deploy/image && go run $(LINT) run . && go test .
 
 pictures: ## make the pictures of the web console in docs/images again (chromium)
-	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/console
+	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/suites/console
 
 ##@ speed and releases
 
 # Unless GOTMPDIR names a place, the data goes to this disk, because the directory for temporary files may be in memory.
-BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/bench
+BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/suites/bench
 # The least speed of repeated reads, as a share of that of a bare sendfile. Half of their usual speed is below it.
 LEAST_READS := 0.4
 # A profile has 100 samples for a second of CPU time, so a small stage needs this long.
@@ -230,18 +230,18 @@ bench.all = rm -rf tmp/bench-all; all() { status=0; for run in \
 	'-part degraded' '$(STAGES)'; do $(bench.peers) -results tmp/bench-all -docs docs $$run "$$@" || status=1; done; \
 	return $$status; }; all
 bench.build = go run ./test/buildcost
-bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/console
+bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/suites/console
 bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
 	go test -tags integration -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
 bench.degraded = $(bench.peers) -part degraded
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fairness = $(bench.peers) -part fairness
-bench.fixture = test/bench/fixture.sh && $(BENCH) -run '^TestFixture$$'
+bench.fixture = test/suites/bench/fixture.sh && $(BENCH) -run '^TestFixture$$'
 bench.floods = $(BENCH) -run '^TestFloods$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
 bench.jobs = $(BENCH) -run '^TestJobs' -rounds 3
 bench.lag = $(BENCH) -run '^TestLag$$' -seconds 30
-bench.peers = go run -tags integration ./test/bench/peers
+bench.peers = bin/compare
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
 bench.recovery = $(bench.peers) -part recovery
 bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
@@ -266,8 +266,8 @@ release: ## archives, packages, images, the Helm chart and the packages for test
 
 nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, mutations, stores
 	CHRONIK_TEST_NIGHTLY=1 $(TEST) -timeout 60m -run '^TestNightly' $(call packages,^func TestNightly)
-	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 $(TEST) -parallel 1 -timeout 60m ./test/chaos ./internal/server/kafka
-	CHRONIK_TEST_NIGHTLY=1 $(TEST) ./test/cluster/nodes -run '^TestFirstRecord'
+	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 $(TEST) -parallel 1 -timeout 60m ./test/suites/chaos ./internal/server/kafka
+	CHRONIK_TEST_NIGHTLY=1 $(TEST) ./test/suites/cluster/nodes -run '^TestFirstRecord'
 	$(MAKE) race SEQUENTIAL=none
 	$(MAKE) fuzz
 	$(MAKE) sim WHAT=new

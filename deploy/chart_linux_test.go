@@ -29,7 +29,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/security/certs/certstest"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // chartPods returns pods whose image has the program of this tree, and the libraries that it needs.

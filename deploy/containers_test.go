@@ -20,7 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // TestContainers runs containers with the settings of the image and the program of the other tests. To build the static

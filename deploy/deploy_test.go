@@ -20,7 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.yaml.in/yaml/v3"
 
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // metric is the kind of a metric and its labels.

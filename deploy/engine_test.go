@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // engine runs containers of an image as Docker Desktop would. The host reaches them only through published ports:

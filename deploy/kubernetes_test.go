@@ -16,7 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // object has the fields of Kubernetes' objects that the tests need.

@@ -47,7 +47,7 @@ var (
 )
 
 // checkManual checks that the files of an archive have the examples without build products, and no dead link.
-// TestLinks in test/repo checks the anchors.
+// TestLinks in test/suites/repo checks the anchors.
 func checkManual(t *testing.T, files map[string][]byte) {
 	t.Helper()
 	for _, want := range []string{

@@ -41,7 +41,7 @@ func tryPackages(t *testing.T, dist string) {
 	copyFile(t, deb, filepath.Join(trial, "new.deb"))
 	copyFile(t, only(t, dist, "*.rpm"), filepath.Join(trial, "new.rpm"))
 	copyFile(t, "package/trial.sh", filepath.Join(trial, "trial.sh"))
-	copyFile(t, "../test/cluster/upgrade/testdata/0.4.0.tar.gz", filepath.Join(trial, "0.4.0.tar.gz"))
+	copyFile(t, "../test/suites/cluster/upgrade/testdata/0.4.0.tar.gz", filepath.Join(trial, "0.4.0.tar.gz"))
 	makeOlder(t, deb, filepath.Join(trial, "old.deb"))
 	unit := filepath.Join(root, "etc/systemd/system/trial.service")
 	if err := os.WriteFile(unit, []byte(trialUnit), 0o644); err != nil {

@@ -23,7 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // pods runs containers of an image as Kubernetes would run those of the StatefulSet, in a network of their own. Each

@@ -22,7 +22,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // TestNightlyRelease builds a release for amd64 and tries it: the archive, the packages under systemd, and the

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // TestUnitRestartsAfterPanic: with the environment of the unit, the Go runtime ends a failed program with a signal. Its

@@ -52,18 +52,18 @@ test_python() {
   pytest test_options.py
   python script.py
   pip install -q mypy==2.5.0 pytest-xdist==3.9.0
-  PYTHONDONTWRITEBYTECODE=1 pytest -p no:cacheprovider "$root/python/tests"
+  PYTHONDONTWRITEBYTECODE=1 pytest -p no:cacheprovider "$root/testkit/python/tests"
   mypy --strict test_failover.py test_options.py script.py # these see the types of the installed wheel
-  mypy --strict --python-version 3.10 "$root"/python/{chronik,backend} "$root"/examples/python/*.py \
-    "$root"/test/bench/testdata/fixture/*.py
+  mypy --strict --python-version 3.10 "$root"/testkit/python/{chronik,backend} "$root"/examples/python/*.py \
+    "$root"/test/suites/bench/testdata/fixture/*.py
   mypy --strict --python-version 3.10 --follow-imports=silent --untyped-calls-exclude=cluster \
-    "$root"/test/compat/{connect,debezium,spark}.py
+    "$root"/test/suites/compat/{connect,debezium,spark}.py
 }
 
 test_go() {
   follow Go 1
   [ -z "${KEEP:-}" ] || return 0
-  cp "$root"/go/chroniktest/*_test.go chroniktest
+  cp "$root"/testkit/go/chroniktest/*_test.go chroniktest
   go test -C chroniktest -count=1 .
 }
 
@@ -71,7 +71,7 @@ test_java() {
   export XDG_CACHE_HOME=$work/cache # the binary of each build would stay in the user's cache
   follow Java 1
   [ -z "${KEEP:-}" ] || return 0
-  cp "$root"/java/src/test/java/*.java src/test/java
+  cp "$root"/testkit/java/src/test/java/*.java src/test/java
   mvn -q -B test -Dtest='ChronikTest*'
 }
 
@@ -83,10 +83,10 @@ test_spring() {
 test_javascript() {
   follow JavaScript 1
   [ -z "${KEEP:-}" ] || return 0
-  cp "$root"/node/test/* .
+  cp "$root"/testkit/node/test/* .
   node --test cluster.test.mjs
   # shellcheck disable=SC2046 # a list of packages
-  npm install --no-audit --no-fund $(node -p "Object.entries(require('$root/node/package.json').devDependencies)
+  npm install --no-audit --no-fund $(node -p "Object.entries(require('$root/testkit/node/package.json').devDependencies)
     .map((entry) => entry.join('@')).join(' ')")
   node_modules/.bin/tsc --noEmit --strict --checkJs --module node16 --target es2022 --types node cluster.test.mjs ./*.cts
 }

@@ -1,4 +1,4 @@
-// The types of the admin API. test/reference generates this file from the Go types: change those, and run make docs.
+// The types of the admin API. test/suites/reference generates this file from the Go types: change those, and run make docs.
 
 export type ACLMode = "off" | "audit" | "on" | "unknown";
 export type AdminSecurity = "open" | "users";

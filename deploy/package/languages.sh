@@ -31,7 +31,7 @@ package_python() {
 
 package_go() {
   mkdir "$work/chroniktest"
-  cp LICENSE go/chroniktest/{go.mod,*.go} "$work/chroniktest"
+  cp LICENSE testkit/go/chroniktest/{go.mod,*.go} "$work/chroniktest"
   rm "$work"/chroniktest/*_test.go
   use_address "$work/chroniktest"
   pack chroniktest "chronik-$version-go.tar.gz"
@@ -40,8 +40,8 @@ package_go() {
 package_java() {
   local classes=$work/java/target/classes name=$dist/chronik-junit-$version file
   mkdir -p "$work/java/src"
-  cp java/pom.xml "$work/java"
-  cp -R java/src/main "$work/java/src"
+  cp testkit/java/pom.xml "$work/java"
+  cp -R testkit/java/src/main "$work/java/src"
   use_address "$work/java"
   edit "$work/java/pom.xml" -e 1d -e "s#<version>0\.0\.0<#<version>$version<#" \
     -e "s#</description>#&${homepage:+<url>$homepage</url>}#"
@@ -62,7 +62,7 @@ package_java() {
 
 package_node() {
   mkdir "$work/node" "$work/package"
-  cp -R node/{package.json,package-lock.json,tsconfig.json,src} "$work/node"
+  cp -R testkit/node/{package.json,package-lock.json,tsconfig.json,src} "$work/node"
   (cd "$work/node" && npm ci --silent --include=dev --ignore-scripts --no-audit --no-fund && node_modules/.bin/tsc)
   cp -R LICENSE "$work"/node/{package.json,lib} "$work/package"
   (cd "$work/package" && npm pkg delete devDependencies && npm pkg set "version=$version" ${homepage:+"homepage=$homepage"})

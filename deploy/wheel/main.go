@@ -1,4 +1,4 @@
-// Command wheel writes a Python wheel with the program and the package in python/chronik, without Python's tools:
+// Command wheel writes a Python wheel with the program and the package in testkit/python/chronik, without Python's tools:
 //
 //	go run ./deploy/wheel -binary chronik -version 0.8.0 -out dist
 //
@@ -115,17 +115,17 @@ func build(checkout fs.FS, program []byte, version, homepage string) (string, []
 
 // sources returns the files of the Python package.
 func sources(checkout fs.FS) ([]file, error) {
-	paths, err := fs.Glob(checkout, "python/chronik/*.py")
+	paths, err := fs.Glob(checkout, "testkit/python/chronik/*.py")
 	if err != nil {
 		return nil, err
 	}
 	var files []file
-	for _, path := range append(paths, "python/chronik/py.typed") {
+	for _, path := range append(paths, "testkit/python/chronik/py.typed") {
 		content, err := fs.ReadFile(checkout, path)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, file{strings.TrimPrefix(path, "python/"), 0o644, content})
+		files = append(files, file{strings.TrimPrefix(path, "testkit/python/"), 0o644, content})
 	}
 	return files, nil
 }

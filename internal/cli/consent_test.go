@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // answering runs a command at a terminal on which an answer was typed. It compares the exit code and the output.

@@ -14,7 +14,7 @@ import (
 	"chronik/internal/base/nodelog"
 	"chronik/internal/base/testkit"
 	"chronik/internal/server/broker"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // TestDebug changes log levels and the speed of recovery, and packs a bundle. Only node 1 reaches node 2, whose admin

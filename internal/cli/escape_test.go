@@ -13,7 +13,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 // oddName has an escape sequence, a C1 control, a bidi override, a tab and a line break.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// examples has at least one line for each command. exampleOrder in test/cli names the commands whose examples a test
+// examples has at least one line for each command. exampleOrder in test/suites/cli names the commands whose examples a test
 // runs on the cluster of 'chronik dev'.
 const examples = `chronik dev --nodes 3
 chronik dev --base-port 0 --json

@@ -32,7 +32,7 @@ func exampleArgs(line string) []string {
 }
 
 // TestExamples checks that every command has a description, and examples with its current name and with valid flags
-// and arguments. test/cli runs them.
+// and arguments. test/suites/cli runs them.
 func TestExamples(t *testing.T) {
 	walk(newRoot(), func(c *cobra.Command) {
 		if !c.Hidden && (c.Short == "" || strings.TrimSpace(c.Example) == "") {

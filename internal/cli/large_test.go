@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // notedRequests notes the paths of HTTP requests.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // wantAnswer runs a command line, and checks its exit code and a part of its output.

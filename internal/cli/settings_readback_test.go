@@ -19,7 +19,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/test/harness/settingstest"
+	"chronik/test/lib/harness/settingstest"
 )
 
 // configured is a topic, a group, a node or the cluster, with the settings that it shall have.

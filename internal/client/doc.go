@@ -1,5 +1,5 @@
 // Package client uses a cluster over the Kafka protocol and the admin API, as any other client does. The commands and
-// the web console share it, so they behave in the same way. It imports no part of a node, which test/repo checks.
+// the web console share it, so they behave in the same way. It imports no part of a node, which test/suites/repo checks.
 //
 //	adminapi   the operations of the admin API, their answers, and their client
 //	operate    the actions of an operator on topics, groups, transactions, users, ACLs and quotas

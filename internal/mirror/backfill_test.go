@@ -14,9 +14,9 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 // noBackfills refuses the requests of backfills.

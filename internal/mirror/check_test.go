@@ -13,7 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 func (s *site) check(params ...string) (check api.MirrorCheck) {

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 func TestForwardedWritesGetTheOffsetsOfTheSource(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 // The consumer group of these tests is "billing".

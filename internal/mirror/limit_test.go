@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 func TestMirrorNamesWhatExceedsTheLimit(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 const keepSource = "promote/keep-source"

@@ -14,9 +14,9 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 // replaceEnd lets the source lose the offsets from 1 on, and gives it more records than before.

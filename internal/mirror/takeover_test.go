@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 // takeover is a cluster whose copy of the topic "orders" is caught up. Each partition begins with the records a and b.

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 // verified returns the comparison of the only partition of a topic.

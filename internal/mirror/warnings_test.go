@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 // member returns a consumer that has joined its consumer group here, and has got records.

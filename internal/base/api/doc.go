@@ -3,6 +3,6 @@
 //
 // The JSON names are released: a field keeps its name and its meaning.
 //
-// Users read the comments of types and fields: test/reference puts them into docs/reference/openapi.yaml and into the
+// Users read the comments of types and fields: test/suites/reference puts them into docs/reference/openapi.yaml and into the
 // types of the console. It replaces the Go name of a field by its JSON name.
 package api

@@ -1,7 +1,7 @@
 package hint
 
 // This file has all advice to give up the files of a node. An operator follows a hint literally, so the advice depends
-// on what is known about another copy. TestNoHintDestroysData in test/repo refuses such advice elsewhere.
+// on what is known about another copy. TestNoHintDestroysData in test/suites/repo refuses such advice elsewhere.
 
 const rebuildSection = "docs/operate/runbooks.md#a-node-cannot-open-its-data"
 

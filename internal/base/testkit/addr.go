@@ -9,7 +9,7 @@ import (
 
 // Each process has a block of ports, because tests of several packages run at the same time. The process listens on the
 // first port of its block until it ends, so that no other process takes the block. All blocks are below the ports of
-// test/harness, and below the range from which the system takes the ports of outgoing connections. So the port of a
+// test/lib/harness, and below the range from which the system takes the ports of outgoing connections. So the port of a
 // stopped node stays free until the node starts again.
 const (
 	firstPort = 3_000

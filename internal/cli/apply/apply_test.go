@@ -28,9 +28,9 @@ import (
 	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/clientconfig"
-	"chronik/test/harness"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // site is a cluster in this process, as one user sees it.

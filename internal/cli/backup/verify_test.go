@@ -18,8 +18,8 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/checkpoint"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // site is a node with a backup of the topic orders. It makes no points in time by itself.

@@ -19,10 +19,10 @@ import (
 
 // languages has the sources of the packages for tests, and the form of a parameter NAME in them.
 var languages = map[string]struct{ files, parameter string }{
-	"Python": {"python/chronik/_cluster.py", `\bNAME=`},
-	"Go":     {"go/chroniktest/cluster.go go/chroniktest/faults.go", `"NAME":`},
-	"Java":   {"java/src/main/java/chronik/junit/Chronik.java java/src/main/java/chronik/junit/Target.java", `"NAME",`},
-	"Node":   {"node/src/index.ts", `[{,] "?NAME\b`},
+	"Python": {"testkit/python/chronik/_cluster.py", `\bNAME=`},
+	"Go":     {"testkit/go/chroniktest/cluster.go testkit/go/chroniktest/faults.go", `"NAME":`},
+	"Java":   {"testkit/java/src/main/java/chronik/junit/Chronik.java testkit/java/src/main/java/chronik/junit/Target.java", `"NAME",`},
+	"Node":   {"testkit/node/src/index.ts", `[{,] "?NAME\b`},
 }
 
 var comment = regexp.MustCompile(`(?s:""".*?"""|/\*.*?\*/)|(?m:^\s*//.*)`)

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness"
+	"chronik/test/lib/harness"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -3,7 +3,7 @@
 //
 // The types of the answers are declared here, too, so that a client needs neither a Kafka client nor a part of the
 // node. Packages operate and records fill them in. Only a type that a lower area fills in lies below, in package api or
-// schema. test/repo has the list of the packages that this one may import.
+// schema. test/suites/repo has the list of the packages that this one may import.
 //
 // An operation is the struct of its request. Its first field is an [Op] with the type of the answer and these tags:
 //

@@ -1,6 +1,6 @@
 package adminapi
 
-// Declared has an empty request of each operation. The tests in test/reference fail if one is missing here, and those
+// Declared has an empty request of each operation. The tests in test/suites/reference fail if one is missing here, and those
 // of package broker if a node has no handler for one.
 var Declared = []AnyRequest{
 	CheckAlive{},

@@ -21,8 +21,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // site is a cluster in virtual time.

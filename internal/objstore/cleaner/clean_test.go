@@ -18,7 +18,7 @@ import (
 	"chronik/internal/objstore/cleaner"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
-	"chronik/test/fakeleader"
+	"chronik/test/lib/fakeleader"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

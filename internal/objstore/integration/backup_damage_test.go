@@ -19,8 +19,8 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // group returns the Raft group of orders-0.

@@ -19,8 +19,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // deleteAt asks a node to delete the topic.

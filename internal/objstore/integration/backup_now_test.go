@@ -8,8 +8,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // The node that is asked loses its leadership during the request.

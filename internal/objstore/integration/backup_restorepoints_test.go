@@ -20,9 +20,9 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
-	"chronik/test/harness"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // backupSite is a cluster in virtual time with the topic orders.

@@ -19,9 +19,9 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/server/broker"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 // transaction writes a record to partition 0 in a transaction, and leaves it open.

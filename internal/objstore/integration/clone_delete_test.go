@@ -19,8 +19,8 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 // answers sends a request below /v1/topics whose answer must have these texts, and returns the answer.

@@ -18,7 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 func (s *shop) tryRestore(topic, query string) (got api.Cloned, err error) {

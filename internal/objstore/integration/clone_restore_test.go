@@ -25,7 +25,7 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/security/acl"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/testnode"
 )
 
 // TestRestoreAtARestorePoint has rules P5 and K6, and the refusals of times and names.

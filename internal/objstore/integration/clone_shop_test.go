@@ -18,8 +18,8 @@ import (
 	"chronik/internal/base/param"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // waitTimeout is the limit for everything that must happen.

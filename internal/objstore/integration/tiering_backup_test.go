@@ -20,8 +20,8 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/server/health"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no restore point comes and no

@@ -20,8 +20,8 @@ import (
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/server/health"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // tieringSite is a cluster of three nodes with the tiered topic "t". Each record of its only partition fills a segment.

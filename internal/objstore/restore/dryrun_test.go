@@ -14,7 +14,7 @@ import (
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/restore"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // verdict returns the parts of a result that a dry run must share with the real run.

@@ -16,9 +16,9 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/restore"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 const day = 24 * time.Hour

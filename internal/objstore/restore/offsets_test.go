@@ -14,7 +14,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // These tests hold rule P12: no offset is ahead of its output.

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/objstore/restore"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/salvage"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // fill makes a tiered topic with remote segments, and returns its records.

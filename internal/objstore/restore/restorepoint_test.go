@@ -18,9 +18,9 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
+	"chronik/test/lib/harness/testnode"
 )
 
 // Topics, records, settings and groups are those of the restore point (rule P3). Access is the newest (rule P4).

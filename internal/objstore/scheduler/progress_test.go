@@ -16,7 +16,7 @@ import (
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
-	"chronik/test/fakeleader"
+	"chronik/test/lib/fakeleader"
 )
 
 // failing returns a fault that hits the calls of one kind whose names contain a text.

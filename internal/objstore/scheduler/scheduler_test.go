@@ -20,7 +20,7 @@ import (
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
-	"chronik/test/fakeleader"
+	"chronik/test/lib/fakeleader"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -7,7 +7,7 @@ import (
 
 	"chronik/internal/schema"
 	"chronik/internal/schema/walk"
-	"chronik/test/harness/schematest"
+	"chronik/test/lib/harness/schematest"
 )
 
 // compareCheck wants the same verdict from Check and Decode, apart from their limits.

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 	"chronik/internal/schema/walk"
-	"chronik/test/harness/schematest"
+	"chronik/test/lib/harness/schematest"
 )
 
 // eachSchemaCase is schematest.EachCase with the parsed schema. A case without a schema has that of the case before.

@@ -9,7 +9,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 	"chronik/internal/schema/walk"
-	"chronik/test/harness/schematest"
+	"chronik/test/lib/harness/schematest"
 )
 
 func parserOf(format schema.Format) schematest.Parser {

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 	"chronik/internal/schema/walk"
-	"chronik/test/harness/schematest"
+	"chronik/test/lib/harness/schematest"
 )
 
 var tested = schematest.Parser{Format: schema.JSON, Parse: Parse}

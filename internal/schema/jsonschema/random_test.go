@@ -12,7 +12,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
-	"chronik/test/harness/schematest"
+	"chronik/test/lib/harness/schematest"
 )
 
 var randomPairs = flag.Int("json-pairs", 1000, "the number of pairs in TestJSONRandomChanges")

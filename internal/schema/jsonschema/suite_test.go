@@ -12,7 +12,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 	"chronik/internal/schema/jsontree"
-	"chronik/test/harness/schematest"
+	"chronik/test/lib/harness/schematest"
 )
 
 // TestOfficialSuite runs the required cases of github.com/json-schema-org/JSON-Schema-Test-Suite for each draft.

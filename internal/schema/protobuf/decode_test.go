@@ -16,7 +16,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 	"chronik/internal/schema/walk"
-	"chronik/test/harness/schematest"
+	"chronik/test/lib/harness/schematest"
 )
 
 const valuesSchema = `import "google/protobuf/any.proto"; import "google/protobuf/timestamp.proto";

@@ -11,8 +11,8 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 // incompleteReplicas is a Storage whose topics have these replicas.

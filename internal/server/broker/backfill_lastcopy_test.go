@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // awaitAdvice waits until the advice for the job backfill has all parts, and returns its problem.

@@ -14,7 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/storage/segment"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // stopBackfillAt lets node 3 backfill all but its oldest n segments, and returns these.

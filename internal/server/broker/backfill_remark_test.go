@@ -9,7 +9,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // Rule V2: the raftlog has its own disk, and the data disk goes back to a copy from the backfill in the same run. The

@@ -32,7 +32,7 @@ import (
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 	"chronik/internal/storage/partition"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // topicKind describes topic t of a backfillSite.

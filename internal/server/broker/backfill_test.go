@@ -19,7 +19,7 @@ import (
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/checkpoint"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // A wiped node votes without its old segments, so writes survive the stop of another node.

@@ -24,7 +24,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/raft/raftlog"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // logFile is the size of the raftlog's files. Small ones save time, because a memory disk grows byte by byte. The disk

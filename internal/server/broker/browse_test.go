@@ -24,7 +24,7 @@ import (
 	"chronik/internal/client/records"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // ask sends an HTTP request to a node and decodes the answer.

@@ -17,7 +17,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/vfs"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // startNode is testnode.Start, which this package cannot import.

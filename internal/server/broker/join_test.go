@@ -32,7 +32,7 @@ import (
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // TestJoinsThroughAnotherMember starts a node whose first connection is to a member that was cut off from the rest of

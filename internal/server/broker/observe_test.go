@@ -24,7 +24,7 @@ import (
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // TestOverview: the short form has the same verdict as /v1/health, also while a node is away, and the leaders and sizes

@@ -30,7 +30,7 @@ import (
 	"chronik/internal/security/certs/certstest"
 	"chronik/internal/security/sasl"
 	"chronik/internal/storage/record"
-	"chronik/test/harness/kafkamodel"
+	"chronik/test/lib/harness/kafkamodel"
 )
 
 // usualErrors has the APIs that cannot succeed on one node, with the answer of a request that has done its work.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // TestReadyBesidePartitionsWithoutMajority: Kubernetes leads clients only to nodes that are ready. So a topic with two

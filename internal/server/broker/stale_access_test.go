@@ -19,7 +19,7 @@ import (
 	"chronik/internal/security/sasl"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/auth"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // lagScene is a cluster of four nodes with a superuser. Its clients have neither a login nor an ACL. Node 4 does not

@@ -23,7 +23,7 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/server/drill"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/testnode"
 )
 
 // TestWhatWouldBeLost: the cluster goes on after the backup in many ways, and none of them fails the drill.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/testnode"
 )
 
 // Rule P12: the store has a group's offset, but not the record that was written before it.

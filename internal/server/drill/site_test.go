@@ -30,8 +30,8 @@ import (
 	"chronik/internal/objstore/stores"
 	"chronik/internal/server/drill"
 	"chronik/internal/storage/partition"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 func TestMain(m *testing.M) {

@@ -24,8 +24,8 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // queue is a cluster whose share group workers reads the two partitions of jobs. Its dead letters go to dlq.jobs.

@@ -26,7 +26,7 @@ import (
 	"chronik/internal/security/acl"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/redrive"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/testnode"
 )
 
 // createNotes redrives one letter, so that watchedStore can find the shard of the notes.

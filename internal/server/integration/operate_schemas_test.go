@@ -16,8 +16,8 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 const schemas = "_schemas"

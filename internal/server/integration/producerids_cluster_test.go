@@ -18,8 +18,8 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // producerSite is a cluster of three nodes with the partition orders-0.

@@ -21,8 +21,8 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 const repairRecords = 30

@@ -18,8 +18,8 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/share/sharestate"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 // These tests run whole nodes in virtual time. The tests of ShareFetch in package kafka add the cases that need a fake

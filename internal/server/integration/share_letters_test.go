@@ -26,8 +26,8 @@ import (
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/record"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 const (

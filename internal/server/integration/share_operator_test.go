@@ -16,7 +16,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/testnode"
 )
 
 // The nodes name a dead node to clients for some seconds. Each command has a new client, which may choose that node.

@@ -12,7 +12,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/share/sharestate"
-	"chronik/test/harness/inproc"
+	"chronik/test/lib/harness/inproc"
 )
 
 // roundRobinWorker fetches as librdkafka does: from the leader of one partition after the other, each for up to 500 ms.

@@ -17,8 +17,8 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 	"chronik/internal/storage/record"
-	"chronik/test/harness/inproc"
-	"chronik/test/harness/testnode"
+	"chronik/test/lib/harness/inproc"
+	"chronik/test/lib/harness/testnode"
 )
 
 const (

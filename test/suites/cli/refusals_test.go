@@ -1,0 +1,66 @@
+//go:build long
+
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chronik/test/lib/harness"
+)
+
+// TestRefusals checks that a command which the cluster refuses names the cause and the remedy: not a node that does not
+// run, and not more permissions than are missing.
+func TestRefusals(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Secure: true, Nodes: 1})
+	admin := []string{"--client", c.ClientFile()}
+	as := func(file, in string, args ...string) result {
+		return runCLI(t, c, strings.NewReader(in), append(args, "--client", file)...)
+	}
+	save := func(name, text string) string {
+		path := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	must(t, c, "", append(admin, "topic", "create", "orders")...)
+	bob := must(t, c, "", append(admin, "user", "create", "bob", "--print", "java")...)
+	must(t, c, "", append(admin, "acl", "add", "--user", "bob", "--consume", "orders")...)
+	file := save("bob.properties", bob)
+	for _, r := range []struct {
+		file, command, want, hint string
+	}{
+		{file, "produce orders", "may not write to topic orders", "'chronik acl create --user bob --produce orders'"},
+		{
+			file, "consume orders --group g --max 1", "GROUP_AUTHORIZATION_FAILED",
+			"'chronik acl create --user bob --consume orders --group g'",
+		},
+		{
+			file, "status", "lacks the permission to see the state of the cluster",
+			"'chronik acl create --user bob --cluster --operation Describe --operation DescribeConfigs'",
+		},
+		{
+			save("password.properties", strings.Replace(bob, `password="`, `password="x`, 1)), "status",
+			`authentication failed for the user "bob"`, "is the password in",
+		},
+		{
+			save("tls.properties", strings.Replace(bob, "SASL_SSL", "SASL_PLAINTEXT", 1)), "health",
+			"closes the connection without a response", "does it require TLS?",
+		},
+	} {
+		got := as(r.file, "x\n", strings.Fields(r.command)...)
+		text, advice, _ := strings.Cut(got.errs, "chronik: hint: ")
+		if got.code != 1 || !strings.Contains(text, r.want) || !strings.Contains(advice, r.hint) {
+			t.Errorf("%s: exit code %d: %s", r.command, got.code, got.errs)
+		}
+	}
+	must(t, c, "", append(admin, "acl", "add", "--user", "bob", "--cluster", "--operation", "Describe", "--operation",
+		"DescribeConfigs")...)
+	if got := as(file, "", "status"); got.code != 0 {
+		t.Errorf("with the permissions that the hint names: %s", got.errs)
+	}
+}

@@ -1,0 +1,167 @@
+//go:build long
+
+package cli
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/lib/harness"
+)
+
+// terminal runs scripts in one directory, against one cluster.
+type terminal struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func newTerminal(t *testing.T, c *harness.Cluster, env ...string) *terminal {
+	t.Helper()
+	dir := t.TempDir()
+	testkit.NoErr(t, os.Symlink(c.Exe, filepath.Join(dir, "chronik")))
+	return &terminal{t, dir, append(env, "PATH="+dir+":"+os.Getenv("PATH"), "CHRONIK_BOOTSTRAP="+c.Node(1).Kafka)}
+}
+
+// run runs a script until a command fails. It checks the exit code, and that the output has all wanted texts.
+func (term *terminal) run(script string, code int, want ...string) {
+	term.t.Helper()
+	cmd := exec.CommandContext(term.t.Context(), "sh", "-ec", script)
+	cmd.Dir, cmd.Env = term.dir, append(os.Environ(), term.env...)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != code {
+		term.t.Fatalf("%s\n%v, want exit code %d\n%s", script, err, code, out)
+	}
+	for _, text := range want {
+		if !strings.Contains(string(out), text) {
+			term.t.Errorf("%s\nwant %q in\n%s", script, text, out)
+		}
+	}
+}
+
+// pageStep is a block of commands in the manual, with the output that the page shows for it.
+type pageStep struct{ script, output string }
+
+// pageSteps returns the sh blocks of a page, also those in lists. The first text block after one is its
+// output.
+func pageSteps(page string) (steps []pageStep) {
+	block := regexp.MustCompile("(?ms)^( *)```(sh|text)\n(.*?)^ *```$")
+	for _, m := range block.FindAllStringSubmatch(page, -1) {
+		body := strings.ReplaceAll("\n"+m[3], "\n"+m[1], "\n")[1:]
+		if m[2] == "sh" {
+			steps = append(steps, pageStep{script: body})
+		} else if n := len(steps); n > 0 && steps[n-1].output == "" {
+			steps[n-1].output = body
+		}
+	}
+	return steps
+}
+
+// followSteps runs the steps, and compares their outputs, in which … stands for any text. A step must fail if its
+// output has an error.
+func (term *terminal) followSteps(steps []pageStep) {
+	term.t.Helper()
+	for _, step := range steps {
+		code := 0
+		if strings.Contains(step.output, "chronik: error:") {
+			code = 1
+		}
+		if strings.Contains(step.script, "--csv") {
+			step.output = strings.ReplaceAll(step.output, "\n", "\r\n")
+		}
+		term.run(step.script, code, strings.Split(step.output, "…")...)
+	}
+}
+
+// TestSchemas runs the commands of docs/develop/schemas.md. Then it moves the schemas to a cluster with authentication
+// and ACLs.
+func TestSchemas(t *testing.T) {
+	t.Parallel()
+	first := harness.Start(t, harness.Options{Nodes: 1})
+	old := "http://" + first.Node(1).Registry
+	term := newTerminal(t, first, "CHRONIK_REGISTRY="+old)
+	page := string(testkit.Must(os.ReadFile(filepath.Join("..", "..", "..", "docs", "develop", "schemas.md"))))
+	versionOne, evolution, found := strings.Cut(page, "\n## Schema evolution\n")
+	if !found {
+		t.Fatal("the page lacks the section on schema evolution")
+	}
+	term.followSteps(pageSteps(versionOne))
+	checkEncoding(term)
+	term.run("chronik schema describe shipments-value", 0, `"name": "Shipment"`)
+	term.run("chronik schema check shipments-value shipment.avsc", 0, "is compatible with shipments-value")
+	term.run("chronik schema register shipments-value shipment.avsc", 0,
+		"the schema exists as shipments-value version 1")
+	term.followSteps(pageSteps(evolution))
+	const edit = `sed 's/"id":42/&,"note":"a"/' shipment.json |
+		chronik produce shipments --input json --encode value --dry-run`
+	term.run(edit, 1, "keeps the schema of its original", "--value-version latest")
+	term.run(edit+" --value-version latest", 0, "checked 1 record")
+	term.run(edit+" --value-version newest", 2, "want a number from 1, or latest")
+	term.run(`echo 'syntax = "proto3"; message Money { int64 cents = 1; }' >money.proto
+		chronik schema register money money.proto
+		echo 'syntax = "proto3"; import "m.proto"; message Bill { Money sum = 1; }' |
+			chronik schema register :.eu:bills-value - --format protobuf --reference m.proto=:.:money
+		chronik schema delete shipments-value --version 1
+		echo '{"type":"object"}' | chronik schema register gone - --format json
+		chronik schema delete gone --permanent`, 0, "registered gone version 1 with the id 4")
+
+	searchExamples(t, term, first.Node(1).Admin)
+
+	second := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
+	term = newTerminal(t, second, "CHRONIK_REGISTRY=https://"+second.Node(1).Registry, "OLD="+old,
+		"CHRONIK_CLIENT="+second.ClientFile())
+	term.run("chronik schema verify --against $OLD", 1, "shipments-value version 2 is missing at https://")
+	term.run("chronik user create reader --print java >reader.properties\n"+
+		"chronik schema import --from $OLD --dry-run --client reader.properties", 1, "AlterConfigs")
+	term.run("chronik schema import --from $OLD --dry-run", 0,
+		"would copy 4 versions, 1 soft deletion and 2 compatibility levels")
+	term.run("chronik schema import --from $OLD", 0, "copied 4 versions, 1 soft deletion and 2 compatibility levels")
+	term.run("chronik schema import --from $OLD", 0, "4 versions here already")
+	term.run("chronik schema import --from $OLD --json", 0, `"changed": false`)
+	term.run("chronik schema verify --against $OLD", 0, "0 findings", "0 differences")
+	const register = `echo '"long"' | chronik schema register counts-value - --format avro`
+	term.run("chronik schema takeover --undo\n"+register, 1, "producers write the topic", "takeover")
+	term.run("chronik schema takeover\nchronik user create billing --print java >billing.properties", 0)
+	term.run(register+" --client billing.properties", 1, "acl create --user billing --topic counts --operation Write")
+	term.run("chronik acl create --user billing --topic counts --operation Write\n"+register+
+		" --client billing.properties", 0, "with the id 5") // the old registry has used the id 4
+	const dryRun = "echo 1 | chronik produce counts --dry-run --encode value --client "
+	term.run(dryRun+"billing.properties\nchronik topic create counts\n"+dryRun+"billing.properties", 0, "checked 1")
+	term.run("echo 1 | chronik produce counts --dry-run --client reader.properties", 1, "--produce counts")
+	term.run("chronik acl create --user reader --topic counts --operation Read\n"+dryRun+"reader.properties", 1,
+		"the user may not write to topic counts")
+}
+
+// checkEncoding sends JSON to the topic shipments, which has the schema and the three records of the manual.
+func checkEncoding(term *terminal) {
+	term.t.Helper()
+	const (
+		produce = "chronik produce shipments --encode value"
+		misfit  = `line 2: the value does not fit shipments-value version 1: ` +
+			`id: want a whole number of 32 bits, found "x"`
+	)
+	term.run(`printf '{"id":5}\n{"id":"x"}\n{"id":6}\n' >bad.json; `+produce+" --file bad.json", 1,
+		"nothing was sent: "+misfit)
+	term.run(produce+" <bad.json", 1, "nothing was sent: "+misfit)
+	term.run("cat bad.json | "+produce, 1, misfit, "records that were sent before the error: 1")
+	term.run(`echo '{"id":9}' | `+produce+" --dry-run", 0, "checked 1 record, and sent nothing")
+	// An editor of Windows has saved this file.
+	term.run(`printf '\357\273\277{\r\n  "id": 7\r\n}\r\n\r\n{"id":8}' >good.json; `+produce+" --file good.json", 0,
+		"records=2")
+	term.run("chronik consume shipments --from-beginning --exit-at-end --decode | tr -d '\\n'; echo .", 0,
+		`{"id":42}{"id":1}{"id":43}{"id":5}{"id":7}{"id":8}.`)
+	term.run("echo 1 | chronik produce shimpents --encode value", 1, "the registry has no subject shimpents-value")
+	term.run(`printf '{"id":1};{"id":2}\n\n{"id":3};-\n' >keys.txt
+		chronik produce copy --file keys.txt --key-separator ';' --null-marker - --encode key,value \
+			--key-subject shipments-value --value-schema-id 1
+		chronik consume copy --from-beginning --exit-at-end --decode --json`, 0,
+		`"key_decoded":{"id":1},"value_schema_id":1,"value_decoded":{"id":2}`,
+		`"tombstone":true,"key_schema_id":1,"key_decoded":{"id":3}`)
+	term.run("chronik schema describe shipments-value --fields", 0, "id     int   yes")
+	term.run("chronik produce shipments --value-version 1", 2, "need --encode value")
+}

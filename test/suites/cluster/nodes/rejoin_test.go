@@ -1,0 +1,417 @@
+//go:build long
+
+package nodes
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/api"
+	"chronik/test/lib/harness"
+)
+
+const group = "orders-0"
+
+// produce sends n records of size bytes, one per request, and waits for each.
+func produce(t *testing.T, cl *kgo.Client, n, size int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+	defer cancel()
+	for i := range n {
+		v := make([]byte, size)
+		_, _ = rand.Read(v)
+		if err := cl.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: v}).FirstErr(); err != nil {
+			t.Fatalf("record %d: %v", i, err)
+		}
+	}
+}
+
+type story struct {
+	size  int
+	disk  string // intact, older or empty
+	away  int    // records while node 3 is away
+	first int    // records before
+}
+
+// run follows the steps of docs/internals/architecture.md, "A node returns", and returns node 3's replica at the end.
+func (s story) run(t *testing.T) (*harness.Cluster, api.Replica) {
+	t.Helper()
+	c := harness.Start(t, harness.Options{Threshold: 100})
+	c.CreateTopic("orders", 1, "max.message.bytes=2097152")
+	cl := c.Client(kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(2<<20))
+	older := c.Dir + "/older"
+	produce(t, cl, s.first/3, s.size)
+	if s.disk == "older" {
+		// The copy is taken from a stopped node, as an operator's backup is.
+		c.Stop(3)
+		harness.CopyDir(t, c.Node(3).Dir, older)
+		c.Restart(3)
+	}
+	produce(t, cl, s.first-s.first/3, s.size)
+	c.Eventually(10*time.Second, "node 3 has all", func() error {
+		r, err := c.Replica(3, group)
+		if err == nil && r.HighWatermark != int64(s.first) {
+			err = fmt.Errorf("node 3 is at %d", r.HighWatermark)
+		}
+		return err
+	})
+	before, err := c.Replica(3, group)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Kill(3)
+	produce(t, cl, s.away, s.size)
+	c.Eventually(10*time.Second, "the leader trims past node 3", func() error {
+		_, l, err := c.Leader(group)
+		if err == nil && l.FirstIndex <= before.LastIndex+1 {
+			err = fmt.Errorf("leader's first index %d, node 3's last %d", l.FirstIndex, before.LastIndex)
+		}
+		return err
+	})
+	switch s.disk {
+	case "older":
+		c.Wipe(3)
+		harness.CopyDir(t, older, c.Node(3).Dir)
+	case "empty":
+		c.Wipe(3)
+	}
+	c.Restart(3)
+	limit := 5 * time.Second
+	if s.size > 1000 {
+		limit = 15 * time.Second // the test counts bytes, and a shared disk may be slow
+	}
+	took := c.Eventually(limit, "node 3 equals the others", func() error {
+		return c.DigestsEqual("orders", 0, int64(s.first+s.away))
+	})
+	t.Logf("%s disk, %d byte records: equal after %v", s.disk, s.size, took)
+	// The records are readable a moment before the install ends.
+	var after api.Replica
+	c.Eventually(limit, "node 3 runs", func() error {
+		after, err = c.Replica(3, group)
+		if err == nil && after.State != "running" {
+			err = fmt.Errorf("its state is %s", after.State)
+		}
+		return err
+	})
+	t.Logf("installed=%d received=%d reused=%d replayed=%d", after.SnapshotsInstalled, after.SnapshotBytesReceived,
+		after.SnapshotBytesReused, after.EntriesReplayed)
+	s.check(t, c, before, after)
+	return c, after
+}
+
+func (s story) check(t *testing.T, c *harness.Cluster, before, after api.Replica) {
+	t.Helper()
+	if after.SnapshotsInstalled < 1 {
+		t.Errorf("snapshots_installed = %d, want at least 1", after.SnapshotsInstalled)
+	}
+	if after.EntriesReplayed > 110 {
+		t.Errorf("entries_replayed = %d, want at most 110", after.EntriesReplayed)
+	}
+	if s.disk == "intact" {
+		if after.SnapshotBytesReused == 0 {
+			t.Error("snapshot_bytes_reused = 0 with an intact disk")
+		}
+		if after.ReplicaID != before.ReplicaID {
+			t.Errorf("replica id changed from %d to %d", before.ReplicaID, after.ReplicaID)
+		}
+	} else if after.ReplicaID == before.ReplicaID {
+		t.Errorf("replica id %d was used again on another disk", after.ReplicaID)
+	}
+	log := c.NodeLog(3)
+	for _, want := range []string{
+		"Received snapshot for orders-0", "Installing snapshot for orders-0",
+		"Successfully installed snapshot for orders-0",
+	} {
+		if !strings.Contains(log, want) {
+			t.Errorf("node 3's log lacks %q", want)
+		}
+	}
+}
+
+func TestRejoinIntactDisk(t *testing.T) {
+	t.Parallel()
+	story{size: 100, disk: "intact", first: 150, away: 100}.run(t)
+}
+
+func TestRejoinOlderDisk(t *testing.T) {
+	t.Parallel()
+	story{size: 100, disk: "older", first: 150, away: 100}.run(t)
+}
+
+func TestRejoinEmptyDisk(t *testing.T) {
+	t.Parallel()
+	story{size: 100, disk: "empty", first: 150, away: 100}.run(t)
+}
+
+// TestRejoinReceivesOnlyMissingBytes allows at most 1 MiB more than the missing bytes.
+func TestRejoinReceivesOnlyMissingBytes(t *testing.T) {
+	t.Parallel()
+	s := story{size: 256 << 10, disk: "intact", first: 150, away: 100}
+	c, after := s.run(t)
+	missing := uint64(s.away) * uint64(s.size+200) // a batch's header and a record's framing
+	if limit := missing + 1<<20; after.SnapshotBytesReceived > limit {
+		t.Errorf("received %d bytes, want at most %d", after.SnapshotBytesReceived, limit)
+	}
+	// The third node has caught up with the leader and gives nearly all of them. The leader may have changed since.
+	leader := 1
+	if regexp.MustCompile(`offered snapshot.*` + group).MatchString(c.NodeLog(2)) {
+		leader = 2
+	}
+	fromLeader := receivedFrom(t, c.Node(3).Admin, leader)
+	fromOther := receivedFrom(t, c.Node(3).Admin, 3-leader)
+	t.Logf("node 3 received %.0f bytes from leader %d, %.0f from the other", fromLeader, leader, fromOther)
+	if fromLeader*20 > fromOther {
+		t.Errorf("%.0f bytes came from the leader, %.0f from the other: want less than 5 %%", fromLeader, fromOther)
+	}
+}
+
+// receivedFrom reads how many bytes of snapshots a node gave to the node at an admin address.
+func receivedFrom(t *testing.T, addr string, node int) float64 {
+	t.Helper()
+	resp, err := http.Get("http://" + addr + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	series := fmt.Sprintf(`chronik_snapshot_received_from_bytes_total{source="node %d"} `, node)
+	for line := range strings.Lines(string(b)) {
+		if text, ok := strings.CutPrefix(line, series); ok {
+			n, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return n
+		}
+	}
+	t.Fatalf("no %s", series)
+	return 0
+}
+
+// TestTransferInSight lets a wiped node receive a snapshot slowly. The transfer must be visible in /v1/transfers of
+// the receiver, of the leader that offered it and of the follower that sends the bytes, in the replicas, in the status
+// command and in the metrics. Afterwards it must be visible nowhere.
+func TestTransferInSight(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{
+		Threshold: 50, Set: []string{"snapshot.max_bytes_per_second=2MiB", "snapshot.backfill=false"},
+	})
+	c.CreateTopic("orders", 1)
+	cl := c.Client(kgo.ProducerLinger(0))
+	produce(t, cl, 60, 100_000)
+	c.Kill(3)
+	produce(t, cl, 60, 50_000)
+	leader, l, err := c.Leader(group)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dead := status(t, c)
+	r := rowOf(dead, 3)
+	if r.State != "unreachable" || r.Role != "follower" || r.Progress == nil {
+		t.Fatalf("node 3 is dead, and its replica %+v", r)
+	}
+	if r.LagBytes < 60*50_000 || min(r.LagEntries, r.MatchIndex) < 60 || r.MatchIndex+r.LagEntries != l.LastIndex {
+		t.Errorf("node 3 is dead, and its replica %+v, leader %+v", r.Progress, l)
+	}
+	c.Wipe(3)
+	c.Restart(3)
+	checkWatch := watch(t, c) // from the start, because the transfer takes only seconds
+	giver := 3 - leader
+	var in, out api.Transfer
+	c.Eventually(10*time.Second, "a transfer is well under way on all nodes", func() error {
+		var err1, err2, err3 error
+		in, err1 = transferOf(c, 3, "in")
+		out, err2 = transferOf(c, giver, "out")
+		_, err3 = transferOf(c, leader, "out")
+		if err := errors.Join(err1, err2, err3); err != nil {
+			return err
+		}
+		if in.BytesDone < in.BytesTotal/4 {
+			return fmt.Errorf("%+v", in)
+		}
+		return nil
+	})
+	for source, tr := range map[int]api.Transfer{leader: in, giver: out} {
+		if tr.RaftGroup != group || tr.Topic != "orders" || tr.Partition != 0 {
+			t.Errorf("the partition of %+v", tr)
+		}
+		if int(tr.Source) != source || tr.Target != 3 || tr.State != "transferring" || tr.Attempts != 1 {
+			t.Errorf("the way of %+v", tr)
+		}
+		if tr.Index < 100 || tr.Term == 0 || tr.BytesDone == 0 || tr.BytesTotal < 9_000_000 {
+			t.Errorf("the size of %+v", tr)
+		}
+		if tr.BytesPerSecond < 100_000 || tr.SecondsLeft <= 0 || tr.Seconds <= 0 {
+			t.Errorf("the speed of %+v", tr)
+		}
+	}
+	if n := fmt.Sprint("node ", giver); len(in.From) == 0 ||
+		!slices.ContainsFunc(in.From, func(f api.TransferSource) bool {
+			return f.Source == n && f.Bytes > in.BytesReceived/2
+		}) {
+		t.Errorf("the bytes come from %+v, not from %s", in.From, n)
+	}
+	live := status(t, c)
+	r = rowOf(live, 3)
+	if r.State != "receiving-snapshot" || r.Transfer == nil || r.Progress == nil {
+		t.Fatalf("%+v", r)
+	}
+	if r.LagEntries == 0 || r.LagBytes == 0 {
+		t.Errorf("%+v", r.Progress)
+	}
+	if len(live.Transfers) != 1 || live.Transfers[0].Target != 3 || live.Transfers[0].Direction != "in" {
+		t.Errorf("transfers: %+v", live.Transfers)
+	}
+	metrics := scrape(t, c, 3)
+	for _, want := range []string{
+		`chronik_snapshot_transfers{direction="in"} 1`,
+		fmt.Sprintf(`chronik_snapshot_transfer_attempts{direction="in",peer="%d"} 1`, leader),
+		`chronik_raftgroup_replica_info{partition="0",role="learner",state="receiving-snapshot",topic="orders"} 1`,
+	} {
+		if !strings.Contains(metrics, want+"\n") {
+			t.Errorf("no %s in node 3's metrics", want)
+		}
+	}
+	checkWatch()
+	c.Eventually(20*time.Second, "node 3 is whole", func() error { return voters(c, group, 120) })
+	c.Eventually(10*time.Second, "nothing is on its way any more", func() error {
+		v := status(t, c)
+		for _, r := range v.Replicas {
+			if r.State != "running" || r.Role == "learner" || r.Progress == nil {
+				return fmt.Errorf("%+v", r)
+			}
+			if r.LagEntries != 0 || r.LagBytes != 0 {
+				return fmt.Errorf("%+v", r.Progress)
+			}
+		}
+		if len(v.Transfers) > 0 {
+			return fmt.Errorf("%+v", v.Transfers)
+		}
+		return nil
+	})
+}
+
+// statusView holds the fields of chronik status --json that scripts read.
+type statusView struct {
+	Replicas  []api.Replica
+	Transfers []api.Transfer
+}
+
+func status(t *testing.T, c *harness.Cluster) (v statusView) {
+	t.Helper()
+	out, err := c.CLI("status", "--json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal([]byte(out), &v); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return v
+}
+
+// rowOf returns a node's replica of the partition.
+func rowOf(v statusView, node int32) api.Replica {
+	for _, r := range v.Replicas {
+		known := r.State == "unreachable" || r.LastIndex > 0 || r.Transfer != nil
+		if r.RaftGroup == group && r.Node == node && known {
+			return r
+		}
+	}
+	return api.Replica{}
+}
+
+func transferOf(c *harness.Cluster, id int, direction string) (api.Transfer, error) {
+	var all struct {
+		Transfers []api.Transfer `json:"transfers"`
+	}
+	if err := c.Get(id, "/v1/transfers", &all); err != nil {
+		return api.Transfer{}, err
+	}
+	for _, tr := range all.Transfers {
+		if tr.RaftGroup == group && tr.Direction == direction {
+			return tr, nil
+		}
+	}
+	return api.Transfer{}, fmt.Errorf("node %d: no transfer %s in %+v", id, direction, all.Transfers)
+}
+
+// watch starts status --watch. The function that it returns checks the output, and ends the command.
+func watch(t *testing.T, c *harness.Cluster) func() {
+	t.Helper()
+	file, err := os.CreateTemp(t.TempDir(), "watch")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = file.Close() })
+	cmd := exec.CommandContext(t.Context(), c.Exe, "status", "--watch", "-o", "wide", "--bootstrap",
+		strings.Join(c.Bootstrap(), ","))
+	var errs bytes.Buffer
+	cmd.Stdout, cmd.Stderr = file, &errs
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	return func() { endWatch(t, c, cmd, file.Name(), &errs) }
+}
+
+// endWatch checks that status has refreshed without control characters, and that Ctrl-C gives exit code 0.
+func endWatch(t *testing.T, c *harness.Cluster, cmd *exec.Cmd, file string, errs *bytes.Buffer) {
+	t.Helper()
+	var text []byte
+	c.Eventually(10*time.Second, "status refreshes and shows the transfer", func() (err error) {
+		if text, err = os.ReadFile(file); err != nil {
+			return err
+		}
+		if bytes.Count(text, []byte("cluster ")) < 2 || !bytes.Contains(text, []byte("transferring")) {
+			return fmt.Errorf("it has printed\n%s", text)
+		}
+		return nil
+	})
+	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Wait(); err != nil || errs.Len() > 0 {
+		t.Errorf("Ctrl-C of status --watch: %v, %s", err, errs.String())
+	}
+	if bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\n' }) {
+		t.Errorf("control characters in a file: %q", text)
+	}
+	for _, want := range []string{"MATCH", "LAG BYTES", "receiving-snapshot", "TRANSFER  FROM  TO"} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
+
+func scrape(t *testing.T, c *harness.Cluster, id int) string {
+	t.Helper()
+	resp, err := http.Get("http://" + c.Node(id).Admin + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s, %v", resp.Status, err)
+	}
+	return string(b)
+}

@@ -1,0 +1,332 @@
+//go:build long
+
+package objstore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/layout"
+	"chronik/test/lib/harness"
+)
+
+// manualCommands returns the commands of the pages about the object store and the runbooks. Those for transactions run
+// in test/suites/cluster/nodes, and those for drills in drill_test.go.
+func manualCommands(t *testing.T) (lines []string) {
+	t.Helper()
+	for _, name := range []string{
+		"operate/backups.md", "operate/object-stores.md", "operate/runbooks.md",
+		"reference/backups.md", "reference/node-recovery.md",
+	} {
+		page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, block := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)\n *```$").FindAllSubmatch(page, -1) {
+			for line := range strings.SplitSeq(string(block[1]), "\n") {
+				lines = append(lines, strings.TrimPrefix(strings.TrimSpace(line), "chronik "))
+			}
+		}
+	}
+	return slices.DeleteFunc(lines, func(line string) bool {
+		return strings.HasPrefix(line, "txn ") || strings.HasPrefix(line, "backup drill")
+	})
+}
+
+// isPointInTime reports whether a command belongs to the section "Point-in-time recovery", which has its own test.
+func isPointInTime(line string) bool {
+	return strings.Contains(line, " prices") || strings.HasPrefix(line, "dev run ") || strings.HasPrefix(line, "sleep ")
+}
+
+// awaitRestorePoint returns a complete restore point that is later than the call.
+func awaitRestorePoint(t *testing.T, c *harness.Cluster) (at time.Time) {
+	t.Helper()
+	after := time.Now()
+	c.Eventually(time.Minute, "a complete restore point", func() error {
+		var ms api.RestorePoints
+		out, err := c.CLI("snapshot", "list", "--moments", "--json")
+		if err := errors.Join(err, json.Unmarshal([]byte(out), &ms)); err != nil {
+			return err
+		}
+		for _, r := range ms.RestorePoints {
+			if r.MissingRaftGroups == 0 && r.To.After(after) {
+				at = r.To
+				return nil
+			}
+		}
+		return errors.New(out)
+	})
+	return at
+}
+
+// manual runs the commands of the manual on a cluster.
+type manual struct {
+	operator
+	// store is the directory of the object store, and first the id of the first cluster.
+	store, first string
+	// left has the commands that have not run yet. actual has the values for their examples.
+	left   []string
+	actual *strings.Replacer
+}
+
+// take returns the shortest of the remaining commands that contains part.
+func (m *manual) take(part string) string {
+	m.t.Helper()
+	k := slices.IndexFunc(m.left, func(line string) bool { return strings.Contains(line, part) })
+	if k < 0 {
+		m.t.Fatalf("the manual has no command %q among %q", part, m.left)
+	}
+	line := m.actual.Replace(m.left[k])
+	m.left = slices.Delete(m.left, k, k+1)
+	return line
+}
+
+func (m *manual) run(part string, want ...string) {
+	m.t.Helper()
+	line := m.take(part)
+	m.t.Logf("chronik %s\n%s", line, m.prints(line, want...))
+}
+
+// await repeats a command until it succeeds with a text.
+func (m *manual) await(command, want string) {
+	m.t.Helper()
+	m.Eventually(time.Minute, command, func() error {
+		out, err := m.CLI(strings.Fields(command)...)
+		if err == nil && !strings.Contains(out, want) {
+			err = errors.New(out)
+		}
+		return err
+	})
+}
+
+// TestManual runs the commands of the manual for backups, tiers, clones, restores and a recovery.
+func TestManual(t *testing.T) {
+	t.Parallel()
+	m := &manual{store: filepath.Join(t.TempDir(), "store"), left: slices.DeleteFunc(manualCommands(t), isPointInTime)}
+	url := "file://" + m.store
+	c := harness.Start(t, harness.Options{Set: []string{"object_store.url=" + url, "object_store.upload_interval=1s"}})
+	m.operator = operator{c, t}
+	c.CreateTopic("orders", 1)
+	c.CreateTopic("clicks", 1)
+	m.produce("orders", records(1, 100))
+	m.prints("group reset billing --topic orders --create --to 40")
+	var cl api.Cluster
+	testkit.NoErr(t, c.Get(1, "/v1/cluster", &cl))
+	m.first = cl.ClusterID
+	at := layout.RestorePointText(awaitRestorePoint(t, c))
+	m.actual = strings.NewReplacer("14:45", at,
+		"file:///mnt/backups/chronik", url, "kafka-1.example.com:9292", c.Node(1).Admin,
+		"/var/lib/chronik", c.Node(1).Dir, "Y3WDi-i6wKumcbLpvu18Eg", m.first)
+	slices.SortStableFunc(m.left, func(a, b string) int { return len(a) - len(b) })
+
+	m.run("backup now", "backed up the cluster with 2 topics")
+	m.run("backup verify", "orders", "good")
+	m.await(m.take("backup status"), "backup complete up to ")
+	m.run("backup list", m.first, "this one", "2: clicks, orders")
+	m.run("backup list orders", " 100 ", "complete")
+	m.run("status -o wide", "backup ")
+	m.run("topic alter")
+	m.run("topic describe", "remote.storage.enable=true")
+	m.run("topic clone", "100 records")
+	m.prints("backup restore orders --as orders-1445 --at "+at, "100 records", "the restore of orders-1445 is complete")
+	m.refuses("backup restore orders --as x --at 2020-01-01T10:30:00Z",
+		"no backup of "+layout.LocalText(time.Date(2020, 1, 1, 10, 30, 0, 0, time.UTC)))
+	m.refuses("backup verify nothing", "has no backup of a topic nothing")
+	m.refuses("restore orders", "'chronik backup restore orders'")
+	m.restoreDeletedTopic()
+	m.loseAllDisks()
+	m.forget()
+	c.Kill(1)
+	m.run("cluster recover --data-dir /var/lib/chronik --dry-run", "nothing was changed")
+	m.run("cluster recover", "is now node 1")
+	if len(m.left) > 0 {
+		t.Errorf("no test runs these commands of the manual: %q", m.left)
+	}
+}
+
+// TestManualPointInTime follows the section "Point-in-time recovery", with the records of its local exercise.
+func TestManualPointInTime(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{
+		Set: []string{"object_store.url=file://" + t.TempDir(), "object_store.upload_interval=1s"},
+	})
+	m := &manual{operator: operator{c, t}, actual: strings.NewReplacer()}
+	m.left = slices.DeleteFunc(manualCommands(t), func(line string) bool { return !isPointInTime(line) })
+	slices.SortStableFunc(m.left, func(a, b string) int { return len(a) - len(b) })
+
+	// The exercise gets its cluster from 'dev run'. The other steps run on that of the harness.
+	m.shell("chronik " + strings.Replace(m.take("dev run"), "-- bash", "-- chronik backup now", 1))
+	m.run("topic create")
+	m.shell(m.take("seq 100"))
+
+	// A loaded machine can take longer than the exercise sleeps, so wait for the recovery point instead.
+	m.take("sleep")
+	m.actual = strings.NewReplacer("14:45", awaitRestorePoint(t, c).Local().Format(time.TimeOnly))
+	m.shell(m.take("echo bad"))
+
+	m.run("--as prices-before", "100 records", "the restore of prices-before is complete")
+	good := m.prints(m.take("consume prices-before"), "\n100\n")
+	m.run("backup verify", "good")
+	m.run("topic delete prices", "deleted prices")
+	m.run("backup restore prices", "100 records", "the restore of prices is complete")
+	if got := m.prints("consume prices --from-beginning --exit-at-end"); got != good || strings.Contains(got, "bad") {
+		t.Errorf("the recovered topic has:\n%s\nits copy has:\n%s", got, good)
+	}
+
+	m.run("cluster resume-retention", "resumed retention for 1 topic")
+	m.run("topic delete prices-before", "deleted prices-before")
+	if len(m.left) > 0 {
+		t.Errorf("no test runs these commands of the manual: %q", m.left)
+	}
+}
+
+// shell runs a line of the manual that needs a shell.
+func (m *manual) shell(line string) {
+	m.t.Helper()
+	bin := m.t.TempDir()
+	testkit.NoErr(m.t, os.Symlink(m.Exe, filepath.Join(bin, "chronik")))
+
+	cmd := exec.CommandContext(m.t.Context(), "sh", "-e", "-c", line)
+	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+m.t.TempDir(),
+		"CHRONIK_BOOTSTRAP="+m.Bootstrap()[0])
+	if out, err := cmd.CombinedOutput(); err != nil {
+		m.t.Fatalf("%s: %v\n%s", line, err, out)
+	}
+}
+
+// shop is a producer that creates its topic on demand.
+type shop struct {
+	mu    sync.Mutex
+	acked []string
+}
+
+func (s *shop) produce(ctx context.Context, cl *kgo.Client) {
+	for n := 0; ctx.Err() == nil; n++ {
+		r := &kgo.Record{Topic: "orders", Value: fmt.Append(nil, "live-", n)}
+		err := cl.ProduceSync(ctx, r).FirstErr()
+		if errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition) {
+			cl.PurgeTopicsFromClient("orders") // this client needs it for a topic with a new id
+		}
+		if err == nil {
+			s.mu.Lock()
+			s.acked = append(s.acked, string(r.Value))
+			s.mu.Unlock()
+		}
+	}
+}
+
+// awaitMore waits for some acknowledged records. It returns the place of the first that was sent after the call.
+func (s *shop) awaitMore(c *harness.Cluster) (from int) {
+	count := func() int {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return len(s.acked)
+	}
+	before := count()
+	c.Eventually(time.Minute, "the producer goes on", func() error {
+		if count() < before+5 {
+			return errors.New("too few new records")
+		}
+		return nil
+	})
+	return before + 1 // one record may have been on its way
+}
+
+// restoreDeletedTopic follows the section "Restore a deleted topic" while a producer runs.
+func (m *manual) restoreDeletedTopic() {
+	var s shop
+	var running sync.WaitGroup
+	ctx, stop := context.WithCancel(m.t.Context())
+	defer running.Wait()
+	defer stop()
+	cl := m.Client(kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(50*time.Millisecond),
+		kgo.ProducerLinger(10*time.Millisecond))
+	running.Go(func() { s.produce(ctx, cl) })
+	s.awaitMore(m.Cluster)
+	m.prints("topic delete orders")
+	afterDeletion := s.awaitMore(m.Cluster)
+	m.run("backup restore orders", "groups: billing", "topic orders-recreated has", "the restore of orders is complete")
+	s.awaitMore(m.Cluster)
+	stop()
+	running.Wait()
+
+	consume, produce, _ := strings.Cut(m.take("consume orders-recreated"), " | chronik ")
+	m.produce(strings.TrimPrefix(produce, "produce "), m.prints(consume))
+	m.run("topic delete orders-recreated", "deleted")
+	values := strings.Fields(m.prints("consume orders --from-beginning --exit-at-end", records(1, 100), "live-0\n"))
+	for _, v := range s.acked[afterDeletion:] {
+		if !slices.Contains(values, v) {
+			m.t.Fatalf("the acknowledged record %s is lost", v)
+		}
+	}
+	m.prints("group describe billing", " 40 ")
+	m.run("cluster resume-retention orders", "resumed retention for 1 topic")
+}
+
+// loseAllDisks follows the section "Restore a whole cluster".
+func (m *manual) loseAllDisks() {
+	const consume = "consume orders --from-beginning --exit-at-end"
+	before := m.prints(consume)
+	m.prints("backup now")
+	for id := 1; id <= 3; id++ {
+		m.Kill(id)
+		m.Wipe(id)
+	}
+	m.run("backup list --from", m.first, "clicks, orders")
+	restore := m.take("--node-id 1 --data-dir /var/lib/chronik")
+	m.refuses(restore+" --cluster other", "contains no cluster other")
+	m.refuses(restore+" --at 2020-01-01", "no backup of 2020-01-01 00:00: its recovery points are from")
+	m.run("/var/lib/chronik --at", "retention is paused for 2 topics with 100 records")
+	m.run("--node-id 1 --data-dir /var/lib/chronik --dry-run", "orders-1445", "nothing was changed")
+	m.t.Log(m.prints(restore, "is now node 1"))
+	for id := 1; id <= 3; id++ {
+		m.Restart(id)
+	}
+	m.prints(strings.Replace(m.take("health --wait"), "1h", "2m", 1), "healthy")
+	if after := m.prints(consume); after != before {
+		m.t.Fatalf("orders has %d bytes after the restore, and had %d", len(after), len(before))
+	}
+	m.prints("group describe billing", " 40 ")
+	m.run("cluster resume-retention --dry-run", "would remove 0 of ")
+	m.run("cluster resume-retention orders", "resumed retention for 1 topic")
+	m.run("cluster resume-retention", "resumed retention")
+}
+
+// forget removes a topic from both clusters in the store, and then the old cluster.
+func (m *manual) forget() {
+	cluster, folder := m.take("backup forget --cluster"), filepath.Join(m.store, m.first)
+	m.await("backup list", m.first+" as of ")
+	m.refuses(cluster, "may still run")
+	m.refuses("backup forget orders --dry-run", "may still run")
+	testkit.NoErr(m.t, filepath.WalkDir(folder, func(name string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, os.Chtimes(name, time.Time{}, time.Now().Add(-time.Hour)))
+	}))
+	m.await(cluster+" --dry-run", "would remove all backups of cluster "+m.first)
+	m.prints("backup list orders --cluster "+m.first, "deleted")
+	m.run("backup forget orders", " in cluster "+m.first, "removed the past of the existing topic orders")
+	m.refuses("backup list orders --cluster "+m.first, "has no backup of a topic orders")
+	m.prints("backup verify orders-1445 --cluster "+m.first, "good")
+	m.prints(cluster, "removed all backups of cluster "+m.first)
+	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
+		m.t.Errorf("the folder of the old cluster is still there: %v", err)
+	}
+	m.prints("backup verify", "orders")
+	m.prints("consume orders-test --from-beginning --exit-at-end", records(1, 100))
+}

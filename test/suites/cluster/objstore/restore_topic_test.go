@@ -1,0 +1,218 @@
+//go:build long
+
+package objstore
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/test/lib/harness"
+)
+
+// fillTopic writes n records into a topic of three partitions: with old times, headers, null keys and null values, and
+// a large one.
+func fillTopic(t *testing.T, c *harness.Cluster, topic string, n int) {
+	t.Helper()
+	cl := c.Client(kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchMaxBytes(3<<20))
+	defer cl.Close()
+	began := time.Now().Add(-30 * 24 * time.Hour).Truncate(time.Millisecond)
+	for i := range n {
+		r := &kgo.Record{
+			Partition: int32(i % 2),
+			Timestamp: began.Add(time.Duration(i) * time.Second),
+			Value:     fmt.Appendf(nil, "value %d", i),
+		}
+		switch i % 5 {
+		case 0:
+			r.Key = fmt.Appendf(nil, "key %d", i)
+		case 1:
+			r.Headers = []kgo.RecordHeader{{Key: "h", Value: []byte("x")}, {Key: "h"}}
+		case 2:
+			r.Key, r.Value = []byte{}, nil
+		}
+		if i == n/2 {
+			r.Value = []byte(strings.Repeat("large ", 300_000))
+		}
+		cl.Produce(t.Context(), r, func(_ *kgo.Record, err error) {
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if err := cl.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// content reads a topic. It returns one line for each record of each partition.
+func content(t *testing.T, c *harness.Cluster, topic string) map[int32][]string {
+	t.Helper()
+	cl := c.Client(kgo.ConsumeTopics(topic), kgo.FetchMaxPartitionBytes(4<<20))
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	left := ends(t, cl, topic)
+	out := map[int32][]string{}
+	for left > 0 {
+		fs := cl.PollFetches(ctx)
+		if err := fs.Err(); err != nil {
+			t.Fatal(err)
+		}
+		fs.EachRecord(func(r *kgo.Record) {
+			out[r.Partition] = append(out[r.Partition],
+				fmt.Sprintf("%d %d %t %q %t %.40q %d %v", r.Offset, r.Timestamp.UnixMilli(), r.Key == nil, r.Key,
+					r.Value == nil, r.Value, len(r.Value), r.Headers))
+			left--
+		})
+	}
+	return out
+}
+
+// ends returns the number of records of a topic, 0 if the topic does not exist or has no leaders yet.
+func ends(t *testing.T, cl *kgo.Client, topic string) (n int64) {
+	t.Helper()
+	offsets, err := kadm.NewClient(cl).ListEndOffsets(t.Context(), topic)
+	if err != nil {
+		return 0
+	}
+	for _, p := range offsets[topic] {
+		n += max(0, p.Offset)
+	}
+	return n
+}
+
+// TestRestoreTopic deletes a topic and restores it from the object store under another name. The first restore is
+// killed in the middle.
+func TestRestoreTopic(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Set: []string{"object_store.url=file://" +
+		filepath.Join(t.TempDir(), "store")}})
+	c.CreateTopic("orders", 3, "max.message.bytes=3000000", "retention.ms=-1")
+	fillTopic(t, c, "orders", 80_000)
+	want := content(t, c, "orders")
+	out, err := c.CLI("snapshot", "create", "--upload")
+	must(t, out, err)
+	refuses(t, c, []string{"topic", "delete", "orders", "nosuch"}, "nothing was deleted: no topic nosuch")
+	out, err = c.CLI("topic", "delete", "orders")
+	must(t, out, err)
+
+	out, err = c.CLI("topic", "restore")
+	if !strings.Contains(must(t, out, err), "deleted") {
+		t.Fatalf("%s", out)
+	}
+	out, err = c.CLI("topic", "restore", "orders", "--dry-run")
+	if !strings.Contains(must(t, out, err), "config max.message.bytes=3000000") {
+		t.Fatalf("%s", out)
+	}
+	cmd := exec.Command(c.Exe, "topic", "restore", "orders", "--as", "again", "--bootstrap",
+		strings.Join(c.Bootstrap(), ","))
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	cl := c.Client()
+	c.Eventually(30*time.Second, "it writes records", func() error {
+		if ends(t, cl, "again") == 0 {
+			return fmt.Errorf("none yet")
+		}
+		return nil
+	})
+	_ = cmd.Process.Kill()
+	_ = cmd.Wait() // it was killed
+	t.Logf("killed after %d records", ends(t, cl, "again"))
+	cl.Close()
+
+	out, err = c.CLI("topic", "restore", "orders", "--as", "again")
+	if !strings.Contains(must(t, out, err), "3 partitions, 80000 records") {
+		t.Fatalf("%s", out)
+	}
+	got := content(t, c, "again")
+	for p := range int32(3) {
+		if len(got[p]) != len(want[p]) {
+			t.Fatalf("partition %d has %d records, want %d", p, len(got[p]), len(want[p]))
+		}
+		for i := range want[p] {
+			if got[p][i] != want[p][i] {
+				t.Fatalf("partition %d: %s\nwant %s", p, got[p][i], want[p][i])
+			}
+		}
+	}
+	out, err = c.CLI("topic", "describe", "again")
+	for _, s := range []string{"config max.message.bytes=3000000", "config retention.ms=-1"} {
+		if !strings.Contains(must(t, out, err), s) || strings.Contains(out, "message.timestamp") {
+			t.Errorf("no %s in %s", s, out)
+		}
+	}
+	c.CreateTopic("other", 3)
+	out, err = c.CLIInput("x\ny\nz\n", "produce", "other")
+	must(t, out, err)
+	refuses(t, c, []string{"topic", "restore", "orders", "--as", "other"}, "has other records")
+}
+
+// TestRestoreTopicWithTransactions: the copy has the records of committed transactions, not those of an aborted and
+// an open one.
+func TestRestoreTopicWithTransactions(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{
+		Nodes: 1,
+		Set:   []string{"object_store.url=file://" + filepath.Join(t.TempDir(), "store")},
+	})
+	c.CreateTopic("orders", 1)
+	cl := c.Client(kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("shop"))
+	defer cl.Close()
+	for i, value := range []string{"committed", "aborted", "committed too", "open"} {
+		must(t, "", cl.BeginTransaction())
+		must(t, "", cl.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
+		if value != "open" {
+			must(t, "", cl.EndTransaction(t.Context(), kgo.TransactionEndTry(i%2 == 0)))
+		}
+	}
+	out, err := c.CLI("snapshot", "create", "--upload")
+	must(t, out, err)
+	for range 2 { // the second one finds everything there
+		out, err = c.CLI("topic", "restore", "orders", "--as", "again")
+		if !strings.Contains(must(t, out, err), "1 partition, 2 records\n2 records of orders-0 are left out") {
+			t.Fatalf("%s", out)
+		}
+	}
+	got := content(t, c, "again")[0]
+	if len(got) != 2 || !strings.Contains(got[0], `"committed"`) || !strings.Contains(got[1], `"committed too"`) {
+		t.Errorf("%q", got)
+	}
+}
+
+// TestRestoreCompactedTopic: the copy has the records that compaction has left, and those that no pass has covered.
+func TestRestoreCompactedTopic(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{
+		Nodes: 1,
+		Set:   []string{"object_store.url=file://" + filepath.Join(t.TempDir(), "store")},
+	})
+	c.CreateTopic("prices", 1, "cleanup.policy=compact", "min.cleanable.dirty.ratio=1")
+	cl := c.Client(kgo.DefaultProduceTopic("prices"))
+	write := func(n int) {
+		for i := range n {
+			must(t, "", cl.ProduceSync(t.Context(), kgo.KeyStringRecord(fmt.Sprint(i%10), fmt.Sprint(i))).FirstErr())
+		}
+	}
+	write(100)
+	out, err := c.CLI("topic", "compact", "prices", "--wait")
+	must(t, out, err)
+	write(5)
+	out, err = c.CLI("snapshot", "create", "--upload")
+	must(t, out, err)
+	for range 2 { // the second one finds everything there
+		out, err = c.CLI("topic", "restore", "prices", "--as", "again")
+		if !strings.Contains(must(t, out, err), "1 partition, 15 records") {
+			t.Fatalf("%s", out)
+		}
+	}
+}

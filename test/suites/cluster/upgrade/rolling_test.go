@@ -1,0 +1,571 @@
+//go:build long
+
+package upgrade
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/lib/harness"
+)
+
+// TestRollingUpgrade restarts three nodes of the last release, one after another, as this build, back, and again as
+// this build, under load. No record is lost, duplicated or reordered, and no committed offset of a consumer group goes
+// back.
+func TestRollingUpgrade(t *testing.T) { rollFrom(t, releases[len(releases)-1:]) }
+
+// TestRollingUpgradeOfOlderReleases does the same with all other releases.
+func TestRollingUpgradeOfOlderReleases(t *testing.T) { rollFrom(t, releases[:len(releases)-1]) }
+
+func rollFrom(t *testing.T, some []release) {
+	for _, r := range some {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			if r.knowsMirrors {
+				rollingPatch(t, r)
+			} else {
+				rollingUpgrade(t, r)
+			}
+		})
+	}
+}
+
+// rollingUpgrade also uses transactions, users and moves. Nodes of 0.4 do not know them, so they are refused until the
+// last upgrade. From 0.5 on, it has consumers with racks and groups of the new kinds, too. All releases use one object
+// store.
+func rollingUpgrade(t *testing.T, from release) {
+	older, newer := build(t, from.commit), harness.Binary(t)
+	c, backups := startRelease(t, older)
+	w := startWork(t, c)
+	var added *newcomers
+	if from.knowsTransactions {
+		added = startNewcomers(t, c)
+	}
+	for round, exe := range []string{newer, older, newer} {
+		for id := 1; id <= 3; id++ {
+			if !from.knowsTransactions && round < 2 && id == 3 {
+				continue // 0.4 cannot read a hold, so it can come back only before the last node is upgraded
+			}
+			if exe == older {
+				convertLog(c, id)
+			}
+			w.swap(id, exe)
+			last := round == 2 && id == 3
+			if last && from.knowsTransactions {
+				newOperator(t, c, newer).await("", "cluster upgrade finalize")
+			}
+			if round == 2 && id > 1 { // after the first mirror, no node can go back
+				createMirror(t, c, last)
+				useTiers(t, c, last)
+			}
+			if from.knowsTransactions && round == 0 && id == 3 {
+				prepareDowngrade(c, from)
+				w.restoreWith(older, backups)
+			}
+			if from.knowsTransactions {
+				added.step(round, id)
+				if last {
+					reassign(t, c, true)
+					createUser(t, c, true)
+				}
+				transact(t, c, fmt.Sprintf("transactions-%d-%d", round, id))
+				continue
+			}
+			if exe == newer {
+				reassign(t, c, id == 3)
+			}
+			if exe == newer && (round == 2 || id < 3) {
+				createUser(t, c, last)
+			}
+			if last {
+				transact(t, c, "transactions")
+			} else if round == 2 || id < 3 { // once a transaction was possible, no node can go back
+				refuseTransactions(t, c)
+			}
+		}
+	}
+	w.finish()
+	checkLogs(t, c)
+}
+
+// startRelease starts three nodes of the program exe, with racks, an object store and the rolled topic.
+func startRelease(t *testing.T, exe string) (*harness.Cluster, site) {
+	backups := site(t.TempDir())
+	c := harness.Start(t, harness.Options{
+		Exe: exe, Threshold: 500, SetFor: func(id int) []string { return []string{"node.rack=" + rack(id)} },
+		Set: []string{"object_store.url=" + backups.url(), "object_store.upload_interval=3s"},
+	})
+	c.CreateTopic(rolled, rolledPartitions)
+	return c, backups
+}
+
+func checkLogs(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	for line := range strings.SplitSeq(c.Logs(), "\n") {
+		if strings.Contains(line, "level=ERROR") || strings.Contains(line, "quarantined") {
+			t.Errorf("a node's log: %s", line)
+		}
+	}
+}
+
+// swap restarts a node with the program exe, and waits until the work goes on.
+func (w *work) swap(id int, exe string) {
+	w.t.Helper()
+	c := w.c
+	c.Stop(id)
+	c.Swap(id, exe)
+	c.Restart(id)
+	if got, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", c.Node(id).PID)); err != nil || got != exe {
+		w.t.Fatalf("node %d runs %s, want %s: %v", id, got, exe, err)
+	}
+	began := time.Now()
+	c.Eventually(60*time.Second, fmt.Sprintf("node %d is back and work goes on", id), func() error {
+		for n := 1; n <= 3; n++ {
+			if err := c.Ready(n); err != nil {
+				return err
+			}
+		}
+		return errors.Join(w.movedSince(began), caughtUp(c))
+	})
+}
+
+// prepareDowngrade waits until an upgraded cluster has raised its version. Then it does the manual's steps for a
+// downgrade without a hold.
+func prepareDowngrade(c *harness.Cluster, to release) {
+	c.TB.Helper()
+	o := newOperator(c.TB.(*testing.T), c, harness.Binary(c.TB))
+	o.await("the cluster version is 15", "cluster upgrade status")
+	o.await("", "cluster upgrade hold --release "+max(to.version, "0.6.1"))
+	o.await("", "snapshot create")
+}
+
+// convertLog prepares a node that has placed blocks for an older release: it starts once with the setting that
+// converts its raftlog. Older releases do not know the setting.
+func convertLog(c *harness.Cluster, id int) {
+	c.TB.Helper()
+	c.Eventually(30*time.Second, "blocks are placed", func() error { return c.HavePlaced(id) })
+	c.Stop(id)
+	c.Set(id, writeTwice)
+	c.Restart(id)
+	c.Eventually(60*time.Second, "the node has converted its raftlog", func() error { return c.Ready(id) })
+	c.Unset(id, writeTwice)
+}
+
+// reassign changes the order of the replicas of the topic's first partition, through node 1. Nodes of the previous
+// release do not know the command, so it is refused until all are upgraded.
+func reassign(t *testing.T, c *harness.Cluster, upgraded bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cl := c.Client()
+	topics, err := kadm.NewClient(cl).ListTopics(ctx, rolled)
+	if err != nil {
+		t.Fatal(err)
+	}
+	order := slices.Clone(topics[rolled].Partitions[0].Replicas)
+	slices.Reverse(order)
+	p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
+	p.Replicas = order
+	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
+	topic.Topic, topic.Partitions = rolled, append(topic.Partitions, p)
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.TimeoutMillis, req.Topics = 30_000, append(req.Topics, topic)
+	kresp, err := cl.Broker(1).Request(ctx, req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp := kresp.(*kmsg.AlterPartitionAssignmentsResponse)
+	got := resp.ErrorCode
+	if got == 0 {
+		got = resp.Topics[0].Partitions[0].ErrorCode
+	}
+	want := int16(0)
+	if !upgraded {
+		want = kerr.UnsupportedVersion.Code
+	}
+	if got != want {
+		t.Errorf("all nodes upgraded: %v; a reassignment got error %d (%v), want %d", upgraded, got,
+			kerr.ErrorForCode(got), want)
+	}
+}
+
+// createUser creates the first user on node 1. The nodes of the previous release do not know users, so it is refused
+// until all are upgraded, and the error names these nodes.
+func createUser(t *testing.T, c *harness.Cluster, upgraded bool) {
+	t.Helper()
+	out, err := run(t, "user", "create", "admin", "--superuser", "--local", c.Node(1).Dir)
+	if !upgraded {
+		if err == nil || !strings.Contains(out, "older release") || !strings.Contains(out, "3]") {
+			t.Errorf("a user during the upgrade: %v\n%s", err, out)
+		}
+		return
+	}
+	if err != nil {
+		t.Errorf("a user after the upgrade: %v\n%s", err, out)
+	}
+	for id := 1; id <= 3; id++ {
+		c.Eventually(30*time.Second, fmt.Sprintf("node %d knows the user", id), func() error {
+			if out, err := run(t, "user", "list", "--local", c.Node(id).Dir); err != nil ||
+				!strings.Contains(out, "admin") {
+				return fmt.Errorf("%w\n%s", err, out)
+			}
+			return nil
+		})
+	}
+}
+
+// refuseTransactions asks each node for the coordinator of a transactional id, which no node names while the upgrade
+// lasts.
+func refuseTransactions(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cl := c.Client()
+	for id := 1; id <= 3; id++ {
+		req := kmsg.NewPtrFindCoordinatorRequest()
+		req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = 1, "early", []string{"early"}
+		resp, err := cl.Broker(id).Request(ctx, req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := resp.(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode == 0 {
+			t.Errorf("node %d names a transaction coordinator while the upgrade lasts: %+v", id, got)
+		}
+	}
+}
+
+// transact aborts a transaction and commits another one, in a new topic.
+func transact(t *testing.T, c *harness.Cluster, topic string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c.CreateTopic(topic, 1)
+	cl := c.Client(kgo.TransactionalID(topic), kgo.DefaultProduceTopic(topic))
+	for _, end := range []struct {
+		value string
+		try   kgo.TransactionEndTry
+	}{{"aborted", kgo.TryAbort}, {"committed", kgo.TryCommit}} {
+		if err := cl.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		if err := cl.ProduceSync(ctx, kgo.StringRecord(end.value)).FirstErr(); err != nil {
+			t.Fatalf("a transaction after the upgrade: %v", err)
+		}
+		if err := cl.EndTransaction(ctx, end.try); err != nil {
+			t.Fatalf("a transaction after the upgrade: %v", err)
+		}
+	}
+	reader := c.Client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	if got := reader.PollRecords(ctx, 1).Records(); len(got) != 1 || string(got[0].Value) != "committed" {
+		t.Errorf("a read_committed consumer got %v after the upgrade", got)
+	}
+}
+
+// caughtUp returns nil if no follower of the topic is far behind, so that the next node may restart.
+func caughtUp(c *harness.Cluster) error {
+	for p := range rolledPartitions {
+		_, r, err := c.Leader(fmt.Sprintf("%s-%d", rolled, p))
+		if err != nil {
+			return err
+		}
+		if len(r.Followers) != 2 {
+			return fmt.Errorf("%s has %d followers", r.RaftGroup, len(r.Followers))
+		}
+		for _, f := range r.Followers {
+			if f.LagEntries > 200 {
+				return fmt.Errorf("%s: a follower is %d entries behind", r.RaftGroup, f.LagEntries)
+			}
+		}
+	}
+	return nil
+}
+
+// git runs git in the repository. Without git, or in a copy without history, the test is skipped:
+// there is no source of the previous release.
+func git(t *testing.T, args ...string) []byte {
+	t.Helper()
+	var errs strings.Builder
+	cmd := exec.Command("git", append([]string{"-C", "../../../.."}, args...)...)
+	cmd.Stderr = &errs
+	out, err := cmd.Output()
+	if err != nil {
+		t.Skipf("SKIPPED, NOT PROVEN: the previous release cannot be had from git history (a shallow clone?): git "+
+			"%s: %v: %s", strings.Join(args, " "), err, errs.String())
+	}
+	return out
+}
+
+// A release is a version whose data and programs keep working.
+type release struct {
+	version, commit   string
+	knowsTransactions bool // and moves of replicas and users
+	knowsMirrors      bool // and tiers and the new kinds of groups
+	// generation is the highest cluster version that it supports. It is 0 if no upgrade from it can be held.
+	generation int
+}
+
+// readsTheRaftlog reports whether the release reads all versions of the raftlog that this build writes.
+func (r release) readsTheRaftlog() bool { return r.generation >= 14 }
+
+// lastWithoutPlaces is the commit of the last release whose raftlog has all entries whole.
+const lastWithoutPlaces = "1b9de09e"
+
+// lastWithoutHolds is the last release that does not pause retention after a restore.
+var lastWithoutHolds = release{version: "0.6.0", commit: "029e3529", knowsTransactions: true, knowsMirrors: true}
+
+var releases = []release{
+	{version: "0.4.0", commit: "cbd0f86"},
+	{version: "0.5.0", commit: lastWithoutPlaces, knowsTransactions: true},
+	lastWithoutHolds,
+	{version: "0.6.1", commit: "5c5091a4", knowsTransactions: true, knowsMirrors: true, generation: 13},
+	{version: "0.7.0", commit: "0c0394ee", knowsTransactions: true, knowsMirrors: true, generation: 14},
+}
+
+// programOf returns the program of a release, and this build for any other version.
+func programOf(t *testing.T, version string) string {
+	t.Helper()
+	if k := slices.IndexFunc(releases, func(r release) bool { return r.version == version }); k >= 0 {
+		return build(t, releases[k].commit)
+	}
+	return harness.Binary(t)
+}
+
+// build builds the binary of another commit. The sources stay in the same place, so that the go command finds the
+// packages in its cache next time.
+func build(t *testing.T, commit string) string {
+	t.Helper()
+	src := filepath.Join(os.TempDir(), fmt.Sprintf("chronik-src-%d-%s", os.Getuid(), commit))
+	if _, err := os.Stat(src); err != nil {
+		dir := t.TempDir()
+		extract(t, git(t, "archive", commit, "cmd", "internal", "test", "go.mod", "go.sum"), dir)
+		// another test was faster
+		if err := os.Rename(dir, src); err != nil && !errors.Is(err, fs.ErrExist) &&
+			!errors.Is(err, syscall.ENOTEMPTY) {
+			t.Fatal(err)
+		}
+	}
+	exe := filepath.Join(t.TempDir(), "chronik-before")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", exe, "./cmd/chronik")
+	cmd.Dir = src
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", commit, err, out)
+	}
+	return exe
+}
+
+// extract writes the regular files of an archive below dir.
+func extract(t *testing.T, archive []byte, dir string) {
+	t.Helper()
+	r := tar.NewReader(bytes.NewReader(archive))
+	for {
+		h, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if h.Typeflag != tar.TypeReg {
+			continue
+		}
+		b, err := io.ReadAll(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		to := filepath.Join(dir, filepath.FromSlash(h.Name))
+		if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(to, b, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+const (
+	rolled           = "rolled"
+	rolledPartitions = 3
+	rolledGroup      = "rolling"
+)
+
+// work is a producer and a consumer in a consumer group that run during the whole upgrade.
+type work struct {
+	t      *testing.T
+	c      *harness.Cluster
+	cl     *kgo.Client
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	mu        sync.Mutex
+	sent      [rolledPartitions]int
+	lastAck   [rolledPartitions]time.Time
+	next      [rolledPartitions]int64 // of the consumer
+	lastRead  [rolledPartitions]time.Time
+	again     int   // number of records that the consumer received again
+	committed int64 // last seen sum of the consumer group's committed offsets
+}
+
+func startWork(t *testing.T, c *harness.Cluster) *work {
+	t.Helper()
+	w := &work{t: t, c: c}
+	w.cl = c.Client(kgo.DefaultProduceTopic(rolled), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerLinger(2*time.Millisecond))
+	ctx, cancel := context.WithCancel(context.Background())
+	w.cancel = cancel
+	t.Cleanup(cancel)
+	for p := range rolledPartitions {
+		w.wg.Go(func() { w.produce(ctx, p) })
+	}
+	w.wg.Go(func() { w.consume(ctx) })
+	c.Eventually(30*time.Second, "work goes on", func() error { return w.movedSince(time.Time{}) })
+	return w
+}
+
+// content returns record n of partition p. Some are so large that their blocks are placed.
+func content(p, n int) string {
+	name := fmt.Sprintf("%d:%d", p, n)
+	if n%500 != 100*p {
+		return name
+	}
+	return name + string(testkit.Noise(uint64(n), 100_000))
+}
+
+// produce keeps twenty records outstanding, about a thousand per second.
+func (w *work) produce(ctx context.Context, p int) {
+	window := make(chan struct{}, 20)
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	for n := 0; ; n++ {
+		<-tick.C
+		select {
+		case <-ctx.Done():
+			w.sent[p] = n
+			return
+		case window <- struct{}{}:
+		}
+		w.cl.Produce(context.Background(), &kgo.Record{Partition: int32(p), Value: []byte(content(p, n))},
+			func(r *kgo.Record, err error) {
+				<-window
+				if err != nil {
+					w.t.Errorf("produce record %d to partition %d: %v", n, p, err)
+					return
+				}
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				w.lastAck[p] = time.Now()
+				if r.Offset != int64(n) {
+					w.t.Errorf("record %d of partition %d was acknowledged at offset %d", n, p, r.Offset)
+				}
+			})
+	}
+}
+
+// consume is the only member of the consumer group. It commits the records it has read, and checks the committed
+// offsets.
+func (w *work) consume(ctx context.Context) {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(w.c.Bootstrap()...), kgo.ConsumerGroup(rolledGroup),
+		kgo.ConsumeTopics(rolled),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(),
+		kgo.FetchMaxWait(100*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond))
+	if err != nil {
+		w.t.Error(err)
+		return
+	}
+	defer cl.Close()
+	adm := kadm.NewClient(cl)
+	for ctx.Err() == nil {
+		fs := cl.PollFetches(ctx)
+		w.mu.Lock()
+		fs.EachRecord(func(r *kgo.Record) {
+			switch next := &w.next[r.Partition]; {
+			case r.Offset > *next:
+				w.t.Errorf("the group was given offset %d of partition %d where %d is next: lost", r.Offset,
+					r.Partition, *next)
+			case r.Offset < *next:
+				w.again++
+			default:
+				*next++
+			}
+			if want := content(int(r.Partition), int(r.Offset)); string(r.Value) != want {
+				w.t.Errorf("partition %d offset %d holds %.30q, want %.30q", r.Partition, r.Offset, r.Value, want)
+			}
+			w.lastRead[r.Partition] = time.Now()
+		})
+		w.mu.Unlock()
+		if err := cl.CommitUncommittedOffsets(ctx); err != nil && ctx.Err() == nil {
+			w.t.Logf("commit: %v", err) // the coordinator has just stopped
+		}
+		offsets, err := adm.FetchOffsets(ctx, rolledGroup)
+		if err != nil {
+			continue // as above
+		}
+		sum := int64(0)
+		offsets.Each(func(o kadm.OffsetResponse) { sum += max(o.At, 0) })
+		w.mu.Lock()
+		if sum < w.committed {
+			w.t.Errorf("committed offsets went back: %d in all, %d before", sum, w.committed)
+		}
+		w.committed = sum
+		w.mu.Unlock()
+	}
+}
+
+// movedSince returns nil if each partition had a record acknowledged and one read since then.
+func (w *work) movedSince(since time.Time) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for p := range rolledPartitions {
+		if !w.lastAck[p].After(since) {
+			return fmt.Errorf("partition %d accepted nothing since", p)
+		}
+		if !w.lastRead[p].After(since) {
+			return fmt.Errorf("the group was given nothing of partition %d since", p)
+		}
+	}
+	return nil
+}
+
+// finish stops the work and checks that record n of a partition is at offset n, for all records,
+// and that replicas are equal.
+func (w *work) finish() {
+	w.t.Helper()
+	w.cancel()
+	w.wg.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
+	defer cancel()
+	if err := w.cl.Flush(ctx); err != nil {
+		w.t.Fatalf("records remain unacknowledged: %v", err)
+	}
+	total := 0
+	for p := range rolledPartitions {
+		if err := w.c.CheckRecords(rolled, p, w.sent[p], func(n int) string { return content(p, n) }); err != nil {
+			w.t.Error(err)
+		}
+		total += w.sent[p]
+		w.c.Eventually(30*time.Second, "digests are equal", func() error {
+			return w.c.DigestsEqual(rolled, p, int64(w.sent[p]))
+		})
+	}
+	w.t.Logf("%d records acknowledged, each once and in place; the group got %d of them again", total, w.again)
+}

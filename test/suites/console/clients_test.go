@@ -1,0 +1,57 @@
+//go:build long
+
+package console
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/lib/harness"
+)
+
+// TestClients goes from a topic to its writer, and gives that a quota.
+func TestClients(t *testing.T) {
+	t.Parallel()
+	b := start(t)
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	c.CreateTopic("orders", 1)
+	write := func(id string) *kgo.Client {
+		cl := c.Client(kgo.ClientID(id))
+		testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+		return cl
+	}
+	write("shop")
+	c.Must("consume", "orders", "--group", "billing", "--from-beginning", "--max", "1")
+	p := b.open("http://" + c.Node(1).Admin + "/console/#/clients")
+	p.waitFor("shop")
+	write("<b>bold</b>")
+	for i := range 15 {
+		write(fmt.Sprint("producer-", i)).Close()
+	}
+	p.waitFor("<b>bold</b>", "producer-*", "many ids", "closed")
+	p.checkPage("clients", "flood")
+	p.goTo("topics/orders/clients")
+	p.waitFor("Writers", "shop", "billing")
+	p.checkPage("topics/orders/clients", "flood")
+	p.click("shop")
+	p.waitFor("1 client", "chronik clients --client-id shop")
+	p.click("shop")
+	p.waitFor("Last error", "Produce", "Writes")
+	p.checkPage("clients", "details")
+	p.click("Close")
+	p.click("Quota")
+	p.waitFor("Limit shop?")
+	p.fill("Produced bytes a second", "1MB")
+	p.waitFor("chronik quota set --client-id shop --produce 1MB")
+	p.checkPage("clients", "quota")
+	p.click("Set the quota")
+	p.waitFor("The quota is set")
+	if out := c.Must("quota", "list"); !strings.Contains(out, "shop") || !strings.Contains(out, "1000000") {
+		t.Errorf("the quotas: %s", out)
+	}
+	noProblems(t, b)
+}

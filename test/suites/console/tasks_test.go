@@ -1,0 +1,169 @@
+//go:build long
+
+package console
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/test/lib/harness"
+)
+
+// blockedGroup makes the group payer, whose member stands before the second record of partition 0 of the topic bills.
+func (m manager) blockedGroup() *kgo.Client {
+	m.shell(`chronik topic create bills -p 2
+		printf '{"id":1}\nnot JSON\n{"id":3}\n' | chronik produce bills --partition 0
+		chronik group reset payer --topic bills --create
+		chronik group reset payer --topic bills --partition 0 --to 1`)
+	member := m.c.Client(kgo.ConsumerGroup("payer"), kgo.ConsumeTopics("bills"), kgo.DisableAutoCommit(),
+		kgo.ClientID("payer-1"), kgo.FetchMaxWait(100*time.Millisecond))
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if err := member.PollFetches(ctx).Err(); err != nil {
+		m.tb.Fatal(err)
+	}
+	return member
+}
+
+// freeGroup goes from a topic to its group and on to the record, and skips it as soon as the member has stopped.
+func (m manager) freeGroup() {
+	member := m.blockedGroup()
+	m.goTo("topics/bills/groups")
+	m.waitFor("payer", "Lag in this topic")
+	m.inAllLooks("topic-groups")
+	m.click("payer")
+	m.waitFor("offset 1", " old")
+	m.click("offset 1")
+	m.waitFor("payer waits at this record.", "not JSON")
+	m.enter("Copy and skip")
+	m.waitFor("There is no topic bills.skipped")
+	m.enter("Create this topic")
+	m.waitFor("The topic gets")
+	m.enter("Create")
+	m.waitFor("The topic is created.")
+	m.enter("Close")
+	m.waitFor("The group still has 1 member: payer-1", "moves from 1 to 2")
+	m.inAllLooks("skip")
+	line := m.value("[...document.querySelectorAll('dialog')].at(-1).querySelector('.command code').textContent")
+	m.prints(line+" --dry-run", "would copy the record to bills.skipped would skip offset 1 of bills-0")
+	m.enter("Skip when they have stopped")
+	m.waitFor("Waiting for the consumers to stop.")
+	m.prints("chronik group describe payer", "bills 0 1 3 2")
+	member.Close()
+	m.waitFor("The record is skipped.", "The copy is at offset 0 of bills.skipped", "payer is past this record.")
+	m.prints("chronik group describe payer; chronik consume bills.skipped --from earliest --exit-at-end",
+		"bills 0 2 3 1", "not JSON")
+
+	m.goTo("groups/payer")
+	m.waitFor("No consumer is connected")
+	m.run(`document.querySelector('[aria-label="Reset partition 0 of bills"]').click()`)
+	m.waitFor("--topic bills --partition 0 --to earliest")
+	m.fill("Move", "by a number")
+	m.waitFor("--partition 0 --shift-by -1")
+	m.pictures("reset-one")
+	m.agree("Reset", "The offsets are reset.")
+	m.prints("chronik group describe payer", "bills 0 1 3 2")
+	m.goTo("groups/payer?action=delete")
+	m.waitFor("The group loses its offsets on bills.", "chronik group delete payer")
+	m.fill("Type the name to confirm", "payer")
+	m.agree("Delete", "The group is deleted.")
+	m.await("location.hash === '#/groups'")
+	if out := m.shell("chronik group list"); strings.Contains(out, "payer") {
+		m.tb.Errorf("after the deletion: %s", out)
+	}
+}
+
+// emptyTopic follows the advice for a compacted topic.
+func (m manager) emptyTopic() {
+	m.shell("chronik topic alter bills --config cleanup.policy=compact")
+	m.goTo("topics/bills/settings?action=empty")
+	m.waitFor("This topic is only compacted")
+	m.click("set cleanup.policy")
+	m.waitFor("Change cleanup.policy of bills?")
+	m.await(`document.querySelector('dialog option[value="compact,delete"]')`)
+	m.fill("Value", "compact,delete")
+	m.agree("Change", "The setting is changed.")
+	m.waitFor("compact,delete")
+	m.inAllLooks("topic-settings")
+	m.ask("Empty the topic", "This removes 3 records from 2 partitions.", "loses its last value", "topic empty bills")
+	m.pictures("empty-topic")
+	m.await("document.querySelector('dialog button.primary').disabled")
+	m.fill("Type the name to confirm", "bills")
+	m.agree("Empty", "The topic is empty.")
+	m.prints("chronik topic empty bills --dry-run", "nothing to remove")
+}
+
+// registerSchemas makes a subject and a second version, and follows the links between the topic and its schemas.
+func (m manager) registerSchemas() {
+	bill := func(more string) string {
+		return `{"type":"record","name":"Bill","fields":[{"name":"id","type":"long","doc":"It's unique."}` + more + `]}`
+	}
+	m.goTo("schemas?action=register")
+	m.waitFor("TOPIC-value")
+	m.write("Subject", "bills-value")
+	m.write("Schema", bill(`,{"name":"total","type":"money"}`))
+	m.await("document.querySelector('dialog .failure')?.textContent.includes('money')")
+	m.write("Schema", bill(""))
+	m.agree("Register", "The schema is registered.")
+	m.waitFor("It describes the values of bills.", "It's unique.")
+	m.choose("New version")
+	m.waitFor("The subject accepts this schema.")
+	m.write("Schema", bill(`,{"name":"total","type":"int"}`))
+	m.waitFor("The schema is not compatible.", "4 lines added")
+	m.await("document.querySelector('.verdict li').textContent.includes('total')")
+	m.await("document.querySelector('dialog button.primary').disabled")
+	m.pictures("register-refused")
+	m.write("Schema", bill(`,{"name":"total","type":"int","default":0}`))
+	m.waitFor("The subject accepts this schema.")
+	line := m.value("document.querySelector('dialog .command code').textContent")
+	m.agree("Register", "The schema is registered.")
+	m.waitFor("2 versions", "total new")
+	m.inAllLooks("subject-fields")
+	m.prints(line, "the schema exists as bills-value version 2")
+	id := m.value("fetch('/v1/registry/subjects/bills-value/versions/1').then(r => r.json()).then(v => `${v.id}`)")
+	m.goTo(fmt.Sprintf("schemas/%s?by=id&topic=bills", id))
+	m.await("location.hash === '#/schemas/bills-value?version=1'")
+	m.goTo("topics/bills/schemas")
+	m.waitFor("bills-value, version 2", "total", "There is no subject bills-key.")
+	m.inAllLooks("topic-schemas")
+	m.shell(`chronik topic delete bills bills.skipped
+		chronik schema delete bills-value --registry https://` + m.c.Node(1).Registry)
+}
+
+// TestNightlyStuck waits until a group counts as stuck. Three clicks then lead from the list past its record.
+func TestNightlyStuck(t *testing.T) {
+	harness.Nightly(t)
+	b := start(t)
+	m := manager{b.open("about:blank"), harness.Start(t, harness.Options{Nodes: 1})}
+	member := m.blockedGroup()
+	const describe = "chronik group describe payer"
+	m.c.Eventually(3*time.Minute, "the group is stuck", func() error {
+		if out := m.shell(describe); !strings.Contains(out, "; the record at offset 1 waits, and is 1m") {
+			return fmt.Errorf("%s: %s", describe, out)
+		}
+		return nil
+	})
+	m.visit("http://" + m.c.Node(1).Admin + "/console/#/groups/payer")
+	m.waitFor("Partition 0 of bills is stuck.", "The record that waits is 1 min")
+	m.inAllLooks("stuck-group")
+	member.Close()
+	u := newUser(m.page, m.c)
+	u.count("from the symptom to the cure", "groups", 3, func() {
+		u.clickOn("document.querySelector('a.stuck')")
+		u.waitFor("payer waits at this record.", "not JSON")
+		u.inAllLooks("stuck-record")
+		u.press("Skip")
+		u.waitFor("moves from 1 to 2")
+		u.press("Skip")
+		u.waitFor("The record is skipped.")
+	})
+	if out := m.shell(describe); strings.Contains(out, "stuck") || !strings.Contains(out, "bills 0 2 3 1") {
+		t.Errorf("after the skip: %s", out)
+	}
+	noProblems(t, b)
+}

@@ -1,0 +1,80 @@
+//go:build long
+
+package console
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/test/lib/harness"
+)
+
+// uncommittedRecords sees a transaction end in the live view, and needs a confirmation to send its record again.
+func uncommittedRecords(c *harness.Cluster, p *page) {
+	c.CreateTopic("payments", 1)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	p.goTo("topics/payments?live=true")
+	p.waitFor("Watching: 0 new records")
+	cl := c.Client(kgo.TransactionalID("payments"), kgo.TransactionTimeout(10*time.Minute))
+	if err := cl.BeginTransaction(); err != nil {
+		c.TB.Fatal(err)
+	}
+	if err := cl.ProduceSync(ctx, &kgo.Record{Topic: "payments", Value: []byte("pay 5")}).FirstErr(); err != nil {
+		c.TB.Fatal(err)
+	}
+	p.waitFor("pay 5", "open transaction")
+	if err := cl.EndTransaction(ctx, kgo.TryAbort); err != nil {
+		c.TB.Fatal(err)
+	}
+	p.waitFor("aborted")
+	produce(c, &kgo.Record{Topic: "payments", Key: []byte("deleted")})
+	p.waitFor("tombstone", "no key")
+	p.inAllLooks("aborted")
+
+	const refuses = "[...document.querySelectorAll('dialog .primary')].at(-1)?.disabled"
+	const accept = "document.querySelector('dialog [type=checkbox]').click()"
+	p.enter("0")
+	p.waitFor("The transaction of this record was aborted")
+	p.enter("Send again")
+	p.waitFor("all consumers get it", "--uncommitted")
+	p.await(refuses)
+	p.inAllLooks("aborted-again")
+	p.run(accept)
+	p.enter("Send again")
+	p.waitFor("Sent to partition 0, offset 3.")
+	p.paste(c)
+	p.enter("Close")
+	p.await("document.querySelectorAll('dialog').length === 1")
+	p.enter("Change and send")
+	p.waitFor("Send a record to payments", "all consumers get it")
+	p.await(refuses)
+	p.run(accept)
+	p.enter("Send")
+	p.waitFor("Sent to partition 0, offset 5.")
+	p.enter("Close")
+}
+
+// explanations searches the topic of findAndSendAgain in ways that find nothing, and sends plain JSON to it.
+func explanations(p *page) {
+	p.goTo("topics/orders?field=order_id%3D1&from=latest")
+	p.waitFor(`No record has the field "order_id".`, "field: order_id=1")
+	p.goTo("topics/orders?where=custmer.name+%3D+Ada")
+	p.waitFor(`No record has the field "custmer.name".`)
+	p.search("id = 7 or nme = Ada")
+	p.waitFor("1 shown, up to the end", `No record has the field "nme".`)
+	p.inAllLooks("absent")
+	p.enter("Send a record")
+	p.waitFor("Add a header")
+	p.write("Value as", "text")
+	p.write("Value", `{"id":1}`)
+	p.waitFor(`\"id\":1`)
+	p.enter("Send")
+	p.waitFor("the topic has the subject orders-value", "Not sent.")
+	p.inAllLooks("plain-json")
+	p.enter("Send anyway")
+	p.waitFor("Sent to partition 0, offset 203.")
+	p.enter("Close")
+}

@@ -1,0 +1,113 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"html"
+	"math"
+	"slices"
+	"strings"
+)
+
+// The chart has a background of its own, so it is readable on any page. It is dark for a reader who prefers that.
+const chartStyle = `<style>
+text { font: 13px system-ui, sans-serif; fill: #1f2328 }
+.page { fill: #ffffff } .grid { stroke: #d8dee4 } .mark { stroke: #1f2328 }
+.ahead, .own { fill: #54aeff } .behind, .other { fill: #fb8f44 }
+@media (prefers-color-scheme: dark) {
+  text { fill: #e6edf3 }
+  .page { fill: #0d1117 } .grid { stroke: #30363d } .mark { stroke: #e6edf3 }
+  .ahead, .own { fill: #1f6feb } .behind, .other { fill: #bc4c00 }
+}
+</style>
+`
+
+// Positions in the chart, in pixels.
+const (
+	chartWidth          = 860
+	titlesEnd, valueEnd = 375, 425
+	plotLeft, plotRight = 445, 835
+	plotTop, lineHeight = 34, 26
+)
+
+// drawing is a chart of horizontal bars in SVG.
+type drawing struct {
+	svg    strings.Builder
+	bottom float64 // of the last line
+}
+
+func newDrawing(title string, lines int) *drawing {
+	d := &drawing{bottom: float64(plotTop + lineHeight*lines)}
+	fmt.Fprintf(&d.svg, "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%[1]d\" height=\"%.0[2]f\" "+
+		"viewBox=\"0 0 %[1]d %.0[2]f\" role=\"img\">\n", chartWidth, d.bottom+56)
+	fmt.Fprintf(&d.svg, "<title>%s</title>\n%s", title, chartStyle)
+	d.svg.WriteString("<rect class=\"page\" width=\"100%\" height=\"100%\" rx=\"6\"/>\n")
+	return d
+}
+
+func lineMiddle(line int) float64 { return plotTop + lineHeight*(float64(line)+0.5) }
+
+func (d *drawing) text(x, y float64, anchor, words string) {
+	fmt.Fprintf(&d.svg, "<text x=\"%.0f\" y=\"%.0f\" text-anchor=\"%s\">%s</text>\n", x, y, anchor,
+		html.EscapeString(words))
+}
+
+func (d *drawing) stroke(class string, x1, y1, x2, y2 float64) {
+	fmt.Fprintf(&d.svg, "<path class=\"%s\" d=\"M%.1f %.1fL%.1f %.1f\"/>\n", class, x1, y1, x2, y2)
+}
+
+func (d *drawing) gridLine(x float64, label string) {
+	d.stroke("grid", x, plotTop, x, d.bottom)
+	d.text(x, d.bottom+17, "middle", label)
+}
+
+func (d *drawing) bar(class string, from, to, y float64) {
+	fmt.Fprintf(&d.svg, "<rect class=\"%s\" x=\"%.1f\" y=\"%.0f\" width=\"%.1f\" height=\"16\"/>\n", class,
+		min(from, to), y-8, math.Abs(to-from))
+}
+
+func (d *drawing) finish(caption string) string {
+	d.text(chartWidth/2, d.bottom+42, "middle", caption)
+	d.svg.WriteString("</svg>\n")
+	return d.svg.String()
+}
+
+// chart has a bar for each line, on a logarithmic axis. It points to the right where Chronik is better, so it shows
+// the inverse of a latency's ratio. A thin line is the range of the rounds.
+func (s summary) chart() string {
+	least, most := -1.0, 1.0 // powers of two
+	for _, l := range s.lines {
+		for _, ratio := range l.ratios {
+			power := math.Log2(advantage(l.Unit, ratio))
+			least, most = max(-5, min(least, math.Floor(power))), min(5, max(most, math.Ceil(power)))
+		}
+	}
+	x := func(v float64) float64 {
+		return plotLeft + (plotRight-plotLeft)*(min(most, max(least, math.Log2(v)))-least)/(most-least)
+	}
+
+	other := heading(s.other)
+	d := newDrawing("The speed of Chronik, divided by that of "+other, len(s.lines))
+	d.text(x(1)-8, plotTop-12, "end", "← "+other+" is ahead")
+	d.text(x(1)+8, plotTop-12, "start", "Chronik is ahead →")
+	for power := least; power <= most; power++ {
+		d.gridLine(x(math.Exp2(power)), fmt.Sprintf("%.2g", math.Exp2(power)))
+	}
+
+	for i, l := range s.lines {
+		y := lineMiddle(i)
+		better := advantage(l.Unit, median(l.ratios))
+		class := "ahead"
+		if better < 1 {
+			class = "behind"
+		}
+		d.text(titlesEnd, y+4, "end", l.title)
+		d.text(valueEnd, y+4, "end", fmt.Sprintf("%.2f", better))
+		d.bar(class, x(1), x(better), y)
+		d.stroke("mark", x(advantage(l.Unit, slices.Min(l.ratios))), y, x(advantage(l.Unit, slices.Max(l.ratios))), y)
+	}
+	d.stroke("mark", x(1), plotTop-24, x(1), d.bottom)
+	return d.finish("Chronik ÷ " + other + "; for times, " + other + " ÷ Chronik. " +
+		"A bar is the median of the rounds, a line their range.")
+}

@@ -1,0 +1,209 @@
+//go:build integration
+
+package main
+
+import (
+	"fmt"
+	"maps"
+	"math/bits"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/test/lib/check/offline"
+)
+
+// nodeSet has bit i for the node at index i.
+type nodeSet uint16
+
+func (s nodeSet) len() int { return bits.OnesCount16(uint16(s)) }
+
+func (s nodeSet) String() string {
+	var ids []int
+	for ; s != 0; s &= s - 1 {
+		ids = append(ids, bits.TrailingZeros16(uint16(s))+1)
+	}
+	return fmt.Sprint(ids)
+}
+
+// copyCount follows the copies of acknowledged records. A disk has a copy if a power loss would leave the record in a
+// segment file, in a remote segment or in the raftlog.
+type copyCount struct {
+	w *world
+
+	mu sync.Mutex
+	// holders, by topic, and serials are those of the last count.
+	holders map[string]map[place]nodeSet
+	serials []int
+	// lasting has the acknowledged records that never go, for other topics than the load's.
+	lasting map[string]map[place]string
+}
+
+func newCopyCount(w *world) *copyCount {
+	return &copyCount{
+		w: w, holders: map[string]map[place]nodeSet{}, lasting: map[string]map[place]string{copies: {}, keys: {}},
+	}
+}
+
+// follow adds an acknowledged record that neither a deletion nor compaction removes. Each topic costs another
+// read of all disks, so only the part backfill counts these records.
+func (c *copyCount) follow(r *kgo.Record) {
+	if c.w.backfill == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lasting[r.Topic][place{r.Partition, r.Offset}] = string(r.Value)
+	c.w.count("records of "+r.Topic+" whose copies are counted", 1)
+}
+
+// movingKinds are the faults that take replicas away from nodes.
+var movingKinds = []string{"move", "replication", "drain", "rebalance"}
+
+// hasMoved reports whether a change of replicas was requested in this run.
+func (w *world) hasMoved() bool {
+	return slices.ContainsFunc(movingKinds, func(kind string) bool { return w.counted("fault "+kind) > 0 })
+}
+
+// count reads all disks as they are at this moment, and checks that no copy has gone without a reason. It returns what
+// they have of the load's topic.
+func (c *copyCount) count() []offline.Holding {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	// All disks are copied first, because the nodes may run while one is read. A read changes its copy.
+	names := slices.DeleteFunc([]string{topic, copies, keys}, func(name string) bool {
+		return name != topic && len(c.lasting[name]) == 0
+	})
+	left := map[string][]*vfs.MemFS{}
+	var serials []int
+	var destroyed nodeSet
+	for i, n := range c.w.nodes {
+		for _, name := range names {
+			left[name] = append(left[name], n.disk.durable())
+		}
+		serials = append(serials, n.disk.number())
+		if n.disk.mayForget() || c.serials != nil && c.serials[i] != serials[i] {
+			destroyed |= 1 << i
+		}
+	}
+	c.serials = serials
+
+	load := c.read(topic, left[topic])
+	c.compare(topic, c.w.load.holdersIn(load), load, destroyed)
+	for _, name := range names[1:] {
+		all := c.read(name, left[name])
+		c.compare(name, holdersOf(c.lasting[name], all), all, destroyed)
+	}
+	c.w.count("counts of copies", 1)
+	return load
+}
+
+// read returns what each disk has of a topic.
+func (c *copyCount) read(name string, disks []*vfs.MemFS) (all []offline.Holding) {
+	for i, mem := range disks {
+		all = append(all, offline.Read(mem, offline.Options{
+			Node: ident.NodeID(i + 1), Dir: "data", Topic: name, FileBytes: logFileBytes, MaxBytes: 1 << 20,
+			Store: c.w.tiers.objects(), LogDir: c.w.nodes[i].cfg.Raftlog.Dir,
+		}))
+	}
+	return all
+}
+
+// compare judges the copies of a topic's records that have gone since the last count. Those of destroyed disks may.
+func (c *copyCount) compare(name string, now map[place]nodeSet, all []offline.Holding, destroyed nodeSet) {
+	before := c.holders[name]
+
+	// ends has the offset after the last acknowledged record of each disk.
+	ends := make([][partitions]int64, len(all))
+	for at, holders := range now {
+		for i := range all {
+			if holders&(1<<i) != 0 {
+				ends[i][at.partition] = max(ends[i][at.partition], at.offset+1)
+			}
+		}
+	}
+
+	for at, holders := range now {
+		gone := before[at] &^ holders &^ destroyed
+		if gone == 0 {
+			continue
+		}
+		for i, h := range all {
+			// A move takes all records of a replica. A new leader may cut off the end of a log, in which a repeated
+			// record can have the offset that it gets later.
+			isCut := at.offset >= ends[i][at.partition] && (c.w.hasMoved() || hasPartition(h, at.partition))
+			if gone&(1<<i) != 0 && !isCut {
+				c.w.fail("no copy goes without a reason", "%s: %v was on the nodes %v, and is on %v (%v)", name, at,
+					before[at], holders, h.Lost)
+			}
+		}
+		if (holders | destroyed).len() < int(c.w.check.quorum.Load()) {
+			c.w.fail("a change of replicas leaves each record on a majority",
+				"%s: %v was on the nodes %v, and is on %v", name, at, before[at], holders)
+		}
+		c.w.count("copies that were moved or cut off", 1)
+	}
+	c.holders[name] = now
+}
+
+func hasPartition(h offline.Holding, partition int32) bool {
+	for at := range h.Records {
+		if at.Partition == partition {
+			return true
+		}
+	}
+	return false
+}
+
+// holdersIn returns the disks that have each acknowledged record that was not deleted.
+func (l *load) holdersIn(all []offline.Holding) map[place]nodeSet {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	holders := holdersOf(l.acked, all)
+	maps.DeleteFunc(holders, func(at place, _ nodeSet) bool { return at.offset < l.deleted[at.partition] })
+	return holders
+}
+
+// holdersOf returns the disks that have each record.
+func holdersOf(records map[place]string, all []offline.Holding) map[place]nodeSet {
+	holders := map[place]nodeSet{}
+	for at, v := range records {
+		holders[at] = 0
+		for i, h := range all {
+			if h.Records[offline.Place{Partition: at.partition, Offset: at.offset}] == v {
+				holders[at] |= 1 << i
+			}
+		}
+	}
+	return holders
+}
+
+// end checks that each record has all its copies, and that no replica has the mark.
+func (c *copyCount) end() {
+	if !c.w.await("all replicas are complete", convergence, c.w.whole) {
+		return
+	}
+
+	// The replica that a flipped bit has hit may be replaced, and its directory stays for a while.
+	var flipped nodeSet
+	for i, n := range c.w.nodes {
+		if n.disk.isFlipped() {
+			flipped |= 1 << i
+		}
+	}
+
+	c.count()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, records := range c.holders {
+		for at, holders := range records {
+			if (holders | flipped).len() < replicas {
+				c.w.fail("at the end each replica has each record", "%s: %v is on the nodes %v", name, at, holders)
+			}
+		}
+	}
+}

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package deploy tests the files of this directory against the program: the release script, the sample
 // configuration, the systemd unit, the container image and the dashboard.
 package deploy

@@ -12,10 +12,10 @@ const (
 	// lostHalfLife is the same for the sum of all delays. On an overloaded machine, many short delays announce the
 	// rare long ones, also those of other processes.
 	lostHalfLife = 10 * time.Second
-	// graceFactor and graceMost turn lateness into patience. A message passes several goroutines on both nodes, and
+	// graceFactor and GraceMost turn lateness into patience. A message passes several goroutines on both nodes, and
 	// each of them may be as late as the ticker.
 	graceFactor = 8
-	graceMost   = 10 * time.Second
+	GraceMost   = 10 * time.Second
 )
 
 // Lateness measures how late the ticks of a ticker come, and so whether the process is short of processor time. The
@@ -32,7 +32,7 @@ func (l *Lateness) Tick(interval time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	l.worst = min(l.at(now), graceMost/graceFactor)
+	l.worst = min(l.at(now), GraceMost/graceFactor)
 	if !l.ticked.IsZero() {
 		l.lost = fade(l.lost, now.Sub(l.ticked), lostHalfLife) + min(max(now.Sub(l.due), 0), l.worst)
 	}
@@ -68,5 +68,5 @@ func (l *Lateness) Grace() time.Duration {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return min(max(graceFactor*l.at(time.Now()), l.lost), graceMost).Truncate(10 * time.Millisecond)
+	return min(max(graceFactor*l.at(time.Now()), l.lost), GraceMost).Truncate(10 * time.Millisecond)
 }

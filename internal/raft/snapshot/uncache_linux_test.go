@@ -1,4 +1,4 @@
-//go:build integration && !portable
+//go:build !portable
 
 package snapshot
 

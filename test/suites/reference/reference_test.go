@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package reference writes the files that are made from the code: the references of settings and of the admin API in
 // docs/reference, and the types of the web console. Each test fails if its file is out of date. With
 // CHRONIK_TEST_UPDATE=1 it writes the file.

@@ -15,8 +15,8 @@ type Pool[T any] struct {
 	wg     sync.WaitGroup
 }
 
-// deferredPerBatch is the number of items of shard.deferred in a batch, unless the batch has even more other items.
-const deferredPerBatch = 64
+// DeferredPerBatch is the number of items of shard.deferred in a batch, unless the batch has even more other items.
+const DeferredPerBatch = 64
 
 // shard is one worker's queue.
 type shard[T any] struct {
@@ -77,7 +77,7 @@ func (s *shard[T]) loop(work func([]T)) {
 		}
 
 		s.queue, batch = batch[:0], s.queue
-		n := min(len(s.deferred), max(deferredPerBatch, len(batch)))
+		n := min(len(s.deferred), max(DeferredPerBatch, len(batch)))
 		batch = append(batch, s.deferred[:n]...)
 		clear(s.deferred[:n])
 		s.deferred = s.deferred[n:]

@@ -1,0 +1,104 @@
+package base_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"unicode/utf8"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/textfile"
+)
+
+// utf16le returns ASCII text in UTF-16 without a mark.
+func utf16le(text string) string { return strings.Join(strings.Split(text, ""), "\x00") + "\x00" }
+
+// TestReader reads each input at once and byte by byte.
+func TestReader(t *testing.T) {
+	long := strings.Repeat("line\n", 100)
+	for _, c := range []struct {
+		name     string
+		enc      textfile.Encoding
+		in, want string
+		err      string
+	}{
+		{"empty", textfile.Auto, "", "", ""},
+		{"no mark", textfile.Auto, "a\r\n\xff\x00é", "a\r\n\xff\x00é", ""},
+		{"UTF-8 mark", textfile.Auto, "\xef\xbb\xbfZoë\r\n", "Zoë\r\n", ""},
+		{"UTF-8 mark, binary", textfile.Binary, "\xef\xbb\xbfx", "\xef\xbb\xbfx", ""},
+		{"half a UTF-8 mark", textfile.Auto, "\xef\xbb", "\xef\xbb", ""},
+		{"UTF-16 little endian", textfile.Auto, "\xff\xfe" + utf16le(long), long, ""},
+		{"UTF-16 big endian", textfile.Auto, "\xfe\xff\x00a\x20\xac\xd8\x3d\xde\x00", "a€😀", ""},
+		{"only a UTF-16 mark", textfile.Auto, "\xff\xfe", "", ""},
+		{"UTF-32 or binary", textfile.Auto, "\xff\xfe\x00\x00a\x00\x00\x00", "\xff\xfe\x00\x00a\x00\x00\x00", ""},
+		{"binary with the bytes of a mark", textfile.Auto, "\xff\xfe\x01\xdc\x02\xdc", "\xff\xfe\x01\xdc\x02\xdc", ""},
+		{"binary with an odd length", textfile.Auto, "\xff\xfeabc", "\xff\xfeabc", ""},
+		{"damaged later", textfile.Auto, "\xff\xfe" + utf16le(long) + "\x00\xdc", long, "half a surrogate pair"},
+		{"cut", textfile.Auto, "\xff\xfe" + utf16le(long) + "x", long, "half a character"},
+		{"UTF-16 without a mark", textfile.UTF16LE, utf16le("ab"), "ab", ""},
+		{"Windows-1252", textfile.Windows1252, "Z\xfcrich \x80 5", "Zürich € 5", ""},
+		{"not Windows-1252", textfile.Windows1252, "a\x81", "a", "byte 0x81"},
+	} {
+		for name, in := range map[string]io.Reader{
+			"at once": strings.NewReader(c.in), "byte by byte": iotest.OneByteReader(strings.NewReader(c.in)),
+		} {
+			var out bytes.Buffer
+			_, err := io.Copy(&out, iotest.OneByteReader(textfile.NewReader(in, c.enc)))
+			if out.String() != c.want || (err == nil) != (c.err == "") ||
+				err != nil && !strings.Contains(err.Error(), c.err) {
+				t.Errorf("%s, %s: %q, %v; want %q, %q", c.name, name, out.String(), err, c.want, c.err)
+			}
+		}
+	}
+}
+
+// TestFirstLineArrives checks that a line is returned before the next one has come.
+func TestFirstLineArrives(t *testing.T) {
+	in, w := io.Pipe()
+	defer func() { _ = w.Close() }()
+	go func() { _, _ = io.WriteString(w, "a\n") }()
+	b := make([]byte, 10)
+	if n, err := textfile.NewReader(in, textfile.Auto).Read(b); err != nil || string(b[:n]) != "a\n" {
+		t.Errorf("%q, %v", b[:n], err)
+	}
+}
+
+func TestDecode(t *testing.T) {
+	for in, want := range map[string]string{
+		"":                                 "",
+		"[node]\r\n":                       "[node]\r\n",
+		"\xef\xbb\xbf[node]":               "[node]",
+		utf16le("[node]"):                  "[node]",
+		"\xff\xfe" + utf16le("[node]"):     "[node]",
+		"\x00[\x00n":                       "[n",
+		"# a\n\n# Z\xfcrich\n":             "line 3: byte 0xFC is not UTF-8",
+		"\xff\xfe" + utf16le("a\nb") + "c": "line 1: byte 0xFF is not UTF-8",
+		utf16le("a\nb") + "c":              "line 2: not utf-16le: half a character at the end",
+	} {
+		got, err := textfile.Decode([]byte(in))
+		if at := (*textfile.LineError)(nil); errors.As(err, &at) {
+			got = []byte(err.Error())
+		}
+		if string(got) != want {
+			t.Errorf("%q: %q, want %q", in, got, want)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add([]byte("\xff\xfea\x00"))
+	f.Add([]byte("\xef\xbb\xbfa"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b)+1<<17)()
+		if text, err := io.ReadAll(textfile.NewReader(bytes.NewReader(b), textfile.Auto)); err == nil && len(text) > 2*len(b) {
+			t.Fatalf("%d bytes became %d", len(b), len(text))
+		}
+		if text, err := textfile.Decode(b); err == nil && !utf8.Valid(text) {
+			t.Fatalf("%q is not UTF-8", text)
+		}
+	})
+}

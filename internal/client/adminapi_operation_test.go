@@ -1,0 +1,36 @@
+package client_test
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"reflect"
+	"testing"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
+)
+
+// FuzzParse: a query is refused as wrong input, or its numbers are in range and the client can send it unchanged.
+func FuzzParse(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add("partition=0&limit=500&key=&live=true&field=&field=a")
+	f.Add("limit=501")
+	f.Fuzz(func(t *testing.T, query string) {
+		defer testkit.Bound(t, len(query))()
+		var first, second adminapi.SearchRecords
+		err := adminapi.Parse(&http.Request{URL: &url.URL{RawQuery: query}}, &first)
+		if errors.Is(err, api.ErrInput) {
+			return
+		}
+		if err != nil || *first.Limit < 1 || *first.Limit > 500 || *first.Partition < -1 {
+			t.Fatalf("%q: %+v, %v", query, first, err)
+		}
+		*first.Partition = max(*first.Partition, 0) // no request may have the default
+		err = adminapi.Parse(testkit.Must(adminapi.NewHTTPRequest(t.Context(), "localhost", first)), &second)
+		if err != nil || !reflect.DeepEqual(first, second) {
+			t.Fatalf("%+v became %+v, %v", first, second, err)
+		}
+	})
+}

@@ -1,0 +1,151 @@
+package raftgroup_test
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/sched"
+)
+
+// Several small checkpoints share the units of one large one.
+func TestBackgroundShares(t *testing.T) {
+	b := sched.NewBackground(8)
+	var now, most atomic.Int64
+	step := make(chan struct{})
+	job := func(units int64) func() {
+		return func() {
+			n := now.Add(units)
+			for m := most.Load(); n > m && !most.CompareAndSwap(m, n); m = most.Load() {
+			}
+			<-step
+			now.Add(-units)
+		}
+	}
+	for range 4 {
+		b.Run(8, job(8))
+		for range 8 {
+			b.Run(1, job(1))
+		}
+	}
+	for range 36 {
+		step <- struct{}{}
+	}
+	b.Close()
+	if most.Load() != 8 {
+		t.Errorf("%d units were in use at once, of 8", most.Load())
+	}
+}
+
+func TestJitter(t *testing.T) {
+	seen := map[time.Duration]bool{}
+	for key := range ident.ReplicaID(1000) {
+		d := sched.Jitter(time.Hour, key)
+		if d < 54*time.Minute || d > 66*time.Minute || d != sched.Jitter(time.Hour, key) {
+			t.Fatalf("key %d: %s", key, d)
+		}
+		seen[d] = true
+	}
+	if len(seen) < 300 {
+		t.Fatalf("only %d different intervals for 1000 keys", len(seen))
+	}
+	if sched.Jitter(0, 5) != 0 {
+		t.Fatal("an interval that is off became one")
+	}
+}
+
+func TestDeferredWorkNeitherDelaysNorStarves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		batches := make(chan []int)
+		p := sched.NewPool(1, false, func(func()) func([]int) {
+			return func(items []int) { batches <- slices.Clone(items) }
+		})
+		defer p.Close()
+		p.Add(0, 0)
+		synctest.Wait() // the worker is busy from here on
+
+		for range sched.DeferredPerBatch + 1 {
+			p.AddLater(0, 2)
+		}
+		p.Add(0, 1)
+		if p.Stuck(1) || !p.Stuck(1) {
+			t.Error("a worker without progress is not stuck exactly after its ticks")
+		}
+
+		<-batches
+		if got := <-batches; got[0] != 1 || len(got) != 1+sched.DeferredPerBatch {
+			t.Errorf("the batch is %v", got)
+		}
+		<-batches
+	})
+}
+
+func TestSlotsGoToTheMostUrgent(t *testing.T) {
+	s := sched.NewSlots(1)
+	var granted []string
+	claims := map[string]*sched.SlotClaim{}
+	take := func(name string, u sched.Urgency) bool {
+		claims[name] = s.NewClaim(func() { granted = append(granted, name) })
+		return claims[name].Take(u)
+	}
+	if !take("holder", sched.Routine) || !take("clients", sched.ForClients) {
+		t.Fatal("work for clients waits behind other work")
+	}
+	take("routine", sched.Routine)
+	take("second, early", sched.SecondChoice)
+	take("second, late", sched.SecondChoice)
+	take("first", sched.FirstChoice)
+	if running, waiting := s.Count(); running != 2 || waiting != 4 {
+		t.Fatalf("%d run and %d wait", running, waiting)
+	}
+
+	want := []string{"first", "second, late", "second, early", "routine"}
+	for _, name := range append([]string{"clients", "holder"}, want...) {
+		claims[name].Release()
+	}
+	if !slices.Equal(granted, want) {
+		t.Errorf("granted %q, want %q", granted, want)
+	}
+}
+
+func TestTicksTakeTurnsWithinTheBudget(t *testing.T) {
+	var set sched.TickSet
+	got := ""
+	tickers := map[rune]*sched.Ticker{}
+	for _, name := range "Pabcd" {
+		tickers[name] = set.NewTicker(name == 'P', func(time.Time) { got += string(name) })
+		tickers[name].Start()
+	}
+	tickers['a'].Start()
+	tickers['d'].Stop()
+
+	for range 3 {
+		set.Tick(time.Now(), 2)
+	}
+	if got != "PabPcaPbc" {
+		t.Errorf("the ticks went to %s", got)
+	}
+}
+
+func TestTimersFireInOrderUntilClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		timers, start := sched.NewTimers(), time.Now()
+		fired := make(chan time.Duration, 3)
+		for _, d := range []time.Duration{time.Minute, 2 * time.Second, time.Second} {
+			timers.After(d, func() { fired <- time.Since(start) })
+			synctest.Wait()
+		}
+		if first, second := <-fired, <-fired; first != time.Second || second != 2*time.Second {
+			t.Errorf("fired after %v and %v", first, second)
+		}
+
+		timers.Close()
+		time.Sleep(time.Hour)
+		if len(fired) > 0 {
+			t.Error("a timer fired after Close")
+		}
+	})
+}

@@ -1,0 +1,78 @@
+package schema_test
+
+import (
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/schema"
+	"chronik/internal/schema/jsontree"
+)
+
+func TestInvalidJSON(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                       "line 1, column 1: want a value, found the end of the text",
+		"{\r\n \"é\": 1,\r\n}":   `line 3, column 1: want a name in double quotes, found "}"`,
+		`{"é" 1}`:                "column 6: want a colon",
+		`[1 2]`:                  "want a comma or ]",
+		`[1,]`:                   "want a value",
+		`[01]`:                   "want a value",
+		`string`:                 `want a value, found "string"`,
+		`"a`:                     "want the end of the string",
+		"\"a\nb\"":               "want the end of the string",
+		`"\x"`:                   "want a string with valid escapes",
+		`{} {}`:                  "want the end of the text",
+		`{} /* open`:             "want the end of the text",
+		"\"\xff\"":               "not valid UTF-8",
+		strings.Repeat("[", 1e6): "more than 1000 levels",
+		"[" + strings.Repeat("0,", jsontree.MaxValues) + "0]": "more than 200000 JSON values",
+	} {
+		if _, err := jsontree.Parse(text, true); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.300s: %v, want %s", text, err, want)
+		}
+	}
+}
+
+// FuzzJSONTree compares the parser and the printer with encoding/json.
+func FuzzJSONTree(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add(`{"a":[1,-2.5e+3,true,null],"b":"\u00e9\ud83d\ude00\n\\\/\u0001","a":{}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		if !utf8.ValidString(text) || strings.HasPrefix(text, "\ufeff") || len(text) > schema.MaxDepth {
+			return
+		}
+		tree, err := jsontree.Parse(text, false)
+		if (err == nil) != json.Valid([]byte(text)) {
+			t.Fatalf("encoding/json disagrees with the error %v", err)
+		}
+		if input, err := jsontree.ParseInput([]byte(text)); err == nil && input.Canonical() != tree.Canonical() {
+			t.Fatalf("as an input, it is %s", input.Canonical())
+		}
+		var want, got any
+		if json.Unmarshal([]byte(text), &want) != nil {
+			return
+		}
+		for _, style := range []jsontree.Style{{}, {Sorted: true, Number: jsontree.CanonicalNumber}} {
+			printed := style.Append(nil, tree)
+			if err := json.Unmarshal(printed, &got); err != nil || !reflect.DeepEqual(got, want) {
+				t.Fatalf("printed as %s: %v", printed, err)
+			}
+		}
+	})
+}
+
+func TestRoundedField(t *testing.T) {
+	const before = `{"a":[1,1234567890123456789],"b":0.1}`
+	for after, want := range map[string]string{
+		`{"a":[1234567890123456800],"b":0.1}`:      "a[0]",
+		`{"a":[2,1.2345678901234568e+18],"b":0.1}`: "a[1]",
+		`{"a":[1,1234567890123456790],"b":0.10}`:   "",
+	} {
+		if got, _ := jsontree.RoundedField([]byte(before), []byte(after)); got != want {
+			t.Errorf("%s: %q, want %q", after, got, want)
+		}
+	}
+}

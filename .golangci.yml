@@ -36,7 +36,7 @@ formatters:
     gofumpt:
       module-path: chronik
 run:
-  timeout: 60m # .ci/run gives the linter the lowest priority
+  timeout: 60m # on two slow cores with empty caches
   build-tags: [integration, long, bench]
 issues:
   max-issues-per-linter: 0

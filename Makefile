@@ -9,14 +9,11 @@ VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 AZURITE := azurite@3.35.0
 OPENTOFU := opentofu=1.11.5
 HELM := kubernetes-helm=4.2.0
+PYTHON_TYPES := mypy==2.5.0 pytest confluent-kafka
 KUBERNETES := kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
 
 # Tests with real processes have the build tag long. Those that link a whole node, and other slow ones, have integration.
 TEST := go test -tags long,integration -count=1 -v
-# $(call packages,REGEXP) lists the packages whose tests have such a line.
-packages = $(sort $(dir $(shell grep -rl --include='*_test.go' '$1' ./deploy ./internal ./test)))
-# $(call first,SOME,ALL) lists SOME first. The slowest packages begin first, so that nothing waits for them at the end.
-first = $1 $(filter-out $1,$2)
 # $(call variant,DEFAULT) is the command in the variable TARGET.WHAT.
 variants = $(sort $(patsubst $@.%,%,$(filter $@.%,$(.VARIABLES))))
 variant = $(or $($@.$(or $(WHAT),$1)),$(error WHAT is one of: $(variants))) $(ARGS)
@@ -29,45 +26,36 @@ conda = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 build: ## build bin/chronik
 	go build -o bin/chronik ./cmd/chronik
 
-test.quick = go test ./...
-test.integration = go test -tags integration $(call first,$(addprefix ./internal/,cli/ server/broker/ mirror/), \
-	$(call packages,^//go:build integration))
-test.all = go test -tags integration ./...
-test: ## the quick tests and the integration tests (WHAT=quick|integration)
+verify: ## what must pass before an issue is resolved, besides .ci/run (FAILED=1: only the failed steps; ONLY='race sim')
+	@test/verify.sh
+
+full: ## all other checks; takes hours (FAILED and ONLY as above)
+	@test/full.sh
+
+# $(call lint,MODULES) runs the linter in each. The examples have no go.sum, so they borrow our modules.
+lint = for module in $1; do (cd $$module && go run $(LINT) run ./...) || status=1; done; exit $${status:-0}
+lint.all = test -z "$$(go run $(GOFUMPT) -l . | tee /dev/stderr)" || { echo "run 'make fmt'"; status=1; }; \
+	$(call lint,. deploy/image test/tools/compare test/tools/systems testkit/go/chroniktest)
+# These few lines need NATS, the OpenTelemetry Collector and librdkafka, which take minutes to compile.
+lint.foreign = $(call lint,test/tools/compare/nats $(addprefix test/suites/compat/,tools/collector schemas/confluent-go))
+lint: ## gofumpt and golangci-lint (WHAT=foreign: the three modules that wrap other projects)
 	$(call variant,all)
 
-lint: ## golangci-lint, and whether gofumpt would change a file
-	@test -z "$$(go run $(GOFUMPT) -l . | tee /dev/stderr)" || { echo "not gofumpt'd"; exit 1; }
-	go run $(LINT) run ./...
+NPM_CI := npm ci --silent --no-audit --no-fund
+MYPY := tmp/.mypy/bin/mypy --cache-dir tmp/.mypy/cache --strict --python-version 3.10
+types: ## tsc and mypy, and whether the program has the console's newest build (npm, python3)
+	cd console && $(NPM_CI) && npm run check
+	cd testkit/node && $(NPM_CI) --ignore-scripts && node_modules/.bin/tsc --noEmit
+	python3 -m venv --without-pip tmp/.mypy && python3 -m pip --python tmp/.mypy/bin/python install -q --no-compile $(PYTHON_TYPES)
+	$(MYPY) testkit/python/chronik testkit/python/backend examples/python/*.py test/suites/bench/testdata/fixture/*.py
+	$(MYPY) --follow-imports=silent --untyped-calls-exclude=cluster $(addprefix test/suites/compat/,connect.py debezium.py spark.py)
 
 fmt: ## format all files with gofumpt
 	go run $(GOFUMPT) -w .
 
-# These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
-SEQUENTIAL := schema|avro|jsonschema|protobuf|formats|jsontree|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
-# Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
-race: ## the packages with goroutines under the race detector
-	go test -tags integration -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) \
-		$(addprefix ./internal/,raft/snapshot raft/raftgroup server/broker mirror) \
-		$$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
-
-long.packages = CHRONIK_TEST_LONG=1 go test -tags integration -count=1 -v -vet=off -timeout 30m -run '^TestLong' \
-	$(call first,./test/suites/crash/,$(call packages,^func TestLong[A-Z]))
-# Real processes mostly wait, for elections and timeouts. So three packages run at a time.
-long.processes = $(TEST) -vet=off -p 3 -timeout 30m -skip '^TestRecoveryStorm$$' \
-	$(call first,$(addprefix ./test/,chaos/ cluster/upgrade/ console/ secure/ cluster/nodes/ cluster/clients/),$(call packages,^//go:build long))
-# This one takes all processors, so it runs alone.
-long.recovery = $(TEST) -vet=off -run '^TestRecoveryStorm$$' ./test/suites/cluster/nodes
-long.all = $(long.packages) && $(long.processes) && $(long.recovery)
-long: ## the tests named TestLong..., and all with real processes (WHAT=packages|processes|recovery)
-	$(call variant,all)
-
-slice: ## the slow tests that CI runs for this change (BASE=COMMIT; SLICE=1 to 16, long or all)
-	go run ./test/slice
-
 docs: ## write docs/reference and the console's types again
 	go run ./cmd/chronik reference >docs/reference/commands.md
-	CHRONIK_TEST_UPDATE=1 go test -count=1 ./test/suites/reference
+	CHRONIK_TEST_UPDATE=1 go test -tags integration -count=1 ./test/suites/reference
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -run '^TestCommands$$' ./test/suites/cli
 
 # The checks of 'go vet' from the sources: macOS with all tests and tags, and the program for Windows. The vet of our
@@ -85,6 +73,14 @@ systems: ## vet for macOS and Windows, compile for macOS, and run their code her
 	$(call variant,all)
 
 ##@ faults
+
+# These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
+SEQUENTIAL := schema|avro|jsonschema|protobuf|formats|jsontree|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
+# Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
+race: ## the packages with goroutines under the race detector
+	go test -tags integration -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) \
+		$(addprefix ./internal/,raft/snapshot raft/raftgroup server/broker mirror) \
+		$$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
 
 sim.seeds = go run ./test/tools/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(or $(N),1000))
 sim.ci = go run ./test/tools/sim -steps 150 -n 80 -least 80
@@ -194,22 +190,13 @@ compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka
 examples: ## run the examples of the quick start (python3, java, mvn, npm)
 	examples/run.sh
 
-packages.check = (cd go/chroniktest && go run $(LINT) run .) && \
-	cd node && npm ci --ignore-scripts --no-audit --no-fund && node_modules/.bin/tsc --noEmit
-packages.install = examples/testing.sh
-packages: ## install the packages for tests into empty projects, and test them (WHAT=check: only the linter and tsc)
-	$(call variant,install)
-
-console: ## the types of the web console, and whether the program has its newest build (npm)
-	cd console && npm ci --no-audit --no-fund && npm run check
+packages: ## install the packages of testkit into empty projects, and test them
+	examples/testing.sh
 
 chart.check = $(call conda,$(HELM)) CHRONIK_TEST_HELM=1 go test -tags integration -count=1 -vet=off ./deploy -run '^TestChart'
 chart.write = export CHRONIK_TEST_UPDATE=1 && $(chart.check)
 chart: ## check the Helm chart with micromamba's Helm (WHAT=write: make deploy/kubernetes.yaml from it)
 	$(call variant,check)
-
-image: ## lint and test the builder of the container image, which is a module of its own
-	cd deploy/image && go run $(LINT) run . && go test .
 
 pictures: ## make the pictures of the web console in docs/images again (chromium)
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/suites/console
@@ -229,7 +216,6 @@ bench.all = rm -rf tmp/bench-all; all() { status=0; for run in \
 	'-part recovery -peers chronik -partitions 20000 -steps idle,kill,silent,wipe,wipe-load,restart' \
 	'-part degraded' '$(STAGES)'; do $(bench.peers) -results tmp/bench-all -docs docs $$run "$$@" || status=1; done; \
 	return $$status; }; all
-bench.build = go run ./test/buildcost
 bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/suites/console
 bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
 	go test -tags integration -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
@@ -241,7 +227,7 @@ bench.floods = $(BENCH) -run '^TestFloods$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
 bench.jobs = $(BENCH) -run '^TestJobs' -rounds 3
 bench.lag = $(BENCH) -run '^TestLag$$' -seconds 30
-bench.peers = bin/compare
+bench.peers = go build -C test/tools/compare -o $(CURDIR)/bin/compare . && bin/compare
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
 bench.recovery = $(bench.peers) -part recovery
 bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
@@ -256,7 +242,7 @@ bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'
-bench: ## measure (WHAT=all|build|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|stages|tier|txn|validation|zones; ARGS=FLAGS)
+bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|stages|tier|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh
@@ -264,29 +250,8 @@ release.local = PACKAGES=$${PACKAGES:-auto} SYSTEMS=$$(go env GOHOSTOS) ARCHS=$$
 release: ## archives, packages, images, the Helm chart and the packages for tests, into dist (WHAT=local: only for this machine)
 	@$(call variant,all)
 
-nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, mutations, stores
-	CHRONIK_TEST_NIGHTLY=1 $(TEST) -timeout 60m -run '^TestNightly' $(call packages,^func TestNightly)
-	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 $(TEST) -parallel 1 -timeout 60m ./test/suites/chaos ./internal/server/kafka
-	CHRONIK_TEST_NIGHTLY=1 $(TEST) ./test/suites/cluster/nodes -run '^TestFirstRecord'
-	$(MAKE) race SEQUENTIAL=none
-	$(MAKE) fuzz
-	$(MAKE) sim WHAT=new
-	$(MAKE) mutation ARGS='-limit 10m'
-	$(MAKE) compat WHAT=s3
-	$(MAKE) compat WHAT=azure
-
-full: lint test systems console chart image race long examples packages ## everything; takes hours
-	for what in clients connect groups latency queues streams schemas sso tools kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
-	$(MAKE) packages WHAT=check
-	$(MAKE) crash sim
-	$(MAKE) sim WHAT=ci
-	for what in kill storm rounds txn operator; do $(MAKE) chaos WHAT=$$what || exit; done
-	for what in shares limits balance transfer input start; do $(MAKE) stress WHAT=$$what || exit; done
-	$(MAKE) bench WHAT=guard
-	$(MAKE) nightly
-
 help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
-.PHONY: build test lint fmt race long slice docs systems sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
-	packages console chart image pictures bench release nightly full help
+.PHONY: build verify full lint types fmt docs systems race sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
+	packages chart pictures bench release help

@@ -54,10 +54,6 @@ test_python() {
   pip install -q mypy==2.5.0 pytest-xdist==3.9.0
   PYTHONDONTWRITEBYTECODE=1 pytest -p no:cacheprovider "$root/testkit/python/tests"
   mypy --strict test_failover.py test_options.py script.py # these see the types of the installed wheel
-  mypy --strict --python-version 3.10 "$root"/testkit/python/{chronik,backend} "$root"/examples/python/*.py \
-    "$root"/test/suites/bench/testdata/fixture/*.py
-  mypy --strict --python-version 3.10 --follow-imports=silent --untyped-calls-exclude=cluster \
-    "$root"/test/suites/compat/{connect,debezium,spark}.py
 }
 
 test_go() {

@@ -1,0 +1,83 @@
+# The runner of .ci/run, test/verify.sh and test/full.sh. A plan reads this file with its name, calls 'step' for each
+# command, and ends with 'report'. All steps run in order, also after a failure.
+#
+#   tmp/PLAN/STEP.log     has the output of a step
+#   tmp/PLAN/STEP.passed  exists if its last run passed
+#
+# With FAILED=1, only the steps without that mark run: those that failed, and those that an interrupted run did not
+# reach. ONLY='race sim' runs the steps with these names.
+set -uo pipefail
+results=tmp/$1
+passed=0 failed=() summary=() names=()
+
+# All plans use the same flags, so they share one build. With -trimpath, another checkout shares it too. Without symbols
+# for debuggers, compiling and linking are faster. -count=1 turns off the cache of test results.
+export GOFLAGS="${GOFLAGS:-} -trimpath -gcflags=all=-dwarf=false -ldflags=-w -count=1"
+
+[ -n "${FAILED:-}${ONLY:-}" ] || rm -rf "$results"
+mkdir -p "$results"
+only_failed=${FAILED:-} only=${ONLY:-}
+unset FAILED ONLY # a step may be another plan, or read ONLY itself
+
+step() { # step NAME COMMAND...
+  local name=$1 log=$results/$1.log mark=$results/$1.passed began=$SECONDS
+  shift
+  names+=("$name")
+  if [ -n "$only" ] && [[ " $only " != *" $name "* ]] || { [ -n "$only_failed" ] && [ -e "$mark" ]; }; then
+    [ -e "$mark" ] && summary+=("ok    $name, in an earlier run") || summary+=("open  $name")
+    return
+  fi
+
+  echo "=== $name: $*"
+  rm -f "$mark"
+  if "$@" >"$log" 2>&1 </dev/null; then
+    touch "$mark"
+    passed=$((passed + 1))
+    summary+=("ok    $name $((SECONDS - began))s")
+    grep -aE '^(ok|SKIP|compat: )' "$log"
+  else
+    failed+=("$name")
+    summary+=("FAIL  $name $((SECONDS - began))s")
+    tail -n 200 "$log"
+  fi
+  return 0
+}
+
+report() { # prints why steps failed, and the result of each. It fails if one did
+  local name
+  for name in $only; do
+    [[ " ${names[*]} " == *" $name "* ]] || { echo "no step is named $name; the steps are: ${names[*]}"; exit 2; }
+  done
+
+  for name in ${failed[@]+"${failed[@]}"}; do
+    printf '\n--- %s, from %s:\n' "$name" "$results/$name.log"
+    causes "$results/$name.log" | cut -c 1-400
+  done
+  echo
+  printf '%s\n' "${summary[@]}" "${SECONDS}s in all" "$passed passed, ${#failed[@]} failed"
+  [ ${#failed[@]} -eq 0 ]
+}
+
+# causes LOG prints the lines that say what failed. The logs of nodes follow them, so the end of LOG does not have them.
+causes() {
+  # Violations of the simulation, and the commands that repeat them.
+  grep -a -m 2 -A 10 '^sim: seed .*VIOLATION' "$1"
+  grep -aE '^sim: (TOO FEW|and it)|^  go run \./test/tools/sim ' "$1" | tail -n 10
+
+  # The messages of failed tests. With -v, go test names the test before its lines; without, it prints only those of
+  # failed tests.
+  awk '
+    /^=== / { test = $3; keep = 0; next }
+    /^ *--- FAIL: / { failed[$3] = 1; ends[++e] = $0; keep = 0; next }
+    /^FAIL.|^panic|^fatal|^make: |^Exception in thread|^Caused by: / { ends[++e] = $0; keep = 0; next }
+    /^ *[a-z0-9_]+\.go:[0-9]+: / { keep = !/: log of |whole after|logs? ends? with:/ }
+    /^ *[a-z0-9_]+\.go:[0-9]+: |^        / { if (keep) { lines[++n] = $0; of[n] = test }; next }
+    { keep = 0 }
+    END {
+      for (i = 1; i <= n; i++) if (of[i] == "" || of[i] in failed) print lines[i]
+      for (i = 1; i <= e; i++) print ends[i]
+    }' "$1" | tail -n 60
+
+  # The first report that belongs to no test: a data race, a leaked goroutine, or a crash.
+  grep -aE -m 1 -A 40 '^(WARNING: DATA RACE|goleak: |ThreadSanitizer: |SIG[A-Z]+: |signal: |runtime: )' "$1"
+}

@@ -2,6 +2,8 @@
 // kafkaext knows Kafka's protocol.
 //
 //	api, ident          the JSON types of the admin API; the ids of nodes, topics and replicas
+//	replicastate        the states of a replica and their reasons, as nodes report them
+//	localsocket         the sockets in the data directory of a node
 //	kafkaext            the requests that Chronik adds to Kafka's protocol
 //	proxyproto          the first bytes of the PROXY protocol, which no listener supports
 //	config              the settings of a node

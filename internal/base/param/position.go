@@ -55,6 +55,9 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 		"2026-12-24T18:00:00Z, or a duration such as 2h", text)
 }
 
+// TimeText returns a time in a form that ParseTime reads back without a loss.
+func TimeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
 // ParseTime reads the time of a record: the milliseconds since 1970, or a date and a time as ISO 8601, databases and
 // programming languages write them. A time without a zone has the zone local. If that is nil, it is not valid.
 func ParseTime(text string, local *time.Location) (time.Time, bool) {

@@ -6,9 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -18,10 +16,9 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/kafkaext"
-	"chronik/internal/base/vfs"
+	"chronik/internal/base/localsocket"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/clientconfig"
-	"chronik/internal/server/auth"
 )
 
 // clientFileKey is the key of the client file in the context of a command. All requests of the command need it, those
@@ -43,22 +40,11 @@ func ClientFileOf(ctx context.Context) *clientconfig.File {
 func (b *Bootstrap) localOptions() []kgo.Opt {
 	versions := kafkaext.Versions()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4) // with version 5, a client names the node that it wants
-	return []kgo.Opt{b.dialer(DialLocal(b.Local, auth.KafkaSocket)), kgo.MaxVersions(versions)}
+	return []kgo.Opt{b.dialer(localsocket.Dial(b.Local, localsocket.Kafka)), kgo.MaxVersions(versions)}
 }
 
-// localSeed is the address that a client names to DialLocal, which ignores it.
+// localSeed is the address that a client names to localsocket.Dial, which ignores it.
 const localSeed = "localhost:9092"
-
-// DialLocal returns a dialer that connects to a socket of the node with this data directory. It ignores the address.
-func DialLocal(dir, name string) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
-		err = vfs.WithShortPath(filepath.Join(dir, "local", name), func(short string) (err error) {
-			conn, err = (&net.Dialer{}).DialContext(ctx, "unix", short)
-			return err
-		})
-		return conn, err
-	}
-}
 
 // NoBrokerError means that no broker has answered.
 type NoBrokerError struct {

@@ -19,11 +19,11 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/localsocket"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/server/auth"
 )
 
 // Ready returns the command 'chronik ready'.
@@ -148,7 +148,7 @@ func (n *localNode) askOnce(ctx context.Context, method, path string) (again boo
 }
 
 func (n *localNode) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := connect.DialLocal(n.dir, auth.ControlSocket)(ctx, network, addr)
+	conn, err := localsocket.Dial(n.dir, localsocket.Control)(ctx, network, addr)
 	if errors.Is(err, os.ErrNotExist) && n.adminAddr != "" {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", n.adminAddr)
 	}

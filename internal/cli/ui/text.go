@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/objstore/layout"
+	"chronik/internal/base/param"
 )
 
 // OrDash returns s, or a dash if s is empty.
@@ -72,7 +72,7 @@ func NodeList[ID ~int32](nodes []ID) string {
 }
 
 // RestorePointText returns a time as --at reads it, and a dash for an unknown one.
-func RestorePointText(t time.Time) string { return Either(t.IsZero(), "-", layout.RestorePointText(t)) }
+func RestorePointText(t time.Time) string { return Either(t.IsZero(), "-", param.TimeText(t)) }
 
 // OffsetText returns an offset as text, and a dash for an unknown one.
 func OffsetText(o int64) string { return Either(o < 0, "-", strconv.FormatInt(o, 10)) }

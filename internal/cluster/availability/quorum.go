@@ -15,6 +15,16 @@ type Voter struct {
 // Majority returns the size of a Raft quorum.
 func Majority(voters int) int { return voters/2 + 1 }
 
+// MetaVoters is how many of n members vote in the metadata group: the largest
+// odd number up to 5 and n (correctness rule 23).
+func MetaVoters(n int) int {
+	n = min(5, n)
+	if n > 0 && n%2 == 0 {
+		n--
+	}
+	return n
+}
+
 // usualVoters is the size up to which a question about a group needs no allocation.
 const usualVoters = 8
 

@@ -12,9 +12,9 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/identity"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
@@ -194,7 +194,7 @@ func (b *bootstrapper) carryOut(ctx context.Context, sit identity.Situation, act
 		if err := st.Unprepare(); err != nil {
 			return err
 		}
-		g := identity.NewGenesis(sit, metadata.MetaVoters(max(1, len(b.peers))))
+		g := identity.NewGenesis(sit, availability.MetaVoters(max(1, len(b.peers))))
 		if err := st.Prepare(g); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -51,7 +52,7 @@ func founders(dirIDs map[ident.NodeID]ident.DirectoryID) []GenesisMember {
 	slices.SortFunc(ms, func(a, b GenesisMember) int { return cmp.Compare(a.Node, b.Node) })
 	for i := range ms {
 		ms[i].Replica = ident.ReplicaID(i + 1)
-		ms[i].Learner = i >= MetaVoters(len(ms))
+		ms[i].Learner = i >= availability.MetaVoters(len(ms))
 	}
 	return ms
 }

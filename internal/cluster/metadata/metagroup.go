@@ -9,16 +9,6 @@ import (
 	"chronik/internal/cluster/availability"
 )
 
-// MetaVoters is how many of n members vote in the metadata group: the largest
-// odd number up to 5 and n (correctness rule 23).
-func MetaVoters(n int) int {
-	n = min(5, n)
-	if n > 0 && n%2 == 0 {
-		n--
-	}
-	return n
-}
-
 // ensureMetaReplica returns the replica of the metadata group on b's data directory. If there is
 // none, it adds a learner.
 func (w *work) ensureMetaReplica(b *Broker) Replica {
@@ -54,7 +44,7 @@ func (w *work) balanceMeta() {
 			seats++
 		}
 	}
-	target := MetaVoters(len(nodes))
+	target := availability.MetaVoters(len(nodes))
 	order := make([]*Replica, 0, len(p.Replicas))
 	for i := range p.Replicas {
 		order = append(order, &p.Replicas[i])

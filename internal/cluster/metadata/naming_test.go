@@ -3,12 +3,14 @@ package metadata
 import (
 	"strings"
 	"testing"
+
+	"chronik/internal/cluster/availability"
 )
 
 // TestMetaVoters holds correctness rule 23: the largest odd number up to five and up to the members.
 func TestMetaVoters(t *testing.T) {
 	for n, want := range []int{0, 1, 1, 3, 3, 5, 5, 5, 5, 5} {
-		if got := MetaVoters(n); got != want {
+		if got := availability.MetaVoters(n); got != want {
 			t.Errorf("%d members: %d voters, want %d", n, got, want)
 		}
 	}

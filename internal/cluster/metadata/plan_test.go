@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 type (
@@ -398,7 +399,7 @@ func TestMetaGrowsAndShrinks(t *testing.T) {
 		if got := metaRoles(m.img()); got != tc.after || len(m.img().Meta.Removing) != 0 {
 			t.Fatalf("node %d retired: %s removing %v", tc.node, got, m.img().Meta.Removing)
 		}
-		if len(s.voters) != MetaVoters(len(m.img().Meta.Replicas)) {
+		if len(s.voters) != availability.MetaVoters(len(m.img().Meta.Replicas)) {
 			t.Fatalf("node %d retired: voters %v", tc.node, s.voters)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 func TestWipedDiskGetsFreshIDs(t *testing.T) {
@@ -261,7 +262,7 @@ func checkWorld(t *testing.T, rt *rapid.T, partitions int32, steps int, events .
 		s.settle(m, all)
 		w.note()
 		p := m.img().Partition(s.group)
-		want := MetaVoters(5)
+		want := availability.MetaVoters(5)
 		if s.group != ident.MetaRaftGroup {
 			target := p.TargetNodes()
 			m.begin(s.group)

@@ -34,7 +34,7 @@ func newCluster(t testing.TB, n int) *cluster {
 	for i := 1; i <= n; i++ {
 		genesis.Members = append(genesis.Members, metadata.GenesisMember{
 			Node: ident.NodeID(i), DirectoryID: dirID(i), Replica: ident.ReplicaID(i),
-			Learner: i > metadata.MetaVoters(n),
+			Learner: i > availability.MetaVoters(n),
 		})
 	}
 	m.must(genesis)

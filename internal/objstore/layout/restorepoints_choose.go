@@ -7,13 +7,15 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"chronik/internal/base/param"
 )
 
 // ErrNoRestorePoints reports that a cluster's folder has no note of a restore point.
 var ErrNoRestorePoints = errors.New("no recovery points")
 
 // RestorePointText returns a time in a form that --at reads.
-func RestorePointText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+func RestorePointText(t time.Time) string { return param.TimeText(t) }
 
 // LocalText returns a time in the zone of this machine, in a form that --at reads. It has seconds only if they are not
 // zero. An unknown time is a dash.

@@ -3,15 +3,13 @@ package raftgroup
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -31,33 +29,9 @@ const (
 	CorruptTransfer   CorruptionKind = "transfer"   // records or files, found while they were sent to another node
 )
 
-// ErrMissedCompaction is the reason of a replica that was away for several passes of compaction. Nothing is corrupt.
-var ErrMissedCompaction = errors.New("apply waits for a file that was replaced")
-
-// knownReasons are the errors that ParseReason finds. Nodes of other releases know their texts, so these never change.
-var knownReasons = append([]error{ErrNoIntactCopy, ErrRepairFailed, syscall.ENOSPC}, benignErrors...)
-
-// ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only
-// as a text.
-func ParseReason(reason string) error {
-	if reason == "" {
-		return nil
-	}
-	var found []error
-	for _, err := range knownReasons {
-		if strings.Contains(reason, err.Error()) {
-			found = append(found, err)
-		}
-	}
-	return errors.Join(found...)
-}
-
-// benignErrors has the errors that stop a replica although its data and its disk are intact.
-var benignErrors = []error{codec.ErrNewer, ErrMissedCompaction, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
-
 // isCorruption reports whether an error that stops a replica gives a reason to distrust the disk.
 func isCorruption(err error) bool {
-	return !vfs.IsNoSpace(err) && !slices.ContainsFunc(benignErrors, func(e error) bool { return errors.Is(err, e) })
+	return !vfs.IsNoSpace(err) && !replicastate.IsBenign(err)
 }
 
 // notifyCorruption reports corruption to Options.OnCorruption.

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
@@ -174,7 +175,7 @@ func (r *raftSide) halt(err error) {
 		r.quarantine(err)
 		return
 	}
-	if errors.Is(err, ErrMissedCompaction) {
+	if errors.Is(err, replicastate.ErrMissedCompaction) {
 		r.log.Info("replica has missed passes of compaction and needs a snapshot", "err", err)
 	} else {
 		r.log.Error("halted replica", "err", err)

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
@@ -188,7 +189,7 @@ func (r *shared) needFile(f PreparedFile) {
 		r.files.reportWait(o)
 		if old := r.files.byName[f.Name]; old != nil && !old.running() {
 			if old.all && errors.Is(old.err, snapshot.ErrNoFile) {
-				r.failApply(fmt.Errorf("%w: %w", ErrMissedCompaction, old.err))
+				r.failApply(fmt.Errorf("%w: %w", replicastate.ErrMissedCompaction, old.err))
 				return
 			}
 			if old.err == nil {

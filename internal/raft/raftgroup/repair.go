@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/task"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -15,7 +16,7 @@ import (
 
 // RepairFunc overwrites the corrupt parts of a replica's files with intact copies, and returns their number. With
 // onlyKnown it looks only at those that the last call has left. It runs concurrently with Apply, and ends soon after
-// ctx. After an ErrNoIntactCopy it is called again later. After most other errors the replica is replaced.
+// ctx. After replicastate.ErrNoIntactCopy it is called again later. After most other errors the replica is replaced.
 type RepairFunc func(ctx context.Context, r *Replica, onlyKnown bool) (repaired int, err error)
 
 // CorruptionReporter is an optional interface of state machines that open in spite of corruption which a repair can
@@ -23,13 +24,6 @@ type RepairFunc func(ctx context.Context, r *Replica, onlyKnown bool) (repaired 
 type CorruptionReporter interface {
 	CorruptionAtOpen() error
 }
-
-// ErrNoIntactCopy is an error of a RepairFunc. A replacement would not help, and would give up the parts that only this
-// replica has whole. Nodes of all releases recognize it by its text (ParseReason).
-var ErrNoIntactCopy = errors.New("found no sound copy")
-
-// ErrRepairFailed wraps any other error of a repair in the reason of a running replica.
-var ErrRepairFailed = errors.New("the repair has failed")
 
 var errFoundNothing = errors.New("corruption is reported repeatedly, but a check of all files finds none")
 
@@ -84,7 +78,7 @@ func (r *raftSide) repairIfDue() {
 
 // needsReplacement reports whether a repair has ended with an error that a new replica would not have.
 func needsReplacement(err error) bool {
-	return err != nil && !errors.Is(err, ErrNoIntactCopy) && isCorruption(err)
+	return err != nil && !errors.Is(err, replicastate.ErrNoIntactCopy) && isCorruption(err)
 }
 
 func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
@@ -112,8 +106,8 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	rp.next = time.Now().Add(rp.pause)
 	nextSearch := rp.next.Add(searchPauses * time.Since(began))
 	rp.failed = needsReplacement(err)
-	if !errors.Is(err, ErrNoIntactCopy) {
-		err = fmt.Errorf("%w: %w", ErrRepairFailed, err)
+	if !errors.Is(err, replicastate.ErrNoIntactCopy) {
+		err = fmt.Errorf("%w: %w", replicastate.ErrRepairFailed, err)
 		rp.next = nextSearch
 	} else if !began.Before(rp.nextSearch) {
 		rp.nextSearch = nextSearch

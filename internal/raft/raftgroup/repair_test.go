@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/replicastate"
 	"chronik/internal/raft/checkpoint"
 )
 
@@ -31,7 +32,7 @@ func (nd *node) wantsReplacement() bool {
 
 // Rule 35: the sound voter gets the leadership at the first attempt, and keeps it. When it is damaged too, it stays.
 func TestDamagedVoterIsNoSuccessor(t *testing.T) {
-	inCluster(t, 3, repairsEndWith(ErrNoIntactCopy), func(c *cluster) {
+	inCluster(t, 3, repairsEndWith(replicastate.ErrNoIntactCopy), func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		first, next := c.leader(), c.follower() // the lowest id: with equal logs it is the first candidate
@@ -48,7 +49,8 @@ func TestDamagedVoterIsNoSuccessor(t *testing.T) {
 		}
 		c.fill("k", 10, 20)
 		for _, nd := range c.nodes {
-			if nd.wantsReplacement() || !errors.Is(ParseReason(nd.replica().Status().Reason), ErrNoIntactCopy) {
+			reason := replicastate.ParseReason(nd.replica().Status().Reason)
+			if nd.wantsReplacement() || !errors.Is(reason, replicastate.ErrNoIntactCopy) {
 				t.Errorf("node %d gives up its copy, or has the reason %q", nd.id, nd.replica().Status().Reason)
 			}
 		}

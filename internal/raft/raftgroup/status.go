@@ -4,6 +4,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/raft/raftgroup/liveness"
 )
 
@@ -25,18 +26,18 @@ func (r Role) String() string {
 func (s State) String() string {
 	switch s {
 	case StateHeld:
-		return "held"
+		return replicastate.Held
 	case StateReceiving:
-		return "receiving-snapshot"
+		return replicastate.Receiving
 	case StateHalted:
-		return "halted"
+		return replicastate.Halted
 	case StateQuarantined:
-		return "quarantined"
+		return replicastate.Quarantined
 	case StateStopped:
-		return "stopped"
+		return replicastate.Stopped
 	case StateRunning:
 	}
-	return "running"
+	return replicastate.Running
 }
 
 // Ended reports whether the replica's state machine is closed: its knowledge of the group may be old.

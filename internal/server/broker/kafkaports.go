@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"chronik/internal/server/auth"
+	"chronik/internal/base/localsocket"
 	"chronik/internal/server/wire"
 )
 
@@ -51,7 +51,7 @@ func serveLocalSocket(n *node, server *wire.Server) {
 	if n.process.simulated() {
 		return // a simulated disk has no sockets
 	}
-	l, err := auth.ListenLocal(n.cfg.Node.DataDir, auth.KafkaSocket)
+	l, err := localsocket.Listen(n.cfg.Node.DataDir, localsocket.Kafka)
 	if err != nil {
 		n.log.Warn("no local socket: 'chronik --local' cannot reach this node", "err", err)
 		return

@@ -9,6 +9,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/demotion"
 	"chronik/internal/cluster/feature"
@@ -167,7 +168,7 @@ func (e *raftEvents) ReplacementNeeded(group ident.RaftGroupID, replica ident.Re
 
 // Quarantined implements raftgroup.Events.
 func (e *raftEvents) Quarantined(group ident.RaftGroupID, replica ident.ReplicaID, err error) {
-	if !errors.Is(err, raftgroup.ErrMissedCompaction) {
+	if !errors.Is(err, replicastate.ErrMissedCompaction) {
 		e.node.process.metrics.quarantines.Inc()
 	}
 	e.served.Forget(group, replica)

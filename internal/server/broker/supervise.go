@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"chronik/internal/base/localsocket"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
@@ -188,7 +189,7 @@ func (b *Broker) serveControl() {
 	if b.simulated() {
 		return // a simulated disk has no sockets
 	}
-	l, err := auth.ListenLocal(b.opt.Config.Node.DataDir, auth.ControlSocket)
+	l, err := localsocket.Listen(b.opt.Config.Node.DataDir, localsocket.Control)
 	if err != nil {
 		b.opt.Log.Warn("no local socket: 'chronik advertise' cannot reach this node", "err", err)
 		return

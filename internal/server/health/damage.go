@@ -9,7 +9,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
-	"chronik/internal/raft/raftgroup"
+	"chronik/internal/base/replicastate"
 )
 
 // Kinds of problems with damage that no replacement removes.
@@ -38,12 +38,12 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 		case stopped:
 			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
 		case row.State != stateRunning:
-		case row.because(raftgroup.ErrNoIntactCopy):
+		case row.because(replicastate.ErrNoIntactCopy):
 			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
 			if len(d.offsets) < len(d.noCopy.groups) {
 				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))
 			}
-		case row.Role == "leader" && row.because(raftgroup.ErrRepairFailed):
+		case row.Role == "leader" && row.because(replicastate.ErrRepairFailed):
 			d.failed.add(p.RaftGroup, r.Node, row.Reason)
 		case row.Role == "leader":
 			d.leads.add(p.RaftGroup, r.Node, row.Reason)
@@ -55,7 +55,7 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 }
 
 // because reports whether err is the reason of the replica's condition.
-func (r *Row) because(err error) bool { return errors.Is(raftgroup.ParseReason(r.Reason), err) }
+func (r *Row) because(err error) bool { return errors.Is(replicastate.ParseReason(r.Reason), err) }
 
 // stoppedByDamage reports whether no voter of a partition can lead, or too few can vote. A halted replica still votes.
 func stoppedByDamage(p *api.Partition, rows []*Row) bool {
@@ -67,9 +67,9 @@ func stoppedByDamage(p *api.Partition, rows []*Row) bool {
 		voters++
 		switch row := rows[i]; {
 		case row == nil || row.State == stateRunning || row.because(codec.ErrNewer):
-		case row.State == raftgroup.StateHalted.String():
+		case row.State == replicastate.Halted:
 			halted++
-		case row.State == raftgroup.StateQuarantined.String():
+		case row.State == replicastate.Quarantined:
 			quarantined++
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/availability"
 )
 
 // few has the partitions that have fewer replicas than they should, by kind of problem.
@@ -36,7 +36,7 @@ func (v *View) fewReplicas() []api.Problem {
 	found := few{}
 	for i := range v.Cluster.Internal {
 		p := &v.Cluster.Internal[i]
-		wanted := metadata.MetaVoters(nodes)
+		wanted := availability.MetaVoters(nodes)
 		if p.RaftGroup != metaGroup {
 			wanted = min(wanted, v.Cluster.ReplicationFactor)
 		}

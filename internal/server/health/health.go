@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/replicastate"
 )
 
 // Kinds of problems.
@@ -57,8 +58,8 @@ const (
 
 // States of a replica in the answers of the nodes, and stateUnreachable for those of nodes that do not answer.
 const (
-	stateRunning     = "running"
-	stateReceiving   = "receiving-snapshot"
+	stateRunning     = replicastate.Running
+	stateReceiving   = replicastate.Receiving
 	stateUnreachable = "unreachable"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
-	"chronik/internal/raft/raftgroup"
+	"chronik/internal/base/replicastate"
 )
 
 // affected has the partitions and nodes with one kind of problem.
@@ -79,7 +79,7 @@ func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
 		return Receiving
 	case row == nil:
 		return TooFewReplicas
-	case row.because(raftgroup.ErrMissedCompaction):
+	case row.because(replicastate.ErrMissedCompaction):
 		return Receiving // it halts to get a snapshot
 	case row.State != stateRunning:
 		return Damaged
@@ -101,7 +101,7 @@ func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Pr
 	switch kind {
 	case Damaged:
 		p.Text = fmt.Sprintf("%s with a corrupt replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
-		p.Advice = damagedAdvice(raftgroup.ParseReason(a.reason))
+		p.Advice = damagedAdvice(replicastate.ParseReason(a.reason))
 	case TooFewReplicas:
 		p.Text = fmt.Sprintf("%s under-replicated, with a replica missing on %s: %s", partitions, on, names(a.groups))
 		p.Advice = "stop no other node until they are complete"

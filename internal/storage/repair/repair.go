@@ -19,6 +19,7 @@ import (
 
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
@@ -157,7 +158,7 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	case len(silent) > 0:
 		offsets += " (no response from " + strings.Join(silent, ", ") + ")"
 	}
-	return done.Batches, fmt.Errorf("%w of %s", raftgroup.ErrNoIntactCopy, offsets)
+	return done.Batches, fmt.Errorf("%w of %s", replicastate.ErrNoIntactCopy, offsets)
 }
 
 // shownRanges is how many ranges of offsets an error names.

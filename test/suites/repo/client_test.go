@@ -39,6 +39,24 @@ func TestClientImportsNoNode(t *testing.T) {
 	}
 }
 
+// TestCommandToolsImportNoRaft checks that the packages of all commands import no Raft, also through others.
+func TestCommandToolsImportNoRaft(t *testing.T) {
+	t.Chdir(root)
+	imports := productImports(t)
+
+	for _, dir := range []string{"internal/cli/ui", "internal/cli/connect"} {
+		all := dependencies(imports, dir)
+		if len(all) == 0 {
+			t.Errorf("%s has no imports", dir)
+		}
+		for _, imported := range all {
+			if isWithin(imported, "internal/raft") {
+				t.Errorf("%s depends on %s: move what both need to a lower package", dir, imported)
+			}
+		}
+	}
+}
+
 // adminAPIDependencies are all that package adminapi may depend on, besides the standard library.
 var adminAPIDependencies = []string{
 	"internal/base/api", "internal/base/hint",

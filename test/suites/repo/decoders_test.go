@@ -17,7 +17,7 @@ var decoderName = regexp.MustCompile(`^(?i:decode|parse|unmarshal|unpack|split)`
 
 // notFuzzed names decoders without a fuzz target, with the reason.
 var notFuzzed = map[string]string{
-	"raftgroup.ParseReason":       "it only searches a text for fixed words",
+	"replicastate.ParseReason":    "it only searches a text for fixed words",
 	"checkpoint.ParseCompression": "compares a setting with two words",
 	"bench.parsedSize":            "config.ParseSize does the work, and has a target",
 	"bench.parseSize":             "config.ParseSize does the work, and has a target",

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"chronik/internal/raft/raftgroup"
+	"chronik/internal/base/replicastate"
 )
 
 // halts reads the log of one run of a node, and checks that a fault explains each replica that halts or is quarantined.
@@ -57,7 +57,7 @@ func (n *node) lostReplica(m *mount, reason string) {
 	n.disk.mu.Lock()
 	dead, harmed := m.dead, n.disk.harmed
 	n.disk.mu.Unlock()
-	needsSnapshot := errors.Is(raftgroup.ParseReason(reason), raftgroup.ErrMissedCompaction)
+	needsSnapshot := errors.Is(replicastate.ParseReason(reason), replicastate.ErrMissedCompaction)
 	if !dead && !harmed && !needsSnapshot {
 		n.w.fail("no replica halts without a cause", "node %d: %s", n.id, reason)
 	}

@@ -1,4 +1,6 @@
-package auth
+// Package localsocket has the sockets in the data directory of a node. Commands on the same machine use them without
+// credentials.
+package localsocket
 
 import (
 	"context"
@@ -15,13 +17,13 @@ const localDir = "local"
 
 // The names of the local sockets.
 const (
-	KafkaSocket   = "kafka.sock"   // it speaks Kafka's protocol
-	ControlSocket = "control.sock" // it speaks HTTP
+	Kafka   = "kafka.sock"   // it speaks Kafka's protocol
+	Control = "control.sock" // it speaks HTTP
 )
 
-// ListenLocal opens a socket. Only the owner of the data directory can open its directory. The data directory is
+// Listen opens a socket. Only the owner of the data directory can open its directory. The data directory is
 // locked, so an existing socket belongs to a process that has ended.
-func ListenLocal(dataDir, name string) (net.Listener, error) {
+func Listen(dataDir, name string) (net.Listener, error) {
 	dir := filepath.Join(dataDir, localDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -43,4 +45,15 @@ func ListenLocal(dataDir, name string) (net.Listener, error) {
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false) // the short path has lost its meaning by then
 	return l, nil
+}
+
+// Dial returns a dialer that connects to a socket of the node with this data directory. It ignores the address.
+func Dial(dir, name string) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
+		err = vfs.WithShortPath(filepath.Join(dir, localDir, name), func(short string) (err error) {
+			conn, err = (&net.Dialer{}).DialContext(ctx, "unix", short)
+			return err
+		})
+		return conn, err
+	}
 }

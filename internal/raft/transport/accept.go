@@ -110,7 +110,7 @@ func (t *Transport) open(raw net.Conn) (c *conn, preface string, err error) {
 	}
 	switch encrypted := head[0] == tlsHandshake; {
 	case proxyproto.Begins(head[:n]):
-		err = errors.New(proxyproto.Refusal)
+		err = errProxyHeader
 	case encrypted && t.opt.TLS == nil:
 		err = errors.New("it uses TLS, and raft.tls is off on this node")
 	case encrypted:
@@ -154,9 +154,16 @@ func (c *rewound) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// logForeign logs a connection that does not come from a chronik node, at most one line a second.
+var errProxyHeader = errors.New(proxyproto.Refusal)
+
+// logForeign logs a connection that does not come from a chronik node, at most one line a second. PROXY headers have
+// their own limit: their line names the setting to correct, and a broken handshake or a probe must not hide it.
 func (t *Transport) logForeign(from net.Addr, err error) {
-	t.foreignLines.Do(func() {
+	lines := &t.foreignLines
+	if errors.Is(err, errProxyHeader) {
+		lines = &t.proxyLines
+	}
+	lines.Do(func() {
 		t.log.Warn("refused a connection that is not a chronik node's", "remote", from.String(), "err", err)
 	})
 }

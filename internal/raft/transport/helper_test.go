@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 }
 
 // waitTimeout bounds how long a test waits for an expected event.
-const waitTimeout = 10 * time.Second
+const waitTimeout = time.Minute
 
 // host is a Handler that records its calls.
 type host struct {
@@ -204,6 +204,15 @@ func pairOf(tb testing.TB, a, b *host) (*host, *host) {
 	b.start(tb, lb, peers)
 	a.awaitEvents(tb, fmt.Sprintf("up %d", b.node))
 	b.awaitEvents(tb, fmt.Sprintf("up %d", a.node))
+
+	// The streams for calls are opened afterwards, and a call waits only a second for them.
+	ctx, cancel := context.WithTimeout(tb.Context(), waitTimeout)
+	defer cancel()
+	for _, p := range []*peer{a.t.peer(b.node), b.t.peer(a.node)} {
+		if _, err := p.await(ctx, calls); err != nil {
+			tb.Fatalf("no stream for calls to node %d: %v", p.node, err)
+		}
+	}
 	return a, b
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -37,6 +38,10 @@ type peer struct {
 	accepted uint64
 	up       bool
 	info     PeerInfo
+	// downSince is when the peer was last up, or became known. portClosed is set if its host has refused the last
+	// attempt to connect since then.
+	downSince  time.Time
+	portClosed bool
 	// tried is set when the first attempt to connect has ended.
 	tried bool
 	// refusal is the peer's last refusal, lastError the error of the last attempt to connect,
@@ -88,7 +93,7 @@ type inStream struct {
 }
 
 func newPeer(t *Transport, node ident.NodeID) *peer {
-	p := &peer{t: t, node: node, changed: make(chan struct{})}
+	p := &peer{t: t, node: node, changed: make(chan struct{}), downSince: time.Now()}
 	p.ctx, p.end = context.WithCancel(t.ctx)
 	p.boxes[Control] = newOutbox(max(t.opt.MaxQueueBytes/8, 1))
 	p.boxes[Append] = newOutbox(t.opt.MaxQueueBytes)
@@ -268,6 +273,7 @@ func (p *peer) failed(err error) bool {
 	defer p.mu.Unlock()
 	changed := p.lastError != err.Error()
 	p.lastError = err.Error()
+	p.portClosed = errors.Is(err, syscall.ECONNREFUSED)
 	p.certificate = nil
 	errors.As(err, &p.certificate)
 	var refusal Refusal
@@ -352,7 +358,7 @@ func (p *peer) updateUp() {
 			h.PeerUp(info)
 		})
 	case !both && p.up:
-		p.up = false
+		p.up, p.downSince, p.portClosed = false, time.Now(), false
 		p.notify(func(h Handler) {
 			p.t.log.Info("lost connection with node", "peer", p.node)
 			h.PeerDown(p.node)
@@ -388,6 +394,12 @@ func (p *peer) isUp() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.up
+}
+
+func (p *peer) isGone(patience time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.up && (p.portClosed || time.Since(p.downSince) >= patience)
 }
 
 // await blocks until the peer has accepted our stream of class c.

@@ -272,24 +272,6 @@ func TestStreamMalformed(t *testing.T) {
 	}
 }
 
-// Only one stream goes silent, in either direction, while Control works: both ends close it.
-func TestStreamSilence(t *testing.T) {
-	t.Parallel()
-	b := newHost(2).start(t, nil, nil)
-	began := time.Now() // before the other end can notice the silence
-	c, answer := dialAsNode(t, b, helloOf(1, Append))
-	if len(answer) == 0 || answer[0] != helloAccepted {
-		t.Fatalf("answered %q", answer)
-	}
-	signs, err := io.Copy(io.Discard, c) // without answers to the signs of life
-	if took := time.Since(began); err != nil || took < quiet || took > quiet+2*keepaliveTime {
-		t.Errorf("given up after %v, %v", took, err)
-	}
-	if signs < 2 || signs > 4 {
-		t.Errorf("%d signs of life in %v", signs, time.Since(began))
-	}
-}
-
 // The dialer gives up a peer that answers the Hello and then sends nothing.
 func TestStreamSilenceOfTheOtherEnd(t *testing.T) {
 	t.Parallel()

@@ -182,6 +182,8 @@ type Transport struct {
 	cancel context.CancelFunc
 	// foreignLines limits the log lines about connections that do not come from nodes.
 	foreignLines rate.Sometimes
+	// proxyLines does the same for those that begin with a PROXY header.
+	proxyLines rate.Sometimes
 
 	secured   registry       // the connections with TLS
 	waiting   room           // accepted connections without an accepted Hello
@@ -212,6 +214,7 @@ func New(opt Options) (*Transport, error) {
 		opt:          opt,
 		log:          opt.Logger,
 		foreignLines: rate.Sometimes{Interval: time.Second},
+		proxyLines:   rate.Sometimes{Interval: time.Second},
 		peers:        make(map[ident.NodeID]*peer),
 		done:         make(chan struct{}),
 	}
@@ -299,6 +302,13 @@ func (t *Transport) Send(node ident.NodeID, class Class, bufs ...[]byte) bool {
 func (t *Transport) Connected(node ident.NodeID) bool {
 	p := t.peer(node)
 	return p != nil && p.isUp()
+}
+
+// Gone tells a node that has stopped from one that stalls. A node is gone if nothing listens at its address, or if it
+// has not been connected for patience.
+func (t *Transport) Gone(node ident.NodeID, patience time.Duration) bool {
+	p := t.peer(node)
+	return p == nil || p.isGone(patience)
 }
 
 // Rehello ends all streams, so that every peer receives this node's current Hello. Handlers see PeerDown and PeerUp.

@@ -29,6 +29,8 @@ type Options struct {
 	Wire         *wire.Server
 	// May decides whether a client has access.
 	May func(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	// Gone is transport.Transport.Gone.
+	Gone func(node ident.NodeID, patience time.Duration) bool
 }
 
 // Clients has the connections of clients, and ends those of clients that have lost their access.

@@ -141,6 +141,6 @@ func (c *Clients) OpenSession(ctx context.Context, by admin.Credentials) (string
 
 // CloseSession implements admin.Access.
 func (c *Clients) CloseSession(ctx context.Context, key string) {
-	// A node that does not answer has usually lost its sessions. The browser forgets the key in any case.
+	// A node that is gone has usually lost its sessions. The browser forgets the key in any case.
 	_, _ = c.askOwner(context.WithoutCancel(ctx), key, true)
 }

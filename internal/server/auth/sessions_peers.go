@@ -3,12 +3,14 @@ package auth
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/security/acl"
 )
@@ -18,6 +20,14 @@ import (
 
 // methodSession asks a node for one of its sessions, or ends it.
 var methodSession = peers.Method[sessionRequest, sessionAnswer]{Name: "security.session", Timeout: 3 * time.Second}
+
+const (
+	// ownerPatience is how long the node of a session may stall. A stall of some seconds must not sign its users out,
+	// nor keep a session alive that a user has ended.
+	ownerPatience = 30 * time.Second
+	// ownerPause is the time between two attempts to reach that node.
+	ownerPause = 100 * time.Millisecond
+)
 
 type sessionRequest struct {
 	// Hash is that of the key, so that no key travels between the nodes.
@@ -55,9 +65,25 @@ func (c *Clients) askOwner(ctx context.Context, key string, end bool) (session, 
 		return session{}, errSessionOver
 	}
 
-	a, err := methodSession.Ask(ctx, c.opt.Self, owner, sessionRequest{sha256.Sum256([]byte(secret)), end})
+	a, err := c.awaitAnswer(ctx, owner, sessionRequest{sha256.Sum256([]byte(secret)), end})
 	if err != nil {
 		return session{}, fmt.Errorf("node %d has the session, and does not answer: authenticate again", owner)
 	}
 	return session{user: a.User, groups: a.Groups, until: a.Until, verifiers: a.Verifiers}, nil
+}
+
+// awaitAnswer sends a request until the owner answers, or is gone. Both kinds of request may be repeated.
+func (c *Clients) awaitAnswer(ctx context.Context, owner ident.NodeID, r sessionRequest) (sessionAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, ownerPatience)
+	defer cancel()
+
+	for {
+		answer, err := methodSession.Ask(ctx, c.opt.Self, owner, r)
+		if err == nil || errors.Is(err, peers.ErrOldRelease) {
+			return answer, err
+		}
+		if c.opt.Gone(owner, ownerPatience) || !task.Sleep(ctx, ownerPause) {
+			return answer, err
+		}
+	}
 }

@@ -68,7 +68,7 @@ func addServices(
 	handler := addKafkaHandler(n, cl, leaders, objects, store, served, access, backups, mirrors, schemas,
 		clientUsage, producers, txns, shares, groups, redrives, tiers)
 	server := addKafkaServer(n, meta, limits, network, raft, access, clientUsage, handler)
-	security := addSecurity(n, self, access, handler, server)
+	security := addSecurity(n, self, network, access, handler, server)
 	clients := addTraffic(n, self, store, access, server)
 	probes := addComplaints(n, self, server)
 	judge := addDemotion(n, cl, limits, store, network, raft, server, probes)

@@ -14,12 +14,12 @@ import (
 // addSecurity authenticates the users of the HTTP ports, creates the first user, and closes the connections of users
 // and certificates that are revoked.
 func addSecurity(
-	n *node, self peers.Self, access *clientAccess, requests *kafkaHandler, server *kafkaServer,
+	n *node, self peers.Self, network *network, access *clientAccess, requests *kafkaHandler, server *kafkaServer,
 ) *auth.Clients {
 	certs := n.process.certs
 	clients := auth.NewClients(auth.Options{
 		Self: self, Config: n.cfg, Certificates: certs, Logins: server.logins, Audit: access.audit, Wire: server.wire,
-		May: access.authorizer.May,
+		May: access.authorizer.May, Gone: network.transport.Gone,
 	})
 	requests.security.bind(clients)
 	n.admin.Access, n.admin.SingleSignOn = clients, clients

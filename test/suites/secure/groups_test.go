@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/proxyproto"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/oidc/oidctest"
@@ -287,26 +288,13 @@ func (c company) signIn(browser *http.Client, claims oidctest.Claims) string {
 	return c.send(browser, "POST", c.Node(2).Admin, "/chronik/v1/login/oidc/finish?"+back.Encode(), "", "")
 }
 
-// inSession is send for a browser whose session is on a running node. On a busy machine, that node may answer too late.
-func (c company) inSession(browser *http.Client, method, addr, path string) (got string) {
-	c.t.Helper()
-	c.Eventually(15*time.Second, "the node with the session answers", func() error {
-		got = c.send(browser, method, addr, path, "", "")
-		if strings.Contains(got, "has the session, and does not") {
-			return errors.New(got)
-		}
-		return nil
-	})
-	return got
-}
-
 // Rule A38.
 func (c company) sessions() {
 	browser, carl := c.http(), oidctest.Claims{"sub": "carl", "groups": []string{"shop"}}
 	everywhere := func(path string, texts ...string) {
 		c.t.Helper()
 		for _, n := range c.Nodes() {
-			c.wantText(c.inSession(browser, "GET", n.Admin, path), texts...)
+			c.wantText(c.send(browser, "GET", n.Admin, path, "", ""), texts...)
 		}
 	}
 
@@ -336,7 +324,7 @@ func (c company) sessions() {
 	c.signIn(browser, carl)
 	c.Must("acl", "delete", "--principal", "Group:shop")
 	for _, n := range c.Nodes() {
-		c.wantText(c.inSession(browser, "POST", n.Admin, "/v1/topics?topic=shop-late"), "403 ")
+		c.wantText(c.send(browser, "POST", n.Admin, "/v1/topics?topic=shop-late", "", ""), "403 ")
 	}
 	c.Kill(2)
 	c.wantText(c.send(browser, "GET", c.Node(1).Admin, "/v1/login", "", ""), "401 node 2 has the session")
@@ -370,26 +358,28 @@ func TestProxyHeaders(t *testing.T) {
 		c := harness.Start(t, harness.Options{Secure: secure, Nodes: len(headers)})
 		for i, n := range c.Nodes() {
 			for _, addr := range []string{n.Kafka, n.Raft, n.Admin, n.Registry} {
-				awaitProxyLine(c, n.ID, addr, headers[i])
+				awaitProxyLine(c, n.ID, sendProxyHeader(t, addr, headers[i]))
 			}
 		}
 	}
 }
 
-// awaitProxyLine connects until the log names one of the connections. Another one may have used up the port's lines.
-func awaitProxyLine(c *harness.Cluster, node int, addr, header string) {
-	var senders []string
-	c.Eventually(15*time.Second, "the log names the header at "+addr, func() error {
+// sendProxyHeader returns the address of a connection that has begun with the header.
+func sendProxyHeader(t *testing.T, addr, header string) string {
+	conn := testkit.Must(net.Dial("tcp", addr))
+	_, err := conn.Write([]byte(header))
+	testkit.NoErr(t, errors.Join(err, conn.Close()))
+	return conn.LocalAddr().String()
+}
+
+// awaitProxyLine waits until the node has logged the header of this sender.
+func awaitProxyLine(c *harness.Cluster, node int, sender string) {
+	c.Eventually(15*time.Second, "the log names the header of "+sender, func() error {
 		for line := range strings.Lines(c.NodeLog(node)) {
-			has := func(text string) bool { return strings.Contains(line, text) }
-			if has("a PROXY protocol header") && slices.ContainsFunc(senders, has) {
+			if strings.Contains(line, proxyproto.Refusal) && strings.Contains(line, sender) {
 				return nil
 			}
 		}
-
-		conn := testkit.Must(net.Dial("tcp", addr))
-		senders = append(senders, conn.LocalAddr().String())
-		_, err := conn.Write([]byte(header))
-		return errors.Join(errors.New("it does not"), err, conn.Close())
+		return errors.New("it does not")
 	})
 }

@@ -138,8 +138,9 @@ func TestConnectedFor(t *testing.T) {
 	if d := a.connectedFor(2); d != 0 {
 		t.Errorf("not connected, for %v", d)
 	}
+	again := time.Now()
 	a.set(2, true)
-	if d := a.connectedFor(2); d > time.Second {
+	if d := a.connectedFor(2); d > time.Since(again) {
 		t.Errorf("after a new connection: %v", d)
 	}
 }

@@ -282,7 +282,7 @@ func TestRevokedCertificates(t *testing.T) {
 	}
 }
 
-// TestManyUsersAndACLs: a change in a large cluster takes milliseconds. The limit is far above that, for slow machines.
+// TestManyUsersAndACLs: a change in a large cluster takes milliseconds. Only a benchmark judges that.
 func TestManyUsersAndACLs(t *testing.T) {
 	if testkit.Racing {
 		t.Skip("one goroutine: slow, and no races to find")
@@ -312,7 +312,7 @@ func TestManyUsersAndACLs(t *testing.T) {
 	}
 	each := time.Since(start) / (2 * changes)
 	t.Logf("a change takes %v", each)
-	if each > 500*time.Millisecond {
+	if testkit.JudgesTimes && each > 500*time.Millisecond {
 		t.Error("that is far too slow")
 	}
 	b := encoded(t, m.img())

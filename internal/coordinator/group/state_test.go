@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -269,12 +270,16 @@ func TestCaptureOfManyOffsets(t *testing.T) {
 		}
 	}
 	built := time.Since(start)
-	start = time.Now()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
 	c, err := m.Capture()
+	runtime.ReadMemStats(&after)
 	if err != nil {
 		t.Fatal(err)
 	}
-	captured := time.Since(start)
+	if n := after.TotalAlloc - before.TotalAlloc; n > 1<<20 {
+		t.Errorf("a capture allocates %d bytes: it must not copy the offsets", n)
+	}
 	if _,
 		err := m.Apply([]raftgroup.Entry{{Data: encodeCommit(1, "consumer-group-5",
 		[]committed{{"a-topic-with-a-name", 5, Offset{Offset: -7}}})}}); err != nil {
@@ -298,10 +303,7 @@ func TestCaptureOfManyOffsets(t *testing.T) {
 		back.offsets.Len() != groups*each {
 		t.Fatalf("a later entry is in the capture, or something is missing: %+v", o)
 	}
-	t.Logf("build %v, capture %v, write %v (%d bytes), read %v", built, captured, wrote, b.Len(), read)
-	if captured > 100*time.Millisecond {
-		t.Fatal("a capture is O(1)")
-	}
+	t.Logf("build %v, write %v (%d bytes), read %v", built, wrote, b.Len(), read)
 }
 
 func TestReadStateRefuses(t *testing.T) {

@@ -205,7 +205,7 @@ func TestGivenUpIsNotWritten(t *testing.T) {
 	}
 	close(s.release)
 	<-s.synced
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		left, err := vfs.List(s.FS, "/s/.tmp")
 		if err != nil || time.Now().After(end) {
 			t.Fatalf("%v is left, %v", left, err)

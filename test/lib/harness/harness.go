@@ -28,6 +28,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
 	"chronik/test/lib/harness/hosts"
 )
@@ -120,7 +121,7 @@ func Slot(tb testing.TB) {
 func takeSlot(tb testing.TB) bool {
 	tb.Helper()
 	n := slots
-	if judgesTimes() {
+	if testkit.JudgesTimes {
 		n = 1
 	}
 	for i := range n {
@@ -142,12 +143,6 @@ func takeSlot(tb testing.TB) bool {
 	return false
 }
 
-// judgesTimes is true in 'make nightly'. CI runs nightly tests on a busy machine, with the value "untimed".
-func judgesTimes() bool {
-	mode := os.Getenv("CHRONIK_TEST_NIGHTLY")
-	return mode != "" && mode != "untimed"
-}
-
 // Nightly skips a test that only 'make nightly' and its slice of CI run. Its name must begin with TestNightly.
 func Nightly(tb testing.TB) {
 	tb.Helper()
@@ -159,14 +154,13 @@ func Nightly(tb testing.TB) {
 	}
 }
 
-// AtMost fails the test if something took longer than limit, but only in 'make nightly': other work on the machine
-// makes times vary, and must not fail the tests of a change. Otherwise it logs the time.
+// AtMost fails a benchmark if something took longer than limit. In other tests, it only logs such a time.
 func AtMost(tb testing.TB, what string, took, limit time.Duration) {
 	tb.Helper()
 	switch {
 	case took <= limit:
-	case !judgesTimes():
-		tb.Logf("%s: %v, longer than %v; 'make nightly' fails for that", what, took, limit)
+	case !testkit.JudgesTimes:
+		tb.Logf("%s: %v, longer than %v; with the build tag bench, that is a failure", what, took, limit)
 	default:
 		tb.Errorf("%s: %v, the limit is %v", what, took, limit)
 	}
@@ -615,17 +609,20 @@ func (c *Cluster) DigestsEqual(topic string, partition int, to int64) error {
 	return nil
 }
 
-// timeoutFactor multiplies the limits of Eventually. Limits are for an idle machine, and only 'make nightly' judges
-// times.
-const timeoutFactor = 4
+// Deadline returns how long a test waits for something that takes at most limit on an idle machine. Only benchmarks
+// judge the limit itself. Other tests just guard against a hang.
+func Deadline(limit time.Duration) time.Duration {
+	if testkit.JudgesTimes {
+		return limit
+	}
+	return max(4*limit, time.Minute)
+}
 
 // Eventually waits until f returns nil. It calls f every 20 ms, or less often if f is slow: then it leaves most of a
-// processor to the nodes. It fails the test after limit, which is longer on machines that may be busy.
+// processor to the nodes. It fails the test after the Deadline for limit.
 func (c *Cluster) Eventually(limit time.Duration, what string, f func() error) time.Duration {
 	c.TB.Helper()
-	if !judgesTimes() {
-		limit *= timeoutFactor
-	}
+	limit = Deadline(limit)
 	for began := time.Now(); ; {
 		asked := time.Now()
 		err := f()

@@ -274,7 +274,7 @@ func watchStable(ctx context.Context, e *env, all []*copying, calm *atomic.Bool)
 					stood[w] += time.Since(before)
 				}
 				worst = max(worst, stood[w])
-				if stood[w] > mostStanding {
+				if stood[w] > harness.Deadline(mostStanding) {
 					e.l.violate(check.Violation{
 						Kind:  check.NotAvailable,
 						Place: fmt.Sprintf("%s-%d", c.out, p),

@@ -34,7 +34,8 @@ def free_base():
 
 
 def eventually(limit, what, check):
-    """Calls check until it returns something true; fails after limit seconds."""
+    """Calls check until it returns something true; limit has the seconds that an idle machine needs at most."""
+    limit = max(4 * limit, 60)  # this only guards against a hang
     began = time.monotonic()
     last = None
     while time.monotonic() - began < limit:

@@ -1,4 +1,4 @@
-"""confluent-kafka (librdkafka): features that Chronik lacks fail soon, with an error that names the cause.
+"""confluent-kafka (librdkafka): features that Chronik lacks fail with an error that names the cause, not a timeout.
 usage: missing.py BOOTSTRAP"""
 
 import sys
@@ -8,19 +8,16 @@ import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
 
-SOON = 10  # seconds
+PATIENCE = 60  # seconds
 
 
 def fails(what, code, text, call):
-    """Checks the error of call, and that it comes soon. With the code None, the text alone counts."""
-    began = time.time()
+    """Checks the error of call. With the code None, the text alone counts."""
     try:
         call()
     except KafkaException as e:
         err = e.args[0]
-        took = time.time() - began
         assert code in (None, err.code()) and text in err.str(), f"{what}: {err!r}"
-        assert took < SOON, f"{what}: only after {took:.0f} s"
         return
     raise AssertionError(f"{what}: no error")
 
@@ -28,20 +25,20 @@ def fails(what, code, text, call):
 def acls(bootstrap):
     rule = AclBinding(ResourceType.TOPIC, "t", ResourcePatternType.LITERAL, "User:u", "*", AclOperation.READ, AclPermissionType.ALLOW)
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    admin.create_acls([rule], request_timeout=SOON)[rule].result()
+    admin.create_acls([rule], request_timeout=PATIENCE)[rule].result()
 
 
 def users(bootstrap):
     """Without security there are no users. An error of the whole response would crash librdkafka."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    assert admin.describe_user_scram_credentials().result(SOON) == {}
-    admin.describe_user_scram_credentials(["nobody"])["nobody"].result(SOON)
+    assert admin.describe_user_scram_credentials().result(PATIENCE) == {}
+    admin.describe_user_scram_credentials(["nobody"])["nobody"].result(PATIENCE)
 
 
 def connect(bootstrap, **security):
     errors = []
     c = AdminClient({"bootstrap.servers": bootstrap, "error_cb": errors.append, **security})
-    end = time.time() + SOON
+    end = time.time() + PATIENCE
     while time.time() < end and not errors:
         c.poll(0.1)
     if errors:

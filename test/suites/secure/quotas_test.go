@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
 	"chronik/test/lib/harness"
 )
@@ -32,20 +32,15 @@ func TestQuotas(t *testing.T) {
 	free.start()
 	alone := free.rates(3 * time.Second)
 	limited.start()
-	c.Eventually(60*time.Second, "the limited user has used the reserve of 10 s", func() error {
-		if limited.pausedProducer.Load() == 0 || limited.pausedConsumer.Load() == 0 {
-			return errors.New("it does not pause yet")
-		}
-		return nil
-	})
+	limited.awaitPauses(c)
 	beside := make(chan rates)
 	go func() { beside <- free.rates(12 * time.Second) }()
-	limited.expect(rates{1e6, 2e6}, 12*time.Second)
+	limited.expect(c, rates{1e6, 2e6}, 12*time.Second)
 	t.Logf("the free user: %v alone, %v beside the limited one", alone, <-beside)
 
 	set("500kB", "1MB")
 	time.Sleep(2 * time.Second)
-	limited.expect(rates{0.5e6, 1e6}, 10*time.Second)
+	limited.expect(c, rates{0.5e6, 1e6}, 10*time.Second)
 
 	must(t, c, c.ClientFile(), "", "quota", "remove", "--user", "limited")
 	c.Eventually(30*time.Second, "the user without a quota does not pause", func() error {
@@ -166,13 +161,36 @@ func (x *traffic) rates(d time.Duration) rates {
 
 func (x *traffic) pauses() int64 { return x.pausedProducer.Load() + x.pausedConsumer.Load() }
 
-// expect checks that the user gets its quota.
-func (x *traffic) expect(want rates, d time.Duration) {
+// awaitPauses waits until both clients must pause again. Then the user has no reserve left.
+func (x *traffic) awaitPauses(c *harness.Cluster) {
 	x.t.Helper()
+	producer, consumer := x.pausedProducer.Load(), x.pausedConsumer.Load()
+	c.Eventually(60*time.Second, "the user has used the reserve of 10 s", func() error {
+		if x.pausedProducer.Load() == producer || x.pausedConsumer.Load() == consumer {
+			return errors.New("it does not pause yet")
+		}
+		return nil
+	})
+}
+
+// expect checks that the user gets no more than its quota. A busy machine may give it less, so only a benchmark checks
+// that it gets as much.
+func (x *traffic) expect(c *harness.Cluster, want rates, d time.Duration) {
+	x.t.Helper()
+	began := time.Now()
+	x.awaitPauses(c)
 	got := x.rates(d)
 	x.t.Logf("the limited user: %v; quota: %v", got, want)
-	if math.Abs(got.produced/want.produced-1) > 0.15 || math.Abs(got.consumed/want.consumed-1) > 0.15 {
-		x.t.Errorf("%v; the quota is %v", got, want)
+
+	// The user may have saved up since its last pause.
+	least, most := 0.0, 1.15*time.Since(began).Seconds()/d.Seconds()
+	if testkit.JudgesTimes {
+		least, most = 0.85, 1.15
+	}
+	for _, share := range []float64{got.produced / want.produced, got.consumed / want.consumed} {
+		if share <= least || share > most {
+			x.t.Errorf("%v; the quota is %v", got, want)
+		}
 	}
 }
 

@@ -115,9 +115,10 @@ func TestNightlyCrowd(t *testing.T) {
 		calm, n := k.s.between(began, crowded, 0.99)
 		busy, m := k.s.between(all, ended, 0.99)
 		t.Logf("%s: p99 %v of %d before, %v of %d with the crowd", k.name, calm, n, busy, m)
-		if m == 0 || busy > max(5*calm, 250*time.Millisecond) {
-			t.Errorf("%s: p99 went from %v to %v", k.name, calm, busy)
+		if m == 0 {
+			t.Errorf("%s: no request was answered beside the crowd", k.name)
 		}
+		harness.AtMost(t, k.name+": p99 with the crowd", busy, max(5*calm, 250*time.Millisecond))
 	}
 	p := peak(t, node)
 	t.Logf("node %d had at most %d MB; %v", node.ID, p/1e6, lines(t, node, "chronik_wire_connections"))

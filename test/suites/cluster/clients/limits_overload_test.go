@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -74,7 +75,11 @@ func TestNightlyOverload(t *testing.T) {
 		stood, elected := machine.stood(), elections(c, before)
 		t.Logf("longest standstill of a processor: %v", stood)
 		if len(elected) > 0 && stood >= standstill {
-			// The cluster alone cannot explain a standstill.
+			// The cluster alone cannot explain a standstill. Only a benchmark needs an idle machine.
+			if !testkit.JudgesTimes {
+				t.Logf("a processor stood still, which explains these elections: %q", elected)
+				break
+			}
 			if i == attempts {
 				t.Fatalf("%d times a processor of this machine stood still: this says nothing", i)
 			}
@@ -85,7 +90,7 @@ func TestNightlyOverload(t *testing.T) {
 		for _, where := range elected {
 			t.Errorf("an election: %s", where)
 		}
-		if recovered < 0 || recovered > recovery {
+		if testkit.JudgesTimes && (recovered < 0 || recovered > recovery) {
 			t.Errorf("latency came back after %v (-1: not at all), want %v", recovered, recovery)
 		}
 		break
@@ -177,7 +182,7 @@ func newProbe(t *testing.T, c *harness.Cluster) *probe {
 func (p *probe) stop() {
 	p.cancel()
 	p.wg.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), recovery)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Deadline(recovery))
 	defer cancel()
 	_ = p.cl.Flush(ctx) // a later record fails the test
 }

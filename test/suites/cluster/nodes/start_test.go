@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -66,7 +67,7 @@ func reportStarts(t *testing.T, what string, took []time.Duration, limit time.Du
 
 // starts returns how often a time is measured. Once would do where nobody judges it.
 func starts() int {
-	if os.Getenv("CHRONIK_TEST_NIGHTLY")+os.Getenv("CHRONIK_TEST_BYTES") != "" {
+	if testkit.JudgesTimes {
 		return 10
 	}
 	return 3

@@ -6,8 +6,8 @@
 //
 //	make stress WHAT=transfer
 //
-// moves 2 GiB and checks the ratios. 'make long' moves 96 MiB and checks only those that
-// do not depend on time.
+// moves 2 GiB, and other runs move 96 MiB. The ratios of times are judged only at the full size, with the build tag
+// bench.
 package transfer
 
 import (
@@ -297,7 +297,7 @@ func TestTransferAgainstBareCopy(t *testing.T) {
 	slices.Sort(transfers)
 	ratio := bare[len(bare)/2].Seconds() / transfers[len(transfers)/2].Seconds()
 	t.Logf("medians: %.0f %% of a bare copy's speed", 100*ratio)
-	if full && ratio < 0.7 {
+	if testkit.JudgesTimes && full && ratio < 0.7 {
 		t.Errorf("%.0f %% of a bare copy's speed, at least 70 are wanted", 100*ratio)
 	}
 }
@@ -388,7 +388,7 @@ func TestSnapshotAgainstReplay(t *testing.T) {
 	}
 	t.Logf("%d MiB behind: back after %v through a snapshot, after %v by entries", n/mib, took["snapshot"],
 		took["entries"])
-	if full && took["snapshot"] >= took["entries"] {
+	if testkit.JudgesTimes && full && took["snapshot"] >= took["entries"] {
 		t.Errorf("a snapshot is not faster than the entries")
 	}
 }

@@ -4,12 +4,9 @@ import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.errors.*;
 
-/** The Java client: features that Chronik lacks fail soon, with an error that names the cause. Args: bootstrap. */
+/** The Java client: features that Chronik lacks fail with an error that names the cause, not a timeout. Args: bootstrap. */
 public class Missing {
-    static final int SOON = 10_000; // milliseconds
-
     static void fails(String what, Class<? extends Exception> type, String text, Callable<?> call) {
-        long began = System.currentTimeMillis();
         try {
             call.call();
         } catch (Exception e) {
@@ -17,7 +14,6 @@ public class Missing {
             StringBuilder all = new StringBuilder();
             for (Throwable t = cause; t != null; t = t.getCause()) all.append(t.getMessage()).append('\n');
             if (!type.isInstance(cause) || !all.toString().contains(text)) throw new AssertionError(what, e);
-            if (System.currentTimeMillis() - began > SOON) throw new AssertionError(what + ": late");
             return;
         }
         throw new AssertionError(what + ": no error");

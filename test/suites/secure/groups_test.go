@@ -107,14 +107,36 @@ func (c company) commands() {
 
 	c.Must("security", "check")
 
-	explain := []string{"acl", "explain", "--user", "anna", "--consume", "shop-cards", "--principal", "Group:shop"}
-	c.wantText(c.Must(explain...), "allowed: User:anna (groups: shop) Read Topic shop-cards (Allow Group:shop")
-	out, _ := c.CLI(append(explain, "--principal", "Group:guests")...)
-	c.wantText(out, "refused: User:anna (groups: guests, shop) Read Topic shop-cards (Deny Group:guests")
+	c.explains(true, "Allow Group:shop", "shop")
+	c.explains(false, "Deny Group:guests", "guests", "shop")
 
 	// A change is authorized with current ACLs. So each node has them afterwards.
 	for _, n := range c.Nodes() {
 		c.send(c.http(), http.MethodPost, n.Admin, "/v1/cluster/nodes/1/drain", c.token(), "")
+	}
+}
+
+// explains checks the decision about a member of the groups who reads shop-cards, and the beginning of its ACL.
+func (c company) explains(allowed bool, by string, groups ...string) {
+	c.t.Helper()
+	args := []string{"acl", "explain", "--user", "anna", "--consume", "shop-cards"}
+	for _, group := range groups {
+		args = append(args, "--principal", "Group:"+group)
+	}
+	type decision struct {
+		Principal, Operation, Resource, Name, By string
+		Groups                                   []string
+		Allowed                                  bool
+	}
+	var all []decision
+	code := c.CLIJSON(&all, args...)
+
+	found := slices.ContainsFunc(all, func(d decision) bool {
+		return d.Principal == "User:anna" && slices.Equal(d.Groups, groups) && d.Operation == "Read" &&
+			d.Resource == "Topic" && d.Name == "shop-cards" && d.Allowed == allowed && strings.HasPrefix(d.By, by)
+	})
+	if !found || (code == 0) != allowed {
+		c.t.Errorf("as a member of %v: exit code %d: %+v", groups, code, all)
 	}
 }
 
@@ -297,11 +319,17 @@ func (c company) sessions() {
 			c.wantText(c.send(browser, "GET", n.Admin, path, "", ""), texts...)
 		}
 	}
+	signedOut := func(name string) {
+		c.t.Helper()
+		for _, n := range c.Nodes() {
+			testkit.Golden(c.t, name, c.send(browser, "GET", n.Admin, "/v1/login", "", ""))
+		}
+	}
 
 	c.provider.Behave(oidctest.Behaviour{Down: true})
-	c.wantText(c.signIn(browser, carl), "503 ", "oauth.issuer cannot be read")
+	testkit.Golden(c.t, "the provider is down", c.signIn(browser, carl), testkit.MaskPorts)
 	c.provider.Behave(oidctest.Behaviour{})
-	c.wantText(c.signIn(browser, oidctest.Claims{"sub": "carl", "aud": "another"}), "401 the audience")
+	testkit.Golden(c.t, "another audience", c.signIn(browser, oidctest.Claims{"sub": "carl", "aud": "another"}))
 	everywhere("/v1/login", "401 ")
 	c.wantText(c.Logs(), `mechanism=OIDC`, `ID token is \"another\", but oauth.client_id is \"chronik\"`)
 
@@ -315,11 +343,11 @@ func (c company) sessions() {
 	copied := slices.Clone(browser.Jar.Cookies(at))
 	c.send(browser, "POST", c.Node(3).Admin, "/v1/logout", "", "")
 	browser.Jar.SetCookies(at, copied)
-	everywhere("/v1/login", "401 the session has ended")
+	signedOut("after a sign-out")
 
 	c.signIn(browser, carl)
-	c.wantText(c.Must("user", "disconnect", "carl"), "closed 0 connections of carl, and ended any sessions")
-	everywhere("/v1/login", "401 the session has ended")
+	testkit.Golden(c.t, "user disconnect", c.Must("user", "disconnect", "carl"))
+	signedOut("after user disconnect")
 
 	c.signIn(browser, carl)
 	c.Must("acl", "delete", "--principal", "Group:shop")
@@ -327,7 +355,7 @@ func (c company) sessions() {
 		c.wantText(c.send(browser, "POST", n.Admin, "/v1/topics?topic=shop-late", "", ""), "403 ")
 	}
 	c.Kill(2)
-	c.wantText(c.send(browser, "GET", c.Node(1).Admin, "/v1/login", "", ""), "401 node 2 has the session")
+	testkit.Golden(c.t, "the node has stopped", c.send(browser, "GET", c.Node(1).Admin, "/v1/login", "", ""))
 }
 
 // TestGroupACLsWithoutClaim creates ACLs for groups on a node without oauth.groups.
@@ -336,14 +364,18 @@ func TestGroupACLsWithoutClaim(t *testing.T) {
 	c := company{t: t, Cluster: harness.Start(t, harness.Options{Secure: true, Nodes: 1})}
 	c.Must("acl", "create", "--user", "bert", "--consume", "cards", "--deny")
 	c.Must("acl", "create", "--principal", "Group:shop", "--consume", "cards")
-	c.wantText(c.Must("security", "check"), "Warnings:\n- node 1: oauth.groups is empty: the ACLs that allow")
+	r, code := checkSecurity(c.Cluster)
+	if code != 0 || len(r.Warnings) != 1 || len(r.Unprotected) > 0 || r.Nodes[0].UnmatchedAllows == 0 {
+		t.Errorf("with an ACL that allows nobody: exit code %d: %+v", code, r)
+	}
 
 	c.Must("acl", "create", "--principal", "Group:guests", "--consume", "cards", "--deny")
-	out, err := c.CLI("security", "check")
-	c.wantText(out, "Unprotected:\n- node 1: oauth.groups is empty: the ACLs that deny")
-	if err == nil {
-		t.Error("the check passes with an ACL that denies nobody")
+	r, code = checkSecurity(c.Cluster)
+	if code != 1 || len(r.Unprotected) != 1 || r.Nodes[0].UnmatchedDenies == 0 {
+		t.Errorf("with an ACL that denies nobody: exit code %d: %+v", code, r)
 	}
+	tables := testkit.MaskPattern(`(?s)NODE .*\n(Unprotected:)`, "${1}")
+	testkit.Golden(t, "security check", failure(t, c.Cluster, c.ClientFile(), "security", "check"), tables)
 }
 
 // TestProxyHeaders connects to each port of a node as a load balancer with the PROXY protocol does.

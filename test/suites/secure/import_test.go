@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/test/lib/harness"
 	"chronik/test/lib/harness/apache"
 )
@@ -41,12 +43,25 @@ func staysOut(t *testing.T, c *harness.Cluster, user string, bits int, password 
 	refused(t, c, "authentication failed", loginFile(t, c, user, bits, password), "", "topic", "list")
 }
 
-// imports runs 'user import', whose output must end with want.
-func imports(t *testing.T, c *harness.Cluster, want string, args ...string) {
+// imported has the numbers of users by the result of their import.
+type imported struct{ created, overwritten, skipped int }
+
+// imports runs 'user import', and checks its results.
+func imports(t *testing.T, c *harness.Cluster, want imported, args ...string) {
 	t.Helper()
-	out := must(t, c, c.ClientFile(), "", append([]string{"user", "import"}, args...)...)
-	if !strings.HasSuffix(out, want+"\n") {
-		t.Errorf("import %v: want %s:\n%s", args, want, out)
+	var report struct {
+		Users  []operate.ImportedUser
+		DryRun bool `json:"dry_run"`
+	}
+	c.MustJSON(&report, append([]string{"user", "import"}, args...)...)
+
+	count := map[string]int{}
+	for _, u := range report.Users {
+		count[u.Result]++
+	}
+	got := imported{count[operate.UserCreated], count[operate.UserOverwritten], count[operate.UserSkipped]}
+	if got != want || count[operate.UserFailed] > 0 || report.DryRun != slices.Contains(args, "--dry-run") {
+		t.Errorf("import %v: want %+v: %+v", args, want, report)
 	}
 }
 
@@ -67,10 +82,10 @@ func TestImport(t *testing.T) {
 	c := harness.Start(t, harness.Options{Secure: true, Nodes: 1})
 	admin := c.ClientFile()
 	must(t, c, admin, "of here\n", "user", "create", "first", "--password-file", "-")
-	imports(t, c, "nothing is changed: 61 created, 0 overwritten, 1 skipped", savedMetadata, "--dry-run")
-	imports(t, c, "\n1 created, 0 overwritten, 1 skipped", savedMetadata, "--user", "first", "--user", "billing")
+	imports(t, c, imported{created: 61, skipped: 1}, savedMetadata, "--dry-run")
+	imports(t, c, imported{created: 1, skipped: 1}, savedMetadata, "--user", "first", "--user", "billing")
 	logsIn(t, c, "first", 256, "of here")
-	imports(t, c, "\n59 created, 2 overwritten, 0 skipped", savedMetadata, "--overwrite", "--exclude", "app0")
+	imports(t, c, imported{created: 59, overwritten: 2}, savedMetadata, "--overwrite", "--exclude", "app0")
 	checkLogins(t, c)
 	staysOut(t, c, "first", 256, "of here")
 	must(t, c, admin, "", "user", "delete", "first", "--yes") // it has only one mechanism
@@ -78,12 +93,13 @@ func TestImport(t *testing.T) {
 	if !strings.Contains(c.Logs(), "imported the password of user billing") {
 		t.Error("the audit log has no import")
 	}
-	refused(t, c, `no SCRAM user "shop"`, admin, "", "user", "import", savedMetadata, "--user", "shop")
-	refused(t, c, "no snapshot of Kafka's metadata", admin, "", "user", "import", admin)
+	testkit.Golden(t, "an unknown user", failure(t, c, admin, "user", "import", savedMetadata, "--user", "shop"))
+	testkit.Golden(t, "another file", failure(t, c, admin, "user", "import", admin))
 	must(t, c, admin, "", "acl", "add", "--user", "billing", "--operation", "Describe", "--operation",
 		"DescribeConfigs", "--cluster")
-	refused(t, c, "2 users cannot be imported", loginFile(t, c, "billing", 512, "newer"), "", "user", "import",
-		savedMetadata)
+	billing := loginFile(t, c, "billing", 512, "newer")
+	testkit.Golden(t, "no permission", failure(t, c, billing, "user", "import", savedMetadata), testkit.MaskTimes,
+		testkit.MaskPattern(`(?m)^.*  skipped  .*\n`, ""))
 }
 
 // TestImportFromKafka imports the users of a running Kafka: before its first snapshot, and with changes after it.
@@ -125,7 +141,7 @@ func importFromKafka(t *testing.T, version apache.Version) {
 	if len(snapshots()) > 0 {
 		t.Fatal("Kafka has a snapshot already")
 	}
-	imports(t, c, "\n3 created, 0 overwritten, 0 skipped", k.Dir(1))
+	imports(t, c, imported{created: 3}, k.Dir(1))
 	logsIn(t, c, "billing", 512, "older")
 	must(t, c, c.ClientFile(), "", "user", "delete", "shop", "--yes")
 
@@ -141,13 +157,13 @@ func importFromKafka(t *testing.T, version apache.Version) {
 		return nil
 	})
 	alter([]kadm.DeleteSCRAM{{User: "shop", Mechanism: kadm.ScramSha256}}, user("billing", kadm.ScramSha512, "newer"))
-	imports(t, c, "61 created, 0 overwritten, 2 skipped", snapshots()[0], "--dry-run") // it still has shop
-	imports(t, c, "\n60 created, 2 overwritten, 0 skipped", dir, "--overwrite")
+	imports(t, c, imported{created: 61, skipped: 2}, snapshots()[0], "--dry-run") // it still has shop
+	imports(t, c, imported{created: 60, overwritten: 2}, dir, "--overwrite")
 	checkLogins(t, c)
 
 	formatted := testkit.Must(filepath.Glob(filepath.Join(k.Dir(1), "bootstrap.checkpoint")))
 	formatted = append(formatted, filepath.Join(dir, "00000000000000000000-0000000000.checkpoint"))
-	imports(t, c, "1 created, 0 overwritten, 1 skipped", formatted[0], "--dry-run")
+	imports(t, c, imported{created: 1, skipped: 1}, formatted[0], "--dry-run")
 	if os.Getenv("CHRONIK_TEST_UPDATE") != "" && version == apache.Newest {
 		testkit.NoErr(t, errors.Join(os.RemoveAll(savedMetadata), os.MkdirAll(savedMetadata, 0o755)))
 		for _, name := range append(snapshots(), filepath.Join(dir, "00000000000000000000.log")) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -29,7 +30,7 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 		must(t, source, there, "", strings.Fields(command)[1:]...)
 	}
 	create := []string{"mirror", "create", "old", "--from", from}
-	refused(t, c, "does it want TLS?", here, "", create...)
+	testkit.Golden(t, "no TLS", failure(t, c, here, create...), closedBy)
 
 	login, err := os.ReadFile(there)
 	if err != nil {
@@ -41,7 +42,7 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 		}
 	}
 	save(strings.Replace(string(login), `password="`, `password="wrong`, 1))
-	refused(t, c, "authentication at "+logins, here, "", create...)
+	testkit.Golden(t, "a wrong password", failure(t, c, here, create...), testkit.MaskValue(logins, "<logins>"))
 	save(string(login))
 
 	operator := filepath.Join(t.TempDir(), "operator.properties")
@@ -50,7 +51,7 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(t, c, here, "", "acl", "add", "--user", "operator", "--operation", "All", "--cluster")
-	refused(t, c, "is no superuser", operator, "", create...)
+	testkit.Golden(t, "no superuser", failure(t, c, operator, create...))
 
 	const command = `chronik acl create --user 'it'\''s me' --operation Read --topic sal --prefix`
 	plan := must(t, c, here, "", append(create, "--dry-run")...)
@@ -105,9 +106,7 @@ func checkGroupACLs(t *testing.T, c *harness.Cluster) {
 func TestMirrorNeedsASuperuser(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
-	for accepts, text := range map[string]string{
-		"sasl_ssl": "Kafka clients must authenticate here", "plaintext+sasl_ssl": "only superusers may change mirrors",
-	} {
+	for _, accepts := range []string{"sasl_ssl", "plaintext+sasl_ssl"} {
 		c.Stop(1)
 		c.Set(1, "admin.security=open", "kafka.security="+accepts)
 		c.Restart(1)
@@ -118,8 +117,9 @@ func TestMirrorNeedsASuperuser(t *testing.T) {
 		}
 		body, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
-		if resp.StatusCode != http.StatusForbidden || !strings.Contains(string(body), text) {
+		if resp.StatusCode != http.StatusForbidden || err != nil {
 			t.Errorf("with %s: %s: %s, %v", accepts, resp.Status, body, err)
 		}
+		testkit.Golden(t, accepts, string(body))
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -43,12 +45,25 @@ func must(t *testing.T, c *harness.Cluster, file, stdin string, args ...string) 
 	return out
 }
 
-// refused checks that a command fails with a message that contains want.
-func refused(t *testing.T, c *harness.Cluster, want, file, stdin string, args ...string) {
+// refused checks that a command fails with a message that contains code, which is the name of an error of Kafka.
+func refused(t *testing.T, c *harness.Cluster, code, file, stdin string, args ...string) {
 	t.Helper()
-	if out, err := as(t, c, file, stdin, args...); err == nil || !strings.Contains(out, want) {
-		t.Errorf("chronik %s: %v, want %q\n%s", strings.Join(args, " "), err, want, out)
+	if out, err := as(t, c, file, stdin, args...); err == nil || !strings.Contains(out, code) {
+		t.Errorf("chronik %s: %v, want %q\n%s", strings.Join(args, " "), err, code, out)
 	}
+}
+
+// closedBy removes the cause that the system or a library gives for the end of a connection, which can be a reset.
+var closedBy = testkit.MaskPattern(`(without a response|ApiVersions): [^;\n]*`, "${1}: <cause>")
+
+// failure returns the exit status and the output of a command that must fail, without its ports.
+func failure(t *testing.T, c *harness.Cluster, file string, args ...string) string {
+	t.Helper()
+	out, err := as(t, c, file, "", args...)
+	if err == nil {
+		t.Fatalf("chronik %s has not failed:\n%s", strings.Join(args, " "), out)
+	}
+	return testkit.MaskPorts(err.Error() + "\n" + out)
 }
 
 // newUser creates a user and returns its client file.
@@ -94,23 +109,20 @@ func TestUser(t *testing.T) {
 	c.Kill(1)
 	c.Restart(1)
 	c.Eventually(60*time.Second, "node 1 is back", func() error { return c.Ready(1) })
-	if out := must(t, c, admin, "", "user", "list"); !strings.Contains(out, "admin    yes") ||
-		!strings.Contains(out, "billing  no") {
-		t.Errorf("users: %s", out)
-	}
+	testkit.Golden(t, "users", must(t, c, admin, "", "user", "list"))
 
 	old, err := os.ReadFile(billing)
 	if err != nil {
 		t.Fatal(err)
 	}
 	must(t, c, admin, "correct horse\n", "user", "password", "billing", "--password-file", "-")
-	refused(t, c, `authentication failed for the user "billing"`, billing, "", "topic", "list")
+	testkit.Golden(t, "an old password", failure(t, c, billing, "topic", "list"))
 	at := strings.Index(string(old), `password="`) + len(`password="`)
 	end := at + strings.IndexByte(string(old)[at:], '"')
 	must(t, c, save(t, "new.properties", string(old)[:at]+"correct horse"+string(old)[end:]), "", "topic", "list")
 
 	must(t, c, admin, "", "user", "delete", "billing")
-	refused(t, c, "authentication failed", billing, "", "topic", "list")
+	testkit.Golden(t, "a deleted user", failure(t, c, billing, "topic", "list"))
 }
 
 // TestWrongClients checks that each usual mistake gives a message with its cause.
@@ -122,29 +134,41 @@ func TestWrongClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	foreign := save(t, "ca.crt", foreignCA)
-	for want, file := range map[string]string{
-		"does it require TLS?": "",
-		"the client does not know the CA of the node's certificate": save(t, "foreign.properties",
-			strings.ReplaceAll(string(good), filepath.Join(c.Dir, "secure", "ca.crt"), foreign)),
-		"authentication failed for the user": save(t, "password.properties",
-			strings.Replace(string(good), `password="`, `password="x`, 1)),
-		"authentication failed": save(t, "user.properties",
-			strings.Replace(string(good), `username="admin"`, `username="root"`, 1)),
-		"does not accept this mechanism": save(t, "plain.properties",
-			strings.Replace(string(good), "SCRAM-SHA-512", "PLAIN", 1)),
-	} {
-		refused(t, c, want, file, "", "topic", "list")
+	changed := func(old, with string) string {
+		return save(t, "client.properties", strings.ReplaceAll(string(good), old, with))
 	}
+	for _, mistake := range []struct{ name, file string }{
+		{"no TLS", ""},
+		{"another CA", changed(filepath.Join(c.Dir, "secure", "ca.crt"), foreign)},
+		{"a wrong password", changed(`password="`, `password="x`)},
+		{"an unknown user", changed(`username="admin"`, `username="root"`)},
+		{"another mechanism", changed("SCRAM-SHA-512", "PLAIN")},
+	} {
+		testkit.Golden(t, mistake.name, failure(t, c, mistake.file, "topic", "list"), closedBy)
+	}
+
 	must(t, c, c.ClientFile(), "", "status")
-	if out := must(t, c, c.ClientFile(), "", "security", "check"); !strings.Contains(out,
-		"Every endpoint needs TLS and authentication.") {
-		t.Errorf("%s", out)
+	if r, code := checkSecurity(c); code != 0 || len(r.Unprotected) > 0 || len(r.Nodes) != 1 {
+		t.Errorf("exit code %d: %+v", code, r)
 	}
 	shown := strings.Fields(must(t, c, c.ClientFile(), "", "cert", "show"))
 	out, err := command(t, c, c.ClientFile(), "cert", "revoke", shown[len(shown)-1]).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "warning: node 1 still uses the certificate") {
-		t.Errorf("the certificate in use was revoked: %v\n%s", err, out)
+	if err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
+	testkit.Golden(t, "the certificate in use is revoked", string(out), testkit.MaskValue(shown[len(shown)-1], "<serial>"))
+}
+
+// securityReport is the output of 'security check --json'.
+type securityReport struct {
+	Unprotected, Warnings []struct{ Nodes []int32 }
+	Nodes                 []api.Security
+}
+
+func checkSecurity(c *harness.Cluster) (r securityReport, exitCode int) {
+	c.TB.Helper()
+	exitCode = c.CLIJSON(&r, "security", "check")
+	return r, exitCode
 }
 
 // foreignCA is a CA that has signed nothing.

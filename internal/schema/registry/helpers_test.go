@@ -220,10 +220,12 @@ type scene struct {
 	user    string
 	// tolerant: the client accepts unknown fields.
 	tolerant bool
+	// timeout is that of a request. In real time, it only guards against a hang.
+	timeout time.Duration
 }
 
 func newScene(t *testing.T) *scene {
-	s := &scene{t: t, log: &memLog{epoch: 1, open: -1}, cluster: &testCluster{}}
+	s := &scene{t: t, log: &memLog{epoch: 1, open: -1}, cluster: &testCluster{}, timeout: time.Minute}
 	s.r = New(s.log, "ours", Options{
 		Cluster: s.cluster, Wall: time.Now, Log: slog.New(slog.DiscardHandler), Parse: formats.Parse,
 	})
@@ -233,6 +235,7 @@ func newScene(t *testing.T) *scene {
 func runScene(t *testing.T, test func(s *scene)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t)
+		s.timeout = 4 * time.Second
 		defer s.r.Close()
 		synctest.Wait()
 		test(s)
@@ -244,7 +247,7 @@ func (s *scene) ask(request string) string {
 	method, rest, _ := strings.Cut(request, " ")
 	url, body, _ := strings.Cut(rest, " ")
 	path, query, _ := strings.Cut(url, "?")
-	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
 	defer cancel()
 	a := s.r.Serve(ctx, &Request{
 		Method: method, Path: path, Query: query, Body: []byte(body), User: s.user, Tolerant: s.tolerant,

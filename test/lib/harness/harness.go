@@ -86,7 +86,7 @@ type Cluster struct {
 }
 
 // slots is how many test processes may run clusters at the same time. The clusters mostly wait, for elections and
-// timeouts. Where the tests judge times ('make nightly'), there is only one.
+// timeouts. Benchmarks judge times, so they have only one.
 const slots = 3
 
 // slot is the place of this test process among those that run clusters.

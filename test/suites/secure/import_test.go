@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
@@ -40,7 +41,7 @@ func logsIn(t *testing.T, c *harness.Cluster, user string, bits int, password st
 
 func staysOut(t *testing.T, c *harness.Cluster, user string, bits int, password string) {
 	t.Helper()
-	refused(t, c, "authentication failed", loginFile(t, c, user, bits, password), "", "topic", "list")
+	refused(t, c, kerr.SaslAuthenticationFailed.Message, loginFile(t, c, user, bits, password), "", "topic", "list")
 }
 
 // imported has the numbers of users by the result of their import.

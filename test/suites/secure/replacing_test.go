@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
 	"chronik/test/lib/harness"
 )
@@ -74,10 +75,8 @@ func TestReplacing(t *testing.T) {
 	load.more(30)
 	load.stop()
 	r.stop()
-	refused(t, c, "does not know the CA",
-		save(t, "old.properties",
-			strings.ReplaceAll(read(t, admin), filepath.Join(dir, "ca.crt"), save(t, "old.crt", oldCA))), "", "topic",
-		"list")
+	trustsOld := strings.ReplaceAll(read(t, admin), filepath.Join(dir, "ca.crt"), save(t, "old.crt", oldCA))
+	testkit.Golden(t, "the old CA", failure(t, c, save(t, "old.properties", trustsOld), "topic", "list"))
 	if got := serials(t, c); got[0] == old[0] || got[1] == old[1] || got[2] == old[2] {
 		t.Errorf("certificates %v, before %v", got, old)
 	}

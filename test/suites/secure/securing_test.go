@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
 	"chronik/test/lib/harness"
 )
@@ -67,12 +68,13 @@ func TestSecuring(t *testing.T) {
 	}
 	rolling(t, c, moved, false)
 	c.LogIn(admin)
-	if out := m.run(next()); !strings.Contains(out, "Every endpoint needs TLS and authentication.") {
-		t.Errorf("the cluster is not secure:\n%s", out)
+	m.run(next())
+	if r, code := checkSecurity(c); code != 0 || len(r.Unprotected) > 0 || len(r.Nodes) != 3 {
+		t.Errorf("the cluster is not secure: exit code %d: %+v", code, r)
 	}
 	moved.more(30)
 	moved.stop()
-	refused(t, c, "does it require TLS?", "", "", "topic", "list")
+	testkit.Golden(t, "no TLS", failure(t, c, "", "topic", "list"), closedBy)
 	want := before.sent.Load() + moved.sent.Load()
 	if got := strings.Count(must(t, c, admin, "", "consume", topic, "--from-beginning", "--exit-at-end"),
 		"\n"); int64(got) < want {

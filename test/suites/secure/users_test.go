@@ -156,7 +156,8 @@ func TestWrongClients(t *testing.T) {
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	testkit.Golden(t, "the certificate in use is revoked", string(out), testkit.MaskValue(shown[len(shown)-1], "<serial>"))
+	testkit.Golden(t, "the certificate in use is revoked", string(out),
+		testkit.MaskValue(shown[len(shown)-1], "<serial>"))
 }
 
 // securityReport is the output of 'security check --json'.

@@ -252,24 +252,14 @@ func TestWrongStarts(t *testing.T) {
 		name string
 		args []string
 		code int
-		want []string
 	}{
-		{
-			"a port in use", append(free[2:], "--data-dir", dir+"/a", "--kafka-addr",
-				other.Node(1).Kafka), 1, []string{"cannot listen on", "kafka.listen"},
-		},
-		{"a directory in use", append(free, "--data-dir", other.Node(1).Dir), 1, []string{"in use by another process"}},
-		{"a file as directory", append(free, "--data-dir", file), 1, []string{"cannot open the data directory"}},
-		{
-			"an unwritable disk", append(free, "--data-dir", "/proc/nothing"), 1,
-			[]string{"cannot open the data directory"},
-		},
-		{"an unknown setting", []string{"--config", bad}, 1, []string{"bad.toml:3", "advertized", "advertised"}},
-		{"a wrong flag", []string{"--nonsense"}, 2, []string{"nonsense"}},
-		{
-			"advertising every address", append(free[2:], "--data-dir", dir+"/b", "--kafka-addr", "0.0.0.0:39092"), 1,
-			[]string{"kafka.advertised"},
-		},
+		{"a port in use", append(free[2:], "--data-dir", dir+"/a", "--kafka-addr", other.Node(1).Kafka), 1},
+		{"a directory in use", append(free, "--data-dir", other.Node(1).Dir), 1},
+		{"a file as directory", append(free, "--data-dir", file), 1},
+		{"an unwritable disk", append(free, "--data-dir", "/proc/nothing"), 1},
+		{"an unknown setting", []string{"--config", bad}, 1},
+		{"a wrong flag", []string{"--nonsense"}, 2},
+		{"advertising every address", append(free[2:], "--data-dir", dir+"/b", "--kafka-addr", "0.0.0.0:39092"), 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -279,11 +269,8 @@ func TestWrongStarts(t *testing.T) {
 			if !errors.As(err, &exit) || exit.ExitCode() != c.code {
 				t.Fatalf("ended with %v, want exit code %d: %s", err, c.code, out)
 			}
-			for _, want := range append(c.want, "chronik: error:", "chronik: hint:") {
-				if !strings.Contains(string(out), want) {
-					t.Errorf("said %q, without %q", out, want)
-				}
-			}
+			ofSystem := testkit.MaskPattern(`: (listen tcp|open|mkdir) .*`, ": <error of the system>")
+			testkit.Golden(t, "", harness.ErrorLines(string(out)), testkit.MaskPorts, ofSystem)
 			if strings.Contains(string(out), "goroutine ") {
 				t.Errorf("a stack: %s", out)
 			}

@@ -4,6 +4,7 @@ package clients
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -34,17 +37,24 @@ func TestNodesWithDifferentBounds(t *testing.T) {
 			t.Errorf("node %d answers %+v, want the code %d", node, r, want)
 		}
 	}
+
+	var notes []string
 	c.Eventually(time.Minute, "status has both notes", func() error {
-		out, err := c.CLI("status")
-		out = strings.Join(strings.Fields(out), " ")
-		for _, note := range []string{
-			bound + ` is "60000" on nodes 2, 3, and "600000" on node 1`,
-			`group "jobs": a bound applies in place of its value: share.record.lock.duration.ms: 600000 is more than 60000`,
-		} {
-			if !strings.Contains(out, note) {
-				return fmt.Errorf("%q is not in %s", note, out)
+		var status api.Health
+		if code := c.CLIJSON(&status, "status"); code != 0 {
+			return fmt.Errorf("exit code %d: %+v", code, status.Problems)
+		}
+		notes = nil
+		for _, p := range status.Problems {
+			if p.Kind == health.DifferentSettings || p.ConsumerGroup == "jobs" {
+				notes = append(notes, p.Kind+": "+p.Text)
 			}
 		}
-		return err
+		if len(notes) < 2 {
+			return fmt.Errorf("%+v", status.Problems)
+		}
+		return nil
 	})
+	slices.Sort(notes)
+	testkit.Golden(t, "notes", strings.Join(notes, "\n"))
 }

@@ -40,23 +40,19 @@ func TestQuestions(t *testing.T) {
 	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
 	west.run("create", "--from", east.bootstrap())
 	west.await(api.MirrorStateMirroring)
-	for line, warning := range map[string]string{
-		"promote --all --close-source": "the source gets no new records", "failover a": "the source still answers",
-		"delete": "not promoted", "recopy a": "delete the mirrored records of a",
-	} {
+	for _, line := range []string{"promote --all --close-source", "failover a", "delete", "recopy a"} {
 		words := strings.Fields(line)
 		out, err := west.atTerminal("no", words[0], words[1:]...)
-		before, after, _ := strings.Cut(out, "yes/no")
-		if err == nil || !strings.Contains(before, warning) || !strings.Contains(after, "nothing was changed") {
-			t.Fatalf("%s: %v\n%s", line, err, out)
+		if err == nil {
+			t.Fatalf("%s goes on after a no:\n%s", line, out)
 		}
+
+		// The report of a promotion depends on the time and on the disk.
+		testkit.Golden(t, line, out, testkit.MaskPattern(`(?s)^copy: .*\n(cluster: )`, "${1}"),
+			testkit.MaskPattern(`(?m)^cluster: .*`, "cluster: <cluster>"))
 	}
-	if out := west.run("promote", "--all", "--dry-run"); !strings.Contains(out, "would promote 4 topics") {
-		t.Fatal(out)
-	}
-	if out := west.run("recopy", "a", "--dry-run"); !strings.Contains(out, "records of a (0 records)") {
-		t.Fatal(out)
-	}
+	testkit.Golden(t, "promote --all --dry-run", west.run("promote", "--all", "--dry-run"))
+	testkit.Golden(t, "recopy a --dry-run", west.run("recopy", "a", "--dry-run"))
 	west.run("pause", "d")
 	for _, line := range []string{
 		"check", "check d --json", "promote --all --if-ready",
@@ -208,8 +204,10 @@ func TestResumeFailsIfARollbackStaysStopped(t *testing.T) {
 	eventually(t, "the rollback copy has stopped", func() error {
 		return onlyIf(west.topics()[0].WayBack.Reason == "", "it has not")
 	})
-	if out, err := west.try("resume", "--all"); err == nil || !strings.Contains(out, "resumed 0 topics") {
-		t.Fatalf("%v\n%s", err, out)
+	out, err := west.try("resume", "--all")
+	if err == nil {
+		t.Fatalf("the command has not failed:\n%s", out)
 	}
+	testkit.Golden(t, "resume --all", out+harness.ErrorLines(err.Error()))
 	west.run("resume", "pay")
 }

@@ -152,10 +152,8 @@ func TestTwoOfThreeDisksLost(t *testing.T) {
 	if text := metrics(t, c, 1); !strings.Contains(text, `chronik_broker_groups_without_quorum{lost="true"} 12`) {
 		t.Errorf("metrics:\n%s", text)
 	}
-	if _, err := c.CLI("cluster", "recover", "--data-dir", c.Node(1).Dir); err == nil ||
-		!strings.Contains(err.Error(), "stop the node first") {
-		t.Errorf("a running node's directory: %v", err)
-	}
+	_, err := c.CLI("cluster", "recover", "--data-dir", c.Node(1).Dir)
+	testkit.GoldenErr(t, "the directory of a running node", err)
 	c.Kill(1)
 	dry := reportOf(t, c, "--dry-run")
 	if g := row(t, dry, "orders-0"); g.Outcome != restore.Kept || g.NextOffset != 230 || g.FromIndex == 0 ||

@@ -4,8 +4,10 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -118,14 +120,11 @@ func TestSecondProcessOfANodeIsRefused(t *testing.T) {
 	if err == nil {
 		t.Fatalf("the second process ended without an error: %s", out)
 	}
-	if n := strings.Count(err.Error(), "chronik: error:"); n != 1 {
-		t.Errorf("%d error lines in %q", n, err)
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
+		t.Errorf("the second process ended with %v", err)
 	}
-	for _, want := range []string{"exit status 1", "chronik: error:", "chronik: hint:", "node id is taken"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the second process said %q, without %q", err, want)
-		}
-	}
+	testkit.Golden(t, "error", harness.ErrorLines(err.Error()), testkit.MaskPattern(`node \d refuses`, "<node> refuses"),
+		testkit.MaskPattern(`[0-9a-f]{32}`, "<id>"))
 	if err := c.Ready(3); err != nil {
 		t.Errorf("the first process suffered: %v", err)
 	}

@@ -159,8 +159,10 @@ func even(t *testing.T, c *harness.Cluster) []int {
 	if len(mine) < 4 {
 		t.Fatalf("node 4 has partitions %v", mine)
 	}
-	if out, err := c.CLI("cluster", "rebalance"); !strings.Contains(must(t, out, err), "nothing to move") {
-		t.Errorf("again: %s", out)
+	var again api.Rebalance
+	c.MustJSON(&again, "cluster", "rebalance", "--dry-run")
+	if len(again.UnderWay)+len(again.Planned)+len(again.Leaders)+again.Reordered > 0 {
+		t.Errorf("a second run would change something: %+v", again)
 	}
 	return mine
 }

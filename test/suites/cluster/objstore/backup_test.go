@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -131,10 +132,7 @@ func TestObjectStore(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, out)
 		}
 	}
-	out, err = c.CLI("snapshot", "show", "orders-0")
-	if !strings.Contains(must(t, out, err), "0 to before 600") {
-		t.Errorf("show: %s", out)
-	}
+	wantOffsets(c, 0, 600, "orders-0")
 	out, err = c.CLI("snapshot", "verify", "--all")
 	must(t, out, err)
 	metrics(t, c)
@@ -163,50 +161,52 @@ func TestObjectStore(t *testing.T) {
 	}
 }
 
+// wantOffsets checks the range of offsets that 'snapshot show' reports.
+func wantOffsets(c *harness.Cluster, start, next int64, args ...string) {
+	c.TB.Helper()
+	var shown struct {
+		Start int64 `json:"log_start_offset"`
+		Next  int64 `json:"next_offset"`
+	}
+	c.MustJSON(&shown, append([]string{"snapshot", "show"}, args...)...)
+	if shown.Start != start || shown.Next != next {
+		c.TB.Errorf("the snapshot has the offsets %+v, want %d and %d", shown, start, next)
+	}
+}
+
 // TestWrongUse checks that the error for each mistake names the solution.
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	exe := harness.Binary(t)
 	store := filepath.Join(t.TempDir(), "store")
 	for _, w := range []struct {
-		args []string
+		line string
 		code int
-		want []string
 	}{
-		{[]string{"list", "--from", "file://" + store}, 1, []string{"there are no backups in file://", "hint"}},
-		{[]string{"verify", "--from", "gs://x"}, 2, []string{"want file:///directory, s3://bucket/prefix"}},
-		{
-			[]string{"verify", "--from", "file://" + store, "--cluster", "c1"},
-			1,
-			[]string{"nothing to verify", "cluster c1", "hint"},
-		},
-		{[]string{"show", "--from", "file://" + store}, 2, []string{"want 'chronik snapshot describe GROUP'"}},
-		{
-			[]string{"show", "orders-0", "--from", "file://" + store, "--cluster", "c1"},
-			1,
-			[]string{"no backup of orders-0", "hint"},
-		},
-		{[]string{"show", "7", "--from", "file://" + store, "--cluster", "../x"}, 2, []string{"cluster id"}},
-		{[]string{"download", "7", "--from", "file://" + store}, 2, []string{"--to"}},
-		{
-			[]string{"download", "7", "--from", "file://" + store, "--cluster", "c1", "--to", store + "/x"},
-			1,
-			[]string{"group 7", "no backup"},
-		},
-		{[]string{"verify", "--index", "5", "--from", "file://" + store}, 2, []string{"--index wants a GROUP"}},
-		{[]string{"create", "--partition", "1"}, 2, []string{"--partition wants a topic"}},
-		{[]string{"lits"}, 2, []string{"did you mean list"}},
+		{"list --from file://STORE", 1},
+		{"verify --from gs://x", 2},
+		{"verify --from file://STORE --cluster c1", 1},
+		{"show --from file://STORE", 2},
+		{"show orders-0 --from file://STORE --cluster c1", 1},
+		{"show 7 --from file://STORE --cluster ../x", 2},
+		{"download 7 --from file://STORE", 2},
+		{"download 7 --from file://STORE --cluster c1 --to STORE/x", 1},
+		{"verify --index 5 --from file://STORE", 2},
+		{"create --partition 1", 2},
+		{"lits", 2},
 	} {
 		var errs strings.Builder
-		cmd := exec.Command(exe, append([]string{"snapshot"}, w.args...)...)
+		cmd := exec.Command(exe, "snapshot")
+		for word := range strings.FieldsSeq(w.line) {
+			cmd.Args = append(cmd.Args, strings.ReplaceAll(word, "STORE", store))
+		}
 		cmd.Stderr = &errs
 		_ = cmd.Run() // the exit code reports it
-		for _, want := range w.want {
-			if cmd.ProcessState.ExitCode() != w.code || !strings.Contains(errs.String(), want) {
-				t.Errorf("snapshot %v: exit code %d, %q; want %d and %q", w.args, cmd.ProcessState.ExitCode(),
-					errs.String(), w.code, want)
-			}
+
+		if code := cmd.ProcessState.ExitCode(); code != w.code {
+			t.Errorf("snapshot %s: exit code %d, want %d", w.line, code, w.code)
 		}
+		testkit.Golden(t, w.line, errs.String(), testkit.MaskValue(store, "STORE"))
 	}
 	if _, err := os.Stat(store); err == nil {
 		t.Error("a question made the directory")
@@ -427,7 +427,7 @@ func TestForget(t *testing.T) {
 	cli("topic", "delete", "orders")
 	c.CreateTopic("orders", 1)
 	refuses(t, c, []string{"snapshot", "forget", "orders"}, "the deleted topic orders (id "+shown.TopicID)
-	refuses(t, c, []string{"snapshot", "forget", "nosuch"}, "also among the deleted ones")
+	operator{c, t}.fails("snapshot forget nosuch")
 	cli("snapshot", "forget", "--", shown.TopicID)
 	if left := objectsWith(t, dir, "public "); len(left) > 0 {
 		t.Errorf("records of the deleted topic are left in %v", left)

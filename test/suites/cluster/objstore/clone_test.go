@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -47,6 +48,42 @@ func (o operator) refuses(command, text string) {
 	if out, err := o.CLI(strings.Fields(command)...); err == nil || !strings.Contains(out+err.Error(), text) {
 		o.t.Fatalf("%s does not fail with %q: %v\n%s", command, text, err, out)
 	}
+}
+
+// says runs a command that must succeed, and compares its output with the golden file.
+func (o operator) says(command string, masks ...testkit.Mask) {
+	o.t.Helper()
+	o.golden(command, o.prints(command), masks)
+}
+
+// fails runs a command that must fail, and compares its exit status and its message with the golden file.
+func (o operator) fails(command string, masks ...testkit.Mask) {
+	o.t.Helper()
+	out, err := o.CLI(strings.Fields(command)...)
+	if err == nil {
+		o.t.Fatalf("%s has not failed:\n%s", command, out)
+	}
+	o.golden(command+" fails", out+strings.TrimPrefix(err.Error(), "chronik "+command+": "), masks)
+}
+
+func (o operator) golden(command, text string, masks []testkit.Mask) {
+	o.t.Helper()
+	masks = slices.Concat(masks, varying)
+	for _, mask := range masks {
+		command = mask(command)
+	}
+	testkit.Golden(o.t, command, text, masks...)
+}
+
+// varying removes what differs between the runs of all tests.
+var varying = []testkit.Mask{
+	testkit.MaskPattern(`(as of|--at) (yesterday )?\d\d:\d\d:\d\d`, "${1} <time>"),
+	testkit.MaskTimes, testkit.MaskPorts, testkit.MaskPadding,
+
+	// These depend on the batches of the producer, on the end of its transactions, and on the speed of the copy.
+	testkit.MaskPattern(`\b\d+ B\b`, "<bytes>"),
+	testkit.MaskPattern(`(?m)^.*(was compacted or had transactions|may lack records after).*\n`, ""),
+	testkit.MaskPattern(`(?m)^(created topic orders)\b.*`, "${1}"),
 }
 
 func (o operator) produce(args, lines string) {
@@ -102,23 +139,20 @@ func TestCloneCommands(t *testing.T) {
 	at := o.restorePoint()
 	o.produce("prices --key-separator =", "c=3\n")
 
-	o.prints("topic clone orders test --dry-run", "PARTITION", "dry run: topic test is not created")
-	o.prints("topic clone orders test --wait", "1 partition as of ", ", 4 records; groups: billing\n",
-		"copied its 2.1 MB",
-		"chronik topic alter test --delete-config retention.bytes")
+	o.says("topic clone orders test --dry-run")
+	o.says("topic clone orders test --wait")
 	testkit.NoErr(t, o.CheckRecords("test", 0, 4, value))
 	o.prints("consume test --group billing --max 1 --format %o", "3")
-	o.refuses("topic clone orders test", "topic test already exists")
-	o.prints("topic clone prices prices-now", "is compacted", "cloned prices as prices-now: 2 partitions, 3 records")
-	o.prints("topic restore prices --as prices-then --at "+at,
-		"restored prices as prices-then: 2 partitions, 2 records")
+	o.fails("topic clone orders test")
+	o.says("topic clone prices prices-now")
+	o.says("topic restore prices --as prices-then --at " + at)
 	o.prints("topic describe prices-then", "config cleanup.policy=compact")
 
-	o.refuses("topic restore orders --at "+at, "delete it and then restore it")
-	o.refuses("topic restore orders --at yesterday", "want a time")
-	o.refuses("topic restore orders --at last --from file:///elsewhere", "excludes --at")
+	o.fails("topic restore orders --at " + at)
+	o.fails("topic restore orders --at yesterday")
+	o.fails("topic restore orders --at last --from file:///elsewhere")
 	o.prints("topic delete orders")
-	o.prints("topic restore orders --as anew", "restored orders as anew: 1 partition, 4 records") // they are remote
+	o.says("topic restore orders --as anew") // they are remote
 	testkit.NoErr(t, o.CheckRecords("anew", 0, 4, value))
 	var got api.Cloned
 	testkit.NoErr(t, json.Unmarshal([]byte(o.prints("topic restore orders -o json")), &got))
@@ -139,16 +173,15 @@ func TestDryRuns(t *testing.T) {
 	o.produce("orders", "a\nb\n")
 	o.prints("group reset billing --topic orders --to 1 --create")
 	o.prints("snapshot create orders --upload")
-	o.refuses("topic restore orders --dry-run", "topic orders already exists")
-	o.prints("topic restore orders --as orders", "nothing to restore", "has the 2 records of its backup")
+	o.fails("topic restore orders --dry-run")
+	o.says("topic restore orders --as orders")
 	o.prints("topic delete orders")
 	for _, dry := range []string{" --dry-run", ""} {
-		o.refuses("topic restore orders --as a.b"+dry, "has 2 partitions")
-		o.refuses("topic restore orders --as a_b"+dry, "collides")
-		o.refuses("topic clone prices a_b"+dry, "collides")
-		o.prints("topic restore orders --as anew"+dry, "restored orders as anew: 1 partition, 2 records",
-			"the offsets of group billing are left out", "from offset 0", "'--at last --as NEW' keeps both")
-		o.prints("topic restore orders"+dry, "2 records; groups: billing", "orders is tiered", "keeps all records")
+		o.fails("topic restore orders --as a.b" + dry)
+		o.fails("topic restore orders --as a_b" + dry)
+		o.fails("topic clone prices a_b" + dry)
+		o.says("topic restore orders --as anew" + dry)
+		o.says("topic restore orders" + dry)
 	}
 	if out := o.prints("topic list"); !regexp.MustCompile(`anew +1 +2\n`).MatchString(out) {
 		t.Errorf("the copy has another replication factor:\n%s", out)

@@ -104,6 +104,16 @@ func (m *manual) run(part string, want ...string) {
 	m.t.Logf("chronik %s\n%s", line, m.prints(line, want...))
 }
 
+// masks returns those for the values of this run.
+func (m *manual) masks() []testkit.Mask {
+	return []testkit.Mask{
+		testkit.MaskValue(m.first, "<cluster>"),
+		testkit.MaskValue(m.store, "<store>"),
+		testkit.MaskValue(m.Dir, "<data>"),
+		testkit.MaskPattern(`\d+: clicks, .*`, "<topics>"),
+	}
+}
+
 // await repeats a command until it succeeds with a text.
 func (m *manual) await(command, want string) {
 	m.t.Helper()
@@ -136,7 +146,7 @@ func TestManual(t *testing.T) {
 		"/var/lib/chronik", c.Node(1).Dir, "Y3WDi-i6wKumcbLpvu18Eg", m.first)
 	slices.SortStableFunc(m.left, func(a, b string) int { return len(a) - len(b) })
 
-	m.run("backup now", "backed up the cluster with 2 topics")
+	m.says(m.take("backup now"), m.masks()...)
 	m.run("backup verify", "orders", "good")
 	m.await(m.take("backup status"), "backup complete up to ")
 	m.run("backup list", m.first, "this one", "2: clicks, orders")
@@ -148,8 +158,8 @@ func TestManual(t *testing.T) {
 	m.prints("backup restore orders --as orders-1445 --at "+at, "100 records", "the restore of orders-1445 is complete")
 	m.refuses("backup restore orders --as x --at 2020-01-01T10:30:00Z",
 		"no backup of "+layout.LocalText(time.Date(2020, 1, 1, 10, 30, 0, 0, time.UTC)))
-	m.refuses("backup verify nothing", "has no backup of a topic nothing")
-	m.refuses("restore orders", "'chronik backup restore orders'")
+	m.fails("backup verify nothing", m.masks()...)
+	m.fails("restore orders", m.masks()...)
 	m.restoreDeletedTopic()
 	m.loseAllDisks()
 	m.forget()
@@ -181,16 +191,16 @@ func TestManualPointInTime(t *testing.T) {
 	m.actual = strings.NewReplacer("14:45", awaitRestorePoint(t, c).Local().Format(time.TimeOnly))
 	m.shell(m.take("echo bad"))
 
-	m.run("--as prices-before", "100 records", "the restore of prices-before is complete")
+	m.says(m.take("--as prices-before"))
 	good := m.prints(m.take("consume prices-before"), "\n100\n")
 	m.run("backup verify", "good")
 	m.run("topic delete prices", "deleted prices")
-	m.run("backup restore prices", "100 records", "the restore of prices is complete")
+	m.says(m.take("backup restore prices"))
 	if got := m.prints("consume prices --from-beginning --exit-at-end"); got != good || strings.Contains(got, "bad") {
 		t.Errorf("the recovered topic has:\n%s\nits copy has:\n%s", got, good)
 	}
 
-	m.run("cluster resume-retention", "resumed retention for 1 topic")
+	m.says(m.take("cluster resume-retention"))
 	m.run("topic delete prices-before", "deleted prices-before")
 	if len(m.left) > 0 {
 		t.Errorf("no test runs these commands of the manual: %q", m.left)
@@ -291,7 +301,7 @@ func (m *manual) loseAllDisks() {
 	}
 	m.run("backup list --from", m.first, "clicks, orders")
 	restore := m.take("--node-id 1 --data-dir /var/lib/chronik")
-	m.refuses(restore+" --cluster other", "contains no cluster other")
+	m.fails(restore+" --cluster other", m.masks()...)
 	m.refuses(restore+" --at 2020-01-01", "no backup of 2020-01-01 00:00: its recovery points are from")
 	m.run("/var/lib/chronik --at", "retention is paused for 2 topics with 100 records")
 	m.run("--node-id 1 --data-dir /var/lib/chronik --dry-run", "orders-1445", "nothing was changed")
@@ -321,7 +331,7 @@ func (m *manual) forget() {
 	m.await(cluster+" --dry-run", "would remove all backups of cluster "+m.first)
 	m.prints("backup list orders --cluster "+m.first, "deleted")
 	m.run("backup forget orders", " in cluster "+m.first, "removed the past of the existing topic orders")
-	m.refuses("backup list orders --cluster "+m.first, "has no backup of a topic orders")
+	m.fails("backup list orders --cluster "+m.first, m.masks()...)
 	m.prints("backup verify orders-1445 --cluster "+m.first, "good")
 	m.prints(cluster, "removed all backups of cluster "+m.first)
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -101,7 +102,7 @@ func TestRestoreTopic(t *testing.T) {
 	want := content(t, c, "orders")
 	out, err := c.CLI("snapshot", "create", "--upload")
 	must(t, out, err)
-	refuses(t, c, []string{"topic", "delete", "orders", "nosuch"}, "nothing was deleted: no topic nosuch")
+	operator{c, t}.fails("topic delete orders nosuch")
 	out, err = c.CLI("topic", "delete", "orders")
 	must(t, out, err)
 
@@ -177,11 +178,8 @@ func TestRestoreTopicWithTransactions(t *testing.T) {
 	}
 	out, err := c.CLI("snapshot", "create", "--upload")
 	must(t, out, err)
-	for range 2 { // the second one finds everything there
-		out, err = c.CLI("topic", "restore", "orders", "--as", "again")
-		if !strings.Contains(must(t, out, err), "1 partition, 2 records\n2 records of orders-0 are left out") {
-			t.Fatalf("%s", out)
-		}
+	for run := range 2 { // the second one finds everything there
+		testkit.Golden(t, fmt.Sprint("run ", run+1), c.Must("topic", "restore", "orders", "--as", "again"), varying...)
 	}
 	got := content(t, c, "again")[0]
 	if len(got) != 2 || !strings.Contains(got[0], `"committed"`) || !strings.Contains(got[1], `"committed too"`) {

@@ -9,7 +9,6 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -83,8 +82,9 @@ func (l *zoneLoad) loseEachZone() [][]int32 {
 	for i, zone := range zoneNodes {
 		l.awaitSpread()
 		l.c.Must("cluster", "may-stop", "--zone", fmt.Sprint("zone-", i), "--wait", "30s")
-		if out := l.c.Must("status"); !strings.Contains(out, "survives the loss of any one zone") {
-			l.t.Error(out)
+		var status api.Health
+		if l.c.MustJSON(&status, "status"); status.Survival == nil || !status.Survival.AnyZone {
+			l.t.Errorf("the cluster would not survive the loss of a zone: %+v", status.Survival)
 		}
 		l.round(zone)
 		for _, id := range zone {

@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/proxyproto"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/oidc/oidctest"
@@ -106,14 +107,36 @@ func (c company) commands() {
 
 	c.Must("security", "check")
 
-	explain := []string{"acl", "explain", "--user", "anna", "--consume", "shop-cards", "--principal", "Group:shop"}
-	c.wantText(c.Must(explain...), "allowed: User:anna (groups: shop) Read Topic shop-cards (Allow Group:shop")
-	out, _ := c.CLI(append(explain, "--principal", "Group:guests")...)
-	c.wantText(out, "refused: User:anna (groups: guests, shop) Read Topic shop-cards (Deny Group:guests")
+	c.explains(true, "Allow Group:shop", "shop")
+	c.explains(false, "Deny Group:guests", "guests", "shop")
 
 	// A change is authorized with current ACLs. So each node has them afterwards.
 	for _, n := range c.Nodes() {
 		c.send(c.http(), http.MethodPost, n.Admin, "/v1/cluster/nodes/1/drain", c.token(), "")
+	}
+}
+
+// explains checks the decision about a member of the groups who reads shop-cards, and the beginning of its ACL.
+func (c company) explains(allowed bool, by string, groups ...string) {
+	c.t.Helper()
+	args := []string{"acl", "explain", "--user", "anna", "--consume", "shop-cards"}
+	for _, group := range groups {
+		args = append(args, "--principal", "Group:"+group)
+	}
+	type decision struct {
+		Principal, Operation, Resource, Name, By string
+		Groups                                   []string
+		Allowed                                  bool
+	}
+	var all []decision
+	code := c.CLIJSON(&all, args...)
+
+	found := slices.ContainsFunc(all, func(d decision) bool {
+		return d.Principal == "User:anna" && slices.Equal(d.Groups, groups) && d.Operation == "Read" &&
+			d.Resource == "Topic" && d.Name == "shop-cards" && d.Allowed == allowed && strings.HasPrefix(d.By, by)
+	})
+	if !found || (code == 0) != allowed {
+		c.t.Errorf("as a member of %v: exit code %d: %+v", groups, code, all)
 	}
 }
 
@@ -287,33 +310,26 @@ func (c company) signIn(browser *http.Client, claims oidctest.Claims) string {
 	return c.send(browser, "POST", c.Node(2).Admin, "/chronik/v1/login/oidc/finish?"+back.Encode(), "", "")
 }
 
-// inSession is send for a browser whose session is on a running node. On a busy machine, that node may answer too late.
-func (c company) inSession(browser *http.Client, method, addr, path string) (got string) {
-	c.t.Helper()
-	c.Eventually(15*time.Second, "the node with the session answers", func() error {
-		got = c.send(browser, method, addr, path, "", "")
-		if strings.Contains(got, "has the session, and does not") {
-			return errors.New(got)
-		}
-		return nil
-	})
-	return got
-}
-
 // Rule A38.
 func (c company) sessions() {
 	browser, carl := c.http(), oidctest.Claims{"sub": "carl", "groups": []string{"shop"}}
 	everywhere := func(path string, texts ...string) {
 		c.t.Helper()
 		for _, n := range c.Nodes() {
-			c.wantText(c.inSession(browser, "GET", n.Admin, path), texts...)
+			c.wantText(c.send(browser, "GET", n.Admin, path, "", ""), texts...)
+		}
+	}
+	signedOut := func(name string) {
+		c.t.Helper()
+		for _, n := range c.Nodes() {
+			testkit.Golden(c.t, name, c.send(browser, "GET", n.Admin, "/v1/login", "", ""))
 		}
 	}
 
 	c.provider.Behave(oidctest.Behaviour{Down: true})
-	c.wantText(c.signIn(browser, carl), "503 ", "oauth.issuer cannot be read")
+	testkit.Golden(c.t, "the provider is down", c.signIn(browser, carl), testkit.MaskPorts)
 	c.provider.Behave(oidctest.Behaviour{})
-	c.wantText(c.signIn(browser, oidctest.Claims{"sub": "carl", "aud": "another"}), "401 the audience")
+	testkit.Golden(c.t, "another audience", c.signIn(browser, oidctest.Claims{"sub": "carl", "aud": "another"}))
 	everywhere("/v1/login", "401 ")
 	c.wantText(c.Logs(), `mechanism=OIDC`, `ID token is \"another\", but oauth.client_id is \"chronik\"`)
 
@@ -327,19 +343,19 @@ func (c company) sessions() {
 	copied := slices.Clone(browser.Jar.Cookies(at))
 	c.send(browser, "POST", c.Node(3).Admin, "/v1/logout", "", "")
 	browser.Jar.SetCookies(at, copied)
-	everywhere("/v1/login", "401 the session has ended")
+	signedOut("after a sign-out")
 
 	c.signIn(browser, carl)
-	c.wantText(c.Must("user", "disconnect", "carl"), "closed 0 connections of carl, and ended any sessions")
-	everywhere("/v1/login", "401 the session has ended")
+	testkit.Golden(c.t, "user disconnect", c.Must("user", "disconnect", "carl"))
+	signedOut("after user disconnect")
 
 	c.signIn(browser, carl)
 	c.Must("acl", "delete", "--principal", "Group:shop")
 	for _, n := range c.Nodes() {
-		c.wantText(c.inSession(browser, "POST", n.Admin, "/v1/topics?topic=shop-late"), "403 ")
+		c.wantText(c.send(browser, "POST", n.Admin, "/v1/topics?topic=shop-late", "", ""), "403 ")
 	}
 	c.Kill(2)
-	c.wantText(c.send(browser, "GET", c.Node(1).Admin, "/v1/login", "", ""), "401 node 2 has the session")
+	testkit.Golden(c.t, "the node has stopped", c.send(browser, "GET", c.Node(1).Admin, "/v1/login", "", ""))
 }
 
 // TestGroupACLsWithoutClaim creates ACLs for groups on a node without oauth.groups.
@@ -348,14 +364,18 @@ func TestGroupACLsWithoutClaim(t *testing.T) {
 	c := company{t: t, Cluster: harness.Start(t, harness.Options{Secure: true, Nodes: 1})}
 	c.Must("acl", "create", "--user", "bert", "--consume", "cards", "--deny")
 	c.Must("acl", "create", "--principal", "Group:shop", "--consume", "cards")
-	c.wantText(c.Must("security", "check"), "Warnings:\n- node 1: oauth.groups is empty: the ACLs that allow")
+	r, code := checkSecurity(c.Cluster)
+	if code != 0 || len(r.Warnings) != 1 || len(r.Unprotected) > 0 || r.Nodes[0].UnmatchedAllows == 0 {
+		t.Errorf("with an ACL that allows nobody: exit code %d: %+v", code, r)
+	}
 
 	c.Must("acl", "create", "--principal", "Group:guests", "--consume", "cards", "--deny")
-	out, err := c.CLI("security", "check")
-	c.wantText(out, "Unprotected:\n- node 1: oauth.groups is empty: the ACLs that deny")
-	if err == nil {
-		t.Error("the check passes with an ACL that denies nobody")
+	r, code = checkSecurity(c.Cluster)
+	if code != 1 || len(r.Unprotected) != 1 || r.Nodes[0].UnmatchedDenies == 0 {
+		t.Errorf("with an ACL that denies nobody: exit code %d: %+v", code, r)
 	}
+	tables := testkit.MaskPattern(`(?s)NODE .*\n(Unprotected:)`, "${1}")
+	testkit.Golden(t, "security check", failure(t, c.Cluster, c.ClientFile(), "security", "check"), tables)
 }
 
 // TestProxyHeaders connects to each port of a node as a load balancer with the PROXY protocol does.
@@ -370,26 +390,28 @@ func TestProxyHeaders(t *testing.T) {
 		c := harness.Start(t, harness.Options{Secure: secure, Nodes: len(headers)})
 		for i, n := range c.Nodes() {
 			for _, addr := range []string{n.Kafka, n.Raft, n.Admin, n.Registry} {
-				awaitProxyLine(c, n.ID, addr, headers[i])
+				awaitProxyLine(c, n.ID, sendProxyHeader(t, addr, headers[i]))
 			}
 		}
 	}
 }
 
-// awaitProxyLine connects until the log names one of the connections. Another one may have used up the port's lines.
-func awaitProxyLine(c *harness.Cluster, node int, addr, header string) {
-	var senders []string
-	c.Eventually(15*time.Second, "the log names the header at "+addr, func() error {
+// sendProxyHeader returns the address of a connection that has begun with the header.
+func sendProxyHeader(t *testing.T, addr, header string) string {
+	conn := testkit.Must(net.Dial("tcp", addr))
+	_, err := conn.Write([]byte(header))
+	testkit.NoErr(t, errors.Join(err, conn.Close()))
+	return conn.LocalAddr().String()
+}
+
+// awaitProxyLine waits until the node has logged the header of this sender.
+func awaitProxyLine(c *harness.Cluster, node int, sender string) {
+	c.Eventually(15*time.Second, "the log names the header of "+sender, func() error {
 		for line := range strings.Lines(c.NodeLog(node)) {
-			has := func(text string) bool { return strings.Contains(line, text) }
-			if has("a PROXY protocol header") && slices.ContainsFunc(senders, has) {
+			if strings.Contains(line, proxyproto.Refusal) && strings.Contains(line, sender) {
 				return nil
 			}
 		}
-
-		conn := testkit.Must(net.Dial("tcp", addr))
-		senders = append(senders, conn.LocalAddr().String())
-		_, err := conn.Write([]byte(header))
-		return errors.Join(errors.New("it does not"), err, conn.Close())
+		return errors.New("it does not")
 	})
 }

@@ -111,7 +111,7 @@ STRESS := $(TEST) -timeout 60m
 stress.balance = CHRONIK_FULL=1 CHRONIK_TEST_NIGHTLY=1 $(STRESS) -parallel 1 ./test/suites/cluster/nodes \
 	-run '^Test(GrowAndShrink|RollingRestart|Drain|KillsDuringADrain|CancelledMove|Manual)$$'
 # Every line of GOROOT/src goes through a cluster while a node dies.
-stress.input = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster
+stress.input = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/nodes -run '^TestRealInput$$'
 # Ten times the sustained load for a minute; 5,000 idle connections and 500 slow readers.
 stress.limits = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/clients -run '^TestNightly(Crowd|Overload)$$'
 # Random restore points of a cluster with transactions and faults; the records that are lost with all disks.

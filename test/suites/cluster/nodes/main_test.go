@@ -3,7 +3,8 @@
 // Package nodes tests the life of real nodes.
 //
 //	start    the time from the exec to the first acknowledged record
-//	rejoin   a node that was away returns through a snapshot, with its disk intact, older or empty
+//	input    real files go through a cluster while a node dies and returns
+//	rejoin   rejoins that take long, or that meet a second fault
 //	recover  a majority of the disks is lost: the survivor waits, reports the reason, and can become a new cluster
 //	leaders  what Kafka's clients see of leaderships and of replicas in sync, and how they change them
 //	balance  operators grow, shrink, drain and restart a cluster while clients write

@@ -45,7 +45,7 @@ func TestWipeEachNode(t *testing.T) {
 	cl := c.Client(kgo.ProducerLinger(0))
 	total := int64(0)
 	for _, id := range []int{1, 2, 3, 1} {
-		produce(t, cl, 60, 100)
+		c.ProduceEach(cl, "orders", 60, 100)
 		total += 60
 		c.Kill(id)
 		c.Wipe(id)

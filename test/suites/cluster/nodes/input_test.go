@@ -1,10 +1,6 @@
-// Package cluster has the one test of a real cluster that 'go test ./...' runs. It streams real files through three
-// nodes while one of them dies and returns, and reads back the same bytes.
-//
-// The folders below have the other tests of real clusters, by subject. They need the build tag long:
-//
-//	go test -tags long -run TestRejoinEmptyDisk ./test/suites/cluster/nodes
-package cluster
+//go:build long
+
+package nodes
 
 import (
 	"bufio"
@@ -24,14 +20,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"go.uber.org/goleak"
 
 	"chronik/test/lib/harness"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-const topic = "source"
+const inputTopic = "source"
 
 // digest hashes a key's lines in order, each with its length.
 type digest struct {
@@ -64,8 +57,8 @@ func TestRealInput(t *testing.T) {
 		root = filepath.Dir(root)
 	}
 	c := harness.Start(t, harness.Options{})
-	c.CreateTopic(topic, 12, "max.message.bytes=2097152")
-	cl := c.Client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(2<<20),
+	c.CreateTopic(inputTopic, 12, "max.message.bytes=2097152")
+	cl := c.Client(kgo.DefaultProduceTopic(inputTopic), kgo.ProducerBatchMaxBytes(2<<20),
 		kgo.ProducerLinger(5*time.Millisecond),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedBytes(64<<20))
 	want, sent := digests{}, 0
@@ -113,7 +106,7 @@ func TestRealInput(t *testing.T) {
 	t.Logf("produced %d lines of %d files, %d bytes, longest %d, in %v", sent, len(want), bytes, longest,
 		time.Since(began))
 	began = time.Now()
-	got := consume(t, c, sent)
+	got := consumeLines(t, c, sent)
 	for path, w := range want {
 		g := got[path]
 		if g == nil || g.lines != w.lines || string(g.h.Sum(nil)) != string(w.h.Sum(nil)) {
@@ -155,9 +148,9 @@ func eachLine(root string, f func(path string, line []byte) error) error {
 	})
 }
 
-func consume(t *testing.T, c *harness.Cluster, n int) digests {
+func consumeLines(t *testing.T, c *harness.Cluster, n int) digests {
 	t.Helper()
-	cl := c.Client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	cl := c.Client(kgo.ConsumeTopics(inputTopic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchMaxBytes(16<<20))
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/proxyproto"
@@ -17,8 +16,11 @@ import (
 // maxRefusal bounds a refusal's text.
 const maxRefusal = 1 << 10
 
-// http2Preface is the first message of nodes of releases 0.4 and 0.5, except on their streams of entries.
+// http2Preface is the first message of nodes of releases 0.4 and 0.5, which use gRPC.
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+
+// errGRPC: a connection begins with http2Preface.
+var errGRPC = errors.New("it uses gRPC, as nodes of releases 0.4 and 0.5 do: see docs/operate/upgrades.md")
 
 // conn is one accepted connection.
 type conn struct {
@@ -29,8 +31,6 @@ type conn struct {
 	hello *time.Timer
 	// leave ends the connection's place among those without an accepted Hello.
 	leave func()
-	// peer is set when the Hello is accepted.
-	peer atomic.Pointer[PeerInfo]
 }
 
 // close ends the connection and with it every stream on it.
@@ -43,9 +43,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// greeted records the peer. It returns false if the connection was given up before.
-func (c *conn) greeted(info PeerInfo) bool {
-	c.peer.Store(&info)
+// greeted records that the Hello is accepted. It returns false if the connection was given up before.
+func (c *conn) greeted() bool {
 	c.leave()
 	return c.hello.Stop()
 }
@@ -75,7 +74,7 @@ func (t *Transport) serve(raw net.Conn) {
 	leave := t.waiting.enter(raw)
 	defer context.AfterFunc(t.ctx, func() { _ = raw.Close() })()
 	_ = raw.SetDeadline(time.Now().Add(helloTimeout)) // if it fails, the next call on raw fails too
-	c, preface, err := t.open(raw)
+	c, err := t.open(raw)
 	if err != nil {
 		leave()
 		_ = raw.Close()
@@ -83,24 +82,17 @@ func (t *Transport) serve(raw net.Conn) {
 	}
 	_ = raw.SetDeadline(time.Time{})
 	c.leave = leave
-	if preface == http2Preface {
-		c.Conn = readTimeoutConn{&rewound{Conn: c.Conn, head: []byte(preface)}, t.opt.Lateness}
-	}
 	c.hello = time.AfterFunc(helloTimeout, c.close)
-	if preface == http2Preface {
-		t.older.serve(c)
-		return
-	}
 	defer c.close()
 	t.serveStream(c)
 }
 
 // open begins TLS on an accepted connection, if the other end does, and reads the preface.
-func (t *Transport) open(raw net.Conn) (c *conn, preface string, err error) {
+func (t *Transport) open(raw net.Conn) (c *conn, err error) {
 	head := make([]byte, len(streamPreface))
 	if _, err := io.ReadFull(raw, head[:1]); err != nil {
 		// a test whether the port is open, or a connection that was closed because there are too many
-		return nil, "", err
+		return nil, err
 	}
 	c = &conn{Conn: raw}
 	n := 1
@@ -123,8 +115,10 @@ func (t *Transport) open(raw net.Conn) (c *conn, preface string, err error) {
 	}
 	if err == nil {
 		more, failed := io.ReadFull(c.Conn, head[n:])
-		preface = string(head)
-		if failed != nil || preface != streamPreface && preface != http2Preface {
+		switch preface := string(head); {
+		case preface == http2Preface:
+			err = errGRPC
+		case failed != nil || preface != streamPreface:
 			err = fmt.Errorf("it begins with %q", head[:n+more])
 		}
 	}
@@ -133,9 +127,9 @@ func (t *Transport) open(raw net.Conn) (c *conn, preface string, err error) {
 		if c.tls != nil {
 			_ = c.tls.Close()
 		}
-		return nil, "", err
+		return nil, err
 	}
-	return c, preface, nil
+	return c, nil
 }
 
 // rewound is a connection whose first bytes are read again. Only the reader uses head.
@@ -156,6 +150,10 @@ func (c *rewound) Read(b []byte) (int, error) {
 
 // logForeign logs a connection that does not come from a chronik node, at most one line a second.
 func (t *Transport) logForeign(from net.Addr, err error) {
+	if errors.Is(err, errGRPC) { // such a node dials again and again, for as long as it runs
+		t.grpcLines.Do(func() { t.log.Warn("refused a connection", "remote", from.String(), "err", err) })
+		return
+	}
 	t.foreignLines.Do(func() {
 		t.log.Warn("refused a connection that is not a chronik node's", "remote", from.String(), "err", err)
 	})
@@ -222,7 +220,7 @@ func (t *Transport) admit(c *conn, first []byte) (*admission, error) {
 	a := &admission{p: p, class: pre.class, in: &inStream{info: info, conn: c, done: make(chan struct{})}}
 	p.enter(a.class, a.in)
 	// This must happen before the answer, because the peer may call as soon as it has the answer.
-	if !c.greeted(info) {
+	if !c.greeted() {
 		a.leave()
 		return nil, errLate
 	}

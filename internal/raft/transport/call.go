@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -20,11 +21,6 @@ const (
 	// callHeader is the size of the time that is left, in milliseconds, and of the length of the method's name.
 	callHeader = 4 + 1
 )
-
-// callStream is a stream for calls. kind is kindAnswer or kindError. The answer is in buf if it fits.
-type callStream interface {
-	call(ctx context.Context, method string, req, buf []byte) (kind byte, answer []byte, err error)
-}
 
 // Call implements Sender.
 func (t *Transport) Call(ctx context.Context, node ident.NodeID, method string, req []byte) ([]byte, error) {
@@ -66,7 +62,7 @@ func (t *Transport) CallInto(ctx context.Context, node ident.NodeID, method stri
 
 // callStream returns the stream for a request of n bytes. It waits for it only if the first connection is being opened,
 // or just after Control was accepted.
-func (p *peer) callStream(ctx context.Context, n int) (callStream, error) {
+func (p *peer) callStream(ctx context.Context, n int) (*talkTo, error) {
 	p.mu.Lock()
 	s, soon := p.out[calls], p.out[Control] != nil || !p.tried
 	if long := p.out[bulk]; long != nil && n > shortBytes {
@@ -97,8 +93,8 @@ type talkTo struct {
 	open *openCalls
 }
 
-// call implements callStream.
-func (s talkTo) call(ctx context.Context, method string, req, buf []byte) (byte, []byte, error) {
+// call makes one call, and returns kindAnswer or kindError. The answer is in buf if it fits.
+func (s *talkTo) call(ctx context.Context, method string, req, buf []byte) (byte, []byte, error) {
 	id, c := s.open.add(buf)
 	head := binary.BigEndian.AppendUint32(make([]byte, 0, callHeader+len(method)), millisecondsLeft(ctx))
 	head = append(append(head, byte(len(method))), method...)
@@ -125,7 +121,7 @@ func millisecondsLeft(ctx context.Context) uint32 {
 	if !ok {
 		return 0
 	}
-	return uint32(min(max(time.Until(deadline).Milliseconds(), 1), 99_999_999)) // gRPC allows eight digits
+	return uint32(min(max(time.Until(deadline).Milliseconds(), 1), math.MaxUint32))
 }
 
 // openCalls are the calls to a peer that have no answer yet.

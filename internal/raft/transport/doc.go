@@ -40,13 +40,6 @@
 //
 // Method gives calls their types. docs/internals/formats/transport.md describes the refusals.
 //
-// # Releases 0.4 and 0.5
-//
-// Nodes of these releases accept such a stream only for append. They refuse all others with the text "a plain stream
-// carries entries only", and use gRPC for control frames and calls in both directions. So a node dials control as
-// described above, and if it gets this refusal, it dials again with gRPC. One port accepts both protocols. older.go has
-// all of this, and can leave with these releases.
-//
 // # TLS
 //
 // With Options.TLS, a connection begins with a TLS handshake, in which both ends present certificates. Then the

@@ -40,11 +40,9 @@ type host struct {
 	events  []string // "up 2", "down 2", "refused 2: …"
 	frames  map[Class][]string
 	log     *slog.Logger
-	// older makes it behave like releases 0.4 and 0.5.
-	older bool
-	tls   *TLS
-	dial  func(context.Context, string) (net.Conn, error)
-	t     *Transport
+	tls     *TLS
+	dial    func(context.Context, string) (net.Conn, error)
+	t       *Transport
 }
 
 func newHost(node ident.NodeID) *host {
@@ -62,7 +60,7 @@ func (h *host) start(tb testing.TB, l net.Listener, peers map[ident.NodeID]strin
 	}
 	h.addr = l.Addr().String()
 	t, err := New(Options{
-		Node: h.node, Listen: l, Peers: peers, Handler: h, Logger: h.log, TLS: h.tls, older: h.older, Dial: h.dial,
+		Node: h.node, Listen: l, Peers: peers, Handler: h, Logger: h.log, TLS: h.tls, Dial: h.dial,
 	})
 	if err != nil {
 		tb.Fatal(err)
@@ -177,21 +175,6 @@ func (h *host) awaitEvents(tb testing.TB, want ...string) {
 	defer h.mu.Unlock()
 	if got := fmt.Sprint(h.events[:len(want)]); got != fmt.Sprint(want) {
 		tb.Fatalf("node %d: events %v, want %v", h.node, h.events, want)
-	}
-}
-
-// alsoOlder runs a test with two nodes of this release, and with one or the other that behaves like releases 0.4 and
-// 0.5.
-func alsoOlder(t *testing.T, test func(t *testing.T, a, b *host)) {
-	t.Parallel()
-	for name, older := range map[string]ident.NodeID{"both new": 0, "node 1 is older": 1, "node 2 is older": 2} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			a, b := newHost(1), newHost(2)
-			a.older = older == 1
-			b.older = older == 2
-			test(t, a, b)
-		})
 	}
 }
 

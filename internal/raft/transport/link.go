@@ -39,17 +39,12 @@ func (l *link) wake() {
 func (l *link) run() {
 	delay := minBackoff
 	for attempt := 0; ; attempt++ {
-		older := l.p.t.opt.older && l.class == Control
 		if l.class != Control {
-			first, err := l.p.awaitThat(l.p.ctx, before(l.class), func(s *outStream) bool {
-				return l.class != bulk || !s.older // older peers have one stream for calls
-			})
-			if err != nil {
+			if _, err := l.p.await(l.p.ctx, before(l.class)); err != nil {
 				return
 			}
-			older = first.older && l.class != Append
 		}
-		accepted, err := l.session(l.p.addr(attempt), older)
+		accepted, err := l.session(l.p.addr(attempt))
 		if l.p.ctx.Err() != nil {
 			return
 		}
@@ -92,13 +87,9 @@ func (l *link) report(err error) {
 }
 
 // session is one connection, from the dial to its end. It reports whether the peer accepted it, and if not, why.
-// older is set if the peer uses gRPC for this stream.
-func (l *link) session(addr string, older bool) (accepted bool, err error) {
+func (l *link) session(addr string) (accepted bool, err error) {
 	if addr == "" {
 		return false, errors.New("no address known")
-	}
-	if older {
-		return l.olderSession(addr)
 	}
 	conn, err := l.dial(l.p.ctx, addr)
 	if err != nil {
@@ -109,10 +100,6 @@ func (l *link) session(addr string, older bool) (accepted bool, err error) {
 	defer context.AfterFunc(l.p.ctx, end)()
 	_ = conn.SetDeadline(time.Now().Add(helloTimeout)) // if it fails, the next call on conn fails too
 	info, err := l.greet(conn)
-	if isOlder(err) {
-		end()
-		return l.olderSession(addr)
-	}
 	if err != nil {
 		return false, err
 	}
@@ -120,7 +107,7 @@ func (l *link) session(addr string, older bool) (accepted bool, err error) {
 	s := &outStream{info: info, end: end}
 	talk := newTalk(conn, l.p.t.opt.Lateness)
 	if l.class >= calls {
-		s.calls = talkTo{talk, &l.p.open}
+		s.calls = &talkTo{talk, &l.p.open}
 	}
 	if !l.p.setOut(l.class, s) {
 		return false, errors.New("connection abandoned")

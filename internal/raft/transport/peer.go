@@ -68,9 +68,7 @@ type outStream struct {
 	info PeerInfo
 	end  func()
 	// calls is the stream if it carries calls.
-	calls callStream
-	// older is set if the peer is of release 0.4 or 0.5.
-	older  bool
+	calls  *talkTo
 	serial uint64
 	opened time.Time
 }
@@ -79,7 +77,7 @@ type outStream struct {
 type inStream struct {
 	info PeerInfo
 	conn *conn
-	// talk sends the answers of a stream for calls; nil for a peer of release 0.4 or 0.5.
+	// talk sends the answers of a stream for calls.
 	talk *talk
 	// done is closed when the last frame of the stream was delivered.
 	done   chan struct{}
@@ -392,16 +390,11 @@ func (p *peer) isUp() bool {
 
 // await blocks until the peer has accepted our stream of class c.
 func (p *peer) await(ctx context.Context, c Class) (*outStream, error) {
-	return p.awaitThat(ctx, c, func(*outStream) bool { return true })
-}
-
-// awaitThat is like await for a stream that is as wanted.
-func (p *peer) awaitThat(ctx context.Context, c Class, wanted func(*outStream) bool) (*outStream, error) {
 	for {
 		p.mu.Lock()
 		s, changed := p.out[c], p.changed
 		p.mu.Unlock()
-		if s != nil && wanted(s) {
+		if s != nil {
 			return s, nil
 		}
 		select {

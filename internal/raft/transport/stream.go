@@ -54,7 +54,7 @@ func (l *link) greet(conn net.Conn) (PeerInfo, error) {
 	case len(b) == 0 || b[0] > helloRefused:
 		return PeerInfo{}, fmt.Errorf("%w: response of %d bytes", errMessage, len(b))
 	case b[0] == helloRefused:
-		var code [1]byte // stays 0 if the peer only closes the connection, as nodes up to release 0.4.0 do
+		var code [1]byte // stays 0 if the peer only closes the connection
 		_, _ = io.ReadFull(conn, code[:])
 		return PeerInfo{}, Refusal{Code: code[0], Text: string(b[1:])}
 	}
@@ -152,14 +152,10 @@ func (t *Transport) serveStream(c *conn) {
 		return
 	}
 	a, err := t.admit(c, b)
-	if err == nil && t.opt.older && a.class != Append {
-		a.leave()
-		err = Refusal{Text: olderRefusal}
-	}
 	if err != nil {
 		// Only a refusal is answered. A node that is closing does not refuse.
 		if refused := (Refusal{}); errors.As(err, &refused) {
-			// The code comes after the answer. A dialer that does not know codes has closed the connection by then.
+			// The code comes after the answer.
 			if answerHello(c, helloRefused, []byte(refused.Text)) == nil && refused.Code != 0 {
 				_, _ = c.Write([]byte{refused.Code}) // the peer may be gone
 			}

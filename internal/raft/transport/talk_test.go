@@ -95,9 +95,9 @@ func TestShortBesideLong(t *testing.T) {
 }
 
 // The callee knows how long the caller waits, and that it has given up.
-func TestCallEnds(t *testing.T) { alsoOlder(t, testCallEnds) }
-
-func testCallEnds(t *testing.T, a, b *host) {
+func TestCallEnds(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	left, over := make(chan time.Duration, 1), make(chan error, 1)
 	b.onCall = func(ctx context.Context, _ PeerInfo, _ string, _ []byte) ([]byte, error) {
 		deadline, _ := ctx.Deadline()

@@ -67,9 +67,9 @@ func secureHost(tb testing.TB, ca *certstest.CA, node ident.NodeID, required boo
 }
 
 // TestTLS sends frames of all sizes and calls over TLS, and checks that none of it is readable on the way.
-func TestTLS(t *testing.T) { alsoOlder(t, testTLS) }
-
-func testTLS(t *testing.T, a, b *host) {
+func TestTLS(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	ca := certstest.New(t)
 	secureA, _ := secureHost(t, ca, 1, true)
 	secureB, _ := secureHost(t, ca, 2, true)

@@ -81,8 +81,7 @@ func (e *RemoteError) Unwrap() error { return ErrRemote }
 // Refusal is the reason why a node does not accept a peer's Hello. It is sent to the peer. An error of
 // Handler.AcceptHello can be a Refusal or wrap one, to have its code sent too.
 type Refusal struct {
-	// Code is for programs. The Handlers define its values; 0 means that there is none. Nodes up to release 0.4.0
-	// send and understand only the text.
+	// Code is for programs. The Handlers define its values; 0 means that there is none.
 	Code uint8
 	// Text is for people.
 	Text string
@@ -90,6 +89,9 @@ type Refusal struct {
 
 // Error implements error.
 func (r Refusal) Error() string { return r.Text }
+
+// WantsGRPC reports whether the refusal is that of a node of release 0.4 or 0.5. It has no code, and no Hello comes.
+func (r Refusal) WantsGRPC() bool { return r.Text == "a plain stream carries entries only" }
 
 // PeerInfo identifies a peer. AcceptHello reads it from the peer's Hello.
 type PeerInfo struct {
@@ -167,21 +169,18 @@ type Options struct {
 	// MaxQueueBytes bounds the Append frames queued for one peer; Control
 	// frames have an eighth of it. 0 means 64 MiB.
 	MaxQueueBytes int
-
-	// older makes the transport behave like releases 0.4 and 0.5, for tests.
-	older bool
 }
 
 // Transport connects this node with its peers.
 type Transport struct {
-	opt   Options
-	log   *slog.Logger
-	older *olderServer
+	opt Options
+	log *slog.Logger
 	// ctx ends with Close.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// foreignLines limits the log lines about connections that do not come from nodes.
-	foreignLines rate.Sometimes
+	// foreignLines limits the log lines about connections that do not come from nodes, and grpcLines those about
+	// errGRPC.
+	foreignLines, grpcLines rate.Sometimes
 
 	secured   registry       // the connections with TLS
 	waiting   room           // accepted connections without an accepted Hello
@@ -212,11 +211,11 @@ func New(opt Options) (*Transport, error) {
 		opt:          opt,
 		log:          opt.Logger,
 		foreignLines: rate.Sometimes{Interval: time.Second},
+		grpcLines:    rate.Sometimes{Interval: time.Hour},
 		peers:        make(map[ident.NodeID]*peer),
 		done:         make(chan struct{}),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.older = newOlderServer(t)
 	return t, nil
 }
 
@@ -229,7 +228,6 @@ func (t *Transport) Start() {
 	}
 	t.started = true
 	t.links.Go(t.accept)
-	t.links.Go(t.older.run)
 	t.mu.Unlock()
 	for node, addr := range t.opt.Peers {
 		t.SetPeer(node, addr)

@@ -124,8 +124,7 @@ func TestRefusal(t *testing.T) {
 	b.awaitEvents(t, "up 1")
 }
 
-// TestRefusalCode sends the code of a refusal on the first stream and on a later one. Without a code, the bytes are
-// those of release 0.4.0, so that case also covers a dialer with an older peer.
+// TestRefusalCode sends the code of a refusal on the first stream and on a later one.
 func TestRefusalCode(t *testing.T) {
 	t.Parallel()
 	for _, want := range []Refusal{{Code: 7, Text: "no room for node 1"}, {Text: "no room for node 1"}} {
@@ -231,9 +230,9 @@ func TestReturnWakesLink(t *testing.T) {
 	}
 }
 
-func TestRestart(t *testing.T) { alsoOlder(t, testRestart) }
-
-func testRestart(t *testing.T, a, b *host) {
+func TestRestart(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	pairOf(t, a, b)
 	b.t.Close()
 	b.awaitEvents(t, "up 1", "down 1")
@@ -253,9 +252,9 @@ func testRestart(t *testing.T, a, b *host) {
 	b2.await(t, "a frame", func() bool { return len(b2.frames[Append]) == 1 })
 }
 
-func TestRehello(t *testing.T) { alsoOlder(t, testRehello) }
-
-func testRehello(t *testing.T, a, b *host) {
+func TestRehello(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	pairOf(t, a, b)
 	b.note(func() { b.dirID = ident.DirectoryID{9} })
 	b.t.Rehello()
@@ -296,11 +295,15 @@ func TestSetPeer(t *testing.T) {
 	c.awaitEvents(t, "up 1", "down 1", "up 1")
 }
 
-func TestCalls(t *testing.T) { alsoOlder(t, testCalls) }
+func TestCalls(t *testing.T) {
+	t.Parallel()
+	testCalls(t, newHost(1), newHost(2))
+}
 
 func TestCallSizes(t *testing.T) {
 	testkit.SkipRacing(t)
-	alsoOlder(t, testCallSizes)
+	t.Parallel()
+	testCallSizes(t, newHost(1), newHost(2))
 }
 
 func testCallSizes(t *testing.T, a, b *host) {
@@ -414,7 +417,7 @@ func TestStrangers(t *testing.T) {
 	for _, what := range [][]byte{
 		[]byte("GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"),
 		bytes.Repeat([]byte{0, 0, 0, 60, 0, 18, 0, 3}, 100),
-		append([]byte(http2Preface), bytes.Repeat([]byte{255}, 100)...),
+		[]byte(http2Preface), []byte(http2Preface),
 	} {
 		c, err := net.Dial("tcp", b.addr)
 		if err != nil {
@@ -426,8 +429,8 @@ func TestStrangers(t *testing.T) {
 		_, _ = io.Copy(io.Discard, c) // until the node closes it
 		_ = c.Close()
 	}
-	if got := strings.Count(lines.String(), "\n"); got != 1 || !strings.Contains(lines.String(), "GET /metrics") {
-		t.Errorf("%d lines logged, want 1 for all:\n%s", got, lines.String())
+	if got := strings.Count(lines.String(), "\n"); got != 2 || !strings.Contains(lines.String(), "GET /metrics") {
+		t.Errorf("%d lines logged, want one for gRPC and one for all others:\n%s", got, lines.String())
 	}
 	a := newHost(1).start(t, nil, map[ident.NodeID]string{2: b.addr})
 	a.awaitEvents(t, "up 2")
@@ -453,7 +456,8 @@ func (l *lockedBuffer) String() string {
 // A pulled cable resets no connection. Both sides notice it by the missing signs of life.
 func TestLongSilentLoss(t *testing.T) {
 	testkit.Long(t)
-	alsoOlder(t, testSilentLoss)
+	t.Parallel()
+	testSilentLoss(t, newHost(1), newHost(2))
 }
 
 func testSilentLoss(t *testing.T, a, b *host) {
@@ -518,9 +522,9 @@ func TestKilledProcess(t *testing.T) {
 }
 
 // While connections fail in many ways, PeerUp and PeerDown alternate, and the nodes always connect again.
-func TestUpDownAlternate(t *testing.T) { alsoOlder(t, testUpDownAlternate) }
-
-func testUpDownAlternate(t *testing.T, a, b *host) {
+func TestUpDownAlternate(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	pairOf(t, a, b)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 30 {

@@ -1,6 +1,6 @@
 # Three Chronik nodes for development, without TLS and authentication. `make release` builds the image.
 #
-#   docker load -i dist/chronik-0.8.0-image-amd64.tar
+#   docker load -i dist/chronik-0.9.0-image-amd64.tar
 #   docker compose -f deploy/compose-cluster.yaml up --wait
 #
 #                    from this machine             from other services of this file
@@ -10,7 +10,7 @@
 name: chronik-cluster
 
 x-node: &node
-  image: chronik:0.8.0
+  image: chronik:0.9.0
   # The image is in no registry. One of the same name there would be other software.
   pull_policy: never
   # Other services wait for this with "depends_on: {chronik-1: {condition: service_healthy}}".

@@ -1,6 +1,6 @@
 # One Chronik node for development, without TLS and authentication. `make release` builds the image.
 #
-#   docker load -i dist/chronik-0.8.0-image-amd64.tar
+#   docker load -i dist/chronik-0.9.0-image-amd64.tar
 #   docker compose -f deploy/compose.yaml up --wait
 #
 # Clients on this machine connect to 127.0.0.1:9092, and other services of this file to chronik:19092.
@@ -8,7 +8,7 @@
 name: chronik
 services:
   chronik:
-    image: chronik:0.8.0
+    image: chronik:0.9.0
     # The image is in no registry. One of the same name there would be other software.
     pull_policy: never
     environment:

@@ -1,6 +1,6 @@
 // Command image writes a container image with only the static binary, without a container engine:
 //
-//	go run -C deploy/image . -binary "$PWD/chronik" -arch amd64 -version 0.8.0 -out "$PWD/image.tar"
+//	go run -C deploy/image . -binary "$PWD/chronik" -arch amd64 -version 0.9.0 -out "$PWD/image.tar"
 //
 // The result is an OCI image layout in a tar file. It also has the index file of 'docker save', so that older versions
 // of Docker load it, too. The same binary and time give the same bytes.

@@ -4,7 +4,7 @@
 // date does not change them. The last answer of a node that is down still counts.
 //
 //   - E1: Data expires at a date that this node and a majority of the known clocks have reached.
-//   - E2: One clock is no majority, unless the cluster has one node, or only nodes of older releases answer.
+//   - E2: One clock is no majority, unless the cluster has one node.
 //   - E3: A date that is stored is the node's own, unless the other clocks contradict it. In doubt it is the later one,
 //     because that keeps the data longer.
 //
@@ -13,7 +13,6 @@ package clock
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -121,8 +120,6 @@ func (c *Clock) store(own reading, replies []peers.Reply[reading]) {
 		switch last, known := before[r.Node]; {
 		case r.Err == nil:
 			c.others[r.Node] = r.Answer
-		case errors.Is(r.Err, peers.ErrOldRelease):
-			c.alone = true
 		case known:
 			c.others[r.Node] = last
 		}

@@ -15,8 +15,8 @@ import (
 
 // Rules E1 to E3. All numbers are the hours by which a date is ahead.
 func TestDates(t *testing.T) {
-	const down, old, never = 100, 101, 102
-	errs := map[int]error{down: peers.ErrNotConnected, old: peers.ErrOldRelease}
+	const down, never = 100, 101
+	errs := map[int]error{down: peers.ErrNotConnected}
 	type rounds [][]int
 	for name, tc := range map[string]struct {
 		own, step           int
@@ -26,8 +26,6 @@ func TestDates(t *testing.T) {
 		"single node":       {own: 5, others: rounds{{}}, reached: 5, now: 5},
 		"not compared":      {reached: never},
 		"no answer":         {others: rounds{{down, down}}, reached: never},
-		"older releases":    {own: 5, others: rounds{{old, down}}, reached: 5, now: 5},
-		"one older release": {own: 5, others: rounds{{old, 0}}, now: 5, ahead: 5},
 		"ahead":             {own: 5, others: rounds{{0, 0}}, ahead: 5},
 		"behind":            {own: -5, others: rounds{{0, 0}}, reached: -5, ahead: -5},
 		"another is ahead":  {others: rounds{{5, 0}}},

@@ -204,8 +204,7 @@ func (k *knownLoads) size(g ident.RaftGroupID) int64 {
 	return k.all[g].size
 }
 
-// askLoads asks all nodes that answer for the loads of the groups that they lead, and with sizes for the sizes. Nodes
-// of older releases do not know the method: their groups count as empty and idle.
+// askLoads asks all nodes that answer for the loads of the groups that they lead, and with sizes for the sizes.
 func (c *Controller) askLoads(ctx context.Context, sizes bool) {
 	img := c.opt.Metadata.Image()
 	req := []byte{0}

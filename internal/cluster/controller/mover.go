@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/availability"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -161,11 +160,9 @@ func (m *mover) leadersDue(ctx context.Context, img *metadata.Image, calm bool) 
 	return true
 }
 
-// mayMove reports whether this node is the one that carries out moves now. While nodes of older releases are in the
-// cluster, none does: they do not know the commands.
+// mayMove reports whether this node is the one that carries out moves now.
 func (m *mover) mayMove() bool {
-	return m.leaders.Get(ident.MetaRaftGroup).Node == m.node && m.metadata.Image().ClusterID != "" &&
-		m.features.Supports(feature.Moves)
+	return m.leaders.Get(ident.MetaRaftGroup).Node == m.node && m.metadata.Image().ClusterID != ""
 }
 
 // situation is all that the next steps depend on.

@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 )
@@ -62,7 +63,7 @@ func newModel(t testing.TB, n int) *model {
 }
 
 func (m *model) view() *view {
-	features := metadata.NewFeatures(1, m.cache.Image, nil)
+	features := upgraded(1, m.cache)
 	return &view{metadata: m.cache, features: features, log: slog.New(slog.DiscardHandler)}
 }
 
@@ -419,4 +420,13 @@ func TestInterimLeadersOfADeadNode(t *testing.T) {
 	if !slices.Equal(preferred(), before) {
 		t.Error("other preferred leaders")
 	}
+}
+
+// upgraded returns the Features of a node that has had a Hello of this release from each node.
+func upgraded(node ident.NodeID, cache *metadata.Cache) *metadata.Features {
+	features := metadata.NewFeatures(node, cache.Image, nil)
+	for _, peer := range cache.Image().Nodes() {
+		features.SetPeer(peer, feature.Latest)
+	}
+	return features
 }

@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -181,12 +180,8 @@ func (r *requests) misled(s rebalance.State, planned map[ident.RaftGroupID][]ide
 	return out
 }
 
-// beginRequest returns the newest Image, after it has learned the sizes and loads of the groups. It refuses
-// while nodes of older releases are there, also for a dry run.
+// beginRequest returns the newest Image, after it has learned the sizes and loads of the groups.
 func (r *requests) beginRequest(ctx context.Context) (*metadata.Image, error) {
-	if err := r.features.Require(feature.Moves); err != nil {
-		return nil, err
-	}
 	if err := r.ReadMetadata(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotRead, err)
 	}
@@ -203,7 +198,7 @@ func assignments(changes []rebalance.Change, reason string) []metadata.NewAssign
 	return out
 }
 
-// stored lists the moves in the metadata: those under way, also from nodes of an older release, and those that wait.
+// stored lists the moves in the metadata: those under way, and those that wait.
 func (k *knownLoads) stored(img *metadata.Image) (underWay, waiting []Move) {
 	for p := range img.RaftGroups() {
 		if p.Move != nil && !p.Move.Cancelled {

@@ -154,17 +154,3 @@ func TestOwnNodeIsNotAway(t *testing.T) {
 		t.Errorf("away: node 1 itself for %v, node 2, which never connected, for %v", own, other)
 	}
 }
-
-// TestDryRunsBesideAnOlderNode: they are refused like the real runs.
-func TestDryRunsBesideAnOlderNode(t *testing.T) {
-	r := &requests{planner: &planner{view: newModel(t, 3).view()}}
-	r.planner.features.SetPeer(3, 0)
-	for _, dry := range []bool{false, true} {
-		_, err1 := r.Rebalance(t.Context(), dry)
-		_, err2 := r.Drain(t.Context(), 1, true, dry)
-		_, err3 := r.SetReplication(t.Context(), "t", 2, dry)
-		if got := fmt.Sprint(err1, err2, err3); strings.Count(got, "older release") != 3 {
-			t.Errorf("dry run %v: %s", dry, got)
-		}
-	}
-}

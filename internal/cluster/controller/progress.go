@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -40,7 +39,7 @@ func (c *Controller) serveProgress(context.Context, transport.PeerInfo, struct{}
 	return c.ownProgress(), nil
 }
 
-// askProgress asks a node. One that does not answer counts as busy. One of an older release counts as ready for all.
+// askProgress asks a node. One that does not answer counts as busy.
 func (c *Controller) askProgress(ctx context.Context, node ident.NodeID) progress {
 	if node == c.node {
 		return c.ownProgress()
@@ -48,10 +47,7 @@ func (c *Controller) askProgress(ctx context.Context, node ident.NodeID) progres
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
 	p, err := methodProgress.Call(ctx, c.opt.Transport, node, struct{}{})
-	switch {
-	case errors.Is(err, transport.ErrUnknownMethod):
-		return progress{Created: c.metadata.Image().NextReplica}
-	case err != nil:
+	if err != nil {
 		return progress{Busy: true}
 	}
 	return p

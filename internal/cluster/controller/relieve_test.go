@@ -94,7 +94,7 @@ func (c *loadedCluster) addNode(id ident.NodeID) {
 		served: map[ident.RaftGroupID]uint64{},
 	}
 	v := &view{
-		features: metadata.NewFeatures(id, c.cache.Image, nil),
+		features: upgraded(id, c.cache),
 		node:     id, metadata: c.cache, leaders: leaders.New(id), groups: n, connections: n, away: newAbsence(),
 		log: slog.New(slog.NewTextHandler(c, nil)),
 	}

@@ -99,7 +99,7 @@ func (l *countingLeader) Submit(_ context.Context, cmd metadata.Command) (any, e
 	switch {
 	case time.Now().Before(l.from):
 		return nil, raftgroup.ErrLeadershipLost
-	case l.older && metadata.FeatureOf(cmd) > feature.DeadLetters:
+	case l.older && !feature.V061.Supports(metadata.FeatureOf(cmd)):
 		return nil, metadata.ErrNotUpgraded
 	}
 	l.entries++

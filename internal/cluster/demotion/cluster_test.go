@@ -92,7 +92,6 @@ func (h host) options(ctx context.Context) Options {
 	return Options{
 		Self: peers.Self{
 			Cluster: h, Node: h.id, Sender: h, Log: log, Jobs: jobs.NewRunner(log, nil),
-			Features: metadata.NewFeatures(h.id, metadata.NewCache().Image, nil),
 		},
 		FS: testkit.Watch(fs, func(op testkit.Op) error {
 			if err := h.c.fault(h.id).diskError; err != nil {

@@ -16,7 +16,6 @@ import (
 	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -211,12 +210,9 @@ func (j *Judge) Run(ctx context.Context) {
 	}
 }
 
-// receivers returns the connected nodes that know the frames of this package.
+// receivers returns the connected nodes.
 func (j *Judge) receivers() []ident.NodeID {
-	connected := slices.DeleteFunc(j.opt.Others(), func(n ident.NodeID) bool { return !j.opt.Sender.Connected(n) })
-	return slices.DeleteFunc(connected, func(n ident.NodeID) bool {
-		return !j.opt.Features.PeerSupports(n, feature.Demotion)
-	})
+	return slices.DeleteFunc(j.opt.Others(), func(n ident.NodeID) bool { return !j.opt.Sender.Connected(n) })
 }
 
 // beginPing returns nil if the node is not to be pinged now.

@@ -12,58 +12,77 @@ type Version int
 const (
 	V061 Version = 13
 	V07  Version = 14
-	V08  Version = 15
+	V08  Version = 15 // also that of 0.9
 
 	// Latest is the highest cluster version that this release supports.
 	Latest = V08
-	// OldestHold is the lowest version at which a cluster can be held.
+	// OldestPeer is the lowest version that a node must announce to connect with this one.
+	OldestPeer = V07
+	// OldestHold is the lowest version at which a cluster can be held. Its formats are written without asking.
 	OldestHold = V061
 	// FirstStored is the lowest version that the metadata can store. Releases below it cannot read the number.
 	FirstStored = V08
 )
 
-// Feature is a format or a message that earlier releases do not know. Its value is the version that introduced it.
-type Feature Version
+// The features. A new row has the version of the next release. A released row never changes: its version and its
+// downgrade decide the results of entries in the metadata's log.
+var (
+	// Base is all that release 0.6.1 has.
+	Base = row("base", OldestHold, nothingToUndo)
 
-// The features. A released row never changes. A new row has the version of the next release.
-const (
-	Base                Feature = 0  // all that release 0.4 has
-	ResumedProducers    Feature = 1  // partition.KindResumed
-	Moves               Feature = 2  // moves of replicas, their throttles, and the decommissioning of nodes
-	LagGossip           Feature = 2  // the frame with lagging followers; it is not stored
-	Transactions        Feature = 3  // the entries of transactions, in all groups
-	Security            Feature = 4  // users, ACLs, quotas and the addresses of further listeners
-	Compaction          Feature = 5  // partition.KindCleaned, KindSealed and KindSwept
-	EarlyTransactions   Feature = 6  // a transaction that begins before the last one of its id is complete
-	Mirrors             Feature = 7  // the entries of mirrors, in all groups
-	NextGenGroups       Feature = 8  // consumer groups of KIP-848, share groups and the settings of groups
-	FollowerFetch       Feature = 8  // followers serve consumers; nothing is stored
-	SchemaRegistry      Feature = 8  // the leader of _schemas refuses other producers than the registry
-	TieredStorage       Feature = 9  // remote segments and topics from the object store, in all groups
-	PausedRetention     Feature = 10 // the command that resumes retention after a restore or recovery
-	TopicRestore        Feature = 11 // restores that keep the settings of a topic, in all groups
-	MirrorRollback      Feature = 12 // the rollback of promoted topics, in all groups
-	DeadLetters         Feature = 13 // dead-letter records and their settings, in all groups
-	StreamsGroups       Feature = 13 // Streams groups and their settings
-	ShareSchedules      Feature = 14 // the settings of share groups for backoff, delays and order
-	ShortLivedProducers Feature = 14 // their removal, and the setting producer.id.expiration.ms
-	BulkReplicaUpdates  Feature = 14 // many reports of membership and requests for replacements in one entry
-	Maintenance         Feature = 14 // the maintenance of nodes
-	LeaderRacks         Feature = 14 // the setting leader.racks
-	RecordSettings      Feature = 14 // the topic settings of schema validation and of delayed records
-	RaftlogV3           Feature = 14 // version 3 of the raftlog's files
-	Demotion            Feature = 14 // the frames with which nodes compare their latencies; they are not stored
-	StoredVersion       Feature = 15 // the cluster version in the metadata
-	CoordinatorRedrive  Feature = 15 // only coordinators write the notes about dead-letter records; no format changes
-	LateGossip          Feature = 15 // the frame that says that light producers are late; it is not stored
-	Backfill            Feature = 15 // replicas that vote before they have their old segments, and their marks
-	InlineSnapshots     Feature = 15 // install records of the raftlog that contain a snapshot without data files
-	GroupACLs           Feature = 15 // ACLs for groups of users, and the groups of a client in its commands
-	AllSettings         Feature = 15 // each accepted topic setting is stored; the group settings of warm-up tasks
+	// ShareSchedules are the settings of share groups for backoff, delays and order.
+	ShareSchedules = row("share-schedules", V07, byOperator("share.delivery.order"))
+	// ShortLivedProducers is their removal, and the setting producer.id.expiration.ms.
+	ShortLivedProducers = row("short-lived-producers", V07, byOperator("producer.id.expiration.ms"))
+	// BulkReplicaUpdates are many reports of membership and requests for replacements in one entry.
+	BulkReplicaUpdates = row("bulk-replica-updates", V07, byOperator("more than 64 replicas at once"))
+	// Maintenance is that of nodes.
+	Maintenance = row("maintenance", V07, byOperator("end each maintenance"))
+	// LeaderRacks is the setting leader.racks.
+	LeaderRacks = row("leader-racks", V07, byOperator("leader.racks"))
+	// RecordSettings are the topic settings of schema validation and of delayed records.
+	RecordSettings = row("record-settings", V07, byOperator("share.deliver.at.enable"))
+	// RaftlogV3 is version 3 of the raftlog's files.
+	RaftlogV3 = row("raftlog-v3", V07, byOperator("convert the Raft log"))
+
+	// CoordinatorRedrive: only coordinators write the notes about dead-letter records. No format changes.
+	CoordinatorRedrive = row("coordinator-redrive", V08, nothingToUndo)
+	// LateGossip is the frame that says that light producers are late.
+	LateGossip = row("late-gossip", V08, nothingToUndo)
+	// Backfill is for replicas that vote before they have their old segments, and for their marks.
+	Backfill = row("backfill", V08, refuseIncompleteReplicas)
+	// InlineSnapshots are install records of the raftlog that contain a snapshot without data files.
+	InlineSnapshots = row("inline-snapshots", V08, byOperator("if they were empty when"))
+	// GroupACLs are ACLs for groups of users, and the groups of a client in its commands.
+	GroupACLs = row("group-acls", V08, refuseGroupACLs)
+	// AllSettings: each accepted topic setting is stored, and groups have the settings of warm-up tasks.
+	AllSettings = row("all-settings", V08, dropSettings)
 )
 
+// Feature is a format or a message that earlier releases do not know. Only the table makes one.
+type Feature struct{ *definition }
+
+type definition struct {
+	name      string
+	since     Version
+	downgrade downgrade
+}
+
+// table has the features in the order of their rows.
+var table []Feature
+
+// row adds a feature to the table. d says what becomes of its data when the cluster version falls below since.
+func row(name string, since Version, d downgrade) Feature {
+	f := Feature{&definition{name, since, d}}
+	table = append(table, f)
+	return f
+}
+
+// String returns the name of the feature.
+func (f Feature) String() string { return f.name }
+
 // Since returns the version that introduced the feature.
-func (f Feature) Since() Version { return Version(f) }
+func (f Feature) Since() Version { return f.since }
 
 // Supports reports whether the version has a feature.
-func (v Version) Supports(f Feature) bool { return v >= f.Since() }
+func (v Version) Supports(f Feature) bool { return v >= f.since }

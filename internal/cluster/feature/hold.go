@@ -29,6 +29,9 @@ func (v Version) Release() string {
 // OfRelease returns the version of a release such as 0.7 or 0.7.0, if a cluster can be held at it.
 func OfRelease(release string) (Version, bool) {
 	release = strings.TrimSuffix(strings.TrimPrefix(release, "v"), ".0")
+	if release == "0.9" { // it has no formats of its own
+		return V08, true
+	}
 	for v, name := range releases {
 		if name == release {
 			return v, true

@@ -70,21 +70,11 @@ func New(opt Options) *Gossip {
 func (g *Gossip) send(nodes []ident.NodeID, kind byte, body []byte) bool {
 	sent := true
 	for _, node := range nodes {
-		if g.opt.Features.PeerSupports(node, featureOf(kind)) {
+		if kind != frameLate || g.opt.Features.PeerSupports(node, feature.LateGossip) {
 			sent = g.opt.Transport.Send(node, transport.Control, []byte{kind}, body) && sent
 		}
 	}
 	return sent
-}
-
-func featureOf(kind byte) feature.Feature {
-	switch kind {
-	case frameLagging:
-		return feature.LagGossip
-	case frameLate:
-		return feature.LateGossip
-	}
-	return feature.Base
 }
 
 // peers returns the connected nodes.

@@ -73,7 +73,7 @@ func TestLateFrameIsNotForOlderReleases(t *testing.T) {
 	features.SetPeer(2, feature.V07)
 	features.SetPeer(3, feature.Latest)
 	New(Options{Features: features}).send([]ident.NodeID{2}, frameLate, nil)
-	if !features.PeerSupports(3, featureOf(frameLate)) {
+	if !features.PeerSupports(3, feature.LateGossip) {
 		t.Error("a node of this release does not get the frame")
 	}
 }

@@ -5,7 +5,8 @@
 //	coordinators, share groups    ──▶ Settings, from metadata.Image.GroupSettings
 //
 // The metadata's Apply stores names and values without this package. So all nodes have the same Image, whatever their
-// releases and settings are. A value that an older release would ignore waits until all nodes know it (IsNew).
+// releases and settings are. A value that an older release would ignore waits until all nodes know it
+// (metadata.FeatureOf).
 //
 // # Defaults and bounds
 //

@@ -157,16 +157,6 @@ func (n *Node) CheckSession(changed string, own map[string]string) error {
 	return nil
 }
 
-// IsNew reports whether release 0.6 ignores this value of a setting. Its bounds are those of the DefaultNode.
-func IsNew(name, value string) bool {
-	s := Find(name)
-	if s == nil {
-		return false
-	}
-	return DefaultNode.crossed(s, value) != "" || name == renewSetting || strings.HasPrefix(name, "errors.") ||
-		strings.HasPrefix(name, "streams.")
-}
-
 // IsOfSchedule reports whether a setting is one of pauses, delays or order. Release 0.6.1 ignores these.
 func IsOfSchedule(name string) bool {
 	return name == delaySetting || name == orderSetting || strings.HasPrefix(name, "share.release.backoff.")

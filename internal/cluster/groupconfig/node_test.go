@@ -79,19 +79,3 @@ func TestBounds(t *testing.T) {
 		}
 	}
 }
-
-// TestValuesThatOlderNodesIgnore has the bounds of release 0.6. They never change.
-func TestValuesThatOlderNodesIgnore(t *testing.T) {
-	for setting, want := range map[string]bool{
-		lockSetting + "=60000": false, lockSetting + "=60001": true, lockSetting + "=14999": true,
-		"share.delivery.count.limit=10": false, "share.delivery.count.limit=11": true,
-		"consumer.session.timeout.ms=45000": false, "consumer.session.timeout.ms=44999": true,
-		"share.auto.offset.reset=earliest": false, "share.renew.acknowledge.enable=false": true,
-		DeadLetterTopic + "=dlq.a": true, "streams.num.standby.replicas=1": true,
-	} {
-		name, value, _ := strings.Cut(setting, "=")
-		if IsNew(name, value) != want {
-			t.Errorf("%s is new: %v", setting, !want)
-		}
-	}
-}

@@ -177,7 +177,9 @@ func (b *bootstrapper) greetOthers() {
 }
 
 func (b *bootstrapper) describe(act identity.Action, err error) string {
-	switch {
+	switch tooOld := b.TooOld(); {
+	case tooOld != "":
+		return tooOld
 	case err != nil:
 		return err.Error()
 	case act.Why != "":

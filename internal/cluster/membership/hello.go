@@ -3,7 +3,6 @@ package membership
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"chronik/internal/base/hint"
@@ -74,7 +73,7 @@ func (m *Member) watchClaim(node ident.NodeID) {
 	look = func() {
 		for _, p := range m.opt.Transport.Peers() {
 			switch {
-			case m.opt.Life.Err() != nil || p.Node != node || refusalCode(p.Refusal) != refusedNodeTaken:
+			case m.opt.Life.Err() != nil || p.Node != node || p.Refusal.Code != refusedNodeTaken:
 			case !p.RefusedLast: // the peer did not answer the last attempt to connect
 				time.AfterFunc(claimGrace, look)
 			default:
@@ -141,6 +140,9 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 	if alive := m.otherDirID(hello.Node, hello.DirectoryID); alive != (ident.DirectoryID{}) {
 		return info, refuse(refusedNodeTaken, "node %d is running with store %s", hello.Node, alive)
 	}
+	if err := m.checkRelease(hello.Node, hello.MaxVersion); err != nil {
+		return info, err
+	}
 	behind, err := m.opt.Memory.greeted(hello)
 	switch {
 	case err != nil:
@@ -156,7 +158,12 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 
 // Refused handles the refusal of a peer.
 func (m *Member) Refused(node ident.NodeID, reason transport.Refusal) {
-	switch refusalCode(reason) {
+	if reason.WantsGRPC() {
+		m.opt.Features.SetPeer(node, 0)
+		m.logOlder(node)
+		return
+	}
+	switch reason.Code {
 	case refusedNodeTaken:
 		m.watchClaim(node)
 		return
@@ -183,9 +190,7 @@ const (
 	refusedRemoved uint8 = 3
 )
 
-// refusalTexts is how the text of a refusal with a code begins. Nodes up to release 0.4.0 find these
-// phrases in the text and decide by them. So the phrases must stay as they are until a rolling upgrade
-// from 0.4.0 is no longer supported.
+// refusalTexts is how the text of a refusal with a code begins.
 var refusalTexts = map[uint8]string{
 	refusedNodeTaken:      "node id is taken",
 	refusedForeignCluster: "another cluster",
@@ -197,23 +202,9 @@ func refuse(code uint8, format string, args ...any) error {
 	return transport.Refusal{Code: code, Text: refusalTexts[code] + ": " + fmt.Sprintf(format, args...)}
 }
 
-// refusalCode returns the code of a peer's refusal, 0 if it has none.
-func refusalCode(r transport.Refusal) uint8 {
-	if r.Code != 0 {
-		return r.Code
-	}
-	// A node up to release 0.4.0 sends only the text. This loop may go together with the phrases.
-	for code, text := range refusalTexts {
-		if strings.Contains(r.Text, text) {
-			return code
-		}
-	}
-	return 0
-}
-
 // refusedWith reports whether the last answer of the peer was a refusal with code.
 func refusedWith(p transport.PeerStatus, code uint8) bool {
-	return p.RefusedLast && refusalCode(p.Refusal) == code
+	return p.RefusedLast && p.Refusal.Code == code
 }
 
 // oneWayAfter is the time after which a connection in one direction is reported. A peer that accepts a connection

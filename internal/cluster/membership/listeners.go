@@ -8,18 +8,16 @@ import (
 	"time"
 
 	"chronik/internal/base/jobs"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
 
 // PublishListeners puts the addresses of this node's further listeners, in order of their names, into the metadata.
-// While nodes of older releases are in the cluster, it returns at once and a job does it after the last upgrade.
+// If the first attempt fails, it returns, and a job goes on.
 func (m *Member) PublishListeners(ctx context.Context, listeners []metadata.Listener) {
 	if errors.Is(m.tryListeners(ctx, listeners), jobs.ErrDone) {
 		return
 	}
-	m.opt.Log.Info("the addresses of further listeners are published later", "older_nodes",
-		m.opt.Features.OlderNodes(feature.Security.Since()))
+	m.opt.Log.Info("the addresses of further listeners are published later")
 	m.tasks.Go(func() {
 		m.opt.Jobs.Run(ctx, jobs.Job{
 			Name: "publish-listeners", Delay: time.Second, Every: time.Second, Needs: jobs.Majority,
@@ -33,9 +31,6 @@ func (m *Member) PublishListeners(ctx context.Context, listeners []metadata.List
 func (m *Member) tryListeners(ctx context.Context, listeners []metadata.Listener) error {
 	if b := m.opt.Metadata.Image().Broker(m.opt.Node); b != nil && slices.Equal(b.Listeners, listeners) {
 		return jobs.ErrDone
-	}
-	if !m.opt.Features.Supports(feature.Security) {
-		return nil
 	}
 	_, err := m.opt.Controller.Submit(ctx, &metadata.SetListeners{Node: m.opt.Node, Listeners: listeners})
 	return cmp.Or(err, jobs.ErrDone)

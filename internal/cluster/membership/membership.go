@@ -4,6 +4,7 @@
 //	rejoin.go     how a new, wiped or restored node joins a running cluster
 //	register.go   the node's addresses in the metadata
 //	hello.go      which nodes may connect, and the reasons why others may not
+//	older.go      the refusal of nodes whose release is too old
 //	memory.go     the durable memory of other data directories, which unmasks restored copies of disks
 //	release.go    when the replicas here may take part in their groups
 //	successor.go  another disk or process has taken this node's place
@@ -65,6 +66,7 @@ type Member struct {
 	gate   *releaseGate
 	limits sync.Map // Hello.MaxReplicas by node
 	seen   *seenNodes
+	older  olderPeers
 	tasks  sync.WaitGroup
 	// advertised is nil until Advertise.
 	advertised atomic.Pointer[advertised]
@@ -73,6 +75,7 @@ type Member struct {
 // New returns a Member that does nothing before Join.
 func New(opt Options) *Member {
 	m := &Member{opt: opt, gate: newReleaseGate(opt.Node), seen: newSeenNodes()}
+	m.older.refusedAt = map[ident.NodeID]time.Time{}
 	m.boot = newBootstrapper(m)
 	return m
 }

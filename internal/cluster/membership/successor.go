@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -79,7 +80,7 @@ func (m *Member) MetadataWait() string {
 		}
 	}
 	return joinText(fmt.Sprintf("%s; reachable: nodes %v, unreachable: nodes %v", why, reached[1:], missed),
-		m.OneWay())
+		cmp.Or(m.TooOld(), m.OneWay()))
 }
 
 // WatchSuccessor ends the node when the metadata has another data directory for this node. That happens when another

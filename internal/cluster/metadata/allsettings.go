@@ -35,9 +35,6 @@ func (i *Image) StorableSettings(settings map[string]string) map[string]string {
 // dropSettings removes the settings that the cluster version does not have. They have no effect, and an operator could
 // not delete those of a mirror before a downgrade. Those in a Hold stay, because no release checks their names.
 func (w *work) dropSettings() {
-	if w.img.StoresAllSettings() {
-		return
-	}
 	for _, t := range slices.Collect(w.img.Topics()) {
 		if !hasSetting(t.Configs, topicconfig.IsDroppable) {
 			continue

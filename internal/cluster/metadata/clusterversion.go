@@ -67,14 +67,8 @@ func (w *work) setClusterVersion(c *SetClusterVersion) *Error {
 	case raises && len(unasked) > 0:
 		return ErrInvalidRequest.with("nodes %v have joined meanwhile, and their release is not known", unasked)
 	}
-	if n := w.img.incompletePartitions(); n > 0 && !c.Version.Supports(feature.Backfill) {
-		return ErrInvalidRequest.with("%d partitions have a replica that still backfills old records, and release %s "+
-			"cannot open it: wait until 'chronik health' says healthy", n, c.Version.Release())
-	}
-	w.prepareRules()
-	if w.img.Security().Rules.HasGroups() && !c.Version.Supports(feature.GroupACLs) {
-		return ErrInvalidRequest.with("there are ACLs for Group: principals, and release %s cannot read them: delete "+
-			"them first", c.Version.Release())
+	if err := c.Version.CheckDowngrade(downgraded{w}); err != nil {
+		return ErrInvalidRequest.with("%v", err)
 	}
 
 	// The hold has one place at a time: the quota, or the stored version.
@@ -88,9 +82,21 @@ func (w *work) setClusterVersion(c *SetClusterVersion) *Error {
 		}
 	}
 	w.img.ClusterVersion = stored
-	w.dropSettings()
+	c.Version.Downgrade(downgraded{w})
 	return nil
 }
+
+// downgraded implements feature.Metadata.
+type downgraded struct{ w *work }
+
+func (d downgraded) IncompletePartitions() int { return d.w.img.incompletePartitions() }
+
+func (d downgraded) HasGroupACLs() bool {
+	d.w.prepareRules()
+	return d.w.img.Security().Rules.HasGroups()
+}
+
+func (d downgraded) DropSettings() { d.w.dropSettings() }
 
 // Nodes returns all nodes that read the metadata, in order: the registered ones, and founders that are still starting.
 func (i *Image) Nodes() (nodes []ident.NodeID) {

@@ -73,19 +73,34 @@ func TestALoweredVersionLeavesAnImageOfThatRelease(t *testing.T) {
 func TestTheOldestNodeCountsUntilAVersionIsStored(t *testing.T) {
 	m := cluster(t, 3)
 	features := NewFeatures(1, m.img, nil)
-	features.SetPeer(9, 0) // it is no member
-	if got := features.Version(); got != feature.V07 {
-		t.Errorf("the inferred version is %d", got)
+	want := func(v feature.Version, when string) {
+		t.Helper()
+		if got := features.Version(); got != v {
+			t.Errorf("%s, the version is %d, want %d", when, got, v)
+		}
 	}
+	features.SetPeer(9, 0) // it is no member
+	features.SetPeer(2, feature.Latest)
+	want(feature.V061, "while a node is unheard")
+	if features.PeerSupports(3, feature.LateGossip) {
+		t.Error("an unheard node counts as upgraded")
+	}
+	features.SetPeer(3, feature.V07)
+	want(feature.V07, "with all nodes")
 
-	features.SetPeer(3, feature.V061)
+	features.SetPeer(3, 0)
+	want(feature.V061, "beside a refused node")
 	err := features.Require(feature.Maintenance)
 	if err == nil || !errors.Is(err, ErrNotUpgraded) || !strings.Contains(err.Error(), "nodes [3] ") {
-		t.Errorf("beside an older node: %v", err)
+		t.Errorf("beside a refused node: %v", err)
 	}
-	if features.PeerSupports(3, feature.Demotion) || !features.Supports(feature.DeadLetters) {
-		t.Error("the version is not that of the older node")
-	}
+
+	features = NewFeatures(1, m.img, nil)
+	want(feature.V061, "after a restart")
+	m.must(&CreateTopics{Topics: []NewTopic{{
+		Name: "t", ID: TopicID{1}, Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"leader.racks": "a"},
+	}}})
+	want(feature.V07, "with metadata that only 0.7 reads")
 
 	m.must(m.raise(false))
 	if got := features.Version(); got != feature.Latest {

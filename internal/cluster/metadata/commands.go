@@ -14,49 +14,49 @@ import (
 var commands = table(
 	command((*work).genesis, feature.Base, onlyNodes),
 	command((*work).register, feature.Base, onlyNodes),
-	silent((*work).retire, feature.Base, altersCluster), // see FeatureOf
+	silent((*work).retire, feature.Base, altersCluster),
 	silent((*work).drain, feature.Base, altersCluster),
 	silent((*work).setMaintenance, feature.Maintenance, onlyNodes),
-	silent((*work).setListeners, feature.Security, onlyNodes),
+	silent((*work).setListeners, feature.Base, onlyNodes),
 	silent((*work).setClusterVersion, feature.Base, onlyNodes), // see SetClusterVersion
 
 	each((*work).createTopics, feature.Base, changes((*CreateTopics).needs)),
 	each((*work).createPartitions, feature.Base, changes((*CreatePartitions).needs)),
 	each((*work).deleteTopics, feature.Base, changes((*DeleteTopics).needs)),
 	each((*work).alterConfigs, feature.Base, changes((*AlterConfigs).needs)),
-	each((*work).alterNodeConfigs, feature.Moves, configuresCluster),
-	each((*work).alterGroupConfigs, feature.NextGenGroups, changes((*AlterGroupConfigs).needs)),
+	each((*work).alterNodeConfigs, feature.Base, configuresCluster),
+	each((*work).alterGroupConfigs, feature.Base, changes((*AlterGroupConfigs).needs)),
 
 	command((*work).allocateProducerIDs, feature.Base, onlyNodes),
 	command((*work).createCoordinators, feature.Base, onlyNodes),
-	command((*work).createTxnCoordinators, feature.Transactions, onlyNodes),
+	command((*work).createTxnCoordinators, feature.Base, onlyNodes),
 
 	command((*work).replaceReplica, feature.Base, onlyNodes),
 	command((*work).reportMembership, feature.Base, onlyNodes),
 	silent((*work).markIncomplete, feature.Backfill, onlyNodes),
 	silent((*work).markComplete, feature.Backfill, onlyNodes),
 	silent((*work).swapMetaVoter, feature.Base, onlyNodes),
-	each((*work).assignReplicas, feature.Moves, altersCluster),
-	silent((*work).beginMoves, feature.Moves, onlyNodes),
+	each((*work).assignReplicas, feature.Base, altersCluster),
+	silent((*work).beginMoves, feature.Base, onlyNodes),
 
-	command((*work).alterUsers, feature.Security, givesRights),
-	command((*work).alterACLs, feature.Security, givesRights),
-	silent((*work).setACLMode, feature.Security, givesRights),
-	silent((*work).revokeCertificates, feature.Security, givesRights),
-	each((*work).alterQuotas, feature.Security, configuresCluster),
+	command((*work).alterUsers, feature.Base, givesRights),
+	command((*work).alterACLs, feature.Base, givesRights),
+	silent((*work).setACLMode, feature.Base, givesRights),
+	silent((*work).revokeCertificates, feature.Base, givesRights),
+	each((*work).alterQuotas, feature.Base, configuresCluster),
 
-	silent((*work).putMirror, feature.Mirrors, onlyNodes),
-	silent((*work).deleteMirror, feature.Mirrors, onlyNodes),
-	silent((*work).mirrorTopics, feature.Mirrors, onlyNodes),
+	silent((*work).putMirror, feature.Base, onlyNodes),
+	silent((*work).deleteMirror, feature.Base, onlyNodes),
+	silent((*work).mirrorTopics, feature.Base, onlyNodes),
 
-	silent((*work).setObjectStore, feature.TieredStorage, onlyNodes),
-	silent((*work).clearAncestors, feature.TieredStorage, onlyNodes),
-	silent((*work).clearOrigin, feature.TieredStorage, onlyNodes),
+	silent((*work).setObjectStore, feature.Base, onlyNodes),
+	silent((*work).clearAncestors, feature.Base, onlyNodes),
+	silent((*work).clearOrigin, feature.Base, onlyNodes),
 
-	silent((*work).releaseTopics, feature.PausedRetention, onlyNodes),
+	silent((*work).releaseTopics, feature.Base, onlyNodes),
 
-	silent((*work).closeTopic, feature.TopicRestore, onlyNodes),
-	silent((*work).reopenTopic, feature.TopicRestore, onlyNodes),
+	silent((*work).closeTopic, feature.Base, onlyNodes),
+	silent((*work).reopenTopic, feature.Base, onlyNodes),
 
 	each((*work).updateReplicas, feature.BulkReplicaUpdates, onlyNodes),
 )
@@ -123,17 +123,14 @@ func FeatureOf(c Command) feature.Feature {
 	}
 	switch c := c.(type) {
 	case *ForClient:
-		if c.Groups != "" {
-			return max(feature.GroupACLs, FeatureOf(c.cmd))
+		inner := FeatureOf(c.cmd)
+		if c.Groups != "" && inner.Since() < feature.GroupACLs.Since() {
+			return feature.GroupACLs
 		}
-		return max(feature.Security, FeatureOf(c.cmd))
+		return inner
 	case *AlterACLs:
 		if c.namesGroups() {
 			return feature.GroupACLs
-		}
-	case *RetireBroker:
-		if c.Forever {
-			return feature.Moves
 		}
 	case *AlterGroupConfigs:
 		if c.sets(groupconfig.IsOfWarmUp) {
@@ -141,9 +138,6 @@ func FeatureOf(c Command) feature.Feature {
 		}
 		if c.sets(groupconfig.IsOfSchedule) {
 			return feature.ShareSchedules
-		}
-		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.hasNewGroupValue() }) {
-			return feature.DeadLetters
 		}
 	case *AlterConfigs:
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool {
@@ -154,35 +148,9 @@ func FeatureOf(c Command) feature.Feature {
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.LeaderRacks) }) {
 			return feature.LeaderRacks
 		}
-		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.DeadLetters) }) {
-			return feature.DeadLetters
-		}
-		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.usesTiers() }) {
-			return feature.TieredStorage
-		}
 	case *CreateTopics:
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return setsLeaderRacks(t.Configs) }) {
 			return feature.LeaderRacks
-		}
-		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Configs[topicconfig.DeadLetters] != "" }) {
-			return feature.DeadLetters
-		}
-		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.RestoredAt != 0 || t.Origin.Loads() }) {
-			return feature.TopicRestore
-		}
-		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.usesTiers() }) {
-			return feature.TieredStorage
-		}
-		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Mirroring != nil }) {
-			return feature.Mirrors
-		}
-	case *MirrorTopics:
-		if slices.ContainsFunc(c.Topics, func(t MirroringChange) bool { return t.Mirroring.hasWayBack() }) {
-			return feature.MirrorRollback
-		}
-	case *CreatePartitions:
-		if slices.ContainsFunc(c.Topics, func(t MorePartitions) bool { return t.FirstTerm != 0 }) {
-			return feature.Mirrors
 		}
 	}
 	return commands[c.Kind()].feature

@@ -17,6 +17,9 @@ type Features struct {
 
 	mu    sync.Mutex
 	peers map[ident.NodeID]feature.Version // the highest version of each node, from its last Hello
+	// least is the LeastVersion of the Image with the index leastAt.
+	least   feature.Version
+	leastAt ident.Index
 }
 
 // NewFeatures returns the Features of a node. current is closed once the Image has been as new as the cluster's. With
@@ -35,7 +38,7 @@ func (f *Features) Require(want feature.Feature) error {
 	}
 
 	nodes := f.OlderNodes(want.Since())
-	if len(nodes) == 0 { // during a hold, each node may be downgraded
+	if len(nodes) == 0 { // during a hold, each node may be downgraded; and an unheard one may be older
 		nodes = f.image().Nodes()
 	}
 	if len(nodes) == 0 { // the Image of a wiped node is empty
@@ -55,7 +58,7 @@ func (f *Features) Version() feature.Version {
 
 	img := f.image()
 	if hold := img.UpgradeHold(); hold != nil {
-		limit = min(limit, hold.Version)
+		return min(limit, hold.Version) // each node has confirmed it, and a stored version is not below it
 	}
 	if stored := img.ClusterVersion.Version; stored != 0 {
 		return min(limit, stored)
@@ -72,24 +75,30 @@ func (f *Features) isCurrent() bool {
 	}
 }
 
-// inferredVersion returns the version of a cluster that stores none yet, by the rule of the releases up to 0.7: it is
-// that of the oldest node.
-//
-// A node that has sent no Hello since this one started does not count. A leader has heard a majority of its voters,
-// because it needed their votes. If another voter turns out to be older, only its own replica halts at a new entry.
+// inferredVersion returns the version of a cluster that stores none and has no hold. It is that of 0.7 once each node
+// is known to have that release or a later one. A node that has sent no Hello may still run 0.6.1, and get this node's
+// entries through a node of 0.7 or 0.8.
 func (f *Features) inferredVersion(img *Image) feature.Version {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	version := feature.FirstStored - 1
-	for node, v := range f.peers {
-		if v < version && img.Broker(node) != nil {
-			version = v
+	for _, b := range img.tree.brokers.Scan {
+		if b.Node != f.node && f.peers[b.Node] < feature.V07 {
+			return f.leastVersion(img)
 		}
 	}
-	return version
+	return feature.V07
 }
 
-// SetPeer records the highest version that a node has announced in its Hello.
+// leastVersion is Image.LeastVersion, which reads all topics, once for each Image. Metadata that has content of 0.7
+// shows that no node needs older formats. So a cluster that uses these features keeps them while a node is away.
+func (f *Features) leastVersion(img *Image) feature.Version {
+	if f.least == 0 || f.leastAt != img.Index {
+		f.least, f.leastAt = img.LeastVersion(), img.Index
+	}
+	return f.least
+}
+
+// SetPeer records the highest version that a node has announced in its Hello, also if it was refused for that.
 func (f *Features) SetPeer(node ident.NodeID, v feature.Version) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,10 +118,10 @@ func (f *Features) PeerVersion(node ident.NodeID) (feature.Version, bool) {
 }
 
 // PeerSupports reports whether a connected node understands the messages of a feature. A hold does not count here, so
-// use it only for messages that are never stored.
+// use it only for messages that are never stored. A node that has sent no Hello understands none.
 func (f *Features) PeerSupports(node ident.NodeID, want feature.Feature) bool {
 	v, known := f.PeerVersion(node)
-	return !known || v.Supports(want)
+	return known && v.Supports(want)
 }
 
 // OlderNodes returns the registered nodes whose release is known to lack a version, in order.

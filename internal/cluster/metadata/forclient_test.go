@@ -36,7 +36,7 @@ func TestApplyDecidesAgain(t *testing.T) {
 	m.must(&AlterACLs{Create: []acl.ACL{right}})
 	cmd, err := NewForClient(acl.PrincipalOf("User:a"), clientHost,
 		&DeleteTopics{Topics: []TopicRef{{ID: m.img().Topic("orders").ID}}})
-	if err != nil || cmd.Kind() != "delete_topics" || FeatureOf(cmd) != feature.Security {
+	if err != nil || cmd.Kind() != "delete_topics" || FeatureOf(cmd) != feature.Base {
 		t.Fatalf("%T, %v", cmd, err)
 	}
 	if r := m.img().DryRun(cmd); r.Err != nil {

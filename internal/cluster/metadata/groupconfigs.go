@@ -58,13 +58,6 @@ func (c *AlterGroupConfigs) needs(*Image) [][]access {
 	return all
 }
 
-// hasNewGroupValue reports whether a group gets a value that nodes without feature.DeadLetters would ignore.
-func (r *AlterResource) hasNewGroupValue() bool {
-	return slices.ContainsFunc(r.Ops, func(op ConfigAlterOp) bool {
-		return op.Op == OpSet && op.Value != nil && groupconfig.IsNew(op.Name, *op.Value)
-	})
-}
-
 // sets reports whether a group gets a value of a setting for which is returns true.
 func (c *AlterGroupConfigs) sets(is func(name string) bool) bool {
 	return slices.ContainsFunc(c.Resources, func(r AlterResource) bool {

@@ -158,25 +158,17 @@ func TestNewSettingsWaitForAllNodes(t *testing.T) {
 	group := func(name, value string) Command {
 		return &AlterGroupConfigs{[]AlterResource{{ResourceGroup, "g", false, []ConfigAlterOp{op(name, OpSet, value)}}}}
 	}
-	alter := &AlterConfigs{Resources: []AlterResource{
-		{ResourceTopic, "t", false, []ConfigAlterOp{op(topicconfig.DeadLetters, OpSet, "true")}},
-	}}
 	create := &CreateTopics{Topics: []NewTopic{{
 		Name: "t", ID: TopicID{1}, Partitions: 1, ReplicationFactor: 1,
 		Configs: map[string]string{topicconfig.DeadLetters: "true"},
 	}}}
-	for i, c := range []Command{group(limitSetting, "11"), group(groupconfig.DeadLetterTopic, "d"), alter, create} {
-		if FeatureOf(c) != feature.DeadLetters {
-			t.Errorf("command %d is in generation %d", i, FeatureOf(c))
-		}
-	}
 	for _, name := range []string{"share.delivery.order", "share.delivery.delay.ms", "share.release.backoff.mode"} {
 		if got := FeatureOf(group(name, "1")); got != feature.ShareSchedules {
-			t.Errorf("%s is in generation %d", name, got)
+			t.Errorf("%s needs %s", name, got)
 		}
 	}
-	if got := FeatureOf(group(limitSetting, "10")); got != feature.NextGenGroups {
-		t.Errorf("a value that release 0.6 knows is in generation %d", got)
+	if got := FeatureOf(group(limitSetting, "10")); got != feature.Base {
+		t.Errorf("a value that release 0.6 knows needs %s", got)
 	}
 	m := cluster(t, 1)
 	m.must(create)

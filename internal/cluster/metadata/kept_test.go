@@ -57,7 +57,7 @@ func TestKeptCommands(t *testing.T) {
 	for line := range bytes.Lines(lines) {
 		n++
 		var kept struct {
-			Entries        feature.Feature
+			Entries        feature.Version
 			Command, Reply json.RawMessage
 		}
 		if err := json.Unmarshal(line, &kept); err != nil {
@@ -71,11 +71,11 @@ func TestKeptCommands(t *testing.T) {
 		if got, err := Encode(cmd); err != nil || !bytes.Equal(got, kept.Command) {
 			t.Errorf("%s: written again, it is %s, %v", kept.Command, got, err)
 		}
-		if got := FeatureOf(cmd); got != kept.Entries {
+		if got := FeatureOf(cmd).Since(); got != max(kept.Entries, feature.OldestHold) {
 			t.Errorf("%s needs cluster version %d, and needed %d", cmd.Kind(), got, kept.Entries)
 		}
 		delete(missing, cmd.Kind())
-		if !feature.Latest.Supports(kept.Entries) {
+		if kept.Entries > feature.Latest {
 			t.Errorf("%s needs cluster version %d, which no cluster reaches", cmd.Kind(), kept.Entries)
 		}
 		_, ungated := cmd.(*SetClusterVersion)

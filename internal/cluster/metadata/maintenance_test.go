@@ -52,13 +52,13 @@ func TestLeaderRacksAreNew(t *testing.T) {
 			r.Ops = []ConfigAlterOp{{Name: topicconfig.LeaderRacks, Op: change, Value: new("")}}
 			c := &AlterConfigs{Resources: []AlterResource{r}}
 			m.must(c)
-			if v := m.img().version(); FeatureOf(c) != 14 || v != []int{11, plainVersion}[i] {
-				t.Errorf("%+v: generation %d, version %d", r, FeatureOf(c), v)
+			if v := m.img().version(); FeatureOf(c).Since() != 14 || v != []int{11, plainVersion}[i] {
+				t.Errorf("%+v: feature %s, version %d", r, FeatureOf(c), v)
 			}
 		}
 	}
 	create := &CreateTopics{Topics: []NewTopic{{Configs: map[string]string{topicconfig.LeaderRacks: ""}}}}
-	if got := FeatureOf(create); got != 14 {
-		t.Errorf("a new topic is in generation %d", got)
+	if got := FeatureOf(create); got.Since() != 14 {
+		t.Errorf("a new topic needs %s", got)
 	}
 }

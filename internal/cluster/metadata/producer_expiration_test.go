@@ -8,8 +8,8 @@ import (
 
 func TestProducerExpirationNeedsNewNodes(t *testing.T) {
 	ops := []ConfigAlterOp{{Name: topicconfig.ProducerExpiration, Value: new("60000")}}
-	if got := FeatureOf(&AlterConfigs{Resources: []AlterResource{{Type: ResourceBroker, Ops: ops}}}); got != 14 {
-		t.Errorf("generation %d", got)
+	if got := FeatureOf(&AlterConfigs{Resources: []AlterResource{{Type: ResourceBroker, Ops: ops}}}); got.Since() != 14 {
+		t.Errorf("it needs %s", got)
 	}
 	var img Image
 	img.tree.configs.Set(allNodes, map[string]string{topicconfig.ProducerExpiration: "60000"})

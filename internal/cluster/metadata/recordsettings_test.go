@@ -17,8 +17,8 @@ func TestRecordSettingsAreNew(t *testing.T) {
 			ops := []ConfigAlterOp{{Name: name, Op: change, Value: &value}}
 			c := &AlterConfigs{Resources: []AlterResource{{Type: ResourceTopic, Name: "t", Ops: ops}}}
 			m.must(c)
-			if v := m.img().version(); FeatureOf(c) != 14 || v != []int{11, plainVersion}[i] {
-				t.Errorf("%+v: generation %d, version %d", ops, FeatureOf(c), v)
+			if v := m.img().version(); FeatureOf(c).Since() != 14 || v != []int{11, plainVersion}[i] {
+				t.Errorf("%+v: feature %s, version %d", ops, FeatureOf(c), v)
 			}
 		}
 		settings := map[string]string{name: value}
@@ -26,8 +26,8 @@ func TestRecordSettingsAreNew(t *testing.T) {
 			&CreateTopics{Topics: []NewTopic{{Configs: settings}}},
 			&MirrorTopics{Topics: []MirroringChange{{Configs: settings}}},
 		} {
-			if got := FeatureOf(c); got != 14 {
-				t.Errorf("%T with %s is in generation %d", c, name, got)
+			if got := FeatureOf(c); got.Since() != 14 {
+				t.Errorf("%T with %s needs %s", c, name, got)
 			}
 		}
 		if copied := !m.img().Topic("t").SameSettings(settings); copied != (name == topicconfig.DeliverAt) {

@@ -12,7 +12,6 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/security/acl"
 )
 
@@ -349,18 +348,5 @@ func TestListeners(t *testing.T) {
 	m.must(&SetListeners{Node: 1})
 	if b := encoded(t, m.img()); len(b) > len(plain)+10 {
 		t.Errorf("without further listeners: %s", b)
-	}
-}
-
-// TestOlderNodesGetNoNewCommands holds rule A25 of the design of security: nodes of older releases never see these
-// commands.
-func TestOlderNodesGetNoNewCommands(t *testing.T) {
-	for _, c := range []Command{
-		&AlterUsers{}, &AlterACLs{}, &SetACLMode{}, &AlterQuotas{}, &RevokeCertificates{}, &SetListeners{},
-		forClient(t, "a", &DeleteTopics{}),
-	} {
-		if FeatureOf(c) != feature.Security {
-			t.Errorf("%s is in generation %d", c.Kind(), FeatureOf(c))
-		}
 	}
 }

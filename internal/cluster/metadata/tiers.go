@@ -134,12 +134,6 @@ func (i *Image) checkTieredTopics(defaults map[string]string) *Error {
 	return nil
 }
 
-func (n *NewTopic) usesTiers() bool { return n.Origin != nil || topicconfig.HasTierSetting(n.Configs) }
-
-func (r *AlterResource) usesTiers() bool {
-	return slices.ContainsFunc(r.Ops, func(op ConfigAlterOp) bool { return topicconfig.IsTierSetting(op.Name) })
-}
-
 // SetObjectStore gives the cluster the id of its object store. It is refused if the cluster has another one. No result.
 type SetObjectStore struct {
 	ID string `json:"id"`

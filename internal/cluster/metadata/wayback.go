@@ -73,7 +73,7 @@ func (t *Topic) Returned() error {
 		t.Name, t.Mirroring.Mirror)
 }
 
-// hasWayBack reports whether only nodes with feature.MirrorRollback know all fields.
+// hasWayBack reports whether it has fields that release 0.6.0 does not know.
 func (c *Mirroring) hasWayBack() bool { return c != nil && (c.Step() != "" || c.Promotion.KeepMs != 0) }
 
 func (i *Image) hasWayBack() bool {

@@ -4,20 +4,15 @@ import (
 	"bytes"
 	"strings"
 	"testing"
-
-	"chronik/internal/cluster/feature"
 )
 
-func TestWayBackNeedsNewNodesAndEndsAtARestore(t *testing.T) {
+func TestWayBackIsStoredAndEndsAtARestore(t *testing.T) {
 	m := cluster(t, 3)
 	m.must(&PutMirror{Mirror{Name: "old", From: []string{"kafka1:9092"}, Cluster: "source", Topics: []string{"*"}}})
 	if err := m.mirrored("orders", 0); err != nil {
 		t.Fatal(err)
 	}
 	change := m.change("orders", Promoted)
-	if FeatureOf(change) != feature.Mirrors {
-		t.Fatal("a promotion without a way back needs new nodes")
-	}
 	c := &change.Topics[0].Mirroring
 	c.Promotion.KeepMs, c.Back = 1, WayBack{Draining, 2, true, []int64{3}, 4, "a failure", []int64{5}}
 	m.must(change)
@@ -30,8 +25,8 @@ func TestWayBackNeedsNewNodesAndEndsAtARestore(t *testing.T) {
 		`"way_back":{"step":"draining","until":2,"open":true,"accepted":[3],"revert_until":4,"failure":"a failure",` +
 			`"source_ends":[5]}`,
 	} {
-		if !strings.Contains(encoded.String(), want) || FeatureOf(change) != feature.MirrorRollback {
-			t.Fatalf("the generation is %d, and the Image must have %s:\n%s", FeatureOf(change), want, &encoded)
+		if !strings.Contains(encoded.String(), want) {
+			t.Fatalf("the Image must have %s:\n%s", want, &encoded)
 		}
 	}
 	if got := m.img().WithHolds(RestoreInfo{From: "first"}).Topic("orders").Mirroring; got.Step() != Ended {

@@ -26,18 +26,17 @@
 // # Tiers
 //
 // Releases before tiered storage refuse TierSettings in entries, and their proposers never wrote any. So Apply may
-// accept them without a higher level: a command that names one waits until all nodes know it
-// (feature.TieredStorage). Until the first topic is tiered, the Kafka API leaves them out. So a
+// accept them without a higher level. Until the first topic is tiered, the Kafka API leaves them out. So a
 // client that sends remote.storage.enable=false does not prevent a downgrade to the older release.
 //
 // # Dead letters
 //
-// The same holds for DeadLetters (feature.DeadLetters). The Kafka API leaves out the value false, unless the topic
-// has the setting already.
+// The same holds for DeadLetters. The Kafka API leaves out the value false, unless the topic has the setting already.
 //
 // # Racks of leaders
 //
-// The same holds for LeaderRacks (feature.LeaderRacks). Package rebalance turns it into the order of the replicas.
+// The same holds for LeaderRacks, and a command that names it waits for feature.LeaderRacks.
+// Package rebalance turns it into the order of the replicas.
 //
 // # Checks of records
 //

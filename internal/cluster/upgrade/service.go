@@ -125,13 +125,8 @@ func (s Service) releases(ctx context.Context, img *metadata.Image) (nodes []api
 	for _, r := range methodRelease.AskEach(ctx, s.Self, img.Nodes(), releaseRequest{}) {
 		n := r.Answer
 		n.Node = int32(r.Node)
-		announced, _ := s.Features.PeerVersion(r.Node)
-		switch {
-		case r.Err == nil:
-		case !errors.Is(r.Err, peers.ErrOldRelease):
+		if r.Err != nil {
 			n.Error = r.Err.Error()
-		case announced >= feature.V061: // that release lacks the method
-			n.Version, n.Generation = feature.V061.Release(), int(feature.V061)
 		}
 		nodes = append(nodes, n)
 	}

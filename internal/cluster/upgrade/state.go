@@ -212,6 +212,10 @@ func (s *State) describe() api.Upgrade {
 		u.CanGoBackTo = u.Hold.Release
 		u.Text = fmt.Sprintf("the hold is for the next upgrade, after which the nodes can be downgraded to %s. It "+
 			"does not allow a downgrade to %s", u.Hold.Release, previous)
+	case s.Hold.Version < feature.OldestPeer:
+		u.CanGoBackTo = u.Hold.Release
+		u.Text = fmt.Sprintf("each node can be downgraded to %s until 'chronik cluster upgrade finalize'. Stop all "+
+			"nodes for that, or go through 0.7 or 0.8", u.Hold.Release)
 	default:
 		u.CanGoBackTo = u.Hold.Release
 		u.Text = fmt.Sprintf("each node can be downgraded to %s until 'chronik cluster upgrade finalize'",

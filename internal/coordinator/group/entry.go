@@ -17,18 +17,17 @@ const (
 	kindPutGroup      entryKind = 2 // a consumer group's metadata
 	kindDeleteGroup   entryKind = 3 // a consumer group and its offsets
 	kindDeleteOffsets entryKind = 4 // single offsets
-	// The kinds of transactions. They are written only if all nodes know them (feature.Transactions).
+	// The kinds of transactions.
 	kindPending     entryKind = 5 // offsets of a transaction
 	kindMarkers     entryKind = 6 // ends of transactions
 	kindDropOffsets entryKind = 7 // offsets of deleted topics that have pending offsets
 	kindForget      entryKind = 8 // producers without an open transaction
-	// kindFollow is written only if all nodes know it (feature.Mirrors).
+	// The kind of mirrors.
 	kindFollow entryKind = 9 // offsets of one consumer group in the source of a mirror
-	// The entries for next-generation groups are written only if all nodes know them (feature.NextGenGroups).
-	kindChange       entryKind = 10 // a change of a next-generation group
-	kindMemberCommit entryKind = 11 // offsets of a member of a next-generation group
-	kindShareState   entryKind = 12 // share-partition state of share groups
-	// kindStreamsChange is written only if all nodes know it (feature.StreamsGroups).
+	// The kinds of next-generation groups.
+	kindChange        entryKind = 10 // a change of a next-generation group
+	kindMemberCommit  entryKind = 11 // offsets of a member of a next-generation group
+	kindShareState    entryKind = 12 // share-partition state of share groups
 	kindStreamsChange entryKind = 13 // as kindChange, for a Streams group
 	kindGivenUp       entryKind = 14 // kindShareState with given-up records, which older releases do not know
 	lastKind                    = kindGivenUp

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/cluster/feature"
 	"chronik/internal/coordinator/group/nextgen"
 )
 
@@ -88,8 +87,6 @@ func (c *liveGroups) groupFor(b *NextGenHeartbeat) (*nextGenGroup, HeartbeatAnsw
 		return g, HeartbeatAnswer{}
 	case b.Op != nextgen.Join: // rule C11
 		return nil, refusal(kerr.UnknownMemberID, "")
-	case (stored == nil || stored.nextGen == nil) && !c.allNodesKnow(b.Kind):
-		return nil, refusal(kerr.UnsupportedVersion, "such groups are served when all nodes are upgraded")
 	case classic != nil && b.Kind == nextgen.Streams:
 		c.forget(classic)
 	case classic != nil:
@@ -110,13 +107,6 @@ func idIsTaken(g *nextGenGroup, stored *groupState, wanted nextgen.Kind) string 
 		remedy = "stop its members and wait until it is empty ('chronik group describe')"
 	}
 	return "a group of the kind " + kind + " has this id; use another id, or " + remedy
-}
-
-func (c *liveGroups) allNodesKnow(kind nextgen.Kind) bool {
-	if kind == nextgen.Streams {
-		return c.cluster.Supports(feature.StreamsGroups)
-	}
-	return c.cluster.Supports(feature.NextGenGroups)
 }
 
 // connections has the newest connection of each member, by a hash of its group and id. When newest is full, it becomes

@@ -303,18 +303,6 @@ func TestTargetsWaitForCurrentMetadata(t *testing.T) {
 	})
 }
 
-func TestNewGroupWaitsForTheUpgrade(t *testing.T) {
-	runScene(t, func(s *scene) {
-		a := s.consumer("a")
-		s.cluster.olders.Store(true)
-		a.expectError(kerr.UnsupportedVersion)
-		s.cluster.olders.Store(false)
-		a.sendHeartbeat().leave()
-		s.cluster.olders.Store(true)
-		s.consumer("b").sendHeartbeat() // a group that exists is served
-	})
-}
-
 func TestShareGroupHasItsIDForItself(t *testing.T) {
 	runScene(t, func(s *scene) {
 		sharer := s.consumer("a")

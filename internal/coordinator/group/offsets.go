@@ -23,7 +23,6 @@ type offsetRequests struct {
 	live *liveGroups // decides which members may commit and delete
 	// noteWrites has the groups with a change of their notes on its way. The value is closed when that has ended.
 	noteWrites sync.Map
-	legacy     legacyRedrives
 }
 
 // committer proposes the offsets that clients commit.

@@ -3,10 +3,8 @@ package group
 import (
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,24 +12,15 @@ import (
 	"chronik/internal/coordinator/group/letternotes"
 )
 
-// This file serves the commands and consoles of releases 0.6.1 and 0.7, which change the notes with OffsetCommit:
+// This file serves the commands, consoles and mirrors of release 0.7, which change the notes with OffsetCommit:
 //
-//   - Both first send a probe, which is a commit for the partition -1, and stop if that is refused.
-//   - 0.7 then follows the rules N3 to N5 with conditional commits. A refusal of one never doubles a record.
-//   - 0.6.1 sends the records, and then a plain commit. If that is refused, the next redrive doubles them.
+//   - A redrive first sends a probe, which is a commit for the partition -1, and stops if that is refused.
+//   - It then follows the rules N3 to N5 with conditional commits. A refusal of one never doubles a record.
+//   - A mirror writes notes back with plain commits.
 //
 // Before feature.CoordinatorRedrive, all three are accepted from each client that the ACLs allow. From then on, they
-// are refused. The file can go when feature.OldestHold has that feature. IsNotesProbe and the refusal of a probe must
-// stay as long as somebody may run a command of 0.6.1.
-
-// legacyRedriveLasts is how long a redrive of 0.6.1 may take from its probe to its commit.
-const legacyRedriveLasts = time.Hour
-
-// legacyRedrives is guarded by the lock of the shard.
-type legacyRedrives struct {
-	// probedAt has the last accepted probe of each group with notes.
-	probedAt map[string]time.Time
-}
+// are refused. The file can go when feature.OldestPeer has that feature. IsNotesProbe and the refusal of a probe must
+// stay as long as somebody may run a command of 0.6.1, which sends its records before its commit.
 
 func (c *offsetRequests) servesLegacyRedrives() bool {
 	return c.live.cluster == nil || !c.live.cluster.Supports(feature.CoordinatorRedrive)
@@ -51,20 +40,12 @@ func (c *offsetRequests) answerProbe(req *kmsg.OffsetCommitRequest) int16 {
 	if !c.servesLegacyRedrives() {
 		return errUnsupportedVersion
 	}
-
-	if c.legacy.probedAt == nil {
-		c.legacy.probedAt = map[string]time.Time{}
-	}
-	maps.DeleteFunc(c.legacy.probedAt, func(_ string, at time.Time) bool { return time.Since(at) > legacyRedriveLasts })
-	c.legacy.probedAt[req.Group] = time.Now()
 	return errUnknownPartition
 }
 
-// acceptsPlainCommit reports whether a commit without a condition may replace notes. A redrive that was allowed to
-// begin may also end, even if the cluster version has risen meanwhile.
+// acceptsPlainCommit reports whether a commit without a condition may replace notes.
 func (c *offsetRequests) acceptsPlainCommit(req *kmsg.OffsetCommitRequest) bool {
-	at, probed := c.legacy.probedAt[req.Group]
-	return req.Generation < 0 && (c.servesLegacyRedrives() || probed && time.Since(at) <= legacyRedriveLasts)
+	return req.Generation < 0 && c.servesLegacyRedrives()
 }
 
 // conditionPrefix begins the member id of a conditional commit. A hash of the offsets that it replaces follows.

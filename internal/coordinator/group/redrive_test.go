@@ -155,16 +155,3 @@ func TestOlderRedrivesFromVersion15On(t *testing.T) {
 		s.expectStored("")
 	})
 }
-
-// A command of 0.6.1 has sent its records before it commits.
-func TestRedriveOfRelease061OutlastsTheFinalization(t *testing.T) {
-	runNotesScene(t, func(s *scene) {
-		s.cluster.olders.Store(true)
-		s.wantCode(s.legacyCommit("", -1, 0), kerr.UnknownTopicOrPartition)
-		s.cluster.olders.Store(false)
-		s.wantCode(s.legacyCommit("", 0, 1), nil)
-
-		time.Sleep(legacyRedriveLasts + time.Second)
-		s.wantCode(s.legacyCommit("", 0, 2), kerr.PolicyViolation)
-	})
-}

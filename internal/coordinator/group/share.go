@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/raft/raftgroup"
 )
@@ -174,8 +173,6 @@ func (c *shareStateRequests) operate(ctx context.Context, id string, updates []s
 			return e, kerr.GroupIDNotFound
 		case stored.hasMembers():
 			return e, errKept
-		case stored == nil && !c.live.cluster.Supports(feature.NextGenGroups):
-			return e, kerr.UnsupportedVersion
 		}
 		c.live.version++
 		return shareStateEntry{c.live.version, c.sm.view().withSubscriptionMarks(c.live.cluster.Image(), updates)}, nil

@@ -37,11 +37,9 @@ type Options struct {
 	NextProducerID func(ctx context.Context) (int64, error)
 	// Mark sends markers to the leader of a participant, on any node. done is called once: with nil after all are
 	// applied, with ErrGone if the participant was deleted. Neither may block.
-	Mark func(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error))
-	// MayBeginEarly reports whether all nodes know kindEnlistEarly.
-	MayBeginEarly func() bool
-	Stats         *Stats
-	Logger        *slog.Logger
+	Mark   func(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error))
+	Stats  *Stats
+	Logger *slog.Logger
 }
 
 // Coordinator serves the transactional ids of one shard while its replica leads. Each request that changes something
@@ -174,7 +172,7 @@ func (c *Coordinator) do(q *call) {
 			c.answer(q, result{txn: t})
 			return
 		}
-		e.early = unsettled && c.opt.MayBeginEarly() &&
+		e.early = unsettled &&
 			(!contains(t.next.participants, e.participants) || c.sm.Now()-t.next.askedMs >= holdTime.Milliseconds())
 	}
 	if unsettled && q.needsSettled && (q.enlists == nil || !q.enlists.early) {

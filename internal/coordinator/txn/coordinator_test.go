@@ -37,7 +37,6 @@ type world struct {
 	spare    int64
 	log      []raftgroup.Entry
 	entries  []entryKind
-	older    bool                      // a node of an older release is in the cluster
 	lose     bool                      // entries are applied, but their waiters get ErrTimeout
 	hold     bool                      // entries wait
 	waiting  []func()                  // entries that wait
@@ -97,7 +96,6 @@ func (n *node) start() {
 		NextProducerID: w.nextProducerID,
 		Mark:           w.mark,
 		Stats:          &w.stats,
-		MayBeginEarly:  func() bool { return !w.older },
 	})
 }
 
@@ -352,17 +350,11 @@ func TestCommitAndAbort(t *testing.T) {
 	}
 }
 
-// Rule T2: markers follow a decision that was applied. Rule T5: the next transaction waits for them. Rule T22: no entry
-// is written that a node of an older release does not know.
-func TestMarkersFollowTheDecision(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) { markersFollowTheDecision(t, older) })
-	}
-}
+// Rule T2: markers follow a decision that was applied. Rule T5: the next transaction waits for them.
+func TestMarkersFollowTheDecision(t *testing.T) { synctest.Test(t, markersFollowTheDecision) }
 
-func markersFollowTheDecision(t *testing.T, older bool) {
+func markersFollowTheDecision(t *testing.T) {
 	w := newWorld(t)
-	w.older = older
 	p := w.begin(7, 9)
 	w.set(func() { w.hold, w.unmarked[7] = true, errors.New("no leader") })
 	committed := w.end(4, p, true)
@@ -382,11 +374,8 @@ func markersFollowTheDecision(t *testing.T, older bool) {
 	w.leader().LeadersChanged()
 	expect(t, next(), nil)
 	w.sent("7:commit 100/0")
-	begun := []entryKind{kindEnlistEarly, kindEnlistEarly} // the second request came after holdTime
-	if older {
-		begun = []entryKind{kindEnlist} // it settles the last transaction, too
-	}
-	w.logged(append([]entryKind{kindCluster, kindInit, kindEnlist, kindEnd}, begun...)...)
+	// The second request came after holdTime.
+	w.logged(kindCluster, kindInit, kindEnlist, kindEnd, kindEnlistEarly, kindEnlistEarly)
 }
 
 // The next transaction has begun when a new leader sends the markers of the last one again. Requests about it wait for

@@ -42,7 +42,6 @@
 //   - T19: An abort raises the epoch once, and no client gets the epoch 32,767.
 //   - T20: After a recovery, every transactional id gets a new producer id.
 //   - T21: A request of an old client over an older connection than its newest one is dropped.
-//   - T22: Nothing of transactions is written before all nodes know it.
 //   - T23: A segment keeps the last stable offset as of the entry that began the next segment.
 //
 // # Crash argument

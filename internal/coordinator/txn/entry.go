@@ -22,8 +22,7 @@ const (
 	kindSettled entryKind = 5
 	kindForget  entryKind = 6
 	kindCluster entryKind = 7
-	// kindEnlistEarly is kindEnlist that may begin a transaction while the id's last one is not settled. It is written
-	// only if all nodes know it (Options.MayBeginEarly).
+	// kindEnlistEarly is kindEnlist that may begin a transaction while the id's last one is not settled.
 	kindEnlistEarly entryKind = 8
 
 	lastKind = kindEnlistEarly

@@ -17,14 +17,10 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-// methodCheckpoint asks a node to take checkpoints of its replicas. Nodes up to release 0.4.0 do not know it.
+// methodCheckpoint asks a node to take checkpoints of its replicas.
 var methodCheckpoint = peers.Method[checkpointRequest, checkpointAnswer]{
 	Name: "admin.snapshot", Timeout: checkpointTimeout,
 }
-
-// errOldCheckpoints is the error of a node that does not know methodCheckpoint.
-var errOldCheckpoints = errors.New("it runs an older version, which writes checkpoints only when asked at its own " +
-	"admin address: finish the upgrade")
 
 // checkpointTimeout is the time that another node has. It is the default of 'chronik snapshot create', too.
 const checkpointTimeout = 10 * time.Minute
@@ -45,9 +41,6 @@ func (b *Service) TakeCheckpoints(
 ) (api.TakenCheckpoints, error) {
 	out := api.TakenCheckpoints{Checkpoints: []api.Checkpoint{}, Failed: []api.FailedNode{}}
 	for _, r := range methodCheckpoint.AskAll(ctx, b.opt.Self, checkpointRequest{topic, part, upload}) {
-		if errors.Is(r.Err, peers.ErrOldRelease) {
-			r.Err = errOldCheckpoints
-		}
 		if r.Err != nil {
 			out.Failed = append(out.Failed, api.FailedNode{Node: int32(r.Node), Error: r.Err.Error()})
 		}

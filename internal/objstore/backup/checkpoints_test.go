@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"context"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -9,28 +8,8 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/raft/transport"
 )
-
-// oldPeers are nodes of a release that knows no methods.
-type oldPeers struct{ transport.Sender }
-
-func (oldPeers) Connected(ident.NodeID) bool { return true }
-
-func (oldPeers) Call(context.Context, ident.NodeID, string, []byte) ([]byte, error) {
-	return nil, transport.ErrUnknownMethod
-}
-
-// TestCheckpointsOfOldRelease: a node that does not know the request is reported with the remedy.
-func TestCheckpointsOfOldRelease(t *testing.T) {
-	b := New(Options{Self: peers.Self{Node: 1, Sender: oldPeers{}, Metadata: clusterOf(9)}})
-	got, _ := b.TakeCheckpoints(t.Context(), "", -1, false)
-	if len(got.Failed) != 1 || got.Failed[0].Error != errOldCheckpoints.Error() {
-		t.Errorf("%+v, want %v", got, errOldCheckpoints)
-	}
-}
 
 // clusterOf returns the metadata of a cluster with these nodes.
 func clusterOf(nodes ...ident.NodeID) *metadata.Cache {

@@ -12,7 +12,6 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/layout"
@@ -89,9 +88,6 @@ func (c *closing) left(groups []ident.RaftGroupID) []ident.RaftGroupID {
 // closeTopics closes the topics that are open, and forgets the uploads from before the present closings. A mirror stays
 // open, because it takes no records of clients.
 func (c *closing) closeTopics(ctx context.Context) error {
-	if !c.opt.Features.Supports(feature.TopicRestore) {
-		return nil
-	}
 	err := task.Each(len(c.topics), deletedAtOnce, func(i int) error {
 		t := c.opt.Metadata.Image().TopicByID(c.topics[i].ID)
 		if t == nil || t.Closed != 0 || t.Mirroring.Live() {

@@ -17,7 +17,7 @@ import (
 	"chronik/internal/storage/partition"
 )
 
-// This file has the steps 2 and 4 of a deletion (deleting.go). Nodes up to release 0.6.0 know neither of the methods.
+// This file has the steps 2 and 4 of a deletion (deleting.go).
 
 var (
 	// methodWatch asks a node to remember its replicas of some topics, and for the offsets in the shards that it leads.

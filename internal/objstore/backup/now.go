@@ -15,7 +15,7 @@ import (
 	"chronik/internal/objstore/scheduler"
 )
 
-// methodUpload asks a node to upload those of some groups that it leads. Nodes up to release 0.5 do not know it.
+// methodUpload asks a node to upload those of some groups that it leads.
 var methodUpload = peers.Method[uploadRequest, uploadAnswer]{Name: "backup.upload", Timeout: checkpointTimeout}
 
 // errNoStore is the answer of a leader without a Scheduler.
@@ -25,9 +25,9 @@ type uploadRequest struct {
 	RaftGroups []ident.RaftGroupID `json:"groups"`
 	// Forget removes all earlier backups, too.
 	Forget bool `json:"forget,omitempty"`
-	// Changed spares the groups whose present state is in the store. Nodes of release 0.6.0 ignore it.
+	// Changed spares the groups whose present state is in the store.
 	Changed bool `json:"changed,omitempty"`
-	// Closed has the metadata index with which a partition is closed first. Nodes up to release 0.6.1 ignore it.
+	// Closed has the metadata index with which a partition is closed first.
 	Closed map[ident.RaftGroupID]ident.Index `json:"closed,omitempty"`
 }
 

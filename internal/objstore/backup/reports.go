@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,7 +20,7 @@ import (
 // node. The node stores it, and asks the leaders of the groups until each has settled it.
 
 // methodRepair asks a leader to repair backups. The request has the age of the report about each group, so the clocks
-// do not matter. Nodes up to release 0.6.1 do not know it.
+// do not matter.
 var methodRepair = peers.Method[map[ident.RaftGroupID]time.Duration, repairAnswer]{
 	Name: "backup.repair", Timeout: 5 * time.Second,
 }
@@ -126,8 +125,6 @@ func (b *Service) askRepairs(
 	for _, r := range methodRepair.AskLeaders(ctx, b.opt.Self, all, request) {
 		settled = append(settled, r.Answer.Settled...)
 		switch {
-		case errors.Is(r.Err, peers.ErrOldRelease):
-			obstacle = fmt.Sprintf("node %d runs an older release; upgrade it", r.Node)
 		case r.Err != nil:
 			obstacle = fmt.Sprintf("node %d: %v", r.Node, r.Err)
 		case r.Answer.Obstacle != "":

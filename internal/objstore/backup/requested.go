@@ -2,14 +2,12 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/peers"
 )
 
 // othersWithin is the time for which the backup of one topic waits for the other topics.
@@ -21,7 +19,7 @@ const othersWithin = 30 * time.Second
 func (b *Service) completeRequest(ctx context.Context, topic string, row *api.Checkpoint) {
 	img := b.opt.Metadata.Image()
 	if topic == "" {
-		if err := b.uploadAll(ctx); err != nil && !errors.Is(err, peers.ErrOldRelease) {
+		if err := b.uploadAll(ctx); err != nil {
 			row.Error = "the backup is not complete: " + strings.TrimSpace(err.Error())
 		}
 		return

@@ -2,7 +2,6 @@ package clone
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -92,7 +91,7 @@ func askLeader[Request, Answer any](
 ) (Answer, error) {
 	for {
 		r := m.AskLeader(ctx, o.Self, g, req)
-		if r.Err == nil || errors.Is(r.Err, peers.ErrOldRelease) || !task.Sleep(ctx, askAgain) {
+		if r.Err == nil || !task.Sleep(ctx, askAgain) {
 			return r.Answer, r.Err
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/coordinator/group"
@@ -70,13 +69,6 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 
 // tryCreate returns the error that create would have now, and changes nothing. It fills in the new topic.
 func (p *plan) tryCreate(ctx context.Context) (err error) {
-	needed := feature.TieredStorage
-	if p.out.Held {
-		needed = feature.TopicRestore
-	}
-	if err := p.opt.Features.Require(needed); err != nil {
-		return refusal(err)
-	}
 	if p.here.Tiers.StoreID != "" { // otherwise the check would give the store its id, which cannot be undone
 		if err := p.prepareTiers(ctx); err != nil {
 			return refusal(err)

@@ -9,7 +9,6 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 )
@@ -102,9 +101,6 @@ func (s *store) prepare(ctx context.Context) error {
 
 // giveID writes the first id to the store, and then to the metadata.
 func (s *store) giveID(ctx context.Context) error {
-	if err := s.opt.Features.Require(feature.TieredStorage); err != nil {
-		return err
-	}
 	img := s.opt.Metadata.Image()
 	c, err := s.folder(img.ClusterID)
 	if err != nil {

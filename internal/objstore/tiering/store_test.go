@@ -10,7 +10,6 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -22,15 +21,13 @@ import (
 // cluster is the metadata of the cluster "c" with the nodes 1 to 3, which all run.
 type cluster struct {
 	peers.Cluster
-	t        *testing.T
-	meta     *metadata.Cache
-	sm       raftgroup.StateMachine
-	features *metadata.Features
+	t    *testing.T
+	meta *metadata.Cache
+	sm   raftgroup.StateMachine
 }
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, meta: metadata.NewCache()}
-	c.features = metadata.NewFeatures(1, c.meta.Image, nil)
 	sm, err := metadata.Open(c.meta)(nil, "", nil, nil)
 	c.must(err)
 	c.sm = sm
@@ -69,7 +66,7 @@ func (c *cluster) Submit(_ context.Context, cmd metadata.Command) (any, error) {
 func (c *cluster) node(store *buckettest.Mem) *Tiers {
 	log := slog.New(slog.DiscardHandler)
 	return New(Options{
-		Self:   peers.Self{Cluster: c, Log: log, Jobs: jobs.NewRunner(log, nil), Metadata: c.meta, Features: c.features},
+		Self:   peers.Self{Cluster: c, Log: log, Jobs: jobs.NewRunner(log, nil), Metadata: c.meta},
 		Bucket: store,
 	})
 }
@@ -108,14 +105,9 @@ func TestOnlyASharedStoreGetsTheID(t *testing.T) {
 		t.Errorf("the store of a single node: %v", err)
 	}
 	n := c.node(shared)
-	c.features.SetPeer(3, 0)
-	if err := n.Prepare(t.Context()); !errors.Is(err, metadata.ErrNotUpgraded) || shared.Bytes("c/store") != nil {
-		t.Errorf("with a node of an older release: %v", err)
-	}
 	if n.Usable() == nil || c.meta.Image().UsesTiers() {
 		t.Error("the store is in use without an id")
 	}
-	c.features.SetPeer(3, feature.Latest)
 	c.must(errors.Join(n.Prepare(t.Context()), n.Usable()))
 	if id := c.meta.Image().Tiers.StoreID; id == "" || string(shared.Bytes("c/store")) != id+"\n" {
 		t.Errorf("the metadata has %q, and the store %q", id, shared.Bytes("c/store"))

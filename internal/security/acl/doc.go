@@ -60,7 +60,6 @@
 //   - A23: Certificate files are read every 10 s. An unusable pair does not replace the one in use.
 //   - A24: recover and restore print the date of the users and ACLs. auth.first_user has no effect if there is a
 //     superuser.
-//   - A25: Nothing of security is written before all nodes know it.
 //   - A26: On a TLS connection, no write deadline expires.
 //   - A27: One function returns the address of a node for a client, by the client's listener.
 //   - A28: The log has the cause of a failed TLS handshake, with listener, address and names.

@@ -86,6 +86,7 @@ func addCluster(
 	c.member.AddMethods(n.methods.Methods)
 	c.clock.AddMethods(n.methods)
 	n.addMetrics(c.controller.Collect, c.member.Collect)
+	n.health.AddCheck(c.member.Problems)
 	n.health.AddFacts(func(r *api.Replicas) { r.ClockAheadSeconds = int64(c.clock.Ahead().Seconds()) })
 	n.jobResources[jobs.Majority] = jobs.Resource{Lacking: func() bool { return c.cannotCommit(raft.host, store.disk) }}
 

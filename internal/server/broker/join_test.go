@@ -25,6 +25,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
@@ -94,27 +95,14 @@ func (f firstPeer) PeerUp(p transport.PeerInfo) {
 
 // TestForeignPeersOneByOne has disks of another cluster answer at the addresses of a node's configured peers. The node
 // ends if all of them answer at once and it has no cluster of its own. It goes on if one was seen when another had
-// gone, and if its metadata is current, as after a recovery. Nodes up to release 0.4.0 refuse by text alone.
+// gone, and if its metadata is current, as after a recovery.
 func TestForeignPeersOneByOne(t *testing.T) {
 	t.Parallel()
-	byCode := func(of string) error {
+	refusal := func(of string) error {
 		return transport.Refusal{Code: refusedForeignCluster, Text: "reworded, by " + of}
 	}
-	byText := func(of string) error {
-		return errors.New("another cluster: node 1 is of cluster a, I am of cluster b, by " + of)
-	}
-	for _, tc := range []struct {
-		name    string
-		current bool // the node's metadata
-		refusal func(of string) error
-	}{
-		{"by code", false, byCode},
-		{"by code, with current metadata", true, byCode},
-		{"by text", false, byText},
-		{"by text, with current metadata", true, byText},
-	} {
-		t.Run(tc.name, func(t *testing.T) { foreignPeersOneByOne(t, tc.current, tc.refusal) })
-	}
+	t.Run("starting", func(t *testing.T) { foreignPeersOneByOne(t, false, refusal) })
+	t.Run("with current metadata", func(t *testing.T) { foreignPeersOneByOne(t, true, refusal) })
 }
 
 func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) error) {
@@ -140,6 +128,7 @@ func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) er
 	join := func(n ident.NodeID, why error) *fakePeer {
 		t.Helper()
 		h := identity.Hello{
+			MaxVersion:  feature.Latest,
 			Node:        n,
 			DirectoryID: ident.NewDirectoryID(),
 			State:       identity.Member,
@@ -207,6 +196,7 @@ func TestFoundingNeedsEveryConsent(t *testing.T) {
 	s.tr.Start()
 	var consents atomic.Bool
 	hello := identity.Hello{
+		MaxVersion:  feature.Latest,
 		Node:        2,
 		DirectoryID: ident.NewDirectoryID(),
 		State:       identity.Blank,
@@ -404,6 +394,7 @@ func underFakeLeader(
 	s := serves(t, b)
 	addr := testkit.Addr(t)
 	hello := identity.Hello{
+		MaxVersion:  feature.Latest,
 		Cluster:     s.dataDir.ClusterID(),
 		Node:        9,
 		DirectoryID: ident.NewDirectoryID(),
@@ -479,6 +470,7 @@ func TestSurvivorRestartsBesideForeignNodes(t *testing.T) {
 	c.Stop(1)
 	for _, n := range []ident.NodeID{2, 3} {
 		h := identity.Hello{
+			MaxVersion:  feature.Latest,
 			Node:        n,
 			DirectoryID: ident.NewDirectoryID(),
 			State:       identity.Member,

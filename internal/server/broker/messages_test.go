@@ -61,7 +61,6 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"security.version", "", `{"index":`},
 			{"clock.date", "", "946"}, // virtual time begins in the year 2000
 			{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
-			{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
 			{"admin.report", "", "\x01"},
 			{"admin.relayed_report", "1", "\x01"},
 			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},

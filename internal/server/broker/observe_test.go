@@ -4,7 +4,6 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -24,16 +23,12 @@ import (
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
-	"chronik/test/lib/harness/inproc"
 )
 
 // TestOverview: the short form has the same verdict as /v1/health, also while a node is away, and the leaders and sizes
-// of all nodes. One node answers like release 0.6.1.
+// of all nodes.
 func TestOverview(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
-		c.Node(2).Net.Receive = func(h transport.Handler) transport.Handler {
-			return oldHandler{h, []string{"admin.report"}}
-		}
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		c.produce(0, 5)
@@ -63,14 +58,6 @@ func TestOverview(t *testing.T) {
 		if len(o.Nodes) != 3 || o.Nodes[2].Kafka == "" {
 			t.Errorf("%+v", o)
 		}
-		var b briefly
-		text, err := c.parts(2).methods.Call(t.Context(), transport.PeerInfo{}, "admin.brief", nil)
-		if err == nil {
-			err = json.Unmarshal(text, &b)
-		}
-		if err != nil || len(b.State.Replicas.Replicas) > 0 || len(b.Ordinary) == 0 {
-			t.Errorf("replicas without problems are sent in full: %s, %v", text, err)
-		}
 
 		c.Stop(3)
 		o = same(false)
@@ -82,12 +69,6 @@ func TestOverview(t *testing.T) {
 			t.Errorf("%+v", o.Nodes[2])
 		}
 	})
-}
-
-// briefly is the begin of an answer to "admin.brief".
-type briefly struct {
-	State    api.State `json:"state"`
-	Ordinary []uint64  `json:"ordinary"`
 }
 
 // TestHealth: a node gives a verdict about the whole cluster. It asks the others over the connections between the
@@ -128,27 +109,7 @@ func TestHealth(t *testing.T) {
 			}
 			return nil
 		})
-		c.Stop(3)
-		c.config(3).Raft.Listen = right
-		c.Node(3).Net = inproc.Hooks{Receive: func(h transport.Handler) transport.Handler {
-			return oldHandler{h, []string{"admin.report", "admin.brief", "admin.state"}}
-		}}
-		c.Start(3)
-		verdict("release 0.4.0 or older")
 	})
-}
-
-// oldHandler does not know some methods, like a node of an older release.
-type oldHandler struct {
-	transport.Handler
-	unknown []string
-}
-
-func (h oldHandler) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
-	if slices.Contains(h.unknown, method) {
-		method = "no method"
-	}
-	return h.Handler.Call(ctx, from, method, req)
 }
 
 // TestReplicaBeforeItServes: a replica that was opened, and that clients cannot use yet, is shown with its records and
@@ -322,8 +283,8 @@ func (h answering) Call(ctx context.Context, from transport.PeerInfo, method str
 	return h.Handler.Call(ctx, from, method, req)
 }
 
-// TestLeadersThatDoNotAnswer: without an answer, the last known offsets stay. The connection stays, too, if a node of
-// release 0.5.0 does not know the question.
+// TestLeadersThatDoNotAnswer: without an answer, the last known offsets stay. The connection stays, too, if a node does
+// not know the question.
 func TestLeadersThatDoNotAnswer(t *testing.T) {
 	inVirtualTime(t, 4, func(t *testing.T, nodes *trio) {
 		c := &quartet{trio: nodes}

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
@@ -33,7 +32,6 @@ func addPartitions(
 			Wall:      n.process.opt.Wall,
 			Own:       own,
 			Older:     func() int64 { return own.From + max(producersAtOpen, producersAtStart.Load()) },
-			Upgraded:  func() bool { return self.Features.Supports(feature.ResumedProducers) },
 			Awaits:    hasOrigin(self.Metadata, spec.Group),
 			Compacts:  func() bool { return compacts(&self, spec.Topic) },
 			Log:       store.raftlog.Replica(spec.Replica),

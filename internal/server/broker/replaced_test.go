@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
@@ -114,39 +115,33 @@ func TestSuccessorOutlivesAClaim(t *testing.T) {
 }
 
 // TestTakenNodeID: a peer refuses a node for longer than claimGrace because another process runs with the node's id.
-// The node ends with advice, also if the peer is a node up to release 0.4.0 and sends only the text.
+// The node ends with advice.
 func TestTakenNodeID(t *testing.T) {
 	t.Parallel()
-	for name, refusal := range map[string]error{
-		"by code": transport.Refusal{Code: refusedNodeTaken, Text: "reworded"},
-		"by text": errors.New("node id is taken: node 1 is running with store 1"),
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			addrs := []string{"", testkit.Addr(t), testkit.Addr(t)}
-			s := unstarted(t, testConfig(t, map[string]string{
-				"raft.listen": addrs[1], "cluster.peers": fmt.Sprintf("1@%s,2@%s", addrs[1], addrs[2]),
-			}))
-			s.tr.Start()
-			h := identity.Hello{
-				Node:        2,
-				DirectoryID: ident.NewDirectoryID(),
-				State:       identity.Member,
-				Cluster:     identity.NewClusterID(),
-				Boot:        1,
-				Run:         1,
-				RaftAddr:    addrs[2],
-			}
-			fakeThat(t, refusal, h, addrs[1], nil)
-			select {
-			case err := <-s.Failed():
-				if !strings.Contains(hint.Of(err), "choose another node.id") {
-					t.Errorf("ended with %v, hint %q", err, hint.Of(err))
-				}
-			case <-time.After(waitTimeout):
-				t.Error("the node does not end")
-			}
-		})
+	refusal := transport.Refusal{Code: refusedNodeTaken, Text: "reworded"}
+	addrs := []string{"", testkit.Addr(t), testkit.Addr(t)}
+	s := unstarted(t, testConfig(t, map[string]string{
+		"raft.listen": addrs[1], "cluster.peers": fmt.Sprintf("1@%s,2@%s", addrs[1], addrs[2]),
+	}))
+	s.tr.Start()
+	h := identity.Hello{
+		MaxVersion:  feature.Latest,
+		Node:        2,
+		DirectoryID: ident.NewDirectoryID(),
+		State:       identity.Member,
+		Cluster:     identity.NewClusterID(),
+		Boot:        1,
+		Run:         1,
+		RaftAddr:    addrs[2],
+	}
+	fakeThat(t, refusal, h, addrs[1], nil)
+	select {
+	case err := <-s.Failed():
+		if !strings.Contains(hint.Of(err), "choose another node.id") {
+			t.Errorf("ended with %v, hint %q", err, hint.Of(err))
+		}
+	case <-time.After(waitTimeout):
+		t.Error("the node does not end")
 	}
 }
 

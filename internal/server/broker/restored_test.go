@@ -134,7 +134,8 @@ func TestRestoredCopyIsNotReleased(t *testing.T) {
 		s := openWithoutRunning(t, b)
 		h := s.network
 		hello := identity.Hello{
-			Cluster: s.dataDir.ClusterID(), Node: 1, DirectoryID: ident.NewDirectoryID(),
+			MaxVersion: feature.Latest,
+			Cluster:    s.dataDir.ClusterID(), Node: 1, DirectoryID: ident.NewDirectoryID(),
 			State: identity.Member, Boot: 1, Run: 1,
 		}
 		if restored {
@@ -211,6 +212,9 @@ func TestAcceptHello(t *testing.T) {
 				0,
 			},
 			{"the same boot in another run", func(h *identity.Hello) { h.Run += 2 }, "is a restored copy: boot", 0},
+			{"release 0.6.1", func(h *identity.Hello) { h.MaxVersion = feature.V061 }, "a release before 0.7", 0},
+			{"no version", func(h *identity.Hello) { h.MaxVersion = 0 }, "a release before 0.7", 0},
+			{"release 0.7", func(h *identity.Hello) { h.MaxVersion = feature.V07 }, "", 0},
 			{"a blank newcomer", func(h *identity.Hello) {
 				h.Node = 4
 				h.DirectoryID = ident.NewDirectoryID()
@@ -234,45 +238,6 @@ func TestAcceptHello(t *testing.T) {
 				t.Errorf("%s: code %d, want %d", tc.name, refusal.Code, tc.code)
 			}
 		}
-		// Leaders wait with new kinds of entries until the last node is upgraded. Nodes publish further listeners after
-		// that.
-		c.holdAt(feature.V07) // so the Hellos count
-		further := []metadata.Listener{{Name: "outside", Host: "kafka-1.example.com", Port: 9094}}
-		for _, entries := range []feature.Version{0, feature.ResumedProducers.Since(), feature.Latest} {
-			h := good
-			h.MaxVersion = entries
-			b, err := h.Encode()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if _, err := s.network.AcceptHello(b); err != nil {
-				t.Fatal(err)
-			}
-			got, want := s.features.Supports(feature.ResumedProducers), entries.Supports(feature.ResumedProducers)
-			if got != want {
-				t.Errorf("node 3 knows entries up to %d: upgraded %v", entries, got)
-			}
-			coordinators := &metadata.CreateTxnCoordinators{Partitions: 1, ReplicationFactor: 1} // rule T22
-			for _, c := range []metadata.Command{&metadata.BeginMoves{}, coordinators, &metadata.AlterACLs{}} {
-				_, err = s.controller.Submit(t.Context(), c)
-				if entries == feature.Latest && err != nil ||
-					entries < feature.Latest && !errors.Is(err, metadata.ErrNotUpgraded) {
-					t.Errorf("node 3 knows entries up to %d: a newer command, %s: %v", entries, c.Kind(), err)
-				}
-			}
-			if entries == 0 {
-				s.member.PublishListeners(t.Context(), further)
-			}
-			if got := s.meta.Image().Broker(1).Listeners; entries < feature.Latest && len(got) > 0 {
-				t.Errorf("node 3 knows entries up to %d: the metadata has %v", entries, got)
-			}
-		}
-		eventually(t, "the listeners are in the metadata", func() error {
-			if got := s.meta.Image().Broker(1).Listeners; !slices.Equal(got, further) {
-				return fmt.Errorf("there are %v", got)
-			}
-			return nil
-		})
 		// A durable LSN that a peer reports later counts too, and is in the next Hello.
 		lsn := three.rlog.DurableLSN() + 1<<40
 		s.exports.raft.events.PeerLSN(3, three.dataDir.ID(), lsn)
@@ -332,6 +297,7 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 	b := standalone(t, testConfig(t, nil), slowSyncs{fs}) // so that nothing becomes durable by chance
 	s := serves(t, b)
 	h := identity.Hello{
+		MaxVersion:  feature.Latest,
 		Cluster:     s.dataDir.ClusterID(),
 		Node:        9,
 		DirectoryID: ident.NewDirectoryID(),

@@ -6,7 +6,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/txn"
@@ -46,7 +45,6 @@ func addTransactions(
 			NextProducerID: producers.ids.NextProducerID,
 			Mark:           txns.Mark,
 			Stats:          stats,
-			MayBeginEarly:  func() bool { return self.Features.Supports(feature.EarlyTransactions) },
 			Logger:         n.log.With("group", fmt.Sprintf("%s-%d", metadata.TxnTopic, shard)),
 		}))
 	})

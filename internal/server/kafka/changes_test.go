@@ -13,8 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -204,10 +202,6 @@ func TestCommandsAreSignedInEveryMode(t *testing.T) { // rule A12
 	}
 	if !isSigned("a") {
 		t.Error("without users, the command is not signed")
-	}
-	f.older = map[ident.NodeID]feature.Version{2: 0}
-	if isSigned("b") {
-		t.Error("the command is signed, although a node cannot read that")
 	}
 	f.secure(metadata.ACLAudit)
 	if !isSigned("c") {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
@@ -22,7 +21,7 @@ func storesTierSettings(img *metadata.Image, settings map[string]string) bool {
 }
 
 // checkTiers returns why a topic cannot change from these values to those.
-func (ts *topicSettings) checkTiers(nodes Leaders, topic string, before, after topicconfig.Values) error {
+func (ts *topicSettings) checkTiers(topic string, before, after topicconfig.Values) error {
 	// The defaults may have changed since the topic was tiered. That must not block changes of other settings.
 	if err := after.CheckTiers(); err != nil && before.CheckTiers() == nil {
 		return failf(kerr.InvalidConfig, "%v", err)
@@ -37,9 +36,6 @@ func (ts *topicSettings) checkTiers(nodes Leaders, topic string, before, after t
 	case topic == registry.Topic:
 		return failf(kerr.InvalidConfig, "topic %s is internal, so it cannot be tiered", topic)
 	}
-	if err := nodes.Features().Require(feature.TieredStorage); err != nil {
-		return err
-	}
 	return nil
 }
 
@@ -53,7 +49,7 @@ func (h *topicRequests) checkNewTiers(nt *metadata.NewTopic) error {
 		maps.DeleteFunc(nt.Configs, func(name, _ string) bool { return topicconfig.IsTierSetting(name) })
 	}
 	values := topicconfig.Effective(h.config.TopicSettings, img.TopicDefaults(), nt.Configs)
-	return h.checkTiers(h.cluster, nt.Name, topicconfig.Values{}, values)
+	return h.checkTiers(nt.Name, topicconfig.Values{}, values)
 }
 
 // checkAlteredTiers checks a valid alteration of a topic or of the whole cluster. It removes the operations on settings
@@ -75,7 +71,7 @@ func (h *configRequests) checkAlteredTiers(ctx context.Context, img *metadata.Im
 	var compacted []string // the topics that become compacted
 	if r.typ == metadata.ResourceTopic {
 		before, after := values(img.TopicDefaults(), r.own), values(img.TopicDefaults(), next)
-		if err := h.checkTiers(h.cluster, a.name, before, after); err != nil {
+		if err := h.checkTiers(a.name, before, after); err != nil {
 			return err
 		}
 		if after.Compact && !before.Compact {

@@ -8,8 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -73,9 +71,6 @@ func TestRefusedTiers(t *testing.T) {
 	refused("local.retention.ms must not be -1", tiered, "local.retention.ms=-1")
 	refused("local.retention.bytes (6) must not be more", tiered, "local.retention.bytes=6", "retention.bytes=5")
 	wantAnswer(t, createWith(t, h, "_schemas", tiered), "is internal")
-	f.older = map[ident.NodeID]feature.Version{2: 0}
-	refused("UNSUPPORTED_VERSION: nodes [2] run an older release", tiered)
-	f.older = nil
 	wantAnswer(t, alterWith(t, h, "", "log.cleanup.policy=compact"), "")
 	refused("a tiered topic cannot be compacted", tiered)
 	if f.Image().UsesTiers() {

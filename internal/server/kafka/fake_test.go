@@ -50,7 +50,6 @@ type fakeCluster struct {
 	down                   map[ident.NodeID]bool
 	lately                 map[ident.NodeID]bool // nodes in down that were reached a short time ago
 	lags                   map[ident.NodeID]bool
-	older                  map[ident.NodeID]feature.Version // nodes of an older release
 	full                   bool
 	goOn                   bool // the transactions of producer 7
 	// gap is how long a group counts as one whose leadership is being handed over.
@@ -217,8 +216,8 @@ func (f *fakeCluster) Lags(_ ident.RaftGroupID, node ident.NodeID) bool { return
 
 func (f *fakeCluster) Features() *metadata.Features {
 	features := metadata.NewFeatures(f.Self(), f.Image, nil)
-	for node, version := range f.older {
-		features.SetPeer(node, version)
+	for _, node := range f.Image().Nodes() {
+		features.SetPeer(node, feature.Latest)
 	}
 	return features
 }

@@ -2,8 +2,6 @@ package kafka
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"chronik/internal/cluster/feature"
 )
 
 // This file has the features in the answer to ApiVersions.
@@ -19,44 +17,28 @@ const (
 	releaseLevel = 33
 )
 
-// groupFeatures show operators which kinds of groups are on. Clients go by the list of APIs.
-var groupFeatures = []struct {
-	name string
-	// needs has the feature of the cluster version for each level from 1 on.
-	needs []feature.Feature
-}{
-	{"group.version", []feature.Feature{feature.NextGenGroups}},
-	{"share.version", []feature.Feature{feature.NextGenGroups, feature.DeadLetters}},
-	{"streams.version", []feature.Feature{feature.StreamsGroups}},
-}
-
 // announceFeatures adds the levels that this node supports, and those that hold in the cluster.
 func (h *connectionRequests) announceFeatures(resp *kmsg.ApiVersionsResponse) {
-	add := func(name string, lowest, highest, level int16) {
+	add := func(name string, lowest, level int16) {
 		if resp.Version < 4 { // older clients cannot read a feature whose least version is 0
 			lowest = max(lowest, 1)
 		}
 		resp.SupportedFeatures = append(resp.SupportedFeatures,
-			kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: lowest, MaxVersion: highest})
-		if level > 0 {
-			resp.FinalizedFeatures = append(resp.FinalizedFeatures,
-				kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
-		}
+			kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: lowest, MaxVersion: level})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+			kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 	}
 	img := h.cluster.Image()
-	add(metadataVersion, releaseLevel, releaseLevel, releaseLevel)
-	for _, f := range groupFeatures {
-		level := 0
-		for level < len(f.needs) && h.cluster.Features().Supports(f.needs[level]) {
-			level++
-		}
-		add(f.name, 0, int16(len(f.needs)), int16(level))
-	}
+	add(metadataVersion, releaseLevel, releaseLevel)
+	// These show operators which kinds of groups are on. Clients go by the list of APIs.
+	add("group.version", 0, 1)
+	add("share.version", 0, 2)
+	add("streams.version", 0, 1)
 	// Once the transaction coordinators exist, all nodes serve transactions. Clients then look at the features again,
 	// because their epoch is higher.
 	resp.FinalizedFeaturesEpoch = 0
 	if shards := img.TxnCoordinators; len(shards) > 0 {
-		add(transactionVersion, 0, 2, 2)
+		add(transactionVersion, 0, 2)
 		resp.FinalizedFeaturesEpoch = int64(shards[0].CreatedAt)
 	}
 }

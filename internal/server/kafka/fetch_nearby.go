@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/storage/partition"
 )
@@ -141,7 +140,7 @@ func (f *fetch) nearest(mp *metadata.Partition) ident.NodeID {
 		if f.h.cluster.Standing(r.Node) != Healthy {
 			continue
 		}
-		if f.canRefer(r.Node) && f.h.cluster.Features().PeerSupports(r.Node, feature.FollowerFetch) {
+		if f.canRefer(r.Node) {
 			fit = append(fit, r.Node)
 		}
 	}

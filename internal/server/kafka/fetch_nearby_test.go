@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/quota"
@@ -115,7 +114,6 @@ func withEpochs(offset int64, current, last int32) *kmsg.FetchRequest {
 func TestRuleR1LeaderNamesAFollower(t *testing.T) {
 	type request = *kmsg.FetchRequest
 	node2 := map[ident.NodeID]bool{2: true}
-	olderNode2 := map[ident.NodeID]feature.Version{2: 0}
 	for name, tc := range map[string]struct {
 		change func(c *racked, req request)
 		want   string
@@ -130,7 +128,6 @@ func TestRuleR1LeaderNamesAFollower(t *testing.T) {
 		"the follower is away":   {func(c *racked, _ request) { c.f.down = node2 }, "records"},
 		"the follower lags":      {func(c *racked, _ request) { c.f.lags = node2 }, "records"},
 		"the follower backfills": {func(c *racked, _ request) { c.f.markIncomplete("orders", 2) }, "records"},
-		"an older release":       {func(c *racked, _ request) { c.f.older = olderNode2 }, "records"},
 		"beyond the end":         {func(_ *racked, r request) { *r = *waiting(4) }, "OFFSET_OUT_OF_RANGE"},
 		"before the start":       {func(c *racked, _ request) { c.p.start = 1 }, "OFFSET_OUT_OF_RANGE"},
 		"an epoch has ended":     {func(_ *racked, r request) { *r = *withEpochs(2, 5, 4) }, "diverged"},

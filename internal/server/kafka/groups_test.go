@@ -6,7 +6,6 @@ import (
 	"net"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
 )
@@ -477,13 +474,6 @@ func TestFindCoordinator(t *testing.T) {
 	}
 	if made != 2 {
 		t.Errorf("shards asked for %d times", made)
-	}
-	f.older = map[ident.NodeID]feature.Version{3: 0}
-	f.submitErr = f.Features().Require(feature.Transactions)
-	early := ask(coordinatorOfTransaction)
-	wantCode(t, "transactions during an upgrade", early.ErrorCode, kerr.CoordinatorNotAvailable)
-	if early.ErrorMessage == nil || !strings.Contains(*early.ErrorMessage, "needs a finalized upgrade") {
-		t.Errorf("message %v", early.ErrorMessage)
 	}
 	f.submitErr = nil
 	wantCode(t, "transactions", ask(coordinatorOfTransaction).ErrorCode, nil)

@@ -52,7 +52,6 @@ func newTxnShard(t testing.TB, opt txn.Options) *txn.Coordinator {
 	opt.MaxTimeout = time.Minute
 	opt.IDRetention = time.Hour
 	opt.ProposeTimeout = time.Minute
-	opt.MayBeginEarly = func() bool { return true }
 	c := txn.New(&shard{sm: sm}, tsm, opt)
 	t.Cleanup(c.Close)
 	tsm.RoleChanged(fakeSelf, 1, true)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
@@ -106,13 +105,6 @@ func (c *commands) dryRun(by *acl.Client, cmd metadata.Command) (any, error) {
 // about its permissions.
 func (c *commands) signed(by *acl.Client, cmd metadata.Command) (metadata.Command, error) {
 	if by == nil || by.Local {
-		return cmd, nil
-	}
-
-	// Release 0.4 cannot read a signed command. While it runs on a node, the cluster can have neither users nor ACLs.
-	// The Image that says so is current, because the client is confirmed.
-	if metadata.FeatureOf(cmd) < feature.Security && !c.cluster.Image().Security().InUse() &&
-		!c.cluster.Features().Supports(feature.Security) {
 		return cmd, nil
 	}
 	return metadata.NewForClient(c.cluster.Image().Storable(by.Principal()), by.Addr, cmd)

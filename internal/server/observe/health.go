@@ -11,14 +11,13 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
-	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/health"
 )
 
-// methodState asks a node for its state. Nodes up to release 0.4.0 do not know it.
+// methodState asks a node for its state.
 var methodState = peers.Method[struct{}, state]{Name: "admin.state", Timeout: maxPatience}
 
 // stateTimeout is the time that another node has to report its state.
@@ -37,7 +36,6 @@ func (v *View) AddMethods(m peers.Methods) {
 	methodRelayedReport.Handle(m, func(ctx context.Context, node ident.NodeID) ([]byte, error) {
 		return methodReport.Ask(ctx, v.opt.Self, node, struct{}{})
 	})
-	methodBrief.Handle(m, v.serveBrief)
 	methodStorage.Handle(m, v.serveStorage)
 	methodQuorum.Handle(m, v.serveQuorum)
 	methodSaturation.Handle(m, func(context.Context, struct{}) (*api.Saturation, error) {
@@ -58,10 +56,6 @@ func (v *View) StateOf(ctx context.Context, node int32) (api.State, error) {
 
 func (v *View) askState(ctx context.Context, node int32) (api.State, error) {
 	st, err := methodState.Ask(ctx, v.opt.Self, ident.NodeID(node), struct{}{})
-	if errors.Is(err, peers.ErrOldRelease) {
-		err = hint.With(errors.New("it is of release 0.4.0 or older"),
-			"finish the upgrade; 'chronik status' can ask it")
-	}
 	return api.State(st), err
 }
 

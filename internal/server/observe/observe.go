@@ -5,7 +5,7 @@
 //	metrics.go   the metrics of the replicas, the raftlog and the connections with other nodes
 //	storage.go   where the records of a topic are, on all nodes and in the object store
 //	series.go    the metrics of single replicas
-//	report.go    what a node tells another one for a verdict; brief.go has the form of older releases
+//	report.go    what a node tells another one for a verdict
 //	checks.go    what the components of the node add to its report
 //	health.go    the reports of all nodes; package health has the verdict
 //	overview.go  the same in few bytes, for the web console and the commands

@@ -201,9 +201,12 @@ func shortfallText(fs []api.MissingQuorum, names int) string {
 	return fmt.Sprintf("without a majority: %s%s: %s", strings.Join(groups, ", "), more, strings.Join(reasons, ", "))
 }
 
-// adviceOn returns the advice for the operator. If peers cannot connect to this node, that is the likely cause, and
-// advice about lost disks would be dangerous.
+// adviceOn returns the advice for the operator. If peers are too old or cannot connect to this node, that is the likely
+// cause, and advice about lost disks would be dangerous.
 func (v *View) adviceOn(fs []api.MissingQuorum) string {
+	if text := v.opt.Member.TooOld(); text != "" {
+		return text
+	}
 	if text := v.opt.Member.OneWay(); text != "" {
 		return text + ": correct the address"
 	}

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/server/health"
 )
 
-// methodReport asks a node for its encoded report. Nodes up to release 0.6.1 do not know it.
+// methodReport asks a node for its encoded report.
 var methodReport = peers.Method[struct{}, []byte]{Name: "admin.report", Timeout: maxPatience}
 
 // methodRelayedReport asks a node for the encoded report of another one. Nodes up to release 0.7.0 do not know it.
@@ -90,8 +90,6 @@ func (v *View) askReport(ctx context.Context, node ident.NodeID) (*report, error
 	defer cancel()
 	b, err := methodReport.Ask(ctx, v.opt.Self, node, struct{}{})
 	switch {
-	case errors.Is(err, peers.ErrOldRelease):
-		return v.askBrief(ctx, node)
 	case err != nil && ctx.Err() != nil:
 		return nil, errSlow
 	case err != nil:

@@ -35,8 +35,8 @@ func (v *View) ready() error {
 	}
 	short, _ := v.ownShortfalls(v.presence())
 	switch starting := v.opt.Starting(); {
-	case starting != "" && len(short) > 0 && v.opt.Member.OneWay() == "":
-		// else the address is wrong, and advice about lost nodes would mislead
+	case starting != "" && len(short) > 0 && v.opt.Member.OneWay() == "" && v.opt.Member.TooOld() == "":
+		// else the start names the cause, and advice about lost nodes would mislead
 		return fmt.Errorf("%s; %s", starting, v.quorumText(short))
 	case starting != "":
 		return errors.New(starting)

@@ -2,7 +2,6 @@ package cleaner
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -13,7 +12,6 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/storage/partition"
@@ -173,9 +171,6 @@ func (c *Cleaner) refusal() string {
 	switch {
 	case !c.opt.Config.Log.Cleaner.Enable:
 		return "log.cleaner.enable is false on this node"
-	case !c.opt.Features.Supports(feature.Compaction):
-		older := c.opt.Features.OlderNodes(feature.Compaction.Since())
-		return fmt.Sprintf("nodes of older releases are in the cluster: %v", older)
 	case c.opt.DiskTight():
 		return "the disk is full"
 	}

@@ -133,8 +133,7 @@ func (fakePartition) Compact(context.Context, partition.CompactOptions) (partiti
 // alone returns a node whose cluster has no other one.
 func alone() peers.Self {
 	cache := metadata.NewCache()
-	features := metadata.NewFeatures(0, cache.Image, nil)
-	return peers.Self{Log: slog.New(slog.DiscardHandler), Metadata: cache, Features: features}
+	return peers.Self{Log: slog.New(slog.DiscardHandler), Metadata: cache}
 }
 
 // TestRequestEnds: the wait for a pass ends when the pass will not come, because another node leads the partition now.

@@ -10,7 +10,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
@@ -41,11 +40,6 @@ func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (api.
 	out := api.Release{DryRun: dryRun, Topics: []api.ReleasedTopic{}}
 	if err != nil || len(held) == 0 {
 		return out, err
-	}
-	if !u.opt.Features.Supports(feature.PausedRetention) {
-		older := u.opt.Features.OlderNodes(feature.PausedRetention.Since())
-		return out, hint.With(fmt.Errorf("%w: nodes of older releases are in the cluster: %v", api.ErrRefused, older),
-			"finish the upgrade")
 	}
 	u.count(ctx, img, held, &out)
 	if dryRun {

@@ -37,7 +37,7 @@ func (s *StateMachine) resumes(h record.Batch, known *producer, forgotten bool, 
 	if !s.arrivals.isFirst(h) {
 		return false
 	}
-	return h.BaseSequence() > 0 && forgotten && s.upgraded()
+	return h.BaseSequence() > 0 && forgotten
 }
 
 // Overtakes reports whether a batch is of an unknown producer, and another batch of it has come first.

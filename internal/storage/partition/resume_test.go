@@ -140,18 +140,6 @@ func TestResumeInFlight(t *testing.T) {
 	}
 }
 
-// TestResumeWaitsForTheLastUpgrade: nodes of an older release cannot read KindResumed.
-func TestResumeWaitsForTheLastUpgrade(t *testing.T) {
-	upgraded := false
-	p, _ := leading(t, Opener{Older: func() int64 { return 1000 }, Upgraded: func() bool { return upgraded }})
-	send := sends(t, p, 7)
-	if err := send(41); !errors.Is(err, ErrOutOfOrderSequence) {
-		t.Fatalf("resumed before the last node was upgraded: %v", err)
-	}
-	upgraded = true
-	must(t, send(41))
-}
-
 // TestForeignProducers: an unknown producer of another cluster may go on at any sequence. That one was forgotten, or is
 // in a checkpoint, has no effect on the producers of this cluster (rule M14).
 func TestForeignProducers(t *testing.T) {

@@ -37,8 +37,6 @@ type Opener struct {
 	// Older returns an id above those of all own producers that may be older than the replica; nil: 0. The leader asks
 	// it, apply does not.
 	Older func() int64
-	// Upgraded reports whether all nodes know KindResumed; nil: yes.
-	Upgraded func() bool
 	// Compacts reports whether the topic is compacted; nil: no. Apply does not use it.
 	Compacts func() bool
 	// Log is the replica's raftlog. It is required to open the files to which that log may refer; nil: there is none.
@@ -65,7 +63,6 @@ func (o Opener) Open(
 		crowded:  o.Crowded,
 		wall:     o.Wall,
 		older:    o.Older,
-		upgraded: o.Upgraded,
 		compacts: o.Compacts,
 		raftLog:  o.Log,
 		awaits:   o.Awaits,
@@ -88,9 +85,6 @@ func (o Opener) Open(
 	}
 	if s.older == nil {
 		s.older = func() int64 { return 0 }
-	}
-	if s.upgraded == nil {
-		s.upgraded = func() bool { return true }
 	}
 	if s.compacts == nil {
 		s.compacts = func() bool { return false }
@@ -144,7 +138,6 @@ type StateMachine struct {
 	crowded  func() bool // nil: never
 	wall     func() time.Time
 	older    func() int64
-	upgraded func() bool
 	compacts func() bool
 	raftLog  Log           // nil: none
 	store    segment.Store // nil: none

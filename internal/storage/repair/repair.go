@@ -150,11 +150,7 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 		return done.Batches, err
 	}
 	offsets := offsetsText(done.Unreadable)
-	silent, older := from.failures()
-	switch {
-	case older: // such a node can only send a snapshot
-		return done.Batches, fmt.Errorf("a node with an older release cannot send its copy of %s", offsets)
-	case len(silent) > 0:
+	if silent := from.failures(); len(silent) > 0 {
 		offsets += " (no response from " + strings.Join(silent, ", ") + ")"
 	}
 	return done.Batches, fmt.Errorf("%w of %s", raftgroup.ErrNoIntactCopy, offsets)

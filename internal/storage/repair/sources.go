@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/segment"
 )
@@ -121,13 +119,12 @@ func (s *sources) addBackups(ctx context.Context) bool {
 	return len(reads) > 0
 }
 
-// failures returns the sources that have not answered, and whether one of them has an older release.
-func (s *sources) failures() (names []string, older bool) {
+// failures returns the sources that have not answered.
+func (s *sources) failures() (names []string) {
 	for _, src := range s.all {
 		if src.err != nil {
 			names = append(names, src.name)
-			older = older || errors.Is(src.err, peers.ErrOldRelease)
 		}
 	}
-	return slices.Compact(names), older
+	return slices.Compact(names)
 }

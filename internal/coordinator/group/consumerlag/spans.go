@@ -104,7 +104,7 @@ func (l *Lag) ask(ctx context.Context, partitions []ident.RaftGroupID) map[ident
 	partitions = slices.DeleteFunc(slices.Clone(partitions), ledHere)
 	for _, r := range methodSpans.AskLeaders(ctx, l.opt.Self, partitions, encodeSpansRequest) {
 		if r.Err != nil {
-			continue // the node is away, or has release 0.5.0
+			continue // the node is away
 		}
 		told, err := decodeSpans(r.Answer)
 		if err != nil {

@@ -21,7 +21,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -83,14 +82,10 @@ func (w *Writer) AddMethods(m peers.Methods) {
 	})
 }
 
-// Fate returns what becomes of the records that a group gives up now. A group can have a dead-letter topic only if all
-// nodes know them.
+// Fate returns what becomes of the records that a group gives up now.
 func (w *Writer) Fate(group string) sharestate.Fate {
-	switch {
-	case w.opt.Metadata.Image().GroupSettings(group).DeadLetterTopic != "":
+	if w.opt.Metadata.Image().GroupSettings(group).DeadLetterTopic != "" {
 		return sharestate.Archive
-	case !w.opt.Features.Supports(feature.DeadLetters):
-		return sharestate.Forget
 	}
 	return sharestate.Count
 }

@@ -27,7 +27,7 @@ func (l *Link) Ends(ctx context.Context, partitions []*metadata.Partition) map[i
 	request := func(led []ident.RaftGroupID) endsRequest { return endsRequest{led} }
 	ends := map[ident.RaftGroupID]int64{}
 	for _, r := range methodEnds.AskLeaders(ctx, l.opt.Self, metadata.RaftGroupsOf(partitions), request) {
-		if r.Err == nil { // else the node is away, or has release 0.6.0
+		if r.Err == nil { // else the node is away
 			maps.Copy(ends, r.Answer.Ends)
 		}
 	}

@@ -49,7 +49,7 @@
 //   - Q12: The leader of a shard reminds the leaders of partitions of waiting letters, so they need no member. A
 //     reminder has no State, because that could be old when it arrives. The leader reads it.
 //   - Q13: An operator cannot reset or delete a State in which letters wait, nor its group.
-//   - Q14: Given-up records are stored as such only when all nodes know them, and in encodings that older nodes refuse.
+//   - Q14: Given-up records are stored in encodings that release 0.6.0 refuses.
 //
 // # Pauses, delays and order
 //

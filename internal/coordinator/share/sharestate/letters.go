@@ -7,7 +7,7 @@ type Fate uint8
 
 // The fates.
 const (
-	Forget  Fate = iota // it is finished like an accepted record, because some nodes know no more (rule Q14)
+	Forget  Fate = iota // it is finished like an accepted record, as up to release 0.6.0
 	Count               // it is finished, and counts in State.GivenUp
 	Archive             // it counts in State.GivenUp, and is finished after its dead letter (rule Q11)
 )

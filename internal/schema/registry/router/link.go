@@ -169,9 +169,6 @@ func (l *Link) forward(ctx context.Context, g ident.RaftGroupID, req *registry.R
 		return r.Answer
 	case errors.Is(r.Err, peers.ErrNoLeader), errors.Is(r.Err, peers.ErrNotConnected):
 		return notSent("node %d reaches no leader of the topic %s", l.opt.Node, registry.Topic)
-	case errors.Is(r.Err, peers.ErrOldRelease):
-		return registry.Failure(registry.NoLeader.Errorf("node %d leads the topic %s, and %v", r.Node,
-			registry.Topic, r.Err))
 	}
 	a := registry.Failure(registry.LeaderIsSilent.Errorf("node %d leads the topic %s, and has not answered: %v",
 		r.Node, registry.Topic, r.Err))

@@ -15,7 +15,6 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -81,7 +80,7 @@ func runNode(t *testing.T, test func(n *node)) {
 		n.Link = New(Options{
 			Self: peers.Self{
 				Cluster: n, Node: 1, Sender: n, Metadata: cache, Leaders: leaders.New(1), Replication: 3,
-				Wall: time.Now, Log: slog.New(slog.DiscardHandler), Features: metadata.NewFeatures(1, cache.Image, nil),
+				Wall: time.Now, Log: slog.New(slog.DiscardHandler),
 			},
 			Schemas: &replicas.Table[*registry.Registry]{}, Rights: n, Ready: yes,
 			Claims: func(context.Context, []string) []string { return nil },
@@ -118,13 +117,9 @@ func TestOnlyAValidWriteCreatesTheTopic(t *testing.T) {
 		n.opt.Claims = func(_ context.Context, topics []string) []string { return topics }
 		n.expect("POST", "/subjects/a/versions", intSchema, `422 {"error_code":42205,"message":"a mirror`)
 		n.opt.Claims = func(context.Context, []string) []string { return nil }
-		n.opt.Features.SetPeer(1, 0)
-		n.expect("POST", "/subjects/a/versions", intSchema,
-			`422 {"error_code":42205,"message":"the registry writes only`)
 		if n.partition() != nil {
 			t.Fatal("the topic exists")
 		}
-		n.opt.Features.SetPeer(1, feature.Latest)
 		n.expect("POST", "/subjects/a/versions", intSchema, `500 {"error_code":50004`) // it never gets a leader
 		if findings := n.RegistryOptions().Cluster.Findings(); n.partition() == nil || len(findings) > 0 {
 			t.Fatal("rule G16:", n.partition(), findings)

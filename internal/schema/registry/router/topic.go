@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
@@ -53,8 +52,6 @@ func (c cluster) Prepare(ctx context.Context) error {
 	refuse := registry.NotPermitted.Errorf
 	t, settings := c.topic()
 	switch {
-	case !c.opt.Features.Supports(feature.SchemaRegistry): // an older leader would let producers write
-		return refuse("the registry writes only when all nodes are upgraded")
 	case t == nil:
 		return c.create(ctx)
 	case t.Mirroring.Live():

@@ -1,0 +1,69 @@
+package feature
+
+import "fmt"
+
+// Metadata is what downgrades need of the metadata. They run while an entry is applied, so they use nothing else.
+type Metadata interface {
+	// IncompletePartitions counts the partitions with a replica that backfills.
+	IncompletePartitions() int
+	// HasGroupACLs reports whether an ACL names a group of users.
+	HasGroupACLs() bool
+	// DropSettings removes the topic settings that are stored only with AllSettings.
+	DropSettings()
+}
+
+// downgrade is what becomes of a feature's data when the cluster version falls below it. At least one field is set.
+type downgrade struct {
+	// check returns the reason why the version cannot be lowered to that of a release now.
+	check func(m Metadata, release string) error
+	// undo removes the feature's data. It runs after all checks have passed.
+	undo func(Metadata)
+	// condition is a phrase of the condition in docs/reference/downgrades.md that the operator must meet.
+	condition string
+	// harmless is set if the feature stores nothing that the earlier release cannot read.
+	harmless bool
+}
+
+var nothingToUndo = downgrade{harmless: true}
+
+// byOperator is for data that the metadata does not show, and for released features that had no check.
+func byOperator(condition string) downgrade { return downgrade{condition: condition} }
+
+var refuseIncompleteReplicas = downgrade{check: func(m Metadata, release string) error {
+	if n := m.IncompletePartitions(); n > 0 {
+		return fmt.Errorf("%d partitions have a replica that still backfills old records, and release %s cannot open "+
+			"it: wait until 'chronik health' says healthy", n, release)
+	}
+	return nil
+}}
+
+var refuseGroupACLs = downgrade{check: func(m Metadata, release string) error {
+	if m.HasGroupACLs() {
+		return fmt.Errorf("there are ACLs for Group: principals, and release %s cannot read them: delete them first",
+			release)
+	}
+	return nil
+}}
+
+var dropSettings = downgrade{undo: Metadata.DropSettings}
+
+// CheckDowngrade returns the first reason why the metadata cannot have the version v.
+func (v Version) CheckDowngrade(m Metadata) error {
+	for _, f := range table {
+		if check := f.downgrade.check; check != nil && !v.Supports(f) {
+			if err := check(m, v.Release()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Downgrade removes the data that the version v lacks. CheckDowngrade must have passed.
+func (v Version) Downgrade(m Metadata) {
+	for _, f := range table {
+		if undo := f.downgrade.undo; undo != nil && !v.Supports(f) {
+			undo(m)
+		}
+	}
+}

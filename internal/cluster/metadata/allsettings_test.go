@@ -22,7 +22,7 @@ func TestDroppableSettingsNeedTheirVersion(t *testing.T) {
 		Name: "new", ID: NewTopicID(), Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{droppable: "5"},
 	}}}
 	if FeatureOf(set) != feature.AllSettings || FeatureOf(create) != feature.AllSettings {
-		t.Errorf("the commands need the versions %d and %d", FeatureOf(set), FeatureOf(create))
+		t.Errorf("the commands need %s and %s", FeatureOf(set), FeatureOf(create))
 	}
 	for _, err := range []*Error{
 		m.must(set).(*AlterConfigsResult).Resources[0].Err,

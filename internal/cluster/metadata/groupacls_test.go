@@ -27,7 +27,7 @@ func TestGroupACLsAndOlderReleasesExcludeEachOther(t *testing.T) {
 		t.Errorf("an entry of an earlier release: %v", res.Errs)
 	}
 	if FeatureOf(create) != feature.GroupACLs {
-		t.Errorf("the command needs version %d", FeatureOf(create))
+		t.Errorf("the command needs %s", FeatureOf(create))
 	}
 
 	m.must(m.raise(true))

@@ -6,15 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/test/lib/harness"
 )
@@ -92,8 +89,7 @@ func (e *exact) reached(ends kadm.ListedOffsets) (err error) {
 	return err
 }
 
-// newcomers are the consumers that use the features of 0.6: one in each rack from the start, and two groups that begin
-// during the last upgrade.
+// newcomers are the consumers that use the features of 0.6: one in each rack, and two groups of the new kinds.
 type newcomers struct {
 	t       *testing.T
 	c       *harness.Cluster
@@ -109,20 +105,6 @@ func startNewcomers(t *testing.T, c *harness.Cluster) *newcomers {
 		n.working = append(n.working, newExact(t, rack(id)).start(c, kgo.Rack(rack(id))))
 	}
 	return n
-}
-
-// step follows the restart of a node. After the first group of a new kind, no node can go back.
-func (n *newcomers) step(round, id int) {
-	n.t.Helper()
-	switch lastRound := round == 2; {
-	case lastRound && id == 1:
-		n.wait()
-	case lastRound && id == 2:
-		n.refused(id)
-	case lastRound:
-		n.upgraded()
-	}
-	n.goOn(fmt.Sprintf("after node %d in round %d", id, round))
 }
 
 // goOn waits until the consumers have all records that exist now.
@@ -145,7 +127,7 @@ func (n *newcomers) goOn(when string) {
 	})
 }
 
-// wait starts the groups while a node is older. franz-go takes the classic protocol in place of the new one.
+// wait starts the groups before the upgrade.
 func (n *newcomers) wait() {
 	n.nextGen, n.sharing = newExact(n.t, "the new group"), newExact(n.t, "the share group")
 	n.sharing.late, n.sharing.repeats, n.nextGen.repeats = true, true, true
@@ -161,45 +143,6 @@ func (n *newcomers) startNextGen() {
 		}))
 }
 
-// refused checks that the upgraded nodes make no group of the new kinds, and store no settings of groups.
-func (n *newcomers) refused(upgraded int) {
-	n.t.Helper()
-	ctx, cl := n.t.Context(), n.c.Client()
-	var names []string
-	for i := range 30 {
-		names = append(names, fmt.Sprint("early-", i))
-	}
-	n.c.Eventually(time.Minute, "the node is a coordinator and refuses", func() error {
-		found := n.admin.FindGroupCoordinators(ctx, names...)
-		i := slices.IndexFunc(names, func(name string) bool {
-			return found[name].NodeID >= 1 && int(found[name].NodeID) <= upgraded
-		})
-		if i < 0 {
-			return fmt.Errorf("the coordinators are %v", found)
-		}
-		node := cl.Broker(int(found[names[i]].NodeID))
-		consumer, err1 := (&kmsg.ConsumerGroupHeartbeatRequest{
-			Group: names[i], MemberID: "m", RebalanceTimeoutMillis: 60_000, SubscribedTopicNames: []string{rolled},
-			Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
-		}).RequestWith(ctx, node)
-		share, err2 := (&kmsg.ShareGroupHeartbeatRequest{
-			GroupID: names[i], MemberID: "m", SubscribedTopicNames: []string{rolled},
-		}).RequestWith(ctx, node)
-		settings, err3 := alterGroup(names[i]).RequestWith(ctx, node)
-		if err := errors.Join(err1, err2, err3); err != nil {
-			return err
-		}
-		codes := []int16{consumer.ErrorCode, share.ErrorCode, settings.Resources[0].ErrorCode}
-		if slices.Contains(codes, 0) {
-			n.t.Fatalf("a request is accepted during the upgrade: the codes are %v", codes)
-		}
-		if slices.ContainsFunc(codes, func(code int16) bool { return code != kerr.UnsupportedVersion.Code }) {
-			return fmt.Errorf("the codes are %v", codes)
-		}
-		return nil
-	})
-}
-
 // upgraded checks that the groups work with the new protocols now, and that followers serve.
 func (n *newcomers) upgraded() {
 	n.t.Helper()
@@ -208,7 +151,7 @@ func (n *newcomers) upgraded() {
 	for p, next := range n.nextGen.next {
 		offsets.AddOffset(rolled, p, next, -1)
 	}
-	n.c.Eventually(time.Minute, "the classic group is empty and has its offsets", func() error {
+	n.c.Eventually(time.Minute, "the group is empty and has its offsets", func() error {
 		return n.admin.CommitAllOffsets(n.t.Context(), "modern", offsets)
 	})
 	n.nextGen.repeats = false

@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -18,7 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/test/lib/harness"
 )
 
@@ -41,7 +44,9 @@ const commandPatience = 2 * time.Minute
 
 func (o operator) run(line string) (string, error) {
 	cmd := exec.CommandContext(o.t.Context(), o.exe, strings.Fields(line)...)
-	cmd.Env = append(os.Environ(), "CHRONIK_BOOTSTRAP="+o.bootstrap)
+	if o.bootstrap != "" { // otherwise a profile names the cluster
+		cmd.Env = append(os.Environ(), "CHRONIK_BOOTSTRAP="+o.bootstrap)
+	}
 	var errs strings.Builder
 	cmd.Stderr = &errs
 	out, err := cmd.Output()
@@ -63,6 +68,38 @@ func (o operator) await(want, line string) {
 	o.t.Helper()
 	o.until(line, func(out string, err error) bool { return err == nil && strings.Contains(out, want) })
 }
+
+// awaitJSON repeats a command with --json until its output is good. With nil, any output is. The exit code does not
+// count, because health has a verdict in both cases.
+func awaitJSON[T any](o operator, line string, good func(T) bool) (got T) {
+	o.t.Helper()
+	o.until(line+" --json", func(out string, _ error) bool {
+		got = *new(T)
+		return json.Unmarshal([]byte(out), &got) == nil && (good == nil || good(got))
+	})
+	return got
+}
+
+func (o operator) awaitHealthy() {
+	o.t.Helper()
+	awaitJSON(o, "health", func(h api.Health) bool { return h.Healthy && len(h.Nodes) == 3 })
+}
+
+func (o operator) awaitUpgrade(good func(api.Upgrade) bool) api.Upgrade {
+	o.t.Helper()
+	return awaitJSON(o, "cluster upgrade status", good)
+}
+
+func isLatest(u api.Upgrade) bool { return u.ClusterVersion == int(feature.Latest) && u.Hold == nil }
+
+// awaitOutcome waits until a group has a dead letter that was handled in this way.
+func (o operator) awaitOutcome(group, outcome string) {
+	o.t.Helper()
+	o.await(`"outcome": "`+outcome+`"`, "group dead-letters --handled --json "+group)
+}
+
+// notFinalized is in the refusal of a feature. The command line prints no code for it.
+const notFinalized = "needs a finalized upgrade"
 
 // refused repeats a command until it fails for this reason. It must never succeed.
 func (o operator) refused(reason, line string) {
@@ -96,6 +133,20 @@ func (o operator) until(line string, good func(string, error) bool) {
 	}
 }
 
+// eventually repeats f until it returns nil. The limit only ends a test that hangs.
+func eventually(t *testing.T, what string, f func() error) {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		err := f()
+		if err == nil {
+			return
+		}
+		if time.Since(began) > commandPatience {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+}
+
 func isUsageError(err error) bool {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	return ok && exit.ExitCode() == 2
@@ -117,6 +168,11 @@ func (o operator) node() *process {
 	return p
 }
 
+// operator asks the node, with this build.
+func (p *process) operator(t *testing.T) operator {
+	return operator{t: t, exe: harness.Binary(t), bootstrap: p.Kafka, dir: p.Dir}
+}
+
 // registry returns the address that the harness keeps free for the schema registry of node 1.
 func (o operator) registry() string {
 	kafka := netip.MustParseAddrPort(o.c.Node(1).Kafka)
@@ -128,9 +184,9 @@ func (o operator) beginFeatures() (source *process) {
 	o.c.Stop(1)
 	o.c.Set(1, "registry.listen="+o.registry())
 	o.c.Restart(1)
-	o.await("healthy: 3 nodes", "health")
+	o.awaitHealthy()
 	source = startBuild(o.t, o.exe, filepath.Join(o.t.TempDir(), "source"), roomyLog...)
-	source.awaitOutput(o.t, "created", "topic", "create", "mirrored", "--partitions=1")
+	source.operator(o.t).await("", "topic create mirrored --partitions=1")
 	o.do("mirror create old --from " + source.Kafka)
 	o.c.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable=true")
 	o.c.CreateTopic(savedTopic, 1, "segment.bytes=50000", "remote.storage.enable=true", "local.retention.bytes=1")
@@ -185,7 +241,7 @@ func (o operator) useQueue(name string) {
 		testkit.NoErr(o.t, ctx.Err())
 	}
 	testkit.NoErr(o.t, cl.FlushAcks(ctx))
-	o.await("rejected", "group dead-letters "+name)
+	o.await(`"rejected": true`, "group dead-letters --json "+name)
 	cl.Close()
 	o.await("", "group retry --all "+name)
 }
@@ -219,7 +275,7 @@ func (o operator) checkFeatures(rounds ...string) {
 		o.has("transactions-"+round, "committed")
 		o.has("compacted-"+round, "b")
 		o.has("jobs-"+round, "a b a")
-		o.await(" retried ", "group dead-letters --handled jobs-"+round)
+		o.awaitOutcome("jobs-"+round, "retried")
 		o.await(`"streams"`, "group describe --json streams-"+round)
 		o.await("subject-"+round, "consume _schemas --from-beginning --exit-at-end")
 		for _, kind := range []string{"user", "acl", "quota"} {

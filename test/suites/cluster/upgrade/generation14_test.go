@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
@@ -100,7 +101,7 @@ func writeGeneration14(t *testing.T, exe string, s site) {
 	for _, topic := range []string{"closed", "open"} {
 		o.do("group alter " + topic + "-share --config=errors.deadletterqueue.topic.name=dlq.jobs")
 		p.groups(t, topic).write()
-		o.await("rejected", "group dead-letters "+topic+"-share")
+		o.await(`"rejected": true`, "group dead-letters --json "+topic+"-share")
 	}
 	o.do("topic alter open --config=max.message.bytes=80")
 	if out, err := o.run("group retry --all open-share"); err == nil {
@@ -191,9 +192,9 @@ func checkGeneration14Files(t *testing.T, s site) {
 
 func (p *process) checkGeneration14(t *testing.T) {
 	t.Helper()
-	o := operator{t: t, exe: harness.Binary(t), bootstrap: p.Kafka}
+	o := p.operator(t)
 	p.checkRecords(t, "flooded", floodProducers, value)
-	o.await(`"can_go_back_to": "0.7"`, "cluster upgrade status --json")
+	o.awaitUpgrade(func(u api.Upgrade) bool { return u.CanGoBackTo == "0.7" })
 	exported := o.do("export")
 	for _, setting := range generation14Topics {
 		if name, _, _ := strings.Cut(setting, "="); !strings.Contains(exported, name) {
@@ -207,7 +208,7 @@ func (p *process) checkGeneration14(t *testing.T) {
 	// Each rejected job is sent again once, whether its ticket was open or closed.
 	for _, topic := range []string{"closed", "open"} {
 		o.await("", "group retry --all "+topic+"-share")
-		o.await(" retried ", "group dead-letters --handled "+topic+"-share")
+		o.awaitOutcome(topic+"-share", "retried")
 		o.has(topic, fmt.Sprintf("%s %s %s %s %s %s %[4]s", value(0), value(1), value(2), value(3), value(4), value(5)))
 	}
 }

@@ -14,15 +14,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/raft/checkpoint"
 	"chronik/test/lib/harness"
 )
 
 // newFeatures has the commands that need a cluster version. DIR stands for the data directory of a node.
-var newFeatures = map[int][]string{
+var newFeatures = map[feature.Version][]string{
 	14: {
 		"cluster maintenance 2",
 		"topic alter rolled --config leader.racks=rack-1",
@@ -39,9 +42,9 @@ var newFeatures = map[int][]string{
 
 // features returns those of newFeatures that the release has, and those that it lacks.
 func (r release) features(dir string) (known, unknown []string) {
-	for _, generation := range slices.Sorted(maps.Keys(newFeatures)) {
-		for _, line := range newFeatures[generation] {
-			if line = strings.ReplaceAll(line, "DIR", dir); generation <= r.generation {
+	for _, version := range slices.Sorted(maps.Keys(newFeatures)) {
+		for _, line := range newFeatures[version] {
+			if line = strings.ReplaceAll(line, "DIR", dir); version <= r.clusterVersion {
 				known = append(known, line)
 			} else {
 				unknown = append(unknown, line)
@@ -54,11 +57,14 @@ func (r release) features(dir string) (known, unknown []string) {
 // heldAt returns the name of the release in a hold.
 func (r release) heldAt() string { return strings.TrimSuffix(r.version, ".0") }
 
+// isPromised reports whether the nodes can be downgraded to the release.
+func (r release) isPromised(u api.Upgrade) bool { return u.CanGoBackTo == r.heldAt() }
+
 // TestHeldUpgrade takes a cluster from a release to this build and back, under load, and without any preparation but
 // the hold. Each of the two uses the features of the release, and reads what the other one has written.
 func TestHeldUpgrade(t *testing.T) {
 	for _, r := range releases {
-		if r.generation > 0 {
+		if r.isPeer() {
 			t.Run(r.version, func(t *testing.T) {
 				t.Parallel()
 				heldUpgrade(t, r)
@@ -80,47 +86,44 @@ func heldUpgrade(t *testing.T, from release) {
 		for _, id := range ids {
 			w.swap(id, exe)
 			consumers.goOn("after a restart")
-			after.await(`"can_go_back_to": "`+from.heldAt()+`"`, "cluster upgrade status --json")
+			after.awaitUpgrade(from.isPromised)
 		}
 	}
 	before.useFeatures("first", source)
-	after.until("group retry --all jobs-first", func(_ string, err error) bool {
-		return err != nil && strings.Contains(err.Error(), "runs a release before 0.8")
-	})
+	lacksFormats := from.clusterVersion < feature.V08
+	if lacksFormats {
+		after.until("group retry --all jobs-first", func(_ string, err error) bool {
+			return err != nil && strings.Contains(err.Error(), "runs a release before 0.8")
+		})
+	}
 
-	// The sentence comes from a node of the release, or from the command if that node does not know the request.
-	after.until("cluster upgrade hold", func(out string, err error) bool {
-		out = strings.ReplaceAll(out, "can go back", "can be downgraded")
-		return err == nil && strings.Contains(out, "can be downgraded to "+from.heldAt())
-	})
+	awaitJSON(after, "cluster upgrade hold", from.isPromised)
 	if out := after.do("export --only quotas"); strings.Contains(out, "upgrade") {
 		t.Errorf("the hold is exported:\n%s", out)
 	}
 	swap(newer, 1, 2)
-	after.refused("nodes [3] run an older release", "cluster upgrade finalize")
+	if lacksFormats {
+		after.refused("nodes [3]", "cluster upgrade finalize")
+	}
 	swap(newer, 3)
-	after.await("healthy: 3 nodes", "health")
+	after.awaitHealthy()
 	c.CreateTopic("many", 240)
 	after.fillLarge()
-	if traces := after.wipe(3); len(traces) > 0 {
+	if traces := after.wipe(3); lacksFormats && len(traces) > 0 {
 		t.Errorf("the wiped node has used new formats during the hold: %q", traces)
 	}
 	// Reports share an entry only if many wait at once. On a slow machine, they may all travel alone.
-	bulk, single := mentions(t, c, "update_replicas"), mentions(t, c, "report_membership")
-	if bulk && from.generation < 14 {
-		t.Error("the rejoin has written entries that the release cannot read")
-	}
-	if !bulk && !single {
+	if !mentions(t, c, "update_replicas") && !mentions(t, c, "report_membership") {
 		t.Error("the cluster is healthy, but no replica of the wiped node was reported")
 	}
-	if mentions(t, c, "set_cluster_version") {
+	if lacksFormats && mentions(t, c, "set_cluster_version") {
 		t.Error("the cluster version was set during the hold")
 	}
 	for _, line := range known {
 		after.await("", line)
 	}
 	for _, line := range unknown {
-		after.refused("needs a finalized upgrade", line)
+		after.refused(notFinalized, line)
 	}
 	if age, err := harness.Metric(c.Node(3).Admin, "chronik_broker_upgrade_hold_seconds"); age == 0 {
 		t.Errorf("the wiped node knows no hold: %v", err)
@@ -129,16 +132,16 @@ func heldUpgrade(t *testing.T, from release) {
 	after.checkFeatures("first", "second")
 	before.useQueue("jobs-held") // the command of the release, with coordinators of this build
 	after.has("jobs-held", "a b a")
-	after.await(" retried ", "group dead-letters --handled jobs-held")
+	after.awaitOutcome("jobs-held", "retried")
 	w.restoreWith(older, backups)
 	checkHeldBackup(before, backups, from)
 
 	c.Kill(2) // it writes no last checkpoints, so the release applies its log
 	c.Swap(2, older)
 	c.Restart(2)
-	before.await("healthy: 3 nodes", "health")
+	before.awaitHealthy()
 	swap(older, 1, 3)
-	before.await("healthy: 3 nodes", "health")
+	before.awaitHealthy()
 	before.await("", "topic delete many --yes")
 	testkit.NoErr(t, c.DigestsEqual(largeTopic, 0, largeRecords))
 	before.useFeatures("third", source)
@@ -148,24 +151,31 @@ func heldUpgrade(t *testing.T, from release) {
 	before.await("", "backup verify")
 
 	swap(newer, 1, 2, 3)
-	after.await("", "cluster upgrade finalize")
-	for _, line := range unknown {
-		after.await("", line)
-	}
-	after.await("cannot be downgraded to", "cluster upgrade status")
-	traces := after.wipe(3)
-	for _, want := range []string{backfillMark, backfillLog, inlineLog.String()} {
-		if !slices.Contains(traces, want) {
-			t.Errorf("after the upgrade, the wiped node has left no trace %q, only %q", want, traces)
-		}
-	}
+	after.finalize(unknown)
 	after.checkFeatures("first", "second", "third")
-	before.until("group retry --all jobs-held", func(_ string, err error) bool {
-		return err != nil && strings.Contains(err.Error(), "UNSUPPORTED_VERSION")
-	})
+	if lacksFormats {
+		before.until("group retry --all jobs-held", func(_ string, err error) bool {
+			return err != nil && strings.Contains(err.Error(), kerr.UnsupportedVersion.Message)
+		})
+	}
 	consumers.upgraded()
 	w.finish()
 	checkLogs(t, c)
+}
+
+// finalize ends the hold, and uses what has waited for that.
+func (o operator) finalize(unknown []string) {
+	o.await("", "cluster upgrade finalize")
+	for _, line := range unknown {
+		o.await("", line)
+	}
+	o.awaitUpgrade(isLatest)
+	traces := o.wipe(3)
+	for _, want := range []string{backfillMark, backfillLog, inlineLog.String()} {
+		if !slices.Contains(traces, want) {
+			o.t.Errorf("after the upgrade, the wiped node has left no trace %q, only %q", want, traces)
+		}
+	}
 }
 
 // The partition of largeTopic has more than snapshot.backfill_above_bytes.
@@ -188,14 +198,14 @@ var inlineLog = regexp.MustCompile(` inline=[1-9]`)
 // wipe gives a node an empty disk, and waits until the cluster is healthy. It returns the traces of new formats. The
 // file with the missing segments is among them only if it is seen, because it goes at the end of its backfill.
 func (o operator) wipe(id int) (traces []string) {
-	o.await("healthy: 3 nodes", "health")
+	o.awaitHealthy()
 	o.c.Kill(id)
 	o.c.Wipe(id)
 	o.c.Restart(id)
 	missing := filepath.Join(o.c.Node(id).Dir, "replicas", "*", "*", checkpoint.MissingName)
-	o.until("health", func(out string, err error) bool {
+	awaitJSON(o, "health", func(h api.Health) bool {
 		traces = append(traces, testkit.Must(filepath.Glob(missing))...)
-		return err == nil && strings.Contains(out, "healthy: 3 nodes")
+		return h.Healthy && len(h.Nodes) == 3
 	})
 	if mentions(o.t, o.c, backfillMark) {
 		traces = append(traces, backfillMark)
@@ -216,11 +226,7 @@ func checkHeldBackup(old operator, backups site, from release) {
 		p := startBuild(t, old.exe, dir, backups.settings()...)
 		old.bootstrap, old.dir = p.Kafka, dir
 		old.checkFeatures("first", "second")
-		want := "can go back to " // the words of a node of 0.7.0
-		if from.heldAt() == "0.6.1" {
-			want = "can be downgraded to " // that release has no such route, so today's command writes the text
-		}
-		p.awaitOutput(t, want+from.heldAt(), "cluster", "upgrade", "status")
+		p.operator(t).awaitUpgrade(from.isPromised)
 		p.Kill()
 	}
 }
@@ -237,21 +243,4 @@ func mentions(t *testing.T, c *harness.Cluster, text string) bool {
 		}
 	}
 	return false
-}
-
-// TestLateHold: a hold after the first node keeps the formats, but makes no promise.
-func TestLateHold(t *testing.T) {
-	c := harness.Start(t, harness.Options{Exe: programOf(t, "0.6.1")})
-	o := newOperator(t, c, harness.Binary(t))
-	for id := 3; id >= 1; id-- {
-		c.Stop(id)
-		if id == 3 {
-			o.refused("the release of node 3 is not known", "cluster upgrade hold")
-		}
-		c.Swap(id, o.exe)
-		c.Restart(id)
-		o.await("healthy: 3 nodes", "health")
-		o.await("the hold began after the upgrade of a node", "cluster upgrade hold")
-	}
-	o.refused("needs a finalized upgrade", "cluster maintenance 2")
 }

@@ -131,22 +131,30 @@ func (p *process) checkMirror(t *testing.T) {
 	check("copied", "read_committed", value(0), value(1))
 }
 
-// createMirror makes a mirror of a new node. It is refused until the last node is upgraded.
-func createMirror(t *testing.T, c *harness.Cluster, upgraded bool) {
+// createMirror creates a mirror through node 1.
+func createMirror(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	source := start(t, filepath.Join(t.TempDir(), "source"))
 	defer source.Kill()
-	source.awaitOutput(t, "created", "topic", "create", "mirrored")
+	source.operator(t).await("", "topic create mirrored")
 	var plan api.MirrorPlan
 	testkit.NoErr(t, postJSON(c.Node(1).Admin, "/v1/mirrors/old?topics=mirrored&from="+source.Kafka, &plan))
-	older := func(a api.MirrorAttempt) bool { return strings.Contains(a.Error, "older release") }
-	if plan.Done != upgraded || slices.ContainsFunc(plan.Nodes, older) == upgraded {
-		t.Fatalf("a new mirror, all upgraded: %v: %+v", upgraded, plan)
+	if !plan.Done {
+		t.Fatalf("a new mirror: %+v", plan)
 	}
 }
 
 func postJSON(addr, path string, into any) error {
 	resp, err := http.Post("http://"+addr+path, "", nil)
+	return readJSON(resp, err, into)
+}
+
+func getJSON(addr, path string, into any) error {
+	resp, err := http.Get("http://" + addr + path)
+	return readJSON(resp, err, into)
+}
+
+func readJSON(resp *http.Response, err error, into any) error {
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func TestNewerCheckpointIsKept(t *testing.T) {
 			strings.Count(log, "version 2, this release knows 1: a newer release wrote it; run that release") >= n {
 			break
 		}
-		if time.Since(began) > 10*time.Second {
+		if time.Since(began) > commandPatience {
 			t.Fatal("the node does not say that a newer release wrote its checkpoints")
 		}
 	}

@@ -39,7 +39,7 @@ func TestFixtureOfOperations(t *testing.T) {
 
 			p := start(t, s.data(), s.settingsWithLogDisk()...)
 			p.checkOperations(t)
-			p.awaitOutput(t, "retention is paused for 1 topic", "status")
+			p.operator(t).awaitPaused(savedTopic)
 			p.awaitOutput(t, "taken", "mirror", "status", "old")
 			p.awaitOutput(t, "last good drill", "backup", "status")
 		})
@@ -72,7 +72,7 @@ func writeOperations(t *testing.T, exe string, s site) {
 	for topic, action := range map[string]string{"jobs": "retry", "mails": "dismiss"} {
 		do("group", "alter", topic+"-share", "--config=errors.deadletterqueue.topic.name=dlq.jobs")
 		p.groups(t, topic).write()
-		p.awaitOutput(t, "rejected", "group", "dead-letters", topic+"-share")
+		p.awaitOutput(t, `"rejected": true`, "group", "dead-letters", "--json", topic+"-share")
 		do("group", action, topic+"-share", "--all")
 	}
 	join := kmsg.StreamsGroupHeartbeatRequest{
@@ -114,7 +114,7 @@ func (p *process) checkOperations(t *testing.T) {
 	p.checkRecords(t, savedTopic, 10, savedValue)
 	p.checkRecords(t, "taken", 10, savedValue)
 	for group, state := range map[string]string{"jobs-share": "retried", "mails-share": "dismissed"} {
-		p.awaitOutput(t, " "+state+" ", "group", "dead-letters", group, "--handled")
+		p.operator(t).awaitOutcome(group, state)
 	}
 	p.awaitOutput(t, `"streams"`, "group", "list", "--json")
 }

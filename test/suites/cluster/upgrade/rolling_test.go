@@ -26,84 +26,49 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/test/lib/harness"
 )
 
 // TestRollingUpgrade restarts three nodes of the last release, one after another, as this build, back, and again as
 // this build, under load. No record is lost, duplicated or reordered, and no committed offset of a consumer group goes
 // back.
-func TestRollingUpgrade(t *testing.T) { rollFrom(t, releases[len(releases)-1:]) }
+func TestRollingUpgrade(t *testing.T) { rollingUpgrade(t, releases[len(releases)-1]) }
 
-// TestRollingUpgradeOfOlderReleases does the same with all other releases.
-func TestRollingUpgradeOfOlderReleases(t *testing.T) { rollFrom(t, releases[:len(releases)-1]) }
-
-func rollFrom(t *testing.T, some []release) {
-	for _, r := range some {
-		t.Run(r.version, func(t *testing.T) {
-			t.Parallel()
-			if r.knowsMirrors {
-				rollingPatch(t, r)
-			} else {
-				rollingUpgrade(t, r)
-			}
-		})
+// TestRollingUpgradeOfOlderReleases does the same with the other releases that can be peers of this build.
+func TestRollingUpgradeOfOlderReleases(t *testing.T) {
+	for _, r := range releases[:len(releases)-1] {
+		if r.isPeer() {
+			t.Run(r.version, func(t *testing.T) { rollingUpgrade(t, r) })
+		}
 	}
 }
 
-// rollingUpgrade also uses transactions, users and moves. Nodes of 0.4 do not know them, so they are refused until the
-// last upgrade. From 0.5 on, it has consumers with racks and groups of the new kinds, too. All releases use one object
-// store.
+// rollingUpgrade uses many features while the nodes run different programs, and goes back in spite of them.
 func rollingUpgrade(t *testing.T, from release) {
 	older, newer := build(t, from.commit), harness.Binary(t)
 	c, backups := startRelease(t, older)
 	w := startWork(t, c)
-	var added *newcomers
-	if from.knowsTransactions {
-		added = startNewcomers(t, c)
-	}
+	added := startNewcomers(t, c)
+	added.wait()
 	for round, exe := range []string{newer, older, newer} {
 		for id := 1; id <= 3; id++ {
-			if !from.knowsTransactions && round < 2 && id == 3 {
-				continue // 0.4 cannot read a hold, so it can come back only before the last node is upgraded
-			}
-			if exe == older {
-				convertLog(c, id)
-			}
 			w.swap(id, exe)
-			last := round == 2 && id == 3
-			if last && from.knowsTransactions {
-				newOperator(t, c, newer).await("", "cluster upgrade finalize")
+			added.goOn(fmt.Sprintf("after node %d in round %d", id, round))
+			transact(t, c, fmt.Sprintf("transactions-%d-%d", round, id))
+			if round == 0 && id == 1 {
+				createMirror(t, c)
+				useTiers(t, c)
+				reassign(t, c)
 			}
-			if round == 2 && id > 1 { // after the first mirror, no node can go back
-				createMirror(t, c, last)
-				useTiers(t, c, last)
-			}
-			if from.knowsTransactions && round == 0 && id == 3 {
-				prepareDowngrade(c, from)
+			if round == 0 && id == 3 {
+				prepareDowngrade(newOperator(t, c, newer), from)
 				w.restoreWith(older, backups)
-			}
-			if from.knowsTransactions {
-				added.step(round, id)
-				if last {
-					reassign(t, c, true)
-					createUser(t, c, true)
-				}
-				transact(t, c, fmt.Sprintf("transactions-%d-%d", round, id))
-				continue
-			}
-			if exe == newer {
-				reassign(t, c, id == 3)
-			}
-			if exe == newer && (round == 2 || id < 3) {
-				createUser(t, c, last)
-			}
-			if last {
-				transact(t, c, "transactions")
-			} else if round == 2 || id < 3 { // once a transaction was possible, no node can go back
-				refuseTransactions(t, c)
 			}
 		}
 	}
+	newOperator(t, c, newer).await("", "cluster upgrade finalize")
+	added.upgraded()
 	w.finish()
 	checkLogs(t, c)
 }
@@ -151,29 +116,17 @@ func (w *work) swap(id int, exe string) {
 
 // prepareDowngrade waits until an upgraded cluster has raised its version. Then it does the manual's steps for a
 // downgrade without a hold.
-func prepareDowngrade(c *harness.Cluster, to release) {
-	c.TB.Helper()
-	o := newOperator(c.TB.(*testing.T), c, harness.Binary(c.TB))
-	o.await("the cluster version is 15", "cluster upgrade status")
-	o.await("", "cluster upgrade hold --release "+max(to.version, "0.6.1"))
-	o.await("", "snapshot create")
+func prepareDowngrade(o operator, to release) {
+	o.t.Helper()
+	o.awaitUpgrade(isLatest)
+	if to.clusterVersion < feature.Latest {
+		o.await("", "cluster upgrade hold --release "+to.version)
+		o.await("", "snapshot create")
+	}
 }
 
-// convertLog prepares a node that has placed blocks for an older release: it starts once with the setting that
-// converts its raftlog. Older releases do not know the setting.
-func convertLog(c *harness.Cluster, id int) {
-	c.TB.Helper()
-	c.Eventually(30*time.Second, "blocks are placed", func() error { return c.HavePlaced(id) })
-	c.Stop(id)
-	c.Set(id, writeTwice)
-	c.Restart(id)
-	c.Eventually(60*time.Second, "the node has converted its raftlog", func() error { return c.Ready(id) })
-	c.Unset(id, writeTwice)
-}
-
-// reassign changes the order of the replicas of the topic's first partition, through node 1. Nodes of the previous
-// release do not know the command, so it is refused until all are upgraded.
-func reassign(t *testing.T, c *harness.Cluster, upgraded bool) {
+// reassign changes the order of the replicas of the topic's first partition, through node 1.
+func reassign(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -199,59 +152,7 @@ func reassign(t *testing.T, c *harness.Cluster, upgraded bool) {
 	if got == 0 {
 		got = resp.Topics[0].Partitions[0].ErrorCode
 	}
-	want := int16(0)
-	if !upgraded {
-		want = kerr.UnsupportedVersion.Code
-	}
-	if got != want {
-		t.Errorf("all nodes upgraded: %v; a reassignment got error %d (%v), want %d", upgraded, got,
-			kerr.ErrorForCode(got), want)
-	}
-}
-
-// createUser creates the first user on node 1. The nodes of the previous release do not know users, so it is refused
-// until all are upgraded, and the error names these nodes.
-func createUser(t *testing.T, c *harness.Cluster, upgraded bool) {
-	t.Helper()
-	out, err := run(t, "user", "create", "admin", "--superuser", "--local", c.Node(1).Dir)
-	if !upgraded {
-		if err == nil || !strings.Contains(out, "older release") || !strings.Contains(out, "3]") {
-			t.Errorf("a user during the upgrade: %v\n%s", err, out)
-		}
-		return
-	}
-	if err != nil {
-		t.Errorf("a user after the upgrade: %v\n%s", err, out)
-	}
-	for id := 1; id <= 3; id++ {
-		c.Eventually(30*time.Second, fmt.Sprintf("node %d knows the user", id), func() error {
-			if out, err := run(t, "user", "list", "--local", c.Node(id).Dir); err != nil ||
-				!strings.Contains(out, "admin") {
-				return fmt.Errorf("%w\n%s", err, out)
-			}
-			return nil
-		})
-	}
-}
-
-// refuseTransactions asks each node for the coordinator of a transactional id, which no node names while the upgrade
-// lasts.
-func refuseTransactions(t *testing.T, c *harness.Cluster) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	cl := c.Client()
-	for id := 1; id <= 3; id++ {
-		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = 1, "early", []string{"early"}
-		resp, err := cl.Broker(id).Request(ctx, req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := resp.(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode == 0 {
-			t.Errorf("node %d names a transaction coordinator while the upgrade lasts: %+v", id, got)
-		}
-	}
+	testkit.NoErr(t, kerr.ErrorForCode(got))
 }
 
 // transact aborts a transaction and commits another one, in a new topic.
@@ -318,28 +219,21 @@ func git(t *testing.T, args ...string) []byte {
 
 // A release is a version whose data and programs keep working.
 type release struct {
-	version, commit   string
-	knowsTransactions bool // and moves of replicas and users
-	knowsMirrors      bool // and tiers and the new kinds of groups
-	// generation is the highest cluster version that it supports. It is 0 if no upgrade from it can be held.
-	generation int
+	version, commit string
+	// clusterVersion is the highest one that it supports. It is 0 if no cluster can be held at it.
+	clusterVersion feature.Version
 }
 
-// readsTheRaftlog reports whether the release reads all versions of the raftlog that this build writes.
-func (r release) readsTheRaftlog() bool { return r.generation >= 14 }
-
-// lastWithoutPlaces is the commit of the last release whose raftlog has all entries whole.
-const lastWithoutPlaces = "1b9de09e"
-
-// lastWithoutHolds is the last release that does not pause retention after a restore.
-var lastWithoutHolds = release{version: "0.6.0", commit: "029e3529", knowsTransactions: true, knowsMirrors: true}
+// isPeer reports whether the release runs in one cluster with this build.
+func (r release) isPeer() bool { return r.clusterVersion >= feature.OldestPeer }
 
 var releases = []release{
-	{version: "0.4.0", commit: "cbd0f86"},
-	{version: "0.5.0", commit: lastWithoutPlaces, knowsTransactions: true},
-	lastWithoutHolds,
-	{version: "0.6.1", commit: "5c5091a4", knowsTransactions: true, knowsMirrors: true, generation: 13},
-	{version: "0.7.0", commit: "0c0394ee", knowsTransactions: true, knowsMirrors: true, generation: 14},
+	{"0.4.0", "cbd0f86", 0},
+	{"0.5.0", "1b9de09e", 0},
+	{"0.6.0", "029e3529", 0},
+	{"0.6.1", "5c5091a4", 13},
+	{"0.7.0", "0c0394ee", 14},
+	{"0.8.0", "ab369ff8", 15},
 }
 
 // programOf returns the program of a release, and this build for any other version.

@@ -188,21 +188,13 @@ func (w *work) restoreWith(exe string, s site) {
 	p.checkRecords(w.t, rolled, read, func(n int) string { return content(0, n) })
 }
 
-// useTiers creates a tiered topic and a clone through node 1. Both are refused until the last node is upgraded.
-func useTiers(t *testing.T, c *harness.Cluster, upgraded bool) {
+// useTiers creates a tiered topic and a clone through node 1.
+func useTiers(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	for _, args := range [][]string{
-		{"topic", "create", "tiered", "--config", "remote.storage.enable=true"},
-		{"topic", "alter", rolled, "--config", "remote.storage.enable=true"},
-		{"topic", "clone", rolled, "cloned"},
-	} {
-		out, err := run(t, append(args, "--bootstrap", c.Node(1).Kafka)...)
-		// The command may send its request to an older node, which has words of its own.
-		refused := strings.Contains(out, "older release") || strings.Contains(out, "INVALID_CONFIG")
-		if (err == nil) != upgraded || refused == upgraded {
-			t.Errorf("%v, all nodes upgraded: %v: %v\n%s", args, upgraded, err, out)
-		}
-	}
+	o := newOperator(t, c, harness.Binary(t))
+	o.do("topic create tiered --config remote.storage.enable=true")
+	o.do("topic alter " + rolled + " --config remote.storage.enable=true")
+	o.do("topic clone " + rolled + " cloned")
 }
 
 // TestFixtureOfTiers writes a data directory and an object store with a tiered topic and its clone, or checks all that

@@ -29,8 +29,8 @@ func (oldPeers) Call(context.Context, ident.NodeID, string, []byte) ([]byte, err
 func TestCheckpointsOfOldRelease(t *testing.T) {
 	b := New(Options{Self: peers.Self{Node: 1, Sender: oldPeers{}, Metadata: clusterOf(9)}})
 	got, _ := b.TakeCheckpoints(t.Context(), "", -1, false)
-	if len(got.Failed) != 1 || got.Failed[0].Error != errOldCheckpoints.Error() {
-		t.Errorf("%+v, want %v", got, errOldCheckpoints)
+	if len(got.Failed) != 1 || got.Failed[0].Error != peers.ErrOldRelease.Error() {
+		t.Errorf("%+v, want %v", got, peers.ErrOldRelease)
 	}
 }
 

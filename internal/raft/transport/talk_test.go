@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -95,9 +96,10 @@ func TestShortBesideLong(t *testing.T) {
 }
 
 // The callee knows how long the caller waits, and that it has given up.
-func TestCallEnds(t *testing.T) { alsoOlder(t, testCallEnds) }
+func TestCallEnds(t *testing.T) { synctest.Test(t, testCallEnds) }
 
-func testCallEnds(t *testing.T, a, b *host) {
+func testCallEnds(t *testing.T) {
+	a, b := newHost(1), newHost(2)
 	left, over := make(chan time.Duration, 1), make(chan error, 1)
 	b.onCall = func(ctx context.Context, _ PeerInfo, _ string, _ []byte) ([]byte, error) {
 		deadline, _ := ctx.Deadline()
@@ -106,10 +108,10 @@ func testCallEnds(t *testing.T, a, b *host) {
 		over <- ctx.Err()
 		return nil, nil
 	}
-	pairOf(t, a, b)
+	connectByPipes(t, a, b)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	go func() {
-		if got := <-left; got > time.Hour || got < time.Hour-waitTimeout {
+		if got := <-left; got != time.Hour {
 			t.Errorf("%v left", got)
 		}
 		cancel()

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -124,8 +125,7 @@ func TestRefusal(t *testing.T) {
 	b.awaitEvents(t, "up 1")
 }
 
-// TestRefusalCode sends the code of a refusal on the first stream and on a later one. Without a code, the bytes are
-// those of release 0.4.0, so that case also covers a dialer with an older peer.
+// TestRefusalCode sends the code of a refusal on the first stream and on a later one.
 func TestRefusalCode(t *testing.T) {
 	t.Parallel()
 	for _, want := range []Refusal{{Code: 7, Text: "no room for node 1"}, {Text: "no room for node 1"}} {
@@ -231,9 +231,9 @@ func TestReturnWakesLink(t *testing.T) {
 	}
 }
 
-func TestRestart(t *testing.T) { alsoOlder(t, testRestart) }
-
-func testRestart(t *testing.T, a, b *host) {
+func TestRestart(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	pairOf(t, a, b)
 	b.t.Close()
 	b.awaitEvents(t, "up 1", "down 1")
@@ -253,9 +253,9 @@ func testRestart(t *testing.T, a, b *host) {
 	b2.await(t, "a frame", func() bool { return len(b2.frames[Append]) == 1 })
 }
 
-func TestRehello(t *testing.T) { alsoOlder(t, testRehello) }
-
-func testRehello(t *testing.T, a, b *host) {
+func TestRehello(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	pairOf(t, a, b)
 	b.note(func() { b.dirID = ident.DirectoryID{9} })
 	b.t.Rehello()
@@ -296,14 +296,14 @@ func TestSetPeer(t *testing.T) {
 	c.awaitEvents(t, "up 1", "down 1", "up 1")
 }
 
-func TestCalls(t *testing.T) { alsoOlder(t, testCalls) }
-
+// TestCallSizes is not parallel: its allocations stall the process, and streams in real time would end for their silence.
 func TestCallSizes(t *testing.T) {
 	testkit.SkipRacing(t)
-	alsoOlder(t, testCallSizes)
+	synctest.Test(t, testCallSizes)
 }
 
-func testCallSizes(t *testing.T, a, b *host) {
+func testCallSizes(t *testing.T) {
+	a, b := newHost(1), newHost(2)
 	tooLarge := make([]byte, MaxFrame+1)
 	for _, h := range []*host{a, b} {
 		h.onCall = func(_ context.Context, _ PeerInfo, method string, req []byte) ([]byte, error) {
@@ -313,7 +313,7 @@ func testCallSizes(t *testing.T, a, b *host) {
 			return req, nil
 		}
 	}
-	pairOf(t, a, b)
+	connectByPipes(t, a, b)
 	largest := tooLarge[:MaxFrame]
 	for caller, callee := range map[*host]*host{a: b, b: a} {
 		call := func(method string, req []byte) ([]byte, error) {
@@ -331,7 +331,10 @@ func testCallSizes(t *testing.T, a, b *host) {
 	}
 }
 
-func testCalls(t *testing.T, a, b *host) {
+func TestCalls(t *testing.T) { synctest.Test(t, testCalls) }
+
+func testCalls(t *testing.T) {
+	a, b := newHost(1), newHost(2)
 	hung := make(chan struct{}, 8)
 	b.onCall = func(ctx context.Context, from PeerInfo, method string, req []byte) ([]byte, error) {
 		switch method {
@@ -344,7 +347,7 @@ func testCalls(t *testing.T, a, b *host) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	pairOf(t, a, b)
+	connectByPipes(t, a, b)
 	ctx := t.Context()
 	if got, err := a.t.Call(ctx, 2, "echo", []byte("hi")); err != nil || string(got) != "1:hi" {
 		t.Errorf("echo: %q, %v", got, err)
@@ -361,12 +364,10 @@ func testCalls(t *testing.T, a, b *host) {
 	if _, err := a.t.Call(ctx, 2, strings.Repeat("m", 256), nil); err == nil {
 		t.Error("a method name of 256 bytes was taken")
 	}
-	for wait := 20 * time.Millisecond; len(hung) == 0; wait *= 2 { // a slow machine may not send the call in time
-		short, cancel := context.WithTimeout(ctx, wait)
-		if _, err := a.t.Call(short, 2, "hang", nil); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("deadline: %v", err)
-		}
-		cancel()
+	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+	defer cancel()
+	if _, err := a.t.Call(short, 2, "hang", nil); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("deadline: %v", err)
 	}
 	<-hung
 	gone, leave := context.WithCancel(ctx)
@@ -400,7 +401,7 @@ func TestStrangers(t *testing.T) {
 	for _, what := range [][]byte{
 		[]byte("GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"),
 		bytes.Repeat([]byte{0, 0, 0, 60, 0, 18, 0, 3}, 100),
-		append([]byte(http2Preface), bytes.Repeat([]byte{255}, 100)...),
+		[]byte(http2Preface), []byte(http2Preface),
 	} {
 		c, err := net.Dial("tcp", b.addr)
 		if err != nil {
@@ -412,8 +413,8 @@ func TestStrangers(t *testing.T) {
 		_, _ = io.Copy(io.Discard, c) // until the node closes it
 		_ = c.Close()
 	}
-	if !strings.Contains(lines.String(), "GET /metrics") {
-		t.Errorf("the log lacks the first connection:\n%s", lines.String())
+	if log := lines.String(); !strings.Contains(log, "GET /metrics") || strings.Count(log, errGRPC.Error()) != 1 {
+		t.Errorf("the log lacks the first connection, or the one line for gRPC:\n%s", log)
 	}
 	a := newHost(1).start(t, nil, map[ident.NodeID]string{2: b.addr})
 	a.awaitEvents(t, "up 2")
@@ -439,7 +440,8 @@ func (l *lockedBuffer) String() string {
 // A pulled cable resets no connection. Both sides notice it by the missing signs of life.
 func TestLongSilentLoss(t *testing.T) {
 	testkit.Long(t)
-	alsoOlder(t, testSilentLoss)
+	t.Parallel()
+	testSilentLoss(t, newHost(1), newHost(2))
 }
 
 func testSilentLoss(t *testing.T, a, b *host) {
@@ -490,9 +492,9 @@ func TestKilledProcess(t *testing.T) {
 }
 
 // While connections fail in many ways, PeerUp and PeerDown alternate, and the nodes always connect again.
-func TestUpDownAlternate(t *testing.T) { alsoOlder(t, testUpDownAlternate) }
-
-func testUpDownAlternate(t *testing.T, a, b *host) {
+func TestUpDownAlternate(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(1), newHost(2)
 	pairOf(t, a, b)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 30 {

@@ -77,6 +77,11 @@ func (c cable) Write(b []byte) (int, error) {
 // pipePair starts two nodes, and waits until each has the other.
 func pipePair(t *testing.T) (a, b *host, unplug func()) {
 	a, b = newHost(1), newHost(2)
+	return a, b, connectByPipes(t, a, b)
+}
+
+// connectByPipes is pipePair for hosts that the test has prepared.
+func connectByPipes(t *testing.T, a, b *host) (unplug func()) {
 	toA, toB := newPipePort(), newPipePort()
 	a.dial, b.dial = toB.dial, toA.dial
 	a.start(t, toA, map[ident.NodeID]string{2: "b"})
@@ -85,7 +90,7 @@ func pipePair(t *testing.T) (a, b *host, unplug func()) {
 	b.awaitEvents(t, "up 1")
 	synctest.Wait()
 
-	return a, b, func() {
+	return func() {
 		toA.unplugged.Store(true)
 		toB.unplugged.Store(true)
 	}

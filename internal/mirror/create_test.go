@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -87,22 +88,23 @@ func TestCreateNamesAnUnusableSource(t *testing.T) {
 func TestCreateRefusesBadParameters(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s := newSite(r, 1, nil)
-		for path, text := range map[string]string{
-			"old":                               "addresses of the source are missing",
-			"old?from=kafka1":                   "want host:port",
-			"old?from=a:99999":                  "want host:port",
-			"..%2Fetc?from=a:1":                 "the name of a mirror",
-			"old?from=a:1&topics=orders.%2B":    "can name no topic",
-			"old?from=a:1&resolve=kafka1":       "NAME=HOST",
-			"old?from=a:1&resolve=a=b:9092":     "without ports",
-			"old?from=a:1&max_rate=-1":          "max_rate",
-			"old/promote":                       "either topic=NAME or all=true",
-			"old/promote?all=true&topic=orders": "either topic=NAME or all=true",
+		for _, path := range []string{
+			"old",
+			"old?from=kafka1",
+			"old?from=a:99999",
+			"..%2Fetc?from=a:1",
+			"old?from=a:1&topics=orders.%2B",
+			"old?from=a:1&resolve=kafka1",
+			"old?from=a:1&resolve=a=b:9092",
+			"old?from=a:1&max_rate=-1",
+			"old/promote",
+			"old/promote?all=true&topic=orders",
 		} {
 			err := s.Post(1, "/v1/mirrors/"+path, nil)
-			if httpStatus(err) != http.StatusBadRequest || !strings.Contains(err.Error(), text) {
-				r.T.Errorf("%s: got %v, want %q", path, err, text)
+			if httpStatus(err) != http.StatusBadRequest {
+				r.T.Errorf("%s: got %v", path, err)
 			}
+			testkit.GoldenErr(r.T, path, err)
 		}
 		s.checkUnchanged()
 	})

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness/kafkamodel"
 )
 
@@ -56,11 +57,14 @@ func (x *takeover) awaitBackStop(reason string) api.WayBack {
 	return *got.WayBack
 }
 
-func (x *takeover) expectRefusal(text, action string, params ...string) {
+func (x *takeover) expectRefusal(action string, params ...string) {
 	x.t.Helper()
-	if err := x.post(action, nil, append(params, "topic=orders")...); !strings.Contains(fmt.Sprint(err), text) {
-		x.t.Fatalf("%s answers %v, want %q", action, err, text)
+	err := x.post(action, nil, append(params, "topic=orders")...)
+	if err == nil {
+		x.t.Fatalf("%s is not refused", action)
 	}
+	testkit.GoldenStep(x.t, action, err.Error(), testkit.MaskTimes,
+		testkit.MaskPattern(`its offset \d+`, "its offset <n>"), testkit.MaskPattern(`\w+ tcp.*`, "<network error>"))
 }
 
 // writeHere appends one batch for each value.
@@ -246,7 +250,7 @@ func TestWriteOfSomebodyElseStopsTheRollback(t *testing.T) {
 			if slices.Contains(x.valuesThere(), "e") {
 				x.t.Fatal("a rollback that has stopped has written")
 			}
-			x.expectRefusal("somebody else has written", "revert")
+			x.expectRefusal("revert")
 
 			if text := x.answer("resume", "all=true"); !strings.Contains(text, "the rollback copy stays stopped") {
 				x.t.Fatalf("resume of all topics answers %s", text)
@@ -341,9 +345,9 @@ func TestFaultsOfTheSourceAreNamed(t *testing.T) {
 	write := kafkamodel.OnTopic(kmsg.ACLOperationWrite, "orders")
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.Forbid(true, write)
-		x.expectRefusal("may not write", keepSource, "keep_seconds=60")
-		x.expectRefusal(`"keep_seconds" is not known`, "promote", "keep_seconds=60")
-		x.expectRefusal("it is mirroring", "revert")
+		x.expectRefusal(keepSource, "keep_seconds=60")
+		x.expectRefusal("promote", "keep_seconds=60")
+		x.expectRefusal("revert")
 		x.await("orders", api.MirrorStateMirroring)
 		x.old.Forbid(false, write)
 		x.promoteAndKeep()
@@ -356,7 +360,7 @@ func TestFaultsOfTheSourceAreNamed(t *testing.T) {
 		x.awaitHealth()
 
 		x.switchOffSource()
-		x.expectRefusal("the source does not answer", "revert")
+		x.expectRefusal("revert")
 		x.shows("the rollback copy of orders-0 waits", healthPath)
 		x.switchOnSource()
 		x.awaitHealth()
@@ -372,7 +376,7 @@ func TestFaultsOfTheSourceAreNamed(t *testing.T) {
 		x.do(keepSource, "topic=orders", "keep_seconds=0")
 		x.awaitStep(api.WayBackEnded)
 		x.awaitHealth()
-		x.expectRefusal("it has ended", "revert")
+		x.expectRefusal("revert")
 	})
 }
 
@@ -506,7 +510,7 @@ func TestRevertOpensAClosedSource(t *testing.T) {
 			x.commitHere(3)
 			alter := kafkamodel.OnTopic(kmsg.ACLOperationAlterConfigs, "orders")
 			x.old.Forbid(true, alter)
-			x.expectRefusal("refuses to open it", "revert")
+			x.expectRefusal("revert")
 			x.old.Forbid(false, alter)
 			x.revert()
 			x.expectThere("c", "d")
@@ -542,10 +546,10 @@ func TestRevertWithoutARollbackIsChecked(t *testing.T) {
 		x.promote()
 		x.writeHere("c", "d")
 		x.orders.Partition(0).Append("forgotten")
-		x.expectRefusal("the source has late records", "revert/dry-run")
+		x.expectRefusal("revert/dry-run")
 		_, err := kadm.NewClient(x.Client()).DeleteRecords(x.t.Context(), kadm.Offsets{"orders": {0: {At: 3}}})
 		must(x.t, err)
-		x.expectRefusal("has removed records", "revert")
+		x.expectRefusal("revert")
 		expectStep(x.t, x.check(), api.StepWayBack, api.CheckNotReady, "has removed records")
 	})
 }

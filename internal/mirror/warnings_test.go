@@ -4,9 +4,7 @@ package mirror_test
 
 import (
 	"context"
-	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness/kafkamodel"
 )
 
@@ -129,9 +128,10 @@ func TestPromoteRefusesATopicThatTheSourceHasJustReplaced(t *testing.T) {
 		x.renew()
 		for _, action := range []string{"promote/dry-run", "promote"} {
 			err := x.post(action, nil, "topic=orders", "close_source=true")
-			if httpStatus(err) != http.StatusConflict || !strings.Contains(fmt.Sprint(err), "a new one of this name") {
+			if httpStatus(err) != http.StatusConflict {
 				x.t.Errorf("%s: %v", action, err)
 			}
+			testkit.GoldenErr(x.t, action, err)
 		}
 	})
 }

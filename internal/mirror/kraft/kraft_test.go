@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"chronik/internal/base/testkit"
@@ -122,25 +121,27 @@ func TestBadDirectories(t *testing.T) {
 	binary.BigEndian.PutUint32(huge[8:], 1<<30)
 	newer := set("a", 1, "x")
 	newer[2] = 1
-	for want, f := range map[string]files{
-		"has no metadata of Kafka":                {"server.properties": nil},
-		"the records from offset 0 to":            {logAt(5): segment(5, noOp), bootstrapFile: snapshot(noOp)},
-		"the records from offset 2 to":            {logAt(0): two, logAt(3): segment(3, noOp)},
-		"the records from offset 4 to":            {snapshotAt(4): snapshot(noOp), logAt(5): nil},
-		"has offset 3 instead of 2":               {logAt(0): slices.Concat(two, segment(3, noOp))},
-		".log: at byte 72: the file is truncated": {logAt(0): two[:len(two)-1]},
-		".log: at byte 0: the file is truncated":  {logAt(0): huge},
-		"not a record of Kafka's metadat":         {logAt(0): segment(0, []byte("an order"))},
-		"has the version 1":                       {logAt(0): segment(0, newer)},
-		"mechanism 3 is unknown":                  {logAt(0): segment(0, set("a", 3, "x"))},
-		"stored key":                              {logAt(0): segment(0, set("a", 1, "x")[:11])},
-		"metadata: it is empty":                   {snapshotAt(1): nil},
-		"the header is missing":                   {snapshotAt(1): two},
-		"it is no snapshot":                       {snapshotAt(1): bytes.Repeat([]byte("text\n"), 20)},
+	for name, f := range map[string]files{
+		"no metadata":                 {"server.properties": nil},
+		"a gap at the start":          {logAt(5): segment(5, noOp), bootstrapFile: snapshot(noOp)},
+		"a gap between segments":      {logAt(0): two, logAt(3): segment(3, noOp)},
+		"a gap after the snapshot":    {snapshotAt(4): snapshot(noOp), logAt(5): nil},
+		"a gap in a segment":          {logAt(0): slices.Concat(two, segment(3, noOp))},
+		"a truncated batch":           {logAt(0): two[:len(two)-1]},
+		"a huge batch":                {logAt(0): huge},
+		"other records":               {logAt(0): segment(0, []byte("an order"))},
+		"a newer record":              {logAt(0): segment(0, newer)},
+		"an unknown mechanism":        {logAt(0): segment(0, set("a", 3, "x"))},
+		"a short credential":          {logAt(0): segment(0, set("a", 1, "x")[:11])},
+		"an empty snapshot":           {snapshotAt(1): nil},
+		"a snapshot without a header": {snapshotAt(1): two},
+		"text as a snapshot":          {snapshotAt(1): bytes.Repeat([]byte("text\n"), 20)},
 	} {
-		if c, err := Read(f.write(t)); c != nil || !strings.Contains(describe(c, err), want) {
-			t.Errorf("got %s, want %s", describe(c, err), want)
+		c, err := Read(f.write(t))
+		if c != nil {
+			t.Errorf("%s: got %s", name, describe(c, err))
 		}
+		testkit.Golden(t, name, describe(c, err))
 	}
 	ofTopic := filepath.Join(files{"orders-0/x": nil, bootstrapFile: snapshot(noOp)}.write(t), "orders-0")
 	if c, err := Read(ofTopic); err == nil {

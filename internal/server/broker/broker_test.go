@@ -230,21 +230,12 @@ func TestStartRefusesWithAdvice(t *testing.T) {
 	running := testConfig(t, nil)
 	standalone(t, running, fs)
 	for _, c := range []struct {
-		name      string
-		flags     map[string]string
-		fs        vfs.FS
-		err, hint string
+		name  string
+		flags map[string]string
+		fs    vfs.FS
 	}{
-		{
-			"port in use",
-			map[string]string{"kafka.listen": running.Kafka.Listen},
-			vfs.NewCrashableMem(),
-			"cannot listen on " + running.Kafka.Listen + " (kafka.listen)", "choose another kafka.listen",
-		},
-		{
-			"two processes on one directory", nil, fs, "data directory is in use by another process",
-			"is the node running already?",
-		},
+		{"port in use", map[string]string{"kafka.listen": running.Kafka.Listen}, vfs.NewCrashableMem()},
+		{"two processes on one directory", nil, fs},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := Start(t.Context(), Options{Config: testConfig(t, c.flags), Log: log, FS: c.fs})
@@ -252,9 +243,7 @@ func TestStartRefusesWithAdvice(t *testing.T) {
 			if !errors.As(err, &e) {
 				t.Fatalf("got %v", err)
 			}
-			if !strings.Contains(err.Error(), c.err) || !strings.Contains(e.Advice(), c.hint) {
-				t.Errorf("error %q, hint %q", err, e.Advice())
-			}
+			testkit.Golden(t, "", err.Error()+"\n"+e.Advice(), testkit.MaskValue(running.Kafka.Listen, "<kafka>"))
 		})
 	}
 }
@@ -267,10 +256,10 @@ func TestDirectoryOfAnotherNode(t *testing.T) {
 	_, err := Start(t.Context(),
 		Options{Config: testConfig(t, map[string]string{"node.id": "2"}), Log: slog.New(slog.DiscardHandler), FS: fs})
 	var e *hint.Error
-	if !errors.As(err, &e) || !strings.Contains(err.Error(), "belongs to another node") ||
-		!strings.Contains(e.Advice(), "node.id") {
-		t.Errorf("got %v", err)
+	if !errors.As(err, &e) {
+		t.Fatalf("got %v", err)
 	}
+	testkit.Golden(t, "error and hint", err.Error()+"\n"+e.Advice(), testkit.MaskIDs)
 }
 
 // TestDataDirWithoutItsLogIsLost: the data directory and its raftlog name each other. If the log is gone, or belongs to

@@ -19,6 +19,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/param"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
@@ -93,10 +94,7 @@ func (c *trio) browseLists() {
 			c.t.Errorf("%s: %v", path, got)
 		}
 	}
-	if code, text := c.ask(1, "GET", "/v1/acls", nil); code != http.StatusForbidden ||
-		!strings.Contains(text, "ACL mode is off") {
-		c.t.Errorf("/v1/acls: %d %s", code, text)
-	}
+	c.refuses(1, "GET", "/v1/acls", http.StatusForbidden)
 }
 
 func (c *trio) browseTopics(records int64) {
@@ -358,22 +356,15 @@ func (c *trio) changeSettings() {
 	for _, bad := range []struct {
 		path string
 		code int
-		text string
 	}{
-		{
-			"t/settings?config=retention.ms=soon&dry_run=true", http.StatusBadRequest,
-			`retention.ms: "soon" is not a number from -1`,
-		},
-		{"t/settings?config=retention.ms=soon", http.StatusBadRequest, `retention.ms: "soon" is not a number from -1`},
-		{"t/settings?config=retention=1", http.StatusBadRequest, "Unknown topic config name: retention"},
-		{"t/settings?config=retention.ms", http.StatusBadRequest, "want a setting and its value"},
-		{"t/settings", http.StatusBadRequest, "config or delete_config is needed"},
-		{"none/settings?config=retention.ms=1", http.StatusNotFound, "topic none"},
+		{"t/settings?config=retention.ms=soon&dry_run=true", http.StatusBadRequest},
+		{"t/settings?config=retention.ms=soon", http.StatusBadRequest},
+		{"t/settings?config=retention=1", http.StatusBadRequest},
+		{"t/settings?config=retention.ms", http.StatusBadRequest},
+		{"t/settings", http.StatusBadRequest},
+		{"none/settings?config=retention.ms=1", http.StatusNotFound},
 	} {
-		if code, text := c.ask(1, "POST", "/v1/topics/"+bad.path, nil); code != bad.code ||
-			!strings.Contains(text, bad.text) {
-			c.t.Errorf("%s: %d %s", bad.path, code, text)
-		}
+		c.refuses(1, "POST", "/v1/topics/"+bad.path, bad.code)
 	}
 }
 
@@ -428,10 +419,7 @@ func (c *trio) abortTransactions() {
 			c.t.Errorf("without an open transaction: %d %s", code, text)
 		}
 	}
-	if code, text := c.ask(1, "POST", "/v1/transactions/abort", nil); code != http.StatusBadRequest ||
-		!strings.Contains(text, "transactional_id is needed") {
-		c.t.Errorf("%d %s", code, text)
-	}
+	c.refuses(1, "POST", "/v1/transactions/abort", http.StatusBadRequest)
 }
 
 // as returns the cluster as a user sees it at a node.
@@ -505,4 +493,14 @@ func (c *trio) changeWithoutRights() {
 	if _, err := c.as(3, "admin").Abort(c.t.Context(), "mine", time.Time{}); err != nil {
 		c.t.Error(err)
 	}
+}
+
+// refuses sends a request that must fail with this status. The answer is in the test's golden file.
+func (c *trio) refuses(node int, method, path string, status int) {
+	c.t.Helper()
+	code, text := c.ask(node, method, path, new(any))
+	if code != status {
+		c.t.Errorf("%s %s: %d %s, want %d", method, path, code, text, status)
+	}
+	testkit.GoldenStep(c.t, method+" "+path, text)
 }

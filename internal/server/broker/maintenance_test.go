@@ -77,10 +77,9 @@ func TestMaintenance(t *testing.T) {
 		c.awaitAnswer("/v1/health", "; it still leads t-0 topics:[t]]")
 
 		testkit.Must(c.maintain(node%3+1, ""))
-		for n, want := range map[int]string{(node+1)%3 + 1: "no node would be left", 4: "not in the cluster"} {
-			if _, err := c.maintain(n, "dry_run=true"); !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("node %d: %v", n, err)
-			}
+		for name, n := range map[string]int{"the last node": (node+1)%3 + 1, "an unknown node": 4} {
+			_, err := c.maintain(n, "dry_run=true")
+			testkit.GoldenErr(t, name, err, testkit.MaskPattern(`\b[123]\b`, "<n>"))
 		}
 	})
 }
@@ -100,10 +99,8 @@ func TestLeaderRacks(t *testing.T) {
 			change := []kadm.AlterConfig{{Name: "leader.racks", Value: &value}}
 			return testkit.Must(adm.AlterTopicConfigs(t.Context(), change, "t"))[0].ErrMessage
 		}
-		for value, want := range map[string]string{"d": "nodes are in a, b, c", "a+": "lacks a rack", "a+b,a": "twice"} {
-			if got := alter(value); !strings.Contains(got, want) {
-				t.Errorf("%s: %q, want %q", value, got, want)
-			}
+		for _, value := range []string{"d", "a+", "a+b,a"} {
+			testkit.Golden(t, "leader.racks="+value, alter(value))
 		}
 		testkit.Must(c.maintain(3, ""))
 		alter("c")

@@ -502,12 +502,10 @@ func equal(c *trio, g ident.RaftGroupID, records int) error {
 }
 
 // refused checks that a request was refused, with the reason and with advice.
-func refused(t *testing.T, err error, why, advice string) {
+func refused(t *testing.T, err error) {
 	t.Helper()
-	if !errors.Is(err, controller.ErrRefused) || !strings.Contains(err.Error(), why) ||
-		!strings.Contains(hint.Of(err), advice) {
-		t.Errorf("%v; %s\nwant %s; %s", err, hint.Of(err), why, advice)
-	}
+	testkit.WantErr(t, err, controller.ErrRefused)
+	testkit.GoldenStep(t, "refusal", err.Error()+"\n"+hint.Of(err))
 }
 
 // TestNodeLeaves takes node 3 out of a cluster of three: its topic gets fewer replicas, the node is drained and
@@ -521,15 +519,15 @@ func TestNodeLeaves(t *testing.T) {
 		if _, err := ctl.Submit(t.Context(), &metadata.CreateCoordinators{ReplicationFactor: 3}); err != nil {
 			t.Fatal(err)
 		}
-		refused(t, ctl.RemoveNode(t.Context(), 3), "node 3 still has 2 replicas", "chronik cluster drain 3")
+		refused(t, ctl.RemoveNode(t.Context(), 3))
 		_, err := ctl.Drain(t.Context(), 3, true, false)
-		refused(t, err, "t-0: ", "")
+		refused(t, err)
 		_, err = ctl.SetReplication(t.Context(), "t", 4, false)
-		refused(t, err, "t-0: ", "")
+		refused(t, err)
 		_, err = ctl.SetReplication(t.Context(), "nothing", 2, false)
-		refused(t, err, "no topic nothing", "topic list")
+		refused(t, err)
 		_, err = ctl.SetReplication(t.Context(), "t", 0, false)
-		refused(t, err, "at least one", "delete")
+		refused(t, err)
 
 		records := 1
 		await := func(what string, ok func(img *metadata.Image) bool) {
@@ -566,13 +564,11 @@ func TestNodeLeaves(t *testing.T) {
 		if err := ctl.RemoveNode(t.Context(), 3); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Wait(t.Context(), 3); err == nil || !strings.Contains(err.Error(), "removed from the cluster") {
-			t.Errorf("node 3 ended with %v", err)
-		}
+		testkit.GoldenErr(t, "the end of node 3", c.Wait(t.Context(), 3), testkit.MaskIDs)
 		c.produce(records, 1)
 		c.records(1, records+1)
 		c.records(2, records+1)
-		refused(t, ctl.RemoveNode(t.Context(), 3), "node 3 is not in the cluster", "chronik status")
+		refused(t, ctl.RemoveNode(t.Context(), 3))
 	})
 }
 
@@ -582,20 +578,17 @@ func TestFirstNodeLeaves(t *testing.T) {
 		c.Start(1, 2)
 		c.serving(1, 2)
 		ctl := c.parts(2).controller
-		refused(t, ctl.RemoveNode(t.Context(), 1), "node 1 has the only replica of __meta that votes",
-			"chronik cluster drain 1")
+		refused(t, ctl.RemoveNode(t.Context(), 1))
 		if _, err := ctl.Drain(t.Context(), 1, true, false); err != nil {
 			t.Fatal(err)
 		}
 		if err := ctl.RemoveNode(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Wait(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "removed from the cluster") {
-			t.Errorf("node 1 ended with %v", err)
-		}
+		testkit.GoldenErr(t, "the end of node 1", c.Wait(t.Context(), 1), testkit.MaskIDs)
 		c.produce(0, 3)
 		c.records(2, 3)
-		refused(t, ctl.RemoveNode(t.Context(), 2), "node 2 is the only node of the cluster", "add another node")
+		refused(t, ctl.RemoveNode(t.Context(), 2))
 	})
 }
 

@@ -128,15 +128,12 @@ func (c *trio) searchBackwards() {
 		!strings.HasSuffix(got.Text, `"value_schema_id":1,"value_decoded":7}`+"\n") {
 		c.t.Errorf("a line of JSON: %+v", got)
 	}
-	for query, want := range map[string]string{
-		"export=xls": "want csv or jsonl", "column=a,b": "want one name",
-		"where=a+%3D": `"position":4`, "order=new": "want newest or oldest", "before=3": "needs order=newest",
-		"order=newest&live=true": "exclude each other",
+	for _, query := range []string{
+		"export=xls", "column=a,b",
+		"where=a+%3D", "order=new", "before=3",
+		"order=newest&live=true",
 	} {
-		if code, text := c.ask(1, "GET", "/v1/topics/t/records?"+query, nil); code != 400 ||
-			!strings.Contains(text, want) {
-			c.t.Errorf("%s: %d %s", query, code, text)
-		}
+		c.refuses(1, "GET", "/v1/topics/t/records?"+query, http.StatusBadRequest)
 	}
 }
 
@@ -560,14 +557,12 @@ func viewSearches(v viewer) {
 		fmt.Sprint(got.Doubts) != "[{Records that cannot be decoded 1 2}]" {
 		v.t.Errorf("a field that no record has: %+v", got)
 	}
-	for query, want := range map[string]string{
-		"from=latest&key=a": "begins at the earliest", "from=1766599200000": "beyond the end",
-		"isolation=read_committed": `"isolation" is not known`, "regex=a&regex=b": "several values",
-		"contains=100%": "cannot be read",
+	for _, query := range []string{
+		"from=latest&key=a", "from=1766599200000",
+		"isolation=read_committed", "regex=a&regex=b",
+		"contains=100%",
 	} {
-		if got := v.list(query).Warnings; !strings.Contains(strings.Join(got, " "), want) {
-			v.t.Errorf("%s: the warnings are %q", query, got)
-		}
+		testkit.Golden(v.t, query, strings.Join(v.list(query).Warnings, "\n"))
 	}
 }
 

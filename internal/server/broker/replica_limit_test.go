@@ -40,10 +40,10 @@ func TestLimitRefusesEachWayToMoreReplicas(t *testing.T) {
 		ctx := t.Context()
 		refused := func(way string, err error, text string, wanted int) {
 			t.Helper()
-			numbers := fmt.Sprintf("node 2 would have %d replicas (it has 10), and its limit is 10", wanted)
-			if !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(text, numbers) {
+			if !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(text, fmt.Sprintf(" %d ", wanted)) {
 				t.Errorf("%s: %v: %s", way, err, text)
 			}
+			testkit.Golden(t, way, text)
 		}
 		dry := testkit.Must(adm.ValidateCreateTopics(ctx, 10, 3, nil, "a", "b"))
 		made := testkit.Must(adm.CreateTopics(ctx, 10, 3, nil, "a", "b"))

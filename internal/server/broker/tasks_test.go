@@ -120,22 +120,22 @@ func (c tasks) findStuck() {
 
 func (c tasks) skip(poison *kgo.Record) {
 	const skip = "/v1/groups/skip?group=stuck&topic=t&partition=0&offset="
-	c.posts(skip+"3", http.StatusConflict, "does not stand at offset 3")
-	c.posts(skip+"2&copy=failed", http.StatusBadRequest, "is not known")
-	c.posts(skip+"2&copy_to=none", http.StatusNotFound, "not skipped")
-	c.posts(skip+"2&copy_to=table", http.StatusBadRequest, "not skipped") // the record has no key
-	c.posts(skip+"0&copy_to=failed", http.StatusConflict, "aborted")
+	c.refuses(3, "POST", skip+"3", http.StatusConflict)
+	c.refuses(3, "POST", skip+"2&copy=failed", http.StatusBadRequest)
+	c.refuses(3, "POST", skip+"2&copy_to=none", http.StatusNotFound)
+	c.refuses(3, "POST", skip+"2&copy_to=table", http.StatusBadRequest) // the record has no key
+	c.refuses(3, "POST", skip+"0&copy_to=failed", http.StatusConflict)
 	c.posts(skip+"0&dry_run=true", http.StatusOK, `"after":1`)
 	member := c.client(1, kgo.ConsumerGroup("stuck"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	testkit.NoErr(c.t, member.PollFetches(ctx).Err())
 	c.posts(skip+"2&copy_to=failed&dry_run=true", http.StatusOK, `"members":[{`)
-	c.posts(skip+"2&copy_to=failed", http.StatusConflict, "it has 1 member")
-	c.posts("/v1/groups/delete?group=stuck&dry_run=true", http.StatusConflict, "it has 1 member")
+	c.refuses(3, "POST", skip+"2&copy_to=failed", http.StatusConflict)
+	c.refuses(3, "POST", "/v1/groups/delete?group=stuck&dry_run=true", http.StatusConflict)
 	member.Close()
 	c.posts(skip+"2&copy_to=failed", http.StatusOK, `"copy":{"topic":"failed","partition":0,"offset":0`)
-	c.posts(skip+"2&copy_to=failed", http.StatusConflict, "it has committed 3")
+	c.refuses(3, "POST", skip+"2&copy_to=failed", http.StatusConflict)
 	copies := c.client(1, kgo.ConsumeTopics("failed")).PollFetches(ctx).Records()
 	content := func(r *kgo.Record) []any { return []any{r.Key, r.Value, r.Headers} }
 	if len(copies) != 1 || !reflect.DeepEqual(content(copies[0]), content(poison)) {
@@ -148,13 +148,13 @@ func (c tasks) openTransaction() {
 	if p := c.place("finished"); p.Stuck || p.Waiting.Offset != 4 || !p.Waiting.Open {
 		c.t.Errorf("a new record after a long wait: %+v, %+v", p, p.Waiting)
 	}
-	c.posts("/v1/groups/skip?group=finished&topic=t&partition=0&offset=4", http.StatusConflict, "open transaction")
+	c.refuses(3, "POST", "/v1/groups/skip?group=finished&topic=t&partition=0&offset=4", http.StatusConflict)
 	end(kgo.TryCommit)
 }
 
 func (c tasks) remove() {
 	const reset = "/v1/groups/reset?group=slow&topic=t&partitions=0&shift_by=-1"
-	c.posts(reset+"&to=latest", http.StatusBadRequest, "either to or shift_by")
+	c.refuses(3, "POST", reset+"&to=latest", http.StatusBadRequest)
 	c.posts(reset, http.StatusOK, `"before":2,"after":1`)
 	c.posts("/v1/groups/delete?group=slow&dry_run=true", http.StatusOK, `"topics":["t"]`)
 	c.posts("/v1/groups/delete?group=slow", http.StatusOK, "")
@@ -203,9 +203,10 @@ func (c tasks) withoutRights() {
 		_, err4 := reader.EmptyTopic(ctx, "t", dry)
 		for i, err := range []error{err1, err2, err3, err4} {
 			want := []error{kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed}[i/2]
-			if !errors.Is(err, want) || !strings.Contains(err.Error(), "needs the operation") {
+			if !errors.Is(err, want) {
 				c.t.Errorf("action %d, dry run %v: %v", i+1, dry, err)
 			}
+			testkit.GoldenErr(c.t, fmt.Sprintf("action %d without rights, dry run %v", i+1, dry), err)
 		}
 	}
 	_, err = reader.Skip(ctx, &operate.Skip{Group: "stuck", Topic: "t", Offset: 6})

@@ -4,7 +4,6 @@ package integration
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -74,14 +73,12 @@ func TestDelayedRecordsAreListed(t *testing.T) {
 			s.t.Errorf("the records of one key: %+v", page)
 		}
 
-		for query, want := range map[string]string{
-			"jobs&after=x": "want the field next", "jobs&partition=3": "no such topic or partition",
-			"jobs&limit=1001": "limit", "none": "GROUP_ID_NOT_FOUND",
+		for _, query := range []string{
+			"jobs&after=x", "jobs&partition=3",
+			"jobs&limit=1001", "none",
 		} {
 			err := s.Get(1, "/v1/groups/delayed?group="+query, &page)
-			if err == nil || !strings.Contains(err.Error(), want) {
-				s.t.Errorf("%s: %v, want %q", query, err, want)
-			}
+			testkit.GoldenErr(s.t, query, err)
 		}
 	})
 }

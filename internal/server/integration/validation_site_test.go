@@ -31,7 +31,8 @@ const (
 	orderSchema = `{"type":"record","name":"shop.Order","fields":[{"name":"item","type":"string"}]}`
 	order       = "\x06tea"
 
-	accepted = ""
+	accepted      = ""
+	invalidRecord = "INVALID_RECORD"
 )
 
 // validationSite is a cluster whose topics are on node 1. Its registry is on node 3.
@@ -112,16 +113,25 @@ func (s *validationSite) send(version int16, topic string, batch []byte) kmsg.Pr
 	return resp.Topics[0].Partitions[0]
 }
 
-// expect sends a batch once. want is a part of its error.
+// expect sends a batch once. want is its error code. The message is in the golden file.
 func (s *validationSite) expect(topic, want string, records ...record.Record) {
+	s.t.Helper()
+	if message := s.expectCode(topic, want, records...); want != accepted {
+		testkit.GoldenStep(s.t, topic, message, testkit.MaskTimes)
+	}
+}
+
+// expectCode is expect without the golden file. It returns the message.
+func (s *validationSite) expectCode(topic, want string, records ...record.Record) (message string) {
 	s.t.Helper()
 	got := accepted
 	if answer := s.send(9, topic, buildBatch(&record.Builder{}, records...)); answer.ErrorCode != 0 {
-		got = kerr.TypedErrorForCode(answer.ErrorCode).Message + ": " + *cmp.Or(answer.ErrorMessage, new(""))
+		got, message = kerr.TypedErrorForCode(answer.ErrorCode).Message, *cmp.Or(answer.ErrorMessage, new(""))
 	}
-	if !strings.Contains(got, want) || want == accepted && got != accepted {
-		s.t.Errorf("%s: got %q, want %q", topic, got, want)
+	if got != want {
+		s.t.Errorf("%s: got %q, want %q: %s", topic, got, want, message)
 	}
+	return message
 }
 
 func (s *validationSite) expectEnd(topic string, want int64) {

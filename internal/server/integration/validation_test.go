@@ -28,29 +28,28 @@ import (
 func TestIDs(t *testing.T) {
 	withValidationSite(t, func(s *validationSite) {
 		s.create("orders", values, keys)
-		s.expect("orders", "INVALID_RECORD: topic orders refuses record 0 of the batch: the value names a schema that "+
-			`the registry does not have (id 1, subject "orders-value")`, schemaRecord(1, order))
+		s.expect("orders", invalidRecord, schemaRecord(1, order))
 		s.register("other", orderSchema)
-		s.expect("orders", "not registered under its subject", schemaRecord(1, order))
+		s.expect("orders", invalidRecord, schemaRecord(1, order))
 		s.register("orders-value", orderSchema)
 		s.expect("orders", accepted, schemaRecord(1, order), schemaRecord(1, "any content"), record.Record{}) // rule 1
-		s.expect("orders", "record 1 of the batch: the value names", schemaRecord(1, order), schemaRecord(2, order))
-		s.expect("orders", "does not begin with the id", record.Record{Value: []byte{}})
+		s.expect("orders", invalidRecord, schemaRecord(1, order), schemaRecord(2, order))
+		s.expect("orders", invalidRecord, record.Record{Value: []byte{}})
 		s.expectEnd("orders", 3)
 
 		tombstone := record.Record{Key: schemaRecord(1, order).Value}
-		s.expect("orders", "the key names a schema that is not registered", tombstone)
+		s.expect("orders", invalidRecord, tombstone)
 		testkit.NoErr(s.t, s.Registry(http.MethodPut, 2, "/config/orders-key", `{"alias":"other"}`, nil))
 		s.expect("orders", accepted, tombstone)
 
 		guid := md5.Sum([]byte(`"string"`))
 		inHeader := withHeader("__value_schema_id", "\x01"+string(guid[:]), order)
 		s.create("texts", values, content)
-		s.expect("texts", "does not have", inHeader)
+		s.expect("texts", invalidRecord, inHeader)
 		s.register("texts-value", `"string"`)
 		s.expect("texts", accepted, inHeader)
-		s.expect("orders", "not registered under its subject", inHeader)
-		s.expect("texts", "no valid id in the header", withHeader("__value_schema_id", "\x01short", order))
+		s.expect("orders", invalidRecord, inHeader)
+		s.expect("texts", invalidRecord, withHeader("__value_schema_id", "\x01short", order))
 
 		if err := s.Registry(http.MethodPost, 2, "/chronik/claims", "[]", nil); err == nil {
 			s.t.Error("a client may ask about all subjects")
@@ -72,7 +71,7 @@ func TestDeletedSubjects(t *testing.T) {
 			} else {
 				time.Sleep(31 * time.Second)
 			}
-			s.expect("orders", "was deleted", r)
+			s.expect("orders", invalidRecord, r)
 		}
 	})
 }
@@ -88,10 +87,10 @@ func TestContent(t *testing.T) {
 		for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.Lz4, record.Zstd} {
 			batch := buildBatch(&record.Builder{Codec: codec}, good, bad, good, schemaRecord(99, ""))
 			got := s.send(9, "avro", batch).ErrorRecords
-			if len(got) != 2 || got[0].RelativeOffset != 1 || got[1].RelativeOffset != 3 ||
-				!strings.HasSuffix(*got[0].ErrorMessage, "value.item: the value ends too early") {
-				s.t.Errorf("%v: %+v", codec, got)
+			if len(got) != 2 || got[0].RelativeOffset != 1 || got[1].RelativeOffset != 3 {
+				s.t.Fatalf("%v: %+v", codec, got)
 			}
+			testkit.Golden(s.t, "the error of a record", *got[0].ErrorMessage)
 			s.send(9, "avro", buildBatch(&record.Builder{Codec: codec}, good, good))
 		}
 		s.expectEnd("avro", 10)
@@ -100,7 +99,7 @@ func TestContent(t *testing.T) {
 		id = s.register("nulls-value", `{"type":"array","items":"null"}`)
 		many := schemaRecord(id, string(binary.AppendVarint(nil, 600_000))+"\x00")
 		s.expect("nulls", accepted, many)
-		s.expect("nulls", "too much work", many, many) // rule 7
+		s.expect("nulls", invalidRecord, many, many) // rule 7
 	})
 }
 
@@ -112,9 +111,9 @@ func TestEncryption(t *testing.T) {
 	)
 	withValidationSite(t, func(s *validationSite) {
 		for i, c := range []struct{ text, more, want string }{
-			{orderSchema, fields, "does not fit"},
+			{orderSchema, fields, invalidRecord},
 			{orderSchema, payload, accepted},
-			{`{"maxLength":3}`, json, "does not fit"},
+			{`{"maxLength":3}`, json, invalidRecord},
 			{`{"maxLength":3}`, json + "," + fields, accepted},
 		} {
 			topic := fmt.Sprint("t", i)
@@ -135,13 +134,13 @@ func TestStrategies(t *testing.T) {
 		b := schemaRecord(id, "\x02\x02\x0a\x01x")
 		inHeader := withHeader("__value_schema_id", string(schemaRecord(id, "\x02\x02").Value), "\x0a\x01x")
 		s.expect("any", accepted, avro, json, b, inHeader)
-		s.expect("any", `subject "shop.A"`, b, schemaRecord(id, "\x00\x08\x01"))
-		s.expect("any", "B.s: want the wire type 2", schemaRecord(id, "\x02\x02\x08\x01"))
-		s.expect("any", "without a name", schemaRecord(s.register("any-value", `{}`, `"schemaType":"JSON"`), "{}"))
+		s.expect("any", invalidRecord, b, schemaRecord(id, "\x00\x08\x01"))
+		s.expect("any", invalidRecord, schemaRecord(id, "\x02\x02\x08\x01"))
+		s.expect("any", invalidRecord, schemaRecord(s.register("any-value", `{}`, `"schemaType":"JSON"`), "{}"))
 		s.expect("any", accepted, schemaRecord(s.register("string", `"string"`), "\x02x"))
 		s.expect("own", accepted, schemaRecord(s.register("own-array", `{"type":"array","items":"int"}`), "\x00"))
-		s.expect("any", `subject "long"`, schemaRecord(s.register("number", `"long"`), "\x02"))
-		s.expect("own", `subject "own-shop.Order"`, avro)
+		s.expect("any", invalidRecord, schemaRecord(s.register("number", `"long"`), "\x02"))
+		s.expect("own", invalidRecord, avro)
 		s.register("own-shop.Order", orderSchema)
 		s.expect("own", accepted, avro)
 	})
@@ -162,8 +161,8 @@ func TestNestedMessageBehindAMap(t *testing.T) {
 		inHeader := withHeader("__value_schema_id", string(schemaRecord(id, second).Value), ofB)
 		s.expect("topic", accepted, schemaRecord(id, second+ofA), schemaRecord(id, second+ofB),
 			schemaRecord(id, third+ofB), inHeader)
-		s.expect("topic", "A.n: want the wire type 0", schemaRecord(id, second+neither))
-		s.expect("topic", "B.s: want the wire type 2", schemaRecord(id, third+ofA))
+		s.expect("topic", invalidRecord, schemaRecord(id, second+neither))
+		s.expect("topic", invalidRecord, schemaRecord(id, third+ofA))
 
 		s.create("named", values, content, strategy+"RecordNameStrategy")
 		s.register("M.B", proto, protobuf)
@@ -176,7 +175,7 @@ func TestNestedMessageBehindAMap(t *testing.T) {
 			s.t.Errorf("100 requests took %v, so each has waited for a lookup", took)
 		}
 		// The subject of A lacks the schema.
-		s.expect("named", "B.s: want the wire type 2", schemaRecord(id, second+ofA))
+		s.expect("named", invalidRecord, schemaRecord(id, second+ofA))
 		s.register("M.A", proto, protobuf)
 		s.expect("named", accepted, schemaRecord(id, second+ofA), schemaRecord(id, second+ofB))
 	})
@@ -214,8 +213,8 @@ func TestRegistryIsAway(t *testing.T) {
 
 		began := time.Now()
 		s.expect("known", accepted, r)
-		s.expect("known", "does not fit", schemaRecord(1, ""))
-		s.expect("new", "NOT_ENOUGH_REPLICAS: topic new validates schemas", r)
+		s.expect("known", invalidRecord, schemaRecord(1, ""))
+		s.expect("new", "NOT_ENOUGH_REPLICAS", r)
 		s.expect("counted", accepted, r)
 		if waited := time.Since(began); waited >= time.Second || s.metric("unchecked_records_total") != 1 {
 			s.t.Errorf("the requests have waited for %v, or the unchecked record is not counted", waited)
@@ -244,7 +243,8 @@ func TestFloodOfUnknownIDs(t *testing.T) {
 					for i := range int32(100) {
 						records = append(records, schemaRecord(client<<16|batch<<8|i, order))
 					}
-					s.expect("orders", "does not have", records...)
+					message := s.expectCode("orders", invalidRecord, records...)
+					testkit.Golden(s.t, "each batch", message, testkit.MaskPattern(`id \d+`, "id <n>"))
 				}
 			})
 		}
@@ -346,9 +346,9 @@ func TestDeliveryTimes(t *testing.T) {
 		unreadable, old := withHeader(record.DeliverAtHeader, "soon", ""), in(40*time.Minute)
 		old.Timestamp = time.Now().Add(-30 * time.Minute).UnixMilli()
 		s.expect("jobs", accepted, in(59*time.Minute), in(-time.Hour), record.Record{})
-		s.expect("jobs", `INVALID_RECORD: topic jobs refuses record 1 of the batch: the header`, in(0), unreadable)
-		s.expect("jobs", "beyond the retention", in(61*time.Minute))
-		s.expect("jobs", "beyond the retention", old)
+		s.expect("jobs", invalidRecord, in(0), unreadable)
+		s.expect("jobs", invalidRecord, in(61*time.Minute))
+		s.expect("jobs", invalidRecord, old)
 		s.expect("stamped", accepted, old)
 		s.expect("forever", accepted, in(1000*time.Hour))
 		s.expect("plain", accepted, unreadable, in(2*time.Hour))
@@ -386,7 +386,7 @@ func TestNotesNameTheField(t *testing.T) {
 			{"avro", schemaRecord(avro, "\x40secret"), `(id 2, subject "avro-value"): the field Order.item is invalid`},
 			{"proto", schemaRecord(protobuf, "\x00\x08\x01"), `the field Order.item is invalid`},
 		} {
-			s.expect(c.topic, "INVALID_RECORD", c.record)
+			s.expect(c.topic, invalidRecord, c.record)
 			s.expectNote(c.want)
 		}
 		if logs := s.r.Logs(); strings.Contains(logs, "secret") || strings.Count(logs, "sends invalid records") < 3 {
@@ -399,9 +399,9 @@ func TestInvalidDeliveryTimesAreReported(t *testing.T) {
 	withValidationSite(t, func(s *validationSite) {
 		s.create("jobs", "share.deliver.at.enable=true", "retention.ms=3600000", values, counting)
 		at := func(text string) record.Record { return withHeader(record.DeliverAtHeader, text, "") }
-		s.expect("jobs", "INVALID_RECORD", at("secret"), at("1893456000000.5"), record.Record{Value: []byte("text")})
+		s.expect("jobs", invalidRecord, at("secret"), at("1893456000000.5"), record.Record{Value: []byte("text")})
 		s.expectNote("the header chronik.deliver.at is neither a whole number of Unix milliseconds")
-		s.expect("jobs", "INVALID_RECORD", at(fmt.Sprint(time.Now().Add(2*time.Hour).UnixMilli())))
+		s.expect("jobs", invalidRecord, at(fmt.Sprint(time.Now().Add(2*time.Hour).UnixMilli())))
 		s.expectNote("has refused 3 invalid records")
 		s.expectNote("has a time beyond the topic's retention.ms")
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
 	"chronik/internal/security/acl"
 )
@@ -56,28 +57,25 @@ func TestAccessFlags(t *testing.T) {
 }
 
 func TestWrongAccessFlags(t *testing.T) {
-	for line, want := range map[string]string{
-		"--produce t":                               "no user is named",
-		"--user a":                                  "no access is named",
-		"--user a --topic t":                        "no operation is named",
-		"--user a --operation read":                 "--operation needs --topic",
-		"--user a --operation fly --topic t":        "unknown operation",
-		"--user a --operation write --group g":      "does not exist for the resource Group: want All, Read,",
-		"--user a --produce t --group g":            "--group needs --consume",
-		"--user a --consume t --transactional-id x": "--transactional-id needs --produce",
-		"--user a --produce t --topic x":            "second command",
-		"--user a --produce t --host db":            "not an IP address",
-		"--user a --operation read --group team-*":  "ordinary character", // rule A16
-		"--user a --consume * --prefix":             "matches every name without",
+	for _, line := range []string{
+		"--produce t",
+		"--user a",
+		"--user a --topic t",
+		"--user a --operation read",
+		"--user a --operation fly --topic t",
+		"--user a --operation write --group g",
+		"--user a --produce t --group g",
+		"--user a --consume t --transactional-id x",
+		"--user a --produce t --topic x",
+		"--user a --produce t --host db",
+		"--user a --operation read --group team-*", // rule A16
+		"--user a --consume * --prefix",
 	} {
-		if _, err := accessOf(t, strings.Fields(line)...).acls(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", line, err, want)
-		}
+		_, err := accessOf(t, strings.Fields(line)...).acls()
+		testkit.GoldenErr(t, line, err)
 	}
 	_, err := accessOf(t, "--user", "a", "--produce", "team-*").acls()
-	if advice := connect.HintOf(err); !strings.Contains(advice, "--prefix with team-;") {
-		t.Errorf("advice %q", advice)
-	}
+	testkit.Golden(t, "the hint for a star", connect.HintOf(err))
 }
 
 // The same flags select the ACLs that 'acl add' has created.

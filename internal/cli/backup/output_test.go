@@ -9,36 +9,31 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 )
 
 func TestStatusFailsUnlessTheBackupIsCompleteAndItsLastDrillGood(t *testing.T) {
-	now := time.Now()
+	now := time.Date(2026, 12, 22, 14, 29, 30, 0, time.Local)
 	early := now.Add(-time.Hour)
-	for _, c := range []struct {
-		state         string
-		drills        api.Drills
-		text, verdict string
+	for name, c := range map[string]struct {
+		state  string
+		drills api.Drills
+		good   bool
 	}{
-		{api.BackupNone, api.Drills{}, "no backup", "the cluster has no backup"},
-		{api.BackupAtRisk, api.Drills{}, "no good drill yet", "the backup is not complete"},
-		{
-			api.BackupComplete,
-			api.Drills{LastGood: now, LastFailed: early},
-			"last good drill: " + layout.LocalText(now), "<nil>",
-		},
-		{
-			api.BackupComplete,
-			api.Drills{LastGood: early, LastFailed: now, Problem: "damage"},
-			"has failed: damage", "the last drill has failed",
-		},
+		"no backup":      {api.BackupNone, api.Drills{}, false},
+		"at risk":        {api.BackupAtRisk, api.Drills{}, false},
+		"a good drill":   {api.BackupComplete, api.Drills{LastGood: now, LastFailed: early}, true},
+		"a failed drill": {api.BackupComplete, api.Drills{LastGood: early, LastFailed: now, Problem: "damage"}, false},
 	} {
 		s := status{BackupState: api.BackupState{State: c.state, CompleteUpTo: now, Drills: c.drills}}
-		if !strings.Contains(s.text(now), c.text) || fmt.Sprint(s.verdict()) != c.verdict {
-			t.Errorf("got %q and %v, want %q and %s", s.text(now), s.verdict(), c.text, c.verdict)
+		if err := s.verdict(); (err == nil) != c.good {
+			t.Errorf("%s: the verdict is %v", name, err)
 		}
+		testkit.Golden(t, name, fmt.Sprintf("%s\nverdict: %v", s.text(now), s.verdict()),
+			testkit.MaskValue(layout.LocalText(now), "<now>"), testkit.MaskValue(layout.LocalText(early), "<early>"))
 	}
 }
 
@@ -49,9 +44,10 @@ func TestVerifySumsUpATopic(t *testing.T) {
 		{RaftGroupID: 5, Bytes: 100, Errors: []string{"damage"}},
 		{RaftGroupID: 6, Bytes: 4},
 	})
-	if orders.Good || orders.Bytes != 7 || fmt.Sprint(orders.Errors) != "[at an earlier recovery point: damage]" {
+	if orders.Good || orders.Bytes != 7 || len(orders.Errors) != 1 {
 		t.Errorf("got %+v", orders)
 	}
+	testkit.Golden(t, "errors", strings.Join(orders.Errors, "\n"))
 	rest.add([]snapshot.Verified{{RaftGroupID: 2}})
 	if rest.Good {
 		t.Error("a backup without the metadata is good")
@@ -64,10 +60,7 @@ func TestARestoreNamesLostPartitions(t *testing.T) {
 		{Topic: "orders", Outcome: restore.Kept, LogStart: 2, NextOffset: 9},
 		{Topic: "orders", Partition: 1, Outcome: restore.Damaged, Notes: []string{"damage"}},
 	}})
-	const want = "orders 2 7 LOST: 1 partition without a backup orders, partition 1: damage"
-	if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
-		t.Errorf("got %s", &out)
-	}
+	testkit.Golden(t, "output", out.String())
 }
 
 func TestTimesInMessagesAreLocal(t *testing.T) {

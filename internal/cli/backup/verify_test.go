@@ -18,6 +18,7 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -30,6 +31,8 @@ type site struct {
 	folder *layout.Cluster
 	// first is the backup of orders-0.
 	first *layout.Manifest
+
+	transcript testkit.Transcript
 }
 
 func newSite(t *testing.T) *site {
@@ -46,22 +49,44 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// try returns an error unless a command has this exit code, and its output matches.
-func (s *site) try(line string, code int, pattern string) error {
+// try returns an error unless a command has this exit code, and the data in its output matches.
+func (s *site) try(line string, code int, pattern string) (string, error) {
 	var out, errs strings.Builder
 	if !strings.Contains(line, "--from") {
 		line += " --bootstrap " + s.c.Addr(1)
 	}
 	got := cli.Run(s.T.Context(), strings.Fields(line), strings.NewReader("a record\n"), &out, &errs)
-	if text := out.String() + errs.String(); got != code || !regexp.MustCompile("(?s)"+pattern).MatchString(text) {
-		return fmt.Errorf("%s: exit code %d, want %d and %q:\n%s", line, got, code, pattern, text)
+	text := out.String() + errs.String()
+	if got != code || !regexp.MustCompile("(?s)"+pattern).MatchString(text) {
+		return text, fmt.Errorf("%s: exit code %d, want %d and %q:\n%s", line, got, code, pattern, text)
 	}
-	return nil
+	return text, nil
 }
 
 func (s *site) want(line string, code int, pattern string) {
 	s.T.Helper()
-	testkit.NoErr(s.T, s.try(line, code, pattern))
+	_, err := s.try(line, code, pattern)
+	testkit.NoErr(s.T, err)
+}
+
+// says compares the lines that name a subject with the golden file. The other lines have sizes and times.
+func (s *site) says(line string, code int, subject string) {
+	s.T.Helper()
+	text, err := s.try(line, code, "(?m)"+subject)
+	testkit.NoErr(s.T, err)
+	lines := regexp.MustCompile(`(?m)^.*(`+subject+`).*\n`).FindAllString(text, -1)
+	s.transcript.Golden(s.T, line, strings.Join(lines, ""), testkit.MaskValue(s.first.TopicID, "<topic id>"),
+		testkit.MaskPattern(`\d+\.seg.*`, "<damage in a segment>"), testkit.MaskTimes,
+		testkit.MaskPattern(`\d\d:\d\d(:\d\d)?`, "<time>"), testkit.MaskPadding)
+}
+
+// awaitRepair waits until the backup is complete again, and its status matches.
+func (s *site) awaitRepair(flags, pattern string) {
+	s.T.Helper()
+	s.Eventually(time.Minute, "the repair", func() error {
+		_, err := s.try("backup status"+flags, 0, pattern)
+		return err
+	})
 }
 
 func (s *site) write() {
@@ -106,8 +131,9 @@ func TestVerifyHasABatchRepaired(t *testing.T) {
 	time.Sleep(20 * time.Millisecond) // the dates of files are coarse
 	claim := testkit.Must(s.folder.Claim(t.Context(), s.first.RaftGroup, s.first.LeaderTerm, 1, layout.WriteOptions{}))
 	testkit.Must(claim.Upload(t.Context(), s.first.Info, files, s))
-	s.want("backup verify", 1, "corrupt.*CRC.*the nodes now upload")
-	s.Eventually(time.Minute, "the repair", func() error { return s.try("backup status", 0, "uploaded again") })
+	s.says("backup verify", 1, "CRC|^chronik: hint: ")
+	s.awaitRepair(" --json", health.BackupRepaired)
+	s.says("backup status", 0, "^- ")
 	s.want("backup verify --all", 0, "good")
 }
 
@@ -124,12 +150,12 @@ func TestDamagedPointInTime(t *testing.T) {
 	s.want("produce orders --partition 0", 0, "")
 	s.want("backup verify", 1, "corrupt")
 	s.want("backup now orders", 0, "")
-	s.want("backup verify", 1, "orders: at an earlier recovery point")
+	s.says("backup verify", 1, "orders: ")
 	s.want("backup list orders", 0, " incomplete\n")
-	s.want("health", 1, "the backup of orders-0 may be corrupt")
-	s.want("backup status", 1, "^backup at risk, and not complete")
+	s.says("health", 1, `orders-0.*\.seg`)
+	s.says("backup status", 1, `\Abackup`)
 	s.notePoint()
-	s.Eventually(time.Minute, "the repair", func() error { return s.try("backup status", 0, "") })
+	s.awaitRepair("", "")
 	s.want("backup verify", 0, "good")
 	s.want("backup list orders", 0, " incomplete\n.* complete\n")
 }
@@ -160,7 +186,8 @@ func TestVerifyNamesWhatItHasNotRead(t *testing.T) {
 	for _, r := range testkit.Must(s.folder.Backups(t.Context(), s.first.RaftGroup)) {
 		testkit.NoErr(t, s.store.Delete(t.Context(), r.Object))
 	}
-	s.want("backup verify --from "+s.store.String(), 1, "incomplete.*newest recovery point is missing")
+	s.want("backup verify --from "+s.store.String(), 1, "incomplete")
+	s.says("backup verify --from "+s.store.String(), 1, "^chronik: ")
 }
 
 func TestIncompletePointsInTimeAreAWarning(t *testing.T) {
@@ -174,7 +201,7 @@ func TestIncompletePointsInTimeAreAWarning(t *testing.T) {
 		}))
 	}
 	for _, line := range []string{"backup verify", "backup drill --dir " + t.TempDir()} {
-		s.want(line, 0, "warning: no recovery point after .* for all topics")
+		s.says(line, 0, "warning: ")
 	}
 }
 
@@ -182,7 +209,7 @@ func TestDamagedBackupOfADeletedTopic(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.want("topic delete orders", 0, "")
-	s.want("backup restore orders --dry-run", 0, "records were not read")
+	s.says("backup restore orders --dry-run", 0, "records")
 	testkit.NoErr(t, s.store.Delete(t.Context(), s.object()))
 	s.want("backup verify", 1, "backup forget -- "+s.first.TopicID)
 }

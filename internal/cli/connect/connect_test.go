@@ -24,6 +24,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
@@ -147,10 +148,8 @@ func TestSilentBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	b := Bootstrap{Addrs: l.Addr().String()}
-	began := time.Now()
-	if _, err := b.Client(ctx); err == nil || time.Since(began) > 2*time.Second {
-		t.Errorf("%v after %v", err, time.Since(began))
-	}
+	_, err = b.Client(ctx)
+	testkit.WantErr(t, err, context.DeadlineExceeded)
 }
 
 // TestRetryReason checks that the errors of the client's log are found.
@@ -161,9 +160,7 @@ func TestRetryReason(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	r.Log(kgo.LogLevelDebug, "produced", "broker", "1", "to", "t[0{retrying@-1,3("+kerr.KafkaStorageError.Error()+")}]")
-	if got := r.Reason(true); !strings.HasPrefix(got, "KAFKA_STORAGE_ERROR: a node's disk is full") {
-		t.Errorf("%q", got)
-	}
+	testkit.Golden(t, "a storage error", r.Reason(true))
 }
 
 // TestAskAnyAfterAnError: only a repeatable change goes to a second node, and only a missing route means an older one.

@@ -6,9 +6,9 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -67,14 +67,8 @@ func responseTo(request []byte) []byte {
 
 // TestTimeoutNamesItsStep lets a broker fall silent at each request of a client with options, which connects twice.
 func TestTimeoutNamesItsStep(t *testing.T) {
-	const second = "it has answered once, but not on a second connection: "
-	for answers, want := range []string{
-		"waited [0-9.]+m?s for the response to ApiVersions from ADDR",
-		"waited [0-9.]+m?s for the response to Metadata from ADDR",
-		second + "waited [0-9.]+m?s for the response to ApiVersions from ADDR",
-		second + "waited [0-9.]+m?s for the response to Metadata from ADDR",
-	} {
-		t.Run("", func(t *testing.T) {
+	for answers := range 4 {
+		t.Run(fmt.Sprint(answers, " answers"), func(t *testing.T) {
 			t.Parallel()
 			b := Bootstrap{Addrs: tiringBroker(t, answers)}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -84,11 +78,7 @@ func TestTimeoutNamesItsStep(t *testing.T) {
 			if !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatal(err)
 			}
-			got := strings.ReplaceAll(err.Error(), b.Addrs, "ADDR")
-			pattern := "^no broker answers at ADDR: " + want + ": context deadline exceeded$"
-			if !regexp.MustCompile(pattern).MatchString(got) {
-				t.Errorf("got %q, want %q", got, want)
-			}
+			testkit.GoldenErr(t, "", err, testkit.MaskValue(b.Addrs, "<broker>"), testkit.MaskDurations)
 		})
 	}
 }

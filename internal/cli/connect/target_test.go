@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -77,48 +78,54 @@ bootstrap = "127.0.0.1:2"`)
 		testkit.NoErr(t, os.WriteFile(user, []byte(text), 0o600))
 	}
 	const prod, old = "prod@:1 prod@:11", "old@:3 old@:13"
-	for _, c := range []struct{ line, want, warning string }{
-		{"", prod, ""},
-		{"--profile stage", "@:2", ""},
-		{"CHRONIK_PROFILE=stage", "@:2", ""},
-		{"CHRONIK_PROFILE=stage --profile prod", prod, ""},
-		{"CHRONIK_PROFILE=", "@:9092", ""},
-		{"--profile prod --client bare", "bare@:1 bare@:11", ""},
-		{"--profile prod --admin 127.0.0.1:5", prod, ""},
-		{"--profile prod --registry 127.0.0.1:5", "prod@:1 prod@:5", ""},
-		{"--registry 127.0.0.1:11", prod, ""},
+	for _, c := range []struct {
+		line, want string
+		warns      bool
+	}{
+		{"", prod, false},
+		{"--profile stage", "@:2", false},
+		{"CHRONIK_PROFILE=stage", "@:2", false},
+		{"CHRONIK_PROFILE=stage --profile prod", prod, false},
+		{"CHRONIK_PROFILE=", "@:9092", false},
+		{"--profile prod --client bare", "bare@:1 bare@:11", false},
+		{"--profile prod --admin 127.0.0.1:5", prod, false},
+		{"--profile prod --registry 127.0.0.1:5", "prod@:1 prod@:5", false},
+		{"--registry 127.0.0.1:11", prod, false},
 
 		// Other addresses do not get the credentials of the profile.
-		{"-b 127.0.0.1:4", "@:4", ""},
-		{"--bootstrap-server 127.0.0.1:4 --command-config bare", "bare@:4", ""},
-		{"CHRONIK_PROFILE=prod --brokers 127.0.0.1:4", "@:4", ""},
-		{"--admin 127.0.0.1:5", "@:9092", ""},
-		{"--local dir", "@" + localSeed, ""},
-		{"--registry 127.0.0.1:5", "prod@:1 @:5", ""},
-		{"--client old", old, ""},
-		{"CHRONIK_PROFILE= CHRONIK_BOOTSTRAP=127.0.0.1:4", "@:4", ""},
-		{"CHRONIK_PROFILE= CHRONIK_CLIENT=old CHRONIK_BOOTSTRAP=localhost:3", old, ""},
+		{"-b 127.0.0.1:4", "@:4", false},
+		{"--bootstrap-server 127.0.0.1:4 --command-config bare", "bare@:4", false},
+		{"CHRONIK_PROFILE=prod --brokers 127.0.0.1:4", "@:4", false},
+		{"--admin 127.0.0.1:5", "@:9092", false},
+		{"--local dir", "@" + localSeed, false},
+		{"--registry 127.0.0.1:5", "prod@:1 @:5", false},
+		{"--client old", old, false},
+		{"CHRONIK_PROFILE= CHRONIK_BOOTSTRAP=127.0.0.1:4", "@:4", false},
+		{"CHRONIK_PROFILE= CHRONIK_CLIENT=old CHRONIK_BOOTSTRAP=localhost:3", old, false},
 
-		{"CHRONIK_REGISTRY=127.0.0.1:5", "prod@:1 @:5", "CHRONIK_REGISTRY overrides the registry of profile prod"},
-		{"CHRONIK_REGISTRY=127.0.0.1:5 --profile stage", "@:2", "--profile stage overrides CHRONIK_REGISTRY"},
-		{"CHRONIK_REGISTRY=127.0.0.1:5 --client old", old, "in old overrides CHRONIK_REGISTRY"},
-		{"CHRONIK_BOOTSTRAP=127.0.0.1:4", "@:4", "(127.0.0.1:4) overrides profile prod (127.0.0.1:1)"},
-		{"CHRONIK_BOOTSTRAP=127.0.0.1:1", "@:1", "its credentials are not used"},
-		{"CHRONIK_BOOTSTRAP=127.0.0.1:4 --profile prod", prod, "overrides CHRONIK_BOOTSTRAP"},
-		{"CHRONIK_CLIENT=old --profile stage", "@:2", "overrides CHRONIK_CLIENT"},
-		{"CHRONIK_CLIENT=old CHRONIK_BOOTSTRAP=127.0.0.1:4", old, "in old (127.0.0.1:3) overrides CHRONIK_BOOTSTRAP"},
-		{"--client bare", "bare@:9092", "bare has no bootstrap.servers"},
+		{"CHRONIK_REGISTRY=127.0.0.1:5", "prod@:1 @:5", true},
+		{"CHRONIK_REGISTRY=127.0.0.1:5 --profile stage", "@:2", true},
+		{"CHRONIK_REGISTRY=127.0.0.1:5 --client old", old, true},
+		{"CHRONIK_BOOTSTRAP=127.0.0.1:4", "@:4", true},
+		{"CHRONIK_BOOTSTRAP=127.0.0.1:1", "@:1", true},
+		{"CHRONIK_BOOTSTRAP=127.0.0.1:4 --profile prod", prod, true},
+		{"CHRONIK_CLIENT=old --profile stage", "@:2", true},
+		{"CHRONIK_CLIENT=old CHRONIK_BOOTSTRAP=127.0.0.1:4", old, true},
+		{"--client bare", "bare@:9092", true},
 
-		{"--profile prod --brokers 127.0.0.1:4", "error", "exclude each other"},
-		{"--profile=", "error", "is empty"},
-		{"--profile prod --local dir", "error", "not possible"},
-		{"--brokers 127.0.0.1:4 --local dir", "error", "not possible"},
-		{"CHRONIK_PROFILE=prd", "error", `no profile "prd"; did you mean prod?`},
+		{"--profile prod --brokers 127.0.0.1:4", "error", true},
+		{"--profile=", "error", true},
+		{"--profile prod --local dir", "error", true},
+		{"--brokers 127.0.0.1:4 --local dir", "error", true},
+		{"CHRONIK_PROFILE=prd", "error", true},
 	} {
 		t.Run(c.line, func(t *testing.T) {
 			got, warning := resolved(t, c.line)
-			if got != c.want || !strings.Contains(warning, c.warning) || c.warning == "" && warning != "" {
-				t.Errorf("got %s and %q, want %s and %q", got, warning, c.want, c.warning)
+			if got != c.want || (warning != "") != c.warns {
+				t.Errorf("got %s and %q, want %s", got, warning, c.want)
+			}
+			if c.warns {
+				testkit.Golden(t, "", warning)
 			}
 		})
 	}
@@ -129,19 +136,20 @@ func TestProfilesFileAsPeopleSaveIt(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeff" + head + "bootstrap = '127.0.0.1:1'\r\n": "@:1",
 		"":                                       "@:9092",
-		head + "password = 'secret'":             "profiles.toml:3: unknown key profiles.a.password",
-		head + "bootstrap = secret":              "profiles.toml:3: invalid TOML",
-		head + "bootstrap = ['secret']":          "invalid TOML",
-		head + "bootstrap = 'a:secret@[::1]:1'":  "an address has credentials",
-		head + "bootstrap = '[::1]:1'\nclient=1": "profiles.toml:4:",
-		head:                                     "there is no bootstrap address",
-		"current = 'gone'":                       `there is no profile "gone"`,
+		head + "password = 'secret'":             "error",
+		head + "bootstrap = secret":              "error",
+		head + "bootstrap = ['secret']":          "error",
+		head + "bootstrap = 'a:secret@[::1]:1'":  "error",
+		head + "bootstrap = '[::1]:1'\nclient=1": "error",
+		head:                                     "error",
+		"current = 'gone'":                       "error",
 	} {
 		withProfiles(t, text)
 		got, message := resolved(t, "")
-		if !strings.Contains(got+message, want) || strings.Contains(message, "secret") {
+		if got != want || strings.Contains(message, "secret") {
 			t.Errorf("%q: got %s %s, want %s", text, got, message, want)
 		}
+		testkit.Golden(t, strconv.Quote(text), message)
 		if got, message := resolved(t, "CHRONIK_BOOTSTRAP=127.0.0.1:1"); got != "@:1" {
 			t.Errorf("%q stops a command that needs no profile: %s", text, message)
 		}

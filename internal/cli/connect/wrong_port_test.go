@@ -5,19 +5,19 @@ package connect
 import (
 	"io"
 	"net"
-	"strings"
+	"strconv"
 	"testing"
 
 	"chronik/internal/base/testkit"
 )
 
 func TestIdentifyService(t *testing.T) {
-	for response, want := range map[string]string{
-		"\x00\x00\x00\x04\x00\x00\x00\x00\x00":                                                   "the Raft port",
-		"HTTP/1.1 400 Bad Request\r\nChronik-Node: 1\r\n\r\n":                                    "the admin API",
-		"HTTP/1.1 404 Not Found\r\nContent-Type: application/vnd.schemaregistry.v1+json\r\n\r\n": "a schema registry",
-		"HTTP/1.1 400 Bad Request\r\n\r\n":                                                       "an HTTP server",
-		"":                                                                                       "",
+	for _, response := range []string{
+		"\x00\x00\x00\x04\x00\x00\x00\x00\x00",
+		"HTTP/1.1 400 Bad Request\r\nChronik-Node: 1\r\n\r\n",
+		"HTTP/1.1 404 Not Found\r\nContent-Type: application/vnd.schemaregistry.v1+json\r\n\r\n",
+		"HTTP/1.1 400 Bad Request\r\n\r\n",
+		"",
 	} {
 		l := testkit.Must(net.Listen("tcp", "127.0.0.1:0"))
 		go func() {
@@ -27,9 +27,7 @@ func TestIdentifyService(t *testing.T) {
 				_ = conn.Close()
 			}
 		}()
-		if got := identify(t.Context(), l.Addr().String()); !strings.HasPrefix(got, want) || want == "" && got != "" {
-			t.Errorf("%q: got %q, want %q", response, got, want)
-		}
+		testkit.Golden(t, strconv.Quote(response), identify(t.Context(), l.Addr().String()))
 		testkit.NoErr(t, l.Close())
 	}
 }

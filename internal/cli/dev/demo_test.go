@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -25,76 +26,51 @@ func TestReading(t *testing.T) {
 	for name, c := range map[string]struct {
 		there []rec
 		found int
-		want  string
+		good  bool
 	}{
-		"all":    {[]rec{{0, "a"}, {1, "never acknowledged"}, {2, "c"}}, 2, ""},
-		"lost":   {[]rec{{0, "a"}}, 1, "orders-0: 1 of 2 acknowledged records are there"},
-		"a hole": {[]rec{{0, "a"}, {2, "c"}}, 1, "orders-0: offset 2 where 1 is next"},
-		"overwritten": {
-			[]rec{{0, "a"}, {1, "b"}, {2, "d"}}, 1, "orders-0: offset 2 has other bytes than were acknowledged",
-		},
-		"exchanged": {
-			[]rec{{0, "c"}, {1, "b"}, {2, "a"}}, 0, "orders-0: offset 0 has other bytes than were acknowledged",
-		},
-		"not from 0": {[]rec{{1, "b"}, {2, "c"}}, 1, "orders-0: offset 1 where 0 is next"},
+		"all":         {[]rec{{0, "a"}, {1, "never acknowledged"}, {2, "c"}}, 2, true},
+		"lost":        {[]rec{{0, "a"}}, 1, false},
+		"a hole":      {[]rec{{0, "a"}, {2, "c"}}, 1, false},
+		"overwritten": {[]rec{{0, "a"}, {1, "b"}, {2, "d"}}, 1, false},
+		"exchanged":   {[]rec{{0, "c"}, {1, "b"}, {2, "a"}}, 0, false},
+		"not from 0":  {[]rec{{1, "b"}, {2, "c"}}, 1, false},
 	} {
 		rd := demoReading{want: map[int64]uint64{0: shortSum([]byte("a")), 2: shortSum([]byte("c"))}}
 		for _, r := range c.there {
 			rd.check(r.offset, []byte(r.value))
 		}
-		got := ""
-		if err := rd.finish(); err != nil {
-			got = err.Error()
+		err := rd.finish()
+		if (err == nil) != c.good || rd.found != c.found {
+			t.Errorf("%s: %v, %d found; want %d", name, err, rd.found, c.found)
 		}
-		if got != c.want || rd.found != c.found {
-			t.Errorf("%s: %q, %d found; want %q, %d", name, got, rd.found, c.want, c.found)
+		if !c.good {
+			testkit.GoldenErr(t, name, err)
 		}
 	}
 }
 
 func TestProgressBar(t *testing.T) {
-	for _, c := range []struct {
-		t    api.Transfer
-		want string
-	}{
-		{api.Transfer{}, "[....................]   0%  0 B of 0 B  0 B/s  - left  0 B reused"},
+	var bars []string
+	for _, transfer := range []api.Transfer{
+		{},
 		{
-			api.Transfer{
-				BytesDone:      12_345_678,
-				BytesTotal:     24_691_356,
-				BytesReused:    999_999,
-				BytesPerSecond: 6_291_456,
-				SecondsLeft:    1.96,
-				Seconds:        2,
-			},
-			"[##########..........]  50%  12.3 MB of 24.7 MB  6.3 MB/s  2s left  1000.0 kB reused",
+			BytesDone:      12_345_678,
+			BytesTotal:     24_691_356,
+			BytesReused:    999_999,
+			BytesPerSecond: 6_291_456,
+			SecondsLeft:    1.96,
+			Seconds:        2,
 		},
-		{
-			api.Transfer{BytesDone: 5e9, BytesTotal: 5e9},
-			"[####################] 100%  5.0 GB of 5.0 GB  0 B/s  - left  0 B reused",
-		},
-		{
-			api.Transfer{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 2},
-			"[....................]   0%  0 B of 5.0 GB  1.0 MB/s  1h23m20s left  0 B reused",
-		},
-		{
-			api.Transfer{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 0.9},
-			"[....................]   0%  0 B of 5.0 GB  1.0 MB/s  - left  0 B reused",
-		},
-		{
-			backfillProgress(40e6, 30e6, 2*time.Second),
-			"[#####...............]  25%  10.0 MB of 40.0 MB  5.0 MB/s  6s left  0 B reused",
-		},
-		{backfillProgress(40e6, 40e6, 0), "[....................]   0%  0 B of 40.0 MB  0 B/s  - left  0 B reused"},
-		{
-			api.Transfer{BytesDone: 7, BytesTotal: 5},
-			"[####################] 100%  7 B of 5 B  0 B/s  - left  0 B reused",
-		},
+		{BytesDone: 5e9, BytesTotal: 5e9},
+		{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 2},
+		{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 0.9},
+		backfillProgress(40e6, 30e6, 2*time.Second),
+		backfillProgress(40e6, 40e6, 0),
+		{BytesDone: 7, BytesTotal: 5},
 	} {
-		if got := progressBar(c.t); got != c.want {
-			t.Errorf("got  %s\nwant %s", got, c.want)
-		}
+		bars = append(bars, progressBar(transfer))
 	}
+	testkit.Golden(t, "bars", strings.Join(bars, "\n"))
 }
 
 // TestP99OfSpans checks that only records within the spans count.

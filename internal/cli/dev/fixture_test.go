@@ -20,17 +20,19 @@ func TestLogsAfterSilence(t *testing.T) {
 	cl := testkit.Must(devcluster.New(devcluster.Options{Dir: t.TempDir(), Nodes: 2}))
 	testkit.NoErr(t, os.WriteFile(cl.LogPath(1), []byte("one\n"), 0o600))
 	testkit.NoErr(t, os.WriteFile(cl.LogPath(2), []byte("two\n"), 0o600))
-	const logs = "chronik: note: the log of node 1 ends with:\none\nchronik: note: the log of node 2 ends with:\ntwo\n"
 
-	for err, want := range map[error]string{
-		fmt.Errorf("apply: %w", context.DeadlineExceeded): logs,
-		fmt.Errorf("apply: %w", &connect.NoBrokerError{}): logs,
-		errors.New("a.yaml:1: unknown field"):             "",
+	for err, shown := range map[error]bool{
+		fmt.Errorf("apply: %w", context.DeadlineExceeded): true,
+		fmt.Errorf("apply: %w", &connect.NoBrokerError{}): true,
+		errors.New("a.yaml:1: unknown field"):             false,
 	} {
 		var got strings.Builder
 		writeLogsAfterSilence(&got, cl, err)
-		if got.String() != want {
+		if (got.Len() > 0) != shown {
 			t.Errorf("%v: %q", err, got.String())
+		}
+		if shown {
+			testkit.Golden(t, "logs", got.String())
 		}
 	}
 }

@@ -32,7 +32,7 @@ func serveDead(t *testing.T, port int, secure bool) *Control {
 	return s
 }
 
-func wantAnswer(t *testing.T, r *http.Request, status int, text string) {
+func wantAnswer(t *testing.T, r *http.Request, status int) (refusal string) {
 	t.Helper()
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)
@@ -40,9 +40,10 @@ func wantAnswer(t *testing.T, r *http.Request, status int, text string) {
 	defer func() { _ = resp.Body.Close() }()
 	var answer struct{ Error string }
 	testkit.NoErr(t, json.NewDecoder(resp.Body).Decode(&answer))
-	if resp.StatusCode != status || !strings.Contains(answer.Error, text) {
-		t.Errorf("%s %s: %d %q, want %d %q", r.Method, r.URL, resp.StatusCode, answer.Error, status, text)
+	if resp.StatusCode != status {
+		t.Errorf("%s %s: %d %q, want %d", r.Method, r.URL, resp.StatusCode, answer.Error, status)
 	}
+	return answer.Error
 }
 
 func post(t *testing.T, target, body string) *http.Request {
@@ -57,47 +58,46 @@ func TestControlRefusesBadRequests(t *testing.T) {
 	for _, c := range []struct {
 		route  string
 		status int
-		text   string
 	}{
-		{"/heal", 200, ""},
-		{"/heal?nod=1", 400, `heal has no parameter "nod"`},
-		{"/heal?node=", 400, `node "": want a number`},
-		{"/heal?node=1;x", 400, "semicolon"},
-		{"/heal?partition=1", 400, "a partition needs a topic"},
-		{"/heal?node=0", 404, "no node 0"},
-		{"/heal?node=1", 409, "node 1 does not run"},
-		{"/kill", 400, "kill needs a node or a topic or a group"},
-		{"/kill?topic=", 400, "want a name"},
-		{"/kill?node=1&node=2", 400, "node is given more than once"},
-		{"/kill?node=1&topic=t", 400, "want only one of them"},
-		{"/kill?topic=t&partition=4294967296", 400, "want a number"},
-		{"/kill?node=1&delay=1s", 400, `kill has no parameter "delay"`},
-		{"/kill?topic=t", 409, "no node can say who leads: node 1 does not run"},
-		{"/slow-down?node=1&delay=200", 400, "such as 200ms"},
-		{"/slow-down?node=1&delay=-1s", 400, "from 1ms to 1m"},
-		{"/slow-down?node=1&delay=2m", 400, "from 1ms to 1m"},
-		{"/cut-off?node=1&clients=perhaps", 400, "want true or false"},
-		{"/cut-off?node=1", 409, "the cluster has one node"},
-		{"/move-leader?to=1", 400, "move-leader needs a topic"},
-		{"/move-leader?group=g", 400, `no parameter "group"`},
-		{"/fail-next?request=Produce", 400, "needs a request and an error"},
-		{"/fail-next?request=produce&error=CORRUPT_MESSAGE", 400, "did you mean Produce?"},
-		{"/fail-next?request=ApiVersions&error=CORRUPT_MESSAGE", 400, "want one of Produce, Fetch"},
-		{"/fail-next?request=Fetch&error=NotCoordinator", 400, "did you mean NOT_COORDINATOR?"},
-		{"/fail-next?request=Fetch&error=19", 400, "the name of this code, NOT_ENOUGH_REPLICAS"},
-		{"/fail-next?request=Fetch&error=NONE", 400, "the name of a Kafka error code"},
-		{"/fail-next?request=Fetch&error=CORRUPT_MESSAGE&count=0", 400, "from 1 to 1000"},
-		{"/fail-next?request=Fetch&error=CORRUPT_MESSAGE&count=1001", 400, "from 1 to 1000"},
-		{"/fail-next?request=InitProducerId&error=UNKNOWN_SERVER_ERROR", 409, "node 1 does not run"},
-		{"/cutoff?node=1", 404, "/cut-off"},
-		{"", 404, "there is no route"},
+		{"/heal", 200},
+		{"/heal?nod=1", 400},
+		{"/heal?node=", 400},
+		{"/heal?node=1;x", 400},
+		{"/heal?partition=1", 400},
+		{"/heal?node=0", 404},
+		{"/heal?node=1", 409},
+		{"/kill", 400},
+		{"/kill?topic=", 400},
+		{"/kill?node=1&node=2", 400},
+		{"/kill?node=1&topic=t", 400},
+		{"/kill?topic=t&partition=4294967296", 400},
+		{"/kill?node=1&delay=1s", 400},
+		{"/kill?topic=t", 409},
+		{"/slow-down?node=1&delay=200", 400},
+		{"/slow-down?node=1&delay=-1s", 400},
+		{"/slow-down?node=1&delay=2m", 400},
+		{"/cut-off?node=1&clients=perhaps", 400},
+		{"/cut-off?node=1", 409},
+		{"/move-leader?to=1", 400},
+		{"/move-leader?group=g", 400},
+		{"/fail-next?request=Produce", 400},
+		{"/fail-next?request=produce&error=CORRUPT_MESSAGE", 400},
+		{"/fail-next?request=ApiVersions&error=CORRUPT_MESSAGE", 400},
+		{"/fail-next?request=Fetch&error=NotCoordinator", 400},
+		{"/fail-next?request=Fetch&error=19", 400},
+		{"/fail-next?request=Fetch&error=NONE", 400},
+		{"/fail-next?request=Fetch&error=CORRUPT_MESSAGE&count=0", 400},
+		{"/fail-next?request=Fetch&error=CORRUPT_MESSAGE&count=1001", 400},
+		{"/fail-next?request=InitProducerId&error=UNKNOWN_SERVER_ERROR", 409},
+		{"/cutoff?node=1", 404},
+		{"", 404},
 	} {
-		wantAnswer(t, post(t, s.URL+c.route, ""), c.status, c.text)
+		testkit.Golden(t, "POST "+c.route, wantAnswer(t, post(t, s.URL+c.route, ""), c.status))
 	}
-	wantAnswer(t, post(t, s.URL+"/heal", "node=1"), 400, "parameters belong in the URL")
+	testkit.Golden(t, "a body", wantAnswer(t, post(t, s.URL+"/heal", "node=1"), 400))
 	r := post(t, s.URL+"/heal", "")
 	r.Method = http.MethodGet
-	wantAnswer(t, r, 405, "wants POST")
+	testkit.Golden(t, "GET", wantAnswer(t, r, 405))
 }
 
 // TestControlAdmits checks that web pages are refused, and that only a plain cluster on a fixed port has no secret.
@@ -106,8 +106,8 @@ func TestControlAdmits(t *testing.T) {
 	testkit.NoErr(t, err)
 	t.Run("secure", func(t *testing.T) {
 		s := serveDead(t, addr.Port, true)
-		wantAnswer(t, post(t, s.URL+"/heal", ""), 200, "")
-		wantAnswer(t, post(t, "http://"+addr.String()+"/heal", ""), 403, "the whole one")
+		wantAnswer(t, post(t, s.URL+"/heal", ""), 200)
+		testkit.Golden(t, "no secret", wantAnswer(t, post(t, "http://"+addr.String()+"/heal", ""), 403))
 	})
 	plain := serveDead(t, addr.Port, false)
 	if plain.URL != "http://"+addr.String() {
@@ -115,14 +115,14 @@ func TestControlAdmits(t *testing.T) {
 	}
 	r := post(t, plain.URL+"/heal", "")
 	r.Header.Set("Origin", "null")
-	wantAnswer(t, r, 403, "web page")
+	testkit.Golden(t, "an origin", wantAnswer(t, r, 403))
 	r = post(t, plain.URL+"/heal", "")
 	r.Host = "rebound.example:9191"
-	wantAnswer(t, r, 403, "the host is")
+	testkit.Golden(t, "another host", wantAnswer(t, r, 403))
 
 	second := serveDead(t, addr.Port, false) // the port is in use now
-	wantAnswer(t, post(t, second.URL+"/heal", ""), 200, "")
-	wantAnswer(t, post(t, strings.TrimSuffix(second.URL, second.secret)+"/heal", ""), 403, "the whole one")
+	wantAnswer(t, post(t, second.URL+"/heal", ""), 200)
+	testkit.Golden(t, "no secret", wantAnswer(t, post(t, strings.TrimSuffix(second.URL, second.secret)+"/heal", ""), 403))
 }
 
 func TestAgreedLeader(t *testing.T) {

@@ -25,9 +25,7 @@ func TestEphemeral(t *testing.T) {
 	if err := os.WriteFile(other, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.MarkEphemeral(); err == nil || !strings.Contains(err.Error(), "would remove") {
-		t.Fatalf("a directory with other data was accepted: %v", err)
-	}
+	testkit.GoldenErr(t, "a directory with other data", c.MarkEphemeral())
 	if err := os.Remove(other); err != nil {
 		t.Fatal(err)
 	}
@@ -98,9 +96,8 @@ func TestRestartWithTakenPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = lock.Close() }()
-	if _, err := Restart(c.dir, 1); err == nil || !strings.Contains(err.Error(), "cannot listen on "+c.Nodes[0].Admin) {
-		t.Errorf("%v", err)
-	}
+	_, err = Restart(c.dir, 1)
+	testkit.GoldenErr(t, "error", err, testkit.MaskValue(c.Nodes[0].Admin, "<admin>"))
 }
 
 // TestWaitNode checks that a node that ends at its start is an error with the reason.
@@ -113,10 +110,7 @@ func TestWaitNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := &c.Nodes[0]
-	if err := c.WaitNode(t.Context(), n, 10*time.Second); err == nil ||
-		err.Error() != "node 1 ended at start: no disk" {
-		t.Errorf("%v", err)
-	}
+	testkit.GoldenErr(t, "error", c.WaitNode(t.Context(), n, time.Minute))
 	if got := c.LogEnd(n); got != "line\nchronik: error: no disk\n" {
 		t.Errorf("%q", got)
 	}

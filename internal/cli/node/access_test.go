@@ -51,8 +51,11 @@ func TestFilesOfAnotherUser(t *testing.T) {
 		if (err != nil) != needed {
 			t.Fatalf("%s: %v", file, err)
 		}
-		owner := file + ", which belongs to " + certs.UserName(os.Geteuid())
-		if needed && (!strings.Contains(err.Error(), owner) || !strings.Contains(hint.Of(err), "chown -R 54321 ")) {
+		if !needed {
+			continue
+		}
+		_, owner, _ := strings.Cut(err.Error(), file)
+		if !strings.Contains(owner, certs.UserName(os.Geteuid())) || !strings.Contains(hint.Of(err), "chown -R 54321 ") {
 			t.Errorf("%s: %v; %s", file, err, hint.Of(err))
 		}
 	}

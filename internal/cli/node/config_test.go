@@ -5,7 +5,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 )
 
 // TestTryConfig checks that each setting that does not work on this machine is named, and that the check leaves no
@@ -70,14 +70,16 @@ func TestTryConfig(t *testing.T) {
 
 func TestCheckOpensTheStore(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_CONNECTION_STRING", "")
-	for key, want := range map[string]string{"a2V5": "<nil>", "no key": "the account key in the environment is not"} {
+	for key, valid := range map[string]bool{"a2V5": true, "no key": false} {
 		t.Setenv("AZURE_STORAGE_KEY", key)
 		c := newConfigCheck()
 		c.SetArgs([]string{"--set", "object_store.url=azure://account/box?endpoint=http://127.0.0.1:1"})
 		c.SetOut(io.Discard)
 		c.SetErr(io.Discard)
-		if got := fmt.Sprint(c.Execute()); !strings.Contains(got, want) {
-			t.Errorf("got %s, want %s", got, want)
+		if valid {
+			testkit.NoErr(t, c.Execute())
+		} else {
+			testkit.GoldenErr(t, key, c.Execute())
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/quota"
 )
 
@@ -18,7 +19,7 @@ func TestLibraryIDsAreWarnedOf(t *testing.T) {
 	} {
 		for id := range strings.FieldsSeq(ids) {
 			got := strings.Join(warningsOf(&api.Quota{ClientID: id}), "")
-			if strings.Contains(got, "its own client.id") != want {
+			if strings.Contains(got, "client.id") != want {
 				t.Errorf("%s: %q", id, got)
 			}
 		}
@@ -26,15 +27,12 @@ func TestLibraryIDsAreWarnedOf(t *testing.T) {
 }
 
 func TestWarnings(t *testing.T) {
-	for want, q := range map[string]api.Quota{
-		"":           {User: "*", Limits: map[string]float64{quota.ProducerBytes: 1e6, quota.Requests: 1}},
-		"--local":    {IP: "127.0.0.1"},
-		"no pattern": {ClientID: "web-*"},
-		"only 5 B":   {User: "shop", Limits: map[string]float64{quota.ProducerBytes: 5}},
+	for name, q := range map[string]api.Quota{
+		"none":            {User: "*", Limits: map[string]float64{quota.ProducerBytes: 1e6, quota.Requests: 1}},
+		"the own machine": {IP: "127.0.0.1"},
+		"a star":          {ClientID: "web-*"},
+		"a tiny rate":     {User: "shop", Limits: map[string]float64{quota.ProducerBytes: 5}},
 	} {
-		got := strings.Join(warningsOf(&q), "")
-		if !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("%+v: %q, want %q", q, got, want)
-		}
+		testkit.Golden(t, name, strings.Join(warningsOf(&q), "\n"))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // TestEndingCertificates checks that the output of 'security check' ends with the certificates and CAs that end within
@@ -30,8 +31,8 @@ func TestEndingCertificates(t *testing.T) {
 	if err := r.print(&out, now); err != nil {
 		t.Fatal(err)
 	}
-	if want := "- node 1,2: ca.crt ends on " + soon.Format(time.DateOnly) +
-		", in 4 days\n"; !strings.HasSuffix(out.String(), want) || strings.Contains(out.String(), "node.crt") {
-		t.Errorf("%s\nwant %s", out.String(), want)
+	if strings.Contains(out.String(), "node.crt") {
+		t.Error(out.String())
 	}
+	testkit.Golden(t, "output", out.String(), testkit.MaskValue(soon.Format(time.DateOnly), "<soon>"))
 }

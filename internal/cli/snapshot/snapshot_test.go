@@ -3,11 +3,13 @@
 package snapshot
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 func storeOf(id int32, url, problem string, absent ...int32) nodeStore {
@@ -16,21 +18,15 @@ func storeOf(id int32, url, problem string, absent ...int32) nodeStore {
 
 // TestStoreProblems: each node outside the object store is named once, and no node that has joined it since.
 func TestStoreProblems(t *testing.T) {
-	for want, nodes := range map[string][]nodeStore{
-		"":                              {storeOf(1, "a", ""), storeOf(2, "a", "")},
-		"node 2 uploads nothing: alone": {storeOf(1, "a", "", 2), storeOf(2, "a", "alone", 1)},
-		"node 3 does not use the object store a": {
+	for name, nodes := range map[string][]nodeStore{
+		"all agree":            {storeOf(1, "a", ""), storeOf(2, "a", "")},
+		"node 2 has a problem": {storeOf(1, "a", "", 2), storeOf(2, "a", "alone", 1)},
+		"node 3 is absent": {
 			storeOf(1, "a", "", 2, 3), storeOf(2, "a", ""), {node: api.Node{ID: 3}},
 		},
-		"node 2 does not use the object store a": {storeOf(1, "a", "", 2), storeOf(2, "b", "")},
+		"node 2 has another store": {storeOf(1, "a", "", 2), storeOf(2, "b", "")},
 	} {
-		var got []string
-		for _, err := range storeProblems(nodes) {
-			got = append(got, err.Error())
-		}
-		if strings.Join(got, "; ") != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+		testkit.Golden(t, name, fmt.Sprint(errors.Join(storeProblems(nodes)...)))
 	}
 }
 
@@ -56,10 +52,7 @@ func TestWithoutSnapshot(t *testing.T) {
 		t.Error(got)
 	}
 	_, errs := Incomplete(t.Context(), &StoreFlags{Running: cl}, rows)
-	if len(errs) != 1 || !strings.Contains(errs[0].Error(),
-		"2 of the cluster's partitions have no backup: __consumer_offsets-0, a-1") {
-		t.Error(errs)
-	}
+	testkit.GoldenErr(t, "errors", errors.Join(errs...))
 }
 
 func TestTerminalShowsTheNewestSnapshots(t *testing.T) {
@@ -74,9 +67,10 @@ func TestTerminalShowsTheNewestSnapshots(t *testing.T) {
 	for _, r := range newestOf(rows, &note) {
 		fmt.Fprint(&shown, r.Index)
 	}
-	if shown.String() != "1981987" || !strings.Contains(note.String(), "2 older") {
-		t.Errorf("shown are %s, and the note is %q", &shown, &note)
+	if shown.String() != "1981987" {
+		t.Errorf("shown are %s", &shown)
 	}
+	testkit.Golden(t, "note", note.String())
 }
 
 // TestSnapshotsWithoutALeader: 'snapshot create --upload' names a group that no node has uploaded.

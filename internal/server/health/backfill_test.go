@@ -1,11 +1,12 @@
 package health
 
 import (
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // backfilling is healthy, but node 3 backfills its replica.
@@ -38,11 +39,10 @@ func (b *backfilling) wipe(id int) {
 
 func TestBackfillIsNotHealthy(t *testing.T) {
 	h := newBackfilling().look().Health
-	want := "node 3 votes in all its partitions, and backfills 8.2 GB of old records in 1 partition, about 40 s left; " +
-		"these records have 2 of 3 copies online"
-	if h.Healthy || len(h.Problems) != 1 || h.Problems[0].Text != want {
+	if h.Healthy || !slices.Equal(kinds(h), []string{Backfilling}) {
 		t.Errorf("%+v", h.Problems)
 	}
+	golden(t, "problems", h.Problems)
 	if *h.Redundancy != (api.Redundancy{AllVote: true, IncompletePartitions: 1, MissingBytes: 8.2e9}) {
 		t.Errorf("%+v", h.Redundancy)
 	}
@@ -58,70 +58,59 @@ func TestBackfillWithAnotherFault(t *testing.T) {
 	for name, c := range map[string]struct {
 		change  func(*backfilling)
 		kinds   []string
-		text    string // in any problem
 		allVote bool
 	}{
 		"its node is down": {
 			func(b *backfilling) { b.kill(3) },
-			[]string{NodeDown, TooFewReplicas, Backfilling},
-			"node 3 has yet to backfill old records in 1 partition", false,
+			[]string{NodeDown, TooFewReplicas, Backfilling}, false,
 		},
 		"another node is down": {
 			func(b *backfilling) { b.kill(2) },
-			[]string{NodeDown, TooFewReplicas, OneCompleteCopy, Backfilling},
-			"only one complete replica online, on node 1: t-0", false,
+			[]string{NodeDown, TooFewReplicas, OneCompleteCopy, Backfilling}, false,
 		},
 		"another node does not report": {
-			func(b *backfilling) { b.answers[1] = Answer{} }, []string{NodeUnknown, Backfilling}, "2 of 3", false,
+			func(b *backfilling) { b.answers[1] = Answer{} }, []string{NodeUnknown, Backfilling}, false,
 		},
 		"another node backfills": {
-			func(b *backfilling) { b.mark(2) }, []string{OneCompleteCopy, Backfilling, Backfilling}, "1 of 3", true,
+			func(b *backfilling) { b.mark(2) }, []string{OneCompleteCopy, Backfilling, Backfilling}, true,
 		},
 		"the last copy is down": {
 			func(b *backfilling) { b.mark(1); b.kill(2) },
-			[]string{NoCompleteCopy, NodeDown, TooFewReplicas, Backfilling, Backfilling},
-			"without a complete replica online", false,
+			[]string{NoCompleteCopy, NodeDown, TooFewReplicas, Backfilling, Backfilling}, false,
 		},
 		"the last copy is lost": {
 			func(b *backfilling) { b.mark(1); b.mark(2) },
-			[]string{NoCompleteCopy, Backfilling, Backfilling, Backfilling},
-			"without a complete replica, so", true,
+			[]string{NoCompleteCopy, Backfilling, Backfilling, Backfilling}, true,
 		},
 		"its disk is lost again": {
-			func(b *backfilling) { b.p.Replicas[2].Lost = true }, []string{Receiving, Returning}, "catching up", false,
+			func(b *backfilling) { b.p.Replicas[2].Lost = true }, []string{Receiving, Returning}, false,
 		},
 		"it does not vote yet": {
 			func(b *backfilling) { b.wipe(3) },
-			[]string{Receiving, Backfilling, Returning},
-			"node 3 backfills 8.2", false,
+			[]string{Receiving, Backfilling, Returning}, false,
 		},
 		"it has stalled": {
 			func(b *backfilling) { b.node(3).Return.StalledSeconds = 120 },
-			[]string{Backfilling},
-			"no progress for 2 min", true,
+			[]string{Backfilling}, true,
 		},
 	} {
 		b := newBackfilling()
 		c.change(b)
 		h := b.look().Health
-		said := slices.ContainsFunc(h.Problems, func(p api.Problem) bool { return strings.Contains(p.Text, c.text) })
-		if !said || !slices.Equal(kinds(h), c.kinds) || h.Redundancy.AllVote != c.allVote || h.Redundancy.Complete {
+		golden(t, name, h.Problems)
+		if !slices.Equal(kinds(h), c.kinds) || h.Redundancy.AllVote != c.allVote || h.Redundancy.Complete {
 			t.Errorf("%s: %+v, %+v", name, h.Problems, h.Redundancy)
 		}
 	}
 }
 
 func TestOfflineCopiesDoNotCount(t *testing.T) {
-	for want, down := range map[string][]int{"1 of 3 copies online": {2}, "0 of 3 copies online": {1, 2}} {
+	for _, down := range [][]int{{2}, {1, 2}} {
 		b := newBackfilling()
 		for _, node := range down {
 			b.kill(node)
 		}
-		problems := b.look().Problems
-		says := func(p api.Problem) bool { return p.Kind == Backfilling && strings.HasSuffix(p.Text, want) }
-		if !slices.ContainsFunc(problems, says) {
-			t.Errorf("without nodes %v: %+v, want %q", down, problems, want)
-		}
+		golden(t, fmt.Sprint("without nodes ", down), b.look().Problems)
 	}
 }
 
@@ -176,12 +165,16 @@ func TestIncompleteReplicaHasNotCaughtUp(t *testing.T) {
 func TestMoveWaitsForBackfill(t *testing.T) {
 	b := newBackfilling()
 	b.p.Move = &api.Assignment{Nodes: []int32{1, 3}, Begun: true}
-	if m := b.look().Moves.Moves[0]; m.WaitsFor != "t-0 waits for its backfill on node 3" || m.Stalled {
+	m := b.look().Moves.Moves[0]
+	if m.Stalled {
 		t.Errorf("%+v", m)
 	}
+	testkit.Golden(t, "a backfill", m.WaitsFor)
+
 	b.mark(1)
 	b.kill(2)
-	if m := b.look().Moves.Moves[0]; m.WaitsFor != "t-0 has no complete replica online" || !m.Stalled {
+	if m = b.look().Moves.Moves[0]; !m.Stalled {
 		t.Errorf("%+v", m)
 	}
+	testkit.Golden(t, "no complete replica", m.WaitsFor)
 }

@@ -1,8 +1,7 @@
 package health
 
 import (
-	"fmt"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,33 +12,39 @@ func TestBackup(t *testing.T) {
 	type nodes = [3]*api.Replicas
 	early := time.Date(2026, 1, 1, 14, 29, 0, 0, time.UTC)
 	for _, tc := range []struct {
+		name   string
 		change func(nodes)
 		state  string
 		dated  bool
-		want   string // all problems as "level kind: text; advice"
+		kinds  []string
 	}{
-		{func(nodes) {}, api.BackupComplete, true, ""},
+		{"complete", func(nodes) {}, api.BackupComplete, true, nil},
 		{
+			"no store",
 			func(n nodes) { n[0].ObjectStore, n[1].ObjectStore, n[2].ObjectStore = nil, nil, nil },
-			api.BackupNone, false, "",
+			api.BackupNone, false, nil,
 		},
-		{func(n nodes) { n[2].ObjectStore.Backup = &api.BackupProgress{Pending: 1} }, api.BackupPending, false, ""},
-		{func(n nodes) { n[0].ObjectStore.Backup = nil }, api.BackupUnknown, false, ""}, // an older release leads
 		{
+			"pending",
+			func(n nodes) { n[2].ObjectStore.Backup = &api.BackupProgress{Pending: 1} },
+			api.BackupPending, false, nil,
+		},
+		{"an older leader", func(n nodes) { n[0].ObjectStore.Backup = nil }, api.BackupUnknown, false, nil},
+		{
+			"late",
 			func(n nodes) {
 				b := n[0].ObjectStore.Backup
 				b.Late, b.Problem, b.Advice = []string{"t-0"}, "it is full", "give it space"
 			},
-			api.BackupAtRisk, true,
-			"warning backup: the backup of t-0 is not up to date: it is full; meanwhile no new recovery point is " +
-				"complete, so a restore of the cluster takes old offsets and transactions for all topics; " +
-				"give it space\n",
+			api.BackupAtRisk, true, []string{Backup},
 		},
 		{
+			"a node fails",
 			func(n nodes) { n[1].ObjectStore.Backup.Problem = "it is full" },
-			api.BackupAtRisk, true, "warning backup: node 2 cannot write or read the backup: it is full; \n",
+			api.BackupAtRisk, true, []string{Backup},
 		},
 		{
+			"the store is down",
 			func(n nodes) { // a store that is down: the worst effect has the reason and the advice
 				for _, r := range n {
 					r.ObjectStore.Problem, r.ObjectStore.Advice = "it is down", "start it"
@@ -47,9 +52,7 @@ func TestBackup(t *testing.T) {
 				}
 				n[0].Replicas[0].Tier = &api.ReplicaTier{Stalled: "it is down", Advice: "start it"}
 			},
-			api.BackupAtRisk, true,
-			"error cold_stalled: readers of remote records of t-0 are blocked: it is down; start it\n" +
-				"warning object_store: the backup makes no progress on nodes 1, 2, 3, for the same reason; \n",
+			api.BackupAtRisk, true, []string{RemoteStalled, ObjectStore},
 		},
 	} {
 		cl, answers := healthy()
@@ -60,13 +63,11 @@ func TestBackup(t *testing.T) {
 			all[i].ObjectStore = &api.ObjectStore{Backup: &api.BackupProgress{CompleteUpTo: upTo}}
 		}
 		tc.change(all)
-		h, got := Look(cl, answers).Health, ""
-		for _, p := range h.Problems {
-			got += fmt.Sprintf("%s %s: %s; %s\n", p.Level, p.Kind, p.Text, p.Advice)
+		h := Look(cl, answers).Health
+		if !slices.Equal(kinds(h), tc.kinds) || h.Healthy != (tc.kinds == nil) {
+			t.Errorf("%s: %+v", tc.name, h)
 		}
-		if got != tc.want || h.Healthy != (got == "") {
-			t.Errorf("got %q, want %q", got, tc.want)
-		}
+		golden(t, tc.name, h.Problems)
 		if h.Backup.State != tc.state || h.Backup.CompleteUpTo.Equal(early) != tc.dated {
 			t.Errorf("%+v, want %s", h.Backup, tc.state)
 		}
@@ -79,9 +80,8 @@ func TestNotesOfBackupsAndRetention(t *testing.T) {
 	node.ObjectStore = &api.ObjectStore{Backup: &api.BackupProgress{Loss: "archived", Cleaning: "denied"}}
 	node.Replicas[0].FutureRecordMs = 4102444800000
 	h := Look(cl, answers).Health
-	for _, want := range []string{"may lack them: archived", "object store: denied", "times, up to 2100-01-01"} {
-		if got := fmt.Sprint(h.Problems); !h.Healthy || !strings.Contains(got, want) {
-			t.Errorf("got %s, want %s", got, want)
-		}
+	if !h.Healthy {
+		t.Errorf("%+v", h)
 	}
+	golden(t, "notes", h.Problems)
 }

@@ -1,10 +1,10 @@
 package health
 
 import (
-	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // TestCaughtUp: the replicas of other nodes, and those that are on their way to the node, do not count.
@@ -13,16 +13,16 @@ func TestCaughtUp(t *testing.T) {
 		name   string
 		behind int // the node whose replica receives its data
 		change func(*api.PartitionReplica)
-		want   string
+		waits  bool
 	}{
-		{name: "its own replica", behind: 3, want: "still receives its data on node 3: t-0"},
+		{name: "its own replica", behind: 3, waits: true},
 		{name: "another node's replica", behind: 2},
 		{name: "a new replica", behind: 3, change: func(r *api.PartitionReplica) { r.Joining = true }},
 		{
 			name:   "a replica that is not there",
 			behind: 3,
 			change: func(r *api.PartitionReplica) { r.ReplicaID = 99 },
-			want:   "missing on node 3: t-0",
+			waits:  true,
 		},
 	} {
 		cl, answers := healthy()
@@ -31,8 +31,10 @@ func TestCaughtUp(t *testing.T) {
 			c.change(&cl.Topics[0].Partitions[0].Replicas[2])
 		}
 		err := Look(cl, answers).CaughtUp(3)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", c.name, err, c.want)
+		if c.waits {
+			testkit.GoldenErr(t, c.name, err)
+		} else if err != nil {
+			t.Errorf("%s: %v", c.name, err)
 		}
 	}
 }

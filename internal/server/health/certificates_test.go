@@ -2,12 +2,14 @@ package health
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // A refused certificate is named. No advice is to start nodes that run, or to give up a disk.
@@ -34,10 +36,7 @@ func TestRefusedCertificates(t *testing.T) {
 			t.Errorf("%s: %s", p.Text, p.Advice)
 		}
 	}
-	if text := v.Problems[1].Text; !strings.Contains(text,
-		"node 1 refuses the TLS certificate of node 3: signed by nobody") {
-		t.Error(text)
-	}
+	golden(t, "problems", v.Problems)
 }
 
 // The fault is where several nodes refuse the other end.
@@ -49,10 +48,7 @@ func TestRefusedCertificateOfOneNode(t *testing.T) {
 		{Node: 3, By: 2, Reason: "y"},
 		{Node: 3, By: 1, Reason: "y"},
 	})
-	if text != "node 1 and node 2 refuse the TLS certificate of node 3: y" ||
-		!strings.Contains(advice, "tls.cert on node 3,") {
-		t.Errorf("%s; %s", text, advice)
-	}
+	testkit.Golden(t, "text and advice", text+"\n"+advice)
 }
 
 // The end of a certificate is named 30 days before. The cluster is healthy until the end is near.
@@ -60,25 +56,12 @@ func TestEndsOfCertificates(t *testing.T) {
 	for _, tc := range []struct {
 		file  api.CertificateFile
 		level string
-		text  string
 	}{
-		{file: api.CertificateFile{DaysLeft: 30}},
-		{
-			api.CertificateFile{DaysLeft: 29},
-			api.LevelNote,
-			"the certificate in tls.cert of nodes 1, 3 ends in 29 days, on 2026-12-26",
-		},
-		{api.CertificateFile{DaysLeft: 4, Ending: true}, api.LevelWarning, "ends in 4 days"},
-		{
-			api.CertificateFile{DaysLeft: -1, Problem: "the certificate expired"},
-			api.LevelError,
-			"has expired on 2026-12-26",
-		},
-		{
-			api.CertificateFile{DaysLeft: 400, Problem: "no such file"},
-			api.LevelWarning,
-			"node 1 cannot use the new file of tls.cert: no such file",
-		},
+		{api.CertificateFile{DaysLeft: 30}, ""},
+		{api.CertificateFile{DaysLeft: 29}, api.LevelNote},
+		{api.CertificateFile{DaysLeft: 4, Ending: true}, api.LevelWarning},
+		{api.CertificateFile{DaysLeft: -1, Problem: "the certificate expired"}, api.LevelError},
+		{api.CertificateFile{DaysLeft: 400, Problem: "no such file"}, api.LevelWarning},
 	} {
 		cl, answers := healthy()
 		tc.file.Setting, tc.file.Expires = "tls.cert", time.Date(2026, 12, 26, 1, 2, 3, 4, time.UTC)
@@ -86,9 +69,10 @@ func TestEndsOfCertificates(t *testing.T) {
 			answers[i].State.Replicas.CertificateFiles = []api.CertificateFile{tc.file}
 		}
 		h := Look(cl, answers).Health
+		golden(t, fmt.Sprint(tc.file.DaysLeft, " days"), h.Problems)
 		switch {
 		case tc.level == "" && len(h.Problems) == 0:
-		case len(h.Problems) == 0 || h.Problems[0].Level != tc.level || !strings.Contains(h.Problems[0].Text, tc.text):
+		case len(h.Problems) == 0 || h.Problems[0].Level != tc.level:
 			t.Errorf("%+v: %+v", tc.file, h.Problems)
 		case h.Healthy != (tc.level == api.LevelNote):
 			t.Errorf("%+v: healthy %t", tc.file, h.Healthy)

@@ -2,10 +2,10 @@ package health
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 func TestGroupProblemsAreMergedAndBounded(t *testing.T) {
@@ -24,9 +24,10 @@ func TestGroupProblemsAreMergedAndBounded(t *testing.T) {
 	if first := fmt.Sprint(got[0]); first != `{k warning group "jobs": it waits help it [] [t-0 t-1] [] jobs <nil>}` {
 		t.Errorf("the first problem is %s", first)
 	}
-	if n := len(got); n != shownGroupProblems || !strings.HasSuffix(got[n-1].Text, "2 further problems") {
-		t.Errorf("%d problems, the last is %q", n, got[n-1].Text)
+	if len(got) != shownGroupProblems {
+		t.Errorf("%d problems", len(got))
 	}
+	golden(t, "the last", got[len(got)-1:])
 }
 
 func TestNotesOfSeveralNodesAreMerged(t *testing.T) {
@@ -47,17 +48,12 @@ func TestNotesOfSeveralNodesAreMerged(t *testing.T) {
 		note(4, "b", "b", 0, 0), note(5, "b", "b", 0, 0),
 		note(6, "", "old", 0, 0), note(7, "", "old", 0, 0), // an older release sends no subject
 	}
-	want := `the text of node 4 [4 5] b; the text of node 6 [6] old; the text of node 7 [7] old; ` +
-		`topic t: nodes 1, 2, 3 have refused 321 invalid records from client "a-2", ` +
-		`most recently 5s ago: of a-2 [1 2 3] a-2; `
 	for range 2 { // the reports stay as they are
 		got := ""
 		for _, p := range groupProblems(answers) {
-			got += fmt.Sprintf("%s %v %s; ", p.Text, p.Nodes, p.Client.ClientID)
+			got += fmt.Sprintf("%s %v %s\n", p.Text, p.Nodes, p.Client.ClientID)
 		}
-		if got != want {
-			t.Errorf("got  %s\nwant %s", got, want)
-		}
+		testkit.Golden(t, "text, nodes and client", got)
 	}
 }
 

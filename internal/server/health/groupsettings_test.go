@@ -14,7 +14,5 @@ func TestDifferentSettingsOfGroups(t *testing.T) {
 	got := groupSettingNotes([]Answer{
 		node(1, map[string]string{lock: "600000", tries: "5"}), node(2, nil), {}, node(4, nil),
 	})
-	if want := lock + ` is "60000" on nodes 2, 4, and "600000" on node 1`; len(got) != 1 || got[0].Text != want {
-		t.Errorf("got %+v, want %s", got, want)
-	}
+	golden(t, "notes", got)
 }

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 )
 
 // healthy returns a cluster of three nodes with one topic of one partition, led by node 1, and the nodes' answers.
@@ -77,6 +78,19 @@ func kinds(h api.Health) (all []string) {
 	return all
 }
 
+// golden compares the words of problems with the test's golden file.
+func golden(t *testing.T, name string, problems []api.Problem) {
+	t.Helper()
+	var text strings.Builder
+	for _, p := range problems {
+		fmt.Fprintf(&text, "%s %s: %s\n", p.Level, p.Kind, p.Text)
+		if p.Advice != "" {
+			fmt.Fprintf(&text, "  %s\n", p.Advice)
+		}
+	}
+	testkit.Golden(t, name, text.String())
+}
+
 func TestVerdict(t *testing.T) {
 	type state struct {
 		cl      *api.Cluster
@@ -93,28 +107,22 @@ func TestVerdict(t *testing.T) {
 		change  func(state)
 		kinds   []string
 		healthy bool
-		text    string // in the first problem
-		advice  string // in the first problem
 	}{
 		{name: "nothing is wrong", change: func(state) {}, healthy: true},
 		{
 			name:   "a node is down",
 			change: func(s state) { kill(s, 2) },
 			kinds:  []string{NodeDown, TooFewReplicas},
-			text:   "node 3 is down or unreachable: connection refused",
-			advice: "start it",
 		},
 		{
 			name:   "the leader's node is down",
 			change: func(s state) { kill(s, 0) },
 			kinds:  []string{NoLeader, NodeDown, TooFewReplicas},
-			text:   "1 partition without a leader: t-0",
 		},
 		{
 			name: "a node does not tell its state", change: func(s state) {
 				s.answers[1] = Answer{Err: hint.With(errors.New("node 1 answers there"), "give it another address")}
-			}, kinds: []string{NodeUnknown}, text: "node 2 runs, but its state is unknown: node 1 answers there",
-			advice: "give it another address",
+			}, kinds: []string{NodeUnknown},
 		},
 		{
 			name: "no majority", change: func(s state) {
@@ -124,8 +132,7 @@ func TestVerdict(t *testing.T) {
 				s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 					{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 				}
-			}, kinds: []string{NoMajority, NodeDown, NodeDown}, text: "nodes 2, 3 are unreachable",
-			advice: "start the nodes that are down",
+			}, kinds: []string{NoMajority, NodeDown, NodeDown},
 		},
 		{
 			name: "a node dies while a wiped one returns", change: func(s state) {
@@ -136,8 +143,7 @@ func TestVerdict(t *testing.T) {
 						{Node: 2}, {Node: 3, CurrentDirectoryID: "a"},
 					}},
 				}
-			}, kinds: []string{NoMajority, NodeDown}, text: "node 2 is unreachable, and node 3 has another disk",
-			advice: "wipe none",
+			}, kinds: []string{NoMajority, NodeDown},
 		},
 		{name: "other disks", change: func(s state) {
 			partition(s).Leader = 0
@@ -147,19 +153,19 @@ func TestVerdict(t *testing.T) {
 				}},
 				{RaftGroup: "__meta", Lost: true},
 			}
-		}, kinds: []string{NoMajority}, text: "nodes 2, 3 have other disks", advice: "cluster recover --dry-run"},
+		}, kinds: []string{NoMajority}},
 		{name: "the disk of a single replica is lost", change: func(s state) {
 			partition(s).Replicas, partition(s).Leader = partition(s).Replicas[1:2], 0
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 				{RaftGroup: "t-0", Voters: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}}},
 			}
-		}, kinds: []string{NoMajority}, text: "node 2 has another disk", advice: "#only-some-partitions-are-lost"},
+		}, kinds: []string{NoMajority}},
 		{name: "a snapshot is on its way", change: func(s state) {
 			row(s, 2).State = "receiving-snapshot"
 			s.answers[2].State.Transfers = []api.Transfer{
 				{RaftGroup: "t-0", Direction: "in", Target: 3, SecondsLeft: 12},
 			}
-		}, kinds: []string{Receiving}, text: "on node 3: t-0; about 12 s left"},
+		}, kinds: []string{Receiving}},
 		{name: "a disk was replaced", change: func(s state) {
 			partition(s).Replicas[2].Lost = true
 			partition(s).Replicas = append(partition(s).Replicas,
@@ -171,27 +177,26 @@ func TestVerdict(t *testing.T) {
 		}, healthy: true},
 		{name: "a replica has missed passes of compaction", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "apply waits for a file that was replaced: no node has it"
-		}, kinds: []string{Receiving}, advice: "wait"},
+		}, kinds: []string{Receiving}},
 		{name: "a node lacks descriptors", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "open 0.log: too many open files"
-		}, kinds: []string{Damaged}, advice: "limit of open files"},
+		}, kinds: []string{Damaged}},
 		{name: "a quarantined replica", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "quarantined", "a checksum is wrong"
-		}, kinds: []string{Damaged}, text: "on node 2: t-0: a checksum is wrong", advice: "check the disk"},
+		}, kinds: []string{Damaged}},
 		{
 			name: "a replica of a newer release", change: func(s state) {
 				row(s, 1).State, row(s, 1).Reason = "quarantined", "checkpoint: "+codec.CheckVersion(2, 1).Error()
-			}, kinds: []string{Damaged}, text: "on node 2: t-0: checkpoint: version 2",
-			advice: "its data is intact: a newer release wrote it; run that release",
+			}, kinds: []string{Damaged},
 		},
 		{name: "a replica lags", change: func(s state) {
 			row(s, 1).AppliedIndex = 1
 			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
-		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
+		}, kinds: []string{Behind}},
 		{name: "a replica has lacked one entry for long", change: func(s state) {
 			row(s, 1).AppliedIndex = 1
 			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 1, Late: true}
-		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
+		}, kinds: []string{Behind}},
 		{name: "a replica has caught up since the leader looked", change: func(s state) {
 			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
 		}, healthy: true},
@@ -199,13 +204,11 @@ func TestVerdict(t *testing.T) {
 			name:   "a missing replica",
 			change: func(s state) { s.answers[1].State.Replicas.Replicas = nil },
 			kinds:  []string{TooFewReplicas},
-			text:   "missing on node 2: t-0",
 		},
 		{
 			name:   "a node starts",
 			change: func(s state) { s.answers[1].State.Replicas.Starting = "waiting for peers" },
 			kinds:  []string{NodeStarting},
-			text:   "node 2 does not serve clients yet: waiting for peers",
 		},
 		{
 			name: "a transaction without an end", change: func(s state) {
@@ -213,8 +216,6 @@ func TestVerdict(t *testing.T) {
 					{TransactionalID: "payments", State: "open", RaftGroups: []string{"t-0"}},
 				}
 			}, kinds: []string{HangingTransaction},
-			text:   "wait in t-0 for 1 transaction open longer than allowed: payments",
-			advice: "'chronik txn abort payments'",
 		},
 		{name: "transactions that a partition does not end", change: func(s state) {
 			s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
@@ -222,17 +223,17 @@ func TestVerdict(t *testing.T) {
 				{TransactionalID: "a", State: "aborting", RaftGroups: []string{"u-1"}},
 			}
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{{RaftGroup: "u-1"}}
-		}, kinds: []string{NoMajority, HangingTransaction}, text: "u-1"},
+		}, kinds: []string{NoMajority, HangingTransaction}},
 		{name: "a transaction whose coordinator has no leader", change: func(s state) {
 			s.cl.Internal = []api.Partition{
 				{RaftGroup: "__transaction_state-3", Replicas: partition(s).Replicas},
 				{RaftGroup: "__transaction_state-4", Leader: 1, Replicas: partition(s).Replicas},
 			}
 			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
-		}, kinds: []string{NoLeader, HangingTransaction}, text: "__transaction_state-3"},
+		}, kinds: []string{NoLeader, HangingTransaction}},
 		{
 			name: "a leader refuses writes", change: func(s state) { row(s, 0).RefusesWrites = true },
-			kinds: []string{WritesRefused}, text: "Raft log is full: t-0", advice: "empty no disk",
+			kinds: []string{WritesRefused},
 		},
 		{
 			name: "compaction fails", change: func(s state) {
@@ -240,8 +241,6 @@ func TestVerdict(t *testing.T) {
 					State: api.CompactionFailed, Failures: 3, Reason: "followers do not answer",
 				}
 			}, kinds: []string{CompactionFails},
-			text:   "the compaction of t-0 fails repeatedly: followers do not answer",
-			advice: "'chronik topic describe'",
 		},
 		{name: "a pass of compaction has failed", change: func(s state) {
 			row(s, 0).Compaction = &api.Compaction{
@@ -261,36 +260,32 @@ func TestVerdict(t *testing.T) {
 			s.answers[2].State.Replicas.Disk = &api.Disk{
 				State: api.DiskNearlyFull, Problem: "the disk is nearly full",
 			}
-		}, kinds: []string{DiskFull, DiskNearlyFull}, text: "node 2: the disk is full"},
+		}, kinds: []string{DiskFull, DiskNearlyFull}},
 		{
 			name: "an object store that is not shared", change: func(s state) {
 				s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
 				s.answers[1].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
 				s.answers[2].State.Replicas.ObjectStore = &api.ObjectStore{Problem: "it has nothing of nodes 1, 2"}
-			}, kinds: []string{ObjectStore}, text: "because of node 3: it has nothing of nodes 1, 2",
-			advice: "object_store.url",
+			}, kinds: []string{ObjectStore},
 		},
 		{name: "a node without object store", change: func(s state) {
 			s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
-		}, kinds: []string{ObjectStore}, text: "because of node 3: they do not use the object store of the others"},
+		}, kinds: []string{ObjectStore}},
 		{name: "a mistyped variable", change: func(s state) {
 			s.answers[0].State.Replicas.UnknownVariables = []string{"X is no setting"}
 			s.answers[2].State.Replicas.UnknownVariables = []string{"X is no setting"}
-		}, kinds: []string{UnknownVariable}, healthy: true, text: "on nodes 1, 3, X is no setting"},
+		}, kinds: []string{UnknownVariable}, healthy: true},
 		{
 			name:    "two versions",
 			change:  func(s state) { s.answers[1].State.Replicas.Version = "" },
 			kinds:   []string{DifferentVersions},
 			healthy: true,
-			text:    "0.4.0 or older on 2; 0.5.0 on 1, 3",
 		},
 		{
 			name: "loopback addresses", change: func(s state) {
 				s.cl.Nodes[0].Admin, s.cl.Nodes[1].Admin = "127.0.0.1:9292", "127.0.0.1:9292"
 				s.cl.Nodes[2].Admin = "localhost:9292"
 			}, kinds: []string{AdminAddress, AdminAddress}, healthy: true,
-			text:   "nodes 1, 2 have the same admin address",
-			advice: "admin.listen",
 		},
 		{name: "admin addresses without a host", change: func(s state) {
 			for i := range s.cl.Nodes {
@@ -322,10 +317,7 @@ func TestVerdict(t *testing.T) {
 			t.Errorf("%s: %+v", tc.name, v.Health)
 			continue
 		}
-		if len(tc.kinds) > 0 &&
-			(!strings.Contains(v.Problems[0].Text, tc.text) || !strings.Contains(v.Problems[0].Advice, tc.advice)) {
-			t.Errorf("%s: %+v", tc.name, v.Problems[0])
-		}
+		golden(t, tc.name, v.Problems)
 	}
 }
 

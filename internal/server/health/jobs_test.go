@@ -1,7 +1,7 @@
 package health
 
 import (
-	"fmt"
+	"slices"
 	"testing"
 
 	"chronik/internal/base/api"
@@ -18,11 +18,9 @@ func TestJobsNameEachCauseOnce(t *testing.T) {
 	answers[2].State.Replicas.FailingJobs = []api.FailingJob{
 		{Name: "a", Kind: api.JobFails, Text: "no A", Cause: "denied", Advice: "allow it", Seconds: 120},
 	}
-	const want = "[{job_fails warning no A: the background job a has been failing on nodes 1, 3 for 2 min: denied " +
-		"allow it [1 3] [] []  <nil>} " +
-		"{job_fails note no B: the background job b has been failing on node 1 for 40 s, " +
-		"for the same reason as a  [1] [] []  <nil>}]"
-	if got := fmt.Sprint(jobProblems([]api.Problem{{Kind: api.BackupUncleaned}}, answers)); got != want {
-		t.Error(got)
+	got := jobProblems([]api.Problem{{Kind: api.BackupUncleaned}}, answers)
+	if len(got) != 2 || !slices.Equal(got[0].Nodes, []int32{1, 3}) || !slices.Equal(got[1].Nodes, []int32{1}) {
+		t.Errorf("%+v", got)
 	}
+	golden(t, "problems", got)
 }

@@ -2,10 +2,11 @@ package health
 
 import (
 	"reflect"
-	"strings"
+	"slices"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // moving returns the healthy cluster with a fourth node, to which the replica of node 3 moves.
@@ -41,7 +42,6 @@ func TestMoves(t *testing.T) {
 		change  func(state)
 		state   string
 		done    int64
-		waits   string
 		stalled bool
 	}{
 		{
@@ -49,7 +49,6 @@ func TestMoves(t *testing.T) {
 			change: func(state) {},
 			state:  api.MoveUnderWay,
 			done:   300,
-			waits:  "node 4 receives t-0",
 		},
 		{name: "it has received", change: func(s state) {
 			s.answers[3].State.Transfers = nil
@@ -57,29 +56,28 @@ func TestMoves(t *testing.T) {
 			leader := &s.answers[0].State.Replicas.Replicas[0]
 			leader.Followers = append(leader.Followers,
 				api.Follower{ReplicaID: 14, Node: 4, Learner: true, Progress: api.Progress{MatchIndex: 5000}})
-		}, state: api.MoveUnderWay, done: 1000, waits: "the replicas of t-0 change places"},
+		}, state: api.MoveUnderWay, done: 1000},
 		{name: "it has its turn later", change: func(s state) {
 			move(s).Begun = false
 			s.answers[3].State.Transfers = nil
-		}, state: api.MoveWaiting, waits: "t-0 waits until other moves have ended"},
+		}, state: api.MoveWaiting},
 		{name: "the new node is away", change: func(s state) {
 			s.cl.Nodes[3].Alive, s.answers[3].State = false, nil
-		}, state: api.MoveUnderWay, waits: "t-0 moves to node 4, which does not answer", stalled: true},
+		}, state: api.MoveUnderWay, stalled: true},
 		{name: "the new node has stalled", change: func(s state) {
 			s.cl.Nodes[3].Sickness = &api.Sickness{Cause: api.DiskStalled}
-		}, state: api.MoveUnderWay, done: 300, waits: "t-0 moves to node 4, which has stalled", stalled: true},
+		}, state: api.MoveUnderWay, done: 300, stalled: true},
 		{
 			name:   "it is cancelled",
 			change: func(s state) { move(s).Cancelled = true },
 			state:  api.MoveCancelling,
 			done:   300,
-			waits:  "t-0 discards its new replicas",
 		},
 		{name: "no majority", change: func(s state) {
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 				{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 			}
-		}, state: api.MoveUnderWay, done: 300, waits: "t-0 has no majority: nodes 2, 3 are unreachable", stalled: true},
+		}, state: api.MoveUnderWay, done: 300, stalled: true},
 	} {
 		cl, answers := moving()
 		tc.change(state{cl, answers})
@@ -89,11 +87,12 @@ func TestMoves(t *testing.T) {
 			continue
 		}
 		want := got[0]
-		want.State, want.WaitsFor, want.Stalled = tc.state, tc.waits, tc.stalled
+		want.State, want.Stalled = tc.state, tc.stalled
 		want.BytesDone, want.BytesTotal = tc.done, 1000
 		if !reflect.DeepEqual(got[0], want) {
 			t.Errorf("%s: %+v, want %+v", tc.name, got[0], want)
 		}
+		testkit.Golden(t, tc.name, got[0].WaitsFor)
 	}
 }
 
@@ -123,20 +122,12 @@ func TestDraining(t *testing.T) {
 	}
 	cl.Nodes[3].Draining, cl.Topics[0].Partitions[0].Move = true, nil
 	v = Look(cl, answers)
-	if d := v.Moves.Draining[0]; len(d.Blocked) != 1 ||
-		!strings.Contains(d.Blocked[0].Reason, "t-0 has 3 replicas, and only 2 other nodes can have one: add a node") {
-		t.Errorf("%+v", d)
+	blocked := v.Moves.Draining[0].Blocked
+	if len(blocked) != 1 || v.Healthy || !slices.Contains(kinds(v.Health), Stalled) {
+		t.Fatalf("%+v, %+v", blocked, v.Problems)
 	}
-	at := -1
-	for i, p := range v.Problems {
-		if p.Kind == Stalled {
-			at = i
-		}
-	}
-	if v.Healthy || at < 0 || !strings.Contains(v.Problems[at].Text,
-		"1 partition with replicas that cannot move: t-0 has 3") {
-		t.Errorf("%+v", v.Problems)
-	}
+	testkit.Golden(t, "reason", blocked[0].Reason)
+	golden(t, "problems", v.Problems)
 }
 
 // TestStalledOnce: a move of a partition without a majority is no second problem.
@@ -166,15 +157,15 @@ func TestFewReplicas(t *testing.T) {
 		return cl
 	}
 	for _, tc := range []struct {
-		name      string
-		nodes     int
-		factor    int
-		meta      []int32
-		offsets   []int32
-		topic     [][]int32
-		move      []int32 // of the first partition
-		away      []int32 // nodes
-		text, tip string  // of the only problem; empty: there is none
+		name    string
+		nodes   int
+		factor  int
+		meta    []int32
+		offsets []int32
+		topic   [][]int32
+		move    []int32 // of the first partition
+		away    []int32 // nodes
+		noted   bool
 	}{
 		{
 			name:    "enough",
@@ -190,16 +181,14 @@ func TestFewReplicas(t *testing.T) {
 			nodes:  2,
 			factor: 3,
 			topic:  [][]int32{{1}},
-			text:   "1 partition with a single replica, which stops with its node: t-0",
-			tip:    "add nodes",
+			noted:  true,
 		},
 		{
 			name:   "grown to three nodes",
 			nodes:  3,
 			factor: 3,
 			topic:  [][]int32{{1}, {1}, {1}},
-			text:   "3 partitions with a single replica each, which stop with its node: t-0 to 2",
-			tip:    "'chronik topic alter t --replication-factor 3'",
+			noted:  true,
 		},
 		{
 			name:   "two of three nodes are away",
@@ -207,8 +196,7 @@ func TestFewReplicas(t *testing.T) {
 			factor: 3,
 			topic:  [][]int32{{1}},
 			away:   []int32{2, 3},
-			text:   "1 partition with a single replica",
-			tip:    "start the nodes that are down",
+			noted:  true,
 		},
 		{name: "replicas are on their way", nodes: 3, factor: 3, topic: [][]int32{{1}}, move: []int32{1, 2, 3}},
 		{
@@ -216,24 +204,21 @@ func TestFewReplicas(t *testing.T) {
 			nodes:  4,
 			factor: 1,
 			topic:  [][]int32{{1, 2, 3}, {1, 2}, {1, 2, 3}, {2, 3}},
-			text:   "2 partitions with fewer replicas than the cluster can give them: t-1, t-3",
-			tip:    "factor 3'",
+			noted:  true,
 		},
 		{
 			name:   "fewer than new partitions get",
 			nodes:  3,
 			factor: 3,
 			topic:  [][]int32{{1, 2}},
-			text:   "1 partition with fewer",
-			tip:    "factor 3'",
+			noted:  true,
 		},
 		{
 			name:    "coordinators",
 			nodes:   4,
 			factor:  4,
 			offsets: []int32{1},
-			text:    "single replica, which stops with its node: __consumer_offsets-0",
-			tip:     "by itself",
+			noted:   true,
 		},
 		{name: "coordinators of an even cluster", nodes: 4, factor: 4, offsets: []int32{1, 2, 3}},
 		{name: "coordinators have the replication factor", nodes: 5, factor: 3, offsets: []int32{1, 2, 3}},
@@ -242,8 +227,7 @@ func TestFewReplicas(t *testing.T) {
 			nodes:  5,
 			factor: 3,
 			meta:   []int32{1, 2, 3},
-			text:   "1 partition with fewer replicas than the cluster can give them: __meta",
-			tip:    "by itself",
+			noted:  true,
 		},
 	} {
 		cl := cluster(tc.nodes, tc.factor)
@@ -267,12 +251,9 @@ func TestFewReplicas(t *testing.T) {
 			cl.NodeByID(node).Alive = false
 		}
 		got := (&View{Cluster: cl, Missing: tc.away}).fewReplicas()
-		switch {
-		case tc.text == "" && len(got) == 0:
-		case len(got) != 1 || tc.text == "" || got[0].Level != api.LevelNote:
-			t.Errorf("%s: %+v", tc.name, got)
-		case !strings.Contains(got[0].Text, tc.text) || !strings.Contains(got[0].Advice, tc.tip):
+		if (len(got) > 0) != tc.noted || tc.noted && (len(got) != 1 || got[0].Level != api.LevelNote) {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
+		golden(t, tc.name, got)
 	}
 }

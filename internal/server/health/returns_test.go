@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // TestOldKnowledgeIsNotHealthy: the node that judges may not have heard of an election or of a new topic yet.
@@ -38,27 +39,23 @@ func TestReturnAndBacklog(t *testing.T) {
 	if !slices.Equal(kinds(h), []string{Receiving, Returning, Overloaded, WorkWaits}) || h.Nodes[2].Return == nil {
 		t.Fatalf("%+v", h)
 	}
-	got := h.Problems[1].Text
-	if got != "node 3 is catching up: 12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left" {
-		t.Error(got)
-	}
+	golden(t, "a return", h.Problems)
 	answers[0].State.Replicas.YieldsToProducers = true
 	advice := Look(cl, answers).Problems[1].Advice
 	if h.Problems[1].Advice != "" || !strings.Contains(advice, "cluster speed-up") {
 		t.Errorf("the advice is %q, and %q beside producers", h.Problems[1].Advice, advice)
 	}
 	answers[0].State.Replicas.SpeedUpSeconds = 600
-	if h := Look(cl, answers).Health; h.Problems[1].Advice != "" || !strings.HasSuffix(h.Problems[2].Text, "10 min") {
+	if h = Look(cl, answers).Health; h.Problems[1].Advice != "" || h.Problems[2].Kind != SpeedUp {
 		t.Errorf("during a speed-up: %+v", h.Problems)
 	}
+	golden(t, "a speed-up", h.Problems[2:3])
 	v := Look(cl, answers)
 	v.Transfers = []api.Transfer{{Target: 3, SecondsLeft: 1200}}
 	receiving := &affected{groups: []string{"t-0"}, nodes: []int32{3}}
-	if v.timeLeft(receiving, answers) != "" || v.timeLeft(receiving, answers[:2]) != "; about 20 min left" {
+	if v.timeLeft(receiving, answers) != "" {
 		t.Error("the transfers must have an estimate only if the node has none")
 	}
-	got = ReturnText(&api.Return{ReplicasTotal: 5, StalledSeconds: 120})
-	if got != "0 of 5 replicas, no progress for 2 min" {
-		t.Error(got)
-	}
+	testkit.Golden(t, "the estimate of the transfers", v.timeLeft(receiving, answers[:2]))
+	testkit.Golden(t, "a stalled return", ReturnText(&api.Return{ReplicasTotal: 5, StalledSeconds: 120}))
 }

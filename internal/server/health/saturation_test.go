@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 func TestSaturatedNodesAreOneNote(t *testing.T) {
@@ -30,33 +31,22 @@ func TestSaturatedNodesAreOneNote(t *testing.T) {
 	if !h.Healthy || !slices.Equal(kinds(h), []string{Saturated}) || !slices.Equal(h.Problems[0].Nodes, []int32{1, 3}) {
 		t.Fatalf("%+v", h)
 	}
-	want := `nodes 1, 3 are saturated: requests have been queued for 40 s; the busy resource is the disk; ` +
-		`the largest users are client "backfill-*" (60%), client "shop" of user "anna" (25%), ` +
-		`client "shop" of user "ben" (10%); ` +
-		`background work takes part: scrub, snapshots; heavy clients are held back, so that other producers stay fast`
-	if p := h.Problems[0]; p.Text != want || !strings.Contains(p.Advice, "disks") || strings.Contains(p.Advice, "CPU") {
-		t.Errorf("%+v", p)
-	}
-	if advice := h.Problems[0].Advice; !strings.Contains(advice, "its own client.id") {
-		t.Errorf("the advice does not warn of a shared client id: %s", advice)
-	}
+	golden(t, "note", h.Problems)
 }
 
 func TestBottleneckText(t *testing.T) {
-	for resources, want := range map[string]string{
-		"cpu":                 "the CPU",
-		"unknown":             "not known",
-		"of_a_later_release":  "not known",
-		"disk cpu disk":       "the CPU on node 2, and the disk on nodes 1, 3",
-		"replication unknown": "replication to the followers on node 1, and not known elsewhere",
+	for _, resources := range []string{
+		"cpu",
+		"unknown",
+		"of_a_later_release",
+		"disk cpu disk",
+		"replication unknown",
 	} {
 		var all []api.Saturation
 		for i, resource := range strings.Fields(resources) {
 			all = append(all, api.Saturation{Node: int32(i + 1), Resource: resource})
 		}
-		if got := SaturationText(all...); !strings.HasSuffix(got, "; the busy resource is "+want) {
-			t.Errorf("%s: %s", resources, got)
-		}
+		testkit.Golden(t, resources, SaturationText(all...))
 	}
 }
 
@@ -64,7 +54,7 @@ func TestSaturationTextQuotesClients(t *testing.T) {
 	got := SaturationText(api.Saturation{
 		Node: 1, Applications: []api.ApplicationShare{{User: "a\nb", ClientID: "\x1b[2J\u202e", Share: 1}},
 	})
-	if !strings.HasSuffix(got, `client "\x1b[2J\u202e" of user "a\nb" (100%)`) {
+	if !strings.Contains(got, `"\x1b[2J\u202e"`) || !strings.Contains(got, `"a\nb"`) {
 		t.Errorf("%q", got)
 	}
 }

@@ -1,29 +1,25 @@
 package health
 
 import (
-	"strings"
+	"fmt"
 	"testing"
 
 	"chronik/internal/base/api"
 )
 
 func TestSickNode(t *testing.T) {
-	for _, tc := range []struct {
-		node int
-		s    api.Sickness
-		want string
+	for i, tc := range []struct {
+		node  int
+		s     api.Sickness
+		level string
 	}{
-		{2, api.Sickness{Cause: api.DiskStalled, Demoted: true}, "warning node 2: X; it leads nothing now"},
-		{1, api.Sickness{Cause: api.DiskSlow, Demoted: true}, "warning node 1: X; it still leads "},
-		{2, api.Sickness{Cause: api.DiskSlow, Demoted: true, RecoverySeconds: 20}, "note node 2 was degraded"},
-		{
-			2,
-			api.Sickness{Cause: api.Flapping, RecoverySeconds: 20},
-			"note node 2 is flapping: X; it gets its leaderships back in 20 s",
-		},
-		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptLikeOthers}, "note node 2: X; no leadership moves"},
-		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptByLimit}, "warning node 2: X; no leadership"},
-		{2, api.Sickness{Cause: api.DiskStalled, KeptBecause: api.KeptLikeOthers}, "error node 2: X; no leadership"},
+		{2, api.Sickness{Cause: api.DiskStalled, Demoted: true}, api.LevelWarning},
+		{1, api.Sickness{Cause: api.DiskSlow, Demoted: true}, api.LevelWarning},
+		{2, api.Sickness{Cause: api.DiskSlow, Demoted: true, RecoverySeconds: 20}, api.LevelNote},
+		{2, api.Sickness{Cause: api.Flapping, RecoverySeconds: 20}, api.LevelNote},
+		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptLikeOthers}, api.LevelNote},
+		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptByLimit}, api.LevelWarning},
+		{2, api.Sickness{Cause: api.DiskStalled, KeptBecause: api.KeptLikeOthers}, api.LevelError},
 	} {
 		cl, answers := healthy()
 		tc.s.Text = "X"
@@ -32,9 +28,10 @@ func TestSickNode(t *testing.T) {
 		if len(h.Problems) != 1 || h.Nodes[tc.node-1].Sickness == nil {
 			t.Fatalf("%+v: %+v", tc.s, h)
 		}
-		if p := h.Problems[0]; !strings.HasPrefix(p.Level+" "+p.Text, tc.want) || p.Advice == "" {
-			t.Errorf("%+v, want %s", p, tc.want)
+		if p := h.Problems[0]; p.Level != tc.level || p.Advice == "" {
+			t.Errorf("%+v, want %s", p, tc.level)
 		}
+		golden(t, fmt.Sprint("case ", i), h.Problems)
 	}
 }
 
@@ -46,7 +43,8 @@ func TestStopThatWaitsForTheDisk(t *testing.T) {
 		startProblem(2, Stopping),
 		{Kind: Damaged, Nodes: []int32{1, 2}},
 	}, nodes)
-	if len(got) != 2 || got[0].Text != "node 2 is stopping, and waits for its disk" || got[1].Kind != Damaged {
-		t.Errorf("%+v", got)
+	if len(got) != 2 || got[1].Kind != Damaged {
+		t.Fatalf("%+v", got)
 	}
+	golden(t, "the stop", got[:1])
 }

@@ -1,11 +1,13 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // TestMayStop asks for node 2 of three. Node 1 leads.
@@ -19,36 +21,36 @@ func TestMayStop(t *testing.T) {
 	all := func(uint64) int { return 5 }
 	for i, c := range []struct {
 		change  func()
-		want    string
+		unsafe  bool
 		fragile bool
 	}{
 		{change: func() {}},
 		{change: func() { answers[1] = Answer{} }},
-		{change: func() { s.Nodes = []int32{2, 3} }, want: "1 partition would have no majority: t-0"},
-		{change: func() { s.Nodes, s.AllowFragile = []int32{2, 3}, true }, want: "no majority"},
-		{change: func() { answers[2] = Answer{} }, want: "no majority: t-0; node 3 does not answer"},
-		{change: func() { third().Starting = "opening" }, want: "node 3 does not serve"},
-		{change: func() { third().Disk.State = api.DiskFull }, want: "node 3 has a full disk"},
-		{change: func() { third().Replicas[0].State = "halted" }, want: "node 3 has a corrupt replica"},
-		{change: func() { p.Replicas[2].Lost = true }, want: "node 3 has not caught up"},
-		{change: func() { p.Replicas[2].Lost, third().Return = true, &api.Return{} }, want: "node 3 is catching up"},
-		{change: func() { s.Lags = func(_ uint64, n int32) bool { return n == 3 } }, want: "node 3 has not caught up"},
-		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled} }, want: "node 3 has stalled"},
+		{change: func() { s.Nodes = []int32{2, 3} }, unsafe: true},
+		{change: func() { s.Nodes, s.AllowFragile = []int32{2, 3}, true }, unsafe: true},
+		{change: func() { answers[2] = Answer{} }, unsafe: true},
+		{change: func() { third().Starting = "opening" }, unsafe: true},
+		{change: func() { third().Disk.State = api.DiskFull }, unsafe: true},
+		{change: func() { third().Replicas[0].State = "halted" }, unsafe: true},
+		{change: func() { p.Replicas[2].Lost = true }, unsafe: true},
+		{change: func() { p.Replicas[2].Lost, third().Return = true, &api.Return{} }, unsafe: true},
+		{change: func() { s.Lags = func(_ uint64, n int32) bool { return n == 3 } }, unsafe: true},
+		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled} }, unsafe: true},
 		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled, RecoverySeconds: 9} }},
 		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskSlow} }},
-		{change: func() { cl.Nodes[2].Sickness = slow }, want: "would depend on a slow node: t-0; node 3 is slow"},
+		{change: func() { cl.Nodes[2].Sickness = slow }, unsafe: true},
 		{change: func() { cl.Nodes[1].Sickness, cl.Nodes[2].Sickness = slow, slow }},
-		{change: func() { third().Peers = []api.Peer{{Node: 1}} }, want: "majority: t-0; node 1 does not reach node 3"},
-		{change: func() { third().Peers = []api.Peer{{Node: 1, Connected: true, Silent: true}} }, want: "no majority"},
+		{change: func() { third().Peers = []api.Peer{{Node: 1}} }, unsafe: true},
+		{change: func() { third().Peers = []api.Peer{{Node: 1, Connected: true, Silent: true}} }, unsafe: true},
 		{change: func() { third().Peers = []api.Peer{{Node: 2}} }},
-		{change: func() { answers[0].State.Replicas.Replicas[0].Role = "follower" }, want: "cannot be judged"},
-		{change: func() { s.MinInsync = all }, want: "min.insync.replicas", fragile: true},
+		{change: func() { answers[0].State.Replicas.Replicas[0].Role = "follower" }, unsafe: true},
+		{change: func() { s.MinInsync = all }, unsafe: true, fragile: true},
 		{change: func() { s.MinInsync, s.AllowFragile = all, true }},
-		{change: func() { s.MinInsync, s.AllowFragile, answers[2] = all, true, Answer{} }, want: "no majority"},
-		{change: func() { p.Replicas[2].Learner = true }, want: "no majority", fragile: true},
+		{change: func() { s.MinInsync, s.AllowFragile, answers[2] = all, true, Answer{} }, unsafe: true},
+		{change: func() { p.Replicas[2].Learner = true }, unsafe: true, fragile: true},
 		{change: func() { p.Replicas, s.AllowFragile = p.Replicas[:2], true }},
 		{change: func() { p.Replicas = p.Replicas[:1] }},
-		{change: func() { p.Move = &api.Assignment{Nodes: []int32{2}, Begun: true} }, want: "majority", fragile: true},
+		{change: func() { p.Move = &api.Assignment{Nodes: []int32{2}, Begun: true} }, unsafe: true, fragile: true},
 	} {
 		cl, answers = healthy()
 		p = &cl.Topics[0].Partitions[0]
@@ -57,9 +59,11 @@ func TestMayStop(t *testing.T) {
 		}
 		c.change()
 		got := Look(cl, answers).MayStop(s)
-		if got.Safe != (c.want == "") ||
-			!got.Safe && (!strings.Contains(got.Risks[0].Text, c.want) || got.Risks[0].Fragile != c.fragile) {
-			t.Errorf("case %d: %+v, want %q", i, got, c.want)
+		if got.Safe == c.unsafe || !got.Safe && got.Risks[0].Fragile != c.fragile {
+			t.Errorf("case %d: %+v", i, got)
+		}
+		if !got.Safe {
+			testkit.Golden(t, fmt.Sprint("case ", i), got.Risks[0].Kind+": "+got.Risks[0].Text)
 		}
 	}
 }
@@ -79,20 +83,16 @@ func TestRejoinCountsByPartition(t *testing.T) {
 		cl.Topics = append(cl.Topics, api.Topic{Topic: "u", Partitions: []api.Partition{u}})
 		cl.Topics[0].Partitions[0].Replicas[2].Lost = true
 		answers[2].State.Replicas.Return = &api.Return{ReplicasTotal: 2, ReplicasDone: 1}
-		survival := "does not survive the loss of node 1 or 2"
 		if secondIsDown {
 			answers[1], cl.Nodes[1].Alive = Answer{}, false
 			answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{{
 				RaftGroup: "t-0", Voters: 3, Present: 1,
 				Missing: []api.MissingVoter{{Node: 2}, {Node: 3, CurrentDirectoryID: "a"}},
 			}}
-			survival = ": 1 partition without a majority"
 		}
 
 		v := Look(cl, answers)
-		if !strings.Contains(v.Survival.Text, survival) {
-			t.Errorf("%q, want %q", v.Survival.Text, survival)
-		}
+		testkit.Golden(t, fmt.Sprint("node 2 is down: ", secondIsDown), v.Survival.Text)
 		check := v.MayStop(Stop{
 			Nodes: []int32{2}, MinInsync: func(uint64) int { return 2 }, Lags: func(uint64, int32) bool { return false },
 		})
@@ -107,13 +107,13 @@ func TestRejoinCountsByPartition(t *testing.T) {
 }
 
 func TestForgottenMaintenance(t *testing.T) {
-	for seconds, want := range map[int64]string{600: "10 min", forgottenSeconds: "24 h 0 min"} {
+	for _, seconds := range []int64{600, forgottenSeconds} {
 		cl, answers := healthy()
 		cl.Nodes[0].Maintenance = &api.Maintenance{Seconds: seconds}
 		h := Look(cl, answers).Health
-		if h.Healthy != (seconds == 600) || h.Nodes[0].Maintenance == nil || len(h.Problems) != 1 ||
-			h.Problems[0].Text != "node 1 has been in maintenance for "+want+"; it still leads t-0" {
+		if h.Healthy != (seconds == 600) || h.Nodes[0].Maintenance == nil || len(h.Problems) != 1 {
 			t.Errorf("after %d s: %+v", seconds, h)
 		}
+		golden(t, fmt.Sprint(seconds, " s"), h.Problems)
 	}
 }

@@ -94,16 +94,16 @@ func (s *catalogSite) removal() catalog.Removal {
 }
 
 // refuses checks that neither the check nor the run accepts a removal, and that the folder has lost nothing.
-func (s *catalogSite) refuses(r catalog.Removal, want string) {
+func (s *catalogSite) refuses(r catalog.Removal) {
 	s.t.Helper()
 	before := s.store.Names(r.Cluster)
 	_, checked := r.Check(s.ctx)
 	_, ran := r.Run(s.ctx)
-	for _, err := range []error{checked, ran} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			s.t.Fatalf("got %v, want %q", err, want)
-		}
+	if checked == nil || ran == nil {
+		s.t.Fatalf("the check has the error %v, and the removal %v", checked, ran)
 	}
+	golden(s.t, "check", checked.Error())
+	golden(s.t, "run", ran.Error())
 	after := s.store.Names(r.Cluster)
 	if slices.ContainsFunc(before, func(name string) bool { return !slices.Contains(after, name) }) {
 		s.t.Fatalf("a refused removal has left %q of %q", after, before)
@@ -134,24 +134,23 @@ func TestOnlyAClusterThatHasEndedIsRemoved(t *testing.T) {
 	withCatalogSite(t, false, func(s *catalogSite) {
 		r := s.removal()
 		r.LastBackup = true
-		s.refuses(r, "may still run")
+		s.refuses(r)
 		own, skewed, foreign := r, r, r
 		own.Running = s.running()
-		s.refuses(own, "the cluster that runs here")
+		s.refuses(own)
 		skewed.Store = layout.New(lateClock{s.store})
-		if _, err := skewed.Run(s.ctx); err == nil || !strings.Contains(err.Error(), "may still run") {
-			s.t.Fatalf("with a clock that is ahead: %v", err)
-		}
+		_, err := skewed.Run(s.ctx)
+		testkit.GoldenErr(s.t, "a clock that is ahead", err, testkit.MaskIDs, testkit.MaskTimes)
 		foreign.Cluster = "photos"
 		testkit.NoErr(s.t, s.store.Put(s.ctx, "photos/nodes/cat.jpg", []byte("cat")))
 
 		s.Crash(1)
 		time.Sleep(catalog.Quiet - 2*time.Minute)
-		s.refuses(r, "may still run")
+		s.refuses(r)
 		time.Sleep(2 * time.Minute)
-		s.refuses(foreign, "is not the folder of a cluster")
-		s.refuses(s.removal(), "may be the last backup")
-		s.refuses(catalog.Removal{Store: r.Store, Cluster: s.old, Topics: []string{"id"}}, "may be the last backup")
+		s.refuses(foreign)
+		s.refuses(s.removal())
+		s.refuses(catalog.Removal{Store: r.Store, Cluster: s.old, Topics: []string{"id"}})
 		s.removes(r)
 		if left := s.store.Names(""); len(left) != 1 {
 			s.t.Errorf("the store has %q, want only the photo", left)
@@ -165,11 +164,11 @@ func TestARestoredClusterKeepsItsAncestor(t *testing.T) {
 		failSegmentWrites(s.store)
 		s.restore()
 		r := s.removal()
-		s.refuses(r, "has not yet copied all records")
+		s.refuses(r)
 		s.Crash(1)
 		time.Sleep(catalog.Quiet)
 		r.LastBackup = true
-		s.refuses(r, "has not yet copied all records")
+		s.refuses(r)
 
 		s.store.Fault(nil)
 		s.Start(1)
@@ -177,7 +176,7 @@ func TestARestoredClusterKeepsItsAncestor(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.Crash(1)
 		time.Sleep(catalog.Quiet)
-		s.refuses(s.removal(), "may be the last backup")
+		s.refuses(s.removal())
 		s.Start(1)
 		s.AwaitReady()
 		time.Sleep(15 * time.Second)
@@ -206,16 +205,14 @@ func TestARestoredTopicKeepsItsOrigin(t *testing.T) {
 		testkit.NoErr(s.t, s.Post(1, "/v1/topics/orders/restore?at=last&as=again&cluster="+s.old, &api.Cloned{}))
 		r := s.removal()
 		r.Running = s.running()
-		s.refuses(r, "is not up to date")
+		s.refuses(r)
 		failSegmentWrites(s.store)
 		time.Sleep(2 * time.Minute)
-		s.refuses(r, "has not yet copied all records")
+		s.refuses(r)
 
 		testkit.NoErr(s.t, s.store.Put(s.ctx, s.old+"/removing/cluster", nil))
 		err := s.Post(1, "/v1/topics/kept/restore?at=last&as=half&cluster="+s.old, &api.Cloned{})
-		if err == nil || !strings.Contains(err.Error(), "partly removed") {
-			s.t.Errorf("the restore of a topic from a partly removed cluster: %v", err)
-		}
+		testkit.GoldenErr(s.t, "a topic of a partly removed cluster", err, testkit.MaskIDs)
 	})
 }
 
@@ -245,9 +242,7 @@ func (s *catalogSite) interrupt(r catalog.Removal, done func(*buckettest.Mem)) {
 			left := store.Names("")
 			if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(left, name) }) {
 				err := s.restoreFrom(store, vfs.NewCrashableMem())
-				if err == nil || !strings.Contains(err.Error(), "partly removed") {
-					s.t.Fatalf("a restore after a failure of write %d: %v", n, err)
-				}
+				testkit.GoldenErr(s.t, "a restore after a failed write", err, testkit.MaskIDs)
 			}
 			testkit.Must(r.Run(s.ctx))
 		}

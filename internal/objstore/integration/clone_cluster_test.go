@@ -4,7 +4,6 @@ package integration
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -54,7 +53,7 @@ func TestCloneEqualsItsSource(t *testing.T) {
 		s.commit("billing", "orders", 4, 3)
 		s.commit("audit", "orders", 1)
 
-		s.refuses("orders/clone?as=orders", http.StatusConflict, "topic orders already exists")
+		s.refuses("orders/clone?as=orders", http.StatusConflict)
 		if got := s.copy("orders/clone?as=test&dry_run=true"); got.ID != "" || len(s.offsets("billing", "test")) > 0 {
 			t.Fatalf("a dry run has had an effect: %+v", got)
 		}
@@ -237,8 +236,8 @@ func TestChangesDuringTheCopy(t *testing.T) {
 		want := s.log("orders", 0)
 		failSegmentWrites(s.store)
 		s.copy("orders/clone?as=test")
-		s.refuses("test/clone?as=second", http.StatusConflict, "still being copied")
-		s.refuses("test/restore?as=second&at="+s.restorePoint(), http.StatusConflict, "still being copied")
+		s.refuses("test/clone?as=second", http.StatusConflict)
+		s.refuses("test/restore?as=second&at="+s.restorePoint(), http.StatusConflict)
 		_, err := s.admin.CreatePartitions(ctx, 1, "test")
 		testkit.NoErr(t, err)
 		s.write("test", 1, 1)
@@ -320,8 +319,6 @@ func TestCloneOfAMirror(t *testing.T) {
 func TestCloneNeedsAStore(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		err := r.Cluster("shop", 1, nil).Post(1, "/v1/topics/orders/clone?as=test", nil)
-		if e, ok := errors.AsType[*inproc.StatusError](err); !ok || !strings.Contains(e.Text, "has no object store") {
-			r.T.Fatal(err)
-		}
+		testkit.GoldenErr(r.T, "error", err)
 	})
 }

@@ -32,11 +32,13 @@ func (s *shop) restore(topic, query string) api.Cloned {
 	return got
 }
 
-func (s *shop) refusesRestore(topic, query, text string) {
+func (s *shop) refusesRestore(topic, query string) {
 	s.t.Helper()
-	if _, err := s.tryRestore(topic, query); err == nil || !strings.Contains(err.Error(), text) {
-		s.t.Fatalf("%s?%s: %v, want %q", topic, query, err, text)
+	_, err := s.tryRestore(topic, query)
+	if err == nil {
+		s.t.Fatalf("%s?%s is not refused", topic, query)
 	}
+	golden(s.t, topic+"?"+query, err.Error())
 }
 
 // read returns the records of partition 0, which may have gaps.
@@ -181,7 +183,7 @@ func TestRestoreBesideAProducer(t *testing.T) {
 		want := s.log("orders", 0)
 		s.delete("orders")
 		s.create("orders", 1)
-		s.refusesRestore("orders", "", "may have been created on purpose")
+		s.refusesRestore("orders", "")
 		s.delete("orders")
 
 		stop := s.produce("orders")
@@ -194,7 +196,7 @@ func TestRestoreBesideAProducer(t *testing.T) {
 			s.await("more records", func() bool { return s.read("orders").End > end+2 })
 		}
 		open := s.transaction("open", "orders")
-		s.refusesRestore("orders", "", "a transaction is open in it")
+		s.refusesRestore("orders", "")
 		goesOn()
 		died := make(chan error)
 		go func() { _, err := s.tryRestore("orders", ""); died <- err }()
@@ -231,8 +233,8 @@ func TestExactRestoreOfATieredTopic(t *testing.T) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 2)
 		want, at := s.log("orders", 0), s.restorePoint()
-		s.refusesRestore("orders", "at="+at, "topic orders already exists")
-		s.refusesRestore("orders", "as=x&at=1999-01-01T00:00:00Z", "the nearest complete")
+		s.refusesRestore("orders", "at="+at)
+		s.refusesRestore("orders", "as=x&at=1999-01-01T00:00:00Z")
 		if got := s.restore("orders", "wait=true&as=earlier&at="+at); got.DiskBytes > 0 || len(got.Changes) > 0 {
 			s.t.Errorf("%+v", got)
 		}
@@ -256,7 +258,7 @@ func TestRestoreNeedsRoom(t *testing.T) {
 			short = short / 4 * 3 // until the node is short of space, but not yet full
 			setFree(short)
 		}
-		s.refusesRestore("orders", "", "node 1 needs 1 MiB for orders")
+		s.refusesRestore("orders", "")
 		setFree(1 << 40)
 		failSegmentWrites(s.store)
 		s.restore("orders", "")

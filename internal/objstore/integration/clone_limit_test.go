@@ -15,7 +15,7 @@ func TestCopyBeyondTheLimitIsRefused(t *testing.T) {
 		s.Start(1)
 		s.AwaitReady()
 		for _, dry := range []string{"true", "false"} {
-			s.refuses("orders/clone?as=x&dry_run="+dry, http.StatusConflict, "node.max_replicas")
+			s.refuses("orders/clone?as=x&dry_run="+dry, http.StatusConflict)
 		}
 	})
 }

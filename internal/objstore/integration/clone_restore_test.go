@@ -4,7 +4,6 @@ package integration
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -41,16 +40,16 @@ func TestRestoreAtARestorePoint(t *testing.T) {
 		s.create("newer", 1)
 		s.restorePoint()
 
-		s.refuses("orders/restore?at="+at, http.StatusConflict, "--as gives the copy another name")
-		s.refuses("orders/restore?as=newer&at="+at, http.StatusConflict, "topic newer already exists")
-		s.refuses("orders/restore?as=a/b&at="+at, http.StatusBadRequest, "has the character '/'")
-		s.refuses("orders/restore?as=_schemas&at="+at, http.StatusBadRequest, "internal topic")
-		s.refuses("newer/restore?as=x&at="+at, http.StatusNotFound, "topic newer did not exist at "+at)
-		s.refuses("__consumer_offsets/restore?as=x&at="+at, http.StatusConflict, "is an internal topic")
-		s.refuses("orders/restore?as=x&at=soon", http.StatusBadRequest, "want a time")
-		s.refuses("orders/restore?as=x&at=last&cluster=..", http.StatusBadRequest, "cluster id")
+		s.refuses("orders/restore?at="+at, http.StatusConflict)
+		s.refuses("orders/restore?as=newer&at="+at, http.StatusConflict)
+		s.refuses("orders/restore?as=a/b&at="+at, http.StatusBadRequest)
+		s.refuses("orders/restore?as=_schemas&at="+at, http.StatusBadRequest)
+		s.refuses("newer/restore?as=x&at="+at, http.StatusNotFound, at)
+		s.refuses("__consumer_offsets/restore?as=x&at="+at, http.StatusConflict)
+		s.refuses("orders/restore?as=x&at=soon", http.StatusBadRequest)
+		s.refuses("orders/restore?as=x&at=last&cluster=..", http.StatusBadRequest)
 		for _, outside := range []string{"1999-01-01T00:00:00Z", "2100-01-01T00:00:00Z"} {
-			s.refuses("orders/restore?as=x&at="+outside, http.StatusConflict, " are from ")
+			s.refuses("orders/restore?as=x&at="+outside, http.StatusConflict)
 		}
 
 		member := s.Client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders", "newer"), kgo.DisableAutoCommit())
@@ -58,7 +57,7 @@ func TestRestoreAtARestorePoint(t *testing.T) {
 		s.copy("orders/restore?as=beside&at=" + at)
 		s.expectOffsets("billing", "beside", 3, 0)
 		s.delete("orders")
-		s.refuses("orders/restore?at="+at, http.StatusConflict, "groups with offsets in orders have members: billing")
+		s.refuses("orders/restore?at="+at, http.StatusConflict)
 		member.Close()
 		if got := s.copy("orders/restore?at=" + at); got.At.Format(time.RFC3339) != at || got.Records != 5 {
 			s.t.Fatalf("%+v", got)
@@ -69,7 +68,7 @@ func TestRestoreAtARestorePoint(t *testing.T) {
 		s.expectOffsets("later", "orders")
 
 		s.lose(source + "manifests/")
-		s.refuses("orders/restore?as=x&at="+at, http.StatusConflict, "lacks the state of "+at+" for orders-0")
+		s.refuses("orders/restore?as=x&at="+at, http.StatusConflict, at)
 	})
 }
 
@@ -96,8 +95,8 @@ func TestRestoreTheLastState(t *testing.T) {
 		s.write("orders", 0, 1)
 		s.restorePoint()
 		s.delete("orders")
-		s.refuses("orders/restore?at=last", http.StatusConflict, first.SourceID+" (until 2000-01-01T")
-		s.refuses("other/restore?at=last", http.StatusConflict, "the object store has no topic other")
+		s.refuses("orders/restore?at=last", http.StatusConflict, first.SourceID)
+		s.refuses("other/restore?at=last", http.StatusConflict)
 		s.copy(first.ID + "/restore?at=last")
 		s.expectBeginning("orders", 0, want, 1)
 		s.expectOffsets("billing", "orders", 4)
@@ -122,8 +121,8 @@ func TestTwoRequestsForOneName(t *testing.T) {
 		asking.Wait()
 		winner := slices.Index(errs, nil)
 		for i, err := range errs {
-			if i != winner && (err == nil || !strings.HasSuffix(err.Error(), "topic test already exists")) {
-				s.t.Errorf("request %d: %v", i, err)
+			if i != winner {
+				testkit.GoldenErr(s.t, "the other requests", err)
 			}
 		}
 		s.expectOffsets("billing", "test", int64(winner+1))
@@ -133,7 +132,7 @@ func TestTwoRequestsForOneName(t *testing.T) {
 
 		// The metadata refuses this name, because it collides with another one.
 		s.create("a.b", 1)
-		s.refuses("orders/clone?as=a_b", http.StatusConflict, "collides")
+		s.refuses("orders/clone?as=a_b", http.StatusConflict)
 		s.expectOffsets("billing", "a_b")
 	})
 }
@@ -192,7 +191,7 @@ func TestRestoredClusterCopiesItsRemoteSegments(t *testing.T) {
 		if got := ancestors(); !slices.Equal(got, []string{second, first}) {
 			s.t.Fatalf("no segment is copied, and the ancestors are %q", got)
 		}
-		s.refuses("orders/clone?as=other", http.StatusConflict, "still being copied")
+		s.refuses("orders/clone?as=other", http.StatusConflict)
 		before := slices.Concat(s.store.Names(first), s.store.Names(second))
 		s.store.Fault(nil)
 		s.await("the end of the copy", func() bool { return len(ancestors()) == 0 })
@@ -242,19 +241,18 @@ func TestRights(t *testing.T) {
 		testkit.NoErr(t, operator.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on"))
 
 		anna := &acl.Client{User: "anna"}
-		for text, req := range map[string]api.CloneRequest{
-			"Read on topic salaries":         {Source: "salaries", As: "anna-1"},
-			"Create on topic other":          {Source: "orders", As: "other"},
-			"because the source deleted is":  {Source: "deleted", As: "anna-1", Last: true, DryRun: true},
-			"because the source orders is":   {Source: "orders", As: "anna-1", Last: true, Cluster: "other"},
-			"because the source unknown is ": {Source: "unknown", As: "anna-1", Last: true},
+		for _, req := range []api.CloneRequest{
+			{Source: "salaries", As: "anna-1"},
+			{Source: "orders", As: "other"},
+			{Source: "deleted", As: "anna-1", Last: true, DryRun: true},
+			{Source: "orders", As: "anna-1", Last: true, Cluster: "other"},
+			{Source: "unknown", As: "anna-1", Last: true},
 		} {
-			if _, err := node.Clone(ctx, anna, req); !errors.Is(err, api.ErrForbidden) ||
-				!strings.Contains(err.Error(), text) {
-				t.Errorf("%+v: %v", req, err)
-			}
+			_, err := node.Clone(ctx, anna, req)
+			testkit.WantErr(t, err, api.ErrForbidden)
+			golden(t, "clone "+req.Source+" as "+req.As, err.Error())
 		}
-		s.refuses("orders/clone?as=anna-1", http.StatusForbidden, "User:ANONYMOUS needs")
+		s.refuses("orders/clone?as=anna-1", http.StatusForbidden)
 
 		asAnna := testkit.Must(node.Kafka(anna))
 		defer asAnna.Close()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -150,12 +151,21 @@ func (s *shop) copy(path string) api.Cloned {
 	return got
 }
 
-func (s *shop) refuses(path string, status int, text string) {
+func (s *shop) refuses(path string, status int, data ...string) {
 	s.t.Helper()
 	_, err := s.ask(path)
-	if e, ok := errors.AsType[*inproc.StatusError](err); !ok || e.Status != status || !strings.Contains(e.Text, text) {
-		s.t.Fatalf("%s: %v, want status %d with %q", path, err, status, text)
+	e, ok := errors.AsType[*inproc.StatusError](err)
+	lacks := func(part string) bool { return !strings.Contains(e.Text, part) }
+	if !ok || e.Status != status || slices.ContainsFunc(data, lacks) {
+		s.t.Fatalf("%s: %v, want status %d with %q", path, err, status, data)
 	}
+	golden(s.t, path, e.Text, testkit.MaskPattern(`records: \d+\)`, "records: <n>)")) // topics are ordered by id
+}
+
+// golden compares a message with the test's golden file.
+func golden(t *testing.T, step, text string, masks ...testkit.Mask) {
+	t.Helper()
+	testkit.GoldenStep(t, step, text, append([]testkit.Mask{testkit.MaskIDs, testkit.MaskTimes}, masks...)...)
 }
 
 // restorePoint lets the next full minute pass, and returns it as the parameter at reads it.

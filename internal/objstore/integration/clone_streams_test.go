@@ -41,7 +41,7 @@ func TestOffsetsOfAStreamsGroup(t *testing.T) {
 		s.expectOffsets("app", "test", 7)
 
 		s.delete("orders")
-		s.refuses("orders/restore?at="+at, http.StatusConflict, "have members: app")
+		s.refuses("orders/restore?at="+at, http.StatusConflict)
 		heartbeat(&kmsg.StreamsGroupHeartbeatRequest{MemberEpoch: -1})
 		s.copy("orders/restore?wait=true&at=" + at)
 		s.expectOffsets("app", "orders", 7)

@@ -167,24 +167,26 @@ func TestRefusedRestoreHasAdvice(t *testing.T) {
 			testkit.NoErr(s.T, err)
 			s.produce(records)
 		}
-		refuses := func(query, want string) {
+		refuses := func(query string) {
 			r.T.Helper()
 			err := s.c.Post(1, "/v1/topics/t/restore?at=last"+query, nil)
-			if !strings.Contains(fmt.Sprint(err), want) {
-				r.T.Errorf("%q: got %v, want %q", query, err, want)
+			if err == nil {
+				r.T.Fatalf("%q is not refused", query)
 			}
+			golden(r.T, "restore?at=last"+query, err.Error(),
+				testkit.MaskPattern(`(upload|object store mem).* write \S+`, "<write>"))
 		}
 		create(1)
 		_, err := kadm.NewClient(s.client).DeleteTopic(r.T.Context(), "t")
 		testkit.NoErr(s.T, err)
 		s.store.ReadOnly(true)
 		time.Sleep(2 * time.Minute)
-		refuses("&dry_run=true", "must be allowed to read and write")
-		refuses("", "must be allowed to read and write")
+		refuses("&dry_run=true")
+		refuses("")
 		s.store.ReadOnly(false)
 		time.Sleep(2 * time.Minute)
 		testkit.NoErr(s.T, s.c.Post(1, "/v1/topics/t/restore?at=last&dry_run=true", nil))
 		create(3)
-		refuses("", "contains at least 3 acknowledged records")
+		refuses("")
 	})
 }

@@ -127,9 +127,7 @@ func TestQuietPartition(t *testing.T) {
 			{Name: "remote.storage.enable", Value: new("false")}, {Name: "cleanup.policy", Value: new("compact")},
 		}
 		_, err := operate.New(s.client, nil).AlterTopic(s.T.Context(), "t", changes, false)
-		if err == nil || !strings.Contains(err.Error(), "only in the object store") {
-			s.T.Errorf("compaction of remote segments: %v", err)
-		}
+		testkit.GoldenErr(s.T, "compaction of remote segments", err)
 	})
 }
 

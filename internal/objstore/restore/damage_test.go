@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
 
@@ -152,10 +153,10 @@ func testWithoutLog(t *testing.T, disk *vfs.MemFS, records int64, damage func(*v
 	for _, dry := range []bool{true, false} {
 		rep = must(Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: dry}))
 		g := rowOf(t, rep, "orders-0")
-		noted := len(rep.Notes) == 1 && strings.Contains(rep.Notes[0], "without the raftlog")
-		if !noted || g.Outcome != Kept || g.NextOffset != records || rep.Count(Kept) != 4 {
+		if len(rep.Notes) != 1 || g.Outcome != Kept || g.NextOffset != records || rep.Count(Kept) != 4 {
 			t.Fatalf("%+v", rep)
 		}
+		testkit.Golden(t, "note", rep.Notes[0], testkit.MaskPattern(`\d+`, "<n>"))
 	}
 	serves(t, disk, records, 150)
 }
@@ -173,17 +174,14 @@ func TestRecoverRefuses(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		disk vfs.FS
-		want string
 	}{
-		{"no directory", vfs.NewCrashableMem(), "no data directory"},
-		{"no store", blank, "is not a data directory"},
-		{"the names for the old files are taken", again, "was recovered before"},
+		{"no directory", vfs.NewCrashableMem()},
+		{"no store", blank},
+		{"the names for the old files are taken", again},
 	} {
 		for _, dry := range []bool{true, false} {
-			if _, err := Recover(t.Context(), RecoverOptions{FS: tc.disk, Dir: testDir, DryRun: dry}); err == nil ||
-				!strings.Contains(err.Error(), tc.want) {
-				t.Errorf("%s: %v", tc.name, err)
-			}
+			_, err := Recover(t.Context(), RecoverOptions{FS: tc.disk, Dir: testDir, DryRun: dry})
+			testkit.GoldenErr(t, tc.name, err, testkit.MaskPattern(`[0-9a-f]{32}`, "<id>"))
 		}
 	}
 }

@@ -166,7 +166,7 @@ func TestOperatorChangesAHeldTopic(t *testing.T) {
 		s.Disk(1).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 10})
 		time.Sleep(time.Minute)
 		_, full := s.problem("disk_full")
-		s.mentions(full.Advice, "Retention is paused for 4 topics", "chronik cluster resume-retention")
+		s.says("advice", full.Advice)
 	})
 }
 

@@ -78,7 +78,7 @@ func TestOffsetsAfterTheLastRestorePoint(t *testing.T) {
 		s.mentions(asJSON(testkit.Must(s.try(restore.Options{Newest: true}))),
 			`"groups":["copier","young"],"partitions":["out-0"]`)
 		rep := s.replace(restore.Options{})
-		s.mentions(rep.Notes, "of their topics: young")
+		s.says("notes", rep.Notes)
 		if !rep.BackupAt.Equal(at) || rep.Ahead != nil || len(rep.Losses) > 0 {
 			s.t.Errorf("want the date %v and no harm: %s", at, asJSON(rep))
 		}
@@ -217,7 +217,7 @@ func TestRestorePointOutlastsAForgottenTopic(t *testing.T) {
 			testkit.NoErr(s.t, s.Post(1, "/v1/snapshots/forget?topic="+topic, nil))
 		}
 		rep := s.replace(restore.Options{At: at})
-		s.mentions(rowOf(s.t, rep, "secret-0").Notes, "later state")
+		s.says("notes", rowOf(s.t, rep, "secret-0").Notes)
 		s.reads("orders", "a")
 		s.reads("secret", "a", "b")
 		s.reads("deleted")

@@ -495,7 +495,5 @@ func TestDroppedMovesAreNamed(t *testing.T) {
 	b.img.Meta.Move = &metadata.Move{Nodes: []ident.NodeID{2}}
 	b.agreement = newAgreement(b.img)
 	b.completeReport()
-	if len(b.rep.Notes) != 1 || !strings.HasSuffix(b.rep.Notes[0], "repeat those of __meta") {
-		t.Errorf("%q", b.rep.Notes)
-	}
+	testkit.Golden(t, "notes", strings.Join(b.rep.Notes, "\n"))
 }

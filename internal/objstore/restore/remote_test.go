@@ -105,7 +105,7 @@ func TestRestoreReportsMissingRemoteSegments(t *testing.T) {
 			if g.RemoteSegments != 5 || g.MissingSegments != 3 {
 				s.t.Errorf("dry %v: %+v", dry, g)
 			}
-			s.mentions(g.Notes, "the first at offset 1, the last at offset 3")
+			s.says("notes", g.Notes)
 		}
 	})
 }

@@ -174,9 +174,8 @@ func TestRestore(t *testing.T) {
 	disk = disk.CrashClone(vfs.CrashCloneCfg{})
 	holds(t, disk, rep.NewCluster, records)
 	serves(t, disk, records, 150)
-	if _, err := restore(t, disk, b, false); err == nil || !strings.Contains(err.Error(), "is not empty") {
-		t.Fatalf("restored over a node's data: %v", err)
-	}
+	_, err = restore(t, disk, b, false)
+	testkit.GoldenErr(t, "over the data of a node", err, testkit.MaskPattern(`contains \S+$`, "contains <file>"))
 }
 
 // TestRestoreAsAnotherNode: a node that the old cluster did not have takes the seats.
@@ -408,15 +407,14 @@ func TestRestoreRefuses(t *testing.T) {
 		disk vfs.FS
 		node ident.NodeID
 		from string
-		want string
 	}{
-		{"an empty archive", buckettest.NewMem(), nil, 1, "", "contains no backups"},
-		{"no metadata", noMeta, nil, 1, "", "has no metadata"},
-		{"two clusters", two, nil, 1, "", "contains 2 clusters"},
-		{"a cluster that is not there", full, nil, 1, "absent", "no cluster absent"},
-		{"no node id", full, nil, 0, "", "whose data directory"},
-		{"a directory in use", full, used, 1, "", "contains photos"},
-		{"a store that does not answer", down, nil, 1, "", "no route to host"},
+		{"an empty archive", buckettest.NewMem(), nil, 1, ""},
+		{"no metadata", noMeta, nil, 1, ""},
+		{"two clusters", two, nil, 1, ""},
+		{"a cluster that is not there", full, nil, 1, "absent"},
+		{"no node id", full, nil, 0, ""},
+		{"a directory in use", full, used, 1, ""},
+		{"a store that does not answer", down, nil, 1, ""},
 	} {
 		for _, dry := range []bool{true, false} {
 			disk := tc.disk
@@ -426,9 +424,8 @@ func TestRestoreRefuses(t *testing.T) {
 			_, err := Restore(t.Context(), Options{
 				FS: disk, Archive: layout.New(tc.b), From: tc.from, Dir: testDir, Node: tc.node, DryRun: dry,
 			})
-			if err == nil || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("%s (dry %v): %v, want %q", tc.name, dry, err, tc.want)
-			}
+			// The order of the clusters in a table is that of their random ids.
+			testkit.GoldenErr(t, tc.name, err, testkit.MaskPattern(`(?s)\n.*`, " <table>"))
 			if _, err := disk.Stat(path.Join(testDir, "store.id")); err == nil {
 				t.Errorf("%s: a store was made", tc.name)
 			}

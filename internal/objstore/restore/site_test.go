@@ -194,3 +194,16 @@ func rowOf(t *testing.T, rep *restore.Report, group string) restore.RaftGroup {
 	}
 	return rep.RaftGroups[k]
 }
+
+// says compares an error, a note or a list of notes with the test's golden file.
+func (s *site) says(name string, text any) {
+	s.t.Helper()
+	if notes, ok := text.([]string); ok {
+		text = strings.Join(notes, "\n")
+	}
+	if text == nil || text == "" {
+		s.t.Errorf("%s: there is no text", name)
+	}
+	testkit.GoldenStep(s.t, name, fmt.Sprint(text), testkit.MaskIDs, testkit.MaskTimes,
+		testkit.MaskPattern(`\d+ bytes`, "<n> bytes"), testkit.MaskPattern(`: download .*`, ": <download>"))
+}

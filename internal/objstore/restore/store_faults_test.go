@@ -180,6 +180,6 @@ func TestTopicRestoreNamesTheGroupsThatMayHaveWritten(t *testing.T) {
 		testkit.Must(s.adm.DeleteTopic(s.ctx, "out"))
 		var answer struct{ Gaps []string }
 		testkit.NoErr(s.t, s.Post(1, "/v1/backup/topics/out/restore?at="+at, &answer))
-		s.mentions(answer.Gaps, "since then: copier;")
+		s.says("gaps", answer.Gaps)
 	})
 }

@@ -141,11 +141,11 @@ func (k *tools) fromReleasedManifest() {
 	k.run("kubectl", "apply", "--validate=strict", "-f", "testdata/kubernetes-0.6.yaml")
 	k.run("kubectl", "apply", "--validate=strict", "-f", "kubernetes.yaml")
 	k.run("helm", "install", "chronik", chart, "--take-ownership", "--server-side=false")
-	k.refused("cannot reach each other", "helm", upgrade("--set=tls.secret=a")...)
+	k.refused(upgrade("--set=tls.secret=a")...)
 	k.run("helm", upgrade("--set=tls.secret=a,tls.keepPlaintext=true")...)
 	k.run("helm", upgrade("--set=tls.secret=a")...)
-	k.refused("cannot reach each other", "helm", upgrade("--reset-values")...)
-	k.refused("no effect on nodes that exist", "helm", upgrade(k.examples("tls", "objectStore", "restore")...)...)
+	k.refused(upgrade("--reset-values")...)
+	k.refused(upgrade(k.examples("tls", "objectStore", "restore")...)...)
 }
 
 func (k *tools) shrink() {
@@ -153,10 +153,10 @@ func (k *tools) shrink() {
 	k.run("helm", upgrade("--reuse-values", "--set=replicas=5")...)
 	k.addPod("chronik-5")
 	k.setReady("True", "chronik-5")
-	k.refused("node 4 would stop", "helm", upgrade("--reuse-values", "--set=replicas=3")...)
-	k.refused("node 5 would stop", "helm", upgrade("--reuse-values", "--set=replicas=3,removedNodes={4}")...)
+	k.refused(upgrade("--reuse-values", "--set=replicas=3")...)
+	k.refused(upgrade("--reuse-values", "--set=replicas=3,removedNodes={4}")...)
 	both := upgrade("--reuse-values", "--set=replicas=3,removedNodes={4,5}")
-	k.refused("node 5, but it still serves", "helm", both...)
+	k.refused(both...)
 	k.setReady("False", "chronik-5")
 	k.run("helm", both...)
 }

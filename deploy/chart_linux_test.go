@@ -74,12 +74,16 @@ func (p *pods) lose(ids ...int) {
 	}
 }
 
-// wantFailure waits for a container that must fail with this cause.
-func (p *pods) wantFailure(id int, cause string) {
+// wantFailure waits for a container that must fail. The line with its error is in the golden file.
+func (p *pods) wantFailure(id int) {
 	p.t.Helper()
-	if err := p.wait(id); err == nil || !strings.Contains(p.log(id), cause) {
-		p.t.Fatalf("pod %d: want an error with %q, got %v\n%s", id, cause, err, p.log(id))
+	err := p.wait(id)
+	causes := regexp.MustCompile(`(?m)^chronik: error: .*`).FindAllString(p.log(id), -1)
+	if err == nil || len(causes) == 0 {
+		p.t.Fatalf("pod %d: want an error, got %v\n%s", id, err, p.log(id))
 	}
+	testkit.Golden(p.t, fmt.Sprint("pod ", id), causes[len(causes)-1], testkit.MaskTimes,
+		testkit.MaskPattern(`cluster [\w-]{22}`, "cluster <id>"))
 	p.kill(id)
 }
 
@@ -89,9 +93,9 @@ func TestPodsDefault(t *testing.T) {
 	p.restartAndGrow()
 	p.chronik("", "cluster", "rebalance")
 	p.chronik("", "cluster", "remove-node", "4")
-	p.wantFailure(4, "was removed from the cluster")
+	p.wantFailure(4)
 	p.start(4)
-	p.wantFailure(4, "was removed from the cluster")
+	p.wantFailure(4)
 	p.wantRecords(3)
 }
 
@@ -122,7 +126,7 @@ func TestPodsRacks(t *testing.T) {
 	k := newTools(t)
 	p := chartPods(k, k.examples("zones")...)
 	p.start(1)
-	p.wantFailure(1, "node.rack is empty")
+	p.wantFailure(1)
 	p.zones = map[int]string{1: "zone-a", 2: "zone-b", 3: "zone-c"}
 	p.startReady(1, 2, 3)
 	p.chronik("", "health", "--wait", "2m")
@@ -389,7 +393,7 @@ func TestPodsRestore(t *testing.T) {
 		p.passInit(id)
 	}
 	p.start(1)
-	p.wantFailure(1, "was restored before")
+	p.wantFailure(1)
 	p.objects = k.render(append(values, "--set=restore.again=true")...)
 	p.startReady(1)
 	p.wantRecords(2)

@@ -22,6 +22,8 @@ const chart = "helm/chronik"
 type tools struct {
 	t    *testing.T
 	home string
+
+	transcript testkit.Transcript
 }
 
 // newTools skips the test, unless a make target has installed Helm.
@@ -59,12 +61,17 @@ func (k *tools) run(name string, args ...string) string {
 	return string(out)
 }
 
-// refused runs a command that must fail with this cause.
-func (k *tools) refused(cause, name string, args ...string) {
+// refused runs Helm, which must fail. Its error is in the golden file, without the place in the templates.
+func (k *tools) refused(args ...string) {
 	k.t.Helper()
-	if out, err := k.command(name, args...).CombinedOutput(); err == nil || !strings.Contains(string(out), cause) {
-		k.t.Errorf("%s %v: want an error with %q, got %v\n%.500s", name, args, cause, err, out)
+	out, err := k.command("helm", args...).CombinedOutput()
+	if err == nil {
+		k.t.Errorf("helm %v succeeds:\n%.500s", args, out)
 	}
+	step := strings.NewReplacer("chronik "+chart+" ", "", "--kube-version=1.33.0 ", "").Replace(strings.Join(args, " "))
+	k.transcript.Golden(k.t, step, string(out), testkit.MaskPattern(`\(chronik/templates/\S+\)`, "(<template>)"),
+		testkit.MaskPattern(`(?m)^(level=|\s*Use --debug).*\n`, ""),
+		testkit.MaskPattern(`Chronik \d[\w.-]*`, "Chronik <version>"))
 }
 
 // manual returns the guide to Kubernetes, and the last part of the reference of platforms, which continues it.
@@ -213,49 +220,49 @@ func TestChartRefuses(t *testing.T) {
 	k := newTools(t)
 	const one = "replicas=1,outside.addresses[0].host=a,outside.addresses[0].port=1"
 	const secure = "tls.secret=a,logins.secret=b"
-	for values, cause := range map[string]string{
-		"replica=5":                              "replica",
-		"tls.secretName=a":                       "secretName",
-		"zones.enabled=yes":                      "boolean",
-		"memory=2GB":                             "memory",
-		"image.repository=example.com/chronik:1": "repository",
-		"objectStore.url=gs://a":                 "url",
-		"restore.cluster=a,restore.from=s3://a,restore.at=1h": "does not match",
-		"tls=null":                                 "missing property 'tls'",
-		"replicas=2":                               "two nodes stop",
-		"removedNodes={3}":                         "removedNodes has node 3",
-		"zones.enabled=true":                       "does not tell a pod its zone",
-		"tls.secret=a,tls.issuer.name=b":           "choose one",
-		"logins.secret=a":                          "need TLS",
-		"tls.keepPlaintext=true":                   "need TLS",
-		one:                                        "everyone do everything",
-		one + ",tls.secret=a":                      "everyone do everything",
-		one + ",replicas=3," + secure:              "each node needs one",
-		secure + ",outside.withoutLogins=true":     "choose one",
-		"outside.sourceRanges={10.0.0.0/8}":        "only with outside.type=LoadBalancer",
-		"restore.from=s3://a":                      "needs restore.cluster",
-		"restore.cluster=a":                        "needs objectStore.url",
-		"objectStore.secret=a":                     "no backups",
-		"objectStore.url=file:///data/backups":     "must share",
-		secure + ",monitoring.serviceMonitor=true": "Prometheus needs a user",
-		"monitoring.alerts=true":                   "needs monitoring.serviceMonitor",
-		"memory=4G":                                "Mi or Gi",
-		"memory=64Mi":                              "at least 256Mi",
-		"replicaCount=5":                           "use replicas",
-		"persistence.size=1Gi":                     "use storage",
-		"resources.limits.memory=1Gi":              "use cpu and memory",
-		"global.storageClass=fast":                 "set storage.class",
-		"global.defaultStorageClass=fast":          "set storage.class",
-		"global.imageRegistry=example.com":         "in image.repository",
-		"global.imageRegistry=a.b,image.repository=a/chronik":  "in image.repository",
-		"settings.topic.autocreate=false":                      "topic.autocreate, which is no setting",
-		"settings.auto.create.topics.enable=false":             "which is no setting",
-		"settings.kafka.listeners=a":                           "which the chart sets itself",
-		"env[0].name=CHRONIK_KAFKA_SECURITY":                   "give the settings of the nodes in settings",
-		"serviceAccount.name=a,serviceAccount.annotations.b=c": "both set",
+	for _, values := range []string{
+		"replica=5",
+		"tls.secretName=a",
+		"zones.enabled=yes",
+		"memory=2GB",
+		"image.repository=example.com/chronik:1",
+		"objectStore.url=gs://a",
+		"restore.cluster=a,restore.from=s3://a,restore.at=1h",
+		"tls=null",
+		"replicas=2",
+		"removedNodes={3}",
+		"zones.enabled=true",
+		"tls.secret=a,tls.issuer.name=b",
+		"logins.secret=a",
+		"tls.keepPlaintext=true",
+		one,
+		one + ",tls.secret=a",
+		one + ",replicas=3," + secure,
+		secure + ",outside.withoutLogins=true",
+		"outside.sourceRanges={10.0.0.0/8}",
+		"restore.from=s3://a",
+		"restore.cluster=a",
+		"objectStore.secret=a",
+		"objectStore.url=file:///data/backups",
+		secure + ",monitoring.serviceMonitor=true",
+		"monitoring.alerts=true",
+		"memory=4G",
+		"memory=64Mi",
+		"replicaCount=5",
+		"persistence.size=1Gi",
+		"resources.limits.memory=1Gi",
+		"global.storageClass=fast",
+		"global.defaultStorageClass=fast",
+		"global.imageRegistry=example.com",
+		"global.imageRegistry=a.b,image.repository=a/chronik",
+		"settings.topic.autocreate=false",
+		"settings.auto.create.topics.enable=false",
+		"settings.kafka.listeners=a",
+		"env[0].name=CHRONIK_KAFKA_SECURITY",
+		"serviceAccount.name=a,serviceAccount.annotations.b=c",
 	} {
-		k.refused(cause, "helm", "template", "chronik", chart, "--kube-version=1.33.0", "--set="+values)
+		k.refused("template", "chronik", chart, "--kube-version=1.33.0", "--set="+values)
 	}
 	twice := k.file("twice.yaml", "outside: {addresses: [{host: a, port: 1}, {host: b, port: 2}, {host: c, port: 1}]}")
-	k.refused("the port 1 twice", "helm", "template", "chronik", chart, "--set="+secure, "--values="+twice)
+	k.refused("template", "chronik", chart, "--set="+secure, "--values="+twice)
 }

@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -60,6 +61,17 @@ func tryContainers(t *testing.T, file string, install func(root string)) {
 	}
 }
 
+// refuses runs the program in the container, where it must fail. Its error and its hint are in the golden file.
+func (b *box) refuses(args ...string) {
+	b.e.t.Helper()
+	_, err := b.try("", append([]string{"/chronik"}, args...)...)
+	_, message, failed := strings.Cut(fmt.Sprint(err), "chronik: error: ")
+	if !failed {
+		b.e.t.Errorf("chronik %q: %v", args, err)
+	}
+	testkit.Golden(b.e.t, fmt.Sprintf("%q", args), message)
+}
+
 // randomPorts runs a container without any setting, and restarts it with other published ports.
 func randomPorts(t *testing.T, e *engine) {
 	b := e.create("chronik", "CHRONIK_VERSION=a secret")
@@ -68,13 +80,10 @@ func randomPorts(t *testing.T, e *engine) {
 	b.chronik("topics: {orders: {}}", "apply", "-f", "-")
 	roundTrip(t, e.bridge, b.ip+":9092", "without a command") // a host with Linux, or another container
 	for _, wrong := range []string{"", "32768", "localhost:0", "0.0.0.0:0"} {
-		if _, err := b.try("", "/chronik", "advertise", wrong); err == nil ||
-			!strings.Contains(err.Error(), "hint: give one address") {
-			t.Errorf("advertise %q: %v", wrong, err)
-		}
+		b.refuses("advertise", wrong)
 	}
 	alone := b.publish("127.0.0.1:0", "9092")
-	contains(t, b.chronik("", "advertise", strings.Replace(alone, "127.0.0.1", "0.0.0.0", 1)), "sent to "+alone)
+	contains(t, b.chronik("", "advertise", strings.Replace(alone, "127.0.0.1", "0.0.0.0", 1)), alone)
 	contains(t, e.host.run(t, "", "sh", "-c", `! "$0" status --bootstrap "$1" 2>&1`, harness.Binary(t), alone),
 		"advertise HOST:PORT --admin")
 	for _, run := range []string{"first", "second"} {
@@ -86,7 +95,7 @@ func randomPorts(t *testing.T, e *engine) {
 		for _, status := range []string{
 			e.host.run(t, "", harness.Binary(t), "status", "--bootstrap", kafka), b.chronik("", "status"),
 		} {
-			contains(t, status, "healthy: 1 node", "variable CHRONIK_VERSION is no setting", kafka)
+			contains(t, status, "healthy: 1 node", "CHRONIK_VERSION", kafka)
 		}
 		contains(t, b.chronik("", "consume", "orders", "--from-beginning", "--exit-at-end"), "first run")
 		if code, _ := request(t, e.host, "POST", admin+"/advertise?kafka=a:1", ""); code != http.StatusNotFound {
@@ -116,10 +125,7 @@ func securedNode(t *testing.T, e *engine) {
 	b.stop()
 	b.start(append(start, "--kafka-addr", ":7000", "--admin-addr", ":7001")...)
 	b.awaitHealth(e.check, true)
-	if _, err := b.try("", "/chronik", "advertise", "other:1"); err == nil ||
-		!strings.Contains(err.Error(), "the address of this node is fixed") {
-		t.Errorf("a node with kafka.advertised takes another address: %v", err)
-	}
+	b.refuses("advertise", "other:1") // the node has kafka.advertised
 }
 
 func composeOne(t *testing.T, e *engine) {

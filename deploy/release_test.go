@@ -124,19 +124,21 @@ func checkWindows(t *testing.T, archive string) {
 
 // A wrong setting ends the script before it removes the last release.
 func TestReleaseWithAWrongSetting(t *testing.T) {
-	for setting, want := range map[string]string{
-		"SYSTEMS=linux macos":           "no build for macos",
-		"PACKAGES=go rust":              "no package for rust",
-		"ADDRESS=https://127.0.0.1/a/b": "want HOST/PATH",
+	for _, setting := range []string{
+		"SYSTEMS=linux macos",
+		"PACKAGES=go rust",
+		"ADDRESS=https://127.0.0.1/a/b",
 	} {
 		dist := t.TempDir()
 		last := filepath.Join(dist, "SHA256SUMS")
 		testkit.NoErr(t, os.WriteFile(last, nil, 0o600))
 		cmd := exec.Command("./release.sh")
 		cmd.Env = append(os.Environ(), "DIST="+dist, "SYSTEMS=linux", setting)
-		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
-			t.Errorf("%s: %v: %s", setting, err, out)
+		out, err := cmd.CombinedOutput()
+		if err == nil {
+			t.Errorf("%s is accepted: %s", setting, out)
 		}
+		testkit.Golden(t, setting, string(out))
 		testkit.Must(os.Stat(last))
 	}
 }

@@ -60,7 +60,7 @@ func TestAPIServerRollout(t *testing.T) {
 	r.wantNew(one, two, three)
 	r.setReady("True", two, three)
 
-	r.refused("chronik-1 is not ready", "helm", upgrade("--set=memory=4Gi")...)
+	r.refused(upgrade("--set=memory=4Gi")...)
 	r.wantNew()
 
 	// The pod that is down gets more memory first, and then the others follow.
@@ -71,7 +71,7 @@ func TestAPIServerRollout(t *testing.T) {
 	if got := r.run("kubectl", "get", "pod", one, "-o=jsonpath={..limits.memory}"); got != "4Gi" {
 		t.Errorf("the repaired pod has %s of memory", got)
 	}
-	r.refused("chronik-1 is not ready", "helm", upgrade("--set=memory=4Gi")...)
+	r.refused(upgrade("--set=memory=4Gi")...)
 	r.setReady("True", one)
 	r.run("helm", upgrade("--set=memory=4Gi")...)
 	for _, pod := range []string{three, two} {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"chronik/internal/base/testkit"
 )
 
 // TestCert creates the certificates of a cluster as an operator does. The printed settings must fit into the
@@ -32,7 +34,7 @@ func TestCert(t *testing.T) {
 	must("cert", "ca")
 	out := must("cert", "node", "--config", "node-2.toml", "--name", "extra.example.com")
 	head, added, _ := strings.Cut(out, "\n\n")
-	if !strings.Contains(head, "names: extra.example.com, kafka-2.example.com, 10.0.0.2, localhost, 127.0.0.1, ::1\n") {
+	if !strings.Contains(head, " extra.example.com, kafka-2.example.com, 10.0.0.2, localhost, 127.0.0.1, ::1\n") {
 		t.Errorf("names: %s", head)
 	}
 	if strings.Contains(added, "raft.tls") {
@@ -42,7 +44,7 @@ func TestCert(t *testing.T) {
 		t.Fatal(err)
 	}
 	must("config", "check", "--config", "node-2.toml")
-	if again := must("cert", "node", "--config", "node-2.toml", "--force"); strings.Contains(again, "Add these") {
+	if again := must("cert", "node", "--config", "node-2.toml", "--force"); strings.Contains(again, " = ") {
 		t.Errorf("settings are printed again: %s", again)
 	}
 	must("cert", "client", "billing")
@@ -88,15 +90,18 @@ func TestConfigCheckForeignCertificate(t *testing.T) {
 			t.Fatalf("%v: %s", args, errs)
 		}
 	}
-	if code, out, errs := chronik(t, "config", "check", "--config", "node-2.toml"); code != 0 || out != "ok\n" ||
-		!strings.Contains(errs, "warning: tls.cert: clients that trust only tls.ca refuse") {
+	code, out, errs := chronik(t, "config", "check", "--config", "node-2.toml")
+	if code != 0 || out != "ok\n" {
 		t.Errorf("exit code %d: %s%s", code, out, errs)
 	}
-	code, _, errs := chronik(t, "config", "check", "--config", "node-2.toml", "--set", "raft.tls=required")
-	if code != 1 || !strings.Contains(errs, "the other nodes would refuse this node") ||
-		!strings.Contains(errs, "node-2/node.crt") {
+	today := testkit.MaskPattern(`\d{4}-\d\d-\d\d`, "<date>") // in the name of the CA
+	testkit.Golden(t, "warning", linesWith(errs, "tls.c"), today)
+
+	code, _, errs = chronik(t, "config", "check", "--config", "node-2.toml", "--set", "raft.tls=required")
+	if code != 1 {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
+	testkit.Golden(t, "error", errs, today)
 }
 
 // TestCertOwner checks that the files which root creates belong to the user of the directory, or of the files before,

@@ -43,6 +43,7 @@ func (defaultZstd) Compress(_ *bytes.Buffer, src []byte, _ ...kgo.CompressFlag) 
 func withCompressedRecords(t *testing.T) *operator {
 	t.Helper()
 	o := newOperator(t)
+	o.transcript.Masks = []testkit.Mask{testkit.MaskPattern(`\d+ bytes`, "<n> bytes")} // the noise is random
 	o.createLimited("docs", 50_000)
 	cl := o.client(kgo.WithCompressor(defaultZstd{}))
 	for _, value := range []string{"first", strings.Repeat("in stock ", 20_000), strings.Repeat(noise(40_000), 4)} {
@@ -76,10 +77,10 @@ func TestSkipAndSendAgainCompress(t *testing.T) {
 	o.shows("group reset g --topic docs --create --to 1")
 
 	const skip = "group skip g --topic docs --partition 0 --copy-to "
-	o.refuses(skip+"tiny --dry-run", "max.message.bytes of 0")
-	o.refuses(skip+"plain --dry-run", "compression.type=uncompressed")
-	o.shows(skip+"failed", "skipped offset 1")
-	o.shows(skip+"failed", "skipped offset 2")
+	o.refuses(skip + "tiny --dry-run")
+	o.refuses(skip + "plain --dry-run")
+	o.says(skip + "failed")
+	o.says(skip + "failed")
 	o.wantSizes("failed", "180000 160000")
 
 	const again = "/v1/topics/docs/records/again?partition=0&offset=2"
@@ -135,8 +136,9 @@ func TestUncheckedSizeIsNamed(t *testing.T) {
 	allow("write --topic orders")
 
 	const skip = "group skip g --topic orders --partition 1 --offset 0 --copy-to orders"
-	o.shows(skip+" --dry-run", "is not checked", "DescribeConfigs")
-	o.shows(skip, "copied the record")
+	o.says(skip + " --dry-run")
+	anyPartition := testkit.MaskPattern(`\d of orders-\d\n`, "<n> of orders-<n>\n") // the copy has no key
+	o.golden(skip, o.shows(skip), anyPartition)
 }
 
 func TestProduceCompressesLargeRecords(t *testing.T) {
@@ -157,14 +159,8 @@ func TestProduceCompressesLargeRecords(t *testing.T) {
 
 	// The command stops before the record that does not fit, and a dry run finds it.
 	o.createLimited("part", 50_000)
-	for flags, want := range map[string]string{
-		"--compression gzip --dry-run": "line 6: the record is larger than the topic's max.message.bytes of 50000",
-		"--compression none --dry-run": "line 5: ",
-		"--compression gzip":           "--compression zstd may help",
-	} {
-		if out, code := o.run("produce part --input json "+flags, input); code != 1 || !strings.Contains(out, want) {
-			t.Errorf("with %q: exit code %d: %s", flags, code, out)
-		}
+	for _, flags := range []string{"--compression gzip --dry-run", "--compression none --dry-run", "--compression gzip"} {
+		o.fed("produce part --input json "+flags, input, 1)
 	}
 	o.wantSizes("part", "30000 30000 30000 5 180000")
 
@@ -180,7 +176,7 @@ func TestFileOfLinesIsCheckedFirst(t *testing.T) {
 	o.createLimited("lines", 50_000)
 	file := filepath.Join(t.TempDir(), "lines.txt")
 	testkit.NoErr(t, os.WriteFile(file, []byte("a\n"+strings.Repeat("b", 200_000)+"\nc\n"), 0o600))
-	o.refuses("produce lines --file "+file, "nothing was sent", "line 2")
+	o.refuses("produce lines --file " + file)
 	o.shows("produce lines --compression zstd --file " + file)
 	o.wantSizes("lines", "1 200000 1")
 }
@@ -188,9 +184,6 @@ func TestFileOfLinesIsCheckedFirst(t *testing.T) {
 func TestProduceListsRefusedLines(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create keyed --partitions 1 --config cleanup.policy=compact")
-	out, code := o.run("produce keyed --key-separator : --batch-records 1", "a:1\nno key\nc:3\n")
-	if code != 1 || !strings.Contains(out, "and no later one; these lines were not acknowledged: 2\n") {
-		t.Errorf("exit code %d: %s", code, out)
-	}
+	o.fed("produce keyed --key-separator : --batch-records 1", "a:1\nno key\nc:3\n", 1)
 	o.wantSizes("keyed", "1")
 }

@@ -46,30 +46,30 @@ func TestConsumeAroundTransactions(t *testing.T) {
 	}
 	const all, at = "--from-beginning --exit-at-end ", "--partition 0 --max 1 --isolation read_uncommitted --offset "
 	for flags, want := range map[string]string{
-		all + "--isolation read_committed": "0 [committed] chronik: warning: open transactions hide the last " +
-			"offsets of partitions (2 of t-0)",
-		all + "--contains open":    "0 [open] chronik: warning: records of an open transaction were printed",
-		all + "--contains later":   "0 [later] ",
-		"--from-beginning --max 1": "0 [committed] ",
-		"--from-beginning --max 2": "0 [committed aborted] chronik: warning: records of an aborted transaction",
-		at + "1":                   "0 [aborted] chronik: warning: t-0 has no record at offset 1",
-		at + "2 --exact-offset":    "0 [aborted] ",
-		at + "1 --exact-offset":    "1 [] chronik: error: t-0 has no record at offset 1",
-		at + "6 --exact-offset":    "1 [] chronik: error: t-0 has no record at offset 6",
-		"--newest-first":           "0 [later open aborted committed] chronik: warning: records of an open transaction",
-		"--newest-first --isolation read_committed --max 2": "0 [later committed] chronik: warning: records of an " +
-			"open transaction were left out",
-		"--newest-first --before 2":             "0 [committed] ",
-		"--newest-first --before 1798443203000": "0 [later open aborted committed] chronik: warning: The offset 179",
-		"--newest-first --before 1 --from 2":    "0 [] chronik: warning: The range is empty",
-		"--newest-first --before now-1h":        "0 [] ",
-		"--newest-first --group g":              "2 [] chronik: error: --newest-first excludes --group",
-		"--exact-offset":                        "2 [] chronik: error: --exact-offset needs --offset",
+		all + "--isolation read_committed":                  "0 [committed] ",
+		all + "--contains open":                             "0 [open] ",
+		all + "--contains later":                            "0 [later] ",
+		"--from-beginning --max 1":                          "0 [committed] ",
+		"--from-beginning --max 2":                          "0 [committed aborted] ",
+		at + "1":                                            "0 [aborted] ",
+		at + "2 --exact-offset":                             "0 [aborted] ",
+		at + "1 --exact-offset":                             "1 [] ",
+		at + "6 --exact-offset":                             "1 [] ",
+		"--newest-first":                                    "0 [later open aborted committed] ",
+		"--newest-first --isolation read_committed --max 2": "0 [later committed] ",
+		"--newest-first --before 2":                         "0 [committed] ",
+		"--newest-first --before 1798443203000":             "0 [later open aborted committed] ",
+		"--newest-first --before 1 --from 2":                "0 [] ",
+		"--newest-first --before now-1h":                    "0 [] ",
+		"--newest-first --group g":                          "2 [] ",
+		"--exact-offset":                                    "2 [] ",
 	} {
 		got := do("", "consume t "+flags)
-		if !strings.HasPrefix(got, want) || strings.HasSuffix(want, "] ") && got != want {
+		messages, ok := strings.CutPrefix(got, want)
+		if !ok {
 			t.Errorf("%s: %s, want %s", flags, got, want)
 		}
+		testkit.Golden(t, flags, messages)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestConsumeEndsAtAnAbortedRecord(t *testing.T) {
 	const consume = "consume orders --isolation read_committed --exit-at-end"
 	o.awaitText("consume orders --from-beginning --exit-at-end --json", `"transaction":"aborted"`)
 	o.shows(consume+" --from-beginning", "a\nb\nc\nd\ne\nchronik: warning")
-	o.refuses(consume+" --partition 0 --offset 5 --exact-offset", "no committed record at offset 5")
+	o.refuses(consume + " --partition 0 --offset 5 --exact-offset")
 	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Errorf("consume has waited until the open transaction timed out: %v", err)
 	}

@@ -53,10 +53,7 @@ func TestCSVGetsTheTypesOfItsSchema(t *testing.T) {
 		"GET /subjects/orders-value/versions/latest": micros, "GET /schemas/ids/1": micros,
 	}})
 	defer server.Close()
-	out, _ := o.run("produce orders --input csv --encode value --registry "+server.URL, "at\n1798135200250\n")
-	if !strings.Contains(out, "the field counts microseconds") {
-		t.Errorf("milliseconds in a field for microseconds: %s", out)
-	}
+	o.fed("produce orders --input csv --encode value --registry "+server.URL, "at\n1798135200250\n", 1)
 }
 
 func TestCSVTellsWhatWasSent(t *testing.T) {
@@ -64,27 +61,19 @@ func TestCSVTellsWhatWasSent(t *testing.T) {
 	o.shows("topic create t --partitions 1 --config cleanup.policy=compact")
 	const table, line = "id,n\na,1\nb,2\nc,x\nd,4\n", "produce t --input csv --key-column id --column-type n=integer"
 	file := writeText(t, filepath.Join(t.TempDir(), "t.csv"), table)
-	o.refuses(line+" --file "+file, `nothing was sent: line 4, column 2 ("n"): "x" is not a number`)
-	if out, code := o.run(line, table); code == 0 || !strings.Contains(out, "line 3 were sent, and no later one\n") {
-		t.Errorf("a pipe: %s", out)
-	}
+	o.refuses(line + " --file " + file)
+	o.fed(line, table, 1)
 	if out := o.shows("consume t --from-beginning --exit-at-end", `{"id":"b","n":2}`); strings.Count(out, "{") != 2 {
 		t.Errorf("the topic has %s", out)
 	}
-	if out, _ := o.run(line+" --batch-records 1", "id,n\ne,5\n,6\n"); !strings.Contains(out, "not acknowledged: 3\n") {
-		t.Errorf("a refused row: %s", out)
-	}
-	if out, _ := o.run("produce t --key-column id", ""); !strings.Contains(out, "needs --input csv") {
-		t.Error(out)
-	}
+	o.fed(line+" --batch-records 1", "id,n\ne,5\n,6\n", 1)
+	o.misused("produce t --key-column id")
 }
 
 func TestDeliverAtSetsTheHeader(t *testing.T) {
 	o := newOperator(t)
-	if out, _ := o.run("produce orders --deliver-at 1790000000", ""); !strings.Contains(out, "milliseconds since 1970") {
-		t.Error(out)
-	}
-	o.refuses("produce orders --deliver-at 10m", "would ignore --deliver-at")
+	o.misused("produce orders --deliver-at 1790000000")
+	o.refuses("produce orders --deliver-at 10m")
 	o.shows("topic alter orders --config share.deliver.at.enable=true")
 	if out, code := o.run("produce orders --deliver-at 2020-01-01T00:00:00.0001Z", "job\n"); code != 0 {
 		t.Fatal(out)

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/nodelog"
 	"chronik/internal/base/testkit"
 	"chronik/internal/server/broker"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -33,28 +34,31 @@ func TestDebug(t *testing.T) {
 	at := " --admin " + c.AdminAddr(1)
 	o.awaitText("debug log-level"+at, "2 info -")
 	o.awaitText("status"+at, "(shop east)")
-	o.shows("debug log-level DEBUG --node 2 --for 1h"+at, "2 debug to info in")
+	o.golden("debug for 1h", o.shows("debug log-level DEBUG --node 2 --for 1h"+at), testkit.MaskDurations)
 	o.shows("debug log-level"+at, "1 info -", "2 debug")
 	o.shows("debug log-level reset"+at, "2 info -")
-	o.refuses("debug log-level debug --node 7"+at, "has no node 7")
-	o.check("debug log-level loud"+at, 2, []string{"is none of debug"})
-	o.check("debug log-level debug --for 2d"+at, 2, []string{"1s to 24h"})
+	o.refuses("debug log-level debug --node 7" + at)
+	o.misused("debug log-level loud" + at)
+	o.misused("debug log-level debug --for 2d" + at)
 
-	o.shows("cluster speed-up --for 5m"+at, "1 does not throttle for 5m", "2 does not")
-	o.awaitText("status"+at, "is not throttled for producers for another")
+	o.says("cluster speed-up --for 5m" + at)
+	o.awaitProblem(at, health.SpeedUp, testkit.MaskPattern(`\d+ (min|s)\b`, "<duration>"),
+		testkit.MaskPattern(`nodes? [\d, ]*\d`, "<nodes>"))
 	o.shows("cluster speed-up --for 1m -o json"+at, `"seconds": 60`)
-	o.shows("cluster speed-up --cancel"+at, "2 throttles for producers")
-	o.check("cluster speed-up --for 2d"+at, 2, []string{"1s to 24h"})
-	o.check("cluster speed-up --for 1m --cancel"+at, 2, []string{"not both"})
+	o.says("cluster speed-up --cancel" + at)
+	o.misused("cluster speed-up --for 2d" + at)
+	o.misused("cluster speed-up --for 1m --cancel" + at)
 
 	name := filepath.Join(t.TempDir(), "b.zip")
-	o.shows("debug bundle --cpu-profile 0s "+name+at, "the bundle lacks node-2/", "wrote")
-	o.refuses("debug bundle "+name+at, "name another file")
+	o.saysOf("debug bundle --cpu-profile 0s "+name+at, `node-2/|b\.zip`,
+		testkit.MaskPattern(`(node-2/\S+ )+`, "<files of node 2>: "), testkit.MaskPattern(`\b\d+ ([a-z])`, "<n> $1"))
+	o.refuses("debug bundle " + name + at)
 	files := testkit.Must(zip.OpenReader(name))
 	defer func() { _ = files.Close() }()
 	for file, want := range map[string]string{
 		"node-2/log.txt": "to=debug", "node-2/replicas.json": `"node":2`, "node-1/settings.json": "shop east",
-		"node-1/goroutines.txt": "raftgroup", "node-1/metrics.txt": "chronik_", "node-1/host.txt": "the disk of",
+		"node-1/goroutines.txt": "raftgroup", "node-1/metrics.txt": "chronik_",
+		"node-1/host.txt": c.Node(1).Config.Node.DataDir,
 	} {
 		if text, err := fs.ReadFile(files, file); !strings.Contains(string(text), want) {
 			t.Errorf("%s lacks %q: %v", file, want, err)
@@ -62,6 +66,8 @@ func TestDebug(t *testing.T) {
 	}
 
 	c.Stop(2) // and with it the majority
-	o.refuses("debug log-level warn"+at, "1 warn to info in", "node 2")
-	o.refuses("cluster speed-up"+at, "1 does not throttle for 1h", "node 2", "the other nodes have changed")
+	// The reason why node 2 fails depends on what node 1 has noticed.
+	reason := testkit.MaskPattern(`(node 2): .*`, "$1: <reason>")
+	o.golden("debug log-level warn", o.check("debug log-level warn"+at, 1, nil), reason, testkit.MaskDurations)
+	o.golden("cluster speed-up", o.check("cluster speed-up"+at, 1, nil), reason)
 }

@@ -77,7 +77,8 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 	if !strings.Contains(metrics, `chronik_group_rebalances_total{group="app\\x1b]0;`) {
 		t.Error("no metric has the group")
 	}
-	o.answering("no", "group delete a\u202eb", 1, `delete a\u202eb with all offsets?`)
+	o.transcript.Mask("\u202e", "<U+202E>")
+	o.answering("no", "group delete a\u202eb", 1)
 
 	o.shows("group reset plain --topic orders --create")
 	if out, _ := o.runWithName("__complete group describe --bootstrap " + o.kafka + " p"); out != "plain\n:4\n" {

@@ -48,16 +48,16 @@ func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
 	}
 	allow := o.withACLs()
 	allow("describe --topic * --group *")
-	refused := func(text string) {
+	refused := func(data ...string) {
 		t.Helper()
 		for _, group := range groups {
-			o.refuses("group reset "+group+" --all-topics --to latest --dry-run", text)
-			o.refuses("group reset "+group+" --all-topics --to latest", text)
+			o.refuses("group reset "+group+" --all-topics --to latest --dry-run", data...)
+			o.refuses("group reset "+group+" --all-topics --to latest", data...)
 		}
 	}
-	refused("needs the operation Read on the group")
+	refused("Read")
 	allow("read --topic orders --group *")
-	refused(`needs the operation Read on the topic "stock"`)
+	refused("Read", `"stock"`)
 	for _, group := range groups {
 		o.shows("group reset "+group+" --topic orders --to latest --dry-run", "orders 0 0 5 5")
 		o.shows("group reset "+group+" --topic orders --to latest", "orders 0 0 5 5")

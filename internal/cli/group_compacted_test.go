@@ -40,26 +40,23 @@ func withStalePrices(t *testing.T) *operator {
 
 func TestRetryKeepsNewerValues(t *testing.T) {
 	o := withStalePrices(t)
-	refused := []string{
-		"0:0 prices 0 0 the topic is compacted, and a copy overwrites the newer value of its key at offset 4",
-		"0:1 prices 0 1 the topic is compacted, and a copy restores the key that the tombstone at offset 5 has deleted",
-	}
-	o.check("group retry jobs --all --dry-run", 1, append(refused, "0:2 prices 0 2 would be", "0:3 prices 0 3 would be"))
-	o.check("group retry jobs --all", 1, append(refused, "0:2 prices 0 2 redriven", "0:3 prices 0 3 redriven"))
-	o.shows("group retry jobs 0:2 --again", "redriven") // its own copy is no newer value
+	o.refuses("group retry jobs --all --dry-run")
+	o.refuses("group retry jobs --all")
+	o.says("group retry jobs 0:2 --again") // its own copy is no newer value
 
 	var done adminapi.Retried
 	o.post("/v1/groups/retry?group=jobs&id=0:0", &done)
-	if got := o.waiting(); got != "0:0 0:1" || !strings.Contains(done.Letters[0].Error, "compacted") {
+	if got := o.waiting(); got != "0:0 0:1" {
 		t.Errorf("these wait: %s; the answer is %+v", got, done)
 	}
+	testkit.Golden(t, "the admin API", done.Letters[0].Error)
 
 	// Compaction removes the job of ada, and may remove its tombstone later.
 	o.shows("topic alter prices --config min.compaction.lag.ms=0")
 	o.shows("topic compact prices --wait")
-	o.refuses("group retry jobs 0:1", "the record has been removed")
+	o.refuses("group retry jobs 0:1")
 
-	o.shows("group retry jobs 0:1 --overwrite", "redriven", "prices is compacted")
+	o.says("group retry jobs 0:1 --overwrite")
 	o.post("/v1/groups/retry?group=jobs&id=0:0&overwrite=true", &done)
 	if got := o.waiting(); got != "" {
 		t.Errorf("these wait: %s", got)
@@ -74,38 +71,42 @@ func TestRetryWarnsIfCompactionIsUnknown(t *testing.T) {
 	allow("read --group jobs.retried --topic dlq.jobs")
 	allow("read --topic prices")
 	allow("write --topic prices")
-	o.shows("group retry jobs 0:0 --dry-run", "would be redriven", "If topic prices is compacted", "DescribeConfigs")
+	o.says("group retry jobs 0:0 --dry-run")
 	allow("describe-configs --topic prices")
-	o.refuses("group retry jobs 0:0", "overwrites the newer value")
+	o.refuses("group retry jobs 0:0")
 }
 
 func TestSendAgainWarnsOfNewerValues(t *testing.T) {
 	o := withStalePrices(t)
-	for _, c := range [][2]string{
-		{"offset=0&dry_run=true", "overwrites the newer value of its key at offset 4"},
-		{"offset=0&to=orders", ""},
-		{"offset=1", "the tombstone at offset 5"},
-		{"offset=2", ""},
-		{"offset=4", ""},
+	for _, c := range []struct {
+		query string
+		warns bool
+	}{
+		{"offset=0&dry_run=true", true},
+		{"offset=0&to=orders", false},
+		{"offset=1", true},
+		{"offset=2", false},
+		{"offset=4", false},
 	} {
 		var sent adminapi.Sent
-		if status := o.post("/v1/topics/prices/records/again?partition=0&"+c[0], &sent); status != http.StatusOK {
-			t.Errorf("%s: status %d", c[0], status)
+		if status := o.post("/v1/topics/prices/records/again?partition=0&"+c.query, &sent); status != http.StatusOK {
+			t.Errorf("%s: status %d", c.query, status)
 		}
-		if got := strings.Join(sent.Warnings, " "); !strings.Contains(got, c[1]) || c[1] == "" && got != "" {
-			t.Errorf("%s: the warnings are %q, want %q", c[0], got, c[1])
+		if (len(sent.Warnings) > 0) != c.warns {
+			t.Errorf("%s: the warnings are %q", c.query, sent.Warnings)
 		}
+		testkit.Golden(t, c.query, strings.Join(sent.Warnings, "\n"))
 	}
 }
 
 func TestCompactWarnsOfWaitingJobs(t *testing.T) {
 	o := withStalePrices(t)
-	o.shows("topic compact prices --dry-run", `share group "jobs" has`, "compaction deletes a waiting record")
+	o.saysOf("topic compact prices --dry-run", `"jobs"`, testkit.MaskPattern(`\d+`, "<n>"))
 }
 
 func TestRemovedDeadLettersAreNamed(t *testing.T) {
 	o := withStalePrices(t)
 	o.shows("group dismiss jobs 0:0")
 	o.shows("topic empty dlq.jobs")
-	o.shows("group dead-letters jobs", "has lost up to 3 dead-letter records")
+	o.says("group dead-letters jobs")
 }

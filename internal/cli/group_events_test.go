@@ -3,11 +3,14 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
 
@@ -19,13 +22,21 @@ func TestEventsOfAGroup(t *testing.T) {
 		kgo.ClientID("till\x1b7"))
 	member.PollFetches(t.Context())
 	member.Close()
-	o.awaitText("group describe billing", "till 7 /127.0.0.1 member left: client leaving group")
+	o.await("the member has left", func() bool {
+		return slices.ContainsFunc(o.group("billing").Events.Rebalances, func(e api.GroupEvent) bool {
+			return strings.HasPrefix(e.ClientReason, "client leaving group") // the words of franz-go
+		})
+	})
+	o.saysOf("group describe billing", "client leaving group", testkit.MaskPattern(`> \d+ `, "> <generation> "))
 
 	o.shows("topic empty orders")
 	o.shows("group reset billing --topic orders") // it moves on before the next sample
-	t.Log(o.shows("group describe billing", "removed: 5 records of orders before the group read them"))
+	if removed := o.group("billing").Events.Removed; len(removed) != 1 || removed[0].Records != 5 {
+		t.Errorf("the removed records are %+v", removed)
+	}
+	o.saysOf("group describe billing", "^[a-z]+: .*orders")
 	o.shows("group describe billing --json", `"client_reason"`, `"removed_unread"`)
-	o.awaitText("status", `group "billing": 5 records of orders were removed before the group read them`)
+	o.awaitProblem("", api.RecordsUnread)
 	for _, want := range []string{
 		`chronik_group_removed_unread_records_total{group="billing",topic="orders"} 5`,
 		`chronik_group_rebalances_total{group="billing"} `, `chronik_broker_dropped_series{kind="lag"} 0`,
@@ -41,8 +52,8 @@ func TestEventsOfAGroup(t *testing.T) {
 	}
 
 	o.withACLs()("describe --group billing")
-	if out := o.shows("group describe billing", "member left"); strings.Contains(out, "removed:") {
-		t.Errorf("a user who may not see the topic gets %s", out)
+	if past := o.group("billing").Events; len(past.Rebalances) < 2 || len(past.Removed) > 0 {
+		t.Errorf("a user who may not see the topic gets %+v", past)
 	}
 }
 
@@ -57,22 +68,22 @@ func TestShutdownOfStreamsIsShown(t *testing.T) {
 	})
 	a.req.ShutdownApplication = true
 	a.beat()
-	t.Log(o.shows("group describe app", "when the group is Empty", `after a fatal error of the client "app-a"`))
-	o.awaitText("status", "has asked the application to shut down")
+	o.saysOf("group describe app", `"a"|"app-a"`)
+	o.awaitProblem("", api.StreamsShutdown)
 	a.req.MemberEpoch = -1
 	a.beat()
-	if out := o.shows("group describe app", "last shutdown: "); strings.Contains(out, "has asked") {
-		t.Errorf("the empty group has %s", out)
+	if g := o.group("app"); g.Events.Shutdown == nil || len(g.Problems) > 0 {
+		t.Errorf("the empty group is %+v", g)
 	}
+	o.saysOf("group describe app", `"a"|"app-a"`)
 }
 
 func TestRecordsThatAreExpiredOnArrival(t *testing.T) {
 	o := newOperator(t)
-	const note = "topic orders got records that retention.ms may remove at once"
-	if out := o.shows("status"); strings.Contains(out, note) {
-		t.Error(out)
+	if p := o.problem("", api.ExpiredOnArrival); p != nil {
+		t.Error(p.Text)
 	}
 	o.run("produce orders --timestamp 1790000000", "a\n")
-	o.awaitText("status", note)
-	t.Log(o.shows("status", "1970-01-21"))
+	o.awaitProblem("", api.ExpiredOnArrival)
+	o.shows("status", "1970-01-21")
 }

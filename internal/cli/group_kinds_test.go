@@ -94,27 +94,29 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 	o.heartbeat(cl, "b", 0)
 	o.awaitText("group describe billing --members", " orders:0-1 orders:0\n")
 	o.shows("group describe billing --members -o wide", " - orders:1 consumer ", " orders\n")
-	o.shows("group describe billing", "group billing: Reconciling, 2 members",
-		"kind consumer, assignor range, group epoch", "orders 0 - 5 5 a ", "orders 1 - 0 0 a 0s\n")
+	o.wantGroup("billing", "consumer", "Reconciling", 2)
+	o.introduces("billing")
+	o.shows("group describe billing", "orders 0 - 5 5 a ", "orders 1 - 0 0 a 0s\n")
 	o.shows("group list -o wide", "billing Reconciling 1 consumer consumer")
 	var g adminapi.GroupDetail
 	o.get("/v1/groups/describe?group=billing", &g)
 	if a := g.Members[0]; *a.Epoch != epoch || a.Partitions != 2 || g.Epochs.Assignment <= epoch || g.Lag != 5 {
 		t.Errorf("the first member has the epoch %d: %+v, %+v", epoch, g, g.Epochs)
 	}
-	o.refuses("group reset billing --topic orders", "it has 2 members")
+	o.refuses("group reset billing --topic orders")
 	o.refuses("group delete billing", "NON_EMPTY_GROUP")
 
 	o.heartbeat(cl, "a", -1)
 	o.heartbeat(cl, "b", -1)
 	o.shows("group reset billing --topic orders --partition 0 --to 1", "orders 0 - 1 5")
 	o.shows("consume orders --group billing --max 2", "b\nc\n")
-	o.awaitText("group describe billing", "0 members")
-	o.shows("group describe billing", "kind consumer", "orders 0 3 5 2 -")
+	o.awaitNoMembers("billing")
+	o.wantGroup("billing", "consumer", "Empty", 0)
+	o.shows("group describe billing", "orders 0 3 5 2 -")
 	if got := o.lags(); got["billing consumer"] != 2 {
 		t.Errorf("the list has the lags %v", got)
 	}
-	o.shows("group delete billing", "deleted billing")
+	o.says("group delete billing")
 	o.refuses("group describe billing", "GROUP_ID_NOT_FOUND")
 }
 
@@ -122,10 +124,10 @@ func TestShareGroup(t *testing.T) {
 	o := newOperator(t)
 	o.shows("group reset jobs --topic orders --create --share", "orders 0 - 0 5")
 	o.shows("group list -o wide", "jobs Empty 1 share share")
-	o.refuses("consume orders --group jobs", "jobs is a share group")
+	o.refuses("consume orders --group jobs")
 
+	o.introduces("jobs")
 	o.shows("group describe jobs",
-		"records: waiting 5, in flight 0, retried 0, failed 0, unwritten dead-letter records 0, old",
 		"orders 1 0 0 0 0 0 0 0 0 0 - 0 0s\n")
 
 	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond),
@@ -136,30 +138,33 @@ func TestShareGroup(t *testing.T) {
 	if len(records) != 5 {
 		t.Fatalf("the member gets %d records, want the batch of 5", len(records))
 	}
-	t.Log(o.shows("group describe jobs", "waiting 0, in flight 5,",
-		"OFFSETS ATTEMPT HELD LEFT CLIENT HOST MEMBER\norders 0 0-4 1 ",
-		"s worker /127.0.0.1 "))
-	o.shows("group describe jobs --json", `"in_work": 5`, `"last_offset": 4`, `"client_id": "worker"`, `"members": 1`)
+	o.introduces("jobs")
+	o.shows("group describe jobs", "OFFSETS ATTEMPT HELD LEFT CLIENT HOST MEMBER\norders 0 0-4 1 ",
+		"s worker /127.0.0.1 ")
+	o.shows("group describe jobs --json", `"waiting": 0`, `"in_work": 5`, `"last_offset": 4`,
+		`"client_id": "worker"`, `"members": 1`)
 	cl.MarkAcks(kgo.AckAccept, records[0], records[1])
 	cl.MarkAcks(kgo.AckReject, records[3])
 	cl.MarkAcks(kgo.AckRelease, records[2], records[4])
 	if err := cl.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
-	o.shows("group describe jobs", "1 member,", "kind share", "START END LAG MEMBERS WAITING",
-		"orders 0 2 5 2 1 ", "retried 2, failed 1,")
+	if g := o.group("jobs"); g.Kind != "share" || g.Members != 1 || g.Queue.Retried != 2 || g.Queue.GivenUp != 1 {
+		t.Errorf("after the acknowledgements: %+v", g)
+	}
+	o.shows("group describe jobs", "START END LAG MEMBERS WAITING", "orders 0 2 5 2 1 ")
 	o.shows("group describe jobs --members -o wide", " orders:0-1 share ")
 	if got := o.lags(); got["jobs share"] != 2 {
 		t.Errorf("the list has the lags %v", got)
 	}
-	o.refuses("group reset jobs --topic orders", "it has 1 member:")
+	o.refuses("group reset jobs --topic orders")
 
 	cl.Close()
-	o.awaitText("group describe jobs", "0 members")
+	o.awaitNoMembers("jobs")
 	o.shows("group reset jobs --topic orders --partition 0 --shift-by -1 --dry-run", "orders 0 2 1 5")
 	o.shows("group describe jobs", "orders 0 2 5 2 0 ")
 	o.shows("group reset jobs --topic orders --partition 0 --shift-by -1")
 	o.shows("group describe jobs", "orders 0 1 5 4 0 ")
-	o.shows("group delete jobs", "deleted jobs")
+	o.says("group delete jobs")
 	o.refuses("group describe jobs", "GROUP_ID_NOT_FOUND")
 }

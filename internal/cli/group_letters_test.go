@@ -20,9 +20,9 @@ func TestSearchDeadLetters(t *testing.T) {
 	list := "group dead-letters jobs --registry " + registry.URL
 	o.shows(list, `{"total":5}`, `{"total":9}`)
 	o.shows(list+" --where total>6", "VALUE\n0:1 waiting")
-	o.shows(list+" --where total>10", "the search finds no dead-letter record")
-	o.shows(list+" --where totl>6", "totl", "the search finds no dead-letter record")
-	o.shows("group dead-letters jobs --where total>6", "schema", "the search finds no dead-letter record")
+	o.says(list + " --where total>10")
+	o.says(list+" --where totl>6", "totl")
+	o.says("group dead-letters jobs --where total>6")
 	if got := o.waiting(); got != "0:0 0:1" {
 		t.Errorf("after the searches, these wait: %s", got)
 	}

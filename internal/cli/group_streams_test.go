@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
@@ -66,24 +67,26 @@ func TestStreamsGroup(t *testing.T) {
 			for _, m := range threads {
 				m.beat()
 			}
-			out, _ := o.run("group describe app", "")
-			return strings.Contains(out, state)
+			g := o.group("app")
+			return g.State == state && g.Members == len(threads)
 		})
 	}
-	beatUntil("NotReady, 1 member", a)
-	t.Log(o.shows("group describe app", "problem: The Streams application cannot run: ", "orders 0 - 5 5 - "))
-	o.shows("group describe app --json", `"The Streams application cannot run: `)
+	beatUntil("NotReady", a)
+	o.introduces("app")
+	o.shows("group describe app", "orders 0 - 5 5 - ")
+	testkit.Golden(t, "the problems in JSON", strings.Join(o.group("app").Problems, "\n"))
 	o.shows("group list -o wide", "app NotReady 1 streams streams")
 
 	o.shows("topic create stock --partitions 1")
-	beatUntil("Stable, 1 member", a)
-	o.shows("group describe app", "kind streams, assignor sticky", "app-by 1 - 0 0 a 0s\n", "orders 0 - 5 5 a ",
+	beatUntil("Stable", a)
+	o.introduces("app")
+	o.shows("group describe app", "app-by 1 - 0 0 a 0s\n", "orders 0 - 5 5 a ",
 		"stock 0 - 0 0 a 0s\n\nMEMBER CLIENT EPOCH ACTIVE STANDBY\na app-a ", " 0:0-1;1:0-1 -\n")
 	if m := o.metrics(); !strings.Contains(m, `{group="app",partition="0",topic="orders"} 5`) ||
 		strings.Contains(m, `{group="app",partition="0",topic="app-log"}`) || o.lags()["app streams"] != 5 {
 		t.Errorf("the lag is wrong in the metrics or in the list: %v", o.lags())
 	}
-	beatUntil("Stable, 2 members", a, b)
+	beatUntil("Stable", a, b)
 	t.Log(o.shows("group describe app"))
 	o.shows("group describe app --members -o wide", " 0:0;1:0 0:1 0:0;1:0 0:1 process-", " 0:1;1:1 0:0 ")
 	var g adminapi.GroupDetail
@@ -91,26 +94,32 @@ func TestStreamsGroup(t *testing.T) {
 	if len(g.Problems) > 0 || g.Members[0].Partitions+g.Members[1].Partitions != 5 {
 		t.Errorf("%+v", g)
 	}
-	o.refuses("group reset app --topic orders", "it has 2 members")
-	o.refuses("group delete app", "NON_EMPTY_GROUP", "stop all instances of the application")
-	o.refuses("consume orders --group app", "app is a Streams group")
+	o.refuses("group reset app --topic orders")
+	o.refuses("group delete app", "NON_EMPTY_GROUP")
+	o.refuses("consume orders --group app")
 
 	for _, m := range []*thread{a, b} {
 		m.req.MemberEpoch = -1
 		m.beat()
 	}
 	o.shows("group reset app --topic orders --to 0 --dry-run", "orders 0 - 0 5")
-	o.shows("group reset app --topic orders --partition 0 --to 3", "orders 0 - 3 5", "delete each state.dir")
-	o.shows("group describe app", "Empty, 0 members", "kind streams", "orders 0 3 5 2 - ")
+	o.says("group reset app --topic orders --partition 0 --to 3", "orders 0 - 3 5")
+	o.wantGroup("app", "streams", "Empty", 0)
+	o.shows("group describe app", "orders 0 3 5 2 - ")
 
-	o.shows("topic delete app-log", "the Streams group app uses app-log: the topic is created again, empty")
+	o.says("topic delete app-log")
 	a = o.thread("a")
-	beatUntil("internal topics were created empty although the group had offsets: app-log.", a)
-	o.shows("status", "created empty")
+	o.await("the topic is created again", func() bool {
+		a.beat()
+		return o.problem("", api.StreamsTopicIsNew) != nil
+	})
+	clock := testkit.MaskPattern(`\d\d:\d\d:\d\d`, "<time>")
+	o.awaitProblem("", api.StreamsTopicIsNew, clock)
+	o.saysOf("group describe app", "state.dir", clock)
 	a.req.MemberEpoch = -1
 	a.beat()
-	o.shows("topic alter orders --partitions 3", "the Streams group app uses orders: its internal topics may not fit")
-	o.shows("group delete app", "deleted app", "keeps its internal topics")
+	o.says("topic alter orders --partitions 3")
+	o.says("group delete app")
 	o.refuses("group describe app", "GROUP_ID_NOT_FOUND")
 }
 
@@ -133,14 +142,16 @@ func TestRightsOfAStreamsApplication(t *testing.T) {
 	allow("read --topic orders --topic stock")
 	refused(kerr.TopicAuthorizationFailed)
 	allow("read --operation write --operation delete --topic app- --prefix")
-	beatUntil := func(text string) {
-		o.await(text, func() bool {
-			a.beat()
-			out, _ := o.run("group describe app", "")
-			return strings.Contains(out, text)
-		})
-	}
-	beatUntil("Unauthorized to CREATE")
+	o.await("the group names the missing permission", func() bool {
+		a.beat()
+		return len(o.group("app").Problems) > 0
+	})
+	o.saysOf("group describe app", "CREATE")
+
 	allow("create --topic app- --prefix")
-	beatUntil("Stable, 1 member")
+	o.await("the tasks run", func() bool {
+		a.beat()
+		g := o.group("app")
+		return g.State == "Stable" && g.Members == 1
+	})
 }

@@ -10,12 +10,15 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // operator runs commands on a node.
 type operator struct {
 	t            *testing.T
 	kafka, admin string
+	cluster      string // the id, once a question has shown it
+	transcript   testkit.Transcript
 }
 
 // newOperator starts a node with the topic orders, which has two partitions and five records in the first. The test
@@ -47,12 +50,17 @@ func (o *operator) args(line string) []string {
 
 // run returns both outputs of a command, with single blanks between the words of a line, and its exit code.
 func (o *operator) run(line, input string) (string, int) {
-	var out, errs, text strings.Builder
+	var out, errs strings.Builder
 	code := Run(o.t.Context(), o.args(line), strings.NewReader(input), &out, &errs)
-	for line := range strings.Lines(out.String() + errs.String()) {
+	return singleBlanks(out.String() + errs.String()), code
+}
+
+func singleBlanks(out string) string {
+	var text strings.Builder
+	for line := range strings.Lines(out) {
 		text.WriteString(strings.Join(strings.Fields(line), " ") + "\n")
 	}
-	return text.String(), code
+	return text.String()
 }
 
 func (o *operator) check(line string, wantCode int, texts []string) string {
@@ -69,16 +77,10 @@ func (o *operator) check(line string, wantCode int, texts []string) string {
 	return out
 }
 
-// shows runs a command that must succeed and print these texts.
+// shows runs a command that must succeed and print this data, such as names and rows. Sentences are for says.
 func (o *operator) shows(line string, texts ...string) string {
 	o.t.Helper()
 	return o.check(line, 0, texts)
-}
-
-// refuses runs a command that must fail and print these texts.
-func (o *operator) refuses(line string, texts ...string) {
-	o.t.Helper()
-	o.check(line, 1, texts)
 }
 
 func (o *operator) get(path string, into any) {
@@ -121,18 +123,18 @@ func (o *operator) post(path string, into any) int {
 func TestGroupSettings(t *testing.T) {
 	o := newOperator(t)
 	const lock = "share.record.lock.duration.ms"
-	o.shows("group alter jobs --config "+lock+"=1m", "altered jobs\n", "there is no group jobs yet")
-	o.refuses("group describe jobs", "has only settings so far")
-	o.refuses("group alter jobs --config "+lock+"=60", "60 is less than 15000")
-	o.refuses("group alter jobs --config share.delivery.count.limit=100", "100 is more than 10;")
-	o.refuses("group alter jobs --config share.delivery.count.limit=many", "from 2 to 10")
-	o.refuses("group alter jobs --config share.delivery.count.max=3", "did you mean share.delivery.count.limit?")
-	o.shows("group settings jobs -o wide", lock+" 60000 group A record", "share.auto.offset.reset latest default")
-	o.refuses("group alter jobs --config "+lock+"=2m", "group.share.max.record.lock.duration.ms",
-		"chronik group settings")
-	o.refuses("group alter jobs --config retention.ms=1", `groups have no setting "retention.ms"`)
-	o.refuses("group alter jobs --delete-config lock", `groups have no setting "lock"`)
-	o.check("group alter jobs", 2, []string{"nothing to alter"})
+	o.says("group alter jobs --config " + lock + "=1m")
+	o.refuses("group describe jobs")
+	o.refuses("group alter jobs --config " + lock + "=60")
+	o.refuses("group alter jobs --config share.delivery.count.limit=100")
+	o.refuses("group alter jobs --config share.delivery.count.limit=many")
+	o.refuses("group alter jobs --config share.delivery.count.max=3")
+	o.shows("group settings jobs -o wide", lock+" 60000 group ", "share.auto.offset.reset latest default")
+	o.saysOf("group settings jobs -o wide", "^"+lock)
+	o.refuses("group alter jobs --config " + lock + "=2m")
+	o.refuses("group alter jobs --config retention.ms=1")
+	o.refuses("group alter jobs --delete-config lock")
+	o.misused("group alter jobs")
 
 	var plan struct{ Configs []api.ConfigChange }
 	o.post("/v1/groups/settings?group=jobs&dry_run=true&delete_config="+lock, &plan)
@@ -151,9 +153,9 @@ func TestGroupSettings(t *testing.T) {
 
 	o.shows("group alter jobs --config share.auto.offset.reset=latest")
 	o.shows("group reset jobs --topic orders --create --share --json", `"kind": "share"`)
-	o.shows("group alter jobs --config share.auto.offset.reset=earliest", "'chronik group reset' moves it")
-	o.shows("group reset old --topic orders --create", "a share group needs --create --share")
-	o.shows("group alter old --config "+lock+"=1m", "has no effect while old is of the kind classic")
+	o.says("group alter jobs --config share.auto.offset.reset=earliest")
+	o.says("group reset old --topic orders --create")
+	o.says("group alter old --config " + lock + "=1m")
 	o.shows("group list -o wide", "old Empty 1 - classic")
-	o.refuses("group reset old --topic orders --share", "is not a share group")
+	o.refuses("group reset old --topic orders --share")
 }

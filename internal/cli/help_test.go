@@ -31,13 +31,13 @@ func TestHelpGroups(t *testing.T) {
 	})
 
 	_, out, _ := chronik(t, "--help")
-	if !strings.Contains(out, "\nGet started:\n  dev ") || !strings.Contains(out, "\nExamples:\n") ||
-		strings.Contains(out, "advertise") {
-		t.Errorf("the help of the root:\n%s", out)
+	if strings.Contains(out, "advertise") {
+		t.Errorf("the help of the root has a hidden command:\n%s", out)
 	}
-	if _, out, _ := chronik(t, "help", "topic", "restore"); !strings.Contains(out, "Prefer 'chronik backup restore") {
-		t.Errorf("the help of a duplicate:\n%s", out)
-	}
+	testkit.Golden(t, "the root", out)
+
+	_, out, _ = chronik(t, "help", "topic", "restore")
+	testkit.Golden(t, "a duplicate", linesWith(out, "chronik backup restore"))
 }
 
 // TestNames checks that released names and the usual synonyms lead to their commands, and that none is ambiguous.
@@ -123,53 +123,50 @@ func TestHabits(t *testing.T) {
 	defer func() { _ = l.Close() }()
 	t.Setenv("CHRONIK_BOOTSTRAP", l.Addr().String())
 
-	for line, want := range map[string]string{
-		"topic create t --partitons 3":        "did you mean --partitions?",
-		"topic list --bootstarp x":            "did you mean --bootstrap?",
-		"topic delete t --dry":                "did you mean --dry-run?",
-		"topic delete t -dry-run":             "did you mean --dry-run?",
-		"topic delete t --dry-run-only":       "did you mean --dry-run?",
-		"topic list --nonsense":               "see 'chronik topic list --help'",
-		"topic describe --topic t":            "the topic is an argument: 'chronik topic describe TOPIC'",
-		"group describe --group g":            "the group is an argument: 'chronik group describe GROUP'",
-		"topic --topic t --describe":          "the action is a command: 'chronik topic describe TOPIC'",
-		"acl --add --allow-principal User:a":  "'chronik acl create'",
-		"group --reset-offsets --execute":     "'chronik group reset GROUP",
-		"cluster rebalance --execute":         "unless you add --dry-run",
-		"topic list --consumer.config f":      "use --client",
-		"produce t -X acks=1":                 "client properties",
-		"-L":                                  "'chronik status'",
-		"-t t -C":                             "'chronik consume TOPIC'",
-		"-P -t t":                             "'chronik produce TOPIC'",
-		"topic consume t -n 3":                "'chronik consume TOPIC",
-		"topic add-partitions t":              "'chronik topic alter TOPIC --partitions N'",
-		"topic create t --replicas 3":         "use --replication-factor",
-		"produce t --replication-factor 3":    "'chronik topic alter TOPIC --replication-factor N'",
-		"topic list --format json":            "use -o json",
-		"topic create t --set retention.ms=1": "--config key=value",
-		"dev --config a=b":                    "use --set key=value",
-		"decommission 4":                      "'chronik cluster decommission NODE'",
-		"node decommission 4":                 "'chronik cluster'",
-		"schema create s":                     "'chronik schema register'",
-		"topic delete-records t --offset 4":   "use --before",
-		"user foo":                            "see 'chronik user --help'",
-		"health --wait":                       "--wait needs a duration",
-		"health --wait --json":                "--wait needs a duration",
-		"topic compact t --wait 1m":           "--wait takes no duration",
-		"topic compact t --wait=1m":           "--wait takes no duration",
-		"backup restore t --wait":             "unless you add --no-wait",
+	for _, line := range []string{
+		"topic create t --partitons 3",
+		"topic list --bootstarp x",
+		"topic delete t --dry",
+		"topic delete t -dry-run",
+		"topic delete t --dry-run-only",
+		"topic list --nonsense",
+		"topic describe --topic t",
+		"group describe --group g",
+		"topic --topic t --describe",
+		"acl --add --allow-principal User:a",
+		"group --reset-offsets --execute",
+		"cluster rebalance --execute",
+		"topic list --consumer.config f",
+		"produce t -X acks=1",
+		"-L",
+		"-t t -C",
+		"-P -t t",
+		"topic consume t -n 3",
+		"topic add-partitions t",
+		"topic create t --replicas 3",
+		"produce t --replication-factor 3",
+		"topic list --format json",
+		"topic create t --set retention.ms=1",
+		"dev --config a=b",
+		"decommission 4",
+		"node decommission 4",
+		"schema create s",
+		"topic delete-records t --offset 4",
+		"user foo",
+		"health --wait",
+		"health --wait --json",
+		"topic compact t --wait 1m",
+		"topic compact t --wait=1m",
+		"backup restore t --wait",
 	} {
 		var out, errs strings.Builder
 		code := Run(t.Context(), strings.Fields(line), strings.NewReader(""), &out, &errs)
-		_, advice, _ := strings.Cut(errs.String(), "chronik: hint: ")
-		if code != 2 || out.Len() > 0 || !strings.Contains(advice, want) {
-			t.Errorf("chronik %s: exit code %d, stderr %q; want 2 and the hint %q", line, code, &errs, want)
+		if code != 2 || out.Len() > 0 || !strings.Contains(errs.String(), "chronik: hint: ") {
+			t.Errorf("chronik %s: exit code %d, stderr %q; want 2 and a hint", line, code, &errs)
 		}
+		testkit.Golden(t, line, errs.String())
 	}
-	if code, _, errs := chronik(t, "config", "check", "--config", "node.id=2"); code != 1 ||
-		!strings.Contains(errs, "use --set key=value") {
-		t.Errorf("a setting in place of a file: exit code %d, %s", code, errs)
-	}
+	golden(t, "a setting in place of a file", 1, "config", "check", "--config", "node.id=2")
 }
 
 // TestHabitsNameRealCommands checks that each row of the tables applies to a command, and advises what exists.

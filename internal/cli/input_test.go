@@ -4,7 +4,6 @@ package cli
 
 import (
 	"net/http/httptest"
-	"strings"
 	"testing"
 )
 
@@ -18,19 +17,12 @@ func TestInputAsPeopleWriteIt(t *testing.T) {
 	t.Setenv("CHRONIK_BOOTSTRAP", kafka)
 	t.Setenv("CHRONIK_REGISTRY", server.URL)
 	const decimal = `{"type":"bytes","logicalType":"decimal","precision":"12"}`
-	for _, c := range []struct{ in, line, want string }{
-		{"", "health --wait 30s", ""},
-		{"", "topic create times --partitions 1", ""},
-		{"", "topic list --bootstrap PLAINTEXT://" + kafka, "times"},
-		{"a", "produce times --timestamp 1798435104", "the time is in the year 1970"},
-		{"[1,2]", "produce o --encode value --dry-run", "jq -c '.[]'"},
-		{decimal, "schema register o-value - --format avro", "warning: readers ignore the logical type"},
-		{"", "schema list --registry " + server.Listener.Addr().String(), "o-value"},
-	} {
-		var out strings.Builder
-		Run(t.Context(), strings.Fields(c.line), strings.NewReader(c.in), &out, &out)
-		if got := out.String(); !strings.Contains(got, c.want) || strings.Contains(got, "retention.ms=-1") {
-			t.Errorf("%s: %s, want %s", c.line, got, c.want)
-		}
-	}
+	o := &operator{t: t}
+	o.shows("health --wait 30s")
+	o.shows("topic create times --partitions 1")
+	o.shows("topic list --bootstrap PLAINTEXT://"+kafka, "times")
+	o.fed("produce times --timestamp 1798435104", "a", 0)
+	o.fed("produce o --encode value --dry-run", "[1,2]", 1)
+	o.fed("schema register o-value - --format avro", decimal, 0)
+	o.shows("schema list --registry "+server.Listener.Addr().String(), "o-value")
 }

@@ -39,7 +39,7 @@ func TestLookAtLargeCluster(t *testing.T) {
 		all        bool
 	}{
 		{"topic create many --partitions 201", "many", false},
-		{"health --wait 1m", "healthy: 1 node, 201 partitions", false},
+		{"health --wait 1m", " 201 ", false},
 		{"health --json --admin " + c.AdminAddr(1), `"healthy": true`, false},
 		{"status", c.AdminAddr(1), false},
 		{"status -o wide", "many-200", true},

@@ -16,23 +16,14 @@ import (
 	"chronik/test/lib/harness/testnode"
 )
 
-// wantAnswer runs a command line, and checks its exit code and a part of its output.
-func wantAnswer(t *testing.T, line string, code int, text string) {
-	t.Helper()
-	var out strings.Builder
-	got := Run(t.Context(), strings.Fields(line), strings.NewReader(""), &out, &out)
-	if got != code || !strings.Contains(out.String(), text) {
-		t.Errorf("chronik %s: exit code %d, want %d and %q: %s", line, got, code, text, &out)
-	}
-}
-
 func TestProbe(t *testing.T) {
 	env := inproc.Real(t, testnode.Start)
 	t.Setenv("CHRONIK_BOOTSTRAP", env.Cluster("node", 1, nil).Addr(1))
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	wantAnswer(t, "probe --timeout 1m --json", 0, `"state": "ok"`)
-	wantAnswer(t, "probe --timeout 1ms", 2, "want 1s to 1m")
-	wantAnswer(t, "probe --listen 9392", 2, "want host:port")
+	o := &operator{t: t}
+	o.shows("probe --timeout 1m --json", `"state": "ok"`)
+	o.misused("probe --timeout 1ms")
+	o.misused("probe --listen 9392")
 
 	addr, code := testkit.Addr(t), make(chan int, 1)
 	ctx, stop := context.WithCancel(t.Context())
@@ -71,10 +62,12 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 		c.AwaitReady()
 		return c
 	}
-	wantAnswer(t, "health --wait 1m --admin "+start(1).AdminAddr(1), 0, "no address for Kafka clients is reached")
+	o := &operator{t: t}
+	only := start(1)
+	o.saysOf("health --wait 1m --admin "+only.AdminAddr(1), "^- .*"+only.Node(1).Config.Kafka.Advertised)
 	c := start(1, 2, 3)
-	const named = "node 3 runs, but Kafka clients here do not reach it"
-	wantAnswer(t, "health --admin "+c.AdminAddr(1), 1, named)
-	wantAnswer(t, "health --bootstrap "+c.Addr(1), 1, named)
-	wantAnswer(t, "probe --timeout 1m --bootstrap "+c.Addr(1), 1, "failed at 1 of 3 nodes")
+	for _, flags := range []string{"--admin " + c.AdminAddr(1), "--bootstrap " + c.Addr(1)} {
+		o.golden("health "+flags, linesWith(o.check("health "+flags, 1, nil), c.Node(3).Config.Kafka.Advertised))
+	}
+	o.golden("probe", linesWith(o.check("probe --timeout 1m --bootstrap "+c.Addr(1), 1, nil), "chronik: error: "))
 }

@@ -7,18 +7,20 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestProduceNamesTheInvalidLine(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create keyed --partitions 2 --config confluent.key.schema.validation=true")
 	input := strings.Repeat("no key\n", 500) + "key:value\n" + strings.Repeat("no key\n", 10)
-	const want = "line 501: INVALID_RECORD: the key does not begin with the id of a schema"
 	for _, flags := range []string{"", "--acks 1", "--transactional-id t"} {
 		text, code := o.run("produce keyed --quiet --key-separator : --partition 1 "+flags, input)
-		if code != 1 || !strings.Contains(text, want) {
+		if code != 1 || !strings.Contains(text, "501: INVALID_RECORD") {
 			t.Errorf("with %q: exit code %d: %s", flags, code, text)
 		}
+		o.golden("produce "+flags, linesWith(text, "INVALID_RECORD"), testkit.MaskPattern(`; .*`, ""))
 	}
 }
 
@@ -30,7 +32,8 @@ func TestInvalidJobs(t *testing.T) {
 	o.shows("topic alter dlq.jobs --config confluent.key.schema.validation=true")
 	o.work(6, kgo.AckReject)
 	o.await("the letters", func() bool { return len(strings.Fields(o.waiting())) == 6 })
-	o.refuses("group retry jobs --all --yes", "the key does not begin with the id of a schema")
+	out := o.check("group retry jobs --all --yes", 1, nil)
+	o.golden("group retry", linesWith(out, "INVALID_RECORD"), testkit.MaskPattern(`^0:\d orders \d \d`, "<letter>"))
 	if left := strings.Fields(o.waiting()); len(left) != 1 {
 		t.Errorf("the letters %v wait", left)
 	}

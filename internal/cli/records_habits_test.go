@@ -59,21 +59,21 @@ func TestConsumeRanges(t *testing.T) {
 	if out := o.shows(`consume orders -p 0 --last 2 -e -f %s\n`); out != "d\ne\n" {
 		t.Errorf("the last records, oldest first: %q", out)
 	}
-	o.shows("consume orders -o 4:20", "e\n", "--before 20 is beyond the end of orders")
-	o.shows("consume orders -p 0 -o +4 -e", "is an absolute offset")
-	for flags, want := range map[string]string{
-		"-o 3":                   "--from 3 starts each partition",
-		"-o @-1h":                "--from and --before take a time",
-		"-o -5 -g billing":       "--offset -5 sets --last",
-		"-o stored":              "needs --group",
-		"-o 1:x":                 "want an offset",
-		"-n 1 -c 2":              "already has the value",
-		"-f %T":                  "%d is the timestamp",
-		"other --newest-first":   "only one topic",
-		"--before 3 -g billing":  "--before and --group exclude",
-		"--last 1 --from latest": "--last excludes",
+	o.says("consume orders -o 4:20", "e\n")
+	o.says("consume orders -p 0 -o +4 -e")
+	for _, flags := range []string{
+		"-o 3",
+		"-o @-1h",
+		"-o -5 -g billing",
+		"-o stored",
+		"-o 1:x",
+		"-n 1 -c 2",
+		"-f %T",
+		"other --newest-first",
+		"--before 3 -g billing",
+		"--last 1 --from latest",
 	} {
-		o.check("consume orders "+flags, 2, []string{want})
+		o.misused("consume orders " + flags)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestConsumeSeveralTopics(t *testing.T) {
 	o.consumes("-t orders -t refunds --last 1 -e --format %t=%v", "orders=e refunds=s")
 	o.consumes("-G billing orders refunds -e", "a b c d e r s")
 	o.shows("group describe billing", "orders 0 5 5 0", "refunds 0 2 2 0")
-	o.refuses("consume orders missing -e", "missing")
+	o.refuses("consume orders missing -e")
 }
 
 func TestConsumeFormats(t *testing.T) {
@@ -107,8 +107,8 @@ func TestConsumeFormats(t *testing.T) {
 	for _, flags := range []string{"--format json", "-f json", "-o json", "--output json", "-J"} {
 		o.shows("consume orders --last 1 -e "+flags, `"value":"e"`)
 	}
-	o.check("consume orders -e --group billing --format csv", 2, []string{"--json and --csv"})
-	o.shows("consume orders -e --group billing --format .", strings.Repeat(".\n", 5), "group billing commits the records")
+	o.misused("consume orders -e --group billing --format csv")
+	o.says("consume orders -e --group billing --format .", strings.Repeat(".\n", 5))
 }
 
 func TestProduceWithKey(t *testing.T) {
@@ -116,8 +116,6 @@ func TestProduceWithKey(t *testing.T) {
 	o.produces("keyed --key k", "1\n2\n")
 	o.produces("-P -t keyed -K : -z gzip -p 0 -H h=v", "l:3\n")
 	o.consumes("keyed -o beginning -e -K =", "k=1 k=2 l=3")
-	o.check("produce keyed -k k -K :", 2, []string{"--key excludes"})
-	if out := o.produces("keyed -H h:v", ""); !strings.Contains(out, "a value follows =") {
-		t.Errorf("rpk's header has no warning: %s", out)
-	}
+	o.misused("produce keyed -k k -K :")
+	o.golden("the header of rpk", o.produces("keyed -H h:v", ""))
 }

@@ -5,7 +5,6 @@ package cli
 import (
 	"net/http/httptest"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"chronik/internal/base/testkit"
@@ -35,24 +34,29 @@ func TestRegistryOfAnotherCluster(t *testing.T) {
 	other, noFlag := registry("other", true), &operator{t: t}
 
 	for name, c := range map[string]struct {
-		o           *operator
-		flags, want string
-		code        int
+		o     *operator
+		flags string
+		warns bool
+		code  int
 	}{
-		"the cluster's own":  {o, inFile(registry(own, true)), "", 0},
-		"another cluster's":  {o, inFile(other), "does not belong to the cluster at " + o.kafka, 1},
-		"another product":    {o, inFile(registry("other", false)), "belongs to the cluster other", 0},
-		"one without an id":  {o, inFile(registry("", false)), "", 0},
-		"named by the flag":  {o, " --registry " + other, "", 0},
-		"paired in one file": {noFlag, inFile(other), "", 0},
+		"the cluster's own":  {o, inFile(registry(own, true)), false, 0},
+		"another cluster's":  {o, inFile(other), true, 1},
+		"another product":    {o, inFile(registry("other", false)), true, 0},
+		"one without an id":  {o, inFile(registry("", false)), false, 0},
+		"named by the flag":  {o, " --registry " + other, false, 0},
+		"paired in one file": {noFlag, inFile(other), false, 0},
 	} {
 		for _, line := range []string{
 			"produce orders --partition 1 --encode value --quiet",
 			"consume orders --partition 1 --from-beginning --exit-at-end --decode", "group dead-letters jobs --decode",
 		} {
 			out, code := c.o.run(line+c.flags, "7\n")
-			if code != c.code || !strings.Contains(out, c.want) || c.want == "" && strings.Contains(out, "registry") {
+			said := linesWith(out, "registry")
+			if code != c.code || (said != "") != c.warns {
 				t.Errorf("%s: %s: exit code %d: %s", name, line, code, out)
+			}
+			if c.warns {
+				o.golden(name+": "+line, said, testkit.MaskValue(own, "<cluster>"))
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -34,87 +35,107 @@ func chronik(t *testing.T, args ...string) (code int, out, errs string) {
 	return code, o.String(), e.String()
 }
 
+// golden runs a command line that must have this exit code, and compares both outputs with the golden file.
+func golden(t *testing.T, name string, wantCode int, args ...string) (out, errs string) {
+	t.Helper()
+	code, out, errs := chronik(t, args...)
+	if code != wantCode {
+		t.Errorf("chronik %v: exit code %d, want %d:\n%s%s", args, code, wantCode, out, errs)
+	}
+	new(testkit.Transcript).Golden(t, name, out+errs)
+	return out, errs
+}
+
+// linesWith returns the lines that name a subject, for outputs whose other lines depend on the machine.
+func linesWith(text, subject string) (lines string) {
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, subject) {
+			lines += line
+		}
+	}
+	return lines
+}
+
 // TestUsage checks that a wrong command line gives one error, one hint and exit code 2, before any request is sent.
 func TestUsage(t *testing.T) {
-	for _, c := range []struct{ line, want string }{
-		{"foo", `chronik has no command "foo"`},
-		{"topci", "did you mean topic"},
-		{"topic foo", `chronik topic has no command "foo"`},
-		{"dev foo", `chronik dev has no command "foo"`},
-		{"group rest billing --topic orders", `chronik group has no command "rest"; did you mean list or reset?`},
-		{"group foo", `chronik group has no command "foo"`},
-		{"topic create", "want 'chronik topic create TOPIC', got 0 arguments"},
-		{"topic create a b", "got 2 arguments"},
-		{"topic create a --partitions x", "--partitions"},
-		{"topic create a --partitions 0", "want 1 or higher"},
-		{"topic create a --replication-factor 0", "want 1 or higher"},
-		{"topic create a --config x", "want key=value"},
-		{"topic alter a", "nothing to alter"},
-		{"topic alter a --partitions 0", "want 1 or higher"},
-		{"topic list -o tall", "want wide or json"},
-		{"topic list --nonsense", "unknown flag"},
-		{"consume", "want 'chronik consume TOPIC...'"},
-		{"consume t --isolation snapshot", "unknown isolation"},
-		{"consume t --offset 1", "--offset needs --partition"},
-		{"consume t --partition 0 --offset x", "want an offset"},
-		{"consume t --partition -2", "want 0 or higher"},
-		{"consume t --partition 0 --group g", "exclude each other"},
-		{"consume t --from-beginning --partition 0 --offset 1", "exclude each other"},
-		{"consume t --format %q", "--format"},
-		{"consume t --max -1", "want 0 or higher"},
-		{"produce t --acks 2", "unknown acks"},
-		{"produce t --acks 1 --idempotent", "--idempotent needs --acks all"},
-		{"produce t --compression rar", "unknown compression"},
-		{"produce t --linger -1s", "want 0s to 1m"},
-		{"produce t --batch-records -1", "want 0 or higher"},
-		{"produce t --transactional-id x --acks 1", "--transactional-id needs --acks all"},
-		{"produce t --transactional-id x --transaction-timeout 1ms", "want 1s or more"},
-		{"produce t --transaction-timeout 1m", "needs --transactional-id"},
-		{"backup forget", "name a topic, or an old cluster"},
-		{"backup forget orders --last-backup", "need --cluster"},
-		{"backup restore orders --data-dir d", "exclude a topic"},
-		{"backup restore --node-id 1", "need --data-dir or --config"},
-		{"restore orders", "takes no topic"},
-		{"txn abort", "want 'chronik txn abort ID'"},
-		{"group reset g", "--topic is missing"},
-		{"group reset g --topic t --to noon", "want earliest or latest"},
-		{"group reset g --topic t --to -5", "want earliest or latest"},
-		{"group reset g --topic t --to 5 --shift-by 1", "exclude each other"},
-		{"group reset g --topic t --partition x", "want numbers such as 0,3"},
-		{"group reset g --all-topics --topic t", "--all-topics excludes"},
-		{"group reset g --all-topics --partition 0", "--all-topics excludes"},
-		{"group reset g --all-topics --create", "--all-topics excludes"},
-		{"produce t --encoding latin", "unknown encoding"},
-		{"consume t --json --format %v", "exclude each other"},
-		{"status --bootstrap ,", "names no broker"},
-		{"status --bootstrap 127.0.0.1:x", "--bootstrap 127.0.0.1:x"},
-		{"dev --nodes 0", "want 1 to 99"},
-		{"dev --base-port 65400", "--base-port 65400"},
-		{"dev --snapshot-threshold -1", "want 0 or higher"},
-		{"dev kill x", "want a number"},
-		{"dev restart x", "want a number"},
-		{"start --node-id x", "node.id"},
-		{"start --node-id 0", "node.id"},
-		{"start --set node.id", "want key=value"},
-		{"start --set nod.id=1", "did you mean node.id?"},
-		{"config check --set raft.election_timeout=soon", "raft.election_timeout"},
-		{"bench snapshot --only sizes,nothing", "--only"},
-		{"bench snapshot --sizes 10XB", "10XB"},
-		{"bench snapshot --sizes 0", "at least 1 byte"},
-		{"bench snapshot --thresholds 0", "--thresholds 0"},
-		{"bench snapshot --duration 1ms", "--duration"},
-		{"bench snapshot --rounds 0", "--rounds"},
-		{"bench limit --parts disk", "unknown part"},
+	for _, line := range []string{
+		"foo",
+		"topci",
+		"topic foo",
+		"dev foo",
+		"group rest billing --topic orders",
+		"group foo",
+		"topic create",
+		"topic create a b",
+		"topic create a --partitions x",
+		"topic create a --partitions 0",
+		"topic create a --replication-factor 0",
+		"topic create a --config x",
+		"topic alter a",
+		"topic alter a --partitions 0",
+		"topic list -o tall",
+		"topic list --nonsense",
+		"consume",
+		"consume t --isolation snapshot",
+		"consume t --offset 1",
+		"consume t --partition 0 --offset x",
+		"consume t --partition -2",
+		"consume t --partition 0 --group g",
+		"consume t --from-beginning --partition 0 --offset 1",
+		"consume t --format %q",
+		"consume t --max -1",
+		"produce t --acks 2",
+		"produce t --acks 1 --idempotent",
+		"produce t --compression rar",
+		"produce t --linger -1s",
+		"produce t --batch-records -1",
+		"produce t --transactional-id x --acks 1",
+		"produce t --transactional-id x --transaction-timeout 1ms",
+		"produce t --transaction-timeout 1m",
+		"backup forget",
+		"backup forget orders --last-backup",
+		"backup restore orders --data-dir d",
+		"backup restore --node-id 1",
+		"restore orders",
+		"txn abort",
+		"group reset g",
+		"group reset g --topic t --to noon",
+		"group reset g --topic t --to -5",
+		"group reset g --topic t --to 5 --shift-by 1",
+		"group reset g --topic t --partition x",
+		"group reset g --all-topics --topic t",
+		"group reset g --all-topics --partition 0",
+		"group reset g --all-topics --create",
+		"produce t --encoding latin",
+		"consume t --json --format %v",
+		"status --bootstrap ,",
+		"status --bootstrap 127.0.0.1:x",
+		"dev --nodes 0",
+		"dev --base-port 65400",
+		"dev --snapshot-threshold -1",
+		"dev kill x",
+		"dev restart x",
+		"start --node-id x",
+		"start --node-id 0",
+		"start --set node.id",
+		"start --set nod.id=1",
+		"config check --set raft.election_timeout=soon",
+		"bench snapshot --only sizes,nothing",
+		"bench snapshot --sizes 10XB",
+		"bench snapshot --sizes 0",
+		"bench snapshot --thresholds 0",
+		"bench snapshot --duration 1ms",
+		"bench snapshot --rounds 0",
+		"bench limit --parts disk",
 	} {
-		code, out, errs := chronik(t, strings.Fields(c.line)...)
-		first, rest, _ := strings.Cut(errs, "\n")
-		named := strings.HasPrefix(first, "chronik: error: ") && strings.Contains(first, c.want)
-		hinted := strings.HasPrefix(rest, "chronik: hint: ") && strings.Count(errs, "\n") == 2
-		if code != 2 || out != "" || !named || !hinted {
-			t.Errorf("chronik %s: exit code %d, stdout %q, stderr %q; want 2 and %q", c.line, code, out, errs, c.want)
+		out, errs := golden(t, line, 2, strings.Fields(line)...)
+		if out != "" || !errorAndHint.MatchString(errs) {
+			t.Errorf("chronik %s: stdout %q, stderr %q; want one error and one hint", line, out, errs)
 		}
 	}
 }
+
+var errorAndHint = regexp.MustCompile(`^chronik: error: .+\nchronik: hint: .+\n$`)
 
 // TestErrors checks that other errors give exit code 1 and a hint.
 func TestErrors(t *testing.T) {
@@ -126,26 +147,24 @@ func TestErrors(t *testing.T) {
 		os.WriteFile(file, []byte("[node]\nidd = 1\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct{ line, want, hint string }{
-		{"status --bootstrap " + nobody, "no broker answers at " + nobody, "chronik dev"},
-		{"topic list --bootstrap " + nobody, "no broker answers", "--bootstrap"},
-		{"consume t --bootstrap " + nobody, "no broker answers", "--bootstrap"},
-		{"produce t --bootstrap " + nobody, "no broker answers", "--bootstrap"},
-		{"verify t --bootstrap " + nobody, "no broker answers", "--bootstrap"},
-		{"produce t --file " + filepath.Join(dir, "none"), "no such file", ""},
-		{"dev ps --data-dir " + dir, "no dev cluster in " + dir, "--data-dir"},
-		{"dev restart 1 --data-dir " + dir, "no dev cluster in " + dir, "--data-dir"},
-		{"dev kill 1 --data-dir " + dir, "no dev cluster in " + dir, "--data-dir"},
-		{"config check --config " + filepath.Join(dir, "none"), "no such file", "--config"},
-		{"config check --config " + file, "did you mean node.id", ""},
-		{"debug segment " + segment, segment, ""},
-		{"debug raftlog " + segment, segment, ""},
-		{"debug snapshot " + segment, segment, ""},
+	for _, line := range []string{
+		"status --bootstrap " + nobody,
+		"topic list --bootstrap " + nobody,
+		"consume t --bootstrap " + nobody,
+		"produce t --bootstrap " + nobody,
+		"verify t --bootstrap " + nobody,
+		"produce t --file " + filepath.Join(dir, "none"),
+		"dev ps --data-dir " + dir,
+		"dev restart 1 --data-dir " + dir,
+		"dev kill 1 --data-dir " + dir,
+		"config check --config " + filepath.Join(dir, "none"),
+		"config check --config " + file,
+		"debug segment " + segment,
+		"debug raftlog " + segment,
+		"debug snapshot " + segment,
 	} {
-		code, _, errs := chronik(t, strings.Fields(c.line)...)
-		if code != 1 || !strings.HasPrefix(errs, "chronik: error: ") || !strings.Contains(errs, c.want) ||
-			!strings.Contains(errs, c.hint) {
-			t.Errorf("chronik %s: exit code %d, stderr %q; want 1, %q and %q", c.line, code, errs, c.want, c.hint)
+		if _, errs := golden(t, line, 1, strings.Fields(line)...); !strings.HasPrefix(errs, "chronik: error: ") {
+			t.Errorf("chronik %s: stderr %q", line, errs)
 		}
 	}
 }
@@ -189,9 +208,11 @@ func TestClosedPipe(t *testing.T) {
 
 // TestInterrupt checks that Ctrl-C ends a command immediately while it waits for a broker that never answers.
 func TestInterrupt(t *testing.T) {
-	if code, out := interruptRequest(t, "topic", "list"); code != 1 || out != "chronik: error: interrupted\n" {
+	code, out := interruptRequest(t, "topic", "list")
+	if code != 1 {
 		t.Errorf("exit code %d, %q", code, out)
 	}
+	testkit.Golden(t, "topic list", out)
 	if code, out := interruptRequest(t, "status", "--watch"); code != 0 || out != "" {
 		t.Errorf("a watch: exit code %d, %q", code, out)
 	}
@@ -292,30 +313,30 @@ func TestChooseStored(t *testing.T) {
 			t.Errorf("%s: %+v, %v, want %s", name, got, err, want)
 		}
 	}
-	for name, want := range map[string]string{"b": "records: 0), 4 (until ", "d": "no topic d"} {
-		if _, err := layout.ChooseTopic(topics, name, live); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %s", name, err, want)
-		}
+	for _, name := range []string{"b", "d"} {
+		_, err := layout.ChooseTopic(topics, name, live)
+		testkit.GoldenErr(t, name, err, testkit.MaskTimes)
 	}
 }
 
 func TestConfigCheckWarnsOfTooLittleMemory(t *testing.T) {
 	_, _, errs := chronik(t, "config", "check", "--set", "node.memory=512MiB", "--set", "node.max_replicas=100000")
-	if !strings.Contains(errs, "enough for at most 8192 idle replicas") {
-		t.Errorf("too many replicas: %s", errs)
-	}
-	_, _, errs = chronik(t, "config", "check", "--set", "node.memory=512000GiB")
-	if _, err := os.Stat("/proc/meminfo"); err == nil && !strings.Contains(errs, "this process can use only") {
-		t.Errorf("more memory than the machine has: %s", errs)
+	testkit.Golden(t, "too many replicas", linesWith(errs, "node.max_replicas"))
+
+	if _, err := os.Stat("/proc/meminfo"); err == nil {
+		_, _, errs = chronik(t, "config", "check", "--set", "node.memory=512000GiB")
+		testkit.Golden(t, "more memory than the machine has", linesWith(errs, "node.memory"),
+			testkit.MaskPattern(`\d[\d.]*( ?[KMGT]i?B)?`, "<size>"))
 	}
 }
 
 // TestConfigCheckWarns: the default admin address is no use for a cluster of several machines.
 func TestConfigCheckWarns(t *testing.T) {
 	code, out, errs := chronik(t, "config", "check", "--peers", "1@far-1:9192,2@far-2:9192")
-	if code != 0 || out != "ok\n" || !strings.Contains(errs, "warning: admin.listen is 127.0.0.1:9292") {
+	if code != 0 || out != "ok\n" {
 		t.Errorf("exit code %d, %s, %s", code, out, errs)
 	}
+	testkit.Golden(t, "warning", linesWith(errs, "admin.listen"))
 }
 
 func TestCheckReadsTheFirstUser(t *testing.T) {

@@ -92,52 +92,50 @@ func TestSchemaCommands(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeText(t, "o.avsc", `"int"`)
 	for _, c := range []struct {
-		line          string
-		code          int
-		want, request string
+		line    string
+		code    int
+		request string
 	}{
-		{"list", 0, "o-value  AVRO    FULL   1-2,4\n", ""},
-		{"show o-value", 0, "subject:   o-value version 4\nreference: M is money version 2\n\n{\n  \"type\"", ""},
-		{"show 7 --json", 0, `"subject": "o-value"`, ""},
-		{"show 8", 1, "hint: 'chronik schema list --deleted'", ""},
-		{"show 7 --version 1", 1, "unknown path", "GET /subjects/7/versions/1"},
+		{"list", 0, ""},
+		{"show o-value", 0, ""},
+		{"show 7 --json", 0, ""},
+		{"show 8", 1, ""},
+		{"show 7 --version 1", 1, "GET /subjects/7/versions/1"},
 		{
-			"register o-value o.avsc --reference M=money --normalize", 0, "registered o-value version 5 with the id 9",
+			"register o-value o.avsc --reference M=money --normalize", 0,
 			`/versions?normalize=true {"references":[{"name":"M","subject":"money","version":2}],"schema":"\"int\""}`,
 		},
-		{"check o-value o.avsc", 1, "  - a has no default\nchronik: error: o-value does not accept the schema", ""},
-		{"check new o.avsc", 0, "new is a new subject", ""},
-		{"check closed o.avsc", 1, "in the mode READONLY", ""},
-		{"level o-value", 0, "the compatibility level of o-value is FULL (inherited)", ""},
-		{"level o-value --set none", 0, "the compatibility level of o-value is NONE\n", `{"compatibility":"NONE"}`},
-		{"level --set none", 1, "acl create --user ANONYMOUS --cluster --operation AlterConfigs", ""},
-		{"delete o-value --version latest --permanent", 0, "version 4 permanently", "/versions/4?permanent=true"},
-		{"delete o-value --version latest --dry-run", 0, "would delete o-value version 4", ""},
-		{"delete new", 1, "new has no versions", ""},
-		{"verify", 1, "1 subject with 3 versions: 1 finding\n  - id 7 has two schemas\n", ""},
-		{"takeover", 1, "nothing was changed because of 1 finding", ""},
-		{
-			"takeover --yes --highest-id 9", 1, "has ignored the highest id",
-			`PUT /chronik/writer {"highest_id":9,"writer":"chronik"}`,
-		},
-		{"takeover --yes", 0, "Chronik's registry writes the topic", `PUT /chronik/writer {"writer":"chronik"}`},
-		{"level FULL", 2, "use --set FULL", ""},
-		{"level --unset", 2, "needs a subject", ""},
-		{"level --set sideways", 2, "want one of BACKWARD", ""},
-		{"delete ''", 2, "the subject is empty", ""},
-		{"delete o-value --version 0", 2, "want a number from 1", ""},
-		{"delete o-value --version ''", 2, "want a number from 1", ""},
-		{"register o-value -", 2, "--format avro", ""},
-		{"register o-value o.avsc --reference money", 2, "want NAME=SUBJECT", ""},
-		{"register o-value - --format json", 1, "standard input is empty", ""},
-		{"list --registry ''", 2, "there is no URL", ""},
-		{"import", 2, "--from is missing", ""},
+		{"check o-value o.avsc", 1, ""},
+		{"check new o.avsc", 0, ""},
+		{"check closed o.avsc", 1, ""},
+		{"level o-value", 0, ""},
+		{"level o-value --set none", 0, `{"compatibility":"NONE"}`},
+		{"level --set none", 1, ""},
+		{"delete o-value --version latest --permanent", 0, "/versions/4?permanent=true"},
+		{"delete o-value --version latest --dry-run", 0, ""},
+		{"delete new", 1, ""},
+		{"verify", 1, ""},
+		{"takeover", 1, ""},
+		{"takeover --yes --highest-id 9", 1, `PUT /chronik/writer {"highest_id":9,"writer":"chronik"}`},
+		{"takeover --yes", 0, `PUT /chronik/writer {"writer":"chronik"}`},
+		{"level FULL", 2, ""},
+		{"level --unset", 2, ""},
+		{"level --set sideways", 2, ""},
+		{"delete ''", 2, ""},
+		{"delete o-value --version 0", 2, ""},
+		{"delete o-value --version ''", 2, ""},
+		{"register o-value -", 2, ""},
+		{"register o-value o.avsc --reference money", 2, ""},
+		{"register o-value - --format json", 1, ""},
+		{"list --registry ''", 2, ""},
+		{"import", 2, ""},
 	} {
 		code, out, errs := chronik(t, words("schema "+c.line)...)
 		requests := registry.requests()
-		if code != c.code || !strings.Contains(out+errs, c.want) || !strings.Contains(requests, c.request) {
+		if code != c.code || !strings.Contains(requests, c.request) {
 			t.Errorf("%s: exit code %d\n%s%s%s", c.line, code, out, errs, requests)
 		}
+		testkit.Golden(t, c.line, out+errs, testkit.MaskPorts)
 	}
 	if _, out, _ := chronik(t, "__complete", "schema", "show", ""); !strings.HasPrefix(out, "o-value\n") {
 		t.Errorf("completion: %s", out)
@@ -150,22 +148,27 @@ func TestSchemaFileWithoutConstraints(t *testing.T) {
 	t.Setenv("CHRONIK_REGISTRY", server.URL)
 	t.Chdir(t.TempDir())
 	_, shown, _ := chronik(t, words("schema show o-value --json")...)
-	for _, c := range []struct{ text, flags, warning string }{
-		{`{"id":"A7","total":70}`, "", "accepts every document"},
-		{shown, "", "chronik schema describe SUBJECT --text"},
-		{`{"subject":"a","version":1,"id":1,"schema":"\"int\""}`, "", "chronik schema describe SUBJECT --text"},
-		{`{}`, " --format json", ""},
-		{`{"required":["id"]}`, "", ""},
-		{`{"schema":"draft-07","type":"object"}`, "", ""},
-		{`{"$ref":"money.json"}`, "", ""},
-		{`{"type":"record"}`, "", ""},
+	for _, c := range []struct {
+		text, flags string
+		warns       bool
+	}{
+		{`{"id":"A7","total":70}`, "", true},
+		{shown, "", true},
+		{`{"subject":"a","version":1,"id":1,"schema":"\"int\""}`, "", true},
+		{`{}`, " --format json", false},
+		{`{"required":["id"]}`, "", false},
+		{`{"schema":"draft-07","type":"object"}`, "", false},
+		{`{"$ref":"money.json"}`, "", false},
+		{`{"type":"record"}`, "", false},
 	} {
 		writeText(t, "s.json", c.text)
 		for _, command := range []string{"register o-value", "check new"} {
 			code, out, errs := chronik(t, words("schema "+command+" s.json --json"+c.flags)...)
-			warned := strings.Contains(errs, c.warning) && (errs == "") == (c.warning == "")
-			if code != 0 || !warned || !strings.HasPrefix(out, "{") {
+			if code != 0 || (errs != "") != c.warns || !strings.HasPrefix(out, "{") {
 				t.Errorf("%s with %s: exit code %d\n%s%s", command, c.text, code, out, errs)
+			}
+			if c.warns {
+				new(testkit.Transcript).Golden(t, command+" "+c.text, errs)
 			}
 		}
 	}
@@ -187,14 +190,13 @@ func TestSchemaLogin(t *testing.T) {
 	code, out, errs := chronik(t, "schema", "verify", "--registry", server.URL, "--against", server.URL+"/",
 		"--against-client", "old")
 	requests := registry.requests()
-	if code != 0 || !strings.Contains(out, "0 differences") {
+	if code != 0 {
 		t.Errorf("exit code %d: %s%s", code, out, errs)
 	}
+	testkit.Golden(t, "verify", out, testkit.MaskPorts)
 	if strings.Count(requests, "admin GET /config") != 1 || strings.Count(requests, "- GET /config") != 1 {
 		t.Error(requests)
 	}
 	// The default registry is that of the default cluster only.
-	if code, _, errs := chronik(t, "schema", "list"); code != 2 || !strings.Contains(errs, "is not known") {
-		t.Errorf("exit code %d: %s", code, errs)
-	}
+	golden(t, "no registry", 2, "schema", "list")
 }

@@ -208,14 +208,14 @@ func TestCopiedSettingsAreReadBack(t *testing.T) {
 func TestSettingsDuringAHold(t *testing.T) {
 	const ignored, warmUp = "remote.log.copy.disable", "group alter g --config streams.num.warmup.replicas=1"
 	o := newOperator(t)
-	o.shows("topic create warned --config "+ignored+"=true", ignored+" is accepted, but has no effect")
-	o.shows(warmUp, "streams.num.warmup.replicas is accepted, but has no effect")
-	o.lacks("topic alter warned --config "+ignored+"=false", "no effect")
+	o.says("topic create warned --config " + ignored + "=true")
+	o.says(warmUp)
+	o.says("topic alter warned --config " + ignored + "=false")
 	before := o.topicWith("before", settingstest.Topic())
 	before.createTopics()
 
 	o.shows("cluster upgrade hold --release 0.7")
-	o.refuses(warmUp, "needs a finalized upgrade")
+	o.check(warmUp, 1, []string{"UNSUPPORTED_VERSION"})
 	before.command("topic alter --yes")
 	before.apply()
 	maps.DeleteFunc(before.values, func(name, _ string) bool { return topicconfig.IsDroppable(name) })

@@ -16,10 +16,7 @@ import (
 // TestFreePorts starts a node twice with port 0 in all its addresses. Clients find it at those that it prints.
 func TestFreePorts(t *testing.T) {
 	dir := t.TempDir()
-	code, _, errs := chronik(t, "ready", "--data-dir", dir)
-	if code != 1 || !strings.Contains(errs, "no node answers") {
-		t.Errorf("ready without a node: exit code %d, %s", code, errs)
-	}
+	golden(t, "ready without a node", 1, "ready", "--data-dir", dir)
 	for _, change := range []string{"create", "delete --yes"} {
 		ctx, stop := context.WithCancel(t.Context())
 		printed, out := io.Pipe()
@@ -60,8 +57,5 @@ func TestFreePorts(t *testing.T) {
 }
 
 func TestRequireRack(t *testing.T) {
-	code, _, errs := chronik(t, "start", "--require-rack", "--data-dir", t.TempDir(), "--kafka-addr", "127.0.0.1:0")
-	if code != 1 || !strings.Contains(errs, "node.rack is empty") {
-		t.Errorf("exit code %d, %s", code, errs)
-	}
+	golden(t, "start", 1, "start", "--require-rack", "--data-dir", t.TempDir(), "--kafka-addr", "127.0.0.1:0")
 }

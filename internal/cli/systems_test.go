@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestCommandsThatASystemLacks(t *testing.T) {
@@ -17,15 +19,18 @@ func TestCommandsThatASystemLacks(t *testing.T) {
 			t.Errorf("there is no command %s: %v", name, err)
 		}
 	}
-	for _, c := range []struct{ system, line, want string }{
-		{"windows", "start", "WSL"},
-		{"windows", "dev", "WSL"},
-		{"windows", "dev kill 2", "WSL"},
-		{"windows", "cluster recover", "WSL"},
-		{"windows", "status", ""},
-		{"windows", "bench produce orders", ""},
-		{"darwin", "bench tier", "needs Linux"},
-		{"darwin", "dev", ""},
+	for _, c := range []struct {
+		system, line string
+		runs         bool
+	}{
+		{"windows", "start", false},
+		{"windows", "dev", false},
+		{"windows", "dev kill 2", false},
+		{"windows", "cluster recover", false},
+		{"windows", "status", true},
+		{"windows", "bench produce orders", true},
+		{"darwin", "bench tier", false},
+		{"darwin", "dev", true},
 	} {
 		root, ran := newRoot(), false
 		command, _, _ := root.Find(strings.Fields(c.line))
@@ -37,8 +42,11 @@ func TestCommandsThatASystemLacks(t *testing.T) {
 		root.SetArgs(strings.Fields(c.line))
 		root.SetOut(io.Discard)
 		err := root.ExecuteContext(t.Context())
-		if ran != (c.want == "") || !ran && !strings.Contains(err.Error(), c.want) {
+		if ran != c.runs {
 			t.Errorf("%s on %s: ran %v, %v", c.line, c.system, ran, err)
+		}
+		if !c.runs {
+			testkit.GoldenErr(t, c.line+" on "+c.system, err)
 		}
 	}
 }

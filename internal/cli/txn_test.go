@@ -5,6 +5,7 @@ package cli
 import (
 	"bufio"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"net"
 	"strconv"
@@ -159,10 +160,10 @@ func TestAbortOnce(t *testing.T) {
 	if n := aborts.Load(); n != 1 {
 		t.Errorf("the broker got the request %d times", n)
 	}
-	if code != 1 || out != "" || !strings.Contains(errs, "it is unknown whether") ||
-		!strings.Contains(errs, "chronik txn describe pay") {
+	if code != 1 || out != "" || !strings.Contains(errs, "chronik txn describe pay") {
 		t.Errorf("exit code %d, stdout %q, stderr %q", code, out, errs)
 	}
+	testkit.Golden(t, "error", errs, testkit.MaskPorts)
 }
 
 // TestAbortReportsTheOutcome: the client may end its transaction between the description and the request.
@@ -171,11 +172,10 @@ func TestAbortReportsTheOutcome(t *testing.T) {
 		state string
 		epoch int16
 		code  int
-		text  string
 	}{
-		{"CompleteAbort", 7, 0, "aborted the transaction of pay"},
-		{"CompleteCommit", 7, 1, "its client has committed it"},
-		{"CompleteAbort", 8, 1, "it is unknown whether"}, // the request has aborted the next one
+		{"CompleteAbort", 7, 0},
+		{"CompleteCommit", 7, 1},
+		{"CompleteAbort", 8, 1}, // the request has aborted the next one
 	} {
 		var asked atomic.Bool
 		addr := fakeCoordinator(t, func() kmsg.DescribeTransactionsResponseTransactionState {
@@ -187,9 +187,6 @@ func TestAbortReportsTheOutcome(t *testing.T) {
 			asked.Store(true)
 			return kmsg.NewPtrInitProducerIDResponse()
 		})
-		code, out, errs := chronik(t, "txn", "abort", "pay", "--bootstrap", addr)
-		if code != c.code || !strings.Contains(out+errs, c.text) {
-			t.Errorf("%+v: exit code %d, stdout %q, stderr %q", c, code, out, errs)
-		}
+		golden(t, fmt.Sprintf("%s in epoch %d", c.state, c.epoch), c.code, "txn", "abort", "pay", "--bootstrap", addr)
 	}
 }

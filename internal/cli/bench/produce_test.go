@@ -4,13 +4,17 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -39,12 +43,11 @@ func TestEndsInTime(t *testing.T) {
 	c.SetErr(&out)
 	c.SetOut(&out)
 	c.SilenceUsage = true
-	began := time.Now()
 	err = c.ExecuteContext(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "within 2s: the disk is full") || time.Since(began) > time.Minute {
-		t.Errorf("%v after %v", err, time.Since(began))
+	testkit.GoldenErr(t, "error", err)
+	progress := regexp.MustCompile(`(?m)^.*the disk is full$`).FindString(out.String())
+	if progress == "" || strings.Contains(progress, fmt.Sprint(err)) {
+		t.Errorf("no line of progress has the reason: %q", &out)
 	}
-	if !strings.Contains(out.String(), "nothing is acknowledged: the disk is full\n") {
-		t.Errorf("printed %q", out.String())
-	}
+	testkit.Golden(t, "progress", progress, testkit.MaskPattern(`[\d.,]*\d`, "<n>"))
 }

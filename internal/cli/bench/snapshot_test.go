@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestThousands(t *testing.T) {
@@ -107,10 +109,7 @@ func TestChooseThreshold(t *testing.T) {
 		t.Errorf("%d, which spends too much time on snapshots", got.Threshold)
 	}
 	text := sweepOf([4]float64{100, 600, 80, 0.2}, [4]float64{100000, 1000, 10, 0.3}).advise()
-	if !strings.HasPrefix(text, "Choose 100,000: it has 100 % of the best throughput") ||
-		!strings.Contains(text, "With 100 the same figures are 60 %") {
-		t.Error(text)
-	}
+	testkit.Golden(t, "advice", text)
 	if (&thresholdSweep{}).advise() != "" {
 		t.Error("advice from nothing")
 	}
@@ -201,7 +200,8 @@ func TestWriteDocs(t *testing.T) {
 				strings.Contains(got, "old text") {
 				t.Error(got)
 			}
-			for _, want := range []string{"| 100,000 | 1,000 |", "**Choose 100,000", plotFile} {
+			choice, _, _ := strings.Cut(r.Thresholds.Advice, ":")
+			for _, want := range []string{"| 100,000 | 1,000 |", "**" + choice, plotFile} {
 				if !strings.Contains(got, want) {
 					t.Errorf("no %q in %s", want, got)
 				}

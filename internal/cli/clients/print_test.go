@@ -21,12 +21,7 @@ func TestQueuedClientsAndSaturatedNodes(t *testing.T) {
 			{Node: 3, Resource: api.ResourceDisk, Seconds: 9, Background: []string{"\x1b[2J"}},
 		},
 	}
-	for flags, wanted := range map[string][]string{
-		"":          {"QUEUED/REQ", " 850ms\n", "\n\nnode 1 is saturated", `client "\x1b[2J"`, "\nnode 3 is saturated"},
-		"-o wide":   {" 1m12.4s ", "the busy resource is the disk"},
-		"--details": {"queued: 850ms a request, 1m12.4s in all", "the busy resource is the CPU"},
-		"--json":    {`"queued_ms": {`, `"resource": "cpu"`},
-	} {
+	for _, flags := range []string{"", "-o wide", "--details", "--json"} {
 		var out strings.Builder
 		o := command{details: flags == "--details"}
 		c := &cobra.Command{}
@@ -37,10 +32,15 @@ func TestQueuedClientsAndSaturatedNodes(t *testing.T) {
 		}
 
 		testkit.NoErr(t, o.print(c, list))
-		for _, want := range wanted {
-			if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "\x1b") {
-				t.Errorf("with %q, want %q and no escape character in %q", flags, want, got)
-			}
+		if strings.Contains(out.String(), "\x1b") {
+			t.Errorf("with %q, the output has an escape character: %q", flags, &out)
+		}
+		if flags != "--json" {
+			testkit.Golden(t, "flags "+flags, out.String())
+			continue
+		}
+		if got := out.String(); !strings.Contains(got, `"queued_ms": {`) || !strings.Contains(got, `"resource": "cpu"`) {
+			t.Errorf("the JSON is %s", got)
 		}
 	}
 }
@@ -59,19 +59,10 @@ func TestThrottledLines(t *testing.T) {
 		{ClientName: adminapi.ClientName{User: api.AnonymousUser, Address: "::1", ClientID: "etl"}, PauseSeconds: 287},
 		{ClientName: adminapi.ClientName{User: "anna", Address: "::1", ClientID: "\x1b"}},
 	})
-	want := `
-client "etl" at ::1 is throttled by a quota, and has to pause for another 4m47s; see 'chronik quota list'
-client "\x1b" of user "anna" at ::1 was throttled by a quota in the last seconds; see 'chronik quota list'
-`
-	if out.String() != want {
-		t.Error(out.String())
-	}
+	testkit.Golden(t, "output", out.String())
 }
 
 func TestQuotaAdvice(t *testing.T) {
-	const limit = "  to limit it: chronik quota set --client-id shop --produce 1MB --consume 1MB --processor 1\n"
-	const stop = "  to nearly stop it, if it floods the nodes with connections: " +
-		"chronik quota set --client-id shop --processor 0.001\n"
 	advice := func(id string, c adminapi.KafkaClient) string {
 		var out strings.Builder
 		c.ClientName = adminapi.ClientName{User: api.AnonymousUser, Address: "::1", ClientID: id}
@@ -80,19 +71,19 @@ func TestQuotaAdvice(t *testing.T) {
 	}
 
 	for name, tc := range map[string]struct {
-		client adminapi.KafkaClient
-		want   string
+		client   adminapi.KafkaClient
+		commands int
 	}{
-		"ordinary":        {adminapi.KafkaClient{}, limit},
-		"new connections": {adminapi.KafkaClient{Opened: adminapi.Count{PerSecond: 1.2}}, limit + stop},
-		"throttled":       {adminapi.KafkaClient{Throttled: adminapi.Count{PerSecond: 1}}, ""},
-		"in a long pause": {adminapi.KafkaClient{PauseSeconds: 200}, ""},
+		"ordinary":        {adminapi.KafkaClient{}, 1},
+		"new connections": {adminapi.KafkaClient{Opened: adminapi.Count{PerSecond: 1.2}}, 2},
+		"throttled":       {adminapi.KafkaClient{Throttled: adminapi.Count{PerSecond: 1}}, 0},
+		"in a long pause": {adminapi.KafkaClient{PauseSeconds: 200}, 0},
 	} {
-		if got := advice("shop", tc.client); got != tc.want {
+		got := advice("shop", tc.client)
+		if strings.Count(got, "chronik quota set") != tc.commands {
 			t.Errorf("%s: %q", name, got)
 		}
+		testkit.Golden(t, name, got)
 	}
-	if got := advice("rdkafka", adminapi.KafkaClient{}); !strings.Contains(got, "its own client.id") {
-		t.Errorf("with a library's id: %q", got)
-	}
+	testkit.Golden(t, "the id of a library", advice("rdkafka", adminapi.KafkaClient{}))
 }

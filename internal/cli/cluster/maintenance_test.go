@@ -5,12 +5,14 @@ package cluster
 import (
 	"errors"
 	"io"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
 
@@ -79,8 +81,7 @@ func TestStopOfAZone(t *testing.T) {
 		t.Errorf("a zone alone: %q, %v", nodes, err)
 	}
 	for _, zone := range []string{"A", ""} {
-		if _, err := withZones(nil, []string{zone}, cl); err == nil || !strings.Contains(err.Error(), "zones are a, b") {
-			t.Errorf("zone %q: %v", zone, err)
-		}
+		_, err := withZones(nil, []string{zone}, cl)
+		testkit.GoldenErr(t, "zone "+strconv.Quote(zone), err)
 	}
 }

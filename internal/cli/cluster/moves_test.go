@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -111,15 +112,9 @@ func TestDrainProgress(t *testing.T) {
 	if err := follow.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	want := "the moves begin\nreplicas left: 1, leaderships left: 0; 1.0 MB of 4.0 MB; node 1 receives t-0\n"
-	if out.String() != want {
-		t.Errorf("%q, want %q", out.String(), want)
-	}
+	testkit.Golden(t, "progress", out.String())
 	f.moves = []api.Moves{{}}
-	if err := follow.Wait(t.Context()); err == nil ||
-		!strings.Contains(err.Error(), "node 3 is not being emptied any more") {
-		t.Errorf("after another command has cancelled it: %v", err)
-	}
+	testkit.GoldenErr(t, "after another command has cancelled it", follow.Wait(t.Context()))
 	f.moves = []api.Moves{moves(1)}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -139,17 +134,8 @@ func TestWorkload(t *testing.T) {
 	now := time.Unix(0, 0)
 	a := api.MoveProgress{RaftGroup: "a", BytesTotal: 10e6, BytesDone: 0}
 	b := api.MoveProgress{RaftGroup: "b", BytesTotal: 30e6, BytesDone: 10e6}
-	for _, step := range []struct {
-		moves []api.MoveProgress
-		want  string
-	}{
-		{nil, ""},
-		{[]api.MoveProgress{a, b}, "; 10.0 MB of 40.0 MB"},
-		{[]api.MoveProgress{b}, "; 20.0 MB of 40.0 MB, 5.0 MB/s, about 4s left"},
-	} {
-		if got := w.text(step.moves, now); got != step.want {
-			t.Errorf("%q, want %q", got, step.want)
-		}
+	for i, moves := range [][]api.MoveProgress{nil, {a, b}, {b}} {
+		testkit.Golden(t, fmt.Sprint("step ", i+1), w.text(moves, now))
 		now = now.Add(2 * time.Second)
 	}
 }
@@ -180,24 +166,20 @@ func TestBlocked(t *testing.T) {
 		},
 	}
 	err := ShowPlan(&out, &errs, plan, false, true, "add a node")
-	if err == nil || connect.HintOf(err) != "add a node" || !strings.Contains(err.Error(), "3 partitions cannot move") {
+	if err == nil || connect.HintOf(err) != "add a node" || out.Len() > 0 {
 		t.Errorf("%v, hint %q", err, connect.HintOf(err))
 	}
-	if want := "chronik: t-0, t-1: too few nodes\nchronik: u-0: no majority\n"; errs.String() != want || out.Len() > 0 {
-		t.Errorf("%q, %q", out.String(), errs.String())
-	}
-	if err := ShowPlan(&out, &errs, &api.Plan{}, false, true, ""); err != nil ||
-		out.String() != "nothing to change\n" {
-		t.Errorf("an empty plan: %v, %q", err, out.String())
-	}
+	testkit.GoldenErr(t, "error", err)
+	testkit.Golden(t, "reasons", errs.String())
+
+	testkit.NoErr(t, ShowPlan(&out, &errs, &api.Plan{}, false, true, ""))
+	testkit.Golden(t, "an empty plan", out.String())
 }
 
 func TestPlanNamesStalledNodes(t *testing.T) {
 	var out, errs strings.Builder
-	err := ShowPlan(&out, &errs, &api.Plan{Stalled: []int32{2}}, false, false, "")
-	if want := "chronik: node 2 has stalled: it gets no replicas\n"; err != nil || errs.String() != want {
-		t.Errorf("%v, %q", err, errs.String())
-	}
+	testkit.NoErr(t, ShowPlan(&out, &errs, &api.Plan{Stalled: []int32{2}}, false, false, ""))
+	testkit.Golden(t, "note", errs.String())
 }
 
 // waitingVote is a node of a cluster in which a vote of the metadata does not arrive.
@@ -211,9 +193,7 @@ func TestRebalanceLimitsTheWaitForAVote(t *testing.T) {
 	f := &waitingVote{drainedNode{fakeNode: fakeNode{id: 1}, moves: []api.Moves{{}}}}
 	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, f)}}}
 	_, err := rebalance(t.Context(), t.Output(), cl, &api.Rebalance{}, time.Nanosecond)
-	if err == nil || !strings.Contains(err.Error(), "node 4 has not got its vote") {
-		t.Error(err)
-	}
+	testkit.GoldenErr(t, "error", err)
 }
 
 // TestAskLast: another node is asked to remove a node, because the removed one may end before it answers.

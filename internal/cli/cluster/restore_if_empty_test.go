@@ -35,34 +35,33 @@ type emptyCase struct {
 	peers            [2]string
 	successor, again bool
 	due              bool
-	says             string
 }
 
 func TestRestoreIfEmpty(t *testing.T) {
 	for name, c := range map[string]emptyCase{
 		"all are empty":          {node: 1, due: true},
-		"another node":           {node: 2, says: "only the first node"},
-		"a restart":              {node: 1, own: "member", says: "belongs to cluster new"},
+		"another node":           {node: 2},
+		"a restart":              {node: 1, own: "member"},
 		"an interrupted restore": {node: 1, own: "interrupted", peers: [2]string{"silent"}, due: true},
 		// The restore then refuses the directory. The node would found an empty cluster.
 		"a start without a cluster": {node: 1, own: "blank", due: true},
 		"one volume is lost": {
 			node: 1, peers: [2]string{"silent", "new"},
-			says: "node 3 belongs to cluster new",
 		},
 		"an interrupted download": {node: 1, own: "downloading", due: true},
 		"a download beside a cluster": {
-			node: 1, own: "downloading", peers: [2]string{"new"}, says: "removed the downloads",
+			node: 1, own: "downloading", peers: [2]string{"new"},
 		},
-		"a node is silent":   {node: 1, peers: [2]string{"", "silent"}, again: true, says: "waiting for node 3"},
-		"all are lost again": {node: 1, successor: true, says: "cluster new may have newer records"},
+		"a node is silent":   {node: 1, peers: [2]string{"", "silent"}, again: true},
+		"all are lost again": {node: 1, successor: true},
 		"again on purpose":   {node: 1, successor: true, again: true, due: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			due, said := c.run(t)
-			if due != c.due || !strings.Contains(said, c.says) {
+			if due != c.due {
 				t.Errorf("due is %v, and it says %q", due, said)
 			}
+			testkit.Golden(t, "", said, testkit.MaskPorts)
 		})
 	}
 }
@@ -70,11 +69,12 @@ func TestRestoreIfEmpty(t *testing.T) {
 // interrupter ends a command that waits for node 3.
 type interrupter struct {
 	strings.Builder
+	waits  bool
 	cancel func()
 }
 
 func (i *interrupter) Write(b []byte) (int, error) {
-	if strings.HasPrefix(string(b), "waiting for node 3") {
+	if i.waits && strings.Contains(string(b), "node 3") {
 		i.cancel()
 	}
 	return i.Builder.Write(b)
@@ -105,7 +105,7 @@ func (c emptyCase) run(t *testing.T) (due bool, said string) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	cmd, out := &cobra.Command{}, &interrupter{cancel: cancel}
+	cmd, out := &cobra.Command{}, &interrupter{waits: c.peers[1] == "silent", cancel: cancel}
 	cmd.SetContext(ctx)
 	cmd.SetErr(out)
 	r := Restoring{again: c.again}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/server/health"
 )
 
@@ -16,7 +17,8 @@ func TestWaitingTellsOnceWhyAReturnIsSlow(t *testing.T) {
 	told := map[string]bool{}
 	printProgress(&out, h, told)
 	printProgress(&out, h, told)
-	if want := "waiting: it returns\n  speed it up\nwaiting: it returns\n"; out.String() != want {
-		t.Errorf("got %q, want %q", out.String(), want)
+	if got := out.String(); strings.Count(got, "it returns") != 2 || strings.Count(got, "speed it up") != 1 {
+		t.Errorf("got %q", got)
 	}
+	testkit.Golden(t, "output", out.String())
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/server/health"
@@ -18,27 +19,22 @@ import (
 // The age of the newest snapshot does not hold for the groups that the newest restore point lacks.
 func TestRestoreNamesGroupsThatAreBehind(t *testing.T) {
 	var out strings.Builder
-	now := time.Now()
+	now := time.Date(2026, 12, 22, 14, 29, 30, 0, time.Local)
 	printKept(&out, &restore.Report{BackupAt: now, Behind: []string{"orders-0", "orders-3"}}, now)
-	if got := out.String(); !strings.Contains(got, "lacks 2 partitions") ||
-		!strings.Contains(got, "orders-0, orders-3") {
-		t.Errorf("got %q", got)
-	}
+	testkit.Golden(t, "output", out.String(), testkit.MaskTimes)
 }
 
 func TestBackupLine(t *testing.T) {
 	now := time.Date(2026, 12, 22, 14, 29, 30, 0, time.FixedZone("", 3600))
-	for want, b := range map[string]api.BackupState{
-		"backup complete up to 14:29":                    {State: api.BackupComplete, CompleteUpTo: now.UTC()},
-		"no backup, because object_store.url is not set": {State: api.BackupNone},
-		"backup at risk, and not complete":               {State: api.BackupAtRisk},
-		"backup at risk, and complete only up to 2026-12-21 14:29": {
+	for name, b := range map[string]api.BackupState{
+		"complete":       {State: api.BackupComplete, CompleteUpTo: now.UTC()},
+		"none":           {State: api.BackupNone},
+		"never complete": {State: api.BackupAtRisk},
+		"complete until yesterday": {
 			State: api.BackupAtRisk, CompleteUpTo: now.AddDate(0, 0, -1),
 		},
 	} {
-		if got := BackupLine(b, now); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+		testkit.Golden(t, name, BackupLine(b, now))
 	}
 }
 
@@ -64,9 +60,7 @@ func TestVerifyWithoutANode(t *testing.T) {
 	if err := v.topic(t.Context(), cl.Topic("t")); err != nil || len(v.missed) != 1 {
 		t.Fatal(v.missed, err)
 	}
-	if err := v.verdict(); err == nil || !strings.Contains(err.Error(), "not all replicas were compared: node 2: ") {
-		t.Errorf("%v", err)
-	}
+	testkit.GoldenErr(t, "verdict", v.verdict(), testkit.MaskPorts)
 	if len(v.rows) != 2 || v.rows[0].Node != 1 || v.rows[1].Node != 3 {
 		t.Errorf("%+v", v.rows)
 	}
@@ -107,31 +101,25 @@ func TestStatusText(t *testing.T) {
 		printStatus(&wide, &ui.Listing{Output: "wide"}, v)); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.HasPrefix(short.String(), "healthy: 2 nodes, 1 partition") || strings.Contains(short.String(), "t-0") {
+	if !v.Healthy || strings.Contains(short.String(), "t-0") {
 		t.Errorf("%s", short.String())
 	}
-	if n := strings.Count(wide.String(), "old leader"); n != 1 || strings.Count(wide.String(), "  leader") != 1 {
-		t.Errorf("%s", wide.String())
-	}
+	testkit.Golden(t, "short", short.String())
+	testkit.Golden(t, "wide", wide.String())
 
 	cl.Nodes[0].Rack, cl.Nodes[1].Rack = "east", "west"
-	if got := statusWords(t, health.Look(cl, answers)); !strings.Contains(got, "not survive the loss of node 1 or 2") ||
-		!strings.HasSuffix(got, "LOSS STOPS east 1 1 west 2 1") {
-		t.Error(got)
-	}
+	testkit.Golden(t, "zones", printedStatus(t, health.Look(cl, answers)))
 	answers[1].State.Replicas.Peers = []api.Peer{{Node: 1, Error: "i/o timeout"}}
-	if got := statusWords(t, health.Look(cl, answers)); !strings.HasSuffix(got, "LAST ERROR 2 to 1 i/o timeout") {
-		t.Error(got)
-	}
+	testkit.Golden(t, "a broken link", printedStatus(t, health.Look(cl, answers)))
 }
 
-func statusWords(t *testing.T, v *health.View) string {
+func printedStatus(t *testing.T, v *health.View) string {
 	t.Helper()
 	var out bytes.Buffer
 	if err := printStatus(&out, &ui.Listing{}, v); err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join(strings.Fields(out.String()), " ")
+	return out.String()
 }
 
 // TestRecoverySummary: the summary speaks of empty groups only if there are any.
@@ -141,9 +129,6 @@ func TestRecoverySummary(t *testing.T) {
 	printGroups(&kept, &ui.Listing{}, rep)
 	rep.RaftGroups = append(rep.RaftGroups, restore.RaftGroup{RaftGroup: "t-1", Outcome: restore.Lost})
 	printGroups(&lost, &ui.Listing{}, rep)
-	if strings.Contains(kept.String(), "empty") ||
-		!strings.Contains(lost.String(),
-			"1 Raft group kept, 1 lost, 0 corrupt; the lost and corrupt ones start again, empty") {
-		t.Errorf("%s%s", kept.String(), lost.String())
-	}
+	testkit.Golden(t, "all are kept", kept.String())
+	testkit.Golden(t, "one is lost", lost.String())
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
 
@@ -44,21 +45,22 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 	damaged := fakeReplica{records: "abcd", failure: "replica state is corrupt: corrupt segment: 0.seg: byte 7"}
 	remote := fakeReplica{records: "abcd", failure: "the records cannot be read from the object store: corrupt segment"}
 	for name, c := range map[string]struct {
-		replicas  []fakeReplica
-		rows, err string
+		replicas []fakeReplica
+		rows     string
+		good     bool
 	}{
-		"equal":         {[]fakeReplica{whole, whole}, "1:0-4:true 2:0-4:true", ""},
-		"a later start": {[]fakeReplica{whole, {records: "abcd", start: 2}}, "1:2-4:true 2:2-4:true", ""},
-		"one is empty":  {[]fakeReplica{whole, whole, {}}, "1:0-4:true 2:0-4:true", "node 3 lacks offsets 0 to 3"},
+		"equal":         {[]fakeReplica{whole, whole}, "1:0-4:true 2:0-4:true", true},
+		"a later start": {[]fakeReplica{whole, {records: "abcd", start: 2}}, "1:2-4:true 2:2-4:true", true},
+		"one is empty":  {[]fakeReplica{whole, whole, {}}, "1:0-4:true 2:0-4:true", false},
 		"one lags, and the others differ": {
-			[]fakeReplica{whole, {records: "abcX"}, {records: "ab"}}, "1:0-4:false 2:0-4:false", "differ from offset 3",
+			[]fakeReplica{whole, {records: "abcX"}, {records: "ab"}}, "1:0-4:false 2:0-4:false", false,
 		},
 		"the first differs": {
-			[]fakeReplica{{records: "aXcd"}, whole, whole}, "1:0-4:false 2:0-4:true 3:0-4:true", "differ from offset 1",
+			[]fakeReplica{{records: "aXcd"}, whole, whole}, "1:0-4:false 2:0-4:true 3:0-4:true", false,
 		},
-		"damage":        {[]fakeReplica{whole, damaged}, "1:0-4:-", "node 2 has corrupt records"},
-		"more damage":   {[]fakeReplica{whole, damaged, damaged}, "1:0-4:-", "2 replicas have corrupt records, in t"},
-		"remote damage": {[]fakeReplica{remote}, "", "node 1: the records cannot be read from the object store"},
+		"damage":        {[]fakeReplica{whole, damaged}, "1:0-4:-", false},
+		"more damage":   {[]fakeReplica{whole, damaged, damaged}, "1:0-4:-", false},
+		"remote damage": {[]fakeReplica{remote}, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := verification{cl: &api.Cluster{}}
@@ -79,8 +81,11 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 			if got := strings.Join(rows, " "); got != c.rows {
 				t.Errorf("rows %q, want %q", got, c.rows)
 			}
-			if err := v.verdict(); (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {
-				t.Errorf("error %v, want %q", err, c.err)
+			if err := v.verdict(); (err == nil) != c.good {
+				t.Errorf("the verdict is %v", err)
+			}
+			if !c.good {
+				testkit.GoldenErr(t, "", v.verdict(), testkit.MaskPorts)
 			}
 		})
 	}

@@ -133,7 +133,7 @@ func TestConsumeDecodesIDsInHeaders(t *testing.T) {
 				t.Errorf("%s with --encode=%s: %s", line, encoding, got)
 			}
 			changed := strings.Replace(line, `"value_decoded":42`, `"value_decoded":43`, 1)
-			if got := outcomeOfObject(t, changed, check, false); !strings.Contains(got, "error: value_decoded differs") {
+			if got := outcomeOfObject(t, changed, check, false); !strings.HasPrefix(got, "error: value_decoded ") {
 				t.Errorf("%s with --encode=%s: %s", changed, encoding, got)
 			}
 		}
@@ -175,11 +175,6 @@ func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
 		t.Error(got)
 	}
 	t.Setenv("CHRONIK_REGISTRY", "")
-	if got := registry(nil, consumeFlags{
-		decode: true,
-		b:      connect.Bootstrap{Addrs: "127.0.0.1:4"},
-	}); !strings.Contains(got,
-		"is not known") {
-		t.Errorf("another cluster has the registry %s", got)
-	}
+	other := consumeFlags{decode: true, b: connect.Bootstrap{Addrs: "127.0.0.1:4"}}
+	testkit.Golden(t, "another cluster", registry(nil, other))
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/records"
 	"chronik/internal/schema/schemaclient"
 )
@@ -51,27 +52,29 @@ func TestEncodedObjects(t *testing.T) {
 		`{` + long + `,"value":"{\"n\":1}"}`:                    "000000000902",
 		`{` + message + `,"value_decoded":{"n":1}}`:             "0000000003020208017801",
 
-		`{` + message + `,"value_decoded":{"n":2}}`:             "fields that its schema lacks",
-		`{` + branch + `,"value_version":2}`:                    "is encoded already, and keeps its schema",
-		`{"value":"1","value_subject":"ruled"}`:                 "does not execute the rules of ruled version 1: positive",
-		`{"value":"1","value_subject":"secret"}`:                "error: secret version 1 has a rule that encrypts data",
-		`{` + long + `,"value_decoded":{"n":9007199254740992}}`: "error: value_decoded.n has lost digits",
-		`{"value_base64":"AAAAAAVU"}`:                           "schema 5, which the subject o-value lacks",
-		`{"value_base64":"AAAAAAVU","value_decoded":1}`:         "With --encode value and --value-subject o-value,",
-		`{` + long + `,"value_decoded":{"m":1}}`:                "of its original, and --value-version latest",
-		`{"value_decoded":{"n":1},"value_schema_id":3}`:         "the first message, A, and --value-message NAME",
-		`{"value":"4 2"}`:                                       "error: the value is not JSON: line 1, column 3",
-		`{"value":"1","value_version":3}`:                       "error: the registry has no o-value version 3",
-		`{"value":"1","value_schema_id":0}`:                     "error: value_version and value_schema_id must be 1",
-		`{"value":"1","value_message":"A"}`:                     "error: o-value version 4 has the format AVRO",
-		`{"value":"1","key_subject":"k"}`:                       "error: key_subject, key_version and key_message need",
-		`{"value_decoded":1,"tombstone":true}`:                  "error: tombstone is true, and there is a value",
-		`{"value":"1","headers":[{"key":"__value_schema_id"}]}`: "error: the header __value_schema_id names a schema",
+		`{` + message + `,"value_decoded":{"n":2}}`:             "000000000302020802",
+		`{` + branch + `,"value_version":2}`:                    "00000000040254",
+		`{"value":"1","value_subject":"ruled"}`:                 "000000000502",
+		`{"value":"1","value_subject":"secret"}`:                "error:",
+		`{` + long + `,"value_decoded":{"n":9007199254740992}}`: "error:",
+		`{"value_base64":"AAAAAAVU"}`:                           "000000000554",
+		`{"value_base64":"AAAAAAVU","value_decoded":1}`:         "000000000502",
+		`{` + long + `,"value_decoded":{"m":1}}`:                "error:",
+		`{"value_decoded":{"n":1},"value_schema_id":3}`:         "error:",
+		`{"value":"4 2"}`:                                       "error:",
+		`{"value":"1","value_version":3}`:                       "error:",
+		`{"value":"1","value_schema_id":0}`:                     "error:",
+		`{"value":"1","value_message":"A"}`:                     "error:",
+		`{"value":"1","key_subject":"k"}`:                       "error:",
+		`{"value_decoded":1,"tombstone":true}`:                  "error:",
+		`{"value":"1","headers":[{"key":"__value_schema_id"}]}`: "error:",
 	} {
 		got := outcome(object, schemaclient.Choice{})
-		if !strings.Contains(got, want) || !strings.Contains(want, " ") && got != want {
+		result, message, _ := strings.Cut(got, " ")
+		if result != want {
 			t.Errorf("%s: %s, want %s", object, got, want)
 		}
+		testkit.Golden(t, object, message)
 	}
 	// The flags count before the object, whose id may belong to another registry.
 	foreign := `{"value_base64":"AAAAAGNU","value_schema_id":99,"value_decoded":42}`

@@ -5,6 +5,7 @@ package records
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"reflect"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/textfile"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
@@ -121,31 +123,30 @@ func TestObjectsAsSaved(t *testing.T) {
 // TestObjectErrors checks that a wrong object stops the input with its line and the cause, before a part of it is lost.
 func TestObjectErrors(t *testing.T) {
 	const good = "{\"value\":\"a\"}\n"
-	for in, want := range map[string]string{
-		good + "plain text":             "line 2: invalid character 'p'",
-		good + "\n{\"value\":\n\"a\",}": "line 4: invalid character '}'",
-		good + `{"value":"a"`:           "line 2: the input ends within the object",
+	for _, in := range []string{
+		good + "plain text",
+		good + "\n{\"value\":\n\"a\",}",
+		good + `{"value":"a"`,
 		good + `{"value":"` + strings.Repeat("a",
-			1<<20): "line 2: the object is longer than a record that topic t takes",
-		`[{"value":"a"}]`:                         "this is an array",
-		`7`:                                       "this is no object",
-		`{"value":"a","partition":"1"}`:           "the field partition has the wrong type: want a whole number",
-		`{"value":"a","timestamp":"today"}`:       `timestamp "today": want a time such as`,
-		`{"vaule":"a"}`:                           `unknown field "vaule"`,
-		`{"key":"a"}`:                             "the field value is missing",
-		`{"value":{"a":1}}`:                       "value is neither a text nor null",
-		`{"value":"a","value_base64":"YQ=="}`:     "value is there twice",
-		`{"value_base64":"a"}`:                    "not valid base64",
-		`{"value":"\ud800"}`:                      "half a surrogate pair",
-		`{"value":"a","tombstone":true}`:          "tombstone is true, and there is a value",
-		`{"value":"a","headers":[{"value":"b"}]}`: "a header has no key",
-		`{"value":"a","partition":-1}`:            "partition -1",
-		"{\"value\":\"Z\xfcrich\"}":               "not UTF-8",
-		`{"value":"a","headers":[` + strings.Repeat("{},", 2000) + "{}]}": "more objects",
+			1<<20),
+		`[{"value":"a"}]`,
+		`7`,
+		`{"value":"a","partition":"1"}`,
+		`{"value":"a","timestamp":"today"}`,
+		`{"vaule":"a"}`,
+		`{"key":"a"}`,
+		`{"value":{"a":1}}`,
+		`{"value":"a","value_base64":"YQ=="}`,
+		`{"value_base64":"a"}`,
+		`{"value":"\ud800"}`,
+		`{"value":"a","tombstone":true}`,
+		`{"value":"a","headers":[{"value":"b"}]}`,
+		`{"value":"a","partition":-1}`,
+		"{\"value\":\"Z\xfcrich\"}",
+		`{"value":"a","headers":[` + strings.Repeat("{},", 2000) + "{}]}",
 	} {
-		if _, _, err := objects(in, 1000); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.60q: %v, want %q", in, err, want)
-		}
+		_, _, err := objects(in, 1000)
+		testkit.GoldenErr(t, fmt.Sprintf("%#.60q", in), err)
 	}
 	if _, _, err := objects("text", 1000); !strings.Contains(hint.Of(err), "--input json") {
 		t.Errorf("hint %q", hint.Of(err))
@@ -166,43 +167,47 @@ func TestNoFieldIsDropped(t *testing.T) {
 		`{"topic":"a","partition":2,"offset":0,"value":""}`:                   "sent",
 		`{"value":null,"value_decoded":null,"timestamp":"2026-12-24 18:00Z"}`: "sent",
 
-		`{"value":` + stored + `,"value_decoded":43}`:         "error: value_decoded differs",
-		`{"value":null,"key":` + stored + `,"key_decoded":4}`: "error: key_decoded differs",
-		`{"value":` + stored + `,"value_schema_id":8}`:        "error: value_schema_id is 8",
-		`{"value_decoded":43}`:                                "error: there is only value_decoded",
-		`{"value":null,"value_decoded":43}`:                   "error: there is only value_decoded",
-		`{"value":"a","key":null,"key_decoded":4}`:            "error: there is only key_decoded",
-		`{"value":"a","transaction":"open"}`:                  "error: the record belongs to an open transaction",
-		`{"value":"a","transaction":"unknown"}`:               "error: the record belongs to a transaction whose",
-		`{"value":"a","transaction":"aborted"}`:               "left out",
+		`{"value":` + stored + `,"value_decoded":43}`:         "error",
+		`{"value":null,"key":` + stored + `,"key_decoded":4}`: "error",
+		`{"value":` + stored + `,"value_schema_id":8}`:        "error",
+		`{"value_decoded":43}`:                                "error",
+		`{"value":null,"value_decoded":43}`:                   "error",
+		`{"value":"a","key":null,"key_decoded":4}`:            "error",
+		`{"value":"a","transaction":"open"}`:                  "error",
+		`{"value":"a","transaction":"unknown"}`:               "error",
+		`{"value":"a","transaction":"aborted"}`:               "skipped",
 
-		`{` + long + `,"value_decoded":{"other":1}}`:                "has other fields",
-		`{"value":"a","value_decoded":{"n":1}}`:                     "value_decoded has no effect",
-		`{"value":"a","value_schema_id":7}`:                         "value_schema_id has no effect",
-		`{"value":"{\"n\":1}"}`:                                     "the topic has the subject o-value",
-		`{"value":"a"}`:                                             "the topic has the subject o-value",
-		`{"key":"a","value":null}`:                                  "the topic has the subject o-key",
-		`{` + long + `,"value_decoded":{"n":9007199254740992}}`:     "in the last digits of a number",
-		`{"value":"a","partition":2}`:                               "partition has no effect",
-		`{"value":"a","topic":"b"}`:                                 "topic has no effect",
-		`{"value":"a","Value":"b"}`:                                 "Value is there twice",
-		`{"value":null,"tombstone":false}`:                          "tombstone is false",
-		`{"value":"a","timestamp":1,"timestamp_ms":2}`:              "timestamp has no effect",
-		`{"value":"a","headers":[{"key":"b","key_base64":"/w=="}]}`: "the key of a header has no effect",
+		`{` + long + `,"value_decoded":{"other":1}}`:                "warned",
+		`{"value":"a","value_decoded":{"n":1}}`:                     "warned",
+		`{"value":"a","value_schema_id":7}`:                         "warned",
+		`{"value":"{\"n\":1}"}`:                                     "warned",
+		`{"value":"a"}`:                                             "warned",
+		`{"key":"a","value":null}`:                                  "warned",
+		`{` + long + `,"value_decoded":{"n":9007199254740992}}`:     "warned",
+		`{"value":"a","partition":2}`:                               "warned",
+		`{"value":"a","topic":"b"}`:                                 "warned",
+		`{"value":"a","Value":"b"}`:                                 "warned",
+		`{"value":null,"tombstone":false}`:                          "warned",
+		`{"value":"a","timestamp":1,"timestamp_ms":2}`:              "warned",
+		`{"value":"a","headers":[{"key":"b","key_base64":"/w=="}]}`: "warned",
 	} {
 		got := outcomeOfObject(t, object, records.NewSchemaCheck("o", registry, nil), false)
-		if !strings.Contains(got, want) || want == "sent" && got != want {
+		outcome, message, _ := strings.Cut(got, ": ")
+		if outcome != want {
 			t.Errorf("%s: %s, want %s", object, got, want)
 		}
+		testkit.Golden(t, object, message)
 	}
 	without := records.NewSchemaCheck("o", nil, errors.New("no registry"))
 	got := outcomeOfObject(t, `{"value":`+stored+`,"value_decoded":43,"transaction":"aborted"}`, without, true)
-	if !strings.HasPrefix(got, "sent") || !strings.Contains(got, "cannot be compared: no registry") {
+	message, warned := strings.CutPrefix(got, "warned: ")
+	if !warned {
 		t.Errorf("with --uncommitted, and without a registry: %s", got)
 	}
+	testkit.Golden(t, "with --uncommitted, and without a registry", message)
 }
 
-// outcomeOfObject returns the result of produce for an object, with its warnings.
+// outcomeOfObject returns the result of produce for an object, with its message. "warned" means sent with a warning.
 func outcomeOfObject(t *testing.T, object string, schemas *records.SchemaCheck, uncommitted bool) string {
 	t.Helper()
 	var errs strings.Builder
@@ -214,16 +219,16 @@ func outcomeOfObject(t *testing.T, object string, schemas *records.SchemaCheck, 
 	case err != nil:
 		return "error: " + err.Error()
 	case rec == nil:
-		return strings.Join(p.doubts(), " ")
+		return "skipped: " + strings.Join(p.doubts(), " ")
+	case errs.Len() > 0:
+		return "warned: " + errs.String()
 	}
-	return "sent" + errs.String()
+	return "sent"
 }
 
 // TestHintOfARefusedForward: the error is the same with and without forwarding.
 func TestHintOfARefusedForward(t *testing.T) {
-	if got := hint.Of(explainRefusal(kerr.PolicyViolation)); !strings.Contains(got, "may write to the source") {
-		t.Error(got)
-	}
+	testkit.Golden(t, "hint", hint.Of(explainRefusal(kerr.PolicyViolation)))
 }
 
 // lineOf returns a record as 'chronik consume --json' prints it.

@@ -8,11 +8,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cli/ui"
 )
 
@@ -61,26 +63,26 @@ func TestLines(t *testing.T) {
 		t.Errorf("binary: %q, %v", got, err)
 	}
 	got, err := readAll(&producing{limit: 100, topic: "t"}, "a\n"+long, 16)
-	if len(got) != 1 || err == nil ||
-		!strings.Contains(err.Error(), "line 2 is longer than the 100 bytes that topic t takes") {
+	if len(got) != 1 {
 		t.Errorf("%d lines, %v", len(got), err)
 	}
+	testkit.GoldenErr(t, "a long line", err)
 }
 
 // TestDoubts checks the warnings about inputs that were probably meant differently.
 func TestDoubts(t *testing.T) {
-	for _, c := range []struct{ lines, sep, want string }{
-		{"a;b", ";", ""},
-		{"a,b|c,d", ";", `no line has the key separator ";"`},
-		{"a;b|c,d|e;f", ";", `line 2 does not have the key separator ";": its record has no key`},
-		{
-			"a;b||c,d|e;f", ";",
-			`2 lines do not have the key separator ";", the first is line 2: their records have no keys`,
-		},
-		{"a|Z\xfcrich|\xfc", "", "line 2 is not UTF-8"},
-		{"\x00\xff\t\r|\x01\xff", "", ""},
-		{"a\rb\rc", "", "one record"},
-		{"a\r|b", "", ""},
+	for _, c := range []struct {
+		lines, sep string
+		doubts     int
+	}{
+		{"a;b", ";", 0},
+		{"a,b|c,d", ";", 1},
+		{"a;b|c,d|e;f", ";", 1},
+		{"a;b||c,d|e;f", ";", 1},
+		{"a|Z\xfcrich|\xfc", "", 1},
+		{"\x00\xff\t\r|\x01\xff", "", 0},
+		{"a\rb\rc", "", 1},
+		{"a\r|b", "", 0},
 	} {
 		p := &producing{sep: []byte(c.sep)}
 		for line := range strings.SplitSeq(c.lines, "|") {
@@ -88,9 +90,11 @@ func TestDoubts(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := strings.Join(p.doubts(), "|"); c.want == "" && got != "" || !strings.Contains(got, c.want) {
-			t.Errorf("%q: %q, want %q", c.lines, got, c.want)
+		got := p.doubts()
+		if len(got) != c.doubts {
+			t.Errorf("%q: %q", c.lines, got)
 		}
+		testkit.Golden(t, strconv.Quote(c.lines), strings.Join(got, "\n"))
 	}
 }
 
@@ -99,10 +103,8 @@ func TestDoubts(t *testing.T) {
 func TestReadEndless(t *testing.T) {
 	p := &producing{limit: 1 << 20, topic: "t"}
 	zeros := readerFunc(func(b []byte) (int, error) { clear(b); return len(b), nil })
-	if _, err := p.readLine(bufio.NewReader(zeros), 1); err == nil ||
-		!strings.Contains(err.Error(), "line 1 is longer") {
-		t.Errorf("%v", err)
-	}
+	_, err := p.readLine(bufio.NewReader(zeros), 1)
+	testkit.GoldenErr(t, "error", err)
 }
 
 type readerFunc func([]byte) (int, error)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -24,7 +26,8 @@ func TestWaiting(t *testing.T) {
 	w.last = time.Now().Add(-time.Minute)
 	w.answered()
 	w.goesOn()
-	if want := "chronik: waiting: no broker answers\nchronik: connected again\n"; out.String() != want {
+	if strings.Count(out.String(), "\n") != 2 {
 		t.Errorf("%q", out.String())
 	}
+	testkit.Golden(t, "output", out.String())
 }

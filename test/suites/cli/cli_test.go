@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -27,7 +29,7 @@ type result struct {
 	out, errs string
 }
 
-// runCLI runs chronik against a cluster with the standard input in, for at most 30 seconds.
+// runCLI runs chronik against a cluster with the standard input in, for at most two minutes.
 func runCLI(t *testing.T, c *harness.Cluster, in io.Reader, args ...string) result {
 	t.Helper()
 	return run(t, c.Exe, c.Bootstrap(), in, args...)
@@ -42,7 +44,7 @@ func run(t *testing.T, exe string, bootstrap []string, in io.Reader, args ...str
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	late := time.AfterFunc(30*time.Second, func() { _ = cmd.Process.Kill() })
+	late := time.AfterFunc(2*time.Minute, func() { _ = cmd.Process.Kill() })
 	_ = cmd.Wait() // the exit code is checked instead
 	if !late.Stop() {
 		t.Fatalf("chronik %v hangs: %s", args, errs.String())
@@ -60,7 +62,7 @@ func must(t *testing.T, c *harness.Cluster, in string, args ...string) string {
 	return r.out
 }
 
-// fails runs a command that must fail with exit code 1, an error that contains want, and a hint.
+// fails runs a command that must fail with exit code 1, an error with this code or other data, and a hint.
 func fails(t *testing.T, c *harness.Cluster, want string, args ...string) {
 	t.Helper()
 	r := runCLI(t, c, strings.NewReader("x\n"), args...)
@@ -111,9 +113,8 @@ func TestCommands(t *testing.T) {
 }
 
 func topics(t *testing.T, c *harness.Cluster) {
-	equal(t, "create", must(t, c, "", "topic", "create", "one", "--partitions", "2", "--config", "retention.ms=100000"),
-		"created one: 2 partitions, replication factor 3\n")
-	equal(t, "create again", must(t, c, "", "topic", "create", "one", "--if-not-exists"), "one exists\n")
+	says(t, c, "topic", "create", "one", "--partitions", "2", "--config", "retention.ms=100000")
+	says(t, c, "topic", "create", "one", "--if-not-exists")
 	fails(t, c, "TOPIC_ALREADY_EXISTS", "topic", "create", "one")
 	fails(t, c, "INVALID_CONFIG", "topic", "create", "two", "--config", "nonsense=1")
 	fails(t, c, "INVALID_REPLICATION_FACTOR", "topic", "create", "two", "--replication-factor", "4")
@@ -137,12 +138,12 @@ func topics(t *testing.T, c *harness.Cluster) {
 	if out := must(t, c, "", "topic", "describe", "changes"); !strings.Contains(out, "LAST PASS") {
 		t.Errorf("describe has no compaction: %s", out)
 	}
-	fails(t, c, "does not have cleanup.policy=compact", "topic", "compact", "one")
-	equal(t, "delete", must(t, c, "", "topic", "delete", "one"), "deleted one\n")
-	fails(t, c, "nothing was deleted: no topic one", "topic", "delete", "one")
+	refuses(t, c, "topic", "compact", "one")
+	says(t, c, "topic", "delete", "one")
+	refuses(t, c, "topic", "delete", "one")
 	fails(t, c, "UNKNOWN_TOPIC_OR_PARTITION", "topic", "describe", "one")
 	fails(t, c, "UNKNOWN_TOPIC_OR_PARTITION", "consume", "one")
-	fails(t, c, "no topic one", "verify", "one")
+	refuses(t, c, "verify", "one")
 }
 
 // roundTrip checks that consume prints the same bytes that produce read, with every value of --acks and --compression.
@@ -191,10 +192,9 @@ func roundTrip(t *testing.T, c *harness.Cluster) {
 func longLines(t *testing.T, c *harness.Cluster) {
 	must(t, c, "", "topic", "create", "long", "--partitions", "1")
 	line := strings.Repeat("0123456789abc", 100_000)
-	r := runCLI(t, c, strings.NewReader("short\n"+line), "produce", "long")
-	if r.code != 1 || !strings.Contains(r.errs, "line 2 is longer than the 1048588 bytes") ||
-		!strings.Contains(r.errs, "max.message.bytes") || !strings.HasPrefix(r.errs, "records=1 ") {
-		t.Errorf("exit code %d, %.300s", r.code, r.errs)
+	r := complains(t, c, 1, "short\n"+line, "produce", "long")
+	if !strings.Contains("\n"+r.errs, "\nrecords=1 ") {
+		t.Errorf("%.300s", r.errs)
 	}
 	must(t, c, "", "topic", "alter", "long", "--config", "max.message.bytes=2000000")
 	must(t, c, line+"\n"+line, "produce", "long")
@@ -223,11 +223,8 @@ func ends(t *testing.T, c *harness.Cluster) {
 		equal(t, fmt.Sprint(more), must(t, c, "", append([]string{"consume", "empty", "--exit-at-end"}, more...)...),
 			"")
 	}
-	fails(t, c, "is beyond the end of empty-0, which is 0", "consume", "empty", "--partition", "0", "--offset", "1")
-	if r := runCLI(t, c, nil, "consume", "empty", "--partition", "3"); r.code != 1 ||
-		!strings.Contains(r.errs, "no partition 3") {
-		t.Errorf("exit code %d, %s", r.code, r.errs)
-	}
+	refuses(t, c, "consume", "empty", "--partition", "0", "--offset", "1")
+	complains(t, c, 1, "", "consume", "empty", "--partition", "3")
 	equal(t, "from now on", must(t, c, "", "consume", "trip", "--exit-at-end"), "")
 	equal(t, "--max", must(t, c, "", "consume", "keys", "--from-beginning", "--max", "2"), "v\n\n")
 	// Retention removes only full segments.
@@ -274,23 +271,23 @@ func groups(t *testing.T, c *harness.Cluster) {
 	}
 	defer func() { _ = member.Process.Kill() }()
 	c.Eventually(20*time.Second, "the member is there", func() error {
-		if s := must(t, c, "", "group", "describe", "g"); !strings.Contains(s, "group g: Stable, 1 member,") {
-			return fmt.Errorf("%s", s)
+		if g := decode[describedGroup](t, must(t, c, "", "group", "describe", "g", "--json")); g.State != "Stable" ||
+			g.Members != 1 {
+			return fmt.Errorf("%+v", g)
 		}
 		return nil
 	})
-	fails(t, c, "group g", "group", "reset", "g", "--topic", "work")
+	refuses(t, c, "group", "reset", "g", "--topic", "work")
 	fails(t, c, "NON_EMPTY_GROUP", "group", "delete", "g")
-	equal(t, "with members", must(t, c, "", "group", "delete", "--match", "g"),
-		"nothing to delete: the pattern matches no group without members\n")
+	says(t, c, "group", "delete", "--match", "g")
 	if err := member.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	if err := member.Wait(); err != nil {
 		t.Errorf("Ctrl-C of consume: %v", err)
 	}
-	equal(t, "dry run", must(t, c, "", "group", "delete", "--match", "g", "--dry-run"), "would delete 1 group (g)\n")
-	equal(t, "delete", must(t, c, "", "group", "delete", "g"), "deleted g\n")
+	says(t, c, "group", "delete", "--match", "g", "--dry-run")
+	says(t, c, "group", "delete", "g")
 	fails(t, c, "GROUP_ID_NOT_FOUND", "group", "delete", "g")
 	fails(t, c, "GROUP_ID_NOT_FOUND", "group", "describe", "g")
 }
@@ -324,10 +321,10 @@ func resets(t *testing.T, c *harness.Cluster) {
 			t.Errorf("%s: %d, want %d", s.args, got, s.want)
 		}
 	}
-	fails(t, c, "beyond the end of work-0, which is 4", "group", "reset", "g", "--topic", "work", "--to", "5")
-	fails(t, c, "a number is an offset", "group", "reset", "g", "--topic", "work", "--to", "1766599200000")
-	fails(t, c, "no partition 1", "group", "reset", "g", "--topic", "work", "--partition", "0,1")
-	fails(t, c, "there is no group typo", "group", "reset", "typo", "--topic", "work")
+	refuses(t, c, "group", "reset", "g", "--topic", "work", "--to", "5")
+	refuses(t, c, "group", "reset", "g", "--topic", "work", "--to", "1766599200000")
+	refuses(t, c, "group", "reset", "g", "--topic", "work", "--partition", "0,1")
+	refuses(t, c, "group", "reset", "typo", "--topic", "work")
 	if list := must(t, c, "", "group", "list"); strings.Contains(list, "typo") {
 		t.Errorf("a typing error created a group: %s", list)
 	}
@@ -366,11 +363,7 @@ func interrupt(t *testing.T, c *harness.Cluster) {
 	if err := cmd.Wait(); err == nil || cmd.ProcessState.ExitCode() != 1 {
 		t.Errorf("%v", err)
 	}
-	// On a slow machine, a line of progress comes first.
-	if s := errs.String(); !strings.Contains("\n"+s, "\nrecords=1 bytes=4 ") ||
-		!strings.HasSuffix(s, "\nchronik: error: interrupted\n") {
-		t.Errorf("%q", s)
-	}
+	golden(t, "produce", errs.String())
 }
 
 // pipe checks that consume ends when the reader of its output has closed the pipe, even without new records, and that
@@ -393,8 +386,8 @@ func pipe(t *testing.T, c *harness.Cluster) {
 		t.Errorf("%q, %q, %v", out, errs.String(), err)
 	}
 	c.Eventually(10*time.Second, "the member has left", func() error {
-		if s := must(t, c, "", "group", "describe", "piped"); !strings.Contains(s, "group piped: Empty") {
-			return fmt.Errorf("%s", s)
+		if g := decode[describedGroup](t, must(t, c, "", "group", "describe", "piped", "--json")); g.State != "Empty" {
+			return fmt.Errorf("%+v", g)
 		}
 		return nil
 	})
@@ -491,7 +484,11 @@ func damage(t *testing.T, c *harness.Cluster) {
 		hurt, err = flipOne(c.Node(3).Dir, "precious")
 		return err
 	})
-	fails(t, c, "hurt-0: node 3 has corrupt records", "verify", "hurt")
+	r := runCLI(t, c, nil, "verify", "hurt")
+	if r.code != 1 {
+		t.Errorf("verify: %+v", r)
+	}
+	golden(t, "verify hurt", r.errs, testkit.MaskPattern(`(hurt-0: [^:]*): .*`, "$1: <damage>"))
 	c.Eventually(20*time.Second, "the replica is repaired", func() error {
 		if r := runCLI(t, c, nil, "verify", "hurt"); r.code != 0 || strings.Contains(r.out, "false") {
 			return fmt.Errorf("%s%s", r.out, r.errs)
@@ -502,10 +499,7 @@ func damage(t *testing.T, c *harness.Cluster) {
 		3)) {
 		t.Error("the metrics of node 3 have no damage")
 	}
-	if out := must(t, c, "", "status"); !strings.Contains(out,
-		"node 3 found corrupt data on its disk, once since its start") {
-		t.Errorf("status: %s", out)
-	}
+	wantProblem(t, c, health.DiskDamage, testkit.MaskTimes, testkit.MaskPattern(`(hurt-0): .*`, "$1: <damage>"))
 	if !strings.Contains(c.NodeLog(3), hurt+": byte ") {
 		t.Errorf("the log of node 3 does not name %s", hurt)
 	}

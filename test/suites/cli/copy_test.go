@@ -55,7 +55,7 @@ func copies(t *testing.T, c *harness.Cluster) {
 		t.Fatalf("exit code %d: %s", r.code, r.errs)
 	}
 	equal(t, "the copy", strings.Join(recordsOf(t, c, "copy"), "\n"), strings.Join(recordsOf(t, c, "original"), "\n"))
-	fails(t, c, "line 1: invalid character", "produce", "copy", "--input", "json")
+	refuses(t, c, "produce", "copy", "--input", "json")
 	copiesOnlyCommitted(t, c)
 	copiesWithSchemas(t, c)
 }
@@ -81,14 +81,10 @@ func copiesOnlyCommitted(t *testing.T, c *harness.Cluster) {
 	if err := cl.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(plain.errs, "records of an aborted transaction were printed") {
-		t.Errorf("without --json: %s", plain.errs)
-	}
-	r := runCLI(t, c, strings.NewReader(printed), "produce", "mixed", "--input", "json")
-	for _, want := range []string{"which were left out: 1;", "records=1 ", "line 3: the record belongs to an open"} {
-		if r.code != 1 || !strings.Contains(r.errs, want) {
-			t.Errorf("exit code %d, want %q: %s", r.code, want, r.errs)
-		}
+	golden(t, "consume without --json", plain.errs)
+	r := complains(t, c, 1, printed, "produce", "mixed", "--input", "json")
+	if !strings.Contains(r.errs, "records=1 ") {
+		t.Error(r.errs)
 	}
 	r = runCLI(t, c, strings.NewReader(printed), "produce", "mixed", "--input", "json", "--uncommitted")
 	if r.code != 0 || !strings.HasPrefix(r.errs, "records=3 ") {
@@ -111,19 +107,21 @@ func copiesWithSchemas(t *testing.T, c *harness.Cluster) {
 	}
 	must(t, c, "\x00\x00\x00\x00\x01T", "produce", "typed")
 	printed := must(t, c, "", "consume", "typed", "--from-beginning", "--exit-at-end", "--json", registry)
-	for in, want := range map[string]string{
-		printed: "0 records=1 ", strings.Replace(printed, `"n":42`, `"n":43`, 1): "1 records=0 ",
-		`{"value":"{\"n\":43}"}`: "0 chronik: warning: line 1 and all like it: the value is plain JSON",
+	for _, step := range []struct {
+		in      string
+		code    int
+		records string
+	}{
+		{printed, 0, "records=1 "},
+		{strings.Replace(printed, `"n":42`, `"n":43`, 1), 1, "records=0 "},
+		{`{"value":"{\"n\":43}"}`, 0, "records=1 "},
 	} {
-		r := runCLI(t, c, strings.NewReader(in), "produce", "typed", "--input", "json", registry)
-		if got := fmt.Sprint(r.code, " ", r.errs); !strings.HasPrefix(got, want) {
-			t.Errorf("%s: %s", in, got)
+		r := complains(t, c, step.code, step.in, "produce", "typed", "--input", "json", registry)
+		if !strings.Contains(r.errs, step.records) {
+			t.Errorf("%s: %s", step.in, r.errs)
 		}
 	}
-	r := runCLI(t, c, nil, "consume", "typed", "--from-beginning", "--exit-at-end", "--field", "n=42")
-	if !strings.Contains(r.errs, "were searched as bytes: 2. The first is at offset 0 of partition 0. --decode") {
-		t.Errorf("a search without the registry: %s", r.errs)
-	}
+	complains(t, c, 0, "", "consume", "typed", "--from-beginning", "--exit-at-end", "--field", "n=42")
 }
 
 // recordsOf returns all fields of the topic's records in the order of partitions and offsets.
@@ -156,19 +154,14 @@ func fields(t *testing.T, c *harness.Cluster) {
 		`{"topic":"fields","partition":1,"offset":0,"timestamp":"2026-01-02T03:04:05Z","key":"a","value":"1",HEADERS}
 {"topic":"fields","partition":1,"offset":1,"timestamp":"2026-01-02T03:04:05Z","key":"b","value":null,"tombstone":true,HEADERS}
 `, "HEADERS", `"headers":[{"key":"from","value":"test=1"},{"key":"flag","value":null}]`))
-	fails(t, c, "topic fields has no partition 2: it has 2", "produce", "fields", "--partition", "2")
-	r := runCLI(t, c, strings.NewReader("a\nb\n"), "produce", "fields", "--timestamp", "2020-01-01")
-	if r.code != 0 || !strings.Contains(r.errs, "which the topic deletes soon: 2;") {
-		t.Errorf("exit code %d: %s", r.code, r.errs)
+	refuses(t, c, "produce", "fields", "--partition", "2")
+	complains(t, c, 0, "a\nb\n", "produce", "fields", "--timestamp", "2020-01-01")
+	r := complains(t, c, 0, "a=1\nb\n\n", "produce", "fields", "--key-separator", "=", "--json")
+	if !strings.Contains(r.out, `"lines_without_separator":2`) {
+		t.Error(r.out)
 	}
-	r = runCLI(t, c, strings.NewReader("a=1\nb\n\n"), "produce", "fields", "--key-separator", "=", "--json")
-	if r.code != 0 || !strings.Contains(r.errs, "2 lines do not have the key separator \"=\", the first is line 2") ||
-		!strings.Contains(r.out, `"lines_without_separator":2`) {
-		t.Errorf("exit code %d: %s%s", r.code, r.out, r.errs)
-	}
-	r = runCLI(t, c, strings.NewReader("a=1\nb\nc=2\n"), "produce", "fields", "--key-separator", "=", "--require-key")
-	if r.code != 1 || !strings.Contains(r.errs, `line 2: there is no key separator "="`) ||
-		!strings.Contains(r.errs, "records=1 ") {
-		t.Errorf("exit code %d: %s", r.code, r.errs)
+	r = complains(t, c, 1, "a=1\nb\nc=2\n", "produce", "fields", "--key-separator", "=", "--require-key")
+	if !strings.Contains(r.errs, "records=1 ") {
+		t.Error(r.errs)
 	}
 }

@@ -43,7 +43,6 @@ func TestConsumeNamesDamage(t *testing.T) {
 	line, err := messages.ReadString('\n')
 	cancel()
 	_ = consume.Wait() // it reports the signal
-	if !strings.Contains(line, "waiting: orders-") || !strings.Contains(line, "corrupt") {
-		t.Errorf("the command says %q: %v", line, err)
-	}
+	testkit.NoErr(t, err)
+	golden(t, "consume", line, testkit.MaskPattern(`orders-\d+`, "orders-<n>"))
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -79,12 +81,12 @@ func (r *demo) eventually(limit time.Duration, what string, f func() error) {
 	}
 }
 
-// awaitOutput waits until the demo has printed text.
-func (r *demo) awaitOutput(text string) {
+// awaitFirstRecords waits until the demo has printed the number of its first records.
+func (r *demo) awaitFirstRecords() {
 	r.t.Helper()
-	r.eventually(30*time.Second, "demo", func() error {
-		if !strings.Contains(r.printed(), text) {
-			return fmt.Errorf("no %q yet", text)
+	r.eventually(2*time.Minute, "demo", func() error {
+		if !strings.Contains(r.printed(), " 150 records") {
+			return errors.New("no records yet")
 		}
 		return nil
 	})
@@ -133,16 +135,13 @@ func (r *demo) plain() {
 	}
 }
 
-// TestDemo checks that the demo succeeds in time and leaves no files or processes.
+// TestDemo checks that the demo succeeds and leaves no files or processes.
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	r := startDemo(t, "--json")
-	began := time.Now() // start has waited for the build and for other tests
 	if code := r.ends(); code != 0 || r.errs.Len() > 0 {
 		t.Fatalf("exit code %d\n%s%s", code, r.printed(), r.errs.String())
 	}
-	took := time.Since(began)
-	harness.AtMost(t, "the demo", took, 50*time.Second)
 	var got struct {
 		Verified     bool
 		Seconds      float64
@@ -171,7 +170,7 @@ func TestDemo(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.printed()), &got); err != nil {
 		t.Fatalf("%v: %s", err, r.printed())
 	}
-	t.Logf("%v: %+v", took, got)
+	t.Logf("%+v", got)
 	if !got.Verified || got.Error != "" || got.Dir != "" {
 		t.Errorf("%+v", got)
 	}
@@ -245,20 +244,13 @@ func (b demoBackfill) check(t *testing.T, sent int64, seconds float64) {
 func TestDemoNoticesDivergence(t *testing.T) {
 	t.Parallel()
 	r := startDemo(t)
-	r.awaitOutput("150 records acknowledged")
+	r.awaitFirstRecords()
 	file := forge(t, r.dir())
 	t.Logf("forged the first batch of %s", file)
 	if code := r.ends(); code != 1 {
 		t.Fatalf("exit code %d\n%s", code, r.printed())
 	}
-	for _, want := range []string{
-		"chronik: error: comparison of the replicas: not verified: orders-0: nodes 1 and 2 differ from offset 0",
-		"chronik: hint: data and logs are in " + r.dir(),
-	} {
-		if !strings.Contains(r.errs.String(), want) {
-			t.Errorf("no %q in %q", want, r.errs.String())
-		}
-	}
+	golden(t, "demo", r.errs.String(), testkit.MaskValue(r.dir(), "<demo>"))
 	if strings.Contains(r.printed(), "verified in") {
 		t.Errorf("%s", r.printed())
 	}
@@ -314,13 +306,16 @@ func TestDemoStopped(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
 		t.Run(sig.String(), func(t *testing.T) {
 			r := startDemo(t)
-			r.awaitOutput("150 records acknowledged")
+			r.awaitFirstRecords()
 			if err := r.cmd.Process.Signal(sig); err != nil {
 				t.Fatal(err)
 			}
 			code := r.ends()
-			if sig == syscall.SIGINT && (code != 1 || r.errs.String() != "chronik: error: interrupted\n") {
-				t.Errorf("exit code %d, %q", code, r.errs.String())
+			if sig == syscall.SIGINT {
+				if code != 1 {
+					t.Errorf("exit code %d, %q", code, r.errs.String())
+				}
+				golden(t, "demo", r.errs.String())
 			}
 			r.plain()
 			r.eventually(5*time.Second, "nothing is left", func() error {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -42,15 +43,9 @@ func TestDevKilled(t *testing.T) {
 	c := harness.Start(t, harness.Options{})
 	dev := parent(t, c.Node(1).PID)
 	first := c.Node(2)
-	if r := runCLI(t, c, nil, "dev", "wipe", "2", "--data-dir", c.Dir); r.code != 1 ||
-		!strings.Contains(r.errs, "dev kill 2") {
-		t.Errorf("wipe of a running node: exit code %d, %s", r.code, r.errs)
-	}
+	refuses(t, c, "dev", "wipe", "2", "--data-dir", c.Dir)
 	c.Kill(2)
-	if r := runCLI(t, c, nil, "dev", "kill", "2", "--data-dir", c.Dir); r.code != 1 ||
-		!strings.Contains(r.errs, "does not run") {
-		t.Errorf("kill of a dead node: exit code %d, %s", r.code, r.errs)
-	}
+	complains(t, c, 1, "", "dev", "kill", "2", "--data-dir", c.Dir)
 	if c.Node(2).Alive() {
 		t.Error("dev restarted a killed node")
 	}
@@ -83,10 +78,7 @@ func TestDevKilled(t *testing.T) {
 		}
 		return nil
 	})
-	if r := runCLI(t, c, nil, "dev", "restart", "2", "--data-dir", c.Dir); r.code != 1 ||
-		!strings.Contains(r.errs, "no dev cluster runs") {
-		t.Errorf("restart without dev: exit code %d, %s", r.code, r.errs)
-	}
+	complains(t, c, 1, "", "dev", "restart", "2", "--data-dir", c.Dir)
 	if s := must(t, c, "", "dev", "ps", "--data-dir", c.Dir); strings.Count(s, "dead") != 3 {
 		t.Errorf("%s", s)
 	}
@@ -104,10 +96,10 @@ func failedRestart(t *testing.T, c *harness.Cluster) {
 		t.Fatal(err)
 	}
 	r := runCLI(t, c, nil, "dev", "restart", "2", "--data-dir", c.Dir)
-	if r.code != 1 || !strings.Contains(r.errs, "node 2 ended at start: cannot open the data directory") ||
-		!strings.Contains(r.errs, "chronik: hint: first verify that the other nodes have all data") {
-		t.Errorf("restart of a node with a damaged directory: exit code %d, %s%s", r.code, r.out, r.errs)
+	if r.code != 1 {
+		t.Errorf("restart of a node with a damaged directory: %+v", r)
 	}
+	golden(t, "restart with a damaged directory", linesOf(t, r.errs, "^chronik: "), testkit.MaskValue(c.Dir, "<cluster>"))
 	if err := os.Rename(id+".away", id); err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +143,7 @@ func TestDevEphemeral(t *testing.T) {
 		late := time.AfterFunc(30*time.Second, func() { _ = cmd.Process.Kill() })
 		defer late.Stop()
 		buf := make([]byte, 4096)
-		for !strings.Contains(out.String(), "Ctrl-C stops") {
+		for !strings.Contains(out.String(), "Ctrl-C") {
 			n, err := r.Read(buf)
 			out.Write(buf[:n])
 			if err != nil {
@@ -161,7 +153,7 @@ func TestDevEphemeral(t *testing.T) {
 		return cmd, out
 	}
 	cmd, out := run()
-	if !strings.Contains(out.String(), "ready after") {
+	if !strings.Contains(out.String(), "Ctrl-C") {
 		_ = cmd.Wait()
 		t.Fatalf("%s", out)
 	}
@@ -185,9 +177,7 @@ func TestDevEphemeral(t *testing.T) {
 	}
 	cmd, out = run()
 	_ = cmd.Wait()
-	if !strings.Contains(out.String(), "--ephemeral would remove what is in") {
-		t.Errorf("%s", out)
-	}
+	golden(t, "a directory with other data", out.String())
 	if _, err := os.Stat(filepath.Join(dir, "node-1")); err != nil {
 		t.Error(err)
 	}

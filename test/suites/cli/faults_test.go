@@ -21,7 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -59,10 +61,10 @@ func TestFaults(t *testing.T) {
 	offsets.AddOffset("orders", 0, 1, -1)
 	testkit.NoErr(t, kadm.NewClient(f.client).CommitAllOffsets(t.Context(), "billing", offsets))
 
-	f.refused("/kill?topic=order", `there is no topic "order"`)
-	f.refused("/kill?topic=orders&partition=1", "topic orders has no partition 1")
-	f.refused("/kill?group=biling", `there is no group "biling"`)
-	f.refused("/move-leader?topic=orders&to=4", "no node 4")
+	f.refused("/kill?topic=order")
+	f.refused("/kill?topic=orders&partition=1")
+	f.refused("/kill?group=biling")
+	f.refused("/move-leader?topic=orders&to=4")
 	f.failNext()
 	f.moves()
 	f.slowDown()
@@ -94,23 +96,26 @@ func (f *faulty) post(format string, args ...any) faultAnswer {
 	return a
 }
 
-func (f *faulty) refused(route, text string) {
+func (f *faulty) refused(route string, masks ...testkit.Mask) {
 	f.t.Helper()
-	if a := f.try(route); !strings.Contains(a.Error, text) {
-		f.t.Errorf("%s: %+v, want the error %q", route, a, text)
+	a := f.try(route)
+	if a.Error == "" {
+		f.t.Errorf("%s is not refused: %+v", route, a)
 	}
+	golden(f.t, route, a.Error, masks...)
 }
+
+// maskDigits hides the node that a test has found as a leader.
+var maskDigits = testkit.MaskPattern(`\b\d\b`, "<n>")
 
 func (f *faulty) dev(args ...any) string {
 	f.t.Helper()
 	return f.Must(append(strings.Fields("dev "+fmt.Sprintln(args...)), "--data-dir", f.Dir)...)
 }
 
-func (f *faulty) says(text string, args ...any) {
+func (f *faulty) says(args ...any) {
 	f.t.Helper()
-	if out := f.dev(args...); !strings.Contains(out, text) {
-		f.t.Errorf("dev %v prints %q, want %q", args, out, text)
-	}
+	golden(f.t, fmt.Sprintln(args...), f.dev(args...), maskDigits, testkit.MaskValue(f.Dir, "<cluster>"))
 }
 
 // wantState checks the state of a node in 'dev ps', and that its log names the fault.
@@ -163,7 +168,7 @@ func (f *faulty) failNext() {
 		f.t.Errorf("%d nodes have answered with the error after heal", n)
 	}
 
-	f.says("the next Produce request fails", "fail-next --request Produce --error INVALID_RECORD")
+	f.says("fail-next --request Produce --error INVALID_RECORD")
 	f.post("/fail-next?request=Produce&error=NOT_LEADER_OR_FOLLOWER&count=2")
 	ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 	defer cancel()
@@ -226,24 +231,29 @@ func (f *faulty) slowDown() {
 func (f *faulty) cutOff() {
 	node := f.post("/cut-off?topic=orders").Node
 	f.wantState(node, "cut-off")
-	f.says("is already cut-off", "cut-off", node)
+	f.says("cut-off", node)
 	testkit.NoErr(f.t, f.ping(node, time.Minute))
 	f.write(f.client)
 	if leader := f.post("/heal?topic=orders").Node; leader == node {
 		f.t.Errorf("node %d is cut off, and still counts as the leader", node)
 	}
-	f.refused(fmt.Sprintf("/move-leader?topic=orders&to=%d", node), "is cut-off")
+	f.refused(fmt.Sprintf("/move-leader?topic=orders&to=%d", node), maskDigits)
 
 	// The node itself knows neither the leaders nor the new topic, so the command must prefer the others.
 	f.Must("topic", "create", "unseen", "--partitions", "1", "--bootstrap", f.Node(1+node%3).Kafka)
+	var isolated *api.Problem
 	f.Eventually(time.Minute, "health names the cause", func() error {
-		out, _ := f.CLI("health", "--admin", f.Node(node).Admin)
-		named := strings.Contains(out, fmt.Sprintf("node %d runs, but reaches no other node", node))
-		if !named || !strings.Contains(out, "unseen-0") || strings.Contains(out, "without a leader") {
-			return errors.New(out)
+		out, _ := f.CLI("health", "--json", "--admin", f.Node(node).Admin) // it fails, because of the problem
+		var h api.Health
+		err := json.Unmarshal([]byte(out), &h)
+		isolated = problemOf(h, health.NodeIsolated)
+		if isolated == nil || !slices.Equal(isolated.Nodes, []int32{int32(node)}) || !strings.Contains(out, "unseen-0") ||
+			problemOf(h, health.NoLeader) != nil {
+			return errors.Join(err, errors.New(out))
 		}
 		return nil
 	})
+	golden(f.t, "health", isolated.Text, maskNodes, testkit.MaskPattern(`: .*`, ": <cause>"))
 	f.dev("cut-off --clients", node)
 	if f.ping(node, 100*time.Millisecond) == nil {
 		f.t.Error("a node that is cut off from its clients has answered")
@@ -262,7 +272,7 @@ func (f *faulty) freeze() {
 	if f.ping(node, 100*time.Millisecond) == nil {
 		f.t.Error("a frozen node has answered")
 	}
-	f.refused(fmt.Sprintf("/cut-off?node=%d", node), "is frozen")
+	f.refused(fmt.Sprintf("/cut-off?node=%d", node), maskDigits)
 	leader := f.post("/heal?topic=orders").Node
 	if leader == node {
 		f.t.Fatalf("node %d is frozen, and still counts as the leader", node)
@@ -279,9 +289,9 @@ func (f *faulty) restart() {
 	f.dev("restart 1 --wait 1m")
 	f.wantState(1, "ready")
 	killed := f.post("/kill?group=billing").Node
-	f.refused(fmt.Sprintf("/freeze?node=%d", killed), "does not run")
-	f.says("wiped node", "wipe", killed)
-	f.says("nothing to wipe", "wipe", killed)
+	f.refused(fmt.Sprintf("/freeze?node=%d", killed), maskDigits)
+	f.says("wipe", killed)
+	f.says("wipe", killed)
 	f.post("/wipe?node=%d", killed)
 	slow := f.post("/slow-down?node=%d", killed%3+1).Node
 	if changed := f.post("/reset").Nodes; !slices.Equal(changed, []int{min(killed, slow), max(killed, slow)}) {
@@ -295,9 +305,7 @@ func TestDevWithoutFaults(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.Must("dev", "restart", "1", "--data-dir", c.Dir)
-	if r := runCLI(t, c, nil, "dev", "freeze", "1", "--data-dir", c.Dir); !strings.Contains(r.errs, "takes no faults") {
-		t.Errorf("freeze: %+v", r)
-	}
+	complains(t, c, 1, "", "dev", "freeze", "1", "--data-dir", c.Dir)
 }
 
 // TestNoFaultsOutsideDev checks that a node of 'chronik start' takes no faults, even if a dev.json names it.
@@ -314,8 +322,9 @@ func TestNoFaultsOutsideDev(t *testing.T) {
 		"fail-next --request Produce --error INVALID_RECORD",
 	} {
 		r := run(t, exe, nil, nil, append(strings.Fields("dev "+command), "--data-dir", dir)...)
-		if r.code != 1 || !strings.Contains(r.errs, "node 1 takes no faults") {
+		if r.code != 1 {
 			t.Errorf("%s: %+v", command, r)
 		}
+		golden(t, command, r.errs)
 	}
 }

@@ -184,9 +184,7 @@ func TestFixtureWithoutParent(t *testing.T) {
 	if json.NewDecoder(f.out).Decode(&a) == nil {
 		t.Fatal("the fixture runs", syscall.Kill(a.PID, syscall.SIGTERM))
 	}
-	if r := f.wait(); !strings.Contains(r.errs, "the process that started this fixture has ended") {
-		t.Errorf("%+v", r)
-	}
+	golden(t, "dev", f.wait().errs)
 	testkit.NoErr(t, f.left())
 }
 
@@ -195,9 +193,7 @@ func TestFixtureNamesTheEndOfItsParent(t *testing.T) {
 	t.Parallel()
 	// The fixture keeps the test's pipe open as descriptor 3, so wait returns after its end.
 	f := newFixture(t, `mkfifo ready; chronik dev --base-port 0 --json --nodes 1 3>&1 >ready & read -r _ <ready`)
-	if r := f.start().wait(); !strings.Contains(r.errs, "the process that started this fixture has ended") {
-		t.Errorf("%+v", r)
-	}
+	golden(t, "dev", f.start().wait().errs)
 }
 
 func TestDevRun(t *testing.T) {
@@ -205,49 +201,44 @@ func TestDevRun(t *testing.T) {
 	harness.Slot(t)
 	const one = "chronik dev run --nodes 1 "
 	for _, c := range []struct {
-		script    string
-		code      int
-		out, errs string // errs is a part of stderr, which is empty if errs is
+		script string
+		code   int
+		out    string
+		warns  bool // the standard error is in the golden file, and otherwise empty
 	}{
-		{"echo in | " + one + `-- sh -c 'cat; echo "$@"; exit 7' sh --nodes -h`, 7, "in\n--nodes -h\n", ""},
-		{one + `-- sh -c 'kill -PIPE $$'`, 128 + 13, "", ""},
-		{one + "-- no-such-program", 127, "", `cannot run "no-such-program": executable file not found`},
-		{"touch plain; " + one + "-- ./plain", 126, "", "permission denied"},
-		{one + "pytest -x", 2, "", `want -- before the command "pytest"`},
-		{one + "--", 2, "", "the command is missing"},
-		{one + "--set kafka.listen=127.0.0.1:1 -- true", 2, "", "a fixture chooses this setting itself"},
-		{one + "--set topic.retension=1h -- echo started", 1, "", "did you mean topic.retention?"},
-		{
-			"CHRONIK_CLIENT=none CHRONIK_BOOTSTRAP=, CHRONIK_REGISTRY=, CHRONIK_DEV_DIR=none " +
-				"CHRONIK_OBJECT_STORE_URL=none " + one + `-- sh -c 'chronik topic list >list && chronik schema list >list &&
-				chronik dev restart 1 >list && echo "store=$CHRONIK_OBJECT_STORE_URL"'`,
-			0, "store=\n", "a fixture ignores the environment variable CHRONIK_OBJECT_STORE_URL",
-		},
-		{"CHRONIK_VERSION=1 " + one + "-- printenv CHRONIK_VERSION", 0, "1\n", "CHRONIK_VERSION is no setting"},
-		{one + `-- sh -c 'grep -c unsynced "$CHRONIK_DEV_DIR/dev.json"'`, 0, "1\n", ""},
-		{one + "--data-dir kept -- grep -c unsynced kept/dev.json", 1, "0\n", ""},
-		{
-			`echo 'topics: {a: {records: [{value: one}]}}' >a.yaml; echo 'topics: {b: {partitions: 2}}' >b.yaml
+		{"echo in | " + one + `-- sh -c 'cat; echo "$@"; exit 7' sh --nodes -h`, 7, "in\n--nodes -h\n", false},
+		{one + `-- sh -c 'kill -PIPE $$'`, 128 + 13, "", false},
+		{one + "-- no-such-program", 127, "", true},
+		{"touch plain; " + one + "-- ./plain", 126, "", true},
+		{one + "pytest -x", 2, "", true},
+		{one + "--", 2, "", true},
+		{one + "--set kafka.listen=127.0.0.1:1 -- true", 2, "", true},
+		{one + "--set topic.retension=1h -- echo started", 1, "", true},
+		{"CHRONIK_CLIENT=none CHRONIK_BOOTSTRAP=, CHRONIK_REGISTRY=, CHRONIK_DEV_DIR=none " +
+			"CHRONIK_OBJECT_STORE_URL=none " + one + `-- sh -c 'chronik topic list >list && chronik schema list >list &&
+				chronik dev restart 1 >list && echo "store=$CHRONIK_OBJECT_STORE_URL"'`, 0, "store=\n", true},
+		{"CHRONIK_VERSION=1 " + one + "-- printenv CHRONIK_VERSION", 0, "1\n", true},
+		{one + `-- sh -c 'grep -c unsynced "$CHRONIK_DEV_DIR/dev.json"'`, 0, "1\n", false},
+		{one + "--data-dir kept -- grep -c unsynced kept/dev.json", 1, "0\n", false},
+		{`echo 'topics: {a: {records: [{value: one}]}}' >a.yaml; echo 'topics: {b: {partitions: 2}}' >b.yaml
 			chronik dev run --secure --apply a.yaml --apply b.yaml -- sh -c \
-				'chronik topic describe b >b && chronik consume a --from-beginning --exit-at-end'`,
-			0, "one\n", "applied b.yaml",
-		},
-		{"echo 'topix: []' >a.yaml; " + one + "--apply a.yaml -- echo started", 1, "", "a.yaml:1"},
-		{
-			one + `-- sh -c 'kill -9 $(chronik dev ps | awk "NR == 2 { print \$2 }")
-				until chronik dev ps | grep -q dead; do :; done'`,
-			0, "", "warning: node 1 has ended without an error",
-		},
+				'chronik topic describe b >b && chronik consume a --from-beginning --exit-at-end'`, 0, "one\n", true},
+		{"echo 'topix: []' >a.yaml; " + one + "--apply a.yaml -- echo started", 1, "", true},
+		{one + `-- sh -c 'kill -9 $(chronik dev ps | awk "NR == 2 { print \$2 }")
+				until chronik dev ps | grep -q dead; do :; done'`, 0, "", true},
 		{
 			one + "--data-dir kept -- true; ls kept/*.log; " + one + "--data-dir kept -- true",
-			1, "kept/node-1.log\n", "has the data of an earlier cluster",
+			1, "kept/node-1.log\n", true,
 		},
 	} {
 		f := newFixture(t, c.script).start()
 		began := time.Now()
 		r := f.wait()
-		if r.code != c.code || r.out != c.out || !strings.Contains(r.errs, c.errs) || (c.errs == "") != (r.errs == "") {
+		if r.code != c.code || r.out != c.out || (r.errs != "") != c.warns {
 			t.Errorf("%s: %+v, from %s for %v", c.script, r, began.Format(time.RFC3339Nano), time.Since(began))
+		}
+		if c.warns {
+			golden(t, c.script, r.errs, testkit.MaskPattern(`(?m)(^time=.*\n)+`, "<log>\n"))
 		}
 		testkit.NoErr(t, f.left())
 	}
@@ -263,9 +254,11 @@ func TestFixtureOnSmallDisk(t *testing.T) {
 	r := newFixture(t, `unshare -m sh -ec 'mount -t tmpfs -o size=100m tmpfs "$TMPDIR"
 		fallocate -l 80m "$TMPDIR/a"; echo one | chronik dev run --nodes 1 -- chronik produce orders
 		fallocate -l 10m "$TMPDIR/b"; chronik dev run --nodes 1 -- true'`).start().wait()
-	if r.code != 1 || !strings.HasPrefix(r.errs, "records=1 ") || !strings.Contains(r.errs, "is full, so the nodes") {
+	if r.code != 1 || !strings.HasPrefix(r.errs, "records=1 ") {
 		t.Errorf("%+v", r)
 	}
+	golden(t, "dev run", linesOf(t, r.errs, "^chronik: "), testkit.MaskPattern(`/\S+`, "<dir>"),
+		testkit.MaskPattern(`\d[\d.]*`, "<n>"))
 }
 
 // TestDevRunPassesSignalsOn sends signals to dev and to its process group. The cluster runs until the command ends.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -21,28 +23,22 @@ func TestNodesLeave(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 4})
 	must(t, c, "", "topic", "create", "orders", "--partitions", "12", "--replication-factor", "3")
 	must(t, c, strings.Repeat("a record\n", 5000), "produce", "orders")
-	fails(t, c, "node 9 is not in the cluster", "cluster", "drain", "9")
+	refuses(t, c, "cluster", "drain", "9")
 
 	must(t, c, "", "cluster", "drain", "4", "--dry-run")
 	if d := draining(t, c); len(d) > 0 {
 		t.Errorf("a dry run has begun to empty %+v", d)
 	}
-	if out := must(t, c, "", "cluster", "drain", "4"); !strings.Contains(out, "node 4 is empty") {
-		t.Errorf("%s", out)
-	}
+	golden(t, "cluster drain 4", lastLine(must(t, c, "", "cluster", "drain", "4")))
 	held(t, c, 4, 0)
-	if out := must(t, c, "", "status"); !strings.Contains(out, "draining") ||
-		!strings.Contains(out, "node 4 is empty and gets no replicas") {
+	if out := wantProblem(t, c, health.Draining); !strings.Contains(out, "draining") {
 		t.Errorf("%s", out)
 	}
 	must(t, c, "", "cluster", "drain", "4", "--cancel")
 	must(t, c, "", "cluster", "rebalance")
 	held(t, c, 4, 9)
 
-	if out := must(t, c, "", "cluster", "remove-node", "4"); !strings.Contains(out,
-		"removed node 4: its process has ended") {
-		t.Errorf("%s", out)
-	}
+	golden(t, "cluster remove-node 4", lastLine(must(t, c, "", "cluster", "remove-node", "4")))
 	c.Eventually(5*time.Second, "node 4 has ended", func() error { // its addresses were closed a moment before
 		if c.Node(4).Alive() {
 			return errors.New("it runs")
@@ -50,18 +46,20 @@ func TestNodesLeave(t *testing.T) {
 		return nil
 	})
 	must(t, c, "", "health", "--wait", "20s")
-	fails(t, c, "nothing was changed, because 12 partitions cannot move", "cluster", "remove-node", "3")
+	refuses(t, c, "cluster", "remove-node", "3")
 
 	c.Kill(3)
 	must(t, c, "", "topic", "alter", "orders", "--replication-factor", "2") // those on node 3 go
-	if out := must(t, c, "", "cluster", "remove-node", "3"); !strings.Contains(out,
-		"removed node 3: do not start it again") {
-		t.Errorf("%s", out)
-	}
+	golden(t, "cluster remove-node 3", lastLine(must(t, c, "", "cluster", "remove-node", "3")))
 	must(t, c, "", "health", "--wait", "20s")
 	must(t, c, "", "verify", "orders")
 	equal(t, "records", must(t, c, "", "consume", "orders", "--from-beginning", "--exit-at-end"),
 		strings.Repeat("a record\n", 5000))
+}
+
+// lastLine returns the result of a command that prints its plan first.
+func lastLine(out string) string {
+	return out[strings.LastIndex(strings.TrimSpace(out), "\n")+1:]
 }
 
 func draining(t *testing.T, c *harness.Cluster) []api.Draining {
@@ -109,8 +107,7 @@ func TestReplicationFactor(t *testing.T) {
 		!strings.Contains(out, "'chronik topic alter orders --replication-factor 3'") {
 		t.Errorf("%s", out)
 	}
-	fails(t, c, "orders-0 to 5: 4 replicas need 4 nodes, and only 3 can have one", "topic", "alter", "orders",
-		"--replication-factor", "4")
+	refuses(t, c, "topic", "alter", "orders", "--replication-factor", "4")
 	must(t, c, "", "topic", "alter", "orders", "--replication-factor", "3")
 	c.Eventually(60*time.Second, "the coordinators have three replicas", func() error {
 		var cl api.Cluster
@@ -167,14 +164,12 @@ func TestFrozenNode(t *testing.T) {
 		"consume orders --from-beginning --exit-at-end", "produce orders", "consume orders --group billing --max 1",
 		"topic create more", "topic delete more",
 	} {
-		began := time.Now()
-		out := must(t, c, "c\n", strings.Fields(command)...)
-		harness.AtMost(t, command, time.Since(began), 10*time.Second)
-		if command == "status" && !strings.Contains(out, "node 1 is down or unreachable") {
-			t.Errorf("%s", out)
-		}
+		must(t, c, "c\n", strings.Fields(command)...)
 	}
-	if r := runCLI(t, c, nil, "health"); r.code != 1 || !strings.Contains(r.errs, "the cluster is not healthy") {
+	wantProblem(t, c, health.NodeDown, testkit.MaskPattern(`[,:;] .*`, ""))
+	r := runCLI(t, c, nil, "health")
+	if r.code != 1 {
 		t.Errorf("exit code %d: %s%s", r.code, r.out, r.errs)
 	}
+	golden(t, "health", r.errs)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -32,31 +33,19 @@ func TestRefusals(t *testing.T) {
 	must(t, c, "", append(admin, "acl", "add", "--user", "bob", "--consume", "orders")...)
 	file := save("bob.properties", bob)
 	for _, r := range []struct {
-		file, command, want, hint string
+		name, file, command string
 	}{
-		{file, "produce orders", "may not write to topic orders", "'chronik acl create --user bob --produce orders'"},
-		{
-			file, "consume orders --group g --max 1", "GROUP_AUTHORIZATION_FAILED",
-			"'chronik acl create --user bob --consume orders --group g'",
-		},
-		{
-			file, "status", "lacks the permission to see the state of the cluster",
-			"'chronik acl create --user bob --cluster --operation Describe --operation DescribeConfigs'",
-		},
-		{
-			save("password.properties", strings.Replace(bob, `password="`, `password="x`, 1)), "status",
-			`authentication failed for the user "bob"`, "is the password in",
-		},
-		{
-			save("tls.properties", strings.Replace(bob, "SASL_SSL", "SASL_PLAINTEXT", 1)), "health",
-			"closes the connection without a response", "does it require TLS?",
-		},
+		{"no Write", file, "produce orders"},
+		{"no group", file, "consume orders --group g --max 1"},
+		{"no Describe", file, "status"},
+		{"a wrong password", save("password.properties", strings.Replace(bob, `password="`, `password="x`, 1)), "status"},
+		{"no TLS", save("tls.properties", strings.Replace(bob, "SASL_SSL", "SASL_PLAINTEXT", 1)), "health"},
 	} {
 		got := as(r.file, "x\n", strings.Fields(r.command)...)
-		text, advice, _ := strings.Cut(got.errs, "chronik: hint: ")
-		if got.code != 1 || !strings.Contains(text, r.want) || !strings.Contains(advice, r.hint) {
+		if got.code != 1 || !strings.Contains(got.errs, "chronik: hint: ") {
 			t.Errorf("%s: exit code %d: %s", r.command, got.code, got.errs)
 		}
+		golden(t, r.name, got.errs, testkit.MaskPattern(`(response): .*`, "$1: <the guess of the library>"))
 	}
 	must(t, c, "", append(admin, "acl", "add", "--user", "bob", "--cluster", "--operation", "Describe", "--operation",
 		"DescribeConfigs")...)

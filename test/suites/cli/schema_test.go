@@ -28,8 +28,8 @@ func newTerminal(t *testing.T, c *harness.Cluster, env ...string) *terminal {
 	return &terminal{t, dir, append(env, "PATH="+dir+":"+os.Getenv("PATH"), "CHRONIK_BOOTSTRAP="+c.Node(1).Kafka)}
 }
 
-// run runs a script until a command fails. It checks the exit code, and that the output has all wanted texts.
-func (term *terminal) run(script string, code int, want ...string) {
+// run runs a script until a command fails. It checks the exit code, and that the output has all wanted data.
+func (term *terminal) run(script string, code int, want ...string) string {
 	term.t.Helper()
 	cmd := exec.CommandContext(term.t.Context(), "sh", "-ec", script)
 	cmd.Dir, cmd.Env = term.dir, append(os.Environ(), term.env...)
@@ -42,6 +42,13 @@ func (term *terminal) run(script string, code int, want ...string) {
 			term.t.Errorf("%s\nwant %q in\n%s", script, text, out)
 		}
 	}
+	return string(out)
+}
+
+// says runs a script with this exit code, and compares its output with the golden file.
+func (term *terminal) says(script string, code int) {
+	term.t.Helper()
+	golden(term.t, script, term.run(script, code))
 }
 
 // pageStep is a block of commands in the manual, with the output that the page shows for it.
@@ -93,69 +100,61 @@ func TestSchemas(t *testing.T) {
 	term.followSteps(pageSteps(versionOne))
 	checkEncoding(term)
 	term.run("chronik schema describe shipments-value", 0, `"name": "Shipment"`)
-	term.run("chronik schema check shipments-value shipment.avsc", 0, "is compatible with shipments-value")
-	term.run("chronik schema register shipments-value shipment.avsc", 0,
-		"the schema exists as shipments-value version 1")
+	term.says("chronik schema check shipments-value shipment.avsc", 0)
+	term.says("chronik schema register shipments-value shipment.avsc", 0)
 	term.followSteps(pageSteps(evolution))
 	const edit = `sed 's/"id":42/&,"note":"a"/' shipment.json |
 		chronik produce shipments --input json --encode value --dry-run`
-	term.run(edit, 1, "keeps the schema of its original", "--value-version latest")
-	term.run(edit+" --value-version latest", 0, "checked 1 record")
-	term.run(edit+" --value-version newest", 2, "want a number from 1, or latest")
-	term.run(`echo 'syntax = "proto3"; message Money { int64 cents = 1; }' >money.proto
+	term.says(edit, 1)
+	term.says(edit+" --value-version latest", 0)
+	term.says(edit+" --value-version newest", 2)
+	term.says(`echo 'syntax = "proto3"; message Money { int64 cents = 1; }' >money.proto
 		chronik schema register money money.proto
 		echo 'syntax = "proto3"; import "m.proto"; message Bill { Money sum = 1; }' |
 			chronik schema register :.eu:bills-value - --format protobuf --reference m.proto=:.:money
 		chronik schema delete shipments-value --version 1
 		echo '{"type":"object"}' | chronik schema register gone - --format json
-		chronik schema delete gone --permanent`, 0, "registered gone version 1 with the id 4")
+		chronik schema delete gone --permanent`, 0)
 
 	searchExamples(t, term, first.Node(1).Admin)
 
 	second := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
 	term = newTerminal(t, second, "CHRONIK_REGISTRY=https://"+second.Node(1).Registry, "OLD="+old,
 		"CHRONIK_CLIENT="+second.ClientFile())
-	term.run("chronik schema verify --against $OLD", 1, "shipments-value version 2 is missing at https://")
+	term.says("chronik schema verify --against $OLD", 1)
 	term.run("chronik user create reader --print java >reader.properties\n"+
 		"chronik schema import --from $OLD --dry-run --client reader.properties", 1, "AlterConfigs")
-	term.run("chronik schema import --from $OLD --dry-run", 0,
-		"would copy 4 versions, 1 soft deletion and 2 compatibility levels")
-	term.run("chronik schema import --from $OLD", 0, "copied 4 versions, 1 soft deletion and 2 compatibility levels")
-	term.run("chronik schema import --from $OLD", 0, "4 versions here already")
+	term.says("chronik schema import --from $OLD --dry-run", 0)
+	term.says("chronik schema import --from $OLD", 0)
+	term.says("chronik schema import --from $OLD", 0)
 	term.run("chronik schema import --from $OLD --json", 0, `"changed": false`)
-	term.run("chronik schema verify --against $OLD", 0, "0 findings", "0 differences")
+	term.says("chronik schema verify --against $OLD", 0)
 	const register = `echo '"long"' | chronik schema register counts-value - --format avro`
-	term.run("chronik schema takeover --undo\n"+register, 1, "producers write the topic", "takeover")
+	term.says("chronik schema takeover --undo\n"+register, 1)
 	term.run("chronik schema takeover\nchronik user create billing --print java >billing.properties", 0)
 	term.run(register+" --client billing.properties", 1, "acl create --user billing --topic counts --operation Write")
-	term.run("chronik acl create --user billing --topic counts --operation Write\n"+register+
-		" --client billing.properties", 0, "with the id 5") // the old registry has used the id 4
+	term.says("chronik acl create --user billing --topic counts --operation Write\n"+register+
+		" --client billing.properties", 0) // the old registry has used the id 4
 	const dryRun = "echo 1 | chronik produce counts --dry-run --encode value --client "
-	term.run(dryRun+"billing.properties\nchronik topic create counts\n"+dryRun+"billing.properties", 0, "checked 1")
+	term.says(dryRun+"billing.properties\nchronik topic create counts\n"+dryRun+"billing.properties", 0)
 	term.run("echo 1 | chronik produce counts --dry-run --client reader.properties", 1, "--produce counts")
-	term.run("chronik acl create --user reader --topic counts --operation Read\n"+dryRun+"reader.properties", 1,
-		"the user may not write to topic counts")
+	term.says("chronik acl create --user reader --topic counts --operation Read\n"+dryRun+"reader.properties", 1)
 }
 
 // checkEncoding sends JSON to the topic shipments, which has the schema and the three records of the manual.
 func checkEncoding(term *terminal) {
 	term.t.Helper()
-	const (
-		produce = "chronik produce shipments --encode value"
-		misfit  = `line 2: the value does not fit shipments-value version 1: ` +
-			`id: want a whole number of 32 bits, found "x"`
-	)
-	term.run(`printf '{"id":5}\n{"id":"x"}\n{"id":6}\n' >bad.json; `+produce+" --file bad.json", 1,
-		"nothing was sent: "+misfit)
-	term.run(produce+" <bad.json", 1, "nothing was sent: "+misfit)
-	term.run("cat bad.json | "+produce, 1, misfit, "records that were sent before the error: 1")
-	term.run(`echo '{"id":9}' | `+produce+" --dry-run", 0, "checked 1 record, and sent nothing")
+	const produce = "chronik produce shipments --encode value"
+	term.says(`printf '{"id":5}\n{"id":"x"}\n{"id":6}\n' >bad.json; `+produce+" --file bad.json", 1)
+	term.says(produce+" <bad.json", 1)
+	term.says("cat bad.json | "+produce, 1)
+	term.says(`echo '{"id":9}' | `+produce+" --dry-run", 0)
 	// An editor of Windows has saved this file.
 	term.run(`printf '\357\273\277{\r\n  "id": 7\r\n}\r\n\r\n{"id":8}' >good.json; `+produce+" --file good.json", 0,
 		"records=2")
 	term.run("chronik consume shipments --from-beginning --exit-at-end --decode | tr -d '\\n'; echo .", 0,
 		`{"id":42}{"id":1}{"id":43}{"id":5}{"id":7}{"id":8}.`)
-	term.run("echo 1 | chronik produce shimpents --encode value", 1, "the registry has no subject shimpents-value")
+	term.says("echo 1 | chronik produce shimpents --encode value", 1)
 	term.run(`printf '{"id":1};{"id":2}\n\n{"id":3};-\n' >keys.txt
 		chronik produce copy --file keys.txt --key-separator ';' --null-marker - --encode key,value \
 			--key-subject shipments-value --value-schema-id 1
@@ -163,5 +162,5 @@ func checkEncoding(term *terminal) {
 		`"key_decoded":{"id":1},"value_schema_id":1,"value_decoded":{"id":2}`,
 		`"tombstone":true,"key_schema_id":1,"key_decoded":{"id":3}`)
 	term.run("chronik schema describe shipments-value --fields", 0, "id     int   yes")
-	term.run("chronik produce shipments --value-version 1", 2, "need --encode value")
+	term.says("chronik produce shipments --value-version 1", 2)
 }

@@ -43,9 +43,10 @@ func TestNewestFirstWaitsForLeader(t *testing.T) {
 	got, rest := string(<-printed), testkit.Must(io.ReadAll(errs))
 	err = cmd.Wait()
 	slices.Reverse(lines)
-	if err != nil || !strings.Contains(warning, "t-0 cannot be read") || got != strings.Join(lines, "") {
+	if err != nil || got != strings.Join(lines, "") {
 		t.Errorf("%v: the command prints %d lines, and %s%s", err, strings.Count(got, "\n"), warning, rest)
 	}
+	golden(t, "warning", warning, testkit.MaskPattern(`(t-0[^:]*): .*`, "$1: <cause>"))
 }
 
 // searchExamples runs the commands of the guide to records and of its reference page, and each search of the table
@@ -66,7 +67,8 @@ func searchExamples(t *testing.T, term *terminal, admin string) {
 			"found "+row[2]+".")
 	}
 	const forwards = "chronik consume sales --from-beginning --exit-at-end "
-	term.run(forwards+"--where 'total >'", 2, "position 8", "Example: ")
-	term.run(forwards+"--where 'stauts = PAID or total = 12' --csv --column name --column title", 0,
-		"Ada Lovelace,\r\n", `No record has the field "stauts"`, "No record has a value for the column title")
+	term.says(forwards+"--where 'total >'", 2)
+	out := term.run(forwards+"--where 'stauts = PAID or total = 12' --csv --column name --column title", 0,
+		"Ada Lovelace,\r\n")
+	golden(t, "unknown fields", linesOf(t, out, "^chronik: "))
 }

@@ -32,25 +32,19 @@ func selection(t *testing.T, c *harness.Cluster) {
 		out := must(t, c, "", append([]string{"consume", "select", "--format", "%o"}, strings.Fields(flags)...)...)
 		equal(t, flags, strings.Join(strings.Fields(out), " "), want)
 	}
-	for flags, want := range map[string]string{
-		"--from 0 --field order_id=1":        `No record has the field "order_id".`,
-		"--from 0 --field n=3":               "is no JSON object: 2. The first is at offset 3 of partition 0.",
-		"--from 0 --contains a --contains b": "only the last one counts",
-		"--from 1766599200000":               "beyond the end",
-		"--from latest --key a":              "--from-beginning reads",
+	for _, flags := range []string{
+		"--from 0 --field order_id=1",
+		"--from 0 --field n=3",
+		"--from 0 --contains a --contains b",
+		"--from 1766599200000",
+		"--from latest --key a",
 	} {
-		r := runCLI(t, c, nil, append([]string{"consume", "select", "--exit-at-end"}, strings.Fields(flags)...)...)
-		if r.code != 0 || !strings.Contains(r.errs, want) {
-			t.Errorf("%s: exit code %d, %s", flags, r.code, r.errs)
-		}
+		complains(t, c, 0, "", strings.Fields("consume select --exit-at-end "+flags)...)
 	}
-	for flags, want := range map[string]string{
-		"--regex (": "missing closing )", "--from 2h --group g": "exclude",
-		"--exit-at-end --field n>1": "only = is possible",
+	for _, flags := range []string{
+		"--regex (", "--from 2h --group g",
+		"--exit-at-end --field n>1",
 	} {
-		r := runCLI(t, c, nil, append([]string{"consume", "select"}, strings.Fields(flags)...)...)
-		if r.code != 2 || !strings.Contains(r.errs, want) {
-			t.Errorf("%s: exit code %d, %s", flags, r.code, r.errs)
-		}
+		complains(t, c, 2, "", strings.Fields("consume select "+flags)...)
 	}
 }

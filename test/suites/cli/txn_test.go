@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -34,13 +35,15 @@ func openTxn(t *testing.T, c *harness.Cluster, id, line string) (*exec.Cmd, *str
 	if err != nil {
 		t.Fatal(err)
 	}
+	var out string
+	describe := "'chronik txn describe " + id + "'"
 	c.Eventually(20*time.Second, "the transaction of "+id+" holds the partition", func() error {
-		if out := must(t, c, "", "topic", "describe", "paid"); !strings.Contains(out, "wait at offset") ||
-			!strings.Contains(out, "'chronik txn describe "+id+"'") {
+		if out = must(t, c, "", "topic", "describe", "paid"); !strings.Contains(out, describe) {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
+	golden(t, "topic describe paid", linesOf(t, out, describe), testkit.MaskPattern(`producer \d+`, "producer <id>"))
 	return cmd, errs
 }
 
@@ -64,9 +67,10 @@ func transactions(t *testing.T, c *harness.Cluster) {
 	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Wait(); err == nil || errs.String() != "chronik: error: interrupted; the transaction is aborted\n" {
-		t.Errorf("after Ctrl-C: %v, %q", err, errs)
+	if err := cmd.Wait(); err == nil {
+		t.Errorf("after Ctrl-C: no error, %q", errs)
 	}
+	golden(t, "Ctrl-C", errs.String())
 
 	cmd, _ = openTxn(t, c, "refunds", "d")
 	_ = cmd.Process.Kill()
@@ -91,8 +95,8 @@ func transactions(t *testing.T, c *harness.Cluster) {
 		d.Participants[0].FirstOffset != 5 {
 		t.Errorf("%+v", d)
 	}
-	equal(t, "abort", must(t, c, "", "txn", "abort", "refunds"), "aborted the transaction of refunds in paid-0\n")
-	equal(t, "abort again", must(t, c, "", "txn", "abort", "refunds"), "refunds has no open transaction\n")
+	says(t, c, "txn", "abort", "refunds")
+	says(t, c, "txn", "abort", "refunds")
 	committed("a\nb\ne\n")
 	fails(t, c, "TRANSACTIONAL_ID_NOT_FOUND", "txn", "abort", "unknown")
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
@@ -40,10 +41,12 @@ type site struct {
 	env      *inproc.Env
 	registry string
 	client   string // the path of a client file, or ""
+
+	transcript *testkit.Transcript
 }
 
 func startSite(t *testing.T, nodes int, settings map[string]string) *site {
-	s := &site{t: t, env: inproc.Real(t, testnode.Start)}
+	s := &site{t: t, env: inproc.Real(t, testnode.Start), transcript: &testkit.Transcript{}}
 	if nodes == 1 {
 		addr := testkit.Addr(t)
 		s.registry, settings = "http://"+addr, merged(settings, map[string]string{"registry.listen": addr})
@@ -83,6 +86,7 @@ func (s *site) run(in, line string) (string, error) {
 	return out.String() + errs.String(), err
 }
 
+// want checks the data in a text. It must have the parts, and lack those that begin with "not ".
 func (s *site) want(got string, parts ...string) {
 	s.t.Helper()
 	for _, part := range parts {
@@ -92,20 +96,43 @@ func (s *site) want(got string, parts ...string) {
 	}
 }
 
-// apply applies a file, which must succeed. Its output must have the parts, and lack those that begin with "not ".
-func (s *site) apply(file, flags string, parts ...string) {
+// golden compares an output with the golden file. Its section is named after the command and its input.
+func (s *site) golden(line, in, out string) {
+	s.t.Helper()
+	s.transcript.Golden(s.t, line+" <<< "+in, out, testkit.MaskPorts, testkit.MaskTimes,
+		testkit.MaskPattern(`(read the metadata): .*`, "$1: <cause>"))
+}
+
+// apply applies a file, which must succeed.
+func (s *site) apply(file, flags string) string {
 	s.t.Helper()
 	out, err := s.run(file, "apply -f - "+flags)
 	if err != nil {
 		s.t.Fatalf("%v\n%s", err, out)
 	}
-	s.want(out, parts...)
+	return out
 }
 
-func (s *site) refuses(file, flags string, parts ...string) {
+// says applies a file, and compares the output with the golden file.
+func (s *site) says(file, flags string) {
 	s.t.Helper()
-	out, _ := s.run(file, "apply -f - "+flags)
-	s.want(out, append(parts, "nothing was changed")...)
+	s.golden("apply "+flags, file, s.apply(file, flags))
+}
+
+// refuses is says for a file that must be refused.
+func (s *site) refuses(file, flags string) {
+	s.t.Helper()
+	s.fails(file, "apply -f - "+flags)
+}
+
+// fails runs a command that must fail, and compares the output and the hint with the golden file.
+func (s *site) fails(in, line string) {
+	s.t.Helper()
+	out, err := s.run(in, line)
+	if err == nil {
+		s.t.Fatalf("%s succeeds:\n%s", line, out)
+	}
+	s.golden(line, in, out+hint.Of(err))
 }
 
 func (s *site) export(flags string) string {
@@ -117,11 +144,18 @@ func (s *site) export(flags string) string {
 	return out
 }
 
-// load applies a file as 'chronik dev --apply' does.
-func (s *site) load(text string) string {
+// load applies a file as 'chronik dev --apply' does. Its log and its error are in the golden file.
+func (s *site) load(text string, succeeds bool) {
+	s.t.Helper()
 	var log strings.Builder
 	err := testkit.Must(parseText(text)).Load(s.t.Context(), s.Addr(1), s.registry, &log)
-	return fmt.Sprint(log.String(), err)
+	if (err == nil) != succeeds {
+		s.t.Fatalf("%s: %v\n%s", text, err, &log)
+	}
+	if err != nil {
+		fmt.Fprintln(&log, err)
+	}
+	s.golden("load", text, log.String())
 }
 
 func TestOneFileServesALaptop(t *testing.T) {
@@ -129,15 +163,13 @@ func TestOneFileServesALaptop(t *testing.T) {
 	s := startSite(t, 1, nil)
 	empty := s.export("")
 	out, err := s.run("", "apply --check -f "+examplePath)
-	s.want(out, "+ topic orders\n    + partitions: 3\n    + replicas: 1\n", "would make 9 changes",
-		"fewer replicas than the file says: orders", "are not tiered: payments", "the ACLs are skipped",
-		"the sample records of orders, prices are skipped")
+	s.golden("apply --check", examplePath, out)
 	if exit, ok := errors.AsType[*ui.ExitError](err); !ok || exit.Code != codeDiffers || s.export("") != empty {
 		t.Fatalf("--check: %v\n%s", err, s.export(""))
 	}
-	s.want(s.load(example()), "11 changes\n<nil>")
-	s.want(s.load(example()), "never had records", ": 0 changes\n<nil>")
-	s.want(testkit.Must(s.run("", "apply --check --prune -f "+examplePath)), "nothing to change")
+	s.load(example(), true)
+	s.load(example(), true)
+	s.golden("apply --check --prune", examplePath, testkit.Must(s.run("", "apply --check --prune -f "+examplePath)))
 	ends := testkit.Must(kadm.NewClient(s.Client()).ListEndOffsets(t.Context(), "prices"))
 	client := s.Client(kgo.ConsumeTopics("orders", "prices"))
 	var got []string
@@ -157,24 +189,22 @@ func TestOneFileServesALaptop(t *testing.T) {
 		t.Errorf("records: %q, and prices ends at %d", got, ends["prices"][0].Offset)
 	}
 
-	s.want(s.load("topics:\n  payments:\n    records: [{value: {sum: 1}}]\n"),
-		"f:3: the value does not fit payments-value version 1: sum: want an object (Money), found 1")
-	s.want(s.load("topics: {n: {records: [{key: a, value: b}]}}\nschemas: {n-key: {file: money.avsc}}"),
-		`the key does not fit subject n-key: want an object (Money), found "a"`)
-	s.want(s.load(`topics: {m: {records: [{key: 42, value: {cents: 7}}]}}
-schemas: {m-key: {schema: {type: string}, format: avro}, m-value: {file: money.avsc}}`), "4 changes\n<nil>")
+	s.load("topics:\n  payments:\n    records: [{value: {sum: 1}}]\n", false)
+	s.load("topics: {n: {records: [{key: a, value: b}]}}\nschemas: {n-key: {file: money.avsc}}", false)
+	s.load(`topics: {m: {records: [{key: 42, value: {cents: 7}}]}}
+schemas: {m-key: {schema: {type: string}, format: avro}, m-value: {file: money.avsc}}`, true)
 	record := s.Client(kgo.ConsumeTopics("m")).PollFetches(t.Context()).Records()[0]
 	if got := fmt.Sprintf("%x %x", record.Key, record.Value); got != "0000000003043432 00000000010e" {
 		t.Errorf("the record with schemas has the key and the value %s", got)
 	}
-	s.want(s.load("topics: {n: {settings: {cleanup.policy: compact}, records: [{value: a}]}}"), "needs a key")
-	s.want(s.load("topics: {n: {records: [{value: a, partition: 1}]}}"), "needs 'partitions: 2'")
-	s.want(s.load("topics: {payments: {plain_records: true, records: [{value: a}]}}"), "1 change\n<nil>")
-	s.want(s.load(`{schemas: {open-value: {format: json, schema: '{"properties":{"a":{}}}'}}, `+
-		"topics: {open: {records: [{value: {b: 1}}]}}}"), "a sample record of open: in the value, ")
+	s.load("topics: {n: {settings: {cleanup.policy: compact}, records: [{value: a}]}}", false)
+	s.load("topics: {n: {records: [{value: a, partition: 1}]}}", false)
+	s.load("topics: {payments: {plain_records: true, records: [{value: a}]}}", true)
+	s.load(`{schemas: {open-value: {format: json, schema: '{"properties":{"a":{}}}'}}, `+
+		"topics: {open: {records: [{value: {b: 1}}]}}}", true)
 	const old = "records: [{value: a, timestamp: 2024-01-01T00:00:00Z}]}}"
-	s.want(s.load("topics: {n: {"+old), "older than the retention of topic n, which is 14d", "'retention.ms: -1'")
-	s.want(s.load("topics: {n: {settings: {retention.ms: -1}, "+old), "2 changes\n<nil>")
+	s.load("topics: {n: {"+old, false)
+	s.load("topics: {n: {settings: {retention.ms: -1}, "+old, true)
 }
 
 func TestAPipedFileNeedsYesAtATerminal(t *testing.T) {
@@ -188,7 +218,7 @@ func TestAPipedFileNeedsYesAtATerminal(t *testing.T) {
 		return fmt.Sprint(root.ExecuteContext(t.Context()), s.export("--only topics"))
 	}
 	s.want(atTerminal("topics: {old: {}}", ""), "<nil>", "old:")
-	s.want(atTerminal("topics: {}\n...", ""), "nothing was changed", "--yes", "old:")
+	s.want(atTerminal("topics: {}\n...", ""), "--yes", "old:", "not <nil>")
 	s.want(atTerminal("topics: {}\n...", "--yes"), "<nil>", "not old:")
 }
 
@@ -197,18 +227,19 @@ func TestTheRegistryMustBeThatOfTheCluster(t *testing.T) {
 	const text = "topics: {t: {}}\nschemas: {s: {schema: '\"int\"'}}"
 	t.Setenv("CHRONIK_REGISTRY", a.registry)
 	a.registry = ""
-	a.apply(text, "", "made 2 changes")
+	a.says(text, "")
 	nameless := httptest.NewServer(http.NotFoundHandler())
 	defer nameless.Close()
+	a.transcript.Mask(a.Addr(1), "<cluster>")
 	for _, other := range []string{b.registry, nameless.URL} {
+		a.transcript.Mask(other, "<registry>")
 		t.Setenv("CHRONIK_REGISTRY", other)
 		for _, line := range []string{"apply -f -", "export"} {
-			out, err := a.run(text, line)
-			a.want(out+hint.Of(err), "the registry at "+other, "the cluster at "+a.Addr(1), "--registry")
+			a.fails(text, line)
 		}
 	}
 	a.registry = b.registry
-	a.apply(text, "", "+ schema s", "made 1 change")
+	a.says(text, "")
 }
 
 func TestNightlyAMinorityPassesNoCheck(t *testing.T) {
@@ -220,15 +251,17 @@ func TestNightlyAMinorityPassesNoCheck(t *testing.T) {
 	const text = "topics: {a: {}}"
 	s.apply(text, "")
 	s.Stop(3)
-	s.apply(text, "--check", "nothing to change")
+	s.says(text, "--check")
 	s.Stop(2)
 	for _, line := range []string{"apply -f - --check", "export --only topics"} {
-		out, _ := s.run(text, line)
-		s.want(out, "may have no majority", "not nothing to change")
+		s.fails(text, line)
 	}
 	// The majority can also be lost while a command runs.
 	_, _, err := presentACLs(t.Context(), operate.New(s.Client(), nil))
-	s.want(fmt.Sprint(err), "list users", "not SECURITY_DISABLED")
+	if err == nil || errors.Is(err, kerr.SecurityDisabled) {
+		t.Errorf("the ACLs without a majority: %v", err)
+	}
+	s.want(fmt.Sprint(err), "users", "not SECURITY_DISABLED")
 }
 
 func TestTheDiffShowsWhatChangesInASchema(t *testing.T) {
@@ -238,18 +271,15 @@ func TestTheDiffShowsWhatChangesInASchema(t *testing.T) {
 		return `{format: protobuf, schema: 'syntax = "proto3"; message P { ` + fields + ` }'}`
 	}
 	s.apply("schemas: {a: {schema: "+avro(fieldA+","+fieldB)+"}, p: "+proto("string a = 1;")+"}", "")
-	s.apply("schemas: {p: "+proto("string a = 1; int32 b = 2;")+"}", "", "+ message P, int32 b: 2\n", "not string a")
-	s.apply("schemas: {a: {schema: "+avro(fieldB+","+fieldA)+"}}", "--dry-run", "the order, the layout or")
-	s.apply("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA)+"}}", "--dry-run",
-		`- schema.fields.b.type: "int"`, "not !")
-	s.apply("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA+", {name: b, type: string}")+"}}", "",
-		`~ schema.fields.b.type: "int" -> "string"`, "not fields.a",
-		"! the schema does not fit the current compatibility level")
+	s.says("schemas: {p: "+proto("string a = 1; int32 b = 2;")+"}", "")
+	s.says("schemas: {a: {schema: "+avro(fieldB+","+fieldA)+"}}", "--dry-run")
+	s.says("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA)+"}}", "--dry-run")
+	s.says("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA+", {name: b, type: string}")+"}}", "")
 
 	client := testkit.Must(schemacli.OpenAt(t.Context(), s.registry, s.Addr(1)))
 	defer client.Close()
 	testkit.NoErr(t, client.Set(t.Context(), schemaclient.Mode, "a", "READONLY"))
-	s.refuses("schemas: {a: {compatibility: FULL, schema: "+avro(fieldB)+"}}", "", "1 error", "mode READONLY")
+	s.refuses("schemas: {a: {compatibility: FULL, schema: "+avro(fieldB)+"}}", "")
 }
 
 func avro(fields string) string { return "{type: record, name: A, fields: [" + fields + "]}" }
@@ -274,16 +304,14 @@ schemas:
 quotas:
   - {user: a, produce: 1MB}
   - {ip: db, connections: 5}
-`, "", "7 errors", ":3: topic old has 2 partitions", ":4: create topic lag", ":6: subject a does not accept",
-		":7: subject b does not accept", ":8: subject c does not accept the schema at compatibility level FORWARD",
-		":9: subject d: the reference M", ":13: quota")
+`, "")
 	if after := s.export(""); after != before {
 		t.Errorf("the cluster has changed:\n%s", after)
 	}
 	// The level of the file counts, and an old schema does not become the latest one again.
-	s.apply("schemas: {a: {compatibility: NONE, schema: "+avro(fieldB)+"}}", "", "after version: 1", "made 2 changes")
-	s.apply("schemas: {a: {schema: "+avro(fieldA)+"}}", "", "version 2 stays the latest", "nothing to change")
-	s.apply("schemas: {a: {versions: [{schema: "+avro("")+"}, {schema: "+avro(fieldB)+"}]}}", "", "nothing to change")
+	s.says("schemas: {a: {compatibility: NONE, schema: "+avro(fieldB)+"}}", "")
+	s.says("schemas: {a: {schema: "+avro(fieldA)+"}}", "")
+	s.says("schemas: {a: {versions: [{schema: "+avro("")+"}, {schema: "+avro(fieldB)+"}]}}", "")
 }
 
 func TestOnlyPruneRemoves(t *testing.T) {
@@ -294,18 +322,17 @@ groups: {g: {settings: {share.delivery.count.limit: 3}}}
 schemas: {s: {schema: '"int"'}}
 quotas: [{user: u, produce: 1MB}]`, "")
 	const small = "topics: {a: {}}\n"
-	s.apply(small, "", "nothing to change", "--prune=topics: b", "--prune=settings: retention.ms of topic a")
-	s.refuses(small, "--prune", "is not cut off")
-	s.apply(small+"...\n", "--prune --dry-run", "- topic b", "- retention.ms: -1\n    ! records that are older than 7d")
-	s.apply(small+"...\n", "--prune=topics", "- topic b", "made 1 change", "not _schemas")
+	s.says(small, "")
+	s.refuses(small, "--prune")
+	s.says(small+"...\n", "--prune --dry-run")
+	s.says(small+"...\n", "--prune=topics")
 	s.want(s.export(""), "retention.ms: -1", "not   b:", "  g:", "  s:", "user: u")
-	s.apply("groups: {}\nquotas: []\nschemas: {}\n...\n", "--prune", "- quota user u", "made 2 changes")
+	s.says("groups: {}\nquotas: []\nschemas: {}\n...\n", "--prune")
 	s.want(s.export(""), "retention.ms: -1", "groups: {}", "  s:", "quotas: []")
 
 	// Each topic has 30 days or more before and afterwards, so it must never have the default of 7 days or of an hour.
-	s.apply("settings: {log.retention.ms: 30d}\n"+small+"...\n", "--prune", "30d\n~ topic a", "older than 30d")
-	s.apply("settings: {log.retention.ms: 1h}\ntopics: {a: {settings: {retention.ms: 30d}}}", "", "30d\n~ the cluster",
-		"! in topics without a setting of their own, records that are older than 1h")
+	s.says("settings: {log.retention.ms: 30d}\n"+small+"...\n", "--prune")
+	s.says("settings: {log.retention.ms: 1h}\ntopics: {a: {settings: {retention.ms: 30d}}}", "")
 }
 
 func TestAFailureNamesWhatWasDone(t *testing.T) {
@@ -318,9 +345,8 @@ func TestAFailureNamesWhatWasDone(t *testing.T) {
 	var out strings.Builder
 	fmt.Fprintln(&out, p.run(t.Context()))
 	writeStates(&out, p.changes())
-	s.want(out.String(), "only 1 of 3 changes are done", "\ndone      + topic a\nfailed    + topic b: ",
-		"\nnot done  + quota user u\n")
-	s.apply(text, "--json", `"state": "done"`, `"kind": "quota"`, `not "kind": "topic"`)
+	s.golden("run", text, out.String())
+	s.want(s.apply(text, "--json"), `"state": "done"`, `"kind": "quota"`, `not "kind": "topic"`)
 
 	silent := single(&change{}, func(context.Context, bool) error { return context.DeadlineExceeded })
 	if silent.carryOut(t.Context()) == nil || silent.changes[0].State != stateUnknown {
@@ -350,8 +376,8 @@ schemas:
 	exported := from.export("")
 	from.want(exported, "'no':", "'007':", "'1e3':", "'null':", "user: 'true'", "min.insync.replicas: 2", "A: a:1",
 		"schema: |", "not replicas: 1")
-	from.apply(exported, "--prune", "nothing to change")
-	to.apply(exported, "", "! the versions do not fit compatibility level BACKWARD")
+	from.says(exported, "--prune")
+	to.says(exported, "")
 	if again := to.export(""); again != exported {
 		t.Errorf("first:\n%s\nsecond:\n%s", exported, again)
 	}
@@ -361,8 +387,8 @@ func TestALargerClusterMustFit(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, 2, nil)
 	const text = "topics:\n  a: {replicas: 3}\n  b: {settings: {remote.storage.enable: true}}\n"
-	s.refuses(text, "", ":2: create topic a", ":3: create topic b", "needs an object store")
-	s.want(s.load(text), "the cluster has 2 nodes", "2 changes\n<nil>")
+	s.refuses(text, "")
+	s.load(text, true)
 	s.env.Eventually(time.Minute, "each node knows the topic", func() error {
 		if out, _ := s.run("topics: {a: {replicas: 1}}", "apply -f - --dry-run"); !strings.Contains(out,
 			"topic alter a") {
@@ -397,39 +423,35 @@ func TestRights(t *testing.T) {
 	testkit.NoErr(t, operate.New(local, nil).CreateUser(t.Context(), "ci", "ci", 4096, false))
 	const rights = "acls:\n- {user: ci, allow: [Alter, DescribeConfigs], cluster: true}\n" +
 		"- {user: ci, allow: All, topic: ci-, prefix: true}\n"
-	ci.refuses(rights, "", "only superusers")
-	admin.apply(rights+"topics: {secret: {}}", "", "made 4 changes")
+	ci.refuses(rights, "")
+	admin.says(rights+"topics: {secret: {}}", "")
 	admin.want(fmt.Sprint(testkit.Must(cluster.Settings(t.Context()))), "not "+operate.ACLMode)
 	testkit.NoErr(t, cluster.AlterSetting(t.Context(), kadm.SetConfig, operate.ACLMode, "on"))
 
-	ci.refuses("topics:\n  ci-a: {}\n  other: {}\nquotas: [{user: u, produce: 1}]\n", "", "2 errors",
-		":3: create topic other: this needs the operation Create",
-		":4: quota: this needs the operation AlterConfigs on")
-	admin.apply("acls:\n- user: [ci, biling, '*']\n  allow: Read\n  topic: a, b\nquotas: [{user: shp, produce: 1}]",
-		"--dry-run", "! no topic can have this name", "certificate or a token: biling, shp\n")
-	ci.refuses("acls: []\n...\n", "--prune", "User:ci would lose the operation Alter")
-	ci.refuses(rights+`- {user: "*", deny: All, cluster: true}`, "", "User:ci would lose")
+	ci.refuses("topics:\n  ci-a: {}\n  other: {}\nquotas: [{user: u, produce: 1}]\n", "")
+	admin.says("acls:\n- user: [ci, biling, '*']\n  allow: Read\n  topic: a, b\nquotas: [{user: shp, produce: 1}]",
+		"--dry-run")
+	ci.refuses("acls: []\n...\n", "--prune")
+	ci.refuses(rights+`- {user: "*", deny: All, cluster: true}`, "")
 	const all = "- {user: ci, allow: DescribeConfigs, topic: '*'}\n- {user: ci, allow: Describe, topic: '*'}\n"
 	for _, more := range []string{"", all + "- {user: ci, deny: Describe, topic: sec, prefix: true}\n"} {
 		ci.apply(rights+more, "")
-		out, _ := ci.run("", "export --only topics")
-		ci.want(out, "cannot export the topics: this needs the operation Describe on all topics", "not partitions")
+		ci.fails("", "export --only topics")
 	}
-	ci.apply(rights+all+"...\n", "--prune", "- acl Deny User:ci", "made 1 change")
+	ci.says(rights+all+"...\n", "--prune")
 	ci.want(ci.export("--only topics"), "secret:")
 
 	exported := admin.export("--only acls")
-	admin.apply("acls: []\n...\n", "--prune", "made 5 changes")
-	admin.apply(exported, "", "made 5 changes")
+	admin.says("acls: []\n...\n", "--prune")
+	admin.says(exported, "")
 	if again := admin.export("--only acls"); again != exported {
 		t.Errorf("first:\n%s\nsecond:\n%s", exported, again)
 	}
 	admin.apply("acls: [{user: ci, allow: Describe, cluster: true}]\n...\n", "--prune")
-	ci.refuses(rights, "", "this needs the operation Alter on the cluster")
-	ci.refuses("quotas: []", "", "quotas: this needs the operation DescribeConfigs on the cluster")
-	_, err := ci.run("", "export --only topics")
-	ci.want(fmt.Sprint(err, hint.Of(err)), "this needs the operation DescribeConfigs on the cluster", "not --only")
-	ci.refuses("schemas: {a: {schema: '\"int\"'}}", "", ":1: subject a: this registry requires authentication")
+	ci.refuses(rights, "")
+	ci.refuses("quotas: []", "")
+	ci.fails("", "export --only topics")
+	ci.refuses("schemas: {a: {schema: '\"int\"'}}", "")
 }
 
 func TestRequestsHaveLimits(t *testing.T) {

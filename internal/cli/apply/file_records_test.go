@@ -4,8 +4,9 @@ package apply
 
 import (
 	"fmt"
-	"strings"
 	"testing"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestFileOfValues(t *testing.T) {
@@ -22,7 +23,5 @@ func TestFileOfValues(t *testing.T) {
 		t.Errorf("the values are %s", got)
 	}
 	_, err = parse("f", []byte("topics: {a: {records: x}}"), true, open)
-	if !strings.Contains(fmt.Sprint(err), "records: {values: x}") {
-		t.Errorf("values in place of records: %v", err)
-	}
+	testkit.GoldenErr(t, "values in place of records", err)
 }

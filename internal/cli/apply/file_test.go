@@ -61,62 +61,65 @@ func TestMistakesHaveLineAndCause(t *testing.T) {
 	for i := range 60 {
 		bomb += fmt.Sprintf("x-%d: &a%d [*a%d, *a%d]\n", i+1, i+1, i, i)
 	}
-	for _, c := range [][2]string{
-		{"# nothing\n", "f: the file is empty"},
-		{"topics:\n", "f:1: topics: want lines"},
-		{"topics:\n  a:\u00a0{}\n", "f:2: topics: a no-break space"},
-		{"```yaml\ntopics: {}\n```\n", "f:1: the line is a code fence"},
-		{"acls:\n", "f:1: acls: want lines"},
-		{"topics:\n  - name: a\n", "f:2: topics: want lines"},
-		{"topcis: {}\n", `f:1: the file has no key "topcis"; did you mean topics?`},
-		{"topics:\n  a:\n\tpartitions: 1\n  b: {}\n", "f:3: the line is indented with a tab"},
-		{"topics:\n  a:\n    partitions: 1\n\treplicas: 1\n", "f:4: the line is indented with a tab"},
-		{"topics:\n  a: {}\n  b: {}\n c: {}\n  d: {}\n", "f:4: this is not valid YAML"},
-		{"topics:\n  a: {}\n  b: *c\n", "f:3: this is not valid YAML: unknown anchor"},
-		{"topics:\n  a: {}\n  \xe4: {}\n", "f:3: byte 0xE4 is not UTF-8"},
-		{"topics:\n  a: {}\n\x1a", "f:3: the control character"},
-		{"topics:\n  a: {}\n  a: {}\n", `f:3: "a" is there twice: first in line 2`},
-		{"topics:\n  a: {}\n---\ntopics:\n  a: {}\n", "f:5: topic a is there twice: first in line 2"},
-		{"topics:\n  a.b: {}\n  a_b: {}\n", "f:3: topic a_b ('.' and '_' count as equal) is there twice"},
-		{"topics:\n  _schemas: {}\n", "f:2: topic _schemas is internal"},
-		{"topics:\n  a: {partitions: 0}\n  b: {replicas: x}\n", "2 errors:\nf:2: partitions: \"0\" is not a number"},
-		{setting + "retention.ms:\n", "f:4: retention.ms: want one value"},
-		{setting + "retention.ms: 7 days\n", "f:4: retention.ms: \"7 days\" is not a number"},
-		{setting + "retention.ms: 500us\n", "a time may also be written as"},
-		{setting + "retention.ms: -1ms\n", "a time may also be written as"},
-		{setting + "retension.ms: 1\n", "f:4: a topic has no setting \"retension.ms\"; did you mean retention.ms?"},
-		{setting + "retention.ms: !env DAYS\n", "f:4: the tag !env has no meaning"},
-		{"settings: {retention.ms: 1}\n", "its name is log.retention.ms"},
-		{"settings: {acl.mode: on}\n", "'chronik acl mode' does that"},
-		{record + "key: a\n", "f:4: the field value is missing"},
-		{record + "value:\n", "f:4: the value is missing"},
-		{"topics:\n  a: {records: money.avsc}\n", "f:2: money.avsc:1: "},
-		{"schemas:\n  a: {file: no.avsc}\n", "f:2: open testdata/no.avsc"},
-		{"schemas:\n  a: {schema: {type: string}}\n", "f:2: the schema needs a format"},
-		{"schemas:\n  a: {schema: {type: record, name: A}}\n", "f:2: subject a: "},
-		{"schemas:\n  a: {file: money.avsc, references: {A: a}}\n", "f:2: the references of a and a form a circle"},
-		{"acls:\n  - {user: a, allow: Read, topic: a*}\n", "f:2: \"a*\": a star inside a name"},
-		{"acls:\n  - user: *\n", `f:2: this is not valid YAML: did not find expected alphabetic`},
-		{"acls:\n  - {user: “a”, allow: Read, topic: a}\n", "has a curly quote"},
-		{"acls:\n  - {user: a, allow: Read, deny: Write, topic: a}\n", "f:2: an ACL needs a user, either allow or"},
-		{"acls:\n  - {user: a, allow: Read, topic: a, host: db}\n", `"db" is neither an IP address`},
-		{"quotas:\n  - {user: a}\n", "f:2: a quota needs"},
-		{"quotas:\n  - {user: a, connections: 5}\n", "f:2: connections is for ip"},
-		{"quotas:\n  - {ip: '*', produce: 5}\n", "f:2: connections is for ip"},
-		{"topics:\n  a:\n  settings:\n", "2 errors:\nf:2: topic a: want lines"},
-		{"topics:\n  a: {retention.ms: 1}\n", "a setting belongs below the key settings"},
-		{"topics:\n  a: {}\n  settings:\n    retention.ms: 1\n", "indent settings more than the name above it"},
-		{setting + "retention.hours: 1\n", "did you mean retention.ms? It takes a time such as 12h"},
-		{setting + "log.retention.hours: 1\n", "did you mean retention.ms?"},
-		{"settings: {log.retention.hours: 1}\n", "did you mean log.retention.ms?"},
-		{"apiVersion: v1\nkind: KafkaTopic\nspec: {}\n", "1 error:\nf:1: this looks like a file of Strimzi"},
-		{"meta: {name: a}\nspec: {}\n", "docs/reference/apply-file.md"},
-		{"x-a: &a [*a]\n", "nested too deeply"},
-		{bomb, "aliases repeat too much"},
+	var transcript testkit.Transcript
+	for _, text := range []string{
+		"# nothing\n",
+		"topics:\n",
+		"topics:\n  a:\u00a0{}\n",
+		"```yaml\ntopics: {}\n```\n",
+		"acls:\n",
+		"topics:\n  - name: a\n",
+		"topcis: {}\n",
+		"topics:\n  a:\n\tpartitions: 1\n  b: {}\n",
+		"topics:\n  a:\n    partitions: 1\n\treplicas: 1\n",
+		"topics:\n  a: {}\n  b: {}\n c: {}\n  d: {}\n",
+		"topics:\n  a: {}\n  b: *c\n",
+		"topics:\n  a: {}\n  \xe4: {}\n",
+		"topics:\n  a: {}\n\x1a",
+		"topics:\n  a: {}\n  a: {}\n",
+		"topics:\n  a: {}\n---\ntopics:\n  a: {}\n",
+		"topics:\n  a.b: {}\n  a_b: {}\n",
+		"topics:\n  _schemas: {}\n",
+		"topics:\n  a: {partitions: 0}\n  b: {replicas: x}\n",
+		setting + "retention.ms:\n",
+		setting + "retention.ms: 7 days\n",
+		setting + "retention.ms: 500us\n",
+		setting + "retention.ms: -1ms\n",
+		setting + "retension.ms: 1\n",
+		setting + "retention.ms: !env DAYS\n",
+		"settings: {retention.ms: 1}\n",
+		"settings: {acl.mode: on}\n",
+		record + "key: a\n",
+		record + "value:\n",
+		"topics:\n  a: {records: money.avsc}\n",
+		"schemas:\n  a: {file: no.avsc}\n",
+		"schemas:\n  a: {schema: {type: string}}\n",
+		"schemas:\n  a: {schema: {type: record, name: A}}\n",
+		"schemas:\n  a: {file: money.avsc, references: {A: a}}\n",
+		"acls:\n  - {user: a, allow: Read, topic: a*}\n",
+		"acls:\n  - user: *\n",
+		"acls:\n  - {user: “a”, allow: Read, topic: a}\n",
+		"acls:\n  - {user: a, allow: Read, deny: Write, topic: a}\n",
+		"acls:\n  - {user: a, allow: Read, topic: a, host: db}\n",
+		"quotas:\n  - {user: a}\n",
+		"quotas:\n  - {user: a, connections: 5}\n",
+		"quotas:\n  - {ip: '*', produce: 5}\n",
+		"topics:\n  a:\n  settings:\n",
+		"topics:\n  a: {retention.ms: 1}\n",
+		"topics:\n  a: {}\n  settings:\n    retention.ms: 1\n",
+		setting + "retention.hours: 1\n",
+		setting + "log.retention.hours: 1\n",
+		"settings: {log.retention.hours: 1}\n",
+		"apiVersion: v1\nkind: KafkaTopic\nspec: {}\n",
+		"meta: {name: a}\nspec: {}\n",
+		"x-a: &a [*a]\n",
+		bomb,
 	} {
-		if _, err := parseText(c[0]); err == nil || !strings.Contains(err.Error(), c[1]) {
-			t.Errorf("%.80q: %v\nwant %s", c[0], err, c[1])
+		_, err := parseText(text)
+		if err == nil {
+			t.Fatalf("%.80q is accepted", text)
 		}
+		transcript.Golden(t, fmt.Sprintf("%.100q", text), err.Error())
 	}
 }
 
@@ -171,20 +174,24 @@ func TestLosses(t *testing.T) {
 		name, value, _ := strings.Cut(setting, "=")
 		return valuesOf(nil, nil, map[string]string{name: value})
 	}
-	for _, c := range [][3]string{
-		{"", "retention.ms=3600000", "older than 1h"},
-		{"", "retention.ms=7", "older than 7ms"},
-		{"retention.ms=-1", "", "older than 7d"},
-		{"", "retention.bytes=1024", "larger than 1KiB"},
-		{"cleanup.policy=compact", "", "older than 7d"},
-		{"", "cleanup.policy=compact,delete", "compaction"},
-		{"", "retention.ms=-1", ""},
-		{"retention.bytes=1", "retention.bytes=2", ""},
+	for _, c := range []struct {
+		before, after string
+		losses        int
+	}{
+		{"", "retention.ms=3600000", 1},
+		{"", "retention.ms=7", 1},
+		{"retention.ms=-1", "", 1},
+		{"", "retention.bytes=1024", 1},
+		{"cleanup.policy=compact", "", 1},
+		{"", "cleanup.policy=compact,delete", 1},
+		{"", "retention.ms=-1", 0},
+		{"retention.bytes=1", "retention.bytes=2", 0},
 	} {
-		got := strings.Join(losses(values(c[0]), values(c[1])), "; ")
-		if !strings.Contains(got, c[2]) || c[2] == "" && got != "" {
+		got := losses(values(c.before), values(c.after))
+		if len(got) != c.losses {
 			t.Errorf("%v: %q", c, got)
 		}
+		testkit.Golden(t, fmt.Sprintf("from %q to %q", c.before, c.after), strings.Join(got, "\n"))
 	}
 	// Topics with their own policy or their own retention lose records here.
 	compact := map[string]string{"log.cleanup.policy": "compact", "log.retention.ms": "-1"}

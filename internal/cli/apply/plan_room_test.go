@@ -9,7 +9,7 @@ func TestFileBeyondTheLimitChangesNothing(t *testing.T) {
 	s := startSite(t, 1, map[string]string{"node.max_replicas": "5"})
 	s.apply("topics: {a: {partitions: 1}}", "")
 	for _, flags := range []string{"--dry-run", "--yes"} {
-		s.refuses("topics: {b: {partitions: 5}}", flags, "node 1 would have 6 replicas")
-		s.refuses("topics: {a: {partitions: 4}, b: {partitions: 3}}", flags, "need 6 more replicas", "capacity for 4")
+		s.refuses("topics: {b: {partitions: 5}}", flags)
+		s.refuses("topics: {a: {partitions: 4}, b: {partitions: 3}}", flags)
 	}
 }

@@ -107,7 +107,7 @@ func TestRetry(t *testing.T) {
 	o.says("group retry jobs --all --topic orders")
 	o.refuses("group describe jobs.retried", "GROUP_ID_NOT_FOUND")
 	o.refuses("group retry jobs 0:1,0:2")
-	o.refuses("group retry jobs 0:1 0:9", `dead-letter record "0:9" in dlq.jobs: the group has no such record`)
+	o.refuses("group retry jobs 0:1 0:9")
 	o.misused("group retry jobs")
 	o.says("group retry jobs 0:5 0:1 0:1")
 	o.says("group dismiss jobs 0:3")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/probe"
 )
 
@@ -20,20 +21,22 @@ func TestMisadvertised(t *testing.T) {
 	const tunnel = "127.0.0.1:3"
 	refused := error(syscall.ECONNREFUSED)
 	for _, tc := range []struct {
-		errs       []error
-		seed, want string
+		errs   []error
+		seed   string
+		blames bool
 	}{
-		{[]error{nil, nil}, tunnel, ""},
-		{[]error{nil, refused}, tunnel, ""},
-		{[]error{refused, refused}, "127.0.0.1:2", ""},
-		{[]error{refused, refused}, tunnel, "node 1 advertises 127.0.0.1:1, which is unreachable from here"},
-		{
-			[]error{nil, probe.ErrOtherNode},
-			tunnel, "node 2 advertises 127.0.0.1:2, where another cluster or node answers",
-		},
+		{[]error{nil, nil}, tunnel, false},
+		{[]error{nil, refused}, tunnel, false},
+		{[]error{refused, refused}, "127.0.0.1:2", false},
+		{[]error{refused, refused}, tunnel, true},
+		{[]error{nil, probe.ErrOtherNode}, tunnel, true},
 	} {
-		if got := misadvertised(nodes, tc.errs, []string{tc.seed}); got != tc.want {
-			t.Errorf("%v through %s: %q, want %q", tc.errs, tc.seed, got, tc.want)
+		got := misadvertised(nodes, tc.errs, []string{tc.seed})
+		if (got != "") != tc.blames {
+			t.Errorf("%v through %s: %q", tc.errs, tc.seed, got)
+		}
+		if tc.blames {
+			testkit.GoldenStep(t, "diagnosis", got)
 		}
 	}
 	if got := misadvertised(nil, nil, []string{tunnel}); got != "" {

@@ -106,18 +106,19 @@ chaos.operator = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestOperator$$'
 chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator) or in rounds (WHAT=kill|rounds)
 	$(call variant,storm)
 
-STRESS := $(TEST) -timeout 60m
+# With the build tag bench, tests also judge times.
+STRESS := go test -tags long,integration,bench -count=1 -v -timeout 60m
 # Hundreds of partitions move while nodes come, go and restart. It fails if clients wait too long.
-stress.balance = CHRONIK_FULL=1 CHRONIK_TEST_NIGHTLY=1 $(STRESS) -parallel 1 ./test/suites/cluster/nodes \
+stress.balance = CHRONIK_FULL=1 $(STRESS) -parallel 1 ./test/suites/cluster/nodes \
 	-run '^Test(GrowAndShrink|RollingRestart|Drain|KillsDuringADrain|CancelledMove|Manual)$$'
 # Every line of GOROOT/src goes through a cluster while a node dies.
 stress.input = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/nodes -run '^TestRealInput$$'
 # Ten times the sustained load for a minute; 5,000 idle connections and 500 slow readers.
-stress.limits = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/clients -run '^TestNightly(Crowd|Overload)$$'
+stress.limits = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/clients -run '^TestFull_(Crowd|Overload)$$'
 # Random restore points of a cluster with transactions and faults; the records that are lost with all disks.
-stress.past = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/suites/cluster/objstore -run '^TestNightly(Past|AllDisksLost)$$'
+stress.past = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/objstore -run '^TestFull_(Past|AllDisksLost)$$'
 # A million records go through a share group of ten members while nodes and members die.
-stress.shares = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/suites/cluster/clients -run '^TestNightlyMillionRecords$$'
+stress.shares = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/clients -run '^TestFull_MillionRecords$$'
 # From the exec to the first acknowledged record, with 5 GB after kill -9.
 stress.start = CHRONIK_TEST_BYTES=$${CHRONIK_TEST_BYTES:-5000000000} $(STRESS) ./test/suites/cluster/nodes -run '^TestFirstRecord'
 # A snapshot of 2 GiB against a bare copy of the same bytes; kills, reuse, memory.
@@ -161,7 +162,7 @@ compat.kafka = $(KAFKA) -p 1 ./test/suites/compat/peers ./test/lib/harness/apach
 compat.migrating = $(KAFKA) -vet=off ./test/suites/cluster/mirror -run '^TestManual'
 # Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients, and the way back.
 compat.mirror = test/suites/compat/run.sh --install java kafka-python confluent-kafka && \
-	CHRONIK_TEST_NIGHTLY=1 $(KAFKA) ./test/suites/cluster/mirror
+	CHRONIK_FULL=1 $(KAFKA) ./test/suites/cluster/mirror
 # Where another schema registry, which must be empty, answers differently.
 compat.registry = CHRONIK_TEST_REGISTRY='$(or $(REGISTRY),$(error name an empty registry: REGISTRY=http://HOST:PORT))' \
 	$(TEST) ./test/suites/compat/schemas -run '^TestOtherRegistry$$'
@@ -216,7 +217,7 @@ bench.all = rm -rf tmp/bench-all; all() { status=0; for run in \
 	'-part recovery -peers chronik -partitions 20000 -steps idle,kill,silent,wipe,wipe-load,restart' \
 	'-part degraded' '$(STAGES)'; do $(bench.peers) -results tmp/bench-all -docs docs $$run "$$@" || status=1; done; \
 	return $$status; }; all
-bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/suites/console
+bench.console = CHRONIK_FULL=1 go test -tags long -count=1 -v -run '^TestFull_Keys$$' ./test/suites/console
 bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
 	go test -tags integration -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
 bench.degraded = $(bench.peers) -part degraded
@@ -240,9 +241,12 @@ bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snap
 bench.stages = $(bench.peers) $(STAGES)
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
+# The tests whose times the manual promises, one after the other.
+bench.times = go test -tags bench,long,integration -count=1 -p 1 -parallel 1 -timeout 2h ./internal/cluster/metadata \
+	$(addprefix ./test/suites/,chaos console secure cluster/nodes cluster/clients cluster/objstore cluster/mirror)
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'
-bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|stages|tier|txn|validation|zones; ARGS=FLAGS)
+bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

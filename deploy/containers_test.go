@@ -38,9 +38,9 @@ func TestContainers(t *testing.T) {
 	})
 }
 
-// TestNightlyContainers does the same with the real image.
-func TestNightlyContainers(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_Containers does the same with the real image.
+func TestFull_Containers(t *testing.T) {
+	testkit.Full(t)
 	exe, file := filepath.Join(t.TempDir(), "chronik"), filepath.Join(t.TempDir(), "image.tar")
 	command(t, "env", "CGO_ENABLED=0", "go", "build", "-o", exe, "../cmd/chronik")
 	command(t, "go", "run", "-C", "image", ".", "-binary", exe, "-arch", "amd64", "-version", "0", "-out", file)

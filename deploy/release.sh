@@ -5,7 +5,7 @@
 #   windows  a zip with the client commands, only for amd64, which Windows on arm64 runs too
 # package/languages.sh adds the packages for tests, and package/common.sh has the names that follow from ADDRESS.
 # The same commit and tools give the same bytes, because no time, path or user of this machine goes in.
-# TestNightlyRelease checks it, and installs the packages. It needs Go, git, tar, gzip, and zip for Windows. It uses only
+# TestFull_Release checks it, and installs the packages. It needs Go, git, tar, gzip, and zip for Windows. It uses only
 # options that the tools of macOS have too, but their archives have other bytes.
 # usage: [DIST=dist] [SYSTEMS="linux darwin windows"] [ARCHS="amd64 arm64"] [PACKAGES="python go java node"]
 #        [ADDRESS=HOST/PATH] deploy/release.sh

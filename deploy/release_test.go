@@ -22,14 +22,13 @@ import (
 	"testing"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/lib/harness"
 )
 
-// TestNightlyRelease builds a release for amd64 and tries it: the archive, the packages under systemd, and the
+// TestFull_Release builds a release for amd64 and tries it: the archive, the packages under systemd, and the
 // container image with the environment that the Kubernetes manifest gives it. CHRONIK_TEST_DIST can name a directory
 // with a finished release.
-func TestNightlyRelease(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_Release(t *testing.T) {
+	testkit.Full(t)
 	dist := os.Getenv("CHRONIK_TEST_DIST")
 	if dist == "" {
 		dist = buildTwice(t)

@@ -7,7 +7,7 @@
 //
 // The formats and the layer come from go-containerregistry, which also validates the result in the tests. Its writers
 // cannot put both indexes into one file. The command is a module of its own, so that Chronik does not depend on that
-// library. 'make image' runs its tests.
+// library. 'make verify' runs its tests.
 package main
 
 import (

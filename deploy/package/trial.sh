@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs, upgrades and removes the packages in a Debian that runs under systemd. TestNightlyRelease starts it in a container,
+# Installs, upgrades and removes the packages in a Debian that runs under systemd. TestFull_Release starts it in a container,
 # with the packages and the data of version 0.4.0 in the directory /trial.
 set -eux
 cd /trial

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -32,11 +31,9 @@ var (
 // one. When the partition has become quiet, all garbage must go.
 func TestModel(t *testing.T) { runModels(t, *modelFrom, *modelSeeds) }
 
-// TestNightlyModel makes more runs.
-func TestNightlyModel(t *testing.T) {
-	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
-		t.Skip("set CHRONIK_TEST_NIGHTLY=1, or run make nightly")
-	}
+// TestFull_Model makes more runs.
+func TestFull_Model(t *testing.T) {
+	testkit.Full(t)
 	runModels(t, 1000, 50**modelSeeds)
 }
 

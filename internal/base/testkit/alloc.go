@@ -3,7 +3,6 @@
 package testkit
 
 import (
-	"os"
 	"runtime/metrics"
 	"strings"
 	"testing"
@@ -80,14 +79,5 @@ func SkipRacing(t testing.TB) {
 	t.Helper()
 	if Racing {
 		t.Skip("too much work for the race detector")
-	}
-}
-
-// Long skips a test that copies or computes too much for 'go test ./...'. Its name begins with TestLong, by which 'make
-// long' finds it.
-func Long(t testing.TB) {
-	t.Helper()
-	if os.Getenv("CHRONIK_TEST_LONG") == "" {
-		t.Skip("takes long: make long")
 	}
 }

@@ -242,10 +242,8 @@ func TestTheRegistryMustBeThatOfTheCluster(t *testing.T) {
 	a.says(text, "")
 }
 
-func TestNightlyAMinorityPassesNoCheck(t *testing.T) {
-	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
-		t.Skip("make nightly runs it")
-	}
+func TestFull_AMinorityPassesNoCheck(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := startSite(t, 3, nil)
 	const text = "topics: {a: {}}"

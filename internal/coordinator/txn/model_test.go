@@ -3,7 +3,6 @@ package txn
 import (
 	"fmt"
 	"hash/maphash"
-	"os"
 	"strings"
 	"testing"
 
@@ -265,11 +264,9 @@ func TestLongModel(t *testing.T) {
 	}
 }
 
-// TestNightlyModel searches larger worlds. It needs 6 GB of memory.
-func TestNightlyModel(t *testing.T) {
-	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
-		t.Skip("set CHRONIK_TEST_NIGHTLY=1, or run make nightly")
-	}
+// TestFull_Model searches larger worlds. It needs 6 GB of memory.
+func TestFull_Model(t *testing.T) {
+	testkit.Full(t)
 	for name, r := range map[string]rules{
 		"KIP-890": {txns: 4},
 		"V1":      {txns: 3, v1: true},

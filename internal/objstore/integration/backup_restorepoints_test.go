@@ -20,7 +20,6 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
-	"chronik/test/lib/harness"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -139,10 +138,10 @@ func TestBusyMinute(t *testing.T) {
 	})
 }
 
-// TestNightlyDaysOfCleaning: the remote segments that retention has removed leave the store after a day and some hours.
+// TestFull_DaysOfCleaning: the remote segments that retention has removed leave the store after a day and some hours.
 // The others stay.
-func TestNightlyDaysOfCleaning(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_DaysOfCleaning(t *testing.T) {
+	testkit.Full(t)
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newBackupSite(r, 1, 1, map[string]string{
 			"object_store.keep": "1h", "object_store.upload_interval": "1h", "snapshot.retention_count": "1",

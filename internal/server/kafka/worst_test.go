@@ -15,7 +15,7 @@ import (
 
 // TestLongWorstRequests serves, for each API, requests of 1 MiB that are one array with as
 // many elements as fit: empty ones, and those of a valid request many times. The memory and the work
-// must stay in proportion to the request. The oldest version of each API is tested by 'make nightly'.
+// must stay in proportion to the request. The oldest version of each API is tested by 'make full'.
 func TestLongWorstRequests(t *testing.T) {
 	testkit.Long(t)
 	if testkit.Racing {
@@ -24,7 +24,7 @@ func TestLongWorstRequests(t *testing.T) {
 	for i := range apis {
 		a := &apis[i]
 		versions := []int16{a.newest}
-		if os.Getenv("CHRONIK_TEST_NIGHTLY") != "" {
+		if os.Getenv("CHRONIK_FULL") != "" {
 			versions = []int16{0, a.newest}
 		}
 		for _, v := range versions {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -424,11 +423,9 @@ func TestAllShortHistories(t *testing.T) {
 	)
 }
 
-// TestNightlyAllHistories is TestAllShortHistories with more steps.
-func TestNightlyAllHistories(t *testing.T) {
-	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
-		t.Skip("set CHRONIK_TEST_NIGHTLY=1, or run make nightly")
-	}
+// TestFull_AllHistories is TestAllShortHistories with more steps.
+func TestFull_AllHistories(t *testing.T) {
+	testkit.Full(t)
 	searchAll(t,
 		map[string]int{"large": 2, "marker": 1},
 		map[string]int{"large": 1, "marker": 2},

@@ -1,7 +1,7 @@
 // Package harness is the one way in which tests start real nodes. It builds the chronik binary once. Start runs a
 // Cluster with 'chronik dev', whose nodes a test can kill, restart, wipe and query. Run starts a single Process.
 //
-// Tests that use it have the build tag long, so that 'go test ./...' does not even compile them. 'make long' runs them.
+// Tests that use it have the build tag long, so that 'go test ./...' does not even compile them. 'make verify' runs them.
 package harness
 
 import (
@@ -141,17 +141,6 @@ func takeSlot(tb testing.TB) bool {
 		}
 	}
 	return false
-}
-
-// Nightly skips a test that only 'make nightly' and its slice of CI run. Its name must begin with TestNightly.
-func Nightly(tb testing.TB) {
-	tb.Helper()
-	if !strings.HasPrefix(tb.Name(), "TestNightly") {
-		tb.Fatal("'make nightly' finds only tests whose names begin with TestNightly")
-	}
-	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
-		tb.Skip("takes long: make nightly")
-	}
 }
 
 // AtMost fails a benchmark if something took longer than limit. In other tests, it only logs such a time.

@@ -29,7 +29,7 @@ import (
 	"chronik/test/lib/operator"
 )
 
-// shortPlan is the plan of 'make long'.
+// shortPlan is the plan of 'make verify'.
 const shortPlan = "retry+kill-coordinator,verify+flip-two,restore+kill+overload"
 
 // TestOperator runs an application, while an operator follows the manual and faults happen (package operator).

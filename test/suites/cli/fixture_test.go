@@ -306,9 +306,9 @@ func TestDevRunInTerminal(t *testing.T) {
 	}
 }
 
-// TestNightlyFixtureKilledAtItsStart kills the process group at moments that are spread over the whole start.
-func TestNightlyFixtureKilledAtItsStart(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_FixtureKilledAtItsStart kills the process group at moments that are spread over the whole start.
+func TestFull_FixtureKilledAtItsStart(t *testing.T) {
+	testkit.Full(t)
 	harness.Slot(t)
 	for i := range 200 {
 		f := newFixture(t, "exec chronik dev --base-port 0 --json").start()
@@ -319,9 +319,9 @@ func TestNightlyFixtureKilledAtItsStart(t *testing.T) {
 	}
 }
 
-// TestNightlyTwentyFixtures lets twenty fixtures start a node again while the others take their ports.
-func TestNightlyTwentyFixtures(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_TwentyFixtures lets twenty fixtures start a node again while the others take their ports.
+func TestFull_TwentyFixtures(t *testing.T) {
+	testkit.Full(t)
 	harness.Slot(t)
 	var all []*fixture
 	for i := range 20 {

@@ -47,7 +47,7 @@ func newDeveloper(t *testing.T) developer {
 }
 
 // TestTenTasks does the ten most common tasks of a developer with the mouse, each from the start page. A click into a
-// field counts, and a choice from a list counts twice. TestNightlyStuck counts the clicks that free a stuck group.
+// field counts, and a choice from a list counts twice. TestFull_Stuck counts the clicks that free a stuck group.
 func TestTenTasks(t *testing.T) {
 	t.Parallel()
 	d := newDeveloper(t)

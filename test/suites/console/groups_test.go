@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -97,10 +98,10 @@ func TestGroups(t *testing.T) {
 	noProblems(t, b)
 }
 
-// TestNightlyLag waits for two measurements of the lag. Each node knows the past lag of all groups, and a user sees
+// TestFull_Lag waits for two measurements of the lag. Each node knows the past lag of all groups, and a user sees
 // only that of the groups that it may describe.
-func TestNightlyLag(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_Lag(t *testing.T) {
+	testkit.Full(t)
 	b := start(t)
 	m := manager{b.open("about:blank"), harness.Start(t, harness.Options{Secure: true})}
 	m.c.CreateTopic("orders", 1)

@@ -13,15 +13,16 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/server/console"
 	"chronik/test/lib/harness"
 )
 
-// TestNightlyThousandsOfPartitions measures the first page of a cluster with 3,000 partitions, and the processor time
+// TestFull_ThousandsOfPartitions measures the first page of a cluster with 3,000 partitions, and the processor time
 // of a node while a console is open.
-func TestNightlyThousandsOfPartitions(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_ThousandsOfPartitions(t *testing.T) {
+	testkit.Full(t)
 	b := start(t)
 	c := harness.Start(t, harness.Options{})
 	c.CreateTopic("many", 3000)
@@ -118,10 +119,10 @@ func serveAnswers(t *testing.T, answers map[string]any) string {
 	return server.URL + console.Path
 }
 
-// TestNightlyKeys measures how long the lists and the palette need for a key, with 5,000 topics, groups and subjects.
+// TestFull_Keys measures how long the lists and the palette need for a key, with 5,000 topics, groups and subjects.
 // 'make bench WHAT=console' runs it.
-func TestNightlyKeys(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_Keys(t *testing.T) {
+	testkit.Full(t)
 	b := start(t)
 	p := b.open(serveMany(t, 5000) + "#/topics")
 	for _, list := range []struct{ path, title, sortBy string }{

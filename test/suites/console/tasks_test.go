@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -135,9 +136,9 @@ func (m manager) registerSchemas() {
 		chronik schema delete bills-value --registry https://` + m.c.Node(1).Registry)
 }
 
-// TestNightlyStuck waits until a group counts as stuck. Three clicks then lead from the list past its record.
-func TestNightlyStuck(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_Stuck waits until a group counts as stuck. Three clicks then lead from the list past its record.
+func TestFull_Stuck(t *testing.T) {
+	testkit.Full(t)
 	b := start(t)
 	m := manager{b.open("about:blank"), harness.Start(t, harness.Options{Nodes: 1})}
 	member := m.blockedGroup()

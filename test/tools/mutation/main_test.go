@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/test/lib/harness"
+	"chronik/internal/base/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -51,9 +51,9 @@ func TestPatchesApply(t *testing.T) {
 	}
 }
 
-// TestNightlyPatchesCompile builds the tree with all mutations at once, or as many as do not touch the same lines.
-func TestNightlyPatchesCompile(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_PatchesCompile builds the tree with all mutations at once, or as many as do not touch the same lines.
+func TestFull_PatchesCompile(t *testing.T) {
+	testkit.Full(t)
 	ms, err := readMutations(".", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -319,10 +319,10 @@ func TestPatchThatDoesNotApply(t *testing.T) {
 	}
 }
 
-// TestNightlyGoTests runs the go command on a small module with one mutation for each
+// TestFull_GoTests runs the go command on a small module with one mutation for each
 // verdict.
-func TestNightlyGoTests(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_GoTests(t *testing.T) {
+	testkit.Full(t)
 	dir := t.TempDir()
 	files := map[string]string{
 		"go.mod": "module chronik\n\ngo 1.26\n",

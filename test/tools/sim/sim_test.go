@@ -16,7 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/test/lib/harness"
+	"chronik/internal/base/testkit"
 	"chronik/test/tools/sim/machine"
 )
 
@@ -58,8 +58,8 @@ func simulate(t *testing.T, args ...string) (string, error) {
 	return out.String(), err
 }
 
-func TestNightlySweep(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_Sweep(t *testing.T) {
+	testkit.Full(t)
 	out, err := simulate(t, "-n", "23", "-steps", "4", "-check", "5", "--", "-mode", "mixed")
 	if err != nil {
 		t.Fatal(err, out)
@@ -75,9 +75,9 @@ func TestNightlySweep(t *testing.T) {
 	}
 }
 
-// TestNightlyTooFewSeeds checks -least for a sweep that the time limit ends, and for a complete one.
-func TestNightlyTooFewSeeds(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_TooFewSeeds checks -least for a sweep that the time limit ends, and for a complete one.
+func TestFull_TooFewSeeds(t *testing.T) {
+	testkit.Full(t)
 	out, err := simulate(t, "-n", "3", "-steps", "4", "-least", "3", "--", "-mode", "mixed")
 	if err != nil || strings.Contains(out, "TOO FEW") {
 		t.Error(err, out)
@@ -118,9 +118,9 @@ func TestCounterStaysZero(t *testing.T) {
 	}
 }
 
-// TestNightlyViolationIsReduced has a guest that fails with at least 37 steps and the faults 1 and 6.
-func TestNightlyViolationIsReduced(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_ViolationIsReduced has a guest that fails with at least 37 steps and the faults 1 and 6.
+func TestFull_ViolationIsReduced(t *testing.T) {
+	testkit.Full(t)
 	out, err := simulate(t, "-n", "50", "-steps", "400", "-workers", "3", "--", "-mode", "violation", "-need", "37")
 	if !errors.Is(err, errViolation) {
 		t.Error(err)
@@ -138,9 +138,9 @@ func TestNightlyViolationIsReduced(t *testing.T) {
 	}
 }
 
-// TestNightlyCrashIsReduced has a guest that panics: it has no result, but its plan is known.
-func TestNightlyCrashIsReduced(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_CrashIsReduced has a guest that panics: it has no result, but its plan is known.
+func TestFull_CrashIsReduced(t *testing.T) {
+	testkit.Full(t)
 	out, err := simulate(t, "-seed", "9", "-steps", "100", "-minimise", "1m", "--", "-mode", "panic")
 	if !errors.Is(err, errViolation) ||
 		!strings.Contains(out, "VIOLATION of crash: exit code 2 without a result: panic: broken at 100") ||

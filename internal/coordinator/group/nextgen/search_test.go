@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"chronik/internal/base/testkit"
 )
 
 // This file searches all orders of events for one partition and two members: requests that are lost, repeated and late,
@@ -452,10 +454,8 @@ func TestNoOrderOfEventsGivesATaskTwice(t *testing.T) {
 	searchStreams(t, world{targets: 2, repeats: 1})
 }
 
-func TestNightlyNoOrderOfFaultsGivesATaskTwice(t *testing.T) {
-	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
-		t.Skip("make nightly runs it")
-	}
+func TestFull_NoOrderOfFaultsGivesATaskTwice(t *testing.T) {
+	testkit.Full(t)
 	searchStreams(t, world{targets: 3, repeats: 1}, world{targets: 2, changes: 1, repeats: 1},
 		world{targets: 2, expiries: 1, repeats: 1}, world{targets: 2, changes: 1, expiries: 1})
 }

@@ -5,11 +5,11 @@ package sharestate
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 )
 
 // world is one state of the search: a partition with one record, two members, up to three leaders one after another,
@@ -254,11 +254,9 @@ func TestNoHistoryLosesARecord(t *testing.T) { expectNoViolation(t, bounds{1, tr
 // TestNoHistoryLosesALetter has a deposed leader that goes on serving.
 func TestNoHistoryLosesALetter(t *testing.T) { expectNoViolation(t, bounds{2, true, true}) }
 
-// TestNightlyNoHistoryLosesARecord has deposed leaders that go on serving.
-func TestNightlyNoHistoryLosesARecord(t *testing.T) {
-	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
-		t.Skip("make nightly runs it")
-	}
+// TestFull_NoHistoryLosesARecord has deposed leaders that go on serving.
+func TestFull_NoHistoryLosesARecord(t *testing.T) {
+	testkit.Full(t)
 	expectNoViolation(t, bounds{2, true, false})
 }
 

@@ -15,7 +15,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
-	"chronik/test/lib/harness"
 )
 
 const letterTopic = "dlq.jobs"
@@ -63,10 +62,10 @@ func (q *queue) leader(partition string) (node int) {
 	return node
 }
 
-// TestNightlyDeadLettersSurviveKills kills the leader of a partition of the queue, the leader of the dead-letter topic
+// TestFull_DeadLettersSurviveKills kills the leader of a partition of the queue, the leader of the dead-letter topic
 // and the coordinator, while members give up half of the records (rule Q11).
-func TestNightlyDeadLettersSurviveKills(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_DeadLettersSurviveKills(t *testing.T) {
+	testkit.Full(t)
 	const rounds, perRound = 6, 5000
 	q := newQueue(t, 3, rounds*perRound)
 	q.refuse = giveUpSome

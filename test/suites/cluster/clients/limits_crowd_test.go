@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -31,13 +32,13 @@ const (
 	maxCrowdMemory = 1 << 30
 )
 
-// TestNightlyCrowd connects five thousand silent clients, and five hundred that request
+// TestFull_Crowd connects five thousand silent clients, and five hundred that request
 // much and read little or nothing, to one node. An ordinary client's records and
 // fetches take about as long as before, memory stays below its limit, and the node closes
 // all these connections, when the clients leave and when the node stops.
-func TestNightlyCrowd(t *testing.T) {
+func TestFull_Crowd(t *testing.T) {
 	if !whole() {
-		harness.Nightly(t)
+		testkit.Full(t)
 	}
 	lasts := 8 * time.Second
 	if whole() {

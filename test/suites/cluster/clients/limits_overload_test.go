@@ -34,12 +34,12 @@ const (
 	attempts   = 3
 )
 
-// TestNightlyOverload sends ten times the sustained rate, from 200 connections
+// TestFull_Overload sends ten times the sustained rate, from 200 connections
 // that do not wait for answers. Memory stays below its limit, no leadership moves,
 // and latency is normal again within five seconds after the end.
-func TestNightlyOverload(t *testing.T) {
+func TestFull_Overload(t *testing.T) {
 	if !whole() {
-		harness.Nightly(t)
+		testkit.Full(t)
 	}
 	lasts := 10 * time.Second
 	if whole() {

@@ -10,7 +10,7 @@
 //	limits    ten times the sustained rate, thousands of silent connections, hundreds of clients that do not read
 //
 // Beyond the limits, memory must stay bounded, other clients must be served, leaderships must not move, and latency
-// must be normal again soon after. Those tests run in 'make nightly', and for longer in 'make stress WHAT=limits'.
+// must be normal again soon after. Those tests run in 'make full', and for longer in 'make stress WHAT=limits'.
 package clients
 
 import (

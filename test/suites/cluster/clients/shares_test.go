@@ -263,10 +263,10 @@ func TestLeaderIsKilled(t *testing.T) {
 	}
 }
 
-// TestNightlyMillionRecords sends a million records through ten members. After each 50,000 a node is killed, and after
+// TestFull_MillionRecords sends a million records through ten members. After each 50,000 a node is killed, and after
 // each 250,000 a member crashes with records that it has not processed.
-func TestNightlyMillionRecords(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_MillionRecords(t *testing.T) {
+	testkit.Full(t)
 	const records, rounds = 1_000_000, 20
 	q := newQueue(t, 12, records)
 	q.start(10)

@@ -199,10 +199,10 @@ func committed(ctx context.Context, t *testing.T, c *harness.Cluster, topic stri
 	}
 }
 
-// TestNightlyOpenTransactions opens ten thousand transactions at the same time. A node that leads a part of them is
+// TestFull_OpenTransactions opens ten thousand transactions at the same time. A node that leads a part of them is
 // killed. All of them can be committed afterwards.
-func TestNightlyOpenTransactions(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_OpenTransactions(t *testing.T) {
+	testkit.Full(t)
 	c := harness.Start(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -251,9 +251,9 @@ func TestNightlyOpenTransactions(t *testing.T) {
 	committed(ctx, t, c, "t", len(all)+1+workers)
 }
 
-// TestNightlyManyPartitions writes to five thousand partitions in one transaction.
-func TestNightlyManyPartitions(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_ManyPartitions writes to five thousand partitions in one transaction.
+func TestFull_ManyPartitions(t *testing.T) {
+	testkit.Full(t)
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

@@ -4,7 +4,7 @@
 //
 //	make compat WHAT=mirror     all tests, with three releases of Kafka (java, mvn, python3)
 //	make compat WHAT=migrating  the commands of docs/migrate/from-kafka.md
-//	make long                   those with a Chronik source, which need only Go
+//	make verify                 those with a Chronik source, which need only Go
 //
 // Writers note the fate of each record in a ledger, and teams note the records that their consumer groups have read.
 // At the end, a test reads the topics and compares them with these notes. It also runs 'chronik mirror verify', but

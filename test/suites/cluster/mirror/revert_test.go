@@ -31,8 +31,8 @@ func TestRevert(t *testing.T) {
 	})
 }
 
-func TestNightlyRevertToChronik(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_RevertToChronik(t *testing.T) {
+	testkit.Full(t)
 	old := startChronikSource(t)
 	newScene(t, old.site).goBack(func() { old.Kill(2) }, func() { old.revive(2) })
 }
@@ -161,10 +161,10 @@ func (s *scene) translate(here, there logs) {
 	}
 }
 
-// TestNightlySpeedOfTheWayBack compares the speed of 'chronik bench produce' with that at which Apache Kafka gets the
+// TestFull_SpeedOfTheWayBack compares the speed of 'chronik bench produce' with that at which Apache Kafka gets the
 // same records. The source is out of reach during the load, so each of the two has the machine to itself.
-func TestNightlySpeedOfTheWayBack(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_SpeedOfTheWayBack(t *testing.T) {
+	testkit.Full(t)
 	needKafka(t)
 	k := startKafka(t, apache.Options{Nodes: 1})
 	k.create("bulk", 3)

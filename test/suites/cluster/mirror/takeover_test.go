@@ -318,10 +318,10 @@ func TestSecondSite(t *testing.T) {
 	back.run("verify")
 }
 
-// TestNightlyPromoteOfManyPartitions measures how long 1,000 partitions take no writes: from the last write to the
+// TestFull_PromoteOfManyPartitions measures how long 1,000 partitions take no writes: from the last write to the
 // source to the first one in each partition here.
-func TestNightlyPromoteOfManyPartitions(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_PromoteOfManyPartitions(t *testing.T) {
+	testkit.Full(t)
 	const partitions = 1000
 	old, here := startChronik(t, harness.Options{}), &mirror{startChronik(t, harness.Options{}), "old"}
 	old.create("wide", partitions)

@@ -218,7 +218,7 @@ func replicasOf(t *testing.T, c *harness.Cluster, node int32) int {
 // full selects the sizes of 'make stress WHAT=balance'.
 var full = os.Getenv("CHRONIK_FULL") != ""
 
-// size returns the number for 'make stress WHAT=balance', or the one for 'make long'.
+// size returns the number for 'make stress WHAT=balance', or the one for 'make verify'.
 func size(whole, short int) int {
 	if full {
 		return whole

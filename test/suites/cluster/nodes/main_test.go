@@ -11,7 +11,7 @@
 //	storm    thousands of partitions, too little processor time, a wiped node, and a second fault in its repair
 //	manual   the commands of the manual for operators, word for word
 //
-// 'make long' balances few partitions and only reports the times. 'make stress WHAT=balance' has the full sizes, and
+// 'make verify' balances few partitions and only reports the times. 'make stress WHAT=balance' has the full sizes, and
 // fails if a time is longer than promised.
 //
 // The load of these tests is one idempotent producer, which sends numbered records to all partitions at a steady rate.

@@ -29,7 +29,7 @@ const (
 type effort struct{ elections, entries, logBytes float64 }
 
 // TestRecoveryStorm wipes a node, starves all, and kills another during the repair. It takes all processors, so
-// 'make long' runs it alone. CHRONIK_TEST_PROGRAM names another build.
+// 'make verify' runs it alone. CHRONIK_TEST_PROGRAM names another build.
 func TestRecoveryStorm(t *testing.T) {
 	c := harness.Start(t, harness.Options{Exe: os.Getenv("CHRONIK_TEST_PROGRAM")})
 	defer func() { // an orderly stop would take seconds

@@ -323,15 +323,15 @@ func interrupted(t *testing.T, c *harness.Cluster) {
 }
 
 var (
-	spreadPartitions = flag.Int("spread.partitions", 3000, "the partitions of TestNightlyManyCaptures")
+	spreadPartitions = flag.Int("spread.partitions", 3000, "the partitions of TestFull_ManyCaptures")
 	spreadInterval   = flag.Duration("spread.interval", time.Minute, "the distance of its restore points")
 )
 
-// TestNightlyManyCaptures measures a restore point on a node that leads many busy partitions: the time until the last
+// TestFull_ManyCaptures measures a restore point on a node that leads many busy partitions: the time until the last
 // capture, and the latency of producers, without and with an object store. The goals are 10 ms, and a p99 that is at
 // most 5 % higher. The figures are in its log (go test -v).
-func TestNightlyManyCaptures(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_ManyCaptures(t *testing.T) {
+	testkit.Full(t)
 	var p99 [2]time.Duration
 	for i, url := range []string{"", "file://" + filepath.Join(t.TempDir(), "store")} {
 		c := harness.Start(t, harness.Options{Nodes: 1, Set: []string{

@@ -30,14 +30,14 @@ const (
 	groups     = 2*partitions + 2*2 + 1
 )
 
-// TestPast is the short form of TestNightlyPast.
+// TestPast is the short form of TestFull_Past.
 func TestPast(t *testing.T) {
 	play(t, plan{tiered: true, rounds: 1, commits: 10, restores: 1})
 }
 
-// TestNightlyPast restores random restore points of a cluster with faults, and the moments at which the clients paused.
-func TestNightlyPast(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_Past restores random restore points of a cluster with faults, and the moments at which the clients paused.
+func TestFull_Past(t *testing.T) {
+	testkit.Full(t)
 	for run := range 4 {
 		tiered := run%2 == 1
 		t.Run(fmt.Sprintf("run %d, tiered %v", run+1, tiered), func(t *testing.T) {
@@ -46,9 +46,9 @@ func TestNightlyPast(t *testing.T) {
 	}
 }
 
-// TestNightlyAllDisksLost loses the cluster at the worst time: just before the uploads of a full minute.
-func TestNightlyAllDisksLost(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_AllDisksLost loses the cluster at the worst time: just before the uploads of a full minute.
+func TestFull_AllDisksLost(t *testing.T) {
+	testkit.Full(t)
 	const partitions = 100
 	s := startBackedUp(t)
 	s.CreateTopic(source, partitions)

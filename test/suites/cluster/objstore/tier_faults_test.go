@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/lib/harness"
 )
@@ -94,9 +95,9 @@ func (s *scene) restartAll() {
 	}
 }
 
-// TestNightlyStoreStaysDown checks that the empty answers turn into an error, and that readers go on without help.
-func TestNightlyStoreStaysDown(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_StoreStaysDown checks that the empty answers turn into an error, and that readers go on without help.
+func TestFull_StoreStaysDown(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := newScene(t, harness.Options{})
 	s.write(1000)
@@ -116,9 +117,9 @@ func TestNightlyStoreStaysDown(t *testing.T) {
 	s.checkAll()
 }
 
-// TestNightlyStoreHangs has more readers wait for the store than a node has slots for reads (rule S24).
-func TestNightlyStoreHangs(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_StoreHangs has more readers wait for the store than a node has slots for reads (rule S24).
+func TestFull_StoreHangs(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := newScene(t, harness.Options{})
 	s.write(3000)
@@ -142,10 +143,10 @@ func TestNightlyStoreHangs(t *testing.T) {
 	s.awaitOffloaded(topic)
 }
 
-// TestNightlyLostObject removes the bytes of the oldest segment from the store. The nodes name it, and the operator
+// TestFull_LostObject removes the bytes of the oldest segment from the store. The nodes name it, and the operator
 // moves the log start behind it.
-func TestNightlyLostObject(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_LostObject(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := newScene(t, harness.Options{})
 	s.write(1000)
@@ -174,9 +175,9 @@ func TestNightlyLostObject(t *testing.T) {
 	}
 }
 
-// TestNightlyBackupAtRisk: status and health follow a key that cannot write, and objects in an archive class.
-func TestNightlyBackupAtRisk(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_BackupAtRisk: status and health follow a key that cannot write, and objects in an archive class.
+func TestFull_BackupAtRisk(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := newScene(t, harness.Options{Set: []string{"object_store.upload_interval=4s"}})
 	s.write(1000)
@@ -202,10 +203,10 @@ func TestNightlyBackupAtRisk(t *testing.T) {
 	s.Must("snapshot", "verify", group)
 }
 
-// TestNightlyExchangedStore gives all nodes an empty store. They offload nothing to it, and go on when they have the
+// TestFull_ExchangedStore gives all nodes an empty store. They offload nothing to it, and go on when they have the
 // right one again (rule S30).
-func TestNightlyExchangedStore(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_ExchangedStore(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	other := harness.NewStore(t)
 	s := newScene(t, harness.Options{})
@@ -232,9 +233,9 @@ func TestNightlyExchangedStore(t *testing.T) {
 	s.checkAll()
 }
 
-// TestNightlyLeaderWithAnotherStore checks that the other nodes take the partition of such a node (rule S30).
-func TestNightlyLeaderWithAnotherStore(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_LeaderWithAnotherStore checks that the other nodes take the partition of such a node (rule S30).
+func TestFull_LeaderWithAnotherStore(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	other := harness.NewStore(t)
 	s := newScene(t, harness.Options{})
@@ -251,9 +252,9 @@ func TestNightlyLeaderWithAnotherStore(t *testing.T) {
 	s.read(0).await(s.end)
 }
 
-// TestNightlyKillsDuringOffloads kills the leader before a part, before an index, and right after it (rule S20).
-func TestNightlyKillsDuringOffloads(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_KillsDuringOffloads kills the leader before a part, before an index, and right after it (rule S20).
+func TestFull_KillsDuringOffloads(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := newScene(t, harness.Options{Threshold: 20})
 	tail := s.read(0)

@@ -284,10 +284,10 @@ func (s *scene) deleteRecords(to int64) {
 	testkit.NoErr(s.t, errors.Join(err, deleted.Error()))
 }
 
-// TestNightlyFullDisk fills the disk of a follower while the store is down, so that it applies nothing. When the store
+// TestFull_FullDisk fills the disk of a follower while the store is down, so that it applies nothing. When the store
 // is back, the follower frees the offloaded files and catches up without more space (rule S29).
-func TestNightlyFullDisk(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_FullDisk(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := newScene(t, harness.Options{
 		Threshold: 300, DiskBytes: 256 << 20, Set: []string{"raftlog.file_bytes=2MiB", "raftlog.max_bytes=32MiB"},
@@ -322,10 +322,10 @@ func TestNightlyFullDisk(t *testing.T) {
 	s.checkAll()
 }
 
-// TestNightlyTransactions reads with read_committed while transactions begin in one remote segment and end in another.
+// TestFull_Transactions reads with read_committed while transactions begin in one remote segment and end in another.
 // The last stable offset limits remote reads, too.
-func TestNightlyTransactions(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_Transactions(t *testing.T) {
+	testkit.Full(t)
 	t.Parallel()
 	s := newScene(t, harness.Options{})
 	var want []string

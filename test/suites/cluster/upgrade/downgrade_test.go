@@ -16,23 +16,22 @@ import (
 	"time"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/lib/harness"
 )
 
 // This file has the downgrades of a stopped node to releases that are no peers. Each compiles its release.
 
-// TestNightlyDowngradeTo060 opens a restored directory with the last release that does not pause retention.
-func TestNightlyDowngradeTo060(t *testing.T) {
-	harness.Nightly(t)
+// TestFull_DowngradeTo060 opens a restored directory with the last release that does not pause retention.
+func TestFull_DowngradeTo060(t *testing.T) {
+	testkit.Full(t)
 	p := startBuild(t, programOf(t, "0.6.0"), releaseRestored(t), roomyLog...)
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)
 	p.awaitOutput(t, "created", "topic", "create", "later")
 }
 
-// TestNightlyDowngradeTo05 goes back to release 0.5 after a kill. That release refuses the directory and
+// TestFull_DowngradeTo05 goes back to release 0.5 after a kill. That release refuses the directory and
 // changes only its boot counter, until a start has converted the raftlog. Then it serves every record.
-func TestNightlyDowngradeTo05(t *testing.T) {
-	harness.Nightly(t)
+func TestFull_DowngradeTo05(t *testing.T) {
+	testkit.Full(t)
 	older := programOf(t, "0.5.0")
 	dir := filepath.Join(t.TempDir(), "data")
 	p := startBuild(t, older, dir, roomyLog...) // so the log has files of both versions

@@ -14,7 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/test/lib/harness"
+	"chronik/internal/base/testkit"
 )
 
 // guest is compiled once for all tests.
@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 // build compiles the guest before the first test that needs it.
 func build(t *testing.T) *Guest {
 	t.Helper()
-	harness.Nightly(t)
+	testkit.Full(t)
 	if guest == nil {
 		var err error
 		if guest, err = Build(t.Context(), ".", "./testdata/guest"); err != nil {
@@ -59,7 +59,7 @@ func run(t *testing.T, a Args, mode string) Result {
 	return r
 }
 
-func TestNightlySameSeedSameBytes(t *testing.T) {
+func TestFull_SameSeedSameBytes(t *testing.T) {
 	build(t)
 	seen := map[uint64]string{}
 	for seed := range uint64(5) {
@@ -89,7 +89,7 @@ func TestNightlySameSeedSameBytes(t *testing.T) {
 	}
 }
 
-func TestNightlyVirtualTime(t *testing.T) {
+func TestFull_VirtualTime(t *testing.T) {
 	build(t)
 	for mode, want := range map[string]string{
 		"sleep": "1h0m0s 1h0m0s\n",
@@ -107,7 +107,7 @@ func TestNightlyVirtualTime(t *testing.T) {
 	}
 }
 
-func TestNightlyReport(t *testing.T) {
+func TestFull_Report(t *testing.T) {
 	build(t)
 	r := run(t, Args{Seed: 1<<63 + 5, Steps: 7, Skip: []int{0, 3}}, "violation")
 	if r.Violation == nil || *r.Violation != (Violation{"agreement", "as asked"}) {
@@ -124,8 +124,8 @@ func TestNightlyReport(t *testing.T) {
 	}
 }
 
-// TestNightlyBadEnds checks that every run ends and reports how, whatever the guest does.
-func TestNightlyBadEnds(t *testing.T) {
+// TestFull_BadEnds checks that every run ends and reports how, whatever the guest does.
+func TestFull_BadEnds(t *testing.T) {
 	build(t)
 	for _, c := range []struct {
 		mode, check, detail string
@@ -160,7 +160,7 @@ func TestNightlyBadEnds(t *testing.T) {
 	}
 }
 
-func TestNightlyOutputIsBounded(t *testing.T) {
+func TestFull_OutputIsBounded(t *testing.T) {
 	build(t)
 	var log bytes.Buffer
 	r := run(t, Args{Log: &log}, "flood")
@@ -172,7 +172,7 @@ func TestNightlyOutputIsBounded(t *testing.T) {
 	}
 }
 
-func TestNightlyCancelledRunSaysNothing(t *testing.T) {
+func TestFull_CancelledRunSaysNothing(t *testing.T) {
 	build(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(100*time.Millisecond, cancel)

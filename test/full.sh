@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# 'make full': the checks that take hours. Run it before a release, after .ci/run and 'make verify'.
+cd "$(dirname "$0")/.." || exit
+. test/tools/steps.sh full
+
+step lint make lint WHAT=foreign
+step systems make systems
+step examples make examples
+step packages make packages
+step suites env CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h ./...
+step large env CHRONIK_FULL=1 go test -tags integration,long -v -p 1 -timeout 2h -run '^TestFull_|^TestLongWorstRequests$' ./...
+step race make race SEQUENTIAL=none
+step crash make crash
+step sim make sim
+step new-seeds make sim WHAT=new
+step fuzz make fuzz
+step mutation make mutation ARGS='-limit 10m'
+for what in kill storm rounds txn operator; do step "chaos-$what" make chaos WHAT=$what; done
+for what in shares limits balance transfer input start; do step "stress-$what" make stress WHAT=$what; done
+for what in connect groups latency queues streams schemas sso tools kafka migrating mirror kubernetes s3 azure; do
+  step "compat-$what" make compat WHAT=$what
+done
+for what in guard times; do step "bench-$what" make bench WHAT=$what; done
+report

@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# 'make verify': what must pass before an issue is resolved, besides .ci/run. docs/internals/testing.md has the tiers.
+cd "$(dirname "$0")/.." || exit
+. test/tools/steps.sh verify
+
+# with PATTERN lists the packages of this module whose tests have such a line.
+with() { grep -rl --include='*_test.go' --exclude-dir=compare "$1" ./deploy ./internal ./test | xargs -n 1 dirname | sort -u; }
+# Real processes mostly wait, for elections and timeouts. So three packages run at a time.
+real=(env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration,long -p 3 -timeout 30m)
+
+step integration go test -vet=off -tags integration $(with '^//go:build integration')
+step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(with '^func TestLong[A-Z]')
+step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'
+step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{objstore,nodes,clients,mirror,transfer}
+step commands "${real[@]}" ./test/suites/{console,secure,cli}
+step upgrades "${real[@]}" ./test/suites/cluster/upgrade
+step storms "${real[@]}" ./test/suites/chaos
+step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes
+step clients make compat
+step sim make sim WHAT=ci
+step race make race
+step systems make systems WHAT=vet
+step chart make chart
+report

@@ -106,8 +106,8 @@ chaos.operator = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestOperator$$'
 chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator) or in rounds (WHAT=kill|rounds)
 	$(call variant,storm)
 
-# With the build tag bench, tests also judge times.
-STRESS := go test -tags long,integration,bench -count=1 -v -timeout 60m
+# These tests are benchmarks, too: they judge times.
+STRESS := CHRONIK_TEST_TIMES=1 $(TEST) -timeout 60m
 # Hundreds of partitions move while nodes come, go and restart. It fails if clients wait too long.
 stress.balance = CHRONIK_FULL=1 $(STRESS) -parallel 1 ./test/suites/cluster/nodes \
 	-run '^Test(GrowAndShrink|RollingRestart|Drain|KillsDuringADrain|CancelledMove|Manual)$$'
@@ -242,7 +242,7 @@ bench.stages = $(bench.peers) $(STAGES)
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
 # The tests whose times the manual promises, one after the other.
-bench.times = go test -tags bench,long,integration -count=1 -p 1 -parallel 1 -timeout 2h ./internal/cluster/metadata \
+bench.times = CHRONIK_TEST_TIMES=1 $(TEST) -p 1 -parallel 1 -timeout 2h ./internal/cluster/metadata \
 	$(addprefix ./test/suites/,chaos console secure cluster/nodes cluster/clients cluster/objstore cluster/mirror)
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'

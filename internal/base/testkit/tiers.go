@@ -21,3 +21,7 @@ func Full(tb testing.TB) {
 		tb.Skip("takes very long: set CHRONIK_FULL=1, or run make full")
 	}
 }
+
+// JudgesTimes reports whether a test may fail because something is slow in real time. Other work on the machine makes
+// times vary, so only benchmarks set the variable: 'make bench WHAT=times' and 'make stress'.
+var JudgesTimes = os.Getenv("CHRONIK_TEST_TIMES") != ""

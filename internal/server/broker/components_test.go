@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/localsocket"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/server/auth"
 	"chronik/internal/server/lifecycle"
 )
 
@@ -103,7 +103,7 @@ func TestControlSocket(t *testing.T) {
 	testkit.NoErr(t, err)
 
 	dial := func(context.Context, string, string) (c net.Conn, err error) {
-		err = vfs.WithShortPath(filepath.Join(dir, "local", auth.ControlSocket), func(short string) error {
+		err = vfs.WithShortPath(filepath.Join(dir, "local", localsocket.Control), func(short string) error {
 			c, err = net.Dial("unix", short)
 			return err
 		})

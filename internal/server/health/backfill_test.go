@@ -62,11 +62,13 @@ func TestBackfillWithAnotherFault(t *testing.T) {
 	}{
 		"its node is down": {
 			func(b *backfilling) { b.kill(3) },
-			[]string{NodeDown, TooFewReplicas, Backfilling}, false,
+			[]string{NodeDown, TooFewReplicas, Backfilling},
+			false,
 		},
 		"another node is down": {
 			func(b *backfilling) { b.kill(2) },
-			[]string{NodeDown, TooFewReplicas, OneCompleteCopy, Backfilling}, false,
+			[]string{NodeDown, TooFewReplicas, OneCompleteCopy, Backfilling},
+			false,
 		},
 		"another node does not report": {
 			func(b *backfilling) { b.answers[1] = Answer{} }, []string{NodeUnknown, Backfilling}, false,
@@ -76,22 +78,26 @@ func TestBackfillWithAnotherFault(t *testing.T) {
 		},
 		"the last copy is down": {
 			func(b *backfilling) { b.mark(1); b.kill(2) },
-			[]string{NoCompleteCopy, NodeDown, TooFewReplicas, Backfilling, Backfilling}, false,
+			[]string{NoCompleteCopy, NodeDown, TooFewReplicas, Backfilling, Backfilling},
+			false,
 		},
 		"the last copy is lost": {
 			func(b *backfilling) { b.mark(1); b.mark(2) },
-			[]string{NoCompleteCopy, Backfilling, Backfilling, Backfilling}, true,
+			[]string{NoCompleteCopy, Backfilling, Backfilling, Backfilling},
+			true,
 		},
 		"its disk is lost again": {
 			func(b *backfilling) { b.p.Replicas[2].Lost = true }, []string{Receiving, Returning}, false,
 		},
 		"it does not vote yet": {
 			func(b *backfilling) { b.wipe(3) },
-			[]string{Receiving, Backfilling, Returning}, false,
+			[]string{Receiving, Backfilling, Returning},
+			false,
 		},
 		"it has stalled": {
 			func(b *backfilling) { b.node(3).Return.StalledSeconds = 120 },
-			[]string{Backfilling}, true,
+			[]string{Backfilling},
+			true,
 		},
 	} {
 		b := newBackfilling()

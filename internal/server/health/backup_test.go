@@ -36,12 +36,14 @@ func TestBackup(t *testing.T) {
 				b := n[0].ObjectStore.Backup
 				b.Late, b.Problem, b.Advice = []string{"t-0"}, "it is full", "give it space"
 			},
-			api.BackupAtRisk, true, []string{Backup},
+			api.BackupAtRisk, true,
+			[]string{Backup},
 		},
 		{
 			"a node fails",
 			func(n nodes) { n[1].ObjectStore.Backup.Problem = "it is full" },
-			api.BackupAtRisk, true, []string{Backup},
+			api.BackupAtRisk, true,
+			[]string{Backup},
 		},
 		{
 			"the store is down",
@@ -52,7 +54,8 @@ func TestBackup(t *testing.T) {
 				}
 				n[0].Replicas[0].Tier = &api.ReplicaTier{Stalled: "it is down", Advice: "start it"}
 			},
-			api.BackupAtRisk, true, []string{RemoteStalled, ObjectStore},
+			api.BackupAtRisk, true,
+			[]string{RemoteStalled, ObjectStore},
 		},
 	} {
 		cl, answers := healthy()

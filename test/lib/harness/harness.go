@@ -149,7 +149,7 @@ func AtMost(tb testing.TB, what string, took, limit time.Duration) {
 	switch {
 	case took <= limit:
 	case !testkit.JudgesTimes:
-		tb.Logf("%s: %v, longer than %v; with the build tag bench, that is a failure", what, took, limit)
+		tb.Logf("%s: %v, longer than %v; with CHRONIK_TEST_TIMES=1, that is a failure", what, took, limit)
 	default:
 		tb.Errorf("%s: %v, the limit is %v", what, took, limit)
 	}

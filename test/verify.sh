@@ -8,6 +8,17 @@ with() { grep -rl --include='*_test.go' --exclude-dir=compare "$1" ./deploy ./in
 # Real processes mostly wait, for elections and timeouts. So three packages run at a time.
 real=(env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration,long -p 3 -timeout 30m)
 
+# Tests of the web console, of containers, of network faults and of file systems are skipped without these programs.
+programs() {
+  type chromium kcat ip lsof nft mkfs.xfs mkfs.btrfs && return
+  if [ "$(id -u)" -eq 0 ] && type apt-get; then
+    apt-get update -q && apt-get install -qy --no-install-recommends chromium kcat iproute2 lsof nftables xfsprogs btrfs-progs
+  else
+    echo "SKIP the tests that need the missing programs: only root on Debian installs them"
+  fi
+}
+
+step programs programs
 step integration go test -vet=off -tags integration $(with '^//go:build integration')
 step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(with '^func TestLong[A-Z]')
 step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'

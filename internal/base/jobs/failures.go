@@ -19,7 +19,7 @@ import (
 const (
 	// reportAfter is the time from the first failure of a row to the first one that is reported.
 	reportAfter = 30 * time.Second
-	// After FreeCauses in a row of failures, a new cause is logged only each causeEvery. Some errors have another text
+	// FreeCauses are logged at once in a row of failures, and further ones each causeEvery. Some errors have another text
 	// each time, because they name a port or a request.
 	FreeCauses = 5
 	causeEvery = 10 * time.Minute

@@ -12,10 +12,11 @@ const (
 	// lostHalfLife is the same for the sum of all delays. On an overloaded machine, many short delays announce the
 	// rare long ones, also those of other processes.
 	lostHalfLife = 10 * time.Second
-	// graceFactor and GraceMost turn lateness into patience. A message passes several goroutines on both nodes, and
+	// graceFactor turns lateness into patience. A message passes several goroutines on both nodes, and
 	// each of them may be as late as the ticker.
 	graceFactor = 8
-	GraceMost   = 10 * time.Second
+	// GraceMost is the longest patience.
+	GraceMost = 10 * time.Second
 )
 
 // Lateness measures how late the ticks of a ticker come, and so whether the process is short of processor time. The

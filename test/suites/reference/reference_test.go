@@ -29,7 +29,7 @@ func upToDate(t *testing.T, name, want string) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Errorf("%s is out of date: run CHRONIK_TEST_UPDATE=1 go test ./test/suites/reference", name)
+		t.Errorf("%s is out of date: run CHRONIK_TEST_UPDATE=1 go test -tags integration ./test/suites/reference", name)
 	}
 }
 

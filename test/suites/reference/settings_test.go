@@ -162,8 +162,6 @@ group ´share.record.lock.duration.ms=10m´.
 - If you narrow a bound later, a group keeps its value, but the bound applies instead. ´chronik status´ names it.
 - Give all nodes the same values. Each node uses its own for the groups that it coordinates and the partitions that it
   leads. ´chronik status´ names the settings that differ.
-- While a node has release 0.6, the bounds in the tables below apply to changes. The settings of renewals,
-  dead-letter topics and Streams groups are refused then, too.
 
 ## Consumer groups
 

@@ -29,12 +29,6 @@ linters:
         - fmt.Fprintln
     staticcheck:
       checks: ["all", "-ST1000", "-ST1005", "-QF1001", "-QF1008"]
-formatters:
-  enable:
-    - gofumpt
-  settings:
-    gofumpt:
-      module-path: chronik
 run:
   timeout: 60m # on two slow cores with empty caches
   build-tags: [integration, long, bench]

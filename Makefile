@@ -32,14 +32,15 @@ verify: ## what must pass before an issue is resolved, besides .ci/run (FAILED=1
 full: ## all other checks; takes hours (FAILED and ONLY as above)
 	@test/full.sh
 
-# $(call lint,MODULES) runs the linter in each. The examples have no go.sum, so they borrow our modules.
-lint = for module in $1; do (cd $$module && go run $(LINT) run ./...) || status=1; done; exit $${status:-0}
-lint.all = test -z "$$(go run $(GOFUMPT) -l . | tee /dev/stderr)" || { echo "run 'make fmt'"; status=1; }; \
-	$(call lint,. deploy/image test/tools/compare test/tools/systems testkit/go/chroniktest)
-# These few lines need NATS, the OpenTelemetry Collector and librdkafka, which take minutes to compile.
-lint.foreign = $(call lint,test/tools/compare/nats $(addprefix test/suites/compat/,tools/collector schemas/confluent-go))
-lint: ## gofumpt and golangci-lint (WHAT=foreign: the three modules that wrap other projects)
-	$(call variant,all)
+# These programs are projects of users, without a go.sum. So they are checked in a workspace of our modules.
+EXAMPLES := examples/go/consumer examples/go/producer examples/testing/go test/suites/bench/testdata/fixture
+# The provider's module has no code of ours.
+MODULES = $(filter-out examples/% %/provider/,$(dir $(shell git ls-files '*go.mod')))
+lint: ## gofumpt and golangci-lint on all Go code, in all modules (cc)
+	@test -z "$$(go run $(GOFUMPT) -l . | tee /dev/stderr)" || { echo "run 'make fmt'"; exit 1; }
+	@for module in $(MODULES); do echo $$module; (cd $$module && go run $(LINT) run ./...) || status=1; done; \
+	export GOWORK=$(CURDIR)/tmp/lint.work; mkdir -p tmp && rm -f $$GOWORK && go work init . testkit/go/chroniktest && \
+	for dir in $(EXAMPLES); do echo $$dir; go run $(LINT) run $$dir/*.go || status=1; done && exit $${status:-0}
 
 NPM_CI := npm ci --silent --no-audit --no-fund
 MYPY := tmp/.mypy/bin/mypy --cache-dir tmp/.mypy/cache --strict --python-version 3.10

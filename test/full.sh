@@ -3,7 +3,6 @@
 cd "$(dirname "$0")/.." || exit
 . test/tools/steps.sh full
 
-step lint make lint WHAT=foreign
 step systems make systems
 step examples make examples
 step packages make packages

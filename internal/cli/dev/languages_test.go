@@ -17,11 +17,13 @@ import (
 	"chronik/internal/cli/devcluster"
 )
 
+const javaSources = "testkit/java/src/main/java/chronik/junit/"
+
 // languages has the sources of the packages for tests, and the form of a parameter NAME in them.
 var languages = map[string]struct{ files, parameter string }{
 	"Python": {"testkit/python/chronik/_cluster.py", `\bNAME=`},
 	"Go":     {"testkit/go/chroniktest/cluster.go testkit/go/chroniktest/faults.go", `"NAME":`},
-	"Java":   {"testkit/java/src/main/java/chronik/junit/Chronik.java testkit/java/src/main/java/chronik/junit/Target.java", `"NAME",`},
+	"Java":   {javaSources + "Chronik.java " + javaSources + "Target.java", `"NAME",`},
 	"Node":   {"testkit/node/src/index.ts", `[{,] "?NAME\b`},
 }
 

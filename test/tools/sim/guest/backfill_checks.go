@@ -209,7 +209,7 @@ func (b *backfills) checkSegments(n *node, r *raftgroup.Replica, sm *partition.S
 		if r.Spec().Topic != topic {
 			b.w.count("backfills of the topic "+r.Spec().Topic, 1)
 		}
-		if !b.on || n.disk.number() == 1 {
+		if !b.on || !n.disk.isNewFor(r.Spec().Key) {
 			b.w.fail("only a replica on a new disk backfills", "node %d: %s", n.id, r.Spec().Name)
 		}
 	}

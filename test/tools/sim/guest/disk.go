@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,8 @@ type disk struct {
 	harmed bool
 	// aged: the disk is an older copy, and has not been replaced since.
 	aged bool
+	// agedFiles are the files of replicas that the last such copy had.
+	agedFiles []string
 }
 
 // mount is the disk as seen by one run of the node.
@@ -152,7 +155,17 @@ func (d *disk) harm() {
 func (d *disk) age() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.aged, d.harmed = true, true
+	d.aged, d.harmed, d.agedFiles = true, true, nil
+	walk(d.mem, "data/replicas", func(name string) { d.agedFiles = append(d.agedFiles, name) })
+}
+
+// isNewFor reports whether the disk began without bytes of a group: it was empty, or a copy from before the group's
+// first durable file.
+func (d *disk) isNewFor(groupKey string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	isOfGroup := func(name string) bool { return strings.HasPrefix(name, "data/replicas/"+groupKey+".") }
+	return d.serial > 1 || d.aged && !slices.ContainsFunc(d.agedFiles, isOfGroup)
 }
 
 // mayForget reports whether a fault has taken durable bytes from the disk.

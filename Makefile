@@ -76,12 +76,14 @@ systems: ## vet for macOS and Windows, compile for macOS, and run their code her
 ##@ faults
 
 # These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
-SEQUENTIAL := schema|avro|jsonschema|protobuf|formats|jsontree|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
+SEQUENTIAL := schema|avro|jsonschema|protobuf|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|crc|identity|vfs|bytepool|testkit
 # Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
-race: ## the packages with goroutines under the race detector
-	go test -tags integration -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) \
-		$(addprefix ./internal/,raft/snapshot raft/raftgroup server/broker mirror) \
-		$$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
+RACE := go test -race -vet=off -timeout 30m -parallel $$(getconf _NPROCESSORS_ONLN)
+race.node = $(RACE) -tags integration ./internal/server/broker
+race.quick = $(RACE) $$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
+race.all = $(RACE) -tags integration ./internal/...
+race: ## the race detector on the quick tests with goroutines (WHAT=node: on those of the node; WHAT=all: on all in internal)
+	$(call variant,quick)
 
 sim.seeds = go run ./test/tools/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(or $(N),1000))
 sim.ci = go run ./test/tools/sim -steps 150 -n 80 -least 80

@@ -8,7 +8,7 @@ step examples make examples
 step packages make packages
 step suites env CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h ./...
 step large env CHRONIK_FULL=1 go test -tags integration,long -v -p 1 -timeout 2h -run '^TestFull_|^TestLongWorstRequests$' ./...
-step race make race SEQUENTIAL=none
+step race make race WHAT=all
 step crash make crash
 step sim make sim
 step new-seeds make sim WHAT=new

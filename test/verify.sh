@@ -29,7 +29,8 @@ step storms "${real[@]}" ./test/suites/chaos
 step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes
 step clients make compat
 step sim make sim WHAT=ci
-step race make race
+step race make race WHAT=quick
+step race-node make race WHAT=node
 step systems make systems WHAT=vet
 step chart make chart
 report

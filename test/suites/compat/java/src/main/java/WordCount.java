@@ -68,7 +68,7 @@ public class WordCount {
 
     /** Compacts the changelog of the counts, and checks that it loses most of its records. */
     static void compact(String chronik, String changelog) throws Exception {
-        int before = size(changelog);
+        int before = WORDS * EACH; // not read, because the cleaner may have begun by itself
         Process p = new ProcessBuilder(chronik, "topic", "compact", changelog, "--wait", "--bootstrap", Compat.bootstrap).redirectErrorStream(true).start();
         String printed = new String(p.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
         if (p.waitFor() != 0) throw new AssertionError(printed);

@@ -35,7 +35,7 @@ full: ## all other checks; takes hours (FAILED and ONLY as above)
 # These programs are projects of users, without a go.sum. So they are checked in a workspace of our modules.
 EXAMPLES := examples/go/consumer examples/go/producer examples/testing/go test/suites/bench/testdata/fixture
 # The provider's module has no code of ours.
-MODULES = $(filter-out examples/% %/provider/,$(dir $(shell git ls-files '*go.mod')))
+MODULES = $(or $(filter-out examples/% %/provider/,$(dir $(shell git ls-files '*go.mod'))),$(error git lists no go.mod))
 lint: ## gofumpt and golangci-lint on all Go code, in all modules (cc)
 	@test -z "$$(go run $(GOFUMPT) -l . | tee /dev/stderr)" || { echo "run 'make fmt'"; exit 1; }
 	@for module in $(MODULES); do echo $$module; (cd $$module && go run $(LINT) run ./...) || status=1; done; \

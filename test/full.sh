@@ -7,7 +7,8 @@ step systems make systems
 step examples make examples
 step packages make packages
 step suites env CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h ./...
-step large env CHRONIK_FULL=1 go test -tags integration,long -v -p 1 -timeout 2h -run '^TestFull_|^TestLongWorstRequests$' ./...
+step large env CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h \
+  -run '^TestFull_|^TestLongWorstRequests$' ./...
 step race make race WHAT=all
 step crash make crash
 step sim make sim

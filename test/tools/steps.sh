@@ -17,7 +17,7 @@ export GOFLAGS="${GOFLAGS:-} -trimpath -gcflags=all=-dwarf=false -ldflags=-w -co
 [ -n "${FAILED:-}${ONLY:-}" ] || rm -rf "$results"
 mkdir -p "$results"
 only_failed=${FAILED:-} only=${ONLY:-}
-unset FAILED ONLY # a step may be another plan, or read ONLY itself
+unset FAILED ONLY MAKEFLAGS # 'make fuzz' has an ONLY of its own, and MAKEFLAGS would pass ours on
 
 step() { # step NAME COMMAND...
   local name=$1 log=$results/$1.log mark=$results/$1.passed began=$SECONDS

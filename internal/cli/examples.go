@@ -117,6 +117,7 @@ chronik dev restart 3
 chronik cluster maintenance 2
 chronik cluster maintenance 2 --cancel
 chronik cluster may-stop 2 --wait 10m
+chronik cluster may-stop 2 --destroy --wait 1h
 chronik cluster drain 4 --dry-run
 chronik cluster drain 4
 chronik cluster decommission 4 --dry-run

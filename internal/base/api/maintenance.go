@@ -18,9 +18,20 @@ type Leaderships struct {
 	Blocked []Blocked `json:"blocked"`
 }
 
+// StopQuestion asks whether some nodes may stop together.
+type StopQuestion struct {
+	Nodes []int32
+	// AllowFragile accepts the outage of partitions that can never spare a replica. It never accepts a loss of records.
+	AllowFragile bool
+	// Destroy: the nodes will not return with their disks.
+	Destroy bool
+}
+
 // StopCheck says whether some nodes may stop together.
 type StopCheck struct {
 	Nodes []int32 `json:"nodes"`
+	// Destroy is set if the answer also covers the loss of their disks.
+	Destroy bool `json:"destroy,omitempty"`
 	// Safe is true if there are no risks.
 	Safe  bool       `json:"safe"`
 	Risks []StopRisk `json:"risks"`

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -25,7 +26,12 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"its majority, fall below its `min.insync.replicas` or depend on a degraded node, or if that is unknown.\n\n" +
 	"Replicas count as missing if they lag or are corrupt, or if their node is down, rejoining, stalled or full. " +
 	"The remaining replicas must reach each other. A replica that backfills old records counts, but a complete one " +
-	"must stay online. The command changes nothing, and reserves nothing."
+	"must stay online.\n\n" +
+	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
+	"majority of each partition must have all records on other nodes. The command changes nothing, and reserves nothing."
+
+var errNoDestroyCheck = hint.With(errors.New("it is not known whether the disks may be destroyed: the node that "+
+	"answered runs a release before 0.9"), "finish the upgrade first")
 
 func newMayStop() *cobra.Command {
 	var t target
@@ -54,6 +60,9 @@ func newMayStop() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("it is not known whether the nodes may stop: %w", err)
 			}
+			if req.Destroy && !check.Destroy {
+				return errNoDestroyCheck
+			}
 			return printStopCheck(c.OutOrStdout(), check, l.AsJSON())
 		},
 	}
@@ -63,6 +72,7 @@ func newMayStop() *cobra.Command {
 	c.Flags().StringArrayVar(&zones, "zone", nil, "ask for all nodes with this node.rack; may be repeated")
 	c.Flags().BoolVar(&req.AllowFragile, "allow-fragile", false,
 		"accept the harm to partitions that can never spare a replica, such as those with only one or two")
+	c.Flags().BoolVar(&req.Destroy, "destroy", false, "ask whether their disks may also be wiped or replaced")
 	ui.DurationVar(c.Flags(), &wait, "wait", 0, "how long to wait until the nodes may stop")
 	return c
 }
@@ -144,11 +154,15 @@ func isFragile(check api.StopCheck) bool {
 // printStopCheck returns an error unless the nodes may stop.
 func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	nodes := ui.Either(len(check.Nodes) == 1, "node ", "nodes ") + ui.NodeList(check.Nodes)
+	action := "stop"
+	if check.Destroy {
+		nodes, action = "the data of "+nodes, "be destroyed"
+	}
 	switch {
 	case asJSON:
 		err = ui.PrintJSON(w, check)
 	case check.Safe:
-		fmt.Fprintln(w, nodes, "may stop")
+		fmt.Fprintln(w, nodes, "may", action)
 		for _, r := range check.Warnings {
 			fmt.Fprintln(w, "-", r.Text)
 		}
@@ -160,7 +174,7 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	if err != nil || check.Safe {
 		return err
 	}
-	err = fmt.Errorf("%s may not stop now", nodes)
+	err = fmt.Errorf("%s may not %s now", nodes, action)
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+
 			"harm with --allow-fragile")

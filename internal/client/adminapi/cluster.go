@@ -107,6 +107,8 @@ type CheckStop struct {
 	Nodes []string `query:"node" required:""` // The id of a node.
 	// Accept the harm to partitions that can never spare a replica.
 	AllowFragile bool `query:"allow_fragile"`
+	// Ask whether their disks may be destroyed, too. A yes counts only if the response repeats `destroy`.
+	Destroy bool `query:"destroy"`
 }
 
 // RemoveNode removes a drained node from the cluster.

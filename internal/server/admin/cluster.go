@@ -67,7 +67,7 @@ func PlacementRoutes(placement Placement) []Route {
 }
 
 // MayStopFunc asks all nodes for their state, and returns the harm that a stop of these nodes would do.
-type MayStopFunc func(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error)
+type MayStopFunc func(ctx context.Context, q api.StopQuestion) (api.StopCheck, error)
 
 // StopCheckRoutes returns the route that says whether nodes may stop.
 func StopCheckRoutes(mayStop MayStopFunc) []Route {
@@ -142,7 +142,7 @@ func checkStop(ctx context.Context, mayStop MayStopFunc, r adminapi.CheckStop) (
 		return api.StopCheck{}, invalidf("want node=ID, once or more")
 	}
 	slices.Sort(nodes)
-	return mayStop(ctx, slices.Compact(nodes), r.AllowFragile)
+	return mayStop(ctx, api.StopQuestion{Nodes: slices.Compact(nodes), AllowFragile: r.AllowFragile, Destroy: r.Destroy})
 }
 
 func removeNode(ctx context.Context, p Placement, r adminapi.RemoveNode) (api.RemovedNode, error) {

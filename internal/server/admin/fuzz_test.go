@@ -172,11 +172,11 @@ func (f *fake) Leaderships(_ context.Context, node int32) (api.Leaderships, erro
 	return api.Leaderships{Node: node}, nil
 }
 
-func (f *fake) MayStop(_ context.Context, nodes []int32, _ bool) (api.StopCheck, error) {
-	if len(nodes) == 0 || nodes[0] < 1 {
-		f.t.Errorf("stop of nodes %v", nodes)
+func (f *fake) MayStop(_ context.Context, q api.StopQuestion) (api.StopCheck, error) {
+	if len(q.Nodes) == 0 || q.Nodes[0] < 1 {
+		f.t.Errorf("stop of q.Nodes %v", q.Nodes)
 	}
-	return api.StopCheck{Nodes: nodes}, nil
+	return api.StopCheck{Nodes: q.Nodes}, nil
 }
 
 func (f *fake) Drain(_ context.Context, node int32, _, _ bool) (api.Plan, error) {

@@ -40,9 +40,9 @@ func addStatus(
 	n.health.AddFacts(func(r *api.Replicas) { r.UnknownVariables = unknownVariables })
 	n.GoEarly(view.Run) // it names the majorities for which the start waits
 
-	mayStop := func(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error) {
+	mayStop := func(ctx context.Context, q api.StopQuestion) (api.StopCheck, error) {
 		return whileServing(ctx, n, func(ctx context.Context) (api.StopCheck, error) {
-			return view.MayStop(ctx, nodes, allowFragile)
+			return view.MayStop(ctx, q)
 		})
 	}
 	n.addRoutes(slices.Concat(admin.ReadinessRoutes(view), admin.HealthRoutes(view), admin.StateRoutes(view),

@@ -32,20 +32,20 @@ func (v *View) collectMaintenance(ch chan<- prometheus.Metric) {
 }
 
 // MayStop is an admin.MayStopFunc.
-func (v *View) MayStop(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error) {
+func (v *View) MayStop(ctx context.Context, q api.StopQuestion) (api.StopCheck, error) {
 	ctx, cancel := context.WithTimeout(ctx, v.patience())
 	defer cancel()
 	if err := v.opt.ReadMetadata(ctx); err != nil {
 		return api.StopCheck{}, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
-	for _, node := range nodes {
+	for _, node := range q.Nodes {
 		if v.opt.Metadata.Image().Broker(ident.NodeID(node)) == nil {
 			return api.StopCheck{}, hint.With(api.Errorf(api.ErrRefused, "node %d is not in the cluster", node),
 				"'chronik status' shows the nodes")
 		}
 	}
 	return v.look().MayStop(health.Stop{
-		Nodes: nodes, AllowFragile: allowFragile, MinInsync: v.minInsync,
+		Nodes: q.Nodes, AllowFragile: q.AllowFragile, MinInsync: v.minInsync,
 		Lags: func(group uint64, node int32) bool { return v.opt.Lags(ident.RaftGroupID(group), ident.NodeID(node)) },
 	}), nil
 }

@@ -143,7 +143,7 @@ func (n *node) mayStop(nodes []int32) (api.StopCheck, error) {
 	if src == nil {
 		return api.StopCheck{}, errors.New("down")
 	}
-	return src.MayStop(context.Background(), nodes, false)
+	return src.MayStop(context.Background(), api.StopQuestion{Nodes: nodes})
 }
 
 // round begins some faults, checks the verdicts, and then stops a node or a zone.

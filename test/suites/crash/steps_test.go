@@ -122,7 +122,7 @@ func rejoinStory(t *testing.T, tune func(*disk)) *walk {
 	w.watch(c.disks[2])
 	c.start(2)
 	c.eventually("node 3 has installed snapshots", func() error { return c.installed(2) })
-	c.stop(2)
+	c.outrun(2) // a record that node 3 has acknowledged must be on both other disks before its own is lost
 	joining.Store(true)
 	w.exchange(c, 2)
 	l.await(len(l.sofar())+100, w.found)

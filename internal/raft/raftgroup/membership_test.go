@@ -6,7 +6,11 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/transport"
 )
 
 // change proposes a membership change at the leader until it is applied.
@@ -143,5 +147,33 @@ func TestRemovedLeaderIsFollowedSoon(t *testing.T) {
 			t.Fatalf("after %v", took)
 		}
 		c.put("more", "1")
+	})
+}
+
+// Raft drops its proposal to leave a joint configuration during a hand-over. The change ends without a further entry.
+func TestJointChangeEndsAfterAFailedHandOver(t *testing.T) {
+	inCluster(t, 4, nil, func(c *cluster) {
+		c.create(3)
+		leader, successor := c.leader().replica(), c.follower()
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
+		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
+		c.nodes[4].host.Start(testGroup)
+		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 9, ProposeOptions{}, w) })
+		time.Sleep(5 * time.Second)
+
+		successor.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Message.GetType() == pb.MsgTimeoutNow
+		})
+		old, entered := successor.replica().ID(), make(waiter, 1)
+		leader.onRaftWorker(func(*raftSide, *raftwire.Outbox) { // the next pass takes both
+			leader.ReplaceVoter(fresh, old, 9, ProposeOptions{}, entered)
+			leader.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.handover.transfer(old) })
+		})
+		must(t, (<-entered).err)
+
+		time.Sleep(10 * time.Second)
+		if st := leader.Status(); st.Changing || len(st.Members) != 3 {
+			t.Errorf("%+v", st)
+		}
 	})
 }

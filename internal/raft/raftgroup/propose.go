@@ -43,6 +43,14 @@ func (r *Replica) ProposeConfChange(c ConfChange, opt ProposeOptions, w Waiter) 
 	r.toRaft.propose(proposal{data: data, conf: true, opt: opt, w: w})
 }
 
+// leaveJoint proposes the end of a joint configuration, if raft has dropped its own proposal during a hand-over. Raft
+// would try again only after the next entry, which an idle group never gets. A joint leader stays awake for this.
+func (r *raftSide) leaveJoint() {
+	if r.role == raft.StateLeader && r.membership().IsJoint() && r.rn.BasicStatus().Applied == uint64(r.last) {
+		_ = r.rn.ProposeConfChange(nil) // dropped during another hand-over: the next slow tick repeats it
+	}
+}
+
 // stepProposals gives raft everything that was proposed, in runs of at most
 // maxPropBytes, and notes which index each got.
 func (r *raftSide) stepProposals(props []proposal) {

@@ -344,6 +344,7 @@ func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 
 // slowTick does, every slowInterval, the work that needs no exact time.
 func (r *raftSide) slowTick(o *raftwire.Outbox) {
+	r.leaveJoint()
 	r.offers.Watch()
 	r.tickInstall(o)
 	r.reportCorruption(o)

@@ -147,7 +147,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} still backfills {{ $value | humanize }}B of old records, which lack a copy"
-          action: "Replace no other disk. 'chronik health' shows the time left, see docs/reference/node-recovery.md#incomplete-replicas"
+          action: "Replace no other disk until 'chronik cluster may-stop --destroy' agrees. 'chronik health' shows the time left, see docs/reference/node-recovery.md#incomplete-replicas"
 
       # A restart of another node ends sooner.
       - alert: ChronikLastCopy

@@ -4,7 +4,7 @@ package api
 type Redundancy struct {
 	// AllVote: every node serves, and every partition has a leader and all its replicas, which vote and keep up.
 	AllVote bool `json:"all_vote"`
-	// Complete: in addition, no replica is incomplete.
+	// Complete: in addition, no replica is incomplete or corrupt.
 	Complete bool `json:"complete"`
 	// IncompletePartitions have a replica that backfills old records.
 	IncompletePartitions int `json:"incomplete_partitions"`

@@ -102,6 +102,8 @@ type Replica struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// MissingBytes are those that it has yet to fetch. They are not part of SizeBytes.
 	MissingBytes int64 `json:"missing_bytes,omitempty"`
+	// AwaitsFile is set while the replica lacks a file that its log names, such as the output of a compaction.
+	AwaitsFile bool `json:"awaits_file,omitempty"`
 	// MirrorWaits is the reason why a mirrored partition has not been caught up for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
 	// FutureRecordMs is the time of a record, in Unix milliseconds, that keeps retention from removing old ones.
@@ -123,7 +125,7 @@ type Progress struct {
 	MatchIndex uint64 `json:"match_index"`
 	LagEntries uint64 `json:"lag_entries"`
 	LagBytes   int64  `json:"lag_bytes"`
-	// Late is set for a voter that has not caught up with its leader for 10 s.
+	// Late is set for a voter that has not caught up with its leader for 10 s, or since it was away.
 	Late bool `json:"late,omitempty"`
 }
 

@@ -52,7 +52,7 @@ type Partition struct {
 	RemoteBytes int64 `json:"cold_bytes,omitempty"`
 	// OpenTransaction blocks the last stable offset. Only 'chronik topic describe' looks for it.
 	OpenTransaction *OpenTransaction `json:"open_transaction,omitempty"`
-	// Incomplete has the replicas that backfill old records. They vote, but as followers they are not in the ISR.
+	// Incomplete has the replicas that backfill old records. They vote, but they are not in the ISR.
 	Incomplete []api.IncompleteReplica `json:"incomplete,omitempty"`
 }
 

@@ -115,8 +115,7 @@ func (c *Cluster) Topic(ctx context.Context, topic string) (*adminapi.TopicDetai
 	return out, cmp.Or(missing, err)
 }
 
-// AddIncomplete adds the replicas that backfill old records to a topic. A full ISR does not rule them out, because an
-// incomplete leader is in it.
+// AddIncomplete adds the replicas that backfill old records to a topic.
 func AddIncomplete(t *adminapi.TopicDetail, s *api.TopicStorage) {
 	for _, r := range s.Incomplete {
 		if i := int(r.Partition); i >= 0 && i < len(t.Partitions) {

@@ -22,8 +22,8 @@ const (
 )
 
 // syncState decides which followers of the groups that this node leads are in sync. A follower is not while its node is
-// away, while it receives a snapshot, or if it has lacked an entry for lagAfter. It is again when it has caught up with
-// the end that the log had after that. Only followers that lack something are in the map.
+// away, while it cannot apply or receives a snapshot, or if it has lacked an entry for lagAfter. It is again when it
+// has caught up with the end that the log had after that. Only followers that lack something are in the map.
 type syncState struct {
 	mu     sync.Mutex
 	behind map[leaders.Voter]*behind
@@ -69,8 +69,10 @@ func (s *syncState) look(st *raftgroup.Status, away func(ident.NodeID) bool, now
 			continue
 		}
 		v := leaders.Voter{RaftGroup: st.Group, Node: f.Node}
-		out := away(f.Node) || f.Halted || f.State == "StateSnapshot"
 		b := s.behind[v]
+		// After an absence, Match is only the leader's memory until the replica answers. Its disk may be another one.
+		unconfirmed := b != nil && b.lags && f.State == "StateProbe"
+		out := away(f.Node) || !f.Flaws().Applies() || f.State == "StateSnapshot" || unconfirmed
 		switch {
 		case out && b == nil:
 			b = &behind{since: now}
@@ -107,16 +109,16 @@ func (s *syncState) lagging(now time.Time) []leaders.Voter {
 	return out
 }
 
-// isLate reports whether a follower has lacked entries for lagAfter, and still lacks one that the log had at the last
+// isLate reports whether a follower has fallen out of sync, and still lacks an entry that the log had at the last
 // look. Unlike the list of lagging voters, this ends as soon as the follower has caught up.
 func (s *syncState) isLate(group ident.RaftGroupID, f raftgroup.Follower, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.behind[leaders.Voter{RaftGroup: group, Node: f.Node}]
-	return b != nil && !f.Learner && now.Sub(b.since) >= lagAfter && f.Match < b.end
+	return b != nil && !f.Learner && (b.lags || now.Sub(b.since) >= lagAfter) && f.Match < b.end
 }
 
-// IsLate reports whether a voter of a group that this node leads has not caught up for 10 s.
+// IsLate reports whether a voter of a group that this node leads has not caught up for 10 s, or since its absence.
 func (c *Controller) IsLate(group ident.RaftGroupID, f raftgroup.Follower) bool {
 	return c.inSync.isLate(group, f, time.Now())
 }

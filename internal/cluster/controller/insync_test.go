@@ -91,3 +91,24 @@ func TestLateFollower(t *testing.T) {
 		t.Error("the follower has caught up, and is still late")
 	}
 }
+
+// In an idle group, the leader's Match says nothing about a follower that has returned or is corrupt.
+func TestIdleFollowerIsInSyncOnlyAsACopy(t *testing.T) {
+	s, now := newSyncState(), time.Now()
+	for i, c := range []struct {
+		state               string
+		away, corrupt, lags bool
+	}{
+		{state: "StateProbe", away: true, lags: true},
+		{state: "StateProbe", lags: true},
+		{state: "StateReplicate"},
+		{state: "StateReplicate", corrupt: true, lags: true},
+	} {
+		f := raftgroup.Follower{Node: 2, Match: 100, State: c.state, Corrupt: c.corrupt}
+		s.look(&raftgroup.Status{Group: 7, LastIndex: 100, Followers: []raftgroup.Follower{f}},
+			func(ident.NodeID) bool { return c.away }, now)
+		if got := s.lagging(now); len(got) > 0 != c.lags {
+			t.Errorf("look %d: %v", i, got)
+		}
+	}
+}

@@ -187,9 +187,9 @@ func groupStatus(st raftgroup.Status) metadata.RaftGroupStatus {
 			gs.Voters = append(gs.Voters, m.Replica)
 		}
 	}
-	gs.Progress[st.Replica] = metadata.Progress{Match: st.LastIndex, Active: true}
+	gs.Progress[st.Replica] = metadata.Progress{Match: st.LastIndex, Active: true, Flaws: st.Flaws}
 	for _, f := range st.Followers {
-		gs.Progress[f.Replica] = metadata.Progress{Match: f.Match, Active: f.Alive, Halted: f.Halted}
+		gs.Progress[f.Replica] = metadata.Progress{Match: f.Match, Active: f.Alive, Flaws: f.Flaws()}
 	}
 	return gs
 }

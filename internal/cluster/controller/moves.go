@@ -499,7 +499,7 @@ func transferTarget(
 	})
 	for _, r := range order {
 		pr := st.Progress[r.ID]
-		near := pr.Active && !pr.Halted && pr.Match+metadata.CatchUpEntries >= st.Commit
+		near := pr.Active && pr.Flaws.Applies() && pr.Match+metadata.CatchUpEntries >= st.Commit
 		if near && !r.Incomplete && slices.Contains(st.Voters, r.ID) && !slices.Contains(leaving, r.ID) {
 			return r.ID
 		}

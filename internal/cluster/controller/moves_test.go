@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -36,7 +37,8 @@ func TestTransferTarget(t *testing.T) {
 		1: {Match: 1010, Active: true}, 2: {Match: 700, Active: true}, 3: {Match: 1000},
 	}
 	halted := map[ident.ReplicaID]metadata.Progress{
-		1: {Match: 1010, Active: true}, 2: {Match: 900, Active: true}, 3: {Match: 1000, Active: true, Halted: true},
+		1: {Match: 1010, Active: true}, 2: {Match: 900, Active: true},
+		3: {Match: 1000, Active: true, Flaws: replicastate.Closed},
 	}
 	unfit := map[ident.NodeID]raftgroup.Fitness{3: raftgroup.Maintenance}
 	st.Leader = 1

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/feature"
 )
 
@@ -41,6 +42,11 @@ func (p *Partition) MayBackfill(id ident.ReplicaID) bool {
 	}
 	old := p.Replica(r.Replaces)
 	return old != nil && old.Lost && old.Node == r.Node && old.DirectoryID != r.DirectoryID
+}
+
+// Flaws returns those that the metadata records.
+func (r Replica) Flaws() replicastate.Flaws {
+	return replicastate.NoVote.If(!r.Voter()) | replicastate.Lost.If(r.Lost) | replicastate.Incomplete.If(r.Incomplete)
 }
 
 // Incomplete returns the replicas that may lack old records, nil if there are none.
@@ -104,5 +110,10 @@ func (i *Image) incompletePartitions() (n int) {
 // backfill is not, even without the mark: this Image may be older than the mark, but then it shows the replica joining.
 func (pl *planner) hasAllRecords(id ident.ReplicaID) bool {
 	r := pl.p.Replica(id)
-	return pl.caughtUp(id) && r != nil && !r.Incomplete && !pl.p.MayBackfill(id)
+	if r == nil || !pl.caughtUp(id) {
+		return false
+	}
+
+	flaws := r.Flaws() | pl.st.Progress[id].Flaws | replicastate.Incomplete.If(pl.p.MayBackfill(id))
+	return (flaws &^ replicastate.NoVote).HasAllRecords() // the change gives it its vote
 }

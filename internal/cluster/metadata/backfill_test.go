@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/feature"
 )
 
@@ -178,5 +179,23 @@ func TestRecoveredHasNoMarks(t *testing.T) {
 	m.promote(ref.RaftGroup)
 	for node := 1; node <= 4; node++ {
 		recovered(m, node, Recovery{}).wantMarks(ref.RaftGroup)
+	}
+}
+
+func TestRuleV3NoChangeReliesOnACorruptReplica(t *testing.T) {
+	for _, flaws := range []replicastate.Flaws{0, replicastate.Corrupt, replicastate.AwaitsFile} {
+		m, ref := wiped(t)
+		g := ref.RaftGroup
+		m.promote(g)
+		m.place(g, 3)
+		m.begin(g)
+
+		st := m.statusOn(g, 1, 2, 3)
+		progress := st.Progress[ref.Replica]
+		progress.Flaws = flaws
+		st.Progress[ref.Replica] = progress
+		if steps := Plan(m.img(), g, st); len(steps) > 0 != flaws.IsCopy() {
+			t.Errorf("flaws %b: %+v", flaws, steps)
+		}
 	}
 }

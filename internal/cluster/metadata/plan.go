@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/availability"
 )
 
@@ -32,7 +33,7 @@ type RaftGroupStatus struct {
 type Progress struct {
 	Match  ident.Index
 	Active bool // its node is connected and it answers
-	Halted bool // it has no state, so it neither leads nor becomes a voter
+	Flaws  replicastate.Flaws
 }
 
 // StepKind is a kind of step that a group's leader takes.
@@ -154,7 +155,7 @@ func (pl *planner) majorityLost() bool {
 // caughtUp reports whether a learner has enough of the log to become a voter.
 func (pl *planner) caughtUp(id ident.ReplicaID) bool {
 	pr := pl.st.Progress[id]
-	return pr.Active && !pr.Halted && pr.Match+CatchUpEntries >= pl.st.Commit && pr.Match > 0
+	return pr.Active && pr.Flaws.Applies() && pr.Match+CatchUpEntries >= pl.st.Commit && pr.Match > 0
 }
 
 // promote makes learners that have caught up voters. It does one replacement at a time,

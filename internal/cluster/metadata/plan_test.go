@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/availability"
 )
 
@@ -62,12 +63,12 @@ func TestPlan(t *testing.T) {
 		return Replica{ID: ident.ReplicaID(id), Node: 3, Joining: true, Replaces: ident.ReplicaID(old)}
 	}
 	near := prog{
-		1: {1000, true, false}, 2: {1000, true, false}, 4: {900, true, false}, 5: {900, true, false},
-		6: {900, true, false},
+		1: {1000, true, 0}, 2: {1000, true, 0}, 4: {900, true, 0}, 5: {900, true, 0},
+		6: {900, true, 0},
 	}
-	far := prog{1: {1000, true, false}, 2: {1000, true, false}, 4: {10, true, false}, 5: {10, true, false}}
-	away := prog{1: {1000, true, false}, 2: {1000, true, false}, 4: {1000, false, false}, 5: {1000, false, false}}
-	halted := prog{1: {1000, true, false}, 2: {1000, true, false}, 4: {1000, true, true}}
+	far := prog{1: {1000, true, 0}, 2: {1000, true, 0}, 4: {10, true, 0}, 5: {10, true, 0}}
+	away := prog{1: {1000, true, 0}, 2: {1000, true, 0}, 4: {1000, false, 0}, 5: {1000, false, 0}}
+	halted := prog{1: {1000, true, 0}, 2: {1000, true, 0}, 4: {1000, true, replicastate.Closed}}
 	for _, tc := range []struct {
 		name string
 		img  *Image
@@ -164,7 +165,7 @@ func TestPlan(t *testing.T) {
 			"majority lost", planImage(nil, a, lost(b), lost(c), joins(4, 2), joins(5, 3)),
 			RaftGroupStatus{
 				Voters: rids{1, 2, 3}, Learners: rids{4},
-				Progress: prog{1: {1000, true, false}, 4: {1000, true, false}},
+				Progress: prog{1: {1000, true, 0}, 4: {1000, true, 0}},
 			},
 			"",
 		},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
@@ -240,6 +241,8 @@ type Status struct {
 	Changing bool
 	// RefusesWrites: it leads, and the majority needs a halted replica whose log is full (correctness rule 36).
 	RefusesWrites bool
+	// Flaws are those that the replica sees itself.
+	Flaws replicastate.Flaws
 
 	// Counters since the process started.
 	CheckpointsCreated    uint64

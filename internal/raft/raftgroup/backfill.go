@@ -154,7 +154,7 @@ func (h *engine) withMarks(group ident.RaftGroupID, fs []Follower) []Follower {
 }
 
 // isImpaired reports whether a follower cannot serve all records.
-func isImpaired(f Follower) bool { return f.Corrupt || f.Incomplete }
+func isImpaired(f Follower) bool { return !f.Flaws().HasAllRecords() }
 
 // leaveIfIncomplete hands over the leadership of an incomplete replica as soon as a complete voter can take it (rule
 // V6). It runs at each tick, and such a leader is never idle.

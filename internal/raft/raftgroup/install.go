@@ -161,7 +161,7 @@ func (r *raftDriver) tickInstall(o *raftwire.Outbox) {
 	if r.state != StateHalted && r.installer.Installing() {
 		r.sendStatus(o, raftwire.TransferAlive, 0)
 	}
-	if r.state != StateHalted && r.files.lacksFile() {
+	if r.state != StateHalted && r.mayLackFile() {
 		r.files.reported = false // the leader forgets an old report
 		r.files.reportWait(o)
 	}

@@ -164,9 +164,13 @@ const successorLag = 16
 
 // bestSuccessor is the first connected voter in the succession that has nearly all entries that any of them has. A
 // voter that was asked in this term and did not take over is asked again after all others. Only the voters on the
-// fittest nodes count. Among them, a corrupt or incomplete one is asked only if all are.
+// fittest nodes count, but a copy in maintenance is better than none. Among them, a corrupt or incomplete one is asked
+// only if all are.
 func (t *handover) bestSuccessor() ident.ReplicaID {
 	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.KeepsUp() })
+	if slices.ContainsFunc(fs, func(f Follower) bool { return !isImpaired(f) && !f.Fitness.Demoted() }) {
+		fs = slices.DeleteFunc(fs, isImpaired)
+	}
 	fs = fittestFollowers(fs)
 	if intact := slices.DeleteFunc(slices.Clone(fs), isImpaired); len(intact) > 0 {
 		fs = intact

@@ -237,8 +237,8 @@ func (r *Replica) openState(c raftlog.Creation) error {
 	}
 	r.sm, a.open = sm, true
 	r.placer, _ = sm.(Placer)
-	if r.separator, _ = sm.(Separator); r.separator != nil {
-		rs.files.named = rs.last // a learner's log may have such entries
+	if r.separator, _ = sm.(Separator); r.separator != nil && !a.mem.IsVoter(uint64(r.spec.Replica)) {
+		r.unpreparedAt.Store(uint64(rs.last)) // a learner's log may have such entries
 	}
 	r.applied.Store(uint64(a.index))
 	return nil

@@ -53,8 +53,6 @@ type preparedFiles struct {
 
 	// byName has the latest fetch of each file.
 	byName map[string]*fileFetch
-	// named is the last entry in a learner's log that may need a file.
-	named ident.Index
 	// reported: the leader was informed that this replica waits for a file, or may have to.
 	reported bool
 	// removed has the time at which each file was last removed on request.
@@ -216,31 +214,32 @@ func (r *preparedFiles) otherNodes() (nodes []ident.NodeID, all bool) {
 	return nodes, all
 }
 
-// expect takes the entries that a learner is about to store. The leader makes it a voter when it has the log. So
-// the learner reports before it acknowledges an entry for which it may lack the file (rule S2).
+// expect takes the entries that a replica is about to store. When it has the log, the leader makes a learner a voter,
+// and counts a voter as in sync. So a learner, and a voter that catches up after its start, reports before it
+// acknowledges an entry for which it may lack the file (rule S2).
 func (r *preparedFiles) expect(o *raftwire.Outbox, es []*pb.Entry) {
-	if r.separator == nil || r.votes() {
+	if r.separator == nil || len(es) == 0 || r.role == raft.StateLeader {
 		return
 	}
-	if len(es) > 0 {
-		r.named = min(r.named, ident.Index(es[0].GetIndex())-1) // the entries from there on are replaced
-	}
+
+	at, votes := min(r.unpreparedAt.Load(), es[0].GetIndex()-1), r.votes() // the entries from there on are replaced
 	for _, e := range es {
-		if r.alone(e) {
-			r.named = ident.Index(e.GetIndex())
+		if (!votes || e.GetIndex() <= r.replayTo.Load()) && r.alone(e) {
+			at = e.GetIndex()
 		}
 	}
+	r.unpreparedAt.Store(at)
 	r.reportWait(o)
 }
 
-// lacksFile reports whether Apply waits for a file, or may have to at an entry in a learner's log.
-func (r *preparedFiles) lacksFile() bool {
-	return r.waitsForFile.Load() || !r.votes() && uint64(min(r.named, r.last)) > r.applied.Load()
+// mayLackFile reports whether Apply waits for a file, or may have to at an entry in the log.
+func (r *shared) mayLackFile() bool {
+	return r.waitsForFile.Load() || r.unpreparedAt.Load() > r.applied.Load()
 }
 
 // reportWait informs the leader when a wait for a file begins or ends.
 func (r *preparedFiles) reportWait(o *raftwire.Outbox) {
-	lacks := r.lacksFile()
+	lacks := r.mayLackFile()
 	if lacks == r.reported {
 		return
 	}

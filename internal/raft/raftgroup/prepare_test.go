@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
@@ -454,5 +456,34 @@ func TestPrepareEnds(t *testing.T) {
 		isErr(t, l.replica().Prepare(ctx, f), context.DeadlineExceeded)
 		isErr(t, l.replica().Prepare(c.t.Context(), f), ErrNotLeader)
 		c.net.HealAll()
+	})
+}
+
+// A voter that has missed an entry with a file is no copy from the moment at which it has the log.
+func TestReturningVoterReportsBeforeItApplies(t *testing.T) {
+	inFileCluster(t, nil, func(c *cluster, l *node, f PreparedFile, _ []byte, sum string) {
+		away := c.follower()
+		disk := away.kill(100)
+		must(t, l.replica().Prepare(c.t.Context(), f))
+		c.put("use:"+fileName, "")
+
+		c.net.Isolate(away.id)
+		back := c.boot(away.id, away.dirID, disk).replica()
+		held := &back.StateMachine().(*fileUser).held
+		held.Store(true)
+		defer held.Store(false)
+		c.net.HealAll()
+
+		seen := func() *Follower {
+			fs := l.replica().Status().Followers
+			return &fs[slices.IndexFunc(fs, func(f Follower) bool { return f.Node == away.id })]
+		}
+		c.eventually("it has the log", func() bool { return seen().Lag == 0 && seen().Alive })
+		if both := seen().Flaws() & back.Status().Flaws; !both.Any(replicastate.AwaitsFile) {
+			t.Errorf("its leader sees %b, and itself %b", seen().Flaws(), back.Status().Flaws)
+		}
+
+		held.Store(false)
+		c.eventually("a copy", func() bool { return c.used(sum) && (seen().Flaws() | back.Status().Flaws).IsCopy() })
 	})
 }

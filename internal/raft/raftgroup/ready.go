@@ -120,6 +120,7 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		inst = r.acceptSnapshot(s)
 		a.Install = installRecord(inst)
 		r.last = inst.Index
+		r.unpreparedAt.Store(0)
 		r.storage.ResetTo(inst.Index, inst.Term)
 	}
 

@@ -264,6 +264,8 @@ type published struct {
 	isIdle atomic.Bool
 	// waitsForFile: Apply waits for a prepared file. The apply worker writes it.
 	waitsForFile atomic.Bool
+	// unpreparedAt is the last entry in the log that may name a file which no leader has prepared here.
+	unpreparedAt atomic.Uint64
 }
 
 // unpublished records the changes since the last publication. An idle group has nothing unpublished: no tick would

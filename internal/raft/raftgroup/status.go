@@ -146,7 +146,21 @@ func (r *Replica) Status() Status {
 	s.SnapshotBytesReused = r.count.reused.Load()
 	s.EntriesReplayed = r.count.replayed.Load()
 	s.Followers = r.h.withMarks(s.Group, r.h.monitor.WithPresentFitness(s.Followers))
+	s.Flaws = r.ownFlaws(&s)
 	return s
+}
+
+// ownFlaws returns Status.Flaws. A replica is behind until it has applied the entries that it has missed, because any of
+// them may name a file that it lacks.
+func (r *Replica) ownFlaws(s *Status) replicastate.Flaws {
+	f := replicastate.NoVote.If(s.Role == RoleLearner) | replicastate.Incomplete.If(r.isIncomplete())
+	if s.State.Ended() {
+		return f | replicastate.Closed
+	}
+
+	replays := s.AppliedIndex < min(s.LastIndex, ident.Index(r.replayTo.Load()))
+	return f | replicastate.AwaitsFile.If(r.mayLackFile()) | replicastate.Corrupt.If(s.Reason != "") |
+		replicastate.Behind.If(replays || s.State == StateReceiving)
 }
 
 // Alive returns how many of the group's voters, this one included, live on connected nodes.

@@ -123,9 +123,12 @@ func TestIncompleteReplicaLeads(t *testing.T) {
 
 		s.Start(1)
 		s.consume(atStart, backfillPatience, 0, s.written)
-		if leads, _ := s.partition(1).Leader(); !leads || len(s.marks()) != 2 {
-			s.t.Errorf("the complete replica leads: %v, the marks are %v", leads, s.marks())
-		}
+		s.await("the complete replica leads", func() error {
+			if leads, _ := s.partition(1).Leader(); !leads || len(s.marks()) != 2 {
+				return fmt.Errorf("it leads: %v, the marks are %v", leads, s.marks())
+			}
+			return nil
+		})
 
 		s.release()
 		s.awaitComplete()

@@ -50,7 +50,8 @@ func addServices(
 	moves := addPlacement(n, meta, cl)
 	addUpgrades(n, self)
 	backups := addBackups(n, self, limits, objects, store, snapshots, network, served, raft)
-	addRepairs(n, self, store, snapshots, raft, backups)
+	repairs := addRepairs(n, self, store, snapshots, raft, backups)
+	readThrough := addReadThrough(n, raft, repairs)
 	mirrors := addMirrors(n, cl, store, served, raft, backups)
 	upkeep := addUpkeep(n, self, limits, store, network, served, raft, mirrors)
 	schemas := addSchemas(n, self, served, access, mirrors)
@@ -61,7 +62,7 @@ func addServices(
 	groups := addGroups(n, cl, meta, served, shares)
 	redrives := addRedrives(n)
 	tiers := addTiers(n, cl, objects, store, served, raft, access, backups, upkeep)
-	addPartitions(n, self, limits, store, served, schemas, producers, tiers)
+	addPartitions(n, self, limits, store, served, schemas, producers, tiers, readThrough)
 
 	// Clients and operators.
 	leaders := &leaderView{meta, raft.host, cl}

@@ -98,6 +98,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			},
 			{"mirror.old_producers", "", "null"},
 			{"repair.read", `{"group":77,"file":"00000000000000000000.seg","at":61}`, ""},
+			{"repair.index", `{"group":77,"file":"00000000000000000000.seg"}`, ""},
 			{"repair.suspect", "77", ""},
 			{"recovery.speed_up", "0", ""},
 			{"upkeep.surplus", "", "{}"},

@@ -7,14 +7,16 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/tiering/remotecache"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
 )
 
 // addPartitions opens and serves the replicas of topic partitions.
 func addPartitions(
 	n *node, self peers.Self, limits *hostLimits, store *storage, served *replicaSet, schemas *schemaService,
-	producers *producerService, tiers *tierService,
+	producers *producerService, tiers *tierService, readThrough *remotecache.Cache,
 ) {
 	// While a node starts, its Image may be old. Therefore the producers that exist when the node begins to serve
 	// clients count as older than a replica, too. producersAtStart is above their ids.
@@ -35,7 +37,8 @@ func addPartitions(
 			Awaits:    hasOrigin(self.Metadata, spec.Group),
 			Compacts:  func() bool { return compacts(&self, spec.Topic) },
 			Log:       store.raftlog.Replica(spec.Replica),
-			Store:     tiers.remoteStore(spec),
+			Store:     streamOf(tiers.remote, spec),
+			Peers:     streamOf(readThrough, spec),
 			Repairs:   true,
 			LazyDir:   true,
 			Producers: &producers.limit.Used,
@@ -68,4 +71,12 @@ func hasOrigin(meta *metadata.Cache, g ident.RaftGroupID) func() bool {
 		never.Store(t != nil && t.Origin == nil)
 		return t != nil && t.Origin.Backup(p.Partition) != nil
 	}
+}
+
+// streamOf returns the constructor of a replica's reader of a cache, or nil without a cache.
+func streamOf(cache *remotecache.Cache, spec raftgroup.Spec) func(wake func()) segment.Store {
+	if cache == nil {
+		return nil
+	}
+	return func(wake func()) segment.Store { return cache.Stream(spec.Group, spec.Name, wake) }
 }

@@ -13,7 +13,6 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/tiering"
 	"chronik/internal/objstore/tiering/remotecache"
-	"chronik/internal/raft/raftgroup"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/admin"
 	"chronik/internal/storage/partition"
@@ -47,7 +46,7 @@ func addTiers(
 	if objects.bucket != nil {
 		t.remote = remotecache.New(remotecache.Options{
 			Bytes: int64(n.cfg.ObjectStore.CacheBytes), Log: n.log, Usable: tiers.Usable, Cloning: clones.Copying,
-			Cluster:  func() (*layout.Cluster, error) { return ownFolder(objects.bucket, store.dataDir) },
+			Origin:   func() (remotecache.Origin, error) { return ownFolder(objects.bucket, store.dataDir) },
 			Segments: func(g ident.RaftGroupID) []segment.Info { return segmentsOf(served.partitions.Get(g)) },
 			Yield:    n.process.scheduler.remoteReads.Wait,
 		})
@@ -83,12 +82,4 @@ func segmentsOf(p *partition.Partition) []segment.Info {
 		return nil
 	}
 	return p.Segments()
-}
-
-// remoteStore returns partition.Opener.Store for a replica.
-func (t *tierService) remoteStore(spec raftgroup.Spec) func(wake func()) segment.Store {
-	if t.remote == nil {
-		return nil
-	}
-	return func(wake func()) segment.Store { return t.remote.Stream(spec.Group, spec.Name, wake) }
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
 )
 
@@ -17,11 +16,13 @@ const (
 	Backfilling     = "backfilling"       // a node with incomplete replicas
 	OneCompleteCopy = "one_complete_copy" // partitions whose old records are online on a single node
 	NoCompleteCopy  = "no_complete_copy"  // partitions whose old records are online on none
+	ConsumersWait   = "consumers_wait"    // partitions whose incomplete leaders get old records from no other copy
 )
 
 func isIncomplete(r api.PartitionReplica) bool { return r.Incomplete && !r.Lost }
 
-func isComplete(r api.PartitionReplica) bool { return votes(r) && !r.Incomplete && !r.Lost }
+// isComplete reports whether the metadata knows of no records that a replica lacks.
+func isComplete(r api.PartitionReplica) bool { return recordedFlaws(r).HasAllRecords() }
 
 func backfills(p *api.Partition) bool { return slices.ContainsFunc(p.Replicas, isIncomplete) }
 
@@ -33,16 +34,6 @@ func replicaNodes(p *api.Partition, is func(api.PartitionReplica) bool) (nodes [
 		}
 	}
 	return nodes
-}
-
-// isOnlineCopy reports whether a replica can give the old records to others. A node that runs and does not report its
-// state has the benefit of the doubt, because that is a problem of its own.
-func (v *View) isOnlineCopy(r api.PartitionReplica) bool {
-	if !isComplete(r) || v.model.Condition(ident.NodeID(r.Node)) >= availability.Stalled {
-		return false
-	}
-	kind := v.replicaKind(r, v.rows[r.ReplicaID])
-	return kind != TooFewReplicas && kind != Damaged
 }
 
 // backfillOf has the partitions in which one node has an incomplete replica.
@@ -69,7 +60,7 @@ func (v *View) backfillProblems(h *api.Health, answers []Answer) (out []api.Prob
 	for _, p := range v.incomplete {
 		for _, node := range replicaNodes(p, isIncomplete) {
 			b := byNode[node]
-			b.add(p, len(replicaNodes(p, v.isOnlineCopy)))
+			b.add(p, len(replicaNodes(p, v.servesOldRecords)))
 			byNode[node] = b
 		}
 	}
@@ -95,8 +86,7 @@ func (v *View) backfillProblems(h *api.Health, answers []Answer) (out []api.Prob
 func (b *backfillOf) problem(n *api.NodeHealth, allVote, throttled bool) api.Problem {
 	p := api.Problem{
 		Kind: Backfilling, Level: api.LevelWarning, Nodes: []int32{n.Node}, RaftGroups: b.groups,
-		Advice: "wait, and replace no other disk until the cluster is healthy; before a restart, ask 'chronik " +
-			"cluster may-stop'",
+		Advice: "wait; ask 'chronik cluster may-stop' before a restart, and add --destroy before you replace a disk",
 	}
 	what := "old records in " + count(len(b.groups), "partition")
 	switch bytes := n.Backfill.MissingBytes; {
@@ -134,7 +124,7 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 	var one, offline affected
 	var gone []string
 	for _, p := range v.incomplete {
-		switch online, all := replicaNodes(p, v.isOnlineCopy), replicaNodes(p, isComplete); {
+		switch online, all := replicaNodes(p, v.servesOldRecords), replicaNodes(p, isComplete); {
 		case len(online) == 1:
 			one.add(p.RaftGroup, online[0], "")
 		case len(all) == 0:
@@ -160,7 +150,8 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 			Kind: NoCompleteCopy, Level: api.LevelError, RaftGroups: offline.groups, Nodes: offline.nodes,
 			Text: fmt.Sprintf("%s without a complete replica online, so consumers of old records may wait: %s",
 				count(len(offline.groups), "partition"), names(offline.groups)),
-			Advice: fmt.Sprintf("bring %s back with its disk, which may have the last copy", nodesText(offline.nodes)),
+			Advice: fmt.Sprintf("keep the disk of %s, which may have the last copy, and start the nodes that are down",
+				nodesText(offline.nodes)),
 		})
 	}
 	if len(one.groups) > 0 {
@@ -172,6 +163,20 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 		})
 	}
 	return out
+}
+
+// WaitingConsumers reports the partitions in which a node's clients have waited for missing segments for some time.
+func WaitingConsumers(node int32, partitions []string) []api.GroupProblem {
+	if len(partitions) == 0 {
+		return nil
+	}
+	return []api.GroupProblem{{Problem: api.Problem{
+		Kind: ConsumersWait, Level: api.LevelError, RaftGroups: partitions, Nodes: []int32{node},
+		Text: fmt.Sprintf("consumers of %s wait for old records that node %d has not backfilled, and gets from no "+
+			"other copy: %s", count(len(partitions), "partition"), node, names(partitions)),
+		Advice: "start the nodes that are down, keep all disks, and see " +
+			"docs/operate/runbooks.md#no-replica-is-complete",
+	}}}
 }
 
 // redundancy sums up a verdict that has all its problems.
@@ -187,20 +192,10 @@ func (v *View) redundancy() *api.Redundancy {
 			r.MissingBytes += n.Backfill.MissingBytes
 		}
 	}
-	r.Complete = r.AllVote && len(v.incomplete) == 0
+	isNoCopy := func(r api.PartitionReplica) bool { return votes(r) && !v.flawsOf(r).IsCopy() }
+	r.Complete = r.AllVote && len(v.incomplete) == 0 &&
+		!slices.ContainsFunc(v.groups, func(p *api.Partition) bool { return slices.ContainsFunc(p.Replicas, isNoCopy) })
 	return r
-}
-
-// stillBackfills returns an error if the node has an incomplete replica. Whoever waits for this node might otherwise go
-// on to replace the next disk. A partition without a complete replica online does not count: the backfill may wait for
-// a node that starts only when this one is ready.
-func (v *View) stillBackfills(node int32) error {
-	for _, p := range v.incomplete {
-		if slices.Contains(replicaNodes(p, isIncomplete), node) && slices.ContainsFunc(p.Replicas, v.isOnlineCopy) {
-			return fmt.Errorf("the replica of %s votes, and still backfills old records", p.RaftGroup)
-		}
-	}
-	return nil
 }
 
 // awaitedBackfill says which backfill a move to some nodes waits for (rule V3), "" if there is none. stalled is set if
@@ -209,7 +204,7 @@ func (v *View) awaitedBackfill(p *api.Partition, to []int32) (text string, stall
 	if !backfills(p) {
 		return "", false
 	}
-	if !slices.ContainsFunc(p.Replicas, v.isOnlineCopy) {
+	if !slices.ContainsFunc(p.Replicas, v.servesOldRecords) {
 		return p.RaftGroup + " has no complete replica online", true
 	}
 	staying := slices.DeleteFunc(replicaNodes(p, isIncomplete), func(n int32) bool { return !slices.Contains(to, n) })
@@ -227,15 +222,14 @@ func (c *stopCheck) copiesAfter(p *api.Partition) (copies int, fewer bool) {
 		return 0, false
 	}
 	if !slices.ContainsFunc(p.Replicas, isComplete) {
-		stops := func(r api.PartitionReplica) bool { return slices.Contains(c.Nodes, r.Node) }
-		return 0, slices.ContainsFunc(p.Replicas, stops)
+		return 0, slices.ContainsFunc(p.Replicas, c.stops)
 	}
 	for _, r := range p.Replicas {
-		switch voter, _ := c.voterOf(p, r); {
+		switch {
 		case !isComplete(r):
-		case slices.Contains(c.Nodes, r.Node):
+		case c.stops(r):
 			fewer = true
-		case max(voter.Condition, c.settledAfter.Condition(voter.Node)) <= availability.Slow:
+		case c.flawsOf(p, r).IsCopy():
 			copies++
 		}
 	}

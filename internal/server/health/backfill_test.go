@@ -71,7 +71,7 @@ func TestBackfillWithAnotherFault(t *testing.T) {
 			false,
 		},
 		"another node does not report": {
-			func(b *backfilling) { b.answers[1] = Answer{} }, []string{NodeUnknown, Backfilling}, false,
+			func(b *backfilling) { b.answers[1] = Answer{} }, []string{NodeUnknown, OneCompleteCopy, Backfilling}, false,
 		},
 		"another node backfills": {
 			func(b *backfilling) { b.mark(2) }, []string{OneCompleteCopy, Backfilling, Backfilling}, true,
@@ -140,8 +140,9 @@ func TestMayStopDuringBackfill(t *testing.T) {
 			b.mark(node)
 		}
 		got := b.look().MayStop(Stop{
-			Nodes: []int32{c.stop}, MinInsync: func(uint64) int { return c.minInsync },
-			Lags: func(uint64, int32) bool { return false },
+			StopQuestion: api.StopQuestion{Nodes: []int32{c.stop}},
+			MinInsync:    func(uint64) int { return c.minInsync },
+			Lags:         func(uint64, int32) bool { return false },
 		})
 		kind := func(all []api.StopRisk) string { return append(all, api.StopRisk{})[0].Kind }
 		if got.Safe != (c.risk == "") || kind(got.Risks) != c.risk || kind(got.Warnings) != c.warning {

@@ -54,7 +54,7 @@ func FiguresOf(replicas []api.Replica) *Figures {
 
 // Add adds a replica. It keeps no reference to r.
 func (f *Figures) Add(r *api.Replica) {
-	c := f.condition(Condition{r.Role, r.State, r.Reason})
+	c := f.condition(conditionOfReplica(r))
 	f.Rows = append(f.Rows, Row{c, r.ReplicaID, r.AppliedIndex, r.SizeBytes})
 	if r.Role != "leader" {
 		return

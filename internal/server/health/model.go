@@ -46,32 +46,24 @@ func conditionOf(n api.NodeHealth) (availability.Condition, string) {
 
 func votes(r api.PartitionReplica) bool { return !r.Joining && !r.Learner }
 
-// voterOf returns a replica as a voter, and the words that follow the name of its node in a reason.
-func (v *View) voterOf(r api.PartitionReplica) (availability.Voter, string) {
+// voterOf returns a replica as a voter.
+func (v *View) voterOf(r api.PartitionReplica) availability.Voter {
 	voter := availability.Voter{Node: ident.NodeID(r.Node)}
-	if r.Joining { // it gets its vote after it has caught up
-		return voter, ""
-	}
-	why := "has not caught up"
-	switch kind := v.replicaKind(r, v.rows[r.ReplicaID]); {
-	case kind == "":
-		why = ""
-	case kind == Damaged: // a halted replica still votes
-		voter.Condition, why = availability.Behind, "has a corrupt replica"
+	switch {
+	case r.Joining: // it gets its vote after it has caught up
 	case r.Lost:
 		voter.Condition = availability.Down
-	default:
+	case v.replicaKind(r, v.rows[r.ReplicaID]) != "": // a halted replica still votes
 		voter.Condition = availability.Behind
 	}
-	return voter, why
+	return voter
 }
 
 // appendVoters appends the voters of a Raft group.
 func (v *View) appendVoters(dst []availability.Voter, p *api.Partition) []availability.Voter {
 	for _, r := range p.Replicas {
 		if votes(r) {
-			voter, _ := v.voterOf(r)
-			dst = append(dst, voter)
+			dst = append(dst, v.voterOf(r))
 		}
 	}
 	return dst
@@ -86,7 +78,7 @@ func (v *View) survival() *api.Survival {
 		v.model.Expose(&exposure, voters)
 	}
 	for _, p := range v.incomplete {
-		if last := replicaNodes(p, v.isOnlineCopy); len(last) == 1 && exposure.Nodes != nil { // nil: all have stopped
+		if last := replicaNodes(p, v.servesOldRecords); len(last) == 1 && exposure.Nodes != nil { // nil: all have stopped
 			exposure.Nodes[ident.NodeID(last[0])]++
 		}
 	}

@@ -67,32 +67,24 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 	return out
 }
 
-// replicaKind returns the kind of problem that a voter has, "" if it has none. row is the report of its node, nil
-// if there is none.
+// replicaKind returns the kind of problem that a voter has, "" if it has none. Incomplete replicas, corrupt records and
+// nodes that stall or do not report have problems of their own. row is the report of its node, or nil.
 func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
-	switch {
+	switch f := v.flawsOf(r); {
 	case v.isDown(r.Node):
 		return TooFewReplicas
-	case slices.Contains(v.Missing, r.Node) && !r.Lost:
-		return "" // the node runs, and its state is unknown: that is a problem of its own
-	case r.Lost || row != nil && row.State == stateReceiving:
+	case f.Any(replicastate.Lost | replicastate.AwaitsFile):
 		return Receiving
+	case !f.Any(replicastate.Closed | replicastate.Behind):
+		return ""
 	case row == nil:
 		return TooFewReplicas
-	case row.because(replicastate.ErrMissedCompaction):
-		return Receiving // it halts to get a snapshot
-	case row.State != stateRunning:
+	case row.State == stateReceiving || row.because(replicastate.ErrMissedCompaction): // it halts to get a snapshot
+		return Receiving
+	case f.Any(replicastate.Closed):
 		return Damaged
-	case row.Role != "leader" && lags(v.progress[r.ReplicaID]):
-		return Behind
 	}
-	return ""
-}
-
-// lags reports whether a follower lacks many entries, or has lacked some for long. A disk that hangs under a small load
-// shows only in the second way.
-func lags(p api.Progress) bool {
-	return p.LagEntries >= behindEntries || p.Late && p.LagEntries > 0
+	return Behind
 }
 
 func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Problem {

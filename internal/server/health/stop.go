@@ -8,14 +8,13 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/availability"
 )
 
 // Stop is the question whether nodes may stop together, with the facts that a View lacks.
 type Stop struct {
-	Nodes []int32
-	// AllowFragile accepts the harm that the stop of any one replica would do to a complete partition.
-	AllowFragile bool
+	api.StopQuestion
 	// MinInsync returns the min.insync.replicas of a Raft group.
 	MinInsync func(group uint64) int
 	// Lags reports whether the leader of a Raft group counts the replica on a node as not in sync.
@@ -36,6 +35,7 @@ var harmTexts = map[string]string{
 	api.RiskSlow:       "would depend on a slow node",
 	api.RiskNoCopy:     "would have no complete replica online, because others still backfill old records",
 	api.RiskOneCopy:    "would have only one copy of old records online, because a replica still backfills them",
+	api.RiskFewCopies:  "would be left with too few copies",
 	api.RiskUnknown:    "cannot be judged, because no leader answers",
 }
 
@@ -77,14 +77,12 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 	c := v.newStopCheck(s)
 	var harms []harm
 	groups := map[harm][]string{}
+	judge := c.harmByStop
+	if s.Destroy {
+		judge = c.harmByDestruction
+	}
 	for _, p := range v.groups {
-		h := c.harmTo(p, votes)
-		if m := p.Move; h.kind == "" && m != nil && m.Begun && !m.Cancelled { // the voters may change at any moment
-			h = c.harmTo(p, func(r api.PartitionReplica) bool { return !r.Lost && slices.Contains(m.Nodes, r.Node) })
-		}
-		if h.kind == "" {
-			h = c.harmToOldRecords(p)
-		}
+		h := judge(p)
 		if h.kind == "" {
 			continue
 		}
@@ -93,7 +91,7 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 		}
 		groups[h] = append(groups[h], p.RaftGroup)
 	}
-	out := api.StopCheck{Nodes: s.Nodes, Risks: []api.StopRisk{}}
+	out := api.StopCheck{Nodes: s.Nodes, Destroy: s.Destroy, Risks: []api.StopRisk{}}
 	for _, h := range harms {
 		text := fmt.Sprintf("%s %s: %s%s", count(len(groups[h]), "partition"), harmTexts[h.kind], Ranges(groups[h]),
 			h.missing)
@@ -106,6 +104,17 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 	}
 	out.Safe = len(out.Risks) == 0
 	return out
+}
+
+func (c *stopCheck) stops(r api.PartitionReplica) bool { return slices.Contains(c.Nodes, r.Node) }
+
+// harmByStop judges a partition for the time in which the nodes are away.
+func (c *stopCheck) harmByStop(p *api.Partition) harm {
+	h := c.harmTo(p, votes)
+	if m := p.Move; h.kind == "" && m != nil && m.Begun && !m.Cancelled { // the voters may change at any moment
+		h = c.harmTo(p, func(r api.PartitionReplica) bool { return !r.Lost && slices.Contains(m.Nodes, r.Node) })
+	}
+	return cmp.Or(h, c.harmToOldRecords(p))
 }
 
 // harmToOldRecords judges a partition whose writes go on, or whose outage is accepted.
@@ -124,7 +133,7 @@ func (c *stopCheck) harmToOldRecords(p *api.Partition) harm {
 func (c *stopCheck) harmTo(p *api.Partition, votes func(api.PartitionReplica) bool) harm {
 	voters, reasons, affected := c.votersOf(p, votes)
 	needsAll := availability.Majority(len(voters)) == len(voters)
-	if !affected || c.AllowFragile && needsAll {
+	if !affected || c.AllowFragile && needsAll && !c.Destroy {
 		return harm{}
 	}
 	inSync := min(c.MinInsync(p.RaftGroupID), len(voters))
@@ -150,13 +159,20 @@ func (c *stopCheck) harmTo(p *api.Partition, votes func(api.PartitionReplica) bo
 	return harm{}
 }
 
-// voterOf is View.voterOf, but also knows which voters their leaders count as not in sync.
+// flawsOf is View.flawsOf, but also knows which voters their leaders count as not in sync.
+func (c *stopCheck) flawsOf(p *api.Partition, r api.PartitionReplica) replicastate.Flaws {
+	return c.view.flawsOf(r) | replicastate.Behind.If(c.Lags(p.RaftGroupID, r.Node))
+}
+
+// voterOf returns a replica as a voter on which a stop may rely, and the words that follow the name of its node in a
+// reason.
 func (c *stopCheck) voterOf(p *api.Partition, r api.PartitionReplica) (availability.Voter, string) {
-	voter, why := c.view.voterOf(r)
-	if why == "" && !r.Joining && c.Lags(p.RaftGroupID, r.Node) {
-		voter.Condition, why = availability.Behind, "has not caught up"
+	voter, f := c.view.voterOf(r), c.flawsOf(p, r)
+	if r.Joining || f.TakesNewRecords() {
+		return voter, ""
 	}
-	return voter, why
+	voter.Condition = max(voter.Condition, availability.Behind)
+	return voter, flawText(f &^ replicastate.Incomplete)
 }
 
 // votersOf returns the voters of a partition, the troubles of those that shall not stop, and whether any shall stop.
@@ -171,7 +187,7 @@ func (c *stopCheck) votersOf(
 		}
 		voter, why := c.voterOf(p, r)
 		voters = append(voters, voter)
-		if slices.Contains(c.Nodes, r.Node) {
+		if c.stops(r) {
 			affected = true
 			continue
 		}

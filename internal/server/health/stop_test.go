@@ -55,7 +55,8 @@ func TestMayStop(t *testing.T) {
 		cl, answers = healthy()
 		p = &cl.Topics[0].Partitions[0]
 		s = Stop{
-			Nodes: []int32{2}, MinInsync: func(uint64) int { return 2 }, Lags: func(uint64, int32) bool { return false },
+			StopQuestion: api.StopQuestion{Nodes: []int32{2}},
+			MinInsync:    func(uint64) int { return 2 }, Lags: func(uint64, int32) bool { return false },
 		}
 		c.change()
 		got := Look(cl, answers).MayStop(s)
@@ -94,7 +95,8 @@ func TestRejoinCountsByPartition(t *testing.T) {
 		v := Look(cl, answers)
 		testkit.Golden(t, fmt.Sprint("node 2 is down: ", secondIsDown), v.Survival.Text)
 		check := v.MayStop(Stop{
-			Nodes: []int32{2}, MinInsync: func(uint64) int { return 2 }, Lags: func(uint64, int32) bool { return false },
+			StopQuestion: api.StopQuestion{Nodes: []int32{2}},
+			MinInsync:    func(uint64) int { return 2 }, Lags: func(uint64, int32) bool { return false },
 		})
 		var got []string
 		for _, risk := range check.Risks {

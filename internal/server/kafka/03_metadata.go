@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
@@ -200,13 +201,18 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 		switch {
 		case r.Lost || !m.h.alive(r.Node):
 			wp.OfflineReplicas = append(wp.OfflineReplicas, int32(r.Node))
-		case r.Node != node && m.h.cluster.Standing(r.Node) == Stalled: // it could not take the next record
-		case r.Node != node && r.Incomplete: // tools take a full ISR to mean that all records have all their copies
-		case !m.h.cluster.Lags(mp.RaftGroup, r.Node):
+		case flawsOf(m.h.cluster, mp, r).IsCopy():
 			wp.ISR = append(wp.ISR, int32(r.Node))
 		}
 	}
 	m.showReassignment(mp, wp)
+}
+
+// flawsOf returns the flaws of a replica on a live node. Tools take a full ISR to mean that all records have all their
+// copies. So even a leader is not in it while it is incomplete.
+func flawsOf(cluster Leaders, mp *metadata.Partition, r *metadata.Replica) replicastate.Flaws {
+	flaws := r.Flaws() | replicastate.Behind.If(cluster.Lags(mp.RaftGroup, r.Node))
+	return flaws | replicastate.Offline.If(cluster.Standing(r.Node) == Stalled)
 }
 
 // autoCreate creates the missing topics that the request names, if the node's settings and the client's rights

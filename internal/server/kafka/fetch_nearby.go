@@ -134,7 +134,7 @@ func (f *fetch) nearest(mp *metadata.Partition) ident.NodeID {
 	fit := buf[:0]
 	for i := range mp.Replicas {
 		r := &mp.Replicas[i]
-		if !f.inRack(r.Node) || !r.Voter() || r.Lost || r.Incomplete || f.h.cluster.Lags(mp.RaftGroup, r.Node) {
+		if !f.inRack(r.Node) || !flawsOf(f.h.cluster, mp, r).IsCopy() {
 			continue
 		}
 		if f.h.cluster.Standing(r.Node) != Healthy {

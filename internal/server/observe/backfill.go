@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/metric"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
@@ -49,7 +50,7 @@ func (v *View) backfill() *api.Backfill {
 
 func backfillWarning(b *api.Backfill) string {
 	return fmt.Sprintf("replicas that vote, and still backfill old records: %d; replace no other disk until 'chronik "+
-		"health' says healthy", b.Replicas)
+		"cluster may-stop --destroy' agrees", b.Replicas)
 }
 
 // incompleteIn lists the incomplete replicas of a topic. missing has the bytes that their nodes have reported.
@@ -74,10 +75,10 @@ type copyCounts struct {
 	lastCopy int
 }
 
-// add counts a group. ownIncomplete is that of its leader.
-func (c *copyCounts) add(followers []raftgroup.Follower, ownIncomplete bool) {
-	behind := slices.ContainsFunc(followers, isBehind)
-	incomplete := ownIncomplete ||
+// add counts a group. own has the flaws of its leader.
+func (c *copyCounts) add(followers []raftgroup.Follower, own replicastate.Flaws) {
+	behind := !own.Applies() || slices.ContainsFunc(followers, isBehind)
+	incomplete := own.Any(replicastate.Incomplete) ||
 		slices.ContainsFunc(followers, func(f raftgroup.Follower) bool { return f.Incomplete })
 	if behind || incomplete {
 		c.under++
@@ -90,11 +91,11 @@ func (c *copyCounts) add(followers []raftgroup.Follower, ownIncomplete bool) {
 	}
 
 	copies := 0
-	if !ownIncomplete {
+	if own.ServesOldRecords() {
 		copies++
 	}
 	for _, f := range newestByNode(followers) { // a lost voter has its successor on the same node
-		if f.Alive && !f.Halted && !f.Learner && !f.Incomplete {
+		if f.Flaws().ServesOldRecords() {
 			copies++
 		}
 	}
@@ -105,7 +106,8 @@ func (c *copyCounts) add(followers []raftgroup.Follower, ownIncomplete bool) {
 
 func (c *copyCounts) collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_raftgroup_under_replicated",
-		"Raft groups led here in which a replica is down, halted, receives a snapshot, lags or is incomplete.", c.under)
+		"Raft groups led here in which a replica is down, halted, corrupt or incomplete, lags, or waits for data.",
+		c.under)
 	metric.Gauge(ch, "chronik_raftgroup_only_incomplete",
 		"The part of chronik_raftgroup_under_replicated in which all replicas vote and keep up.", c.onlyIncomplete)
 	metric.Gauge(ch, "chronik_raftgroup_last_copy",

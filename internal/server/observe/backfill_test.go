@@ -3,6 +3,7 @@ package observe
 import (
 	"testing"
 
+	"chronik/internal/base/replicastate"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/server/health"
@@ -35,6 +36,8 @@ func TestCopyCounts(t *testing.T) {
 	other.Node = 3
 	incomplete.Node, incomplete.Incomplete = 3, true
 	away.Alive = false
+	corrupt := good
+	corrupt.Corrupt = true
 	for i, c := range []struct {
 		followers []raftgroup.Follower
 		own       bool
@@ -46,9 +49,10 @@ func TestCopyCounts(t *testing.T) {
 		{[]raftgroup.Follower{good, other}, true, copyCounts{under: 1, onlyIncomplete: 1}},
 		{[]raftgroup.Follower{away, incomplete}, false, copyCounts{under: 1, lastCopy: 1}},
 		{[]raftgroup.Follower{good, incomplete}, true, copyCounts{under: 1, onlyIncomplete: 1, lastCopy: 1}},
+		{[]raftgroup.Follower{corrupt, incomplete}, false, copyCounts{under: 1, lastCopy: 1}},
 	} {
 		var got copyCounts
-		if got.add(c.followers, c.own); got != c.want {
+		if got.add(c.followers, replicastate.Incomplete.If(c.own)); got != c.want {
 			t.Errorf("case %d: %+v", i, got)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/health"
@@ -163,13 +164,8 @@ func (v *View) knownCluster() api.Cluster {
 //   - Partitions with a majority. The others have no leader from which a replica could catch up. The answer is
 //     not final while a replica waits in such a partition, because it counts again when the majority is back.
 //
-// An incomplete replica has not caught up. It is left out in the same way while no complete one is online.
-//
-// On a full disk none counts: they cannot catch up before somebody frees space, and that may need this node.
+// An incomplete or corrupt replica has not caught up. It is left out in the same way while no complete one is online.
 func (v *View) CaughtUp(context.Context) (final bool, err error) {
-	if v.opt.Disk.Full() {
-		return true, nil
-	}
 	short, _ := v.ownShortfalls(v.presence())
 	stopped := groupSet(short)
 	final = true
@@ -177,11 +173,14 @@ func (v *View) CaughtUp(context.Context) (final bool, err error) {
 		if !r.Voter() {
 			continue
 		}
-		lags := v.opt.Lags(p.RaftGroup, v.opt.Node)
-		if lags && !stopped[p.Name()] {
+		flaws := r.Flaws() | replicastate.Behind.If(v.opt.Lags(p.RaftGroup, v.opt.Node))
+		if own := v.opt.Host.ByID(r.ID); own != nil {
+			flaws |= own.Status().Flaws
+		}
+		if flaws.Any(replicastate.Behind) && !flaws.Any(replicastate.Corrupt) && !stopped[p.Name()] {
 			return false, fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
 		}
-		final = final && !lags && !r.Lost && !r.Incomplete
+		final = final && flaws.IsCopy()
 	}
 	return final, v.look().CaughtUp(v.Node())
 }

@@ -45,7 +45,7 @@ func (v *View) MayStop(ctx context.Context, q api.StopQuestion) (api.StopCheck, 
 		}
 	}
 	return v.look().MayStop(health.Stop{
-		Nodes: q.Nodes, AllowFragile: q.AllowFragile, MinInsync: v.minInsync,
+		StopQuestion: q, MinInsync: v.minInsync,
 		Lags: func(group uint64, node int32) bool { return v.opt.Lags(ident.RaftGroupID(group), ident.NodeID(node)) },
 	}), nil
 }

@@ -95,7 +95,7 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 			resting++
 		}
 		if st.Role == raftgroup.RoleLeader {
-			copies.add(st.Followers, r.IsIncomplete())
+			copies.add(st.Followers, st.Flaws)
 		}
 		if st.Reason != "" && !st.State.Ended() {
 			damaged++
@@ -210,8 +210,7 @@ func (v *View) collectTimings(ch chan<- prometheus.Metric) {
 
 // isBehind reports whether a voter could not take over the leadership soon.
 func isBehind(f raftgroup.Follower) bool {
-	receives := f.Alive && !f.Halted && f.State == "StateReplicate"
-	return !f.Learner && (!receives || f.Lag > metadata.CatchUpEntries)
+	return !f.Learner && (!f.Flaws().TakesNewRecords() || f.Lag > metadata.CatchUpEntries)
 }
 
 // collectTransfers emits the state of each peer, and of the transfers from and to it.

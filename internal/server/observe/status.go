@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
@@ -236,7 +237,10 @@ func (v *View) eachRow(followers bool, use func(row *api.Replica, retired bool))
 		for i, f := range st.Followers {
 			row.Followers[i].Late = f.Lag > 0 && v.opt.Controller.IsLate(st.Group, f)
 		}
-		row.Incomplete, row.MissingBytes = r.IsIncomplete() || isMarked(img, &st), missingBytes(r)
+		incomplete, marked := st.Flaws.Any(replicastate.Incomplete), isMarked(img, &st)
+		row.Incomplete, row.MissingBytes = incomplete || marked, missingBytes(r)
+		// Until the mark is committed, only this node knows that files are missing (rule V2).
+		row.AwaitsFile = st.Flaws.Any(replicastate.AwaitsFile) || incomplete && !marked
 		var p *partition.Partition
 		if followers || st.Role == raftgroup.RoleLeader || st.LeaderNode == 0 {
 			p = v.shownPartition(r, st.State)

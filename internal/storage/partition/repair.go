@@ -28,5 +28,10 @@ func (s *StateMachine) ReadFile(name string, p []byte, off int64) (int, error) {
 	return s.view.Load().log.ReadFile(name, p, off)
 }
 
+// EncodeIndex is that of the log. It serves the reads of an incomplete leader.
+func (s *StateMachine) EncodeIndex(name string) ([]byte, error) {
+	return s.view.Load().log.EncodeIndex(name)
+}
+
 // CorruptionAtOpen implements raftgroup.CorruptionReporter.
 func (s *StateMachine) CorruptionAtOpen() error { return fromSegment(s.view.Load().log.DamageAtOpen()) }

@@ -45,6 +45,8 @@ type Opener struct {
 	PlaceFrom int
 	// Store returns the reader of the remote segments, which calls wake when a read should be repeated; nil: none.
 	Store func(wake func()) segment.Store
+	// Peers is Store for the missing segments.
+	Peers func(wake func()) segment.Store
 	// Awaits reports whether the topic is a clone whose partitions may not have begun; nil: no. Apply does not use it.
 	Awaits func() bool
 	// Repairs and LazyDir are those of segment.Options.
@@ -71,6 +73,9 @@ func (o Opener) Open(
 	}
 	if o.Store != nil {
 		s.store = o.Store(s.watchers.notify)
+	}
+	if o.Peers != nil {
+		s.peers = o.Peers(s.watchers.notify)
 	}
 	s.nodeProducers = o.Producers
 	s.own = cmp.Or(o.Own, IDRange{To: math.MaxInt64})
@@ -141,6 +146,7 @@ type StateMachine struct {
 	compacts func() bool
 	raftLog  Log           // nil: none
 	store    segment.Store // nil: none
+	peers    segment.Store // nil: none
 	awaits   func() bool   // nil: never
 	repairs  bool
 	lazyDir  bool
@@ -232,6 +238,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 		FS: s.fs, Dir: dir, Segments: st.segments, StartOffset: st.start, NextOffset: st.next,
 		SegmentBytes: st.cfg.SegmentBytes, SegmentMs: st.cfg.SegmentMs, Sealed: st.sealed, Handles: s.handles,
 		Referred: s.isReferred, Store: s.store, Repairs: s.repairs, Transactional: st.transactional, Missing: omitted,
+		Peers:   s.peers,
 		LazyDir: s.lazyDir,
 	})
 	if err != nil {

@@ -77,6 +77,7 @@ var methodRead = peers.Method[readRequest, []byte]{Name: "repair.read", Timeout:
 // AddMethods adds the methods that the Service answers.
 func (s *Service) AddMethods(m peers.Methods) {
 	methodRead.Handle(m, s.serveRead)
+	methodIndex.Handle(m, s.serveIndex)
 	methodSuspect.Handle(m, s.serveSuspect)
 }
 

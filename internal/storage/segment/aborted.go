@@ -27,7 +27,7 @@ func (l *Log) aborted(list []listed, from, to int64) ([]Aborted, error) {
 	var out []Aborted
 	for _, s := range list[find(list, from):] {
 		var stable int64
-		err := l.withIndex(s.segment, false, func(_ source, p *published, x index) error {
+		err := l.withAnyCopy(s.segment, false, func(_ source, p *published, x index) error {
 			stable = p.stable
 			for _, a := range x.aborted[len(endedBefore(x.aborted, from)):] {
 				if a.First < to {

@@ -68,7 +68,8 @@
 // # Missing segments
 //
 // A sealed segment that a snapshot has omitted is missing: the list has it, and the disk does not (Options.Missing). A
-// read that needs it fails with ErrMissing. Log.Backfill fetches it, with the checks of a repair:
+// client's read gets it from other replicas (peers.go), and all else fails with ErrMissing. Log.Backfill fetches it,
+// with the checks of a repair:
 //
 //  1. Each batch is checked in memory, and appended to a part file in another directory. That is synced every 32 MiB.
 //  2. The complete part is synced, and renamed to the segment's name.

@@ -67,6 +67,8 @@ type Options struct {
 	Referred func(path string) bool
 	// Store has the remote segments; nil: reading them fails.
 	Store Store
+	// Peers has the missing segments; nil: reading them fails.
+	Peers Store
 	// Repairs: the caller repairs the log if Log.DamageAtOpen is set. Open then accepts a last batch with a wrong CRC.
 	// Unless the log is Transactional, it also accepts damaged headers. They could hide an aborted transaction.
 	Repairs, Transactional bool
@@ -84,6 +86,7 @@ type Log struct {
 	handles  *Handles
 	referred func(path string) bool
 	store    Store
+	peers    Store
 
 	// list is never empty; its last segment is the active one, which may be empty
 	// and then has no file. The applier replaces the list, never changes one.
@@ -138,6 +141,7 @@ func Open(o Options) (*Log, error) {
 	l := &Log{
 		referred:    o.Referred,
 		store:       o.Store,
+		peers:       o.Peers,
 		fs:          o.FS,
 		dir:         o.Dir,
 		handles:     o.Handles,

@@ -65,6 +65,18 @@ func Split(r io.Reader, i Info, put func(part int, b []byte) error) ([]byte, err
 	return encodeIndex(i.BaseOffset, &x.published), nil
 }
 
+// BuildIndex reads the segment i from r, checks it like Split, and returns its index.
+func BuildIndex(r io.Reader, i Info) (_ *Index, err error) {
+	x := newIndexer(i.BaseOffset)
+	x.interval = remoteIndexInterval
+	for buf := []byte(nil); x.size < i.Size; {
+		if buf, err = appendBatch(buf[:0], r, i, x); err != nil {
+			return nil, err
+		}
+	}
+	return &Index{x.index}, checkEnd(x, i)
+}
+
 // checkEnd returns an error unless the batches in x end where the segment i does.
 func checkEnd(x *indexer, i Info) error {
 	if x.next != i.NextOffset {

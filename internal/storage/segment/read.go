@@ -24,6 +24,9 @@ type Query struct {
 	InFile bool
 	// Check checks the fields of a batch that its CRC does not cover. Its error must be an ErrCorrupt.
 	Check func(record.Batch) error
+
+	// ownBytes forbids to read a missing segment from other replicas.
+	ownBytes bool
 }
 
 // Batches are the result of a read. They are in Data or in Extent, or there are none.
@@ -104,12 +107,15 @@ func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 	for end := min(next, q.Limit); q.From < end && b.Len() == 0; q.From = b.Next {
 		k := find(list, q.From)
 		s := list[k].segment
-		if s.isRemote() {
+		if q.ownBytes && s.isMissing() {
+			return Batches{}, s.missingError()
+		}
+		if !s.hasFile() {
 			q.MaxBytes = min(q.MaxBytes, remoteReadBytes)
 		}
-		err = l.withIndex(s, wait, func(f source, p *published, x index) error {
+		err = l.withAnyCopy(s, wait, func(f source, p *published, x index) error {
 			b, err = l.readSegment(f, s, p, x.entries, q)
-			if b.Len() > 0 && !s.isRemote() {
+			if b.Len() > 0 && s.hasFile() {
 				e, _ := findOffset(x.entries, b.Next, p.size)
 				b.Backlog = hasBytes(list[k:], e.pos+backlogBytes)
 			}
@@ -195,7 +201,7 @@ func (l *Log) withIndex(s *segment, wait bool, fn func(source, *published, index
 // open returns the segment's file for reading.
 func (l *Log) open(s *segment) (*handle, error) {
 	if s.isMissing() && !s.dropped.Load() {
-		return nil, fmt.Errorf("%w: offsets %d to %d", ErrMissing, s.base, s.pub.Load().next-1)
+		return nil, s.missingError()
 	}
 
 	h, err := l.handles.acquire(l.fs, s)
@@ -389,12 +395,12 @@ func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
 }
 
 // EachBatch calls fn with each batch that holds an offset of [from, to), whole and in order. The batch is valid during
-// the call. It waits for remote segments.
+// the call. It waits for remote segments, and fails for missing ones.
 func (l *Log) EachBatch(from, to int64, fn func(record.Batch) error) error {
 	for from < to {
 		var read Batches
 		err := l.withList(func(list []listed) (err error) {
-			read, err = l.read(list, Query{From: from, Limit: math.MaxInt64, MaxBytes: 1 << 20}, true)
+			read, err = l.read(list, Query{From: from, Limit: math.MaxInt64, MaxBytes: 1 << 20, ownBytes: true}, true)
 			return err
 		})
 		if err != nil || len(read.Data) == 0 {

@@ -76,15 +76,20 @@ func (t Tiers) withRemoteIndex(s *segment, wait bool, fn func(source, *published
 	if t.l.store == nil {
 		return fmt.Errorf("%w: there is none", ErrStore)
 	}
+	return withStoreIndex(t.l.store, s, wait, fn)
+}
+
+// withStoreIndex is withIndex for the bytes that a Store has of a segment.
+func withStoreIndex(store Store, s *segment, wait bool, fn func(source, *published, index) error) error {
 	p := s.pub.Load()
-	f := remoteFile{t.l.store, listed{segment: s}.info(p), wait}
-	x, err := t.l.store.Index(f.info, wait)
+	f := remoteFile{store, listed{segment: s}.info(p), wait}
+	x, err := store.Index(f.info, wait)
 	if err != nil {
 		return storeError(err)
 	}
 	err = fn(f, p, x.index)
 	if errors.Is(err, ErrCorrupt) {
-		t.l.store.Damaged(f.info, err)
+		store.Damaged(f.info, err)
 		return storeError(err)
 	}
 	return err

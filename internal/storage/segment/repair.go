@@ -55,14 +55,15 @@ func (l *Log) DamageAtOpen() error { return l.damageAtOpen }
 // ReadFile reads bytes of the segment file with this name for the repair of another replica. It does not check them.
 // It returns fewer than len(p) at the end of the segment, and none if the log has no such file.
 func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
-	i, _ := ParseName(name)
-	list := *l.list.Load()
-	s := list[find(list, i.BaseOffset)]
-	size := s.pub.Load().size
-	if s.name != name || !s.hasFile() || off >= size {
+	s := l.fileNamed(name)
+	if s == nil {
 		return 0, nil
 	}
-	h, err := l.open(s.segment)
+	size := s.pub.Load().size
+	if off >= size {
+		return 0, nil
+	}
+	h, err := l.open(s)
 	if err != nil {
 		return 0, err
 	}

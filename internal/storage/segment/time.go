@@ -28,7 +28,7 @@ func (l *Log) offsetForTimestamp(list []listed, ts, limit int64) (r RecordAt, ok
 		if p.size == 0 || p.maxTime < ts || p.next <= l.start.Load() || s.base >= limit {
 			continue
 		}
-		err := l.withIndex(s.segment, true, func(f source, p *published, x index) error {
+		err := l.withAnyCopy(s.segment, true, func(f source, p *published, x index) error {
 			from := findTimestamp(x.entries, ts)
 			if first, _ := findOffset(x.entries, l.start.Load(), p.size); first.pos > from.pos {
 				from = first
@@ -155,7 +155,7 @@ func (l *Log) latest(list []listed, limit int64) []*segment {
 // maxOf is MaxTimestamp of one segment. Its index knows the largest timestamp in front of limit, but for a few batches.
 // That is a record's, unless the record lies before the log's start: only then all that is in bounds is looked through.
 func (l *Log) maxOf(s *segment, limit int64) (top RecordAt, ok bool, err error) {
-	err = l.withIndex(s, true, func(f source, p *published, x index) error {
+	err = l.withAnyCopy(s, true, func(f source, p *published, x index) error {
 		top, ok = RecordAt{}, false
 		scan := func(from entry) error {
 			later := func(b record.Batch) bool { return !ok || b.MaxTimestamp() > top.Timestamp }

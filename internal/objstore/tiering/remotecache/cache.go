@@ -26,12 +26,18 @@ const (
 	tickEvery = time.Second
 )
 
-// Options of a Cache. Bytes, Cluster and Log are needed.
+// Origin has the bytes of segments: the folder of the cluster in the object store, or other replicas.
+type Origin interface {
+	SegmentIndex(ctx context.Context, g ident.RaftGroupID, i segment.Info) (*segment.Index, error)
+	ReadSegment(ctx context.Context, g ident.RaftGroupID, i segment.Info, p []byte, off int64) error
+}
+
+// Options of a Cache. Bytes, Origin and Log are needed.
 type Options struct {
 	// Bytes is the memory for pieces and indexes.
 	Bytes int64
-	// Cluster returns the folder of this cluster in the store. It may fail while the node starts.
-	Cluster func() (*layout.Cluster, error)
+	// Origin may fail while the node starts.
+	Origin func() (Origin, error)
 	// Usable returns an error unless the node's store is that of the cluster (rule S30). Each fetch asks it first.
 	Usable func() error
 	// Cloning reports whether a segment may still be on its way into the group's folder, so that a missing object is no
@@ -79,13 +85,13 @@ type place struct {
 
 const theIndex = -1
 
-// segmentName names the objects of a remote segment within its group. It never stands for other bytes (rule S21).
+// segmentName names a segment within its group. It never stands for other bytes (rule S21).
 type segmentName struct {
-	base   int64
-	folder segment.Folder
+	base, term, count int64
+	folder            segment.Folder
 }
 
-func nameOf(i segment.Info) segmentName { return segmentName{i.BaseOffset, i.Folder} }
+func nameOf(i segment.Info) segmentName { return segmentName{i.BaseOffset, i.Term, i.Count, i.Folder} }
 
 // New returns an empty Cache.
 func New(opt Options) *Cache {

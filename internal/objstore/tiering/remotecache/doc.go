@@ -1,6 +1,6 @@
 // Package remotecache reads the segments that are only in the object store. A node has one Cache, and each of its
 // partitions a Stream, which is the segment.Store of its log. The rules S24 to S27 and S30 are stated in package
-// partition.
+// partition. A second Cache reads the missing segments of incomplete leaders from other replicas.
 //
 //	stream.go    the calls of a partition
 //	lend.go      lends the bytes of a piece to a response

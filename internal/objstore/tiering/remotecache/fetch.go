@@ -9,7 +9,6 @@ import (
 
 	"chronik/internal/base/bytepool"
 	"chronik/internal/objstore/bucket"
-	"chronik/internal/objstore/layout"
 	"chronik/internal/storage/segment"
 )
 
@@ -60,8 +59,8 @@ func (c *Cache) fetchIndex(at place, i segment.Info, x *index, timeout time.Dura
 	c.indexSlots <- struct{}{}
 	ctx, cancel := limited(c.life, timeout)
 	var got *segment.Index
-	err := c.request(ctx, at.stream, i, 0, func(cl *layout.Cluster) (err error) {
-		got, err = cl.SegmentIndex(ctx, at.stream.group, i)
+	err := c.request(ctx, at.stream, i, 0, func(from Origin) (err error) {
+		got, err = from.SegmentIndex(ctx, at.stream.group, i)
 		return err
 	})
 	cancel()
@@ -110,8 +109,8 @@ func (c *Cache) fetchPiece(p *piece) {
 		began, data := time.Now(), bytepool.Get(int(p.to-p.from))
 		ctx, cancel := limited(wanted, timeout)
 		defer cancel()
-		err := c.request(ctx, p.stream, p.segment, len(data), func(cl *layout.Cluster) error {
-			return cl.ReadSegment(ctx, p.stream.group, p.segment, data, p.from)
+		err := c.request(ctx, p.stream, p.segment, len(data), func(from Origin) error {
+			return from.ReadSegment(ctx, p.stream.group, p.segment, data, p.from)
 		})
 		c.fetched(p, data, began, err)
 	})
@@ -154,24 +153,24 @@ func limited(ctx context.Context, timeout time.Duration) (context.Context, conte
 
 // request calls read, which reads so many bytes of a segment with ctx.
 func (c *Cache) request(
-	ctx context.Context, s *Stream, i segment.Info, bytes int, read func(*layout.Cluster) error,
+	ctx context.Context, s *Stream, i segment.Info, bytes int, read func(Origin) error,
 ) error {
 	if c.opt.Usable != nil {
 		if err := c.opt.Usable(); err != nil { // rule S30: another store lacks the object, but has not lost it
 			return err
 		}
 	}
-	cl, err := c.opt.Cluster()
+	from, err := c.opt.Origin()
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	err = read(cl)
+	err = read(from)
 	if errors.Is(err, bucket.ErrNotFound) && c.opt.Cloning != nil {
 		if c.opt.Cloning(s.group, i) {
 			return errCopying
 		}
-		err = read(cl) // the copy may have ended after the first request
+		err = read(from) // the copy may have ended after the first request
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)

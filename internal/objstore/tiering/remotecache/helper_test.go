@@ -102,7 +102,7 @@ func withCache(t *testing.T, opt Options, test func(r *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, store: &store{Mem: buckettest.NewMem(), latency: latency}}
 		r.cluster = testkit.Must(layout.New(r.store).Cluster("c"))
-		opt.Cluster = func() (*layout.Cluster, error) { return r.cluster, nil }
+		opt.Origin = func() (Origin, error) { return r.cluster, nil }
 		opt.Log = slog.New(slog.NewTextHandler(&r.log, nil))
 		r.Cache = New(opt)
 		defer r.Close()

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/objstore/layout"
 	"chronik/internal/storage/segment"
 )
 
@@ -169,8 +168,8 @@ func (s *Stream) readPastCache(i segment.Info, p []byte, off int64) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(c.life, maxWait, errSlow)
 	defer cancel()
-	err = c.request(ctx, s, i, len(p), func(cl *layout.Cluster) error {
-		return cl.ReadSegment(ctx, s.group, i, p, off)
+	err = c.request(ctx, s, i, len(p), func(from Origin) error {
+		return from.ReadSegment(ctx, s.group, i, p, off)
 	})
 	c.mu.Lock()
 	defer c.unlock()

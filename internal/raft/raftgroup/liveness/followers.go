@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
@@ -229,3 +230,11 @@ var (
 
 // KeepsUp reports whether the follower is connected, has its state and takes entries as they come.
 func (f *Follower) KeepsUp() bool { return f.Alive && !f.Halted && f.State == StateReplicate }
+
+// Flaws returns those that its leader sees. The caller decides how many entries it may lack.
+func (f *Follower) Flaws() replicastate.Flaws {
+	return replicastate.NoVote.If(f.Learner) | replicastate.Incomplete.If(f.Incomplete) |
+		replicastate.AwaitsFile.If(f.Waits) | replicastate.Closed.If(f.Halted && !f.Waits) |
+		replicastate.Corrupt.If(f.Corrupt) | replicastate.Behind.If(f.State != StateReplicate) |
+		replicastate.Offline.If(!f.Alive)
+}

@@ -1,0 +1,78 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/replicastate"
+	"chronik/internal/cluster/availability"
+)
+
+// harmByDestruction judges a partition for the loss of the nodes' disks.
+//
+// A majority on other nodes must take new records: one of these has each acknowledged entry, and together they can
+// replace the lost replicas. That majority must also have all old records. Only a disk that is itself being rebuilt
+// needs just one such copy, because otherwise two disks that are too small could never be replaced. It still needs that
+// one, because its files may be the last copy of some records.
+func (c *stopCheck) harmByDestruction(p *api.Partition) harm {
+	if !slices.ContainsFunc(p.Replicas, c.stops) {
+		return harm{}
+	}
+
+	majority := availability.Majority(voters(p))
+	current, copies, neededCopies, reasons := 0, 0, 1, ""
+	for _, r := range p.Replicas {
+		f := c.flawsOf(p, r)
+		switch {
+		case !votes(r):
+		case c.stops(r):
+			if isComplete(r) {
+				neededCopies = majority
+			}
+		case f.IsCopy():
+			current, copies = current+1, copies+1
+		default:
+			if f.TakesNewRecords() {
+				current++
+			}
+			reasons += fmt.Sprintf("; node %d %s", r.Node, flawText(f))
+		}
+	}
+	if current < majority || copies < neededCopies {
+		return harm{api.RiskFewCopies, majority == voters(p) && p.Move == nil, reasons}
+	}
+
+	if c.isStoppedByFullDisks(p) {
+		return c.harmToOldRecords(p)
+	}
+	return c.harmByStop(p)
+}
+
+// isStoppedByFullDisks reports whether a partition refuses producers anyway, but keeps its majority after the stop. A
+// larger disk is its repair.
+func (c *stopCheck) isStoppedByFullDisks(p *api.Partition) bool {
+	voters, _, _ := c.votersOf(p, votes)
+	_, led := c.view.led[p.RaftGroup]
+	return led && p.Move == nil && !c.view.model.HasQuorum(voters, availability.Behind) &&
+		c.settledAfter.HasQuorum(voters, availability.Full)
+}
+
+// flawText returns the words that follow the name of a node whose replica is no copy.
+func flawText(f replicastate.Flaws) string {
+	switch {
+	case f.Any(replicastate.Offline | replicastate.Unknown):
+		return "does not answer"
+	case f.Any(replicastate.Lost):
+		return "has not caught up"
+	case f.Any(replicastate.AwaitsFile):
+		return "waits for a file"
+	case f.Any(replicastate.Corrupt):
+		return "has a corrupt replica"
+	case f.Any(replicastate.Incomplete):
+		return "still backfills old records"
+	case f.Any(replicastate.Closed):
+		return "has no running replica"
+	}
+	return "has not caught up"
+}

@@ -16,7 +16,8 @@ const (
 	Lost
 	// Incomplete: it backfills old segments.
 	Incomplete
-	// AwaitsFile: it has the log, but lacks a file that an entry names, such as the output of a compaction.
+	// AwaitsFile: it has the log, but lacks a file that an entry names, such as the output of a compaction. Its leader
+	// cannot tell that from a wait for disk space.
 	AwaitsFile
 	// Corrupt: it runs, but cannot read some of its records.
 	Corrupt

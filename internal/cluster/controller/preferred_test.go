@@ -100,7 +100,7 @@ func TestUnfit(t *testing.T) {
 		) {
 			f.Halted = true
 		},
-		"the replica on node 2 waits for a file from another replica": func(f *raftgroup.Follower,
+		"the replica on node 2 waits for a file or for disk space": func(f *raftgroup.Follower,
 			_ *fitness,
 		) {
 			f.Halted, f.Waits = true, true

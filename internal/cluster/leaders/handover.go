@@ -21,7 +21,7 @@ func Hindrance(f raftgroup.Follower) string {
 	case !f.Alive:
 		return fmt.Sprintf("node %d is not connected", f.Node)
 	case f.Waits:
-		return fmt.Sprintf("the replica on node %d waits for a file from another replica", f.Node)
+		return fmt.Sprintf("the replica on node %d waits for a file or for disk space", f.Node)
 	case f.Halted:
 		return fmt.Sprintf("the replica on node %d is corrupt and waits to be replaced", f.Node)
 	case f.Corrupt:

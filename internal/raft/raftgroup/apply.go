@@ -232,6 +232,7 @@ func (a *applySide) applyRun(es []*pb.Entry) bool {
 // mustWait reports whether err means that the entry at index comes again: the disk is full, a file is missing, or
 // the blocks of an entry lie at a wrong place.
 func (a *applySide) mustWait(index ident.Index, err error) bool {
+	a.waitsForSpace.Store(err != nil && vfs.IsNoSpace(err))
 	a.misplaced = errors.Is(err, ErrMisplaced)
 	if a.misplaced || err == nil && a.missing == nil {
 		return a.misplaced

@@ -156,16 +156,18 @@ func (h *engine) withMarks(group ident.RaftGroupID, fs []Follower) []Follower {
 // isImpaired reports whether a follower cannot serve all records.
 func isImpaired(f Follower) bool { return !f.Flaws().HasAllRecords() }
 
-// leaveIfIncomplete hands over the leadership of an incomplete replica as soon as a complete voter can take it (rule
-// V6). It runs at each tick, and such a leader is never idle.
-func (t *handover) leaveIfIncomplete() {
-	if t.role != raft.StateLeader || !t.isIncomplete() {
+// leaveIfImpaired hands over the leadership of an incomplete replica as soon as a complete voter can take it (rule V6).
+// A new leader without the space to apply its log serves nothing, so any voter that applies is better. It runs at each
+// tick, and neither leader is ever idle.
+func (t *handover) leaveIfImpaired() {
+	blocked := !t.serving.Load() && t.waitsForSpace.Load()
+	if t.role != raft.StateLeader || !blocked && !t.isIncomplete() {
 		return
 	}
 	if tried := t.target != 0 && t.term == t.hs.Term; tried && time.Since(t.since) < leavePause {
 		return
 	}
-	if to := t.intactSuccessor(); to != 0 {
+	if to := t.intactSuccessor(); to != 0 || blocked {
 		t.transfer(to)
 	}
 }

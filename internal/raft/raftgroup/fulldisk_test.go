@@ -318,3 +318,29 @@ func TestApplyErrorHalts(t *testing.T) {
 		isErr(t, l.propose("a=1", ProposeOptions{}).err, ErrQuarantined)
 	})
 }
+
+// A new leader that has no space to apply its log hands over to the one voter that has.
+func TestLeaderWithoutSpaceHandsOver(t *testing.T) {
+	inCluster(t, 3, func(c *cluster) {
+		c.open = func(fs vfs.FS, dir string, blob []byte, files []CaptureFile) (StateMachine, error) {
+			sm, err := OpenMemory(fs, dir, blob, files)
+			return &fullForSome{StateMachine: sm}, err
+		}
+	}, func(c *cluster) {
+		c.create(3)
+		able := c.nodes[3].replica() // the last in the succession
+		c.leader().replica().TransferLeadership(able.ID())
+		c.eventually("node 3 leads", able.IsLeader)
+		for id, nd := range c.nodes {
+			nd.replica().StateMachine().(*fullForSome).full.Store(id != 3)
+		}
+		c.put("take", "")
+
+		term := able.Status().Term
+		able.TransferLeadership(c.nodes[1].replica().ID())
+		time.Sleep(3 * leavePause)
+		if st := able.Status(); !st.Serving || st.Term == term {
+			t.Errorf("%+v", st)
+		}
+	})
+}

@@ -113,7 +113,9 @@ func (a *applySide) switchState(snap *snaprecv.Snapshot) bool {
 	a.missing = nil // the snapshot has the file
 	a.waitsForFile.Store(false)
 
-	if err := a.sm.Install(snap.Dir, snap.Blob); err != nil {
+	err := a.sm.Install(snap.Dir, snap.Blob)
+	a.waitsForSpace.Store(vfs.IsNoSpace(err))
+	if err != nil {
 		if vfs.IsNoSpace(err) {
 			a.log.Warn("install waits for disk space", "index", snap.Index, "err", err)
 			return false
@@ -161,7 +163,7 @@ func (r *raftDriver) tickInstall(o *raftwire.Outbox) {
 	if r.state != StateHalted && r.installer.Installing() {
 		r.sendStatus(o, raftwire.TransferAlive, 0)
 	}
-	if r.state != StateHalted && r.mayLackFile() {
+	if r.applyMayWait() {
 		r.files.reported = false // the leader forgets an old report
 		r.files.reportWait(o)
 	}

@@ -237,10 +237,13 @@ func (r *shared) mayLackFile() bool {
 	return r.waitsForFile.Load() || r.unpreparedAt.Load() > r.applied.Load()
 }
 
-// reportWait informs the leader when a wait for a file begins or ends.
+// applyMayWait is mayLackFile, but also counts a wait for disk space. Such a replica could not serve as the leader.
+func (r *shared) applyMayWait() bool { return r.mayLackFile() || r.waitsForSpace.Load() }
+
+// reportWait informs the leader when a wait of Apply begins or ends. A halted replica has a report of its own.
 func (r *preparedFiles) reportWait(o *raftwire.Outbox) {
-	lacks := r.mayLackFile()
-	if lacks == r.reported {
+	lacks := r.applyMayWait()
+	if lacks == r.reported || r.state == StateHalted {
 		return
 	}
 	r.reported = lacks

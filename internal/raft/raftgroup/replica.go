@@ -262,8 +262,8 @@ type published struct {
 	// isIdle: the replica is idle (liveness.Activity). It is set after the indexes of the pass that made it idle, and
 	// cleared before later ones.
 	isIdle atomic.Bool
-	// waitsForFile: Apply waits for a prepared file. The apply worker writes it.
-	waitsForFile atomic.Bool
+	// waitsForFile, waitsForSpace: Apply waits for a prepared file, or for disk space. The apply worker writes them.
+	waitsForFile, waitsForSpace atomic.Bool
 	// unpreparedAt is the last entry in the log that may name a file which no leader has prepared here.
 	unpreparedAt atomic.Uint64
 }

@@ -257,9 +257,7 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	r.goIdleIfAsked()
 	r.setAwaited()
 
-	if r.files.reported {
-		r.files.reportWait(o)
-	}
+	r.files.reportWait(o)
 	if r.role == raft.StateFollower && r.lead != raft.None && r.corruption.reportedIn != r.hs.Term {
 		r.reportCorruption(o)
 	}
@@ -329,7 +327,7 @@ func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 	}
 
 	r.recallReaders()
-	r.handover.leaveIfIncomplete()
+	r.handover.leaveIfImpaired()
 	r.applyDelayed(in.ticks)
 	r.unpublished.status = r.unpublished.status || r.unpublished.followers
 	r.proposals.Expire(in.now)

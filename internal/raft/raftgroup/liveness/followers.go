@@ -40,7 +40,7 @@ type Follower struct {
 	Alive bool
 	// Halted: it is connected and has reported lately that it is halted, or that it waits for a file.
 	Halted bool
-	// Waits: it has reported lately that Apply waits for a file.
+	// Waits: it has reported lately that Apply waits for a file or for disk space.
 	Waits bool
 	// Corrupt: it has reported lately that it has corrupt files, and repairs them.
 	Corrupt bool

@@ -51,7 +51,7 @@ const (
 const (
 	WakeRequest    Code = 4  // the sender is awake, and asks the receiver to wake
 	ReplicaHalted  Code = 6  // the sender is halted, or waits for its replacement
-	FileMissing    Code = 8  // the sender's Apply waits for a file, or may have to at an entry in its log
+	FileMissing    Code = 8  // the sender's Apply waits for a file or for space, or may have to at an entry in its log
 	FilePresent    Code = 9  // this wait is over
 	ReplicaCorrupt Code = 10 // the sender has corrupt files, and repairs them
 	LeaderResigned Code = 11 // the sender's leadership of the term has ended; it precedes a ResignationsEnd

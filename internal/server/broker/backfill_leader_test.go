@@ -22,12 +22,12 @@ import (
 	"chronik/internal/storage/partition"
 )
 
-// leaveOnlyIncompleteVoters wipes the nodes 2 and 3, holds their backfills and stops node 1. It returns t's leader.
+// leaveOnlyIncompleteVoters wipes the nodes 2 and 3, holds their backfills and kills node 1. It returns t's leader.
 func (s *backfillSite) leaveOnlyIncompleteVoters() (leader int) {
 	s.t.Helper()
 	s.wipeHeld(2)
 	s.wipeHeld(3)
-	s.Stop(1)
+	s.Crash(1) // during a clean stop, its successor could still read from it
 	s.await("an incomplete replica leads", func() error {
 		for _, leader = range s.Running() {
 			if leads, _ := s.partition(leader).Leader(); leads {

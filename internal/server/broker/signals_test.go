@@ -5,6 +5,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -41,7 +42,7 @@ func (s *backfillSite) signalsOf(node int) signals {
 }
 
 func (s *backfillSite) verdictOf(node int) api.Health {
-	return s.brokers()[node].Source().Health(s.t.Context())
+	return maps.Collect(s.brokers())[node].Source().Health(s.t.Context())
 }
 
 // wantNoSignal asks a node for some time, in which no signal may agree.

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
@@ -31,9 +30,9 @@ import (
 //	v13  an error of the whole response: never set here
 //
 // The response has only brokers that answer this node, or did so a short time ago (nodes_named.go), not those that
-// are connected and silent. The ISR has only followers that keep up (controller/insync.go) and are complete. The
-// controller is this node, because every broker forwards admin requests. A node that is cut off answers, and then
-// closes the connection (nodes_cutoff.go). nodes_sick.go has the exceptions for sick nodes.
+// are connected and silent. The ISR has only replicas that are copies (isr.go). The controller is this node, because
+// every broker forwards admin requests. A node that is cut off answers, and then closes the connection
+// (nodes_cutoff.go). nodes_sick.go has the exceptions for sick nodes.
 
 // autoCreateWait limits how long a Metadata request waits for leaders of the
 // topics it created. After that, LEADER_NOT_AVAILABLE makes the client ask again.
@@ -58,7 +57,7 @@ func clusterMetadata(
 		h.wantLeaders(partitions)
 		h.awaitHandOver(ctx, partitions)
 	}
-	m := &metadataAnswer{h: h, from: r, req: req, img: img, refused: refused}
+	m := &metadataAnswer{h: h, from: r, req: req, img: img, refused: refused, rejoining: rejoiningNodes(h.cluster, img)}
 	defer func() { h.sendAwayIfCutOff(conn, r, m.leaderless) }()
 	for _, b := range h.brokersFor(conn, img) {
 		if e, ok := endpointOf(r.Client(), b); ok {
@@ -114,6 +113,8 @@ type metadataAnswer struct {
 	img  *metadata.Image
 	// refused has the errors of topics that could not be created, by name.
 	refused map[string]error
+	// rejoining is the result of rejoiningNodes.
+	rejoining []ident.NodeID
 	// leaderless: a partition in the response has no leader.
 	leaderless bool
 }
@@ -201,18 +202,12 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 		switch {
 		case r.Lost || !m.h.alive(r.Node):
 			wp.OfflineReplicas = append(wp.OfflineReplicas, int32(r.Node))
+		case len(mp.Replicas) > 1 && slices.Contains(m.rejoining, r.Node):
 		case flawsOf(m.h.cluster, mp, r).IsCopy():
 			wp.ISR = append(wp.ISR, int32(r.Node))
 		}
 	}
 	m.showReassignment(mp, wp)
-}
-
-// flawsOf returns the flaws of a replica on a live node. Tools take a full ISR to mean that all records have all their
-// copies. So even a leader is not in it while it is incomplete.
-func flawsOf(cluster Leaders, mp *metadata.Partition, r *metadata.Replica) replicastate.Flaws {
-	flaws := r.Flaws() | replicastate.Behind.If(cluster.Lags(mp.RaftGroup, r.Node))
-	return flaws | replicastate.Offline.If(cluster.Standing(r.Node) == Stalled)
 }
 
 // autoCreate creates the missing topics that the request names, if the node's settings and the client's rights

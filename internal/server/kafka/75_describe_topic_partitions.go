@@ -36,7 +36,9 @@ func describeTopicPartitions(
 		}
 		return resp
 	}
-	m := &metadataAnswer{h: h, from: r, req: &kmsg.MetadataRequest{Version: 12}, img: img}
+	m := &metadataAnswer{
+		h: h, from: r, req: &kmsg.MetadataRequest{Version: 12}, img: img, rejoining: rejoiningNodes(h.cluster, img),
+	}
 	room := min(max(int(req.ResponsePartitionLimit), 1), maxPagePartitions)
 	var refused []kmsg.DescribeTopicPartitionsResponseTopic
 	var pages [][]*metadata.Partition // of resp.Topics

@@ -65,14 +65,25 @@ func (f *fakeCluster) markIncomplete(topic string, nodes ...ident.NodeID) {
 	}
 }
 
-// TestMetadataLeavesOutIncompleteFollowers: they are not offline, and a leader is always in the ISR.
-func TestMetadataLeavesOutIncompleteFollowers(t *testing.T) {
+// The next wipe would cost the metadata its majority, although the topic has all its copies.
+func TestISRWaitsForInternalGroups(t *testing.T) {
+	h, f := newHandler(t)
+	f.topic("orders", 1, nil)
+	f.Image().Meta.OnNode(2).Lost = true
+	p := roundTrip[*kmsg.MetadataResponse](t, h, metadataOf(12, "orders")).Topics[0].Partitions[0]
+	if len(p.ISR) != 2 || slices.Contains(p.ISR, 2) {
+		t.Errorf("%+v", p)
+	}
+}
+
+// They are not offline. Node 1 leads.
+func TestISRLeavesOutIncompleteReplicas(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("orders", 1, nil)
 	f.markIncomplete("orders", 1, 2)
 	p := roundTrip[*kmsg.MetadataResponse](t, h, metadataOf(12, "orders")).Topics[0].Partitions[0]
 	slices.Sort(p.ISR)
-	if !slices.Equal(p.ISR, []int32{1, 3}) || len(p.Replicas) != 3 || len(p.OfflineReplicas) != 0 {
+	if !slices.Equal(p.ISR, []int32{3}) || len(p.Replicas) != 3 || len(p.OfflineReplicas) != 0 {
 		t.Errorf("%+v", p)
 	}
 }

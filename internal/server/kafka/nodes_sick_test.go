@@ -42,7 +42,7 @@ func TestHowSickNodesAreNamed(t *testing.T) {
 		if got != tc.want {
 			t.Errorf("%+v: %s", tc, got)
 		}
-		if isr := resp.Topics[0].Partitions[0].ISR; (len(isr) == 3) != (tc.standing != Stalled || tc.leads) {
+		if isr := resp.Topics[0].Partitions[0].ISR; (len(isr) == 3) != (tc.standing != Stalled) {
 			t.Errorf("%+v: in sync are %v", tc, isr)
 		}
 	}

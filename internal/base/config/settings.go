@@ -189,7 +189,8 @@ var settings = slices.Concat([]setting{
 		"Empty means a cluster of one node. A node that is not in its own list joins the cluster of the others.",
 		func(c *Config) *[]Peer { return &c.Cluster.Peers }).withFlag("peers"),
 	intSetting("cluster.replication_factor", "3", 1, 1000, "The number of replicas of each partition of a new topic. "+
-		"Automatically created topics have at most one on each running node.",
+		"Automatically created topics have at most one on each running node. Offsets, transactions and schemas get "+
+		"three replicas even if this is lower.",
 		func(c *Config) intPtr { return ref(&c.Cluster.ReplicationFactor) }),
 	intSetting("cluster.min_insync_replicas", "2", 1, 1000, "The number of replicas that must have a record on disk "+
 		"before a producer with acks=all gets its acknowledgement. It is at most the replication factor.",

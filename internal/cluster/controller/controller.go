@@ -93,7 +93,7 @@ type Options struct {
 	ReplaceAfter time.Duration
 	// ReplicaLimit returns how many replicas of topics a node takes.
 	ReplicaLimit metadata.Limit
-	// Replication is the number of replicas that consumer group coordinators should have.
+	// Replication is the default number of replicas of a topic: see availability.InternalFactor.
 	Replication int
 	// Replacements makes the replacements of replicas give way to clients. It may be nil.
 	Replacements *fairshare.Work

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/availability"
@@ -257,7 +258,7 @@ func (s situation) next() steps {
 		add(ReasonAway, changes)
 		out.note(nodes, blocked)
 	}
-	add(ReasonReplication, s.coordinators())
+	add(ReasonReplication, s.growInternal())
 	add(ReasonRacks, s.rackMoves())
 	out.swap = s.metaSwap()
 	switch {
@@ -360,15 +361,16 @@ func (s *steps) note(nodes []ident.NodeID, blocked []rebalance.Blocked) {
 	}
 }
 
-// drained returns assignments without the nodes. If there are too few others for a coordinator's group, it gets fewer
-// replicas: their number is the cluster's own affair (see coordinators), so it never keeps a node in the cluster.
+// drained returns assignments without the nodes. If there are too few others for an internal group, it gets fewer
+// replicas: their number is the cluster's own affair (see growInternal), so it never keeps a node in the cluster.
 func (s situation) drained(nodes ...ident.NodeID) ([]rebalance.Change, []rebalance.Blocked) {
 	changes, blocked := s.Evacuate(nodes...)
+	internal := metadata.RaftGroupsOf(s.internalGroups())
 	var rest []rebalance.Blocked
 	for _, b := range blocked {
 		left := slices.DeleteFunc(b.Partition.ReplicaNodes(),
 			func(n ident.NodeID) bool { return slices.Contains(nodes, n) })
-		if b.Partition.Kind.IsCoordinator() && s.haveQuorum(left) {
+		if slices.Contains(internal, b.Partition.RaftGroup) && s.haveQuorum(left) {
 			changes = append(changes, rebalance.Change{Partition: b.Partition, Nodes: left})
 		} else {
 			rest = append(rest, b)
@@ -386,19 +388,32 @@ func (s situation) haveQuorum(nodes []ident.NodeID) bool {
 	return s.Cluster.HasQuorum(voters, availability.Full)
 }
 
-// coordinators returns more replicas for the coordinators' groups if there are nodes for them. A cluster that grows
-// from one node would otherwise lose its consumer groups with that node. An even number of replicas would survive no
-// more failures than one less.
-func (s situation) coordinators() []rebalance.Change {
+// internalGroups returns the groups with the cluster's own state, except the metadata, which sizes itself.
+func (s situation) internalGroups() []*metadata.Partition {
+	groups := slices.Concat(s.Image.Coordinators, s.Image.TxnCoordinators)
+	if schemas := s.Image.TopicPartition(api.SchemasTopic, 0); schemas != nil {
+		groups = append(groups, schemas)
+	}
+	return groups
+}
+
+// internalReplicas returns how many replicas the internal groups should have at least.
+func (s situation) internalReplicas() int {
 	nodes := 0
 	for _, b := range s.Image.Brokers() {
 		if s.Alive(b.Node) && !b.Draining {
 			nodes++
 		}
 	}
-	want := min(s.replication, nodes-1+nodes%2)
+	return availability.InternalReplicas(s.replication, nodes)
+}
+
+// growInternal returns more replicas for the internal groups if there are nodes for them. A cluster that grows from one
+// node would otherwise lose its consumer groups and its schemas with that node.
+func (s situation) growInternal() []rebalance.Change {
+	want := s.internalReplicas()
 	var few []*metadata.Partition
-	for _, p := range slices.Concat(s.Image.Coordinators, s.Image.TxnCoordinators) {
+	for _, p := range s.internalGroups() {
 		if p.Move == nil && len(p.ReplicaNodes()) < want {
 			few = append(few, p)
 		}

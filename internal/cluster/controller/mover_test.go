@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/feature"
@@ -228,6 +229,26 @@ func TestCoordinatorsGrow(t *testing.T) {
 	m.replication = 5
 	m.settle()
 	m.coordinatorsHave("replication factor 5", 5)
+}
+
+// TestInternalStateIgnoresALowDefault begins with single replicas, and ends with a single node.
+func TestInternalStateIgnoresALowDefault(t *testing.T) {
+	m := newModel(t, 3)
+	m.replication = 1
+	m.topic(api.SchemasTopic, 1, 1)
+
+	for nodes := 3; nodes >= 1; nodes-- {
+		if notes := m.settle(); len(notes) > 0 {
+			t.Errorf("%d nodes: %v", nodes, notes)
+		}
+		m.coordinatorsHave(fmt.Sprintf("%d nodes", nodes), nodes)
+		if got := m.img().TopicPartition(api.SchemasTopic, 0).ReplicaNodes(); len(got) != nodes {
+			t.Errorf("%d nodes: the schemas are on %v", nodes, got)
+		}
+		if nodes > 1 {
+			m.do(&metadata.DrainBroker{Node: ident.NodeID(nodes), Draining: true})
+		}
+	}
 }
 
 // TestDrain empties nodes one after the other, down to the last one, and takes it back in the middle.

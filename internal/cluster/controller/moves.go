@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
@@ -247,7 +248,7 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 	defer cancel()
 	switch {
 	case topic == metadata.OffsetsTopic || topic == metadata.TxnTopic || topic == metadata.MetaTopic:
-		return Plan{}, refuse("add nodes: up to cluster.replication_factor, each gets replicas by itself",
+		return Plan{}, refuse("it adds replicas as soon as there are nodes for them",
 			"the cluster itself sets the replication factor of %s", topic)
 	case n < 1:
 		return Plan{}, refuse("'chronik topic delete' removes a topic", "%d replicas: a partition needs at least one",
@@ -257,6 +258,10 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 		t := s.Image.Topic(topic)
 		if t == nil {
 			return Plan{}, refuse("'chronik topic list' shows the topics", "there is no topic %s", topic)
+		}
+		if least := s.internalReplicas(); topic == api.SchemasTopic && n < least {
+			return Plan{}, refuse("a drain removes replicas of this topic by itself if too few nodes remain",
+				"the cluster keeps at least %d replicas of %s", least, topic)
 		}
 		changes, blocked := s.Replication(t.Partitions, n)
 		return Plan{changes, blocked, s.Stalled()}, r.checkLimit(s.Image, changes)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 )
 
@@ -28,7 +29,7 @@ const (
 )
 
 // isLimited reports whether a partition of a topic counts. The one of the schema registry belongs to the cluster.
-func isLimited(topic string, partition int32) bool { return topic != "_schemas" || partition != 0 }
+func isLimited(topic string, partition int32) bool { return !api.HoldsSchemas(topic, partition) }
 
 // LimitedReplicas counts the replicas of each node to which its limit applies. A replica that moves counts at its
 // target.

@@ -39,7 +39,7 @@ type Self struct {
 	// Sender reaches the other nodes. Methods answers their calls and those of this node.
 	Sender  transport.Sender
 	Methods Methods
-	// Replication is the number of replicas of a new topic or coordinator shard.
+	// Replication is the number of replicas of a new topic.
 	Replication int16
 	// ReplicaLimit returns how many replicas of topics a node takes.
 	ReplicaLimit metadata.Limit

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/mirror/link"
@@ -253,7 +254,9 @@ func (g *Tracker) list(ctx context.Context, mirror *metadata.Mirror) (map[string
 		}
 	}
 	if img := opt.Metadata.Image(); len(ids) > 0 && len(img.Coordinators) == 0 {
-		create := &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.Avoided(img)}
+		create := &metadata.CreateCoordinators{
+			ReplicationFactor: availability.InternalFactor(opt.Replication), Avoid: opt.Avoided(img),
+		}
 		_, err = opt.Submit(ctx, create)
 	}
 	return ids, err

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
@@ -101,7 +102,9 @@ func (c *creator) serveCreate(ctx context.Context, req createRequest) (createAns
 	case t != nil && (t.Closed == 0 || t.Closed != req.Topic.Replaces):
 		return createAnswer{Refused: exists(t.Name).Error()}, nil
 	case req.NeedsShards && len(img.Coordinators) == 0:
-		shards := &metadata.CreateCoordinators{ReplicationFactor: o.Replication, Avoid: o.Avoided(img)}
+		shards := &metadata.CreateCoordinators{
+			ReplicationFactor: availability.InternalFactor(o.Replication), Avoid: o.Avoided(img),
+		}
 		if _, err := o.Submit(ctx, shards); err != nil {
 			return createAnswer{}, err
 		}

@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema"
 	"chronik/internal/security/acl"
@@ -16,12 +18,13 @@ import (
 )
 
 // Topic has the state of the registry.
-const Topic = "_schemas"
+const Topic = api.SchemasTopic
 
-// NewTopic returns the topic as the registry needs it (rule G16).
-func NewTopic(replication int16) metadata.NewTopic {
+// NewTopic returns the topic as the registry needs it (rule G16). topicDefault is cluster.replication_factor.
+func NewTopic(topicDefault int16) metadata.NewTopic {
 	return metadata.NewTopic{
-		Name: Topic, ID: metadata.NewTopicID(), Partitions: 1, ReplicationFactor: replication, ClampReplication: true,
+		Name: Topic, ID: metadata.NewTopicID(), Partitions: 1,
+		ReplicationFactor: availability.InternalFactor(topicDefault), ClampReplication: true,
 		Configs: map[string]string{"cleanup.policy": "compact"},
 	}
 }

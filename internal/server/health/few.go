@@ -33,12 +33,14 @@ func (v *View) fewReplicas() []api.Problem {
 			nodes++
 		}
 	}
+
 	found := few{}
+	internal := availability.InternalReplicas(v.Cluster.ReplicationFactor, nodes)
 	for i := range v.Cluster.Internal {
 		p := &v.Cluster.Internal[i]
 		wanted := availability.MetaVoters(nodes)
 		if p.RaftGroup != metaGroup {
-			wanted = min(wanted, v.Cluster.ReplicationFactor)
+			wanted = internal
 		}
 		found.add(v, p, "", wanted)
 	}
@@ -48,7 +50,11 @@ func (v *View) fewReplicas() []api.Problem {
 			wanted = max(wanted, voters(&t.Partitions[i]))
 		}
 		for i := range t.Partitions {
-			found.add(v, &t.Partitions[i], t.Topic, wanted)
+			if p := &t.Partitions[i]; api.HoldsSchemas(t.Topic, p.Partition) {
+				found.add(v, p, "", internal)
+			} else {
+				found.add(v, p, t.Topic, wanted)
+			}
 		}
 	}
 	var out []api.Problem
@@ -116,7 +122,7 @@ func (s *shortage) advice(nodes, away int) string {
 	case nodes < 3:
 		return "add nodes: with three of them, each partition can have three replicas, and one node may fail"
 	case len(s.topics) == 0:
-		return "the cluster adds replicas to internal partitions by itself while its nodes answer"
+		return "the cluster adds replicas to internal partitions by itself while its nodes answer and have disk space"
 	}
 	text := fmt.Sprintf("'chronik topic alter %s --replication-factor %d' adds replicas", s.topics[0], s.wanted)
 	if len(s.topics) > 1 {

@@ -162,6 +162,7 @@ func TestFewReplicas(t *testing.T) {
 		factor  int
 		meta    []int32
 		offsets []int32
+		schemas []int32
 		topic   [][]int32
 		move    []int32 // of the first partition
 		away    []int32 // nodes
@@ -220,6 +221,8 @@ func TestFewReplicas(t *testing.T) {
 			offsets: []int32{1},
 			noted:   true,
 		},
+		{name: "coordinators ignore a low default", nodes: 3, factor: 1, offsets: []int32{1, 2}, noted: true},
+		{name: "so do the schemas", nodes: 3, factor: 1, schemas: []int32{1, 2}, noted: true},
 		{name: "coordinators of an even cluster", nodes: 4, factor: 4, offsets: []int32{1, 2, 3}},
 		{name: "coordinators have the replication factor", nodes: 5, factor: 3, offsets: []int32{1, 2, 3}},
 		{
@@ -247,6 +250,12 @@ func TestFewReplicas(t *testing.T) {
 			topic.Partitions[0].Move = &api.Assignment{Nodes: tc.move}
 		}
 		cl.Topics = []api.Topic{topic}
+		if tc.schemas != nil {
+			cl.Topics = append(cl.Topics, api.Topic{
+				Topic:      api.SchemasTopic,
+				Partitions: []api.Partition{{RaftGroup: "_schemas-0", Replicas: replicas(tc.schemas...)}},
+			})
+		}
 		for _, node := range tc.away {
 			cl.NodeByID(node).Alive = false
 		}

@@ -35,7 +35,7 @@ const (
 	invalidRecord = "INVALID_RECORD"
 )
 
-// validationSite is a cluster whose topics are on node 1. Its registry is on node 3.
+// validationSite is a cluster whose topics are on node 1. Its registry begins on node 3.
 type validationSite struct {
 	*inproc.Cluster
 	r *inproc.Env

@@ -206,7 +206,11 @@ func TestRegistryIsAway(t *testing.T) {
 		s.register("new-value", orderSchema)
 		r := schemaRecord(s.register("known-value", orderSchema), order)
 		s.expect("known", accepted, r)
-		s.Crash(3)
+
+		// The registry loses its majority. So does the metadata, which a producer needs for its id.
+		producer := s.r.Client([]string{s.Addr(1)})
+		testkit.NoErr(s.t, producer.ProduceSync(s.t.Context(), &kgo.Record{Topic: "known", Value: r.Value}).FirstErr())
+		s.Crash(2, 3)
 		time.Sleep(time.Minute)
 		s.expect("known", accepted, r)
 		time.Sleep(10 * time.Second)
@@ -221,10 +225,10 @@ func TestRegistryIsAway(t *testing.T) {
 		}
 
 		result := make(chan error, 1)
-		s.r.Client([]string{s.Addr(1)}).Produce(s.t.Context(), &kgo.Record{Topic: "new", Value: r.Value},
+		producer.Produce(s.t.Context(), &kgo.Record{Topic: "new", Value: r.Value},
 			func(_ *kgo.Record, err error) { result <- err })
 		time.Sleep(10 * time.Second)
-		s.Start(3)
+		s.Start(2, 3)
 		s.AwaitReady()
 		testkit.NoErr(s.t, <-result)
 		s.expectEnd("new", 1)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
@@ -56,7 +57,8 @@ const coordinatorWait = 5 * time.Second
 func (cs *coordinators) groupShards(ctx context.Context) ([]*metadata.Partition, error) {
 	return cs.shards(ctx, func(img *metadata.Image) []*metadata.Partition { return img.Coordinators },
 		&metadata.CreateCoordinators{
-			ReplicationFactor: cs.config.ReplicationFactor, Avoid: cs.dead(cs.cluster.Image()),
+			ReplicationFactor: availability.InternalFactor(cs.config.ReplicationFactor),
+			Avoid:             cs.dead(cs.cluster.Image()),
 		})
 }
 
@@ -66,7 +68,7 @@ func (cs *coordinators) txnShards(ctx context.Context) ([]*metadata.Partition, e
 	return cs.shards(ctx, func(img *metadata.Image) []*metadata.Partition { return img.TxnCoordinators },
 		&metadata.CreateTxnCoordinators{
 			Partitions:        cs.config.TxnPartitions,
-			ReplicationFactor: cs.config.ReplicationFactor,
+			ReplicationFactor: availability.InternalFactor(cs.config.ReplicationFactor),
 			Avoid:             cs.dead(cs.cluster.Image()),
 		})
 }

@@ -41,7 +41,7 @@ func newRecover() *cobra.Command {
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
 			rep, err := restore.Recover(c.Context(),
 				restore.RecoverOptions{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
-			return printRecovery(c, &l, rep, err, printGroups)
+			return printRecovery(c, &l, rep, err, printGroups, printStarts)
 		},
 	}
 	s.RegisterDir(c)
@@ -53,7 +53,9 @@ func newRecover() *cobra.Command {
 // ReportTable prints the parts of a cluster that a restore or recovery has brought back, and the notes of its report.
 type ReportTable func(io.Writer, *ui.Listing, *restore.Report)
 
-func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err error, table ReportTable) error {
+func printRecovery(
+	c *cobra.Command, l *ui.Listing, rep *restore.Report, err error, table ReportTable, starts startSteps,
+) error {
 	if rep == nil {
 		return err
 	}
@@ -71,7 +73,7 @@ func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err err
 	if err != nil {
 		return err
 	}
-	printNext(w, rep)
+	printNext(w, rep, starts)
 	return nil
 }
 
@@ -175,7 +177,7 @@ func ageText(age time.Duration) string {
 }
 
 // printNext prints the result and the next steps of the operator.
-func printNext(w io.Writer, rep *restore.Report) {
+func printNext(w io.Writer, rep *restore.Report, starts startSteps) {
 	if rep.DryRun {
 		fmt.Fprintln(w, "\nnothing was changed; without --dry-run this directory becomes a new cluster")
 		return
@@ -184,13 +186,7 @@ func printNext(w io.Writer, rep *restore.Report) {
 	for _, name := range rep.Aside {
 		ui.Printf(w, "kept aside: %s\n", name)
 	}
-	ui.Printf(w, "next: start node %d as before: it serves the remaining data\n", rep.Node)
-	others := "other nodes"
-	if len(rep.Nodes) > 0 {
-		others = "nodes " + strings.ReplaceAll(ui.NodeList(rep.Nodes), ",", ", ")
-	}
-	ui.Printf(w, "then: on %s, %s and start them: they join and receive their replicas\n", others,
-		hint.MoveAside("the contents of the data directories"))
+	starts(w, rep)
 	fmt.Fprintln(w, "last: when the old records are read, run 'chronik cluster resume-retention'; until then "+
 		"the disks fill")
 	if !rep.BackupAt.IsZero() {
@@ -198,4 +194,17 @@ func printNext(w io.Writer, rep *restore.Report) {
 			"the backups of the old cluster have all earlier recovery points and deleted topics, and stay until you "+
 				"forget them: 'chronik backup list --cluster %s' shows them\n", rep.OldCluster)
 	}
+}
+
+// startSteps prints how the nodes of the new cluster get started.
+type startSteps func(io.Writer, *restore.Report)
+
+func printStarts(w io.Writer, rep *restore.Report) {
+	ui.Printf(w, "next: start node %d as before: it serves the remaining data\n", rep.Node)
+	others := "other nodes"
+	if len(rep.Nodes) > 0 {
+		others = "nodes " + strings.ReplaceAll(ui.NodeList(rep.Nodes), ",", ", ")
+	}
+	ui.Printf(w, "then: on %s, %s and start them: they join and receive their replicas\n", others,
+		hint.MoveAside("the contents of the data directories"))
 }

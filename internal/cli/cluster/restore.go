@@ -127,7 +127,10 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 	if err != nil && rep == nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	return printRecovery(c, l, rep, err, table)
+	if r.ifEmpty {
+		return printRecovery(c, l, rep, err, table, printAutomaticStarts)
+	}
+	return printRecovery(c, l, rep, err, table, printStarts)
 }
 
 // warnOfWaiting returns a restore.Options.Waiting that warns once a minute at most.

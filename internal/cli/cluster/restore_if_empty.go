@@ -140,3 +140,8 @@ func checkNoSuccessor(ctx context.Context, o *restore.Options) error {
 	}
 	return err
 }
+
+// printAutomaticStarts is for --if-empty, with which the other nodes run already, and have empty directories.
+func printAutomaticStarts(w io.Writer, rep *restore.Report) {
+	fmt.Fprintf(w, "next: node %d starts, and the other nodes join it by themselves and receive their replicas\n", rep.Node)
+}

@@ -43,7 +43,8 @@ func TestAwaitSafe(t *testing.T) {
 			fragile, yes bool
 		}{{0, 0, false, false}, {15, 15, false, false}, {60, 20, false, true}, {60, 10, true, false}} {
 			began := time.Now()
-			got, err := awaitSafe(t.Context(), io.Discard, c.wait*time.Second, func() (api.StopCheck, error) {
+			m := mayStop{wait: c.wait * time.Second}
+			got, err := m.awaitSafe(t.Context(), io.Discard, func() (api.StopCheck, error) {
 				switch int(time.Since(began).Seconds()) / 10 {
 				case 0:
 					return api.StopCheck{}, errors.New("no majority")
@@ -63,7 +64,8 @@ func TestAwaitSafe(t *testing.T) {
 func TestAwaitSafeEndsAtAnOldRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		_, err := awaitSafe(t.Context(), io.Discard, time.Minute, func() (api.StopCheck, error) {
+		m := mayStop{wait: time.Minute}
+		_, err := m.awaitSafe(t.Context(), io.Discard, func() (api.StopCheck, error) {
 			return api.StopCheck{}, &adminapi.Error{Code: adminapi.UnknownRoute}
 		})
 		if err == nil || time.Since(began) > 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/codec"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
@@ -28,53 +30,125 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"The remaining replicas must reach each other. A replica that backfills old records counts, but a complete one " +
 	"must stay online.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
-	"majority of each partition must have all records on other nodes. The command changes nothing, and reserves nothing."
+	"majority of each partition must have all records on other nodes.\n\n" +
+	"The command changes nothing and reserves nothing, except with `--stopping`. That is for a hook after which the " +
+	"node is stopped in any case, such as a pod's preStop hook. It asks only the node on this machine, through the " +
+	"socket in its data directory. Nodes with such hooks take turns, unless all nodes of the cluster are being stopped."
 
 var errNoDestroyCheck = hint.With(errors.New("it is not known whether the disks may be destroyed: the node that "+
 	"answered runs a release before 0.9"), "finish the upgrade first")
 
+// mayStop has the flags of the command.
+type mayStop struct {
+	target  target
+	control connect.Control
+	listing ui.Listing
+	req     adminapi.CheckStop
+	zones   []string
+	wait    time.Duration
+
+	self, stopping bool
+
+	// cluster is nil until a node has answered.
+	cluster *api.Cluster
+}
+
 func newMayStop() *cobra.Command {
-	var t target
-	var l ui.Listing
-	var req adminapi.CheckStop
-	var self bool
-	var zones []string
-	var wait time.Duration
+	var m mayStop
 	c := &cobra.Command{
 		Use: "may-stop [NODE...]", Short: "check that nodes may stop, as in a rolling restart; exit code 1 if not",
-		Long: mayStopLong, Args: cobra.ArbitraryArgs,
-		RunE: func(c *cobra.Command, args []string) (err error) {
-			if req.Nodes, err = nodesToStop(args, self, len(zones) > 0); err != nil {
-				return err
-			}
-			cl, err := t.outline(c.Context())
-			if err != nil {
-				return err
-			}
-			if req.Nodes, err = withZones(req.Nodes, zones, cl); err != nil {
-				return err
-			}
-			check, err := awaitSafe(c.Context(), c.ErrOrStderr(), wait, func() (api.StopCheck, error) {
-				return connect.AskAny(c.Context(), cl, req)
-			})
-			if err != nil {
-				return fmt.Errorf("it is not known whether the nodes may stop: %w", err)
-			}
-			if req.Destroy && !check.Destroy {
-				return errNoDestroyCheck
-			}
-			return printStopCheck(c.OutOrStdout(), check, l.AsJSON())
-		},
+		Long: mayStopLong, Args: cobra.ArbitraryArgs, RunE: m.run,
 	}
-	t.register(c)
-	l.Register(c)
-	c.Flags().BoolVar(&self, "self", false, "ask for the node in CHRONIK_NODE_ID, as in its container")
-	c.Flags().StringArrayVar(&zones, "zone", nil, "ask for all nodes with this node.rack; may be repeated")
-	c.Flags().BoolVar(&req.AllowFragile, "allow-fragile", false,
+	m.target.register(c)
+	m.control.Register(c)
+	m.listing.Register(c)
+
+	c.Flags().BoolVar(&m.self, "self", false, "ask for the node in CHRONIK_NODE_ID, as in its container")
+	c.Flags().BoolVar(&m.stopping, "stopping", false,
+		"only for a stop hook: announce that the node in --data-dir is stopped when this command ends")
+	c.Flags().StringArrayVar(&m.zones, "zone", nil, "ask for all nodes with this node.rack; may be repeated")
+	c.Flags().BoolVar(&m.req.AllowFragile, "allow-fragile", false,
 		"accept the harm to partitions that can never spare a replica, such as those with only one or two")
-	c.Flags().BoolVar(&req.Destroy, "destroy", false, "ask whether their disks may also be wiped or replaced")
-	ui.DurationVar(c.Flags(), &wait, "wait", 0, "how long to wait until the nodes may stop")
+	c.Flags().BoolVar(&m.req.Destroy, "destroy", false, "ask whether their disks may also be wiped or replaced")
+	ui.DurationVar(c.Flags(), &m.wait, "wait", 0, "how long to wait until the nodes may stop")
 	return c
+}
+
+func (m *mayStop) run(c *cobra.Command, args []string) (err error) {
+	ask := m.askCluster
+	switch {
+	case m.stopping && (len(args)+len(m.zones) > 0 || m.req.Destroy):
+		return ui.Usagef("--stopping concerns a restart of the node on this machine: it takes no nodes, --zone or --destroy")
+	case m.stopping:
+		ask = m.askOwnNode
+	case c.Flags().Changed("data-dir"):
+		return ui.Usagef("--data-dir needs --stopping")
+	default:
+		if m.req.Nodes, err = nodesToStop(args, m.self, len(m.zones) > 0); err != nil {
+			return err
+		}
+	}
+
+	check, err := m.awaitSafe(c.Context(), c.ErrOrStderr(), func() (api.StopCheck, error) { return ask(c.Context()) })
+	if err != nil {
+		return err
+	}
+	if m.req.Destroy && !check.Destroy {
+		return errNoDestroyCheck
+	}
+	return printStopCheck(c.OutOrStdout(), check, m.listing.AsJSON())
+}
+
+// askCluster finds the cluster, unless an earlier call has, and asks one of its nodes.
+func (m *mayStop) askCluster(ctx context.Context) (check api.StopCheck, err error) {
+	if m.cluster == nil {
+		found, err := m.target.outline(ctx)
+		if err != nil {
+			return check, err
+		}
+		m.cluster = found
+	}
+
+	req := m.req
+	if req.Nodes, err = withZones(req.Nodes, m.zones, m.cluster); err != nil {
+		return check, unknownZoneError{err}
+	}
+	if check, err = connect.AskAny(ctx, m.cluster, req); err != nil {
+		return api.StopCheck{}, fmt.Errorf("it is not known whether the nodes may stop: %w", err)
+	}
+	return check, nil
+}
+
+type unknownZoneError struct{ error }
+
+// askOwnNode needs no name, no port and no credentials.
+func (m *mayStop) askOwnNode(ctx context.Context) (check api.StopCheck, _ error) {
+	path := fmt.Sprint("/stopping?allow_fragile=", m.req.AllowFragile)
+	body, err := m.control.Ask(ctx, http.MethodPost, path, connect.AdminTimeout)
+	if err == nil {
+		err = codec.UnmarshalJSON(body, &check)
+	}
+	if err != nil {
+		return api.StopCheck{}, fmt.Errorf("it is not known whether the node may stop: %w", err)
+	}
+	return check, nil
+}
+
+// isFinal reports whether an answer ends the wait. A platform takes each end of a hook for a yes, so no error ends the
+// forms that hooks use.
+func (m *mayStop) isFinal(check api.StopCheck, err error) bool {
+	switch {
+	case err == nil:
+		return check.Safe || isFragile(check) && !m.stopping
+	case m.self || m.stopping:
+		return false
+	}
+
+	// A flag is wrong, the cluster has no such node or zone, or its release is older than 0.7.0.
+	_, misused := errors.AsType[*ui.UsageError](err)
+	_, noZone := errors.AsType[unknownZoneError](err)
+	code := adminapi.CodeOf(err)
+	return misused || noZone || code == adminapi.Conflict || code == adminapi.UnknownRoute
 }
 
 func nodesToStop(args []string, self, hasZones bool) ([]string, error) {
@@ -122,15 +196,13 @@ func withZones(nodes, zones []string, cl *api.Cluster) ([]string, error) {
 }
 
 // awaitSafe asks until the answer is yes, the time is up, or it cannot help to wait.
-func awaitSafe(
-	ctx context.Context, errw io.Writer, wait time.Duration, ask func() (api.StopCheck, error),
+func (m *mayStop) awaitSafe(
+	ctx context.Context, errw io.Writer, ask func() (api.StopCheck, error),
 ) (api.StopCheck, error) {
-	for end, shown := time.Now().Add(wait), time.Now(); ; {
+	for end, shown := time.Now().Add(m.wait), time.Now(); ; {
 		asked := time.Now()
 		check, err := ask()
-		// Releases before 0.7.0 do not have the route.
-		refused := slices.Contains([]adminapi.Code{adminapi.Conflict, adminapi.UnknownRoute}, adminapi.CodeOf(err))
-		if check.Safe || isFragile(check) || refused || time.Until(end) <= 0 {
+		if m.isFinal(check, err) || time.Until(end) <= 0 {
 			return check, err
 		}
 		if time.Since(shown) >= progressEvery {

@@ -1,12 +1,9 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -18,8 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
-	"chronik/internal/base/hint"
-	"chronik/internal/base/localsocket"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -35,7 +30,7 @@ func Ready() *cobra.Command {
 			"image. It needs no credentials. The node stays ready while a minority of the other nodes is down.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			n.adminAddr, _ = config.Plain(os.Getenv("CHRONIK_ADMIN_LISTEN")) // no node starts with a wrong value
+			n.AdminAddr, _ = config.Plain(os.Getenv("CHRONIK_ADMIN_LISTEN")) // no node starts with a wrong value
 			return n.ask(c, http.MethodGet, "/readyz", "ready")
 		},
 	}
@@ -95,21 +90,17 @@ func publishedAddress(text string) (string, error) {
 
 // localNode is the node that has a data directory on this machine.
 type localNode struct {
-	dir  string
+	connect.Control
 	wait time.Duration
-	// adminAddr is asked if the socket cannot be opened, because some volumes have no sockets. It may be empty.
-	adminAddr string
 }
 
 func (n *localNode) register(c *cobra.Command, wait time.Duration) {
-	c.Flags().StringVar(&n.dir, "data-dir", "", "the node's data directory; default: CHRONIK_NODE_DATA_DIR, then data")
+	n.Register(c)
 	ui.DurationVar(c.Flags(), &n.wait, "wait", wait, "how long to wait for the node")
 }
 
 // ask repeats a request until the node accepts it or refuses it for good. It prints done if the node accepts it.
 func (n *localNode) ask(c *cobra.Command, method, path, done string) error {
-	dir, _ := config.Plain(os.Getenv("CHRONIK_NODE_DATA_DIR")) // no node starts with a wrong value
-	n.dir = cmp.Or(n.dir, dir, config.Default().Node.DataDir)
 	for end := time.Now().Add(n.wait); ; {
 		again, err := n.askOnce(c.Context(), method, path)
 		if err == nil {
@@ -123,34 +114,10 @@ func (n *localNode) ask(c *cobra.Command, method, path, done string) error {
 }
 
 func (n *localNode) askOnce(ctx context.Context, method, path string) (again bool, _ error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, nil)
-	if err != nil {
-		return false, err
+	_, err := n.Ask(ctx, method, path, connect.AskTimeout)
+	code := adminapi.CodeOf(err)
+	if code == adminapi.Unavailable {
+		return true, errors.New("the node is not ready: " + err.Error())
 	}
-	client := http.Client{
-		Timeout: connect.AskTimeout, Transport: &http.Transport{DialContext: n.dial, DisableKeepAlives: true},
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return true, hint.With(fmt.Errorf("no node answers at its socket in %s: %w", n.dir, errors.Unwrap(err)),
-			"run this beside the node, as its user; --data-dir names its data directory")
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode == http.StatusOK {
-		return false, nil
-	}
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<16)) // the status decides
-	refusal := adminapi.ErrorOf(resp, body)
-	if refusal.Code == adminapi.Unavailable {
-		return true, errors.New("the node is not ready: " + refusal.Text)
-	}
-	return false, refusal
-}
-
-func (n *localNode) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := localsocket.Dial(n.dir, localsocket.Control)(ctx, network, addr)
-	if errors.Is(err, os.ErrNotExist) && n.adminAddr != "" {
-		return (&net.Dialer{}).DialContext(ctx, "tcp", n.adminAddr)
-	}
-	return conn, err
+	return code == "", err
 }

@@ -75,6 +75,7 @@ func addServices(
 	judge := addDemotion(n, cl, limits, store, network, raft, server, probes)
 	status := addStatus(n, cl, meta, objects, store, snapshots, network, served, raft, backups, mirrors, upkeep, groups,
 		tiers, judge)
+	addStopGuard(n, self, network, raft, status)
 	addSpeedUp(n, self)
 	addDiagnostics(n, self)
 	addMemoryMetrics(n, limits, store, raft)

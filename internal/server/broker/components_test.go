@@ -94,7 +94,7 @@ func TestLateReferenceMustBeBound(t *testing.T) {
 	}
 }
 
-// Two components have routes on the control socket. It is closed when Wait returns.
+// Several components have routes on the control socket. It is closed when Wait returns.
 func TestControlSocket(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

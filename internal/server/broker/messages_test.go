@@ -101,6 +101,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"repair.index", `{"group":77,"file":"00000000000000000000.seg"}`, ""},
 			{"repair.suspect", "77", ""},
 			{"recovery.speed_up", "0", ""},
+			{"stop.intent", `{"node":2,"stopping":true,"claim":true,"consent":true,"whole_cluster":true}`, `{"node":1}`},
 			{"upkeep.surplus", "", "{}"},
 			{
 				"probe.complain", `{"probe":"p","from":"127.0.0.1","address":"a:1","failing_ms":7,"reached":2}`,

@@ -183,15 +183,15 @@ func (b *Broker) serveHTTP(name string, server *admin.Server, l net.Listener) {
 	}
 }
 
-// serveControl answers 'chronik ready' and 'chronik advertise' on a socket in the data directory, until the process
-// ends. The node works without this socket.
+// serveControl answers 'chronik ready', 'chronik advertise' and the stop hook on a socket in the data directory, until
+// the process ends. The node works without this socket.
 func (b *Broker) serveControl() {
 	if b.simulated() {
 		return // a simulated disk has no sockets
 	}
 	l, err := localsocket.Listen(b.opt.Config.Node.DataDir, localsocket.Control)
 	if err != nil {
-		b.opt.Log.Warn("no local socket: 'chronik advertise' cannot reach this node", "err", err)
+		b.opt.Log.Warn("no local socket: 'chronik advertise' and the stop hook cannot reach this node", "err", err)
 		return
 	}
 

@@ -99,6 +99,43 @@ func TestPodsDefault(t *testing.T) {
 	p.wantRecords(3)
 }
 
+// TestPodsStopWithoutNames: with TLS, all other commands in a pod need the names of the services.
+func TestPodsStopWithoutNames(t *testing.T) {
+	k := newTools(t)
+	p := chartPods(k, k.examples("tls")...)
+	p.issue(certstest.New(t), p.objects["Certificate chronik"])
+	p.startReady(1, 2, 3)
+	p.chronik("a\n", "produce", "orders")
+
+	// Pod 3 waits until pod 1 is back.
+	p.kill(1)
+	p.write(3, "/etc/hosts", "")
+	if p.startHook(3, "--wait=0").Wait() == nil {
+		t.Fatal("a second pod may stop")
+	}
+	hook := p.startHook(3)
+	until(t, func() error {
+		if _, health, err := get(p.running[2].ip+":9292", "/v1/health"); !strings.Contains(health, `"stop_waits"`) {
+			return errors.Join(errors.New("health does not show the wait: "+health), err)
+		}
+		return nil
+	})
+	p.startReady(1)
+	p.stopAfter(3, hook)
+	p.startReady(3)
+	p.wantRecords(1)
+
+	// 'helm uninstall' removes the names, and deletes all pods.
+	hooks := map[int]*exec.Cmd{}
+	for id := range p.running {
+		p.write(id, "/etc/hosts", "")
+		hooks[id] = p.startHook(id)
+	}
+	for id, hook := range hooks {
+		p.stopAfter(id, hook)
+	}
+}
+
 func TestPodsGrowFromOne(t *testing.T) {
 	k := newTools(t)
 	p := chartPods(k, "--set=replicas=1")
@@ -358,6 +395,8 @@ func TestPodsRestore(t *testing.T) {
 	p.objects = k.render(values...)
 	p.startReady(1, 2, 3)
 	p.wantRecords(2)
+	steps := regexp.MustCompile(`(?m)^(next|then|last): .*`).FindAllString(p.log(1), -1)
+	testkit.Golden(t, "the steps after the restore", strings.Join(steps, "\n"))
 	p.chronik("after the restore\n", "produce", "orders")
 	p.roll(p.objects)
 	p.lose(1)

@@ -165,8 +165,21 @@ func TestChartAlerts(t *testing.T) {
 // TestChartManualDeletes checks that no command of the manual deletes volumes if it is pasted unchanged.
 func TestChartManualDeletes(t *testing.T) {
 	for _, line := range regexp.MustCompile(`kubectl delete pvc.*`).FindAllString(manual(), -1) {
-		if !regexp.MustCompile(`^kubectl delete pvc( data-RELEASE-\d)+$`).MatchString(line) {
+		if !regexp.MustCompile(`^kubectl delete pvc([ /]data-RELEASE-\d)+( pod/RELEASE-\d)?$`).MatchString(line) {
 			t.Errorf("this may delete the volumes of another release: %s", line)
+		}
+	}
+}
+
+// TestChartHookFitsTheImage: a flag that the image does not know would let each pod stop at once.
+func TestChartHookFitsTheImage(t *testing.T) {
+	k := newTools(t)
+	for tag, want := range map[string]string{
+		"": "--stopping", "0.9.1": "--stopping", "0.10.0": "--stopping", "0.8.0": "--self", "v0.7-ours": "--self",
+	} {
+		pod := k.render("--set-string=image.tag=" + tag)["StatefulSet chronik"].Spec.Template.Spec
+		if got := pod.Containers[0].Lifecycle.PreStop.Exec.Command; !slices.Contains(got, want) {
+			t.Errorf("with the tag %q, the hook is %v", tag, got)
 		}
 	}
 }

@@ -128,11 +128,11 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: raft, containerPort: 9192}
             - {name: admin, containerPort: 9292}
-          # This delays a stop while partitions cannot spare the node. Kubernetes also stops the pod if it fails.
+          # This delays a stop while partitions cannot spare the node. Kubernetes stops the pod however it ends.
           lifecycle:
             preStop:
               exec:
-                command: [/chronik, cluster, may-stop, --self, --allow-fragile, --wait=180s]
+                command: [/chronik, cluster, may-stop, --stopping, --allow-fragile, --wait=180s]
           # A restart cannot help a node that waits for others, so only a process that does not answer is restarted.
           # The first answer comes after the node has read its log.
           startupProbe:

@@ -87,12 +87,8 @@ func (p *pods) restartAndGrow() {
 	p.t.Helper()
 	p.startReady(1, 2, 3)
 	p.chronik("", "topic", "create", "orders", "--partitions", "3")
-	p.chronik("", p.preStop()...)
 	for id := 3; id >= 1; id-- {
-		p.stop(id)
-		if _, err := p.exec("", append(p.preStop(), "--wait=0")...); err == nil {
-			p.t.Errorf("a second pod may stop while pod %d is away", id)
-		}
+		p.stopAfter(id, p.startHook(id))
 		p.chronik(fmt.Sprintf("while node %d is away\n", id), "produce", "orders")
 		p.startReady(id)
 	}
@@ -108,6 +104,25 @@ func (p *pods) restartAndGrow() {
 // preStop returns the arguments of the command that Kubernetes runs before it stops a pod.
 func (p *pods) preStop() []string {
 	return slices.Clone(p.spec().Containers[0].Lifecycle.PreStop.Exec.Command[1:])
+}
+
+// startHook begins the deletion of a pod.
+func (p *pods) startHook(id int, flags ...string) *exec.Cmd {
+	p.t.Helper()
+	hook := p.command(id, p.spec().Containers[0], append(p.preStop(), flags...)...)
+	hook.Stdout, hook.Stderr = p.running[id].log, p.running[id].log
+	testkit.NoErr(p.t, hook.Start())
+	p.t.Cleanup(func() { _, _ = hook.Process.Kill(), hook.Wait() }) // it has ended, unless the test fails
+	return hook
+}
+
+// stopAfter stops a pod after its hook, which must get consent.
+func (p *pods) stopAfter(id int, hook *exec.Cmd) {
+	p.t.Helper()
+	if err := hook.Wait(); err != nil {
+		p.t.Fatalf("the hook of pod %d: %v\n%s", id, err, p.log(id))
+	}
+	p.stop(id)
 }
 
 // wantRecords waits until the cluster is healthy, and counts the records of the topic orders.

@@ -4,6 +4,8 @@
 {{- $racks := and $v.zones.enabled $v.zones.asRacks }}
 {{- /* With --reuse-values, the values of an earlier chart lack this one. */}}
 {{- $stopWait := ternary (int $v.stopWaitSeconds) 180 (hasKey $v "stopWaitSeconds") }}
+{{- /* Images before 0.9 lack --stopping. An unknown flag would end the hook, and so stop the pod, at once. */}}
+{{- $hookFlag := ternary "--self" "--stopping" (regexMatch `^v?0\.[0-8]([^0-9]|$)` (toString $v.image.tag)) }}
 {{- $settings := include "chronik.settings" (list "" $v.settings) | fromYamlArray -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -166,11 +168,11 @@ spec:
             - {name: registry, containerPort: 8081}
             {{- end }}
           {{- if $stopWait }}
-          # This delays a stop while partitions cannot spare the node. Kubernetes also stops the pod if it fails.
+          # This delays a stop while partitions cannot spare the node. Kubernetes stops the pod however it ends.
           lifecycle:
             preStop:
               exec:
-                command: [/chronik, cluster, may-stop, --self, --allow-fragile, --wait={{ $stopWait }}s]
+                command: [/chronik, cluster, may-stop, {{ $hookFlag }}, --allow-fragile, --wait={{ $stopWait }}s]
           {{- end }}
           # A restart cannot help a node that waits for others, so only a process that does not answer is restarted.
           # The first answer comes after the node has read its log.

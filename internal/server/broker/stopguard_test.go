@@ -101,7 +101,7 @@ type intents struct {
 
 func (h intents) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
 	if method == "stop.intent" {
-		defer time.Sleep(h.delay)
+		time.Sleep(h.delay)
 		if h.err != nil {
 			return nil, h.err
 		}
@@ -111,8 +111,9 @@ func (h intents) Call(ctx context.Context, from transport.PeerInfo, method strin
 
 func TestHooksOfTwoNodesTakeTurns(t *testing.T) {
 	inVirtualTime(t, 3, func(_ *testing.T, c *trio) {
-		// A slow answer keeps both hooks in step, so that both make their claims.
-		c.Node(1).Net.Receive = func(h transport.Handler) transport.Handler { return intents{h, time.Second / 10, nil} }
+		// Slow requests keep both hooks in step, so that each sees the claim of the other.
+		slow := func(h transport.Handler) transport.Handler { return intents{h, time.Second / 10, nil} }
+		c.Node(2).Net.Receive, c.Node(3).Net.Receive = slow, slow
 		c.startSettled(1, 2, 3)
 
 		first := c.wantConsents(1, 10*time.Second, 2, 3)[0]

@@ -93,10 +93,15 @@ func (m *mayStop) run(c *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	return m.conclude(c.OutOrStdout(), check)
+}
+
+// conclude prints the answer, unless it is that to another question.
+func (m *mayStop) conclude(w io.Writer, check api.StopCheck) error {
 	if m.req.Destroy && !check.Destroy {
 		return errNoDestroyCheck
 	}
-	return printStopCheck(c.OutOrStdout(), check, m.listing.AsJSON())
+	return printStopCheck(w, check, m.listing.AsJSON())
 }
 
 // askCluster finds the cluster, unless an earlier call has, and asks one of its nodes.
@@ -247,6 +252,11 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 		return err
 	}
 	err = fmt.Errorf("%s may not %s now", nodes, action)
+	losesRecords := func(r api.StopRisk) bool { return r.Fragile && r.Kind == api.RiskFewCopies }
+	if slices.ContainsFunc(check.Risks, losesRecords) {
+		return hint.With(err, "partitions with one or two replicas cannot lose a disk: give them three, or move them "+
+			"away with 'chronik cluster drain'")
+	}
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+
 			"harm with --allow-fragile")

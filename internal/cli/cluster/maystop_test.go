@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/localsocket"
 	"chronik/internal/base/testkit"
 )
@@ -74,4 +75,12 @@ func TestHookEndsOnlyAtAYes(t *testing.T) {
 	if err := runMayStop(t, "--stopping", "--wait=5m"); err != nil || int(asked.Load()) != len(answers) {
 		t.Errorf("%v after %d answers", err, asked.Load())
 	}
+}
+
+// A node of release 0.8 ignores the parameter, and answers whether the nodes may restart.
+func TestYesToARestartDestroysNoDisk(t *testing.T) {
+	var m mayStop
+	m.req.Destroy = true
+	testkit.WantErr(t, m.conclude(io.Discard, api.StopCheck{Safe: true}), errNoDestroyCheck)
+	testkit.NoErr(t, m.conclude(io.Discard, api.StopCheck{Safe: true, Destroy: true}))
 }

@@ -5,7 +5,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -42,7 +41,7 @@ func (s *backfillSite) signalsOf(node int) signals {
 }
 
 func (s *backfillSite) verdictOf(node int) api.Health {
-	return maps.Collect(s.brokers())[node].Source().Health(s.t.Context())
+	return s.broker(node).Source().Health(s.t.Context())
 }
 
 // wantNoSignal asks a node for some time, in which no signal may agree.

@@ -361,16 +361,24 @@ func (s *steps) note(nodes []ident.NodeID, blocked []rebalance.Blocked) {
 	}
 }
 
-// drained returns assignments without the nodes. If there are too few others for an internal group, it gets fewer
-// replicas: their number is the cluster's own affair (see growInternal), so it never keeps a node in the cluster.
+// drained returns assignments without the nodes. If too few others remain for an internal group, it gets fewer
+// replicas, so that the cluster can shrink. A node that is full or away still remains, and the drain waits for it.
 func (s situation) drained(nodes ...ident.NodeID) ([]rebalance.Change, []rebalance.Blocked) {
 	changes, blocked := s.Evacuate(nodes...)
 	internal := metadata.RaftGroupsOf(s.internalGroups())
+	remaining := 0
+	for _, b := range s.Image.JoinedBrokers() {
+		if !b.Draining && !slices.Contains(nodes, b.Node) {
+			remaining++
+		}
+	}
+
 	var rest []rebalance.Blocked
 	for _, b := range blocked {
 		left := slices.DeleteFunc(b.Partition.ReplicaNodes(),
 			func(n ident.NodeID) bool { return slices.Contains(nodes, n) })
-		if slices.Contains(internal, b.Partition.RaftGroup) && s.haveQuorum(left) {
+		shrinks := slices.Contains(internal, b.Partition.RaftGroup) && remaining < len(b.Partition.ReplicaNodes())
+		if shrinks && s.haveQuorum(left) {
 			changes = append(changes, rebalance.Change{Partition: b.Partition, Nodes: left})
 		} else {
 			rest = append(rest, b)

@@ -449,3 +449,15 @@ func upgraded(node ident.NodeID, cache *metadata.Cache) *metadata.Features {
 	}
 	return features
 }
+
+func TestFullDiskCostsInternalStateNoReplica(t *testing.T) {
+	m := newModel(t, 3)
+	m.settle()
+	m.join(4)
+	m.conditions = map[ident.NodeID]availability.Condition{4: availability.Full}
+	m.do(&metadata.DrainBroker{Node: 3, Draining: true})
+	if notes := m.settle(); len(notes) == 0 {
+		t.Error("nothing says that the drain waits")
+	}
+	m.coordinatorsHave("the only other node is full", 3)
+}

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
@@ -504,8 +505,9 @@ func transferTarget(
 	})
 	for _, r := range order {
 		pr := st.Progress[r.ID]
-		near := pr.Active && pr.Flaws.Applies() && pr.Match+metadata.CatchUpEntries >= st.Commit
-		if near && !r.Incomplete && slices.Contains(st.Voters, r.ID) && !slices.Contains(leaving, r.ID) {
+		near := pr.Active && pr.Match+metadata.CatchUpEntries >= st.Commit
+		flaws := (r.Flaws() | pr.Flaws) &^ replicastate.NoVote // the Image may not know yet that it votes
+		if near && flaws.HasAllRecords() && slices.Contains(st.Voters, r.ID) && !slices.Contains(leaving, r.ID) {
 			return r.ID
 		}
 	}

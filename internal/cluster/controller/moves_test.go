@@ -70,6 +70,12 @@ func TestTransferTarget(t *testing.T) {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
+
+	// In an idle group, a replica whose node is back with another disk still seems to have the whole log.
+	p.Replica(3).Lost = true
+	if got := transferTarget(p, out, st, allFit); got != 2 {
+		t.Errorf("replica %d takes over, although replica 3 is lost", got)
+	}
 }
 
 // TestMayLeave: a node leaves only if a majority of the others runs. The error has advice that helps.

@@ -88,7 +88,7 @@ func (d *drillCommand) run(c *cobra.Command) (err error) {
 		return ui.ErrInterrupted
 	}
 	if err != nil {
-		if ownStore { // with --from, the cause may be a typing error
+		if ownStore && !errors.Is(err, drill.ErrCluster) { // with --from, the cause may be a typing error
 			d.tellNodes(ctx, c, adminapi.ReportDrill{Problem: err.Error()})
 		}
 		return err
@@ -99,7 +99,9 @@ func (d *drillCommand) run(c *cobra.Command) (err error) {
 	} else {
 		verdict = fmt.Errorf("the drill has failed: %s%s", report.Problems[0],
 			ui.Either(len(report.Problems) > 1, fmt.Sprintf(" (and %d more)", len(report.Problems)-1), ""))
-		d.tellNodes(ctx, c, adminapi.ReportDrill{Problem: report.Problems[0]})
+	}
+	if report.BackupFault != "" { // the nodes then distrust the backup
+		d.tellNodes(ctx, c, adminapi.ReportDrill{Problem: report.BackupFault})
 	}
 	if err := d.print(c, report, run); err != nil || !d.keep {
 		return cmp.Or(verdict, err)

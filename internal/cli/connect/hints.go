@@ -42,7 +42,10 @@ var hints = []struct {
 	{kerr.UnknownMemberID, "stop the group's consumers first; 'chronik group describe' shows them"},
 	{kerr.NotEnoughReplicas, "'chronik status' shows which nodes are missing"},
 	{kerr.NotEnoughReplicasAfterAppend, "'chronik status' shows which nodes are missing"},
-	{kerr.KafkaStorageError, "a node's disk is full or failing: see its log and GET /readyz"},
+	{
+		kerr.KafkaStorageError,
+		"a disk is full or failing, or old records wait for a backfill or a repair: 'chronik health' says which",
+	},
 	{kerr.LeaderNotAvailable, "does a majority of the nodes run? 'chronik status' shows them"},
 	{kerr.CoordinatorNotAvailable, "'chronik status' shows which part of __consumer_offsets has no leader"},
 	{kerr.SaslAuthenticationFailed, "'chronik user password' sets a new password"},

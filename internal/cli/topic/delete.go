@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
@@ -38,7 +39,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 				if err := cl.CheckProtected(ctx, names...); err != nil {
 					return err
 				}
-				addRemoteBytes(ctx, b, topics)
+				ui.Warn(c.ErrOrStderr(), addStorage(ctx, b, topics)...)
 				ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, true, names...)...)
 				ui.Warn(c.ErrOrStderr(), cl.DeadLetterTopicWarnings(ctx, names...)...)
 				return listDoomed(c.ErrOrStderr(), topics)
@@ -78,19 +79,32 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
-// addRemoteBytes asks for the unknown sizes of remote records. They stay unknown if no admin address answers.
-func addRemoteBytes(ctx context.Context, b *connect.Bootstrap, topics []operate.TopicToDelete) {
+// addStorage asks for the sizes that Kafka's API does not give: those of remote records, and of records that wait for
+// a backfill. They stay as they are if no admin address answers. It returns warnings about the last upload.
+func addStorage(ctx context.Context, b *connect.Bootstrap, topics []operate.TopicToDelete) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+
 	for _, toDelete := range topics {
 		t := toDelete.Row
-		if t.RemoteBytes >= 0 {
+		if t.RemoteBytes >= 0 && !toDelete.UnderReplicated {
 			continue
 		}
-		if s, err := storageOf(ctx, b, t.Topic); err == nil && len(s.Partitions) == t.Partitions {
-			t.RemoteBytes = s.RemoteBytes
+		s, err := storageOf(ctx, b, t.Topic)
+		if err != nil {
+			continue
+		}
+
+		if len(s.Partitions) == t.Partitions {
+			t.SizeBytes, t.RemoteBytes = max(t.SizeBytes, s.DiskBytes), s.RemoteBytes
+		}
+		leads := func(r api.IncompleteReplica) bool { return toDelete.Leaders[r.Partition] == r.Node }
+		if s.ObjectStore && slices.ContainsFunc(s.Incomplete, leads) {
+			warnings = append(warnings, "topic "+t.Topic+": the backup may lack its last records, because a leader "+
+				"uploads nothing while it backfills old records")
 		}
 	}
+	return warnings
 }
 
 // listDoomed prints the sizes of topics that will be deleted, with their remote records.

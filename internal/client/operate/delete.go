@@ -119,7 +119,11 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...TopicToDelete) ([]
 // TopicToDelete is a topic that may be deleted.
 type TopicToDelete struct {
 	Row adminapi.Topic
-	id  kadm.TopicID
+	// UnderReplicated: the ISR of a partition is not full. Its size may then be that of an incomplete replica.
+	UnderReplicated bool
+	// Leaders has the leader of each partition.
+	Leaders map[int32]int32
+	id      kadm.TopicID
 }
 
 // mirrorSetting is the setting that a topic has while a mirror copies it.
@@ -224,7 +228,13 @@ func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicT
 		if c.sizes == nil && hasRemote(sizes, local[name]) {
 			row.RemoteBytes = -1
 		}
-		list = append(list, TopicToDelete{row, details[name].ID})
+
+		t := TopicToDelete{Row: row, Leaders: map[int32]int32{}, id: details[name].ID}
+		for n, p := range details[name].Partitions {
+			t.Leaders[n] = p.Leader
+			t.UnderReplicated = t.UnderReplicated || len(p.ISR) < len(p.Replicas)
+		}
+		list = append(list, t)
 	}
 	return list, nil
 }

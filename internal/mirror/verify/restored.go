@@ -28,6 +28,8 @@ type Restored struct {
 	// Verify counts the records that consumers get, those of them that it has compared, and the committed records of
 	// the original whose transactions the restore has aborted.
 	Records, Compared, Aborted int64
+	// Uncompared is why the original could not be read to the end. That is no fault of the backup.
+	Uncompared error
 }
 
 // Verify reads every record, and compares it with the original where the cluster still has that. The cluster's state
@@ -55,7 +57,8 @@ func (r *Restored) Verify(ctx context.Context) error {
 		case errors.Is(err, link.ErrDeleted) || errors.Is(err, link.ErrRenewed):
 			there.end = 0
 		case err != nil && mine != nil: // otherwise both may end with a gap, at which a fetch gets no answer
-			return fmt.Errorf("cannot compare %w", err)
+			r.Uncompared = err
+			there.end, there.records = 0, nil
 		case theirs != nil && (mine == nil || theirs.offset < mine.offset):
 			return fmt.Errorf("the backup lacks the record at offset %d of the cluster", theirs.offset)
 		case theirs != nil && theirs.offset == mine.offset:

@@ -103,8 +103,11 @@ func (c *check) readRestorePoints(ctx context.Context) error {
 	return err
 }
 
+// problem reports a fault of the backup.
 func (c *check) problem(format string, args ...any) {
-	c.report.Problems = append(c.report.Problems, fmt.Sprintf(format, args...))
+	text := fmt.Sprintf(format, args...)
+	c.report.Problems = append(c.report.Problems, text)
+	c.report.BackupFault = cmp.Or(c.report.BackupFault, text)
 }
 
 // run does step 4.
@@ -228,6 +231,10 @@ func (c *check) readTopics(ctx context.Context, backups map[ident.RaftGroupID]*r
 				defer mu.Unlock()
 				if err != nil {
 					c.problem("%s: %v", p.RaftGroup, err)
+					row.Unread = true
+				} else if r.Uncompared != nil {
+					c.report.Problems = append(c.report.Problems, fmt.Sprintf(
+						"%s: its backup is readable, but the drill cannot compare %v", p.RaftGroup, r.Uncompared))
 					row.Unread = true
 				}
 				row.Records, row.Compared = row.Records+r.Records, row.Compared+r.Compared

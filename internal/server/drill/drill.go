@@ -3,6 +3,7 @@ package drill
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -23,6 +24,9 @@ import (
 	"chronik/internal/objstore/stores"
 	"chronik/internal/server/broker"
 )
+
+// ErrCluster marks an error of the cluster to compare with. It says nothing about the backup.
+var ErrCluster = errors.New("the running cluster")
 
 // Options of a Drill.
 type Options struct {
@@ -78,7 +82,7 @@ func (d *Drill) Run(ctx context.Context) (*Report, error) {
 		Topics: []*Topic{}, Groups: []Group{}, Problems: []string{},
 	}}
 	if err := c.askCluster(ctx); err != nil {
-		return nil, fmt.Errorf("the running cluster: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrCluster, err)
 	}
 	if err := c.readRestorePoints(ctx); err != nil {
 		return nil, err

@@ -12,6 +12,8 @@ type Report struct {
 	Store   string `json:"store"`
 	// Problems are the reasons why the drill has failed. It has passed if there are none.
 	Problems []string `json:"problems"`
+	// BackupFault is the first problem of the backup itself. It is absent if only the running cluster was unreadable.
+	BackupFault string `json:"backup_fault,omitempty"`
 	// Ahead and Split are the offsets and the transactions that may not fit the restored records.
 	Ahead *restore.Ahead  `json:"offsets_ahead,omitempty"`
 	Split []restore.Split `json:"split_transactions,omitempty"`

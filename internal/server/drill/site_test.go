@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,6 +46,8 @@ type gate struct {
 	shut bool
 	// noCopies lets clones stay unfinished.
 	noCopies bool
+	// noReads keeps backfills from the backups.
+	noReads atomic.Bool
 }
 
 func (g *gate) set(shut bool) {
@@ -70,6 +73,13 @@ func (g *gate) PutIfAbsent(ctx context.Context, name string, data []byte) error 
 	return g.pass(name, func() error { return g.Bucket.PutIfAbsent(ctx, name, data) })
 }
 
+func (g *gate) ReadAt(ctx context.Context, name string, p []byte, off int64) (int, error) {
+	if g.noReads.Load() {
+		return 0, errors.New("the test has shut the store")
+	}
+	return g.Bucket.ReadAt(ctx, name, p, off)
+}
+
 func (g *gate) Copy(ctx context.Context, from, to string) error {
 	return g.pass(to, func() error { return g.Bucket.Copy(ctx, from, to) })
 }
@@ -78,7 +88,7 @@ func (g *gate) Delete(ctx context.Context, name string) error {
 	return g.pass(name, func() error { return g.Bucket.Delete(ctx, name) })
 }
 
-// site is a cluster of one node with an object store in a directory.
+// site is a cluster with an object store in a directory.
 type site struct {
 	*inproc.Env
 	c          *inproc.Cluster
@@ -88,6 +98,11 @@ type site struct {
 
 func newSite(t *testing.T, settings map[string]string) *site {
 	t.Helper()
+	return newSiteOf(t, 1, settings)
+}
+
+func newSiteOf(t *testing.T, nodes int, settings map[string]string) *site {
+	t.Helper()
 	s := &site{store: t.TempDir(), dir: t.TempDir()}
 	s.Env = inproc.Real(t, testnode.Start)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
@@ -96,7 +111,7 @@ func newSite(t *testing.T, settings map[string]string) *site {
 	all := map[string]string{"object_store.url": s.url(), "object_store.upload_interval": "365d", "txn.partitions": "1"}
 	maps.Copy(all, settings)
 	s.gate = &gate{Bucket: b}
-	s.c = s.ClusterWithStore("a", 1, s.gate, all)
+	s.c = s.ClusterWithStore("a", nodes, s.gate, all)
 	return s
 }
 

@@ -20,6 +20,8 @@ const (
 	logName = "raftlog"
 	// logPrefix begins the name of a log in raftlog.dir. Its directory id follows (rule L1).
 	logPrefix = logName + "-"
+	// lostPrefix begins the name of a log that a start has put aside in the data directory. Its directory id follows.
+	lostPrefix = logName + ".lost-"
 	// ownerName is the copy of store.id among the files of such a log.
 	ownerName = "owner"
 	// movedSuffix marks a log that the operator has copied to another place.
@@ -247,6 +249,41 @@ func (h *LockedDataDir) OutsideLogs() (map[ident.DirectoryID]string, error) {
 	for _, o := range owners {
 		if o.Node == c.Node && o.Cluster == c.Cluster {
 			logs[o.DirectoryID] = was.path(h.dir, o.DirectoryID)
+		}
+	}
+	return logs, err
+}
+
+// LostLogDir is where the log in a data directory is put when that loses the identity id.
+func LostLogDir(dataDir string, id ident.DirectoryID) string {
+	return path.Join(dataDir, lostPrefix+id.String())
+}
+
+// LostLogs returns the directories of such logs, and whose they are.
+func LostLogs(fsys vfs.FS, dataDir string) (map[string]ident.DirectoryID, error) {
+	names, err := vfs.List(fsys, dataDir)
+	logs := map[string]ident.DirectoryID{}
+	for _, name := range names {
+		text, ok := strings.CutPrefix(name, lostPrefix)
+		if id, err := ident.ParseDirectoryID(text); ok && err == nil {
+			logs[path.Join(dataDir, name)] = id
+		}
+	}
+	return logs, err
+}
+
+// FormerLogs is LostLogs with the logs of this node's earlier identities in raftlog.dir.
+func (s *DataDir) FormerLogs() (map[string]ident.DirectoryID, error) {
+	logs, err := LostLogs(s.fs, s.dir)
+	if err != nil {
+		return nil, err
+	}
+
+	c := s.get()
+	owners, err := readOwners(s.fs, c.Raftlog.Dir)
+	for _, o := range owners {
+		if o.Node == c.Node && o.Cluster == c.Cluster && o.DirectoryID != c.DirectoryID {
+			logs[c.Raftlog.path(s.dir, o.DirectoryID)] = o.DirectoryID
 		}
 	}
 	return logs, err

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
@@ -73,7 +72,7 @@ func Recover(ctx context.Context, o RecoverOptions) (rep *Report, err error) {
 		rep, err = r.run(ctx, logs, loss)
 		err = r.finished(err)
 	}
-	for _, log := range logs {
+	for _, log := range slices.Concat(logs, r.formerLogs) {
 		err = errors.Join(err, log.Close())
 	}
 	return rep, err
@@ -115,36 +114,16 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 	return logs, loss, nil
 }
 
-// lostLog is the name of a log that a start put aside; its data directory's id follows.
-const lostLog = "raftlog.lost-"
-
 // logNames returns the directories of raftlogs, and whose they should be.
-func (r *recoverer) logNames() (map[string]ident.DirectoryID, error) {
-	outside, err := r.d.hold.OutsideLogs()
-	if err != nil {
+func (r *recoverer) logNames() (_ map[string]ident.DirectoryID, err error) {
+	if r.outside, err = r.d.hold.OutsideLogs(); err != nil {
 		return nil, err
+	}
+	if r.renewed() {
+		return r.formerLogNames()
 	}
 	own := r.id.DirectoryID
-	if !r.renewed() {
-		return map[string]ident.DirectoryID{cmp.Or(outside[own], r.d.join("raftlog")): own}, nil
-	}
-	all, err := vfs.List(r.o.FS, r.o.Dir)
-	if err != nil {
-		return nil, err
-	}
-	names := map[string]ident.DirectoryID{}
-	for id, name := range outside {
-		if id != own {
-			names[name] = id
-		}
-	}
-	for _, name := range all {
-		store, ok := strings.CutPrefix(name, lostLog)
-		if id, err := ident.ParseDirectoryID(store); ok && err == nil {
-			names[r.d.join(name)] = id
-		}
-	}
-	return names, nil
+	return map[string]ident.DirectoryID{cmp.Or(r.outside[own], r.d.join("raftlog")): own}, nil
 }
 
 // finished removes the files of a failed run.
@@ -207,6 +186,9 @@ type recoverer struct {
 	builder
 
 	remains map[ident.RaftGroupID][]*salvage.Remains // the best first
+	// outside has the logs in raftlog.dir, and formerLogs those that formerRemains has opened.
+	outside    map[ident.DirectoryID]string
+	formerLogs []*raftlog.Log
 }
 
 // run does the work. Without a log, whose loss is why, each group ends at its checkpoint.
@@ -284,6 +266,12 @@ func (r *recoverer) survey(logs []*raftlog.Log) error {
 			}
 			all = append(all, m)
 		}
+	} else {
+		former, err := r.formerRemains(all)
+		if err != nil {
+			return err
+		}
+		all = append(all, former...)
 	}
 	for _, m := range all {
 		if m.Spec.Group == 0 && m.Spec.Key == "meta" {

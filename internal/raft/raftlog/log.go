@@ -44,6 +44,7 @@ type Log struct {
 	trims    []*replica
 	wake     bool
 	closing  bool
+	readOnly bool  // it never changes
 	err      error // set once
 	pressure func([]Holder, bool)
 	damage   func(ident.ReplicaID, error)
@@ -377,6 +378,10 @@ func (l *Log) fail(what string, err error) {
 // Close writes all waiting operations, seals the active file and ends the log. It returns
 // the error with which the log failed, if it did.
 func (l *Log) Close() error {
+	if l.readOnly {
+		return l.releaseFiles()
+	}
+
 	l.mu.Lock()
 	l.closing = true
 	l.data.cond.Signal()

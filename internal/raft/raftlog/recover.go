@@ -19,15 +19,7 @@ import (
 func Open(opts Options) (*Log, error) {
 	start := time.Now()
 	opts = opts.withDefaults()
-	l := &Log{
-		opts: opts, fs: opts.FS, log: opts.Logger,
-		failed: make(chan struct{}), stopped: make(chan struct{}),
-		replicas: make(map[ident.ReplicaID]*replica),
-	}
-	l.cond.L, l.data.cond.L = &l.mu, &l.mu
-	l.data.l, l.data.held, l.data.queued = l, map[ident.ReplicaID]int{}, map[ident.ReplicaID]int64{}
-	l.w.cache.limit = opts.CacheBytes
-	l.w.foot.reset()
+	l := newLog(opts)
 	numbers, err := l.list()
 	switch {
 	case err != nil:
@@ -40,10 +32,7 @@ func Open(opts Options) (*Log, error) {
 		return nil, fmt.Errorf("%w: %s", ErrMissing, opts.Dir)
 	}
 	if err != nil {
-		for _, f := range l.w.files {
-			err = errors.Join(err, f.release())
-		}
-		return nil, err
+		return nil, errors.Join(err, l.releaseFiles())
 	}
 	l.recovery.LastLSN = l.durable.Load()
 	if opts.Convert && !opts.WriteOnce {
@@ -58,6 +47,46 @@ func Open(opts Options) (*Log, error) {
 	go l.data.run()
 	go l.syncLoop()
 	return l, nil
+}
+
+// OpenReadOnly opens a log that nobody writes, and changes none of its files. It refuses records with ErrClosed.
+func OpenReadOnly(opts Options) (*Log, error) {
+	l := newLog(opts.withDefaults())
+	l.closing, l.readOnly = true, true
+
+	numbers, _, err := listFiles(l.fs, opts.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if len(numbers) == 0 {
+		return nil, fmt.Errorf("%w: %s", ErrMissing, opts.Dir)
+	}
+	if err := l.recover(numbers); err != nil {
+		return nil, errors.Join(err, l.releaseFiles())
+	}
+	return l, nil
+}
+
+func newLog(opts Options) *Log {
+	l := &Log{
+		opts: opts, fs: opts.FS, log: opts.Logger,
+		failed: make(chan struct{}), stopped: make(chan struct{}),
+		replicas: make(map[ident.ReplicaID]*replica),
+	}
+	l.cond.L, l.data.cond.L = &l.mu, &l.mu
+	l.data.l, l.data.held, l.data.queued = l, map[ident.ReplicaID]int{}, map[ident.ReplicaID]int64{}
+	l.w.cache.limit = opts.CacheBytes
+	l.w.foot.reset()
+	return l
+}
+
+// releaseFiles closes the files of a log whose loops do not run.
+func (l *Log) releaseFiles() (err error) {
+	for _, f := range l.w.files {
+		err = errors.Join(err, f.release())
+	}
+	l.w.files = nil
+	return err
 }
 
 // listFiles returns the log's file numbers, ascending, and the names of the other files made by a log.

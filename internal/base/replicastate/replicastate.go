@@ -30,6 +30,10 @@ var (
 	// replica has whole.
 	ErrNoIntactCopy = errors.New("found no sound copy")
 
+	// ErrSilentSource and ErrPossibleCopy come with ErrNoIntactCopy while a copy may exist. Its place follows.
+	ErrSilentSource = errors.New("no response from")
+	ErrPossibleCopy = errors.New("a copy may be on")
+
 	// ErrRepairFailed wraps any other error of a repair in the reason of a running replica.
 	ErrRepairFailed = errors.New("the repair has failed")
 )
@@ -43,7 +47,9 @@ func IsBenign(err error) bool {
 }
 
 // knownReasons are the errors that ParseReason finds.
-var knownReasons = append([]error{ErrNoIntactCopy, ErrRepairFailed, syscall.ENOSPC}, benignErrors...)
+var knownReasons = append([]error{
+	ErrNoIntactCopy, ErrSilentSource, ErrPossibleCopy, ErrRepairFailed, syscall.ENOSPC,
+}, benignErrors...)
 
 // ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only
 // as a text.

@@ -77,7 +77,14 @@ type Placer interface {
 
 // MissingFile is an error of StateMachine.Apply: the entry needs a file that is not in the prepared directory. Apply of
 // this group pauses until the replica has fetched the file from a peer.
-type MissingFile struct{ File PreparedFile }
+type MissingFile struct {
+	File PreparedFile
+	// Index is that of the entry. The engine sets it.
+	Index ident.Index
+	// Rebuild, if set, writes the file into the prepared directory from the files of the state, and checks its hashes.
+	// It may take so many bytes of memory, and calls wait before its I/O. Any goroutine may call it.
+	Rebuild func(ctx context.Context, memory int64, wait func(ctx context.Context, bytes int) error) error
+}
 
 // Error implements error.
 func (m *MissingFile) Error() string { return "file " + m.File.Name + " is not here yet" }

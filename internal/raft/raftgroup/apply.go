@@ -44,7 +44,7 @@ func (a *applySide) pass() {
 			a.misplaced = false
 			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.makeWhole() })
 		case a.missing != nil:
-			a.needFile(a.missing.File)
+			a.needFile(*a.missing, a.waitsAt)
 			a.checkpointForSpace()
 		default:
 			a.freeAhead(waiting)

@@ -106,6 +106,8 @@ type Options struct {
 	Verify VerifyFunc
 	// Repair, if set, repairs a corrupt replica. Without it, the replica is replaced.
 	Repair RepairFunc
+	// Rebuild, if set, writes a prepared file that no peer delivers. Without it, the replica is replaced.
+	Rebuild RebuildFunc
 	// Backfills, if set, lets a replica on a new disk vote before it has its old files.
 	Backfills Backfills
 	// InlineSnapshots, if set, reports whether an install record may contain its snapshot (inline.go).

@@ -29,6 +29,7 @@ import (
 //
 //   - The leader's state machine writes it and syncs it.
 //   - A follower gets it by Receiver.FetchFile.
+//   - If no peer delivers it, the state machine may write it again (RebuildFunc).
 //   - A start renames every prepared file to NAME.part. When an entry needs the file, FetchFile hashes these bytes
 //     and fetches only those that are wrong.
 //
@@ -46,6 +47,11 @@ const (
 	// fetchedLasts is how long a replica remembers that it has fetched a file, in case that its answer was lost.
 	fetchedLasts = time.Minute
 )
+
+// RebuildFunc is called when no peer has delivered the file for which a replica waits. It returns nil if it has rebuilt
+// the file, and replicastate.ErrMissedCompaction if another replica has all records, so that this one may be replaced.
+// After other errors, the replica keeps waiting.
+type RebuildFunc func(ctx context.Context, id ident.ReplicaID, f *MissingFile) error
 
 // preparedFiles is the raft worker's state about prepared files.
 type preparedFiles struct {
@@ -76,8 +82,6 @@ func (r *preparedFiles) noteDropped(name string) {
 
 // fileFetch is a fetch of a prepared file.
 type fileFetch struct {
-	// all: the nodes of all other members are asked.
-	all    bool
 	cancel context.CancelFunc
 	done   chan struct{} // closed at the end
 	// err and ended are set before done is closed.
@@ -94,9 +98,11 @@ func (f *fileFetch) running() bool {
 	}
 }
 
-// fetch begins to fetch a file into the prepared directory. all means that the nodes are those of all other members. If
-// a fetch of this file runs, or ended a moment ago, it returns that one. nil means that the replica is closed.
-func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all bool, p snapshot.Priority) *fileFetch {
+// fetch begins to fetch a file into the prepared directory. If that fails, orElse has the last word, unless it is nil.
+// If a fetch of this file runs, or ended a moment ago, it returns that one. nil means that the replica is closed.
+func (r *preparedFiles) fetch(
+	f snapshot.ManifestFile, nodes []ident.NodeID, p snapshot.Priority, orElse func(context.Context, error) error,
+) *fileFetch {
 	if r.ended() || r.dying.Load() {
 		return nil
 	}
@@ -111,7 +117,7 @@ func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all
 		r.byName = make(map[string]*fileFetch)
 	}
 	ctx, cancel := context.WithCancel(r.h.ctx)
-	ff := &fileFetch{all: all, cancel: cancel, done: make(chan struct{})}
+	ff := &fileFetch{cancel: cancel, done: make(chan struct{})}
 	r.byName[f.Name] = ff
 	want := snapshot.FileFetch{
 		Group:    r.spec.Group,
@@ -125,6 +131,9 @@ func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all
 	r.tasks.Go(func() {
 		if ff.err = r.dir.Anchor(); ff.err == nil {
 			ff.err = r.h.opt.Receiver.FetchFile(ctx, want, r.h.opt.Sender)
+			if ff.err != nil && ctx.Err() == nil && orElse != nil {
+				ff.err = orElse(ctx, ff.err)
+			}
 		}
 		if ff.err != nil && ctx.Err() == nil {
 			r.log.Warn("file not fetched", "file", f.Name, "bytes", f.Size, "err", ff.err)
@@ -154,7 +163,7 @@ func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (
 			begun <- nil // the leader asks again if it still wants the file
 			return
 		}
-		begun <- r.files.fetch(req.File, []ident.NodeID{req.Node}, false, snapshot.PriorityLearner)
+		begun <- r.files.fetch(req.File, []ident.NodeID{req.Node}, snapshot.PriorityLearner, nil)
 	})
 	var ff *fileFetch
 	select {
@@ -174,9 +183,10 @@ func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (
 }
 
 // needFile fetches the file for which Apply waits. Apply tries again when the fetch ends. A leader hands over, since it
-// cannot serve meanwhile. If all other nodes were asked and none has the file, a later pass has replaced it everywhere.
-// Then only a new replica can catch up, by a snapshot, so this one halts.
-func (r *shared) needFile(f PreparedFile) {
+// cannot serve meanwhile.
+func (r *shared) needFile(missing MissingFile, index ident.Index) {
+	f := missing.File
+	missing.Index = index
 	r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 		if r.ended() || r.state == StateHalted {
 			return
@@ -186,8 +196,8 @@ func (r *shared) needFile(f PreparedFile) {
 		}
 		r.files.reportWait(o)
 		if old := r.files.byName[f.Name]; old != nil && !old.running() {
-			if old.all && errors.Is(old.err, snapshot.ErrNoFile) {
-				r.failApply(fmt.Errorf("%w: %w", replicastate.ErrMissedCompaction, old.err))
+			if errors.Is(old.err, replicastate.ErrMissedCompaction) {
+				r.failApply(old.err)
 				return
 			}
 			if old.err == nil {
@@ -195,8 +205,32 @@ func (r *shared) needFile(f PreparedFile) {
 			}
 		}
 		nodes, all := r.files.otherNodes()
-		r.files.fetch(f.manifest(), nodes, all, snapshot.PriorityUnderMinISR)
+		r.files.fetch(f.manifest(), nodes, snapshot.PriorityUnderMinISR, func(ctx context.Context, err error) error {
+			if len(nodes) == 0 && !all { // this node is starting, or cut off
+				return err
+			}
+			return r.withoutPeers(ctx, &missing, all, err)
+		})
 	})
+}
+
+// withoutPeers follows a failed fetch of the file for which Apply waits. all means that all other nodes were asked. If
+// none has the file although one has all records, a later pass has replaced it. Then only a new replica can catch up,
+// by a snapshot, so this one halts. Otherwise this one may have the last copy (rule V12).
+func (r *shared) withoutPeers(ctx context.Context, f *MissingFile, all bool, fetchErr error) error {
+	err := replicastate.ErrMissedCompaction
+	if rebuild := r.h.opt.Rebuild; rebuild != nil {
+		err = rebuild(ctx, r.spec.Replica, f)
+	}
+
+	nowhere := all && errors.Is(fetchErr, snapshot.ErrNoFile)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, replicastate.ErrMissedCompaction) && !nowhere:
+		return fetchErr
+	}
+	return fmt.Errorf("%w: %w", err, fetchErr)
 }
 
 // otherNodes returns the connected nodes of the other members. all means that no node is missing.

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"path"
 	"slices"
 	"time"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/task"
-	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
@@ -131,36 +132,31 @@ func (r *raftSide) clearCorruption() {
 	r.onApplyWorker(func(a *applySide) { a.checkpointNow("damage", nil) })
 }
 
-// ReadCheckpointed reads bytes of a data file that the replica's checkpoint names. It needs no state machine, and does
-// not check the bytes. It returns fewer than len(p) at the end of the file, and none if there is no such file.
-func (r *Replica) ReadCheckpointed(name string, p []byte, off int64) (int, error) {
-	return r.readCheckpointed(r.dir.LivePath(), name, p, off)
-}
-
-// ReadDonors is ReadCheckpointed for the directories that earlier replicas of the group have left on this disk. A
-// checkpoint names only applied bytes (rule V8).
-func (r *Replica) ReadDonors(name string, p []byte, off int64) int {
-	for _, dir := range r.donors() {
-		if n, _ := r.readCheckpointed(dir, name, p, off); n > 0 {
-			return n
+// ReplicasOf yields the replicas of a group here: the newest, and then those that wait for it to replace them.
+func (h *Host) ReplicasOf(group ident.RaftGroupID) iter.Seq[*Replica] {
+	return func(yield func(*Replica) bool) {
+		newest := h.Replica(group)
+		if newest == nil || !yield(newest) || !newest.sharesFiles.Load() {
+			return
+		}
+		for _, r := range h.Replicas() {
+			if r.Group() == group && r != newest && !yield(r) {
+				return
+			}
 		}
 	}
-	return 0
 }
 
-func (r *Replica) readCheckpointed(dir, name string, p []byte, off int64) (int, error) {
-	ck, err := checkpoint.ReadHeader(r.h.opt.FS, dir)
-	if err != nil {
-		return 0, err
+// FormerDirs returns the generations of a group's replicas on this disk that apply no entries: those that have ended,
+// and those of an earlier identity of the data directory. key is that of their Spec.
+func (h *Host) FormerDirs(group ident.RaftGroupID, key string) ([]string, error) {
+	dirs, err := h.dirs.Replica(key, 0).Donors()
+	for r := range h.ReplicasOf(group) {
+		if !r.Status().State.Ended() {
+			dirs = slices.DeleteFunc(dirs, func(dir string) bool { return path.Dir(dir) == r.Dir() })
+		} else if live := r.dir.LivePath(); !slices.Contains(dirs, live) {
+			dirs = slices.Insert(dirs, 0, live)
+		}
 	}
-	i := slices.IndexFunc(ck.Files, func(f checkpoint.DataFile) bool { return f.Name == name })
-	if ck.Group != r.Group() || i < 0 || off >= ck.Files[i].Size { // a mirror's new copy has the old directory names
-		return 0, nil
-	}
-	f, err := r.h.opt.FS.Open(path.Join(dir, name))
-	if err != nil {
-		return 0, err
-	}
-	n, err := f.ReadAt(p[:min(int64(len(p)), ck.Files[i].Size-off)], off)
-	return n, errors.Join(err, f.Close())
+	return dirs, err
 }

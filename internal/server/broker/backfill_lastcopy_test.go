@@ -58,7 +58,9 @@ func TestAdviceAfterTheLastCopyIsLost(t *testing.T) {
 		old := s.parts(1).dataDir.ID()
 		s.Stop(1)
 		s.release()
-		s.awaitAdvice("node 1 may still have these records", command)
+		if p := s.awaitAdvice("node 1 may still have these records"); strings.Contains(p.Advice, "delete") {
+			s.t.Errorf("while the last copy is offline: %s", p.Advice)
+		}
 
 		s.Node(1).Disk = vfs.NewCrashableMem()
 		s.Start(1)

@@ -50,7 +50,7 @@ func addServices(
 	moves := addPlacement(n, meta, cl)
 	addUpgrades(n, self)
 	backups := addBackups(n, self, limits, objects, store, snapshots, network, served, raft)
-	repairs := addRepairs(n, self, store, snapshots, raft, backups)
+	repairs := addRepairs(n, self, limits, store, snapshots, raft, backups)
 	readThrough := addReadThrough(n, raft, repairs)
 	mirrors := addMirrors(n, cl, store, served, raft, backups)
 	upkeep := addUpkeep(n, self, limits, store, network, served, raft, mirrors)

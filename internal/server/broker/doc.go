@@ -69,6 +69,7 @@
 //	  g<generation>/checkpoint    its state at an index, and the list of files
 //	  g<generation>/*.seg         record batches
 //	  prepared/                   compacted files that the log does not name yet
+//	replay/<group>.<replica>/     the records of a former replica, while peers read them; a start removes it
 //	*.recovered                   an unfinished recovery
 //	*.before-recovery-<id>        the files before a recovery
 //	raftlog.lost-<id>             a raftlog that a start put aside when it gave the data directory a new identity

@@ -99,6 +99,11 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"mirror.old_producers", "", "null"},
 			{"repair.read", `{"group":77,"file":"00000000000000000000.seg","at":61}`, ""},
 			{"repair.index", `{"group":77,"file":"00000000000000000000.seg"}`, ""},
+			{
+				"repair.doubt", `{"group":77,"file":"00000000000000000000.seg","at":61}`,
+				`"this node knows no partition with Raft group 77"`,
+			},
+			{"repair.state", "77", `{"applied":0,"complete":false,"history":{"epochs":null,"next":0}}`},
 			{"repair.suspect", "77", ""},
 			{"recovery.speed_up", "0", ""},
 			{"stop.intent", `{"node":2,"stopping":true,"claim":true,"consent":true,"whole_cluster":true}`, `{"node":1}`},

@@ -73,6 +73,9 @@ func addRaft(
 		Repair: func(ctx context.Context, replica *raftgroup.Replica, onlyKnown bool) (int, error) {
 			return r.repairs.get().Repair(ctx, replica, onlyKnown)
 		},
+		Rebuild: func(ctx context.Context, id ident.ReplicaID, f *raftgroup.MissingFile) error {
+			return r.repairs.get().Rebuild(ctx, id, f)
+		},
 	}
 	if change := n.process.opt.Raft; change != nil {
 		change(&opt)

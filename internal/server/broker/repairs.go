@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"path"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/feature"
@@ -14,11 +15,14 @@ import (
 
 // addRepairs fetches corrupt batches and missing segments, from other nodes and from the backups.
 func addRepairs(
-	n *node, self peers.Self, store *storage, snapshots *snapshotTransfers, raft *raftGroups, backups *backup.Service,
+	n *node, self peers.Self, limits *hostLimits, store *storage, snapshots *snapshotTransfers, raft *raftGroups,
+	backups *backup.Service,
 ) *repair.Service {
 	repairs := repair.New(repair.Options{
 		Self: self, DirectoryID: store.dataDir.ID(), Host: raft.host, Backups: backups.Copies,
 		Work: n.process.scheduler.repairs, Receiver: snapshots.receiver, DiskReserve: store.disk.Reserve(),
+		FS: limits.fs, ReplicasDir: store.replicasDir(), ReplayDir: path.Join(n.cfg.Node.DataDir, "replay"),
+		Raftlog: store.raftlog, FormerLogs: store.dataDir.FormerLogs, KeyBytes: int64(n.cfg.Log.Cleaner.DedupeBuffer),
 	})
 	raft.repairs.bind(repairs)
 	repairs.AddMethods(n.methods)

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"math"
@@ -188,7 +187,7 @@ func (s *storage) logParent() string { return cmp.Or(s.cfg.Raftlog.Dir, s.cfg.No
 // renewDataDir gives the data directory a new identity. Its log is renamed, not removed: if this is the last disk of
 // its cluster, 'chronik cluster recover' can still use it. In raftlog.dir, each identity has its own name for the log.
 func (s *storage) renewDataDir() error {
-	aside := fmt.Sprintf("%s.lost-%s", s.dataDir.LogDir(), s.dataDir.ID())
+	aside := identity.LostLogDir(s.cfg.Node.DataDir, s.dataDir.ID())
 	if err := s.dataDir.Renew(); err != nil || s.cfg.Raftlog.Dir != "" {
 		return err
 	}

@@ -26,6 +26,8 @@ type damageProblems struct {
 	stopped, noCopy, failed, leads, follows affected
 	// offsets has a text for each partition in noCopy.
 	offsets []string
+	// copyPossible: a source of one of them has not said that it lacks the records.
+	copyPossible bool
 }
 
 // add looks at one partition, and reports whether damage has stopped it. rows[i] is that of p.Replicas[i], or nil.
@@ -40,6 +42,8 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 		case row.State != stateRunning:
 		case row.because(replicastate.ErrNoIntactCopy):
 			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
+			d.copyPossible = d.copyPossible || row.because(replicastate.ErrSilentSource) ||
+				row.because(replicastate.ErrPossibleCopy)
 			if len(d.offsets) < len(d.noCopy.groups) {
 				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))
 			}
@@ -90,11 +94,7 @@ func (d *damageProblems) problems() (out []api.Problem) {
 	const stand = "whose consumers are blocked by corrupt records"
 	add(d.stopped, DamagedMajority, api.LevelError, "stopped by corrupt replicas", "",
 		"the cluster cannot replace so many replicas; keep the data directories, and "+seeDamage)
-	add(d.noCopy, DamagedRecords, api.LevelError, stand, names(d.offsets),
-		"bring back each node or store that has not answered; if no copy is left, move the groups past these "+
-			"offsets with 'chronik group reset', and later delete them with 'chronik topic delete-records', which "+
-			"also deletes all earlier records, so copy those first; until then, the partition gets no new replica, so "+
-			"empty no disk; "+seeDamage)
+	add(d.noCopy, DamagedRecords, api.LevelError, stand, names(d.offsets), d.noCopyAdvice())
 	add(d.failed, DamagedRecords, api.LevelError, stand, "",
 		"no intact replica can take over; check the disk, start the nodes that are down, and "+seeDamage)
 	add(d.leads, DamagedRecords, api.LevelError, stand, "",
@@ -102,6 +102,17 @@ func (d *damageProblems) problems() (out []api.Problem) {
 	add(d.follows, DamagedRecords, api.LevelWarning, "with corrupt records", "",
 		"another replica serves while this one is repaired; stop no other node until then, and check the disk")
 	return out
+}
+
+// noCopyAdvice names a deletion only if no source may still have the records.
+func (d *damageProblems) noCopyAdvice() string {
+	const meanwhile = "; until then, the partition gets no new replica, so empty no disk; " + seeDamage
+	if d.copyPossible {
+		return "a copy may still exist: bring back each node or store that has not answered, and remove the cause " +
+			"that a node names" + meanwhile
+	}
+	return "no copy is left: move the groups past these offsets with 'chronik group reset', and later delete them " +
+		"with 'chronik topic delete-records', which also deletes all earlier records, so copy those first" + meanwhile
 }
 
 // refusedWrites reports the partitions whose leaders refuse writes because of a halted replica.

@@ -54,10 +54,14 @@ func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
 }
 
 // awaitsRecords reports whether this node's replica of a group does not have all records yet. A restored disk may then
-// have their last copy, in the directory of a replica that was retired while the disk was away.
+// have their last copy, in the directory of a replica that was retired while the disk was away. If the node has no
+// replica any more, the others count.
 func (u *Upkeep) awaitsRecords(p *metadata.Partition) bool {
 	own := p.OnNode(u.opt.Node)
-	return own != nil && (own.Joining || own.Incomplete)
+	if own == nil {
+		return len(p.Incomplete()) > 0
+	}
+	return own.Joining || own.Incomplete
 }
 
 // splitReplicaDir splits a directory's name: "<group key>.<replica id>".

@@ -119,7 +119,7 @@ func (s *StateMachine) applyCleaned(c cleaned, o *outcome) error {
 	} else if c.out.Info.NextOffset <= s.back.needed() { // else the pass has begun before the rollback (rule M31)
 		var err error
 		if fits, err = s.log.Replace(c.inputs, *c.out, s.preparedDir()); errors.Is(err, fs.ErrNotExist) {
-			return &raftgroup.MissingFile{File: preparedFile(*c.out)}
+			return s.missingOutput(c)
 		} else if err != nil {
 			return err
 		}
@@ -133,7 +133,11 @@ func (s *StateMachine) applyCleaned(c cleaned, o *outcome) error {
 }
 
 // preparedDir is the directory of files that a majority must have before an entry names them.
-func (s *StateMachine) preparedDir() string { return checkpoint.PreparedDir(s.fs.PathDir(s.dir)) }
+func (s *StateMachine) preparedDir() string { return preparedDirOf(s.fs, s.dir) }
+
+func preparedDirOf(fs vfs.FS, generation string) string {
+	return checkpoint.PreparedDir(fs.PathDir(generation))
+}
 
 func preparedFile(out segment.Output) raftgroup.PreparedFile {
 	return raftgroup.PreparedFile{Name: out.Info.Name(), Size: out.Info.Size, Chunks: out.Chunks}

@@ -147,12 +147,18 @@ func (c *pass) findLast(ctx context.Context, pin *segment.Pin, todo plan, stable
 	if len(todo.segments) == 0 || todo.to < stable {
 		return nil
 	}
-	return pin.EachBatch(ctx, todo.to-1, todo.to, nil, func(b record.Batch, committed bool) error {
+	return c.keepLast(ctx, pin, todo.to)
+}
+
+// keepLast sets last and whole for a log that ends at an offset.
+func (d *decision) keepLast(ctx context.Context, pin *segment.Pin, end int64) error {
+	d.last, d.whole = -1, -1
+	return pin.EachBatch(ctx, end-1, end, nil, func(b record.Batch, committed bool) error {
 		switch {
 		case committed && !b.IsTransactional():
-			c.last = todo.to - 1
+			d.last = end - 1
 		case committed || b.IsControl():
-			c.whole = b.BaseOffset()
+			d.whole = b.BaseOffset()
 		}
 		return nil
 	})

@@ -76,7 +76,7 @@ type backfill struct {
 
 // Run backfills the incomplete replicas of this node until ctx ends. The Image must have been current.
 func (s *Service) Run(ctx context.Context) {
-	all := []func(context.Context){func(ctx context.Context) {
+	all := []func(context.Context){s.runReplays, func(ctx context.Context) {
 		s.opt.Jobs.Run(ctx, jobs.Job{
 			Name: "backfill", Do: s.plan, Pause: s.planPause, Retry: firstPause,
 			Wake:    []jobs.Event{s.opt.Metadata.Changed},
@@ -346,6 +346,7 @@ func (s *Service) fetchMissing(ctx context.Context, r *raftgroup.Replica, sm *pa
 		}
 	}
 	if len(lacking) > 0 {
+		s.doubtOldReleases(ctx, from)
 		start, _ := sm.Offsets()
 		return from.explain(s.opt.Metadata.Image().Partition(r.Group()), offsetsOf(lacking, start))
 	}

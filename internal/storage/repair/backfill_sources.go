@@ -51,7 +51,7 @@ type streamSource struct {
 	// err is why it has failed last. silent: it gave no answer, so it is not asked for further segments.
 	err    error
 	silent bool
-	// mayHave: it has failed for another reason than that it lacks the bytes.
+	// mayHave: it has failed for another reason than that it lacks the bytes. err then keeps that reason.
 	mayHave bool
 }
 
@@ -64,7 +64,10 @@ func (src *streamSource) Open(i segment.Info, from int64) (io.ReadCloser, error)
 
 // Failed implements segment.Source.
 func (src *streamSource) Failed(err error) {
-	src.err, src.mayHave = err, src.mayHave || !errors.Is(err, snapshot.ErrNoFile)
+	if lacks := errors.Is(err, snapshot.ErrNoFile); !lacks || !src.mayHave {
+		src.err, src.mayHave = err, !lacks
+	}
+
 	s, corrupt := src.s, errors.Is(err, segment.ErrCorrupt)
 	switch {
 	case corrupt:
@@ -120,6 +123,7 @@ func (s *Service) backfillSources(ctx context.Context, r *raftgroup.Replica, byt
 }
 
 // nodesWithCopies returns the other nodes that have a replica. Incomplete and joining ones may have the segment, too.
+// If no complete one is connected, all other connected nodes follow, because a restored disk may have a former replica.
 func (s *Service) nodesWithCopies(r *raftgroup.Replica) (nodes []ident.NodeID) {
 	img := s.opt.Metadata.Image()
 	p := img.Partition(r.Group())
@@ -146,7 +150,28 @@ func (s *Service) nodesWithCopies(r *raftgroup.Replica) (nodes []ident.NodeID) {
 			nodes = append(nodes, o.Node)
 		}
 	}
+
+	if slices.ContainsFunc(nodes, func(n ident.NodeID) bool { return isComplete(p, n) && s.opt.Sender.Connected(n) }) {
+		return nodes
+	}
+	for _, n := range s.otherNodes() {
+		if !slices.Contains(nodes, n) && s.opt.Sender.Connected(n) {
+			nodes = append(nodes, n)
+		}
+	}
 	return nodes
+}
+
+// doubtOldReleases does not believe a node of release 0.8 that it lacks records, because it looks at no Raft log.
+func (s *Service) doubtOldReleases(ctx context.Context, all streamSources) {
+	for _, src := range all {
+		if src.mayHave || src.opt.Backup != nil {
+			continue
+		}
+		if _, err := methodState.Ask(ctx, s.opt.Self, src.opt.Node, src.opt.Group); err != nil {
+			src.err, src.mayHave = err, true
+		}
+	}
 }
 
 func (s *Service) backupsOf(ctx context.Context, g ident.RaftGroupID) ([]ReadFunc, error) {
@@ -207,28 +232,34 @@ func (all streamSources) explain(p *metadata.Partition, lacking []segment.Offset
 }
 
 // advice tells the operator how to end the wait for records before an offset. It names each place that may still have
-// them. It advises no deletion while a complete replica is connected.
+// them. It names a deletion only if all sources are sure that they lack the records (rule V11).
 func (all streamSources) advice(p *metadata.Partition, before int64) string {
+	const runbook = "docs/operate/runbooks.md#no-replica-is-complete"
+	const keep = "keep all disks, because 'chronik cluster recover' may read what a node cannot send (see " +
+		runbook + ")"
+
 	var places []string
 	for _, src := range all {
-		if r := p.OnNode(src.opt.Node); r != nil && r.Voter() && !r.Lost && !r.Incomplete {
-			if !errors.Is(src.err, errNotConnected) {
-				return src.name + " has a complete replica: remove the cause of its failure, which its log may name"
-			}
-			places = append(places, src.name)
-		} else if src.mayHave {
+		if isComplete(p, src.opt.Node) && !errors.Is(src.err, errNotConnected) {
+			return src.name + " has a complete replica: remove the cause of its failure, which its log may name; " + keep
+		}
+		if src.mayHave {
 			places = append(places, src.name)
 		}
 	}
+	if len(places) > 0 {
+		return fmt.Sprintf("%s may still have these records, so remove the cause that the error names; %s",
+			strings.Join(slices.Compact(places), " or "), keep)
+	}
+
+	// Only the operator knows what has become of a disk that is not in the cluster.
 	for _, r := range p.Replicas {
 		if r.Lost {
 			places = append(places, fmt.Sprintf("the former disk of node %d", r.Node))
 		}
 	}
-
 	command := fmt.Sprintf("'chronik topic delete-records %s --partition %d --before %d' ends the wait, and also "+
-		"deletes all readable records before that offset (read docs/operate/runbooks.md#no-replica-is-complete first)",
-		p.Topic, p.Partition, before)
+		"deletes all readable records before that offset (read %s first)", p.Topic, p.Partition, before, runbook)
 	if len(places) == 0 {
 		return "no replica and no backup has these records; " + command
 	}

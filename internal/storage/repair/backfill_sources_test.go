@@ -41,7 +41,8 @@ func TestExplanationOfLostSegments(t *testing.T) {
 			t.Errorf("the error is %v", err)
 		}
 		const command = "'chronik topic delete-records orders --partition 4 --before 60'"
-		if advice := hint.Of(err); !strings.HasPrefix(advice, c.want) || !strings.Contains(advice, command) {
+		advice, allLack := hint.Of(err), c.node == nil && c.store == nil
+		if !strings.HasPrefix(advice, c.want) || strings.Contains(advice, command) != allLack {
 			t.Errorf("want %q: %s", c.want, advice)
 		}
 	}

@@ -1,5 +1,6 @@
 // Package repair fetches the records that a replica lacks: intact copies of corrupt batches (correctness rule 34), and
-// the segments that its snapshot has omitted (backfill.go).
+// the segments that its snapshot has omitted (backfill.go). It also reads the copies in replicas that no longer run
+// (replay.go), and has lost outputs of compaction written again (rebuild.go).
 //
 // All replicas of a partition and its backups have the same bytes at the same place of the same file. So a repair asks
 // for bytes by file and position: first the other nodes, then the object store. They answer without a check, also if
@@ -14,14 +15,17 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
@@ -43,6 +47,15 @@ type Options struct {
 	// Receiver fetches the bytes of backfills, which leave DiskReserve bytes free.
 	Receiver    *snapshot.Receiver
 	DiskReserve int64
+
+	FS vfs.FS
+	// ReplicasDir and ReplayDir lie in the data directory. The Service owns the second one.
+	ReplicasDir, ReplayDir string
+	Raftlog                *raftlog.Log
+	// FormerLogs returns the directories of the raftlogs of the node's earlier identities, and whose they are.
+	FormerLogs func() (map[string]ident.DirectoryID, error)
+	// KeyBytes is the memory that compaction has for keys.
+	KeyBytes int64
 }
 
 // maxRepairs is how many replicas of a node are repaired at a time. A failing disk may damage thousands.
@@ -56,80 +69,33 @@ type Service struct {
 	backfills backfills
 	// storeRestsUntil is the time before which no backfill reads from the object store, in Unix nanoseconds.
 	storeRestsUntil atomic.Int64
+
+	former formerReplicas
+	// rebuilding has a token while a file is rebuilt. failedRebuilds has a failedRebuild by the id of its replica.
+	rebuilding     chan struct{}
+	failedRebuilds sync.Map
 }
 
 // New returns a Service.
 func New(opt Options) *Service {
-	return &Service{opt: opt, slots: make(chan struct{}, maxRepairs), backfills: backfills{
-		feed: opt.Metadata.Follow(), joining: map[ident.RaftGroupID]bool{}, all: map[ident.RaftGroupID]*backfill{},
-	}}
+	return &Service{
+		opt: opt, slots: make(chan struct{}, maxRepairs), rebuilding: make(chan struct{}, 1),
+		backfills: backfills{
+			feed: opt.Metadata.Follow(), joining: map[ident.RaftGroupID]bool{}, all: map[ident.RaftGroupID]*backfill{},
+		},
+		former: formerReplicas{
+			logs: map[string]*raftlog.Log{}, ended: map[ident.ReplicaID]*former{}, stored: map[*former]time.Time{},
+		},
+	}
 }
-
-// readRequest asks for up to pieceBytes of a segment file.
-type readRequest struct {
-	Group ident.RaftGroupID `json:"group"`
-	File  string            `json:"file"`
-	At    int64             `json:"at"`
-}
-
-var methodRead = peers.Method[readRequest, []byte]{Name: "repair.read", Timeout: 10 * time.Second}
 
 // AddMethods adds the methods that the Service answers.
 func (s *Service) AddMethods(m peers.Methods) {
 	methodRead.Handle(m, s.serveRead)
 	methodIndex.Handle(m, s.serveIndex)
+	methodDoubt.Handle(m, s.serveDoubt)
+	methodState.Handle(m, s.serveState)
 	methodSuspect.Handle(m, s.serveSuspect)
-}
-
-func (s *Service) serveRead(_ context.Context, req readRequest) ([]byte, error) {
-	if req.At < 0 {
-		return nil, fmt.Errorf("a read at byte %d", req.At)
-	}
-	// After an error, this node would not be asked for other batches, which it may be able to read.
-	piece := make([]byte, pieceBytes)
-	if n, _ := s.ReadApplied(req.Group, req.File, piece, req.At); n > 0 {
-		return piece[:n], nil
-	}
-	return nil, nil
-}
-
-// ReadApplied is a snapshot.AppliedFunc. It also looks at replicas that have stopped and wait for their successors,
-// and at the files that a restored disk has brought back.
-func (s *Service) ReadApplied(g ident.RaftGroupID, name string, p []byte, off int64) (int, error) {
-	current := s.opt.Host.Replica(g)
-	if current == nil {
-		return 0, nil
-	}
-	n, err := readReplica(current, name, p, off)
-	if n > 0 {
-		return n, nil
-	}
-
-	for _, r := range s.opt.Host.Replicas() {
-		if r.Group() != g || r == current {
-			continue
-		}
-		if n, _ := readReplica(r, name, p, off); n > 0 {
-			return n, nil
-		}
-	}
-	if n := current.ReadDonors(name, p, off); n > 0 {
-		return n, nil
-	}
-	return 0, err
-}
-
-func readReplica(r *raftgroup.Replica, name string, p []byte, off int64) (int, error) {
-	sm, ok := r.StateMachine().(*partition.StateMachine)
-	if !ok || r.Status().State.Ended() {
-		return r.ReadCheckpointed(name, p, off)
-	}
-
-	n, err := sm.ReadFile(name, p, off)
-	if n == 0 && segment.IsDamage(err) {
-		r.ReportCorruption(err)
-	}
-	return n, err
 }
 
 // Repair is a raftgroup.RepairFunc.
@@ -151,11 +117,15 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	if err != nil || len(done.Unreadable) == 0 {
 		return done.Batches, err
 	}
-	offsets := offsetsText(done.Unreadable)
+
+	err = fmt.Errorf("%w of %s", replicastate.ErrNoIntactCopy, offsetsText(done.Unreadable))
 	if silent := from.failures(); len(silent) > 0 {
-		offsets += " (no response from " + strings.Join(silent, ", ") + ")"
+		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrSilentSource, strings.Join(silent, ", "))
 	}
-	return done.Batches, fmt.Errorf("%w of %s", replicastate.ErrNoIntactCopy, offsets)
+	if from.doubt != "" {
+		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrPossibleCopy, from.doubt)
+	}
+	return done.Batches, err
 }
 
 // shownRanges is how many ranges of offsets an error names.

@@ -70,6 +70,8 @@ type sources struct {
 	all []*source
 	// backups is nil after they were added to all.
 	backups func(context.Context) ([]ReadFunc, error)
+	// doubt names the first node that has not sent some bytes and may have their records, with its reason.
+	doubt string
 }
 
 // sourcesOf returns the nodes of the other members. The backups follow when these lack a batch.
@@ -82,12 +84,28 @@ func (s *Service) sourcesOf(r *raftgroup.Replica) *sources {
 		}
 		seen = append(seen, m.Node)
 		read := func(ctx context.Context, file string, p []byte, off int64) (int, error) {
-			b, err := methodRead.Ask(ctx, s.opt.Self, m.Node, readRequest{Group: r.Group(), File: file, At: off})
+			req := readRequest{Group: r.Group(), File: file, At: off}
+			b, err := methodRead.Ask(ctx, s.opt.Self, m.Node, req)
+			if len(b) == 0 && err == nil && from.doubt == "" {
+				from.doubt = s.askForDoubt(ctx, m.Node, req)
+			}
 			return copy(p, b), err
 		}
 		from.all = append(from.all, &source{name: fmt.Sprintf("node %d", m.Node), read: read})
 	}
 	return from
+}
+
+// askForDoubt returns "" if a node is sure that it lacks the records of a request.
+func (s *Service) askForDoubt(ctx context.Context, node ident.NodeID, req readRequest) string {
+	doubt, err := methodDoubt.Ask(ctx, s.opt.Self, node, req)
+	if err != nil {
+		doubt = err.Error()
+	}
+	if doubt == "" {
+		return ""
+	}
+	return fmt.Sprintf("node %d: %s", node, doubt)
 }
 
 func (s *sources) copies(ctx context.Context) iter.Seq[segment.Copy] {

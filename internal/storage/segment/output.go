@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"slices"
 
 	"chronik/internal/base/vfs"
 	"chronik/internal/storage/record"
@@ -27,6 +28,7 @@ type output struct {
 	dir  string
 	name string
 	info Info
+	want [][32]byte // Rewrite.Chunks
 
 	x     indexer
 	chunk []byte
@@ -122,6 +124,9 @@ func (w *output) close(err error) (Output, error) {
 	<-w.done
 	if w.err != nil {
 		err = w.err // not the cancellation that followed
+	}
+	if err == nil && w.want != nil && !slices.Equal(w.hashes, w.want) {
+		err = ErrOtherBytes
 	}
 	if err == nil {
 		err = w.f.Sync()

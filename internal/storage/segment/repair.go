@@ -77,6 +77,17 @@ func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
 	return n, nil
 }
 
+// HeldFiles yields the names and sizes of the files that ReadFile reads.
+func (l *Log) HeldFiles() iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for _, s := range *l.list.Load() {
+			if size := s.pub.Load().size; size > 0 && s.hasFile() && !yield(s.name, size) {
+				return
+			}
+		}
+	}
+}
+
 // Repair checks all batches in the files, and overwrites each damaged one with a sound copy (correctness rule 34). The
 // package comment has the order of the steps. Only one call may run at a time.
 func (l *Log) Repair(ctx context.Context, o RepairOptions) (Repaired, error) {

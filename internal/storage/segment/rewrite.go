@@ -2,6 +2,7 @@ package segment
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -27,7 +28,12 @@ type Rewrite struct {
 	Whole int64
 	// Limit limits the rate of reads and writes; nil: no limit.
 	Limit Limit
+	// Chunks, if set, are the hashes that the output must have. Otherwise it never gets its name.
+	Chunks [][32]byte
 }
+
+// ErrOtherBytes means that an output does not have the hashes of Rewrite.Chunks.
+var ErrOtherBytes = errors.New("the output has other bytes than it should")
 
 // Limit waits until n bytes may be read or written. Several goroutines call it.
 type Limit func(ctx context.Context, n int) error
@@ -80,6 +86,7 @@ func (p *Pin) Rewrite(ctx context.Context, r Rewrite) (Output, error) {
 	if err != nil {
 		return Output{}, fmt.Errorf("compact: %w", err)
 	}
+	w.want = r.Chunks
 	m.joiner.Reset(first.BaseOffset, w.add)
 	err = p.rewrite(ctx, r, p.known(k), m.joiner, last.NextOffset)
 	out, err := w.close(err)

@@ -6,6 +6,8 @@
 //	Save     writes a checkpoint there, for a replica with another id that is the group's only member
 //	Seed     writes the creation and install records of the new replicas into a new raftlog
 //
+// A running node uses Survey and Load, too, for the records of replicas that apply no more entries (package repair).
+//
 // # Why all entries of the log are applied
 //
 // A follower learns of a commit after the leader does. So an entry that this disk does not know as committed may have

@@ -26,6 +26,11 @@ type LoadOptions struct {
 	// will append to the file, so it must be a copy and not a hard link.
 	Bring func(from, to string, size int64, open bool) error
 	Open  raftgroup.OpenFunc
+	// Rebuild, if set, is called for a file that an entry needs and the disk lacks. It reports whether it has made it.
+	Rebuild func(*raftgroup.MissingFile) (bool, error)
+	// Step, if set, is called before entries are applied. Each entry behind Remains.Commit then has a call of its own.
+	// An error ends the load.
+	Step func(*Loaded) error
 }
 
 // Loaded is the state of a group, with the entries of one replica's log applied.
@@ -51,7 +56,7 @@ type Loaded struct {
 	membership raftgroup.Membership
 	closed     bool
 	// bring brings a prepared file of the old replica. It returns false if there is none that is intact.
-	bring func(raftgroup.PreparedFile) (bool, error)
+	bring func(*raftgroup.MissingFile) (bool, error)
 }
 
 // Fresh returns an empty state, for a group of which at most a term is known.
@@ -104,8 +109,13 @@ func (m *Remains) Load(o LoadOptions) (*Loaded, error) {
 	if err := l.openWithout(missing, o.Open, blob, ck); err != nil {
 		return nil, err
 	}
-	l.bring = func(f raftgroup.PreparedFile) (bool, error) { return m.bringPrepared(f, o) }
-	if err := m.replay(l); err != nil {
+	l.bring = func(f *raftgroup.MissingFile) (bool, error) {
+		if found, err := m.bringPrepared(f.File, o); found || err != nil || o.Rebuild == nil {
+			return found, err
+		}
+		return o.Rebuild(f)
+	}
+	if err := m.replay(l, o.Step); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
@@ -138,8 +148,8 @@ func (l *Loaded) open(open raftgroup.OpenFunc, blob []byte, ck checkpoint.Checkp
 // readBytes is how much of the log is read and applied at once.
 const readBytes = 4 << 20
 
-// replay applies the log's entries. It returns an error only if the new directory cannot take them.
-func (m *Remains) replay(l *Loaded) error {
+// replay applies the log's entries. It returns an error only if the new directory cannot take them, or step fails.
+func (m *Remains) replay(l *Loaded, step func(*Loaded) error) error {
 	if m.view == nil {
 		return nil
 	}
@@ -149,7 +159,19 @@ func (m *Remains) replay(l *Loaded) error {
 			l.Cut = fmt.Errorf("%w: entries %d to %d are missing", raftgroup.ErrCorrupt, l.Index+1, first-1)
 			return nil
 		}
-		es, err := m.view.Entries(l.Index+1, last+1, readBytes)
+
+		to := last
+		if step != nil {
+			if err := step(l); err != nil {
+				return err
+			}
+			to = min(last, max(m.Commit, l.Index+1))
+		}
+
+		es, err := m.view.Entries(l.Index+1, to+1, readBytes)
+		if err == nil {
+			err = m.checkUnchanged(l)
+		}
 		if err != nil {
 			l.Cut = err
 			return nil
@@ -159,6 +181,19 @@ func (m *Remains) replay(l *Loaded) error {
 		}
 	}
 	return nil
+}
+
+// checkUnchanged fails if a leader has replaced the last applied entry, which happens in a log that is in use. The next
+// entries would then belong to another history.
+func (m *Remains) checkUnchanged(l *Loaded) error {
+	if l.Index <= m.Commit {
+		return nil
+	}
+	term, err := m.view.Term(l.Index)
+	if err == nil && term != l.Term {
+		return fmt.Errorf("entry %d was replaced", l.Index)
+	}
+	return err
 }
 
 func (l *Loaded) apply(es []raftlog.Entry) error {
@@ -204,7 +239,7 @@ func (l *Loaded) applyRun(es []raftlog.Entry) error {
 	}
 	err := l.applyToState(run)
 	if missing := (*raftgroup.MissingFile)(nil); len(es) == 1 && errors.As(err, &missing) {
-		found, berr := l.bring(missing.File)
+		found, berr := l.bring(missing)
 		switch {
 		case berr != nil:
 			return berr

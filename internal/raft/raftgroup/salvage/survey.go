@@ -51,16 +51,21 @@ func Survey(fs vfs.FS, dir string, log *raftlog.Log) []*Remains {
 	cs := log.Creations()
 	out := make([]*Remains, 0, len(cs))
 	for _, c := range cs {
-		m := &Remains{fs: fs, view: log.Replica(c.Replica)}
-		for _, d := range log.Recovery().Quarantined {
-			if d.Replica == c.Replica {
-				m.Damage = d.Err
-			}
-		}
-		m.Err = m.survey(dir, c)
-		out = append(out, m)
+		out = append(out, SurveyReplica(fs, dir, log, c))
 	}
 	return out
+}
+
+// SurveyReplica is Survey for one replica. The log may be in use, if that replica applies no more entries.
+func SurveyReplica(fs vfs.FS, dir string, log *raftlog.Log, c raftlog.Creation) *Remains {
+	m := &Remains{fs: fs, view: log.Replica(c.Replica)}
+	for _, d := range log.Recovery().Quarantined {
+		if d.Replica == c.Replica {
+			m.Damage = d.Err
+		}
+	}
+	m.Err = m.survey(dir, c)
+	return m
 }
 
 // SurveyFiles is Survey of a disk whose raftlog is gone: each replica has its newest checkpoint and

@@ -24,6 +24,7 @@ import (
 	"chronik/internal/objstore/restore"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
@@ -80,7 +81,7 @@ func (s *backfillSite) wantNoDeletion(kind string) (last api.Problem) {
 	return last
 }
 
-// The disk has no checkpoint of the records, and does not know that the last one is committed.
+// The disk has no checkpoint of the records.
 func TestBackfillFromTheLogOfARestoredDisk(t *testing.T) {
 	logOutside := func(c *trio) {
 		c.Node(2).Config.Raftlog.Dir = logDir
@@ -130,6 +131,38 @@ func TestBackfillFromANodeWithoutAReplica(t *testing.T) {
 		s.release()
 		s.awaitEqual(2, 3, 4)
 		testkit.NoErr(s.t, inproc.Compare(want, s.readAll()))
+	})
+}
+
+// Node 2 has lost its power before it learned that the last record is committed. The other replicas confirm that.
+func TestReplayGivesConfirmedRecords(t *testing.T) {
+	withBackfillSite(t, 3, topicKind{}, nil, func(s *backfillSite) {
+		var older atomic.Pointer[vfs.MemFS]
+		var view atomic.Pointer[raftlog.View]
+		s.Stop(2)
+		disk := s.Disk(2)
+		last := s.parts(1).host.Replica(s.g).Status().LastIndex + 1
+		s.Node(2).FS = testkit.Watch(disk, func(op testkit.Op) error {
+			if v := view.Load(); v != nil && op.Writes() && v.LastIndex() == last && older.Load() == nil {
+				older.CompareAndSwap(nil, disk.CrashClone(vfs.CrashCloneCfg{}))
+			}
+			return nil
+		})
+		s.Start(2)
+		s.AwaitReady()
+		view.Store(s.parts(2).rlog.Replica(s.parts(2).host.Replica(s.g).ID()))
+
+		s.Stop(3) // so that the commit needs node 2
+		s.writeRecords(1)
+		s.Start(3)
+		s.AwaitReady()
+		want := s.readAll()
+
+		s.wipeHeld(3)
+		s.wipeHeld(1)
+		s.Node(2).FS = nil
+		s.restoreDisk(2, older.Load())
+		s.wantAllCopies(want)
 	})
 }
 
@@ -244,14 +277,16 @@ func TestRepairFromTheLogOfARestoredDisk(t *testing.T) {
 	})
 }
 
-// The halted replica has the last intact copy of a record that is younger than its checkpoint.
+// The log of the halted replica has the last intact copy of a record that is younger than its checkpoint.
 func TestRepairFromTheLogOfAHaltedReplica(t *testing.T) {
 	withBackfillSite(t, 3, topicKind{}, nil, func(s *backfillSite) {
 		halt := s.haltable(2)
 		s.writeRecords(30)
+		s.awaitEqual(1, 2, 3)
 		files := s.state(1).HeldFiles()
-		s.corrupt(1, files[len(files)-2].Name)
-		s.corrupt(3, files[len(files)-2].Name)
+		for node := 1; node <= 3; node++ {
+			s.corrupt(node, files[len(files)-2].Name)
+		}
 		halt()
 
 		if got := s.readAll(); len(got.Records) != s.written {

@@ -869,7 +869,7 @@ export interface Follower {
   match_index: number;
   lag_entries: number;
   lag_bytes: number;
-  /** `late` is set for a voter that has not caught up with its leader for 10 s. */
+  /** `late` is set for a voter that has not caught up with its leader for 10 s, or since it was away. */
   late?: boolean;
 }
 
@@ -1669,7 +1669,7 @@ export interface Partition {
   cold_bytes?: number;
   /** `open_transaction` blocks the last stable offset. Only 'chronik topic describe' looks for it. */
   open_transaction?: OpenTransaction;
-  /** `incomplete` has the replicas that backfill old records. They vote, but as followers they are not in the ISR. */
+  /** `incomplete` has the replicas that backfill old records. They vote, but they are not in the ISR. */
   incomplete?: IncompleteReplica[];
 }
 
@@ -1913,7 +1913,7 @@ export interface Records {
 export interface Redundancy {
   /** `all_vote`: every node serves, and every partition has a leader and all its replicas, which vote and keep up. */
   all_vote: boolean;
-  /** `complete`: in addition, no replica is incomplete. */
+  /** `complete`: in addition, no replica is incomplete or corrupt. */
   complete: boolean;
   /** `incomplete_partitions` have a replica that backfills old records. */
   incomplete_partitions: number;
@@ -2033,6 +2033,8 @@ export interface Replica {
   incomplete?: boolean;
   /** `missing_bytes` are those that it has yet to fetch. They are not part of `size_bytes`. */
   missing_bytes?: number;
+  /** `awaits_file` is set while the replica lacks a file that its log names, such as the output of a compaction. */
+  awaits_file?: boolean;
   /** `mirror_waits` is the reason why a mirrored partition has not been caught up for a while. */
   mirror_waits?: string;
   /** `future_record_ms` is the time of a record, in Unix milliseconds, that keeps retention from removing old ones. */
@@ -2043,7 +2045,7 @@ export interface Replica {
   match_index?: number;
   lag_entries?: number;
   lag_bytes?: number;
-  /** `late` is set for a voter that has not caught up with its leader for 10 s. */
+  /** `late` is set for a voter that has not caught up with its leader for 10 s, or since it was away. */
   late?: boolean;
   /** `followers`, on a leader, are the other replicas of the Raft group. */
   followers?: Follower[];
@@ -2438,6 +2440,8 @@ export interface Status {
 /** StopCheck says whether some nodes may stop together. */
 export interface StopCheck {
   nodes: number[] | null;
+  /** `destroy` is set if the answer also covers the loss of their disks. */
+  destroy?: boolean;
   /** `safe` is true if there are no risks. */
   safe: boolean;
   risks: StopRisk[] | null;
@@ -2447,7 +2451,7 @@ export interface StopCheck {
 
 /** StopRisk has the partitions that a stop would harm in the same way. */
 export interface StopRisk {
-  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy or unknown. That of a warning is one_complete_copy. */
+  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy. */
   kind: string;
   text: string;
   groups: string[] | null;
@@ -2903,7 +2907,7 @@ export interface Queries {
   /** POST /v1/cluster/nodes/{node}/maintenance */
   SetMaintenance: { cancel?: boolean; dry_run?: boolean };
   /** GET /v1/cluster/may-stop */
-  CheckStop: { node?: string | string[]; allow_fragile?: boolean };
+  CheckStop: { node?: string | string[]; allow_fragile?: boolean; destroy?: boolean };
   /** POST /v1/cluster/release */
   ReleaseTopics: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
   /** GET /v1/debug/files/{file} */

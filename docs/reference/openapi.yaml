@@ -539,6 +539,10 @@ paths:
           in: query
           description: Accept the harm to partitions that can never spare a replica.
           schema: {type: boolean}
+        - name: destroy
+          in: query
+          description: Ask whether their disks may be destroyed, too. A yes counts only if the response repeats `destroy`.
+          schema: {type: boolean}
       responses:
         "200":
           description: Success.
@@ -4787,7 +4791,7 @@ components:
         lag_entries: {type: integer, format: uint64}
         lag_bytes: {type: integer, format: int64}
         late:
-          description: '`late` is set for a voter that has not caught up with its leader for 10 s.'
+          description: '`late` is set for a voter that has not caught up with its leader for 10 s, or since it was away.'
           type: boolean
     Forgotten:
       description: Forgotten is a topic whose past is removed from the object store.
@@ -5967,7 +5971,7 @@ components:
           description: '`open_transaction` blocks the last stable offset. Only ''chronik topic describe'' looks for it.'
           $ref: '#/components/schemas/OpenTransaction'
         incomplete:
-          description: '`incomplete` has the replicas that backfill old records. They vote, but as followers they are not in the ISR.'
+          description: '`incomplete` has the replicas that backfill old records. They vote, but they are not in the ISR.'
           type: array
           items: {$ref: '#/components/schemas/IncompleteReplica'}
     PartitionCompaction:
@@ -6335,7 +6339,7 @@ components:
           description: '`all_vote`: every node serves, and every partition has a leader and all its replicas, which vote and keep up.'
           type: boolean
         complete:
-          description: '`complete`: in addition, no replica is incomplete.'
+          description: '`complete`: in addition, no replica is incomplete or corrupt.'
           type: boolean
         incomplete_partitions:
           description: '`incomplete_partitions` have a replica that backfills old records.'
@@ -6495,6 +6499,9 @@ components:
           description: '`missing_bytes` are those that it has yet to fetch. They are not part of `size_bytes`.'
           type: integer
           format: int64
+        awaits_file:
+          description: '`awaits_file` is set while the replica lacks a file that its log names, such as the output of a compaction.'
+          type: boolean
         mirror_waits:
           description: '`mirror_waits` is the reason why a mirrored partition has not been caught up for a while.'
           type: string
@@ -6512,7 +6519,7 @@ components:
         lag_entries: {type: integer, format: uint64}
         lag_bytes: {type: integer, format: int64}
         late:
-          description: '`late` is set for a voter that has not caught up with its leader for 10 s.'
+          description: '`late` is set for a voter that has not caught up with its leader for 10 s, or since it was away.'
           type: boolean
         followers:
           description: '`followers`, on a leader, are the other replicas of the Raft group.'
@@ -7084,6 +7091,9 @@ components:
       required: [nodes, safe, risks]
       properties:
         nodes: {type: [array, "null"], items: {type: integer, format: int32}}
+        destroy:
+          description: '`destroy` is set if the answer also covers the loss of their disks.'
+          type: boolean
         safe:
           description: '`safe` is true if there are no risks.'
           type: boolean
@@ -7098,7 +7108,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy or unknown. That of a warning is one_complete_copy.'
+          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}

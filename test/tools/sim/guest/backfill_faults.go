@@ -256,7 +256,7 @@ func (b *backfill) flipSource(f *fault) {
 
 // compact asks for a pass, beside those that run all the time.
 func (b *backfill) compact(f *fault) {
-	_ = b.w.load.keys.pass(f.ctx) // it may fail while faults are active
+	_ = b.w.compactKeys(f.ctx) // it may fail while faults are active
 	f.last()
 }
 

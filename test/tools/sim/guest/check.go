@@ -287,6 +287,9 @@ func (c *checker) image(n *node, cl api.Cluster) {
 	cl.Starting = ""
 	for i := range cl.Nodes {
 		cl.Nodes[i].Alive, cl.Nodes[i].Sickness = false, nil
+		if m := cl.Nodes[i].Maintenance; m != nil {
+			m.Seconds = 0
+		}
 	}
 	if cl.UpgradeHold != nil {
 		cl.UpgradeHold.Seconds = 0

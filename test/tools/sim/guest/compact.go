@@ -183,15 +183,15 @@ func (c *compaction) saw(r *kgo.Record) {
 func (c *compaction) passes(ctx context.Context) {
 	rng := c.w.rand("passes")
 	for ctx.Err() == nil {
-		_ = c.pass(ctx) // it may fail while faults are active
+		_ = c.w.compactKeys(ctx) // it may fail while faults are active
 		time.Sleep(time.Duration(200+rng.IntN(1000)) * time.Millisecond)
 	}
 }
 
-// pass asks every node to compact the topic. Only the leader does it.
-func (c *compaction) pass(ctx context.Context) error {
+// compactKeys asks every node to compact the topic. Only the leader does it.
+func (w *world) compactKeys(ctx context.Context) error {
 	err := errors.New("no node leads the topic")
-	for _, n := range c.w.nodes {
+	for _, n := range w.nodes {
 		src := n.source()
 		if src == nil {
 			continue
@@ -208,7 +208,7 @@ func (c *compaction) pass(ctx context.Context) error {
 				err = fmt.Errorf("node %d: the topic is %s %s", n.id, p.State, p.Reason)
 			}
 			if p.Last != nil && p.Last.SegmentsBefore > 0 {
-				c.w.count("passes", 1)
+				w.count("passes", 1)
 			}
 		}
 	}
@@ -294,7 +294,7 @@ func (c *compaction) end() {
 		if stable, end, err := ends(ctx, cl); err != nil || stable != end {
 			return fmt.Errorf("it is stable up to %d of %d: %w", stable, end, err)
 		}
-		if err := c.pass(ctx); err != nil {
+		if err := c.w.compactKeys(ctx); err != nil {
 			return err
 		}
 		if state = c.read(context.Background(), 0); state == nil {

@@ -49,9 +49,9 @@ func newCopyCount(w *world) *copyCount {
 }
 
 // follow adds an acknowledged record that neither a deletion nor compaction removes. Each topic costs another
-// read of all disks, so only the part backfill counts these records.
+// read of all disks, so only the parts backfill and signals count these records.
 func (c *copyCount) follow(r *kgo.Record) {
-	if c.w.backfill == nil {
+	if c.w.backfill == nil && c.w.signals == nil {
 		return
 	}
 	c.mu.Lock()

@@ -80,6 +80,11 @@ func (f *frames) Sent(method string, resp []byte) {
 func (f *frames) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
 	f.run.spend(costCall, strings.HasPrefix(method, "snapshot."))
 	f.w.trace.call(int(from.Node), f.node, method, len(req))
+	if s := f.w.signals; s != nil {
+		if err := s.around.admit(ctx, transfer{f.w.nodes[from.Node-1], method}); err != nil {
+			return nil, err
+		}
+	}
 	if method == snapshot.MethodApplied {
 		return f.w.backfills.serve(ctx, f.w.nodes[from.Node-1], req, func() ([]byte, error) {
 			return f.Handler.Call(ctx, from, method, req)

@@ -40,6 +40,9 @@ func (p *promises) Send(to ident.NodeID, class transport.Class, bufs ...[]byte) 
 		if err != nil {
 			p.w.fail("frames are readable", "node %d sends: %v", p.n.id, err)
 		}
+		if s := p.w.signals; s != nil && s.around.loses(ms) {
+			return true
+		}
 		host, log := p.r.groups()
 		for _, m := range ms {
 			if m.Reject || host == nil {

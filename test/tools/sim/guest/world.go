@@ -34,6 +34,7 @@ type options struct {
 	plan     []operator.Round
 	overload overloadOptions
 	sick     sickOptions
+	signals  signalOptions
 	// during names the faults during the backfill; nil: the seed decides.
 	during []string
 	log    *slog.Logger
@@ -65,6 +66,8 @@ type world struct {
 	sick *sick
 	// layout has the random zones and links; nil: the run has none.
 	layout *layoutRun
+	// signals has the operator who trusts one signal; nil: the run has none.
+	signals *signalsRun
 	// backfill has the wiped node and the further faults; nil: the run has random faults.
 	backfill *backfill
 	budgets  budgets
@@ -105,16 +108,20 @@ func newWorld(opt options) *world {
 		counts: map[string]int64{
 			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, lettersRead: 0,
 			roundsDone: 0, nodesCured: 0, stopsAllowed: 0, stopsHalted: 0,
-			backfillsSeen: 0, secondHits: 0, thirdHits: 0,
+			backfillsSeen: 0, secondHits: 0, thirdHits: 0, turnsAllowed: 0, turnsDelayed: 0,
 		},
 	}
 	w.net, w.backfills = newNetwork(w), newBackfills(w)
-	if opt.hasOverload() {
+	if opt.hasOverload() && !opt.asksForSignals() {
 		w.overload = newOverload(w)
 		return w
 	}
 	w.budgets = newBudgets(w)
 	w.say(fmt.Sprintf("budgets %+v", w.budgets))
+	if opt.asksForSignals() {
+		w.signals = newSignals(w)
+		return w
+	}
 	if opt.hasLayout() {
 		w.layout = newLayout(w)
 		return w
@@ -127,6 +134,9 @@ func newWorld(opt options) *world {
 		w.backfill = newBackfill(w)
 	} else if w.has("operator", operatorEvery) || opt.plan != nil {
 		w.site = newSite(w)
+		return w
+	} else if opt.always[0] == "" && opt.seed%signalsEvery == 0 {
+		w.signals = newSignals(w)
 		return w
 	}
 	w.check = newChecker(w)
@@ -231,6 +241,10 @@ func (w *world) run() {
 	}
 	if w.layout != nil {
 		w.layout.run()
+		return
+	}
+	if w.signals != nil {
+		w.signals.run()
 		return
 	}
 	if !w.load.prepare() {
@@ -423,6 +437,11 @@ func (w *world) faults() []string {
 	}
 	if w.layout != nil {
 		out = append(out, slices.Repeat([]string{"round"}, layoutRounds)...)
+	}
+	if w.signals != nil {
+		for _, t := range w.signals.turns {
+			out = append(out, t.String())
+		}
 	}
 	if w.site != nil {
 		for _, round := range w.site.plan {

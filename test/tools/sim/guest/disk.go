@@ -215,6 +215,13 @@ func (d *disk) setRoom(free int64) {
 	}
 }
 
+// hasLessThan reports whether fewer bytes are free.
+func (d *disk) hasLessThan(free int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.room > 0 && d.room-used(d.mem, "data") < free
+}
+
 // enter begins every operation: it takes the operation's time, and waits while the disk hangs.
 func (m *mount) enter(op int, name string, n int) error {
 	m.spend(fileCosts[op], isOfPartition(name))

@@ -247,9 +247,49 @@ func (s *signalsRun) read(wanted holdings, limit time.Duration) {
 			}
 		})
 	}
+
+	if unread := len(wanted); unread > 0 {
+		maps.DeleteFunc(wanted, func(id recordID, _ nodeSet) bool { return s.w.lacksSpaceToLead(id.topic, id.partition) })
+		s.w.count("records unreadable until a disk had space", int64(unread-len(wanted)))
+	}
 	if len(wanted) > 0 {
 		s.fail("a record with a copy online is readable", "not within %v: %v", limit, wanted)
 	}
+}
+
+// lacksSpaceToLead reports whether full disks keep each replica of a partition from serving as a new leader. That must
+// commit its log on a majority, and apply it.
+func (w *world) lacksSpaceToLead(topic string, p int32) bool {
+	voters := map[*node]raftgroup.Status{}
+	var last ident.Index
+	for _, n := range w.nodes {
+		if n.isVoterOf(topic, p) {
+			voters[n] = n.replicaOf(topic, p).Status()
+			last = max(last, voters[n].LastIndex)
+		}
+	}
+
+	stores, applies := 0, 0
+	for n, st := range voters {
+		if st.Serving {
+			return false
+		}
+		isFull := n.disk.hasLessThan(diskReserve)
+		if isFull && (st.LastIndex < last || n.waitsForRaftlog()) {
+			continue
+		}
+		stores++
+		if !isFull || st.AppliedIndex == st.CommitIndex {
+			applies++
+		}
+	}
+	return 2*len(voters) > replicas && (2*stores <= replicas || applies == 0)
+}
+
+// waitsForRaftlog reports whether the running node can store nothing, not even a vote.
+func (n *node) waitsForRaftlog() bool {
+	_, log := n.current().groups()
+	return log != nil && log.Writing() > time.Second
 }
 
 // acknowledged returns the value of a record whose copies are counted, or "".

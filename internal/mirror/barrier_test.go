@@ -32,13 +32,6 @@ func (x *takeover) billHere() {
 	must(x.t, (<-x.sendTo(x.Addr(x.leader("bills", 0)), "bills", 0, sent{value: "bill"})).err)
 }
 
-func (x *takeover) expectWarning(text, action string, params ...string) {
-	x.t.Helper()
-	if got := x.answer(action, params...); !strings.Contains(got, text) {
-		x.t.Fatalf("%s answers %s, want %q", action, got, text)
-	}
-}
-
 func (x *takeover) expectStalled(direction string) {
 	x.t.Helper()
 	var text string
@@ -63,7 +56,8 @@ func TestReturnedOffsetsWaitForTheirOutput(t *testing.T) {
 				x.commitHere(2)
 				time.Sleep(12 * time.Second)
 				x.expectOffsetThere(1)
-				x.shows("wait for the rollback copy of bills-0", statusPath)
+				time.Sleep(time.Minute) // the status names only a wait that lasts
+				x.statusExplains()
 				x.old.Forbid(false, writeBills)
 				time.Sleep(12 * time.Second)
 				x.expectOffsetThere(2)
@@ -85,9 +79,9 @@ func TestRevertWaitsForTheOutputOfItsGroups(t *testing.T) {
 		if got := x.awaitStep("copying"); !strings.Contains(got.WayBack.Failure, "bills-0") {
 			x.t.Fatalf("the rollback is %+v", got.WayBack)
 		}
-		x.expectWarning("bills: the source lacks", keepSource, "topic=bills", "keep_seconds=0")
+		x.expectWarnings(keepSource, "topic=bills", "keep_seconds=0")
 		time.Sleep(10 * time.Second)
-		x.expectWarning("have no rollback copy: bills", "revert", "topic=orders")
+		x.expectWarnings("revert", "topic=orders")
 		x.await("orders", api.MirrorStateReverted)
 		x.expectOffsetThere(2)
 	})
@@ -138,9 +132,9 @@ func TestFollowedOffsetsWaitForTheirOutput(t *testing.T) {
 				x.commitThere(1)
 				x.awaitLook()
 				x.expectOffset(0)
-				x.shows("wait for the copy of bills-0", statusPath, healthPath)
+				x.bothExplain(api.MirrorGroups)
 				x.expectStalled("from_source")
-				x.expectWarning("wait for the copy of bills-0", "failover/dry-run", "all=true")
+				x.expectWarnings("failover/dry-run", "all=true")
 				mend()
 				x.awaitLook()
 				x.expectOffset(1)
@@ -167,19 +161,19 @@ func TestFailoverNamesOffsetsThatMayBeAhead(t *testing.T) {
 		x.commitThere(1)
 		x.awaitLook()
 		x.expectOffset(1) // a first copy may take days
-		x.expectWarning("still follow the source: orders", "failover/dry-run", "topic=bills")
+		x.expectWarnings("failover/dry-run", "topic=bills")
 		x.consume("b")
-		x.expectWarning("have moved here before: billing", "failover/dry-run", "all=true")
+		x.expectWarnings("failover/dry-run", "all=true")
 		for range 2 {
-			x.expectWarning("have not waited for the copies of bills", "failover", "all=true")
+			x.expectWarnings("failover", "all=true")
 		}
 	})
 }
 
 // Rule M36. The clients have worked in the source while this cluster was down.
 func TestClusterThatReturnsSetsNoGroupBack(t *testing.T) {
-	for text, late := range map[string]bool{"which has stopped": true, "has the offset 4 of partition 0": false} {
-		t.Run(text, func(t *testing.T) {
+	for name, late := range map[string]bool{"late records": true, "only offsets": false} {
+		t.Run(name, func(t *testing.T) {
 			takeoverOptions{}.run(t, func(x *takeover) {
 				x.promoteAndKeep()
 				x.writeHere("c", "d")
@@ -193,12 +187,11 @@ func TestClusterThatReturnsSetsNoGroupBack(t *testing.T) {
 				x.Start(1)
 				time.Sleep(time.Minute)
 				x.expectOffsetThere(4)
-				x.shows(text, statusPath)
-				x.shows("the rollback copy of orders", healthPath)
+				x.bothExplain(api.MirrorWayBack)
 				x.do("resume", "topic=orders")
 				x.revert()
 				x.expectOffsetThere(4)
-				x.shows("has the offset 4 of partition 0", statusPath)
+				x.statusExplains()
 				x.awaitHealth()
 			})
 		})
@@ -213,7 +206,7 @@ func TestResetInTheSourceIsNotOverwritten(t *testing.T) {
 		time.Sleep(12 * time.Second)
 		x.commitThere(0)
 		x.commitHere(2)
-		x.shows("has the offset 0 of partition 0", statusPath, healthPath)
+		x.bothExplain(api.MirrorWayBack)
 		x.expectOffsetThere(0)
 		x.old.DeleteGroup("billing")
 		x.awaitHealth()
@@ -234,7 +227,9 @@ func TestClusterThatReturnsDoesNotCloseASourceInUse(t *testing.T) {
 		if got := x.orders.Settings(); len(got) > 0 {
 			x.t.Fatalf("the source has the settings %v", got)
 		}
-		x.shows("the source stays open", statusPath)
+		got, err := x.topic("orders")
+		must(x.t, err)
+		golden(x.t, "end of the rollback", got.Failure, got.WayBack.Failure)
 	})
 }
 

@@ -22,21 +22,22 @@ func (s *site) check(params ...string) (check api.MirrorCheck) {
 	return check
 }
 
-// expectStep fails unless a step has the result, and its findings have the texts.
-func expectStep(t *testing.T, check api.MirrorCheck, step, result string, texts ...string) {
+// expectStep fails unless a step has the result. It compares the findings with the golden file.
+func expectStep(t *testing.T, check api.MirrorCheck, step, result string) {
 	t.Helper()
 	got := check.Steps[slices.Index(api.MirrorSteps, step)]
 	if got.Result != result {
 		t.Errorf("want %q: %+v", result, got)
 	}
-	for _, text := range texts {
-		mentions(t, got, text)
-	}
+
+	var texts []string
 	for _, f := range got.Findings {
 		if f.Result != api.CheckReady && f.Advice == "" {
 			t.Errorf("no advice: %+v", f)
 		}
+		texts = append(append(texts, f.Result+": "+f.Text, f.Advice), f.Commands...)
 	}
+	golden(t, step, append(texts, "result: "+got.Result)...)
 }
 
 func TestCheckNamesThoseWhoStillUseTheSource(t *testing.T) {
@@ -53,22 +54,21 @@ func TestCheckNamesThoseWhoStillUseTheSource(t *testing.T) {
 			}}
 		})
 		got := x.check()
-		expectStep(x.t, got, api.StepPromote, api.CheckNotReady, `"billing" still reads`, "have an open transaction",
-			`producer 900 (transactional id "pay", Ongoing)`, "replication factor is 2 in the source, and 1 here")
+		expectStep(x.t, got, api.StepPromote, api.CheckNotReady)
 		if got.Result != api.CheckNotReady || got.Topics[0].Result != api.CheckReady {
 			x.t.Errorf("want only carts ready: %+v", got)
 		}
 		commit()
 		x.leaveThere()
 		time.Sleep(20 * time.Second)
-		expectStep(x.t, x.check(), api.StepPromote, api.CheckNotReady, "producer 900")
+		expectStep(x.t, x.check(), api.StepPromote, api.CheckNotReady)
 		time.Sleep(time.Minute)
 		for _, step := range api.MirrorSteps {
 			expectStep(x.t, x.check(), step, api.CheckReady)
 		}
 		x.joinThere(kafkamodel.Classic)
 		must(x.t, x.post("alter", nil, "groups=other"))
-		expectStep(x.t, x.check(), api.StepPromote, api.CheckNotReady, `"billing" still reads`)
+		expectStep(x.t, x.check(), api.StepPromote, api.CheckNotReady)
 		x.promote() // so no check has closed the source, or begun a promotion of carts
 		x.await("carts", api.MirrorStateMirroring)
 		expectStep(x.t, x.check("topic=orders"), api.StepPromote, api.CheckDone)
@@ -89,15 +89,15 @@ func TestCheckNamesMissingPermissionsAndAnswers(t *testing.T) {
 			kafkamodel.OnTopic(kmsg.ACLOperationAlterConfigs, "*"), kafkamodel.OnGroup(kmsg.ACLOperationRead, "*"))
 		x.old.DeleteGroup("billing")
 		got := x.check()
-		expectStep(x.t, got, api.StepConsumers, api.CheckReady, `"billing" works here`)
-		expectStep(x.t, got, api.StepForward, api.CheckNotReady, "--operation Write --topic orders")
-		expectStep(x.t, got, api.StepCloseSource, api.CheckNotReady, "--operation AlterConfigs --topic orders")
-		expectStep(x.t, got, api.StepWayBack, api.CheckNotReady, "--operation Write", "Read --group billing")
+		expectStep(x.t, got, api.StepConsumers, api.CheckReady)
+		expectStep(x.t, got, api.StepForward, api.CheckNotReady)
+		expectStep(x.t, got, api.StepCloseSource, api.CheckNotReady)
+		expectStep(x.t, got, api.StepWayBack, api.CheckNotReady)
 		if got.Result != api.CheckReady || x.check("step=way-back").Result != api.CheckNotReady {
 			x.t.Errorf("the wrong steps count: %+v", got)
 		}
 		x.old.Forbid(true, kafkamodel.DescribeCluster, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "*"))
-		expectStep(x.t, x.check(), api.StepPromote, api.CheckUnknown, "may hide", "--group '*'")
+		expectStep(x.t, x.check(), api.StepPromote, api.CheckUnknown)
 		x.switchOffSource()
 		for _, s := range x.check().Steps {
 			if s.Result == api.CheckReady {
@@ -123,8 +123,7 @@ func TestCheckComparesTieredSizesWithTheDisks(t *testing.T) {
 		x.Disk(1).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 200e9, AvailBytes: 100e9})
 		time.Sleep(20 * time.Second)
 		got := x.check()
-		expectStep(x.t, got, api.StepCopy, api.CheckNotReady, "chronik mirror resume old orders",
-			"100.0 GB free, and has yet to copy about 180.0 GB, which would")
+		expectStep(x.t, got, api.StepCopy, api.CheckNotReady)
 		mentions(x.t, got.Topics, "Bytes:200000000000 Tiered:true")
 	})
 }

@@ -42,7 +42,7 @@ func httpStatus(err error) int {
 	return 0
 }
 
-// mentions fails the test unless the printed value has the text.
+// mentions fails the test unless the printed value has these data. Sentences belong in golden files.
 func mentions(t *testing.T, value any, text string) {
 	t.Helper()
 	if got := fmt.Sprintf("%+v", value); !strings.Contains(got, text) {
@@ -60,15 +60,14 @@ func TestCreateNamesAnUnusableSource(t *testing.T) {
 			Flavour: kafkamodel.Kafka22, MaxVersions: map[kmsg.Key]int16{kmsg.ListOffsets: 4},
 		})
 		secured := r.Kafka("secured", kafkamodel.Options{Users: map[string]string{"mirror": "secret"}})
-		for text, from := range map[string][]string{
-			"nowhere:9092":                   {"nowhere:9092"},
-			"this cluster itself":            s.Addrs(),
-			"ListOffsets only up to":         ancient.Addrs(),
-			"does it require authentication": secured.Addrs(),
-			"has the cluster id":             {old.Addr(1), other.Addr(1)},
+		for name, from := range map[string][]string{
+			"no source":    {"nowhere:9092"},
+			"itself":       s.Addrs(),
+			"too old":      ancient.Addrs(),
+			"no login":     secured.Addrs(),
+			"two clusters": {old.Addr(1), other.Addr(1)},
 		} {
-			plan := s.plan(from)
-			mentions(t, plan, text)
+			goldenPlan(t, name, s.plan(from))
 			s.checkUnchanged()
 		}
 		r.Net.Cut(s.Host(3), old.Addr(2))
@@ -123,9 +122,7 @@ func TestCreateListsTopicsThatItCannotCopy(t *testing.T) {
 		if !plan.Done || len(plan.Topics) != 1 || len(plan.Skipped) != 2 {
 			t.Fatalf("%+v", plan)
 		}
-		for _, text := range []string{"exists here", "before 0.11", "no topic ids", `pattern "typo"`} {
-			mentions(t, plan, text)
-		}
+		goldenPlan(t, "plan", plan)
 		time.Sleep(2 * time.Minute)
 		status, err := s.status()
 		if err != nil || len(status.Topics) != 1 || len(status.Skipped) != 2 {
@@ -181,7 +178,7 @@ func TestSecuredSourceNeedsACLsHere(t *testing.T) {
 		t, s := r.T, newSite(r, 1, map[string]string{"mirror.clients": dir})
 		old := r.Kafka("old", kafkamodel.Options{Users: map[string]string{"mirror": "secret"}})
 		old.CreateTopic("salaries", 1).Partition(0).Append("a=1")
-		mentions(t, s.plan(old.Addrs()).Errors, "every client could read the copies")
+		golden(t, "errors", s.plan(old.Addrs()).Errors...)
 		s.checkUnchanged()
 		s.create(old.Addrs(), "open=true")
 		r.Eventually(time.Minute, "the copy", func() error { return s.Compare(old, "salaries", 0) })
@@ -232,9 +229,9 @@ func TestAlterKeepsTheSourceAndTheTopics(t *testing.T) {
 		s := mirrorOf(r, 1, old.Addrs()[:1], "topics=orders")
 		var wrong, moved api.MirrorPlan
 		must(t, s.post("alter", &wrong, "from="+other.Addr(1)))
-		mentions(t, wrong.Nodes, "another cluster answers there")
+		goldenPlan(t, "another cluster", wrong)
 		must(t, s.post("alter", &moved, "from="+old.Addr(2), "topics=carts"))
-		mentions(t, moved.Warnings, "still copied: orders")
+		golden(t, "other topics", moved.Warnings...)
 		s.await("carts", api.MirrorStateMirroring)
 		p.Append("a=1")
 		r.Eventually(time.Minute, "the copy", func() error { return s.Compare(old, "orders", 0) })
@@ -254,20 +251,12 @@ func TestPlanNamesGroupsAndLaterPermissions(t *testing.T) {
 		old.Forbid(true, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "night"),
 			kafkamodel.OnGroup(kmsg.ACLOperationRead, "billing"), kafkamodel.OnTopic(kmsg.ACLOperationWrite, "*"),
 			kafkamodel.OnTopic(kmsg.ACLOperationAlterConfigs, "*"))
-		plan := s.answer("", "from="+old.Addr(1), "dry_run=true")
-		for _, text := range []string{
-			`{"group":"billing","members":0,"topics":["orders"],"offsets":1,"lag":2}`,
-			"may not describe these consumer groups", "--operation Read --group billing --group night",
-			"--operation Write --topic orders", "--operation AlterConfigs --topic orders",
-		} {
-			mentions(t, plan, text)
-		}
+		mentions(t, s.answer("", "from="+old.Addr(1), "dry_run=true"),
+			`{"group":"billing","members":0,"topics":["orders"],"offsets":1,"lag":2}`)
+		goldenPlan(t, "some groups are forbidden", s.plan(old.Addrs()[:1], "dry_run=true"))
 		old.Forbid(true, kafkamodel.DescribeCluster, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "*"))
-		plan = s.answer("", "from="+old.Addr(1))
-		for _, text := range []string{"may hide consumer groups", "--group '*'", "does not show the sizes"} {
-			mentions(t, plan, text)
-		}
-		s.shows("may hide consumer groups", statusPath, healthPath)
+		goldenPlan(t, "all groups are hidden", s.plan(old.Addrs()[:1]))
+		s.bothExplain(api.MirrorSource)
 		s.answer("alter", "groups=")
 		s.awaitHealth()
 	})
@@ -278,13 +267,14 @@ func TestGroupThatBeganWithoutItsOffsetsIsNamed(t *testing.T) {
 		describe := kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "billing")
 		x.old.Forbid(true, describe)
 		x.commitThere(1)
-		x.shows("may not describe it", statusPath, healthPath)
+		x.bothExplain(api.MirrorGroups)
 		x.expectAdmitted("billing", "orders", time.Second)
 		x.consume("a", "b")
-		x.shows("it began here without the source's offsets", statusPath, healthPath)
+		x.awaitLook()
+		x.bothExplain(api.MirrorGroups)
 		x.old.Forbid(false, describe)
 		x.awaitLook()
-		x.shows("which were orders-0: 1", statusPath, healthPath) // although the write-back has replaced them
+		x.bothExplain(api.MirrorGroups) // with the source's offsets, although the write-back has replaced them
 	})
 }
 
@@ -297,7 +287,7 @@ func TestGroupThatAddsAMirrorLaterIsNamed(t *testing.T) {
 		x.awaitLook()
 		x.awaitHealth()
 		x.expectAdmitted("billing", "carts", time.Second)
-		x.shows("which were carts-0: 1", statusPath, healthPath)
+		x.bothExplain(api.MirrorGroups)
 	})
 }
 
@@ -315,9 +305,9 @@ func TestForwardingNeedsThePermissionToWrite(t *testing.T) {
 		x.answer("alter", "forward=true")
 		x.old.Forbid(true, write)
 		x.expectError(x.send(sent{value: "c"}), kerr.PolicyViolation)
-		x.shows("forwarded writes to orders fail", statusPath, healthPath)
+		x.bothExplain(api.MirrorForwards)
 		got := x.check()
-		expectStep(x.t, got, api.StepForward, api.CheckNotReady, "forwarded writes to orders fail")
+		expectStep(x.t, got, api.StepForward, api.CheckNotReady)
 		expectStep(x.t, got, api.StepCopy, api.CheckReady)
 		x.old.Forbid(false, write)
 		x.expectStored(x.send(sent{value: "c"}), 2)

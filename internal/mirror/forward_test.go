@@ -253,7 +253,7 @@ func TestPromoteUnderForwardedLoad(t *testing.T) {
 		for range 3 {
 			x.orders.Partition(1).AppendAs(kafkamodel.Producer{ID: 42}, "direct")
 			time.Sleep(8 * time.Second)
-			x.expectObstacle("the producer ids 42")
+			x.expectObstacles()
 		}
 		began := time.Now()
 		x.await("orders", api.MirrorStatePromoted)

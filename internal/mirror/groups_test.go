@@ -5,8 +5,8 @@ package mirror_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -123,16 +123,20 @@ func (x *takeover) expectAdmitted(group, topic string, within time.Duration) {
 	}
 }
 
-// expectWait fails unless a consumer must wait for this reason.
-func (x *takeover) expectWait(reason string) {
+// expectWait fails unless a consumer must wait. It compares the reason with the golden file.
+func (x *takeover) expectWait() {
+	x.t.Helper()
+	x.expectLongerWait(0)
+}
+
+// expectLongerWait also allows the time for a dial.
+func (x *takeover) expectLongerWait(dial time.Duration) {
 	x.t.Helper()
 	admitted, took := x.knock("billing", "orders")
-	if admitted || took < 20*time.Second || took > 23*time.Second+dialTime(reason) {
+	if admitted || took < 20*time.Second || took > 23*time.Second+dial {
 		x.t.Fatalf("admitted: %v, after %v", admitted, took)
 	}
-	if got := x.billing(); !strings.Contains(got.Waiting, reason) {
-		x.t.Fatalf("want the reason %q: %+v", reason, got)
-	}
+	golden(x.t, "waiting", x.billing().Waiting)
 }
 
 func (x *takeover) billing() api.MirrorGroup {
@@ -192,7 +196,7 @@ func TestConsumerWaitsForTheMembersInTheSource(t *testing.T) {
 		x.orders.Partition(0).Append("c", "d")
 		x.commitThere(1)
 		x.joinThere(kafkamodel.Classic)
-		x.expectWait("members in the source")
+		x.expectWait()
 		time.AfterFunc(45*time.Second, func() {
 			x.commitThere(3)
 			x.leaveThere()
@@ -206,7 +210,7 @@ func TestConsumerWaitsForMembersOfTheNewProtocol(t *testing.T) {
 	for _, protocol := range []kafkamodel.Protocol{kafkamodel.Consumer, kafkamodel.Streams} {
 		takeoverOptions{}.run(t, func(x *takeover) {
 			x.joinThere(protocol)
-			x.expectWait("members in the source")
+			x.expectWait()
 			x.old.SetMembers("billing", protocol)
 			x.expectAdmitted("billing", "orders", time.Second)
 		})
@@ -214,27 +218,24 @@ func TestConsumerWaitsForMembersOfTheNewProtocol(t *testing.T) {
 }
 
 // dialTime is how long a request may wait for the dial of an earlier one to the same broker, beyond its own timeout.
-func dialTime(reason string) time.Duration {
-	if reason == "does not answer" {
-		return 5 * time.Second
-	}
-	return 0
-}
+const dialTime = 5 * time.Second
 
 func TestWaitOfAConsumerGroupEnds(t *testing.T) {
-	for reason, cause := range map[string]func(*takeover){
-		"members in the source": func(*takeover) {},
-		"does not answer":       (*takeover).switchOffSource,
-	} {
-		takeoverOptions{params: []string{"group_wait_seconds=30"}}.run(t, func(x *takeover) {
-			x.coordinator()
-			x.commitThere(1)
-			x.joinThere(kafkamodel.Classic)
-			x.awaitLook()
-			cause(x)
-			x.expectWait(reason)
-			x.expectAdmitted("billing", "orders", 14*time.Second+dialTime(reason))
-			x.expectOffset(1)
+	for _, c := range []struct {
+		cause func(*takeover)
+		dial  time.Duration
+	}{{func(*takeover) {}, 0}, {(*takeover).switchOffSource, dialTime}} {
+		t.Run(fmt.Sprint("dial ", c.dial), func(t *testing.T) {
+			takeoverOptions{params: []string{"group_wait_seconds=30"}}.run(t, func(x *takeover) {
+				x.coordinator()
+				x.commitThere(1)
+				x.joinThere(kafkamodel.Classic)
+				x.awaitLook()
+				c.cause(x)
+				x.expectLongerWait(c.dial)
+				x.expectAdmitted("billing", "orders", 14*time.Second+c.dial)
+				x.expectOffset(1)
+			})
 		})
 	}
 }
@@ -274,7 +275,7 @@ func TestFollowedOffsetsAreNotBeyondTheMirror(t *testing.T) {
 		x.commitThere(3)
 		x.awaitLook()
 		x.expectOffset(-1)
-		x.expectWait("has not reached its offset 3")
+		x.expectWait()
 		x.orders.Partition(0).Withhold(false)
 		x.expectAdmitted("billing", "orders", 2*time.Second)
 		x.expectOffset(3)
@@ -373,11 +374,11 @@ func TestNextCoordinatorKnowsTheSideOfAConsumerGroup(t *testing.T) {
 	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
 		x.commitThere(0)
 		x.joinThere(kafkamodel.Classic)
-		x.expectWait("members in the source")
+		x.expectWait()
 		first := x.coordinator()
 		x.Crash(first)
 		x.commitThere(1)
-		x.expectWait("members in the source")
+		x.expectWait()
 		x.leaveThere()
 		x.consume("b")
 		x.Crash(x.coordinator()) // before it has written the offset back

@@ -23,6 +23,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/lib/harness/inproc"
@@ -158,7 +159,7 @@ func TestAddressThatLeadsToAnotherClusterIsNotCopied(t *testing.T) {
 			x.r.Net.Heal(x.Host(1), x.old.Addr(1))
 		}
 		leadTo(other.Addr(1))
-		x.waitsFor("another cluster")
+		x.waits()
 		time.Sleep(time.Minute)
 		x.endsAt(3)
 		x.old.Down(1)
@@ -266,7 +267,7 @@ func TestFullDiskFollowsOnlyTheLogStart(t *testing.T) {
 		free(3 << 19)
 		x.p.Append("d=1")
 		x.p.MoveStart(2)
-		x.waitsFor("full")
+		x.waits()
 		time.Sleep(30 * time.Second)
 		if got := x.log(); got.Start != 2 || got.End != 3 {
 			x.t.Fatalf("the copy has the offsets %d to %d", got.Start, got.End)
@@ -436,13 +437,15 @@ func TestRemoteRecordsOfAMirror(t *testing.T) {
 			}
 			return nil
 		})
-		search := func(want string) {
+		type found struct {
+			Records  []struct{ Offset int64 }
+			Errors   []adminapi.PartitionError
+			Warnings []string
+		}
+		search := func() (page found) {
 			t.Helper()
-			var got string
-			err := s.Get(1, "/v1/topics/t/records?from=earliest", &got)
-			if !strings.Contains(got, want) {
-				t.Errorf("the search answers %s, %v; want %s", got, err, want)
-			}
+			must(t, s.Get(1, "/v1/topics/t/records?from=earliest", &page))
+			return page
 		}
 
 		store.Fault(func(_ buckettest.Op, name string) error {
@@ -451,15 +454,19 @@ func TestRemoteRecordsOfAMirror(t *testing.T) {
 			}
 			return nil
 		})
-		search("may still be on their way from the object store")
+		golden(t, "the first search", search().Warnings...)
 		time.Sleep(30 * time.Second)
-		s.checkVerified("t", 0, "out of order")
-		search("cannot read these records from its disk or from the object store")
+		if got := s.verified("t"); got.Records != 0 || !strings.Contains(got.Error, "out of order") {
+			t.Errorf("the verification lacks the error of the store: %+v", got)
+		}
+		golden(t, "the second search", fmt.Sprint(search().Errors))
 
 		store.Fault(nil)
 		time.Sleep(3 * time.Minute) // the node forgets the failure
 		s.checkVerified("t", 3, "")
-		search(`"offset":2`)
+		if got := search(); len(got.Records) != 3 {
+			t.Errorf("the search answers %+v", got)
+		}
 	})
 }
 

@@ -47,7 +47,7 @@ func TestPromoteWaitsForDirectWriters(t *testing.T) {
 		for range 4 {
 			x.orders.Partition(1).AppendAs(kafkamodel.Producer{ID: 42}, "c")
 			time.Sleep(9 * time.Second)
-			x.expectObstacle("the producer ids 42")
+			x.expectObstacles()
 		}
 		began := time.Now()
 		x.await("orders", api.MirrorStatePromoted)
@@ -63,7 +63,7 @@ func TestPromoteWaitsForOpenTransactions(t *testing.T) {
 		x.blockPromotion()
 		x.do("promote", "topic=orders")
 		time.Sleep(30 * time.Second)
-		x.expectObstacle("open transaction: 0")
+		x.expectObstacles()
 		x.promote("abort_open=true")
 		x.expectStored(x.send(sent{value: "c"}), 4)
 		x.expectValues(0, "a", "b", "c")
@@ -77,7 +77,7 @@ func TestPromoteWaitsUntilAllPartitionsAreCaughtUp(t *testing.T) {
 		time.Sleep(time.Second)
 		x.do("promote", "topic=orders")
 		time.Sleep(30 * time.Second)
-		x.expectObstacle("not caught up: 1")
+		x.expectObstacles()
 		x.expectError(x.send(sent{value: "d"}), kerr.NotEnoughReplicas)
 		x.orders.Partition(1).Withhold(false)
 		x.await("orders", api.MirrorStatePromoted)
@@ -105,9 +105,7 @@ func TestPromoteEndsAtItsTimeoutOrByResume(t *testing.T) {
 		x.do("promote", "topic=orders", "timeout_seconds=15")
 		time.Sleep(10 * time.Second)
 		x.expectError(x.send(sent{value: "held"}), kerr.PolicyViolation)
-		if got := x.await("orders", api.MirrorStateMirroring); !strings.Contains(got.Failure, "open transaction") {
-			x.t.Fatalf("%+v", got)
-		}
+		golden(x.t, "failure", x.await("orders", api.MirrorStateMirroring).Failure)
 		x.do("promote", "topic=orders")
 		held := x.send(sent{value: "held"})
 		time.Sleep(time.Second)
@@ -227,7 +225,7 @@ func TestLateWritesAreReportedAndNotAppended(t *testing.T) {
 		if p := got.Details[1]; p.End != 2 || p.SourceEnd != 4 {
 			x.t.Fatalf("%+v", p)
 		}
-		x.shows(api.MirrorLate, healthPath)
+		x.awaitProblem(api.MirrorLate)
 		x.switchOffSource()
 		time.Sleep(10 * time.Minute)
 		if got, err := x.topic("orders"); got.LateRecords != 3 {
@@ -407,7 +405,7 @@ func TestSourceWithFixedCompressionIsClosedBySize(t *testing.T) {
 			}
 			return kafkamodel.Action{}
 		})
-		mentions(x.t, x.do("promote", "topic=orders", "close_source=true").Warnings, "up to 10 bytes")
+		x.expectWarnings("promote", "topic=orders", "close_source=true")
 		x.await("orders", api.MirrorStatePromoted)
 		x.awaitClosed()
 		x.expectError(x.sendTo(x.old.Addr(1), "orders", 0, sent{value: "eleven byte"}), kerr.MessageTooLarge)
@@ -429,7 +427,7 @@ func TestPromoteChecksThePermissionToCloseFirst(t *testing.T) {
 		x.old.Forbid(false, alter)
 		x.do("promote", "topic=orders", "close_source=true")
 		x.old.Forbid(true, alter)
-		x.shows("the source still takes writes", statusPath, healthPath)
+		x.bothExplain(api.MirrorSource)
 		x.old.Forbid(false, alter)
 		x.awaitClosed()
 		x.awaitHealth()
@@ -443,19 +441,10 @@ func TestDryRunsWarnAndChangeNothing(t *testing.T) {
 			kafkamodel.Member{ID: "m", Topics: map[string][]int32{"carts": nil}})
 		x.old.SetOffset("moved", "orders", 0, kafkamodel.Offset{At: 1})
 		x.blockPromotion()
-		params := map[string][]string{
-			"promote/dry-run": {"all=true", "close_source=true"}, "failover/dry-run": {"all=true"},
-		}
-		for action, warning := range map[string]string{
-			"promote/dry-run":  "groups still read from the source, and get no new records there: billing]",
-			"failover/dry-run": "the source still answers",
-			"delete/dry-run":   "not promoted",
-		} {
-			got := x.do(action, params[action]...)
-			mentions(x.t, got.Topics, "orders")
-			mentions(x.t, fmt.Sprint(got.Warnings[:1]), warning)
-		}
-		mentions(x.t, x.do("promote", "all=true", "dry_run=true").Warnings, "have an open transaction")
+		mentions(x.t, x.expectWarnings("promote/dry-run", "all=true", "close_source=true").Topics, "orders")
+		mentions(x.t, x.expectWarnings("failover/dry-run", "all=true").Topics, "orders")
+		mentions(x.t, x.expectWarnings("delete/dry-run").Topics, "orders")
+		x.expectWarnings("promote", "all=true", "dry_run=true")
 		time.Sleep(15 * time.Second)
 		if got, err := x.topic("orders"); got.State != api.MirrorStateMirroring || len(x.orders.Settings()) > 0 {
 			x.t.Fatalf("%+v, %v; the source has the settings %v", got, err, x.orders.Settings())
@@ -467,7 +456,7 @@ func TestGroupThatStaysInTheSourceIsNamed(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.joinThere(kafkamodel.Consumer) // it has not committed yet
 		x.promote()
-		x.shows("it still reads orders in the source", statusPath, healthPath)
+		x.bothExplain(api.MirrorGroups)
 		x.switchOffSource() // as at the end of each takeover
 		time.Sleep(time.Minute)
 		x.awaitHealth()

@@ -50,7 +50,7 @@ func (x *takeover) awaitBackStop(reason string) api.WayBack {
 	x.t.Helper()
 	began := time.Now()
 	got := x.awaitOrders("the stop", func(t api.MirrorTopic) bool { return t.WayBack.Reason == reason })
-	x.shows("the rollback copy of orders-0 has stopped", healthPath)
+	x.healthExplains(api.MirrorWayBack)
 	if took := time.Since(began); took > time.Minute {
 		x.t.Fatalf("the stop has shown after %v", took)
 	}
@@ -64,7 +64,7 @@ func (x *takeover) expectRefusal(action string, params ...string) {
 		x.t.Fatalf("%s is not refused", action)
 	}
 	testkit.GoldenStep(x.t, action, err.Error(), testkit.MaskTimes,
-		testkit.MaskPattern(`its offset \d+`, "its offset <n>"), testkit.MaskPattern(`\w+ tcp.*`, "<network error>"))
+		testkit.MaskPattern(`its offset \d+`, "its offset <n>"), maskNetwork)
 }
 
 // writeHere appends one batch for each value.
@@ -252,17 +252,13 @@ func TestWriteOfSomebodyElseStopsTheRollback(t *testing.T) {
 			}
 			x.expectRefusal("revert")
 
-			if text := x.answer("resume", "all=true"); !strings.Contains(text, "the rollback copy stays stopped") {
-				x.t.Fatalf("resume of all topics answers %s", text)
-			}
+			x.expectWarnings("resume", "all=true")
 			time.Sleep(time.Minute)
 			x.awaitBackStop("late records")
 			x.do("resume", "topic=orders")
 			x.expectThere("c", "forgotten", "d", "e")
 			x.commitHere(4) // before e
-			if text := x.answer("revert/dry-run", "all=true"); !strings.Contains(text, "its 1 late records") {
-				x.t.Fatalf("the dry run answers %s", text)
-			}
+			x.expectWarnings("revert/dry-run", "all=true")
 			x.revert()
 			x.expectOffsetThere(5)
 			got, err := x.topic("orders")
@@ -315,9 +311,7 @@ func TestRollbackGoesOnAfterTheSourceHasRemovedItsRecords(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			x.old.Hook(nil)
 			if len(want) > 1 {
-				if stop := x.awaitBackStop("late records"); !strings.Contains(stop.Problem, "unknown who wrote them") {
-					x.t.Fatalf("the rollback is %+v", stop)
-				}
+				golden(x.t, "stop", x.awaitBackStop("late records").Problem)
 				x.do("resume", "topic=orders")
 			}
 			x.writeHere("d")
@@ -361,7 +355,7 @@ func TestFaultsOfTheSourceAreNamed(t *testing.T) {
 
 		x.switchOffSource()
 		x.expectRefusal("revert")
-		x.shows("the rollback copy of orders-0 waits", healthPath)
+		x.healthExplains(api.MirrorWayBack)
 		x.switchOnSource()
 		x.awaitHealth()
 
@@ -413,11 +407,9 @@ func TestRevertWaitsForTransactionsAndCanBeCancelled(t *testing.T) {
 	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
 		x.promoteAndKeep()
 		commit := x.transaction("t", "c")
-		if text := x.answer("revert", "topic=orders"); !strings.Contains(text, "orders has an open transaction") {
-			x.t.Fatalf("the revert answers %s", text)
-		}
+		x.expectWarnings("revert", "topic=orders")
 		x.awaitStep("draining")
-		x.shows("these partitions have an open transaction: 0", statusPath)
+		x.statusExplains()
 		x.expectError(x.send(sent{value: "too slow"}), kerr.NotEnoughReplicas)
 		held := x.send(sent{value: "d"})
 		x.do("resume", "topic=orders")
@@ -425,9 +417,7 @@ func TestRevertWaitsForTransactionsAndCanBeCancelled(t *testing.T) {
 
 		x.do("revert", "topic=orders", "timeout_seconds=20")
 		x.awaitStep("draining")
-		if got := x.awaitStep("copying"); !strings.Contains(got.WayBack.Failure, "open transaction") {
-			x.t.Fatalf("the rollback is %+v", got.WayBack)
-		}
+		golden(x.t, "failure", x.awaitStep("copying").WayBack.Failure)
 		x.writeHere("e")
 
 		x.do("revert", "topic=orders")
@@ -451,7 +441,7 @@ func TestRevertWaitsForTheOffsetsOfGroups(t *testing.T) {
 		x.joinThere(kafkamodel.Classic)
 		x.commitHere(3)
 		x.do("revert", "topic=orders")
-		x.shows(`\"billing\" are not in the source: it has members there`, statusPath, healthPath)
+		x.bothExplain(api.MirrorWayBack)
 		x.writeHere("e") // nothing has stopped yet
 
 		cl := x.Client(kgo.TransactionalID("t"), kgo.TransactionTimeout(10*time.Minute))
@@ -470,7 +460,8 @@ func TestRevertWaitsForTheOffsetsOfGroups(t *testing.T) {
 			must(x.t, err)
 		}
 		x.leaveThere()
-		x.shows("an open transaction has offsets", statusPath)
+		time.Sleep(5 * time.Second)
+		x.statusExplains()
 		_, err = x.Request(1, &kmsg.EndTxnRequest{
 			TransactionalID: "t", ProducerID: id, ProducerEpoch: epoch,
 			Commit: true,
@@ -533,7 +524,7 @@ func TestSourceThatStaysClosedIsNamed(t *testing.T) {
 			return kafkamodel.Action{DropRequest: alters && !req.ValidateOnly}
 		})
 		x.do(keepSource, "topic=orders", "keep_seconds=86400")
-		x.shows("the source does not open the topic: ", statusPath, healthPath)
+		x.bothExplain(api.MirrorWayBack)
 		x.old.Hook(nil)
 		x.writeHere("c")
 		x.expectThere("c")
@@ -550,7 +541,7 @@ func TestRevertWithoutARollbackIsChecked(t *testing.T) {
 		_, err := kadm.NewClient(x.Client()).DeleteRecords(x.t.Context(), kadm.Offsets{"orders": {0: {At: 3}}})
 		must(x.t, err)
 		x.expectRefusal("revert")
-		expectStep(x.t, x.check(), api.StepWayBack, api.CheckNotReady, "has removed records")
+		expectStep(x.t, x.check(), api.StepWayBack, api.CheckNotReady)
 	})
 }
 

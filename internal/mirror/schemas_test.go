@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -60,13 +61,6 @@ func (s *site) expectCompacted() {
 	}
 }
 
-func expectText(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Fatalf("got %v, want an error with %q", err, want)
-	}
-}
-
 func TestSchemasMoveWithTheirTopic(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		old := r.Kafka("old", kafkamodel.Options{})
@@ -77,7 +71,7 @@ func TestSchemasMoveWithTheirTopic(t *testing.T) {
 		s.await("_schemas", api.MirrorStateMirroring)
 		var text string
 		must(r.T, s.Registry(http.MethodGet, 1, "/schemas/ids/1/schema", "", &text))
-		expectText(r.T, s.takeOverSchemas(1), "chronik mirror promote")
+		testkit.GoldenErr(r.T, "takeover", s.takeOverSchemas(1))
 
 		s.do("promote", "topic=_schemas")
 		s.await("_schemas", api.MirrorStatePromoted)
@@ -113,7 +107,7 @@ func TestTopicOfSchemasIsCreatedOnDemand(t *testing.T) {
 		_, err = adm.CreateTopic(r.T.Context(), 2, 1, nil, "_schemas")
 		must(r.T, err)
 		_, err = s.register(1, "a", `"long"`)
-		expectText(r.T, err, "has 2 partitions")
+		testkit.GoldenErr(r.T, "register", err)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -109,7 +110,7 @@ const (
 	healthPath = "/v1/health"
 )
 
-// shows waits until the answers for all paths have the text.
+// shows waits until the answers for all paths have the text, such as a field or a metric.
 func (s *site) shows(text string, paths ...string) {
 	s.r.T.Helper()
 	for _, path := range paths {
@@ -254,16 +255,13 @@ func (x *pair) describe(topic string, create bool) kmsg.MetadataResponseTopic {
 	return resp.(*kmsg.MetadataResponse).Topics[0]
 }
 
-// waitsFor waits until the status of orders names a problem.
-func (x *pair) waitsFor(problem string) {
+// waits waits until the status of orders names a problem, and compares it with the golden file.
+func (x *pair) waits() {
 	x.t.Helper()
-	x.r.Eventually(2*time.Minute, "the problem "+problem, func() error {
-		got, err := x.topic("orders")
-		if err == nil && !strings.Contains(got.Problem, problem) {
-			err = fmt.Errorf("the topic is %+v", got)
-		}
-		return err
-	})
+	x.awaitProblem(health.MirrorWaits)
+	got, err := x.topic("orders")
+	must(x.t, err)
+	golden(x.t, "problem", got.Problem)
 }
 
 // eachFlavour runs a test with and without topic ids.

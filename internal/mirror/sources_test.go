@@ -3,6 +3,7 @@
 package mirror_test
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -32,7 +35,7 @@ func TestMirrorWithoutProgressIsNamed(t *testing.T) {
 			stall(true)
 			x.p.Append("d=1")
 			began := time.Now()
-			x.shows("the source sends no records", statusPath, healthPath)
+			x.bothExplain(health.MirrorWaits)
 			if took := time.Since(began); took > time.Minute {
 				x.t.Errorf("it was named after %v", took)
 			}
@@ -54,9 +57,11 @@ func TestVerifyTakesNoEmptyAnswerForTheEnd(t *testing.T) {
 		time.AfterFunc(3*time.Second, func() { p.Withhold(false) })
 		s.checkVerified("t", 3, "")
 		p.Withhold(true)
-		if got := s.verified("t"); got.Difference != "" || !strings.Contains(got.Error, "sends no records") {
+		got := s.verified("t")
+		if got.Difference != "" {
 			r.T.Errorf("a source that never delivers: %+v", got)
 		}
+		golden(r.T, "error", got.Error)
 	})
 }
 
@@ -67,10 +72,11 @@ func TestSourcesWithOtherVersions(t *testing.T) {
 	pairOptions{source: redpanda}.run(t, func(x *pair) {
 		x.do("delete")
 		hubs := x.r.Kafka("hubs", kafkamodel.Options{MaxVersions: map[kmsg.Key]int16{kmsg.Fetch: 6, kmsg.Metadata: 5}})
-		plan := x.answer("", "from="+hubs.Addr(1))
-		for _, text := range []string{"Fetch only up to version 6", "Azure Event Hubs", `"unusable":true`} {
-			mentions(x.t, plan, text)
+		plan := x.plan(hubs.Addrs())
+		if !plan.Nodes[0].Unusable {
+			x.t.Errorf("the source counts as usable: %+v", plan)
 		}
+		goldenPlan(x.t, "plan", plan)
 	})
 }
 
@@ -92,8 +98,6 @@ func TestPlanIsThatOfTheRealRun(t *testing.T) {
 			for _, text := range []string{
 				`"topics":[{"topic":"tiered","partitions":1,"bytes":10000,"tiered":true},` +
 					`{"topic":"x.y","partitions":1}]`,
-				`{"topic":"a.b_c","reason":"the name a.b_c collides`, `{"topic":"x_y","reason":"the name x_y collides`,
-				"their copies are not tiered",
 				`{"name":"remote.storage.enable","source":"true","here":"false","topics":["tiered"]}`,
 				`{"name":"max.decompressed.message.bytes","source":"1000","here":"67108864","topics":["tiered"]}`,
 				`{"name":"vendor.option","source":"on","topics":["tiered"]}`,
@@ -102,6 +106,10 @@ func TestPlanIsThatOfTheRealRun(t *testing.T) {
 			} {
 				mentions(x.t, plan, text)
 			}
+
+			var parsed api.MirrorPlan
+			must(x.t, json.Unmarshal([]byte(plan), &parsed))
+			goldenPlan(x.t, dry, parsed)
 		}
 	})
 }

@@ -498,7 +498,7 @@ func TestNewTopicOfTheSourceIsLeftAlone(t *testing.T) {
 		x.orders.Partition(0).Append("new-3")
 		x.promote("close_source=true")
 		x.awaitClosed()
-		x.shows("the source has a new topic of this name", statusPath)
+		x.statusExplains()
 		if got, err := x.topic("orders"); got.LateRecords != 0 || len(x.orders.Settings()) > 0 {
 			x.t.Fatalf("%+v, %v; the new topic has the settings %v", got, err, x.orders.Settings())
 		}

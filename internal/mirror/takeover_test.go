@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -84,13 +83,14 @@ func (x *takeover) awaitOrders(goal string, met func(api.MirrorTopic) bool) (got
 	return got
 }
 
-// expectObstacle fails unless the promotion of "orders" waits for this reason.
-func (x *takeover) expectObstacle(text string) {
+// expectObstacles fails unless the promotion of "orders" waits. It compares the reasons with the golden file.
+func (x *takeover) expectObstacles() {
 	x.t.Helper()
 	got, err := x.topic("orders")
-	if got.State != api.MirrorStatePromoting || !strings.Contains(strings.Join(got.Obstacles, "; "), text) {
-		x.t.Fatalf("want the obstacle %q: %+v, %v", text, got, err)
+	if got.State != api.MirrorStatePromoting {
+		x.t.Fatalf("the promotion does not wait: %+v, %v", got, err)
 	}
+	golden(x.t, "obstacles", got.Obstacles...)
 }
 
 // blockPromotion opens a transaction in the source. The result commits it. Both take one offset of partition 0.

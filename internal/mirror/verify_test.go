@@ -5,9 +5,7 @@ package mirror_test
 import (
 	"cmp"
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -31,12 +30,16 @@ func (s *site) verified(topic string) api.Verified {
 	return got.Partitions[0]
 }
 
+// checkVerified verifies a topic. The problem names the section of the golden file, or is "" if there must be none.
 func (s *site) checkVerified(topic string, records int64, problem string) {
 	s.r.T.Helper()
 	got := s.verified(topic)
 	text := cmp.Or(got.Difference, got.Error)
-	if got.Records != records || !strings.Contains(text, problem) || (text == "") != (problem == "") {
-		s.r.T.Errorf("got %+v, want %d records and %q", got, records, problem)
+	if got.Records != records || (text == "") != (problem == "") {
+		s.r.T.Errorf("got %+v, want %d records and the problem %q", got, records, problem)
+	}
+	if problem != "" {
+		golden(s.r.T, problem, text)
 	}
 }
 
@@ -59,7 +62,7 @@ func TestVerifyFindsEachDifference(t *testing.T) {
 		p.Append("c=3")
 		s.checkVerified("t", 2, "")
 		// The first batch has a header of 61 bytes, and then records of 9 bytes.
-		for at, text := range map[int]string{15: "leader epoch", 34: "timestamp", 66: "key", 68: "value or headers"} {
+		for at, field := range map[int]string{15: "leader epoch", 34: "timestamp", 66: "key", 68: "value or headers"} {
 			old.Hook(func(kafkamodel.Call) kafkamodel.Action {
 				return kafkamodel.Action{Edit: func(resp kmsg.Response) {
 					if fetch, ok := resp.(*kmsg.FetchResponse); ok {
@@ -68,14 +71,14 @@ func TestVerifyFindsEachDifference(t *testing.T) {
 					}
 				}}
 			})
-			s.checkVerified("t", 0, "offset 0 differs in its "+text)
+			s.checkVerified("t", 0, field)
 		}
 		old.Hook(nil)
 		p.MoveStart(1)
 		s.checkVerified("t", 1, "")
 		p.Compact(kafkamodel.Cleaning{})
 		old.CreateTopic("t", 1)
-		s.checkVerified("t", 0, "the source has deleted the topic")
+		s.checkVerified("t", 0, "new topic")
 	})
 }
 
@@ -100,12 +103,12 @@ func TestVerifyComparesTransactions(t *testing.T) {
 		s.do("failover", "topic=t")
 		p.Commit(producer)
 		must(r.T, s.Client().ProduceSync(r.T.Context(), &kgo.Record{Topic: "t"}).FirstErr())
-		s.checkVerified("t", 1, "offset 2 differs in its transaction")
+		s.checkVerified("t", 1, "transaction")
 	})
 }
 
 func TestVerifyKnowsCompaction(t *testing.T) {
-	for policy, want := range map[string]string{"compact": "", "delete": "offset 0 is missing in the source"} {
+	for policy, want := range map[string]string{"compact": "", "delete": "missing record"} {
 		t.Run(policy, func(t *testing.T) {
 			inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 				old := r.Kafka("old", kafkamodel.Options{})
@@ -120,7 +123,7 @@ func TestVerifyKnowsCompaction(t *testing.T) {
 				}
 				p.Append("c=", "g=1")
 				p.Compact(kafkamodel.Cleaning{Tombstones: true})
-				s.checkVerified("t", 2, "offset 2 is missing in the source, and no newer one of its key follows")
+				s.checkVerified("t", 2, "missing key")
 			})
 		})
 	}
@@ -132,31 +135,21 @@ func TestHealthAndMetricsNameProblems(t *testing.T) {
 		old.CreateTopic("carts", 1)
 		old.CreateTopic("orders", 1).Partition(0).Append("a=1")
 		s := mirrorOf(r, 1, old.Addrs())
-		await := func(path, text string) {
-			r.T.Helper()
-			r.Eventually(2*time.Minute, text, func() error {
-				var got string
-				if err := s.Get(1, path, &got); err != nil || !strings.Contains(got, text) {
-					return fmt.Errorf("%s: %s, %w", path, got, err)
-				}
-				return nil
-			})
-		}
 		s.await("orders", api.MirrorStateMirroring)
-		await("/v1/health", `"healthy":true`)
+		s.awaitHealth()
 		old.DeleteTopic("carts")
-		await("/v1/health", "the mirroring of carts has stopped: the topic was deleted in the source")
-		await("/metrics", `chronik_mirror_stopped_partitions{mirror="old",reason="deleted"} 1`)
+		s.healthExplains(health.MirrorStopped)
+		s.shows(`chronik_mirror_stopped_partitions{mirror="old",reason="deleted"} 1`, "/metrics")
 		p := old.Topic("orders").Partition(0)
 		p.Withhold(true)
 		p.Append("b=1", "c=1")
-		await("/metrics", `chronik_mirror_lag_records{mirror="old",partition="0",topic="orders"} 2`)
+		s.shows(`chronik_mirror_lag_records{mirror="old",partition="0",topic="orders"} 2`, "/metrics")
 		r.Net.Cut(inproc.Everyone, old.Addrs()...)
-		await("/v1/health", "the mirroring of orders-0 waits")
-		await("/v1/overview", "the mirroring of orders-0 waits")
+		mentions(r.T, s.awaitProblem(health.MirrorWaits).Text, "orders-0")
+		s.shows(`"kind":"`+health.MirrorWaits+`"`, "/v1/overview")
 		r.Net.Heal(inproc.Everyone, old.Addrs()...)
 		p.Withhold(false)
 		s.do("failover", "topic=carts")
-		await("/v1/health", `"healthy":true`)
+		s.awaitHealth()
 	})
 }

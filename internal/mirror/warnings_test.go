@@ -40,18 +40,17 @@ func TestReplacingAMirrorNamesItsRunningConsumers(t *testing.T) {
 		defer x.member("shop", "carts").Close()
 		defer x.member("audit", "orders").Close()
 		defer x.member("modern", "orders", kgo.ServerSideBalancer()).Close()
-		const warning = "read orders here: audit, modern. Stop them first"
 		x.renew()
 		x.await("orders", api.MirrorStateStopped)
 		for _, action := range []string{"recopy", "recopy/dry-run"} {
-			mentions(x.t, x.answer(action, "topic=orders", "dry_run=true"), warning)
+			x.expectWarnings(action, "topic=orders", "dry_run=true")
 		}
 		x.await("orders", api.MirrorStateStopped)
-		mentions(x.t, x.do("recopy", "topic=orders").Warnings, warning)
+		x.expectWarnings("recopy", "topic=orders")
 		x.await("orders", api.MirrorStateMirroring)
 		x.do("delete")
 		for _, dry := range []string{"dry_run=true", "dry_run=false"} {
-			mentions(x.t, x.plan(x.old.Addrs(), "topics=orders", "replace=true", dry).Warnings, warning)
+			golden(x.t, dry, x.plan(x.old.Addrs(), "topics=orders", "replace=true", dry).Warnings...)
 		}
 	})
 }
@@ -59,7 +58,7 @@ func TestReplacingAMirrorNamesItsRunningConsumers(t *testing.T) {
 func TestFailoverAndDeletionWarnWithoutADryRun(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.addCarts()
-		mentions(x.t, x.do("failover", "topic=orders").Warnings, "the source still answers for orders")
+		x.expectWarnings("failover", "topic=orders")
 		x.awaitOrders("the switch", func(t api.MirrorTopic) bool { return t.CutOver })
 		x.orders.Partition(0).Append("late")
 		x.awaitOrders("a late record", func(t api.MirrorTopic) bool { return t.LateRecords > 0 })
@@ -69,7 +68,7 @@ func TestFailoverAndDeletionWarnWithoutADryRun(t *testing.T) {
 		if got := x.do("failover", "topic=carts"); len(got.Warnings) > 0 {
 			x.t.Errorf("the failover from a lost source warns: %q", got.Warnings)
 		}
-		mentions(x.t, x.do("delete").Warnings, "only the source has the late records of orders")
+		x.expectWarnings("delete")
 		if took := time.Since(began); took > time.Second {
 			x.t.Errorf("without the source, both took %v", took)
 		}
@@ -83,7 +82,8 @@ func (x *takeover) beginBlind() kafkamodel.Right {
 	x.old.Forbid(true, describe)
 	x.commitThere(1)
 	x.consume("a", "b")
-	x.shows("it began here without the source's offsets", statusPath, healthPath)
+	x.awaitLook() // by then the write-back has failed
+	x.bothExplain(api.MirrorGroups)
 	return describe
 }
 
@@ -99,7 +99,8 @@ func TestResetEndsTheWarningOfMissedOffsets(t *testing.T) {
 func TestDeletionEndsTheWarningOfMissedOffsets(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.Forbid(false, x.beginBlind())
-		x.shows("which were orders-0: 1", healthPath)
+		x.awaitLook()
+		x.healthExplains(api.MirrorGroups)
 		_, err := kadm.NewClient(x.Client()).DeleteGroup(context.Background(), "billing")
 		must(x.t, err)
 		x.awaitHealth()
@@ -112,14 +113,8 @@ func TestHealthNamesTheWorstGroupFirst(t *testing.T) {
 		x.old.SetOffset("audit", "orders", 0, kafkamodel.Offset{At: 1})
 		x.old.Forbid(true, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "audit"))
 		x.awaitLook()
-		var got string
-		must(x.t, x.Get(1, healthPath, &got))
-		for _, text := range []string{
-			`mirror old: the consumer group \"billing\": it began here`, "by itself at 01:0",
-			`other groups with problems: \"audit\"`, "give the mirror's user the permission", "move a group",
-		} {
-			mentions(x.t, got, text)
-		}
+		got := x.awaitProblem(api.MirrorGroups)
+		golden(x.t, "two groups", got.Text, got.Advice)
 	})
 }
 

@@ -375,12 +375,11 @@ func TestUnmountedObjectStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(func(s *parts) {
-		if errs := upload(s); !strings.Contains(errs, "is its disk mounted?") {
-			t.Errorf("uploaded into the mount point: %q", errs)
+		errs, problem := upload(s), s.source.Backups.ObjectStore().Problem
+		if problem == "" || !strings.Contains(errs, problem) {
+			t.Errorf("uploaded into the mount point: the errors are %q, and the problem is %q", errs, problem)
 		}
-		if st := s.source.Backups.ObjectStore(); !strings.Contains(st.Problem, "is its disk mounted?") {
-			t.Errorf("%+v", st)
-		}
+		testkit.Golden(t, "problem", problem, testkit.MaskIDs)
 	})
 	if names, err := vfs.List(fs, "/mnt/store"); err != nil || len(names) > 0 {
 		t.Errorf("written into the mount point: %v, %v", names, err)

@@ -396,10 +396,11 @@ func (c *trio) abortTransactions() {
 		begun := c.begin(id)
 		path := "/v1/transactions/abort?transactional_id=" + url.QueryEscape(id)
 		earlier := "&since=" + url.QueryEscape(begun.Since.Add(-time.Minute).Format(time.RFC3339Nano))
-		if code, text := c.ask(node, "POST", path+earlier, nil); code != http.StatusConflict ||
-			!strings.Contains(text, "another one has begun") {
+		code, text := c.ask(node, "POST", path+earlier, nil)
+		if code != http.StatusConflict {
 			c.t.Errorf("abort of an earlier transaction: %d %s", code, text)
 		}
+		testkit.Golden(c.t, "abort of an earlier transaction "+id, text, testkit.MaskTimes)
 		var done adminapi.Aborted
 		c.must(node, "POST", path+"&since="+url.QueryEscape(begun.Since.Format(time.RFC3339Nano)), &done)
 		if done.ID != id || len(done.Partitions) != 1 || !strings.HasPrefix(done.Partitions[0], "t-") {
@@ -469,19 +470,19 @@ func (c *trio) changeWithoutRights() {
 				return fmt.Errorf("settings changed by a guest: %w", err)
 			}
 			_, err := c.as(node, "guest").Abort(c.t.Context(), "mine", time.Time{})
-			if !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) ||
-				!strings.Contains(err.Error(), `needs the operation Write on the transactional id "mine"`) {
+			if !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
 				return fmt.Errorf("abort by a guest: %w", err)
 			}
+			testkit.GoldenErr(c.t, "abort by a guest", err)
 			return nil
 		})
 	}
 	for _, user := range []string{"guest", "stranger"} {
 		err := alter(2, user, false)
-		if !errors.Is(err, kerr.TopicAuthorizationFailed) ||
-			!strings.Contains(err.Error(), `needs the operation AlterConfigs on the topic "t"`) {
+		if !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			c.t.Errorf("settings changed by a %s: %v", user, err)
 		}
+		testkit.GoldenErr(c.t, "settings changed by a "+user, err)
 	}
 	if err := alter(1, "admin", false); err != nil {
 		c.t.Error(err)

@@ -52,17 +52,9 @@ func floodUntilRefused(t *testing.T, create func(name string) error) {
 	}
 }
 
-func (c *trio) awaitClientProblem(text string) {
+func (c *trio) explainsFlood() {
 	c.t.Helper()
-	c.env.Eventually(20*time.Second, "health says "+text, func() error {
-		h := c.broker(1).Source().Health(c.t.Context())
-		for _, p := range h.Problems {
-			if p.Kind == api.ClientFlood && strings.Contains(p.Text+p.Advice, text) {
-				return nil
-			}
-		}
-		return fmt.Errorf("%+v", h.Problems)
-	})
+	c.explains(api.ClientFlood, 20*time.Second, testkit.MaskPattern(`\d[\d,.]*`, "<n>"))
 }
 
 func TestFloodOfGroupsIsRefusedAndDeleted(t *testing.T) {
@@ -75,7 +67,7 @@ func TestFloodOfGroupsIsRefusedAndDeleted(t *testing.T) {
 		}
 		c.env.Eventually(time.Minute, "the first commit", func() error { return commit("job-0") })
 		floodUntilRefused(t, commit)
-		c.awaitClientProblem("chronik group delete --match 'job-*'")
+		c.explainsFlood()
 		testkit.NoErr(t, commit("job-0"))
 		testkit.NoErr(t, commit("myjob-x"))
 
@@ -131,7 +123,7 @@ func TestFloodOfTransactionalIDsIsRefused(t *testing.T) {
 		}
 		c.env.Eventually(time.Minute, "the first id", func() error { return begin("job-0") })
 		floodUntilRefused(t, begin)
-		c.awaitClientProblem(`too many transactional ids, named "job-*"`)
+		c.explainsFlood()
 		testkit.NoErr(t, begin("job-0"))
 		testkit.NoErr(t, begin("billing"))
 		c.Stop(2)
@@ -152,7 +144,7 @@ func TestWrongLoginsGiveOneLineAndANote(t *testing.T) {
 			testkit.Must(c.Request(1, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}))
 			time.Sleep(500 * time.Millisecond)
 		}
-		c.awaitClientProblem("SASL at an address without authentication")
+		c.explainsFlood()
 		if n := strings.Count(c.env.Logs(), "wants to authenticate"); n != 1 {
 			t.Errorf("%d lines", n)
 		}

@@ -3,9 +3,7 @@
 package broker
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -52,14 +50,14 @@ func (c *clocks) startsAt(want int64, when string) {
 	}
 }
 
-func (c *clocks) blames(node int, direction string) {
+func (c *clocks) blames(node int32) {
 	c.t.Helper()
 	problems := slices.DeleteFunc(c.parts(2).observe.Health(c.t.Context()).Problems,
 		func(p api.Problem) bool { return p.Kind != "clock" })
-	want := fmt.Sprintf("node %d is 720h0m0s %s", node, direction)
-	if len(problems) != 1 || !strings.Contains(problems[0].Text, want) {
-		c.t.Errorf("problems %+v, want %q", problems, want)
+	if len(problems) != 1 || !slices.Contains(problems[0].Nodes, node) {
+		c.t.Fatalf("the problems %+v do not blame node %d", problems, node)
 	}
+	testkit.Golden(c.t, "problem", problems[0].Text)
 }
 
 func TestOneClockAheadRemovesNothing(t *testing.T) {
@@ -68,7 +66,7 @@ func TestOneClockAheadRemovesNothing(t *testing.T) {
 		c.date[3].step(30 * day)
 		c.parts(3).upkeep.ApplyRetention(c.t.Context())
 		c.startsAt(0, "after the jump")
-		c.blames(3, "ahead of")
+		c.blames(3)
 		time.Sleep(10 * time.Minute)
 		if o, _ := testkit.Must(kadm.NewClient(cl).FetchOffsets(t.Context(), "g")).Lookup("t", 0); o.At != 1 {
 			t.Errorf("the committed offset is %d", o.At)
@@ -86,6 +84,6 @@ func TestOneClockBehindStampsNoOldRecords(t *testing.T) {
 		testkit.NoErr(t, cl.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr())
 		c.lead(1)
 		c.startsAt(0, "with the next leader")
-		c.blames(3, "behind")
+		c.blames(3)
 	})
 }

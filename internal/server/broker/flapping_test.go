@@ -5,6 +5,8 @@ package broker
 import (
 	"testing"
 	"time"
+
+	"chronik/internal/server/health"
 )
 
 func TestFlappingNodeLeadsLater(t *testing.T) {
@@ -21,7 +23,7 @@ func TestFlappingNodeLeadsLater(t *testing.T) {
 			began := time.Now()
 			c.serving(3)
 			if c.parts(1).judge.Flapping(3) {
-				c.verdict("node 3 is flapping: it was unreachable 3 times")
+				c.explains(health.NodeFlapping, 2*time.Minute, maskSeconds)
 			}
 			c.awaitLeaders("t", [3]int{0, 0, 1})
 			return time.Since(began)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/testkit"
 )
@@ -20,10 +21,10 @@ func TestUnreadableOAuthKeysAreAProblem(t *testing.T) {
 		c.config(2).OAuth.Keys = file
 		c.Start(1, 2)
 		c.serving(1, 2)
-		if h := c.verdict("the background job read-oauth-keys has been failing on node 2 for "); h.Healthy {
+		c.explains(api.JobFails, 2*time.Minute, maskSeconds)
+		if c.broker(1).Source().Health(t.Context()).Healthy {
 			t.Error("the cluster is healthy")
 		}
-		c.verdict(file)
 		var metrics string
 		testkit.NoErr(t, c.Get(2, "/metrics", &metrics))
 		if !regexp.MustCompile(`job_failing_seconds\{name="read-oauth-keys"\} [1-9]`).MatchString(metrics) {
@@ -31,7 +32,7 @@ func TestUnreadableOAuthKeysAreAProblem(t *testing.T) {
 		}
 		const keys = `{"keys":[{"kty":"OKP","crv":"Ed25519","x":"WGZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmY"}]}`
 		testkit.NoErr(t, os.WriteFile(file, []byte(keys), 0o600))
-		c.verdict(allWell)
+		c.becomesHealthy()
 	})
 }
 
@@ -44,7 +45,7 @@ func TestJobIsNotBlamedForALostMajority(t *testing.T) {
 			Name: "submit", Every: time.Second, Needs: jobs.Majority,
 			Do: func(context.Context) error { return context.DeadlineExceeded },
 		})
-		c.verdict("the background job submit has been failing")
+		c.explains(api.JobFails, 2*time.Minute, maskSeconds)
 		c.Crash(2)
 		c.Crash(3)
 		time.Sleep(time.Minute)

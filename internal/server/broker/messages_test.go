@@ -39,8 +39,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"leaders.remaining", "", `{"node":`},
 			{"groups.loads", "\x01", ""},
 			{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},
-			{"boot.prepare", `{"cluster_id":"c"}`, "error: store " + from.DirectoryID.String() +
-				" sends the genesis of store "},
+			{"boot.prepare", `{"cluster_id":"c"}`, "error: "},
 			{"boot.commit", cluster, ""},
 			{"boot.join", "", "error: "},
 			{"partition.log_starts", "", ""},
@@ -65,7 +64,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"admin.relayed_report", "1", "\x01"},
 			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 			{"debug.file", `"node.json"`, `{"build":`},
-			{"debug.log_level", `{"level":"debug","seconds":1}`, "error: this node runs inside another command"},
+			{"debug.log_level", `{"level":"debug","seconds":1}`, "error: "},
 			{"admin.clients", `{"user":"anna","address":"10.0.0.1","client_id":"a","topic":"t"}`, "[]"},
 			{"admin.saturation", "", "null"},
 			{"validation.senders", `"t"`, "[]"},
@@ -85,7 +84,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"snapshot.done", "", "error: "},
 			{"mirror.report", `{"mirror":"old","whole":true}`, `{"bytes_per_second":0}`},
 			{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
-			{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
+			{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: "},
 			{"clone.report", "", "{}"},
 			{"upgrade.release", `{"index":1}`, `{"node":0,"version":"test","generation":`},
 			{
@@ -94,7 +93,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			},
 			{
 				"clone.offsets", `{"step":"members","shard":7,"groups":[{"group":"g","offsets":[{"partition":1}]}]}`,
-				"error: the node does not lead",
+				"error: ",
 			},
 			{"mirror.old_producers", "", "null"},
 			{"repair.read", `{"group":77,"file":"00000000000000000000.seg","at":61}`, ""},
@@ -110,7 +109,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"upkeep.surplus", "", "{}"},
 			{
 				"probe.complain", `{"probe":"p","from":"127.0.0.1","address":"a:1","failing_ms":7,"reached":2}`,
-				`error: it does not serve clients at "a:1"`,
+				"error: ",
 			},
 			{"producers.full", `{"node":2,"percent":80}`, ""},
 			{"tier.usable", "", "false"},
@@ -125,6 +124,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			answer, err := s.network.Call(t.Context(), from, m.method, []byte(m.request))
 			if err != nil {
 				answer = []byte("error: " + err.Error())
+				testkit.GoldenErr(t, m.method, err, testkit.MaskValue(from.DirectoryID.String(), "<own store>"))
 			}
 			if !strings.HasPrefix(string(answer), m.answer) || m.answer == "" && len(answer) > 0 {
 				t.Errorf("%s: %q, want %q", m.method, answer, m.answer)

@@ -44,8 +44,7 @@ func (c *trio) awaitSpread(limit time.Duration) {
 func TestSpreadIsRepaired(t *testing.T) {
 	inVirtualTime(t, 4, func(t *testing.T, c *trio) {
 		c.startInRacks(true)
-		c.awaitAnswer("/v1/health", "not spread evenly over the zones: t-0")
-		c.awaitAnswer("/v1/health", "has only just connected")
+		c.explains("rack_spread", time.Minute, maskNode)
 		c.awaitSpread(2 * time.Minute)
 
 		c.Crash(2, 3)
@@ -58,8 +57,7 @@ func TestRebalanceRepairsTheSpread(t *testing.T) {
 	inVirtualTime(t, 4, func(t *testing.T, c *trio) {
 		c.startInRacks(false)
 		time.Sleep(90 * time.Second)
-		c.awaitAnswer("/v1/health", "not spread evenly over the zones: __meta, t-0")
-		c.awaitAnswer("/v1/health", "'chronik cluster rebalance' spreads them")
+		c.explains("rack_spread", time.Minute, maskNode)
 
 		plan := rebalance(t, c.broker(1), true).Planned
 		if len(plan) != 2 || plan[0].RaftGroup != metadata.MetaTopic || plan[0].To != 4 || plan[1].To != 4 {

@@ -57,13 +57,11 @@ func TestLateRecords(t *testing.T) {
 			t.Errorf("all pages have %d records", len(got))
 		}
 		sendLate(300)
-		for query, want := range map[string]string{
-			"limit=7":                "Partition 0 has newer records",
-			"partition=0&before=59m": "offset 100 of partition 0",
-		} {
+		for _, query := range []string{"limit=7", "partition=0&before=59m"} {
 			var page adminapi.Records
 			c.must(2, "GET", "/v1/topics/t/records?order=newest&"+query, (*raw)(&page))
-			if !strings.Contains(fmt.Sprint(page.Warnings), want) || page.Partial != (query == "limit=7") {
+			testkit.Golden(t, query, strings.Join(page.Warnings, "\n"), testkit.MaskTimes)
+			if len(page.Warnings) == 0 || page.Partial != (query == "limit=7") {
 				t.Errorf("%s: partial %v, warnings %q", query, page.Partial, page.Warnings)
 			}
 		}

@@ -184,7 +184,8 @@ func TestNewestIsPartial(t *testing.T) {
 		}
 		var first adminapi.Records
 		c.must(2, "GET", "/v1/topics/t/records?"+wholeNewest, (*raw)(&first))
-		if !first.Partial || first.End || !strings.Contains(fmt.Sprint(first.Warnings), "Newer records of other") {
+		testkit.Golden(t, "first page", strings.Join(first.Warnings, "\n"), testkit.MaskTimes)
+		if !first.Partial || first.End || len(first.Warnings) == 0 {
 			t.Errorf("the first page: partial %v, end %v, warnings %q", first.Partial, first.End, first.Warnings)
 		}
 		second, _ := c.page(wholeNewest + nextOf(&first))
@@ -553,8 +554,8 @@ func viewSearches(v viewer) {
 		v.t.Errorf("a comparison: %d %s", code, text)
 	}
 	got := v.whole("field=order=1")
-	if len(got.Absent) == 0 || got.Absent[0] != `No record has the field "order".` ||
-		fmt.Sprint(got.Doubts) != "[{Records that cannot be decoded 1 2}]" {
+	testkit.Golden(v.t, "absent field", fmt.Sprint(got.Absent, got.Doubts))
+	if len(got.Absent) == 0 || len(got.Doubts) != 1 {
 		v.t.Errorf("a field that no record has: %+v", got)
 	}
 	for _, query := range []string{
@@ -578,33 +579,37 @@ func (v viewer) whole(query string) (got listing) {
 	return got
 }
 
+// maskSchemaIDs is needed because the ids depend on the subtests that have run.
+var maskSchemaIDs = testkit.MaskPattern(`(schema |schema_id":)\d+`, "${1}<id>")
+
 func viewSending(v viewer) {
 	id := v.register("sending-value", "AVRO", `{"type":"record","name":"R","fields":[{"name":"n","type":"int"}]}`)
 	stored := `"value":` + string(testkit.Must(json.Marshal(string(append(id, 2)))))
 	for _, c := range []struct {
 		query, body string
 		code        int
-		text        string
+		field       string // a part of the JSON
 	}{
 		{"", `{` + stored + `,"value_decoded":{"n":1}}`, http.StatusOK, `true}`},
-		{"", `{` + stored + `,"value_decoded":{"n":2}}`, http.StatusBadRequest, "value_decoded differs"},
-		{"", `{"value":"{\"n\":1}"}`, http.StatusOK, "the topic has the subject sending-value"},
-		{"", `{"value":"a","partition":3}`, http.StatusOK, "the field partition has no effect"},
-		{"", `{"value":"a"} {"value":"b"}`, http.StatusBadRequest, "more text after the object"},
+		{"", `{` + stored + `,"value_decoded":{"n":2}}`, http.StatusBadRequest, ""},
+		{"", `{"value":"{\"n\":1}"}`, http.StatusOK, `"warnings"`},
+		{"", `{"value":"a","partition":3}`, http.StatusOK, `"warnings"`},
+		{"", `{"value":"a"} {"value":"b"}`, http.StatusBadRequest, ""},
 		{"&encode=value", `{"value":"{\"n\":1}"}`, http.StatusOK, fmt.Sprintf(`"value_schema_id":%d}`, id[4])},
-		{"&encode=value", `{"value_decoded":{"n":"x"}}`, http.StatusBadRequest, "n: want a whole number"},
-		{"&encode=key", `{"key":"1","value":null}`, http.StatusNotFound, "no subject sending-key"},
-		{"&encode=values", `{"value":"1"}`, http.StatusBadRequest, "want key, value or key,value"},
-		{"", `{"value_base64":"AAAAAAE="}`, http.StatusOK, "schema 1, which the subject sending-value lacks"},
+		{"&encode=value", `{"value_decoded":{"n":"x"}}`, http.StatusBadRequest, ""},
+		{"&encode=key", `{"key":"1","value":null}`, http.StatusNotFound, ""},
+		{"&encode=values", `{"value":"1"}`, http.StatusBadRequest, ""},
+		{"", `{"value_base64":"AAAAAAE="}`, http.StatusOK, `"warnings"`},
 		{"", "\ufeff" + `{"value":null}`, http.StatusOK, `true}`},
-		{"", `{"time":"2026-01-01T00:00:00Z","value":"YQ==","value_bytes":1}`, http.StatusBadRequest, "in base64"},
+		{"", `{"time":"2026-01-01T00:00:00Z","value":"YQ==","value_bytes":1}`, http.StatusBadRequest, ""},
 		{"&encode=value", `{` + stored + `,"value_decoded":{}}`, http.StatusBadRequest, `"value_subject":"sending-`},
-		{"&key=a", `{"value":"a"}`, http.StatusBadRequest, `"key" is not known`},
+		{"&key=a", `{"value":"a"}`, http.StatusBadRequest, ""},
 	} {
 		code, text := v.post("/records?dry_run=true"+c.query, c.body)
-		if code != c.code || !strings.Contains(strings.ReplaceAll(text, "\n", ""), c.text) {
+		if code != c.code || !strings.Contains(strings.ReplaceAll(text, "\n", ""), c.field) {
 			v.t.Errorf("%s %s: %d %s", c.query, c.body, code, text)
 		}
+		testkit.GoldenStep(v.t, "dry run"+c.query, text, maskSchemaIDs)
 	}
 	sendExample(v, id)
 }
@@ -624,7 +629,8 @@ func sendExample(v viewer, id []byte) {
 	}
 	var sent adminapi.Sent
 	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=searches", &sent)
-	if len(sent.Warnings) != 1 || !strings.Contains(sent.Warnings[0], "the subject searches-value lacks") {
+	testkit.Golden(v.t, "copy", strings.Join(sent.Warnings, "\n"), maskSchemaIDs)
+	if len(sent.Warnings) != 1 {
 		v.t.Errorf("a copy to a topic with another schema: %+v", sent)
 	}
 	var plain adminapi.Sent

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"strings"
 	"testing"
 	"time"
 
@@ -137,9 +136,7 @@ func TestTakenNodeID(t *testing.T) {
 	fakeThat(t, refusal, h, addrs[1], nil)
 	select {
 	case err := <-s.Failed():
-		if !strings.Contains(hint.Of(err), "choose another node.id") {
-			t.Errorf("ended with %v, hint %q", err, hint.Of(err))
-		}
+		testkit.Golden(t, "hint", hint.Of(err))
 	case <-time.After(waitTimeout):
 		t.Error("the node does not end")
 	}
@@ -167,10 +164,10 @@ func TestRemovedNode(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			err := c.Wait(ctx, 3)
 			cancel()
-			if err == nil || !strings.Contains(err.Error(), "node 3 was removed from the cluster") ||
-				!strings.Contains(hint.Of(err), "empty data directory") {
-				t.Fatalf("%s: ended with %v, hint %q", when, err, hint.Of(err))
+			if err == nil || errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("%s: ended with %v", when, err)
 			}
+			testkit.Golden(t, when, err.Error()+"\n"+hint.Of(err), testkit.MaskIDs)
 			c.produce(3+i, 1)
 		}
 		c.Node(3).Disk = vfs.NewCrashableMem()
@@ -335,10 +332,8 @@ func TestScrubFindsDamage(t *testing.T) {
 		if found := damageOf(t, c.broker(2)); found["scrub"] != 1 || len(found) != 6 || found["read"] != 0 {
 			t.Errorf("counted damage: %v", found)
 		}
-		if text := c.broker(2).Source().Replicas().Damage; !strings.HasPrefix(text, "once since its start, last at ") ||
-			!strings.Contains(text, " in t-0: ") {
-			t.Errorf("the state of the node has %q", text)
-		}
+		testkit.Golden(t, "damage", c.broker(2).Source().Replicas().Damage, testkit.MaskTimes,
+			testkit.MaskPattern(`(t-0: ).*`, "${1}<cause>"))
 		if found := damageOf(t, c.broker(1)); len(found) != 6 || found["scrub"] != 0 ||
 			c.broker(1).Source().Replicas().Damage != "" {
 			t.Errorf("another node counted damage: %v", found)

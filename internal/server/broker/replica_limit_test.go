@@ -5,7 +5,6 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,13 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
+	"chronik/internal/server/health"
 )
 
 // withSmallNode runs a test in which node 2 takes 10 replicas, and the others thousands.
@@ -84,9 +83,7 @@ func TestLimitRefusesEachWayToMoreReplicas(t *testing.T) {
 		if n := c.logged("topic not created on demand"); n != 1 {
 			t.Errorf("the refusal on demand is logged %d times", n)
 		}
-		if h := c.parts(1).observe.Health(ctx); !strings.Contains(fmt.Sprint(h.Problems), "partitions are refused") {
-			t.Errorf("health does not name the full node: %+v", h.Problems)
-		}
+		c.explains(health.TooManyReplicas, 0)
 		testkit.Must(adm.DeleteTopic(ctx, "a"))
 		testkit.Must(adm.CreateTopic(ctx, 10, 3, nil, "b"))
 	})
@@ -119,9 +116,8 @@ func TestNodeAboveItsLimitReturns(t *testing.T) {
 		c.serving(2)
 		time.Sleep(time.Minute)
 		h := c.parts(1).observe.Health(t.Context())
-		if !h.Healthy || !slices.ContainsFunc(h.Problems, func(p api.Problem) bool {
-			return strings.Contains(p.Text, "node 2 has 10 replicas and its limit is 3")
-		}) {
+		c.explains(health.TooManyReplicas, 0)
+		if !h.Healthy {
 			t.Errorf("%s: %+v", h.Summary, h.Problems)
 		}
 	})

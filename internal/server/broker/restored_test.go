@@ -8,13 +8,13 @@ import (
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
@@ -189,38 +189,31 @@ func TestAcceptHello(t *testing.T) {
 		})
 		three := c.parts(3)
 		good := three.member.Hello()
+		masks := []testkit.Mask{testkit.MaskIDs, testkit.MaskPattern(`\b[0-9a-f-]{12,}\b`, "<id>")}
 		for _, tc := range []struct {
-			name string
-			edit func(h *identity.Hello)
-			want string
-			code uint8
+			name    string
+			edit    func(h *identity.Hello)
+			refused bool
+			code    uint8
 		}{
-			{"as it is", func(*identity.Hello) {}, "", 0},
-			{"my own id", func(h *identity.Hello) { h.Node = 1 }, "node 1 is my own id", 0},
-			{
-				"another cluster", func(h *identity.Hello) { h.Cluster = identity.NewClusterID() },
-				"another cluster: node 3", 2,
-			},
+			{"as it is", func(*identity.Hello) {}, false, 0},
+			{"my own id", func(h *identity.Hello) { h.Node = 1 }, true, 0},
+			{"another cluster", func(h *identity.Hello) { h.Cluster = identity.NewClusterID() }, true, 2},
 			{
 				"a second process on another data directory",
-				func(h *identity.Hello) { h.DirectoryID = ident.NewDirectoryID() },
-				"node id is taken: node 3 is running with store", 1,
+				func(h *identity.Hello) { h.DirectoryID = ident.NewDirectoryID() }, true, 1,
 			},
-			{
-				"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 },
-				"is a restored copy: boot",
-				0,
-			},
-			{"the same boot in another run", func(h *identity.Hello) { h.Run += 2 }, "is a restored copy: boot", 0},
-			{"release 0.6.1", func(h *identity.Hello) { h.MaxVersion = feature.V061 }, "a release before 0.7", 0},
-			{"no version", func(h *identity.Hello) { h.MaxVersion = 0 }, "a release before 0.7", 0},
-			{"release 0.7", func(h *identity.Hello) { h.MaxVersion = feature.V07 }, "", 0},
+			{"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 }, true, 0},
+			{"the same boot in another run", func(h *identity.Hello) { h.Run += 2 }, true, 0},
+			{"release 0.6.1", func(h *identity.Hello) { h.MaxVersion = feature.V061 }, true, 0},
+			{"no version", func(h *identity.Hello) { h.MaxVersion = 0 }, true, 0},
+			{"release 0.7", func(h *identity.Hello) { h.MaxVersion = feature.V07 }, false, 0},
 			{"a blank newcomer", func(h *identity.Hello) {
 				h.Node = 4
 				h.DirectoryID = ident.NewDirectoryID()
 				h.Cluster = ""
 				h.State = identity.Blank
-			}, "", 0},
+			}, false, 0},
 		} {
 			h := good
 			tc.edit(&h)
@@ -229,8 +222,10 @@ func TestAcceptHello(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err = s.network.AcceptHello(b)
-			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
+			if tc.refused {
+				testkit.GoldenErr(t, tc.name, err, masks...)
+			} else if err != nil {
+				t.Errorf("%s: %v", tc.name, err)
 			}
 			var refusal transport.Refusal
 			errors.As(err, &refusal)
@@ -247,9 +242,8 @@ func TestAcceptHello(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.network.AcceptHello(b); err == nil || !strings.Contains(err.Error(), "durable LSN") {
-			t.Errorf("an older LSN: %v", err)
-		}
+		_, err = s.network.AcceptHello(b)
+		testkit.GoldenErr(t, "an older LSN", err, append(masks, testkit.MaskPattern(`\d+`, "<n>"))...)
 		if !slices.ContainsFunc(s.member.Hello().Seen, func(g identity.Sighting) bool {
 			return g.DirectoryID == three.dataDir.ID() && g.LSN == lsn
 		}) {

@@ -217,9 +217,10 @@ func TestStartWithoutAdvertisedName(t *testing.T) {
 			"kafka.security": "ssl", "kafka.advertised": "b.example.com", "tls.cert": cert, "tls.key": key,
 		}),
 	})
-	if err == nil || errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "is not for b.example.com") {
+	if errors.Is(err, os.ErrNotExist) {
 		t.Errorf("start: %v", err)
 	}
+	testkit.GoldenErr(t, "start", err)
 }
 
 // TestLoginsOfANode follows the first superuser from the file to the deletion, with real clients.
@@ -243,10 +244,11 @@ func TestLoginsOfANode(t *testing.T) {
 	}
 	for _, bad := range []scram.Auth{{User: "admin", Pass: "other"}, {User: "stranger", Pass: "s:ecret "}} {
 		wrong := client(t, cfg, kgo.SASL(bad.AsSha256Mechanism()))
-		if err := wrong.Ping(t.Context()); !errors.Is(err, kerr.SaslAuthenticationFailed) ||
-			!strings.Contains(err.Error(), "password is wrong") {
+		err := wrong.Ping(t.Context())
+		if !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			t.Errorf("%s: %v", bad.User, err)
 		}
+		testkit.GoldenErr(t, "wrong login", err) // the same for both, so that it reveals no names
 	}
 	clear := client(t, cfg, kgo.SASL(plain.Auth{User: "admin", Pass: "s:ecret "}.AsMechanism()))
 	if err := clear.Ping(t.Context()); !errors.Is(err, kerr.UnsupportedSaslMechanism) {
@@ -510,10 +512,8 @@ func TestForeignCertificateBetweenNodes(t *testing.T) {
 	}
 	c.produce(0, 10)
 	c.Stop(2)
-	if _, err := Start(t.Context(), Options{Config: c.config(2)}); err == nil ||
-		!strings.Contains(err.Error(), "the other nodes would refuse this node") {
-		t.Errorf("started: %v", err)
-	}
+	_, refusal := Start(t.Context(), Options{Config: c.config(2)})
+	testkit.GoldenErr(t, "start", refusal, testkit.MaskPattern(`x509: .*`, "<error of x509>"))
 	c.config(2).TLS.CA = foreign.File // then the certificate fits to the settings of node 2, but not to those of node 1
 	c.Start(2)
 	for i, want := range map[int]string{

@@ -159,9 +159,7 @@ func TestPeersRenewOnlyCurrentACLs(t *testing.T) { // rule A30
 		}
 		c.turnACLsOn()
 		time.Sleep(time.Second)
-		if err := renew(t.Context()); err == nil || !strings.Contains(err.Error(), "has newer ones") {
-			t.Errorf("after a change of the ACL mode: %v", err)
-		}
+		testkit.GoldenErr(t, "after a change of the ACL mode", renew(t.Context()), maskNode)
 	})
 }
 

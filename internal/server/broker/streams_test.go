@@ -3,7 +3,6 @@
 package broker
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,9 +40,8 @@ func TestHealthNamesAStreamsGroupWithoutItsTopic(t *testing.T) {
 			}
 			return kerr.ErrorForCode(resp.ErrorCode)
 		})
-		const text = `group "counts": the Streams application cannot run: Source topics words are missing`
-		named := func(p api.Problem) bool { return p.Kind == api.StreamsNotReady && p.Text == text }
-		if h := c.broker(1).Source().Health(t.Context()); !h.Healthy || !slices.ContainsFunc(h.Problems, named) {
+		c.explains(api.StreamsNotReady, 0)
+		if h := c.broker(1).Source().Health(t.Context()); !h.Healthy {
 			t.Errorf("%+v", h)
 		}
 	})

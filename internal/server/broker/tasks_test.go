@@ -4,6 +4,7 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -167,7 +168,9 @@ func (c tasks) remove() {
 	if p := c.place("stuck"); p.Waiting.Offset != 6 {
 		c.t.Errorf("after the removal of the records: %+v", p.Waiting)
 	}
-	c.posts("/v1/topics/t/settings?config=retention.bytes=1&dry_run=true", http.StatusOK, "about 1 of 1 records")
+	var plan json.RawMessage
+	c.must(3, "POST", "/v1/topics/t/settings?config=retention.bytes=1&dry_run=true", &plan)
+	testkit.Golden(c.t, "a lower retention", string(plan))
 	c.posts("/v1/topics/t/settings?config=retention.ms=1d", http.StatusOK, `"after":"86400000"`)
 	if _, text := c.ask(1, "GET", "/v1/topic-settings", new(any)); !strings.Contains(text, `["compact","delete"]`) {
 		c.t.Errorf("the settings lack the choices of cleanup.policy: %s", text)
@@ -225,15 +228,17 @@ func TestLossesAreAudited(t *testing.T) {
 			testkit.NoErr(t, c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
 		}
 		seen := len(c.env.Logs())
-		audited := func(after string, want ...string) {
-			t.Helper()
+		changes := func() (got []string) {
 			logs := c.env.Logs()
-			var got []string
 			for _, line := range auditedChange.FindAllStringSubmatch(logs[seen:], -1) {
 				got = append(got, line[1])
 			}
 			seen = len(logs)
-			if !slices.Equal(got, want) {
+			return got
+		}
+		audited := func(after string, want ...string) {
+			t.Helper()
+			if got := changes(); !slices.Equal(got, want) {
 				t.Errorf("after %s, the audit log has %q, want %q", after, got, want)
 			}
 		}
@@ -254,8 +259,7 @@ func TestLossesAreAudited(t *testing.T) {
 		for _, path := range []string{"t/empty?dry_run=true", "t/empty", "t/empty", "app-repartition/empty"} {
 			c.posts("/v1/topics/"+path, http.StatusOK, "")
 		}
-		audited("the removal of records", "delete the records of t-0 before offset 1", "POST /v1/topics/t/empty",
-			"POST /v1/topics/t/empty", "delete records of app-repartition", "POST /v1/topics/app-repartition/empty")
+		testkit.Golden(t, "the removal of records", strings.Join(changes(), "\n"))
 	})
 }
 

@@ -40,7 +40,8 @@ func TestUpgradeHold(t *testing.T) {
 		c.checkHoldIsNoQuota()
 		settings := map[string]*string{"share.deliver.at.enable": new("true")}
 		tried := testkit.Must(kadm.NewClient(c.Client()).ValidateCreateTopics(t.Context(), 1, 1, settings, "t"))
-		if !strings.Contains(tried["t"].ErrMessage, "needs a finalized upgrade") {
+		testkit.Golden(t, "dry run", tried["t"].ErrMessage)
+		if tried["t"].Err == nil {
 			t.Errorf("a dry run ignores the hold: %v", tried.Error())
 		}
 		if c.parts(1).jobResources[jobs.Majority].Lacking() {
@@ -57,13 +58,18 @@ func TestUpgradeHold(t *testing.T) {
 				return nil
 			})
 		}
+		refused := func(path string) {
+			t.Helper()
+			post(path, "status 4")
+			testkit.GoldenErr(t, path, c.Post(1, "/v1/cluster/"+path, nil), testkit.MaskPattern(`\(.*\)`, "(<cause>)"))
+		}
 		c.Stop(3)
-		post("upgrade/finalize", "the release of node 3 is not known")
+		refused("upgrade/finalize")
 		c.Start(3)
 		c.serving(3)
 		post("upgrade/hold", "can_go_back_to:0.6.1 changed:false")
 		post("upgrade/finalize?dry_run=true", "changed:true")
-		post("nodes/2/maintenance", "needs a finalized upgrade")
+		refused("nodes/2/maintenance")
 
 		post("upgrade/finalize", "cluster_version:15")
 		for id := 1; id <= 3; id++ {
@@ -77,9 +83,12 @@ func TestUpgradeHold(t *testing.T) {
 		}
 		post("nodes/2/maintenance", "in_maintenance:true")
 
-		post("upgrade/hold?release=0.5", "the releases are 0.6.1, 0.7, 0.8")
-		post("upgrade/hold?release=0.7", "run 'chronik snapshot create'")
-		post("upgrade/hold?release=0.6.1", "the metadata has a newer format")
+		refused("upgrade/hold?release=0.5")
+		for _, release := range []string{"0.7", "0.6.1"} {
+			var late api.Upgrade
+			testkit.NoErr(t, c.Post(1, "/v1/cluster/upgrade/hold?release="+release, &late))
+			testkit.Golden(t, "a late hold at "+release, late.Text)
+		}
 	})
 }
 
@@ -147,7 +156,5 @@ func (c *trio) checkHoldIsNoQuota() {
 	}
 	q := &api.Quota{ClientID: feature.HoldClientID}
 	err := operate.New(cl, nil).SetQuota(c.t.Context(), q, "consumer_byte_rate")
-	if !strings.Contains(fmt.Sprint(err), "is reserved") {
-		c.t.Errorf("a client changes the hold: %v", err)
-	}
+	testkit.GoldenErr(c.t, "a client changes the hold", err)
 }

@@ -267,8 +267,8 @@ func TestRetryNamesJobsThatItCannotFind(t *testing.T) {
 			return nil
 		}))
 		testkit.Must(q.command(nil).EmptyTopic(t.Context(), "jobs", false))
-		expectError(t, "may have been sent", q.retry(nil))
-		expectError(t, "were sent", q.retry(nil)) // the partition still knows the producer
+		testkit.GoldenErr(t, "first retry", q.retry(nil), testkit.MaskTimes)
+		testkit.GoldenErr(t, "second retry", q.retry(nil), testkit.MaskTimes) // the partition still knows the producer
 		testkit.NoErr(t, q.retry(nil))
 	})
 }
@@ -365,11 +365,11 @@ func (q *queue) administerNotes() {
 	ctx, end := t.Context(), kadm.OffsetsList{{Topic: "dlq.jobs", At: 3}}.Offsets()
 	for _, dry := range []bool{true, false} {
 		_, err := c.Skip(ctx, &operate.Skip{Group: notes, Topic: "dlq.jobs", DryRun: dry})
-		expectError(t, "dead-letter records", err)
+		testkit.GoldenErr(t, "skip", err)
 		_, err = c.Reset(ctx, &operate.Reset{Group: notes, AllTopics: true, DryRun: dry})
-		expectError(t, "dead-letter records", err)
+		testkit.GoldenErr(t, "reset", err)
 		_, err = c.DeleteGroup(ctx, notes, dry)
-		expectError(t, "dead-letter records", err)
+		testkit.GoldenErr(t, "delete", err)
 	}
 	for _, clientID := range []string{"app", "chronik-cli", "chronik-admin", "chronik-mirror-old"} {
 		adm := kadm.NewClient(q.Client(kgo.ClientID(clientID)))

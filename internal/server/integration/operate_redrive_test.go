@@ -151,7 +151,7 @@ func TestRetryOfIDsWhileTheCoordinatorDies(t *testing.T) {
 			query := operate.LetterQuery{Group: "workers", Handled: again}
 			done, err := c.Retry(t.Context(), &operate.Retry{LetterQuery: query, IDs: []string{"0:0", "0:1"}})
 			if again {
-				expectError(t, "stopped after 1 of 2", err)
+				testkit.GoldenErr(t, "retry", err, testkit.MaskPattern(`: .*`, ": <cause>"))
 				return
 			}
 			if err != nil || len(done.Letters) != 2 {

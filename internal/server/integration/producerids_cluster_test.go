@@ -4,6 +4,7 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,14 +100,17 @@ func (s *producerSite) awaitUsed(limit time.Duration, least, most int) {
 	})
 }
 
-func (s *producerSite) wantProblem(parts ...string) {
+// explainsProblems compares the problems of clients with the golden file.
+func (s *producerSite) explainsProblems() {
 	s.env.T.Helper()
 	var h api.Health
 	testkit.NoErr(s.env.T, s.Get(1, "/v1/health", &h))
-	for _, part := range parts {
-		if !strings.Contains(fmt.Sprint(h.Problems), part) {
-			s.env.T.Errorf("health lacks %s: %v", part, h.Problems)
-		}
+	problems := slices.DeleteFunc(h.Problems, func(p api.Problem) bool { return !strings.HasPrefix(p.Kind, "client_") })
+	if len(problems) == 0 {
+		s.env.T.Error("health names no client")
+	}
+	for _, p := range problems {
+		testkit.GoldenStep(s.env.T, p.Kind, p.Text, testkit.MaskPattern(`\d[\d,.]*`, "<n>"))
 	}
 }
 
@@ -114,7 +118,7 @@ func TestFloodIsNamedSlowedAndForgotten(t *testing.T) {
 	withProducerSite(t, 10_000, func(t *testing.T, s *producerSite) {
 		first := testkit.Must(s.write(s.client("sound"), 1, 0))
 		testkit.NoErr(t, s.flood(1300))
-		s.wantProblem(`client "careless"`, `in topic "orders"`)
+		s.explainsProblems()
 		began := time.Now()
 		for range 10 {
 			testkit.NoErr(t, s.flood(1))
@@ -167,7 +171,7 @@ func TestFullFollowerStopsItsLeader(t *testing.T) {
 		if err := s.flood(1); !kerr.IsRetriable(err) {
 			t.Errorf("beyond the limit of the follower: %v", err)
 		}
-		s.wantProblem("is refused")
+		s.explainsProblems()
 		s.awaitUsed(2*partition.ShortExpiration, 0, 179)
 	})
 }

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -135,15 +136,16 @@ func (s *repairSite) awaitRepair(from int) {
 	})
 }
 
-// awaitError waits until the health has an error whose text or advice has all these words.
-func (s *repairSite) awaitError(words ...string) {
+// awaitError waits until the health has an error of this kind, and compares it with the golden file.
+func (s *repairSite) awaitError(kind string) {
 	s.env.T.Helper()
 	s.env.Eventually(30*time.Second, "health has an error", func() error {
 		time.Sleep(time.Second)
 		h := s.health()
 		for _, p := range h.Problems {
-			lacks := func(word string) bool { return !strings.Contains(p.Text+p.Advice, word) }
-			if p.Level == api.LevelError && !slices.ContainsFunc(words, lacks) {
+			if p.Level == api.LevelError && p.Kind == kind {
+				testkit.Golden(s.env.T, "error", p.Text+"\n"+p.Advice, testkit.MaskPattern(`/data/\S+`, "<file>"),
+					testkit.MaskPattern(`(on|:) nodes? \d(, \d)*`, "${1} <nodes>")) // they find the damage in any order
 				return nil
 			}
 		}
@@ -284,7 +286,7 @@ func TestSoundCopyIsAway(t *testing.T) {
 		if s.readReplicas() == nil {
 			t.Fatal("no node has found damage")
 		}
-		s.awaitError("offset 5", "node 3")
+		s.awaitError(health.DamagedRecords)
 		s.write(1)
 		s.Start(3)
 		s.awaitRepair(0)
@@ -304,7 +306,7 @@ func TestNoSoundCopy(t *testing.T) {
 					_, _ = s.Read("t", 0)
 					time.Sleep(time.Second)
 				}
-				s.awaitError("t-0", "offsets 5 to 6", "chronik topic delete-records")
+				s.awaitError(health.DamagedRecords)
 				if elections := s.term() - term; elections > 3 {
 					t.Errorf("%d elections", elections)
 				}
@@ -334,6 +336,6 @@ func TestOnlyReplicaIsQuarantined(t *testing.T) {
 			}
 		}
 		s.Start(1)
-		s.awaitError("t-0", "cannot replace")
+		s.awaitError(health.DamagedMajority)
 	})
 }

@@ -96,18 +96,31 @@ func (s *shareSite) problems() (lines string) {
 	}
 	for _, p := range state.Problems {
 		if strings.HasPrefix(p.Kind, "dead_letters") || strings.HasPrefix(p.Kind, "jobs_") {
-			lines += fmt.Sprintf("%s: %s; %s\n", p.Level, p.Text, p.Advice)
+			lines += fmt.Sprintf("%s %s: %s; %s\n", p.Level, p.Kind, p.Text, p.Advice)
 		}
 	}
 	return lines
 }
 
-// expectProblem waits until the problems of the group have this text. "" stands for no problem.
-func (s *shareSite) expectProblem(want string) {
+// expectProblem waits until the health has a problem of this level and kind. Several causes have one kind, so
+// it compares the texts with the golden file.
+func (s *shareSite) expectProblem(level, kind string) {
 	s.t.Helper()
-	s.r.Eventually(time.Minute, "the verdict says: "+want, func() error {
-		got := s.problems()
-		if !strings.Contains(got, want) || want == "" && got != "" {
+	time.Sleep(15 * time.Second) // the nodes drop an earlier cause
+	var got string
+	s.r.Eventually(45*time.Second, "the verdict has "+kind, func() error {
+		if got = s.problems(); !strings.Contains(got, level+" "+kind) {
+			return fmt.Errorf("it says: %s", got)
+		}
+		return nil
+	})
+	testkit.GoldenStep(s.t, kind, got, testkit.MaskPattern(`\d+ bytes`, "<n> bytes"))
+}
+
+func (s *shareSite) awaitNoProblem() {
+	s.t.Helper()
+	s.r.Eventually(time.Minute, "the verdict has no problem of the group", func() error {
+		if got := s.problems(); got != "" {
 			return fmt.Errorf("it says: %s", got)
 		}
 		return nil
@@ -178,24 +191,17 @@ func TestLettersWaitUntilTheirTopicIsRepaired(t *testing.T) {
 		s.createForLetters("dlq.off", allowed, "false")
 		s.createForLetters("dlq.compacted", "cleanup.policy", "compact")
 		s.createForLetters("dlq.tiny", "max.message.bytes", "100")
-		s.expectProblem(`note: group "jobs": dead-letter records cannot be written: the topic dlq.missing does not exist`)
+		s.expectProblem(api.LevelNote, api.DeadLettersWait)
 		s.set("jobs", letterTopic, "work")
 		s.join("early").gets("")
-		s.expectProblem(`note: group "jobs": dead-letter records cannot be written: the topic work is the queue itself`)
+		s.expectProblem(api.LevelNote, api.DeadLettersWait)
 		s.heartbeat("early", -1)
 		s.produce(s.client, 0, "a", "b")
 		s.reject(1)
-		s.expectProblem(`warning: group "jobs": dead-letter records from work wait`)
-		for _, c := range [][2]string{
-			{"dlq.missing", "does not exist; 'chronik topic create dlq.missing --config " + allowed + "=true'"},
-			{"other", `the topic other lacks the prefix "dlq."`},
-			{"work", "the topic work is the queue itself"},
-			{"dlq.compacted", "a compacted topic takes only records with a key"},
-			{"dlq.tiny", "dlq.tiny-0 does not take them"},
-			{"dlq.off", "does not allow dead-letter records; 'chronik topic alter dlq.off --config " + allowed + "=true'"},
-		} {
-			s.set("jobs", letterTopic, c[0])
-			s.expectProblem(c[1])
+		s.expectProblem(api.LevelWarning, api.DeadLettersWait)
+		for _, topic := range []string{"dlq.missing", "other", "work", "dlq.compacted", "dlq.tiny", "dlq.off"} {
+			s.set("jobs", letterTopic, topic)
+			s.expectProblem(api.LevelWarning, api.DeadLettersWait)
 			s.expectStart(0, 2)
 		}
 		if got := s.problems(); strings.Count(got, "\n") != 1 {
@@ -203,7 +209,7 @@ func TestLettersWaitUntilTheirTopicIsRepaired(t *testing.T) {
 		}
 		s.set("dlq.off", allowed, "true")
 		s.expectStart(2, 0)
-		s.expectProblem("")
+		s.awaitNoProblem()
 		s.expectLetters("dlq.off", "0: 1:")
 	})
 }
@@ -219,14 +225,14 @@ func TestLettersOfATopicThatChanges(t *testing.T) {
 		s.set("dlq.work", "cleanup.policy", "compact")
 		a.gets("", ackOf(0, 0, sharestate.Reject))
 		s.expectStart(1, 1)
-		s.expectProblem(`note: group "jobs": the dead-letter topic dlq.work is compacted`)
+		s.expectProblem(api.LevelNote, api.DeadLettersCompacted)
 		testkit.Must(s.admin.DeleteTopic(s.t.Context(), "dlq.work"))
 		a.gets("", ackOf(1, 1, sharestate.Reject))
-		s.expectProblem("wait to be written, and can stop this queue: the topic dlq.work does not exist")
+		s.expectProblem(api.LevelWarning, api.DeadLettersWait)
 		s.createForLetters("dlq.work")
 		s.expectStart(2, 0)
 		s.expectLetters("dlq.work", "1:b")
-		s.expectProblem("")
+		s.awaitNoProblem()
 	})
 }
 
@@ -237,7 +243,7 @@ func TestMissingTopicOfLettersIsCreated(t *testing.T) {
 		s.client = s.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		s.admin = kadm.NewClient(s.client)
 		s.create(nil, letterTopic, "dlq.work")
-		s.expectProblem("")
+		s.awaitNoProblem()
 		s.produce(s.client, 0, "a")
 		s.reject(0)
 		s.expectStart(1, 0)
@@ -322,9 +328,9 @@ func TestLettersOfRemovedAndLargeRecords(t *testing.T) {
 		s.createForLetters("dlq.work", "max.message.bytes", "1000", "compression.type", "gzip")
 		s.expectStart(6, 0)
 		s.expectLetters("dlq.work", "0:(removed) 1:(removed) 2:c 3:d 4:(too large) 5:f")
-		s.expectProblem("because their originals were too large for it; raise its max.message.bytes")
+		s.expectProblem(api.LevelNote, api.DeadLettersNoCopy)
 		time.Sleep(time.Hour)
-		s.expectProblem("")
+		s.awaitNoProblem()
 	})
 }
 
@@ -402,7 +408,7 @@ func TestNextLeaderWritesTheLetters(t *testing.T) {
 			s.Start(node)
 			s.AwaitReady()
 		}
-		s.expectProblem("does not allow dead-letter records")
+		s.expectProblem(api.LevelWarning, api.DeadLettersWait)
 		s.set("dlq.work", allowed, "true")
 		s.Crash(testkit.Must(s.Leader("dlq.work", 0)))
 		s.expectStart(2, 0)

@@ -4,7 +4,6 @@ package integration
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -81,9 +80,7 @@ func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
 		}))), nil)
 		all := &operate.Retry{LetterQuery: operate.LetterQuery{Group: "jobs"}}
 		_, err := letters.Retry(ctx, all)
-		if fmt.Sprint(err) != "stopped after 2 of 3 dead-letter records: interrupted" {
-			s.t.Errorf("the error is %v", err)
-		}
+		testkit.GoldenErr(s.t, "interrupted", err)
 		if rest := testkit.Must(letters.Retry(s.t.Context(), all)).Letters; len(rest) != 1 || rest[0].NewOffset != 5 {
 			s.t.Errorf("the second command handles %d letters", len(rest))
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/share/sharestate"
 )
@@ -22,7 +23,7 @@ func TestRemovalOfDelayedJobsIsReported(t *testing.T) {
 		s.send(jobIn(48*time.Hour), jobIn(48*time.Hour))
 		s.join("a").gets("")
 		s.set("work", "retention.ms", "86400000")
-		s.expectProblem("retention can remove delayed records of work")
+		s.expectProblem(api.LevelNote, api.JobsRemoved)
 		testkit.Must(s.admin.DeleteRecords(s.t.Context(), kadm.Offsets{"work": {0: {Topic: "work", At: 2}}}))
 		s.expectRemoved(2)
 	})
@@ -38,11 +39,11 @@ func (s *shareSite) expectRemoved(jobs int) {
 	if got, _, _ := strings.Cut(rest, "\n"); got != fmt.Sprint(jobs) {
 		s.t.Errorf("the metric counts %s removed jobs, want %d", got, jobs)
 	}
-	for _, text := range []string{s.problems(), fmt.Sprint(s.describe().Problems)} {
-		if strings.Contains(text, "records were removed from work") != (jobs > 0) {
-			s.t.Errorf("%d jobs were removed, and the notes are %q", jobs, text)
-		}
+	notes := s.problems()
+	if jobs > 0 && !strings.Contains(notes, api.JobsRemoved) {
+		s.t.Errorf("%d jobs were removed, and the notes are %q", jobs, notes)
 	}
+	testkit.GoldenStep(s.t, fmt.Sprint(jobs, " removed"), fmt.Sprint(notes, s.describe().Problems))
 }
 
 func compacted() map[string]*string { return map[string]*string{"cleanup.policy": new("compact")} }
@@ -67,7 +68,7 @@ func TestCompactionOfWaitingJobsIsReported(t *testing.T) {
 					a.gets("", ackOf(1, 1, sharestate.Release))
 
 					s.set("work", "cleanup.policy", "compact")
-					s.expectProblem("compaction removes a waiting record of work")
+					s.expectProblem(api.LevelNote, api.JobsRemoved)
 					time.Sleep(5 * time.Minute)
 					if restarts {
 						s.Stop(1)
@@ -147,7 +148,7 @@ func TestRetentionOfJobsWithoutAScheduleIsReported(t *testing.T) {
 		s.set("work", "retention.ms", "60000")
 		s.set("jobs", "share.release.backoff.mode", "fixed")
 		s.set("jobs", "share.release.backoff.ms", "20000")
-		s.expectProblem("retention can remove records of work during their retry backoff")
+		s.expectProblem(api.LevelNote, api.JobsRemoved)
 	})
 }
 
@@ -159,6 +160,6 @@ func TestCompactionOfADelayedJobFreesItsKey(t *testing.T) {
 		if got := s.work(6 * time.Minute); len(got) != len("y@1 z@3 x@4") || !strings.Contains(got, "x@4") {
 			s.t.Fatalf("the worker gets %q", got)
 		}
-		s.expectProblem("unfinished records were removed from work")
+		s.expectProblem(api.LevelNote, api.JobsRemoved)
 	})
 }

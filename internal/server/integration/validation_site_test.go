@@ -4,8 +4,10 @@ package integration
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 	"chronik/internal/storage/record"
@@ -117,7 +120,7 @@ func (s *validationSite) send(version int16, topic string, batch []byte) kmsg.Pr
 func (s *validationSite) expect(topic, want string, records ...record.Record) {
 	s.t.Helper()
 	if message := s.expectCode(topic, want, records...); want != accepted {
-		testkit.GoldenStep(s.t, topic, message, testkit.MaskTimes)
+		testkit.GoldenStep(s.t, topic, message, testkit.MaskDurations)
 	}
 }
 
@@ -160,11 +163,23 @@ func (s *validationSite) metric(name string) (n int) {
 	return n
 }
 
-// expectNote waits for the next report of the nodes. It must have the text, and no content of a record.
-func (s *validationSite) expectNote(text string) {
+// expectNote waits for the next report of the nodes, and compares its notes about a topic with the golden file. The
+// report must have no content of a record.
+func (s *validationSite) expectNote(topic string) {
 	s.t.Helper()
 	time.Sleep(10 * time.Second)
-	if health := s.page("/v1/health", strings.ReplaceAll(text, `"`, `\"`)); strings.Contains(health, "secret") {
-		s.t.Errorf("the health has content of a record: %s", health)
+	page := s.page("/v1/health", `"kind":"invalid_records"`)
+	if strings.Contains(page, "secret") {
+		s.t.Errorf("the health has content of a record: %s", page)
 	}
+
+	var h api.Health
+	testkit.NoErr(s.t, json.Unmarshal([]byte(page), &h))
+	var notes string
+	for _, p := range h.Problems {
+		if p.Kind == "invalid_records" && slices.Contains(p.Topics, topic) {
+			notes += p.Text + "\n"
+		}
+	}
+	testkit.GoldenStep(s.t, "note about "+topic, notes, testkit.MaskDurations)
 }

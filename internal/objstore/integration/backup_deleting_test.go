@@ -166,7 +166,7 @@ func TestFailuresAfterADeletionAreInHealth(t *testing.T) {
 			refuse(refused)
 			s.produce(10)
 			testkit.NoErr(r.T, s.deleteAt(1))
-			s.awaitBackup(api.BackupComplete, "the background job "+job+" has been failing on node 1")
+			s.awaitBackup(api.BackupComplete, job)
 			refuse("")
 			s.awaitBackup(api.BackupAtRisk, "")
 			if s.isBackup(api.BackupAtRisk, job) == nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -34,6 +35,18 @@ func (s *shop) answers(path string, texts ...string) (got string) {
 	}
 	return got
 }
+
+// warns is like answers, and compares the warning or the gaps of the answer with the golden file.
+func (s *shop) warns(path string, texts ...string) {
+	s.t.Helper()
+	warnings := warningFields.FindAllString(s.answers(path, texts...), -1)
+	if len(warnings) == 0 {
+		s.t.Errorf("%s does not warn", path)
+	}
+	golden(s.t, "warnings", strings.Join(warnings, "\n"), testkit.MaskPattern(`\(node \d[^)]*\)`, "(<error>)"))
+}
+
+var warningFields = regexp.MustCompile(`"warning":"[^"]*"|"gaps":\[.*?"\]`)
 
 // deleteWithin deletes a topic with a timeout in the request, and returns the message in the answer.
 func (s *shop) deleteWithin(topic string, millis int32) string {
@@ -95,14 +108,14 @@ func TestDeletionUnderAProducer(t *testing.T) {
 			}
 			return nil
 		})
-		s.answers("orders/delete", `"warning": "the backup lacks its last record"`)
+		s.warns("orders/delete")
 
 		producer := s.Client(kgo.AllowAutoTopicCreation())
 		testkit.NoErr(s.t, producer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr())
 		producer.Close()
 		s.refuses("orders/restore?at=last", http.StatusConflict, "restore -- "+id)
 		s.delete("orders")
-		s.answers(id+"/restore?at=last", `"missing_records": 1`, "the offsets 6 to 6 in partition 0")
+		s.warns(id+"/restore?at=last", `"missing_records": 1`)
 		s.expectOffsets("billing", "orders", 4)
 	})
 }
@@ -125,12 +138,12 @@ func TestDeletionWithADeadStore(t *testing.T) {
 				}
 				golden(s.t, "warning", warning)
 				s.store.Fault(nil)
-				s.answers("orders/restore?at=last&dry_run=true", "may lack records after 2000-", "may repeat records")
+				s.warns("orders/restore?at=last&dry_run=true")
 				if name == "hangs" { // the calls that have begun go on hanging
 					return
 				}
 				time.Sleep(time.Minute)
-				s.answers("orders/restore?at=last", `"missing_records": 3`, "the offsets 5 to 7 in partition 0")
+				s.warns("orders/restore?at=last", `"missing_records": 3`)
 				s.expectOffsets("billing", "orders", 4)
 			})
 		})
@@ -206,9 +219,8 @@ func TestDeletionSparesANewTopic(t *testing.T) {
 		s.delete("orders")
 		s.create("orders", 1)
 		done, err := cluster.DeleteTopics(ctx, shown...)
-		if err != nil || !strings.Contains(fmt.Sprint(done), "topic orders was deleted meanwhile") {
-			s.t.Errorf("%v, %v", done, err)
-		}
+		testkit.NoErr(s.t, err)
+		golden(s.t, "deleted meanwhile", fmt.Sprint(done))
 		s.write("orders", 0, 1)
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -51,12 +52,17 @@ func (s *shop) read(topic string) (log inproc.Log) {
 	return log
 }
 
-func (s *shop) awaitStatus(text string) {
+// awaitProblem waits until the health has a problem of this kind and level, and compares it with the golden file.
+func (s *shop) awaitProblem(kind, level string) {
 	s.t.Helper()
-	s.await(text, func() bool {
-		var got string
-		return s.Get(s.Running()[0], "/v1/health", &got) == nil && strings.Contains(got, text)
+	var h api.Health
+	wanted := func(p api.Problem) bool { return p.Kind == kind && p.Level == level }
+	s.await(kind, func() bool {
+		h = api.Health{}
+		return s.Get(s.Running()[0], "/v1/health", &h) == nil && slices.ContainsFunc(h.Problems, wanted)
 	})
+	p := h.Problems[slices.IndexFunc(h.Problems, wanted)]
+	golden(s.t, kind, p.Text+"\n"+p.Advice)
 }
 
 // The first restore gives the store an id. A restored cluster without remote segments does not inherit it.
@@ -120,11 +126,11 @@ func TestExactRestore(t *testing.T) {
 		if got.Compacted || len(got.Changes) > 0 || got.DiskBytes != got.Bytes || got.OpenTransactions != 1 {
 			t.Fatalf("%+v", got)
 		}
-		s.awaitStatus("the copying is stuck")
+		s.awaitProblem(health.Cloning, api.LevelWarning)
 		s.replaceLeader("prices", func() {})
 		s.replaceLeader("prices", func() { s.store.Fault(nil) })
 		s.awaitCopied("prices")
-		s.awaitStatus("retention is paused for 1 topic, restored from the backup: prices")
+		s.awaitProblem(health.Held, api.LevelNote)
 		s.lose(s.folder("prices", 0) + "segments/")
 		time.Sleep(11 * time.Minute) // longer than the retention
 		want.Stable, want.Records[len(want.Records)-1].Aborted = want.End, true
@@ -264,7 +270,7 @@ func TestRestoreNeedsRoom(t *testing.T) {
 		s.restore("orders", "")
 		setFree(short)
 		s.store.Fault(nil)
-		s.awaitStatus("the disk of node 1 has no free space for the records from offset 0 on")
+		s.awaitProblem(health.Cloning, api.LevelWarning)
 		setFree(1 << 40)
 		s.awaitCopied("orders")
 		s.lose(s.folder("orders", 0) + "segments/")

@@ -44,9 +44,10 @@ func TestBackupAtRisk(t *testing.T) {
 		want(true, "complete")
 		s.store.ReadOnly(true)
 		want(false, "at_risk")
-		if p := s.problem("backup"); p == nil || !strings.Contains(p.Text, "refuses access: read-only") {
-			s.T.Errorf("the problem is %+v", p)
+		if p := s.problem("backup"); p == nil || !strings.Contains(p.Text, "read-only") {
+			s.T.Fatalf("the problem is %+v", p)
 		}
+		golden(s.T, "read-only", s.problem("backup").Text)
 		s.store.ReadOnly(false)
 		want(true, "complete")
 		var storage map[string]any

@@ -178,9 +178,10 @@ func TestNodeWithAnotherStore(t *testing.T) {
 			s.T.Errorf("the leadership has returned to node %d", wrong)
 		}
 		p := s.problem(health.WrongStore)
-		if p == nil || !slices.Equal(p.Nodes, []int32{int32(wrong)}) || !strings.Contains(p.Advice, "copy all") {
-			s.T.Errorf("the problem is %+v", p)
+		if p == nil || !slices.Equal(p.Nodes, []int32{int32(wrong)}) {
+			s.T.Fatalf("the problem is %+v", p)
 		}
+		golden(s.T, "advice", p.Advice, testkit.MaskPattern(`[A-Z2-7]{26}`, "<store>"))
 		elect := kadm.TopicsSet{"t": {0: {}}}
 		_, err := kadm.NewClient(s.client).ElectLeaders(s.T.Context(), kadm.ElectPreferredReplica, elect)
 		testkit.NoErr(s.T, err)

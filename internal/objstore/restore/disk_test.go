@@ -108,7 +108,7 @@ func TestRestoreOnAFailingDisk(t *testing.T) {
 			t.Fatalf("change %d failed: %v", n, err)
 		}
 		// The very last change, the sync that makes it durable that all is done, may fail when all is done.
-		if _, err := restore(t, disk, b, false); err != nil && !strings.Contains(err.Error(), "is not empty") {
+		if _, err := restore(t, disk, b, false); err != nil && !isNotEmpty(err) {
 			t.Fatalf("after change %d failed: %v", n, err)
 		}
 		holds(t, disk, identityOf(t, disk).Cluster, records)

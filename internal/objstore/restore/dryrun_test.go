@@ -48,7 +48,8 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 				}
 			}
 		}
-		compare("an open transaction", "are aborted: 1")
+		compare("an open transaction", "orders-0")
+		s.says("an open transaction", testkit.Must(s.try(restore.Options{})).Notes)
 
 		_, ms := s.backups("orders-0")
 		extents := ms[0].Files[1].Extents

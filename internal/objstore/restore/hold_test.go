@@ -120,7 +120,7 @@ func (s *site) checkRelease() {
 	if remote.ExpiredOffsets != 0 || orders.ExpiredOffsets != 1 {
 		s.t.Errorf("%+v", dry)
 	}
-	s.mentions(s.Post(1, "/v1/cluster/release?topic=orders&topic=odrers", nil), "409", `"odrers" does not exist`)
+	s.says("unknown topic", s.Post(1, "/v1/cluster/release?topic=orders&topic=odrers", nil))
 	s.mentions(s.Post(1, "/v1/cluster/release", nil), "400", "all=true")
 	if got := s.release("topic=orders"); !slices.Equal(got.Topics, dry.Topics[1:]) {
 		s.t.Errorf("the release says %+v, and its dry run %+v", got, dry)

@@ -5,7 +5,6 @@ package restore
 import (
 	"math/rand/v2"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -100,7 +99,7 @@ func TestRestorePowerCuts(t *testing.T) {
 			t.Logf("cut before change %d, %v of %s", c.n, c.op.Kind, c.op.Path)
 			rep, err := restore(t, c.disk, b, false)
 			switch {
-			case err != nil && strings.Contains(err.Error(), "is not empty"):
+			case isNotEmpty(err):
 				// complete, except for the sync that makes it final
 			case err != nil:
 				t.Fatal(err)

@@ -454,9 +454,8 @@ func TestRecoverPrefersWhatCanBeRead(t *testing.T) {
 		if strings.HasPrefix(g.RaftGroup, "orders-") && (g.Outcome != Kept || g.NextOffset < records/2) {
 			t.Errorf("%d records; %+v", records, g)
 		}
-		if strings.HasPrefix(g.RaftGroup, "orders-") &&
-			!strings.Contains(strings.Join(g.Notes, "\n"), "what came after the checkpoint is lost") {
-			t.Errorf("nothing says that what came after the checkpoint is lost: %+v", g)
+		if strings.HasPrefix(g.RaftGroup, "orders-") {
+			testkit.Golden(t, g.RaftGroup, strings.Join(g.Notes, "\n"))
 		}
 	}
 }

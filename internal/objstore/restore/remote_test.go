@@ -63,7 +63,8 @@ func TestRestoreOfRemoteSegments(t *testing.T) {
 		}
 		s.loseAfter("__meta", plain) // only the partition shows that there are remote segments
 		rep := s.replace(restore.Options{})
-		s.mentions(rep.Notes, "the same object_store.url", "folder "+s.old.ID(), "chronik status")
+		s.mentions(rep.Notes, s.old.ID())
+		s.says("notes", rep.Notes)
 		s.reads("orders", values...)
 	})
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/testkit"
@@ -227,10 +228,11 @@ func TestRestoreOfOlderMetadata(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	rep, err := restore(t, disk, b, false)
 	noErr(t, err)
-	if g := rowOf(t, rep, "orders-0"); g.Outcome != Kept || g.NextOffset != records || len(g.Notes) != 1 ||
-		!strings.Contains(g.Notes[0], "put back") {
+	g := rowOf(t, rep, "orders-0")
+	if g.Outcome != Kept || g.NextOffset != records || len(g.Notes) != 1 {
 		t.Fatalf("%+v", g)
 	}
+	testkit.Golden(t, "note", g.Notes[0])
 	if rep.Count(Kept) != 4 {
 		t.Fatalf("%+v", rep)
 	}
@@ -268,7 +270,9 @@ func TestRestoreFallsBack(t *testing.T) {
 	if g.Outcome != Kept || g.NextOffset != records || len(g.Notes) != 1 {
 		t.Fatalf("%+v", g)
 	}
-	if !strings.Contains(g.Notes[0], "cannot be used") || !strings.Contains(g.Notes[0], "/objects/") {
+	testkit.GoldenStep(t, "note", g.Notes[0], testkit.MaskPattern(`\d+`, "<n>"),
+		testkit.MaskPattern(`: .*`, ": <cause>"))
+	if !strings.Contains(g.Notes[0], "/objects/") {
 		t.Fatalf("%+v", g)
 	}
 	for _, name := range fresh { // gone altogether: seen without reading
@@ -370,9 +374,8 @@ func TestRestoreCrash(t *testing.T) {
 		crashes = append(crashes, crash{"done", disk.CrashClone(vfs.CrashCloneCfg{})})
 		for _, c := range crashes {
 			rep, err := restore(t, c.disk, b, false)
-			if want := map[bool]string{true: "is not empty"}[c.point == "done" ||
-				c.point == "recovery.adopted"]; want != "" {
-				if err == nil || !strings.Contains(err.Error(), want) {
+			if c.point == "done" || c.point == "recovery.adopted" {
+				if !isNotEmpty(err) {
 					t.Fatalf("%d%%, crash at %s: %v", percent, c.point, err)
 				}
 			} else if err != nil {
@@ -504,3 +507,6 @@ func TestLostCopyBeginsAboveItsSource(t *testing.T) {
 		t.Fatalf("%+v", g)
 	}
 }
+
+// isNotEmpty reports whether a restore has refused a directory with data. Only that refusal points to a recovery.
+func isNotEmpty(err error) bool { return strings.Contains(hint.Of(err), "chronik cluster recover") }

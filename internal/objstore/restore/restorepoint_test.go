@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -113,8 +114,8 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		refs, ms := s.backups("orders-0")
 		for _, outside := range []time.Time{at[0].Add(-time.Hour), at[2].Add(time.Hour)} {
 			_, err := s.try(restore.Options{At: outside, AllowOlder: true})
-			s.mentions(err, "no backup of",
-				"from "+layout.RestorePointText(at[0])+" to "+layout.RestorePointText(at[2]))
+			s.mentions(err, layout.RestorePointText(at[0]), layout.RestorePointText(at[2]))
+			s.says("outside", err)
 		}
 
 		checkpoint := ms[2].Objects[ms[2].Files[0].Extents[0].Object].Sum.String()
@@ -126,8 +127,8 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 
 		s.store.Lose(refs[1].Object)
 		_, err = s.try(restore.Options{At: at[1]})
-		s.mentions(err, "for orders-0; the nearest complete recovery points are "+layout.RestorePointText(at[0])+" and "+
-			layout.RestorePointText(at[2]))
+		s.mentions(err, layout.RestorePointText(at[0]), layout.RestorePointText(at[2]))
+		s.says("incomplete", err)
 		s.mentions(hint.Of(err), "--allow-older")
 
 		rep := s.replace(restore.Options{At: at[1], AllowOlder: true})
@@ -255,10 +256,9 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 			Node: 1,
 		}
 		_, err := restore.Restore(s.ctx, o)
-		s.mentions(strings.Join(strings.Fields(err.Error()), " "), "contains 2 clusters",
-			restored+" "+layout.LocalText(second)+" 2: later, orders "+s.old.ID()+" as of "+
-				layout.LocalText(first)+
-				" "+s.old.ID()+" "+layout.LocalText(first)+" 1: orders -")
+		testkit.GoldenErr(s.t, "two clusters", err, testkit.MaskValue(restored, "<restored>"),
+			testkit.MaskValue(s.old.ID(), "<old>"), testkit.MaskValue(layout.LocalText(first), "<first>"),
+			testkit.MaskValue(layout.LocalText(second), "<second>"), testkit.MaskPadding)
 
 		o.From, o.At = restored, first
 		_, err = restore.Restore(s.ctx, o)
@@ -300,9 +300,13 @@ func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
 		s.commit("billing", "carts", 1)
 		s.mentions(s.Client().ProduceSync(s.t.Context(), &kgo.Record{Topic: "carts"}).FirstErr(), "POLICY_VIOLATION")
 		time.Sleep(time.Minute)
-		var status string
+		var status api.Mirror
 		testkit.NoErr(s.t, s.Get(1, "/v1/mirrors/old", &status))
-		s.mentions(status, "chronik cluster resume-retention", "the cluster was restored")
+		s.mentions(status, "chronik cluster resume-retention")
+		for _, topic := range status.Topics {
+			status.Problems = append(status.Problems, topic.Topic+": "+topic.Problem+topic.Failure)
+		}
+		s.says("problems", status.Problems)
 		if got := source.Committed("billing", "carts", 0); got.At != -1 || len(orders.Settings()) > 0 {
 			s.t.Fatalf("the source has the offset %+v and the settings %v", got, orders.Settings())
 		}

@@ -194,14 +194,14 @@ func TestManualPointInTime(t *testing.T) {
 	m.says(m.take("--as prices-before"))
 	good := m.prints(m.take("consume prices-before"), "\n100\n")
 	m.run("backup verify", "good")
-	m.run("topic delete prices", "deleted prices")
+	m.says(m.take("topic delete prices"))
 	m.says(m.take("backup restore prices"))
 	if got := m.prints("consume prices --from-beginning --exit-at-end"); got != good || strings.Contains(got, "bad") {
 		t.Errorf("the recovered topic has:\n%s\nits copy has:\n%s", got, good)
 	}
 
 	m.says(m.take("cluster resume-retention"))
-	m.run("topic delete prices-before", "deleted prices-before")
+	m.says(m.take("topic delete prices-before"))
 	if len(m.left) > 0 {
 		t.Errorf("no test runs these commands of the manual: %q", m.left)
 	}

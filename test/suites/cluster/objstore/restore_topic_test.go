@@ -207,10 +207,7 @@ func TestRestoreCompactedTopic(t *testing.T) {
 	write(5)
 	out, err = c.CLI("snapshot", "create", "--upload")
 	must(t, out, err)
-	for range 2 { // the second one finds everything there
-		out, err = c.CLI("topic", "restore", "prices", "--as", "again")
-		if !strings.Contains(must(t, out, err), "1 partition, 15 records") {
-			t.Fatalf("%s", out)
-		}
+	for run := range 2 { // the second one finds everything there
+		testkit.Golden(t, fmt.Sprint("run ", run+1), c.Must("topic", "restore", "prices", "--as", "again"), varying...)
 	}
 }

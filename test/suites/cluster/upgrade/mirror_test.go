@@ -91,7 +91,7 @@ func writeMirror(t *testing.T, dir string) {
 			testkit.NoErr(t, inTxn.ProduceSync(ctx, &kgo.Record{Topic: "copied", Value: []byte("open")}).FirstErr())
 		}
 		source.do(t, "group", "reset", group, "--topic", "copied", "--to", "1", "--create")
-		p.awaitOutput(t, fmt.Sprintf("0 here, %d in the source", i+1), "mirror", "status", "old")
+		p.awaitGroupsInSource(t, i+1)
 		if i == 0 {
 			p.do(t, "snapshot", "create")
 		}
@@ -102,11 +102,17 @@ func writeMirror(t *testing.T, dir string) {
 	p.Kill()
 }
 
+// awaitGroupsInSource waits until the mirror has this number of groups, none of which has moved here.
+func (p *process) awaitGroupsInSource(t *testing.T, n int) api.Mirror {
+	t.Helper()
+	return awaitJSON(p.operator(t), "mirror status old", func(m api.Mirror) bool {
+		return len(m.Groups) == n && !slices.ContainsFunc(m.Groups, func(g api.MirrorGroup) bool { return g.Here })
+	})
+}
+
 func (p *process) checkMirror(t *testing.T) {
 	t.Helper()
-	p.awaitOutput(t, "0 here, 2 in the source", "mirror", "status", "old")
-	var status api.Mirror
-	testkit.NoErr(t, json.Unmarshal([]byte(p.do(t, "mirror", "status", "old", "--json")), &status))
+	status := p.awaitGroupsInSource(t, 2)
 	if len(status.Topics) != 2 || status.Topics[0].State != api.MirrorStatePaused || !status.Topics[1].CutOver {
 		t.Errorf("the topics are %+v", status.Topics)
 	}
@@ -124,9 +130,11 @@ func (p *process) checkMirror(t *testing.T) {
 	check("copied", "read_committed", value(0))
 	produce := exec.Command(harness.Binary(t), "produce", "copied", "--bootstrap", p.Kafka)
 	produce.Stdin = strings.NewReader("refused\n")
-	if out, err := produce.CombinedOutput(); err == nil || !strings.Contains(string(out), "a mirror copies") {
-		t.Errorf("a write to the mirror: %v\n%s", err, out)
+	out, err := produce.CombinedOutput()
+	if err == nil {
+		t.Errorf("the mirror takes a write: %s", out)
 	}
+	testkit.Golden(t, "write", string(out), testkit.MaskPattern(`seconds=.*`, "<times>"))
 	p.do(t, "mirror", "failover", "old", "copied")
 	check("copied", "read_committed", value(0), value(1))
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -29,12 +30,11 @@ func TestNewerIsRefused(t *testing.T) {
 		t.Fatalf("no fixtures: %v", err)
 	}
 	for name, c := range map[string]struct {
-		file  string
-		known int // the newest version of the file
-		bump  func(b []byte)
+		file string
+		bump func(b []byte)
 	}{
-		"store": {"store.id", 2, func(b []byte) { b[len("chronik-store ")] = '3' }},
-		"log": {"raftlog/*.log", 3, func(b []byte) { // docs/internals/formats/raftlog.md: file header
+		"store": {"store.id", func(b []byte) { b[len("chronik-store ")] = '3' }},
+		"log": {"raftlog/*.log", func(b []byte) { // docs/internals/formats/raftlog.md: file header
 			b[11] = 4
 			binary.BigEndian.PutUint32(b[72:], crc32.Checksum(b[:72], crc32.MakeTable(crc32.Castagnoli)))
 		}},
@@ -67,15 +67,11 @@ func TestNewerIsRefused(t *testing.T) {
 			}
 			var said []string
 			for line := range strings.SplitSeq(string(out), "\n") {
-				if strings.Contains(line, "chronik: error") {
+				if strings.HasPrefix(line, "chronik: ") {
 					said = append(said, line)
 				}
 			}
-			versions := fmt.Sprintf("version %d, this release knows %d", c.known+1, c.known)
-			if len(said) != 1 || !strings.Contains(said[0], versions) ||
-				!strings.Contains(said[0], "run that release") {
-				t.Errorf("said:\n%s", out)
-			}
+			testkit.Golden(t, "", strings.Join(said, "\n"), testkit.MaskValue(filepath.Base(file), "<file>"))
 			if strings.Contains(string(out), "remove the data directory") || strings.Contains(string(out), "corrupt") {
 				t.Errorf("takes it for damage:\n%s", out)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 )
 
@@ -41,7 +42,8 @@ func TestFixtureOfOperations(t *testing.T) {
 			p.checkOperations(t)
 			p.operator(t).awaitPaused(savedTopic)
 			p.awaitOutput(t, "taken", "mirror", "status", "old")
-			p.awaitOutput(t, "last good drill", "backup", "status")
+			awaitJSON(p.operator(t), "backup status",
+				func(s api.BackupState) bool { return !s.Drills.LastGood.IsZero() })
 		})
 	}
 }

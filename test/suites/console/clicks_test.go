@@ -123,7 +123,7 @@ func (d developer) sends(button, topic string, want *kgo.Record) *kgo.Record {
 	d.tb.Helper()
 	got := d.added(topic, func() {
 		d.press(button)
-		d.waitFor("Sent to partition")
+		d.await(sentPlaces + ".some(Boolean)")
 	})
 	if len(got) != 1 {
 		d.tb.Fatalf("%s has %d new records, want 1", topic, len(got))
@@ -131,7 +131,7 @@ func (d developer) sends(button, topic string, want *kgo.Record) *kgo.Record {
 	if contentOf(got[0]) != contentOf(want) {
 		d.tb.Errorf("%s has got\n%s, want\n%s", topic, contentOf(got[0]), contentOf(want))
 	}
-	d.waitFor(fmt.Sprintf("Sent to partition %d, offset %d.", got[0].Partition, got[0].Offset))
+	d.awaitSent(got[0].Partition, got[0].Offset)
 	return got[0]
 }
 
@@ -151,14 +151,14 @@ const (
 
 func (d developer) openOrders() {
 	d.openFrom("Topics", "orders")
-	d.waitFor("50 shown, newest first")
+	d.lists(50, hasOlder)
 }
 
 func (d developer) find(conditions string) {
 	d.openOrders()
 	d.typeInto(searchField, conditions)
 	d.key("Enter")
-	d.waitFor("1 shown, up to the end")
+	d.lists(1, atTheEnd)
 	d.shows(recordKeys, "o-1044")
 	d.clickOn(recordRows + "[0]")
 	d.waitFor("Partition 2, offset 7", `"id": 1044`, `"total": 999.5`)
@@ -167,7 +167,7 @@ func (d developer) find(conditions string) {
 func (d developer) goBack() {
 	d.openOrders()
 	d.press("Older records")
-	d.waitFor("100 shown, newest first")
+	d.lists(100, hasOlder)
 	var keys []string
 	for _, r := range slices.Backward(d.orders[20:]) {
 		keys = append(keys, string(r.Key))
@@ -199,7 +199,7 @@ func (d developer) resetPartition() {
 	d.waitFor("Records to read")
 	d.shows("dialog tbody", "orders 4 7 0 20")
 	d.press("Reset")
-	d.waitFor("The offsets are reset.")
+	d.succeeds()
 	got := map[int32]int64{}
 	for partition, offset := range testkit.Must(d.adm.FetchOffsets(d.within(), "shipping"))["orders"] {
 		got[partition] = offset.At
@@ -212,9 +212,10 @@ func (d developer) resetPartition() {
 func (d developer) watchLive() {
 	d.openOrders()
 	d.press("Watch live")
-	d.waitFor("Watching: 0 new records")
+	d.lists(0, watching)
 	d.send(newOrder(2000, 1250))
-	d.waitFor("Watching: 1 new record", `"total":12.5`)
+	d.waitFor(`"total":12.5`)
+	d.lists(1, watching)
 	d.shows(recordKeys, "o-2000")
 }
 
@@ -271,7 +272,7 @@ func (d developer) createTopic() {
 	d.waitFor("How long a partition keeps records")
 	d.typeInto(dialogField("Value 1"), "30d")
 	d.press("Create")
-	d.waitFor("The topic is created.")
+	d.succeeds()
 	settings := testkit.Must(d.adm.DescribeTopicConfigs(d.within(), "invoices"))[0]
 	isSet := func(c kadm.Config) bool { return c.Key == "retention.ms" && c.MaybeValue() == "2592000000" }
 	if !slices.ContainsFunc(settings.Configs, isSet) {

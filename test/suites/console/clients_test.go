@@ -44,12 +44,12 @@ func TestClients(t *testing.T) {
 	p.checkPage("clients", "details")
 	p.click("Close")
 	p.click("Quota")
-	p.waitFor("Limit shop?")
+	p.asks()
 	p.fill("Produced bytes a second", "1MB")
 	p.waitFor("chronik quota set --client-id shop --produce 1MB")
 	p.checkPage("clients", "quota")
 	p.click("Set the quota")
-	p.waitFor("The quota is set")
+	p.succeeds()
 	if out := c.Must("quota", "list"); !strings.Contains(out, "shop") || !strings.Contains(out, "1000000") {
 		t.Errorf("the quotas: %s", out)
 	}

@@ -75,11 +75,13 @@ func TestOperator(t *testing.T) {
 	b := start(t)
 	c := cluster(t)
 	p := b.open("http://" + c.Node(1).Admin + "/")
-	p.waitFor("The cluster is healthy", "Throughput")
+	p.awaitVerdict("good")
+	p.waitFor("Throughput")
 	c.Kill(3)
-	p.waitFor("The cluster needs attention", "node 3 is down", "What to do", "does not answer")
+	p.awaitVerdict("bad")
+	p.waitFor("node 3 is down", "What to do", "does not answer")
 	c.Restart(3)
-	p.waitFor("The cluster is healthy")
+	p.awaitVerdict("good")
 	p.click("Groups")
 	p.waitFor(shown)
 	p.click(shown)
@@ -87,7 +89,7 @@ func TestOperator(t *testing.T) {
 	p.fill("To", "latest")
 	p.waitFor("chronik group reset", "--topic orders --to latest", "Records to read")
 	p.choose("Reset")
-	p.waitFor("The offsets are reset.")
+	p.succeeds()
 	noProblems(t, b)
 	out, err := c.CLI("group", "describe", markup, "--json")
 	if err != nil || !strings.Contains(out, `"committed":4`) && !strings.Contains(out, `"committed": 4`) {
@@ -160,7 +162,7 @@ func TestPages(t *testing.T) {
 	b := start(t)
 	c := cluster(t)
 	p := b.open("http://" + c.Node(1).Admin + "/")
-	p.waitFor("The cluster is healthy")
+	p.awaitVerdict("good")
 	visitAll := func(state string) {
 		for path, texts := range pages {
 			p.goTo(path)
@@ -175,7 +177,7 @@ func TestPages(t *testing.T) {
 	visitAll("away")
 	c.Restart(3)
 	p.goTo("")
-	p.waitFor("The cluster is healthy")
+	p.awaitVerdict("good")
 	p.size(390, 800)
 	p.colors("dark")
 	visitAll("phone")
@@ -205,7 +207,7 @@ func TestRecords(t *testing.T) {
 	open(2, "Part 1 of 100")
 	open(3, "Value: tombstone")
 	p.search("key = json")
-	p.waitFor("1 shown, up to the end")
+	p.lists(1, atTheEnd)
 	p.enter("Options")
 	p.waitFor("Positions:")
 	p.fill("From", "yesterday")
@@ -220,7 +222,8 @@ func TestSilence(t *testing.T) {
 	b := start(t)
 	c := cluster(t)
 	p := b.open("http://" + c.Node(1).Admin + "/")
-	p.waitFor("The cluster is healthy", "Throughput")
+	p.awaitVerdict("good")
+	p.waitFor("Throughput")
 	c.Kill(1)
 	p.waitFor("Node 1, which serves this page, does not answer", "Kafka address")
 	p.click("node 2")
@@ -234,7 +237,7 @@ func TestKeyboard(t *testing.T) {
 	b := start(t)
 	c := cluster(t)
 	p := b.open("http://" + c.Node(1).Admin + "/")
-	p.waitFor("The cluster is healthy")
+	p.awaitVerdict("good")
 	tabTo := func(text string) {
 		t.Helper()
 		var focused string
@@ -317,7 +320,8 @@ func TestLogin(t *testing.T) {
 	}
 	p := b.open("about:blank")
 	p.logIn("https://"+c.Node(1).Admin+"/", admin.User, admin.Password)
-	p.waitFor("The cluster is healthy", "Throughput")
+	p.awaitVerdict("good")
+	p.waitFor("Throughput")
 	for _, flags := range [][]string{
 		{"--produce", "shop-", "--prefix"}, {"--produce", "shop", "--deny"}, {"--produce", "*"},
 	} {
@@ -345,6 +349,6 @@ func TestLogin(t *testing.T) {
 	p.size(1280, 900)
 	b.takeProblems() // the browser logs each 401, with which a login begins
 	p.goTo("topics")
-	p.waitFor("There are no topics yet")
+	p.says(".empty strong")
 	noProblems(t, b)
 }

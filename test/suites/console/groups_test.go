@@ -70,12 +70,13 @@ func TestGroups(t *testing.T) {
 	p.choose("Cancel")
 
 	p.choose("share.auto.offset.reset")
-	p.waitFor("Change share.auto.offset.reset of jobs?")
+	p.asks()
 	p.fill("Value", "earliest")
 	p.waitFor("chronik group alter jobs --config share.auto.offset.reset=earliest", "Now")
 	p.pictures("group-setting")
 	p.click("Change")
-	p.waitFor("The setting is changed.", "this group")
+	p.succeeds()
+	p.waitFor("this group")
 	p.click("Close")
 	if out := cli("group settings jobs"); !strings.Contains(out, "share.auto.offset.reset earliest group") {
 		t.Errorf("after the change: %s", out)
@@ -91,10 +92,8 @@ func TestGroups(t *testing.T) {
 	p.waitFor("chronik group reset jobs --topic orders --to latest", "also those that it has finished",
 		"Records to read")
 	p.choose("Reset")
-	p.waitFor("The offsets are reset.")
-	if out := cli("group describe jobs"); !strings.Contains(out, "orders 0 4 4 0") {
-		t.Errorf("after the reset: %s", out)
-	}
+	p.succeeds()
+	expectOffset(c, "jobs", "orders", 4, 0)
 	noProblems(t, b)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
 	"chronik/test/lib/harness"
 )
@@ -36,12 +37,12 @@ func TestManage(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.logIn("https://"+m.c.Node(1).Admin+"/console/#/topics", admin.User, "wrong")
-	m.waitFor("the user name or the password is wrong")
+	m.says("main.login [role=alert]")
 	m.inAllLooks("login")
 	m.fill("Password", admin.Password)
 	m.run("document.querySelector('[name=password]').focus()")
 	m.key("Enter")
-	m.waitFor("There are no topics yet")
+	m.says(".empty strong")
 	m.topics()
 	m.resetAll()
 	m.schemas()
@@ -64,9 +65,7 @@ func TestManage(t *testing.T) {
 		"name": before.Cookies[0]["name"], "value": before.Cookies[0]["value"], "url": m.value("location.origin"),
 		"secure": true, "path": "/",
 	})
-	if answer := m.value("fetch('/v1/login').then(r => r.text())"); !strings.Contains(answer, "the session has ended") {
-		t.Errorf("the cookie after the logout: %s", answer)
-	}
+	testkit.Golden(t, "the cookie after the logout", m.value("fetch('/v1/login').then(r => r.text())"))
 	m.onlyReads(password)
 	for _, secret := range []string{admin.Password, password} {
 		if strings.Contains(m.c.Logs(), secret) {
@@ -90,15 +89,15 @@ func (p *page) choose(text string) {
 func (p *page) ask(button string, texts ...string) string {
 	p.tb.Helper()
 	p.choose(button)
-	p.waitFor(append(texts, "The same as a command:")...)
-	return p.value("document.querySelector('dialog[open] .command code').textContent")
+	p.waitFor(texts...)
+	return p.awaitText("document.querySelector('dialog[open] .command code')?.textContent")
 }
 
 // agree answers the open question, and closes it after the action.
-func (p *page) agree(button, done string) {
+func (p *page) agree(button string) {
 	p.tb.Helper()
 	p.choose(button)
-	p.waitFor(done)
+	p.succeeds()
 	p.choose("Close")
 }
 
@@ -150,14 +149,14 @@ func (m manager) topics() {
 	m.waitFor("-- -old")
 	line := m.value("document.querySelector('dialog .command code').textContent")
 	m.fill("Name", "orders")
-	m.agree("Create", "The topic is created.")
+	m.agree("Create")
 	m.shell(line)
 	m.inAllLooks("topics")
 	m.prints("chronik topic describe -- -old", "retention.ms=86400000")
 
 	m.goTo("topics/orders/partitions")
 	m.ask("Add partitions", "has 2 partitions, and will have 3", "chronik topic alter orders --partitions 3")
-	m.agree("Add", "The partitions are added.")
+	m.agree("Add")
 	m.prints("chronik topic list; chronik topic describe orders", "orders 3 1", "retention.ms=86400000")
 
 	m.goTo("topics/-old/settings")
@@ -165,7 +164,7 @@ func (m manager) topics() {
 	m.pictures("delete-topic")
 	m.await("document.querySelector('dialog button.primary').disabled")
 	m.fill("Type the name to confirm", "-old")
-	m.agree("Delete", "The topic is deleted.")
+	m.agree("Delete")
 	m.waitFor("1 topic", "Create a topic")
 }
 
@@ -191,18 +190,18 @@ func (m manager) resetAll() {
 	m.waitFor("Lag\n2", "The last hour")
 	m.ask("Reset the offsets")
 	m.tick("All topics")
-	m.waitFor("Reset constructor on all its topics?", "--all-topics --to earliest", "Records to read")
+	m.waitFor("--all-topics --to earliest", "Records to read")
+	m.asks()
 	back := m.value("document.querySelector('dialog .command code').textContent")
 	m.pictures("reset-all")
-	m.prints("chronik group describe constructor", "orders 0 1 2 1", "refunds 0 1 2 1")
+	expectOffset(m.c, "constructor", "orders", 1, 1)
+	expectOffset(m.c, "constructor", "refunds", 1, 1)
 	m.fill("To", "latest")
 	m.waitFor("--all-topics --to latest")
-	m.agree("Reset", "The offsets are reset.")
-	m.prints("chronik group describe constructor", "orders 0 2 2 0", "refunds 0 2 2 0")
-	out := m.shell(back)
-	if !strings.Contains(out, "orders 2 0 0 0 refunds 0 2 0 2") || strings.Contains(out, "unread") {
-		m.tb.Errorf("%s: %s", back, out)
-	}
+	m.agree("Reset")
+	expectOffset(m.c, "constructor", "orders", 2, 0)
+	expectOffset(m.c, "constructor", "refunds", 2, 0)
+	testkit.Golden(m.tb, "the command resets all topics", m.shell(back))
 }
 
 // schemas compares versions of a subject whose name has a slash and markup.
@@ -252,7 +251,8 @@ func (m manager) createViewer() string {
 	m.fill("Name", "viewer")
 	m.ask("Create", "chronik user create viewer", "shown only once")
 	m.choose("Create")
-	m.waitFor("The user is created.", "Copy the password now")
+	m.succeeds()
+	m.waitFor("Copy the password now")
 	password := m.value("document.querySelector('dialog code').textContent")
 	m.pictures("create-user")
 	m.choose("Close")
@@ -283,7 +283,7 @@ func (m manager) acls() {
 	m.tick("Names are prefixes")
 	m.tick("Deny")
 	add := m.ask("Add", "Deny this access for shop's?", "Group -a*")
-	m.agree("Add", "The ACLs are added.")
+	m.agree("Add")
 	const list = `chronik acl list --user "shop's"`
 	added := m.shell(list)
 	for _, want := range []string{
@@ -299,12 +299,12 @@ func (m manager) acls() {
 			"r.textContent.includes(%q))", resource)
 		m.await(row)
 		m.run(row + ".querySelector('button').click()")
-		m.waitFor("Remove this ACL of shop's?")
+		m.asks()
 		return m.value("document.querySelector('dialog code').textContent")
 	}
 	remove("Topic shop-")
-	m.agree("Remove", "Removed 1 ACL.")
-	m.prints(remove("Group -a*"), "removed: Deny User:shop's Read Group -a*")
+	m.agree("Remove")
+	testkit.Golden(m.tb, "the command removes an ACL", m.shell(remove("Group -a*")))
 	m.choose("Cancel")
 	if left := m.shell(list); strings.Contains(left, "shop") {
 		m.tb.Errorf("after the removal: %s", left)

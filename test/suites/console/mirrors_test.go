@@ -28,7 +28,8 @@ func TestMirror(t *testing.T) {
 	source, c := mirrorSource(t), harness.Start(t, harness.Options{Nodes: 1})
 	c.CreateTopic("taken", 1)
 	p := b.open("http://" + c.Node(1).Admin + "/console/#/mirrors")
-	p.waitFor("There is no mirror", "chronik mirror create old --from")
+	p.says(".empty strong")
+	p.waitFor("chronik mirror create old --from")
 	if out, err := c.CLI("mirror", "create", "old", "--from", source.Node(1).Kafka); err != nil {
 		t.Fatal(err, out)
 	}
@@ -47,9 +48,10 @@ func TestMirror(t *testing.T) {
 	}
 
 	p.press("Pause carts")
-	p.waitFor("Pause carts?", "chronik mirror pause old carts")
+	p.waitFor("chronik mirror pause old carts")
+	p.asks()
 	state("carts", api.MirrorStateMirroring)
-	p.confirm("Paused 1 topic.", "1 paused")
+	p.confirm("1 paused")
 	state("carts", api.MirrorStatePaused)
 	state("orders", api.MirrorStateMirroring)
 	if focused := p.value("document.activeElement.ariaLabel ?? ''"); focused != "Resume carts" {
@@ -64,17 +66,18 @@ func TestMirror(t *testing.T) {
 	p.waitFor("End in the source", "Move the consumers", "Check again")
 	p.inspect("mirror-topic")
 	p.press("Promote orders")
-	p.waitFor("Promote orders?", "--keep-source 7d", "chronik mirror promote old orders")
+	p.waitFor("--keep-source 7d", "chronik mirror promote old orders")
+	p.asks()
 	p.waitFor("Before the promotion:")
 	p.pictures("mirror-promote")
-	p.confirm("The promotion of 1 topic has begun.")
+	p.confirm()
 
 	p.click("All mirrors")
 	p.waitFor("1 paused", "1 promoted", shown)
 	state("orders", api.MirrorStatePromoted)
 	p.press("Resume all topics of old")
 	p.waitFor("chronik mirror resume old --all")
-	p.confirm("Resumed 1 topic.", "1 mirroring")
+	p.confirm("1 mirroring")
 	noProblems(t, b)
 }
 
@@ -111,6 +114,7 @@ func (p *page) press(name string) {
 func (p *page) confirm(texts ...string) {
 	p.tb.Helper()
 	p.run("document.querySelector('dialog button.primary').click()")
+	p.succeeds()
 	p.waitFor(texts...)
 	p.click("Close")
 }

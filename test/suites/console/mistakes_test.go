@@ -24,7 +24,7 @@ func (d developer) searchByShownTime() {
 	shown := d.orders[2].Timestamp.In(time.FixedZone("", 9*60*60)).Format(time.DateTime)
 	d.typeInto(searchField, "time < "+shown)
 	d.key("Enter")
-	d.waitFor("2 shown, up to the end")
+	d.lists(2, atTheEnd)
 	d.shows(recordKeys, "o-1001 o-1000")
 
 	// The button "back" closes a record, and keeps the search.
@@ -42,7 +42,7 @@ func (d developer) searchRange() {
 	d.fill("From", "1")
 	d.fill("Before", "4")
 	d.press("Show")
-	d.waitFor("3 shown, up to the end")
+	d.lists(3, atTheEnd)
 	d.shows(recordKeys, "o-1018 o-1012 o-1006")
 }
 
@@ -55,7 +55,8 @@ func (d developer) changeKey() {
 	d.typeInto(dialogField("Key"), "another")
 	d.await(partition + " === ''")
 	d.key("Escape")
-	d.waitFor("Press Escape again", "another")
+	d.says("dialog[open] .unsaved")
+	d.waitFor("another")
 	d.key("Escape")
 	d.await("!document.querySelector('dialog')")
 }
@@ -69,14 +70,14 @@ func (d developer) shortenRetention() {
 	d.waitFor("Records that are older than 1d will be deleted")
 	d.await("!document.querySelector('dialog button.primary').disabled")
 	d.key("Enter")
-	d.waitFor("The setting is changed.")
+	d.succeeds()
 
 	d.goTo("topics/returns/settings?action=delete")
 	d.await("document.activeElement.closest('label')?.textContent === 'Type the name to confirm'")
 	d.do("Input.insertText", map[string]any{"text": "returns"})
 	d.await("!document.querySelector('dialog button.danger').disabled")
 	d.key("Enter")
-	d.waitFor("The topic is deleted.")
+	d.succeeds()
 	if testkit.Must(d.adm.ListTopics(d.within())).Has("returns") {
 		d.tb.Error("the topic is not deleted")
 	}

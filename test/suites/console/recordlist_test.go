@@ -35,7 +35,7 @@ func (p *page) loadAgain() {
 // recordsFirst sees the records at the top of the page, goes back in the topic, and opens records.
 func recordsFirst(p *page) {
 	p.goTo("topics/orders")
-	p.waitFor("50 shown, newest first")
+	p.lists(50, hasOlder)
 	for _, size := range [][2]int{{390, 844}, {1280, 800}} {
 		p.size(size[0], size[1])
 		var row struct{ Top, Width float64 }
@@ -46,7 +46,7 @@ func recordsFirst(p *page) {
 		}
 	}
 	p.enter("Older records")
-	p.waitFor("100 shown, newest first")
+	p.lists(100, hasOlder)
 	p.want("[0, 49, 50, 99].map(i => document.querySelectorAll('.records a')[i].textContent).join()", "203,154,153,104")
 
 	p.run("document.querySelectorAll('.records .value')[4].click()")
@@ -95,7 +95,7 @@ func completions(p *page) {
 	p.typeSearch("nam")
 	offered("customer.name")
 	p.search("id >= 198")
-	p.waitFor("2 shown, up to the end")
+	p.lists(2, atTheEnd)
 	p.typeSearch("head")
 	offered("header.trace header.null")
 	p.inAllLooks("completions")
@@ -104,11 +104,11 @@ func completions(p *page) {
 	choose("=")
 	choose(`"Ada 199"`)
 	p.key("Enter")
-	p.waitFor("1 shown, up to the end")
+	p.lists(1, atTheEnd)
 	p.want(searchField+".value", `id > 5 and customer.name = "Ada 199"`)
 
 	p.search(`key = "😀" and id > > 5`)
-	p.waitFor("cannot be understood at position 20", "Example: ")
+	p.says(".records-fault")
 	p.want("[...document.querySelector('.records-fault code').childNodes].map(n => n.textContent).join('|')",
 		`key = "😀" and id > |>| 5`)
 	p.inAllLooks("fault")
@@ -118,7 +118,8 @@ func completions(p *page) {
 func columnsAndFiles(c *harness.Cluster, p *page) {
 	produce(c, order(9007199254740993, "=1+1"))
 	p.search("id > 198")
-	p.waitFor("2 shown, up to the end", `{"id":9007199254740993,`)
+	p.waitFor(`{"id":9007199254740993,`)
+	p.lists(2, atTheEnd)
 	p.enter("Columns")
 	p.waitFor("Find or add a field")
 	p.run("[...document.querySelectorAll('.records-columns code')]" +
@@ -160,7 +161,7 @@ func sendWithSchema(c *harness.Cluster, p *page) {
 	p.goTo("topics/orders?send=new")
 	p.waitFor("JSON as Avro", `"customer": {`, "--encode value")
 	p.enter("Send")
-	p.waitFor("Sent to partition 0, offset 205.")
+	p.awaitSent(0, 205)
 	p.write("Value", `{"id": 1, "customer": {"name": 5}}`)
 	p.waitFor(`"name":5`)
 	p.enter("Send")
@@ -169,7 +170,7 @@ func sendWithSchema(c *harness.Cluster, p *page) {
 	p.write("Value", `{"id": 9007199254740995, "customer": {"name": "Grace"}}`)
 	p.waitFor(`"name":"Grace"`)
 	p.enter("Send")
-	p.waitFor("Sent to partition 0, offset 206.")
+	p.awaitSent(0, 206)
 	p.paste(c)
 	p.enter("Open it")
 	p.waitFor("Partition 0, offset 206", `"id": 9007199254740995`)
@@ -180,7 +181,7 @@ func sendWithSchema(c *harness.Cluster, p *page) {
 	p.write("Value", strings.Replace(p.value(dialogField("Value")+".value"), "Grace", "Edsger", 1))
 	p.waitFor("Send a record to repaired", `"name":"Edsger"`, "JSON as Avro")
 	p.enter("Send")
-	p.waitFor("Sent to partition 0, offset 0.")
+	p.awaitSent(0, 0)
 	p.enter("Close")
 	encoded := func(name string) string { return contentOf(&kgo.Record{Value: order(9007199254740995, name).Value}) }
 	got := append(stored(c, "orders", 208)[206:], stored(c, "repaired", 1)...)

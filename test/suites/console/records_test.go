@@ -91,29 +91,33 @@ func TestSearches(t *testing.T) {
 		"1,000":                                    0,
 	} {
 		p.goTo("topics/orders")
-		p.waitFor("4 shown, up to the end")
+		p.lists(4, atTheEnd)
 		p.enter("Options")
 		p.waitFor("a time in America/New_York")
 		p.fill("From", from)
 		p.click("Show")
-		p.waitFor(fmt.Sprintf("%d shown, up to the end", found))
+		p.lists(found, atTheEnd)
 	}
 
 	p.goTo("topics/orders?before=2")
-	p.waitFor("2 shown, up to the end", "before: 2", "value of midnight")
+	p.waitFor("before: 2", "value of midnight")
+	p.lists(2, atTheEnd)
 	p.goTo("topics/orders?key=late&partition=0") // an address of release 0.6
-	p.waitFor("1 shown, up to the end", "key: late", "value of late")
+	p.waitFor("key: late", "value of late")
+	p.lists(1, atTheEnd)
 	p.enter("Remove key: late")
-	p.waitFor("4 shown, up to the end")
+	p.lists(4, atTheEnd)
 	p.enter("Options")
 	p.waitFor("Positions:")
 	p.fill("From", "2026-12-22 08:38:35")
 	p.click("Show")
-	p.waitFor("2 shown, up to the end")
+	p.lists(2, atTheEnd)
 	p.search("key = late")
-	p.waitFor("1 shown, up to the end", "value of late")
+	p.waitFor("value of late")
+	p.lists(1, atTheEnd)
 	p.search("key = morning")
-	p.waitFor("1 shown, up to the end", "value of morning")
+	p.waitFor("value of morning")
+	p.lists(1, atTheEnd)
 	address := p.value("location.hash")
 	for _, part := range []string{"#/topics/orders?", "partition=0", "from=2026-12-22T13%3A38%3A35Z", "where=key"} {
 		if !strings.Contains(address, part) {
@@ -121,9 +125,11 @@ func TestSearches(t *testing.T) {
 		}
 	}
 	p.do("Page.reload", nil)
-	p.waitFor("1 shown, up to the end", "value of morning")
+	p.waitFor("value of morning")
+	p.lists(1, atTheEnd)
 	p.run("history.back()")
-	p.waitFor("1 shown, up to the end", "value of late", "partition: 0", "from: 2026-12-22 08:38:35")
+	p.waitFor("value of late", "partition: 0", "from: 2026-12-22 08:38:35")
+	p.lists(1, atTheEnd)
 	if text := p.value(searchField + ".value"); text != "key = late" {
 		t.Errorf("after the button back, the search field has %q", text)
 	}
@@ -169,7 +175,8 @@ func TestNames(t *testing.T) {
 		t.Fatal(err, out)
 	}
 	p := b.open("http://" + c.Node(1).Admin + "/")
-	p.waitFor("The cluster is healthy", name, "the same for")
+	p.awaitVerdict("good")
+	p.waitFor(name, "the same for")
 	const tone = "[...document.querySelectorAll('.badge')].find(b => b.textContent.includes('the same for')).className"
 	if got := p.value(tone); got != "badge plain" {
 		t.Errorf("a lag that stays the same has the style %q", got)

@@ -141,7 +141,7 @@ func TestDeveloper(t *testing.T) {
 	p := b.open("about:blank")
 	address := "http://" + c.Node(1).Admin + "/console/#/topics/"
 	p.visit(address)
-	p.waitFor("There are no topics yet")
+	p.says(".empty strong")
 	findAndSendAgain(c, p)
 	explanations(p)
 	recordsFirst(p)
@@ -177,7 +177,8 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	p.goTo("topics/orders")
 	p.waitFor("50 shown", `{"id":199,`)
 	p.search("customer.name = Ada")
-	p.waitFor("1 shown, up to the end", decoded, "Read 200 records")
+	p.waitFor(decoded, "Read 200 records")
+	p.lists(1, atTheEnd)
 	p.enter("Command")
 	p.waitFor("--where 'customer.name = Ada'")
 	p.inAllLooks("search")
@@ -190,7 +191,8 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	p.enter("Send again")
 	p.waitFor("--timestamp now", "Cancel")
 	p.enter("Send again")
-	p.waitFor("Sent to partition 0, offset 200.", "2 shown, up to the end")
+	p.awaitSent(0, 200)
+	p.lists(2, atTheEnd)
 	p.inAllLooks("sent-again")
 	p.paste(c)
 	p.enter("Close")
@@ -200,7 +202,8 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	p.waitFor("Send a record to orders", `"name": "Ada"`, "JSON as Avro", "--encode value")
 	p.inAllLooks("send")
 	p.enter("Send")
-	p.waitFor("Sent to partition 0, offset 202.", "4 shown, up to the end")
+	p.awaitSent(0, 202)
+	p.lists(4, atTheEnd)
 	p.enter("Close")
 	got, want := stored(c, "orders", 203)[200:], contentOf(orders[70])
 	if !slices.Equal(got, []string{want, want, want}) {
@@ -216,7 +219,7 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 	p.goTo("topics/notes")
 	p.waitFor("an old record")
 	p.enter("Watch live")
-	p.waitFor("Watching: 0 new records")
+	p.lists(0, watching)
 	p.enter("Send a record")
 	p.waitFor("Add a header")
 	p.write("Key", "it's")
@@ -229,14 +232,15 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 	p.write("Value of header 1", "00 FF")
 	p.waitFor("AP8=")
 	p.enter("Send")
-	p.waitFor("Sent to partition 0, offset 1.")
+	p.awaitSent(0, 1)
 	p.paste(c)
 	p.write("Value as", "none")
 	p.waitFor("is a tombstone")
 	p.enter("Send")
-	p.waitFor("Sent to partition 0, offset 3.")
+	p.awaitSent(0, 3)
 	p.enter("Close")
-	p.waitFor("Watching: 3 new records", shown, "h=00 ff")
+	p.waitFor(shown, "h=00 ff")
+	p.lists(3, watching)
 	p.inAllLooks("live")
 
 	note := &kgo.Record{
@@ -249,10 +253,11 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 		c.TB.Errorf("the topic has %q", got)
 	}
 	p.enter("Stop")
-	p.waitFor("Stopped: 3 new records")
+	p.lists(3, halted)
 	produce(c, &kgo.Record{Topic: "notes", Value: []byte("while it was stopped")})
 	p.key("Enter") // the same button continues
-	p.waitFor("Watching: 4 new records", "while it was stopped")
+	p.waitFor("while it was stopped")
+	p.lists(4, watching)
 }
 
 // badInput shows large records that cannot be decoded, and stops a search that would take minutes.
@@ -269,7 +274,8 @@ func badInput(c *harness.Cluster, p *page) {
 		c.TB.Fatal(err)
 	}
 	p.goTo("topics/large?contains=the+end")
-	p.waitFor("1 shown, up to the end", "were searched as bytes: schema 1", "cannot be decoded: 1. The first")
+	p.waitFor("were searched as bytes: schema 1", "cannot be decoded: 1. The first")
+	p.lists(1, atTheEnd)
 	p.enter("0")
 	p.waitFor("It cannot be decoded: schema 1", "Part 1 of 306")
 	p.enter("Previous part")
@@ -286,5 +292,6 @@ func badInput(c *harness.Cluster, p *page) {
 	p.await("document.querySelector('progress').max === 101")
 	p.inAllLooks("progress")
 	p.enter("Stop")
-	p.waitFor("0 shown, oldest first.", "No record is found yet.", "Newer records")
+	p.waitFor("No record is found yet.", "Newer records")
+	p.lists(0, hasNewer)
 }

@@ -33,7 +33,8 @@ func roleOfTheDocs(tb testing.TB) string {
 // onlyReads opens each page as the user viewer, and tries each change. Then the administrator ends its sessions.
 func (m manager) onlyReads(password string) {
 	m.fillLogin("viewer", password)
-	m.waitFor("The cluster is healthy", "viewer")
+	m.awaitVerdict("good")
+	m.waitFor("viewer")
 	for _, page := range [][2]string{
 		{"topics/orders", "2 shown"},
 		{"groups/constructor", "refunds"},
@@ -57,16 +58,16 @@ func (m manager) onlyReads(password string) {
 	m.changesNothing(password)
 	m.shell("chronik user disconnect viewer")
 	m.goTo("groups")
-	m.waitFor("Your session has ended.")
+	m.says("main.login [role=status]")
 	m.fillLogin("viewer", password)
 	m.waitFor("Consumer groups")
 	m.shell("chronik user password viewer")
 	m.goTo("topics")
-	m.waitFor("Your session has ended.")
+	m.says("main.login [role=status]")
 	m.click("Use a token")
 	m.fill("Token", "a.b.c")
 	m.click("Sign in")
-	m.waitFor("no tokens are accepted")
+	m.says("main.login [role=alert]")
 }
 
 // changes has parameters with which each route would change something, if the user had the permission.

@@ -17,7 +17,7 @@ func uncommittedRecords(c *harness.Cluster, p *page) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	p.goTo("topics/payments?live=true")
-	p.waitFor("Watching: 0 new records")
+	p.lists(0, watching)
 	cl := c.Client(kgo.TransactionalID("payments"), kgo.TransactionTimeout(10*time.Minute))
 	if err := cl.BeginTransaction(); err != nil {
 		c.TB.Fatal(err)
@@ -44,7 +44,7 @@ func uncommittedRecords(c *harness.Cluster, p *page) {
 	p.inAllLooks("aborted-again")
 	p.run(accept)
 	p.enter("Send again")
-	p.waitFor("Sent to partition 0, offset 3.")
+	p.awaitSent(0, 3)
 	p.paste(c)
 	p.enter("Close")
 	p.await("document.querySelectorAll('dialog').length === 1")
@@ -53,7 +53,7 @@ func uncommittedRecords(c *harness.Cluster, p *page) {
 	p.await(refuses)
 	p.run(accept)
 	p.enter("Send")
-	p.waitFor("Sent to partition 0, offset 5.")
+	p.awaitSent(0, 5)
 	p.enter("Close")
 }
 
@@ -64,7 +64,8 @@ func explanations(p *page) {
 	p.goTo("topics/orders?where=custmer.name+%3D+Ada")
 	p.waitFor(`No record has the field "custmer.name".`)
 	p.search("id = 7 or nme = Ada")
-	p.waitFor("1 shown, up to the end", `No record has the field "nme".`)
+	p.waitFor(`No record has the field "nme".`)
+	p.lists(1, atTheEnd)
 	p.inAllLooks("absent")
 	p.enter("Send a record")
 	p.waitFor("Add a header")
@@ -75,6 +76,6 @@ func explanations(p *page) {
 	p.waitFor("the topic has the subject orders-value", "Not sent.")
 	p.inAllLooks("plain-json")
 	p.enter("Send anyway")
-	p.waitFor("Sent to partition 0, offset 203.")
+	p.awaitSent(0, 203)
 	p.enter("Close")
 }

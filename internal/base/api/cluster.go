@@ -109,6 +109,8 @@ type PartitionReplica struct {
 	Learner   bool   `json:"learner,omitempty"`
 	// Incomplete: it backfills old records. Unless it is joining, it votes meanwhile.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// MayReplaceVoter: it joins after the loss of a replica that may have had its vote already.
+	MayReplaceVoter bool `json:"may_replace_voter,omitempty"`
 }
 
 // Topic returns the topic called name, or nil.

@@ -193,6 +193,10 @@ func (w *work) markLost(
 	return true
 }
 
+// MayReplaceVoter reports whether a joining replica may stand for a lost voter that Replicas does not show. A replica
+// gets its vote in Raft a moment before the metadata learns of it. If it is lost in between, only Removing has it.
+func (p *Partition) MayReplaceVoter(r Replica) bool { return r.Joining && len(p.Removing) > 0 }
+
 // Successor returns the replica that joins in the place of id, or nil.
 func (p *Partition) Successor(id ident.ReplicaID) *Replica {
 	for i := range p.Replicas {

@@ -91,3 +91,19 @@ func TestWaitingReplicaHasNoOldRecords(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// A replica had moved from node 4 to node 3 when that was wiped. The metadata still shows node 4 as a voter.
+func TestLostVoterThatTheMetadataLacks(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		b := newComplete()
+		b.cl.Nodes[2].ID, b.node(3).Node, b.p.Replicas[2].Node = 4, 4, 4
+		b.cl.Nodes = append(b.cl.Nodes, api.Node{ID: 3, Alive: true})
+		b.answers = append(b.answers, Answer{State: &api.State{Replicas: api.Replicas{Node: 3}}})
+		b.p.Replicas = append(b.p.Replicas, api.PartitionReplica{Node: 3, Joining: true, MayReplaceVoter: lost})
+
+		v, check := b.look(), b.ask(api.StopQuestion{Nodes: []int32{2}, Destroy: true})
+		if v.Healthy == lost || v.CaughtUp(3) == nil == lost || check.Safe == lost {
+			t.Errorf("lost: %v; %v, %v, %+v", lost, kinds(v.Health), v.CaughtUp(3), check)
+		}
+	}
+}

@@ -45,6 +45,9 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 		}
 		stopped := damage.add(p, rows)
 		for i, r := range p.Replicas {
+			if r.MayReplaceVoter {
+				found[Receiving].add(p.RaftGroup, r.Node, "")
+			}
 			if r.Joining || r.Learner {
 				continue // the partition is complete without it
 			}

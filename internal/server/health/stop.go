@@ -31,7 +31,7 @@ type harm struct {
 var harmTexts = map[string]string{
 	api.RiskNoMajority: "would have no majority",
 	api.RiskMinInsync:  "would fall below min.insync.replicas",
-	api.RiskRejoining:  "would depend on a node that is catching up in other partitions",
+	api.RiskRejoining:  "would depend on a node that is catching up",
 	api.RiskSlow:       "would depend on a slow node",
 	api.RiskNoCopy:     "would have no complete replica online, because others still backfill old records",
 	api.RiskOneCopy:    "would have only one copy of old records online, because a replica still backfills them",
@@ -113,6 +113,11 @@ func (c *stopCheck) harmByStop(p *api.Partition) harm {
 	h := c.harmTo(p, votes)
 	if m := p.Move; h.kind == "" && m != nil && m.Begun && !m.Cancelled { // the voters may change at any moment
 		h = c.harmTo(p, func(r api.PartitionReplica) bool { return !r.Lost && slices.Contains(m.Nodes, r.Node) })
+	}
+
+	isUnsure := func(r api.PartitionReplica) bool { return r.MayReplaceVoter && !c.stops(r) }
+	if h.kind == "" && slices.ContainsFunc(p.Replicas, isUnsure) && slices.ContainsFunc(p.Replicas, c.stops) {
+		return harm{kind: api.RiskRejoining}
 	}
 	return cmp.Or(h, c.harmToOldRecords(p))
 }

@@ -24,7 +24,8 @@ func rejoiningNodes(cluster Leaders, img *metadata.Image) (nodes []ident.NodeID)
 		for _, mp := range groups {
 			for i := 0; mp != nil && i < len(mp.Replicas); i++ {
 				r := &mp.Replicas[i]
-				if r.Voter() && !slices.Contains(nodes, r.Node) && !flawsOf(cluster, mp, r).IsCopy() {
+				counts := r.Voter() || mp.MayReplaceVoter(*r)
+				if counts && !slices.Contains(nodes, r.Node) && !flawsOf(cluster, mp, r).IsCopy() {
 					nodes = append(nodes, r.Node)
 				}
 			}

@@ -170,7 +170,7 @@ func (v *View) CaughtUp(context.Context) (final bool, err error) {
 	stopped := groupSet(short)
 	final = true
 	for p, r := range v.opt.Metadata.Image().PartitionsOn(v.opt.Node) {
-		if !r.Voter() {
+		if !r.Voter() && !p.MayReplaceVoter(r) {
 			continue
 		}
 		flaws := r.Flaws() | replicastate.Behind.If(v.opt.Lags(p.RaftGroup, v.opt.Node))

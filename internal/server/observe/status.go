@@ -168,7 +168,7 @@ func (v *View) partitionView(p *metadata.Partition) api.Partition {
 	for _, r := range p.Replicas {
 		ap.Replicas = append(ap.Replicas, api.PartitionReplica{
 			ReplicaID: uint64(r.ID), Node: int32(r.Node), Joining: r.Joining, Lost: r.Lost, Learner: r.Learner,
-			Incomplete: r.Incomplete,
+			Incomplete: r.Incomplete, MayReplaceVoter: p.MayReplaceVoter(r),
 		})
 	}
 	ap.Move = assignmentView(p.Move)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -94,6 +95,7 @@ func (s *signalsRun) hasFullISRs(ctx context.Context, asked *node) error {
 	if len(resp.Topics) < len(lightTopics) {
 		return fmt.Errorf("it knows %d topics", len(resp.Topics))
 	}
+	shown := s.last == nil
 	for _, t := range resp.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return fmt.Errorf("%s: %w", *t.Topic, err)
@@ -102,7 +104,13 @@ func (s *signalsRun) hasFullISRs(ctx context.Context, asked *node) error {
 			if len(p.ISR) < len(p.Replicas) {
 				return fmt.Errorf("%s-%d has the ISR %v of %v", *t.Topic, p.Partition, p.ISR, p.Replicas)
 			}
+			shown = shown || slices.Contains(p.Replicas, int32(s.last.id))
 		}
+	}
+
+	// No ISR promises anything about a node without a replica of a topic.
+	if !shown {
+		return s.last.probe(ctx)
 	}
 	return nil
 }

@@ -1708,6 +1708,8 @@ export interface PartitionReplica {
   learner?: boolean;
   /** `incomplete`: it backfills old records. Unless it is joining, it votes meanwhile. */
   incomplete?: boolean;
+  /** `may_replace_voter`: it joins after the loss of a replica that may have had its vote already. */
+  may_replace_voter?: boolean;
 }
 
 /** PartitionStorage describes where the records of a partition are, in the view of its leader. */

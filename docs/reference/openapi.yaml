@@ -6022,6 +6022,9 @@ components:
         incomplete:
           description: '`incomplete`: it backfills old records. Unless it is joining, it votes meanwhile.'
           type: boolean
+        may_replace_voter:
+          description: '`may_replace_voter`: it joins after the loss of a replica that may have had its vote already.'
+          type: boolean
     PartitionStorage:
       description: PartitionStorage describes where the records of a partition are, in the view of its leader.
       type: object

@@ -2035,8 +2035,8 @@ export interface Replica {
   incomplete?: boolean;
   /** `missing_bytes` are those that it has yet to fetch. They are not part of `size_bytes`. */
   missing_bytes?: number;
-  /** `awaits_file` is set while the replica lacks a file that its log names, such as the output of a compaction. */
-  awaits_file?: boolean;
+  /** `apply_waits` is set while the replica lacks disk space or a file, such as the output of a compaction, for its log. */
+  apply_waits?: boolean;
   /** `mirror_waits` is the reason why a mirrored partition has not been caught up for a while. */
   mirror_waits?: string;
   /** `future_record_ms` is the time of a record, in Unix milliseconds, that keeps retention from removing old ones. */

@@ -6502,8 +6502,8 @@ components:
           description: '`missing_bytes` are those that it has yet to fetch. They are not part of `size_bytes`.'
           type: integer
           format: int64
-        awaits_file:
-          description: '`awaits_file` is set while the replica lacks a file that its log names, such as the output of a compaction.'
+        apply_waits:
+          description: '`apply_waits` is set while the replica lacks disk space or a file, such as the output of a compaction, for its log.'
           type: boolean
         mirror_waits:
           description: '`mirror_waits` is the reason why a mirrored partition has not been caught up for a while.'

@@ -102,8 +102,8 @@ type Replica struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// MissingBytes are those that it has yet to fetch. They are not part of SizeBytes.
 	MissingBytes int64 `json:"missing_bytes,omitempty"`
-	// AwaitsFile is set while the replica lacks a file that its log names, such as the output of a compaction.
-	AwaitsFile bool `json:"awaits_file,omitempty"`
+	// ApplyWaits is set while the replica lacks disk space or a file, such as the output of a compaction, for its log.
+	ApplyWaits bool `json:"apply_waits,omitempty"`
 	// MirrorWaits is the reason why a mirrored partition has not been caught up for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
 	// FutureRecordMs is the time of a record, in Unix milliseconds, that keeps retention from removing old ones.

@@ -16,9 +16,8 @@ const (
 	Lost
 	// Incomplete: it backfills old segments.
 	Incomplete
-	// AwaitsFile: it has the log, but lacks a file that an entry names, such as the output of a compaction. Its leader
-	// cannot tell that from a wait for disk space.
-	AwaitsFile
+	// ApplyWaits: it has the log, but lacks disk space or a file, such as the output of a compaction, to apply it.
+	ApplyWaits
 	// Corrupt: it runs, but cannot read some of its records.
 	Corrupt
 	// Closed: it is halted or quarantined, or its node does not have it.
@@ -46,7 +45,7 @@ func (f Flaws) Any(of Flaws) bool { return f&of != 0 }
 func (f Flaws) Votes() bool { return !f.Any(NoVote | Lost) }
 
 // Applies reports whether the replica has an intact state to which it can apply its log.
-func (f Flaws) Applies() bool { return !f.Any(AwaitsFile | Corrupt | Closed | Unknown) }
+func (f Flaws) Applies() bool { return !f.Any(ApplyWaits | Corrupt | Closed | Unknown) }
 
 // HasAllRecords reports whether the replica is a voter whose disk has all records up to the end of its log.
 func (f Flaws) HasAllRecords() bool { return f.Votes() && f.Applies() && !f.Any(Incomplete) }

@@ -304,8 +304,8 @@ func transferText(r *api.Replica) string {
 	switch t := r.Transfer; {
 	case t != nil:
 		return fmt.Sprintf("%d/%d bytes from node %d", t.BytesDone, t.BytesTotal, t.Source)
-	case r.AwaitsFile:
-		return "waits for a file"
+	case r.ApplyWaits:
+		return "waits for a file or for space"
 	case r.Incomplete:
 		return fmt.Sprintf("backfills %d bytes", r.MissingBytes)
 	}

@@ -183,7 +183,7 @@ func TestRecoveredHasNoMarks(t *testing.T) {
 }
 
 func TestRuleV3NoChangeReliesOnACorruptReplica(t *testing.T) {
-	for _, flaws := range []replicastate.Flaws{0, replicastate.Corrupt, replicastate.AwaitsFile} {
+	for _, flaws := range []replicastate.Flaws{0, replicastate.Corrupt, replicastate.ApplyWaits} {
 		m, ref := wiped(t)
 		g := ref.RaftGroup
 		m.promote(g)

@@ -266,13 +266,10 @@ func (r *preparedFiles) expect(o *raftwire.Outbox, es []*pb.Entry) {
 	r.reportWait(o)
 }
 
-// mayLackFile reports whether Apply waits for a file, or may have to at an entry in the log.
-func (r *shared) mayLackFile() bool {
-	return r.waitsForFile.Load() || r.unpreparedAt.Load() > r.applied.Load()
+// applyMayWait reports whether Apply waits for a file or for disk space, or may have to at an entry in the log.
+func (r *shared) applyMayWait() bool {
+	return r.waitsForFile.Load() || r.waitsForSpace.Load() || r.unpreparedAt.Load() > r.applied.Load()
 }
-
-// applyMayWait is mayLackFile, but also counts a wait for disk space. Such a replica could not serve as the leader.
-func (r *shared) applyMayWait() bool { return r.mayLackFile() || r.waitsForSpace.Load() }
 
 // reportWait informs the leader when a wait of Apply begins or ends. A halted replica has a report of its own.
 func (r *preparedFiles) reportWait(o *raftwire.Outbox) {

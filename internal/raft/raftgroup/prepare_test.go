@@ -479,7 +479,7 @@ func TestReturningVoterReportsBeforeItApplies(t *testing.T) {
 			return &fs[slices.IndexFunc(fs, func(f Follower) bool { return f.Node == away.id })]
 		}
 		c.eventually("it has the log", func() bool { return seen().Lag == 0 && seen().Alive })
-		if both := seen().Flaws() & back.Status().Flaws; !both.Any(replicastate.AwaitsFile) {
+		if both := seen().Flaws() & back.Status().Flaws; !both.Any(replicastate.ApplyWaits) {
 			t.Errorf("its leader sees %b, and itself %b", seen().Flaws(), back.Status().Flaws)
 		}
 

@@ -159,8 +159,8 @@ func (r *Replica) ownFlaws(s *Status) replicastate.Flaws {
 	}
 
 	replays := s.AppliedIndex < min(s.LastIndex, ident.Index(r.replayTo.Load()))
-	return f | replicastate.AwaitsFile.If(r.mayLackFile()) | replicastate.Corrupt.If(s.Reason != "") |
-		replicastate.Behind.If(replays || r.waitsForSpace.Load() || s.State == StateReceiving)
+	return f | replicastate.ApplyWaits.If(r.applyMayWait()) | replicastate.Corrupt.If(s.Reason != "") |
+		replicastate.Behind.If(replays || s.State == StateReceiving)
 }
 
 // Alive returns how many of the group's voters, this one included, live on connected nodes.

@@ -125,6 +125,14 @@ func TestReplicaThatAwaitsAFileIsNoCopy(t *testing.T) {
 		s.serving(2)
 		s.wantNoSignal(2)
 
+		// It does not apply the replacements of the other two, and must not take them for the loss of its majority.
+		s.wipe(3)
+		s.awaitComplete()
+		s.wipe(1)
+		if short := s.broker(2).Source().Replicas().WithoutQuorum; len(short) > 0 {
+			s.t.Errorf("%+v", short)
+		}
+
 		refuse()
 		s.awaitAllSignals(2)
 	})

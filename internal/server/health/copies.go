@@ -11,14 +11,14 @@ import (
 
 // This file translates the reports of the nodes into replicastate.Flaws, which decide whether a replica is a copy.
 
-// reasonAwaitsFile is the Reason of a Condition for api.Replica.AwaitsFile. Nodes exchange it, so it never changes.
-const reasonAwaitsFile = "apply waits for a file"
+// reasonApplyWaits is the Reason of a Condition for api.Replica.ApplyWaits. Nodes exchange it, so it never changes.
+const reasonApplyWaits = "apply waits"
 
-// conditionOfReplica gives a replica that waits for a file the state of one that receives its data. So nodes of release
+// conditionOfReplica gives a replica whose apply waits the state of one that receives its data. So nodes of release
 // 0.8 do not count it either.
 func conditionOfReplica(r *api.Replica) Condition {
-	if r.AwaitsFile && r.Reason == "" {
-		return Condition{r.Role, stateReceiving, reasonAwaitsFile}
+	if r.ApplyWaits && r.Reason == "" {
+		return Condition{r.Role, stateReceiving, reasonApplyWaits}
 	}
 	return Condition{r.Role, r.State, r.Reason}
 }
@@ -37,8 +37,8 @@ func (v *View) flawsOf(r api.PartitionReplica) replicastate.Flaws {
 		return f | replicastate.Unknown
 	case row == nil || row.State != stateRunning && row.State != stateReceiving:
 		return f | replicastate.Closed
-	case row.Reason == reasonAwaitsFile:
-		return f | replicastate.AwaitsFile
+	case row.Reason == reasonApplyWaits:
+		return f | replicastate.ApplyWaits
 	}
 
 	behind := row.State == stateReceiving || row.Role != "leader" && lags(v.progress[r.ReplicaID])

@@ -65,8 +65,8 @@ func flawText(f replicastate.Flaws) string {
 		return "does not answer"
 	case f.Any(replicastate.Lost):
 		return "has not caught up"
-	case f.Any(replicastate.AwaitsFile):
-		return "waits for a file"
+	case f.Any(replicastate.ApplyWaits):
+		return "waits for a file or for disk space"
 	case f.Any(replicastate.Corrupt):
 		return "has a corrupt replica"
 	case f.Any(replicastate.Incomplete):

@@ -66,7 +66,7 @@ func TestSignalsAgreeOnACopy(t *testing.T) {
 	for name, flaw := range map[string]func(*backfilling, *api.Replica){
 		"lost":          func(b *backfilling, _ *api.Replica) { b.wipe(3) },
 		"incomplete":    func(b *backfilling, _ *api.Replica) { b.mark(3) },
-		"awaits a file": func(_ *backfilling, r *api.Replica) { r.AwaitsFile = true },
+		"awaits a file": func(_ *backfilling, r *api.Replica) { r.ApplyWaits = true },
 		"corrupt":       func(_ *backfilling, r *api.Replica) { r.Reason = "wrong CRC" },
 		"halted":        func(_ *backfilling, r *api.Replica) { r.State = "halted" },
 		"absent":        func(_ *backfilling, r *api.Replica) { r.ReplicaID = 77 },
@@ -86,7 +86,7 @@ func TestSignalsAgreeOnACopy(t *testing.T) {
 
 func TestWaitingReplicaHasNoOldRecords(t *testing.T) {
 	b := newBackfilling()
-	b.node(2).Replicas[0].AwaitsFile = true
+	b.node(2).Replicas[0].ApplyWaits = true
 	if got := kinds(b.look().Health); !slices.Equal(got, []string{Receiving, OneCompleteCopy, Backfilling}) {
 		t.Error(got)
 	}

@@ -76,7 +76,7 @@ func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
 	switch f := v.flawsOf(r); {
 	case v.isDown(r.Node):
 		return TooFewReplicas
-	case f.Any(replicastate.Lost | replicastate.AwaitsFile):
+	case f.Any(replicastate.Lost | replicastate.ApplyWaits):
 		return Receiving
 	case !f.Any(replicastate.Closed | replicastate.Behind):
 		return ""

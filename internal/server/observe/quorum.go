@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/availability"
 	"chronik/internal/raft/raftgroup"
@@ -147,6 +148,9 @@ func (v *View) ownShortfalls(at presence) (out []api.MissingQuorum, here []ident
 		st := r.Status()
 		if n := len(here); st.State.Ended() || n > 0 && here[n-1] == st.Group {
 			continue
+		}
+		if st.Flaws.Any(replicastate.ApplyWaits) && st.LeaderNode != 0 {
+			continue // its members may be outdated
 		}
 		voters = voters[:0]
 		for _, m := range st.Members {

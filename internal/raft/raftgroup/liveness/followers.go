@@ -234,7 +234,7 @@ func (f *Follower) KeepsUp() bool { return f.Alive && !f.Halted && f.State == St
 // Flaws returns those that its leader sees. The caller decides how many entries it may lack.
 func (f *Follower) Flaws() replicastate.Flaws {
 	return replicastate.NoVote.If(f.Learner) | replicastate.Incomplete.If(f.Incomplete) |
-		replicastate.AwaitsFile.If(f.Waits) | replicastate.Closed.If(f.Halted && !f.Waits) |
+		replicastate.ApplyWaits.If(f.Waits) | replicastate.Closed.If(f.Halted && !f.Waits) |
 		replicastate.Corrupt.If(f.Corrupt) | replicastate.Behind.If(f.State != StateReplicate) |
 		replicastate.Offline.If(!f.Alive)
 }

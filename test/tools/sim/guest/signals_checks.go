@@ -249,7 +249,10 @@ func (s *signalsRun) read(wanted holdings, limit time.Duration) {
 	}
 
 	if unread := len(wanted); unread > 0 {
-		maps.DeleteFunc(wanted, func(id recordID, _ nodeSet) bool { return s.w.lacksSpaceToLead(id.topic, id.partition) })
+		maps.DeleteFunc(wanted, func(id recordID, on nodeSet) bool {
+			return s.w.lacksSpaceToLead(id.topic, id.partition) ||
+				on&^s.w.nodesThat(func(n *node) bool { return n.lacksSpaceToApply(id) }) == 0
+		})
 		s.w.count("records unreadable until a disk had space", int64(unread-len(wanted)))
 	}
 	if len(wanted) > 0 {
@@ -284,6 +287,12 @@ func (w *world) lacksSpaceToLead(topic string, p int32) bool {
 		}
 	}
 	return 2*len(voters) > replicas && (2*stores <= replicas || applies == 0)
+}
+
+// lacksSpaceToApply reports whether a full disk keeps the running node from completing the segment of a record.
+func (n *node) lacksSpaceToApply(id recordID) bool {
+	r := n.replicaOf(id.topic, id.partition)
+	return r != nil && n.disk.hasLessThan(diskReserve) && r.Status().AppliedIndex < r.Status().CommitIndex
 }
 
 // waitsForRaftlog reports whether the running node can store nothing, not even a vote.

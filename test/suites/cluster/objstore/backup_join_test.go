@@ -264,11 +264,8 @@ func TestRebalanceGoesOn(t *testing.T) {
 	out, err := c.CLI("snapshot", "create", "orders")
 	must(t, out, err)
 	c.Join()
-	if _, err := c.CLI("cluster", "rebalance", "--timeout", "1ms"); err == nil ||
-		!strings.Contains(err.Error(), "not done within 1ms") ||
-		!strings.Contains(err.Error(), "goes on with the moves") {
-		t.Errorf("a limit: %v", err)
-	}
+	_, err = c.CLI("cluster", "rebalance", "--timeout", "1ms")
+	testkit.GoldenErr(t, "a limit", err, harness.ErrorLines, testkit.MaskPattern(`( 1ms): .*`, "${1}: <progress>"))
 	interrupted(t, c)
 	c.Kill(4)
 	out, err = c.CLI("cluster", "rebalance", "--dry-run", "--json")
@@ -317,9 +314,11 @@ func interrupted(t *testing.T, c *harness.Cluster) {
 		t.Fatal(err)
 	}
 	err = cmd.Wait()
-	if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(text(), "goes on with the moves") {
+	if cmd.ProcessState.ExitCode() != 1 {
 		t.Errorf("interrupted: %v, %s", err, text())
 	}
+	lines := strings.Split(strings.TrimSpace(text()), "\n")
+	testkit.Golden(t, "the last lines after an interrupt", strings.Join(lines[max(len(lines)-2, 0):], "\n"))
 }
 
 var (

@@ -20,7 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/layout"
 	"chronik/test/lib/harness"
 )
 
@@ -151,9 +153,10 @@ func TestObjectStore(t *testing.T) {
 		t.Fatalf("verify: %v", err)
 	}
 	to := filepath.Join(t.TempDir(), "g1")
-	out, err = c.CLI("snapshot", "download", "orders-0", "--from", url, "--to", to)
-	if !strings.Contains(must(t, out, err), fmt.Sprintf("index %d", first)) {
-		t.Errorf("download: %s", out)
+	var downloaded struct{ Index uint64 }
+	c.MustJSON(&downloaded, "snapshot", "download", "orders-0", "--from", url, "--to", to)
+	if downloaded.Index != first {
+		t.Errorf("downloaded index %d, want %d", downloaded.Index, first)
 	}
 	out, err = c.CLI("debug", "snapshot", filepath.Join(to, "checkpoint"))
 	if !strings.Contains(must(t, out, err), fmt.Sprintf("index           %d\n", first)) {
@@ -394,17 +397,18 @@ func TestForget(t *testing.T) {
 		return err
 	})
 	awaitRestorePoint(t, c)
-	if out := cli("snapshot", "list", "--moments", "--from", "file://"+dir); !strings.Contains(out, "MISSING GROUPS") {
-		t.Errorf("%s", out)
+	o := operator{c, t}
+	var points api.RestorePoints
+	o.decode("snapshot list --moments --from file://"+dir, &points)
+	if len(points.RestorePoints) == 0 {
+		t.Error("the store lists no restore point")
 	}
 	deleteSecrets(t, c, cl)
 	cli("snapshot", "create", "--upload")
 	if len(objectsWith(t, dir, "secret ")) == 0 {
 		t.Fatal("the past is gone without the command")
 	}
-	if out, err := c.CLI("snapshot", "forget", "orders", "--dry-run"); err != nil || !strings.Contains(out, "up to") {
-		t.Errorf("the dry run: %q, %v", out, err)
-	}
+	o.says("snapshot forget orders --dry-run", testkit.MaskIDs, sizes)
 	cli("snapshot", "forget", "orders")
 	if left := objectsWith(t, dir, "secret "); len(left) > 0 {
 		t.Errorf("removed records are left in %v", left)
@@ -415,8 +419,11 @@ func TestForget(t *testing.T) {
 	if err := os.Remove(parts[0]); err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, c, []string{"snapshot", "verify", "orders-0"}, filepath.Base(filepath.Dir(parts[0])),
-		"put these objects back")
+	_, err := c.CLI("snapshot", "verify", "orders-0")
+	if err == nil || !strings.Contains(err.Error(), filepath.Base(filepath.Dir(parts[0]))) {
+		t.Fatalf("verify does not name the lost segment: %v", err)
+	}
+	testkit.GoldenErr(t, "the hint for a lost segment", err, testkit.MaskPattern(`(?s)^.*chronik: hint: `, ""))
 
 	var shown struct {
 		TopicID string `json:"topic_id"`
@@ -426,8 +433,9 @@ func TestForget(t *testing.T) {
 	}
 	cli("topic", "delete", "orders")
 	c.CreateTopic("orders", 1)
-	refuses(t, c, []string{"snapshot", "forget", "orders"}, "the deleted topic orders (id "+shown.TopicID)
-	operator{c, t}.fails("snapshot forget nosuch")
+	deletedLast := testkit.MaskPattern(`: ([^:;]*<deleted>[^;\n]*); (.*)`, ": ${2}; ${1}") // they are sorted by id
+	o.fails("snapshot forget orders", testkit.MaskValue(shown.TopicID, "<deleted>"), testkit.MaskIDs, deletedLast)
+	o.fails("snapshot forget nosuch")
 	cli("snapshot", "forget", "--", shown.TopicID)
 	if left := objectsWith(t, dir, "public "); len(left) > 0 {
 		t.Errorf("records of the deleted topic are left in %v", left)
@@ -481,7 +489,7 @@ func TestOwnDirectories(t *testing.T) {
 	own := func(node int) string { return filepath.Join(dir, fmt.Sprintf("own-%d", node)) }
 	restart(t, c, own)
 	refuses(t, c, []string{"snapshot", "create", "--upload"}, "node 1 uploads nothing", "node 2 uploads nothing",
-		"node 3 uploads nothing", "do not share")
+		"node 3 uploads nothing", layout.ErrNotShared.Error())
 	refuses(t, c, []string{"snapshot", "verify"}, "nothing to verify", "node 3 uploads nothing")
 	if names, err := filepath.Glob(dir + "/own-*/*/groups"); err != nil || len(names) > 0 {
 		t.Fatalf("uploaded: %v, %v", names, err)

@@ -43,11 +43,11 @@ func (o operator) prints(command string, texts ...string) string {
 	return out
 }
 
-func (o operator) refuses(command, text string) {
+// decode is prints for a command that changes nothing. It also runs it with --json, and decodes that output.
+func (o operator) decode(command string, into any, texts ...string) {
 	o.t.Helper()
-	if out, err := o.CLI(strings.Fields(command)...); err == nil || !strings.Contains(out+err.Error(), text) {
-		o.t.Fatalf("%s does not fail with %q: %v\n%s", command, text, err, out)
-	}
+	o.prints(command, texts...)
+	o.MustJSON(into, strings.Fields(command)...)
 }
 
 // says runs a command that must succeed, and compares its output with the golden file.

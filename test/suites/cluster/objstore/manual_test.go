@@ -23,6 +23,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 	"chronik/test/lib/harness"
 )
@@ -104,26 +105,107 @@ func (m *manual) run(part string, want ...string) {
 	m.t.Logf("chronik %s\n%s", line, m.prints(line, want...))
 }
 
-// masks returns those for the values of this run.
-func (m *manual) masks() []testkit.Mask {
-	return []testkit.Mask{
+// masks adds those for the values of this run.
+func (m *manual) masks(first []testkit.Mask) []testkit.Mask {
+	return slices.Concat(first, []testkit.Mask{
 		testkit.MaskValue(m.first, "<cluster>"),
 		testkit.MaskValue(m.store, "<store>"),
 		testkit.MaskValue(m.Dir, "<data>"),
 		testkit.MaskPattern(`\d+: clicks, .*`, "<topics>"),
+		testkit.MaskIDs,
+		sizes,
+	})
+}
+
+// says and fails are those of operator, with the masks of this run.
+func (m *manual) says(command string, masks ...testkit.Mask) {
+	m.t.Helper()
+	m.operator.says(command, m.masks(masks)...)
+}
+
+func (m *manual) fails(command string, masks ...testkit.Mask) {
+	m.t.Helper()
+	m.operator.fails(command, m.masks(masks)...)
+}
+
+var (
+	// sizes masks the sizes of backups, which depend on the number of uploads.
+	sizes = testkit.MaskPattern(`\b[\d.]+ [kM]B\b`, "<bytes>")
+	// liveCounts masks the numbers of records that depend on the speed of a running producer.
+	liveCounts = testkit.MaskPattern(`(?m)(^orders +)[1-9]\d*|\b[1-9]\d*( records)`, "${1}<n>${2}")
+	// conclusion keeps the first line of the last paragraph of a report.
+	conclusion = testkit.MaskPattern(`(?s)^.*\n\n([^\n]+).*`, "${1}")
+)
+
+// awaitJSON repeats a command with --json until it succeeds and done accepts its output.
+func awaitJSON[T any](c *harness.Cluster, command string, done func(T) bool) {
+	c.TB.Helper()
+	c.Eventually(time.Minute, command, func() error {
+		var got T
+		out, err := c.CLI(strings.Fields(command + " --json")...)
+		if err := errors.Join(err, json.Unmarshal([]byte(out), &got)); err != nil {
+			return err
+		}
+		if !done(got) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// clusterList is the output of 'backup list --json'.
+type clusterList struct{ Clusters []listedCluster }
+
+type listedCluster struct {
+	catalog.Cluster
+	This bool `json:"this_cluster"`
+}
+
+// topicList is the output of 'backup list TOPIC --json' and of 'backup verify --json'.
+type topicList struct {
+	Topics []listedTopic
+	Points []listedPoints `json:"points_in_time"`
+}
+
+type listedTopic struct {
+	Topic         string
+	Records       int64
+	Deleted, Good bool
+}
+
+type listedPoints struct{ Complete bool }
+
+// verifies runs a 'backup verify' command, which must find a good backup of the topic.
+func (m *manual) verifies(command, topic string) {
+	m.t.Helper()
+	var got topicList
+	m.decode(command, &got, topic)
+	if !slices.ContainsFunc(got.Topics, func(v listedTopic) bool { return v.Topic == topic && v.Good }) {
+		m.t.Fatalf("%s finds no good backup of %s: %+v", command, topic, got)
 	}
 }
 
-// await repeats a command until it succeeds with a text.
-func (m *manual) await(command, want string) {
-	m.t.Helper()
-	m.Eventually(time.Minute, command, func() error {
-		out, err := m.CLI(strings.Fields(command)...)
-		if err == nil && !strings.Contains(out, want) {
-			err = errors.New(out)
-		}
-		return err
-	})
+// inspectBackup runs the commands that show the first backup.
+func (m *manual) inspectBackup() {
+	m.verifies(m.take("backup verify"), "orders")
+
+	status := m.take("backup status")
+	awaitJSON(m.Cluster, status, func(s api.BackupState) bool { return s.State == api.BackupComplete })
+	m.prints(status)
+
+	var list clusterList
+	m.decode(m.take("backup list"), &list, m.first)
+	all := list.Clusters
+	if len(all) != 1 || !all[0].This || !slices.Equal(all[0].Topics, []string{"clicks", "orders"}) {
+		m.t.Fatalf("the clusters are %+v", all)
+	}
+
+	var orders topicList
+	m.decode(m.take("backup list orders"), &orders)
+	if !slices.Equal(orders.Topics, []listedTopic{{Topic: "orders", Records: 100}}) ||
+		!slices.Contains(orders.Points, listedPoints{Complete: true}) {
+		m.t.Fatalf("the backup of orders is %+v", orders)
+	}
 }
 
 // TestManual runs the commands of the manual for backups, tiers, clones, restores and a recovery.
@@ -146,26 +228,23 @@ func TestManual(t *testing.T) {
 		"/var/lib/chronik", c.Node(1).Dir, "Y3WDi-i6wKumcbLpvu18Eg", m.first)
 	slices.SortStableFunc(m.left, func(a, b string) int { return len(a) - len(b) })
 
-	m.says(m.take("backup now"), m.masks()...)
-	m.run("backup verify", "orders", "good")
-	m.await(m.take("backup status"), "backup complete up to ")
-	m.run("backup list", m.first, "this one", "2: clicks, orders")
-	m.run("backup list orders", " 100 ", "complete")
+	m.says(m.take("backup now"))
+	m.inspectBackup()
 	m.run("status -o wide", "backup ")
 	m.run("topic alter")
 	m.run("topic describe", "remote.storage.enable=true")
-	m.run("topic clone", "100 records")
-	m.prints("backup restore orders --as orders-1445 --at "+at, "100 records", "the restore of orders-1445 is complete")
-	m.refuses("backup restore orders --as x --at 2020-01-01T10:30:00Z",
-		"no backup of "+layout.LocalText(time.Date(2020, 1, 1, 10, 30, 0, 0, time.UTC)))
-	m.fails("backup verify nothing", m.masks()...)
-	m.fails("restore orders", m.masks()...)
+	m.says(m.take("topic clone"))
+	m.says("backup restore orders --as orders-1445 --at " + at)
+	m.fails("backup restore orders --as x --at 2020-01-01T10:30:00Z",
+		testkit.MaskValue(layout.LocalText(time.Date(2020, 1, 1, 10, 30, 0, 0, time.UTC)), "<that time>"))
+	m.fails("backup verify nothing")
+	m.fails("restore orders")
 	m.restoreDeletedTopic()
 	m.loseAllDisks()
 	m.forget()
 	c.Kill(1)
-	m.run("cluster recover --data-dir /var/lib/chronik --dry-run", "nothing was changed")
-	m.run("cluster recover", "is now node 1")
+	m.says(m.take("cluster recover --data-dir /var/lib/chronik --dry-run"), conclusion)
+	m.says(m.take("cluster recover"), conclusion)
 	if len(m.left) > 0 {
 		t.Errorf("no test runs these commands of the manual: %q", m.left)
 	}
@@ -193,7 +272,7 @@ func TestManualPointInTime(t *testing.T) {
 
 	m.says(m.take("--as prices-before"))
 	good := m.prints(m.take("consume prices-before"), "\n100\n")
-	m.run("backup verify", "good")
+	m.verifies(m.take("backup verify"), "prices")
 	m.says(m.take("topic delete prices"))
 	m.says(m.take("backup restore prices"))
 	if got := m.prints("consume prices --from-beginning --exit-at-end"); got != good || strings.Contains(got, "bad") {
@@ -272,14 +351,14 @@ func (m *manual) restoreDeletedTopic() {
 	s.awaitMore(m.Cluster)
 	m.prints("topic delete orders")
 	afterDeletion := s.awaitMore(m.Cluster)
-	m.run("backup restore orders", "groups: billing", "topic orders-recreated has", "the restore of orders is complete")
+	m.says(m.take("backup restore orders"), liveCounts)
 	s.awaitMore(m.Cluster)
 	stop()
 	running.Wait()
 
 	consume, produce, _ := strings.Cut(m.take("consume orders-recreated"), " | chronik ")
 	m.produce(strings.TrimPrefix(produce, "produce "), m.prints(consume))
-	m.run("topic delete orders-recreated", "deleted")
+	m.says(m.take("topic delete orders-recreated"))
 	values := strings.Fields(m.prints("consume orders --from-beginning --exit-at-end", records(1, 100), "live-0\n"))
 	for _, v := range s.acked[afterDeletion:] {
 		if !slices.Contains(values, v) {
@@ -287,7 +366,7 @@ func (m *manual) restoreDeletedTopic() {
 		}
 	}
 	m.prints("group describe billing", " 40 ")
-	m.run("cluster resume-retention orders", "resumed retention for 1 topic")
+	m.says(m.take("cluster resume-retention orders"), liveCounts)
 }
 
 // loseAllDisks follows the section "Restore a whole cluster".
@@ -301,11 +380,15 @@ func (m *manual) loseAllDisks() {
 	}
 	m.run("backup list --from", m.first, "clicks, orders")
 	restore := m.take("--node-id 1 --data-dir /var/lib/chronik")
-	m.fails(restore+" --cluster other", m.masks()...)
-	m.refuses(restore+" --at 2020-01-01", "no backup of 2020-01-01 00:00: its recovery points are from")
-	m.run("/var/lib/chronik --at", "retention is paused for 2 topics with 100 records")
-	m.run("--node-id 1 --data-dir /var/lib/chronik --dry-run", "orders-1445", "nothing was changed")
-	m.t.Log(m.prints(restore, "is now node 1"))
+	m.fails(restore + " --cluster other")
+	m.fails(restore+" --at 2020-01-01", testkit.MaskValue("2020-01-01 00:00", "<that midnight>"))
+
+	// The last note names the restored topics. Those before it depend on the times of the uploads.
+	fromLastNote := testkit.MaskPattern(`(?s)^.*\n([^\n]+\n\n)`, "${1}")
+	m.says(m.take("/var/lib/chronik --at"), fromLastNote)
+	m.says(m.take("--node-id 1 --data-dir /var/lib/chronik --dry-run"), fromLastNote, liveCounts)
+	m.says(restore, conclusion)
+
 	for id := 1; id <= 3; id++ {
 		m.Restart(id)
 	}
@@ -314,26 +397,37 @@ func (m *manual) loseAllDisks() {
 		m.t.Fatalf("orders has %d bytes after the restore, and had %d", len(after), len(before))
 	}
 	m.prints("group describe billing", " 40 ")
-	m.run("cluster resume-retention --dry-run", "would remove 0 of ")
-	m.run("cluster resume-retention orders", "resumed retention for 1 topic")
-	m.run("cluster resume-retention", "resumed retention")
+	m.says(m.take("cluster resume-retention --dry-run"), liveCounts)
+	m.says(m.take("cluster resume-retention orders"), liveCounts)
+	m.says(m.take("cluster resume-retention"))
 }
 
 // forget removes a topic from both clusters in the store, and then the old cluster.
 func (m *manual) forget() {
 	cluster, folder := m.take("backup forget --cluster"), filepath.Join(m.store, m.first)
-	m.await("backup list", m.first+" as of ")
-	m.refuses(cluster, "may still run")
-	m.refuses("backup forget orders --dry-run", "may still run")
+	awaitJSON(m.Cluster, "backup list", func(l clusterList) bool {
+		return slices.ContainsFunc(l.Clusters, func(c listedCluster) bool {
+			return c.Origin.Cluster == m.first && !c.Origin.BackupAt.IsZero()
+		})
+	})
+	m.fails(cluster)
+	m.fails("backup forget orders --dry-run", testkit.MaskPattern(`(?s)^.*\n(exit status)`, "${1}"))
 	testkit.NoErr(m.t, filepath.WalkDir(folder, func(name string, _ fs.DirEntry, err error) error {
 		return errors.Join(err, os.Chtimes(name, time.Time{}, time.Now().Add(-time.Hour)))
 	}))
-	m.await(cluster+" --dry-run", "would remove all backups of cluster "+m.first)
-	m.prints("backup list orders --cluster "+m.first, "deleted")
-	m.run("backup forget orders", " in cluster "+m.first, "removed the past of the existing topic orders")
-	m.fails("backup list orders --cluster "+m.first, m.masks()...)
-	m.prints("backup verify orders-1445 --cluster "+m.first, "good")
-	m.prints(cluster, "removed all backups of cluster "+m.first)
+	awaitJSON(m.Cluster, cluster+" --dry-run", func(any) bool { return true })
+	m.says(cluster + " --dry-run")
+
+	var old topicList
+	m.decode("backup list orders --cluster "+m.first, &old)
+	if !slices.ContainsFunc(old.Topics, func(v listedTopic) bool { return v.Deleted }) {
+		m.t.Fatalf("the old cluster has no deleted topic: %+v", old)
+	}
+
+	m.says(m.take("backup forget orders"), testkit.MaskPattern(`orders \(.*\d records?\)`, "<topics named orders>"))
+	m.fails("backup list orders --cluster " + m.first)
+	m.verifies("backup verify orders-1445 --cluster "+m.first, "orders-1445")
+	m.says(cluster)
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
 		m.t.Errorf("the folder of the old cluster is still there: %v", err)
 	}

@@ -131,10 +131,7 @@ func TestRestoreTopic(t *testing.T) {
 	t.Logf("killed after %d records", ends(t, cl, "again"))
 	cl.Close()
 
-	out, err = c.CLI("topic", "restore", "orders", "--as", "again")
-	if !strings.Contains(must(t, out, err), "3 partitions, 80000 records") {
-		t.Fatalf("%s", out)
-	}
+	operator{c, t}.says("topic restore orders --as again")
 	got := content(t, c, "again")
 	for p := range int32(3) {
 		if len(got[p]) != len(want[p]) {
@@ -155,7 +152,7 @@ func TestRestoreTopic(t *testing.T) {
 	c.CreateTopic("other", 3)
 	out, err = c.CLIInput("x\ny\nz\n", "produce", "other")
 	must(t, out, err)
-	refuses(t, c, []string{"topic", "restore", "orders", "--as", "other"}, "has other records")
+	operator{c, t}.fails("topic restore orders --as other", testkit.MaskPattern(`orders-\d`, "<partition>"))
 }
 
 // TestRestoreTopicWithTransactions: the copy has the records of committed transactions, not those of an aborted and

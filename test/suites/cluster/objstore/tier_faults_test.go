@@ -16,6 +16,9 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/tiering"
+	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -110,7 +113,7 @@ func TestFull_StoreStaysDown(t *testing.T) {
 	s.write(1000)
 	s.awaitStorageError(0)
 	tail.await(s.end)
-	s.awaitStatus("records of " + group + " are blocked: the object store cannot be reached")
+	s.awaitProblem(health.RemoteStalled, group, "object_store.url")
 	s.store.Mend()
 	old.await(s.end)
 	s.awaitOffloaded(topic)
@@ -182,10 +185,10 @@ func TestFull_BackupAtRisk(t *testing.T) {
 	s := newScene(t, harness.Options{Set: []string{"object_store.upload_interval=4s"}})
 	s.write(1000)
 	s.awaitOffloaded(topic)
-	s.awaitStatus("backup complete up to ")
+	s.awaitCompleteBackup()
 	s.store.ReadOnly(true)
 	s.write(1)
-	s.awaitStatus(" is not up to date: the object store refuses access: AccessDenied")
+	s.awaitProblem(health.Backup, group, "AccessDenied", "PutObject")
 	if out, err := s.CLI("health"); err == nil {
 		t.Errorf("health passes:\n%s", out)
 	}
@@ -194,12 +197,12 @@ func TestFull_BackupAtRisk(t *testing.T) {
 	for _, name := range slices.Concat(s.store.Matching("/objects/"), s.store.Matching("/segments/")) {
 		s.store.Archive(name, true)
 	}
-	s.awaitStatus("is in an archive class")
-	s.awaitStatus("had to be uploaded again")
+	s.awaitProblem(health.RemoteLost, layout.Archived)
+	s.awaitProblem(health.BackupRepaired)
 	for _, name := range s.store.Matching("/segments/") {
 		s.store.Archive(name, false)
 	}
-	s.awaitStatus("backup complete up to ")
+	s.awaitCompleteBackup()
 	s.Must("snapshot", "verify", group)
 }
 
@@ -219,7 +222,7 @@ func TestFull_ExchangedStore(t *testing.T) {
 	old, tail := s.read(0), s.read(s.end)
 	s.write(1000)
 	tail.await(s.end)
-	s.awaitStatus("not the object store with the remote segments")
+	s.awaitProblem(health.WrongStore, tiering.ErrOtherStore.Error())
 	s.awaitStorageError(0)
 	if names := other.Matching("/segments/"); len(names) > 0 {
 		t.Errorf("the other store has %v", names)
@@ -245,7 +248,7 @@ func TestFull_LeaderWithAnotherStore(t *testing.T) {
 	s.Stop(wrong)
 	s.Set(wrong, other.Setting())
 	s.Restart(wrong)
-	s.awaitStatus("not the object store with the remote segments")
+	s.awaitProblem(health.WrongStore, tiering.ErrOtherStore.Error())
 	_, _ = s.CLI("rebalance", "--leaders") // the node may refuse the leadership
 	s.write(1000)
 	s.awaitOffloaded(topic)

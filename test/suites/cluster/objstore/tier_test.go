@@ -5,6 +5,7 @@ package objstore
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -199,17 +200,36 @@ func (s *scene) awaitStorageError(offset int) {
 	})
 }
 
-// awaitStatus waits until the output of 'chronik status' has a text.
-func (s *scene) awaitStatus(text string) {
+// awaitHealth waits until done accepts the verdict of 'chronik status'.
+func (s *scene) awaitHealth(event string, done func(api.Health) bool) {
 	s.t.Helper()
-	s.Eventually(time.Minute, "the status names the problem", func() error {
-		out, _ := s.CLI("status") // it fails if the cluster is not healthy
-		if !strings.Contains(out, text) {
-			return fmt.Errorf("no %q in\n%s", text, out)
+	s.Eventually(time.Minute, event, func() error {
+		var status api.Health
+		out, err := s.CLI("status", "--json") // it fails if the cluster is not healthy
+		if failed := json.Unmarshal([]byte(out), &status); failed != nil {
+			return errors.Join(failed, err)
 		}
-		s.t.Log(out)
+		if !done(status) {
+			return fmt.Errorf("%+v", status)
+		}
 		return nil
 	})
+}
+
+// awaitProblem waits for a problem of a kind whose text or advice has each of the details.
+func (s *scene) awaitProblem(kind string, details ...string) {
+	s.t.Helper()
+	s.awaitHealth("the status has the problem "+kind, func(h api.Health) bool {
+		return slices.ContainsFunc(h.Problems, func(p api.Problem) bool {
+			lacks := func(detail string) bool { return !strings.Contains(p.Text+"\n"+p.Advice, detail) }
+			return p.Kind == kind && !slices.ContainsFunc(details, lacks)
+		})
+	})
+}
+
+func (s *scene) awaitCompleteBackup() {
+	s.t.Helper()
+	s.awaitHealth("the backup is complete", func(h api.Health) bool { return h.Backup.State == api.BackupComplete })
 }
 
 // TestConsumeNamesALostObject checks that the command reports why it waits, and goes on when the object is back.
@@ -237,9 +257,10 @@ func TestConsumeNamesALostObject(t *testing.T) {
 	testkit.NoErr(t, cmd.Start())
 	silent := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }) // it may have ended
 	defer silent.Stop()
-	if !messages.Scan() || !strings.Contains(messages.Text(), "waiting: old-0: the node cannot read these records") {
-		t.Errorf("the command prints %q", messages.Text())
+	if !messages.Scan() {
+		t.Error("the command prints no message")
 	}
+	testkit.Golden(t, "message", messages.Text())
 	testkit.NoErr(t, store.Put(t.Context(), name, object))
 	if err := cmd.Wait(); err != nil || out.String() != "0\n" {
 		t.Errorf("the output is %q, %v", out.String(), err)

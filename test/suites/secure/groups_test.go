@@ -266,7 +266,7 @@ func (c company) bearerTokens() {
 func (c company) clone() {
 	const path = "/v1/topics/shop-orders/clone?as=shop-copy"
 	client, addr := c.http(), c.Node(1).Admin
-	c.wantText(c.send(client, "POST", addr, path, c.token("shop", "guests"), ""), "403 ", "the operation Create")
+	testkit.Golden(c.t, "a guest clones", c.send(client, "POST", addr, path, c.token("shop", "guests"), ""))
 	c.wantText(c.send(client, "POST", addr, path, c.token("shop"), ""), "200 ")
 }
 

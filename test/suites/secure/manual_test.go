@@ -59,9 +59,7 @@ func TestManual(t *testing.T) {
 	m.write(file, settings+config)
 	defer m.start("chronik start --config node-1.toml", "serving Kafka clients")()
 	m.run(strings.ReplaceAll(m.next(newCluster), "/var/lib/chronik", data))
-	if out := m.run(m.next(newCluster)); !strings.Contains(out, "needs TLS and authentication") {
-		t.Errorf("the cluster is not secure:\n%s", out)
-	}
+	testkit.Golden(t, "security check", m.run(m.next(newCluster)), testkit.MaskPattern(`(?s)NODE .*\n\n`, ""))
 	m.setUp = "export CHRONIK_CLIENT=admin.properties"
 	m.run(m.next("Connect an application"))
 	m.run("chronik topic create orders\necho paid | chronik produce orders --client billing.properties")

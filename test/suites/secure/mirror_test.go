@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -55,11 +56,14 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 
 	const command = `chronik acl create --user 'it'\''s me' --operation Read --topic sal --prefix`
 	plan := must(t, c, here, "", append(create, "--dry-run")...)
-	for _, want := range append([]string{command, "need the setting oauth.groups"}, groupACLs...) {
+	for _, want := range append([]string{command}, groupACLs...) {
 		if !strings.Contains(plan, want) {
 			t.Errorf("the dry run lacks %q:\n%s", want, plan)
 		}
 	}
+	comments := regexp.MustCompile(`(?m)^# .*`).FindAllString(plan, -1)
+	testkit.Golden(t, "comments of the plan", strings.Join(comments, "\n"))
+
 	must(t, c, here, "", create...)
 	c.Eventually(time.Minute, "the copy", func() error {
 		out, err := as(t, c, here, "", "consume", "salaries", "--from-beginning", "--exit-at-end")

@@ -293,11 +293,7 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 	if !errors.As(err, &exit) || exit.ExitCode() != 1 {
 		t.Fatalf("ended with %v: %s", err, out)
 	}
-	for _, want := range []string{"another cluster", "chronik: error:", "chronik: hint:"} {
-		if !strings.Contains(string(out), want) {
-			t.Errorf("said %q, without %q", out, want)
-		}
-	}
+	testkit.Golden(t, "error", harness.ErrorLines(string(out)), testkit.MaskValue(n.Dir, "<data>"), testkit.MaskIDs)
 	if err := a.Ready(1); err != nil {
 		t.Errorf("the stranger harmed the cluster: %v", err)
 	}

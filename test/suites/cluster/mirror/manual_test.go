@@ -140,7 +140,7 @@ func TestManualOfSecondSite(t *testing.T) {
 	(&mirror{west, "east"}).await(api.MirrorStateMirroring)
 	m.run("chronik consume orders --from-beginning --max 2 --bootstrap west1:9092")
 	east.Kill(1)
-	m.next("Fail over", "failed over 1 topic")
+	testkit.Golden(t, "fail over", lastLines(m.next("Fail over"), 2))
 	testkit.NoErr(t, west.write("orders", "west-", 1))
 	east.revive(1)
 	testkit.NoErr(t, east.write("orders", "late-", 1))
@@ -154,7 +154,7 @@ func TestManualOfSecondSite(t *testing.T) {
 	})
 	m.run(command, "late-0\n")
 	m.next("Fail back")
-	m.next("Fail back", "promoted 1 topic")
+	testkit.Golden(t, "fail back", lastLines(m.next("Fail back"), 2))
 	m.run("echo back | chronik produce orders --bootstrap east1:9092")
 	m.run("chronik consume orders --from-beginning --exit-at-end --bootstrap east1:9092",
 		"east-0\neast-1\nwest-0\nback\n")

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,6 +29,25 @@ func (m *mirror) atTerminal(answer, action string, args ...string) (string, erro
 	cmd.Stdin = terminal
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// obstacle returns the first reason why a topic is not ready for a step.
+func (m *mirror) obstacle(step, topic string) string {
+	m.t.Helper()
+	var check api.MirrorCheck
+	m.CLIJSON(&check, "mirror", "check", m.name, topic)
+
+	i := slices.IndexFunc(check.Steps, func(s api.CheckedStep) bool { return s.Step == step })
+	if i < 0 || check.Steps[i].Result != api.CheckNotReady || len(check.Steps[i].Findings) == 0 {
+		m.t.Fatalf("the step %s has no obstacle: %+v", step, check)
+	}
+	return check.Steps[i].Findings[0].Text
+}
+
+// lastLines returns the result of a command, without the progress before it.
+func lastLines(out string, n int) string {
+	lines := strings.Split(strings.TrimSpace(out), "\n")
+	return strings.Join(lines[max(len(lines)-n, 0):], "\n")
 }
 
 // TestQuestions checks that the irreversible steps warn and ask at a terminal, and only there.
@@ -54,17 +74,19 @@ func TestQuestions(t *testing.T) {
 	testkit.Golden(t, "promote --all --dry-run", west.run("promote", "--all", "--dry-run"))
 	testkit.Golden(t, "recopy a --dry-run", west.run("recopy", "a", "--dry-run"))
 	west.run("pause", "d")
+	paused := west.obstacle(api.StepCopy, "d")
+	testkit.Golden(t, "a paused topic", paused)
 	for _, line := range []string{
 		"check", "check d --json", "promote --all --if-ready",
 		"promote d --if-ready --dry-run",
 	} {
 		words := strings.Fields(line)
 		out, err := west.try(words[0], words[1:]...)
-		if err == nil || !strings.Contains(out+err.Error(), "the topic is paused") {
+		if err == nil || !strings.Contains(out+err.Error(), paused) {
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
 	}
-	if out, _ := west.atTerminal("no", "promote", "--all"); !strings.Contains(out, "copy: not ready") {
+	if out, _ := west.atTerminal("no", "promote", "--all"); !strings.Contains(out, api.StepCopy+": "+api.CheckNotReady) {
 		t.Fatal(out)
 	}
 	west.run("check", "a", "--step", "consumers,way-back")
@@ -78,8 +100,8 @@ func TestQuestions(t *testing.T) {
 	west.await(api.MirrorStateFailedOver, "a", "b", "c")
 	eventually(t, "d is promoted", func() error {
 		out, err := west.try("promote", "--all", "--if-ready")
-		if err == nil && !strings.Contains(out, "promoted 1 topic: d") {
-			t.Fatal(out)
+		if err == nil {
+			testkit.Golden(t, "promote --all --if-ready", lastLines(out, 1))
 		}
 		return err
 	})
@@ -108,7 +130,7 @@ func TestLateRecords(t *testing.T) {
 	})
 	shell := newManual(t)
 	shell.replace = strings.NewReplacer()
-	shell.run("chronik mirror delete east --bootstrap "+west.bootstrap(), "only the source has the late records")
+	testkit.Golden(t, "delete", shell.run("chronik mirror delete east --bootstrap "+west.bootstrap()))
 	shell.write("west.properties", "security.protocol=SSL\n")
 	shell.run("CHRONIK_CLIENT=west.properties "+command, "late-0\n")
 }

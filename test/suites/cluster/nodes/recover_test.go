@@ -230,10 +230,8 @@ func oldDiskIsRefused(t *testing.T, c *harness.Cluster, disk string) {
 	if !errors.As(err, &exit) || exit.ExitCode() != 1 || ctx.Err() != nil {
 		t.Errorf("an old disk: %v\n%s", err, out)
 	}
-	if n := strings.Count(string(out), "chronik: error: "); n != 1 ||
-		!strings.Contains(string(out), "another cluster") {
-		t.Errorf("%d errors:\n%s", n, out)
-	}
+	testkit.Golden(t, "an old disk", harness.ErrorLines(string(out)), testkit.MaskValue(n.Dir, "<data>"),
+		testkit.MaskIDs)
 	move(t, n.Dir, disk)
 	move(t, own, n.Dir)
 	c.Restart(2)
@@ -276,9 +274,10 @@ func TestPartitionsElsewhere(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 	text := testkit.Must(c.CLI("cluster", "recover", "--data-dir", c.Node(1).Dir))
-	if !strings.Contains(text, "mixed-0: no replica here") || !strings.Contains(text, "nodes 2, 3, 4") {
+	if !strings.Contains(text, "nodes 2, 3, 4") {
 		t.Errorf("recover said:\n%s", text)
 	}
+	testkit.Golden(t, "notes of mixed-0", regexp.MustCompile(`mixed-0: .*`).FindString(text))
 	for id := 1; id <= 4; id++ {
 		c.Restart(id)
 	}
@@ -410,9 +409,10 @@ func TestEveryDiskLost(t *testing.T) {
 	}
 	args := []string{"restore", "--from", url, "--node-id", "1", "--data-dir", c.Node(1).Dir}
 	text := testkit.Must(c.CLI(append(args, "--dry-run")...))
-	if !strings.Contains(text, "orders-0") || !strings.Contains(text, "nothing was changed") {
+	if !strings.Contains(text, "orders-0") {
 		t.Errorf("dry run:\n%s", text)
 	}
+	testkit.Golden(t, "the end of a dry run", lastLine(text))
 	rep := &restore.Report{}
 	noErr(t, json.Unmarshal([]byte(testkit.Must(c.CLI(append(args, "--json")...))), rep))
 	if rep.Count(restore.Kept) != len(rep.RaftGroups) || row(t, rep, "orders-0").NextOffset != 230 ||

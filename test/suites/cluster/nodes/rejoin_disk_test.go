@@ -20,6 +20,12 @@ import (
 	"chronik/test/lib/harness"
 )
 
+// Masks for the error of a process whose node id is taken.
+var (
+	refusingNode = testkit.MaskPattern(`node \d refuses`, "<node> refuses")
+	directoryIDs = testkit.MaskPattern(`[0-9a-f]{32}`, "<id>")
+)
+
 // voters waits until the partition's replicas on all nodes are regular running members again.
 func voters(c *harness.Cluster, group string, hw int64) error {
 	for _, n := range c.Nodes() {
@@ -123,8 +129,7 @@ func TestSecondProcessOfANodeIsRefused(t *testing.T) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
 		t.Errorf("the second process ended with %v", err)
 	}
-	testkit.Golden(t, "error", harness.ErrorLines(err.Error()), testkit.MaskPattern(`node \d refuses`, "<node> refuses"),
-		testkit.MaskPattern(`[0-9a-f]{32}`, "<id>"))
+	testkit.Golden(t, "error", harness.ErrorLines(err.Error()), refusingNode, directoryIDs)
 	if err := c.Ready(3); err != nil {
 		t.Errorf("the first process suffered: %v", err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -283,10 +284,10 @@ func TestFrozenNodeOutlivesItsReplacement(t *testing.T) {
 	b.mended()
 	// Now the replacement is the second one.
 	out, err := exec.Command(fresh.Argv[0], fresh.Argv[1:]...).CombinedOutput()
-	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) || exit.ExitCode() != 1 ||
-		strings.Count(string(out), "chronik: error: ") != 1 || !strings.Contains(string(out), "node id is taken") {
+	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) || exit.ExitCode() != 1 {
 		t.Errorf("the replacement came back: %v, %s", err, out)
 	}
+	testkit.Golden(t, "error", harness.ErrorLines(string(out)), refusingNode, directoryIDs)
 }
 
 func lastLine(log string) string {

@@ -2453,7 +2453,7 @@ export interface StopCheck {
 
 /** StopRisk has the partitions that a stop would harm in the same way. */
 export interface StopRisk {
-  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy. */
+  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy or full_disks. */
   kind: string;
   text: string;
   groups: string[] | null;

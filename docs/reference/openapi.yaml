@@ -7111,7 +7111,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy.'
+          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy or full_disks.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}

@@ -42,7 +42,7 @@ type StopCheck struct {
 // StopRisk has the partitions that a stop would harm in the same way.
 type StopRisk struct {
 	// Kind is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a
-	// warning is one_complete_copy.
+	// warning is one_complete_copy or full_disks.
 	Kind       string   `json:"kind"`
 	Text       string   `json:"text"`
 	RaftGroups []string `json:"groups"`
@@ -62,4 +62,5 @@ const (
 	RiskOneCopy = "one_complete_copy" // or on a single one, which is only a warning
 
 	RiskFewCopies = "too_few_copies" // the loss of the disks would leave them without a majority that has all records
+	RiskFullDisks = "full_disks"     // a warning: that majority needs a full disk
 )

@@ -107,7 +107,8 @@ func (c *Config) checkRaft() error {
 
 func (c *Config) checkCluster() error {
 	if c.Cluster.MinInsyncReplicas > c.Cluster.ReplicationFactor {
-		return c.errorf("no write with acks=all could ever succeed", "%s is %d, more than %s (%d)",
+		return c.errorf("no write with acks=all could ever succeed: lower cluster.min_insync_replicas, too",
+			"%s is %d, more than %s (%d)",
 			c.at("cluster.min_insync_replicas"), c.Cluster.MinInsyncReplicas, c.at("cluster.replication_factor"),
 			c.Cluster.ReplicationFactor)
 	}

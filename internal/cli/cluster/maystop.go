@@ -254,8 +254,8 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	err = fmt.Errorf("%s may not %s now", nodes, action)
 	losesRecords := func(r api.StopRisk) bool { return r.Fragile && r.Kind == api.RiskFewCopies }
 	if slices.ContainsFunc(check.Risks, losesRecords) {
-		return hint.With(err, "partitions with one or two replicas cannot lose a disk: give them three, or move them "+
-			"away with 'chronik cluster drain'")
+		return hint.With(err, "partitions with one or two replicas cannot lose a disk: run 'chronik topic alter "+
+			"TOPIC --replication-factor 3'")
 	}
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+

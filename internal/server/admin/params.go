@@ -34,6 +34,9 @@ func acceptedBy(op *adminapi.Operation) accepted {
 
 // refuseUnknown returns a handler that refuses a change with anything that its operation does not declare.
 func refuseUnknown(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerFunc {
+	if op.Path == adminapi.OperationOf(adminapi.CheckStop{}).Path {
+		return refuseUnclear("destroy", serve)
+	}
 	if op.Method != http.MethodPost || strings.HasSuffix(op.Path, "/") { // another API lies below such a path
 		return serve
 	}
@@ -46,6 +49,22 @@ func refuseUnknown(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerF
 		if mistake := a.mistake(w, req); mistake != "" {
 			writeError(w, invalidf("Nothing was changed. %s %s", mistake, known))
 			return
+		}
+		serve(w, req)
+	}
+}
+
+// refuseUnclear returns a handler that refuses a question with a misspelled, empty or repeated parameter. Without the
+// parameter, the answer would be a yes to a weaker question.
+func refuseUnclear(param string, serve http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, req *http.Request) {
+		for name, values := range req.URL.Query() {
+			lower := strings.ToLower(fmt.Sprintf("%.100s", name))
+			meant := lower == param || config.DidYouMean(lower, []string{param}) != ""
+			if meant && (name != param || len(values) > 1 || values[0] == "") {
+				writeError(w, invalidf("The parameter %.100q is not understood. Write %s=true, once.", name, param))
+				return
+			}
 		}
 		serve(w, req)
 	}

@@ -43,19 +43,27 @@ func (c *stopCheck) harmByDestruction(p *api.Partition) harm {
 		return harm{api.RiskFewCopies, majority == voters(p) && p.Move == nil, reasons}
 	}
 
-	if c.isStoppedByFullDisks(p) {
-		return c.harmToOldRecords(p)
+	if c.acceptsFullDisks(p) {
+		return harm{kind: api.RiskFullDisks}
 	}
 	return c.harmByStop(p)
 }
 
-// isStoppedByFullDisks reports whether a partition refuses producers anyway, but keeps its majority after the stop. A
-// larger disk is its repair.
-func (c *stopCheck) isStoppedByFullDisks(p *api.Partition) bool {
-	voters, _, _ := c.votersOf(p, votes)
+// acceptsFullDisks reports whether a partition keeps a majority only with full disks, and a larger disk is the repair:
+// it refuses producers already, or the disks that shall go lack space or have not got their records.
+func (c *stopCheck) acceptsFullDisks(p *api.Partition) bool {
+	voters, _, affected := c.votersOf(p, votes)
 	_, led := c.view.led[p.RaftGroup]
-	return led && p.Move == nil && !c.view.model.HasQuorum(voters, availability.Behind) &&
-		c.settledAfter.HasQuorum(voters, availability.Full)
+	needsFull := c.after.HasQuorum(voters, availability.Full) && !c.after.HasQuorum(voters, availability.Behind)
+	if !affected || !led || !needsFull || p.Move != nil && p.Move.Begun {
+		return false
+	}
+
+	suffices := func(n api.NodeHealth) bool {
+		return slices.Contains(c.Nodes, n.Node) && n.Backfill == nil && n.Return == nil &&
+			n.Disk != nil && n.Disk.State == api.DiskOK
+	}
+	return !c.view.model.HasQuorum(voters, availability.Behind) || !slices.ContainsFunc(c.view.Nodes, suffices)
 }
 
 // flawText returns the words that follow the name of a node whose replica is no copy.

@@ -38,6 +38,7 @@ func TestMayDestroy(t *testing.T) {
 		"both disks are too small": {func(b *backfilling) { b.mark(2); b.mark(3); b.fill(2, 3) }, false, true},
 		"none is complete":         {func(b *backfilling) { b.mark(1); b.mark(2); b.mark(3) }, false, false},
 		"another is full":          {func(b *backfilling) { b.fill(3) }, false, false},
+		"too small, one is full":   {func(b *backfilling) { b.mark(2); b.fill(3) }, false, true},
 		"all are full":             {func(b *backfilling) { b.fill(1, 2, 3) }, false, true},
 		"full, and one backfills":  {func(b *backfilling) { b.fill(1, 2, 3); b.mark(3) }, false, false},
 		"another does not report":  {func(b *backfilling) { b.answers[2] = Answer{} }, false, false},

@@ -36,6 +36,7 @@ var harmTexts = map[string]string{
 	api.RiskNoCopy:     "would have no complete replica online, because others still backfill old records",
 	api.RiskOneCopy:    "would have only one copy of old records online, because a replica still backfills them",
 	api.RiskFewCopies:  "would be left with too few copies",
+	api.RiskFullDisks:  "would depend on a full disk, so producers may wait",
 	api.RiskUnknown:    "cannot be judged, because no leader answers",
 }
 
@@ -96,7 +97,7 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 		text := fmt.Sprintf("%s %s: %s%s", count(len(groups[h]), "partition"), harmTexts[h.kind], Ranges(groups[h]),
 			h.missing)
 		risk := api.StopRisk{Kind: h.kind, Text: text, RaftGroups: groups[h], Fragile: h.fragile}
-		if h.kind == api.RiskOneCopy {
+		if h.kind == api.RiskOneCopy || h.kind == api.RiskFullDisks {
 			out.Warnings = append(out.Warnings, risk)
 		} else {
 			out.Risks = append(out.Risks, risk)

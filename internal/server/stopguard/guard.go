@@ -289,7 +289,7 @@ func (g *Guard) Problems() []api.GroupProblem {
 		Kind: StopWaits, Level: api.LevelWarning, Nodes: []int32{int32(g.opt.Node)},
 		Text: fmt.Sprintf("the stop of node %d has waited for %v: %s", g.opt.Node,
 			time.Since(s.began).Round(time.Second), s.reason),
-		Advice: "bring the other nodes back soon: when the hook's time is up (stopWaitSeconds in the Helm chart), " +
+		Advice: "remove that cause soon: when the hook's time is up (stopWaitSeconds in the Helm chart), " +
 			"the node is stopped anyway",
 	}}}
 }

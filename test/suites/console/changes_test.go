@@ -4,13 +4,13 @@ package console
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -82,9 +82,10 @@ func abortTransaction(c *harness.Cluster, p *page) {
 	p.succeeds()
 	p.says(".empty strong")
 	p.click("Close")
-	out, err := c.CLI("txn", "describe", markup)
-	if err != nil || !strings.Contains(out, "aborted") {
-		p.tb.Errorf("after the abort: %v\n%s", err, out)
+	var got struct{ Transaction struct{ State string } }
+	c.MustJSON(&got, "txn", "describe", markup)
+	if got.Transaction.State != "aborted" {
+		p.tb.Errorf("after the abort: %+v", got)
 	}
 }
 
@@ -126,7 +127,8 @@ func takeSnapshots(c *harness.Cluster, p *page) {
 	p.click("Write checkpoints")
 	p.asks()
 	p.click("Write checkpoints")
-	p.waitFor("on the disks of 3 nodes.", "empty-0")
+	p.succeeds(testkit.MaskPattern(`^\d+`, "<n>")) // the number includes internal partitions
+	p.waitFor("empty-0")
 	p.click("Close")
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -153,20 +155,15 @@ func changeSettings(c *harness.Cluster, p *page) {
 	p.tb.Helper()
 	retention := func() string {
 		p.tb.Helper()
-		out, err := c.CLI("topic", "describe", "orders")
-		if err != nil {
-			p.tb.Fatal(err)
-		}
-		_, after, _ := strings.Cut(out, "config retention.ms=")
-		value, _, _ := strings.Cut(after, "\n")
-		return value
+		return topicSetting(c, "orders", "retention.ms")
 	}
 	p.goTo("topics/orders/settings")
-	p.waitFor("How long a partition keeps records", "604800000 (7 d)")
+	p.waitFor("604800000 (7 d)")
+	p.says("table[aria-label=Settings] tr", "retention.ms", "604800000")
 	p.choose("retention.ms")
 	p.asks()
 	p.fill("Value", "soon")
-	p.waitFor(`retention.ms: "soon" is not a number from -1`)
+	p.says(dialogFailure, "soon")
 	p.pictures("setting-refused")
 	p.fill("Value", "1d")
 	p.waitFor("chronik topic alter orders --config retention.ms=1d", "86400000 (1 d)")
@@ -211,14 +208,16 @@ func TestRights(t *testing.T) {
 	}
 	p := b.open("about:blank")
 	p.logIn("https://"+c.Node(1).Admin+"/", "guest", password)
-	p.waitFor("Health not visible", "may not see the health of the cluster", "1 topic", "orders")
+	p.waitFor("1 topic", "orders")
+	p.says(".health.plain")
+	p.says("main .notice.info")
 	p.picture("guest")
 	alerts := p.value("[...document.querySelectorAll('.failure, .bad')].map(e => e.textContent).join()")
 	if alerts != "" {
 		t.Errorf("a user who may not see the health gets the alert %q", alerts)
 	}
 	p.goTo("topics/orders/settings?setting=retention.ms")
-	p.waitFor("User:guest needs the operation AlterConfigs on the topic orders")
+	p.says(dialogRefusal)
 	p.pictures("rights")
 	p.click("Cancel")
 }

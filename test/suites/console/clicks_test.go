@@ -189,7 +189,8 @@ func (d developer) explainLag() {
 	d.openFrom("Groups", "billing")
 	d.waitFor("Lag\n13", "offset 7, ", " old")
 	d.press("offset 7")
-	d.waitFor("billing waits at this record.", "Partition 2, offset 7", `"id": 1044`)
+	d.waitFor("Partition 2, offset 7", `"id": 1044`)
+	d.says(groupAtRecord)
 }
 
 func (d developer) resetPartition() {
@@ -230,7 +231,7 @@ func (d developer) sendAgain() {
 	original := d.orders[117]
 	d.openOrder(original)
 	d.press("Send again")
-	d.waitFor("Consumers will process it.")
+	d.says("dialog[open] > p", "orders")
 	if got := d.sends("Send again", "orders", original); got.Partition != original.Partition {
 		d.tb.Errorf("the copy is in partition %d, and the original in %d", got.Partition, original.Partition)
 	}
@@ -251,7 +252,7 @@ func (d developer) sendElsewhere() {
 	d.openOrder(d.orders[119])
 	d.press("Change and send")
 	d.pick("Topic", "returns")
-	d.waitFor("Send a record to returns")
+	d.says(dialogTitle, "returns")
 	d.sends("Send", "returns", d.orders[119])
 }
 
@@ -269,7 +270,7 @@ func (d developer) createTopic() {
 	d.typeInto(dialogField("Name"), "invoices")
 	d.await(`document.querySelector('dialog option[value="retention.ms"]')`)
 	d.typeInto(dialogField("Setting 1"), "retention.ms")
-	d.waitFor("How long a partition keeps records")
+	d.says("dialog[open] .meaning")
 	d.typeInto(dialogField("Value 1"), "30d")
 	d.press("Create")
 	d.succeeds()
@@ -282,7 +283,8 @@ func (d developer) createTopic() {
 
 func (d developer) readSchema() {
 	d.openFrom("Schemas", "orders-value")
-	d.waitFor("The number on the invoice.", "coupon new", "From version 1 to version 2", "0 lines removed")
+	d.waitFor("The number on the invoice.", "coupon new")
+	d.compares(1, 2)
 	d.shows("ins, del", `+ }, + { + "name": "coupon", + "type": [ + "null", + "string" + ], + "default": null`)
 }
 

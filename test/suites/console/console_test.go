@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
 	"chronik/test/lib/harness"
 )
@@ -91,32 +92,39 @@ func TestOperator(t *testing.T) {
 	p.choose("Reset")
 	p.succeeds()
 	noProblems(t, b)
-	out, err := c.CLI("group", "describe", markup, "--json")
-	if err != nil || !strings.Contains(out, `"committed":4`) && !strings.Contains(out, `"committed": 4`) {
-		t.Errorf("the group after the reset: %v\n%s", err, out)
-	}
+	expectOffset(c, markup, "orders", 4, 0)
 }
 
 // pages has the address of each page after "#/", and texts that it shows.
 var pages = map[string][]string{
-	"": {
-		"Nodes", "Throughput", "Latency of producers", "Consumer groups that lag", "No backup, because",
-	},
+	"":                         {"Nodes", "Throughput", "Latency of producers", "Consumer groups that lag"},
 	"topics":                   {"orders", "empty"},
-	"topics/orders":            {"4 shown, up to the end", shown, "10 MB"},
+	"topics/orders":            {shown, "10 MB"},
 	"topics/orders/partitions": {"First offset", "node 1", "node 2"},
-	"topics/orders/storage":    {"not tiered", "in all replicas", "The cluster has no object store"},
+	"topics/orders/storage":    {"not tiered", "in all replicas"},
 	"topics/orders/settings":   {"max.message.bytes", "20000000", "this topic"},
-	"topics/empty":             {"This topic has no records"},
+	"topics/empty":             nil,
 	"topics/missing":           {"missing"},
 	"groups":                   {shown, "Empty", "Lag", "3"},
-	"schemas":                  {"There are no subjects"},
-	"mirrors":                  {"There is no mirror", "chronik mirror create"},
-	"transfers":                {"No replica moves", "Drain"},
+	"schemas":                  nil,
+	"mirrors":                  {"chronik mirror create"},
+	"transfers":                {"Drain"},
 	"snapshots":                {"Write checkpoints"},
-	"transactions":             {"No transaction is open"},
-	"security":                 {"Protection of node 1", "There are no quotas"},
-	"nowhere":                  {"This page does not exist"},
+	"transactions":             nil,
+	"security":                 {"Protection of node 1"},
+	"nowhere":                  nil,
+}
+
+// pageNotes has the selectors for the sentences of these pages. None of them finds an element of another page.
+var pageNotes = map[string]string{
+	"topics/orders":         searchDone + ":has(.records) .records-progress [role=status]",
+	"topics/orders/storage": onPage("topics") + "section > dl + p.quiet",
+	"topics/empty":          searchDone + " .empty strong",
+	"schemas":               onPage("schemas") + ".empty strong",
+	"mirrors":               onPage("mirrors") + ".empty strong",
+	"transfers":             onPage("transfers") + "section:nth-last-of-type(2) > p.quiet",
+	"transactions":          onPage("transactions") + ".empty strong",
+	"nowhere":               notFound,
 }
 
 // checkPage takes a picture of the page. It must fit the window, and a screen reader must find names for its controls.
@@ -167,6 +175,12 @@ func TestPages(t *testing.T) {
 		for path, texts := range pages {
 			p.goTo(path)
 			p.waitFor(texts...)
+			if selector, ok := pageNotes[path]; ok {
+				testkit.Golden(t, "#/"+path, p.textOf(selector))
+			}
+			if heading, ok := map[string]string{"": "Backup", "security": "Quotas"}[path]; ok {
+				p.saysInSection(heading)
+			}
 			p.checkPage(path, state)
 		}
 	}
@@ -197,9 +211,10 @@ func TestRecords(t *testing.T) {
 	c := cluster(t)
 	p := b.open("http://" + c.Node(1).Admin + "/console/#/topics/orders")
 	open := func(offset int, texts ...string) {
-		p.waitFor("up to the end")
+		p.lists(4, atTheEnd)
 		p.click(fmt.Sprint(offset))
-		p.waitFor(append(texts, "This command prints the whole record")...)
+		p.waitFor(texts...)
+		testkit.Golden(t, "above the command", p.textOf("dialog[open] p:has(+ .command)"))
 		p.click("Close")
 	}
 	open(0, `"total": 12345678901234567890`)
@@ -209,7 +224,7 @@ func TestRecords(t *testing.T) {
 	p.search("key = json")
 	p.lists(1, atTheEnd)
 	p.enter("Options")
-	p.waitFor("Positions:")
+	p.textOf("#range-help")
 	p.fill("From", "yesterday")
 	p.click("Show")
 	p.waitFor("yesterday")
@@ -225,7 +240,9 @@ func TestSilence(t *testing.T) {
 	p.awaitVerdict("good")
 	p.waitFor("Throughput")
 	c.Kill(1)
-	p.waitFor("Node 1, which serves this page, does not answer", "Kafka address")
+	testkit.Golden(t, "the silent node", p.textOf("main > div.failure > p"),
+		testkit.MaskPattern(`\d+:\d\d:\d\d`, "<time>"))
+	p.waitFor("Kafka address")
 	p.click("node 2")
 	p.waitFor("node 1 is down", "Throughput")
 	p.picture("silence")
@@ -254,7 +271,7 @@ func TestKeyboard(t *testing.T) {
 	}
 	tabTo("Transfers")
 	p.key("Enter")
-	p.waitFor("No replica moves")
+	p.says(pageNotes["transfers"])
 	tabTo("Rebalance")
 	p.key("Enter")
 	p.waitFor("chronik cluster rebalance")
@@ -293,7 +310,7 @@ func usePalette(p *page) {
 	p.key("Enter")
 	p.waitFor(" results")
 	p.do("Input.insertText", map[string]any{"text": "no such name"})
-	p.waitFor("Nothing has this name.")
+	p.says("dialog.palette:not(:has([role=option])) [role=status]")
 	p.key("Escape")
 	p.await("document.activeElement.matches('.jump') && !document.querySelector('dialog')")
 }

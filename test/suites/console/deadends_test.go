@@ -63,7 +63,8 @@ func TestQueueLeadsToItsRecords(t *testing.T) {
 
 	m.click("mailers")
 	m.await(`document.querySelector('.stats a')?.textContent === '62'`)
-	m.waitFor("2 due, but behind their key", "2 due records wait behind a delayed record of the same key.")
+	m.says(".stats > :nth-child(2)", "62")
+	m.says("main .notice.info:has(a[href*=blocking])")
 	m.inAllLooks("queue")
 	const hidden = `(s => String(s.scrollWidth - s.clientWidth))(
 		document.querySelector('table[aria-label=Partitions]').closest('.scroll'))`
@@ -90,7 +91,8 @@ func TestQueueLeadsToItsRecords(t *testing.T) {
 	m.run(`fetch('/v1/logout', {method: 'POST'})`)
 	m.visit("about:blank")
 	m.logIn("https://"+c.Node(1).Admin+"/console/#/groups/mailers/delayed", "watcher", "a long password")
-	m.waitFor("emails-0, offset 60", "not read", "Keys and values of emails are missing: this needs the operation Read")
+	m.waitFor("emails-0, offset 60", "not read")
+	m.says(".letters .doubt", "emails")
 	for _, path := range []string{"delayed?group=mailers", "dead-letters/counts"} {
 		got := m.value(fmt.Sprintf("fetch('/v1/groups/%s').then(r => r.text())", path))
 		if strings.Contains(got, `"content"`) || strings.Contains(got, `"pending"`) || !strings.Contains(got, `"group`) {
@@ -153,10 +155,12 @@ func TestNotesLeadToTheirCause(t *testing.T) {
 	}
 
 	p := b.open("http://" + c.Node(1).Admin + "/")
-	p.waitFor("more notes")
+	p.textOf(".problems button")
 	p.inAllLooks("overview")
 	p.showAllNotes()
-	p.waitFor(`refused 3 invalid records from client "billing"`, `3 invalid records from client "warehouse"`)
+	for _, client := range []string{`"billing"`, `"warehouse"`} {
+		testkit.Golden(t, client, p.textOf(problemText, client, "1, 2, 3"), testkit.MaskDurations)
+	}
 	p.click("Client billing")
 	p.awaitRows("Writers of invalid records", "billing .* 3 refused")
 	p.inAllLooks("invalid-writers")
@@ -217,8 +221,8 @@ func TestBackfillIsShown(t *testing.T) {
 	p.inAllLooks("backfill-partitions")
 	p.click("Transfers")
 	p.waitFor("Replicas that move", "backfills 2 replicas", "of 10 MB")
-	if text := p.text(); strings.Contains(text, "No data is on its way") {
-		t.Errorf("during a backfill, the page says:\n%s", text)
+	if text := p.value("document.querySelector('section:has(.node-return) > p.quiet')?.innerText"); text != "" {
+		t.Errorf("during a backfill, the page has the note of an empty list: %s", text)
 	}
 	p.inAllLooks("backfill-transfers")
 	noProblems(t, b)

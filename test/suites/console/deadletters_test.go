@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/test/lib/harness"
 )
 
@@ -77,9 +79,7 @@ func TestDeadLetters(t *testing.T) {
 		strings.Count(out, "first") != 1 {
 		t.Errorf("the queue has:\n%s", out)
 	}
-	if out := c.Must("group", "dead-letters", "jobs"); strings.Count(out, "waiting") != 1 {
-		t.Errorf("these letters wait:\n%s", out)
-	}
+	testkit.NoErr(t, lettersWait(c, 1))
 
 	c.Must("group", "reset", "own.retried", "--topic", "orders", "--create")
 	c.Must("group", "reset", "typo", "--topic", "orders", "--create", "--share")
@@ -89,12 +89,26 @@ func TestDeadLetters(t *testing.T) {
 		`^typo dead-letter topic unusable Empty .* jobs.retried Empty .* Redrive state own.retried Empty .* Classic$`)
 	p.checkPage("groups", "marks")
 	p.click("dead-letter topic unusable")
-	p.waitFor("the topic dlq.missing does not exist", "chronik topic create dlq.missing")
+	p.waitFor("chronik topic create dlq.missing")
+	p.says("main .notice.warning", "dlq.missing")
 	p.checkPage("groups/typo", "marks")
 	p.goTo("groups/jobs.retried")
-	p.waitFor("This group is the redrive state of the share group jobs,")
+	p.says("main .notice.info:has(a[href='#/groups/jobs'])")
 	p.checkPage("groups/jobs.retried", "marks")
 	noProblems(t, b, "404.*group=typo")
+}
+
+// lettersWait returns an error unless the group jobs has so many pending dead-letter records.
+func lettersWait(c *harness.Cluster, want int) error {
+	c.TB.Helper()
+	var got adminapi.DeadLetters
+	c.MustJSON(&got, "group", "dead-letters", "jobs")
+	if len(got.Letters) != want || slices.ContainsFunc(got.Letters, func(l adminapi.DeadLetter) bool {
+		return l.Handled
+	}) {
+		return fmt.Errorf("the group has %+v, want %d pending letters", got.Letters, want)
+	}
+	return nil
 }
 
 // TestSearchDeadLetters finds letters by a field of their Avro, and sends only these back.
@@ -120,12 +134,7 @@ func TestSearchDeadLetters(t *testing.T) {
 		testkit.NoErr(t, cl.FlushAcks(ctx))
 	}
 	cl.Close()
-	c.Eventually(time.Minute, "the letters are written", func() error {
-		if out := c.Must("group", "dead-letters", "jobs"); strings.Count(out, "waiting") != 12 {
-			return errors.New(out)
-		}
-		return nil
-	})
+	c.Eventually(time.Minute, "the letters are written", func() error { return lettersWait(c, 12) })
 	p := b.open("http://" + c.Node(1).Admin + "/#/groups/jobs")
 	p.waitFor("order-0", "total", "Show all 12")
 	p.checkPage("groups/jobs", "decoded")
@@ -136,9 +145,7 @@ func TestSearchDeadLetters(t *testing.T) {
 	p.waitFor("order-11")
 	p.ask("Redrive the matches", "chronik group redrive jobs 0:", "offset 10", "offset 11")
 	p.agree("Redrive the matches")
-	p.waitFor("The search finds no dead-letter record.")
-	if out := c.Must("group", "dead-letters", "jobs"); strings.Count(out, "waiting") != 10 {
-		t.Errorf("these letters wait:\n%s", out)
-	}
+	p.says(".letters > p.quiet")
+	testkit.NoErr(t, lettersWait(c, 10))
 	noProblems(t, b)
 }

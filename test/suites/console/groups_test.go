@@ -64,9 +64,10 @@ func TestGroups(t *testing.T) {
 	visit("groups", "billing", "jobs", "Classic", "Consumer", "Share")
 	visit("groups/billing", "Assignor: uniform", "Target epoch", "orders: 0–2", "reached", shown,
 		"consumer.session.timeout.ms")
-	visit("groups/jobs", "A share group", "Start", "Waiting\n4", "empty: 0", "share.isolation.level")
+	visit("groups/jobs", "Start", "Waiting\n4", "empty: 0", "share.isolation.level")
+	testkit.Golden(t, "the kind", p.textOf(groupKind), maskNumbers)
 	p.choose("Reset the offsets")
-	p.waitFor("Stop its consumers first")
+	p.says("dialog[open] .running")
 	p.choose("Cancel")
 
 	p.choose("share.auto.offset.reset")
@@ -85,12 +86,12 @@ func TestGroups(t *testing.T) {
 	worker.Close()
 	p.goTo("groups")
 	p.goTo("groups/jobs")
-	p.waitFor("No consumer is connected")
+	p.says(noMembers)
 	p.ask("Reset the offsets")
 	p.fill("Topic", "orders")
 	p.fill("To", "latest")
-	p.waitFor("chronik group reset jobs --topic orders --to latest", "also those that it has finished",
-		"Records to read")
+	p.waitFor("chronik group reset jobs --topic orders --to latest", "Records to read")
+	p.says(dialogText)
 	p.choose("Reset")
 	p.succeeds()
 	expectOffset(c, "jobs", "orders", 4, 0)

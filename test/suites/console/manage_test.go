@@ -55,12 +55,13 @@ func TestManage(t *testing.T) {
 		t.Errorf("scripts of the page can read %s", kept)
 	}
 	m.click(admin.User)
-	m.waitFor("Signed in as "+admin.User, "superuser")
+	m.waitFor("superuser")
+	m.says("main h1", admin.User)
 	m.inAllLooks("account")
 	var before struct{ Cookies []map[string]any }
 	m.call(m.session, "Network.getCookies", nil, &before)
 	m.click("Sign out")
-	m.waitFor("Sign in to Chronik")
+	m.says("main.login h1")
 	m.do("Network.setCookie", map[string]any{ // as if somebody had copied it
 		"name": before.Cookies[0]["name"], "value": before.Cookies[0]["value"], "url": m.value("location.origin"),
 		"secure": true, "path": "/",
@@ -135,7 +136,7 @@ func (m manager) prints(lines string, texts ...string) {
 
 func (m manager) topics() {
 	m.choose("Create a topic")
-	m.waitFor("You can add partitions later")
+	m.says(dialogText)
 	m.fill("Name", markup)
 	m.waitFor("INVALID_TOPIC_EXCEPTION")
 	m.fill("Name", "orders")
@@ -143,7 +144,9 @@ func (m manager) topics() {
 	m.await(`document.querySelector('dialog option[value="retention.bytes"]')`)
 	m.fill("Setting 1", "retention.ms")
 	m.fill("Value 1", "1d")
-	m.waitFor("How long a partition keeps records", "The topic gets 2 partitions with 1 replica each.", "Setting 2")
+	m.waitFor("Setting 2")
+	m.says("dialog[open] .meaning")
+	m.says(dialogPreview, "2")
 	m.pictures("create-topic")
 	m.fill("Name", "-old")
 	m.waitFor("-- -old")
@@ -155,12 +158,14 @@ func (m manager) topics() {
 	m.prints("chronik topic describe -- -old", "retention.ms=86400000")
 
 	m.goTo("topics/orders/partitions")
-	m.ask("Add partitions", "has 2 partitions, and will have 3", "chronik topic alter orders --partitions 3")
+	m.ask("Add partitions", "chronik topic alter orders --partitions 3")
+	m.says(dialogPreview)
 	m.agree("Add")
 	m.prints("chronik topic list; chronik topic describe orders", "orders 3 1", "retention.ms=86400000")
 
 	m.goTo("topics/-old/settings")
-	m.ask("Delete the topic", "The topic has 2 partitions. Records: 0.", "chronik topic delete ")
+	m.ask("Delete the topic", "chronik topic delete ")
+	m.says(dialogPreview)
 	m.pictures("delete-topic")
 	m.await("document.querySelector('dialog button.primary').disabled")
 	m.fill("Type the name to confirm", "-old")
@@ -231,28 +236,31 @@ func (m manager) schemas() {
 	m.click("Schemas")
 	m.waitFor("1 subject", subject)
 	m.click(subject)
-	m.waitFor("3 versions, compatibility: BACKWARD", "From version 2 to version 3", "4 lines removed",
-		"9007199254740993")
+	m.waitFor("9007199254740993")
+	m.says("main p", "BACKWARD")
+	m.compares(2, 3)
 	changed(`− "name": "note", − "type": "string" − }, − { + "doc": "<img src=x>\u202e",`)
 	m.inAllLooks("subject")
 	m.prints(m.value("document.querySelector('.command code').textContent")+" || test $? = 1", `- "name": "note",`)
 	// Only without --text does the command print the id, the references and the rules.
 	m.prints(m.value("document.querySelector('.command code').textContent")+" || test $? = 1", "+id:")
 	m.fill("Version", "2")
-	m.waitFor("From version 1 to version 2", "5 lines added, 0 lines removed")
+	m.compares(1, 2)
 	m.fill("Compare with", "3")
-	m.waitFor("From version 3 to version 2", "4 lines added, 1 line removed")
+	m.compares(3, 2)
 }
 
 // createViewer creates a user with the role of docs/operate/security.md, and returns its password.
 func (m manager) createViewer() string {
 	m.goTo("security")
-	m.waitFor("Create a user", "There are no ACLs")
+	m.waitFor("Create a user")
+	m.saysInSection("ACLs")
 	m.fill("Name", "viewer")
-	m.ask("Create", "chronik user create viewer", "shown only once")
+	m.ask("Create", "chronik user create viewer")
+	m.says(dialogPreview)
 	m.choose("Create")
 	m.succeeds()
-	m.waitFor("Copy the password now")
+	m.says(dialogPreview)
 	password := m.value("document.querySelector('dialog code').textContent")
 	m.pictures("create-user")
 	m.choose("Close")
@@ -282,7 +290,8 @@ func (m manager) acls() {
 	m.fill("From the address", "127.0.0.1")
 	m.tick("Names are prefixes")
 	m.tick("Deny")
-	add := m.ask("Add", "Deny this access for shop's?", "Group -a*")
+	add := m.ask("Add", "Group -a*")
+	m.asks()
 	m.agree("Add")
 	const list = `chronik acl list --user "shop's"`
 	added := m.shell(list)

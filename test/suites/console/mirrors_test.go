@@ -36,8 +36,10 @@ func TestMirror(t *testing.T) {
 	p.waitFor(source.Node(1).Kafka) // the page refreshes by itself
 	// From now on it does so more often, as it does whenever its tab becomes visible.
 	p.run("setInterval(() => document.dispatchEvent(new Event('visibilitychange')), 500)")
-	p.waitFor("2 mirroring", "1 topic that cannot be copied", "taken")
-	p.waitFor("Copy the records", "the topic is not copied", "chronik mirror alter old --exclude", "Keep a rollback")
+	p.waitFor("2 mirroring", "taken")
+	p.says(".mirror h3", "1")
+	p.waitFor("Copy the records", "chronik mirror alter old --exclude", "Keep a rollback")
+	p.says(".checklist li > p", "taken")
 	p.inspect("mirror")
 	state := func(topic string, want string) {
 		t.Helper()
@@ -61,14 +63,14 @@ func TestMirror(t *testing.T) {
 	p.click("orders")
 	p.waitFor("orders in the mirror old", "0\tnode 1\t3\t3\t", "caught up")
 	p.click("Show the records")
-	p.waitFor("This topic is a copy", "Show it in the mirror old")
+	p.says("main p:has(> .badge ~ a[href^='#/mirrors/old'])")
 	p.click("Show it in the mirror old")
 	p.waitFor("End in the source", "Move the consumers", "Check again")
 	p.inspect("mirror-topic")
 	p.press("Promote orders")
 	p.waitFor("--keep-source 7d", "chronik mirror promote old orders")
 	p.asks()
-	p.waitFor("Before the promotion:")
+	p.textOf("dialog[open] .checklist > .row .badge")
 	p.pictures("mirror-promote")
 	p.confirm()
 
@@ -203,12 +205,15 @@ func TestMirrorTroubles(t *testing.T) {
 	address := serveMirror(t, troubledMirror())
 	b := start(t)
 	p := b.open(address + "#/mirrors")
-	p.waitFor("Kafka "+shown, "84 MB/s", "sent to the source", "no answer from "+shown, "it has old messages "+shown,
-		"5,001 mirroring", "3 stopped", "100 of 5,007 shown", "100 of 5,002 shown", "1,234,567", "61 %, 2 h 0 min left",
-		"Stopped (deleted): it is gone "+shown, "chronik mirror failover old carts", "chronik mirror recopy old stock",
-		"chronik mirror resume old wages", "The promotion waits: a transaction is open", "failed: the time was up",
-		"2 late records", "1 here, 5,001 in the source", "because it has members in the source", "Both sides work")
-	p.waitFor("hidden is "+shown, "To do: give the right")
+	p.waitFor("Kafka "+shown, "84 MB/s", "no answer from "+shown, "it has old messages "+shown,
+		"5,001 mirroring", "3 stopped", "100 of 5,007 shown", "100 of 5,002 shown", "1,234,567",
+		"chronik mirror failover old carts", "chronik mirror recopy old stock", "chronik mirror resume old wages",
+		"1 here, 5,001 in the source", "it is gone "+shown, "hidden is "+shown)
+	p.says(".mirror dl")
+	p.says(".checklist li")
+	for _, row := range []string{"clicks", "carts", "bills", "the time was up", "promoted", "it has members", "twice"} {
+		p.says(".mirror tbody tr", row)
+	}
 	if text := p.text(); strings.Contains(text, "recopy old carts") || strings.ContainsAny(text, "\x1b\u202e") {
 		t.Errorf("the page offers to copy a deleted topic again, or has hidden characters:\n%s", text)
 	}

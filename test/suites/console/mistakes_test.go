@@ -64,10 +64,11 @@ func (d developer) changeKey() {
 func (d developer) shortenRetention() {
 	d.goTo("topics/returns/settings?setting=retention.ms")
 	d.typeInto(dialogField("Value"), "7")
-	d.waitFor("Records that are older than 7ms will be deleted", "records at once.", "For days, write 7d.")
+	testkit.Golden(d.tb, "the loss of records", d.textOf(dialogWarning, "7ms"))
+	d.says("dialog[open] .risk p")
 	d.await("document.querySelector('dialog button.primary').disabled")
 	d.typeInto(dialogField("Value"), "1d")
-	d.waitFor("Records that are older than 1d will be deleted")
+	d.says(dialogWarning, "1d")
 	d.await("!document.querySelector('dialog button.primary').disabled")
 	d.key("Enter")
 	d.succeeds()

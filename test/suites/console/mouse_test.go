@@ -36,7 +36,7 @@ func newUser(p *page, c *harness.Cluster) user {
 	p.do("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": observer})
 	p.visit("about:blank")
 	p.visit("http://" + c.Node(1).Admin + "/console/")
-	p.waitFor("Times are in the zone")
+	p.textOf("footer.zone")
 	return user{p, c}
 }
 
@@ -44,9 +44,9 @@ func newUser(p *page, c *harness.Cluster) user {
 func (u user) begin(path string) {
 	u.tb.Helper()
 	u.goTo("nowhere")
-	u.waitFor("This page does not exist")
+	u.textOf(notFound)
 	u.goTo(path)
-	u.await("!document.body.innerText.includes('This page does not exist')")
+	u.await(fmt.Sprintf("!document.querySelector(%q)", notFound))
 	u.run("seen.clicks = 0")
 }
 

@@ -8,14 +8,16 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
-// refusesButton waits until the button with this text is disabled for a reason.
-func (p *page) refusesButton(text, reason string) {
+// refusesButton waits until the button with this text is disabled for lack of an operation. It compares the reason
+// with the golden file.
+func (p *page) refusesButton(text, operation string) {
 	p.tb.Helper()
-	p.await(fmt.Sprintf("[...document.querySelectorAll('button')].some(b => b.textContent.trim() === %q && "+
-		"b.disabled && b.title.includes(%q))", text, reason))
+	testkit.GoldenStep(p.tb, text, p.awaitText(fmt.Sprintf("[...document.querySelectorAll('button')].find(b => "+
+		"b.textContent.trim() === %q && b.disabled && b.title.includes(%q))?.title", text, operation)))
 }
 
 // TestButtonsFollowPermissions logs in as a user who owns the names that begin with "own", and sees all others.
@@ -33,28 +35,29 @@ func TestButtonsFollowPermissions(t *testing.T) {
 		chronik acl create --user team --operation Read --topic other
 		chronik acl create --user team --operation All --topic own --group own --prefix`)
 	m.logIn("https://"+c.Node(1).Admin+"/console/#/topics/other", "team", "a long password")
-	m.refusesButton("Send a record", "User:team needs the operation Write on the topic other")
+	m.refusesButton("Send a record", "Write")
 	m.await(`document.title.startsWith('<b>shop</b> east: other') && ` +
 		`document.querySelector('.bar').innerText.includes('<b>shop</b> east')`)
 	for _, one := range [][3]string{
-		{"topics/other/partitions", "Add partitions", "Alter on the topic"},
-		{"groups/other", "Reset the offsets", "Read on the group other"},
-		{"transfers", "Drain", "Alter on the cluster"},
-		{"security", "Remove", "Alter on the cluster"},
-		{"topics/other/settings", "Empty the topic", "Delete on the topic"},
+		{"topics/other/partitions", "Add partitions", "Alter"},
+		{"groups/other", "Reset the offsets", "Read"},
+		{"transfers", "Drain", "Alter"},
+		{"security", "Remove", "Alter"},
+		{"topics/other/settings", "Empty the topic", "Delete"},
 	} {
 		m.goTo(one[0])
 		m.refusesButton(one[1], one[2])
 	}
 	m.checkPage("topics/other/settings", "refused")
 	m.goTo("topics/other/settings?action=delete")
-	m.waitFor("User:team needs the operation Delete on the topic other.")
+	m.says(dialogRefusal)
 	m.choose("Cancel")
 	if denied := c.Must("acl", "denied"); strings.Contains(denied, "Alter") || strings.Contains(denied, "Write") {
 		t.Errorf("looking at pages counts as refusals:\n%s", denied)
 	}
 	m.goTo("topics/own/settings")
-	m.ask("Delete the topic", "In the cluster <b>shop</b> east", "Type the name")
+	m.ask("Delete the topic", "Type the name")
+	m.says("dialog[open] p:has(.cluster-name)", "<b>shop</b> east")
 	m.checkPage("topics/own/settings", "named")
 	m.choose("Cancel")
 	m.goTo("topics")
@@ -69,23 +72,26 @@ func TestHiddenByACLs(t *testing.T) {
 	b := start(t)
 	c := harness.Start(t, harness.Options{Secure: true, Nodes: 1})
 	m := manager{b.open("about:blank"), c}
-	shows := func(page string, texts ...string) {
+	shows := func(path string, data ...string) {
 		t.Helper()
-		m.goTo(page)
-		m.waitFor(texts...)
+		m.goTo(path)
+		list, _, _ := strings.Cut(path, "/")
+		// A command gets its flags only when the overview has loaded.
+		testkit.GoldenStep(t, path, m.textOf(onPage(list)+".empty", data...),
+			testkit.MaskPattern(`(?s)\n+chronik .*`, ""))
 	}
 	m.shell("chronik user create dora --password-file - <<<'a long password'")
 	m.logIn("https://"+c.Node(1).Admin+"/console/", "dora", "a long password")
-	m.waitFor("There is no topic that you may see", "You are signed in as dora. You are in no user group.")
-	shows("groups", "There is no consumer group that you may see")
-	shows("topics/orders", "You may not see this topic", "you need the operation Describe on it")
+	m.says("main .empty", "dora")
+	shows("groups", "dora")
+	shows("topics/orders", "dora")
 	m.checkPage("topics/orders", "hidden")
 
 	c.Must("acl", "create", "--user", "dora", "--operation", "Describe", "--topic", "*", "--cluster")
-	shows("groups", "There are no consumer groups")
-	shows("topics", "There are no topics yet")
+	shows("groups")
+	shows("topics")
 	c.CreateTopic("orders", 1)
-	shows("topics/orders/groups", "No group that you may see reads this topic")
+	shows("topics/orders/groups", "dora")
 }
 
 // forecastsHold compares what the node foresees with what it does.

@@ -32,29 +32,32 @@ func TestPreviewsWarn(t *testing.T) {
 	c.Must(strings.Fields("group alter workers --config share.delivery.order=key")...)
 	c.Must(strings.Fields("group reset workers --topic jobs --create --share --to earliest")...)
 
-	const jobs = `Share group "workers" has 2 unfinished records`
 	p := b.open("http://" + c.Node(1).Admin + "/#/topics/jobs/settings?setting=share.deliver.at.enable")
 	p.waitFor("Back to the default")
 	p.tick("Back to the default")
-	p.waitFor(jobs, "delivered before the time in their header")
+	p.says(dialogWarning, "workers")
 	p.choose("Cancel")
 
 	p.goTo("topics/jobs/partitions")
-	p.ask("Add partitions", jobs, "can overtake")
+	p.ask("Add partitions", "--partitions")
+	p.says(dialogWarning, "workers")
 	p.choose("Cancel")
 
 	p.goTo("groups/workers?setting=share.delivery.order")
 	p.waitFor("Back to the default")
 	p.tick("Back to the default")
-	p.waitFor(jobs, "out of order")
+	p.waitFor("--delete-config share.delivery.order")
+	p.says(dialogWarning, "workers")
 	p.choose("Cancel")
 
 	p.goTo("topics/jobs/clients")
-	p.waitFor("Refused records", "1 refused", "the header chronik.deliver.at is neither")
+	p.waitFor("Refused records", "1 refused")
+	p.says("table[aria-label='Writers of invalid records'] td", record.DeliverAtHeader)
 	p.checkPage("topics/jobs/clients", "invalid-writers")
 
 	p.goTo("topics/jobs?record=0:0")
 	p.waitFor("Partition 0, offset 0")
-	p.ask("Send again", "overwrites the newer value of its key at offset 1")
+	p.ask("Send again")
+	p.says(dialogWarning)
 	noProblems(t, b)
 }

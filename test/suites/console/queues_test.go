@@ -80,15 +80,19 @@ func TestQueueAndTasks(t *testing.T) {
 			beat.Topology, beat.MemberEpoch = nil, resp.MemberEpoch
 			beat.ActiveTasks, beat.StandbyTasks = resp.ActiveTasks, resp.StandbyTasks
 			beat.WarmupTasks = resp.WarmupTasks
-			if out := cli("group describe app"); !strings.Contains(out, state) {
-				return errors.New(out)
+			var group struct{ State string }
+			c.MustJSON(&group, "group", "describe", "app")
+			if group.State != state {
+				return errors.New(group.State)
 			}
 			return nil
 		})
 	}
 	beatUntil("NotReady")
 	p.goTo("groups/app")
-	p.waitFor("NotReady", "A Streams group", "Source topics words are missing", "streams.num.standby.replicas")
+	p.waitFor("NotReady", "streams.num.standby.replicas")
+	p.says("main .failure", "words")
+	testkit.Golden(t, "the kind", p.textOf(groupKind), maskNumbers)
 	c.CreateTopic("words", 3)
 	beatUntil("Stable")
 	p.goTo("groups")
@@ -97,6 +101,6 @@ func TestQueueAndTasks(t *testing.T) {
 	row("Members", "^counter .* 3 words: 0–2 7: 0–2 – reached ")
 	look("groups/app", "streams")
 	p.goTo("topics/words/settings?action=delete")
-	p.waitFor("the Streams group app uses words: it cannot run without this topic")
+	p.says(dialogWarning, "app", "words")
 	noProblems(t, b)
 }

@@ -68,9 +68,9 @@ func recordsFirst(p *page) {
 	p.goTo("topics/orders?record=0:3") // it is not in the list
 	p.waitFor("Partition 0, offset 3", `"name": "Ada 3"`)
 	p.goTo("topics/orders?record=0:9000")
-	p.waitFor("No record was found at this offset")
+	p.says(dialogWarning)
 	p.goTo("topics/orders?record=7")
-	p.waitFor("It needs a partition and an offset")
+	p.says(dialogFailure, "record=7")
 	p.enter("Close")
 }
 
@@ -91,7 +91,7 @@ func completions(p *page) {
 	}
 	p.goTo("topics/orders?where=nothing+has+this") // so only the schema has the names
 	p.loadAgain()
-	p.waitFor("No record matches")
+	p.says(searchDone + " .empty strong")
 	p.typeSearch("nam")
 	offered("customer.name")
 	p.search("id >= 198")
@@ -141,12 +141,12 @@ func columnsAndFiles(c *harness.Cluster, p *page) {
 		p.write("Format", f.format)
 		p.waitFor(f.flag)
 		p.enter("Save")
-		p.waitFor("Saved 2 records. These are all.")
 		var saved []byte
 		c.Eventually(time.Minute, "the download", func() (err error) {
 			saved, err = os.ReadFile(filepath.Join(dir, f.file))
 			return err
 		})
+		p.says("dialog[open] footer > [role=status]", "2")
 		if printed := p.paste(c); string(saved) != printed || !strings.Contains(printed, f.part) {
 			c.TB.Errorf("%s has %q, and its command prints %q: want both with %s", f.file, saved, printed, f.part)
 		}
@@ -165,7 +165,7 @@ func sendWithSchema(c *harness.Cluster, p *page) {
 	p.write("Value", `{"id": 1, "customer": {"name": 5}}`)
 	p.waitFor(`"name":5`)
 	p.enter("Send")
-	p.waitFor("does not fit orders-value version 1: customer.name")
+	p.says(dialogFailure, "customer.name")
 	p.inAllLooks("unfit")
 	p.write("Value", `{"id": 9007199254740995, "customer": {"name": "Grace"}}`)
 	p.waitFor(`"name":"Grace"`)
@@ -179,7 +179,8 @@ func sendWithSchema(c *harness.Cluster, p *page) {
 	p.await(dialogField("Topic") + "?.length > 1")
 	p.write("Topic", "repaired")
 	p.write("Value", strings.Replace(p.value(dialogField("Value")+".value"), "Grace", "Edsger", 1))
-	p.waitFor("Send a record to repaired", `"name":"Edsger"`, "JSON as Avro")
+	p.says(dialogTitle, "repaired")
+	p.waitFor(`"name":"Edsger"`, "JSON as Avro")
 	p.enter("Send")
 	p.awaitSent(0, 0)
 	p.enter("Close")

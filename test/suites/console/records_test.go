@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -48,7 +49,7 @@ func TestBinary(t *testing.T) {
 	p.pictures("binary-record")
 	p.click("Close")
 	p.enter("Options")
-	p.waitFor("Positions:")
+	p.textOf("#range-help")
 	p.fill("Shown as", "integer")
 	p.waitFor("193", "200", "210", "300", "1000000000000")
 	noProblems(t, b)
@@ -93,7 +94,7 @@ func TestSearches(t *testing.T) {
 		p.goTo("topics/orders")
 		p.lists(4, atTheEnd)
 		p.enter("Options")
-		p.waitFor("a time in America/New_York")
+		testkit.Golden(t, "the positions", p.textOf("#range-help", "America/New_York"))
 		p.fill("From", from)
 		p.click("Show")
 		p.lists(found, atTheEnd)
@@ -108,7 +109,7 @@ func TestSearches(t *testing.T) {
 	p.enter("Remove key: late")
 	p.lists(4, atTheEnd)
 	p.enter("Options")
-	p.waitFor("Positions:")
+	p.textOf("#range-help")
 	p.fill("From", "2026-12-22 08:38:35")
 	p.click("Show")
 	p.lists(2, atTheEnd)

@@ -46,10 +46,11 @@ func TestSaturatedNodes(t *testing.T) {
 	p := b.open(serveAnswers(t, map[string]any{"clients": list}) + "#/clients")
 	p.waitFor("backfill-7")
 	p.checkPage("clients", "saturated")
-	p.waitFor("Node 1 is saturated", "The busy resource is the disk", "backfill-* (82 %), shop of user checkout (11 %)",
-		"Background work takes part: compaction", "Heavy clients are held back", "Node 3 is saturated", "throttled")
+	p.waitFor("throttled")
+	p.says(".notice")
+	p.says(".notice + .notice")
 	p.click("backfill-7")
-	p.waitFor("queued for 850 ms each second")
+	p.says(dialogText, "850")
 	p.checkPage("clients", "queued")
 	noProblems(t, b)
 }

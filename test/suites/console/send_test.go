@@ -33,12 +33,12 @@ func TestSendFormats(t *testing.T) {
 // framed returns a key or value with the id of its schema.
 func framed(id byte, payload string) []byte { return append([]byte{0, 0, 0, 0, id}, payload...) }
 
-// refuses presses Send. The form must name the fault, and the topic must get nothing.
+// refuses presses Send. The form must name the place of the fault, and the topic must get nothing.
 func (d developer) refuses(topic, fault string) {
 	d.tb.Helper()
 	got := d.added(topic, func() {
 		d.press("Send")
-		d.waitFor(fault)
+		d.says("dialog[open] .failure", fault)
 	})
 	if len(got) > 0 {
 		d.tb.Errorf("despite %q, %s has got %s", fault, topic, contentOf(got[0]))
@@ -59,7 +59,7 @@ func (d developer) sendProtobuf() {
 	d.waitFor("JSON as Protobuf", `"orderId": 1`)
 	d.sends("Send", "payments", &kgo.Record{Value: framed(3, "\x00\x08\x01\x10\x01\x1a\x04text")})
 	d.typeInto(dialogField("Value"), `{"order_id": 7, "cents": "many"}`)
-	d.refuses("payments", "does not fit payments-value version 1: cents")
+	d.refuses("payments", "cents")
 	d.typeInto(dialogField("Value"), "{\n\"cents\": }")
 	d.refuses("payments", "line 2")
 	d.typeInto(dialogField("Value"), `{"order_id": 7, "method": "card"}`)
@@ -71,9 +71,9 @@ func (d developer) sendJSONSchema() {
 	d.waitFor("JSON as JSON Schema", `"sku": "text"`)
 	d.typeInto(dialogField("Key"), "kettle")
 	d.typeInto(dialogField("Value"), `{"left": 3}`)
-	d.refuses("stock", "sku: the field is missing")
+	d.refuses("stock", "sku")
 	d.typeInto(dialogField("Value"), `{"sku": "kettle", "lefft": 3}`)
-	d.refuses("stock", "lefft: the schema allows this field, but does not name it")
+	d.refuses("stock", "lefft")
 	want := &kgo.Record{Key: []byte("kettle"), Value: framed(4, `{"sku":"kettle","lefft":3}`)}
 	d.sends("Send anyway", "stock", want)
 	d.typeInto(dialogField("Value"), `{"sku": "kettle", "left": 9007199254740993}`)
@@ -89,13 +89,14 @@ func (d developer) sendKeyAndMessage() {
 	d.waitFor(`"reason": "text"`)
 	d.want("document.activeElement.ariaLabel", "Message of the value")
 	d.typeInto(dialogField("Key"), `{"order": "seven"}`)
-	d.refuses("refunds", "does not fit refunds-key version 1: order")
+	d.refuses("refunds", "order")
 	d.typeInto(dialogField("Key"), `{"order": 7}`)
 	want := &kgo.Record{Key: framed(5, "\x0e"), Value: framed(6, "\x02\x02\x0a\x04text\x10\x01")}
 	d.pasteSends(d.sends("Send", "refunds", want))
 
 	d.pick("Topic", "payments") // its schema lacks the chosen message
-	d.waitFor("Send a record to payments", `"orderId": 1`)
+	d.says(dialogTitle, "payments")
+	d.waitFor(`"orderId": 1`)
 
 	d.begin("topics/refunds?record=0:0")
 	d.press("Change and send")
@@ -111,7 +112,7 @@ func (d developer) sendWithOtherSubject() {
 	d.begin("topics/returns?send=new")
 	d.pick("Value as", "JSON as a schema says")
 	d.typeInto(dialogField("Value"), `{"cents": 5}`)
-	d.refuses("returns", "no subject returns-value")
+	d.refuses("returns", "returns-value")
 	d.pick("Subject of the value", "payments-value")
 	d.waitFor("JSON as Protobuf")
 	d.pasteSends(d.sends("Send", "returns", &kgo.Record{Value: framed(3, "\x00\x10\x05")}))

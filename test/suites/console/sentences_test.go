@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/base/testkit"
@@ -30,10 +31,61 @@ func (p *page) awaitText(expression string) string {
 	return ""
 }
 
-// says waits for an element, and compares its text with the golden file. The page before must lack such an element.
-func (p *page) says(selector string) {
+// Selectors for the places of sentences.
+const (
+	dialogTitle   = "dialog[open] h2"
+	dialogText    = "dialog[open] > p:not(:has(.cluster-name))"
+	dialogPreview = dialogText + " ~ p:not([class])"
+	dialogWarning = "dialog[open] p.doubt"
+	dialogFailure = "dialog[open] .failure:not(.doubt)"
+	dialogRefusal = "dialog[open] > [role=alert]:not(.failure)"
+	groupAtRecord = "dialog[open] .task > p > strong"
+	groupKind     = "section:has(table[aria-label=Members]) > p.quiet"
+	noMembers     = "main:has(.stats) section > header + p.quiet + p.quiet"
+	notFound      = "main > .empty:has(a[href='#/topics']) strong"
+	problemText   = ".problems p:first-child"
+	searchWarning = ".records-page > [role=log] p"
+	// searchDone finds a list of records that has come to rest without a failure.
+	searchDone = ".records-page:has([aria-label=Refresh]):not(:has(> p.failure))"
+)
+
+var maskNumbers = testkit.MaskPattern(`\d+`, "<n>")
+
+// onPage begins a selector that finds elements only while the navigation marks this page.
+func onPage(name string) string {
+	return "body:has(nav [aria-current][href='#/" + name + "']) main "
+}
+
+// textOf waits for an element whose text has all the data, such as names and numbers, and returns that text.
+func (p *page) textOf(selector string, data ...string) string {
 	p.tb.Helper()
-	testkit.GoldenStep(p.tb, selector, p.awaitText(fmt.Sprintf("document.querySelector(%q)?.innerText", selector)))
+	return p.awaitText(fmt.Sprintf(
+		"[...document.querySelectorAll(%q)].map(e => e.innerText).find(t => (%s ?? []).every(d => t.includes(d)))",
+		selector, testkit.Must(json.Marshal(data))))
+}
+
+// says compares the result of textOf with the golden file. The page before must lack such an element.
+func (p *page) says(selector string, data ...string) {
+	p.tb.Helper()
+	testkit.GoldenStep(p.tb, selector+" "+strings.Join(data, " "), p.textOf(selector, data...), testkit.MaskPorts)
+}
+
+// saysInSection compares the note in the section with this heading. A note that ends in dots is not yet the result.
+func (p *page) saysInSection(heading string) {
+	p.tb.Helper()
+	testkit.Golden(p.tb, heading, p.awaitText(fmt.Sprintf(`[...document.querySelectorAll('section > header + p')]
+		.find(e => e.previousElementSibling.firstChild.textContent === %q && !e.innerText.endsWith('…'))?.innerText`,
+		heading)))
+}
+
+// compares waits for the differences between two versions of a schema, and compares their summary.
+func (p *page) compares(from, to int) {
+	p.tb.Helper()
+	testkit.Golden(p.tb, fmt.Sprint("versions ", from, " and ", to), p.awaitText(fmt.Sprintf(`(() => {
+		const texts = [...document.querySelectorAll('section:has(> .diff) :is(h2, p[role=status])')]
+			.map(e => e.innerText);
+		return texts[0]?.match(/\d+/g).join() === '%d,%d' && texts.join('\n');
+	})()`, from, to)))
 }
 
 // asks waits for a dialog, and compares its title with the golden file.
@@ -43,10 +95,10 @@ func (p *page) asks() {
 }
 
 // succeeds waits until the action of the dialog is done, and compares its outcome with the golden file.
-func (p *page) succeeds() {
+func (p *page) succeeds(masks ...testkit.Mask) {
 	p.tb.Helper()
 	const outcome = topDialog + "?.querySelector('footer:not(:has(.primary)) > [role=status]')?.innerText"
-	testkit.GoldenStep(p.tb, "outcome", p.awaitText(outcome))
+	testkit.GoldenStep(p.tb, "outcome", p.awaitText(outcome), masks...)
 }
 
 // awaitVerdict waits until the overview shows a "good" or a "bad" verdict.
@@ -98,4 +150,12 @@ func expectOffset(c *harness.Cluster, group, topic string, offset, lag int64) {
 	}) {
 		c.TB.Errorf("%s has %+v, want the offset %d and the lag %d in %s-0", group, got.Partitions, offset, lag, topic)
 	}
+}
+
+// topicSetting returns the value that a topic has of its own, or "".
+func topicSetting(c *harness.Cluster, topic, name string) string {
+	c.TB.Helper()
+	var got struct{ Configs map[string]string }
+	c.MustJSON(&got, "topic", "describe", topic)
+	return got.Configs[name]
 }

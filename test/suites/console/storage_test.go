@@ -3,11 +3,12 @@
 package console
 
 import (
-	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -29,7 +30,10 @@ func TestTieredTopic(t *testing.T) {
 	p := b.open("http://" + c.Node(1).Admin + "/console/#/topics/orders")
 	p.waitFor("Storage")
 	p.click("Storage")
-	p.waitFor("tiered", "0 B, in all replicas 0 B", "3 MB, less than $0.0001 a month", "First offset on disk")
+	p.waitFor("tiered", "First offset on disk")
+	p.await(`document.querySelector('main dd').innerText.match(/\b0 B/g)?.length === 2`)
+	p.says("main dd")
+	p.says("main dd", "3 MB")
 	p.checkPage("topics/orders/storage", "tiered")
 	p.goTo("topics")
 	p.waitFor("3 MB (0 B on disk)")
@@ -37,12 +41,10 @@ func TestTieredTopic(t *testing.T) {
 	p.goTo("snapshots")
 	p.waitFor("Backup complete up to ", "Last good drill", "Newest backup", "Recovery points")
 	noProblems(t, b)
-	for topic, want := range map[string]string{
-		"orders": `(?s)LOCAL START.*\n0 +4 +0 B +3.0 MB .*only in the object store: 3.0 MB, less than \$0.0001 a month`,
-		"plain":  `\n\non disk: 0 B, in all replicas 0 B\nonly in the object store: 0 B, .*\nrequests since`,
-	} {
-		if out, err := c.CLI("topic", "describe", topic); err != nil || !regexp.MustCompile(want).MatchString(out) {
-			t.Errorf("the description of %s: %v\n%s", topic, err, out)
-		}
+
+	for _, topic := range []string{"orders", "plain"} {
+		// The text is cut at the number of requests, which varies, as do the clients after it.
+		_, storage, _ := strings.Cut(c.Must("topic", "describe", topic), "\n\n")
+		testkit.Golden(t, topic, storage, testkit.MaskPattern(`(?s)\d+ \(\d+ get.*`, "<requests>"))
 	}
 }

@@ -40,21 +40,25 @@ func (m manager) onlyReads(password string) {
 		{"groups/constructor", "refunds"},
 		{"schemas", "1 subject"},
 		{"clients", "Client id, library"},
-		{"mirrors", "There is no mirror"},
-		{"transfers", "No replica moves"},
+		{"mirrors"},
+		{"transfers"},
 		{"snapshots", "Write checkpoints"},
-		{"transactions", "No transaction is open"},
+		{"transactions"},
 		{"security", "User:viewer"},
 		{"topics/orders/settings", "86400000"},
 	} {
 		m.goTo(page[0])
-		m.waitFor(page[1])
+		if page[1] == "" {
+			m.says(pageNotes[page[0]])
+		} else {
+			m.waitFor(page[1])
+		}
 		m.await("!document.body.innerText.includes('Loading')")
 		if failure := m.value("document.querySelector('.failure')?.textContent"); failure != "" {
 			m.tb.Errorf("%s: %s", page[0], failure)
 		}
 	}
-	m.refusesButton("Delete the topic", "needs the operation Delete on the topic")
+	m.refusesButton("Delete the topic", "Delete")
 	m.changesNothing(password)
 	m.shell("chronik user disconnect viewer")
 	m.goTo("groups")

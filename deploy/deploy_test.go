@@ -215,7 +215,7 @@ func TestAlerts(t *testing.T) {
 }
 
 var (
-	commandIn = regexp.MustCompile(`'chronik ([a-z]+( [a-z]+)?)`)
+	commandIn = regexp.MustCompile(`'chronik ([a-z]+( [a-z][a-z-]*)?)`)
 	sectionIn = regexp.MustCompile(`(docs/[a-z/-]+\.md)#([a-z0-9-]+)`)
 )
 

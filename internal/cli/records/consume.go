@@ -324,7 +324,7 @@ func (f *consumeFlags) run(c *cobra.Command, topics []string) error {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	if file, ok := out.(*ui.Output); ok {
-		go file.Watch(cancel)
+		go file.Watch(ctx, cancel)
 	}
 	if registry != nil {
 		defer registry.Close()

@@ -3,6 +3,7 @@
 package ui
 
 import (
+	"context"
 	"errors"
 	"os"
 
@@ -25,8 +26,8 @@ func HideInput(in *os.File) (restore func(), err error) {
 }
 
 // Watch calls gone when the reader of the output pipe has closed it. Otherwise the command would notice that only
-// when it prints the next record.
-func (o *Output) Watch(gone func()) {
+// when it prints the next record. It returns soon after ctx has ended.
+func (o *Output) Watch(ctx context.Context, gone func()) {
 	f, ok := o.W.(*os.File)
 	if !ok {
 		return
@@ -37,9 +38,10 @@ func (o *Output) Watch(gone func()) {
 	if st, err := f.Stat(); err == nil && st.Mode()&os.ModeNamedPipe != 0 {
 		fds[0].Events = unix.POLLHUP
 	}
-	for {
-		_, err := unix.Poll(fds, -1)
-		if errors.Is(err, unix.EINTR) {
+	const pollMillis = 100
+	for ctx.Err() == nil {
+		ready, err := unix.Poll(fds, pollMillis)
+		if ready == 0 || errors.Is(err, unix.EINTR) {
 			continue
 		}
 		if err == nil && fds[0].Revents&(unix.POLLERR|fds[0].Events) != 0 {

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"os"
 
 	"golang.org/x/sys/windows"
@@ -28,4 +29,4 @@ func HideInput(in *os.File) (restore func(), err error) {
 }
 
 // Watch does nothing. On Windows, only a write shows that the reader of a pipe has closed it.
-func (*Output) Watch(func()) {}
+func (*Output) Watch(context.Context, func()) {}

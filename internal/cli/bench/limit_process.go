@@ -107,7 +107,7 @@ func bareLoop(dir string, size int, d time.Duration, single bool) (loopResult, e
 	var took []time.Duration
 	c := startClock()
 	var at, total int64
-	for time.Since(c.began) < d {
+	for total == 0 || time.Since(c.began) < d {
 		if at+int64(size) > ring {
 			at = 0
 		}
@@ -157,7 +157,7 @@ func loopbackTCP(ctx context.Context, size int, d time.Duration) (measured, erro
 	c := startClock()
 	go func() {
 		var err error
-		for err == nil && time.Since(c.began) < d {
+		for more := true; err == nil && more; more = time.Since(c.began) < d {
 			_, err = out.Write(from)
 		}
 		sent <- errors.Join(err, out.Close())
@@ -184,7 +184,7 @@ func ofMemory(size int, d time.Duration, do func(dst, b []byte)) measured {
 	copy(dst, pool) // makes the system allocate its pages before the clock starts
 	c := startClock()
 	var total int64
-	for at := 0; time.Since(c.began) < d; at += size {
+	for at := 0; total == 0 || time.Since(c.began) < d; at += size {
 		if at+size > len(pool) {
 			at = 0
 		}

@@ -77,7 +77,7 @@ func TestMisspelledDestroyGetsNoAnswer(t *testing.T) {
 	serve := refuseUnknown(adminapi.OperationOf(adminapi.CheckStop{}), func(http.ResponseWriter, *http.Request) {})
 	for query, answered := range map[string]bool{
 		"destroy=true": true, "allow_fragile=true&_=17&t=1": true,
-		"destory=true": false, "Destroy=true": false, "destroy": false, "destroy=false&destroy=true": false,
+		"destroi=true": false, "Destroy=true": false, "destroy": false, "destroy=false&destroy=true": false,
 	} {
 		w := httptest.NewRecorder()
 		serve(w, httptest.NewRequest(http.MethodGet, "/?node=1&"+query, nil))

@@ -41,6 +41,7 @@ var notWalked = map[string]string{
 	"storage/segment/repair.go":                    "storage/segment: TestRepairPowerCut",
 	"raft/snapshot/fetch.go run":                   "raftgroup creates a replica's directory before",
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
+	"storage/partition/rebuild.go missingOutput":   "it makes the same directory as the pass of compaction",
 	"objstore/backup/drills.go":                    "TestFailedDrillIsRepaired cuts the power after it",
 	"raft/snapshot/prepared.go":                    "raft/snapshot: TestFetchFile",
 	"raft/snapshot/batch_stage.go":                 "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",

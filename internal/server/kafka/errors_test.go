@@ -38,6 +38,7 @@ var unmapped = map[string]string{
 	"partition.ErrSourceEpoch":       "only a mirror proposes the entries that get it",
 	"group.ErrGroupIsLocal":          "only a mirror proposes the entries that get it",
 	"partition.ErrRemote":            "only passes of compaction return it",
+	"partition.ErrNotRebuilt":        "only the rebuild of a lost output returns it",
 	"partition.ErrBegun":             "only a clone proposes the entry that gets it",
 	"group.ErrTopicExists":           "only a clone proposes the entries that get it",
 	"raftgroup.ErrReleased":          "only uploads to the object store read captures",

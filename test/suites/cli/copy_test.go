@@ -145,7 +145,7 @@ func recordsOf(t *testing.T, c *harness.Cluster, topic string) []string {
 
 // fields checks the flags of produce for tombstones, headers, times and partitions.
 func fields(t *testing.T, c *harness.Cluster) {
-	must(t, c, "", "topic", "create", "fields", "--partitions", "2")
+	must(t, c, "", "topic", "create", "fields", "--partitions", "2", "--config", "retention.ms=-1") // the time is old
 	must(t, c, "a=1\nb=NULL\n", "produce", "fields", "--key-separator", "=", "--null-marker", "NULL", "--header",
 		"from=test=1", "--header", "flag",
 		"--timestamp", "2026-01-02T03:04:05Z", "--partition", "1")

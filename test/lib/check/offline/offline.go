@@ -168,7 +168,7 @@ const normalEntry = 0
 // applyRest applies the log from the checkpoint to its end. Acknowledged entries come
 // before all others, so their offsets are right. An entry whose file is not on the disk is left out: no record depends
 // on it. find looks for the file under another name.
-func applyRest(sm raftgroup.StateMachine, entries []raftlog.Entry, find func(name string) bool) error {
+func applyRest(sm raftgroup.StateMachine, entries []raftlog.Entry, find func(raftgroup.PreparedFile) bool) error {
 	var apply []raftgroup.Entry
 	for _, e := range entries {
 		if e.Type == normalEntry && len(e.Data) > 0 {
@@ -185,7 +185,7 @@ func applyRest(sm raftgroup.StateMachine, entries []raftlog.Entry, find func(nam
 		_, err := sm.Apply(apply[:n])
 		var missing *raftgroup.MissingFile
 		if errors.As(err, &missing) {
-			if find(missing.File.Name) {
+			if find(missing.File) {
 				continue
 			}
 			err = nil
@@ -198,11 +198,13 @@ func applyRest(sm raftgroup.StateMachine, entries []raftlog.Entry, find func(nam
 	return nil
 }
 
-// namePart gives a prepared file, which a start has renamed until it is hashed, its name again.
-func namePart(mem *vfs.MemFS, base string) func(name string) bool {
-	return func(name string) bool {
-		name = path.Join(checkpoint.PreparedDir(base), name)
-		return mem.Rename(name+checkpoint.PartSuffix, name) == nil
+// namePart gives a prepared file, which a start has renamed until it is hashed, its name again. A shorter part is a
+// fetch that has not ended.
+func namePart(mem *vfs.MemFS, base string) func(raftgroup.PreparedFile) bool {
+	return func(f raftgroup.PreparedFile) bool {
+		name := path.Join(checkpoint.PreparedDir(base), f.Name)
+		st, err := mem.Stat(name + checkpoint.PartSuffix)
+		return err == nil && st.Size() >= f.Size && mem.Rename(name+checkpoint.PartSuffix, name) == nil
 	}
 }
 

@@ -55,15 +55,15 @@ func (c *stopCheck) acceptsFullDisks(p *api.Partition) bool {
 	voters, _, affected := c.votersOf(p, votes)
 	_, led := c.view.led[p.RaftGroup]
 	needsFull := c.after.HasQuorum(voters, availability.Full) && !c.after.HasQuorum(voters, availability.Behind)
-	if !affected || !led || !needsFull || p.Move != nil && p.Move.Begun {
+	if !affected || !led || !needsFull || p.Move != nil && p.Move.Begun || c.mayHaveLostVoter(p) {
 		return false
 	}
 
-	suffices := func(n api.NodeHealth) bool {
+	maySuffice := func(n api.NodeHealth) bool {
 		return slices.Contains(c.Nodes, n.Node) && n.Backfill == nil && n.Return == nil &&
-			n.Disk != nil && n.Disk.State == api.DiskOK
+			(n.Disk == nil || n.Disk.State == api.DiskOK)
 	}
-	return !c.view.model.HasQuorum(voters, availability.Behind) || !slices.ContainsFunc(c.view.Nodes, suffices)
+	return !c.view.model.HasQuorum(voters, availability.Behind) || !slices.ContainsFunc(c.view.Nodes, maySuffice)
 }
 
 // flawText returns the words that follow the name of a node whose replica is no copy.

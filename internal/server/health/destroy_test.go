@@ -45,6 +45,7 @@ func TestMayDestroy(t *testing.T) {
 		"two replicas":             {func(b *backfilling) { b.p.Replicas = b.p.Replicas[:2] }, true, false},
 		"the only replica":         {func(b *backfilling) { b.p.Replicas = b.p.Replicas[1:2] }, true, false},
 		"no replica":               {func(b *backfilling) { b.p.Replicas = b.p.Replicas[:1] }, true, true},
+		"its disk is unknown":      {func(b *backfilling) { b.fill(3); b.node(2).Disk = nil }, false, false},
 		"soon the only replica": {
 			func(b *backfilling) { b.p.Move = &api.Assignment{Nodes: []int32{2}, Begun: true} }, true, false,
 		},
@@ -105,6 +106,11 @@ func TestLostVoterThatTheMetadataLacks(t *testing.T) {
 		v, check := b.look(), b.ask(api.StopQuestion{Nodes: []int32{2}, Destroy: true})
 		if v.Healthy == lost || v.CaughtUp(3) == nil == lost || check.Safe == lost {
 			t.Errorf("lost: %v; %v, %v, %+v", lost, kinds(v.Health), v.CaughtUp(3), check)
+		}
+
+		b.fill(1, 2)
+		if check := b.ask(api.StopQuestion{Nodes: []int32{2}, Destroy: true}); check.Safe == lost {
+			t.Errorf("lost: %v; with full disks: %+v", lost, check)
 		}
 	}
 }

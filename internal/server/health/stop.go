@@ -116,11 +116,15 @@ func (c *stopCheck) harmByStop(p *api.Partition) harm {
 		h = c.harmTo(p, func(r api.PartitionReplica) bool { return !r.Lost && slices.Contains(m.Nodes, r.Node) })
 	}
 
-	isUnsure := func(r api.PartitionReplica) bool { return r.MayReplaceVoter && !c.stops(r) }
-	if h.kind == "" && slices.ContainsFunc(p.Replicas, isUnsure) && slices.ContainsFunc(p.Replicas, c.stops) {
+	if h.kind == "" && c.mayHaveLostVoter(p) && slices.ContainsFunc(p.Replicas, c.stops) {
 		return harm{kind: api.RiskRejoining}
 	}
 	return cmp.Or(h, c.harmToOldRecords(p))
+}
+
+// mayHaveLostVoter reports whether a lost replica on a node that stays may be a voter that the metadata does not show.
+func (c *stopCheck) mayHaveLostVoter(p *api.Partition) bool {
+	return slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return r.MayReplaceVoter && !c.stops(r) })
 }
 
 // harmToOldRecords judges a partition whose writes go on, or whose outage is accepted.

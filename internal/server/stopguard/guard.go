@@ -262,7 +262,8 @@ func (g *Guard) noteWait(reason string) {
 	var isNew bool
 	g.update(func(s *stop) {
 		s.reason = reason
-		if isNew = reason != s.loggedReason && time.Since(s.loggedAt) >= logPause; isNew {
+		isNew = reason != s.loggedReason && time.Since(s.loggedAt) >= logPause
+		if isNew {
 			s.loggedReason, s.loggedAt = reason, time.Now()
 		}
 	})

@@ -12,6 +12,8 @@ export interface LoginState {
   ended?: boolean;
   /** The reason why single sign-on has failed. */
   failure?: Error;
+  /** The browser has lost its cookie, but the session may live on. */
+  signOutFailure?: Error;
 }
 
 /** The tab keeps the page that it shows under this key, while the user is at the provider. */
@@ -47,7 +49,7 @@ export function useLogin(): [LoginState, (state: LoginState) => void] {
         const refusal = cause as ApiError;
         // After other errors, the pages show what is wrong with the node.
         const refused = refusal.status === 401 || refusal.status === 403 || !!failure;
-        setState((old) => (refused ? { refusal, ended: old.ended || !!old.login, failure: failure ?? old.failure } : old.refusal ? old : { login: old.login ?? { required: false } }));
+        setState((old) => (refused ? { refusal, ended: old.ended || !!old.login, failure: failure ?? old.failure, signOutFailure: old.signOutFailure } : old.refusal ? old : { login: old.login ?? { required: false } }));
       }
       running = false;
     };
@@ -167,6 +169,7 @@ export function LoginPage(props: { state: LoginState; onLogin: (login: Login) =>
       </h1>
       <section>
         {props.state.ended && <p role="status">Your session has ended.</p>}
+        <Failure error={props.state.signOutFailure} />
         {location.protocol === "https:" ? (
           <>
             <SignOn failure={props.state.failure} />
@@ -192,7 +195,9 @@ export function AccountPage(props: { login: Login; onChange: (state: LoginState)
       location.replace("#/");
       props.onChange(await ask<Login>("/v1/login").then((login) => ({ login }), (refusal: ApiError) => ({ refusal }))); // a certificate may remain
     } catch (cause) {
-      setError(cause as ApiError);
+      const failure = cause as ApiError;
+      // The node removes the cookie also if it cannot end the session.
+      await ask("/v1/login").then(() => setError(failure), (refusal: ApiError) => (refusal.status === 401 ? props.onChange({ refusal, signOutFailure: failure }) : setError(failure)));
     }
   };
   if (!required) {

@@ -743,9 +743,13 @@ export interface Digest {
   sha256: string;
 }
 
-/** Disconnected has the number of connections of a user that the nodes have closed. */
+/** Disconnected has the number of connections and sessions of a user that the nodes have ended. */
 export interface Disconnected {
   closed: number;
+  /** `sessions` is missing if a node of a release before 0.9 has answered, which ends them without counting. */
+  sessions?: number;
+  /** `namesakes` are other users whose sessions go on, and have the given name as their login name or e-mail address. */
+  namesakes?: string[];
   /** `silent` are the nodes that did not answer. */
   silent: number[] | null;
 }
@@ -2329,6 +2333,25 @@ export interface Sent {
   value_schema_id?: number;
   /** `warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record. */
   warnings?: string[];
+}
+
+/** Session is a sign-in at the web console. */
+export interface Session {
+  /** `user` is the name by which ACLs know the user. */
+  user: string;
+  /** `login` is the name at the provider of single sign-on. Like the e-mail address, it is not verified. */
+  login?: string;
+  email?: string;
+  node: number;
+  since: string;
+  until: string;
+}
+
+/** Sessions has the sessions of the web console on all nodes. */
+export interface Sessions {
+  sessions: Session[] | null;
+  /** `silent` are the nodes whose sessions are missing. They did not answer, or run a release before 0.9. */
+  silent: number[] | null;
 }
 
 /** ShortProblem is a Problem that names only its first Raft groups. `group_count` is the number of all of them. */

@@ -3146,8 +3146,11 @@ paths:
     post:
       tags: [Security]
       operationId: postLogout
-      summary: Ends the session
-      description: 'Permission: none. The route also works without TLS.'
+      summary: Ends the session, and removes its cookie
+      description: |-
+        The status is 503 if the node that has the session does not confirm its end.
+
+        Permission: none. The route also works without TLS.
       security: []
       responses:
         "200":
@@ -3230,6 +3233,21 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/CreatedUser'}
         "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/sessions:
+    get:
+      tags: [Security]
+      operationId: getSessions
+      summary: Lists the sessions of the web console on all nodes
+      description: 'Permission: Describe on the cluster.'
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Sessions'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
@@ -4613,11 +4631,19 @@ components:
         batches: {type: integer, format: int64}
         sha256: {type: string}
     Disconnected:
-      description: Disconnected has the number of connections of a user that the nodes have closed.
+      description: Disconnected has the number of connections and sessions of a user that the nodes have ended.
       type: object
       required: [closed, silent]
       properties:
         closed: {type: integer, format: int64}
+        sessions:
+          description: '`sessions` is missing if a node of a release before 0.9 has answered, which ends them without counting.'
+          type: integer
+          format: int64
+        namesakes:
+          description: '`namesakes` are other users whose sessions go on, and have the given name as their login name or e-mail address.'
+          type: array
+          items: {type: string}
         silent:
           description: '`silent` are the nodes that did not answer.'
           type: [array, "null"]
@@ -6938,6 +6964,31 @@ components:
           description: '`warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record.'
           type: array
           items: {type: string}
+    Session:
+      description: Session is a sign-in at the web console.
+      type: object
+      required: [user, node, since, until]
+      properties:
+        user:
+          description: '`user` is the name by which ACLs know the user.'
+          type: string
+        login:
+          description: '`login` is the name at the provider of single sign-on. Like the e-mail address, it is not verified.'
+          type: string
+        email: {type: string}
+        node: {type: integer, format: int32}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
+    Sessions:
+      description: Sessions has the sessions of the web console on all nodes.
+      type: object
+      required: [sessions, silent]
+      properties:
+        sessions: {type: [array, "null"], items: {$ref: '#/components/schemas/Session'}}
+        silent:
+          description: '`silent` are the nodes whose sessions are missing. They did not answer, or run a release before 0.9.'
+          type: [array, "null"]
+          items: {type: integer, format: int32}
     ShortProblem:
       description: ShortProblem is a Problem that names only its first Raft groups. `group_count` is the number of all of them.
       type: object

@@ -20,6 +20,7 @@ chronik user import /var/lib/kafka/__cluster_metadata-0 --exclude admin --dry-ru
 chronik user list
 chronik user password billing --password-file new-password
 chronik user alter alice --superuser=false
+chronik user sessions
 chronik user disconnect billing
 chronik user delete billing
 chronik security check --since 1h

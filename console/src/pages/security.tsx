@@ -1,12 +1,12 @@
 import { Fragment } from "preact";
 import { useState } from "preact/hooks";
-import { Action, type ActionProps, Question } from "../action";
+import { type ActionProps, Question } from "../action";
 import { type Loaded, items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
-import { count, dateAndClock, visible } from "../format";
+import { count, counted, dateAndClock, visible } from "../format";
 import { Badge, type Column, PageHeading, Pending, Section, Table } from "../parts";
 import { Guarded } from "../permissions";
-import type { ACL, ACLList, ChangedACLs, Listener, Quota, QuotaList, Security, User, UserList } from "../types";
+import type { ACL, ACLList, ChangedACLs, Disconnected, Listener, Quota, QuotaList, Security, Session, Sessions, User, UserList } from "../types";
 import { CreateAcls, CreateUser, aclColumns, removal } from "./access";
 
 const quotaColumns: Column<Quota>[] = [
@@ -95,10 +95,26 @@ const Protection = ({ security: s }: { security: Security }) => (
   </Section>
 );
 
+const sessionColumns: Column<Session>[] = [
+  { title: "User", cell: (s) => visible(s.user), order: (s) => s.user, width: "name" },
+  { title: "Login", cell: (s) => visible(s.login ?? "–"), order: (s) => s.login ?? "" },
+  { title: "E-mail", cell: (s) => visible(s.email ?? "–"), order: (s) => s.email ?? "" },
+  { title: "Until", cell: (s) => dateAndClock(new Date(s.until)), order: (s) => s.until },
+];
+
+function disconnectedText({ closed, sessions, silent }: Disconnected) {
+  const ended = sessions === undefined ? "an unknown number of sessions" : counted(sessions, "session");
+  const text = closed === 0 && sessions === 0 ? "No connection or session of this user was found." : `Closed ${counted(closed, "connection")}, and ended ${ended}.`;
+  return items(silent).length === 0 ? text : `${text} Node ${items(silent).join(", ")} did not answer: the user may still be connected there.`;
+}
+
 function UsersAndAcls() {
   const command = useCommand();
   const users = useLoaded<UserList>("/v1/users", 15);
   const acls = useLoaded<ACLList>("/v1/acls", 15);
+  const sessions = useLoaded<Sessions>("/v1/sessions", 15);
+  const silent = items(sessions.data?.silent);
+  const [leaving, setLeaving] = useState<string>();
   const [asked, setAsked] = useState<ActionProps<ChangedACLs>>();
   const remove: Column<ACL> = {
     title: "Action",
@@ -108,24 +124,19 @@ function UsersAndAcls() {
       </Guarded>
     ),
   };
+  const disconnect: Column<{ user: string }> = {
+    title: "Action",
+    cell: ({ user }) => (
+      <Guarded needs={{ operation: "DisconnectUser" }} onClick={() => setLeaving(user)}>
+        Disconnect
+      </Guarded>
+    ),
+  };
   const userColumns: Column<User>[] = [
     { title: "User", cell: (u) => visible(u.user), order: (u) => u.user, width: "name" },
     { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "permissions by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
     { title: "Mechanisms", cell: (u) => items(u.mechanisms).join(", ") || "–" },
-    {
-      title: "Action",
-      cell: (u) => (
-        <Action
-          needs={{ operation: "DisconnectUser" }}
-          label="Disconnect"
-          title={`Close all connections of ${visible(u.user)}?`}
-          text="The user's sessions in this console end, too. Its clients may connect again with a valid password."
-          path={`/v1/users/${encodeURIComponent(u.user)}/disconnect`}
-          command={command(["user", "disconnect"], [u.user])}
-          done="The connections are closed, and the sessions have ended."
-        />
-      ),
-    },
+    disconnect,
   ];
   return (
     <>
@@ -133,6 +144,27 @@ function UsersAndAcls() {
       <CreateUser onDone={users.reload} />
       <List title="ACLs" loaded={acls} rows={(a: ACLList) => a.acls} columns={[...aclColumns, remove]} search={(a) => `${a.principal} ${a.resource} ${a.name}`} empty="There are no ACLs." />
       <CreateAcls users={users.data?.users.map((u) => u.user) ?? []} onDone={acls.reload} />
+      <List
+        title="Sessions"
+        loaded={sessions}
+        rows={(a: Sessions) => items(a.sessions)}
+        columns={[...sessionColumns, disconnect]}
+        search={(s) => [s.user, s.login, s.email].join(" ")}
+        empty="No session was found."
+      />
+      {silent.length > 0 && <p class="failure">The sessions of node {silent.join(", ")} are unknown.</p>}
+      {leaving && (
+        <Question
+          label="Disconnect"
+          title={`Close all connections of ${visible(leaving)}?`}
+          text="The user's sessions in this console end, too. Its clients may connect again with a valid password or token."
+          path={`/v1/users/${encodeURIComponent(leaving)}/disconnect`}
+          command={command(["user", "disconnect"], [leaving])}
+          done={disconnectedText}
+          onDone={sessions.reload}
+          close={() => setLeaving(undefined)}
+        />
+      )}
       {asked && <Question {...asked} onDone={acls.reload} close={() => setAsked(undefined)} />}
     </>
   );

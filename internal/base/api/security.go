@@ -113,11 +113,34 @@ type CreatedUser struct {
 	DryRun    bool   `json:"dry_run"`
 }
 
-// Disconnected has the number of connections of a user that the nodes have closed.
+// Disconnected has the number of connections and sessions of a user that the nodes have ended.
 type Disconnected struct {
 	Closed int `json:"closed"`
+	// Sessions is missing if a node of a release before 0.9 has answered, which ends them without counting.
+	Sessions *int `json:"sessions,omitempty"`
+	// Namesakes are other users whose sessions go on, and have the given name as their login name or e-mail address.
+	Namesakes []string `json:"namesakes,omitempty"`
 	// Silent are the nodes that did not answer.
 	Silent []int32 `json:"silent"`
+}
+
+// Sessions has the sessions of the web console on all nodes.
+type Sessions struct {
+	Sessions []Session `json:"sessions"`
+	// Silent are the nodes whose sessions are missing. They did not answer, or run a release before 0.9.
+	Silent []int32 `json:"silent"`
+}
+
+// Session is a sign-in at the web console.
+type Session struct {
+	// User is the name by which ACLs know the user.
+	User string `json:"user"`
+	// Login is the name at the provider of single sign-on. Like the e-mail address, it is not verified.
+	Login string    `json:"login,omitempty"`
+	Email string    `json:"email,omitempty"`
+	Node  int32     `json:"node"`
+	Since time.Time `json:"since"`
+	Until time.Time `json:"until"`
 }
 
 // Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it.

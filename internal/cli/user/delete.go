@@ -2,15 +2,12 @@ package user
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -52,43 +49,5 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 	}
 	out.Register(c)
 	q.Register(c)
-	return c
-}
-
-// disconnected is the answer of a node that has asked all nodes to close the connections of a user.
-type disconnected struct {
-	User string `json:"user"`
-	api.Disconnected
-}
-
-func newDisconnect(b *connect.Bootstrap) *cobra.Command {
-	var out ui.Result
-	c := &cobra.Command{
-		Use: "disconnect NAME", Short: "close all connections and console sessions of a user, for example after a leak",
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			if b.Local != "" {
-				return ui.Usagef("'user disconnect' asks the admin port, which --local does not reach: use --client")
-			}
-			cl, err := b.Cluster(c.Context())
-			if err != nil {
-				return err
-			}
-			answer, err := connect.AskAny(c.Context(), cl, adminapi.DisconnectUser{User: args[0]})
-			if err != nil {
-				return err
-			}
-			got := disconnected{args[0], answer}
-			err = out.Print(c.OutOrStdout(), got, "closed %s of %s, and ended any sessions in the web console",
-				ui.Counted(got.Closed, "connection"), got.User)
-			if len(got.Silent) > 0 {
-				err = errors.Join(err,
-					fmt.Errorf("node %s did not answer: the user may still be connected there",
-						ui.NodeList(got.Silent)))
-			}
-			return err
-		},
-	}
-	out.Register(c)
 	return c
 }

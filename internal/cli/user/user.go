@@ -20,7 +20,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "user", Short: "manage users and their credentials for SASL authentication"}
 	b.RegisterLocal(c)
 	c.AddCommand(newCreate(&b), newList(&b), newPassword(&b), newAlter(&b), newDelete(&b),
-		newDisconnect(&b), newImport(&b))
+		newSessions(&b), newDisconnect(&b), newImport(&b))
 	return c
 }
 

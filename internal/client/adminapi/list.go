@@ -104,6 +104,7 @@ var Declared = []AnyRequest{
 	ListDenied{},
 	ListUsers{},
 	CreateUser{},
+	ListSessions{},
 	DisconnectUser{},
 	ListACLs{},
 	CreateACLs{},

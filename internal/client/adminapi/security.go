@@ -53,7 +53,8 @@ type FinishSingleSignOn struct {
 	Description string `query:"error_description"` // The provider's text for that reason.
 }
 
-// LogOut ends the session.
+// LogOut ends the session, and removes its cookie. The status is 503 if the node that has the session does not confirm
+// its end.
 type LogOut struct {
 	Op[Login] `route:"POST /v1/logout" needs:"none" audit:"none"`
 }
@@ -82,6 +83,11 @@ type CreateUser struct {
 	User      string `query:"user" required:""` // The name of the user.
 	Superuser bool   `query:"superuser"`        // The user may do everything.
 	DryRun    bool   `query:"dry_run"`
+}
+
+// ListSessions lists the sessions of the web console on all nodes.
+type ListSessions struct {
+	Op[api.Sessions] `route:"GET /v1/sessions" needs:"describe"`
 }
 
 // DisconnectUser closes the Kafka connections of a user on all nodes, and ends its sessions in the web console.

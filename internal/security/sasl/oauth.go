@@ -43,6 +43,8 @@ type Identity struct {
 	Groups acl.Groups
 	// Until is the end of the token.
 	Until time.Time
+	// Profile is set only for an ID token.
+	Profile Profile
 }
 
 // Check returns the user of an access token. Its errors do not contain the token.
@@ -76,6 +78,7 @@ func (t *Tokens) CheckID(token, nonce string, now time.Time) (Identity, error) {
 		return Identity{}, errors.New("the nonce of the ID token is not that of this sign-in")
 	}
 	t.logMissingGroups(id.User, fields, now)
+	id.Profile = profileIn(fields)
 	return id, nil
 }
 

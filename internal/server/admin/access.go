@@ -27,8 +27,8 @@ type Access interface {
 	Superuser(c *acl.Client) bool
 	// OpenSession checks a password or a token. It returns a key that Login on each node accepts in their place.
 	OpenSession(ctx context.Context, c Credentials) (key string, client *acl.Client, err error)
-	// CloseSession ends a session, if it exists.
-	CloseSession(ctx context.Context, key string)
+	// CloseSession ends a session, if it exists. After an error, the session may live on.
+	CloseSession(ctx context.Context, key string) error
 }
 
 // Credentials are those of one request.

@@ -59,7 +59,12 @@ func (r rights) OpenSession(ctx context.Context, c Credentials) (string, *acl.Cl
 	return "key-of-" + client.User, client, nil
 }
 
-func (r rights) CloseSession(context.Context, string) {}
+func (r rights) CloseSession(_ context.Context, key string) error {
+	if key == "frozen" {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
 
 func (r rights) May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	right := map[acl.Operation]string{acl.Describe: "describe", acl.Alter: "alter", acl.Read: "read:" + name}[op]

@@ -94,7 +94,9 @@ func (f *fake) PendingGroups(producer int64) []string {
 
 func (f *fake) Transfers() []api.Transfer { return nil }
 
-func (f *fake) Disconnect(context.Context, string) (int, []ident.NodeID) { return 0, nil }
+func (f *fake) Disconnect(context.Context, string) api.Disconnected { return api.Disconnected{} }
+
+func (f *fake) Sessions(context.Context) api.Sessions { return api.Sessions{} }
 
 func (f *fake) Denied() []api.Refusal  { return nil }
 func (f *fake) Security() api.Security { return api.Security{} }

@@ -49,7 +49,8 @@ func (a *nodeAPI) logIn(w http.ResponseWriter, r *http.Request) {
 
 // startSession gives the browser a new session in place of its last one.
 func (a *nodeAPI) startSession(w http.ResponseWriter, r *http.Request, key string, c *acl.Client) {
-	a.node.Access.CloseSession(r.Context(), a.guard.sessionOf(r))
+	// A node that does not answer must not keep its users from signing in elsewhere.
+	_ = a.node.Access.CloseSession(r.Context(), a.guard.sessionOf(r))
 	http.SetCookie(w, a.guard.sessionCookie(r, key))
 	a.node.Audit.Changed(c, audit.Change{
 		Operation: "LogIn", Resource: audit.User, Name: c.User, Text: r.Method + " " + r.URL.Path,
@@ -57,13 +58,18 @@ func (a *nodeAPI) startSession(w http.ResponseWriter, r *http.Request, key strin
 	writeJSON(w, a.loginOf(c, true))
 }
 
+// logOut removes the cookie also if it fails, so that the next user of the browser has no session.
 func (a *nodeAPI) logOut(w http.ResponseWriter, r *http.Request) {
-	if a.node.Access != nil {
-		a.node.Access.CloseSession(r.Context(), a.guard.sessionOf(r))
-	}
 	cookie := a.guard.sessionCookie(r, "")
 	cookie.MaxAge = -1
 	http.SetCookie(w, cookie)
+
+	if a.node.Access != nil {
+		if err := a.node.Access.CloseSession(r.Context(), a.guard.sessionOf(r)); err != nil {
+			refuse(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+	}
 	writeJSON(w, adminapi.Login{Required: a.node.Access != nil})
 }
 

@@ -35,6 +35,7 @@ func TestLogin(t *testing.T) {
 		{"GET " + here + "/v1/cluster", "Sec-Fetch-Site: none\nSec-Fetch-Dest: document", "401 Basic"},
 		{"POST " + here + "/v1/topics?topic=t", cookie + "\nSec-Fetch-Site: same-site", "403 a web page"},
 		{"POST " + here + "/v1/logout", cookie, "200 __Host-chronik9292=; Path=/; Max-Age=0" + flags},
+		{"POST " + here + "/v1/logout", "Cookie: __Host-chronik9292=frozen", "503 __Host-chronik9292=; Path=/; Max-Age=0"},
 	} {
 		method, target, _ := strings.Cut(c.request, " ")
 		r := httptest.NewRequest(method, target, nil)

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
@@ -20,9 +19,10 @@ import (
 type Security interface {
 	// Security returns how the node is protected.
 	Security() api.Security
-	// Disconnect closes the connections of a user on all nodes. It returns their number, and the nodes that did not
-	// answer.
-	Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID)
+	// Sessions lists the sessions of the web console on all nodes.
+	Sessions(ctx context.Context) api.Sessions
+	// Disconnect ends the connections and sessions of a user on all nodes.
+	Disconnect(ctx context.Context, user string) api.Disconnected
 }
 
 // SecurityRoutes returns the routes about security that Kafka's protocol lacks. denied returns the last requests of
@@ -30,6 +30,7 @@ type Security interface {
 func SecurityRoutes(security Security, denied func() []api.Refusal) []Route {
 	return []Route{
 		handle(using(security), getSecurity),
+		handle(using(security), listSessions),
 		handle(using(security), disconnectUser),
 		Handle(func(context.Context, adminapi.ListDenied) ([]api.Refusal, error) { return denied(), nil }),
 	}
@@ -68,13 +69,11 @@ func createUser(ctx context.Context, c kafka, r adminapi.CreateUser) (api.Create
 }
 
 func disconnectUser(ctx context.Context, s Security, r adminapi.DisconnectUser) (api.Disconnected, error) {
-	closed, silent := s.Disconnect(ctx, r.User)
+	return s.Disconnect(ctx, r.User), nil
+}
 
-	answer := api.Disconnected{Closed: closed, Silent: make([]int32, 0, len(silent))}
-	for _, node := range silent {
-		answer.Silent = append(answer.Silent, int32(node))
-	}
-	return answer, nil
+func listSessions(ctx context.Context, s Security, _ adminapi.ListSessions) (api.Sessions, error) {
+	return s.Sessions(ctx), nil
 }
 
 func listACLs(ctx context.Context, c kafka, _ adminapi.ListACLs) (adminapi.ACLList, error) {

@@ -2,11 +2,13 @@ package auth
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
@@ -75,6 +77,9 @@ type disconnectRequest struct {
 
 type disconnectAnswer struct {
 	Closed int `json:"closed"`
+	// Sessions is nil in releases before 0.9.
+	Sessions  *int     `json:"sessions"`
+	Namesakes []string `json:"namesakes,omitempty"`
 }
 
 // closeDeleted closes the connections of users that a change of the metadata has deleted (A4). It does not block.
@@ -94,32 +99,46 @@ func (c *Clients) closeDeleted(old, cur *metadata.Image) {
 func (c *Clients) AddMethods(m peers.Methods) {
 	methodDisconnect.Handle(m, c.serveDisconnect)
 	methodSession.Handle(m, c.serveSession)
+	methodSessions.Handle(m, c.serveSessions)
 }
 
 // serveDisconnect ends a user's connections and sessions on this node. Its Image is then as new as the caller's, so a
 // deleted user cannot log in again.
-func (c *Clients) serveDisconnect(ctx context.Context, r disconnectRequest) (a disconnectAnswer, err error) {
-	err = c.opt.ReadMetadata(ctx)
-	if err == nil {
-		c.sessions.endAllOf(r.User)
-		a.Closed = c.opt.Wire.CloseUser(r.User)
+func (c *Clients) serveDisconnect(ctx context.Context, r disconnectRequest) (disconnectAnswer, error) {
+	if err := c.opt.ReadMetadata(ctx); err != nil {
+		return disconnectAnswer{}, err
 	}
-	return a, err
+
+	users, now := c.opt.Metadata.Image().Security(), time.Now()
+	return disconnectAnswer{
+		Sessions:  new(c.sessions.endAllOf(r.User, users, now)),
+		Closed:    c.opt.Wire.CloseUser(r.User),
+		Namesakes: namesakes(c.sessions.list(c.opt.Node, users, now), r.User),
+	}, nil
 }
 
-// Disconnect closes a user's connections on all nodes. It returns their number and the nodes that did not answer.
-func (c *Clients) Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID) {
+// Disconnect implements admin.Security.
+func (c *Clients) Disconnect(ctx context.Context, user string) api.Disconnected {
 	ctx, cancel := context.WithTimeout(ctx, disconnectWait) // for this node, too
 	defer cancel()
+
+	all := api.Disconnected{Sessions: new(0), Silent: []int32{}}
 	for _, r := range methodDisconnect.AskAll(ctx, c.opt.Self, disconnectRequest{user}) {
-		closed += r.Answer.Closed
-		if r.Err != nil {
+		all.Closed += r.Answer.Closed
+		all.Namesakes = append(all.Namesakes, r.Answer.Namesakes...)
+		switch {
+		case r.Err != nil:
 			c.opt.Log.Warn("a node did not close a user's connections",
 				"peer", int32(r.Node), "user", user, "err", r.Err)
-			silent = append(silent, r.Node)
+			all.Silent = append(all.Silent, int32(r.Node))
+		case r.Answer.Sessions == nil:
+			all.Sessions = nil
+		case all.Sessions != nil:
+			*all.Sessions += *r.Answer.Sessions
 		}
 	}
-	return closed, silent
+	all.Namesakes = slices.Compact(slices.Sorted(slices.Values(all.Namesakes)))
+	return all
 }
 
 // Collect writes the number of clients by listener and protocol, and the counters of their connections.

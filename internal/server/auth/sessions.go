@@ -31,6 +31,7 @@ var errSessionOver = errors.New("the session has ended: authenticate again")
 // session is a login at the web console. The browser keeps its random key instead of the password.
 type session struct {
 	user         string
+	profile      sasl.Profile
 	groups       acl.Groups
 	began, until time.Time
 	// verifiers are those of the password at the login; empty after a login with a token.
@@ -107,10 +108,20 @@ func (s *sessions) end(hash sessionHash) {
 	delete(s.all, hash)
 }
 
-func (s *sessions) endAllOf(user string) {
+// endAllOf returns the number of the user's sessions that were still valid.
+func (s *sessions) endAllOf(user string, users *metadata.Security, now time.Time) (ended int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.all, func(_ sessionHash, one session) bool { return one.user == user })
+	for hash, one := range s.all {
+		if one.user != user {
+			continue
+		}
+		delete(s.all, hash)
+		if one.isValid(users, now) {
+			ended++
+		}
+	}
+	return ended
 }
 
 // verifiersOf returns a text that changes with each new password of a user. It is never empty.
@@ -140,7 +151,11 @@ func (c *Clients) OpenSession(ctx context.Context, by admin.Credentials) (string
 }
 
 // CloseSession implements admin.Access.
-func (c *Clients) CloseSession(ctx context.Context, key string) {
-	// A node that is gone has usually lost its sessions. The browser forgets the key in any case.
-	_, _ = c.askOwner(context.WithoutCancel(ctx), key, true)
+func (c *Clients) CloseSession(ctx context.Context, key string) error {
+	_, err := c.askOwner(context.WithoutCancel(ctx), key, true)
+	if owner, ok := errors.AsType[silentOwnerError](err); ok {
+		return fmt.Errorf("this browser is signed out, but node %d has the session, and has not confirmed its end: "+
+			"a copy of the cookie can work until that node restarts, or until 'chronik user disconnect'", owner.node)
+	}
+	return nil
 }

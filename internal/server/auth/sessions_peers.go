@@ -56,6 +56,13 @@ func (c *Clients) keep(one session) string {
 	return fmt.Sprintf("%d.%s", c.opt.Node, c.sessions.add(one))
 }
 
+// silentOwnerError says that the state of a session is unknown.
+type silentOwnerError struct{ node ident.NodeID }
+
+func (e silentOwnerError) Error() string {
+	return fmt.Sprintf("node %d has the session, and does not answer: authenticate again", e.node)
+}
+
 // askOwner returns the session of a key from the node that has it, which may be this one. It may be over.
 func (c *Clients) askOwner(ctx context.Context, key string, end bool) (session, error) {
 	prefix, secret, _ := strings.Cut(key, ".")
@@ -67,7 +74,7 @@ func (c *Clients) askOwner(ctx context.Context, key string, end bool) (session, 
 
 	a, err := c.awaitAnswer(ctx, owner, sessionRequest{sha256.Sum256([]byte(secret)), end})
 	if err != nil {
-		return session{}, fmt.Errorf("node %d has the session, and does not answer: authenticate again", owner)
+		return session{}, silentOwnerError{owner}
 	}
 	return session{user: a.User, groups: a.Groups, until: a.Until, verifiers: a.Verifiers}, nil
 }

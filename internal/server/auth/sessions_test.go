@@ -33,7 +33,7 @@ func TestSessionEnds(t *testing.T) {
 	password, token := open("anna", verifiersOf(users, "anna")), open("bob", "")
 	closed, disconnected := open("bob", ""), open("carl", "")
 	s.end(sha256.Sum256([]byte(closed)))
-	s.endAllOf("carl")
+	s.endAllOf("carl", &metadata.Security{}, time.Now())
 	for _, c := range []struct {
 		name, key string
 		users     *metadata.Security
@@ -97,5 +97,19 @@ func TestGroupsOfSessionsAreBounded(t *testing.T) {
 		if s.has(keys[i], nil, now) != want {
 			t.Errorf("session %d: valid is %v", i, !want)
 		}
+	}
+}
+
+func TestOnlyValidSessionsCount(t *testing.T) {
+	var s sessions
+	now, users := time.Now(), &metadata.Security{}
+	s.add(session{user: "anna", until: now.Add(time.Hour)})
+	s.add(session{user: "anna", until: now})
+	s.add(session{user: "anna", until: now.Add(time.Hour), verifiers: "of a former password"})
+	s.add(session{user: "ben", until: now.Add(time.Hour)})
+
+	listed := len(s.list(1, users, now))
+	if ended := s.endAllOf("anna", users, now); listed != 2 || ended != 1 || len(s.all) != 1 {
+		t.Errorf("%d listed, %d ended, %d left", listed, ended, len(s.all))
 	}
 }

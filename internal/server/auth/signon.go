@@ -56,7 +56,8 @@ func (c *Clients) FinishSignOn(
 	// An ID token only proves the sign-in, and often expires after minutes. So it does not limit the session.
 	now := time.Now()
 	client.User, client.Groups, client.Until = id.User, id.Groups, now.Add(c.opt.Config.OAuth.SessionLength)
-	return c.keep(session{user: client.User, groups: client.Groups, began: now, until: client.Until}), client, nil
+	one := session{user: client.User, profile: id.Profile, groups: client.Groups, began: now, until: client.Until}
+	return c.keep(one), client, nil
 }
 
 func browserAt(addr netip.Addr) *acl.Client {

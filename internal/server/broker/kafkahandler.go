@@ -44,8 +44,8 @@ func addKafkaHandler(
 			Transactions: txns, ProducerIDs: producers.ids, Mirrors: mirrors.mirrors, Tiers: tiers.tiers,
 			Backups: backups, Schemas: schemas.link, Shares: shares.queues, ShareViews: shares.viewer,
 			Progress: groups.lag, GroupEvents: groups.recentEvents,
-			Disconnect: func(ctx context.Context, user string) (int, []ident.NodeID) {
-				return security.get().Disconnect(ctx, user)
+			Disconnect: func(ctx context.Context, user string) []int32 {
+				return security.get().Disconnect(ctx, user).Silent
 			},
 		},
 		Config:  kafkaConfig(n.cfg, cl.self, objects.bucket != nil),

@@ -56,7 +56,8 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"share.wakeup", `[18446744073709551615]`, "false"},
 			{"share.letters", `{"partition":77,"batch":"AA=="}`, "error: UNKNOWN_TOPIC_OR_PARTITION"},
 			{"group.lag_history", `{"group":"billing"}`, "{}"},
-			{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
+			{"security.disconnect", `{"user":"anna"}`, `{"closed":0,"sessions":0}`},
+			{"security.sessions", "", "null"},
 			{"security.version", "", `{"index":`},
 			{"clock.date", "", "946"}, // virtual time begins in the year 2000
 			{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
@@ -152,7 +153,7 @@ func TestRequestsToOlderReleases(t *testing.T) {
 		c.Start(1, 2)
 		c.serving(1, 2)
 		s := c.parts(1)
-		_, silent := s.clients.Disconnect(t.Context(), "anna")
+		silent := s.clients.Disconnect(t.Context(), "anna").Silent
 		taken, err := s.source.Backups.TakeCheckpoints(t.Context(), "none", 3, false)
 		if len(silent)+len(taken.Failed) > 0 || !errors.Is(err, api.ErrNotFound) {
 			t.Errorf("nodes %v do not answer: %+v, %v", silent, taken, err)

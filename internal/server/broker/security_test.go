@@ -315,14 +315,22 @@ func TestDisconnectNamesSilentNodes(t *testing.T) {
 		c.serving(1, 2, 3)
 		s := c.parts(1)
 		eventually(t, "all nodes answer", func() error {
-			if _, silent := s.clients.Disconnect(t.Context(), "alice"); len(silent) > 0 {
+			if silent := s.clients.Disconnect(t.Context(), "alice").Silent; len(silent) > 0 {
 				return fmt.Errorf("nodes %v do not", silent)
 			}
 			return nil
 		})
 		c.Stop(3)
-		if _, silent := s.clients.Disconnect(t.Context(), "alice"); !slices.Equal(silent, []ident.NodeID{3}) {
+		if silent := s.clients.Disconnect(t.Context(), "alice").Silent; !slices.Equal(silent, []int32{3}) {
 			t.Errorf("silent nodes: %v", silent)
+		}
+		if silent := s.clients.Sessions(t.Context()).Silent; !slices.Equal(silent, []int32{3}) {
+			t.Errorf("nodes without a list of sessions: %v", silent)
+		}
+		for key, confirmed := range map[string]bool{"": true, "2.key": true, "3.key": false} {
+			if err := s.clients.CloseSession(t.Context(), key); (err == nil) != confirmed {
+				t.Errorf("the sign-out of %q: %v", key, err)
+			}
 		}
 	})
 }

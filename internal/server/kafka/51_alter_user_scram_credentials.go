@@ -71,7 +71,7 @@ func (h *securityRequests) disconnectIfDeleted(ctx context.Context, name string)
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	resume := waits(ctx)
-	_, silent := h.disconnect(ctx, name)
+	silent := h.disconnect(ctx, name)
 	resume()
 	if len(silent) == 0 {
 		return nil

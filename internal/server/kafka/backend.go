@@ -37,9 +37,8 @@ type Services struct {
 	Progress     Progress
 	// GroupEvents returns the recent past of a group that this node coordinates.
 	GroupEvents func(id string) baseapi.GroupEvents
-	// Disconnect closes a user's connections on all nodes. It returns their number and the nodes that did not answer. A
-	// deleted user cannot log in again.
-	Disconnect func(ctx context.Context, user string) (closed int, silent []ident.NodeID)
+	// Disconnect closes a user's connections on all nodes. A deleted user cannot log in again.
+	Disconnect func(ctx context.Context, user string) (silentNodes []int32)
 }
 
 // clusterView joins the three services that nearly all requests need.

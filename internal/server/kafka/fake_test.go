@@ -66,7 +66,7 @@ type fakeCluster struct {
 	submitted   []metadata.Command
 	// disconnected has the users of Disconnect, silent is its result.
 	disconnected []string
-	silent       []ident.NodeID
+	silent       []int32
 	// onRead is called by ReadMetadata, whose error is readErr.
 	onRead  func()
 	readErr error
@@ -264,11 +264,11 @@ func (f *fakeCluster) RemoveNode(ctx context.Context, retire metadata.Command, _
 	return err
 }
 
-func (f *fakeCluster) Disconnect(_ context.Context, user string) (int, []ident.NodeID) {
+func (f *fakeCluster) Disconnect(_ context.Context, user string) []int32 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.disconnected = append(f.disconnected, user)
-	return 1, f.silent
+	return f.silent
 }
 
 func (f *fakeCluster) Partition(g ident.RaftGroupID) Partition {

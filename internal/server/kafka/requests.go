@@ -5,7 +5,6 @@ import (
 	"time"
 
 	baseapi "chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/server/producerids"
 )
 
@@ -139,7 +138,7 @@ type securityRequests struct {
 	*errorCodes
 	*commands
 	cluster    Metadata
-	disconnect func(ctx context.Context, user string) (int, []ident.NodeID) // see Services
+	disconnect func(ctx context.Context, user string) []int32 // see Services
 	wall       func() time.Time
 }
 

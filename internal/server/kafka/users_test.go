@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/sasl"
@@ -214,7 +213,7 @@ func TestUsersAreRefusedOneByOne(t *testing.T) {
 func TestDeletedUserIsDisconnected(t *testing.T) {
 	h, f := newHandler(t)
 	f.secure(metadata.ACLOn)
-	f.silent = []ident.NodeID{3}
+	f.silent = []int32{3}
 	first, second := kmsg.AlterUserSCRAMCredentialsRequestDeletion{
 		Name:      "a",
 		Mechanism: 1,

@@ -345,8 +345,7 @@ func (c company) sessions() {
 	browser.Jar.SetCookies(at, copied)
 	signedOut("after a sign-out")
 
-	c.signIn(browser, carl)
-	testkit.Golden(c.t, "user disconnect", c.Must("user", "disconnect", "carl"))
+	c.disconnectsByPrincipal(browser)
 	signedOut("after user disconnect")
 
 	c.signIn(browser, carl)

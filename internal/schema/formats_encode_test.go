@@ -95,24 +95,20 @@ func TestEncodeLimits(t *testing.T) {
 		schematest.Joined(40, `"T@":{"anyOf":[{"$ref":"#/$defs/T^"},{"$ref":"#/$defs/T^"}]}`) + `}}`
 	huge := `{"type":"fixed","name":"F","size":2000000000,"logicalType":"decimal","precision":2000000000}`
 	for i, c := range []struct {
-		s          schema.Schema
-		json, want string
+		s    schema.Schema
+		json string
 	}{
-		{mustParse(t, schema.Avro, `"T40"`, "types", doubling), `{}`, "too much work"},
-		{
-			mustParse(t, schema.Avro, twins), strings.Repeat(`{"a":`, 60) + "1" + strings.Repeat("}", 60),
-			"too much work",
-		},
-		{mustParse(t, schema.JSON, branches), "1", "too much work"},
-		{mustParse(t, schema.JSON, strings.Replace(branches, top, `"not":{`+top+`}`, 1)), "1", "too much work"},
-		{mustParse(t, schema.Avro, huge), "1e1000000000", "want 2000000000 bytes"},
-		{mustParse(t, schema.JSON, `{"minimum":1}`), "1e1000000000", "at most 1000 digits"},
+		{mustParse(t, schema.Avro, `"T40"`, "types", doubling), `{}`},
+		{mustParse(t, schema.Avro, twins), strings.Repeat(`{"a":`, 60) + "1" + strings.Repeat("}", 60)},
+		{mustParse(t, schema.JSON, branches), "1"},
+		{mustParse(t, schema.JSON, strings.Replace(branches, top, `"not":{`+top+`}`, 1)), "1"},
+		{mustParse(t, schema.Avro, huge), "1e1000000000"},
+		{mustParse(t, schema.JSON, `{"minimum":1}`), "1e1000000000"},
 	} {
 		done := testkit.Bound(t, len(c.json))
-		if _, _, err := c.s.Encode([]byte(c.json), schema.EncodeOptions{}); !strings.Contains(fmt.Sprint(err), c.want) {
-			t.Errorf("case %d: %.300v, want %s", i, err, c.want)
-		}
+		_, _, err := c.s.Encode([]byte(c.json), schema.EncodeOptions{})
 		done()
+		testkit.GoldenErr(t, fmt.Sprint("case ", i), err)
 		_, _ = c.s.Example("") // it only has to end
 		if n := len(c.s.Fields("")); n > schema.MaxFields {
 			t.Errorf("case %d: %d fields", i, n)

@@ -92,9 +92,7 @@ func TestComparisonsEnd(t *testing.T) {
 			t.Errorf("%s: small rings: %q", format, reasons)
 		}
 		reasons := mustParse(t, format, ring(401)).Reads(mustParse(t, format, ring(400)), false)
-		if len(reasons) != 1 || !strings.Contains(reasons[0], "the limit is 100000 pairs") {
-			t.Errorf("%s: large rings: %q", format, reasons)
-		}
+		testkit.Golden(t, fmt.Sprint(format), strings.Join(reasons, "\n"))
 	}
 }
 

@@ -2,6 +2,7 @@ package schema_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -13,26 +14,25 @@ import (
 )
 
 func TestInvalidJSON(t *testing.T) {
-	for text, want := range map[string]string{
-		"":                       "line 1, column 1: want a value, found the end of the text",
-		"{\r\n \"é\": 1,\r\n}":   `line 3, column 1: want a name in double quotes, found "}"`,
-		`{"é" 1}`:                "column 6: want a colon",
-		`[1 2]`:                  "want a comma or ]",
-		`[1,]`:                   "want a value",
-		`[01]`:                   "want a value",
-		`string`:                 `want a value, found "string"`,
-		`"a`:                     "want the end of the string",
-		"\"a\nb\"":               "want the end of the string",
-		`"\x"`:                   "want a string with valid escapes",
-		`{} {}`:                  "want the end of the text",
-		`{} /* open`:             "want the end of the text",
-		"\"\xff\"":               "not valid UTF-8",
-		strings.Repeat("[", 1e6): "more than 1000 levels",
-		"[" + strings.Repeat("0,", jsontree.MaxValues) + "0]": "more than 200000 JSON values",
+	for _, text := range []string{
+		"",
+		"{\r\n \"é\": 1,\r\n}",
+		`{"é" 1}`,
+		`[1 2]`,
+		`[1,]`,
+		`[01]`,
+		`string`,
+		`"a`,
+		"\"a\nb\"",
+		`"\x"`,
+		`{} {}`,
+		`{} /* open`,
+		"\"\xff\"",
+		strings.Repeat("[", 1e6),
+		"[" + strings.Repeat("0,", jsontree.MaxValues) + "0]",
 	} {
-		if _, err := jsontree.Parse(text, true); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.300s: %v, want %s", text, err, want)
-		}
+		_, err := jsontree.Parse(text, true)
+		testkit.GoldenErr(t, fmt.Sprintf("%#.30q", text), err)
 	}
 }
 

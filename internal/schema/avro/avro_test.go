@@ -63,8 +63,8 @@ func TestLimits(t *testing.T) {
 	chain := `[{"type":"fixed","name":"T0","size":1},` +
 		schematest.Joined(400, `{"type":"record","name":"T@","fields":[{"name":"a","type":"T^"}]}`) + `]`
 	tested.CheckFuzzedTexts(t, tested.MustParse(t, `"T333"`, "chain", chain).Text(), chain)
-	tested.WantRefusal(t, schematest.Source(schema.Avro, `"T334"`, "chain", chain),
-		"with its references, the schema has more than 1000 levels")
+	_, err := Parse(schematest.Source(schema.Avro, `"T334"`, "chain", chain))
+	testkit.GoldenErr(t, "deep references", err)
 }
 
 func TestChanges(t *testing.T) { tested.CheckChanges(t, "changes.txt") }
@@ -131,28 +131,22 @@ func TestValuesThatClaimTooMuch(t *testing.T) {
 	for _, c := range []struct {
 		schema  string
 		payload []byte
-		want    string
 	}{
-		{`{"type":"array","items":"long"}`, most, "ends too early"},
-		{`{"type":"map","values":"null"}`, most, "ends too early"},
-		{`"string"`, most, "ends too early"},
-		{`{"type":"fixed","name":"F","size":2147483647}`, most, "ends too early"},
-		{`{"type":"array","items":"null"}`, most, "needs more than 1051136 bytes"},
-		{`{"type":"array","items":"null"}`, append(binary.AppendVarint(nil, math.MinInt64), 0), "needs more than"},
-		{`{"type":"array","items":{"type":"fixed","name":"F","size":0}}`, most, "needs more than"},
-		{doubling, []byte{120}, "needs more than"},
-		{`{"type":"record","name":"R","fields":[{"name":"r","type":"R"}]}`, nil, "more than 1000 levels"},
-		{
-			`{"type":"record","name":"R","fields":[{"name":"r","type":["R"]}]}`, make([]byte, 1e6),
-			"more than 1000 levels",
-		},
+		{`{"type":"array","items":"long"}`, most},
+		{`{"type":"map","values":"null"}`, most},
+		{`"string"`, most},
+		{`{"type":"fixed","name":"F","size":2147483647}`, most},
+		{`{"type":"array","items":"null"}`, most},
+		{`{"type":"array","items":"null"}`, append(binary.AppendVarint(nil, math.MinInt64), 0)},
+		{`{"type":"array","items":{"type":"fixed","name":"F","size":0}}`, most},
+		{doubling, []byte{120}},
+		{`{"type":"record","name":"R","fields":[{"name":"r","type":"R"}]}`, nil},
+		{`{"type":"record","name":"R","fields":[{"name":"r","type":["R"]}]}`, make([]byte, 1e6)},
 	} {
 		done := testkit.Bound(t, len(c.payload))
 		_, err := tested.MustParse(t, c.schema).Decode(c.payload)
-		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%.100s: got %v, want %s", c.schema, err, c.want)
-		}
 		done()
+		testkit.GoldenErr(t, fmt.Sprintf("%.80s with %d bytes", c.schema, len(c.payload)), err)
 		checkSkipped(t, tested.MustParse(t, c.schema), c.payload)
 	}
 }
@@ -230,27 +224,28 @@ func TestAmbiguitiesAreLimited(t *testing.T) {
 		`"name":"B","fields":[{"name":"a","type":["null","A"]},{"name":"z","type":"null"}]}]},{"name":"z","type":"int"}]}`)
 	text := strings.Repeat(`{"a":`, 900) + "null" + strings.Repeat(`,"z":1}`, 900)
 	_, warnings, err := s.Encode([]byte(text), schema.EncodeOptions{})
-	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "was not checked") {
-		t.Errorf("%.200q, %v", warnings, err)
-	}
+	testkit.NoErr(t, err)
+	testkit.Golden(t, "warnings", strings.Join(warnings, "\n"))
 }
 
 func TestInvalidLogicalTypes(t *testing.T) {
 	const decimal = `"logicalType":"decimal","precision":`
-	for typ, want := range map[string]string{
-		`{"type":"bytes",` + decimal + `"12"}`: `R.f: readers ignore the logical type "decimal" and see only bytes`,
-		`{"type":"bytes",` + decimal + `12.0}`: "without a point",
+	for typ, warns := range map[string]bool{
+		`{"type":"bytes",` + decimal + `"12"}`: true,
+		`{"type":"bytes",` + decimal + `12.0}`: true,
 
-		`{"type":"fixed","name":"F","size":4,` + decimal + `10}`: "4 bytes are too few",
-		`{"type":"fixed","name":"F","size":4,` + decimal + `9}`:  "",
-		`["null",{"type":"int","logicalType":"time-micros"}]`:    "needs the type long",
-		`{"type":"long","logicalType":"timestamp_millis"}`:       "does not define",
-		`"int","logicalType":"date"`:                             "on a field",
-		`{"type":"int","logicalType":"date"}`:                    "",
+		`{"type":"fixed","name":"F","size":4,` + decimal + `10}`: true,
+		`{"type":"fixed","name":"F","size":4,` + decimal + `9}`:  false,
+		`["null",{"type":"int","logicalType":"time-micros"}]`:    true,
+		`{"type":"long","logicalType":"timestamp_millis"}`:       true,
+		`"int","logicalType":"date"`:                             true,
+		`{"type":"int","logicalType":"date"}`:                    false,
 	} {
 		s := tested.MustParse(t, `{"type":"record","name":"R","fields":[{"name":"f","type":`+typ+`}]}`)
-		if got := strings.Join(Warnings(s), " "); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%s: %q, want %s", typ, got, want)
+		if got := strings.Join(Warnings(s), "\n"); (got != "") != warns {
+			t.Errorf("%s: the warnings are %q", typ, got)
+		} else if warns {
+			testkit.Golden(t, typ, got)
 		}
 	}
 }

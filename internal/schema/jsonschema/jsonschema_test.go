@@ -30,55 +30,56 @@ func TestTexts(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
-	for text, want := range map[string]string{
-		"// Only Avro has comments.\n{}":      "want a value",
-		`"string"`:                            "#: want a schema",
-		`{"properties":{"a":{"type":"int"}}}`: `#/properties/a/type: "int" is not a type`,
-		`{"type":[null]}`:                     "#/type: null is not a type",
-		`{"properties":{"a":"string"}}`:       "#/properties/a: want a schema",
-		`{"properties":[]}`:                   "#/properties: want an object of schemas",
-		`{"required":true}`:                   "#/required: want an array of strings",
-		`{"oneOf":[]}`:                        "#/oneOf: want an array of schemas",
-		`{"anyOf":[{},{"enum":1}]}`:           "#/anyOf/1/enum: want an array",
-		`{"pattern":1}`:                       "#/pattern: want a string",
-		`{"minLength":-1}`:                    "#/minLength: want a whole number",
-		`{"maxItems":1.5}`:                    "#/maxItems: want a whole number",
-		`{"multipleOf":0}`:                    "#/multipleOf: want a number above 0",
-		`{"maximum":1e999999999999999999999}`: "#/maximum: want a number with at most 1000 digits",
-		`{"exclusiveMinimum":true}`:           "#/exclusiveMinimum: want a number",
-		`{"uniqueItems":1}`:                   "#/uniqueItems: want true or false",
-		`{"$ref":"#/definitions/a"}`:          `#/$ref: there is no subschema at "#/definitions/a"`,
-		`{"$ref":"#a"}`:                       `no subschema has the anchor "a"`,
-		`{"$ref":"#/title","title":"a"}`:      "#/title: want a schema",
-		`{"$ref":"#"}`:                        "the schema refers to itself",
-		`{"anyOf":[{"not":{"$ref":"#"}}]}`:    "the schema refers to itself",
+	for _, text := range []string{
+		"// Only Avro has comments.\n{}",
+		`"string"`,
+		`{"properties":{"a":{"type":"int"}}}`,
+		`{"type":[null]}`,
+		`{"properties":{"a":"string"}}`,
+		`{"properties":[]}`,
+		`{"required":true}`,
+		`{"oneOf":[]}`,
+		`{"anyOf":[{},{"enum":1}]}`,
+		`{"pattern":1}`,
+		`{"minLength":-1}`,
+		`{"maxItems":1.5}`,
+		`{"multipleOf":0}`,
+		`{"maximum":1e999999999999999999999}`,
+		`{"exclusiveMinimum":true}`,
+		`{"uniqueItems":1}`,
+		`{"$ref":"#/definitions/a"}`,
+		`{"$ref":"#a"}`,
+		`{"$ref":"#/title","title":"a"}`,
+		`{"$ref":"#"}`,
+		`{"anyOf":[{"not":{"$ref":"#"}}]}`,
 		`{"$ref":"#/$defs/2000","$defs":{"0":{},` + schematest.Joined(2000, `"@":{"$ref":"#/$defs/^"}`) +
-			`}}`: "more than 1000 levels",
-		`{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}`: "#/items: want a schema",
+			`}}`,
+		`{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}`,
 	} {
-		tested.WantRefusal(t, schematest.Source(schema.JSON, text), want)
+		_, err := Parse(schematest.Source(schema.JSON, text))
+		testkit.GoldenErr(t, fmt.Sprintf("%.80s", text), err)
 	}
-	tested.WantRefusal(t, schematest.Source(schema.JSON, `{}`, "a.json", `{"type":1}`),
-		`in the reference "a.json": a.json#/type: 1 is not`)
+	_, err := Parse(schematest.Source(schema.JSON, `{}`, "a.json", `{"type":1}`))
+	testkit.GoldenErr(t, "in a reference", err)
 }
 
 func TestLimits(t *testing.T) {
-	const tooLarge = "too large if its addresses and constants are written out"
 	long := strings.Repeat("a", 50_000)
 	var intoConstant []string
 	for i := range 100 {
 		intoConstant = append(intoConstant, `{"$ref":"#/x`+strings.Repeat("/const", i)+`"}`)
 	}
 	constant := strings.Repeat(`{"const":`, 100) + `"` + long + `"` + strings.Repeat("}", 100)
-	for _, c := range [][2]string{
-		{`{"$id":"` + long + `/","allOf":[` + schematest.Joined(100, `{"$id":"@"}`) + `]}`, tooLarge},
-		{`{"$id":"` + long + `/a","items":[` + schematest.Joined(100, `{"$ref":"a"}`) + `]}`, tooLarge},
-		{`{"allOf":[` + strings.Join(intoConstant, ",") + `],"x":` + constant + `}`, tooLarge},
-		{`{"allOf":[` + strings.Repeat("{},", walk.MaxPairs) + `{}]}`, "more than 100000 subschemas"},
+	for name, text := range map[string]string{
+		"ids":        `{"$id":"` + long + `/","allOf":[` + schematest.Joined(100, `{"$id":"@"}`) + `]}`,
+		"references": `{"$id":"` + long + `/a","items":[` + schematest.Joined(100, `{"$ref":"a"}`) + `]}`,
+		"constants":  `{"allOf":[` + strings.Join(intoConstant, ",") + `],"x":` + constant + `}`,
+		"subschemas": `{"allOf":[` + strings.Repeat("{},", walk.MaxPairs) + `{}]}`,
 	} {
-		done := testkit.Bound(t, len(c[0]))
-		tested.WantRefusal(t, schematest.Source(schema.JSON, c[0]), c[1])
+		done := testkit.Bound(t, len(text))
+		_, err := Parse(schematest.Source(schema.JSON, text))
 		done()
+		testkit.GoldenErr(t, name, err)
 	}
 }
 
@@ -124,8 +125,8 @@ func TestLoadsNothing(t *testing.T) {
 	}))
 	defer server.Close()
 	for _, address := range []string{file, "file://" + file, server.URL} {
-		tested.WantRefusal(t, schematest.Source(schema.JSON, fmt.Sprintf(`{"$ref":%q}`, address)),
-			"is not among the references of the schema")
+		_, err := Parse(schematest.Source(schema.JSON, fmt.Sprintf(`{"$ref":%q}`, address)))
+		testkit.GoldenErr(t, "error", err, testkit.MaskPattern(`".*?"`, "<address>"))
 		tested.MustParse(t, fmt.Sprintf(`{"$schema":%q,"$id":%[1]q}`, address))
 	}
 	if n := requests.Load(); n != 0 {
@@ -142,9 +143,8 @@ func TestValues(t *testing.T) {
 		t.Errorf("%s, %v", out, err)
 	}
 	for _, payload := range []string{"", `{"a":`, `{} x`, strings.Repeat("[", 1e5)} {
-		if _, err := s.Decode([]byte(payload)); err == nil || !strings.HasPrefix(err.Error(), "the value is not JSON") {
-			t.Errorf("%.20s: %v", payload, err)
-		}
+		_, err := s.Decode([]byte(payload))
+		testkit.GoldenErr(t, fmt.Sprintf("%#.20q", payload), err)
 	}
 }
 

@@ -1,21 +1,24 @@
 package protobuf
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
 )
 
-// wantReason checks that there is one reason and that it contains want, or none if want is empty.
-func wantReason(t *testing.T, reader, writer *parsedSchema, want string) {
+// wantReasons checks the number of reasons why the reader cannot read the writer's data, and returns their text.
+func wantReasons(t *testing.T, reader, writer *parsedSchema, want int) string {
 	t.Helper()
 	got := reader.Reads(writer, false)
-	if len(got) != min(len(want), 1) || !strings.Contains(strings.Join(got, ""), want) {
-		t.Errorf("got the reasons %q, want %q for the reader\n%.500s\nand the writer\n%.500s", got, want, reader.Text(),
+	if len(got) != want {
+		t.Errorf("got the reasons %q, want %d for the reader\n%.500s\nand the writer\n%.500s", got, want, reader.Text(),
 			writer.Text())
 	}
+	return strings.Join(got, "\n")
 }
 
 func TestGroupsOfTypes(t *testing.T) {
@@ -39,14 +42,16 @@ func TestGroupsOfTypes(t *testing.T) {
 		schemas[name] = mustParse(t, proto3+"message A { "+name+` a = 1; } message B {} message C {}
 			enum E { X = 0; } enum F { Y = 0; }`)
 	}
+	types := testkit.MaskPattern(`(repeated )?(map<.*?>|(message|enum) \w+|\w+(32|64)|bool|string|bytes|float|double)`,
+		"<type>")
 	for _, group := range groups {
 		for _, reader := range group {
 			for name, writer := range schemas {
-				want := "A.a: field 1 is "
 				if slices.Contains(group, name) {
-					want = ""
+					wantReasons(t, schemas[reader], writer, 0)
+				} else {
+					testkit.Golden(t, "another group", wantReasons(t, schemas[reader], writer, 1), types)
 				}
-				wantReason(t, schemas[reader], writer, want)
 			}
 		}
 	}
@@ -54,52 +59,56 @@ func TestGroupsOfTypes(t *testing.T) {
 
 func TestChangesOfAMessage(t *testing.T) {
 	const a, b, c = "int32 a = 1; ", "int32 b = 2; ", "int32 c = 3; "
-	const both = "A.o: the writer can set both fields 1 and 2"
-	for _, x := range []struct{ syntax, writer, reader, want string }{
-		{proto3, a, a + b, ""},
-		{proto3, a + b, b, ""},
-		{proto3, a, "int32 renamed = 1;", ""},
-		{proto3, a, "string a = 2;", ""},
-		{proto3, a, "repeated " + a, "A.a: field 1 is repeated int32 for the reader, and int32 for the writer"},
-		{proto3, "map<int32, A> m = 1;", "map<int32, A> renamed = 1;", ""},
-		{proto3, "map<int32, A> m = 1;", "", ""},
-		{proto3, "enum E { X = 0; Y = 1; }", "enum E { X = 0; }", ""},
-		{proto3, "enum E { X = 0; }", "", ""},
-		{proto3, "message B {} message C {}", "message D {} message C {} message B {}", ""},
-		{proto3, "message B { message C {} }", "message B {}", "A.B.C: the reader does not have this message"},
-		{proto3, "message B { " + a + "}", "message B { float a = 1; }", "A.B.a: field 1 is float"},
+	for _, x := range []struct {
+		syntax, writer, reader string
+		reasons                int
+	}{
+		{proto3, a, a + b, 0},
+		{proto3, a + b, b, 0},
+		{proto3, a, "int32 renamed = 1;", 0},
+		{proto3, a, "string a = 2;", 0},
+		{proto3, a, "repeated " + a, 1},
+		{proto3, "map<int32, A> m = 1;", "map<int32, A> renamed = 1;", 0},
+		{proto3, "map<int32, A> m = 1;", "", 0},
+		{proto3, "enum E { X = 0; Y = 1; }", "enum E { X = 0; }", 0},
+		{proto3, "enum E { X = 0; }", "", 0},
+		{proto3, "message B {} message C {}", "message D {} message C {} message B {}", 0},
+		{proto3, "message B { message C {} }", "message B {}", 1},
+		{proto3, "message B { " + a + "}", "message B { float a = 1; }", 1},
 
-		{proto3, a + b, "optional " + a + "optional " + b, ""},
-		{proto3, "optional " + a + "optional " + b, a, ""},
-		{proto3, "optional " + a, "optional int32 a = 2;", ""},
-		{proto3, a, "oneof o { " + a + b + "}", ""},
-		{proto3, "oneof o { " + a + b + "}", "oneof renamed { " + a + b + c + "}", ""},
-		{proto3, "oneof o { " + a + b + "}", "", ""},
-		{proto3, "oneof o { " + a + b + "}", b + "oneof o { " + a + "}", ""},
-		{proto3, "oneof o { " + a + b + "}", "oneof o { " + a + "}", "A.b: the reader does not have field 2 of the"},
-		{proto3, "oneof o { " + a + b + "}", "oneof p { " + a + "}", "A.b: the reader does not have field 2 of the"},
-		{proto3, "oneof o { " + a + "}", "oneof o { " + c + "}", "A.a: the reader does not have field 1 of the"},
-		{proto3, a + b, "oneof o { " + a + b + "}", both},
-		{proto3, "optional " + a + "optional " + b, "oneof o { " + a + b + "}", both},
-		{proto3, "oneof o { " + a + "}" + b, "oneof o { " + a + b + "}", both},
-		{proto3, "oneof o { " + a + "} oneof p { " + b + "}", "oneof o { " + a + b + "}", both},
+		{proto3, a + b, "optional " + a + "optional " + b, 0},
+		{proto3, "optional " + a + "optional " + b, a, 0},
+		{proto3, "optional " + a, "optional int32 a = 2;", 0},
+		{proto3, a, "oneof o { " + a + b + "}", 0},
+		{proto3, "oneof o { " + a + b + "}", "oneof renamed { " + a + b + c + "}", 0},
+		{proto3, "oneof o { " + a + b + "}", "", 0},
+		{proto3, "oneof o { " + a + b + "}", b + "oneof o { " + a + "}", 0},
+		{proto3, "oneof o { " + a + b + "}", "oneof o { " + a + "}", 1},
+		{proto3, "oneof o { " + a + b + "}", "oneof p { " + a + "}", 1},
+		{proto3, "oneof o { " + a + "}", "oneof o { " + c + "}", 1},
+		{proto3, a + b, "oneof o { " + a + b + "}", 1},
+		{proto3, "optional " + a + "optional " + b, "oneof o { " + a + b + "}", 1},
+		{proto3, "oneof o { " + a + "}" + b, "oneof o { " + a + b + "}", 1},
+		{proto3, "oneof o { " + a + "} oneof p { " + b + "}", "oneof o { " + a + b + "}", 1},
 
-		{"", "", "required " + a, "A.a: the reader requires field 1"},
-		{"", "optional " + a, "required " + a, "A.a: the reader requires field 1"},
-		{"", "required " + a, "", "A.a: the reader does not have the required field 1"},
-		{"", "required " + a, "optional " + a, ""},
-		{"", "optional group G = 1 {}", "optional G g = 1; message G {}", "is message A.G for the reader, and group"},
-		{`edition = "2023";`, a, "int32 a = 1 [features.field_presence = LEGACY_REQUIRED];", "the reader requires"},
+		{"", "", "required " + a, 1},
+		{"", "optional " + a, "required " + a, 1},
+		{"", "required " + a, "", 1},
+		{"", "required " + a, "optional " + a, 0},
+		{"", "optional group G = 1 {}", "optional G g = 1; message G {}", 1},
+		{`edition = "2023";`, a, "int32 a = 1 [features.field_presence = LEGACY_REQUIRED];", 1},
 	} {
-		wantReason(t, mustParse(t, x.syntax+"message A { "+x.reader+" }"),
-			mustParse(t, x.syntax+"message A { "+x.writer+" }"), x.want)
+		got := wantReasons(t, mustParse(t, x.syntax+"message A { "+x.reader+" }"),
+			mustParse(t, x.syntax+"message A { "+x.writer+" }"), x.reasons)
+		if x.reasons > 0 {
+			testkit.Golden(t, fmt.Sprintf("%q reads %q", x.reader, x.writer), got)
+		}
 	}
 }
 
 func TestChangedPackage(t *testing.T) {
 	const body = "message A { optional A a = 1; }"
-	wantReason(t, mustParse(t, "package b;"+body), mustParse(t, "package a;"+body),
-		`package: the reader has "b", and the writer has "a"`)
+	testkit.Golden(t, "reason", wantReasons(t, mustParse(t, "package b;"+body), mustParse(t, "package a;"+body), 1))
 }
 
 func TestComparesImportedTypes(t *testing.T) {
@@ -109,11 +118,11 @@ func TestComparesImportedTypes(t *testing.T) {
 				importOf("c", proto3+"package "+pkg+";"+inner)))
 	}
 	writer := with("v1", "message C { int32 n = 1; } message Unused {}")
-	wantReason(t, with("v2", "message C { int64 n = 1; }"), writer, "")
-	wantReason(t, with("v1", "message C { string n = 1; }"), writer, "v1.C.n: field 1 is string for the reader")
+	wantReasons(t, with("v2", "message C { int64 n = 1; }"), writer, 0)
+	testkit.Golden(t, "another type", wantReasons(t, with("v1", "message C { string n = 1; }"), writer, 1))
 
 	wrapper := func(inner string) *parsedSchema { return mustParse(t, `import public "a";`, importOf("a", inner)) }
-	wantReason(t, wrapper("message B {}"), wrapper("message A {}"), "A: the reader does not have this message")
+	testkit.Golden(t, "another message", wantReasons(t, wrapper("message B {}"), wrapper("message A {}"), 1))
 }
 
 // TestComparisonEnds checks rule G14. Each of the reader's 20 messages meets each of the writer's.
@@ -128,8 +137,8 @@ func TestComparisonEnds(t *testing.T) {
 	reader := mustParse(t, proto3+head+repeat(20, "message A# {"+repeat(20, "p#.M f# = #;")+"}"), imports...)
 	body := strings.ReplaceAll(repeat(20, "@.M f# = #;"), "@", "p#")
 	writer := mustParse(t, proto3+head+repeat(20, "message A# {"+body+"}"), imports...)
-	wantReason(t, reader, reader, "")
-	wantReason(t, reader, writer, "the comparison has ended after 100000 pairs")
+	wantReasons(t, reader, reader, 0)
+	testkit.Golden(t, "reason", wantReasons(t, reader, writer, 1))
 }
 
 func TestLimitsReasons(t *testing.T) {

@@ -3,6 +3,7 @@ package protobuf
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -71,11 +72,18 @@ func payloadOf(tb testing.TB, s *parsedSchema, value string) []byte {
 	return payload
 }
 
-// wantJSON checks the result of Decode, or a part of its error.
+// wantUndecodable compares the error of Decode with the golden file.
+func wantUndecodable(t *testing.T, s *parsedSchema, payload []byte, name string) {
+	t.Helper()
+	_, err := s.Decode(payload)
+	testkit.GoldenErr(t, name, err)
+}
+
+// wantJSON checks the result of Decode.
 func wantJSON(t *testing.T, s *parsedSchema, payload []byte, want string) {
 	t.Helper()
 	got, err := s.Decode(payload)
-	if err == nil && string(got) != want || err != nil && !strings.Contains(err.Error(), want) {
+	if err != nil || string(got) != want {
 		t.Errorf("%.40x: got %.200s and the error %v, want %s", payload, got, err, want)
 	}
 }
@@ -86,7 +94,7 @@ func TestDecodesValues(t *testing.T) {
 		wantJSON(t, s, payloadOf(t, s, c.value), c.want)
 	}
 	wantJSON(t, s, []byte{0, 10 << 3, 9}, `{"e":9}`)
-	wantJSON(t, s, []byte{0, 4<<3 | 2, 5, 'a'}, "the value is no V")
+	wantUndecodable(t, s, []byte{0, 4<<3 | 2, 5, 'a'}, "a truncated field")
 
 	s = mustParse(t, proto3+`message A { int32 n = 1; string s = 2 [json_name = "S"]; optional int32 o = 3; A a = 4; }`)
 	wantJSON(t, s, []byte{0, 9 << 3, 1}, `{"n":0,"S":""}`)
@@ -103,18 +111,15 @@ func TestMessageIndexes(t *testing.T) {
 		"\x04\x02\x02":     `{"c":false}`,
 		"\x04\x02\x00":     `{"c":false}`, // from a serializer that does not count the map
 		"\x06\x02\x02\x00": `{"d":false}`,
-		"\x02\x04":         "the schema has no message with the index 2",
-		"\x02\x01":         "the schema has no message with the index -1",
-		"\x04\x00\x00":     "A has no message with the index 0",
-		"\x02\x80":         "ends within the indexes",
-		"":                 "does not begin with the indexes",
-		"\x01\x00":         "does not begin with the indexes",
-
-		"\xfe\xff\xff\xff\xff\xff\xff\xff\x7f\x00": "does not begin with the indexes",
 	} {
 		wantJSON(t, s, []byte(payload), want)
 	}
-	wantJSON(t, mustParse(t, "enum E { X = 0; }"), []byte{0}, "the schema has no message with the index 0")
+	for _, payload := range []string{
+		"\x02\x04", "\x02\x01", "\x04\x00\x00", "\x02\x80", "", "\x01\x00", "\xfe\xff\xff\xff\xff\xff\xff\xff\x7f\x00",
+	} {
+		wantUndecodable(t, s, []byte(payload), fmt.Sprintf("payload %q", payload))
+	}
+	wantUndecodable(t, mustParse(t, "enum E { X = 0; }"), []byte{0}, "only an enum")
 	wantJSON(t, mustParse(t, `import public "a";`, importOf("a", text)), []byte{0}, `{"a":false}`)
 }
 
@@ -122,7 +127,7 @@ func TestLimitsOfValues(t *testing.T) {
 	s := mustParse(t, valuesSchema)
 	wantJSON(t, s, append([]byte{0}, nest(schema.MaxDepth-1, 1, nil)...),
 		strings.Repeat(`{"next":`, schema.MaxDepth-1)+"{}"+strings.Repeat("}", schema.MaxDepth-1))
-	wantJSON(t, s, append([]byte{0}, nest(schema.MaxDepth, 1, nil)...), "with at most 1000 levels")
+	wantUndecodable(t, s, append([]byte{0}, nest(schema.MaxDepth, 1, nil)...), "deep messages")
 
 	// The library reads each Any anew, so its limit of levels does not help here.
 	wrap := func(n int, inner []byte) []byte {
@@ -131,18 +136,18 @@ func TestLimitsOfValues(t *testing.T) {
 		}
 		return append([]byte{0}, nest(1, 2, inner)...)
 	}
-	wantJSON(t, s, wrap(schema.MaxDepth, nil), "the value has more than 1000 levels")
-	wantJSON(t, s, wrap(70, nest(1, 2, make([]byte, 1<<20))), "more than 64 MiB")
+	wantUndecodable(t, s, wrap(schema.MaxDepth, nil), "deep Any")
+	wantUndecodable(t, s, wrap(70, nest(1, 2, make([]byte, 1<<20))), "large Any")
 }
 
 // TestSurvivesAPanic has an entry of a map whose key comes a second time with another wire type.
 func TestSurvivesAPanic(t *testing.T) {
 	s := mustParse(t, proto3+"message A { map<int32, int32> m = 1; }")
 	entry := protowire.AppendFixed32([]byte{1 << 3, 1, 1<<3 | 5}, 1)
-	wantJSON(t, s, append([]byte{0}, nest(1, 1, entry)...), "the Protobuf library cannot handle this input")
+	wantUndecodable(t, s, append([]byte{0}, nest(1, 1, entry)...), "value")
 
 	// An import without a source is a bug of the caller, and stands for one of the compiler here.
-	wantRefusal(t, "the Protobuf library cannot handle this input", `import "a";`, schema.Import{Name: "a"})
+	wantRefusal(t, "schema", `import "a";`, schema.Import{Name: "a"})
 }
 
 // FuzzDecodeProto compares with package protojson, where that has a result.

@@ -34,38 +34,37 @@ const treeOption = `import "google/protobuf/descriptor.proto"; message T { optio
 	extend google.protobuf.FileOptions { optional T o = 5000; }`
 
 func TestLevels(t *testing.T) {
-	const want = "the schema has more than 100 levels"
 	deep := func(n int, open, end string) string { return strings.Repeat(open, n) + strings.Repeat(end, n) }
 	mustParse(t, deep(31, "message A {", "}"))
 	mustParse(t, treeOption+"option (o) = {"+deep(50, "t {", "}")+"};")
-	wantRefusal(t, "nesting depth must be less than 32", deep(32, "message A {", "}"))
-	wantRefusal(t, want, deep(schema.MaxDepth+1, "message A {", "}"))
+	wantRefusal(t, "32 messages", deep(32, "message A {", "}"))
+	wantRefusal(t, "messages", deep(schema.MaxDepth+1, "message A {", "}"))
 	for _, level := range []string{"{", "<", "[", ".t"} {
-		wantRefusal(t, want, strings.Repeat(level, 1<<20)) // the compiler would report its syntax
+		wantRefusal(t, level, strings.Repeat(level, 1<<20)) // the compiler would report its syntax
 	}
-	wantRefusal(t, want, treeOption+"option (o) = {"+deep(schema.MaxDepth, "t <", ">")+"};")
-	wantRefusal(t, want, treeOption+"option (o)"+strings.Repeat(".t", schema.MaxDepth)+" = {};")
-	wantRefusal(t, want, treeOption+"option (o)"+strings.Repeat(".t", 60)+" = {"+deep(60, "t {", "}")+"};")
+	wantRefusal(t, "option", treeOption+"option (o) = {"+deep(schema.MaxDepth, "t <", ">")+"};")
+	wantRefusal(t, "option", treeOption+"option (o)"+strings.Repeat(".t", schema.MaxDepth)+" = {};")
+	wantRefusal(t, "option", treeOption+"option (o)"+strings.Repeat(".t", 60)+" = {"+deep(60, "t {", "}")+"};")
 
 	// Brackets in comments and strings neither add levels nor hide them.
 	many := strings.Repeat("{", 200)
 	mustParse(t, "// "+many+"\n/* "+many+` */ option java_package = "\"`+many+`" '`+many+"';")
-	wantRefusal(t, want, treeOption+"option (o) = {"+deep(schema.MaxDepth, "t { /* } */ // }\n", "}")+"};")
+	wantRefusal(t, "comments", treeOption+"option (o) = {"+deep(schema.MaxDepth, "t { /* } */ // }\n", "}")+"};")
 
 	file := &descriptorpb.FileDescriptorProto{MessageType: []*descriptorpb.DescriptorProto{{}}}
 	file.MessageType[0].ProtoReflect().SetUnknown(nest(schema.MaxDepth, 3, nil))
-	wantRefusal(t, "at most 100 levels", encode(t, file))
+	wantRefusal(t, "messages of a descriptor", encode(t, file))
 
 	file = proto.CloneOf(mustParse(t, treeOption).proto)
 	file.Options = new(descriptorpb.FileOptions)
 	file.Options.ProtoReflect().SetUnknown(nest(1, 5000, nest(schema.MaxDepth, 1, nil)))
-	wantRefusal(t, want, encode(t, file))
+	wantRefusal(t, "option of a descriptor", encode(t, file))
 
 	last := importOf("0", "message A {}")
 	for i := range schema.MaxDepth {
 		last = importOf(strconv.Itoa(i+1), `import "`+last.Name+`";`, last)
 	}
-	wantRefusal(t, "the imports have more than 1000 levels", `import "`+last.Name+`";`, last)
+	wantRefusal(t, "imports", `import "`+last.Name+`";`, last)
 }
 
 // ladder returns a text and its imports. Each of the two files of a level imports both files of the one before.
@@ -89,15 +88,14 @@ func TestLoadsEachImportOnce(t *testing.T) {
 
 // TestLimitsPathsOfPublicImports checks rule G14.
 func TestLimitsPathsOfPublicImports(t *testing.T) {
-	const want = "too many paths of public imports"
 	fields := "message A {" + repeat(500, "int32 f# = #;") + "}"
 	text, imports := ladder(8, "public")
 	mustParse(t, text+fields, imports...)
 	text, imports = ladder(16, "public")
-	wantRefusal(t, want, text+fields, imports...)
+	wantRefusal(t, "16 levels", text+fields, imports...)
 	if !t.Failed() { // without the limit, this would take minutes
 		text, imports = ladder(30, "public")
-		wantRefusal(t, want, text+"message A { Unknown a = 1; }", imports...)
+		wantRefusal(t, "30 levels", text+"message A { Unknown a = 1; }", imports...)
 	}
 }
 
@@ -109,13 +107,13 @@ func TestLargeSchemas(t *testing.T) {
 	}
 
 	word := strings.Repeat("x", 300)
-	wantRefusal(t, "a word has more than 512", "message "+word+word+" {}")
-	wantRefusal(t, "a word has more than 512", encode(t, &descriptorpb.FileDescriptorProto{
+	wantRefusal(t, "long word", "message "+word+word+" {}")
+	wantRefusal(t, "long word in a descriptor", encode(t, &descriptorpb.FileDescriptorProto{
 		Name: new("a"), Service: []*descriptorpb.ServiceDescriptorProto{{Name: new(word + word)}},
 	}))
-	wantRefusal(t, "the full name of a type has more than 512", "message "+word+" { enum "+word+" { A = 0; } }")
-	wantRefusal(t, "with 15000 members is too large", "enum E {"+repeat(15000, "A# = #;")+"}")
-	wantRefusal(t, "too many extension ranges share their options", "message A { extensions "+
+	wantRefusal(t, "long full name", "message "+word+" { enum "+word+" { A = 0; } }")
+	wantRefusal(t, "large enum", "enum E {"+repeat(15000, "A# = #;")+"}")
+	wantRefusal(t, "extension ranges", "message A { extensions "+
 		repeat(1000, "#,")+`2000 [(o) = "`+word+`"]; }`)
 }
 
@@ -125,7 +123,7 @@ func TestLimitsTheCanonicalText(t *testing.T) {
 		extend google.protobuf.FileOptions { repeated E o = 5000; }`).proto)
 	file.Options = new(descriptorpb.FileOptions)
 	file.Options.ProtoReflect().SetUnknown(nest(1, 5000, make([]byte, 40_000))) // a byte for each name
-	wantRefusal(t, "more than 16 MiB", encode(t, file))
+	wantRefusal(t, "error", encode(t, file))
 }
 
 func TestScanBreaksLongLines(t *testing.T) {

@@ -47,12 +47,15 @@ func mustParse(tb testing.TB, text string, imports ...schema.Import) *parsedSche
 	return s.(*parsedSchema)
 }
 
-func wantRefusal(t *testing.T, want, text string, imports ...schema.Import) {
+// wantRefusal compares the error of Parse with the golden file.
+func wantRefusal(t *testing.T, name, text string, imports ...schema.Import) {
 	t.Helper()
 	_, err := Parse(&schema.Source{Format: schema.Protobuf, Text: text, Imports: imports})
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got the error %.300v, want %q for\n%.200s", err, want, text)
+	if err == nil {
+		t.Errorf("%s: got no error for\n%.200s", name, text)
+		return
 	}
+	testkit.GoldenStep(t, name, err.Error())
 }
 
 func encode(tb testing.TB, file *descriptorpb.FileDescriptorProto) string {
@@ -267,12 +270,12 @@ func TestImports(t *testing.T) {
 	mustParse(t, proto3+`import "google/type/date.proto"; message A { google.type.Newer a = 1; }`,
 		importOf("google/type/date.proto", "package google.type; message Newer {}"))
 
-	wantRefusal(t, `import "b": line 1, column 9: syntax error`, `import "a";`,
+	wantRefusal(t, "malformed import", `import "a";`,
 		importOf("a", `import "b";`, importOf("b", "message {")))
-	wantRefusal(t, `import "a": the reference has the type AVRO`, `import "a";`,
+	wantRefusal(t, "Avro import", `import "a";`,
 		schema.Import{Name: "a", Source: &schema.Source{Format: schema.Avro, Text: `"int"`}})
-	wantRefusal(t, `import "a": the file is part of a cycle`, `import "a";`, importOf("a", `import "a";`))
-	wantRefusal(t, `already imported as "inner.proto"`, `import "inner.proto"; import "b";`, inner,
+	wantRefusal(t, "cycle", `import "a";`, importOf("a", `import "a";`))
+	wantRefusal(t, "two names", `import "inner.proto"; import "b";`, inner,
 		schema.Import{Name: "b", Source: inner.Source})
 }
 
@@ -284,9 +287,8 @@ func TestReadsNoFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"local.proto", filepath.ToSlash(filepath.Join(dir, "local.proto"))} {
-		const want = "the schema has no reference with this name"
-		wantRefusal(t, want, `import "`+name+`";`)
-		wantRefusal(t, want, encode(t, &descriptorpb.FileDescriptorProto{Dependency: []string{name}}))
+		wantRefusal(t, "text", `import "`+name+`";`)
+		wantRefusal(t, "descriptor", encode(t, &descriptorpb.FileDescriptorProto{Dependency: []string{name}}))
 	}
 }
 
@@ -297,33 +299,33 @@ func TestErrorsNameTheCause(t *testing.T) {
 		return encode(t, file)
 	}
 	long := strings.Repeat("/* ä */ ", 500) + "message A { B b = 1; }"
-	for _, c := range []struct{ text, want string }{
-		{" \n", "the schema is empty"},
-		{proto3 + "\nmessage A {\n  B b = 1;\n}", "line 3, column 3: field A.b: unknown type B"},
-		{proto3 + "\n" + long, "line 2, column 4013: field A.b: unknown type B"},
-		{proto3 + "message A { int32 a = 1; int32 b = 1; }", "both have the same tag 1"},
-		{proto3 + "message A { int32 a = 1 [packed = true]; }", "field A.a: only a repeated field can be packed"},
-		{proto3 + "option (mine) = 1;", "unknown extension mine"},
-		{`{"type":"string"}`, "line 1, column 1: syntax error"},
-		{`edition = "2024";`, `edition value "2024" not recognized`},
-		{proto3 + "message A { repeated E e = 1; message E { option map_entry = true; } }", "is an invalid map"},
-		{"message", "neither a .proto file nor a FileDescriptorProto"},
-		{"+AEB", "neither a .proto file nor a FileDescriptorProto"}, // one unknown field
+	for _, c := range []struct{ text, name string }{
+		{" \n", "empty"},
+		{proto3 + "\nmessage A {\n  B b = 1;\n}", "several lines"},
+		{proto3 + "\n" + long, "long line"},
+		{proto3 + "message A { int32 a = 1; int32 b = 1; }", "repeated tag"},
+		{proto3 + "message A { int32 a = 1 [packed = true]; }", "packed scalar"},
+		{proto3 + "option (mine) = 1;", "unknown option"},
+		{`{"type":"string"}`, "JSON"},
+		{`edition = "2024";`, "newer edition"},
+		{proto3 + "message A { repeated E e = 1; message E { option map_entry = true; } }", "empty map entry"},
+		{"message", "one word"},
+		{"+AEB", "one unknown field"},
 		{changed(func(f *descriptorpb.FileDescriptorProto) {
 			f.MessageType[0].Name = new("A {} message B")
-		}), "invalid nested name"},
+		}), "descriptor with syntax in a name"},
 		{changed(func(f *descriptorpb.FileDescriptorProto) {
 			f.Syntax, f.Edition = new("editions"), descriptorpb.Edition_EDITION_2024.Enum()
-		}), "only 2023 is supported"},
+		}), "descriptor of a newer edition"},
 		{changed(func(f *descriptorpb.FileDescriptorProto) {
 			slices.Reverse(f.MessageType[0].NestedType)
-		}), "no .proto file has the group A."},
+		}), "descriptor with swapped groups"},
 		{changed(func(f *descriptorpb.FileDescriptorProto) {
 			f.Options = new(descriptorpb.FileOptions)
 			f.Options.ProtoReflect().SetUnknown([]byte{0xc0, 0x3e, 1})
-		}), "field 1000 of google.protobuf.FileOptions, which neither the schema nor its imports declare"},
+		}), "descriptor with an unknown option"},
 	} {
-		wantRefusal(t, c.want, c.text)
+		wantRefusal(t, c.name, c.text)
 	}
 }
 

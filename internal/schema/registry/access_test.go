@@ -64,7 +64,7 @@ func TestStaleACLsAuthorizeNoWrite(t *testing.T) { // rule A29
 			s.cluster.rights = nil
 			return nil
 		}
-		s.expect(request, "40301 needs the operation")
+		s.expect(request, "40301 <golden>")
 		if s.log.HighWatermark() != end {
 			s.t.Error("the request has written")
 		}

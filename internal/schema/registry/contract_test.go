@@ -54,17 +54,17 @@ func TestRulesOfAnotherRegistrysConfigStay(t *testing.T) {
 func TestContractWithoutText(t *testing.T) {
 	runScene(t, func(s *scene) {
 		const addRule = "POST /subjects/a/versions {" + encryptRule + "}"
-		s.expect(addRule, "42201 Empty schema")
+		s.expect(addRule, "42201 <golden>")
 		s.ask(post("T", recordText("T")))
 		owner := property("owner", "billing")
 		s.ask(post("a", `["null","T"]`, refs("T"), owner))
 		for range 2 {
 			s.expect(addRule, whole(2, 3, `["null","T"]`, refs("T"), owner, encryptRule))
 		}
-		s.expect("POST /subjects/a/versions {}", "42201 Empty schema")
-		s.expect(asLookup(addRule), "42201 Empty schema")
+		s.expect("POST /subjects/a/versions {}", "42201 <golden>")
+		s.expect(asLookup(addRule), "42201 <golden>")
 		s.ask(`PUT /mode?force=true {"mode":"IMPORT"}`)
-		s.expect(`POST /subjects/a/versions {"id":9,`+checkRule+"}", "42201 Empty schema")
+		s.expect(`POST /subjects/a/versions {"id":9,`+checkRule+"}", "42201 <golden>")
 	})
 }
 
@@ -84,7 +84,7 @@ func TestContractWithoutTextChangesTheLatestVersion(t *testing.T) {
 		for range 2 {
 			s.expect(addRule, whole(4, 2, `"int"`, encryptRule))
 		}
-		s.expect(`POST /subjects/a/versions {"version":3,"ruleSet":{}}`, "42201 the next version is 5")
+		s.expect(`POST /subjects/a/versions {"version":3,"ruleSet":{}}`, "42201 <golden>")
 		s.expect(post("a", `"int"`, `"ruleSet":{}`), `{"id":1}`) // with a text, an older version counts
 		s.expect(newest, whole(4, 2, `"int"`, encryptRule))
 
@@ -116,7 +116,7 @@ func TestVersionInMetadata(t *testing.T) {
 		for range 2 {
 			s.expect(post("a", `"long"`, number(4)), whole(4, 4, `"long"`, number(4)))
 		}
-		s.expect(post("a", `"long"`, `"version":9`), "42201 the next version is 5")
+		s.expect(post("a", `"long"`, `"version":9`), "42201 <golden>")
 	})
 }
 

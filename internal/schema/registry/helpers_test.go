@@ -269,7 +269,8 @@ func (s *scene) begin(request string) func(want string) {
 	}
 }
 
-// expect compares the answer with a body, or with the code of an error and a part of its message.
+// expect compares the answer with a body, or with the code of an error. An identifier that the message must have can
+// follow the code. With "<golden>" in its place, the message is compared with the golden file.
 func (s *scene) expect(request, want string) {
 	s.t.Helper()
 	s.compare(request, s.ask(request), want)
@@ -278,6 +279,10 @@ func (s *scene) expect(request, want string) {
 func (s *scene) compare(request, got, want string) {
 	s.t.Helper()
 	code, part, _ := strings.Cut(want, " ")
+	if part == "<golden>" {
+		testkit.GoldenStep(s.t, request, strings.TrimPrefix(got, code+" "))
+		part = ""
+	}
 	if got != want && (!strings.HasPrefix(got, code+` {"error_code"`) || !strings.Contains(got, part)) {
 		s.t.Fatalf("%.300s\n got %.600s\nwant %s", request, got, want)
 	}

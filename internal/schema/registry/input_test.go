@@ -30,7 +30,7 @@ func TestFormats(t *testing.T) {
 		s.expect(strings.Replace(post("a", `["null","T"]`, refs("T")), " {", "?format=resolved {", 1),
 			whole(1, 2, resolved, refs("T")))
 		s.expect("GET /schemas/ids/2/schema?format=serialized", `["null","T"]`)
-		s.expect("GET /schemas/ids/2?format=logical", "400 want one of default, resolved")
+		s.expect("GET /schemas/ids/2?format=logical", "400 <golden>")
 
 		s.ask(post("p", `syntax = "proto2"; import "google/protobuf/descriptor.proto";
 			extend google.protobuf.FieldOptions { optional int32 size = 5000; }
@@ -66,25 +66,25 @@ func TestParameters(t *testing.T) { // rule G15
 		"GET /contexts?contextPrefix=.e":                         `[".eu"]`,
 		"GET /schemas?ruleType=CEL":                              "[" + whole(2, 3, `"int"`, checkRule) + "]",
 		"GET /schemas?ruleType=ENCRYPT":                          "[]",
-		"GET /schemas/ids/1?findTags=PII":                        "400 findTags needs tags",
-		"GET /schemas?lifecycle=STRONG":                          "400 needs associations",
-		"DELETE /subjects/a?permanent=yes":                       "400 want one of true, false",
-		`POST /subjects/a/versions?force=true ` + text(`"null"`): "409 force=true does not skip",
+		"GET /schemas/ids/1?findTags=PII":                        "400 <golden>",
+		"GET /schemas?lifecycle=STRONG":                          "400 <golden>",
+		"DELETE /subjects/a?permanent=yes":                       "400 <golden>",
+		`POST /subjects/a/versions?force=true ` + text(`"null"`): "409 <golden>",
 
 		"GET /schemas?aliases=true&subjectPrefix=old": "[" +
 			strings.TrimSuffix(whole(2, 3, `"int"`, checkRule), "}") + `,"aliases":["old"]}]`,
 		"GET /schemas/ids/2?subject=:.eu:&referenceFormat=qualified": `{"references":[{"name":"T","subject":":.eu:T",` +
 			`"version":1}],"schema":"\"T\""}`,
 
-		"GET /subjects/a/versions/0":                    "42202 The specified version '0' is not a valid version id",
-		`PUT /config {"compatibility":"UP"}`:            "42203 Invalid compatibility level",
-		`PUT /config {"normalize":"yes"}`:               "42203 want true or false",
-		`PUT /config []`:                                "400 it must be an object, not an array",
-		`POST /subjects/a {"schema":{"type":"int"}}`:    "400 the field schema must be a string, not an object",
-		`POST /subjects/a {"references":[{"name":1}]}`:  "400 name must be a string, not a number",
-		`POST /subjects/a {"schema":"1","version":1.5}`: "400 version must be a whole number up to 2147483647, not 1.5",
+		"GET /subjects/a/versions/0":                    "42202 <golden>",
+		`PUT /config {"compatibility":"UP"}`:            "42203 <golden>",
+		`PUT /config {"normalize":"yes"}`:               "42203 <golden>",
+		`PUT /config []`:                                "400 <golden>",
+		`POST /subjects/a {"schema":{"type":"int"}}`:    "400 <golden>",
+		`POST /subjects/a {"references":[{"name":1}]}`:  "400 <golden>",
+		`POST /subjects/a {"schema":"1","version":1.5}`: "400 <golden>",
 	} {
-		t.Run("", func(t *testing.T) {
+		t.Run(request, func(t *testing.T) {
 			runScene(t, func(s *scene) {
 				s.copied(stored("T", 1, 1, recordText("T")), stored("a", 1, 2, `"T"`, refs("T")),
 					stored("a", 2, 3, `"int"`, checkRule),
@@ -130,7 +130,7 @@ func TestGUIDs(t *testing.T) {
 		found(g, refs("T")+","+contract+`,"schema":"\"T\""`)
 		s.expect("GET /schemas/guids/"+g+"/ids", `[{"context":".","id":2}]`)
 		s.expect("GET /schemas/guids/"+guidOf("other"), "40403")
-		s.expect("GET /schemas/guids/7", "400 is no guid")
+		s.expect("GET /schemas/guids/7", "400 <golden>")
 
 		// A soft deletion and an import keep a guid that is not the hash of the stored fields.
 		s.ask("DELETE /subjects/empty/versions/1")
@@ -165,9 +165,9 @@ func TestDryRun(t *testing.T) { // rule G19
 			post("a", `"double"`):                 accepted,
 			post("a", `"string"`):                 `{"is_compatible":false}`,
 			post("closed", `"int"`):               "42205 READONLY",
-			post("b", `"T"`, refs("T")):           "42201 which is deleted",
+			post("b", `"T"`, refs("T")):           "42201 <golden>",
 			post("b", `"U"`, refs("U"), `"id":9`): accepted,
-			post("b", `"null"`, `"id":1`):         "42205 belongs to another schema",
+			post("b", `"null"`, `"id":1`):         "42205 <golden>",
 			"DELETE /subjects/a":                  "[1,2]",
 			`PUT /config {"validateFields":true}`: "42203",
 
@@ -187,7 +187,7 @@ func TestDryRun(t *testing.T) { // rule G19
 func TestPanicOfAParserFailsOnlyItsRequest(t *testing.T) {
 	runScene(t, func(s *scene) {
 		s.r.opt.Parse = func(*schema.Source) (schema.Schema, error) { panic("a bug") }
-		s.expect(post("a", `"int"`), "50001 a bug in Chronik")
+		s.expect(post("a", `"int"`), "50001 <golden>")
 		s.r.opt.Parse = formats.Parse
 		s.expect(post("a", `"int"`), id(1))
 	})

@@ -59,18 +59,10 @@ func TestDamagedTopicIsRead(t *testing.T) { // rule G5
 		s.expect("GET /schemas/ids/2", text(`"int"`))
 		s.expect("GET /schemas/ids/2?subject=second", text(`"long"`))
 		s.expect("GET /schemas/ids/2?subject=other", text(`"int"`))
-		state := s.ask("GET /chronik/state")
-		for _, want := range []string{
-			"offset 0 is skipped", `unknown type \"FUTURE\"`, "offset 2 is skipped", "The id 2 has two schemas",
-			"refers to version 1 of T", "has defaultRuleSet", "Clients can read version 1 of old",
-		} {
-			if !strings.Contains(state, want) {
-				t.Errorf("the state lacks %q: %s", want, state)
-			}
-		}
+		testkit.Golden(s.t, "state", strings.ReplaceAll(s.ask("GET /chronik/state"), `","`, "\",\n\""))
 		s.takeOver()
 		s.expect(post("old", old), id(1))
-		s.expect(post("old", recordText("new")), "409 only the compatibility level NONE")
+		s.expect(post("old", recordText("new")), "409 <golden>")
 		s.expect(post("third", `"long"`), id(4))                  // clients would get "int" for the id 2
 		s.expect(post("first", `"long"`), "42205 defaultRuleSet") // rule G15
 	})
@@ -115,7 +107,7 @@ func TestContexts(t *testing.T) {
 		s.expect("GET /schemas/ids/1?subject=:.test:", text(`"long"`))
 		s.expect("GET /schemas/ids/2", "40403")
 		s.expect("GET /schemas/ids/2?subject=T", text(recordText("T")))
-		s.expect("DELETE /subjects/:.test:T", "42206 version 1 of :.test:b")
+		s.expect("DELETE /subjects/:.test:T", "42206 <golden>")
 		s.ask(`PUT /contexts/.test/config {"compatibility":"NONE"}`)
 		s.expect(post(":.test:a", `"string"`), id(4))
 		s.expect(post("a", `"string"`), "409")
@@ -165,25 +157,25 @@ func TestRights(t *testing.T) {
 				"GET /mode/@", "POST /subjects/@ {}", "POST /compatibility/subjects/@/versions {}",
 				post("orders-key", `"@"`, refs("@")),
 			} {
-				s.expect(strings.ReplaceAll(request, "@", subject), "40301 Describe on the topic "+subject)
+				s.expect(strings.ReplaceAll(request, "@", subject), "40301 <golden>")
 			}
 		}
-		for request, want := range map[string]string{
-			"DELETE /subjects/orders-key":                     "Delete on the topic orders",
-			"DELETE /subjects/orders-key/versions/1":          "Delete on the topic orders",
-			`PUT /config/orders-key {"compatibility":"NONE"}`: "AlterConfigs on the topic orders",
-			"DELETE /mode/orders-key":                         "AlterConfigs on the topic orders",
-			`PUT /mode/orders-key {"mode":"READONLY"}`:        "AlterConfigs on the topic orders",
-			`PUT /config {"compatibility":"BACKWARD"}`:        "AlterConfigs on the cluster",
-			undoRequest:          "AlterConfigs on the cluster",
-			"GET /chronik/state": "Describe on the cluster",
+		for _, request := range []string{
+			"DELETE /subjects/orders-key",
+			"DELETE /subjects/orders-key/versions/1",
+			`PUT /config/orders-key {"compatibility":"NONE"}`,
+			"DELETE /mode/orders-key",
+			`PUT /mode/orders-key {"mode":"READONLY"}`,
+			`PUT /config {"compatibility":"BACKWARD"}`,
+			undoRequest,
+			"GET /chronik/state",
 		} {
-			s.expect(request, "40301 "+want)
+			s.expect(request, "40301 <golden>")
 		}
 		s.user = "ben"
-		s.expect(post("orders-key", `"int"`), "40301 Write on the topic orders")
-		s.expect(`PUT /config/orders-key {"compatibility":"BACKWARD"}`, "40301 AlterConfigs on the topic orders")
+		s.expect(post("orders-key", `"int"`), "40301 <golden>")
+		s.expect(`PUT /config/orders-key {"compatibility":"BACKWARD"}`, "40301 <golden>")
 		s.cluster.rights = []string{"ben AlterConfigs orders"}
-		s.expect(`PUT /mode/orders-key?force=true {"mode":"IMPORT"}`, "40301 AlterConfigs on the cluster")
+		s.expect(`PUT /mode/orders-key?force=true {"mode":"IMPORT"}`, "40301 <golden>")
 	})
 }

@@ -25,22 +25,22 @@ func TestIDHasOneText(t *testing.T) { // rule G9
 		s.expect(post("c", recordText("R")), id(6))
 		s.expect(`PUT /mode {"mode":"IMPORT"}`, "42205 force=true")
 		s.expect(`PUT /mode?force=true {"mode":"IMPORT"}`, `{"mode":"IMPORT"}`)
-		s.expect(post("d", `"int"`, `"id":6`), "42205 belongs to another schema")
+		s.expect(post("d", `"int"`, `"id":6`), "42205 <golden>")
 	})
 }
 
 func TestImport(t *testing.T) {
 	runScene(t, func(s *scene) {
-		s.expect(post("a", `"int"`, `"id":9`), "42205 only in the mode IMPORT")
+		s.expect(post("a", `"int"`, `"id":9`), "42205 <golden>")
 		s.expect(`PUT /mode {"mode":"import"}`, `{"mode":"IMPORT"}`)
 		for range 2 {
 			s.expect(post("a", `"int"`, `"id":9,"version":4`), id(9))
 			s.expect(post("a", recordText("no-name"), `"id":3,"version":2`), id(3))
 		}
-		s.expect(post("a", `"long"`, `"id":10,"version":4`), "42205 exists, with another schema")
-		s.expect(post("a", `"T"`, `"id":10`, refs("T")), "42201 version 1 of T")
+		s.expect(post("a", `"long"`, `"id":10,"version":4`), "42205 <golden>")
+		s.expect(post("a", `"T"`, `"id":10`, refs("T")), "42201 <golden>")
 		s.expect(post("a", `"int"`), id(9))
-		s.expect(post("a", `"long"`), "42205 needs its id")
+		s.expect(post("a", `"long"`), "42205 <golden>")
 		s.expect("DELETE /mode", `{"mode":"IMPORT"}`)
 		s.expect(post("a", `"long"`), id(10))
 		s.expect("GET /subjects/a/versions", "[2,4,5]")
@@ -101,9 +101,9 @@ func TestReferencesAreBounded(t *testing.T) { // rule G14
 		}
 		s.takeOver()
 		s.expect(post("a", `"long"`, twice(30)), id(10+maxImports))
-		s.expect(post("b", `"long"`, twice(maxImports)), "42201 at most 1000 others")
-		s.expect(post("b", `"long"`, refs("A")), "42201 a cycle")
-		s.expect(post("b", `{}`, `"schemaType":"JSON"`, refs("T0")), "42201 has the type AVRO")
+		s.expect(post("b", `"long"`, twice(maxImports)), "42201 <golden>")
+		s.expect(post("b", `"long"`, refs("A")), "42201 <golden>")
+		s.expect(post("b", `{}`, `"schemaType":"JSON"`, refs("T0")), "42201 <golden>")
 	})
 }
 
@@ -138,8 +138,8 @@ func TestLimits(t *testing.T) { // rule G17
 		s.copied(stored("last", 1<<31-1, 1, "{}", `"schemaType":"JSON"`))
 		s.takeOver()
 		s.ask(`PUT /config {"compatibility":"NONE"}`)
-		s.expect(post("full", `"int"`), "42205 10000 versions")
-		s.expect(post("last", `"int"`), "42205 no number follows")
+		s.expect(post("full", `"int"`), "42205 <golden>")
+		s.expect(post("last", `"int"`), "42205 <golden>")
 		s.expect(post("a", `{"type":"int","x":"`+strings.Repeat("x", 1<<20)+`"}`), "42209 max.message.bytes")
 		s.expect(post(strings.Repeat("a", maxSubject+1), `"int"`), "42208")
 		s.expect(post("a%FF", `"int"`), "42208")

@@ -44,10 +44,10 @@ func TestDecisionOfAnEarlierTermIsNotAppended(t *testing.T) { // rule G1
 
 func TestRegistrationBeginsAgainAfterAChange(t *testing.T) { // rule G2
 	for name, c := range map[string]struct{ change, registration, want string }{
-		"level of the subject":  {`PUT /config/a {"compatibility":"FULL"}`, post("a", `"string"`), "409 version 1"},
-		"level of the registry": {"DELETE /config", post("a", `"string"`), "409 version 1"},
+		"level of the subject":  {`PUT /config/a {"compatibility":"FULL"}`, post("a", `"string"`), "409 <golden>"},
+		"level of the registry": {"DELETE /config", post("a", `"string"`), "409 <golden>"},
 		"mode":                  {`PUT /mode {"mode":"READONLY"}`, post("a", `"string"`), "42205 READONLY"},
-		"reference":             {"DELETE /subjects/T", post("a", `["null","T"]`, refs("T")), "42201 which is deleted"},
+		"reference":             {"DELETE /subjects/T", post("a", `["null","T"]`, refs("T")), "42201 <golden>"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runScene(t, func(s *scene) {

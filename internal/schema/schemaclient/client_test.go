@@ -78,21 +78,20 @@ func TestLoginInURL(t *testing.T) {
 
 func TestBadAnswers(t *testing.T) {
 	for _, c := range []struct {
-		status     int
-		body, want string
+		status int
+		body   string
 	}{
-		{200, "<html>", "does not answer like a schema registry"},
-		{200, "{}", "the response has no schema"},
-		{200, `{"references":[{}` + strings.Repeat(",{}", 5000) + "]}", "more objects"},
-		{200, strings.Repeat(" ", maxAnswerBytes+1), "larger than 32 MiB"},
-		{404, "<html>", "answers HTTP 404 Not Found"},
-		{422, `{"error_code":42201,"message":"a\u001b[2J\nb"}`, "a [2J b (error 42201)"},
-		{422, `{"error_code":42201,"message":"` + strings.Repeat("x", 1e5) + `"}`, "x… (error 42201)"},
+		{200, "<html>"},
+		{200, "{}"},
+		{200, `{"references":[{}` + strings.Repeat(",{}", 5000) + "]}"},
+		{200, strings.Repeat(" ", maxAnswerBytes+1)},
+		{404, "<html>"},
+		{422, `{"error_code":42201,"message":"a\u001b[2J\nb"}`},
+		{422, `{"error_code":42201,"message":"` + strings.Repeat("x", 1e5) + `"}`},
 	} {
 		u, _ := answering(t, c.status, c.body)
-		if _, err := clientOf(t, u).ByID(t.Context(), 1, ""); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%.30s: %.200v", c.body, err)
-		}
+		_, err := clientOf(t, u).ByID(t.Context(), 1, "")
+		testkit.GoldenErr(t, fmt.Sprintf("%d %#.40q", c.status, c.body), err, testkit.MaskValue(u, "<url>"))
 	}
 }
 
@@ -103,16 +102,12 @@ func TestFailuresWithoutAnAnswer(t *testing.T) {
 	short := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Length", "9") })
 	noToken := testkit.Must(ParseURLs(dead))
 	noToken[0].Authorize = func(*http.Request) error { return fmt.Errorf("no token: %w", io.EOF) }
-	for want, c := range map[string]*Client{
-		dead + ": dial tcp":                            clientOf(t, dead),
-		large + ": the response is larger than 32 MiB": clientOf(t, large),
-		short + ": unexpected EOF":                     clientOf(t, short),
-		"no token: EOF":                                New(noToken),
+	for name, c := range map[string]*Client{
+		"dead": clientOf(t, dead), "large": clientOf(t, large), "short": clientOf(t, short), "no token": New(noToken),
 	} {
 		_, err := c.ByID(t.Context(), 1, "")
-		if !strings.HasPrefix(fmt.Sprint(err), "the schema registry is not available: "+want) {
-			t.Errorf("%v, want %s", err, want)
-		}
+		testkit.GoldenErr(t, name, err, testkit.MaskValue(dead, "<dead>"), testkit.MaskValue(large, "<large>"),
+			testkit.MaskValue(short, "<short>"), testkit.MaskPattern(`dial tcp.*`, "dial tcp <error of the system>"))
 	}
 }
 

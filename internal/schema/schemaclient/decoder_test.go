@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"chronik/internal/base/testkit"
 )
 
 // memory is a Finder that counts its calls.
@@ -69,6 +71,13 @@ func wantDecoded(t *testing.T, d *Decoder, value []byte, want string) {
 	}
 }
 
+// wantUndecodable compares the error with the golden file.
+func wantUndecodable(t *testing.T, d *Decoder, value []byte, name string) {
+	t.Helper()
+	_, _, err := d.Decode(t.Context(), "orders-value", Encoded{Data: value})
+	testkit.GoldenErr(t, name, err)
+}
+
 func TestDecoder(t *testing.T) {
 	order := stored(":.eu:orders-value", 1, 2, "money").Schema
 	order.Text = `{"type":"record","name":"Order","fields":[{"name":"price","type":"Money"}]}`
@@ -87,8 +96,8 @@ func TestDecoder(t *testing.T) {
 	if m.calls != 3 {
 		t.Errorf("%d requests", m.calls)
 	}
-	wantDecoded(t, d, framed(3, "a"), "the references form a cycle with y version 1")
-	wantDecoded(t, d, framed(5, "a"), "the reference to missing version 1: refused")
+	wantUndecodable(t, d, framed(3, "a"), "cycle")
+	wantUndecodable(t, d, framed(5, "a"), "missing reference")
 }
 
 // chain returns n schemas. Each one imports the one before twice.
@@ -106,9 +115,9 @@ func TestDecoderLimits(t *testing.T) {
 	if m.calls != 12 {
 		t.Fatalf("%d requests for 12 schemas", m.calls)
 	}
-	wantDecoded(t, NewDecoder(m), framed(maxImports+2, "a"), "more than 1000 references")
+	wantUndecodable(t, NewDecoder(m), framed(maxImports+2, "a"), "many references")
 	m.byID[1].Text = strings.Repeat(" ", maxImportBytes)
-	wantDecoded(t, NewDecoder(m), framed(2, "a"), "larger than 16 MiB")
+	wantUndecodable(t, NewDecoder(m), framed(2, "a"), "large reference")
 
 	d := NewDecoder(memoryOf())
 	for id := range uint32(maxCached + 1) {

@@ -110,40 +110,38 @@ func TestImportConflicts(t *testing.T) {
 	_, from := oldRegistry(t)
 	other := stored("mine", 1, 20)
 	other.Text = `"string"`
-	for want, there := range map[string]version{
-		"the id 20 of shop/money.proto version 1 belongs to another schema": other,
-		"orders-value version 5 has the id 12 at":                           stored("orders-value", 5, 1),
-		"shop/money.proto version 1 is soft-deleted at":                     deleted(stored("shop/money.proto", 1, 20)),
-		"": stored("mine", 1, 20), // the same schema
+	for name, there := range map[string]version{
+		"another schema": other,
+		"another id":     stored("orders-value", 5, 1),
+		"deleted":        deleted(stored("shop/money.proto", 1, 20)),
 	} {
 		_, to := newFake(t, there)
-		got := strings.Join(plan(t, from, to).Problems, "\n")
-		if !strings.HasPrefix(got, want) || want == "" && got != "" {
-			t.Errorf("got %q, want %q", got, want)
-		}
+		testkit.Golden(t, name, strings.Join(plan(t, from, to).Problems, "\n"), testkit.MaskPorts)
 	}
+
+	_, same := newFake(t, stored("mine", 1, 20))
+	if got := plan(t, from, same).Problems; len(got) > 0 {
+		t.Errorf("the same schema: %q", got)
+	}
+
 	target, to := newFake(t)
 	target.readOnly = true
-	if got := plan(t, from, to).Problems; len(got) != 2 || !strings.Contains(got[0], "has the mode READONLY") {
-		t.Errorf("%q", got)
-	}
+	testkit.Golden(t, "read-only", strings.Join(plan(t, from, to).Problems, "\n"), testkit.MaskPorts)
 }
 
 // TestIncompleteImport checks that producers get no ids while a schema of the source is missing.
 func TestIncompleteImport(t *testing.T) {
 	_, from := oldRegistry(t)
 	const subject = ":.eu:orders-value"
-	for want, spoil := range map[string]func(*fake){
-		"cannot copy " + subject + " version 1: refused (error 42201)": func(f *fake) { f.refused = subject },
-		subject + " version 1 is missing at":                           func(f *fake) { f.dropped = subject },
+	for name, spoil := range map[string]func(*fake){
+		"refused": func(f *fake) { f.refused = subject },
+		"dropped": func(f *fake) { f.dropped = subject },
 	} {
 		target, to := newFake(t)
 		spoil(target)
 		im := plan(t, from, to)
 		testkit.NoErr(t, im.Run(t.Context()))
-		if len(im.Problems) != 1 || !strings.HasPrefix(im.Problems[0], want) {
-			t.Errorf("got %q, want %q", im.Problems, want)
-		}
+		testkit.Golden(t, name, strings.Join(im.Problems, "\n"), testkit.MaskPorts)
 		if len(target.importing) != 2 || len(im.Unfinished()) != 2 || len(target.versions) != 6 {
 			t.Errorf("%v have the mode IMPORT, with %d versions", target.importing, len(target.versions))
 		}
@@ -236,20 +234,7 @@ func TestCompare(t *testing.T) {
 	for i := range got {
 		got[i] = strings.NewReplacer(" at "+a.String(), " at A", " at "+b.String(), " at B").Replace(got[i])
 	}
-	if !slices.Equal(got, []string{
-		"first version 1 is missing at B",
-		"format version 1 has another format at A than at B",
-		"gone version 1 is soft-deleted at B, and not at A",
-		"id version 1 has the id 3 at A, and 9 at B",
-		"imports version 1 has other references at A than at B",
-		"rules version 1 has other metadata or rules at A than at B",
-		"text version 1 has another text at A than at B",
-		`compatibilityLevel of the registry is "FULL" at A, and "BACKWARD" at B`,
-		"second version 1 is missing at A",
-		`compatibilityLevel of id is not set at A, and "NONE" at B`,
-	}) {
-		t.Error(strings.Join(got, "\n"))
-	}
+	testkit.Golden(t, "differences", strings.Join(got, "\n"))
 }
 
 func TestList(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
@@ -282,8 +283,8 @@ func TestDrain(t *testing.T) {
 	m.do(&metadata.DrainBroker{Node: 1, Draining: true})
 	notes := m.settle()
 	m.coordinatorsHave("one node", 1)
-	if m.on(1) != 60 || len(notes) != 1 ||
-		!strings.Contains(notes[0], "60 partitions stay on nodes [1], among them t-0") {
+	testkit.Golden(t, "notes", strings.Join(notes, "\n"))
+	if m.on(1) != 60 || len(notes) != 1 {
 		t.Errorf("node 1 has %d replicas, notes %q", m.on(1), notes)
 	}
 }
@@ -307,7 +308,8 @@ func TestReplaceAfter(t *testing.T) {
 	}
 	m.down[1], m.down[2], m.down[4] = time.Hour, time.Second, time.Hour
 	notes := m.settle()
-	if m.on(4) != held || len(notes) != 1 || !strings.Contains(notes[0], "3 of 5 nodes are unreachable") {
+	testkit.Golden(t, "most nodes are away", strings.Join(notes, "\n"))
+	if m.on(4) != held || len(notes) != 1 {
 		t.Errorf("most nodes are away: %q", notes)
 	}
 	delete(m.down, 1)

@@ -3,13 +3,13 @@ package controller
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -81,31 +81,21 @@ func TestTransferTarget(t *testing.T) {
 // TestMayLeave: a node leaves only if a majority of the others runs. The error has advice that helps.
 func TestMayLeave(t *testing.T) {
 	for _, c := range []struct {
-		name         string
-		nodes        int
-		down         []int
-		node         int
-		want, advice string // "": it may leave
+		name     string
+		nodes    int
+		down     []int
+		node     int
+		mayLeave bool
 	}{
-		{"of three", 3, nil, 3, "", ""},
-		{"of two", 2, nil, 1, "", ""},
-		{"a dead one", 3, []int{2}, 2, "", ""},
-		{"a dead one of two", 2, []int{2}, 2, "", ""},
-		{"one of five, one is dead", 5, []int{2}, 1, "", ""},
-		{"unknown", 3, nil, 9, "node 9 is not in the cluster", "chronik status"},
-		{"the only one", 1, nil, 1, "node 1 is the only node", "add another node"},
-		{
-			"one of three, one is dead", 3,
-			[]int{2},
-			1, "without node 1, only 1 of the other 2 nodes would run",
-			"start node 2, or remove it first",
-		},
-		{
-			"one of five, two are dead", 5,
-			[]int{2, 4},
-			1, "without node 1, only 2 of the other 4 nodes would run",
-			"start node 2 and node 4, or",
-		},
+		{"of three", 3, nil, 3, true},
+		{"of two", 2, nil, 1, true},
+		{"a dead one", 3, []int{2}, 2, true},
+		{"a dead one of two", 2, []int{2}, 2, true},
+		{"one of five, one is dead", 5, []int{2}, 1, true},
+		{"unknown", 3, nil, 9, false},
+		{"the only one", 1, nil, 1, false},
+		{"one of three, one is dead", 3, []int{2}, 1, false},
+		{"one of five, two are dead", 5, []int{2, 4}, 1, false},
 	} {
 		m := newModel(t, c.nodes)
 		for _, n := range c.down {
@@ -113,13 +103,13 @@ func TestMayLeave(t *testing.T) {
 		}
 		m.refresh()
 		err := m.mayLeave(ident.NodeID(c.node), true)
-		if c.want == "" && err == nil {
+		if c.mayLeave && err == nil {
 			continue
 		}
-		refused := errors.Is(err, ErrRefused) && strings.Contains(err.Error(), c.want)
-		if c.want == "" || !refused || !strings.Contains(hint.Of(err), c.advice) {
-			t.Errorf("%s: %v; %s", c.name, err, hint.Of(err))
+		if c.mayLeave || !errors.Is(err, ErrRefused) {
+			t.Fatalf("%s: %v", c.name, err)
 		}
+		testkit.Golden(t, c.name, err.Error()+"\n"+hint.Of(err))
 	}
 }
 

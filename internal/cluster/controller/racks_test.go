@@ -111,43 +111,34 @@ func TestSpreadWaits(t *testing.T) {
 	condition := func(c availability.Condition) func(*model) {
 		return func(m *model) { m.conditions = map[ident.NodeID]availability.Condition{5: c} }
 	}
-	for name, c := range map[string]struct {
-		disturb  func(*model)
-		obstacle string
-	}{
-		"off":        {func(m *model) { m.balanceRacks, m.spread = false, false }, ""},
-		"restart":    {func(m *model) { m.down[4] = time.Minute }, "node 4 is down"},
-		"zone gone":  {func(m *model) { m.down[5] = time.Hour }, "node 5 is down"},
-		"voter gone": {func(m *model) { m.down[3] = time.Hour }, "node 3 is down"},
-		"just come": {
-			func(m *model) { m.connected = map[ident.NodeID]time.Duration{4: spreadAfter - 1} },
-			"node 4 has only just connected",
-		},
-		"no rack": {func(m *model) { m.join(6) }, "node 6 has no node.rack"},
-		"maintenance": {
-			func(m *model) { m.do(&metadata.SetMaintenance{Node: 4, Since: 1}) }, "node 4 is in maintenance",
-		},
-		"slow":    {condition(availability.Slow), "node 5 is degraded"},
-		"stalled": {condition(availability.Stalled), "node 5 is degraded"},
-		"full":    {condition(availability.Full), "the disk of node 5 is full"},
-		"limit": {
-			func(m *model) {
-				m.create("u", []ident.NodeID{5}, []ident.NodeID{5})
-				m.limit = func(ident.NodeID) int { return 2 }
-			},
-			"node 5 has reached its limit of replicas",
+	for name, disturb := range map[string]func(*model){
+		"off":         func(m *model) { m.balanceRacks, m.spread = false, false },
+		"restart":     func(m *model) { m.down[4] = time.Minute },
+		"zone gone":   func(m *model) { m.down[5] = time.Hour },
+		"voter gone":  func(m *model) { m.down[3] = time.Hour },
+		"just come":   func(m *model) { m.connected = map[ident.NodeID]time.Duration{4: spreadAfter - 1} },
+		"no rack":     func(m *model) { m.join(6) },
+		"maintenance": func(m *model) { m.do(&metadata.SetMaintenance{Node: 4, Since: 1}) },
+		"slow":        condition(availability.Slow),
+		"stalled":     condition(availability.Stalled),
+		"full":        condition(availability.Full),
+		"limit": func(m *model) {
+			m.create("u", []ident.NodeID{5}, []ident.NodeID{5})
+			m.limit = func(ident.NodeID) int { return 2 }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := modelIn(t, "aabbc")
 			m.settle()
 			m.create("t", []ident.NodeID{1, 2, 3})
-			c.disturb(m)
+			disturb(m)
 			m.settle()
 			got := m.rackSpread()
-			if !slices.Contains(got.Crowded, m.Image.Topic("t").Partitions[0]) || got.Obstacle != c.obstacle {
-				t.Errorf("%+v, want the obstacle %q", got, c.obstacle)
+			if !slices.Contains(got.Crowded, m.Image.Topic("t").Partitions[0]) ||
+				(got.Obstacle == "") != (name == "off") {
+				t.Errorf("%+v", got)
 			}
+			testkit.Golden(t, "obstacle", got.Obstacle)
 		})
 	}
 }
@@ -335,9 +326,7 @@ func TestStalledNodeGetsNoReplicas(t *testing.T) {
 		}
 	}
 	for _, b := range blocked {
-		if !strings.Contains(b.Reason, "repair the stalled node 2") {
-			t.Errorf("%s: %s", b.Partition.Name(), b.Reason)
-		}
+		testkit.Golden(t, b.Partition.Name(), b.Reason)
 	}
 	if len(blocked) < 2 {
 		t.Errorf("only %d groups are blocked", len(blocked))

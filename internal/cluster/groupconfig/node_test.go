@@ -57,22 +57,25 @@ func TestBounds(t *testing.T) {
 		"group.share.min.record.lock.duration.ms": "1000", "group.share.max.record.lock.duration.ms": "600000",
 	})
 	for _, c := range []struct {
-		node         *Node
-		value, bound string
-		holds        time.Duration
+		node    *Node
+		value   string
+		refused bool
+		holds   time.Duration
 	}{
-		{DefaultNode, "15000", "", 15 * time.Second},
-		{DefaultNode, "60000", "", time.Minute},
-		{DefaultNode, "14999", "less than 15000; the nodes' setting group.share.min.", 15 * time.Second},
-		{DefaultNode, "600000", "more than 60000; the nodes' setting group.share.max.", time.Minute},
-		{wide, "1000", "", time.Second},
-		{wide, "600000", "", 10 * time.Minute},
-		{wide, "600001", "more than 600000", 10 * time.Minute},
+		{DefaultNode, "15000", false, 15 * time.Second},
+		{DefaultNode, "60000", false, time.Minute},
+		{DefaultNode, "14999", true, 15 * time.Second},
+		{DefaultNode, "600000", true, time.Minute},
+		{wide, "1000", false, time.Second},
+		{wide, "600000", false, 10 * time.Minute},
+		{wide, "600001", true, 10 * time.Minute},
 	} {
 		own := map[string]string{lockSetting: c.value}
 		err, told := c.node.CheckBounds(Find(lockSetting), c.value), strings.Join(c.node.OutOfBounds(own), "")
-		if (err == nil) != (c.bound == "") || (told == "") != (c.bound == "") || !strings.Contains(told, c.bound) {
-			t.Errorf("%s: the error is %v, and the report %q, want %q", c.value, err, told, c.bound)
+		if (err != nil) != c.refused || (told != "") != c.refused {
+			t.Errorf("%s: the error is %v, and the report %q", c.value, err, told)
+		} else if c.refused {
+			testkit.Golden(t, c.value, told)
 		}
 		if got := c.node.Effective(own).LockDuration; got != c.holds {
 			t.Errorf("%s counts as %v, want %v", c.value, got, c.holds)

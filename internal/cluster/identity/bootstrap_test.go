@@ -2,10 +2,10 @@ package identity
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 )
 
 // say formats an action as one line.
@@ -48,48 +48,43 @@ func TestDecide(t *testing.T) {
 		me    Hello
 		live  []Hello
 		want  string
-		why   string
 	}{
-		{"standalone", nil, blank(1, s1), nil, "propose", ""},
-		{"standalone, a list of one", []ident.NodeID{1}, blank(1, s1), nil, "propose", ""},
+		{"standalone", nil, blank(1, s1), nil, "propose"},
+		{"standalone, a list of one", []ident.NodeID{1}, blank(1, s1), nil, "propose"},
 		{
 			"standalone, somebody else knocks", nil, blank(1, s1),
 			[]Hello{with(blank(2, s2), func(h *Hello) { h.PeersHash = "other" })},
-			"propose", "",
+			"propose",
 		},
 		{
 			"standalone again after a crash", nil,
-			with(blank(1, s1), func(h *Hello) { h.State, h.Genesis = Prepared, genesisOf(1, s1) }), nil, "resume", "",
+			with(blank(1, s1), func(h *Hello) { h.State, h.Genesis = Prepared, genesisOf(1, s1) }), nil, "resume",
 		},
 
-		{"nobody there", all, blank(1, s1), nil, "wait for [2 3]", "waiting for nodes [2 3]"},
-		{"no majority shortcut", all, blank(1, s1), []Hello{blank(2, s2)}, "wait for [3]", ""},
-		{"all there, lowest", all, blank(1, s1), []Hello{blank(2, s2), blank(3, s3)}, "propose", ""},
+		{"nobody there", all, blank(1, s1), nil, "wait for [2 3]"},
+		{"no majority shortcut", all, blank(1, s1), []Hello{blank(2, s2)}, "wait for [3]"},
+		{"all there, lowest", all, blank(1, s1), []Hello{blank(2, s2), blank(3, s3)}, "propose"},
 		{
 			"all there, not lowest", all, blank(2, s2),
 			[]Hello{blank(1, s1), blank(3, s3)},
 			"wait for [1]",
-			"node 1 to propose",
 		},
 		{
 			"lists differ", all, blank(1, s1),
 			[]Hello{with(blank(2, s2), func(h *Hello) { h.PeersHash = "x" }), blank(3, s3)},
 			"wait for [2]",
-			"another list",
 		},
-		{"a copied directory", all, blank(1, s1), []Hello{blank(2, s2), blank(3, s2)}, "wait for [3]", "nodes 2 and 3"},
-		{"a copy of mine", all, blank(1, s1), []Hello{blank(2, s1), blank(3, s3)}, "wait for [2]", "nodes 1 and 2"},
+		{"a copied directory", all, blank(1, s1), []Hello{blank(2, s2), blank(3, s2)}, "wait for [3]"},
+		{"a copy of mine", all, blank(1, s1), []Hello{blank(2, s1), blank(3, s3)}, "wait for [2]"},
 		{
 			"a renewed peer", all, blank(1, s1),
 			[]Hello{blank(2, s2), with(blank(3, s3), func(h *Hello) { h.JoinOnly = true })},
 			"wait for [3]",
-			"was in a cluster",
 		},
 		{
 			"a joiner outside the list does not matter", all, blank(1, s1),
 			[]Hello{blank(2, s2), blank(3, s3), with(blank(4, s9), func(h *Hello) { h.JoinOnly = true })},
 			"propose",
-			"",
 		},
 
 		{
@@ -97,46 +92,45 @@ func TestDecide(t *testing.T) {
 			[]ident.NodeID{2, 3},
 			blank(1, s1),
 			[]Hello{blank(2, s2), blank(3, s3)},
-			"wait for [2 3]", "may only join",
+			"wait for [2 3]",
 		},
 		{
 			"renewed", all, with(blank(1, s1), func(h *Hello) { h.JoinOnly = true }),
 			[]Hello{blank(2, s2), blank(3, s3)},
-			"wait for [2 3]", "may only join",
+			"wait for [2 3]",
 		},
-		{"blank sees a member", all, blank(1, s1), []Hello{hello(3, s3, Member)}, "join via 3", ""},
+		{"blank sees a member", all, blank(1, s1), []Hello{hello(3, s3, Member)}, "join via 3"},
 		{
 			"a listed member first", all, blank(1, s1),
 			[]Hello{with(blank(4, s9), elsewhere), hello(2, s2, Member), with(blank(5, s9), elsewhere)},
 			"join via 2",
-			"",
 		},
 		{
 			"renewed sees its cluster", all,
 			with(blank(1, s1), func(h *Hello) { h.JoinOnly, h.Cluster = true, g.ClusterID }),
 			[]Hello{with(blank(2, s2), elsewhere), hello(3, s3, Member)},
-			"join via 3", "",
+			"join via 3",
 		},
 		{
 			"renewed sees another cluster", all,
 			with(blank(1, s1), func(h *Hello) { h.JoinOnly, h.Cluster = true, g.ClusterID }),
 			[]Hello{with(blank(2, s2), elsewhere)},
-			"wait for [2 3]", "",
+			"wait for [2 3]",
 		},
 
-		{"proposer resumes", all, hello(1, s1, Prepared), []Hello{hello(2, s2, Prepared), blank(3, s3)}, "resume", ""},
-		{"proposer misses one", all, hello(1, s1, Prepared), []Hello{hello(2, s2, Prepared)}, "wait for [3]", ""},
+		{"proposer resumes", all, hello(1, s1, Prepared), []Hello{hello(2, s2, Prepared), blank(3, s3)}, "resume"},
+		{"proposer misses one", all, hello(1, s1, Prepared), []Hello{hello(2, s2, Prepared)}, "wait for [3]"},
 		{
 			"a founder was wiped", all, hello(1, s1, Prepared),
 			[]Hello{hello(2, s2, Prepared), blank(3, s9)},
-			"propose", "proposing again",
+			"propose",
 		},
 		{
 			"the list grew",
 			[]ident.NodeID{1, 2, 3, 4},
 			hello(1, s1, Prepared),
 			[]Hello{hello(2, s2, Prepared), blank(3, s3), blank(4, s9)},
-			"propose", "proposing again",
+			"propose",
 		},
 		{
 			"the list shrank",
@@ -144,20 +138,18 @@ func TestDecide(t *testing.T) {
 			hello(1, s1, Prepared),
 			[]Hello{hello(2, s2, Prepared)},
 			"propose",
-			"proposing again",
 		},
 		{
 			"proposer no longer in the list",
 			[]ident.NodeID{2, 3},
 			hello(1, s1, Prepared),
 			[]Hello{blank(2, s2), blank(3, s3)},
-			"unprepare", "list of peers",
+			"unprepare",
 		},
 		{
 			"proposer is no longer the lowest",
 			[]ident.NodeID{0, 1, 2},
 			hello(1, s1, Prepared), nil, "unprepare",
-			"list of peers",
 		},
 		{
 			"an older round came late", all, hello(1, s1, Prepared),
@@ -166,7 +158,6 @@ func TestDecide(t *testing.T) {
 				with(hello(3, s3, Prepared), func(h *Hello) { h.Genesis = genesisOf(1, s1, s2, s3) }),
 			},
 			"propose",
-			"came late",
 		},
 		{
 			"an older round is still held", all, hello(1, s1, Prepared),
@@ -174,67 +165,67 @@ func TestDecide(t *testing.T) {
 				hello(2, s2, Prepared),
 				with(hello(3, s3, Prepared), func(h *Hello) { h.Genesis = genesisOf(0, s1, s2, s3) }),
 			},
-			"resume", "",
+			"resume",
 		},
 		{
 			"new proposer, old agreement around", all, blank(1, s9),
 			[]Hello{hello(2, s2, Prepared), blank(3, s3)},
-			"wait for [2]", "withdraw",
+			"wait for [2]",
 		},
 
-		{"prepared sees a member", all, hello(2, s2, Prepared), []Hello{hello(3, s3, Member)}, "commit", ""},
+		{"prepared sees a member", all, hello(2, s2, Prepared), []Hello{hello(3, s3, Member)}, "commit"},
 		{
 			"prepared sees a member that joined later", all, hello(2, s2, Prepared),
 			[]Hello{hello(7, s9, Member)},
-			"commit", "",
+			"commit",
 		},
 		{
 			"prepared waits for the proposer", all, hello(2, s2, Prepared),
 			[]Hello{hello(1, s1, Prepared), blank(3, s3)},
-			"wait for [1]", "to commit",
+			"wait for [1]",
 		},
 		{
 			"the proposer was wiped, one is missing", all, hello(2, s2, Prepared),
 			[]Hello{blank(1, s9)},
-			"wait for [3]", "",
+			"wait for [3]",
 		},
 		{
 			"the proposer was wiped", all, hello(2, s2, Prepared),
 			[]Hello{blank(1, s9), hello(3, s3, Prepared)},
-			"unprepare", "lost its data directory",
+			"unprepare",
 		},
 		{
 			"the proposer restarted and holds on", all, hello(2, s2, Prepared),
 			[]Hello{with(hello(1, s1, Prepared), func(h *Hello) { h.Boot = 9 })},
-			"wait for [3]", "",
+			"wait for [3]",
 		},
 		{
 			"the proposer restarted and let go", all, hello(2, s2, Prepared),
 			[]Hello{with(blank(1, s1), func(h *Hello) { h.Boot = 9 })},
-			"unprepare", "no longer proposes",
+			"unprepare",
 		},
 		{
 			"an old word of the proposer", all, hello(2, s2, Prepared),
 			[]Hello{blank(1, s1), blank(3, s3)},
-			"wait for [1]", "to commit",
+			"wait for [1]",
 		},
 		{
 			"prepared sees a stranger's cluster", all, hello(2, s2, Prepared),
 			[]Hello{with(blank(8, s9), elsewhere)},
-			"wait for [1 3]", "",
+			"wait for [1 3]",
 		},
 		{
 			"a founder went elsewhere", all, hello(2, s2, Prepared),
 			[]Hello{with(blank(3, s3), elsewhere)},
-			"unprepare", "elsewhere",
+			"unprepare",
 		},
-		{"the list was lost: founders are asked all the same", nil, hello(2, s2, Prepared), nil, "wait for [1 3]", ""},
+		{"the list was lost: founders are asked all the same", nil, hello(2, s2, Prepared), nil, "wait for [1 3]"},
 		{
 			"the list shrank without the proposer",
 			[]ident.NodeID{2, 3},
 			hello(2, s2, Prepared),
 			[]Hello{hello(3, s3, Prepared)},
-			"wait for [1]", "",
+			"wait for [1]",
 		},
 	} {
 		live := map[ident.NodeID]Hello{}
@@ -242,9 +233,10 @@ func TestDecide(t *testing.T) {
 			live[h.Node] = h
 		}
 		got := Decide(Situation{Node: c.me.Node, Peers: c.peers, Me: c.me, Live: live})
-		if say(got) != c.want || !strings.Contains(got.Why, c.why) {
-			t.Errorf("%s: %s (%s), want %s (%s)", c.name, say(got), got.Why, c.want, c.why)
+		if say(got) != c.want {
+			t.Errorf("%s: %s (%s), want %s", c.name, say(got), got.Why, c.want)
 		}
+		testkit.GoldenStep(t, c.name, got.Why, testkit.MaskIDs)
 	}
 }
 

@@ -47,27 +47,26 @@ func TestHelloRoundTrip(t *testing.T) {
 
 func TestDecodeHelloRefuses(t *testing.T) {
 	st := ident.DirectoryID{7}
-	for want, h := range map[string]Hello{
-		"node 0":            {DirectoryID: st, State: Blank},
-		"out of range":      {Node: 1, State: Blank},
-		`state "x"`:         {Node: 1, DirectoryID: st, State: "x"},
-		`state "prepared"`:  {Node: 1, DirectoryID: st, State: Prepared},
-		`state "member"`:    {Node: 1, DirectoryID: st, State: Member},
-		`state "blank"`:     {Node: 1, DirectoryID: st, State: Blank, Genesis: genesisOf(1, st)},
-		"does not name":     {Node: 1, DirectoryID: st, State: Prepared, Genesis: genesisOf(1, ident.DirectoryID{8})},
-		"4097 sightings":    {Node: 1, DirectoryID: st, State: Blank, Seen: make([]Sighting, maxSightings+1)},
-		"hello of version ": {Node: 1, DirectoryID: st, State: Blank},
+	for name, h := range map[string]Hello{
+		"node 0":           {DirectoryID: st, State: Blank},
+		"no directory":     {Node: 1, State: Blank},
+		`state "x"`:        {Node: 1, DirectoryID: st, State: "x"},
+		`state "prepared"`: {Node: 1, DirectoryID: st, State: Prepared},
+		`state "member"`:   {Node: 1, DirectoryID: st, State: Member},
+		`state "blank"`:    {Node: 1, DirectoryID: st, State: Blank, Genesis: genesisOf(1, st)},
+		"foreign genesis":  {Node: 1, DirectoryID: st, State: Prepared, Genesis: genesisOf(1, ident.DirectoryID{8})},
+		"many sightings":   {Node: 1, DirectoryID: st, State: Blank, Seen: make([]Sighting, maxSightings+1)},
+		"newer version":    {Node: 1, DirectoryID: st, State: Blank},
 	} {
 		b, err := h.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.HasPrefix(want, "hello of version") {
+		if name == "newer version" {
 			b = []byte(strings.Replace(string(b), `"v":1`, `"v":9`, 1))
 		}
-		if _, err := DecodeHello(b); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", want, err)
-		}
+		_, err = DecodeHello(b)
+		testkit.GoldenErr(t, name, err, testkit.MaskIDs)
 	}
 	if _, err := DecodeHello([]byte("GET / HTTP/1.1")); err == nil {
 		t.Error("nonsense is a hello")

@@ -69,27 +69,36 @@ func (m *machine) run(logDir string) {
 	testkit.NoErr(m.t, s.Close())
 }
 
+// golden compares a text about a start with the golden file.
+func (m *machine) golden(logDir, text string) {
+	m.t.Helper()
+	testkit.GoldenStep(m.t, fmt.Sprintf("raftlog.dir=%q", logDir), text, testkit.MaskValue(m.id.String(), "<own id>"),
+		testkit.MaskPattern(`\b[0-9a-f]{32}\b`, "<id>"))
+}
+
 // refused checks the error and the advice of a start, and that it changes nothing.
-func (m *machine) refused(logDir, want string) {
+func (m *machine) refused(logDir string) {
 	m.t.Helper()
 	before := m.digest()
 	_, err := OpenDataDir(m, "/data", logDir, 1)
-	if err == nil || !strings.Contains(err.Error()+"\n"+hint.Of(err), want) {
-		m.t.Fatalf("want %q: %v\n%s", want, err, hint.Of(err))
+	if err == nil {
+		m.t.Fatalf("the node starts with the log in %q", logDir)
 	}
+	m.golden(logDir, err.Error()+"\n"+hint.Of(err))
 	if m.digest() != before {
 		m.t.Fatal("a refused start has changed files")
 	}
 }
 
 // renewed checks that the node gets a new identity, which founds no cluster.
-func (m *machine) renewed(logDir, why string) {
+func (m *machine) renewed(logDir string) {
 	m.t.Helper()
 	s, err := OpenDataDir(m, "/data", logDir, 1)
 	testkit.NoErr(m.t, err)
-	if s.ID() == m.id || !s.Blank() || !s.JoinOnly() || !strings.Contains(s.Mismatch(), why) {
-		m.t.Fatalf("want %q: %+v, %q", why, s.get(), s.Mismatch())
+	if s.ID() == m.id || !s.Blank() || !s.JoinOnly() {
+		m.t.Fatalf("%+v, %q", s.get(), s.Mismatch())
 	}
+	m.golden(logDir, s.Mismatch())
 	testkit.NoErr(m.t, s.Close())
 }
 
@@ -118,15 +127,14 @@ func (m *machine) files(dir string) testkit.Tree {
 func (m *machine) move(from, to string) {
 	m.t.Helper()
 	old, next := logPlace{Dir: from}.path("/data", m.id), logPlace{Dir: to}.path("/data", m.id)
-	command := fmt.Sprintf(`cp -a "%s/." "%s" && sync && mv "%[1]s" "%[1]s.moved"`, old, next)
-	m.refused(to, command)
+	m.refused(to)
 	testkit.Mkdirs(m.t, m, next)
-	m.refused(to, command)
+	m.refused(to)
 	m.files(old).Write(m.t, m, next)
-	m.refused(to, command)
+	m.refused(to)
 	testkit.NoErr(m.t, m.Rename(old, old+movedSuffix))
 	testkit.NoErr(m.t, vfs.SyncDir(m, path.Dir(old)))
-	m.refused(from, "the raftlog was moved away from "+old)
+	m.refused(from)
 }
 
 // TestMoveTheLog holds rule L4. Only while the log is outside, store.id has a version that release 0.6 refuses.
@@ -148,49 +156,50 @@ func TestMoveTheLog(t *testing.T) {
 // TestMistakesLoseNothing holds rules L1 and L3: after each mistake, the node starts as before.
 func TestMistakesLoseNothing(t *testing.T) {
 	for name, mistake := range map[string]func(m *machine){
-		"a typing error":         func(m *machine) { m.refused("/mnt/aa", "is its disk mounted?") },
-		"the setting is missing": func(m *machine) { m.refused("", `set raftlog.dir to "/mnt/a"`) },
-		"the data directory":     func(m *machine) { m.refused("/data", "is a data directory") },
+		"a typing error":         func(m *machine) { m.refused("/mnt/aa") },
+		"the setting is missing": func(m *machine) { m.refused("") },
+		"the data directory":     func(m *machine) { m.refused("/data") },
 		"the disk of the log is not mounted": func(m *machine) {
 			testkit.NoErr(m.t, m.Rename("/mnt/a", "/disk"))
 			m.mounted = false
-			m.refused("/mnt/a", "is its disk mounted?")
-			m.refused("", "at the last start, the log was in /mnt/a")
+			m.refused("/mnt/a")
+			m.refused("")
 			testkit.Mkdirs(m.t, m, "/mnt/a")
-			m.refused("/mnt/a", "on the disk that was mounted at /mnt")
+			m.refused("/mnt/a")
 			testkit.NoErr(m.t, m.Rename("/disk", "/mnt/a"))
 			m.mounted = true
 		},
 		"the disk of the data is not mounted": func(m *machine) {
 			testkit.NoErr(m.t, m.Rename("/data", "/disk"))
-			m.renewed("/mnt/a", "the data directory is empty") // rule L5
+			m.renewed("/mnt/a") // rule L5
 			testkit.NoErr(m.t, m.Rename("/disk", "/data"))
 		},
 		"an old copy in another place": func(m *machine) {
 			m.files(m.log).Write(m.t, m, "/data/raftlog")
 			m.run("/mnt/a")
 			testkit.NoErr(m.t, m.Rename(m.log, "/disk"))
-			m.refused("", "is older than the data directory; at the last start")
+			m.refused("")
 			testkit.NoErr(m.t, m.Rename("/disk", m.log))
 		},
 		"another process": func(m *machine) {
 			lock := testkit.Must(m.Lock("/mnt/a/LOCK"))
-			m.refused("/mnt/a", "each node needs its own raftlog.dir")
+			m.refused("/mnt/a")
 			testkit.NoErr(m.t, lock.Close())
 		},
 		"the log of another node": func(m *machine) {
 			_, other := m.join("/other", "/mnt/b", 2, "cluster")
-			m.refused("/mnt/b", "another data directory: node 2")
+			m.refused("/mnt/b")
 			m.files(other).Write(m.t, m, "/data/raftlog")
-			m.refused("", "another data directory: node 2")
+			m.refused("")
 			_, err := OpenDataDir(m, "/new", "/mnt/a", 3)
-			if err == nil || !strings.Contains(err.Error(), "another data directory: node 1") {
-				m.t.Errorf("a new node: %v", err)
+			if err == nil {
+				m.t.Fatal("a new node starts with the log of node 1")
 			}
+			m.golden("/mnt/a", err.Error())
 		},
 		"the log of another cluster": func(m *machine) {
 			m.join("/other", "/mnt/b", 1, "other")
-			m.refused("/mnt/b", `node 1, cluster "other"`)
+			m.refused("/mnt/b")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -206,22 +215,22 @@ func TestOneDiskIsLostOrOld(t *testing.T) {
 	t.Run("the log is lost", func(t *testing.T) {
 		m := newMachine(t, "/mnt/a")
 		testkit.NoErr(t, m.RemoveAll(m.log))
-		m.renewed("/mnt/a", "is missing")
+		m.renewed("/mnt/a")
 	})
 	t.Run("the log is lost, and gets another place", func(t *testing.T) {
 		m := newMachine(t, "/mnt/a")
 		testkit.NoErr(t, m.RemoveAll("/mnt"))
-		m.refused("", "create the directory /data/raftlog;")
+		m.refused("")
 		testkit.Mkdirs(t, m, "/data/raftlog")
-		m.renewed("", "is missing")
+		m.renewed("")
 	})
 	for _, oldLog := range []bool{true, false} {
 		for _, running := range []bool{true, false} {
 			t.Run(fmt.Sprintf("old log %v, copied in the last run %v", oldLog, running), func(t *testing.T) {
 				m := newMachine(t, "/mnt/a")
-				dir, why := "/data", "the data directory is older"
+				dir := "/data"
 				if oldLog {
-					dir, why = m.log, "is older than the data directory"
+					dir = m.log
 				}
 				old := m.files(dir)
 				s := testkit.Must(OpenDataDir(m, "/data", "/mnt/a", 1))
@@ -232,7 +241,7 @@ func TestOneDiskIsLostOrOld(t *testing.T) {
 					m.MemFS = m.CrashClone(vfs.CrashCloneCfg{})
 				}
 				old.Write(t, m, dir)
-				m.renewed("/mnt/a", why)
+				m.renewed("/mnt/a")
 				if !hasLog(m, m.log) {
 					t.Error("the old log is gone")
 				}

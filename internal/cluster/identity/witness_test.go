@@ -12,23 +12,26 @@ import (
 func TestWitness(t *testing.T) {
 	a, b := ident.DirectoryID{1}, ident.DirectoryID{2}
 	w := NewWitness()
-	greet := func(boot, run, lsn uint64, want string) {
+	greet := func(boot, run, lsn uint64, stale bool) {
 		t.Helper()
-		if got := w.Greeted(Hello{DirectoryID: a, Boot: boot, Run: run, LSN: lsn}); got != want {
-			t.Errorf("boot %d run %d LSN %d: %q, want %q", boot, run, lsn, got, want)
+		step := fmt.Sprintf("boot %d run %d LSN %d", boot, run, lsn)
+		if got := w.Greeted(Hello{DirectoryID: a, Boot: boot, Run: run, LSN: lsn}); (got != "") != stale {
+			t.Errorf("%s: %q, want stale %v", step, got, stale)
+		} else if stale {
+			testkit.Golden(t, step, got)
 		}
 	}
-	greet(5, 50, 1000, "")
+	greet(5, 50, 1000, false)
 	w.Saw(a, 2000)
 	w.Saw(a, 1500)
-	w.Saw(b, 9)            // never greeted: nothing to compare with
-	greet(5, 50, 1000, "") // the same process connects again
-	greet(5, 51, 2000, "boot 5 was seen in another run")
-	greet(4, 49, 9000, "boot 4, seen 5")
-	greet(6, 60, 1999, "durable LSN 1999, seen 2000")
-	greet(6, 60, 2000, "") // a clean restart
-	greet(5, 50, 9000, "boot 5, seen 6")
-	greet(7, 70, 1999, "durable LSN 1999, seen 2000")
+	w.Saw(b, 9)               // never greeted: nothing to compare with
+	greet(5, 50, 1000, false) // the same process connects again
+	greet(5, 51, 2000, true)
+	greet(4, 49, 9000, true)
+	greet(6, 60, 1999, true)
+	greet(6, 60, 2000, false) // a clean restart
+	greet(5, 50, 9000, true)
+	greet(7, 70, 1999, true)
 	if got := fmt.Sprint(w.Sightings()); got != fmt.Sprint([]Sighting{{DirectoryID: a, Boot: 6, Run: 60, LSN: 2000}}) {
 		t.Errorf("sightings %s", got)
 	}

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 )
 
 // TestWithFound: groups that are younger than an Image are added from their backups;
@@ -33,7 +33,7 @@ func TestWithFound(t *testing.T) {
 		name  string
 		found []Found
 		added []string
-		left  map[ident.RaftGroupID]string
+		left  []ident.RaftGroupID
 	}{
 		{"nothing", nil, nil, nil},
 		{
@@ -46,7 +46,7 @@ func TestWithFound(t *testing.T) {
 			"deleted", []Found{{
 				RaftGroup: gone.Partitions[0].RaftGroup, Kind: ident.KindPartition, Topic: "gone",
 				TopicID: gone.ID,
-			}}, nil, map[ident.RaftGroupID]string{gone.Partitions[0].RaftGroup: "deleted"},
+			}}, nil, []ident.RaftGroupID{gone.Partitions[0].RaftGroup},
 		},
 		{
 			"younger", whole(),
@@ -60,13 +60,13 @@ func TestWithFound(t *testing.T) {
 			"a name that is taken",
 			[]Found{{RaftGroup: next, Kind: ident.KindPartition, Topic: "old", TopicID: topicID(72)}},
 			nil,
-			map[ident.RaftGroupID]string{next: "another topic old"},
+			[]ident.RaftGroupID{next},
 		},
 		{
 			"no id for the partition before",
 			[]Found{{RaftGroup: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1}},
 			nil,
-			map[ident.RaftGroupID]string{next: "partition 0 has no backup"},
+			[]ident.RaftGroupID{next},
 		},
 		{
 			"the id before is another's",
@@ -75,7 +75,7 @@ func TestWithFound(t *testing.T) {
 				{RaftGroup: next, Kind: ident.KindPartition, Topic: "other", TopicID: topicID(73)},
 			},
 			[]string{"other-0"},
-			map[ident.RaftGroupID]string{next + 1: "partition 0 has no backup"},
+			[]ident.RaftGroupID{next + 1},
 		},
 		{
 			"falling ids",
@@ -84,7 +84,7 @@ func TestWithFound(t *testing.T) {
 				{RaftGroup: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1},
 			},
 			nil,
-			map[ident.RaftGroupID]string{next: "partition 1", next + 1: "partition 1"},
+			[]ident.RaftGroupID{next, next + 1},
 		},
 		{
 			"twice",
@@ -93,25 +93,25 @@ func TestWithFound(t *testing.T) {
 				{RaftGroup: next + 1, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70)},
 			},
 			nil,
-			map[ident.RaftGroupID]string{next: "two groups", next + 1: "two groups"},
+			[]ident.RaftGroupID{next, next + 1},
 		},
 		{
 			"unknown kind",
 			[]Found{{RaftGroup: next, Kind: 9, Topic: "young", TopicID: topicID(70)}},
 			nil,
-			map[ident.RaftGroupID]string{next: "unknown kind 9"},
+			[]ident.RaftGroupID{next},
 		},
 		{
 			"no topic",
 			[]Found{{RaftGroup: next, Kind: ident.KindPartition}},
 			nil,
-			map[ident.RaftGroupID]string{next: "of which topic"},
+			[]ident.RaftGroupID{next},
 		},
 		{
 			"too many shards",
 			[]Found{{RaftGroup: next + 9, Kind: ident.KindOffsets, Partition: 2}},
 			nil,
-			map[ident.RaftGroupID]string{next + 9: "shard 2 of 2"},
+			[]ident.RaftGroupID{next + 9},
 		},
 		{
 			"absurd partition",
@@ -120,20 +120,21 @@ func TestWithFound(t *testing.T) {
 				Partition: 1<<31 - 1,
 			}},
 			nil,
-			map[ident.RaftGroupID]string{1 << 60: "partition 2147483647"},
+			[]ident.RaftGroupID{1 << 60},
 		},
 		{
 			"partition below those known",
 			[]Found{{RaftGroup: next, Kind: ident.KindPartition, Topic: "old", TopicID: old.ID, Partition: 1}},
 			nil,
-			map[ident.RaftGroupID]string{next: "partition 1 of a topic that has 2"},
+			[]ident.RaftGroupID{next},
 		},
 	} {
 		got, left := img.WithFound(tc.found)
-		for g, why := range tc.left {
-			if !strings.Contains(left[g], why) {
-				t.Errorf("%s: group %d is left out because %q, want %q", tc.name, g, left[g], why)
+		for _, g := range tc.left {
+			if left[g] == "" {
+				t.Errorf("%s: group %d is not left out", tc.name, g)
 			}
+			testkit.GoldenStep(t, tc.name, left[g])
 		}
 		if len(left) != len(tc.left) {
 			t.Errorf("%s: left out %v", tc.name, slices.Collect(maps.Keys(left)))

@@ -2,7 +2,7 @@ package metadata
 
 import (
 	"bytes"
-	"strings"
+	"fmt"
 	"testing"
 
 	"chronik/internal/base/testkit"
@@ -34,8 +34,10 @@ func TestOneNodeMayLead(t *testing.T) {
 	m.must(&DrainBroker{Node: 2, Draining: true})
 	drain := &DrainBroker{Node: 3, Draining: true}
 	for _, c := range []Command{&SetMaintenance{Node: 3, Since: 5}, drain, &RetireBroker{Node: 3}} {
-		if err := m.do(c).Err; err == nil || !strings.Contains(err.Error(), "no node would be left") {
-			t.Errorf("%s: %v", c.Kind(), err)
+		if err := m.do(c).Err; err == nil {
+			t.Errorf("%s is accepted", c.Kind())
+		} else {
+			testkit.GoldenErr(t, fmt.Sprint(c.Kind()), err)
 		}
 	}
 	m.must(&DrainBroker{Node: 1, Draining: true})

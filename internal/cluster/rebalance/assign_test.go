@@ -3,12 +3,12 @@ package rebalance
 import (
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -186,17 +186,15 @@ func TestReasons(t *testing.T) {
 	l.dead = 2
 	parts := l.state(t).Image.Topic("t0").Partitions
 	_, blocked = l.state(t).Replication(parts, 4)
-	if got := blocked[0].Reason; !strings.Contains(got, "start node 2 again, add a node") {
-		t.Error(got)
-	}
+	testkit.Golden(t, "a node is dead", blocked[0].Reason)
 	l.topics[0] = [][]ident.NodeID{{1, 2}} // one of two is no majority
 	for _, plan := range []func(s State) ([]Change, []Blocked){
 		func(s State) ([]Change, []Blocked) { return s.Evacuate(2) },
 		func(s State) ([]Change, []Blocked) { return s.Replication(s.Image.Topic("t0").Partitions, 1) },
 	} {
 		changes, blocked := plan(l.state(t))
-		if len(changes) > 0 ||
-			!strings.HasPrefix(blocked[0].Reason, "no majority of its replicas runs: start node 2 again") {
+		testkit.GoldenStep(t, "no majority", blocked[0].Reason)
+		if len(changes) > 0 {
 			t.Errorf("%d changes, blocked are %+v", len(changes), blocked)
 		}
 	}

@@ -1,12 +1,11 @@
 package upgrade
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
@@ -34,46 +33,46 @@ func TestDecisions(t *testing.T) {
 		return s
 	}
 	for name, c := range map[string]struct {
-		state      *State
-		decide     Decision
-		stores     bool
-		back, says string
+		state  *State
+		decide Decision
+		stores bool
+		back   string
 	}{
-		"in time":                  {stateOf(nil, 13, 13), begin, true, "0.6.1", "each node can be downgraded to 0.6.1"},
-		"after one node":           {stateOf(nil, 15, 13), begin, true, "", "began after the upgrade of a node"},
-		"after one node, from 0.7": {stateOf(nil, 15, 14), begin, true, "0.7", "each node can be downgraded to 0.7"},
-		"after all nodes":          {stored(stateOf(nil, 15, 15)), begin, true, "0.8", "does not allow a downgrade to 0.7"},
-		"repeated when mixed":      {stateOf(inTime, 15, 13), begin, false, "0.6.1", ""},
-		"repeated at the end":      {stateOf(at07, 15, 15), begin, false, "0.7", ""},
-		"late stays late":          {stateOf(late, 15, 15), begin, false, "", ""},
-		"all have gone back":       {stateOf(late, 13, 13), begin, true, "0.6.1", ""},
-		"the nodes are older":      {stateOf(at07, 13, 13), begin, true, "0.6.1", ""},
-		"too old":                  {stateOf(nil, 13, 0), begin, false, "", "nodes [2] run a release before 0.6.1"},
-		"hold, one silent":         {stateOf(nil, 13, silent), begin, false, "", "node 2 is not known (away)"},
-		"no nodes":                 {stateOf(nil), begin, false, "", "not known yet"},
-		"held, one silent":         {stateOf(inTime, 15, silent), begin, false, "0.6.1", "each node can be downgraded"},
+		"in time":                  {stateOf(nil, 13, 13), begin, true, "0.6.1"},
+		"after one node":           {stateOf(nil, 15, 13), begin, true, ""},
+		"after one node, from 0.7": {stateOf(nil, 15, 14), begin, true, "0.7"},
+		"after all nodes":          {stored(stateOf(nil, 15, 15)), begin, true, "0.8"},
+		"repeated when mixed":      {stateOf(inTime, 15, 13), begin, false, "0.6.1"},
+		"repeated at the end":      {stateOf(at07, 15, 15), begin, false, "0.7"},
+		"late stays late":          {stateOf(late, 15, 15), begin, false, ""},
+		"all have gone back":       {stateOf(late, 13, 13), begin, true, "0.6.1"},
+		"the nodes are older":      {stateOf(at07, 13, 13), begin, true, "0.6.1"},
+		"too old":                  {stateOf(nil, 13, 0), begin, false, ""},
+		"hold, one silent":         {stateOf(nil, 13, silent), begin, false, ""},
+		"no nodes":                 {stateOf(nil), begin, false, ""},
+		"held, one silent":         {stateOf(inTime, 15, silent), begin, false, "0.6.1"},
 
-		"lowered":               {stored(stateOf(nil, 15, 15)), HoldAt("0.7.0"), true, "", "newer formats were written"},
-		"lowered during a hold": {stored(stateOf(at08, 15, 15)), HoldAt("0.7"), true, "", "newer formats were written"},
-		"not yet raised":        {stateOf(nil, 15, 15), HoldAt("0.7"), true, "", "newer formats were written"},
-		"lowered again":         {stateOf(lowered, 15, 15), HoldAt("0.7"), false, "", "newer formats were written"},
-		"lowered, one is back":  {stateOf(lowered, 15, 14), begin, false, "", "newer formats were written"},
-		"lowered further":       {stateOf(at07, 15, 15), HoldAt("0.6.1"), true, "", "began after the upgrade"},
-		"never raised":          {stateOf(at07, 15, 15), HoldAt("0.8"), false, "0.7", ""},
-		"lowered, one silent":   {stored(stateOf(nil, 15, silent)), HoldAt("0.7"), false, "", "node 2 is not known"},
-		"unknown release":       {stateOf(nil, 15), HoldAt("0.6"), false, "", `cannot be held at release "0.6"`},
+		"lowered":               {stored(stateOf(nil, 15, 15)), HoldAt("0.7.0"), true, ""},
+		"lowered during a hold": {stored(stateOf(at08, 15, 15)), HoldAt("0.7"), true, ""},
+		"not yet raised":        {stateOf(nil, 15, 15), HoldAt("0.7"), true, ""},
+		"lowered again":         {stateOf(lowered, 15, 15), HoldAt("0.7"), false, ""},
+		"lowered, one is back":  {stateOf(lowered, 15, 14), begin, false, ""},
+		"lowered further":       {stateOf(at07, 15, 15), HoldAt("0.6.1"), true, ""},
+		"never raised":          {stateOf(at07, 15, 15), HoldAt("0.8"), false, "0.7"},
+		"lowered, one silent":   {stored(stateOf(nil, 15, silent)), HoldAt("0.7"), false, ""},
+		"unknown release":       {stateOf(nil, 15), HoldAt("0.6"), false, ""},
 
-		"finalized":         {stateOf(inTime, 15, 15), finalize, true, "", "has the formats of 0.8"},
-		"finalized again":   {stored(stateOf(nil, 15, 15)), finalize, false, "", "has the formats of 0.8"},
-		"ended, one silent": {stored(stateOf(nil, 15, silent)), finalize, false, "", "has the formats of 0.8"},
-		"one older":         {stateOf(inTime, 15, 14), finalize, false, "", "nodes [2] run an older"},
-		"all older":         {stateOf(inTime, 13, 13), finalize, false, "", "nodes [1 2] run an older"},
-		"one newer":         {stateOf(at08, 15, 16), finalize, false, "", "nodes [1] run an older"},
-		"end, one silent":   {stateOf(inTime, 15, silent), finalize, false, "", "node 2 is not known"},
+		"finalized":         {stateOf(inTime, 15, 15), finalize, true, ""},
+		"finalized again":   {stored(stateOf(nil, 15, 15)), finalize, false, ""},
+		"ended, one silent": {stored(stateOf(nil, 15, silent)), finalize, false, ""},
+		"one older":         {stateOf(inTime, 15, 14), finalize, false, ""},
+		"all older":         {stateOf(inTime, 13, 13), finalize, false, ""},
+		"one newer":         {stateOf(at08, 15, 16), finalize, false, ""},
+		"end, one silent":   {stateOf(inTime, 15, silent), finalize, false, ""},
 
-		"status, one silent": {stateOf(inTime, 15, silent), keep, false, "0.6.1", ""},
-		"automatic":          {stateOf(nil, 15, 14), keep, false, "", "begin by themselves"},
-		"newer metadata":     {&State{Hold: inTime, Least: 14}, keep, false, "", "not be downgraded to 0.6.1"},
+		"status, one silent": {stateOf(inTime, 15, silent), keep, false, "0.6.1"},
+		"automatic":          {stateOf(nil, 15, 14), keep, false, ""},
+		"newer metadata":     {&State{Hold: inTime, Least: 14}, keep, false, ""},
 	} {
 		for _, dryRun := range []bool{true, false} {
 			state, stored := *c.state, false
@@ -84,8 +83,13 @@ func TestDecisions(t *testing.T) {
 			if stored != (c.stores && !dryRun) || got.Changed != c.stores {
 				t.Errorf("%s, dry run %v: stored %v, changed %v", name, dryRun, stored, got.Changed)
 			}
-			if got.CanGoBackTo != c.back || !strings.Contains(fmt.Sprint(got.Text, err), c.says) {
+			if got.CanGoBackTo != c.back {
 				t.Errorf("%s: %+v, %v", name, got, err)
+			}
+			if err != nil {
+				testkit.GoldenErr(t, name+": error", err)
+			} else {
+				testkit.Golden(t, name, got.Text)
 			}
 		}
 	}

@@ -168,42 +168,28 @@ func TestCheckpointWriteFailures(t *testing.T) {
 	for name, c := range map[string]struct {
 		ck   Checkpoint
 		blob func(io.Writer) (int64, error)
-		want string
 	}{
-		"blob fails": {
-			sample(), func(w io.Writer) (int64, error) { _, _ = w.Write([]byte("half")); return 4, boom }, "boom",
-		},
-		"blob lies": {
-			sample(), func(w io.Writer) (int64, error) { _, _ = w.Write([]byte("half")); return 5, nil },
-			"4 bytes written, 5 reported",
-		},
-		"name": {
-			bad(func(c *Checkpoint) { c.Files[0].Name = "../x" }), testkit.Blob(nil), `file name "../x"`,
-		},
-		"own name": {bad(func(c *Checkpoint) { c.Files[0].Name = FileName }), testkit.Blob(nil), "taken"},
-		"twice":    {bad(func(c *Checkpoint) { c.Files[1].Name = c.Files[0].Name }), testkit.Blob(nil), "taken"},
-		"size":     {bad(func(c *Checkpoint) { c.Files[1].Size = -1 }), testkit.Blob(nil), "too large"},
+		"blob fails": {sample(), func(w io.Writer) (int64, error) { _, _ = w.Write([]byte("half")); return 4, boom }},
+		"blob lies":  {sample(), func(w io.Writer) (int64, error) { _, _ = w.Write([]byte("half")); return 5, nil }},
+		"name":       {bad(func(c *Checkpoint) { c.Files[0].Name = "../x" }), testkit.Blob(nil)},
+		"own name":   {bad(func(c *Checkpoint) { c.Files[0].Name = FileName }), testkit.Blob(nil)},
+		"twice":      {bad(func(c *Checkpoint) { c.Files[1].Name = c.Files[0].Name }), testkit.Blob(nil)},
+		"size":       {bad(func(c *Checkpoint) { c.Files[1].Size = -1 }), testkit.Blob(nil)},
 		"conf state": {
 			bad(func(c *Checkpoint) { c.Point.ConfState = make([]byte, MaxConfStateBytes+1) }), testkit.Blob(nil),
-			"too large",
 		},
-		"many files": {
-			bad(func(c *Checkpoint) { c.Files = make([]DataFile, MaxFiles+1) }), testkit.Blob(nil), "too large",
-		},
+		"many files": {bad(func(c *Checkpoint) { c.Files = make([]DataFile, MaxFiles+1) }), testkit.Blob(nil)},
 		"members": {
 			bad(func(c *Checkpoint) { c.Point.Members = make([]byte, MaxMembersBytes+1) }), testkit.Blob(nil),
-			"too large",
 		},
-		"directory gone": {bad(func(c *Checkpoint) { c.Files = nil }), testkit.Blob(nil), "write /gone"},
+		"directory gone": {bad(func(c *Checkpoint) { c.Files = nil }), testkit.Blob(nil)},
 	} {
 		dir := "/d"
 		if name == "directory gone" {
 			dir = "/gone"
 		}
 		_, err := Write(fs, dir, c.ck, Zstd, c.blob)
-		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Fatalf("%s: %v", name, err)
-		}
+		testkit.GoldenErr(t, name, err)
 		if _, blob, err := Read(fs, "/d"); err != nil || string(blob) != "old" {
 			t.Fatalf("%s: the old checkpoint: %q, %v", name, blob, err)
 		}

@@ -185,10 +185,9 @@ func TestDamageToSealedFiles(t *testing.T) {
 	if !errors.As(err, &ce) || ce.File != logPath(2) || ce.Offset != 0 {
 		t.Fatal(err)
 	}
-	if _, err = Open(testOptions(damage(2, -1))); !errors.Is(err, ErrCorrupt) ||
-		!strings.Contains(err.Error(), "file 2 is missing") {
-		t.Fatal(err)
-	}
+	_, err = Open(testOptions(damage(2, -1)))
+	testkit.WantErr(t, err, ErrCorrupt)
+	testkit.GoldenErr(t, "missing file", err)
 }
 
 // An append missing from the middle of a replica's log, because its whole file is gone from the
@@ -204,9 +203,10 @@ func TestLostOldFileQuarantines(t *testing.T) {
 	check(t, mem.Remove(logPath(1)))
 	l = open(t, mem)
 	q := l.Recovery().Quarantined
-	if len(q) != 1 || q[0].Replica != 5 || !strings.Contains(q[0].Err.Error(), "no creation record") {
+	if len(q) != 1 || q[0].Replica != 5 {
 		t.Fatalf("%+v", q)
 	}
+	testkit.GoldenErr(t, "quarantine", q[0].Err)
 	// It is known all the same, lest it be taken for one that never was; and it can be removed.
 	if cs := l.Creations(); len(cs) != 1 || cs[0].Replica != 5 || cs[0].Group == 0 || cs[0].Info != nil {
 		t.Fatalf("creations %+v", cs)
@@ -246,18 +246,20 @@ func TestImpossibleStatesAreQuarantined(t *testing.T) {
 		return frame{kind: kindAppend, flags: hasHardState, replica: 5, hs: hs, entries: run(5, first, 2, 1, 10)}
 	}
 	for _, tc := range []struct {
-		frames []frame
-		want   string // "" = fine
+		frames  []frame
+		corrupt bool
 	}{
-		{[]frame{create, entries(2, HardState{1, 0, 3})}, ""},
-		{[]frame{create, entries(3, HardState{1, 0, 1})}, "entries 2 to 2 are missing"},
-		{[]frame{create, entries(2, HardState{1, 0, 1}), entries(9, HardState{1, 0, 1})}, "entries 4 to 8 are missing"},
-		{[]frame{create, entries(2, HardState{1, 0, 4})}, "commit 4, last index 3"},
-		{[]frame{entries(1, HardState{1, 0, 1})}, "no creation record"},
+		{[]frame{create, entries(2, HardState{1, 0, 3})}, false},
+		{[]frame{create, entries(3, HardState{1, 0, 1})}, true},
+		{[]frame{create, entries(2, HardState{1, 0, 1}), entries(9, HardState{1, 0, 1})}, true},
+		{[]frame{create, entries(2, HardState{1, 0, 4})}, true},
+		{[]frame{entries(1, HardState{1, 0, 1})}, true},
 	} {
 		q := open(t, handmade(t, tc.frames)).Recovery().Quarantined
-		if (len(q) == 0) != (tc.want == "") || len(q) > 0 && !strings.Contains(q[0].Err.Error(), tc.want) {
-			t.Errorf("%+v, want %q", q, tc.want)
+		if (len(q) > 0) != tc.corrupt {
+			t.Errorf("%+v, want corrupt %v", q, tc.corrupt)
+		} else if tc.corrupt {
+			testkit.GoldenStep(t, "quarantine", q[0].Err.Error())
 		}
 	}
 }

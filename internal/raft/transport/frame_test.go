@@ -167,10 +167,7 @@ func TestPreambleVersion(t *testing.T) {
 	b := preamble{version: protocolVersion, from: 1, to: 2}.encode()
 	b[4]++
 	_, err := decodePreamble(b)
-	if want := "node-to-node protocol version 2, this binary speaks 1: upgrade the older one"; err == nil ||
-		err.Error() != want {
-		t.Fatalf("error %v", err)
-	}
+	testkit.GoldenErr(t, "error", err)
 }
 
 // queued returns the bytes in the box.

@@ -172,10 +172,11 @@ func TestOwnRefusalIsNotThePeers(t *testing.T) {
 	for end := time.Now().Add(waitTimeout); a.t.Peers()[0].LastError == "" && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
-	if st := a.t.Peers()[0]; st.RefusedLast || st.Refusal != (Refusal{}) ||
-		!strings.Contains(st.LastError, "its hello is not acceptable: node id is taken") {
+	st := a.t.Peers()[0]
+	if st.RefusedLast || st.Refusal != (Refusal{}) {
 		t.Errorf("status %+v", st)
 	}
+	testkit.Golden(t, "last error", st.LastError, testkit.MaskPorts)
 }
 
 func TestWrongAddress(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/certs"
 	"chronik/internal/security/certs/certstest"
 )
@@ -85,17 +86,15 @@ func TestReadAuthority(t *testing.T) {
 		t.Errorf("a certificate outlives its CA: %v", err)
 	}
 	encrypted := "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n"
-	for want, files := range map[string][2]string{
-		"ca.key: the file has no private key": {string(a.Cert), string(a.Cert)},
-		"ca.crt: the file is empty":           {"", string(a.Key)},
-		"does not belong to the certificate":  {string(a.Cert), string(b.Key)},
-		"is not a CA":                         {string(leaf.Cert), string(leaf.Key)},
-		"ca.key: the key has a password":      {string(a.Cert), encrypted},
+	for name, files := range map[string][2]string{
+		"no key":         {string(a.Cert), string(a.Cert)},
+		"no certificate": {"", string(a.Key)},
+		"another key":    {string(a.Cert), string(b.Key)},
+		"a leaf":         {string(leaf.Cert), string(leaf.Key)},
+		"encrypted key":  {string(a.Cert), encrypted},
 	} {
-		if _, err := certs.ReadAuthority([]byte(files[0]), []byte(files[1])); err == nil ||
-			!strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %s", err, want)
-		}
+		_, err := certs.ReadAuthority([]byte(files[0]), []byte(files[1]))
+		testkit.GoldenErr(t, name, err)
 	}
 	if _, err := ca.Issue(certs.Request{
 		User: "u", From: now.Add(2 * certs.CALifetime),

@@ -1,7 +1,7 @@
 package certs
 
 import (
-	"strings"
+	"fmt"
 	"testing"
 
 	"chronik/internal/base/testkit"
@@ -40,20 +40,19 @@ func TestMapping(t *testing.T) {
 }
 
 func TestWrongMapping(t *testing.T) {
-	for rules, want := range map[string]string{
-		"":                       "no rule",
-		"default":                `"default" is no rule`,
-		"DEFAULT/L":              `"DEFAULT/L" is no rule`,
-		"RULE:CN=duke":           "is no rule",
-		"RULE:CN=duke/a/X":       "is no rule",
-		"RULE:CN=(.*)/$1$/":      "number after $",
-		"RULE:(?=CN)(.*)/$1/":    "pattern",
-		"RULE:[a-z&&[^b]]*/$1/":  "&& is not supported",
-		"RULE:CN=a/b/ RULE:c/d/": "is no rule",
+	for _, rules := range []string{
+		"",
+		"default",
+		"DEFAULT/L",
+		"RULE:CN=duke",
+		"RULE:CN=duke/a/X",
+		"RULE:CN=(.*)/$1$/",
+		"RULE:(?=CN)(.*)/$1/",
+		"RULE:[a-z&&[^b]]*/$1/",
+		"RULE:CN=a/b/ RULE:c/d/",
 	} {
-		if _, err := ParseMapping(rules); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %s", rules, err, want)
-		}
+		_, err := ParseMapping(rules)
+		testkit.GoldenErr(t, fmt.Sprintf("%q", rules), err)
 	}
 	for rules, name := range map[string]string{"DEFAULT": "", "RULE:CN=x/y/": "CN=duke", "RULE:CN=(.*)/$1/": "CN="} {
 		m, err := ParseMapping(rules)

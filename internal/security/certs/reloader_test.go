@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/certs"
 	"chronik/internal/security/certs/certstest"
 )
@@ -142,27 +143,25 @@ func TestUnusableFiles(t *testing.T) {
 	}
 	locked := write("locked", pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("x")}))
 	damaged := write("damaged", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("secret")}))
-	for _, tc := range []struct{ cert, key, want string }{
-		{cert, filepath.Join(dir, "none"), "no such file"},
-		{key, key, "has no certificate, only: private key"},
-		{cert, cert, "has no private key, only: certificate"},
-		{cert, locked, "has a password"},
-		{cert, damaged, "corrupt"},
-		{write("empty", nil), key, "is empty"},
-		{write("text", []byte("hello")), key, "no PEM file"},
-		{write("jks", []byte("\xfe\xed\xfe\xed\x00\x00")), key, "Java keystore"},
-		{write("der", []byte("\x30\x82\x01\x01\x00")), key, "binary file"},
-		{write("cut", []byte("-----BEGIN CERTIFICATE-----\nMIIB")), key, "no complete block"},
-		{dir, key, "directory"},
-		{clientCert, clientKey, "does not allow use by a server"},
+	for _, tc := range []struct{ cert, key string }{
+		{cert, filepath.Join(dir, "none")},
+		{key, key},
+		{cert, cert},
+		{cert, locked},
+		{cert, damaged},
+		{write("empty", nil), key},
+		{write("text", []byte("hello")), key},
+		{write("jks", []byte("\xfe\xed\xfe\xed\x00\x00")), key},
+		{write("der", []byte("\x30\x82\x01\x01\x00")), key},
+		{write("cut", []byte("-----BEGIN CERTIFICATE-----\nMIIB")), key},
+		{dir, key},
+		{clientCert, clientKey},
 	} {
 		k, _, _ := reloader()
 		_, err := k.Identity(certs.IdentityFiles{
 			Setting: "tls.cert", Cert: tc.cert, Key: tc.key, Uses: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		})
-		if err == nil || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%s, %s: %v; want %s", tc.cert, tc.key, err, tc.want)
-		}
+		testkit.GoldenErr(t, filepath.Base(tc.cert)+" and "+filepath.Base(tc.key), err)
 	}
 }
 
@@ -252,24 +251,20 @@ func TestExplain(t *testing.T) {
 	required := &tls.Config{Certificates: own, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool(ca)}
 	for name, tc := range map[string]struct {
 		server, client *tls.Config
-		want           string
 	}{
 		"unknown CA": {
-			&tls.Config{Certificates: own}, &tls.Config{RootCAs: pool(foreign)}, "its CA is not trusted",
+			&tls.Config{Certificates: own}, &tls.Config{RootCAs: pool(foreign)},
 		},
 		"wrong name": {
 			&tls.Config{Certificates: own}, &tls.Config{RootCAs: pool(ca), ServerName: "other"},
-			"lacks the name that was used",
 		},
 		"old version": {
 			&tls.Config{Certificates: own, MinVersion: tls.VersionTLS12},
 			&tls.Config{RootCAs: pool(ca), MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11},
-			"only old versions of TLS",
 		},
-		"no certificate": {required, &tls.Config{RootCAs: pool(ca)}, "kafka.client_cert is required"},
+		"no certificate": {required, &tls.Config{RootCAs: pool(ca)}},
 		"foreign client": {
 			required, &tls.Config{RootCAs: pool(ca), GetClientCertificate: always(pair(foreign.Client("billing")))},
-			"(CN=billing) is not signed by a trusted CA",
 		},
 		"expired client": {
 			required, &tls.Config{
@@ -277,13 +272,14 @@ func TestExplain(t *testing.T) {
 				GetClientCertificate: always(pair(ca.Issue("x",
 					certs.Request{User: "x", From: yesterday, Until: yesterday.Add(time.Hour)}))),
 			},
-			"(CN=x) has expired",
 		},
-		"client without TLS": {&tls.Config{Certificates: own}, nil, "does not use TLS"},
+		"client without TLS": {&tls.Config{Certificates: own}, nil},
 	} {
-		if err := handshake(t, tc.server, tc.client); err == nil || !strings.Contains(certs.Explain(err), tc.want) {
-			t.Errorf("%s: %v is explained as %q, want %q", name, err, certs.Explain(err), tc.want)
+		err := handshake(t, tc.server, tc.client)
+		if err == nil {
+			t.Fatalf("%s: the handshake succeeds", name)
 		}
+		testkit.Golden(t, name, certs.Explain(err), testkit.MaskTimes)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/certs"
 	"chronik/internal/security/certs/certstest"
 )
@@ -105,48 +106,48 @@ func TestFirstCertificateMustLeadToCA(t *testing.T) {
 		certs.Request{Node: 1, From: time.Now().Add(-48 * time.Hour), Until: time.Now().Add(-time.Hour)})
 	unnamed, unnamedKey := ca.Named("kafka-1")
 	for name, tc := range map[string]struct {
-		files []string // certificate, key, further certificates
-		cas   []string
-		trust certs.Trust
-		err   string
-		doubt string
+		files   []string // certificate, key, further certificates
+		cas     []string
+		trust   certs.Trust
+		refused bool
+		warns   bool
 	}{
 		"good":                             {files: []string{cert, key}, cas: []string{ca.File}},
 		"a bundle of two CAs":              {files: []string{cert, key}, cas: []string{foreign.File, ca.File}},
 		"with its intermediate CA":         {files: []string{leaf, leafKey, inter.File}, cas: []string{root}},
 		"the intermediate CA is in tls.ca": {files: []string{leaf, leafKey}, cas: []string{inter.File}},
 		"without its intermediate CA": {
-			files: []string{leaf, leafKey},
-			cas:   []string{root},
-			err:   "leads to the CA CN=test intermediate CA, which tls.ca",
+			files:   []string{leaf, leafKey},
+			cas:     []string{root},
+			refused: true,
 		},
 		"another CA with the same name": {
-			files: []string{strange, strangeKey}, cas: []string{ca.File}, err: "another CA with the name CN=test CA",
+			files: []string{strange, strangeKey}, cas: []string{ca.File}, refused: true,
 		},
 		"another CA": {
-			files: []string{strange, strangeKey}, cas: []string{root}, err: "leads to the CA CN=test CA, which tls.ca",
+			files: []string{strange, strangeKey}, cas: []string{root}, refused: true,
 		},
 		"another node": {
-			files: []string{other, otherKey}, cas: []string{ca.File}, err: "is for node [2], and this is node 1",
+			files: []string{other, otherKey}, cas: []string{ca.File}, refused: true,
 		},
 		"another CA, and no other node": {
 			files: []string{strange, strangeKey},
 			cas:   []string{root},
 			trust: certs.Trust{Alone: true},
-			doubt: "other nodes may refuse",
+			warns: true,
 		},
 		"another CA, and only clients see it": {
 			files: []string{strange, strangeKey},
 			cas:   []string{root},
 			trust: certs.Trust{Node: -1},
-			doubt: "clients that trust only tls.ca",
+			warns: true,
 		},
 		"expired": {files: []string{expired, expiredKey}, cas: []string{ca.File}},
 		"signed by itself": {
-			files: []string{ca.File, ca.Key()}, cas: []string{root}, doubt: "is signed by itself",
+			files: []string{ca.File, ca.Key()}, cas: []string{root}, warns: true,
 		},
 		"a name that only others know": {
-			files: []string{unnamed, unnamedKey}, cas: []string{ca.File}, doubt: "is not a node's",
+			files: []string{unnamed, unnamedKey}, cas: []string{ca.File}, warns: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -155,17 +156,17 @@ func TestFirstCertificateMustLeadToCA(t *testing.T) {
 			o.put(tc.files[0], tc.files[1], tc.files[2:]...)
 			o.putCAs(tc.cas...)
 			err := o.start()
-			if tc.err != "" {
-				if err == nil || !strings.Contains(err.Error(), tc.err) || !strings.Contains(err.Error(), o.cert) {
-					t.Errorf("%v, want %s", err, tc.err)
-				}
+			if tc.refused {
+				testkit.GoldenErr(t, "error", err)
 				return
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := o.id.Warning(); tc.doubt == "" && got != "" || !strings.Contains(got, tc.doubt) {
-				t.Errorf("doubt %q, want %q", got, tc.doubt)
+			if got := o.id.Warning(); (got != "") != tc.warns {
+				t.Errorf("the warning is %q", got)
+			} else if tc.warns {
+				testkit.Golden(t, "warning", got)
 			}
 		})
 	}
@@ -184,20 +185,15 @@ func TestNextCertificateMustLeadToCA(t *testing.T) {
 	next, nextKey := inter.Issue("next", certs.Request{Node: 1})
 	strange, strangeKey := foreign.Node(1)
 	other, otherKey := inter.Node(2)
-	for name, tc := range map[string]struct {
-		files []string
-		want  string
-	}{
-		"without its intermediate CA": {
-			[]string{next, nextKey}, "lacks the certificate of the CA CN=test intermediate CA",
-		},
-		"another CA":   {[]string{strange, strangeKey}, "leads to the CA CN=test CA, which tls.ca"},
-		"another node": {[]string{other, otherKey, inter.File}, "is for node [2]"},
+	for name, files := range map[string][]string{
+		"without its intermediate CA": {next, nextKey},
+		"another CA":                  {strange, strangeKey},
+		"another node":                {other, otherKey, inter.File},
 	} {
-		o.put(tc.files[0], tc.files[1], tc.files[2:]...)
-		if got := o.problem("tls.cert"); !strings.Contains(got, tc.want) || !strings.Contains(got, o.cert) ||
-			o.id.Certificate() != was {
-			t.Errorf("%s: problem %q, want %q; replaced: %t", name, got, tc.want, o.id.Certificate() != was)
+		o.put(files[0], files[1], files[2:]...)
+		testkit.Golden(t, name, o.problem("tls.cert"))
+		if o.id.Certificate() != was {
+			t.Errorf("%s: the certificate is used", name)
 		}
 	}
 	o.put(next, nextKey, inter.File)
@@ -236,9 +232,7 @@ func TestNextCertificateForClients(t *testing.T) {
 	use("a public CA with an intermediate one", cert, key, inter.File)
 	cert, key = inter.Issue("next", certs.Request{Node: 1})
 	o.put(cert, key)
-	if got := o.problem("tls.cert"); !strings.Contains(got, "lacks the certificate of the CA CN=test intermediate CA") {
-		t.Errorf("without the intermediate CA: %q", got)
-	}
+	testkit.Golden(t, "without the intermediate CA", o.problem("tls.cert"))
 }
 
 // The steps of docs/operate/security.md to replace a CA work in their order. Wrong CAs are not used, because this node's own
@@ -252,9 +246,9 @@ func TestReplacedCAMustHaveSignedOwnCertificate(t *testing.T) {
 	o.mustStart()
 	was := o.cas.Pool()
 	o.putCAs(next.File)
-	if got := o.problem("tls.ca"); !strings.Contains(got, "would refuse this node") || !strings.Contains(got, o.ca) ||
-		o.cas.Pool() != was {
-		t.Errorf("another CA is used: %q", got)
+	testkit.Golden(t, "another CA", o.problem("tls.ca"))
+	if o.cas.Pool() != was {
+		t.Error("another CA is used")
 	}
 	o.putCAs(old.File, next.File)
 	if got := o.problem("tls.ca"); got != "" || o.cas.Pool() == was {

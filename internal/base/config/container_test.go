@@ -1,8 +1,11 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"chronik/internal/base/testkit"
 )
 
 // TestContainer: only a container that could not start otherwise guesses its address, opens the registry, and takes
@@ -32,9 +35,8 @@ func TestContainer(t *testing.T) {
 		}
 	}
 	for _, set := range []map[string]string{{"cluster.peers": "1@a:1,2@b:1"}, {"node.container": "false"}} {
-		if _, err := load(t, "", image, set); err == nil || !strings.Contains(err.Error(), "no client can connect") {
-			t.Errorf("%v: %v", set, err)
-		}
+		_, err := load(t, "", image, set)
+		testkit.GoldenErr(t, fmt.Sprint(set), err)
 	}
 }
 
@@ -52,17 +54,19 @@ func TestVariablesOfOtherImages(t *testing.T) {
 		"KAFKA_PORT_9092_TCP_ADDR=a", "KAFKA_UI_SERVICE_PORT=a", "MY_KAFKA_HOME=a",
 	}
 	foreign := []string{"KAFKA_CFG_NODE_ID=a secret", "KAFKA_ADVERTISED_LISTENERS=a secret"}
-	const want = "environment variables of other Kafka images have no effect: KAFKA_ADVERTISED_LISTENERS, KAFKA_CFG_NODE_ID"
 	for _, c := range []struct {
-		env             []string
-		container, want string
-	}{{harmless, "true", ""}, {foreign, "false", ""}, {append(foreign, harmless...), "true", want}} {
+		env       []string
+		container string
+		ignored   int
+	}{{harmless, "true", 0}, {foreign, "false", 0}, {append(foreign, harmless...), "true", 1}} {
 		cfg, err := load(t, "", c.env, map[string]string{"node.container": c.container})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(cfg.Ignored(), "\n"); got != c.want || len(cfg.Warnings()) != len(cfg.Ignored()) {
-			t.Errorf("%v: got %q, want %q", c.env, got, c.want)
+		if got := cfg.Ignored(); len(got) != c.ignored || len(cfg.Warnings()) != c.ignored {
+			t.Errorf("%v: got %q, want %d warnings", c.env, got, c.ignored)
+		} else if c.ignored > 0 {
+			testkit.Golden(t, "warning", got[0])
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 )
 
 const secure = `
@@ -81,130 +82,52 @@ func TestListeners(t *testing.T) {
 
 func TestWrongSecurity(t *testing.T) {
 	const files = "tls.cert=c;tls.key=k"
-	for _, tc := range []struct{ flags, msg, hint string }{
-		{
-			"kafka.listeners=OUTSIDE://0.0.0.0:9094",
-			`flag --set: kafka.listeners: "OUTSIDE://0.0.0.0:9094": want name=protocol://host:port`,
-			"outside=sasl_ssl://",
-		},
-		{
-			"kafka.listeners=a b=ssl://h:1",
-			`flag --set: kafka.listeners: "a b=ssl://h:1": the name may have letters, digits, hyphens, dots and underscores`, "",
-		},
-		{
-			"kafka.listeners=a=tls://h:1",
-			`flag --set: kafka.listeners: listener a: "tls" is none of plaintext, ssl, sasl_plaintext, sasl_ssl`, "",
-		},
-		{"kafka.listeners=a=ssl://h", `flag --set: kafka.listeners: listener a: want host:port, got "h"`, ""},
-		{
-			"kafka.listeners=a=ssl://h:1?adv=x",
-			`flag --set: kafka.listeners: listener a: "adv" is no parameter: want advertised, cert or key`, "",
-		},
-		{"kafka.listeners=a=ssl://h:1?cert=", `flag --set: kafka.listeners: listener a: cert has no value`, ""},
-		{"kafka.listeners=a=ssl://h:1?cert=a&cert=b", `flag --set: kafka.listeners: listener a: cert is set twice`, ""},
-		{
-			"kafka.listeners=a=ssl://h:1?cert=5%",
-			`flag --set: kafka.listeners: listener a: cert: a percent sign is written as %25`, "",
-		},
-		{
-			"kafka.listeners=main=plaintext://h:1", `kafka.listeners (flag --set): two listeners have the name main`,
-			"own name",
-		},
-		{
-			"kafka.listeners=a=plaintext://h:1,A=plaintext://h:2",
-			`kafka.listeners (flag --set): two listeners have the name a`, "own name",
-		},
-		{
-			"kafka.listeners=a=plaintext://127.0.0.1:9092",
-			`kafka.listen and kafka.listeners (flag --set) both listen on 127.0.0.1:9092`, "own port",
-		},
-		{
-			"kafka.listeners=a=plaintext://:9292?advertised=h",
-			`admin.listen and kafka.listeners (flag --set) both listen on :9292`, "own port",
-		},
-		{
-			"kafka.listeners=a=plaintext://h:1,b=plaintext://:1?advertised=h",
-			`kafka.listeners (flag --set) and kafka.listeners (flag --set) both listen on :1`, "own port",
-		},
-		{
-			"kafka.listeners=a=plaintext://:1",
-			`kafka.listeners (flag --set): listener a is at :1, and no client can connect to that address`,
-			"a=plaintext://:1?advertised=broker-1.example.com:1",
-		},
-		{
-			"kafka.listeners=a=plaintext://:1?advertised=0.0.0.0",
-			`kafka.listeners (flag --set): listener a advertises 0.0.0.0:1, and no client can connect to that address`,
-			"",
-		},
-		{
-			"kafka.listeners=a=plaintext://:1?advertised=$(POD).x",
-			`kafka.listeners (flag --set): listener a: advertised: "$(POD).x:1": "$(POD).x" is no host name`, "",
-		},
-		{
-			"kafka.security=tls",
-			`flag --set: kafka.security: "tls" is none of plaintext, ssl, sasl_plaintext, sasl_ssl`, "",
-		},
-		{
-			"kafka.security=ssl+sasl_ssl",
-			`flag --set: kafka.security: "ssl+sasl_ssl": only one protocol without TLS and one with TLS can share a port`, "",
-		},
-		{
-			"kafka.security=plaintext+plaintext",
-			`flag --set: kafka.security: "plaintext+plaintext": only one protocol without TLS and one with TLS can share a port`, "",
-		},
-		{
-			"kafka.security=sasl_ssl", `kafka.security (flag --set) accepts TLS, but tls.cert and tls.key are empty`,
-			"chronik cert node",
-		},
-		{
-			"kafka.listeners=a=ssl://h:1?cert=x",
-			`kafka.listeners (flag --set): listener a has only one of certificate and key`, "chronik cert node",
-		},
-		{"tls.cert=x", `tls.cert (flag --set) is x, but tls.key is empty`, ""},
-		{"tls.key=x", `tls.key (flag --set) is x, but tls.cert is empty`, ""},
-		{"raft.tls=required;" + files, `raft.tls (flag --set) is required, but tls.ca is empty`, "chronik cert node"},
-		{"admin.security=users", `admin.security (flag --set) is users, but tls.cert is empty`, ""},
-		{
-			"kafka.client_cert=required", `kafka.client_cert (flag --set) is required, but no listener accepts TLS`,
-			"ssl or sasl_ssl",
-		},
-		{
-			"kafka.client_cert=required;kafka.security=ssl;" + files,
-			`kafka.client_cert (flag --set) is required, but tls.client_ca and tls.ca are empty`, "tls.client_ca",
-		},
-		{
-			"kafka.mechanisms=GSSAPI",
-			`flag --set: kafka.mechanisms: "GSSAPI" is none of SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, OAUTHBEARER`, "",
-		},
-		{
-			"kafka.mechanisms=;kafka.security=sasl_plaintext",
-			`kafka.security (flag --set) accepts SASL authentication, but kafka.mechanisms (flag --set) is empty`,
-			"SCRAM-SHA-256,SCRAM-SHA-512",
-		},
-		{
-			"kafka.mechanisms=PLAIN;kafka.security=sasl_plaintext",
-			`kafka.security (flag --set) accepts SASL authentication without TLS, but kafka.mechanisms (flag --set) has only PLAIN, which needs TLS`, "sasl_ssl",
-		},
-		{
-			"kafka.mechanisms=OAUTHBEARER", `kafka.mechanisms (flag --set) has OAUTHBEARER, but oauth.keys is empty`,
-			"JWKS",
-		},
-		{"oauth.keys=http://h/keys", `flag --set: oauth.keys: want a file or an https URL`, ""},
+	for _, settings := range []string{
+		"kafka.listeners=OUTSIDE://0.0.0.0:9094",
+		"kafka.listeners=a b=ssl://h:1",
+		"kafka.listeners=a=tls://h:1",
+		"kafka.listeners=a=ssl://h",
+		"kafka.listeners=a=ssl://h:1?adv=x",
+		"kafka.listeners=a=ssl://h:1?cert=",
+		"kafka.listeners=a=ssl://h:1?cert=a&cert=b",
+		"kafka.listeners=a=ssl://h:1?cert=5%",
+		"kafka.listeners=main=plaintext://h:1",
+		"kafka.listeners=a=plaintext://h:1,A=plaintext://h:2",
+		"kafka.listeners=a=plaintext://127.0.0.1:9092",
+		"kafka.listeners=a=plaintext://:9292?advertised=h",
+		"kafka.listeners=a=plaintext://h:1,b=plaintext://:1?advertised=h",
+		"kafka.listeners=a=plaintext://:1",
+		"kafka.listeners=a=plaintext://:1?advertised=0.0.0.0",
+		"kafka.listeners=a=plaintext://:1?advertised=$(POD).x",
+		"kafka.security=tls",
+		"kafka.security=ssl+sasl_ssl",
+		"kafka.security=plaintext+plaintext",
+		"kafka.security=sasl_ssl",
+		"kafka.listeners=a=ssl://h:1?cert=x",
+		"tls.cert=x",
+		"tls.key=x",
+		"raft.tls=required;" + files,
+		"admin.security=users",
+		"kafka.client_cert=required",
+		"kafka.client_cert=required;kafka.security=ssl;" + files,
+		"kafka.mechanisms=GSSAPI",
+		"kafka.mechanisms=;kafka.security=sasl_plaintext",
+		"kafka.mechanisms=PLAIN;kafka.security=sasl_plaintext",
+		"kafka.mechanisms=OAUTHBEARER",
+		"oauth.keys=http://h/keys",
 	} {
-		t.Run(tc.flags, func(t *testing.T) {
+		t.Run(settings, func(t *testing.T) {
 			flags := map[string]string{}
-			for _, kv := range strings.Split(tc.flags, ";") {
+			for _, kv := range strings.Split(settings, ";") {
 				k, v, _ := strings.Cut(kv, "=")
 				flags[k] = v
 			}
 			_, err := load(t, "", nil, flags)
 			var e *hint.Error
 			if !errors.As(err, &e) {
-				t.Fatalf("loaded, want: %s", tc.msg)
+				t.Fatalf("got %v, want an error with advice", err)
 			}
-			if e.Msg != tc.msg || !strings.Contains(e.Advice(), tc.hint) {
-				t.Errorf("\n got %s (%s)\nwant %s (%s)", e.Msg, e.Hint, tc.msg, tc.hint)
-			}
+			testkit.Golden(t, "", e.Msg+"\n"+e.Advice())
 		})
 	}
 }

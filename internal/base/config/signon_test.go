@@ -1,11 +1,13 @@
 package config
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 )
 
 func TestPublicURL(t *testing.T) {
@@ -32,24 +34,25 @@ func TestSingleSignOnSettings(t *testing.T) {
 	if _, err := Load(LoadOptions{Flags: good}); err != nil {
 		t.Fatal(err)
 	}
-	for setting, want := range map[string]string{
-		"admin.url=localhost":                   "begins with https://",
-		"admin.url=https://a:hunter2@localhost": "without a user",
-		"admin.url=https://localhost/a/../b":    "want a path",
-		"admin.url=https://localhost/a%2Fb":     "want a path",
-		"admin.url=https://localhost/console/":  "want the part before it",
-		"admin.url=http://localhost":            "admin.url is no https URL",
-		"admin.security=open":                   "admin.security is open",
-		"oauth.issuer=http://localhost":         "oauth.issuer is no https URL",
-		"oauth.scopes=openid email":             "lacks the scope openid",
-		"oauth.client_secret_file=hunter2":      "oauth.client_secret_file",
-		"oauth.ca=missing.crt":                  "oauth.ca",
+	for _, setting := range []string{
+		"admin.url=localhost",
+		"admin.url=https://a:hunter2@localhost",
+		"admin.url=https://localhost/a/../b",
+		"admin.url=https://localhost/a%2Fb",
+		"admin.url=https://localhost/console/",
+		"admin.url=http://localhost",
+		"admin.security=open",
+		"oauth.issuer=http://localhost",
+		"oauth.scopes=openid email",
+		"oauth.client_secret_file=hunter2",
+		"oauth.ca=missing.crt",
 	} {
 		flags := maps.Clone(good)
 		name, value, _ := strings.Cut(setting, "=")
 		flags[name] = value
 		_, err := Load(LoadOptions{Flags: flags})
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error()+hint.Of(err), "hunter2") {
+		testkit.GoldenErr(t, setting, err)
+		if strings.Contains(fmt.Sprint(err, hint.Of(err)), "hunter2") {
 			t.Errorf("%s: %v", setting, err)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf16"
+
+	"chronik/internal/base/testkit"
 )
 
 // asUTF16 returns text as Notepad saves it with the encoding "UTF-16 LE".
@@ -59,9 +61,7 @@ func TestQuotedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := load(t, "", []string{`CHRONIK_NODE_DATA_DIR="data"`}, nil)
-	if err == nil || !strings.Contains(err.Error(), `rename it to data`) {
-		t.Errorf("%v", err)
-	}
+	testkit.GoldenErr(t, "a directory with quotes", err)
 }
 
 func TestList(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/server/health"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
 	"chronik/test/lib/harness/inproc"
@@ -79,6 +81,18 @@ func (s *backupSite) firstObject() string {
 }
 
 // isBackup returns an error unless the backup has this state, and the health has the text.
+// goldenProblem compares the text of the problem of a kind with the golden file.
+func (s *backupSite) goldenProblem(kind string) {
+	s.t.Helper()
+	var h api.Health
+	testkit.NoErr(s.t, s.Get(s.Running()[0], "/v1/health", &h))
+	i := slices.IndexFunc(h.Problems, func(p api.Problem) bool { return p.Kind == kind })
+	if i < 0 {
+		s.t.Fatalf("no problem is of the kind %s: %v", kind, h.Problems)
+	}
+	golden(s.t, kind, h.Problems[i].Text, testkit.MaskPattern(`0 to \d+`, "0 to <n>"))
+}
+
 func (s *backupSite) isBackup(state, text string) error {
 	var h api.Health
 	err := s.Get(s.Running()[0], "/v1/health", &h)
@@ -124,7 +138,7 @@ func TestDamagedLeaderKeepsTheBackup(t *testing.T) {
 		s.Start(leader)
 		s.AwaitReady()
 		sleepUntil(10)
-		s.awaitBackup(api.BackupComplete, "found corrupt data")
+		s.awaitBackup(api.BackupComplete, health.DiskDamage)
 		if m := s.newest(); m.NextOffset != 4 || !bytes.HasPrefix(s.stored(m), good) {
 			r.T.Errorf("the backup has other records, up to offset %d", m.NextOffset)
 		}
@@ -143,7 +157,8 @@ func TestDamageBlocksTheUpload(t *testing.T) {
 				if err := s.backUp(); err == nil {
 					r.T.Error("the damage is uploaded")
 				}
-				testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, "replica is corrupt"))
+				testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, ""))
+				s.goldenProblem(health.Backup)
 			})
 		})
 	}
@@ -182,7 +197,7 @@ func TestFailedDrillIsRepaired(t *testing.T) {
 		if !strings.Contains(metrics, "\nchronik_archive_at_risk 1\n") {
 			r.T.Error("the metric does not show the risk")
 		}
-		s.awaitBackup(api.BackupComplete, "had to be uploaded again")
+		s.awaitBackup(api.BackupComplete, health.BackupRepaired)
 		s.wantRestorePoint(2)
 	})
 }
@@ -204,7 +219,8 @@ func TestUploadOnRequestRepairs(t *testing.T) {
 				s.failDrill()
 				testkit.NoErr(r.T, s.backUp())
 				s.stored(s.newest())
-				s.awaitBackup(api.BackupComplete, "the last drill has failed")
+				s.awaitBackup(api.BackupComplete, health.BackupDrill)
+				s.goldenProblem(health.BackupDrill)
 			})
 		})
 	}
@@ -225,7 +241,8 @@ func TestDamagedRemoteSegmentStaysAtRisk(t *testing.T) {
 		s.store.Flip(part, 500)
 		s.failDrill()
 		sleepUntil(30)
-		testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, "remote offsets 0 to"))
+		testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, ""))
+		s.goldenProblem(health.Backup)
 		s.store.Flip(part, 500)
 		s.awaitBackup(api.BackupComplete, "")
 	})

@@ -270,28 +270,29 @@ func setEnv(t *testing.T, variables string) {
 
 func TestWrongSettings(t *testing.T) {
 	const connection = "AZURE_STORAGE_CONNECTION_STRING="
-	for _, c := range [][3]string{
-		{"azure://account", "", "want azure://account/container"},
-		{"azure://account.blob.core.windows.net/box", "", "want azure://account/container"},
-		{"azure://account/Box", "", "lower case"},
-		{"azure://account/box/.p", "", "prefix"},
-		{"azure://account:hunter2@account/box", "", "AZURE_STORAGE_KEY"},
-		{"azure://account/box?sig=hunter2", "", "AZURE_STORAGE_SAS_TOKEN"},
-		{"azure://account/box?endpoint=https://h?sig=hunter2", "", "its endpoint"},
-		{"azure://account/box?endpoint=h", "", "its endpoint"},
-		{"azure://account/box?endpoint=", "", "only parameter is endpoint"},
-		{azureURL, "AZURE_STORAGE_KEY=hunter2", "not base64"},
-		{azureURL, "AZURE_STORAGE_SAS_TOKEN=https://h/box?sv=1&sig=hunter2", "sv=… and sig=…"},
-		{azureURL, connection + "hunter2", "neither AccountKey nor"},
-		{azureURL, connection + "AccountName=other;AccountKey=hunter2=", "another account"},
-		{azureURL, connection + "BlobEndpoint=https://other.blob.core.windows.net;AccountKey=a2V5", "another account"},
-		{azureURL, "AZURE_CLIENT_SECRET=hunter2", "needs AZURE_TENANT_ID"},
-		{"azure://account/box?endpoint=http://127.0.0.1:1", "IDENTITY_ENDPOINT=http://127.0.0.1:1", "https://"},
+	for _, c := range [][2]string{
+		{"azure://account", ""},
+		{"azure://account.blob.core.windows.net/box", ""},
+		{"azure://account/Box", ""},
+		{"azure://account/box/.p", ""},
+		{"azure://account:hunter2@account/box", ""},
+		{"azure://account/box?sig=hunter2", ""},
+		{"azure://account/box?endpoint=https://h?sig=hunter2", ""},
+		{"azure://account/box?endpoint=h", ""},
+		{"azure://account/box?endpoint=", ""},
+		{azureURL, "AZURE_STORAGE_KEY=hunter2"},
+		{azureURL, "AZURE_STORAGE_SAS_TOKEN=https://h/box?sv=1&sig=hunter2"},
+		{azureURL, connection + "hunter2"},
+		{azureURL, connection + "AccountName=other;AccountKey=hunter2="},
+		{azureURL, connection + "BlobEndpoint=https://other.blob.core.windows.net;AccountKey=a2V5"},
+		{azureURL, "AZURE_CLIENT_SECRET=hunter2"},
+		{"azure://account/box?endpoint=http://127.0.0.1:1", "IDENTITY_ENDPOINT=http://127.0.0.1:1"},
 	} {
-		t.Run(c[2], func(t *testing.T) {
+		t.Run(strings.TrimSpace(c[0]+" "+c[1]), func(t *testing.T) {
 			setEnv(t, c[1])
 			_, err := stores.Open(c[0], stores.Options{})
-			if err == nil || !strings.Contains(err.Error(), c[2]) || strings.Contains(err.Error(), "hunter2") {
+			testkit.GoldenErr(t, "", err)
+			if err != nil && strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("%s with %s: %v", c[0], c[1], err)
 			}
 		})
@@ -400,9 +401,6 @@ func TestAzureTokenIsRenewed(t *testing.T) {
 			time.Sleep(25 * time.Minute)
 		}
 		reason, _ := stores.Explain(b.Put(t.Context(), "a", nil))
-		if !strings.HasSuffix(reason,
-			"access: no token for AZURE_FEDERATED_TOKEN_FILE: status 401: AADSTS1: unknown.") {
-			t.Error(reason)
-		}
+		testkit.Golden(t, "removed client", reason)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -242,30 +243,28 @@ func TestNewCredentials(t *testing.T) {
 // failed.
 func TestNoCredentials(t *testing.T) {
 	c := newCloud(t)
-	refused := func(want string) {
+	refused := func(t *testing.T) {
 		t.Helper()
 		err := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{}).Put(t.Context(), "x", []byte("x"))
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %s", err, want)
-		}
+		testkit.GoldenErr(t, "error", err, testkit.MaskPorts)
 	}
 	dialed.Clear()
-	refused("the request had no credentials")
+	refused(t)
 	dialed.Range(func(addr, _ any) bool {
 		if addr != c.Listener.Addr().String() {
 			t.Errorf("it connected to %s", addr)
 		}
 		return true
 	})
-	for _, test := range []struct{ name, value, want string }{
-		{"AWS_SHARED_CREDENTIALS_FILE", "/no/such/file", "shared credentials file"},
-		{"AWS_PROFILE", "nobody", "shared credentials file"},
-		{"AWS_WEB_IDENTITY_TOKEN_FILE", "/no/such/file", "role of AWS_WEB_IDENTITY_TOKEN_FILE"},
-		{"AWS_CONTAINER_CREDENTIALS_FULL_URI", c.URL + "/other", "role of AWS_CONTAINER_CREDENTIALS_FULL_URI"},
+	for _, test := range []struct{ name, value string }{
+		{"AWS_SHARED_CREDENTIALS_FILE", "/no/such/file"},
+		{"AWS_PROFILE", "nobody"},
+		{"AWS_WEB_IDENTITY_TOKEN_FILE", "/no/such/file"},
+		{"AWS_CONTAINER_CREDENTIALS_FULL_URI", c.URL + "/other"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Setenv(test.name, test.value)
-			refused("no credentials from the " + test.want)
+			refused(t)
 		})
 	}
 }
@@ -273,20 +272,20 @@ func TestNoCredentials(t *testing.T) {
 // A profile whose identity cannot be used is an error. Requests take neither its keys nor the role of the instance.
 func TestProfiles(t *testing.T) {
 	const role = "role_arn = arn:aws:iam::1:role/writer\nsource_profile = other\n"
-	for _, test := range []struct{ profile, credentials, config, want string }{
-		{"role", profiles, "[profile role]\n" + role, "the profile role has role_arn"},
-		{"other", profiles, "[profile other]\n" + role, "the profile other has role_arn"},
-		{"other", profiles + role, "", "the profile other has role_arn"},
-		{"", profiles, "[default]\n" + role, "the profile default has role_arn"},
-		{"", "", "[profile default]\nrole_arn: writer", "the profile default has role_arn"},
-		{"", "[default]\naws_secret_access_key = hunter2", "", "partial static credentials"},
-		{"", "", "[default]\nsso_session = work", "SSO"},
-		{"", "[default]\naws_access_key_id = a\naws_secret_access_key hunter2\n", "", "a line is neither"},
-		{"", profiles, "[profile role]\n" + role, "signed by file"},
-		{"", "", "[default]\nregion = eu-west-1", "signed by instance"},
-		{"", "for other purposes", "", "signed by instance"},
+	for _, test := range []struct{ profile, credentials, config, signer string }{
+		{"role", profiles, "[profile role]\n" + role, ""},
+		{"other", profiles, "[profile other]\n" + role, ""},
+		{"other", profiles + role, "", ""},
+		{"", profiles, "[default]\n" + role, ""},
+		{"", "", "[profile default]\nrole_arn: writer", ""},
+		{"", "[default]\naws_secret_access_key = hunter2", "", ""},
+		{"", "", "[default]\nsso_session = work", ""},
+		{"", "[default]\naws_access_key_id = a\naws_secret_access_key hunter2\n", "", ""},
+		{"", profiles, "[profile role]\n" + role, "file"},
+		{"", "", "[default]\nregion = eu-west-1", "instance"},
+		{"", "for other purposes", "", "instance"},
 	} {
-		t.Run(test.want, func(t *testing.T) {
+		t.Run(test.profile, func(t *testing.T) {
 			c, home := newCloud(t), t.TempDir()
 			testkit.NoErr(t, os.Mkdir(filepath.Join(home, ".aws"), 0o700))
 			write(t, filepath.Join(home, ".aws", "credentials"), test.credentials)
@@ -295,12 +294,13 @@ func TestProfiles(t *testing.T) {
 			t.Setenv("AWS_PROFILE", test.profile)
 			t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", c.URL)
 
-			got := fmt.Sprint(open(t, "s3://bkt?endpoint="+c.URL, stores.Options{}).Put(t.Context(), "x", []byte("x")))
-			if len(c.keys) > 0 {
-				got = "signed by " + c.keys[0]
+			err := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{}).Put(t.Context(), "x", []byte("x"))
+			signer := strings.Join(slices.Compact(c.keys), " ")
+			if signer != test.signer || strings.Contains(fmt.Sprint(err), "hunter2") {
+				t.Errorf("signed by %q, want %q: %v", signer, test.signer, err)
 			}
-			if !strings.Contains(got, test.want) || strings.Contains(got, "hunter2") {
-				t.Error(got)
+			if test.signer == "" {
+				testkit.GoldenErr(t, "", err, testkit.MaskPorts)
 			}
 		})
 	}
@@ -316,8 +316,5 @@ func TestOtherRegion(t *testing.T) {
 	defer srv.Close()
 	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
 	_, err := open(t, "s3://bkt?endpoint="+srv.URL, stores.Options{}).ReadAt(t.Context(), "x", make([]byte, 1), 0)
-	if err == nil || !strings.Contains(err.Error(),
-		"in region eu-central-1, not in us-east-1, so add region=eu-central-1") {
-		t.Error(err)
-	}
+	testkit.GoldenErr(t, "error", err, testkit.MaskPorts)
 }

@@ -173,8 +173,9 @@ func TestTemporaryErrorsOfIdentities(t *testing.T) {
 				began := time.Now()
 				err := c.put()
 				reason, _ := stores.Explain(err)
-				if !strings.HasPrefix(reason, "the identity service of the object store fails: ") ||
-					!strings.Contains(reason, c.variable) || !strings.Contains(reason, answer.want) ||
+				summary, _, _ := strings.Cut(reason, ": ")
+				testkit.Golden(t, "", summary)
+				if !strings.Contains(reason, c.variable) || !strings.Contains(reason, answer.want) ||
 					!stores.IsTemporary(err) || time.Since(began) > time.Minute {
 					t.Errorf("after %v: %s", time.Since(began), reason)
 				}
@@ -188,15 +189,19 @@ func TestTemporaryErrorsOfIdentities(t *testing.T) {
 
 // A refusal and an answer without credentials get one attempt. No request goes to the store without credentials.
 func TestRefusalsOfIdentities(t *testing.T) {
-	for status, want := range map[int]string{403: "status 403: AccessDenied: no", statusNonsense: ""} {
+	for _, answer := range []struct {
+		status int
+		want   string
+	}{{403, "status 403: AccessDenied: no"}, {statusNonsense, ""}} {
 		eachIdentity(t, func(t *testing.T, c identityCase) {
-			c.fail(status, stsError("AccessDenied"))
+			c.fail(answer.status, stsError("AccessDenied"))
 			began := time.Now()
 			err := c.put()
 			reason, _ := stores.Explain(err)
-			if !strings.HasPrefix(reason, "the object store refuses access: ") || !strings.Contains(reason, want) ||
-				!strings.Contains(reason, c.variable) || time.Since(began) != 0 ||
-				strings.Contains(err.Error(), "hunter2") {
+			summary, _, _ := strings.Cut(reason, ": ")
+			testkit.Golden(t, "", summary)
+			if !strings.Contains(reason, answer.want) || !strings.Contains(reason, c.variable) ||
+				time.Since(began) != 0 || strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}
 		})

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -133,23 +132,19 @@ func TestExplain(t *testing.T) {
 	}))
 	defer closes.Close()
 	closed := open(t, "s3://bkt?endpoint="+closes.URL, stores.Options{}).Delete(t.Context(), "name")
-	for want, err := range map[string]error{
-		"cannot be reached: it closes the connection; check":       closed,
-		"refuses access: InvalidAccessKeyId: no; the nodes need a": answer(403, "InvalidAccessKeyId"),
-		"refuses access: ExpiredToken: no; the nodes need a":       answer(400, "ExpiredToken"),
-		"refuses access: Unauthorized: no; the nodes need a":       answer(401, "Unauthorized"),
-		"is full: XMinioStorageFull: no; give":                     answer(507, "XMinioStorageFull"),
-		"fails: Odd: no; check":                                    answer(400, "Odd"),
-		"does not answer; check":                                   failed(bucket.ErrStalled),
-		"is full: no space left on device; give": failed(
-			&fs.PathError{Op: "write", Path: "name", Err: syscall.ENOSPC}),
-		"cannot be reached: connection refused; check that": failed(
-			&url.Error{Op: "Put", URL: "name", Err: syscall.ECONNREFUSED}),
+	for name, err := range map[string]error{
+		"closed":             closed,
+		"InvalidAccessKeyId": answer(403, "InvalidAccessKeyId"),
+		"ExpiredToken":       answer(400, "ExpiredToken"),
+		"Unauthorized":       answer(401, "Unauthorized"),
+		"XMinioStorageFull":  answer(507, "XMinioStorageFull"),
+		"Odd":                answer(400, "Odd"),
+		"stalled":            failed(bucket.ErrStalled),
+		"ENOSPC":             failed(&fs.PathError{Op: "write", Path: "name", Err: syscall.ENOSPC}),
+		"ECONNREFUSED":       failed(&url.Error{Op: "Put", URL: "name", Err: syscall.ECONNREFUSED}),
 	} {
 		reason, advice := stores.Explain(fmt.Errorf("upload: %w", err))
-		if got := reason + "; " + advice; !strings.HasPrefix(got, "the object store "+want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
+		testkit.Golden(t, name, reason+"\n"+advice)
 	}
 	if reason, advice := stores.Explain(errors.New("bad\ndisk")); reason != "bad disk" || advice != "" {
 		t.Error(reason, advice)

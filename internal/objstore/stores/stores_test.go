@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -220,25 +221,23 @@ func TestGivenUpIsNotWritten(t *testing.T) {
 }
 
 func TestURLs(t *testing.T) {
-	for url, want := range map[string]string{
-		"file://relative":                          "want file:///directory",
-		"file:///d?x=1":                            "takes no parameters",
-		"gs://b":                                   "want file:///directory",
-		"s3://bkt?endpoint=127.0.0.1":              "endpoint",
-		"s3://bkt?endpoint=http://h/path":          "endpoint",
-		"s3://bkt?regoin=x":                        `unknown parameter "regoin"`,
-		"s3://bkt?endpoint=http://h;":              "malformed",
-		"s3://bkt?style=dns":                       "want path or host",
-		"s3://b":                                   "shorter than 3",
-		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: the limit is 900",
-		"s3://bkt?region=":                         "wants one value",
-		"s3://bkt/a//../.x":                        "prefix",
-		"s3://key:secret@bkt":                      "environment",
+	for _, url := range []string{
+		"file://relative",
+		"file:///d?x=1",
+		"gs://b",
+		"s3://bkt?endpoint=127.0.0.1",
+		"s3://bkt?endpoint=http://h/path",
+		"s3://bkt?regoin=x",
+		"s3://bkt?endpoint=http://h;",
+		"s3://bkt?style=dns",
+		"s3://b",
+		"s3://bkt/" + strings.Repeat("long/", 181),
+		"s3://bkt?region=",
+		"s3://bkt/a//../.x",
+		"s3://key:secret@bkt",
 	} {
 		_, err := stores.Open(url, stores.Options{})
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", url, err)
-		}
+		testkit.GoldenErr(t, fmt.Sprintf("%.40s", url), err)
 	}
 	for _, url := range []string{ // secrets may have slashes, and characters that make the URL invalid
 		"s3://key:hunter2@bkt", "s3://hunter2@bkt", "s3://key:hunter2/+x@bkt", "s3://key:hunter2%zz@bkt",

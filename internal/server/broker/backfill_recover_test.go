@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -78,18 +77,14 @@ func (s *backfillSite) recoverNode3(dryRun bool, lacked restore.Offsets, want in
 		s.t.Fatalf("want [%d,%d) without %v: %+v", want.Start, want.End, lacked, row)
 	}
 
-	parts := []string{
-		fmt.Sprintf("t-0 lacks the records at the offsets 0 to %d ", want.Start-1),
-		fmt.Sprintf("not backfilled the offsets %d to %d,", lacked.FromOffset, lacked.NextOffset-1),
-		"a backup or the disk of node 1 or 2 may have them",
+	if len(rep.Losses) != 1 {
+		s.t.Fatalf("the losses are %v", rep.Losses)
 	}
-	if s.kind.isTiered() {
-		parts = append(parts, fmt.Sprintf("the remote segments with the offsets 0 to %d ", lacked.FromOffset-1))
+	offsets := func(first, next int64, name string) testkit.Mask {
+		return testkit.MaskPattern(fmt.Sprintf(`\b%d to %d\b`, first, next-1), name)
 	}
-	for _, part := range parts {
-		if len(rep.Losses) != 1 || !strings.Contains(rep.Losses[0].String(), part) {
-			s.t.Errorf("%q is missing in %v", part, rep.Losses)
-		}
-	}
+	testkit.Golden(s.t, "loss", rep.Losses[0].String(), offsets(0, want.Start, "<all before the start>"),
+		offsets(lacked.FromOffset, lacked.NextOffset, "<lacked>"), offsets(0, lacked.FromOffset, "<remote>"),
+		testkit.MaskIDs, testkit.MaskPattern(fmt.Sprintf(`\b%d\b`, want.Start), "<start>"))
 	return rep.Losses
 }

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/transport"
+	"chronik/internal/server/health"
 )
 
 // verdict waits until the text is in the verdict of node 1.
@@ -33,6 +34,21 @@ func (c *trio) verdict(text string) (h api.Health) {
 		return nil
 	})
 	return h
+}
+
+// awaitProblem waits until node 1 reports a problem of a kind.
+func (c *trio) awaitProblem(kind string) (p api.Problem) {
+	c.t.Helper()
+	c.env.Eventually(2*time.Minute, "the verdict has the problem "+kind, func() error {
+		h := c.broker(1).Source().Health(c.t.Context())
+		for _, p = range h.Problems {
+			if p.Kind == kind {
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v", h.Problems)
+	})
+	return p
 }
 
 const allWell = "all replicas are up to date"
@@ -80,7 +96,7 @@ func TestLookingIsCheap(t *testing.T) {
 			t.Errorf("ten verdicts took %d bytes", bytes.Load())
 		}
 		delay.Store(int64(3 * time.Second))
-		c.verdict("node 2 runs, but its state is unknown: it does not answer in time")
+		testkit.Golden(t, "slow node", c.awaitProblem(health.NodeUnknown).Text)
 		time.Sleep(time.Second)
 	})
 }

@@ -107,9 +107,10 @@ func TestLeaderRacks(t *testing.T) {
 		c.awaitLeaders("t", [3]int{2, 2, 0})
 		for _, p := range c.parts(1).meta.Image().Topic("t").Partitions {
 			err := c.parts(1).controller.ElectPreferred(t.Context(), []ident.RaftGroupID{p.RaftGroup})[p.RaftGroup]
-			if err == nil || err.Message != "node 3 is in maintenance" {
-				t.Errorf("the election of the first of %v: %v", p.ReplicaNodes(), err)
+			if err == nil {
+				t.Fatalf("the first of %v is elected", p.ReplicaNodes())
 			}
+			testkit.Golden(t, "election", err.Message)
 		}
 		testkit.Must(c.maintain(3, "cancel=true"))
 		c.awaitLeaders("t", [3]int{0, 0, 4})
@@ -129,7 +130,14 @@ func TestMayStop(t *testing.T) {
 		all := map[string]*string{"min.insync.replicas": new("3")}
 		testkit.Must(kadm.NewClient(c.client(1)).CreateTopic(t.Context(), 1, 3, all, "t"))
 		c.awaitAnswer(path+"2&allow_fragile=true", "safe:true")
-		c.awaitAnswer(path+"2", "would fall below min.insync.replicas: t-0")
+		c.awaitAnswer(path+"2", "groups:[t-0] kind:"+api.RiskMinInsync)
+		var check api.StopCheck
+		testkit.NoErr(t, c.Get(1, path+"2", &check))
+		for _, risk := range check.Risks {
+			if risk.Kind == api.RiskMinInsync {
+				testkit.Golden(t, "risk", risk.Text)
+			}
+		}
 		c.awaitAnswer(path+"4", "status 409")
 		c.awaitAnswer(path+"x", "status 400")
 		c.Crash(3)

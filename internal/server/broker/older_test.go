@@ -65,8 +65,9 @@ func refusesOlderNode(t *testing.T, c *trio, older func(transport.Handler) trans
 	// Without a majority, the node names the release. Advice about lost disks would be dangerous.
 	c.Stop(2)
 	time.Sleep(time.Minute)
-	if why := fmt.Sprint(c.broker(1).Source().Ready()); !strings.Contains(why, "stop all nodes") ||
-		strings.Contains(why, "recover") {
+	why := fmt.Sprint(c.broker(1).Source().Ready())
+	testkit.Golden(t, "not ready", why, testkit.MaskDurations)
+	if strings.Contains(why, "recover") {
 		t.Errorf("the node is not ready because of: %s", why)
 	}
 

@@ -92,11 +92,13 @@ func TestWhatWouldBeLost(t *testing.T) {
 	if !slices.Equal(r.Groups, groups) || !r.Compared || r.RestoreSeconds <= 0 {
 		t.Errorf("%+v", r)
 	}
-	s.drill("", 0, "2 records of the last")
+	out, _ := s.drill("", 0)
+	s.golden("lost records", out, `^orders`)
 
 	s.c.Stop(1)
-	s.drill("", 1, "no broker answers")
-	s.drill("--from "+s.url(), 0, "compared nothing")
+	s.fails("the cluster is down", "", 1)
+	out, _ = s.drill("--from "+s.url(), 0)
+	s.golden("without a cluster", out, `--bootstrap`)
 }
 
 // TestFaultsFailTheDrill also shows that the node keeps the results.
@@ -123,19 +125,19 @@ func TestFaultsFailTheDrill(t *testing.T) {
 	for _, c := range []struct {
 		files  []string
 		remove bool
-		want   string
+		name   string
 	}{
-		{newest, false, "orders-0: the backup at index"},
-		{newest, true, "orders-0: the backup at index"},
-		{s.objects("orders", "manifests/*"), true, "orders-0 has no backup"},
-		{s.objects("clicks", "segments/*/0")[:1], false, "clicks-0: offset 0 in the backup"},
-		{s.objects("clicks", "segments/*/0")[:1], true, "remote segments are missing in the store"},
+		{newest, false, "corrupt object"},
+		{newest, true, "missing object"},
+		{s.objects("orders", "manifests/*"), true, "missing manifests"},
+		{s.objects("clicks", "segments/*/0")[:1], false, "corrupt segment"},
+		{s.objects("clicks", "segments/*/0")[:1], true, "missing segment"},
 	} {
 		repair := s.spoil(c.files, c.remove)
-		s.drill("", 1, c.want)
+		s.fails(c.name, "", 1)
 		repair()
 	}
-	s.drill("--max-age 1ms", 1, "--max-age allows 1ms")
+	s.fails("old backup", "--max-age 1ms", 1)
 
 	s.c.Stop(1)
 	s.gate.set(false)
@@ -175,8 +177,7 @@ func TestBackupDiffers(t *testing.T) {
 	s.c = twin
 	s.do("c\n", "produce orders")
 	flags := "--from " + s.url() + " --bootstrap " + twin.Addr(1)
-	s.drill(flags, 1, "orders-0: the record at offset 1 differs from that of the cluster in its value")
-	s.drill(flags, 1, "node 1 lack the result of this drill") // it has no store
+	s.fails("the twin, which has no store", flags, 1)
 }
 
 // TestRestorePoints: they date an idle topic, and show that a newest backup is gone.
@@ -210,7 +211,7 @@ func TestRestorePoints(t *testing.T) {
 	if topics[0] != want || !r.CompleteUpTo.Equal(first) || s.drills() != (api.Drills{}) {
 		t.Errorf("%+v, %+v, %+v", r, topics, s.drills())
 	}
-	s.drill("--at 2020-01-01", 1, "no backup of 2020-01-01")
+	s.fails("before the first backup", "--at 2020-01-01", 1)
 	r, _ = s.passes("")
 	if r.CompleteUpTo.Before(last) {
 		t.Errorf("complete up to %v, want %v", r.CompleteUpTo, last)
@@ -218,10 +219,10 @@ func TestRestorePoints(t *testing.T) {
 	s.spoil(slices.DeleteFunc(s.objects("orders", "manifests/*"), func(n string) bool {
 		return slices.Contains(older, n)
 	}), true)
-	s.drill("--from "+s.url(), 1, "orders-0: the store lacks its backup of")
+	s.fails("missing manifest", "--from "+s.url(), 1)
 	incomplete := "--at " + last.Format(time.RFC3339)
-	s.drill(incomplete, 1, "--allow-older takes")
-	s.drill(incomplete+" --allow-older", 1, "it has the older state of")
+	s.fails("incomplete point", incomplete, 1)
+	s.fails("older state", incomplete+" --allow-older", 1)
 }
 
 func TestBadInput(t *testing.T) {
@@ -229,13 +230,13 @@ func TestBadInput(t *testing.T) {
 	s, other := newSite(t, nil), newSite(t, nil)
 	s.backUp()
 	other.backUp()
-	s.drill("--from "+other.url()+" --bootstrap "+s.c.Addr(1), 1, "contains no cluster")
-	s.drill("--from "+s.url()+" --cluster nobody", 1, "contains no cluster nobody")
-	s.drill("--dir "+s.dir+"/missing", 2, "--dir needs an existing directory")
-	s.drill("--dir "+os.DevNull, 2, "--dir needs an existing directory")
-	s.drill("--dir "+s.store, 2, "is in the object store")
-	s.drill("--at soon", 2, "--at")
-	s.drill("--at 5m --max-age 1h", 2, "--max-age is for the newest backup")
+	s.fails("another store", "--from "+other.url()+" --bootstrap "+s.c.Addr(1), 1)
+	s.fails("unknown cluster", "--from "+s.url()+" --cluster nobody", 1)
+	s.fails("missing directory", "--dir "+s.dir+"/missing", 2)
+	s.fails("no directory", "--dir "+os.DevNull, 2)
+	s.fails("directory of the store", "--dir "+s.store, 2)
+	s.fails("no time", "--at soon", 2)
+	s.fails("age of a point", "--at 5m --max-age 1h", 2)
 	if d := s.drills(); d != (api.Drills{}) {
 		t.Errorf("bad input is noted: %+v", d)
 	}

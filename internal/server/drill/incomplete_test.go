@@ -88,7 +88,11 @@ func TestLongIncompleteLeader(t *testing.T) {
 	testkit.Golden(t, "the warning of a dry run", warning)
 
 	var r result
-	s.must(json.Unmarshal([]byte(s.drill("--json", 1, `"passed": false`)), &r))
+	report, _ := s.drill("--json", 1)
+	s.must(json.Unmarshal([]byte(report), &r))
+	if !strings.Contains(report, `"passed": false`) {
+		t.Fatal(report)
+	}
 	if r.BackupFault != "" || r.Topics[0].Records != records || r.Topics[0].Compared != 0 {
 		t.Errorf("the fault of the backup is %q, and the topic %+v", r.BackupFault, r.Topics[0])
 	}

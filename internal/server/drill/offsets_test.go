@@ -39,18 +39,16 @@ func TestOffsetAheadFailsTheDrill(t *testing.T) {
 	}), true)
 
 	code, out, errs := run(t.Context(), "", "backup restore --dry-run --node-id 1 --data-dir "+s.dir+" --from "+s.url())
-	for _, want := range []string{"ahead of their output: copier; if their applications write to out-0,", "INCOMPLETE"} {
-		if code != 0 || !strings.HasPrefix(out, "LOSS: out-0 lacks any records from offset 1") ||
-			!strings.Contains(out, want) {
-			t.Errorf("exit code %d, want %q in\n%s%s", code, want, out, errs)
-		}
+	if code != 0 || !strings.HasPrefix(out, "LOSS:") {
+		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
+	s.golden("restore", out, `^LOSS|copier|INCOMPLETE`)
 	s.must(os.RemoveAll(filepath.Join(s.dir, "LOCK")))
 
 	// Without the note, nothing shows that a backup is missing.
 	s.must(os.RemoveAll(filepath.Join(s.store, testnode.Broker(s.c, 1).Source().Cluster().ClusterID, "requested")))
-	s.drill("", 1, "out-0 lacks records that may be older than the offsets of copier")
-	s.drill("--allow-older", 2, "--allow-older needs --at")
+	s.fails("without the note", "", 1)
+	s.fails("without a point", "--allow-older", 2)
 }
 
 func TestRestoreWithTheFlagNewest(t *testing.T) {
@@ -84,5 +82,5 @@ func TestDamagedBatchFailsTheDrill(t *testing.T) {
 		s.must(err)
 		s.must(os.WriteFile(name, bytes.ReplaceAll(content, []byte("first"), []byte("firsu")), 0o600))
 	}
-	s.drill("", 1, "is used in part")
+	s.fails("drill", "", 1)
 }

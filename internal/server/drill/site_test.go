@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +27,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cli"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/stores"
@@ -184,8 +186,8 @@ type result struct {
 	Kept struct{ Bootstrap, Admin, Dir string }
 }
 
-// drill runs a drill with further flags, and checks its exit code and a part of its output.
-func (s *site) drill(flags string, code int, want string) string {
+// drill runs a drill with further flags, and checks its exit code.
+func (s *site) drill(flags string, code int) (out, errs string) {
 	s.T.Helper()
 	defer s.leavesNothing()()
 	if !strings.Contains(flags, "--from") {
@@ -193,16 +195,49 @@ func (s *site) drill(flags string, code int, want string) string {
 	}
 	got, out, errs := run(s.T.Context(), "", "backup drill --dir "+s.dir+" "+flags)
 	s.T.Logf("chronik backup drill %s\n%s%s", flags, out, errs)
-	if got != code || !strings.Contains(out+errs, want) {
-		s.T.Fatalf("the exit code is %d, want %d and %q", got, code, want)
+	if got != code {
+		s.T.Fatalf("the exit code is %d, want %d", got, code)
 	}
-	return out
+	return out, errs
+}
+
+// golden compares the lines of an output that match a pattern with the golden file.
+func (s *site) golden(step, output, pattern string) {
+	s.T.Helper()
+	lines := regexp.MustCompile(`(?m)^.*(`+pattern+`).*\n`).FindAllString(output, -1)
+	if len(lines) == 0 {
+		s.T.Fatalf("%s: no line matches %s in\n%s", step, pattern, output)
+	}
+	testkit.Golden(s.T, step, strings.Join(lines, ""), drillMasks...)
+}
+
+var drillMasks = []testkit.Mask{
+	// These causes have hashes, positions in files, or depend on the minute in which the test runs.
+	testkit.MaskPattern(`(: (download|object store|corrupt segment|unable to dial|its recovery point)|; the nearest).*`,
+		"${1}<details>"),
+	testkit.MaskPattern(`\S*/Test\w+/\d{3}`, "<dir>"), // before MaskIDs, which can take its name for an id
+	testkit.MaskPattern(`(index|of its|last at offset) \d+`, "${1} <n>"),
+	testkit.MaskPattern(`(2020-01-01)[T ][\d:]+\d[^ ]*:`, "${1} <clock>:"),
+	testkit.MaskPattern(`(backup is|the last) \d\S*`, "${1} <duration>"),
+	testkit.MaskIDs, testkit.MaskTimes, testkit.MaskPorts, testkit.MaskPadding,
+}
+
+// fails runs a drill that must fail, and compares its problems and its error with the golden file.
+func (s *site) fails(step, flags string, code int) {
+	s.T.Helper()
+	out, errs := s.drill(flags, code)
+	problems := regexp.MustCompile(`(?m)^problem: .*\n`).FindAllString(out, -1)
+	s.golden(step, strings.Join(problems, "")+errs, ".")
 }
 
 // passes runs a drill that must pass. The times of lost records are 1 if they are set.
 func (s *site) passes(flags string) (r result, topics []drill.Topic) {
 	s.T.Helper()
-	s.must(json.Unmarshal([]byte(s.drill("--json "+flags, 0, `"passed": true`)), &r))
+	out, _ := s.drill("--json "+flags, 0)
+	s.must(json.Unmarshal([]byte(out), &r))
+	if !strings.Contains(out, `"passed": true`) {
+		s.T.Fatal(out)
+	}
 	for _, t := range r.Topics {
 		if t.LostSeconds > 0 {
 			t.LostSeconds = 1

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 func hostOf(n int) netip.Addr { return netip.AddrFrom4([4]byte{127, 0, byte(n >> 8), byte(n)}) }
@@ -92,9 +93,10 @@ func TestSlowGrowthGetsANote(t *testing.T) {
 			time.Sleep(time.Second / 2)
 		}
 		p := c.Report().Problems
-		if len(p) != 1 || p[0].Level != api.LevelNote || !strings.Contains(p[0].Text, "120 new groups a minute") {
-			t.Errorf("%+v", p)
+		if len(p) != 1 || p[0].Level != api.LevelNote {
+			t.Fatalf("%+v", p)
 		}
+		testkit.Golden(t, "note", p[0].Text)
 		time.Sleep(window + WarnFor)
 		if p := c.Report().Problems; len(p) > 0 {
 			t.Errorf("after its end: %+v", p)

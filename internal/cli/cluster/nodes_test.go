@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -195,9 +196,7 @@ func TestSharedAdminAddress(t *testing.T) {
 			t.Errorf("%s: missing %v, replicas %+v", name, v.Missing, v.Replicas)
 		}
 		_, err := DigestOf(t.Context(), cl, "t", 0, 2, -1, -1)
-		if err == nil || !strings.Contains(err.Error(), "at the admin address of node 2, "+addr+", node 1 answers") {
-			t.Errorf("%s: verify: %v", name, err)
-		}
+		testkit.GoldenErr(t, name, err, testkit.MaskValue(addr, "<address>"))
 		if _, err := DigestOf(t.Context(), cl, "t", 0, 1, -1, -1); err != nil {
 			t.Errorf("%s: verify of the node that answers: %v", name, err)
 		}
@@ -236,15 +235,16 @@ func TestVerdictOfTheMajority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = "node 1 runs, but reaches no other node"
-	if v.Healthy || len(v.Problems) != 1 || v.Problems[0].Text != want {
-		t.Errorf("%+v", v.Health)
+	if v.Healthy || len(v.Problems) != 1 {
+		t.Fatalf("%+v", v.Health)
 	}
+	testkit.Golden(t, "isolated", v.Problems[0].Text)
 	cl.Nodes[0].Admin = (&fakeNode{id: 1, starting: "registering"}).serve(t)
 	if v, err = connect.Verdict(t.Context(), cl, false); err != nil {
 		t.Fatal(err)
 	}
-	if v.Nodes[0].State != api.NodeStarting || v.Problems[0].Text != "node 1 does not serve clients yet: registering" {
+	testkit.Golden(t, "starting", v.Problems[0].Text)
+	if v.Nodes[0].State != api.NodeStarting {
 		t.Errorf("a node that starts: %+v", v.Health)
 	}
 }

@@ -49,6 +49,10 @@ var helpGroups = map[string][]struct{ title, names string }{
 		{"Topics", "create list describe alter clone delete"},
 		{"Records", "delete-records empty compact"},
 	},
+	"user": {
+		{"Users", "create list password alter delete import"},
+		{"Sessions", "sessions disconnect"},
+	},
 }
 
 // commonVerbs come first, in this order, below a noun that has no groups.

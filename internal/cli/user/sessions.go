@@ -71,7 +71,7 @@ type disconnected struct {
 
 const disconnectLong = "Close all connections and console sessions of a user, for example after a leak.\n\n" +
 	"NAME is the user as ACLs name it, and `chronik user sessions` shows it. The command warns if it has ended nothing. " +
-	"It fails if a node does not answer, or if NAME is only the login name or address in another user's session. " +
+	"It fails if a node does not answer, or if NAME is only a name or address in another user's session. " +
 	"A valid password or token still lets the user in again."
 
 func newDisconnect(b *connect.Bootstrap) *cobra.Command {

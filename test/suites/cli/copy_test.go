@@ -155,6 +155,7 @@ func fields(t *testing.T, c *harness.Cluster) {
 {"topic":"fields","partition":1,"offset":1,"timestamp":"2026-01-02T03:04:05Z","key":"b","value":null,"tombstone":true,HEADERS}
 `, "HEADERS", `"headers":[{"key":"from","value":"test=1"},{"key":"flag","value":null}]`))
 	refuses(t, c, "produce", "fields", "--partition", "2")
+	must(t, c, "", "topic", "alter", "fields", "--delete-config", "retention.ms")
 	complains(t, c, 0, "a\nb\n", "produce", "fields", "--timestamp", "2020-01-01")
 	r := complains(t, c, 0, "a=1\nb\n\n", "produce", "fields", "--key-separator", "=", "--json")
 	if !strings.Contains(r.out, `"lines_without_separator":2`) {

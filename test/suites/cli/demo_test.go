@@ -68,6 +68,7 @@ func (r *demo) printed() string {
 // eventually calls f every 20 ms until it returns nil.
 func (r *demo) eventually(limit time.Duration, what string, f func() error) {
 	r.t.Helper()
+	limit = harness.Deadline(limit)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for began := time.Now(); ; <-tick.C {
@@ -245,7 +246,8 @@ func TestDemoNoticesDivergence(t *testing.T) {
 	t.Parallel()
 	r := startDemo(t)
 	r.awaitFirstRecords()
-	file := forge(t, r.dir())
+	file := r.awaitSegment()
+	forge(t, file)
 	t.Logf("forged the first batch of %s", file)
 	if code := r.ends(); code != 1 {
 		t.Fatalf("exit code %d\n%s", code, r.printed())
@@ -261,43 +263,46 @@ func TestDemoNoticesDivergence(t *testing.T) {
 	}
 }
 
-// forge changes a byte in the first batch of node 2's replica, and its checksum.
-func forge(t *testing.T, dir string) string {
+// awaitSegment returns the segment of node 2 once it has some batches. That node need not have acknowledged the first ones.
+func (r *demo) awaitSegment() (found string) {
+	r.t.Helper()
+	r.eventually(time.Minute, "node 2 has a megabyte of records", func() error {
+		files := testkit.Must(filepath.Glob(filepath.Join(r.dir(), "node-2", "replicas", "*", "g*", "*.seg")))
+		for _, found = range files {
+			if st, err := os.Stat(found); err == nil && st.Size() >= 1<<20 {
+				return nil
+			}
+		}
+		return fmt.Errorf("not in %v", files)
+	})
+	return found
+}
+
+// forge changes a byte in the first batch of a segment, and its checksum.
+func forge(t *testing.T, name string) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "node-2", "replicas", "*", "g*", "*.seg"))
+	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range files {
-		if st, err := os.Stat(name); err != nil || st.Size() < 1<<20 {
-			continue
-		}
-		f, err := os.OpenFile(name, os.O_RDWR, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = f.Close() }()
-		var head [12]byte
-		if _, err := io.ReadFull(f, head[:]); err != nil {
-			t.Fatal(err)
-		}
-		b := make([]byte, binary.BigEndian.Uint32(head[8:]))
-		if _, err := f.ReadAt(b, 12); err != nil {
-			t.Fatal(err)
-		}
-		// The checksum is at byte 17 of a batch and covers all bytes after it.
-		if crc32.Checksum(b[9:], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(b[5:]) {
-			t.Fatalf("%s does not begin with a batch", name)
-		}
-		b[len(b)/2] ^= 1
-		binary.BigEndian.PutUint32(b[5:], crc32.Checksum(b[9:], crc32.MakeTable(crc32.Castagnoli)))
-		if _, err := f.WriteAt(b, 12); err != nil {
-			t.Fatal(err)
-		}
-		return name
+	defer func() { _ = f.Close() }()
+	var head [12]byte
+	if _, err := io.ReadFull(f, head[:]); err != nil {
+		t.Fatal(err)
 	}
-	t.Fatalf("no segment of node 2 has the records: %v", files)
-	return ""
+	b := make([]byte, binary.BigEndian.Uint32(head[8:]))
+	if _, err := f.ReadAt(b, 12); err != nil {
+		t.Fatal(err)
+	}
+	// The checksum is at byte 17 of a batch and covers all bytes after it.
+	if crc32.Checksum(b[9:], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(b[5:]) {
+		t.Fatalf("%s does not begin with a batch", name)
+	}
+	b[len(b)/2] ^= 1
+	binary.BigEndian.PutUint32(b[5:], crc32.Checksum(b[9:], crc32.MakeTable(crc32.Castagnoli)))
+	if _, err := f.WriteAt(b, 12); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // TestDemoStopped stops the demo in different ways. No process and no file may be left.

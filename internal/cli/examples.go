@@ -53,6 +53,7 @@ chronik group skip billing --topic orders --partition 2 --dry-run
 chronik group skip billing --topic orders --partition 2 --offset 812 --copy-to orders.failed --wait 10m
 chronik group delete billing
 chronik group delete --match 'job-*' --dry-run
+chronik group delete-offsets billing --topic old-orders --dry-run
 chronik group alter jobs --config share.auto.offset.reset=earliest
 chronik group settings jobs
 chronik group dead-letters jobs

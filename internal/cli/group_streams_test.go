@@ -81,8 +81,10 @@ func TestStreamsGroup(t *testing.T) {
 	beatUntil("Stable", a)
 	o.introduces("app")
 	o.shows("group describe app", "app-by 1 - 0 0 a 0s\n", "orders 0 - 5 5 a ",
-		"stock 0 - 0 0 a 0s\n\nMEMBER CLIENT EPOCH ACTIVE STANDBY\na app-a ", " 0:0-1;1:0-1 -\n")
-	if m := o.metrics(); !strings.Contains(m, `{group="app",partition="0",topic="orders"} 5`) ||
+		"stock 0 - 0 0 a 0s\n", "\n\nMEMBER CLIENT EPOCH ACTIVE STANDBY\na app-a ", " 0:0-1;1:0-1 -\n")
+	// The member may still begin at the end of orders, so the metrics do not count its records yet.
+	if m := o.metrics(); !strings.Contains(m, `{group="app",partition="0",topic="stock"} 0`) ||
+		strings.Contains(m, `{group="app",partition="0",topic="orders"} 0`) ||
 		strings.Contains(m, `{group="app",partition="0",topic="app-log"}`) || o.lags()["app streams"] != 5 {
 		t.Errorf("the lag is wrong in the metrics or in the list: %v", o.lags())
 	}

@@ -32,7 +32,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 	},
 	"group": {
 		{"Groups", "list describe settings alter delete"},
-		{"Offsets", "reset skip"},
+		{"Offsets", "reset skip delete-offsets"},
 		{"Dead-letter records", "dead-letters redrive dismiss"},
 	},
 	"mirror": {

@@ -4,7 +4,8 @@
 //	shard   the part that all coordinators have in common: they serve while their replica leads
 //	group   the members and committed offsets of consumer, share and Streams groups. Below it are the protocol of
 //	        KIP-848 (nextgen), the assignors (assign), the tasks of Streams (topology), the lag (consumerlag),
-//	        the reasons of rebalances (events) and the state of redrives (letternotes)
+//	        where consumers fetch (fetchers), the reasons of rebalances (events)
+//	        and the state of redrives (letternotes)
 //	share   hands out records to share groups. Below it are the locks and acknowledgements of the records
 //	        (sharestate), their way to the coordinator (sharerpc), the dead letters (deadletter), and what
 //	        operators see of a queue (shareview)

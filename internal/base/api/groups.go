@@ -36,21 +36,10 @@ type RemovedUnread struct {
 
 // Further kinds of a GroupProblem.
 const (
-	StreamsShutdown  = "streams_shutdown"   // a member has asked its Streams application to stop
-	RecordsUnread    = "removed_unread"     // records were removed before a group read them
-	ExpiredOnArrival = "expired_on_arrival" // a topic gets records that are older than its retention
-	SeriesDropped    = "dropped_series"     // a node leaves out series of metrics
+	StreamsShutdown   = "streams_shutdown"   // a member has asked its Streams application to stop
+	RecordsUnread     = "removed_unread"     // records were removed before a group read them
+	ExpiredOnArrival  = "expired_on_arrival" // a topic gets records that are older than its retention
+	SeriesDropped     = "dropped_series"     // a node leaves out series of metrics
+	OffsetBeyondEnd   = "offset_beyond_end"  // a group has committed an offset that its partition does not have yet
+	UnsubscribedTopic = "unsubscribed_topic" // a group has offsets in a topic to which no member subscribes
 )
-
-// ConsumerLag returns the lag of a consumer group in a partition that has the offsets from start to end. If the group
-// has committed no offset, which is -1, all records count. Removed records never count.
-func ConsumerLag(start, end, committed int64) int64 { return max(end-max(committed, start), 0) }
-
-// TopicLag is the lag in seconds of a group in a topic, at the coordinator's last sample. The lists have an element for
-// each partition.
-type TopicLag struct {
-	// Offsets are the committed offsets or start offsets at that time, -1 for none.
-	Offsets []int64 `json:"offsets"`
-	// Seconds tell for how long the oldest record had waited, -1 if that is unknown.
-	Seconds []int64 `json:"seconds"`
-}

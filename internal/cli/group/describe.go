@@ -28,6 +28,10 @@ func newDescribe(b *connect.Bootstrap) *cobra.Command {
 TIME-LAG tells how long the oldest record that the group has not committed or finished has waited. It is measured every
 10 seconds. A delayed record counts since it is due. In JSON it is lag_seconds, which is missing while it is unknown.
 
+Without a committed offset, the lag counts from the offset at which the group's consumer first fetched. An offset beyond
+the end has no lag, nor has a topic to which no member subscribes. Lines after the table name such partitions. In JSON,
+each partition has its state.
+
 A partition is stuck if a record waits and the committed offset has not moved for a minute. A slow consumer gets twice
 its recent pause, and at most 10 minutes. A line after the table names the record. 'chronik group skip' skips it.
 
@@ -96,7 +100,9 @@ func describeGroup(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
 	case l.AsJSON():
 		return ui.PrintJSON(w, groupValue(g))
 	case g.Kind == adminapi.KindShare:
-		return describeQueue(w, l, g)
+		err := describeQueue(w, l, g)
+		describeStates(w, g)
+		return err
 	}
 	var rows [][]string
 	for _, p := range g.Partitions {
@@ -105,6 +111,7 @@ func describeGroup(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
 	}
 	err := l.Table(w, []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "TIME-LAG"},
 		[]string{"CLIENT", "HOST"}, rows)
+	describeStates(w, g)
 	for i := range g.Partitions {
 		if p := &g.Partitions[i]; p.Stuck {
 			ui.Printf(w, "stuck: %s-%d has not moved for %v; %s\n", p.Topic, p.Partition,

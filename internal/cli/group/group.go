@@ -28,7 +28,7 @@ func Command() *cobra.Command {
 - streams: the cluster assigns the tasks of Kafka Streams (group.protocol=streams)`,
 	}
 	b.Register(c)
-	c.AddCommand(newList(&b), newDescribe(&b), newReset(&b), newSkip(&b), newDelete(&b),
+	c.AddCommand(newList(&b), newDescribe(&b), newReset(&b), newSkip(&b), newDelete(&b), newDeleteOffsets(&b),
 		newSettings(&b), newAlter(&b), newDeadLetters(&b), newRetry(&b), newDismiss(&b))
 	return c
 }

@@ -256,7 +256,7 @@ func printCopy(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 		end, age := sourceEndOf(p)
 		rows = append(rows, []string{
 			fmt.Sprint(p.Partition), ui.Either(p.Node > 0, fmt.Sprint(p.Node), "-"), fmt.Sprint(p.End), end,
-			ui.Either(p.CutOver, "-", age), fmt.Sprint(p.Lag()),
+			ui.Either(p.CutOver, "-", age), ui.Either(p.SourceEnd < 0 && !p.CutOver, "unknown", fmt.Sprint(p.Lag())),
 			ui.Either(p.CutOver, "switched", ui.Either(p.OpenTransaction, "open transaction", ui.OrDash(p.Problem))),
 		})
 		if from := cmp.Or(p.LateFrom, p.End); t.LateRecords > 0 && p.SourceEnd > from {

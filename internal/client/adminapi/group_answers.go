@@ -23,6 +23,8 @@ type Group struct {
 	LagSeconds *int64 `json:"lag_seconds,omitempty"`
 	// Stuck comes with the lag. It is nil if no partition is stuck.
 	Stuck *Stuck `json:"stuck,omitempty"`
+	// BeyondEnd comes with the lag. It counts the partitions whose committed offset is above their end.
+	BeyondEnd int `json:"beyond_end,omitempty"`
 	// RedriveState comes with the lag. It is set if the group is the redrive state of a share group.
 	RedriveState bool `json:"redrive_state,omitempty"`
 }
@@ -118,7 +120,10 @@ type Committed struct {
 	// that is not finished.
 	Committed int64 `json:"committed"`
 	End       int64 `json:"high_watermark"` // -1: the leader does not answer
-	Lag       int64 `json:"lag"`            // -1: unknown
+	Lag       int64 `json:"lag"`            // -1 in the states beyond_end, unsubscribed and unknown
+	// State is caught_up, lagging, began_at_end, not_fetched, beyond_end, unsubscribed or unknown.
+	// docs/reference/health.md#partition-states-of-a-group describes them.
+	State string `json:"state"`
 	// LagSeconds tells for how long the oldest record that is not committed or finished has waited. It is 0 without
 	// one, and nil if it is unknown. A delayed record counts since it is due. It is measured every 10 seconds.
 	LagSeconds *int64 `json:"lag_seconds,omitempty"`
@@ -132,7 +137,7 @@ type Committed struct {
 	// QueueUnknown is the reason why numbers of Queue are unknown.
 	QueueUnknown string `json:"queue_unknown,omitempty"`
 	// StillSeconds is the time for which a consumer group has had lag here without moving its offset, in steps of 10
-	// seconds. It begins again when the coordinator changes.
+	// seconds. A new coordinator continues it.
 	StillSeconds int64 `json:"still_seconds,omitempty"`
 	// Stuck: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause,
 	// and at most 10 minutes.
@@ -194,4 +199,18 @@ type DeletedGroup struct {
 	// Topics are those on which it had offsets, as far as the user may describe them.
 	Topics []string `json:"topics"`
 	DryRun bool     `json:"dry_run"`
+}
+
+// DeletedOffsets describes the offsets that a group loses in a topic.
+type DeletedOffsets struct {
+	Group      string          `json:"group"`
+	Topic      string          `json:"topic"`
+	Partitions []DeletedOffset `json:"partitions"`
+	DryRun     bool            `json:"dry_run"`
+}
+
+// DeletedOffset is the committed offset or start offset that a partition had.
+type DeletedOffset struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
 }

@@ -176,3 +176,14 @@ type DeleteGroup struct {
 	Group  *string `query:"group" required:"group is needed"`
 	DryRun bool    `query:"dry_run"`
 }
+
+// DeleteOffsets deletes the offsets of a group in one topic. No member may subscribe to the topic. A share group must
+// have no members.
+// Permission: Delete on the group, and Read on the topic.
+type DeleteOffsets struct {
+	Op[*DeletedOffsets] `route:"POST /v1/groups/delete-offsets" needs:"acls"`
+
+	Group  *string `query:"group" required:"group is needed"`
+	Topic  string  `query:"topic" required:"topic is needed"`
+	DryRun bool    `query:"dry_run"`
+}

@@ -63,6 +63,7 @@ var Declared = []AnyRequest{
 	ResetAllOffsets{},
 	SkipRecord{},
 	DeleteGroup{},
+	DeleteOffsets{},
 
 	ListTransactions{},
 	AbortTransaction{},

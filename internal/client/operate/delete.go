@@ -49,13 +49,8 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 
 // DeleteGroup deletes one group like DeleteGroups. A dry run checks the permission and the members.
 func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*adminapi.DeletedGroup, error) {
-	// DeleteGroups has no dry run. This request needs the same permission, and changes nothing without topics.
-	trial, err := (&kmsg.OffsetDeleteRequest{Group: group}).RequestWith(ctx, c.client)
-	if err == nil && trial.ErrorCode == kerr.GroupAuthorizationFailed.Code {
-		err = kerr.GroupAuthorizationFailed
-	}
-	if errors.Is(err, kerr.GroupAuthorizationFailed) {
-		return nil, kafkaerr.Wrap("delete group "+group, err, "this needs the operation Delete on the group")
+	if err := c.checkGroupDelete(ctx, "delete group "+group, group); err != nil {
+		return nil, err
 	}
 	g, kind, err := c.describe(ctx, group)
 	if err != nil {
@@ -74,6 +69,19 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 		}
 	}
 	return &adminapi.DeletedGroup{Group: group, Topics: at.topics(), DryRun: dryRun}, err
+}
+
+// checkGroupDelete returns an error if the user lacks Delete on a group. Kafka's deletions have no dry run. This
+// request needs the same permission, and changes nothing without topics.
+func (c *Cluster) checkGroupDelete(ctx context.Context, action, group string) error {
+	trial, err := (&kmsg.OffsetDeleteRequest{Group: group}).RequestWith(ctx, c.client)
+	if err == nil {
+		err = kerr.ErrorForCode(trial.ErrorCode)
+	}
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		return kafkaerr.Wrap(action, err, "this needs the operation Delete on the group")
+	}
+	return nil
 }
 
 // DeleteTopics deletes the topics of TopicsToDelete with their records, and no topic that has got one of their names

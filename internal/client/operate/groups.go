@@ -100,13 +100,19 @@ func (c *Cluster) addLag(
 	c.findWaiting(ctx, overdue)
 	for i := range groups {
 		its, answered := rows[groups[i].Group]
-		sum, known := int64(0), answered && len(its) == 0
+		sum, isWhole := int64(0), answered
 		for _, p := range its {
 			sum += max(p.Lag, 0)
-			known = known || p.Lag >= 0
+			isWhole = isWhole && (p.Lag >= 0 || !counts(groups[i].Kind, &p))
 			groups[i].RedriveState = groups[i].RedriveState || p.RedriveState
+			if p.State == api.LagBeyondEnd {
+				groups[i].BeyondEnd++
+			}
 		}
-		if known {
+		knowsNone := len(its) > 0 && !slices.ContainsFunc(its, func(p adminapi.Committed) bool {
+			return p.State != api.LagUnknown
+		})
+		if isWhole && !knowsNone || sum > 0 {
 			groups[i].Lag, groups[i].Stuck = &sum, stuckOf(its)
 			groups[i].LagSeconds = maxLagSeconds(groups[i].Kind, its)
 		}
@@ -130,6 +136,14 @@ func (c *Cluster) partitionsOf(
 	for i := range groups {
 		byKind[groups[i].Kind] = append(byKind[groups[i].Kind], groups[i].Group)
 	}
+	offsets := map[*kind]answers[groupOffsets]{}
+	for _, kind := range kinds {
+		if names := byKind[kind.name]; len(names) > 0 {
+			offsets[kind] = kind.offsets(c, ctx, names)
+		}
+	}
+
+	// The sizes come after the offsets, or a new commit would seem to be beyond the end.
 	sizes, _ := c.Records.Sizes(ctx, topics.Names()...) // without those of silent leaders
 	rows := map[string][]adminapi.Committed{}
 	for _, kind := range kinds {
@@ -137,13 +151,14 @@ func (c *Cluster) partitionsOf(
 		if len(names) == 0 {
 			continue
 		}
-		described, groupOffsets := kind.describe(c, ctx, names), kind.offsets(c, ctx, names)
+		described := kind.describe(c, ctx, names)
 		for _, name := range names {
-			g, at := described[name], groupOffsets[name]
+			g, at := described[name], offsets[kind][name]
 			switch err := cmp.Or(g.err, at.err); {
 			case err == nil:
-				addPartitions(g.value, at.value, topics, sizes)
-				addLagSeconds(g.value, at.detail)
+				told := topicLags(at.detail)
+				addPartitions(g.value, at.value, told, topics, sizes)
+				addLagSeconds(g.value, told)
 				rows[name] = slices.DeleteFunc(g.value.Partitions, func(p adminapi.Committed) bool {
 					return topic != "" && p.Topic != topic
 				})
@@ -185,11 +200,12 @@ func (c *Cluster) Group(ctx context.Context, group string) (*adminapi.GroupDetai
 	if err == nil && len(topics) > 0 {
 		sizes, err = c.Records.Sizes(ctx, topics.Names()...)
 	}
-	addPartitions(g, at, topics, sizes)
+	told := topicLags(offsets.detail)
+	addPartitions(g, at, told, topics, sizes)
 	if kind == shareKind {
 		addQueues(g, at)
 	}
-	addLagSeconds(g, offsets.detail)
+	addLagSeconds(g, told)
 	return g, err
 }
 
@@ -208,7 +224,10 @@ func groupTopics(g *adminapi.GroupDetail, at groupOffsets) []string {
 }
 
 // addPartitions adds the partitions of the group's topics, and the sum of their lag.
-func addPartitions(g *adminapi.GroupDetail, at groupOffsets, topics kadm.TopicDetails, sizes api.PartitionSizes) {
+func addPartitions(
+	g *adminapi.GroupDetail, at groupOffsets, told map[string]api.TopicLag, topics kadm.TopicDetails,
+	sizes api.PartitionSizes,
+) {
 	owners := map[topicPartition][]*adminapi.Member{}
 	for p := range at {
 		owners[p] = nil
@@ -228,7 +247,7 @@ func addPartitions(g *adminapi.GroupDetail, at groupOffsets, topics kadm.TopicDe
 	}
 	g.Partitions = []adminapi.Committed{}
 	for _, p := range slices.SortedFunc(maps.Keys(owners), topicPartition.compare) {
-		row := progressIn(g, p, at, sizes)
+		row := progressIn(g, p, at.in(p), told[p.topic], sizes)
 		row.Members = len(owners[p])
 		if row.Members == 1 {
 			m := owners[p][0]
@@ -239,25 +258,38 @@ func addPartitions(g *adminapi.GroupDetail, at groupOffsets, topics kadm.TopicDe
 	}
 }
 
-// progressIn returns the offsets and the lag of a group in a partition.
+// progressIn returns the offsets, the state and the lag of a group in a partition.
 func progressIn(
-	g *adminapi.GroupDetail, p topicPartition, at groupOffsets, sizes api.PartitionSizes,
+	g *adminapi.GroupDetail, p topicPartition, at place, told api.TopicLag, sizes api.PartitionSizes,
 ) adminapi.Committed {
-	place := at.in(p)
-	row := adminapi.Committed{Topic: p.topic, Partition: p.number, Committed: place.offset, End: -1, Lag: place.lag}
-	row.RedriveState = place.note
+	row := adminapi.Committed{Topic: p.topic, Partition: p.number, Committed: at.offset, End: -1, RedriveState: at.note}
+	facts := api.LagFacts{
+		End: -1, Committed: at.offset, FirstFetch: api.NoFetch, Unsubscribed: told.Unsubscribed,
+		Mirrored: told.Mirrored, IsShare: g.Kind == adminapi.KindShare, Unfinished: at.lag,
+	}
+	if p.number >= 0 && int(p.number) < len(told.FirstFetches) {
+		facts.FirstFetch = told.FirstFetches[p.number]
+	}
 	size, ok := sizes.Of(p.topic, p.number)
 	if ok {
 		row.End = size.End
 	}
-	if ok && g.Kind != adminapi.KindShare && place.err == nil {
-		row.Lag = api.ConsumerLag(size.Start, size.End, place.offset)
-		var still api.Standstill
-		if place.detail != nil && codec.UnmarshalJSON(place.detail, &still) == nil {
-			row.StillSeconds, row.Overdue = still.Seconds, still.Overdue
-		}
+	if ok && at.err == nil {
+		facts.Start, facts.End = size.Start, size.End
+	}
+	row.State, row.Lag = facts.Judge()
+
+	var still api.Standstill
+	if !facts.IsShare && row.Lag >= 0 && at.detail != nil && codec.UnmarshalJSON(at.detail, &still) == nil {
+		row.StillSeconds, row.Overdue = still.Seconds, still.Overdue
 	}
 	return row
+}
+
+// counts reports whether a partition is part of its group's lag.
+func counts(kind string, p *adminapi.Committed) bool {
+	hasBegun := kind != adminapi.KindShare || p.Committed >= 0 || p.QueueUnknown != ""
+	return hasBegun && p.State != api.LagUnsubscribed
 }
 
 // GroupKind returns the kind of a group that exists.

@@ -17,7 +17,7 @@ func withQueues(places ...place) *adminapi.GroupDetail {
 	for i, p := range places {
 		at[topicPartition{"work", int32(i)}] = p
 	}
-	addPartitions(g, at, nil, nil)
+	addPartitions(g, at, nil, nil, nil)
 	addQueues(g, at)
 	return g
 }

@@ -6,19 +6,22 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
-// addLagSeconds adds the lag in seconds to a group and its partitions. detail is the coordinator's field api.DetailTag.
-func addLagSeconds(g *adminapi.GroupDetail, detail []byte) {
-	var sampled map[string]api.TopicLag
-	if detail != nil && codec.UnmarshalJSON(detail, &sampled) != nil {
-		sampled = nil
+// topicLags decodes a group's field api.DetailTag. It returns nil if the coordinator has sent none.
+func topicLags(detail []byte) (told map[string]api.TopicLag) {
+	if detail != nil && codec.UnmarshalJSON(detail, &told) != nil {
+		return nil
 	}
+	return told
+}
 
+// addLagSeconds adds the lag in seconds to a group and its partitions.
+func addLagSeconds(g *adminapi.GroupDetail, sampled map[string]api.TopicLag) {
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
 		t, n := sampled[p.Topic], int(p.Partition)
 		isSampled := n >= 0 && n < min(len(t.Offsets), len(t.Seconds)) && t.Seconds[n] >= 0
 		switch {
-		case g.Kind == adminapi.KindShare && p.Committed < 0:
+		case g.Kind == adminapi.KindShare && p.Committed < 0, hasNoLag(p):
 		case p.Lag == 0:
 			p.LagSeconds = new(int64)
 		case isSampled && t.Offsets[n] <= p.Committed: // after a reset, older records wait
@@ -32,6 +35,7 @@ func addLagSeconds(g *adminapi.GroupDetail, detail []byte) {
 func completeLagSeconds(g *adminapi.GroupDetail) {
 	for i := range g.Partitions {
 		switch p := &g.Partitions[i]; {
+		case hasNoLag(p):
 		case p.Waiting != nil && p.Waiting.Offset < 0:
 			p.LagSeconds = new(int64)
 		case p.LagSeconds != nil:
@@ -44,16 +48,25 @@ func completeLagSeconds(g *adminapi.GroupDetail) {
 	g.LagSeconds = maxLagSeconds(g.Kind, g.Partitions)
 }
 
-// maxLagSeconds returns nil if the lag in a partition is unknown.
+func hasNoLag(p *adminapi.Committed) bool {
+	return p.State == api.LagUnsubscribed || p.State == api.LagBeyondEnd
+}
+
+// maxLagSeconds returns nil if the lag in a partition is unknown. An offset beyond the end rules out only 0.
 func maxLagSeconds(kind string, rows []adminapi.Committed) *int64 {
-	most := int64(0)
+	most, isBeyondEnd := int64(0), false
 	for i := range rows {
 		switch p := &rows[i]; {
 		case p.LagSeconds != nil:
 			most = max(most, *p.LagSeconds)
-		case kind != adminapi.KindShare || p.Committed >= 0 || p.QueueUnknown != "": // else it has not begun there
+		case p.State == api.LagBeyondEnd:
+			isBeyondEnd = true
+		case counts(kind, p):
 			return nil
 		}
+	}
+	if isBeyondEnd && most == 0 {
+		return nil
 	}
 	return &most
 }

@@ -23,7 +23,7 @@ func TestUnknownLagSecondsAreNotZero(t *testing.T) {
 	} {
 		tc.row.Topic = "t"
 		g := &adminapi.GroupDetail{Partitions: []adminapi.Committed{tc.row, {Topic: "idle"}}}
-		addLagSeconds(g, []byte(tc.detail))
+		addLagSeconds(g, topicLags([]byte(tc.detail)))
 		got := int64(-1)
 		if g.LagSeconds != nil {
 			got = *g.LagSeconds

@@ -269,25 +269,19 @@ type CommittedOffset struct {
 	IsNote bool
 }
 
-// Committed iterates over all committed offsets of the moment of the call, with their
-// number, in order of consumer group, topic and partition. It yields none unless the
-// Coordinator serves. It leaves out the tickets of retries.
-func (c *offsetRequests) Committed() iter.Seq2[int, CommittedOffset] {
-	return func(yield func(int, CommittedOffset) bool) {
-		if !c.Ready() {
-			return
-		}
-		n := 0
-		st := c.sm.view()
+// Committed iterates over all committed offsets, in order of consumer group, topic and partition. It leaves out the
+// tickets of retries.
+func (p *Positions) Committed() iter.Seq[CommittedOffset] {
+	return func(yield func(CommittedOffset) bool) {
+		st := p.st
 		st.offsets.Scan(func(key string, o *Offset) bool {
 			k := decodeKey(key)
 			if letternotes.IsTicket(k.group, o.Metadata) {
 				return true
 			}
-			n++
-			return yield(n-1, CommittedOffset{
+			return yield(CommittedOffset{
 				Group: k.group, Topic: k.topic, Partition: k.partition, Offset: o.Offset,
-				IsNote: st.isNote(c.live.cluster, k),
+				IsNote: st.isNote(p.cluster, k),
 			})
 		})
 	}

@@ -425,8 +425,8 @@ func TestDropTopics(t *testing.T) {
 			t.Fatal(fetchAll(c, "g"))
 		}
 		n := 0
-		for i, o := range c.Committed() {
-			if i != n || o.Group != "g" || o.Topic != "kept" || o.Offset != 9 {
+		for o := range c.Positions().Committed() {
+			if o.Group != "g" || o.Topic != "kept" || o.Offset != 9 {
 				t.Fatalf("%+v", o)
 			}
 			n++

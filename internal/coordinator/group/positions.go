@@ -1,9 +1,83 @@
 package group
 
-// This file tells package consumerlag how far groups have read, so that it can count records that were removed unread.
+import "chronik/internal/coordinator/group/fetchers"
+
+// This file tells package consumerlag how far groups have read, and who reads for them.
+
+// Positions has the offsets and the members of a shard's groups at one moment.
+type Positions struct {
+	st      *state
+	cluster Cluster
+}
+
+// Positions returns nil unless the Coordinator serves.
+func (c *offsetRequests) Positions() *Positions {
+	if !c.Ready() {
+		return nil
+	}
+	return &Positions{c.sm.view(), c.live.cluster}
+}
+
+// Subscribers are the stored members of a group.
+type Subscribers struct {
+	group      *groupState
+	subscribed func(topic string) bool
+}
+
+func subscribersOf(g *groupState) Subscribers {
+	if !g.hasMembers() {
+		return Subscribers{}
+	}
+	return Subscribers{g, g.subscribed()}
+}
+
+// Subscribers returns the members of a group.
+func (p *Positions) Subscribers(id string) Subscribers { return subscribersOf(p.st.group(id)) }
+
+// Subscribers returns the present members of a group. For a consumer group, it also returns the topics that it reads or
+// has read. Each has a partition below which all have an offset.
+func (c *offsetRequests) Subscribers(id string) (_ Subscribers, topics map[string]int32) {
+	c.sm.mu.RLock()
+	defer c.sm.mu.RUnlock()
+	g := c.sm.st.group(id)
+	if g != nil && !g.isShare() {
+		topics = c.sm.st.topicsOf(id, g)
+	}
+	return subscribersOf(g), topics
+}
+
+// Exist reports whether the group has members.
+func (s Subscribers) Exist() bool { return s.group != nil }
+
+// HaveLeft reports whether the group has members, and it is certain that none subscribes to a topic.
+func (s Subscribers) HaveLeft(topic string) bool { return s.Exist() && !s.subscribed(topic) }
+
+// Clients returns the client of each member.
+func (s Subscribers) Clients() (all []fetchers.Client) {
+	switch {
+	case !s.Exist():
+	case s.group.nextGen != nil:
+		for _, m := range s.group.nextGen.Members {
+			all = append(all, fetchers.ClientOf(m.Client.ID, m.Client.Host))
+		}
+	default:
+		for _, m := range s.group.meta.Members {
+			all = append(all, fetchers.ClientOf(m.ClientID, m.ClientHost))
+		}
+	}
+	return all
+}
 
 // HasMembers reports whether a group has stored members.
 func (c *offsetRequests) HasMembers(id string) bool { return c.sm.group(id).hasMembers() }
+
+// HasOffset reports whether a group has a committed offset in a partition.
+func (c *offsetRequests) HasOffset(id, topic string, partition int32) bool {
+	c.sm.mu.RLock()
+	defer c.sm.mu.RUnlock()
+	o := c.sm.st.offset(offsetKey{id, topic, partition})
+	return o != nil && o.Offset >= 0
+}
 
 // StandsAt reports whether an offset is the present position of its group.
 func (c *offsetRequests) StandsAt(o CommittedOffset) bool {

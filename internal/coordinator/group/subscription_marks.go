@@ -151,10 +151,16 @@ func (s *state) shownShareState(img *metadata.Image, topicOf topicFinder, group 
 // the Coordinator serves.
 func (c *shareStateRequests) AllShownShareState() iter.Seq2[string, PartitionShareState] {
 	return func(yield func(string, PartitionShareState) bool) {
-		if !c.Ready() {
-			return
+		if c.Ready() {
+			(&Positions{c.sm.view(), c.live.cluster}).ShareState()(yield)
 		}
-		st, img := c.sm.view(), c.live.cluster.Image()
+	}
+}
+
+// ShareState is AllShownShareState at the moment of the Positions.
+func (p *Positions) ShareState() iter.Seq2[string, PartitionShareState] {
+	return func(yield func(string, PartitionShareState) bool) {
+		st, img := p.st, p.cluster.Image()
 		topicOf := newTopicFinder(img)
 		st.groups.Scan(func(id string, g *groupState) bool {
 			if !g.isShare() {

@@ -9,13 +9,10 @@ import (
 )
 
 // Uncommitted iterates over the partitions in which a consumer group has no offset, although it has one elsewhere in
-// their topic, or a member subscribes to the topic. Their offset is -1. It yields none unless the Coordinator serves.
-func (c *offsetRequests) Uncommitted() iter.Seq[CommittedOffset] {
+// their topic, or a member subscribes to the topic. Their offset is -1.
+func (p *Positions) Uncommitted() iter.Seq[CommittedOffset] {
 	return func(yield func(CommittedOffset) bool) {
-		if !c.Ready() {
-			return
-		}
-		st, topics := c.sm.view(), catalog{c.live.cluster.Image()}
+		st, topics := p.st, catalog{p.cluster.Image()}
 		st.groups.Scan(func(id string, g *groupState) bool {
 			if g.isShare() {
 				return true
@@ -47,7 +44,7 @@ func (s *state) topicsOf(id string, g *groupState) map[string]int32 {
 		if k.topic != topic {
 			topic, next = k.topic, 0
 		}
-		if k.partition == next {
+		if k.partition == next && o.Offset >= 0 {
 			next++
 		}
 		names[topic] = next

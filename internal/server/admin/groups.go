@@ -28,6 +28,7 @@ func groupRoutes(with backend[kafka]) []Route {
 		handle(with, resetAllOffsets),
 		handle(with, skipRecord),
 		handle(with, deleteGroup),
+		handle(with, deleteOffsets),
 	}
 }
 
@@ -154,6 +155,10 @@ func skipRecord(ctx context.Context, c kafka, r adminapi.SkipRecord) (*adminapi.
 	return c.Skip(ctx, &operate.Skip{
 		Group: *r.Group, Topic: r.Topic, Partition: *r.Partition, Offset: *r.Offset, CopyTo: r.CopyTo, DryRun: r.DryRun,
 	})
+}
+
+func deleteOffsets(ctx context.Context, c kafka, r adminapi.DeleteOffsets) (*adminapi.DeletedOffsets, error) {
+	return c.DeleteOffsets(ctx, *r.Group, r.Topic, r.DryRun)
 }
 
 func deleteGroup(ctx context.Context, c kafka, r adminapi.DeleteGroup) (*adminapi.DeletedGroup, error) {

@@ -110,7 +110,7 @@ var operateStatuses = []struct {
 		kerr.TransactionalIDNotFound,
 	}},
 	{http.StatusConflict, []error{
-		api.ErrConflict, kerr.NonEmptyGroup, kerr.TopicAlreadyExists, kerr.PolicyViolation,
+		api.ErrConflict, kerr.NonEmptyGroup, kerr.GroupSubscribedToTopic, kerr.TopicAlreadyExists, kerr.PolicyViolation,
 	}},
 	{http.StatusForbidden, []error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,

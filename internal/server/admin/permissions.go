@@ -67,6 +67,7 @@ func kafkaSteps(r adminapi.GetPermissions) map[string][]kafkaStep {
 		"SkipRecord":          commit,
 		"RetryDeadLetters":    retry,
 		"DeleteGroup":         {group(kmsg.DeleteGroups)},
+		"DeleteOffsets":       {group(kmsg.OffsetDelete), topic(kmsg.OffsetDelete)},
 		"AbortTransaction":    {{kmsg.InitProducerID, acl.TransactionalID, r.TransactionalID}},
 		"CreateUser":          {cluster(kmsg.AlterUserSCRAMCredentials), cluster(kmsg.DescribeConfigs)},
 		"CreateACLs":          {cluster(kmsg.CreateACLs)},

@@ -44,6 +44,7 @@ func addGroups(n *node, cl *cluster, meta *metadataState, served *replicaSet, sh
 	n.addMetrics(lag.Collect, history.Collect)
 	n.health.AddCheck(lag.Problems)
 	n.GoEarly(lag.Run)
+	n.OnStart(lag.Start)
 	return &groupService{lag: lag, events: history}
 }
 

@@ -55,6 +55,11 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"share.remind", `[{"group":"am9icw==","shard":5,"partition":77}]`, ""},
 			{"share.wakeup", `[18446744073709551615]`, "false"},
 			{"share.letters", `{"partition":77,"batch":"AA=="}`, "error: UNKNOWN_TOPIC_OR_PARTITION"},
+			{"group.lag_summaries", `{"77":5}`, "{}"},
+			{
+				"partition.fetchers", `[{"consumers":[{"id":1,"host":2,"from_ms":9,"to_ms":0}],"partitions":[77]}]`,
+				`{"found":[[{"offset":0,"match":0}]]}`,
+			},
 			{"group.lag_history", `{"group":"billing"}`, "{}"},
 			{"security.disconnect", `{"user":"anna"}`, `{"closed":0,"sessions":0}`},
 			{"security.sessions", "", "null"},

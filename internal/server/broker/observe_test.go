@@ -302,7 +302,7 @@ func TestLeadersThatDoNotAnswer(t *testing.T) {
 		eventually(t, "a coordinator", func() error {
 			for _, b := range c.brokers() {
 				for _, co := range partsOf(b).served.coordinators.All() {
-					for range co.Committed() {
+					if co.Ready() && co.Stats().Offsets > 0 {
 						s = partsOf(b)
 						return nil
 					}

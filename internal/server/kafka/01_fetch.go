@@ -138,6 +138,7 @@ func fetchRecords(
 		f.watermarks() // without records
 	} else {
 		f.read(ctx)
+		f.notePositions()
 		if !f.enough() && req.MaxWaitMillis > 0 {
 			f.wait(ctx)
 		}

@@ -46,6 +46,7 @@ func offsetCommit(
 		reply(commitAnswer(req, func(int, int) int16 { return code }))
 		return
 	}
+	h.noteCommit(r, known)
 	c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) {
 		if req.Generation < 0 && r.ClientID == commandLineID && !group.IsNotesProbe(known) {
 			h.auditReset(r, known, resp)

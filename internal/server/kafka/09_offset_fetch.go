@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	baseapi "chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/security/acl"
@@ -29,16 +28,6 @@ import (
 //
 // From version 8 on, a request for all topics also gets the standstills and the lag in seconds, in the fields
 // baseapi.DetailTag. Only tools send such requests.
-
-// Progress knows how far the groups that this node coordinates have come.
-type Progress interface {
-	// Standstill returns for how long a committed offset has not moved although it has lag.
-	Standstill(o group.CommittedOffset) baseapi.Standstill
-	// Seconds returns the lag in seconds of a group by topic. The caller may change the map.
-	Seconds(group string) map[string]baseapi.TopicLag
-	// Spans asks the leaders of partitions for their log starts and high watermarks. Unknown ones are left out.
-	Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64
-}
 
 func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
@@ -116,10 +105,12 @@ func (h *groupRequests) fetchOffsets(
 	}
 	if req.Topics == nil {
 		resp.Topics = h.visibleOffsets(r, img, resp.Topics)
+	} else {
+		h.noteStart(r, &resp)
 	}
 	if req.Topics == nil && r.Version >= 8 {
 		h.addStandstills(req.Group, resp.Topics)
-		addLagSeconds(&resp.UnknownTags, h.progress.Seconds(req.Group), func(topic string) bool {
+		addTopicLags(&resp.UnknownTags, h.progress.Topics(ctx, req.Group, len(all.Groups) == 1), func(topic string) bool {
 			return h.sees(r.Client(), acl.Describe, acl.Topic, topic)
 		})
 	}
@@ -127,11 +118,11 @@ func (h *groupRequests) fetchOffsets(
 	return resp
 }
 
-// addLagSeconds adds the lag in the topics that the client sees to the tagged fields of a group.
-func addLagSeconds(tags *kmsg.Tags, topics map[string]baseapi.TopicLag, sees func(topic string) bool) {
+// addTopicLags adds the lag in the topics that the client sees to the tagged fields of a group.
+func addTopicLags(tags *kmsg.Tags, topics map[string]baseapi.TopicLag, sees func(topic string) bool) {
 	maps.DeleteFunc(topics, func(topic string, _ baseapi.TopicLag) bool { return !sees(topic) })
 	if len(topics) > 0 {
-		detail, _ := json.Marshal(topics) // it has only numbers
+		detail, _ := json.Marshal(topics) // it has only numbers and flags
 		tags.Set(baseapi.DetailTag, detail)
 	}
 }

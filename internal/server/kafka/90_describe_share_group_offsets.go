@@ -60,7 +60,7 @@ func describeShareGroupOffsets(
 			g.Topics, err = h.describeStarts(ctx, r, asked, withQueues)
 		}
 		if err == nil && r.Version >= 1 && asked.Topics == nil {
-			addLagSeconds(&g.UnknownTags, h.progress.Seconds(asked.GroupID), func(topic string) bool {
+			addTopicLags(&g.UnknownTags, h.progress.Topics(ctx, asked.GroupID, false), func(topic string) bool {
 				return h.sees(r.Client(), acl.Describe, acl.Topic, topic)
 			})
 		}

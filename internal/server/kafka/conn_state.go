@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group/fetchers"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
 )
@@ -21,6 +22,8 @@ type connState struct {
 	hasProduced bool
 	// readsBacklog: the last Fetch response had records of a backlog.
 	readsBacklog bool
+	// positions is nil before the first Fetch request.
+	positions *fetchers.Conn
 }
 
 // connStateOf returns the state of a connection, and an empty one for nil.

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/fetchers"
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/security/acl"
@@ -323,7 +324,11 @@ func (f *fakeCluster) Standstill(group.CommittedOffset) baseapi.Standstill {
 	return baseapi.Standstill{}
 }
 
-func (f *fakeCluster) Seconds(string) map[string]baseapi.TopicLag {
+func (f *fakeCluster) Fetchers() *fetchers.Table { return fetchers.NewTable() }
+
+func (f *fakeCluster) NoteConsumer(string, fetchers.Client, bool) {}
+
+func (f *fakeCluster) Topics(context.Context, string, bool) map[string]baseapi.TopicLag {
 	return map[string]baseapi.TopicLag{"orders": {Offsets: []int64{3}, Seconds: []int64{60}}}
 }
 

@@ -489,7 +489,7 @@ func TestFetchOfNothingNewAllocatesNothing(t *testing.T) {
 		req := r.Body.(*kmsg.FetchRequest)
 		req.MaxWaitMillis = 1
 		return testing.AllocsPerRun(50, func() {
-			h.Serve(c.ctx, nil, r, func(resp kmsg.Response) {
+			h.Serve(c.ctx, &c.state, r, func(resp kmsg.Response) {
 				if resp := resp.(*kmsg.FetchResponse); resp.ErrorCode != 0 || len(resp.Topics) != 0 {
 					t.Fatalf("%d, %d topics", resp.ErrorCode, len(resp.Topics))
 				}

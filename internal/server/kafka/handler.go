@@ -139,7 +139,7 @@ func NewHandler(opt Options) *Handler {
 			inspections{opt.Validator, opt.decompressionSlots(maxLargeInspections)},
 		},
 		fetch: fetchRequests{
-			rights, codes, view, settings, limits, cluster, node.Mirrors, sessions, opt.Metrics, reads,
+			rights, codes, view, settings, limits, cluster, node.Mirrors, node.Progress, sessions, opt.Metrics, reads,
 		},
 		offsets: offsetRequests{rights, codes, view, settings, sender, cluster, node.Mirrors, node.Schemas},
 		topics:  topics,

@@ -47,6 +47,7 @@ type fetchRequests struct {
 		Leaders
 	}
 	mirrors  Mirrors
+	progress Progress
 	sessions *fetchSessions
 	metrics  *Metrics
 	readTurns

@@ -131,8 +131,13 @@ func tcpOf(nc net.Conn) (*net.TCPConn, bool) {
 	return tcp, ok
 }
 
-// RemoteAddr is the client's address.
-func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
+// RemoteAddr is the client's address. It is empty for the zero Conn.
+func (c *Conn) RemoteAddr() net.Addr {
+	if c.nc == nil {
+		return &net.TCPAddr{}
+	}
+	return c.nc.RemoteAddr()
+}
 
 // Close ends the connection now and drops the answers that were not written. A handler calls it where the protocol has
 // no other way to report an error: after a failed produce request with acks=0.

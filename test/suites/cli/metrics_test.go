@@ -67,6 +67,9 @@ func metrics(t *testing.T, c *harness.Cluster) {
 		}
 		return nil
 	})
+	must(t, c, "", "topic", "create", "halves", "--partitions", "2")
+	must(t, c, "a", "produce", "halves", "--partition", "0")
+	must(t, c, "", "group", "reset", "slow", "--topic", "halves", "--partition", "1", "--create")
 	must(t, c, "", "topic", "create", "emptied", "--partitions", "1")
 	must(t, c, "a\nb\nc", "produce", "emptied")
 	must(t, c, "", "group", "reset", "slow", "--topic", "emptied", "--create")
@@ -109,6 +112,9 @@ func metrics(t *testing.T, c *harness.Cluster) {
 			return fmt.Errorf("no node has %s", want)
 		}
 		if want := `chronik_group_consumer_lag_seconds{group="late",topic="lag"}`; !strings.Contains(all, want) {
+			return fmt.Errorf("no node has %s", want)
+		}
+		if want := `chronik_group_partitions{group="slow",state="not_fetched"`; !strings.Contains(all, want) {
 			return fmt.Errorf("no node has %s", want)
 		}
 		if want := "chronik_group_removed_unread_records_total"; !strings.Contains(all, want) {

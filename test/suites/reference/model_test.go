@@ -82,6 +82,13 @@ var enums = map[string]enum{
 			"NotReady", group.Stable, group.Dead),
 		[]string{"adminapi.Group.State", "adminapi.GroupDetail.State"},
 	},
+	"LagState": {
+		[]string{
+			api.LagCaughtUp, api.LagBehind, api.LagBeganAtEnd, api.LagNotFetched, api.LagBeyondEnd, api.LagUnsubscribed,
+			api.LagUnknown,
+		},
+		[]string{"adminapi.Committed.State"},
+	},
 	"GroupKind": {
 		[]string{adminapi.KindClassic, adminapi.KindConsumer, adminapi.KindShare, adminapi.KindStreams},
 		[]string{"adminapi.Group.Kind", "adminapi.GroupDetail.Kind", "adminapi.ResetResult.Kind"},

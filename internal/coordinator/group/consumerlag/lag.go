@@ -1,11 +1,21 @@
 // Package consumerlag knows how far consumer groups are behind the records of their partitions. The node that
 // coordinates a group knows its offsets, and asks the leaders of the partitions for theirs.
+//
+// These invariants hold:
+//
+//  1. Only api.LagFacts.Judge decides the state and the lag of a group in a partition, here and in the clients.
+//  2. A state without a lag has no series of lag. It never makes a sum or a maximum 0.
+//  3. Without a committed offset, the lag counts from the first fetch offset of the group's consumers. That offset never
+//     rises, so neither prefetching nor a restart hides a consumer that fails at its first record (firstfetch.go).
+//  4. An offset is beyond the end only if the leader has named a lower end after the offset was read (states.go).
+//  5. A new coordinator exports nothing about a shard before it has adopted the summary that it holds. From then on it
+//     continues the measurements of its predecessor (handover.go).
+//  6. Each table has a bound for the whole node. Nothing is stored.
 package consumerlag
 
 import (
 	"cmp"
 	"context"
-	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -17,6 +27,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/fetchers"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/storage/replicas"
 )
@@ -49,7 +60,16 @@ type Lag struct {
 	sampled atomic.Pointer[selection]
 	// times has its lag in seconds.
 	times atomic.Pointer[times]
-	began time.Time
+	// states has its partitions in special states.
+	states atomic.Pointer[states]
+	began  time.Time
+
+	fetchers  *fetchers.Table
+	consumers consumers
+	// firstFetches and beyondEnd are replaced as a whole. beyondEnd has the offsets that were above the end.
+	firstFetches atomic.Pointer[map[groupPartition]firstFetch]
+	beyondEnd    atomic.Pointer[map[groupPartition]bool]
+	summaries    summaries
 
 	// adding is held while past and delayed get a sample, or are read together.
 	adding sync.Mutex
@@ -70,100 +90,16 @@ func New(opt Options) *Lag {
 	l := &Lag{
 		opt: opt, losses: losses{of: map[groupTopic]*loss{}}, began: time.Now(),
 		updating: make(chan struct{}, 1), timelines: map[ident.RaftGroupID]*timeline{},
+		fetchers: fetchers.NewTable(), summaries: summaries{of: map[ident.RaftGroupID]*heldSummary{}},
 	}
+	l.states.Store(&states{})
+	l.firstFetches.Store(&map[groupPartition]firstFetch{})
+	l.beyondEnd.Store(&map[groupPartition]bool{})
 	l.times.Store(newTimes(nil))
 	return l
 }
 
 func (l *Lag) now() instant { return time.Since(l.began) }
-
-// place is the place of a group in a partition.
-type place struct {
-	group.CommittedOffset
-	partition ident.RaftGroupID
-	share     *sharestate.State // nil for a consumer group
-	// active: the group has members, or commits.
-	active      bool
-	coordinator *group.Coordinator
-	// partitions is the number of those of its topic.
-	partitions int
-}
-
-// lag uses the same computations as the description of a group.
-func (p place) lag(of span) int64 {
-	if p.share != nil {
-		return p.share.Lag(of.start, of.end)
-	}
-	return api.ConsumerLag(of.start, of.end, p.Offset)
-}
-
-// places yields the places of the groups that this node coordinates. The order is always the same, for maxLagSeries.
-// Partitions without a committed offset come last.
-func (l *Lag) places(yield func(place) bool) {
-	img, coords := l.opt.Metadata.Image(), l.opt.Coordinators.All()
-	shards := slices.Sorted(maps.Keys(coords))
-	var last place
-	goesOn := func(c *group.Coordinator, o group.CommittedOffset, share *sharestate.State) bool {
-		p := img.TopicPartition(o.Topic, o.Partition)
-		if p == nil {
-			return true
-		}
-		active, partitions := last.active, last.partitions
-		if o.Group != last.Group {
-			active = c.HasMembers(o.Group)
-		}
-		if o.Topic != last.Topic {
-			partitions = len(img.Topic(o.Topic).Partitions)
-		}
-		last = place{o, p.RaftGroup, share, active, c, partitions}
-		return yield(last)
-	}
-	for _, id := range shards {
-		for _, o := range coords[id].Committed() {
-			if !goesOn(coords[id], o, nil) {
-				return
-			}
-		}
-		for name, pp := range coords[id].AllShownShareState() {
-			p := img.Partition(pp.Partition)
-			if p == nil {
-				continue
-			}
-			o := group.CommittedOffset{Group: name, Topic: p.Topic, Partition: p.Partition, Offset: pp.Start}
-			if !goesOn(coords[id], o, pp.State) {
-				return
-			}
-		}
-	}
-	for _, id := range shards {
-		for o := range coords[id].Uncommitted() {
-			if !goesOn(coords[id], o, nil) {
-				return
-			}
-		}
-	}
-}
-
-// known yields the places whose partition has a known span.
-func (l *Lag) known(yield func(place, span) bool) {
-	for p := range l.places {
-		if of, ok := l.span(p.partition); ok && !yield(p, of) {
-			return
-		}
-	}
-}
-
-// Offsets yields the committed offsets and the start offsets of the groups here with their lag, if it is known. Without
-// a replica of the partition here, it is unknown until the leader has answered once.
-func (l *Lag) Offsets() iter.Seq2[group.CommittedOffset, int64] {
-	return func(yield func(group.CommittedOffset, int64) bool) {
-		for p, of := range l.known {
-			if !yield(p.CommittedOffset, p.lag(of)) {
-				return
-			}
-		}
-	}
-}
 
 // Limits of the past lag of consumer groups. A sample is taken at each step of the history.
 const (
@@ -195,12 +131,18 @@ func (l *Lag) Update(ctx context.Context) {
 		return
 	}
 
-	// The partitions are mostly those of the last sample, so one pass is enough.
+	l.fetchers.Sweep()
+	l.consumers.sweep(l.now())
+	l.copySummaries(ctx, slices.Collect(maps.Keys(l.opt.Coordinators.All())))
+	shards := l.shards() // before the spans, for invariant 4
+	l.adoptSummaries(shards)
+
+	// The partitions and the first fetches are mostly those of the last sample, so one pass is enough.
 	l.observe(ctx, slices.Sorted(maps.Keys(l.timelines)))
-	s, added := l.pass(ctx)
-	if len(added) > 0 {
+	s, added := l.pass(ctx, shards)
+	if s != nil && (l.findFirstFetches(ctx, s.searches) || len(added) > 0) {
 		l.observe(ctx, added)
-		s, _ = l.pass(ctx)
+		s, _ = l.pass(ctx, shards)
 	}
 	if s == nil {
 		return
@@ -213,30 +155,36 @@ func (l *Lag) Update(ctx context.Context) {
 	l.losses.endSample(l.opt.Wall())
 	l.standstills.add(s.committed)
 	l.offsets = len(s.committed)
+	l.keepStates(s)
 	l.addHistory(s)
+
+	waits := s.times.waits
 	l.sampleTimes(ctx, s.times)
+	l.summarize(shards, s, waits)
 }
 
 // pass makes a sample, which is nil if ctx has ended. It also returns the partitions that had no timeline.
-func (l *Lag) pass(ctx context.Context) (s *sample, added []ident.RaftGroupID) {
+func (l *Lag) pass(ctx context.Context, shards []shard) (s *sample, added []ident.RaftGroupID) {
 	s = newSample()
 	s.times, s.committed = newTimes(l.times.Load()), make([]committedLag, 0, l.offsets)
 	n := 0
-	for p := range l.places {
+	for p := range l.places(shards) {
 		in := l.timelines[p.partition]
 		if in == nil {
 			in = &timeline{partition: p.partition}
 			l.timelines[p.partition], added = in, append(added, p.partition)
 		}
 		in.isRead = true
-		s.times.add(&p, in, l.opt.Backlog)
-		if !in.hasSpan {
-			continue
+		state, lag := l.sampleState(s, &p, in)
+		s.times.add(&p, in, state, l.opt.Backlog)
+		s.addSearch(&p)
+		s.addReader(&p, in)
+		if lag >= 0 {
+			s.add(p, in.span)
+			l.sampleDelayed(s, &p, in.span)
+			l.sampleRemoved(p, in.span)
 		}
 
-		s.add(p, in.span)
-		l.sampleDelayed(s, &p, in.span)
-		l.sampleRemoved(p, in.span)
 		n++
 		if n > maxLagSeries && n%sampleStep == 0 && !task.Sleep(ctx, samplePause) {
 			return nil, nil
@@ -265,11 +213,20 @@ type sample struct {
 	delayed   map[string]int64 // the part of sums that is not due
 	committed []committedLag
 
-	sumsQuota, committedQuota quota
+	states    *states
+	beyondEnd []groupPartition
+	searches  []*search
+	// lowest has the lowest offset that waits for a group of a shard in a partition.
+	lowest map[shardPartition]int64
+
+	sumsQuota, committedQuota, searchQuota quota
 }
 
 func newSample() *sample {
-	return &sample{series: &selection{}, sums: map[string]int64{}, delayed: map[string]int64{}}
+	return &sample{
+		series: &selection{}, sums: map[string]int64{}, delayed: map[string]int64{},
+		states: &states{}, lowest: map[shardPartition]int64{},
+	}
 }
 
 func (s *sample) add(p place, of span) {

@@ -55,7 +55,7 @@ type losses struct {
 }
 
 // unread returns the number of offsets from first to end that the group has not committed or finished.
-func (p place) unread(first, end int64) int64 {
+func (p *place) unread(first, end int64) int64 {
 	if p.Offset < 0 {
 		return 0
 	}
@@ -136,7 +136,7 @@ func (l *Lag) sampleRemoved(p place, of span) {
 		return
 	}
 	// The place is older than the span. Kafka Streams removes records right after it has committed them.
-	if p.share != nil || p.coordinator.StandsAt(p.CommittedOffset) {
+	if p.share != nil || p.shard.coordinator.StandsAt(p.CommittedOffset) {
 		l.countRemoved(p, of.start)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
 	"chronik/internal/coordinator/share/sharestate"
 )
@@ -24,6 +25,8 @@ type topicLag struct {
 	api.TopicLag
 	groupTopic
 	active, isNote bool
+	// isBeyondEnd: a partition has that state. It must neither hide the lag of the others nor look like none.
+	isBeyondEnd bool
 	// before has the offsets of the last sample.
 	before []int64
 }
@@ -32,6 +35,7 @@ type topicLag struct {
 type wait struct {
 	// seconds is the result. It is the largest one of the partition's waits.
 	seconds *int64
+	shard   ident.RaftGroupID
 	in      *timeline
 	from    int64
 	probe   *probe
@@ -98,19 +102,27 @@ func (t *times) topic(p *place, lags bool) *topicLag {
 }
 
 // add adds a place in a partition. backlog is Options.Backlog.
-func (t *times) add(p *place, in *timeline, backlog Backlog) {
-	lags := !in.hasSpan || p.lag(in.span) > 0
+func (t *times) add(p *place, in *timeline, state string, backlog Backlog) {
+	lags := state != api.LagCaughtUp && state != api.LagBeganAtEnd && state != api.LagUnsubscribed
 	topic := t.topic(p, lags)
 	n := int(p.Partition)
 	if topic == nil || n >= len(topic.Offsets) {
 		return
 	}
 	topic.Offsets[n] = p.Offset
-	if !lags {
+	switch state {
+	case api.LagUnknown, api.LagUnsubscribed:
+		topic.Seconds[n] = unknown
+		return
+	case api.LagBeyondEnd:
+		topic.isBeyondEnd = true
+		return
+	case api.LagCaughtUp, api.LagBeganAtEnd:
 		return
 	}
 
-	w := wait{seconds: &topic.Seconds[n], in: in, from: max(p.Offset, in.span.start), due: math.MaxInt64}
+	w := wait{seconds: &topic.Seconds[n], shard: p.shard.id, in: in, due: math.MaxInt64}
+	w.from = p.facts(in.span).Next()
 	w.moves = n < len(topic.before) && topic.before[n] != p.Offset
 	var due sharestate.Backlog
 	scheduled := false
@@ -118,7 +130,7 @@ func (t *times) add(p *place, in *timeline, backlog Backlog) {
 		due, w.ago, scheduled = backlog(p.Group, p.partition)
 	}
 	switch {
-	case !in.hasSpan, scheduled && due == nil:
+	case scheduled && due == nil:
 		*w.seconds = unknown
 	case !scheduled:
 		t.waits = append(t.waits, w)
@@ -187,8 +199,11 @@ func (t *times) finish(now instant) {
 
 	for _, topic := range t.all {
 		topic.before = nil
-		if !topic.isNote && len(topic.Seconds) > 0 && slices.Min(topic.Seconds) != unknown {
-			t.series.add(series{groupPartition{topic.group, topic.topic, 0}, topic.active, slices.Max(topic.Seconds)})
+		if topic.isNote || len(topic.Seconds) == 0 || slices.Min(topic.Seconds) == unknown {
+			continue
+		}
+		if most := slices.Max(topic.Seconds); most > 0 || !topic.isBeyondEnd {
+			t.series.add(series{groupPartition{topic.group, topic.topic, 0}, topic.active, most})
 		}
 	}
 	t.series.cut()
@@ -217,22 +232,13 @@ func (l *Lag) sampleTimes(ctx context.Context, t *times) {
 	l.times.Store(t)
 }
 
-// Seconds returns the lag in seconds that a group here had in the last sample, by topic.
-func (l *Lag) Seconds(group string) map[string]api.TopicLag {
-	all := map[string]api.TopicLag{}
-	for _, t := range l.times.Load().ofGroup[group] {
-		all[t.topic] = t.TopicLag
-	}
-	return all
-}
-
 func (t *times) collect(ch chan<- prometheus.Metric) {
 	metric.Dropped(ch, "lag_seconds", t.series.dropped+t.refused)
 	for _, s := range t.series.kept {
 		metric.Gauge(ch, "chronik_group_consumer_lag_seconds{group,topic}",
 			"How long the oldest record that a group has not committed or finished has waited, in any partition of "+
 				"the topic; 0 without one. A delayed record counts since it is due. The group's coordinator "+
-				"measures it every 10 s, and leaves it out while it is unknown.",
+				"measures it every 10 s, and leaves it out while it is unknown or no member subscribes to the topic.",
 			s.lag, metric.Name(s.group), s.topic)
 	}
 }

@@ -87,7 +87,7 @@ func TestProbesTakeTurns(t *testing.T) {
 		for g := range groups {
 			p := at(fmt.Sprint(g), g, false)
 			p.partitions = 1
-			next.add(&p, in, nil)
+			next.add(&p, in, api.LagBehind, nil)
 		}
 		wanted := next.wanted(0, turn)
 		for _, w := range wanted {
@@ -115,7 +115,8 @@ func TestIdleGroupsDisplaceNoSeconds(t *testing.T) {
 	add := func(id string, offset int64) {
 		p := at(id, offset, false)
 		p.partitions = maxTimed / 2
-		all.add(&p, in, nil)
+		state, _ := p.facts(in.span).Judge()
+		all.add(&p, in, state, nil)
 	}
 	for g := range 3 {
 		add(fmt.Sprint("idle", g), 10)

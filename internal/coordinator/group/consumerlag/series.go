@@ -23,8 +23,8 @@ type series struct {
 	lag    int64
 }
 
-func (p place) series(of span) series {
-	return series{groupPartition{p.Group, p.Topic, p.Partition}, p.active, p.lag(of)}
+func (p *place) series(of span) series {
+	return series{p.key(), p.active, p.lag(of)}
 }
 
 // rank is 0 for the most important series, and below ranks for all. Alerts need those with lag.
@@ -105,17 +105,20 @@ func (l *Lag) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range c.kept {
 		metric.Gauge(ch, "chronik_group_consumer_lag_records{group,topic,partition}",
 			"Records that a consumer group can still read and has not committed yet, or that a share group has not "+
-				"finished, as its coordinator sees it. Without a committed offset, all records count. "+
+				"finished, as its coordinator sees it. Without a committed offset, they count from the consumer's "+
+				"first fetch. A partition in the state beyond_end, unsubscribed or unknown has no series. "+
 				"A node has at most 5000 of these series, and prefers those with lag and with members.",
 			s.lag, metric.Name(s.group), s.topic, metric.Label(s.partition))
 	}
 	l.times.Load().collect(ch)
+	l.states.Load().collect(ch)
 	l.losses.collect(ch)
+	metric.Dropped(ch, "lag_handover", int(l.summaries.dropped.Load()))
 }
 
-// Problems returns the notes about removed records and dropped series.
+// Problems returns the notes about removed records, special states and dropped series.
 func (l *Lag) Problems() []api.GroupProblem {
-	notes := l.losses.notes(l.opt.Wall())
+	notes := append(l.losses.notes(l.opt.Wall()), l.states.Load().notes()...)
 	if sample := l.sampled.Load(); sample != nil && sample.dropped > 0 {
 		notes = append(notes, api.GroupProblem{Problem: api.Problem{
 			Kind: api.SeriesDropped, Level: api.LevelNote,

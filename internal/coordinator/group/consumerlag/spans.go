@@ -79,8 +79,12 @@ func (l *Lag) observe(ctx context.Context, partitions []ident.RaftGroupID) {
 		if p := l.opt.Partitions.Get(g); p != nil && !isCurrent {
 			isCurrent, _ = p.Leader()
 		}
-		if isCurrent && t.hasSpan {
+		t.isCurrent = isCurrent && t.hasSpan
+		t.doubtLowerEnd()
+		if t.isCurrent {
 			t.observe(t.span, now, marks)
+		} else if t.hasSpan {
+			l.spans.put(map[ident.RaftGroupID]span{g: t.span})
 		}
 	}
 }
@@ -143,6 +147,8 @@ func encodeSpansRequest(gs []ident.RaftGroupID) []byte {
 // AddMethods adds the methods that the Lag answers.
 func (l *Lag) AddMethods(m peers.Methods) {
 	methodSpans.Handle(m, l.serveSpans)
+	methodFetchers.Handle(m, l.serveFetchers)
+	methodSummaries.Handle(m, l.serveSummaries)
 	methodPeek.Handle(m, l.servePeek)
 	methodHistory.Handle(m, l.serveHistory)
 }

@@ -95,11 +95,29 @@ func (all *standstills) add(lags []committedLag) {
 
 // Standstill returns for how long an offset that a group here has committed has not moved although it has lag.
 func (l *Lag) Standstill(o group.CommittedOffset) api.Standstill {
-	l.standstills.mu.Lock()
-	defer l.standstills.mu.Unlock()
-	s := l.standstills.of[groupPartition{o.Group, o.Topic, o.Partition}]
-	if s == nil || s.offset != o.Offset {
+	s, ok := l.standstills.get(groupPartition{o.Group, o.Topic, o.Partition})
+	if !ok || s.offset != o.Offset {
 		return api.Standstill{}
 	}
 	return api.Standstill{Seconds: int64(s.still / time.Second), Overdue: s.still >= max(minPatience, 2*s.pause)}
+}
+
+// get returns the standstill of a partition, if it has one.
+func (all *standstills) get(key groupPartition) (standstill, bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if s := all.of[key]; s != nil {
+		return s.standstill, true
+	}
+	return standstill{}, false
+}
+
+// adopt takes a standstill that another coordinator has seen.
+func (all *standstills) adopt(key groupPartition, s standstill) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.of == nil {
+		all.of = map[groupPartition]*sampledStandstill{}
+	}
+	all.of[key] = &sampledStandstill{s, all.samples}
 }

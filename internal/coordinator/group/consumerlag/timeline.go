@@ -46,6 +46,9 @@ type timeline struct {
 	// span is that of the sample in progress, if hasSpan. isRead: this sample has a place here.
 	span            span
 	hasSpan, isRead bool
+	// isCurrent: the span is from the leader. lowerEnds counts its answers in a row with an end below the last mark.
+	isCurrent bool
+	lowerEnds int
 
 	// marks ascend in all fields. The first one has no lower limit.
 	marks []mark
@@ -53,6 +56,58 @@ type timeline struct {
 	seen instant
 	// probes has the first records from the offsets at which groups stand.
 	probes map[int64]*probe
+}
+
+// doubtLowerEnd keeps the known end until the leader insists on a lower one. A node that has just started or was just
+// elected can name an old end. If that counted, records that have waited for long would seem to arrive again.
+func (t *timeline) doubtLowerEnd() {
+	n := len(t.marks)
+	if n == 0 || t.span.end >= t.marks[n-1].end {
+		t.lowerEnds = 0
+		return
+	}
+
+	if t.isCurrent {
+		t.lowerEnds++
+	}
+	if t.lowerEnds < int(silence/api.HistoryStep) {
+		t.span.end, t.isCurrent = t.marks[n-1].end, false
+	}
+}
+
+// merge adds what another node knew about the partition. Each offset has arrived within the limits of both.
+func (t *timeline) merge(marks []mark, seen instant) {
+	if len(t.marks) == 0 {
+		t.marks, t.seen = marks, seen
+		return
+	}
+
+	// The offsets after the last mark have arrived since it was confirmed.
+	a := append(slices.Clone(t.marks), mark{math.MaxInt64, t.seen, math.MaxInt64})
+	b := append(slices.Clone(marks), mark{math.MaxInt64, seen, math.MaxInt64})
+	t.marks, t.seen = nil, max(t.seen, seen)
+	for end := min(a[0].end, b[0].end); end < math.MaxInt64; end = min(a[0].end, b[0].end) {
+		at := min(a[0].at, b[0].at)
+		t.marks = append(t.marks, mark{end, min(max(a[0].after, b[0].after), at), at})
+		if a[0].end == end {
+			a = a[1:]
+		}
+		if b[0].end == end {
+			b = b[1:]
+		}
+	}
+}
+
+// since returns at most limit marks for the offsets from one on. The mark of that offset stays exact.
+func (t *timeline) since(offset int64, limit int) []mark {
+	marks := t.marks[max(t.find(offset)-1, 0):]
+	exact := min(len(marks), 2)
+	kept := slices.Clone(marks[:exact])
+	kept[0].after = never
+	for run := range slices.Chunk(marks[exact:], len(marks)/(limit-exact)+1) {
+		kept = append(kept, mark{run[len(run)-1].end, run[0].after, run[len(run)-1].at})
+	}
+	return kept
 }
 
 // observe takes the span that the leader has now, and keeps at most limit marks.

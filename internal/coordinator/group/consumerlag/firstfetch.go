@@ -1,0 +1,165 @@
+package consumerlag
+
+import (
+	"context"
+	"errors"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/fetchers"
+)
+
+// A consumer that began at the end of a quiet partition commits nothing there. Nor does one that fails at its first
+// record. This file tells them apart: it asks the nodes at which offset the group's consumers first fetched.
+
+// methodFetchers goes to all nodes, because consumers also fetch from followers and from former leaders.
+var methodFetchers = peers.Method[[]fetchers.Question, fetchers.Answer]{Name: "partition.fetchers", Timeout: askTimeout}
+
+const (
+	// maxFirstFetches bounds the partitions of groups with members, and those of groups without.
+	maxFirstFetches = 50_000
+	// maxMisses is the number of samples after which a consumer that has not fetched is not just starting.
+	maxMisses = 3
+)
+
+// firstFetch is where a group began in a partition. Its Offset may be api.NoFetch or api.UnknownFetch.
+type firstFetch struct {
+	fetchers.Found
+	// misses counts the samples in which the leader knew no fetch.
+	misses uint8
+	// in tells the partition from that of a deleted topic with the same name.
+	in ident.RaftGroupID
+}
+
+// search has partitions of a group without a committed offset.
+type search struct {
+	group   string
+	members group.Subscribers
+	places  []searched
+}
+
+type searched struct {
+	groupPartition
+	first firstFetch
+}
+
+// Fetchers returns the table for the fetch offsets of this node's connections.
+func (l *Lag) Fetchers() *fetchers.Table { return l.fetchers }
+
+func (l *Lag) serveFetchers(_ context.Context, questions []fetchers.Question) (fetchers.Answer, error) {
+	return l.fetchers.Find(questions), nil
+}
+
+// firstFetchOf returns what is known. isExpected: the group has a consumer that should fetch.
+func (l *Lag) firstFetchOf(key groupPartition, in ident.RaftGroupID, isExpected bool) firstFetch {
+	f := (*l.firstFetches.Load())[key]
+	if f.in != in {
+		f = firstFetch{in: in}
+	}
+	switch {
+	case f.Match != fetchers.None:
+	case isExpected && f.misses < maxMisses:
+		f.Offset = api.UnknownFetch
+	default:
+		f.Offset = api.NoFetch
+	}
+	return f
+}
+
+// addSearch adds a place whose first fetch is needed, and is known or can be found.
+func (s *sample) addSearch(p *place) {
+	if p.Offset >= 0 || p.share != nil || !p.hasConsumers && p.first.Offset < 0 {
+		return
+	}
+	if !s.searchQuota.take(series{active: p.active}, maxFirstFetches) {
+		return
+	}
+
+	if n := len(s.searches); n == 0 || s.searches[n-1].group != p.Group {
+		s.searches = append(s.searches, &search{group: p.Group, members: p.members})
+	}
+	last := s.searches[len(s.searches)-1]
+	last.places = append(last.places, searched{p.key(), p.first})
+}
+
+// findFirstFetches completes and keeps those of a sample, and forgets all others. It reports whether one has changed.
+func (l *Lag) findFirstFetches(ctx context.Context, searches []*search) (changed bool) {
+	changed = l.askFetchers(ctx, searches)
+	all := make(map[groupPartition]firstFetch, len(*l.firstFetches.Load()))
+	for _, s := range searches {
+		for _, p := range s.places {
+			all[p.groupPartition] = p.first
+		}
+	}
+	l.firstFetches.Store(&all)
+	return changed
+}
+
+// askFetchers updates the places of searches. It asks about a known first fetch only after a consumer has started.
+func (l *Lag) askFetchers(ctx context.Context, searches []*search) (changed bool) {
+	var questions []fetchers.Question
+	var asked [][]*firstFetch
+	for _, s := range searches {
+		var q fetchers.Question
+		var open []*firstFetch
+		_, starts := l.consumers.has(s.group)
+		for i := range s.places {
+			if f := &s.places[i].first; f.Offset < 0 || starts {
+				q.Partitions, open = append(q.Partitions, f.in), append(open, f)
+			}
+		}
+		if len(open) > 0 {
+			q.Consumers = l.consumers.list(s.group, s.members, l.now())
+			questions, asked = append(questions, q), append(asked, open)
+		}
+	}
+	if len(questions) == 0 {
+		return false
+	}
+
+	replies := methodFetchers.AskAll(ctx, l.opt.Self, questions)
+	for i, open := range asked {
+		for j, f := range open {
+			before := f.Offset
+			f.take(bestOf(replies, i, j, l.opt.Leaders.Get(f.in).Node))
+			changed = changed || f.Offset != before
+		}
+	}
+	return changed
+}
+
+// bestOf returns the best answer about partition j of question i. isComplete: the leader has said all that it can.
+// With a leader of release 0.8 all records count, as they do on a coordinator of that release.
+func bestOf(
+	replies []peers.Reply[fetchers.Answer], i, j int, leader ident.NodeID,
+) (best fetchers.Found, isComplete bool) {
+	for _, r := range replies {
+		answered := r.Err == nil && i < len(r.Answer.Found) && j < len(r.Answer.Found[i])
+		if answered {
+			best = best.Or(r.Answer.Found[i][j])
+		}
+		if r.Node == leader {
+			isComplete = answered && !r.Answer.Incomplete || errors.Is(r.Err, peers.ErrOldRelease)
+		}
+	}
+	return best, isComplete
+}
+
+// take takes the answer of a sample. A known offset only falls, and only for a match that is convincing.
+func (f *firstFetch) take(found fetchers.Found, isComplete bool) {
+	isInTime := found.Match&^fetchers.SameHost == fetchers.InTime
+	switch {
+	case f.Match != fetchers.None:
+		if found.Match > f.Match || found.Match == f.Match && isInTime {
+			f.Offset, f.Match = min(f.Offset, found.Offset), found.Match
+		}
+	case found.Match != fetchers.None:
+		f.Found = found
+	case isComplete:
+		if f.misses = min(f.misses+1, maxMisses); f.misses == maxMisses {
+			f.Offset = api.NoFetch
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package consumerlag
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/fetchers"
+)
+
+func TestStates(t *testing.T) {
+	for _, tc := range []struct {
+		facts api.LagFacts
+		state string
+		lag   int64
+	}{
+		{api.LagFacts{End: 9, Committed: 9}, api.LagCaughtUp, 0},
+		{api.LagFacts{End: -1, Committed: 9}, api.LagUnknown, -1},
+		{api.LagFacts{End: 9, Committed: 10}, api.LagBeyondEnd, -1},
+		{api.LagFacts{End: 9, Committed: 10, Mirrored: true}, api.LagCaughtUp, 0},
+		{api.LagFacts{End: 9, Committed: 10, IsShare: true}, api.LagBeyondEnd, -1},
+		{api.LagFacts{End: 9, IsShare: true, Unfinished: 2}, api.LagBehind, 2},
+		{api.LagFacts{End: 9, Unsubscribed: true}, api.LagUnsubscribed, -1},
+		{api.LagFacts{End: 9, Committed: -1, FirstFetch: 9}, api.LagBeganAtEnd, 0},
+		{api.LagFacts{End: 9, Committed: -1, FirstFetch: 7}, api.LagBehind, 2},
+		{api.LagFacts{End: 9, Committed: -1, FirstFetch: api.NoFetch}, api.LagNotFetched, 9},
+		{api.LagFacts{End: 9, Committed: -1, FirstFetch: api.UnknownFetch}, api.LagUnknown, -1},
+		{api.LagFacts{Start: 9, End: 9, Committed: -1, FirstFetch: api.UnknownFetch}, api.LagCaughtUp, 0},
+	} {
+		if state, lag := tc.facts.Judge(); state != tc.state || lag != tc.lag {
+			t.Errorf("%+v: %s, %d", tc.facts, state, lag)
+		}
+	}
+}
+
+// TestGroupsThatShareAClientID: each consumer has prefetched up to the end when the coordinator asks.
+func TestGroupsThatShareAClientID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, client := New(Options{}), fetchers.ClientOf("rdkafka", "/10.0.0.1")
+		names, offsets := []string{"a", "b", "c"}, []int64{100, 0, 100}
+		for i, name := range names {
+			l.NoteConsumer(name, client, true)
+			conn := l.fetchers.Open(client)
+			for _, offset := range []int64{offsets[i], 100} {
+				conn.Note(1, func(int) (ident.RaftGroupID, int64) { return 7, offset })
+				time.Sleep(3 * time.Second)
+			}
+		}
+
+		for i, name := range names {
+			consumers := l.consumers.list(name, group.Subscribers{}, l.now())
+			a := l.fetchers.Find([]fetchers.Question{{Consumers: consumers, Partitions: []ident.RaftGroupID{7, 8}}})
+			want := fetchers.Found{Offset: offsets[i], Match: fetchers.InTime + fetchers.SameHost}
+			if a.Found[0][0] != want || a.Found[0][1].Match != fetchers.None {
+				t.Errorf("%s: %+v", name, a)
+			}
+		}
+	})
+}
+
+func TestFetchersHaveABound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := fetchers.NewTable()
+		for _, n := range []int{300_000, 10} {
+			table.Open(fetchers.Client{}).Note(n, func(i int) (ident.RaftGroupID, int64) { return ident.RaftGroupID(i), 0 })
+			if got := table.Find(nil).Incomplete; got != (n > 10) {
+				t.Errorf("%d partitions: incomplete is %v", n, got)
+			}
+			time.Sleep(fetchers.Memory + step)
+			table.Sweep()
+		}
+	})
+}
+
+func TestOnlyTheLeaderTellsThatNobodyFetches(t *testing.T) {
+	none := [][]fetchers.Found{{{}}}
+	replies := []peers.Reply[fetchers.Answer]{
+		{Node: 1, Answer: fetchers.Answer{Found: none}},
+		{Node: 2, Answer: fetchers.Answer{Found: none, Incomplete: true}},
+		{Node: 3, Err: peers.ErrNotConnected},
+		{Node: 4, Err: peers.ErrOldRelease},
+	}
+	for i, want := range []int64{api.NoFetch, api.UnknownFetch, api.UnknownFetch, api.NoFetch} {
+		f := firstFetch{Found: fetchers.Found{Offset: api.UnknownFetch}}
+		for range maxMisses {
+			f.take(bestOf(replies, 0, 0, replies[i].Node))
+		}
+		if f.Offset != want {
+			t.Errorf("leader %d: %+v", replies[i].Node, f)
+		}
+	}
+}
+
+func BenchmarkNoteFetchOf100Partitions(b *testing.B) {
+	conn := fetchers.NewTable().Open(fetchers.Client{})
+	b.ReportAllocs()
+	for b.Loop() {
+		conn.Note(100, func(i int) (ident.RaftGroupID, int64) { return ident.RaftGroupID(i), 5 })
+	}
+}

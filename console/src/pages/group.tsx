@@ -10,6 +10,7 @@ import type { Committed, GroupDetail, GroupKind, GroupState, Member } from "../t
 import { BlockedLettersNotice, DeadLetterList, RedriveStateNotice } from "./dead-letters";
 import { DeleteGroupDialog, ResetDialog, offset, resetPartition } from "./group-actions";
 import { Rebalances, RemovedNotice } from "./group-events";
+import { DeleteOffsets, PartitionLag, StateNotices, groupLag } from "./group-states";
 import { StuckNotice, WaitingRecord } from "./group-stuck";
 import { Jobs, Locks, queueColumns } from "./queue";
 import { GroupSettings } from "./settings";
@@ -91,7 +92,7 @@ const partitionColumns = (group: string, shared: boolean): Column<Committed>[] =
   { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
   { title: shared ? "Start" : "Committed", cell: (p) => offset(p.committed), order: (p) => p.committed, number: true },
   { title: "End", cell: (p) => offset(p.high_watermark), order: (p) => p.high_watermark, number: true, minor: true },
-  { title: "Lag", cell: (p) => offset(p.lag), order: (p) => p.lag, number: true },
+  { title: "Lag", cell: (p) => <PartitionLag of={p} />, order: (p) => p.lag, number: true },
   timeLagColumn<Committed>(),
   ...(shared
     ? [{ title: "Members", cell: (p: Committed) => count(p.members), order: (p: Committed) => p.members, number: true }, ...queueColumns(group)]
@@ -126,6 +127,7 @@ export function GroupPage(props: { group: string }) {
       <Opener name="reset" needs={{ operation: "ResetOffsets", group: props.group }} label="Reset the offsets">
         {(close) => <ResetDialog group={data} close={() => (close(), filterBy("topic", ""), filterBy("partition", ""))} onDone={reload} />}
       </Opener>
+      <DeleteOffsets group={data} onDone={reload} />
       <Opener name="delete" needs={{ operation: "DeleteGroup", group: props.group }} label="Delete" class="danger">
         {(close) => <DeleteGroupDialog group={data} close={close} onDone={() => setDeleted(true)} />}
       </Opener>
@@ -155,13 +157,14 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
         </p>
       ))}
       {shared && !data.queue?.unwritten_dead_letters && <BlockedLettersNotice group={data.group} />}
+      <StateNotices group={data} />
       <StuckNotice group={data} />
       {partitions.some((p) => p.redrive_state) && <RedriveStateNotice group={data.group} />}
       {shared && <Jobs group={data} />}
       {shared && <DeadLetterList group={data.group} onDone={reload} />}
       {!shared && (
         <Stats>
-          <Stat label="Lag">{offset(data.lag)}</Stat>
+          <Stat label="Lag">{groupLag(data)}</Stat>
           <Stat label="Oldest next record">{oldest < 0 ? "–" : duration(oldest)}</Stat>
           <Stat label="Members">{count(items(data.members).length)}</Stat>
           <Stat label="Partitions">{count(partitions.length)}</Stat>

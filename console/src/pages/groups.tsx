@@ -4,7 +4,7 @@ import { items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, visible } from "../format";
 import { Trend, growth, timeLagColumn, useLagHistory, valuesOf } from "../lag";
-import { type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import { Hidden } from "../permissions";
 import type { DeadLetterCounts, Group, GroupKind, GroupList, LagHistory } from "../types";
 import { BlockedLettersBadge, DeadLetterBadge, useBlockedLetters, useDeadLetterCounts } from "./dead-letters";
@@ -25,6 +25,7 @@ const Name = ({ group: g, letters }: { group: Group; letters?: DeadLetterCounts 
   <>
     <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>{" "}
     <StuckBadge group={g} />
+    {!!g.beyond_end && <Badge tone="bad">beyond the end</Badge>}
     <BlockedLettersBadge group={g.group} /> <DeadLetterBadge group={g.group} counts={letters} />
   </>
 );

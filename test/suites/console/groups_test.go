@@ -98,6 +98,28 @@ func TestGroups(t *testing.T) {
 	noProblems(t, b)
 }
 
+func TestDeleteOffsetsOfAFormerTopic(t *testing.T) {
+	t.Parallel()
+	b := start(t)
+	c := cluster(t)
+	c.Must("group", "reset", "billing", "--topic", "empty", "--create")
+	c.Client(kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing")).PollFetches(t.Context())
+	p := b.open("http://" + c.Node(1).Admin + "/")
+	p.goTo("groups/billing")
+	p.says(".unsubscribed")
+	p.checkPage("groups/billing", "unsubscribed")
+
+	p.ask("Delete these offsets")
+	p.waitFor("chronik group delete-offsets billing --topic empty", "Type the name to confirm")
+	p.fill("Type the name to confirm", "empty")
+	p.choose("Delete")
+	p.succeeds()
+	if out := c.Must("group", "describe", "billing", "--json"); strings.Contains(out, `"empty"`) {
+		t.Errorf("the offsets stay: %s", out)
+	}
+	noProblems(t, b)
+}
+
 // TestFull_Lag waits for two measurements of the lag. Each node knows the past lag of all groups, and a user sees
 // only that of the groups that it may describe.
 func TestFull_Lag(t *testing.T) {

@@ -104,6 +104,7 @@ func (m manager) forecastsHold() {
 		{"WriteRegistry", "registry/subjects/NAME-value/versions"},
 		{"ResetOffsets", "groups/reset?group=NAME&topic=NAME&to=latest"},
 		{"AlterGroup", "groups/settings?group=NAME&config=share.auto.offset.reset=earliest"},
+		{"DeleteOffsets", "groups/delete-offsets?group=NAME&topic=NAME"},
 		{"DeleteGroup", "groups/delete?group=NAME"},
 		{"EmptyTopic", "topics/NAME/empty"},
 		{"DeleteTopic", "topics/NAME/delete"},

@@ -86,6 +86,7 @@ var changes = map[string]string{
 	"/v1/groups/reset":                  "group=constructor&topic=orders&to=latest",
 	"/v1/groups/reset-all":              "group=constructor&to=latest",
 	"/v1/groups/skip":                   "group=constructor&topic=orders&partition=0&offset=0",
+	"/v1/groups/delete-offsets":         "group=constructor&topic=orders",
 	"/v1/groups/delete":                 "group=constructor",
 	"/v1/groups/retry":                  "group=jobs&all=true",
 	"/v1/groups/settings":               "group=constructor&config=share.auto.offset.reset=earliest",

@@ -7,6 +7,7 @@ export type ConfigSource = "cluster" | "default" | "group" | "node" | "topic";
 export type DiskState = "ok" | "nearly-full" | "full";
 export type GroupKind = "classic" | "consumer" | "share" | "streams";
 export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" | "NotReady" | "Stable" | "Dead";
+export type LagState = "caught_up" | "lagging" | "began_at_end" | "not_fetched" | "beyond_end" | "unsubscribed" | "unknown";
 export type Level = "error" | "warning" | "note";
 export type MirrorState = "copying" | "mirroring" | "paused" | "stopped" | "promoting" | "promoted" | "failed over" | "reverting" | "reverted";
 export type NodeState = "up" | "starting" | "unreachable" | "unknown";
@@ -465,8 +466,10 @@ export interface Committed {
   committed: number;
   /** -1: the leader does not answer */
   high_watermark: number;
-  /** -1: unknown */
+  /** -1 in the states beyond_end, unsubscribed and unknown */
   lag: number;
+  /** `state` is caught_up, lagging, began_at_end, not_fetched, beyond_end, unsubscribed or unknown. docs/reference/health.md#partition-states-of-a-group describes them. */
+  state: LagState;
   /** `lag_seconds` tells for how long the oldest record that is not committed or finished has waited. It is 0 without one, and absent if it is unknown. A delayed record counts since it is due. It is measured every 10 seconds. */
   lag_seconds?: number;
   /** `members` is the number of members that have the partition. The other fields are empty unless it is 1. */
@@ -478,7 +481,7 @@ export interface Committed {
   queue?: Queue;
   /** `queue_unknown` is the reason why numbers of `queue` are unknown. */
   queue_unknown?: string;
-  /** `still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. It begins again when the coordinator changes. */
+  /** `still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. A new coordinator continues it. */
   still_seconds?: number;
   /** `stuck`: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause, and at most 10 minutes. */
   stuck?: boolean;
@@ -711,6 +714,20 @@ export interface DeletedGroup {
   dry_run: boolean;
 }
 
+/** DeletedOffset is the committed offset or start offset that a partition had. */
+export interface DeletedOffset {
+  partition: number;
+  offset: number;
+}
+
+/** DeletedOffsets describes the offsets that a group loses in a topic. */
+export interface DeletedOffsets {
+  group: string;
+  topic: string;
+  partitions: DeletedOffset[] | null;
+  dry_run: boolean;
+}
+
 /** DeletedTopic is a topic with the size that it had. */
 export interface DeletedTopic {
   topic: string;
@@ -905,6 +922,8 @@ export interface Group {
   lag_seconds?: number;
   /** `stuck` comes with the lag. It is absent if no partition is stuck. */
   stuck?: Stuck;
+  /** `beyond_end` comes with the lag. It counts the partitions whose committed offset is above their end. */
+  beyond_end?: number;
   /** `redrive_state` comes with the lag. It is set if the group is the redrive state of a share group. */
   redrive_state?: boolean;
 }
@@ -2965,6 +2984,8 @@ export interface Queries {
   SkipRecord: { group?: string; topic?: string; partition?: number | string; offset?: number | string; copy_to?: string; dry_run?: boolean };
   /** POST /v1/groups/delete */
   DeleteGroup: { group?: string; dry_run?: boolean };
+  /** POST /v1/groups/delete-offsets */
+  DeleteOffsets: { group?: string; topic?: string; dry_run?: boolean };
   /** GET /readyz */
   CheckReady: { replicas?: string | string[] };
   /** GET /metrics */

@@ -1738,6 +1738,40 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/groups/delete-offsets:
+    post:
+      tags: [Groups]
+      operationId: postGroupsDeleteOffsets
+      summary: Deletes the offsets of a group in one topic
+      description: |-
+        No member may subscribe to the topic. A share group must have no members.
+
+        Permission: Delete on the group, and Read on the topic.
+      parameters:
+        - name: group
+          in: query
+          description: The name of the consumer group or share group.
+          required: true
+          schema: {type: string}
+        - name: topic
+          in: query
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DeletedOffsets'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/transactions:
     get:
       tags: [Transactions]
@@ -4233,7 +4267,7 @@ components:
     Committed:
       description: Committed is the progress of a group in a partition.
       type: object
-      required: [topic, partition, committed, high_watermark, lag, members, member, client_id, host]
+      required: [topic, partition, committed, high_watermark, lag, state, members, member, client_id, host]
       properties:
         topic: {type: string}
         partition: {type: integer, format: int32}
@@ -4246,9 +4280,12 @@ components:
           type: integer
           format: int64
         lag:
-          description: '-1: unknown'
+          description: -1 in the states beyond_end, unsubscribed and unknown
           type: integer
           format: int64
+        state:
+          description: '`state` is caught_up, lagging, began_at_end, not_fetched, beyond_end, unsubscribed or unknown. docs/reference/health.md#partition-states-of-a-group describes them.'
+          $ref: '#/components/schemas/LagState'
         lag_seconds:
           description: '`lag_seconds` tells for how long the oldest record that is not committed or finished has waited. It is 0 without one, and absent if it is unknown. A delayed record counts since it is due. It is measured every 10 seconds.'
           type: integer
@@ -4267,7 +4304,7 @@ components:
           description: '`queue_unknown` is the reason why numbers of `queue` are unknown.'
           type: string
         still_seconds:
-          description: '`still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. It begins again when the coordinator changes.'
+          description: '`still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. A new coordinator continues it.'
           type: integer
           format: int64
         stuck:
@@ -4587,6 +4624,22 @@ components:
           type: [array, "null"]
           items: {type: string}
         dry_run: {type: boolean}
+    DeletedOffset:
+      description: DeletedOffset is the committed offset or start offset that a partition had.
+      type: object
+      required: [partition, offset]
+      properties:
+        partition: {type: integer, format: int32}
+        offset: {type: integer, format: int64}
+    DeletedOffsets:
+      description: DeletedOffsets describes the offsets that a group loses in a topic.
+      type: object
+      required: [group, topic, partitions, dry_run]
+      properties:
+        group: {type: string}
+        topic: {type: string}
+        partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/DeletedOffset'}}
+        dry_run: {type: boolean}
     DeletedTopic:
       description: DeletedTopic is a topic with the size that it had.
       type: object
@@ -4862,6 +4915,10 @@ components:
         stuck:
           description: '`stuck` comes with the lag. It is absent if no partition is stuck.'
           $ref: '#/components/schemas/Stuck'
+        beyond_end:
+          description: '`beyond_end` comes with the lag. It counts the partitions whose committed offset is above their end.'
+          type: integer
+          format: int64
         redrive_state:
           description: '`redrive_state` comes with the lag. It is set if the group is the redrive state of a share group.'
           type: boolean
@@ -5248,6 +5305,9 @@ components:
           description: '`silent_nodes` are the nodes that did not answer. The values of the groups that they coordinate are missing.'
           type: array
           items: {type: integer, format: int32}
+    LagState:
+      type: string
+      enum: [caught_up, lagging, began_at_end, not_fetched, beyond_end, unsubscribed, unknown]
     LeaderImbalance:
       description: LeaderImbalance is a node that leads far more partitions than the others.
       type: object

@@ -114,3 +114,13 @@ func TestLostVoterThatTheMetadataLacks(t *testing.T) {
 		}
 	}
 }
+
+func TestNoAdviceToWaitForAFullDisk(t *testing.T) {
+	for name, full := range map[string]int{"its own disk": 2, "another disk": 3} {
+		b := newComplete()
+		b.node(2).Replicas[0].ApplyWaits = true
+		b.fill(full)
+		h := b.look().Health
+		testkit.Golden(t, name, h.Problems[slices.Index(kinds(h), Receiving)].Advice)
+	}
+}

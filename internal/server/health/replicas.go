@@ -108,6 +108,13 @@ func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Pr
 		p.Text = fmt.Sprintf("%s with a replica that lags on %s: %s", partitions, on, names(a.groups))
 		p.Advice = "wait; if the lag grows, the node's disk or network is too slow: see 'chronik status -o wide'"
 	}
+
+	isFull := func(n api.NodeHealth) bool {
+		return slices.Contains(a.nodes, n.Node) && n.Disk != nil && n.Disk.State == api.DiskFull
+	}
+	if (kind == Receiving || kind == Behind) && slices.ContainsFunc(v.Nodes, isFull) {
+		p.Advice = "a replica on a full disk cannot catch up: see docs/operate/runbooks.md#a-disk-is-full"
+	}
 	return p
 }
 

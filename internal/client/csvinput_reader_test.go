@@ -63,49 +63,55 @@ func TestSpellingsOfOneTable(t *testing.T) {
 func TestCells(t *testing.T) {
 	berlin := csvinput.Options{Zone: testkit.Must(time.LoadLocation("Europe/Berlin")), DateOrder: csvinput.MonthFirst}
 	for _, c := range []struct {
-		text, want string
-		opt        csvinput.Options
+		text   string
+		want   string // a part of the keys and values
+		remark bool   // the golden file has a warning or an error
+		opt    csvinput.Options
 	}{
-		{text: "price;\n1.234", want: `line 2, column 1 ("price"): "1.234" may mean 1.234 or 1234`},
-		{text: "price\n\"1,234\"", want: "may mean 1234 or 1.234"},
+		{text: "price;\n1.234", remark: true},
+		{text: "price\n\"1,234\"", remark: true},
 		{text: "price,\n1.234,", want: `{"price":1.234}`},
 		{text: "price;\n0,125\n1.234", want: `{"price":0.125}{"price":1234}`},
 		{text: "price;\n1,234", want: `{"price":1.234}`, opt: csvinput.Options{DecimalMark: ','}},
-		{text: "price;\n1,5\n1.5", want: "does not fit the decimal mark ','"},
-		{text: "price\n$5", want: "is not a number"},
-		{text: "order_id\n1.23E+11", want: "lacks its last digits"},
+		{text: "price;\n1,5\n1.5", remark: true},
+		{text: "price\n$5", remark: true},
+		{text: "order_id\n1.23E+11", remark: true},
 		{text: "order_id\n1.23456789012E+11\n9007199254740993", want: `123456789012}{"order_id":9007199254740993}`},
-		{text: "order_id\n1.5", want: "is not a whole number"},
-		{text: "note\n1.23E+11", want: `{"note":"1.23E+11"}column "note" has a number such as`},
-		{text: "sep=,\nnote,order_id\n\"a\nb\",", want: `line 4, column 2 ("order_id"): the cell is empty`},
+		{text: "order_id\n1.5", remark: true},
+		{text: "note\n1.23E+11", want: `{"note":"1.23E+11"}`, remark: true},
+		{text: "sep=,\nnote,order_id\n\"a\nb\",", remark: true},
 		{text: "paid,price,note,to.zip\nno,,,", want: `{"paid":false,"note":null,"to":null}`},
 		{text: "to.zip\n01", want: `{"to":{"zip":"01"}}`},
 		{text: "note,price\n,NULL", want: `{"note":"","price":null}`, opt: csvinput.Options{Null: new("NULL")}},
-		{text: "either\nx\n5", want: `{"either":"x"}line 3, column 1 ("either"): "5" may be a text or a number`},
-		{text: "day\n1.2.2026\n01/02/2026", want: `{"day":"2026-02-01"}line 3`},
-		{text: "day\n30.2.2026", want: "is not in the calendar"},
-		{text: "at\n1800000000000\n46380", want: `1800000000000}line 3, column 1 ("at"): "46380" would be a time`},
-		{text: "note\n'01067", want: "has an apostrophe in front"},
-		{text: "note\nKÃ¶ln", want: "may be UTF-8"},
-		{text: "at\n2026-02-01 10:00", want: "has no time zone"},
+		{text: "either\nx\n5", want: `{"either":"x"}`, remark: true},
+		{text: "day\n1.2.2026\n01/02/2026", want: `{"day":"2026-02-01"}`, remark: true},
+		{text: "day\n30.2.2026", remark: true},
+		{text: "at\n1800000000000\n46380", want: `1800000000000}`, remark: true},
+		{text: "note\n'01067", remark: true},
+		{text: "note\nKÃ¶ln", remark: true},
+		{text: "at\n2026-02-01 10:00", remark: true},
 		{text: "at\n7/2/2026 1:05 PM", want: `"2026-07-02T11:05:00Z"`, opt: berlin},
-		{text: "at\n2026-10-25 2:30", want: "occurs twice", opt: berlin},
-		{text: "at\n2026-03-29 2:30", want: "does not occur", opt: berlin},
+		{text: "at\n2026-10-25 2:30", remark: true, opt: berlin},
+		{text: "at\n2026-03-29 2:30", remark: true, opt: berlin},
 		{text: "k,paid\na,1", want: `a{"paid":true}`, opt: csvinput.Options{KeyColumns: []string{"K"}}},
 		{text: "paid,note\n1,a", want: `{"paid":true}{"paid"`, opt: csvinput.Options{KeyColumns: []string{"paid"}, Key: order}},
-		{text: "k,paid\na,1", want: `line 1: column 1 ("k") is no field`},
-		{text: "paid,Paid\n1,1", want: "fill the same field"},
-		{text: "to,to.zip\n1,1", want: "fill the same field"},
-		{text: "paid,price\n1,1,5", want: `line 2, column 3: "5" is in a column without a name`},
-		{text: "paid,price\n1", want: "line 2: the row ends after column 1 of 2"},
-		{text: "note,either\nnote,either", want: "line 2 repeats"},
-		{text: "a;b,c\n", want: "the delimiter may be ';' or ','"},
-		{text: "paid,note\n1,\"a\n1,b\n", want: "line 2, column 2: the quotes"},
-		{text: "note\n\"" + strings.Repeat("a", 2*csvinput.MaxRow), want: "line 2: the row has more than"},
-		{text: "note\nK\xf6ln", want: "is not text in UTF-8"},
+		{text: "k,paid\na,1", remark: true},
+		{text: "paid,Paid\n1,1", remark: true},
+		{text: "to,to.zip\n1,1", remark: true},
+		{text: "paid,price\n1,1,5", remark: true},
+		{text: "paid,price\n1", remark: true},
+		{text: "note,either\nnote,either", remark: true},
+		{text: "a;b,c\n", remark: true},
+		{text: "paid,note\n1,\"a\n1,b\n", remark: true},
+		{text: "note\n\"" + strings.Repeat("a", 2*csvinput.MaxRow), remark: true},
+		{text: "note\nK\xf6ln", remark: true},
 	} {
 		c.opt.Value = order
-		if got := read(c.text, c.opt); !strings.Contains(got, c.want) {
+		got := read(c.text, c.opt)
+		if c.remark {
+			testkit.Golden(t, fmt.Sprintf("%.40q", c.text), got)
+		}
+		if !strings.Contains(got, c.want) {
 			t.Errorf("%.80q: %s, want %s", c.text, got, c.want)
 		}
 	}

@@ -155,17 +155,19 @@ func TestSchemasThatHideContent(t *testing.T) {
 	for _, c := range []struct {
 		Conditions
 		record record.Record
-		want   string
+		doubts int
 	}{
-		{byKey, record.Record{Key: []byte("\x00\x00\x00\x00\x01\x04A7")}, "seem to have a schema"},
-		{byKey, record.Record{Key: []byte("\x04A7"), Headers: header("__key_schema_id")}, "seem to have a schema"},
-		{byText, record.Record{Value: []byte("T"), Headers: header("__value_schema_id")}, "seem to have a schema"},
-		{byText, record.Record{Value: []byte(`{"n":1}`), Headers: header("__value_schema_id")}, "[]"},
+		{byKey, record.Record{Key: []byte("\x00\x00\x00\x00\x01\x04A7")}, 1},
+		{byKey, record.Record{Key: []byte("\x04A7"), Headers: header("__key_schema_id")}, 1},
+		{byText, record.Record{Value: []byte("T"), Headers: header("__value_schema_id")}, 1},
+		{byText, record.Record{Value: []byte(`{"n":1}`), Headers: header("__value_schema_id")}, 0},
 	} {
 		f := testkit.Must(ParseConditions(c.Conditions))
 		testkit.Must(f.Matches(t.Context(), 0, &c.record, nil))
-		if got := fmt.Sprint(f.Doubts()); !strings.Contains(got, c.want) {
-			t.Errorf("%+v: %s, want %s", c.record, got, c.want)
+		if got := f.Doubts(); len(got) != c.doubts {
+			t.Errorf("%+v: %v, want %d doubts", c.record, got, c.doubts)
+		} else if c.doubts > 0 {
+			testkit.Golden(t, "doubts", fmt.Sprint(got))
 		}
 	}
 }
@@ -192,14 +194,16 @@ func TestSearchDecodesIDsInHeaders(t *testing.T) {
 	const known, unknown = "\x00\x00\x00\x00\x01", "\x00\x00\x00\x00\x09"
 	for _, c := range []struct {
 		Conditions
-		ids        []string
-		data, want string
+		ids    []string
+		data   string
+		found  bool
+		doubts int
 	}{
-		{Conditions{Where: "n = 42 and key.s = é"}, []string{unknown, known}, withSchema[5:], "true []"},
-		{Conditions{Key: []byte(`{"n":42,"s":"é"}`)}, []string{known}, withSchema[5:], "true []"},
-		{Conditions{Contains: "T"}, []string{known}, withSchema[5:], "false []"},
-		{Conditions{Contains: "42"}, []string{unknown}, "1234567\x00", "false [Records that cannot be decoded"},
-		{Conditions{Where: "n = 1"}, []string{unknown}, `{"n":1}`, "true []"},
+		{Conditions{Where: "n = 42 and key.s = é"}, []string{unknown, known}, withSchema[5:], true, 0},
+		{Conditions{Key: []byte(`{"n":42,"s":"é"}`)}, []string{known}, withSchema[5:], true, 0},
+		{Conditions{Contains: "T"}, []string{known}, withSchema[5:], false, 0},
+		{Conditions{Contains: "42"}, []string{unknown}, "1234567\x00", false, 1},
+		{Conditions{Where: "n = 1"}, []string{unknown}, `{"n":1}`, true, 0},
 	} {
 		r := &record.Record{Key: []byte(c.data), Value: []byte(c.data)}
 		for _, id := range c.ids {
@@ -209,8 +213,10 @@ func TestSearchDecodesIDsInHeaders(t *testing.T) {
 		}
 		f := testkit.Must(ParseConditions(c.Conditions))
 		found := testkit.Must(f.Matches(t.Context(), 0, r, NewDecoder(schemaclient.Within(registry), "t")))
-		if got := fmt.Sprint(found, f.Doubts()); !strings.HasPrefix(got, c.want) {
-			t.Errorf("%+v in %q: %s, want %s", c.Conditions, c.data, got, c.want)
+		if got := f.Doubts(); found != c.found || len(got) != c.doubts {
+			t.Errorf("%+v: found %v, doubts %v", c, found, got)
+		} else if c.doubts > 0 {
+			testkit.Golden(t, "doubts", fmt.Sprint(got))
 		}
 	}
 }

@@ -34,25 +34,27 @@ func TestOperands(t *testing.T) {
 }
 
 func TestOperandsOfAnotherKind(t *testing.T) {
-	for text, want := range map[string]string{
-		"paid != yes":               "compares a text with true or false",
-		"paid != 1":                 "compares a number with true or false",
-		`total != "990,50"`:         "compares a text with a number",
-		`at < "24.12.2020"`:         "compares a text with a time",
-		`at != "2020-12-24"`:        "compares a text with a time",
-		"not at > 1608832800":       "compares a number with a time",
-		"not status > 2020-12-24":   "compares a time with a text",
-		"millis > 1608832900":       "compares seconds with milliseconds",
-		"status != None":            "write null",
-		"time < 1608832800000000":   "counts as milliseconds",
-		`time > "2020-12-24 18:00"`: "counts as UTC",
-
-		"status != 5 and long < 0 and note != 1 and total != null and millis < now and tags = []": "",
+	const fitting = "status != 5 and long < 0 and note != 1 and total != null and millis < now and tags = []"
+	for _, text := range []string{
+		"paid != yes",
+		"paid != 1",
+		`total != "990,50"`,
+		`at < "24.12.2020"`,
+		`at != "2020-12-24"`,
+		"not at > 1608832800",
+		"not status > 2020-12-24",
+		"millis > 1608832900",
+		"status != None",
+		"time < 1608832800000000",
+		`time > "2020-12-24 18:00"`,
+		fitting,
 	} {
 		f := testkit.Must(ParseConditions(Conditions{Where: text}))
 		testkit.Must(f.Matches(t.Context(), 0, &anOrder, nil))
-		if got := strings.Join(f.Warnings(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%s: %q, want %s", text, got, want)
+		if got := strings.Join(f.Warnings(), "\n"); (got == "") != (text == fitting) {
+			t.Errorf("%s: warnings %q", text, got)
+		} else if got != "" {
+			testkit.Golden(t, text, got)
 		}
 	}
 }

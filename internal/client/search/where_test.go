@@ -92,47 +92,48 @@ func TestWhere(t *testing.T) {
 
 // TestWhereErrors: each text has « and » around the place that its error must name.
 func TestWhereErrors(t *testing.T) {
-	for marked, want := range map[string]string{
-		"status =«»":                            "a value is missing after =",
-		"größe = 1 and«»":                       "a condition is missing",
-		"a = 1 and «or» b = 2":                  "a condition is missing",
-		"name = Ada «Lovelace»":                 "lacks its quotes",
-		"a = 1,b«=»2":                           "a value with = needs straight quotes",
-		"name = «“»Ada”":                        "straight quotes",
-		`name = «"»Ada`:                         "this quote is not closed",
-		`«"»name = Ada`:                         "this quote is not closed",
-		"«(»a = 1 or b = 2":                     "this bracket is not closed",
-		"a = 1«)»":                              "this bracket was not opened",
-		"total =«>» 5":                          "=> is no operator",
-		"name =«~» x":                           "=~ is no operator",
-		"total «≥» 5":                           `after "total"`,
-		"paid «and» total > 5":                  `after "paid"`,
-		"«=» 5":                                 "a name is missing",
-		"a.«.b» = 5":                            "a name is missing",
-		"items«[x]».sku = a":                    "want a position",
-		"total > «9,90»":                        "needs a number, a time, or a text in quotes",
-		"day > «2020-13-01»":                    "needs a number",
-		"time > «30m»":                          "this is no time",
-		"offset = «x»":                          "this is no number",
-		"partition «contains» 1":                "partition has no operator contains",
-		"«header» = a":                          "the name of the header is missing",
-		`a matches «"(a"»`:                      "missing closing )",
-		"name contains«»":                       "a value is missing after contains",
-		"file «already» exists":                 "needs quotes",
-		strings.Repeat("(", 21) + "«a=1»":       "more than 20 levels",
-		strings.Repeat("not ", 21) + "«a=1»":    "more than 20 levels",
-		strings.Repeat("a=1 or ", 20) + "«a=1»": "more than 20 conditions",
-		strings.Repeat("a", 4096) + "«a»":       "more than 4096 bytes",
+	for _, marked := range []string{
+		"status =«»",
+		"größe = 1 and«»",
+		"a = 1 and «or» b = 2",
+		"name = Ada «Lovelace»",
+		"a = 1,b«=»2",
+		"name = «“»Ada”",
+		`name = «"»Ada`,
+		`«"»name = Ada`,
+		"«(»a = 1 or b = 2",
+		"a = 1«)»",
+		"total =«>» 5",
+		"name =«~» x",
+		"total «≥» 5",
+		"paid «and» total > 5",
+		"«=» 5",
+		"a.«.b» = 5",
+		"items«[x]».sku = a",
+		"total > «9,90»",
+		"day > «2020-13-01»",
+		"time > «30m»",
+		"offset = «x»",
+		"partition «contains» 1",
+		"«header» = a",
+		`a matches «"(a"»`,
+		"name contains«»",
+		"file «already» exists",
+		strings.Repeat("(", 21) + "«a=1»",
+		strings.Repeat("not ", 21) + "«a=1»",
+		strings.Repeat("a=1 or ", 20) + "«a=1»",
+		strings.Repeat("a", 4096) + "«a»",
 	} {
 		before, rest, _ := strings.Cut(marked, "«")
 		wrong, after, _ := strings.Cut(rest, "»")
 		_, err := ParseConditions(Conditions{Where: before + wrong + after})
 		got, ok := errors.AsType[*WhereError](err)
 		position := utf8.RuneCountInString(before) + 1
-		if !ok || !errors.Is(err, api.ErrInput) || !strings.Contains(got.Message, want) {
-			t.Errorf("%.50s: %v, want %s", marked, err, want)
+		if !ok || !errors.Is(err, api.ErrInput) {
+			t.Errorf("%.50s: %v", marked, err)
 			continue
 		}
+		testkit.Golden(t, fmt.Sprintf("%.50s", marked), got.Message)
 		if got.Position != position || got.Length != utf8.RuneCountInString(wrong) ||
 			!strings.Contains(got.Message, fmt.Sprint("position ", position)) {
 			t.Errorf("%.50s: %+v", marked, *got)
@@ -145,32 +146,34 @@ func TestWhereErrors(t *testing.T) {
 
 // TestWhereExplains: a search that may not mean what its author has meant says so.
 func TestWhereExplains(t *testing.T) {
-	for text, want := range map[string]string{
-		"timestamp !== 5":              `No record has the field "timestamp". For the time of the record, write time.`,
-		"stauts = PAID":                `No record has the field "stauts".`,
-		"total > 9999 and stauts = x":  `No record has the field "stauts".`,
-		"status = PAID or stauts = x":  `No record has the field "stauts".`,
-		"not key.id = 1":               `No record has the field "key.id".`,
-		"header.span = 1":              `No record has the header "span".`,
-		"total > 9999":                 `No record meets the condition total > 9999. One record has "990.50".`,
-		"paid = true and status = NEW": `No record that meets the other conditions meets the condition status = NEW. One`,
-		"id = 1 or id = 2":             "No record meets the condition id = 1 or id = 2.",
-		"header.trace = ABC":           `No record meets the condition header.trace = ABC. One record has "abc".`,
-		"paid.":                        `No record has the text "paid.". The comparison is case-sensitive: value matches "(?i)paid\."`,
-		"key = inner":                  "In a condition, key means the record's key or a part of it. For the field",
-		"status: PAID":                 "The search has no operator",
-		"status PAID and total 5":      "The search has no operator",
-		"status in (NEW, PAID)":        "The search has no operator",
-		`"a" or`:                       "The search has no operator",
-		"status = PAID":                "",
-		"offset.x = 1 and time < now":  "",
-		`"Ada Müller"`:                 "",
+	for text, explained := range map[string]bool{
+		"timestamp !== 5":              true,
+		"stauts = PAID":                true,
+		"total > 9999 and stauts = x":  true,
+		"status = PAID or stauts = x":  true,
+		"not key.id = 1":               true,
+		"header.span = 1":              true,
+		"total > 9999":                 true,
+		"paid = true and status = NEW": true,
+		"id = 1 or id = 2":             true,
+		"header.trace = ABC":           true,
+		"paid.":                        true,
+		"key = inner":                  true,
+		"status: PAID":                 true,
+		"status PAID and total 5":      true,
+		"status in (NEW, PAID)":        true,
+		`"a" or`:                       true,
+		"status = PAID":                false,
+		"offset.x = 1 and time < now":  false,
+		`"Ada Müller"`:                 false,
 	} {
 		f := testkit.Must(ParseConditions(Conditions{Where: text}))
 		testkit.Must(f.Matches(t.Context(), 0, &anOrder, nil))
 		got := strings.Join(slices.Concat(f.Warnings(), f.Absent()), "\n")
-		if !strings.HasPrefix(got, want) || want == "" && got != "" {
-			t.Errorf("%s: %q, want %s", text, got, want)
+		if (got != "") != explained {
+			t.Errorf("%s: explanation %q", text, got)
+		} else if explained {
+			testkit.Golden(t, text, got)
 		}
 	}
 	f := testkit.Must(ParseConditions(Conditions{Where: "offset > 3 and not a = 1"}))

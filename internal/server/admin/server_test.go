@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/storage/segment"
 )
@@ -209,23 +210,24 @@ func TestRefusals(t *testing.T) {
 	for _, c := range []struct {
 		path string
 		code int
-		body string
 	}{
-		{"/v1/cluster/nodes/3/remove", http.StatusConflict, "node 3 has replicas: refused\nhint: drain it\n"},
-		{"/v1/cluster/nodes/x/remove", http.StatusBadRequest, "node \"x\": want a number from 1 to 2147483647\n"},
-		{"/v1/cluster/nodes/3/drain?dry_run=yes", http.StatusBadRequest, "dry_run=\"yes\": want true or false\n"},
-		{"/v1/cluster/nodes/3/drain?cancel=true", http.StatusOK, ""},
-		{"/v1/snapshots?nodes=2", http.StatusBadRequest, "nodes=\"2\": want all, or nothing for the answering node\n"},
+		{"/v1/cluster/nodes/3/remove", http.StatusConflict},
+		{"/v1/cluster/nodes/x/remove", http.StatusBadRequest},
+		{"/v1/cluster/nodes/3/drain?dry_run=yes", http.StatusBadRequest},
+		{"/v1/cluster/nodes/3/drain?cancel=true", http.StatusOK},
+		{"/v1/snapshots?nodes=2", http.StatusBadRequest},
 		{
 			"/v1/topics/a/replication", http.StatusBadRequest,
-			"factor is missing: want the number of replicas of each partition\n",
 		},
-		{"/v1/topics/a/replication?factor=0", http.StatusBadRequest, "factor=\"0\": want a number from 1 to 32767\n"},
-		{"/v1/topics/a/replication?factor=3", http.StatusOK, ""},
+		{"/v1/topics/a/replication?factor=0", http.StatusBadRequest},
+		{"/v1/topics/a/replication?factor=3", http.StatusOK},
 	} {
 		w := httptest.NewRecorder()
 		newServer(&fake{t}).http.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, c.path, nil))
-		if w.Code != c.code || c.body != "" && w.Body.String() != c.body {
+		if c.code != http.StatusOK {
+			testkit.Golden(t, c.path, w.Body.String())
+		}
+		if w.Code != c.code || c.code != http.StatusOK && !strings.HasSuffix(w.Body.String(), "\n") {
 			t.Errorf("%s: %d %q", c.path, w.Code, w.Body.String())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/oidc"
 )
@@ -43,8 +44,8 @@ func TestSingleSignOn(t *testing.T) {
 	for _, c := range []struct{ request, header, want string }{
 		{"GET https://localhost/v1/login/oidc", "", `200 {"redirect_uri":"https://localhost/console/"}`},
 		{begin + "https://localhost/console/", "", "200 __Host-chronik-oidc=a; Path=/; Max-Age=900" + flags},
-		{begin + "https://127.0.0.1/console/", "", "400 single sign-on returns to https://localhost/console/"},
-		{begin + "https://localhost/console/", "Sec-Fetch-Site: cross-site", "403 a web page"},
+		{begin + "https://127.0.0.1/console/", "", "400"},
+		{begin + "https://localhost/console/", "Sec-Fetch-Site: cross-site", "403"},
 		{finish + "s", attempt, "200 __Host-chronik-oidc=; Path=/; Max-Age=0" + flags + " __Host-chronik=key; Path=/" +
 			flags + ` {"required":true,"user":"anna","session":true,"groups":["shop"]}`},
 		{finish + "x", attempt, "401 wrong state"},
@@ -59,6 +60,9 @@ func TestSingleSignOn(t *testing.T) {
 		parts := append([]string{w.Result().Status[:3]}, w.Header().Values("Set-Cookie")...)
 		if got := strings.Join(append(parts, w.Body.String()), " "); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s with %q:\n%s\nwant\n%s", c.request, c.header, got, c.want)
+		}
+		if w.Code >= 400 {
+			testkit.Golden(t, strings.TrimSpace(c.request+" "+c.header), w.Body.String())
 		}
 	}
 }

@@ -1,16 +1,18 @@
 package health
 
 import (
-	"strings"
+	"fmt"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 func TestAnOldHoldIsAReminder(t *testing.T) {
-	for days, reminds := range map[int64]bool{6: false, 7: true} {
+	for _, days := range []int64{6, 7} {
 		p := upgradeNote(&api.UpgradeHold{Release: "0.6.1", Seconds: days * 86400})[0]
-		if p.Level != api.LevelNote || strings.Contains(p.Text, "not been finalized for 7 days") != reminds {
+		testkit.Golden(t, fmt.Sprint(days, " days"), p.Text)
+		if p.Level != api.LevelNote {
 			t.Errorf("after %d days: %+v", days, p)
 		}
 	}

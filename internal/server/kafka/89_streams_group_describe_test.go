@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	baseapi "chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 )
@@ -111,7 +111,7 @@ func TestDescribeAStreamsGroup(t *testing.T) {
 }
 
 // wantProblem checks the only problem that a node reports. An empty kind means that there is none.
-func wantProblem(t *testing.T, h *Handler, kind, text, advice string) {
+func wantProblem(t *testing.T, h *Handler, kind string) {
 	t.Helper()
 	all := h.StreamsProblems()
 	if len(all) != min(len(kind), 1) {
@@ -119,8 +119,8 @@ func wantProblem(t *testing.T, h *Handler, kind, text, advice string) {
 	}
 	for _, p := range all {
 		_, lines := describeCounts(t, h, localClient)
-		says := strings.Contains(p.Text, text) && strings.Contains(p.Advice, advice) && strings.Contains(lines, text)
-		if p.Group != "counts" || p.Kind != kind || !says {
+		testkit.GoldenStep(t, kind, p.Text+"\n"+p.Advice+"\n"+lines)
+		if p.Group != "counts" || p.Kind != kind {
 			t.Errorf("%+v, described as %q", p, lines)
 		}
 	}
@@ -133,18 +133,18 @@ func TestWrongTopicsOfAStreamsGroupAreReported(t *testing.T) {
 		a := newCounter(t, h, "a", "words", 4)
 		a.live()
 		a.leave() // the real client fails soon
-		wantProblem(t, h, baseapi.StreamsNotReady, "Source topics words are missing", "create these topics")
+		wantProblem(t, h, baseapi.StreamsNotReady)
 		f.topic("words", 2, nil)
-		wantProblem(t, h, "", "", "")
+		wantProblem(t, h, "")
 
 		b := newCounter(t, h, "b", "words", 4)
 		b.live()
-		wantProblem(t, h, baseapi.StreamsNotReady, "Creation failed: log (", "replication factor")
+		wantProblem(t, h, baseapi.StreamsNotReady)
 		f.topic("log", 1, nil)
-		wantProblem(t, h, baseapi.StreamsNotReady, "expected 2, found 1", "reset")
+		wantProblem(t, h, baseapi.StreamsNotReady)
 		b.leave()
 		time.Sleep(problemMemory)
-		wantProblem(t, h, "", "", "")
+		wantProblem(t, h, "")
 		if _, lines := describeCounts(t, h, localClient); lines != "" {
 			t.Error(lines)
 		}
@@ -160,7 +160,7 @@ func TestRefusedTopologiesAreReported(t *testing.T) {
 		a, b := newCounter(t, h, "a", "words", -1), newCounter(t, h, "b", "secrets", -1)
 		a.live()
 		b.live()
-		wantProblem(t, h, baseapi.StreamsTopologyDiffers, "source topics [secrets]", "stop all instances")
+		wantProblem(t, h, baseapi.StreamsTopologyDiffers)
 
 		f.secure(metadata.ACLOn)
 		f.allow(right{acl.Describe, acl.Group}, right{acl.Describe, acl.Topic})
@@ -168,14 +168,14 @@ func TestRefusedTopologiesAreReported(t *testing.T) {
 			t.Errorf("without the right for the cluster: %d, %q", g.ErrorCode, lines)
 		}
 		f.secure(metadata.ACLOff)
-		wantProblem(t, h, baseapi.StreamsTopologyDiffers, " UTC, the client", "")
+		wantProblem(t, h, baseapi.StreamsTopologyDiffers)
 		a.leave()
-		wantProblem(t, h, "", "", "")
+		wantProblem(t, h, "")
 		a = newCounter(t, h, "a", "words", -1)
 		a.live()
-		wantProblem(t, h, "", "", "")
+		wantProblem(t, h, "")
 		a.leave()
 		b.live()
-		wantProblem(t, h, "", "", "")
+		wantProblem(t, h, "")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/storage/partition"
@@ -391,18 +392,15 @@ func TestThrottlesOfNodes(t *testing.T) {
 	for _, tc := range []struct {
 		name, value string
 		want        *kerr.Error
-		text        string
 	}{
-		{topicconfig.SendRate, "0", kerr.InvalidConfig, "not a number from 1"},
-		{topicconfig.SendRate, "fast", kerr.InvalidConfig, "not a number from 1"},
-		{logDirsRate, "1000", kerr.InvalidConfig, "one data directory"},
-		{"log.retention.ms", "1000", kerr.InvalidRequest, "node's configuration"},
+		{topicconfig.SendRate, "0", kerr.InvalidConfig},
+		{topicconfig.SendRate, "fast", kerr.InvalidConfig},
+		{logDirsRate, "1000", kerr.InvalidConfig},
+		{"log.retention.ms", "1000", kerr.InvalidRequest},
 	} {
 		got := alter("2", false, alterOp(tc.name, set, tc.value))
 		wantCode(t, tc.name, got.ErrorCode, tc.want)
-		if got.ErrorMessage == nil || !strings.Contains(*got.ErrorMessage, tc.text) {
-			t.Errorf("%s=%s: message %v", tc.name, tc.value, got.ErrorMessage)
-		}
+		testkit.Golden(t, tc.name+"="+tc.value, answerOf(got.ErrorCode, got.ErrorMessage))
 	}
 	wantCode(t, "unknown node", alter("9", false, both...).ErrorCode, kerr.InvalidRequest)
 	wantCode(t, "delete", alter("2", false, alterOp(topicconfig.SendRate, del, ""),

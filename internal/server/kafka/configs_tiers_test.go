@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -49,30 +51,38 @@ func alterWith(t *testing.T, h *Handler, topic string, settings ...string) strin
 	return answerOf(got.ErrorCode, got.ErrorMessage)
 }
 
-func wantAnswer(t *testing.T, got, want string) {
+func wantAccepted(t *testing.T, answer string) {
 	t.Helper()
-	if !strings.Contains(got, want) || want == "" && got != "" {
-		t.Errorf("the answer is %q, want %q", got, want)
+	if answer != "" {
+		t.Errorf("the answer is %q", answer)
 	}
+}
+
+func wantInvalidConfig(t *testing.T, name, answer string) {
+	t.Helper()
+	if !strings.HasPrefix(answer, "INVALID_CONFIG: ") {
+		t.Errorf("%s: the answer is %q", name, answer)
+	}
+	testkit.GoldenStep(t, name, answer)
 }
 
 func TestRefusedTiers(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("orders", 1, nil)
-	refused := func(want string, settings ...string) {
+	refused := func(settings ...string) {
 		t.Helper()
-		wantAnswer(t, createWith(t, h, "new", settings...), want)
-		wantAnswer(t, alterWith(t, h, "orders", settings...), want)
+		wantInvalidConfig(t, fmt.Sprint("create ", settings), createWith(t, h, "new", settings...))
+		wantInvalidConfig(t, fmt.Sprint("alter ", settings), alterWith(t, h, "orders", settings...))
 	}
-	refused("INVALID_CONFIG: remote.storage.enable=true needs an object store", tiered)
+	refused(tiered)
 	h.topics.config.ObjectStore = true
-	refused("INVALID_CONFIG: a tiered topic cannot be compacted", tiered, "cleanup.policy=delete,compact")
-	refused("local.retention.ms (604800001) must not be more than retention.ms", tiered, "local.retention.ms=604800001")
-	refused("local.retention.ms must not be -1", tiered, "local.retention.ms=-1")
-	refused("local.retention.bytes (6) must not be more", tiered, "local.retention.bytes=6", "retention.bytes=5")
-	wantAnswer(t, createWith(t, h, "_schemas", tiered), "is internal")
-	wantAnswer(t, alterWith(t, h, "", "log.cleanup.policy=compact"), "")
-	refused("a tiered topic cannot be compacted", tiered)
+	refused(tiered, "cleanup.policy=delete,compact")
+	refused(tiered, "local.retention.ms=604800001")
+	refused(tiered, "local.retention.ms=-1")
+	refused(tiered, "local.retention.bytes=6", "retention.bytes=5")
+	wantInvalidConfig(t, "internal topic", createWith(t, h, "_schemas", tiered))
+	wantAccepted(t, alterWith(t, h, "", "log.cleanup.policy=compact"))
+	refused(tiered)
 	if f.Image().UsesTiers() {
 		t.Error("a refused request has changed the metadata")
 	}
@@ -82,13 +92,13 @@ func TestRefusedTiers(t *testing.T) {
 func TestTierSettingsAreStoredFromTheFirstTieredTopic(t *testing.T) {
 	h, f := newHandler(t)
 	h.topics.config.ObjectStore = true
-	wantAnswer(t, createWith(t, h, "plain", "remote.storage.enable=false", "local.retention.ms=5"), "")
-	wantAnswer(t, alterWith(t, h, "plain", "local.retention.bytes=7", "retention.ms=3"), "")
+	wantAccepted(t, createWith(t, h, "plain", "remote.storage.enable=false", "local.retention.ms=5"))
+	wantAccepted(t, alterWith(t, h, "plain", "local.retention.bytes=7", "retention.ms=3"))
 	if f.Image().UsesTiers() {
 		t.Errorf("the topic has %v", f.Image().Topic("plain").Configs)
 	}
-	wantAnswer(t, createWith(t, h, "first", "remote.storage.enable=True", "local.retention.ms=5"), "")
-	wantAnswer(t, alterWith(t, h, "plain", "local.retention.ms=9"), "") // only tiered topics compare it
+	wantAccepted(t, createWith(t, h, "first", "remote.storage.enable=True", "local.retention.ms=5"))
+	wantAccepted(t, alterWith(t, h, "plain", "local.retention.ms=9")) // only tiered topics compare it
 	for topic, want := range map[string]map[string]string{
 		"first": {"remote.storage.enable": "true", "local.retention.ms": "5"},
 		"plain": {"retention.ms": "3", "local.retention.ms": "9"},
@@ -97,9 +107,9 @@ func TestTierSettingsAreStoredFromTheFirstTieredTopic(t *testing.T) {
 			t.Errorf("%s has %v", topic, got)
 		}
 	}
-	wantAnswer(t, alterWith(t, h, "plain", tiered), "local.retention.ms (9) must not be more than retention.ms (3)")
-	wantAnswer(t, alterWith(t, h, "", "log.retention.ms=4"), "")
-	wantAnswer(t, alterWith(t, h, "first", "segment.ms=1000"), "") // the new default does not block other changes
+	wantInvalidConfig(t, "longer local retention", alterWith(t, h, "plain", tiered))
+	wantAccepted(t, alterWith(t, h, "", "log.retention.ms=4"))
+	wantAccepted(t, alterWith(t, h, "first", "segment.ms=1000")) // the new default does not block other changes
 }
 
 func TestRemoteTopicsAreNotCompacted(t *testing.T) {
@@ -108,10 +118,9 @@ func TestRemoteTopicsAreNotCompacted(t *testing.T) {
 	f.topic("plain", 1, nil)
 	f.apply(&metadata.SetObjectStore{ID: "s"})
 	f.remoteTopics = []string{"was-tiered"}
-	const refusal = "INVALID_CONFIG: topic was-tiered cannot be compacted"
-	wantAnswer(t, alterWith(t, h, "was-tiered", "cleanup.policy=compact"), refusal)
-	wantAnswer(t, alterWith(t, h, "", "log.cleanup.policy=compact"), refusal)
-	wantAnswer(t, alterWith(t, h, "plain", "cleanup.policy=compact"), "")
+	wantInvalidConfig(t, "topic", alterWith(t, h, "was-tiered", "cleanup.policy=compact"))
+	wantInvalidConfig(t, "default", alterWith(t, h, "", "log.cleanup.policy=compact"))
+	wantAccepted(t, alterWith(t, h, "plain", "cleanup.policy=compact"))
 	f.remoteTopics = nil
-	wantAnswer(t, alterWith(t, h, "was-tiered", "cleanup.policy=compact"), "")
+	wantAccepted(t, alterWith(t, h, "was-tiered", "cleanup.policy=compact"))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -187,22 +188,21 @@ func TestReassignmentIsRefusedWithTheReason(t *testing.T) {
 		partition   int32
 		to          []int32
 		want        *kerr.Error
-		text        string
 	}{
-		{"unknown topic", "none", 0, []int32{1}, kerr.UnknownTopicOrPartition, ""},
-		{"unknown partition", "orders", 1, []int32{1}, kerr.UnknownTopicOrPartition, ""},
-		{"negative partition", "orders", -1, []int32{1}, kerr.UnknownTopicOrPartition, ""},
-		{"nothing to cancel", "orders", 0, nil, kerr.NoReassignmentInProgress, ""},
-		{"no replicas", "orders", 0, []int32{}, kerr.InvalidReplicaAssignment, "at least one replica"},
-		{"unknown node", "orders", 0, []int32{1, 2, 9}, kerr.InvalidReplicaAssignment, "node 9"},
-		{"a node twice", "orders", 0, []int32{1, 2, 2}, kerr.InvalidReplicaAssignment, "node 2"},
-		{"a draining node", "orders", 0, []int32{1, 2, 5}, kerr.InvalidReplicaAssignment, "drained"},
+		{"unknown topic", "none", 0, []int32{1}, kerr.UnknownTopicOrPartition},
+		{"unknown partition", "orders", 1, []int32{1}, kerr.UnknownTopicOrPartition},
+		{"negative partition", "orders", -1, []int32{1}, kerr.UnknownTopicOrPartition},
+		{"nothing to cancel", "orders", 0, nil, kerr.NoReassignmentInProgress},
+		{"no replicas", "orders", 0, []int32{}, kerr.InvalidReplicaAssignment},
+		{"unknown node", "orders", 0, []int32{1, 2, 9}, kerr.InvalidReplicaAssignment},
+		{"a node twice", "orders", 0, []int32{1, 2, 2}, kerr.InvalidReplicaAssignment},
+		{"a draining node", "orders", 0, []int32{1, 2, 5}, kerr.InvalidReplicaAssignment},
 	} {
 		got := roundTrip[*kmsg.AlterPartitionAssignmentsResponse](t, h,
 			reassign(tc.topic, tc.partition, tc.to)).Topics[0].Partitions[0]
 		wantCode(t, tc.name, got.ErrorCode, tc.want)
-		if tc.text != "" && (got.ErrorMessage == nil || !strings.Contains(*got.ErrorMessage, tc.text)) {
-			t.Errorf("%s: message %v", tc.name, got.ErrorMessage)
+		if got.ErrorCode == kerr.InvalidReplicaAssignment.Code {
+			testkit.Golden(t, tc.name, answerOf(got.ErrorCode, got.ErrorMessage))
 		}
 	}
 	twice := reassign("orders", 0, []int32{1, 2, 4})

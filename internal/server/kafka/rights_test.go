@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -599,29 +600,23 @@ func TestAuthorizedOperations(t *testing.T) {
 
 // TestChangesAreRecorded: the audit log names each change of topics, settings, groups and nodes, and the user.
 func TestChangesAreRecorded(t *testing.T) {
-	for _, c := range []struct {
-		key  kmsg.Key
-		want string
-	}{
-		{kmsg.CreateTopics, "create topic new with 4 partitions"},
-		{kmsg.AlterConfigs, "settings of topic orders, replacing all: retention.ms=1"},
-		{kmsg.IncrementalAlterConfigs, "settings of topic orders: cleanup.policy="},
-		{kmsg.CreatePartitions, "increase the partitions of topic orders to"},
-		{kmsg.OffsetDelete, "delete offsets of group sums"},
-		{kmsg.DeleteGroups, "delete group sums"},
-		{kmsg.DeleteTopics, "delete topic orders"},
+	for _, key := range []kmsg.Key{
+		kmsg.CreateTopics, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.CreatePartitions, kmsg.OffsetDelete,
+		kmsg.DeleteGroups, kmsg.DeleteTopics,
 	} {
 		f := newFakeCluster(t)
 		prepare(t, f)
 		var lines bytes.Buffer
 		h := handlerOver(f, Options{Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
-		req := calls[c.key].req(lookup(c.key).newest)
-		req.SetVersion(lookup(c.key).newest)
+		req := calls[key].req(lookup(key).newest)
+		req.SetVersion(lookup(key).newest)
 		as[kmsg.Response](t, h, userClient, req)
-		if got := lines.String(); !strings.Contains(got, c.want) || !strings.Contains(got, "principal=User:u") ||
-			strings.Count(got, "outcome=done") != 1 {
-			t.Errorf("%s: %q, want %q once", lookup(c.key).name, got, c.want)
+
+		got := lines.String()
+		if !strings.Contains(got, "principal=User:u") || strings.Count(got, "outcome=done") != 1 {
+			t.Errorf("%s: %q, want one change by the user", key.Name(), got)
 		}
+		testkit.Golden(t, key.Name(), got, testkit.MaskTimes, testkit.MaskPattern(`.*outcome=failed.*\n`, ""))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/topology"
 	"chronik/internal/security/acl"
@@ -77,10 +78,7 @@ func TestMembersHearWhyInternalTopicsAreNotCreated(t *testing.T) {
 		f.setQuota(quota.User, "u", quota.Mutations, 1)
 		topics := []topology.Internal{{Name: "a", Partitions: 12}, {Name: "b", Partitions: 1}}
 		lacking(t, h, "colour", topics...)
-		if got := lacking(t, h, "colour", topics...); !strings.Contains(got,
-			"failed: b (the client is above its quota") {
-			t.Error(got)
-		}
+		testkit.Golden(t, "above the quota", lacking(t, h, "colour", topics...))
 	})
 }
 

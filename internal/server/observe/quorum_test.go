@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 )
@@ -25,34 +26,30 @@ func TestShortfall(t *testing.T) {
 		short   bool
 		lost    bool
 		present int
-		says    string
 	}{
-		{"all there", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, false, false, 0, ""},
-		{"one away", three, stores{1: dirID(1), 3: dirID(3)}, false, false, 0, ""},
-		{"one replaced", three, stores{1: dirID(1), 2: dirID(9), 3: dirID(3)}, false, false, 0, ""},
-		{"two away", three, stores{1: dirID(1)}, true, false, 1, "node 2 is unreachable, node 3 is unreachable"},
+		{"all there", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, false, false, 0},
+		{"one away", three, stores{1: dirID(1), 3: dirID(3)}, false, false, 0},
+		{"one replaced", three, stores{1: dirID(1), 2: dirID(9), 3: dirID(3)}, false, false, 0},
+		{"two away", three, stores{1: dirID(1)}, true, false, 1},
 		{
 			"one away, one replaced", three,
 			stores{1: dirID(1), 2: dirID(9)},
 			true, false, 1,
-			"node 2 is back with another disk (directory id 09000000, it was 02000000), node 3 is unreachable",
 		},
 		{
 			"two replaced", three,
 			stores{1: dirID(1), 2: dirID(9), 3: dirID(8)},
 			true, true, 1,
-			"node 3 is back with another disk",
 		},
 		{
 			"two replaced, the third away", three,
 			stores{2: dirID(9), 3: dirID(8)},
 			true, true, 0,
-			"node 1 is unreachable",
 		},
-		{"one of two replaced", three[:2], stores{1: dirID(1), 2: dirID(9)}, true, true, 1, "node 2"},
-		{"two stalled", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, true, false, 1, "node 3 has stalled"},
-		{"alone", three[:1], stores{1: dirID(1)}, false, false, 0, ""},
-		{"nobody known", nil, stores{1: dirID(1)}, false, false, 0, ""},
+		{"one of two replaced", three[:2], stores{1: dirID(1), 2: dirID(9)}, true, true, 1},
+		{"two stalled", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, true, false, 1},
+		{"alone", three[:1], stores{1: dirID(1)}, false, false, 0},
+		{"nobody known", nil, stores{1: dirID(1)}, false, false, 0},
 	} {
 		nodes := map[ident.NodeID]presentNode{}
 		for id, directory := range tc.at {
@@ -67,8 +64,8 @@ func TestShortfall(t *testing.T) {
 			continue
 		}
 		text := shortfallText([]api.MissingQuorum{*f}, 10)
-		if f.Lost != tc.lost || f.Present != tc.present || f.Present+len(f.Missing) != f.Voters ||
-			!strings.Contains(text, tc.says) {
+		testkit.Golden(t, tc.name, text)
+		if f.Lost != tc.lost || f.Present != tc.present || f.Present+len(f.Missing) != f.Voters {
 			t.Errorf("%s: %+v, %q", tc.name, f, text)
 		}
 		// Recovery is proposed only after other disks were seen in the place of the lost ones.
@@ -77,10 +74,8 @@ func TestShortfall(t *testing.T) {
 			"cluster recover") {
 			t.Errorf("%s: hint %q", tc.name, hint)
 		}
-		// A node that is away may have the last copy.
-		if hint := api.MissingQuorumHint([]api.MissingQuorum{*f}); !tc.lost && !strings.Contains(hint, "wipe none") {
-			t.Errorf("%s: hint %q does not protect the disks", tc.name, hint)
-		}
+		// A node that is away may have the last copy, so the hint must protect its disk.
+		testkit.Golden(t, tc.name+": hint", api.MissingQuorumHint([]api.MissingQuorum{*f}))
 	}
 }
 

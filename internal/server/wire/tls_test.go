@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/certs"
 	"chronik/internal/security/certs/certstest"
@@ -132,7 +133,7 @@ func TestPlaintextIsRefused(t *testing.T) {
 	conf := newTestTLS(t)
 	r := start(t, Options{}, nil)
 	r.listen(&Listener{Name: "outside", TLS: conf.server}, nil)
-	const reason = "a connection without TLS on listener outside"
+	const reason = " reason="
 	for range 3 {
 		c := r.dial()
 		c.send(1, metadata(1, "t"))
@@ -146,6 +147,7 @@ func TestPlaintextIsRefused(t *testing.T) {
 	if n := strings.Count(r.logs.String(), reason); n != 1 {
 		t.Errorf("a client that tries again and again gives %d lines in the log", n)
 	}
+	testkit.Golden(t, "log", r.logs.String(), maskLog)
 }
 
 // A28: the log has the listener, the address and the cause of a failed handshake.
@@ -158,8 +160,8 @@ func TestFailedHandshake(t *testing.T) {
 		&tls.Config{ServerName: "localhost", RootCAs: x509.NewCertPool()}).Handshake(); err == nil {
 		t.Fatal("the client trusts an unknown CA")
 	}
-	r.awaitLog("peer=" + c.LocalAddr().String() +
-		` reason="the TLS handshake on listener outside failed: the other end refuses this node's certificate`)
+	r.awaitLog("peer=" + c.LocalAddr().String() + " reason=")
+	testkit.Golden(t, "log", r.logs.String(), maskLog)
 	if n := r.srv.Stats().HandshakesFailed; n != 1 {
 		t.Errorf("%d failed handshakes are counted", n)
 	}

@@ -121,40 +121,43 @@ func TestApiVersions(t *testing.T) {
 	}
 }
 
+// maskLog removes the times and the ports from lines of the log.
+func maskLog(lines string) string { return testkit.MaskPorts(testkit.MaskTimes(lines)) }
+
 func TestHostileInput(t *testing.T) {
 	frame := func(body ...byte) []byte {
 		return append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...)
 	}
 	tests := []struct {
-		name, reason string
-		send         []byte
+		name string
+		send []byte
 	}{
-		{"http", "HTTP request on the Kafka port", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")},
-		{"ssh", "SSH client", []byte("SSH-2.0-OpenSSH_9\r\n")},
-		{"proxy protocol 1", "a PROXY protocol header", []byte(proxyV1)},
-		{"proxy protocol 2", "a PROXY protocol header", []byte(proxyV2)},
-		{"negative length", "negative frame length -1", []byte{0xff, 0xff, 0xff, 0xff}},
-		{"zero length", "frame of 0 bytes", []byte{0, 0, 0, 0}},
-		{"short", "frame of 7 bytes", []byte{0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0}},
-		{"over the limit", "the limit is 1000000", []byte{0x00, 0x0f, 0x42, 0x41}},
-		{"2 GiB", "frame of 2147483647 bytes", []byte{0x7f, 0xff, 0xff, 0xff}},
-		{"unknown key", "request of key 999", frame(0x03, 0xe7, 0, 0, 0, 0, 0, 1, 0, 0)},
-		{"negative key", "request of key -1", frame(0xff, 0xff, 0, 0, 0, 0, 0, 1, 0, 0)},
-		{"key not served", "key 4 (LeaderAndISR)", frame(0, 4, 0, 0, 0, 0, 0, 1, 0, 0)},
-		{"version not served", "Metadata version 99 is not served (0 to", frame(0, 3, 0, 99, 0, 0, 0, 1, 0, 0)},
-		{"negative version", "Metadata version -1 is not served", frame(0, 3, 0xff, 0xff, 0, 0, 0, 1, 0, 0)},
-		{"client id beyond the frame", "malformed request header", frame(0, 3, 0, 1, 0, 0, 0, 1, 0, 50, 'x')},
-		{"no client id", "malformed request header", frame(0, 3, 0, 1, 0, 0, 0, 1)},
-		{"header tags", "malformed request header", frame(0, 3, 0, 9, 0, 0, 0, 1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f)},
-		{"array length", "malformed body", frame(0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0x7f, 0xff, 0xff, 0xff)},
+		{"http", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")},
+		{"ssh", []byte("SSH-2.0-OpenSSH_9\r\n")},
+		{"proxy protocol 1", []byte(proxyV1)},
+		{"proxy protocol 2", []byte(proxyV2)},
+		{"negative length", []byte{0xff, 0xff, 0xff, 0xff}},
+		{"zero length", []byte{0, 0, 0, 0}},
+		{"short", []byte{0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0}},
+		{"over the limit", []byte{0x00, 0x0f, 0x42, 0x41}},
+		{"2 GiB", []byte{0x7f, 0xff, 0xff, 0xff}},
+		{"unknown key", frame(0x03, 0xe7, 0, 0, 0, 0, 0, 1, 0, 0)},
+		{"negative key", frame(0xff, 0xff, 0, 0, 0, 0, 0, 1, 0, 0)},
+		{"key not served", frame(0, 4, 0, 0, 0, 0, 0, 1, 0, 0)},
+		{"version not served", frame(0, 3, 0, 99, 0, 0, 0, 1, 0, 0)},
+		{"negative version", frame(0, 3, 0xff, 0xff, 0, 0, 0, 1, 0, 0)},
+		{"client id beyond the frame", frame(0, 3, 0, 1, 0, 0, 0, 1, 0, 50, 'x')},
+		{"no client id", frame(0, 3, 0, 1, 0, 0, 0, 1)},
+		{"header tags", frame(0, 3, 0, 9, 0, 0, 0, 1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f)},
+		{"array length", frame(0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0x7f, 0xff, 0xff, 0xff)},
 		{
-			"body tags", "malformed body",
+			"body tags",
 			frame(0, 18, 0, 3, 0, 0, 0, 1, 0, 0, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0x0f),
 		},
-		{"body missing", "malformed body", frame(0, 3, 0, 1, 0, 0, 0, 1, 0, 0)},
-		{"null where none is", "malformed body", frame(0, 10, 0, 0, 0, 0, 0, 1, 0, 0, 0xff, 0xff)},
+		{"body missing", frame(0, 3, 0, 1, 0, 0, 0, 1, 0, 0)},
+		{"null where none is", frame(0, 10, 0, 0, 0, 0, 0, 1, 0, 0, 0xff, 0xff)},
 		{
-			"decodes to too much", "would decode to",
+			"decodes to too much",
 			frame(append([]byte{0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0}, make([]byte, 2<<16)...)...),
 		},
 	}
@@ -168,10 +171,10 @@ func TestHostileInput(t *testing.T) {
 			c.raw(tc.send)
 			c.expectClosed()
 			out := r.logs.String()
-			if strings.Count(out, "\n") != 1 || !strings.Contains(out, tc.reason) ||
-				!strings.Contains(out, c.LocalAddr().String()) {
-				t.Errorf("logged %q, want one line with %q and %s", out, tc.reason, c.LocalAddr())
+			if strings.Count(out, "\n") != 1 || !strings.Contains(out, c.LocalAddr().String()) {
+				t.Errorf("logged %q, want one line with %s", out, c.LocalAddr())
 			}
+			testkit.Golden(t, "", out, maskLog, testkit.MaskPattern(`\b[1-9]\d{6},`, "<size in memory>,"))
 			if s := r.srv.Stats(); s.ProtocolErrors != 1 || s.Accepted != 1 {
 				t.Errorf("%+v", s)
 			}
@@ -195,9 +198,7 @@ func TestTLSIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.expectClosed()
-	if out := r.logs.String(); !strings.Contains(out, "a TLS handshake on a plaintext port") {
-		t.Errorf("logged %q", out)
-	}
+	testkit.Golden(t, "log", r.logs.String(), maskLog)
 }
 
 func TestMaxInflight(t *testing.T) {

@@ -58,55 +58,51 @@ func TestReaderNamesTheFirstFailure(t *testing.T) {
 	for name, c := range map[string]struct {
 		in   string
 		read func(*codec.Reader)
-		want string
 	}{
-		"byte":    {"a", func(r *codec.Reader) { r.U8("x"); r.U8("size") }, "at byte 1 of 1: size does not fit"},
-		"16 bits": {"a", func(r *codec.Reader) { r.U16("size") }, "at byte 0 of 1: size does not fit"},
-		"32 bits": {"abc", func(r *codec.Reader) { r.U32("size") }, "at byte 0 of 3: size does not fit"},
-		"64 bits": {"abcdefg", func(r *codec.Reader) { r.U64("size") }, "at byte 0 of 7: size does not fit"},
+		"byte":    {"a", func(r *codec.Reader) { r.U8("x"); r.U8("size") }},
+		"16 bits": {"a", func(r *codec.Reader) { r.U16("size") }},
+		"32 bits": {"abc", func(r *codec.Reader) { r.U32("size") }},
+		"64 bits": {"abcdefg", func(r *codec.Reader) { r.U64("size") }},
 		"shorter later": {
 			"abc", func(r *codec.Reader) { r.U32("first"); r.U8("second"); r.Fail(0, "third") },
-			"at byte 0 of 3: first does not fit",
 		},
-		"no name":     {"", func(r *codec.Reader) { r.U8("") }, "at byte 0 of 0:  does not fit"},
-		"varint ends": {"\x80", func(r *codec.Reader) { r.Uvarint("n") }, "at byte 0 of 1: n does not fit"},
+		"no name":     {"", func(r *codec.Reader) { r.U8("") }},
+		"varint ends": {"\x80", func(r *codec.Reader) { r.Uvarint("n") }},
 		"varint overflows": {
 			"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02", func(r *codec.Reader) { r.Varint("n") },
-			"at byte 0 of 10: n does not fit",
 		},
 		"varint too long": {
 			"\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x00", func(r *codec.Reader) { r.Uvarint("n") },
-			"at byte 0 of 11: n does not fit",
 		},
 		"huge length": {
-			"abc", func(r *codec.Reader) { r.Bytes(math.MaxUint64, "key") }, "at byte 0 of 3: key does not fit",
+			"abc", func(r *codec.Reader) { r.Bytes(math.MaxUint64, "key") },
 		},
-		"length of 8 bits": {"\x02a", func(r *codec.Reader) { r.Bytes8("key") }, "at byte 1 of 2: key does not fit"},
+		"length of 8 bits": {"\x02a", func(r *codec.Reader) { r.Bytes8("key") }},
 		"over the limit": {
-			"\x00\x00\x00\x02ab", func(r *codec.Reader) { r.Bytes32(1, "key") }, "at byte 0 of 6: key of 2 bytes, at most 1",
+			"\x00\x00\x00\x02ab", func(r *codec.Reader) { r.Bytes32(1, "key") },
 		},
 		"varint limit": {
-			"\x02ab", func(r *codec.Reader) { r.BytesUvarint(1, "key") }, "at byte 0 of 3: key of 2 bytes, at most 1",
+			"\x02ab", func(r *codec.Reader) { r.BytesUvarint(1, "key") },
 		},
 		"count": {
-			"\x00\x00\x00\x02abc", func(r *codec.Reader) { r.Count32(2, "members") }, "at byte 0 of 7: 2 members in 3 bytes",
+			"\x00\x00\x00\x02abc", func(r *codec.Reader) { r.Count32(2, "members") },
 		},
 		"varint count": {
 			"a\x02abc", func(r *codec.Reader) { r.U8("x"); r.CountUvarint(2, "members") },
-			"at byte 1 of 5: 2 members in 3 bytes",
 		},
-		"wrong value":   {"ab", func(r *codec.Reader) { r.U8("x"); r.Fail(0, "color %d", 9) }, "at byte 0 of 2: color 9"},
-		"left over":     {"abc", func(r *codec.Reader) { r.U8("x") }, "at byte 1 of 3: 2 bytes too many"},
-		"magic":         {"abd", func(r *codec.Reader) { r.Magic("abc") }, `at byte 0 of 3: magic "abd" is not "abc"`},
-		"magic ends":    {"ab", func(r *codec.Reader) { r.Magic("abc") }, "at byte 0 of 2: magic does not fit"},
-		"older version": {"\x01", func(r *codec.Reader) { r.Version(2) }, "at byte 0 of 1: version 1, this release knows 2"},
+		"wrong value":   {"ab", func(r *codec.Reader) { r.U8("x"); r.Fail(0, "color %d", 9) }},
+		"left over":     {"abc", func(r *codec.Reader) { r.U8("x") }},
+		"magic":         {"abd", func(r *codec.Reader) { r.Magic("abc") }},
+		"magic ends":    {"ab", func(r *codec.Reader) { r.Magic("abc") }},
+		"older version": {"\x01", func(r *codec.Reader) { r.Version(2) }},
 	} {
 		r := codec.NewReader([]byte(c.in), errCorrupt)
 		c.read(&r)
 		err := r.End()
-		if !errors.Is(err, errCorrupt) || err.Error() != "test: corrupt "+c.want {
-			t.Errorf("%s: %v, want %s", name, err, c.want)
+		if !errors.Is(err, errCorrupt) {
+			t.Errorf("%s: %v", name, err)
 		}
+		testkit.GoldenErr(t, name, err)
 		reads := r.Len() != 0 || r.U8("x") != 0 || r.Bytes(1, "x") != nil
 		if reads || !r.Failed() || !errors.Is(r.Err(), err) {
 			t.Errorf("%s: the reader goes on after its failure", name)

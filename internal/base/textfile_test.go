@@ -23,33 +23,35 @@ func TestReader(t *testing.T) {
 		name     string
 		enc      textfile.Encoding
 		in, want string
-		err      string
+		fails    bool
 	}{
-		{"empty", textfile.Auto, "", "", ""},
-		{"no mark", textfile.Auto, "a\r\n\xff\x00é", "a\r\n\xff\x00é", ""},
-		{"UTF-8 mark", textfile.Auto, "\xef\xbb\xbfZoë\r\n", "Zoë\r\n", ""},
-		{"UTF-8 mark, binary", textfile.Binary, "\xef\xbb\xbfx", "\xef\xbb\xbfx", ""},
-		{"half a UTF-8 mark", textfile.Auto, "\xef\xbb", "\xef\xbb", ""},
-		{"UTF-16 little endian", textfile.Auto, "\xff\xfe" + utf16le(long), long, ""},
-		{"UTF-16 big endian", textfile.Auto, "\xfe\xff\x00a\x20\xac\xd8\x3d\xde\x00", "a€😀", ""},
-		{"only a UTF-16 mark", textfile.Auto, "\xff\xfe", "", ""},
-		{"UTF-32 or binary", textfile.Auto, "\xff\xfe\x00\x00a\x00\x00\x00", "\xff\xfe\x00\x00a\x00\x00\x00", ""},
-		{"binary with the bytes of a mark", textfile.Auto, "\xff\xfe\x01\xdc\x02\xdc", "\xff\xfe\x01\xdc\x02\xdc", ""},
-		{"binary with an odd length", textfile.Auto, "\xff\xfeabc", "\xff\xfeabc", ""},
-		{"damaged later", textfile.Auto, "\xff\xfe" + utf16le(long) + "\x00\xdc", long, "half a surrogate pair"},
-		{"cut", textfile.Auto, "\xff\xfe" + utf16le(long) + "x", long, "half a character"},
-		{"UTF-16 without a mark", textfile.UTF16LE, utf16le("ab"), "ab", ""},
-		{"Windows-1252", textfile.Windows1252, "Z\xfcrich \x80 5", "Zürich € 5", ""},
-		{"not Windows-1252", textfile.Windows1252, "a\x81", "a", "byte 0x81"},
+		{"empty", textfile.Auto, "", "", false},
+		{"no mark", textfile.Auto, "a\r\n\xff\x00é", "a\r\n\xff\x00é", false},
+		{"UTF-8 mark", textfile.Auto, "\xef\xbb\xbfZoë\r\n", "Zoë\r\n", false},
+		{"UTF-8 mark, binary", textfile.Binary, "\xef\xbb\xbfx", "\xef\xbb\xbfx", false},
+		{"half a UTF-8 mark", textfile.Auto, "\xef\xbb", "\xef\xbb", false},
+		{"UTF-16 little endian", textfile.Auto, "\xff\xfe" + utf16le(long), long, false},
+		{"UTF-16 big endian", textfile.Auto, "\xfe\xff\x00a\x20\xac\xd8\x3d\xde\x00", "a€😀", false},
+		{"only a UTF-16 mark", textfile.Auto, "\xff\xfe", "", false},
+		{"UTF-32 or binary", textfile.Auto, "\xff\xfe\x00\x00a\x00\x00\x00", "\xff\xfe\x00\x00a\x00\x00\x00", false},
+		{"binary with the bytes of a mark", textfile.Auto, "\xff\xfe\x01\xdc\x02\xdc", "\xff\xfe\x01\xdc\x02\xdc", false},
+		{"binary with an odd length", textfile.Auto, "\xff\xfeabc", "\xff\xfeabc", false},
+		{"damaged later", textfile.Auto, "\xff\xfe" + utf16le(long) + "\x00\xdc", long, true},
+		{"cut", textfile.Auto, "\xff\xfe" + utf16le(long) + "x", long, true},
+		{"UTF-16 without a mark", textfile.UTF16LE, utf16le("ab"), "ab", false},
+		{"Windows-1252", textfile.Windows1252, "Z\xfcrich \x80 5", "Zürich € 5", false},
+		{"not Windows-1252", textfile.Windows1252, "a\x81", "a", true},
 	} {
 		for name, in := range map[string]io.Reader{
 			"at once": strings.NewReader(c.in), "byte by byte": iotest.OneByteReader(strings.NewReader(c.in)),
 		} {
 			var out bytes.Buffer
 			_, err := io.Copy(&out, iotest.OneByteReader(textfile.NewReader(in, c.enc)))
-			if out.String() != c.want || (err == nil) != (c.err == "") ||
-				err != nil && !strings.Contains(err.Error(), c.err) {
-				t.Errorf("%s, %s: %q, %v; want %q, %q", c.name, name, out.String(), err, c.want, c.err)
+			if out.String() != c.want || (err != nil) != c.fails {
+				t.Errorf("%s, %s: %q, %v; want %q", c.name, name, out.String(), err, c.want)
+			}
+			if c.fails {
+				testkit.GoldenErr(t, c.name, err)
 			}
 		}
 	}

@@ -2,11 +2,11 @@ package diskguard
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -143,20 +143,22 @@ func TestDiskOfTheRaftlog(t *testing.T) {
 	for _, c := range []struct {
 		data, log uint64
 		full      bool
-		problem   string
+		problem   bool
 	}{
-		{900, 900, false, ""},
-		{900, 40, false, "the disk of the raftlog is nearly full: 40 of 1000 MiB are free below /log"},
-		{40, 900, false, "the disk is nearly full: 40 of 1000 MiB are free below /data"},
-		{40, 0, true, "the disk of the raftlog is full, and records are refused: 0 of 1000 MiB are free below /log"},
-		{0, 40, true, "the disk is full, and records are refused: 0 of 1000 MiB are free below /data"},
-		{900, 900, false, ""},
+		{900, 900, false, false},
+		{900, 40, false, true},
+		{40, 900, false, true},
+		{40, 0, true, true},
+		{0, 40, true, true},
+		{900, 900, false, false},
 	} {
 		disks.free["/data"], disks.free["/log"] = c.data*file, c.log*file
 		testkit.NoErr(t, d.Look())
 		r := d.Report()
-		problem, _, _ := strings.Cut(r.Problem, ";")
-		if problem != c.problem || r.FreeBytes != int64(c.data*file) {
+		if c.problem {
+			testkit.Golden(t, fmt.Sprintf("data %d, raftlog %d", c.data, c.log), r.Problem)
+		}
+		if (r.Problem != "") != c.problem || r.FreeBytes != int64(c.data*file) {
 			t.Errorf("%+v: %+v", c, r)
 		}
 		if d.StaysFull() != c.full || d.Tight() != c.full || d.Short() != c.full {

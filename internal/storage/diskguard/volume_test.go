@@ -1,9 +1,9 @@
 package diskguard
 
 import (
+	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -34,7 +34,10 @@ func TestInodesCountLikeBytes(t *testing.T) {
 		})
 		testkit.NoErr(t, d.Look())
 		r := d.Report()
-		named := strings.Contains(r.Problem, "of 10000 inodes are free")
+		named := r.Problem != ""
+		if named {
+			testkit.Golden(t, fmt.Sprint(c.free, " free"), r.Problem)
+		}
 		if r.State != c.state || d.Tight() != c.tight || named != (c.state != api.DiskOK) {
 			t.Errorf("%+v: tight %v, %+v", c, d.Tight(), r)
 		}
@@ -44,13 +47,12 @@ func TestInodesCountLikeBytes(t *testing.T) {
 // statfs does not show every limit. After a failed write, the disk is full for as long as a probe fails.
 func TestLimitsThatOnlyAWriteShows(t *testing.T) {
 	for _, c := range []struct {
-		op    string
-		err   error
-		cause string
+		op  string
+		err error
 	}{
-		{testkit.OpPreallocate, syscall.EDQUOT, "the disk quota is exceeded"},
-		{testkit.OpCreate, syscall.EDQUOT, "the disk quota is exceeded"},
-		{testkit.OpWriteAt, syscall.ENOSPC, "writes fail with 'no space left on device'"},
+		{testkit.OpPreallocate, syscall.EDQUOT},
+		{testkit.OpCreate, syscall.EDQUOT},
+		{testkit.OpWriteAt, syscall.ENOSPC},
 	} {
 		mem := vfs.NewCrashableMem()
 		testkit.Mkdirs(t, mem, "/data")
@@ -76,7 +78,10 @@ func TestLimitsThatOnlyAWriteShows(t *testing.T) {
 			refuses, failed = step.refuses, step.failed
 			testkit.NoErr(t, d.Look())
 			problem := d.Report().Problem
-			if d.StaysFull() != step.full || d.Tight() != step.full || strings.Contains(problem, c.cause) != step.full {
+			if step.full {
+				testkit.Golden(t, c.op, problem)
+			}
+			if d.StaysFull() != step.full || d.Tight() != step.full || (problem != "") != step.full {
 				t.Errorf("%s, %+v: full %v, tight %v, %q", c.op, step, d.StaysFull(), d.Tight(), problem)
 			}
 		}

@@ -1,13 +1,13 @@
 package repair
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/storage/segment"
@@ -21,12 +21,12 @@ func TestExplanationOfLostSegments(t *testing.T) {
 	}, 3)
 
 	for _, c := range []struct {
+		name        string
 		node, store []error
-		want        string
 	}{
-		{want: "no replica and no backup has these records"},
-		{node: []error{snapshot.ErrSource}, want: "node 2 may still have"},
-		{store: []error{io.ErrClosedPipe}, want: storeName + " may still have"},
+		{name: "all lack them"},
+		{name: "the node failed", node: []error{snapshot.ErrSource}},
+		{name: "the store failed", store: []error{io.ErrClosedPipe}},
 	} {
 		node, store := &streamSource{name: "node 2"}, &streamSource{name: storeName}
 		node.opt.Node = 2
@@ -37,13 +37,14 @@ func TestExplanationOfLostSegments(t *testing.T) {
 		}
 
 		err := streamSources{node, store}.explain(p, lacking)
-		if !errors.Is(err, segment.ErrNoSource) || !strings.Contains(err.Error(), "offsets 3 to 19, offsets 50 to 59") {
-			t.Errorf("the error is %v", err)
-		}
+		testkit.WantErr(t, err, segment.ErrNoSource)
+		testkit.GoldenErr(t, c.name, err)
+
 		const command = "'chronik topic delete-records orders --partition 4 --before 60'"
 		advice, allLack := hint.Of(err), c.node == nil && c.store == nil
-		if !strings.HasPrefix(advice, c.want) || strings.Contains(advice, command) != allLack {
-			t.Errorf("want %q: %s", c.want, advice)
+		testkit.Golden(t, c.name+": hint", advice)
+		if strings.Contains(advice, command) != allLack {
+			t.Errorf("%s: %s", c.name, advice)
 		}
 	}
 }

@@ -81,45 +81,43 @@ func TestOpenCorrupt(t *testing.T) {
 		name   string
 		damage func(t *testing.T, o *Options)
 		file   int // which segment is named; -1 the checkpoint
-		want   string
 	}{
 		{"short sealed file", func(t *testing.T, o *Options) {
 			n := o.Segments[0].Name()
 			replace(t, *o, n, content(t, *o, n)[:1234])
-		}, 0, "byte 1234"},
+		}, 0},
 		{"missing file", func(t *testing.T, o *Options) {
 			if err := o.FS.Remove(o.FS.PathJoin(o.Dir, o.Segments[1].Name())); err != nil {
 				t.Fatal(err)
 			}
-		}, 1, "byte 0"},
+		}, 1},
 		{"short active file", func(t *testing.T, o *Options) {
 			last := o.Segments[len(o.Segments)-1]
 			replace(t, *o, last.Name(), content(t, *o, last.Name())[:last.Size-1])
-		}, 99, "file ends"},
+		}, 99},
 		{"flipped bit in the last batch", func(t *testing.T, o *Options) {
 			last := o.Segments[len(o.Segments)-1]
 			patch(t, *o, last.Name(), last.Size-1, []byte{0xee})
-		}, 99, "CRC"},
+		}, 99},
 		{"other bytes at the end", func(t *testing.T, o *Options) {
 			last := o.Segments[len(o.Segments)-1]
 			patch(t, *o, last.Name(), last.Size-300, make([]byte, 300))
-		}, 99, "byte"},
+		}, 99},
 		{"length not at a batch's end", func(t *testing.T, o *Options) {
 			o.Segments[len(o.Segments)-1].Size -= 3
-		}, 99, "batch of"},
+		}, 99},
 		{"offset of the end wrong", func(t *testing.T, o *Options) {
 			o.Segments[len(o.Segments)-1].NextOffset++
 			o.NextOffset++
-		}, 99, "ends at offset"},
+		}, 99},
 		{"gap between segments", func(t *testing.T, o *Options) {
 			o.Segments = append(o.Segments[:1:1], o.Segments[2:]...)
-		}, -1, "no segment for offset"},
+		}, -1},
 		{
 			"start beyond the end", func(t *testing.T, o *Options) { o.StartOffset = o.NextOffset + 1 }, -1,
-			"start offset",
 		},
-		{"end elsewhere", func(t *testing.T, o *Options) { o.NextOffset++ }, -1, "next offset"},
-		{"empty segment", func(t *testing.T, o *Options) { o.Segments[0].Size = 0 }, -1, "segment"},
+		{"end elsewhere", func(t *testing.T, o *Options) { o.NextOffset++ }, -1},
+		{"empty segment", func(t *testing.T, o *Options) { o.Segments[0].Size = 0 }, -1},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -128,9 +126,8 @@ func TestOpenCorrupt(t *testing.T) {
 			tt.damage(t, &o)
 			before, _ := vfs.List(o.FS, o.Dir)
 			_, err := Open(o)
-			if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), tt.want) {
-				t.Fatalf("got %v, want %q", err, tt.want)
-			}
+			testkit.WantErr(t, err, ErrCorrupt)
+			testkit.GoldenErr(t, "", err, testkit.MaskPattern(`FirstTimestamp:.*}`, "<other fields>}"))
 			if tt.file >= 0 {
 				name := o.Segments[min(tt.file, len(o.Segments)-1)].Name()
 				if !strings.Contains(err.Error(), name) {

@@ -5,16 +5,21 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
 )
 
 type counts = map[string]int32
 
-// resolve describes a Layout: the tasks or the status, and the missing topics.
-func resolve(topology *Topology, existing counts) string {
+// resolve describes a Layout: the tasks or the code of the status, and the missing topics. It compares the detail of a
+// status with the golden file.
+func resolve(t *testing.T, topology *Topology, existing counts) string {
+	t.Helper()
 	l := topology.Resolve(func(name string) int32 { return existing[name] })
 	text := fmt.Sprint(l.Tasks)
 	if l.Status != nil {
-		text += fmt.Sprintf(" %d %s", l.Status.Code, l.Status.Detail)
+		text += fmt.Sprintf(" %d", l.Status.Code)
+		testkit.GoldenStep(t, fmt.Sprint(existing), l.Status.Detail)
 	}
 	for _, topic := range l.Missing {
 		text += fmt.Sprintf(" +%s:%d", topic.Name, topic.Partitions)
@@ -23,7 +28,6 @@ func resolve(topology *Topology, existing counts) string {
 }
 
 func TestLayoutOfAJoin(t *testing.T) {
-	const missing, unequal = "[] 3 Internal topics are missing: ", "[] 2 Following topics do not have the same number"
 	same := func(_, _ *requested) {}
 	apart := func(_, b *requested) { b.CopartitionGroups = nil }
 	fixed := func(_, b *requested) { b.RepartitionSourceTopics[0].NumPartitions = 5 }
@@ -38,31 +42,23 @@ func TestLayoutOfAJoin(t *testing.T) {
 		existing counts
 		want     string
 	}{
-		{same, nil, "[] 1 Source topics clicks, users are missing."},
-		{many, sources, "[] 1 Source topics a, b, c and 2 additional topics are missing."},
-		{same, sources, missing + "keyed, log +keyed:3 +log:3"},
-		{apart, sources, missing + "keyed, log +keyed:8 +log:8"},
-		{sourceAsLog, sources, missing + "keyed +keyed:3"},
-		{same, counts{"clicks": 8, "users": 3, "keyed": 3}, missing + "log +log:3"},
+		{same, nil, "[] 1"},
+		{many, sources, "[] 1"},
+		{same, sources, "[] 3 +keyed:3 +log:3"},
+		{apart, sources, "[] 3 +keyed:8 +log:8"},
+		{sourceAsLog, sources, "[] 3 +keyed:3"},
+		{same, counts{"clicks": 8, "users": 3, "keyed": 3}, "[] 3 +log:3"},
 		{same, counts{"clicks": 8, "users": 3, "keyed": 3, "log": 3}, "[8 3]"},
-		{fixed, sources, unequal + " of partitions: [{users=3, keyed=5}]"},
-		{twoSources, sources, unequal + " of partitions: [{users=3, clicks=8}]"},
-		{
-			same,
-			counts{"clicks": 8, "users": 4, "log": 3},
-			"[] 2 Existing topic log has different number of partitions: expected 4, found 3",
-		},
-		{
-			same,
-			counts{"clicks": MaxTasks, "users": 1},
-			"[] 2 The partitions of the topics make 100001 tasks, at most 100000 are allowed.",
-		},
+		{fixed, sources, "[] 2"},
+		{twoSources, sources, "[] 2"},
+		{same, counts{"clicks": 8, "users": 4, "log": 3}, "[] 2"},
+		{same, counts{"clicks": MaxTasks, "users": 1}, "[] 2"},
 	} {
 		topology, err := changedJoin(c.change)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := resolve(topology, c.existing); got != c.want {
+		if got := resolve(t, topology, c.existing); got != c.want {
 			t.Errorf("got  %s\nwant %s", got, c.want)
 		}
 	}
@@ -79,14 +75,14 @@ func TestLayoutOfJoinedRepartitionTopics(t *testing.T) {
 	}}
 	check := func(existing counts, want string) {
 		t.Helper()
-		if got := resolve(mustNew(t, r), existing); got != want {
+		if got := resolve(t, mustNew(t, r), existing); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
-	check(counts{"a": 2, "b": 6}, "[] 3 Internal topics are missing: x, y +x:6 +y:6")
+	check(counts{"a": 2, "b": 6}, "[] 3 +x:6 +y:6")
 	check(counts{"a": 2, "b": 9, "x": 6, "y": 6}, "[2 9 6]") // a source has grown
 	r.Subtopologies[2].RepartitionSourceTopics[0].NumPartitions = 4
-	check(counts{"a": 2, "b": 6}, "[] 3 Internal topics are missing: x, y +x:4 +y:4")
+	check(counts{"a": 2, "b": 6}, "[] 3 +x:4 +y:4")
 }
 
 func TestLayoutOfAJoinOnAForeignKey(t *testing.T) {
@@ -102,8 +98,8 @@ func TestLayoutOfAJoinOnAForeignKey(t *testing.T) {
 			RepartitionSourceTopics: []kmsg.TopicInfo{{Topic: "ask"}}, CopartitionGroups: both,
 		},
 	}})
-	const want = "[] 3 Internal topics are missing: answer, ask, grouped +answer:4 +ask:8 +grouped:4"
-	if got := resolve(topology, counts{"orders": 4, "users": 8}); got != want {
+	const want = "[] 3 +answer:4 +ask:8 +grouped:4"
+	if got := resolve(t, topology, counts{"orders": 4, "users": 8}); got != want {
 		t.Error(got)
 	}
 }

@@ -2,10 +2,10 @@ package shareview
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/peers"
 )
 
@@ -22,9 +22,7 @@ func TestPositionIsReadStrictly(t *testing.T) {
 }
 
 func TestOlderLeaderIsNamed(t *testing.T) {
-	if got := missingText(2, peers.ErrOldRelease); !strings.HasPrefix(got, "Node 2 runs a release before 0.8") {
-		t.Error(got)
-	}
+	testkit.Golden(t, "text", missingText(2, peers.ErrOldRelease))
 }
 
 func TestLimitOfAPeerIsChecked(t *testing.T) {

@@ -22,14 +22,13 @@ import (
 // the backup before and reports the damaged one.
 func TestDamage(t *testing.T) {
 	for _, d := range []struct {
-		name   string
-		do     func(b *buckettest.Mem, name string)
-		want   error
-		naming string
+		name string
+		do   func(b *buckettest.Mem, name string)
+		want error
 	}{
-		{"flip", func(b *buckettest.Mem, n string) { b.Flip(n, 2000) }, ErrCorrupt, "bytes"},
-		{"cut", func(b *buckettest.Mem, n string) { b.Cut(n, 5000) }, ErrCorrupt, "ends at byte 5000"},
-		{"lost", func(b *buckettest.Mem, n string) { b.Lose(n) }, ErrIncomplete, "not found"},
+		{"flip", func(b *buckettest.Mem, n string) { b.Flip(n, 2000) }, ErrCorrupt},
+		{"cut", func(b *buckettest.Mem, n string) { b.Cut(n, 5000) }, ErrCorrupt},
+		{"lost", func(b *buckettest.Mem, n string) { b.Lose(n) }, ErrIncomplete},
 	} {
 		t.Run(d.name, func(t *testing.T) {
 			r := newRig(t)
@@ -50,10 +49,10 @@ func TestDamage(t *testing.T) {
 			testkit.NoErr(t, errors.Join(verify()...))
 			d.do(r.b, object)
 			found := verify()
-			if len(found) == 0 || !errors.Is(found[0], d.want) ||
-				!strings.Contains(found[0].Error(), object) || !strings.Contains(found[0].Error(), d.naming) {
+			if len(found) == 0 || !errors.Is(found[0], d.want) || !strings.Contains(found[0].Error(), object) {
 				t.Fatalf("found %v", found)
 			}
+			testkit.GoldenErr(t, "", found[0], testkit.MaskValue(object, "<object>"))
 			got, fs, skipped := r.fetch()
 			if got.Index != 10 || len(skipped) != 1 || !errors.Is(skipped[0], d.want) ||
 				!strings.Contains(skipped[0].Error(), object) {

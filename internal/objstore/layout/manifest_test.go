@@ -177,14 +177,8 @@ func TestDump(t *testing.T) {
 	}
 	var out strings.Builder
 	testkit.NoErr(t, Dump(fs, "/m", &out))
-	for _, want := range []string{
-		"next_offset     240", "7 orders-0, kind 2", "object 1, bytes 0 to 1048081",
-		fmt.Sprint(sample().Objects[0].Sum),
-	} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in\n%s", want, out.String())
-		}
-	}
+	testkit.Golden(t, "dump", out.String(),
+		testkit.MaskValue(fmt.Sprint(sample().Objects[0].Sum), "<sum of the first object>"))
 	err := Dump(fs, "/x", &out)
 	testkit.WantErr(t, err, ErrCorrupt)
 }

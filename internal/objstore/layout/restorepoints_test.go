@@ -140,18 +140,9 @@ func TestUncoveredRestorePointIsRefused(t *testing.T) {
 		testkit.Must(p.choose(4*time.Minute, 1))
 		p.b.Flip(p.b.Names(fmt.Sprintf("%s%d-2-", p.c.restorePointsDir(), p.start.Add(9*time.Minute).UnixMilli()))[0],
 			20)
-		const ends = ": its recovery points are from 00:01:00Z to 00:10:00Z; the nearest complete recovery point"
-		for at, want := range map[time.Duration]string{
-			0:                 "has no backup of 00:00:00Z" + ends + " is 00:01:00Z",
-			250 * time.Second: "of 00:04:00Z for g2; the nearest complete recovery points are 00:02:00Z and 00:05:00Z",
-			6 * time.Minute:   "has no backup of 00:06:00Z" + ends + "s are 00:05:00Z and 00:10:00Z",
-			9 * time.Minute:   "of 00:09:00Z for g2; the nearest complete recovery points are 00:05:00Z and 00:10:00Z",
-			601 * time.Second: "has no backup of 00:10:01Z" + ends + " is 00:10:00Z",
-		} {
+		for _, at := range []time.Duration{0, 250 * time.Second, 6 * time.Minute, 9 * time.Minute, 601 * time.Second} {
 			_, err := p.choose(at, 1, 2)
-			if got := strings.ReplaceAll(fmt.Sprint(err), "2000-01-01T", ""); !strings.HasSuffix(got, want) {
-				p.t.Errorf("at %v: %s\nwant: %s", at, got, want)
-			}
+			testkit.GoldenErr(p.t, at.String(), err)
 		}
 	})
 }

@@ -2,20 +2,28 @@ package clientconfig
 
 import (
 	"crypto/x509"
-	"fmt"
 	"os"
 	"strings"
 	"testing"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/testkit"
 )
 
-func wantRefusal(t *testing.T, text, want string) {
+func wantRefusal(t *testing.T, name, text string) {
 	t.Helper()
 	_, err := readText(t, text)
-	if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "geheim") {
-		t.Errorf("%q: %v, want %s", text, err, want)
+	wantError(t, name, err)
+}
+
+// wantError compares an error and its hint with the golden file. The error must not have the password.
+func wantError(t *testing.T, name string, err error) {
+	t.Helper()
+	if err == nil || strings.Contains(err.Error(), "geheim") {
+		t.Errorf("%q: %v", name, err)
+		return
 	}
+	testkit.Golden(t, name, err.Error()+"\n"+hint.Of(err))
 }
 
 // TestStores reads the files that keytool and openssl have written.
@@ -51,17 +59,17 @@ func TestStores(t *testing.T) {
 			t.Errorf("%.150q: %v, %d certificates, CA %q", text, err, len(own.Certificate), f.CA)
 		}
 	}
-	for text, want := range map[string]string{
-		trust + "trust.p12":                       "ssl.truststore.password: the password is missing or wrong",
-		trust + "trust.jks" + trustPassword + "x": ":3: ssl.truststore.password: the password is missing or wrong",
-		keys + "key.p12" + storePassword + "x":    "ssl.keystore.password: the password is missing or wrong",
-		keys + "key.jks" + storePassword + "-ü":   "ssl.key.password: the password of the key is missing or wrong",
-		pair + "aes.key" + keyPassword + "x":      "ssl.key.password: the password of the key is missing or wrong",
-		pair + "scrypt.key" + keyPassword:         "does not support the encryption of this key",
-		keys + "trust.jks" + storePassword:        "the store has no private key",
-		"\nssl.keystore.type=PKCS11":              "does not support PKCS11",
+	for _, text := range []string{
+		trust + "trust.p12",
+		trust + "trust.jks" + trustPassword + "x",
+		keys + "key.p12" + storePassword + "x",
+		keys + "key.jks" + storePassword + "-ü",
+		pair + "aes.key" + keyPassword + "x",
+		pair + "scrypt.key" + keyPassword,
+		keys + "trust.jks" + storePassword,
+		"\nssl.keystore.type=PKCS11",
 	} {
-		wantRefusal(t, ssl+text, want)
+		wantRefusal(t, text, ssl+text)
 	}
 }
 
@@ -88,13 +96,11 @@ group.id=${vault:not:needed}
 			t.Errorf("%s: %v, %+v", text, err, f)
 		}
 	}
-	for text, want := range map[string]string{
-		"${env:APP_NONE}": ":10: sasl.jaas.config: ${env:APP_NONE}: the environment variable is not set",
-		"${env:PATH}":     "allowlist.pattern", "${dir:..:pw}": "allowed.paths", "${dir:.:../pw}": "name of a file",
-		"${f:secrets:x}": "no such property", "${vault:a:b}": "does not support the class VaultProvider",
-		"${file:secrets:pw}": "config.providers does not name",
+	for _, text := range []string{
+		"${env:APP_NONE}", "${env:PATH}", "${dir:..:pw}", "${dir:.:../pw}", "${f:secrets:x}", "${vault:a:b}",
+		"${file:secrets:pw}",
 	} {
-		wantRefusal(t, providers+plainLogin+`password="`+text+`";`, want)
+		wantRefusal(t, text, providers+plainLogin+`password="`+text+`";`)
 	}
 }
 
@@ -112,7 +118,7 @@ func TestSyntaxOfJava(t *testing.T) {
 			t.Errorf("%q: %v, %+v", text, err, f)
 		}
 	}
-	wantRefusal(t, plainLogin+"password=geheim tokenauth=true;", "delegation tokens")
-	wantRefusal(t, plainLogin+";\nsasl.client.callback.handler.class=Own", "cannot run a class")
-	wantRefusal(t, strings.Replace(plainLogin, "PlainLogin", "Krb5Login", 1)+";", "GSSAPI")
+	wantRefusal(t, "delegation token", plainLogin+"password=geheim tokenauth=true;")
+	wantRefusal(t, "callback handler", plainLogin+";\nsasl.client.callback.handler.class=Own")
+	wantRefusal(t, "Kerberos", strings.Replace(plainLogin, "PlainLogin", "Krb5Login", 1)+";")
 }

@@ -76,19 +76,19 @@ func TestMSKKeys(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "other", "\ufeff"+strings.NewReplacer("USUAL", "OTHER", "\n", "\r\n").Replace(profiles))
 	write(t, "config", "[profile billing]\nrole_arn = arn:aws:iam::1:role/billing\n")
-	for _, c := range []struct{ option, env, want, err string }{
+	for _, c := range []struct{ option, env, want string }{
 		{want: "USUAL"},
 		{env: keys, want: "ENV t"},
 		{env: "AWS_PROFILE=billing", want: "BILLING a/b=="},
 		{env: "AWS_SHARED_CREDENTIALS_FILE=other", want: "OTHER"},
 		{option: `awsProfileName="billing"`, env: keys + " AWS_PROFILE=half", want: "BILLING a/b=="},
-		{option: "awsProfileName=none", env: keys, err: "credentials: there is no profile none"},
-		{option: "awsProfileName=half", err: "needs aws_access_key_id"},
-		{option: "awsProfileName=role", err: "has role_arn"},
-		{env: "AWS_CONFIG_FILE=config AWS_PROFILE=billing", err: "has role_arn"},
+		{option: "awsProfileName=none", env: keys},
+		{option: "awsProfileName=half"},
+		{option: "awsProfileName=role"},
+		{env: "AWS_CONFIG_FILE=config AWS_PROFILE=billing"},
 		{env: "AWS_CONFIG_FILE=config", want: "USUAL"},
-		{env: "AWS_SECRET_ACCESS_KEY=geheim", err: "only one of"},
-		{env: "AWS_SHARED_CREDENTIALS_FILE=none", err: "no such file"},
+		{env: "AWS_SECRET_ACCESS_KEY=geheim"},
+		{env: "AWS_SHARED_CREDENTIALS_FILE=none"},
 	} {
 		newHome(t)
 		for variable := range strings.FieldsSeq(c.env) {
@@ -102,8 +102,9 @@ func TestMSKKeys(t *testing.T) {
 		if err == nil {
 			continue
 		}
-		if !strings.Contains(err.Error(), c.err) || hint.Of(err) == "" || strings.Contains(err.Error(), "geheim") {
-			t.Errorf("%+v: %v, hint %q", c, err, hint.Of(err))
+		wantError(t, strings.TrimSpace(c.option+" "+c.env), err)
+		if hint.Of(err) == "" {
+			t.Errorf("%+v: %v has no hint", c, err)
 		}
 	}
 }
@@ -130,10 +131,7 @@ func TestMSKFile(t *testing.T) {
 		t.Errorf("a login for an admin address: %v", r.Header)
 	}
 	_, err := readText(t, msk+` awsRoleArn="arn:aws:iam::1:role/billing" awsRoleSecretAccessKey="geheim";`)
-	const want = ":4: sasl.jaas.config: chronik does not support the option awsRoleArn"
-	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {
-		t.Errorf("%v; want %q", err, want)
-	}
+	wantError(t, "role", err)
 }
 
 func TestNoSASL(t *testing.T) {

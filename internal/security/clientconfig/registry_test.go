@@ -61,18 +61,19 @@ func TestRegistryLogin(t *testing.T) {
 
 // TestRegistryMistakes checks that Read accepts a file with wrong settings for a registry, and Registry does not.
 func TestRegistryMistakes(t *testing.T) {
-	for text, want := range map[string]string{
-		"basic.auth.user.info=secret":                             ":1: basic.auth.user.info: want USER:PASSWORD",
-		"basic.auth.credentials.source=USER_INFO":                 "basic.auth.user.info: want USER:PASSWORD",
-		"basic.auth.credentials.source=SASL_INHERIT":              "no password for Kafka",
-		"basic.auth.credentials.source=other":                     "want USER_INFO",
-		"bearer.auth.credentials.source=OAUTHBEARER":              "want STATIC_TOKEN",
-		"bearer.auth.credentials.source=STATIC_TOKEN":             "bearer.auth.token is missing",
-		"bearer.auth.credentials.source=SASL_OAUTHBEARER_INHERIT": "no token for Kafka",
-		"\nschema.registry.ssl.truststore.location=none.jks":      ":2: schema.registry.ssl.truststore.location: ",
+	for _, text := range []string{
+		"basic.auth.user.info=secret",
+		"basic.auth.credentials.source=USER_INFO",
+		"basic.auth.credentials.source=SASL_INHERIT",
+		"basic.auth.credentials.source=other",
+		"bearer.auth.credentials.source=OAUTHBEARER",
+		"bearer.auth.credentials.source=STATIC_TOKEN",
+		"bearer.auth.credentials.source=SASL_OAUTHBEARER_INHERIT",
+		"\nschema.registry.ssl.truststore.location=none.jks",
 	} {
 		_, err := registryOf(t, text, "https://other")
-		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "secret") {
+		testkit.GoldenErr(t, text, err)
+		if strings.Contains(fmt.Sprint(err), "secret") {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

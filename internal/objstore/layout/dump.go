@@ -36,7 +36,7 @@ func Dump(fs vfs.FS, name string, w io.Writer) error {
 	}
 	b := bufio.NewWriter(w)
 	p := func(key, format string, args ...any) {
-		_, _ = fmt.Fprintf(b, "%-16s"+format+"\n", append([]any{key}, args...)...) // Flush returns the error
+		_, _ = fmt.Fprintf(b, "%-15s "+format+"\n", append([]any{key}, args...)...) // Flush returns the error
 	}
 	created := "unknown"
 	if !m.CreatedAt.IsZero() {

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -109,4 +110,18 @@ func TestOneAddressIsEnough(t *testing.T) {
 	t.Setenv("CHRONIK_REGISTRY", "http://"+registry)
 	o.transcript.Mask(testkit.Must((&connect.Bootstrap{Addrs: west}).ClusterID(t.Context())), "<id of west>")
 	o.refuses("schema delete orders-value -b " + west)
+}
+
+func TestProfileNamesItsCertificate(t *testing.T) {
+	o := withoutProfiles(t)
+	t.Chdir(t.TempDir())
+	o.shows("cert ca")
+	o.shows("cert client viewer")
+	o.shows("cert client admin")
+	const text = "security.protocol=SSL\nssl.keystore.location=client.pem"
+	testkit.NoErr(t, os.WriteFile("viewer/client.properties", []byte(text), 0o600))
+	o.shows("profile create viewer --client viewer/client.properties --bootstrap " + unusedAddress(t))
+
+	t.Chdir("admin")
+	o.shows("profile describe viewer --json", `"certificate_subject": "CN=viewer"`, "viewer/client.pem")
 }

@@ -68,6 +68,8 @@ type MirrorAttempt struct {
 	Brokers int    `json:"brokers"`
 	// Login is true if the node has a client properties file for the mirror.
 	Login bool `json:"login"`
+	// Warnings names the settings of that file that do not take effect as they seem to.
+	Warnings []string `json:"warnings,omitempty"`
 	// Unusable is true if the source has answered, and lacks requests that a mirror needs.
 	Unusable bool `json:"unusable,omitempty"`
 }

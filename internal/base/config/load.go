@@ -375,6 +375,13 @@ func DidYouMean(name string, names []string) string {
 	return ""
 }
 
+// Resembles reports whether text is name, or a misspelling of it in any case. It is much stricter than DidYouMean,
+// for input in which unknown names are allowed.
+func Resembles(text, name string) bool {
+	edits := min(1+len(name)/10, 2)
+	return len(text) <= len(name)+edits && distance(strings.ToLower(text), strings.ToLower(name)) <= edits
+}
+
 // nearest returns the most similar name, or "" if none is similar.
 func nearest(name string, names []string) string {
 	best, at := len(name)/2+1, ""

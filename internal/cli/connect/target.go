@@ -71,6 +71,7 @@ func ResolveTarget(c *cobra.Command, _ []string) error {
 		if t, err = resolve(flags); err != nil {
 			return err
 		}
+		t.warnOfUnusedInput(c, flags)
 	}
 	ui.Warn(c.ErrOrStderr(), t.warnings...)
 
@@ -132,6 +133,9 @@ func resolve(flags targetFlags) (*Target, error) {
 	var source string
 	t.Bootstrap, source = bootstrapOf(t.file)
 	if flags.direct == "" {
+		if err := t.checkFallback(); err != nil {
+			return nil, err
+		}
 		t.warnOfOverride(source, "CHRONIK_BOOTSTRAP", os.Getenv("CHRONIK_BOOTSTRAP"))
 		t.warnOfHiddenProfile(flags, source)
 	}
@@ -197,7 +201,7 @@ func profileTarget(name, client string) (*Target, error) {
 	case client != "":
 		t.file, err = clientconfig.Read(client)
 	case p.Client != "":
-		if t.file, err = clientconfig.Read(p.Client); err != nil {
+		if t.file, err = clientconfig.ReadStored(p.Client); err != nil {
 			err = hint.With(fmt.Errorf("profile %s: %w", name, err),
 				"correct the file, or delete the profile and create it again")
 		}

@@ -65,7 +65,7 @@ func newCreate() *cobra.Command {
 func prepare(c *cobra.Command, p *connect.Profile) error {
 	inFile := ""
 	if p.Client != "" {
-		file, err := clientconfig.Read(p.Client)
+		file, err := clientconfig.ReadStored(p.Client)
 		if err != nil {
 			return err
 		}
@@ -73,6 +73,7 @@ func prepare(c *cobra.Command, p *connect.Profile) error {
 			return err
 		}
 		inFile = file.Bootstrap
+		ui.Warn(c.ErrOrStderr(), file.Warnings...)
 	}
 	if p.Bootstrap = cmp.Or(p.Bootstrap, inFile); p.Bootstrap == "" {
 		return ui.Usagef("--bootstrap is missing: want the address of a broker")

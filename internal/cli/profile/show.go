@@ -2,6 +2,7 @@ package profile
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"strings"
 
@@ -65,6 +66,8 @@ type description struct {
 	File              string `json:"file"`
 	TLS               bool   `json:"tls"`
 	ClientCertificate bool   `json:"client_certificate"`
+	CertificateFile   string `json:"certificate_file,omitempty"`
+	Subject           string `json:"certificate_subject,omitempty"`
 	Mechanism         string `json:"sasl_mechanism"`
 	User              string `json:"user"`
 }
@@ -81,9 +84,7 @@ func newDescribe() *cobra.Command {
 				return err
 			}
 			if d.Client != "" {
-				if err := d.addSecurity(); err != nil {
-					ui.Warn(c.ErrOrStderr(), err.Error())
-				}
+				ui.Warn(c.ErrOrStderr(), d.addSecurity()...)
 			}
 			return out.Print(c.OutOrStdout(), d, "%s", d.text())
 		},
@@ -110,14 +111,22 @@ func describe(args []string) (*description, error) {
 	return &description{row: rowOf(name, p, name == all.Current), File: all.Path}, err
 }
 
-func (d *description) addSecurity() error {
-	file, err := clientconfig.Read(d.Client)
+func (d *description) addSecurity() (warnings []string) {
+	file, err := clientconfig.ReadStored(d.Client)
 	if err != nil {
-		return err
+		return []string{err.Error()}
 	}
+
 	d.TLS, d.Mechanism, d.User = file.TLS != nil, file.Mechanism, file.User
 	d.ClientCertificate = d.TLS && len(file.TLS.Certificates) > 0
-	return nil
+	if d.ClientCertificate {
+		leaf, err := x509.ParseCertificate(file.TLS.Certificates[0].Certificate[0])
+		if err != nil {
+			return append(file.Warnings, err.Error())
+		}
+		d.CertificateFile, d.Subject = cmp.Or(file.Certificate, file.Path), leaf.Subject.String()
+	}
+	return file.Warnings
 }
 
 func (d *description) text() string {
@@ -127,7 +136,8 @@ func (d *description) text() string {
 		{"bootstrap:", d.Bootstrap},
 		{"registry:", cmp.Or(d.Registry, "that of the client properties file, or else the cluster's own")},
 		{"client:", d.Client},
-		{"tls:", ui.Either(d.ClientCertificate, "mTLS", ui.Either(d.TLS, "yes", "no"))},
+		{"tls:", ui.Either(d.ClientCertificate, "mTLS as "+d.Subject+", from "+d.CertificateFile,
+			ui.Either(d.TLS, "yes", "no"))},
 		{"sasl:", d.Mechanism},
 		{"user:", d.User},
 		{"stored in:", d.File},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,7 @@ func (o *otherRegistry) register(c *cobra.Command, usage string) {
 		"a client properties file with TLS and credentials for --"+o.flag)
 }
 
-func (o *otherRegistry) open() (cl *schemaclient.Client, err error) {
+func (o *otherRegistry) open(warnings io.Writer) (cl *schemaclient.Client, err error) {
 	if o.file == "" {
 		return openRegistry("--"+o.flag, o.urls, nil, nil)
 	}
@@ -36,6 +37,7 @@ func (o *otherRegistry) open() (cl *schemaclient.Client, err error) {
 	if err != nil {
 		return nil, err
 	}
+	ui.Warn(warnings, file.Warnings...)
 	return openRegistry("--"+o.flag, o.urls, file, config.List(file.Bootstrap))
 }
 
@@ -80,7 +82,7 @@ func newVerify(f *registryFlags) *cobra.Command {
 				}
 				if compares {
 					var summary string
-					if v.Differences, summary, err = other.compare(ctx, cl); err != nil {
+					if v.Differences, summary, err = other.compare(ctx, cl, c.ErrOrStderr()); err != nil {
 						return err
 					}
 					text, count = text+summary+bullets(v.Differences), count+len(v.Differences)
@@ -98,8 +100,9 @@ func newVerify(f *registryFlags) *cobra.Command {
 }
 
 // compare returns the differences between the registry of cl and the other one, and a line about them.
-func (o *otherRegistry) compare(ctx context.Context, cl *schemaclient.Client) ([]string, string, error) {
-	other, err := o.open()
+func (o *otherRegistry) compare(ctx context.Context, cl *schemaclient.Client, warnings io.Writer,
+) ([]string, string, error) {
+	other, err := o.open(warnings)
 	if err != nil {
 		return nil, "", err
 	}
@@ -207,7 +210,7 @@ func newImport(f *registryFlags) *cobra.Command {
 			if source.urls == "" {
 				return ui.Usagef("--from is missing: want the URL of the registry to copy")
 			}
-			from, err := source.open()
+			from, err := source.open(c.ErrOrStderr())
 			if err != nil {
 				return err
 			}

@@ -38,9 +38,11 @@ func (in *Inspector) try(ctx context.Context, m *metadata.Mirror, a *api.MirrorA
 		return err
 	}
 	login, err := in.opt.Login(m.Name)
-	a.Login = login != nil
 	if err != nil {
 		return err
+	}
+	if login != nil {
+		a.Login, a.Warnings = true, login.Warnings
 	}
 	src, err := in.opt.Connect(m)
 	if err != nil {
@@ -106,6 +108,9 @@ func (in *Inspector) TryAll(ctx context.Context, m *metadata.Mirror, plan *api.M
 			r.Answer = api.MirrorAttempt{Node: int32(r.Node), Error: r.Err.Error()}
 		}
 		plan.Nodes = append(plan.Nodes, r.Answer)
+		for _, text := range r.Answer.Warnings {
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("node %d: %s", r.Node, text))
+		}
 	}
 	first := plan.Nodes[0]
 	some := func(cond func(api.MirrorAttempt) bool) bool { return slices.ContainsFunc(plan.Nodes, cond) }

@@ -80,7 +80,7 @@ func (o *Options) Login(mirror string) (*clientconfig.File, error) {
 	if err == nil && !slices.ContainsFunc(files, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(path) }) {
 		return nil, nil
 	}
-	return clientconfig.Read(path)
+	return clientconfig.ReadStored(path)
 }
 
 // TopicValues returns the values that hold for a topic with these settings of its own.

@@ -3,6 +3,7 @@ package clientconfig
 import (
 	"cmp"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -44,6 +45,8 @@ type File struct {
 	CA string
 	// TrustStore replaces CA if that file is a store of Java, which other clients cannot read.
 	TrustStore string
+	// Certificate is the path of the client's certificate or key store. It is empty if the file names none.
+	Certificate string
 	// Mechanism is empty if the client does not log in.
 	Mechanism string
 	User      string
@@ -55,14 +58,26 @@ type File struct {
 	// AWSProfile names the keys for AWSMSKIAM in the shared credentials file. It may be empty.
 	AWSProfile string
 
-	found properties // for the settings of a schema registry, which are read when they are needed
+	// Warnings names the settings that do not take effect as they seem to. They contain no secret.
+	Warnings []string
+
+	stored bool       // see ReadStored
+	found  properties // for the settings of a schema registry, which are read when they are needed
 
 	once sync.Once
 	http *http.Client
 }
 
 // Read reads the file at path. Errors name the file and the line, and never contain a password.
-func Read(path string) (*File, error) {
+// A relative path in it begins in the working directory, as for other clients, or else beside the file.
+func Read(path string) (*File, error) { return readFile(path, false) }
+
+// ReadStored is Read for the file of a profile or a mirror, which must mean the same in each working directory.
+// A relative path in it begins beside the file. Only if nothing is there does the working directory count, with a
+// warning.
+func ReadStored(path string) (*File, error) { return readFile(path, true) }
+
+func readFile(path string, stored bool) (*File, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, hint.With(fmt.Errorf("cannot read the client properties file: %w",
@@ -72,10 +87,13 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{f: &File{Path: path, found: found}, found: found}
+	r := &reader{f: &File{Path: path, stored: stored, found: found}, found: found}
 	if err := r.read(); err != nil {
 		return nil, err
 	}
+
+	r.warnOfUnread()
+	r.f.Warnings = r.warnings
 	return r.f, nil
 }
 
@@ -84,7 +102,8 @@ type reader struct {
 	f     *File
 	found properties
 	// prefix is the beginning that the names have in the file, and not in found.
-	prefix string
+	prefix   string
+	warnings []string
 }
 
 // errorf returns an error about the property name, with its line.
@@ -267,18 +286,24 @@ func (r *reader) readExtensions(l login) error {
 	return nil
 }
 
-// path returns the path of a file that a property names. A relative one begins in the working directory, as for other
-// clients, or in the directory of the client file.
+// path returns the path of a file that a property names. See Read and ReadStored.
 func (r *reader) path(name string) string {
 	if filepath.IsAbs(name) {
 		return name
 	}
-	if _, err := os.Stat(name); err == nil {
-		return name
-	}
+
 	beside := filepath.Join(filepath.Dir(r.f.Path), name)
-	if _, err := os.Stat(beside); err == nil {
+	here, hereErr := os.Stat(name)
+	there, thereErr := os.Stat(beside)
+	switch {
+	case r.f.stored && hereErr == nil && errors.Is(thereErr, os.ErrNotExist):
+		r.warnf("%s: %s is not beside this file, so the one in the working directory is used; write an absolute path",
+			r.f.Path, name)
+	case r.f.stored, hereErr != nil && thereErr == nil:
 		return beside
+	case hereErr == nil && thereErr == nil && !os.SameFile(here, there):
+		r.warnf("%s: %s is taken from the working directory, although %s exists, too; write an absolute path",
+			r.f.Path, name, beside)
 	}
 	return name
 }

@@ -155,13 +155,15 @@ func (r *reader) foreignTLS() (*tls.Config, error) {
 		pool = x509.NewCertPool()
 	}
 	c.RootCAs = pool
-	_, err = (&reader{f: &File{Path: r.f.Path, found: r.found}, found: r.found}).addCA(pool)
+	_, err = (&reader{f: &File{Path: r.f.Path, stored: r.f.stored, found: r.found}, found: r.found}).addCA(pool)
 	return c, err
 }
 
 // registryTLS returns base with the changes that the settings schema.registry.ssl.* make. base may be nil.
 func (r *reader) registryTLS(base *tls.Config) (*tls.Config, error) {
-	own := &reader{f: &File{Path: r.f.Path, found: r.found}, found: properties{}, prefix: registryPrefix}
+	own := &reader{
+		f: &File{Path: r.f.Path, stored: r.f.stored, found: r.found}, found: properties{}, prefix: registryPrefix,
+	}
 	for name, p := range r.found {
 		if short, ok := strings.CutPrefix(name, registryPrefix); ok {
 			own.found[short] = p

@@ -136,8 +136,11 @@ func (r *reader) pem(inline, files []string) (data []byte, name string, err erro
 		}
 		return nil, name, r.errorf(name, "", "%w", err)
 	}
-	if name == "ssl.truststore.location" || name == "ssl.ca.location" {
+	switch name {
+	case "ssl.truststore.location", "ssl.ca.location":
 		r.f.CA = path
+	case "ssl.keystore.location", "ssl.certificate.location":
+		r.f.Certificate = path
 	}
 	return data, name, nil
 }

@@ -1,0 +1,97 @@
+package connect
+
+// This file keeps input that is not understood from sending a command to a default cluster in silence.
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/ui"
+)
+
+// checkFallback is for a target whose brokers no flag names. It refuses a client properties file that may be meant for
+// another cluster.
+func (t *Target) checkFallback() error {
+	if t.file == nil || t.file.Bootstrap != "" {
+		return nil
+	}
+
+	const advice = "write bootstrap.servers=HOST:PORT into the file, or name the brokers with --bootstrap"
+	switch addrs, line := t.file.UnreadBrokers(); {
+	case ShareBroker(addrs, t.Bootstrap): // the file's own warning is enough
+	case line > 0:
+		return hint.With(fmt.Errorf("%s:%d: this setting seems to name brokers, but is not read, so the command would "+
+			"go to %s", t.file.Path, line, brokerList(t.Bootstrap)), advice)
+	case t.file.IsForeign():
+		return hint.With(fmt.Errorf("%s has no client properties, so the command would go to %s", t.file.Path,
+			brokerList(t.Bootstrap)), advice)
+	case t.file.IsBlank():
+		t.warnOfFallback(t.file.Path + " names no brokers")
+	}
+	return nil
+}
+
+// warnOfUnusedInput warns of settings, flags and environment variables that seem to select a cluster or a user, and
+// do not.
+func (t *Target) warnOfUnusedInput(c *cobra.Command, flags targetFlags) {
+	if t.file != nil {
+		t.warnings = append(t.warnings, t.file.Warnings...)
+	}
+
+	// A script with an unset variable passes an empty flag.
+	named := flags.bootstrap+flags.profile+flags.direct != ""
+	for _, name := range []string{"bootstrap", "client", "admin", "local"} {
+		replaced := !named || name == "client" && t.file != nil
+		if f := c.Flag(name); replaced && f != nil && f.Changed && f.Value.String() == "" {
+			t.warnOfFallback("--" + name + " is empty")
+		}
+	}
+	if named || flags.client != "" && t.file.Bootstrap != "" {
+		return
+	}
+
+	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
+		name, value, _ := strings.Cut(entry, "=")
+		meant := meantVariable(name)
+		if meant != "" && value != "" && value != os.Getenv(meant) && !config.IsSetting(entry) {
+			t.warnOfFallback("the environment variable " + name + " is not read (did you mean " + meant + "?)")
+		}
+	}
+}
+
+// warnOfFallback adds a warning that names what the command uses instead.
+func (t *Target) warnOfFallback(cause string) {
+	used := ui.Either(t.Profile == "", "", "profile "+t.Profile+" at ") + brokerList(t.Bootstrap)
+	if t.file != nil && !t.file.IsBlank() {
+		used += " with " + t.file.Path
+	}
+	t.warnings = append(t.warnings, cause+": using "+used)
+}
+
+// targetVariables has the environment variables that select a target, each before its names in other tools.
+var targetVariables = [][]string{
+	{"BOOTSTRAP", "BOOTSTRAP_SERVERS", "BROKERS"},
+	{"CLIENT", "CLIENT_FILE", "CLIENT_CONFIG", "CLIENT_PROPERTIES", "COMMAND_CONFIG"},
+	{"PROFILE", "CONTEXT"},
+	{"REGISTRY", "REGISTRY_URL", "SCHEMA_REGISTRY", "SCHEMA_REGISTRY_URL"},
+}
+
+// meantVariable returns the one of targetVariables that a name resembles, or "".
+func meantVariable(name string) string {
+	prefix, rest, _ := strings.Cut(name, "_")
+	if !config.Resembles(prefix, "CHRONIK") {
+		return ""
+	}
+	for _, names := range targetVariables {
+		if slices.ContainsFunc(names, func(one string) bool { return config.Resembles(rest, one) }) {
+			return "CHRONIK_" + names[0]
+		}
+	}
+	return ""
+}

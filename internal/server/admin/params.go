@@ -34,8 +34,8 @@ func acceptedBy(op *adminapi.Operation) accepted {
 
 // refuseUnknown returns a handler that refuses a change with anything that its operation does not declare.
 func refuseUnknown(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerFunc {
-	if op.Path == adminapi.OperationOf(adminapi.CheckStop{}).Path {
-		return refuseUnclear("destroy", serve)
+	if op.Method == http.MethodGet {
+		return refuseUnclear(op, serve)
 	}
 	if op.Method != http.MethodPost || strings.HasSuffix(op.Path, "/") { // another API lies below such a path
 		return serve
@@ -54,21 +54,53 @@ func refuseUnknown(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerF
 	}
 }
 
-// refuseUnclear returns a handler that refuses a question with a misspelled, empty or repeated parameter. Without the
-// parameter, the answer would be a yes to a weaker question.
-func refuseUnclear(param string, serve http.HandlerFunc) http.HandlerFunc {
+// decisiveParams are the parameters without which a GET request would get a yes to a weaker question, or an answer
+// about another node. Each has its correct form, and a test for the lower-case names that mean it.
+var decisiveParams = map[string]struct {
+	form  string
+	means func(name string) bool
+}{
+	"destroy":  {"destroy=true, once", func(name string) bool { return isNear(name, "destroy") }},
+	"replicas": {"replicas=caught-up", func(name string) bool { return isNear(name, "replicas", "caught-up") }},
+	"node": {"node=ID", func(name string) bool {
+		return strings.HasPrefix(name, "node") || config.Resembles(name, "node")
+	}},
+}
+
+func isNear(name string, names ...string) bool { return config.DidYouMean(name, names) != "" }
+
+// refuseUnclear returns a handler that refuses a question in which one of decisiveParams is misspelled, empty or
+// repeated. Other unknown parameters are allowed, because proxies and newer releases add some.
+func refuseUnclear(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerFunc {
+	a := acceptedBy(op)
+	params := slices.DeleteFunc(slices.Concat(a.single, a.lists), func(p string) bool {
+		return decisiveParams[p].means == nil
+	})
+	if len(params) == 0 {
+		return serve
+	}
+
 	return func(w http.ResponseWriter, req *http.Request) {
-		for name, values := range req.URL.Query() {
-			lower := strings.ToLower(fmt.Sprintf("%.100s", name))
-			meant := lower == param || config.DidYouMean(lower, []string{param}) != ""
-			if meant && (name != param || len(values) > 1 || values[0] == "") {
-				writeError(w, invalidf("The parameter %.100q is not understood. Write %s=true, once.", name, param))
-				return
+		query, err := url.ParseQuery(req.URL.RawQuery)
+		if err != nil {
+			writeError(w, invalidf("%s", unreadableParam))
+			return
+		}
+		for name, values := range query {
+			unclear := !slices.Contains(a.lists, name) && (values[0] == "" || len(values) > 1) // routes check lists
+			for _, param := range params {
+				p := decisiveParams[param]
+				if p.means(strings.ToLower(fmt.Sprintf("%.100s", name))) && (name != param || unclear) {
+					writeError(w, invalidf("The parameter %.100q is not understood. Write %s.", name, p.form))
+					return
+				}
 			}
 		}
 		serve(w, req)
 	}
 }
+
+const unreadableParam = "A parameter cannot be read: write % as %25, and ; as %3B."
 
 // mistake returns a sentence about a part of the request that would have no effect, or "".
 func (a *accepted) mistake(w http.ResponseWriter, r *http.Request) string {
@@ -122,7 +154,7 @@ func unusedParams(r *http.Request, single []string, lists ...string) []string {
 	var out []string
 	v, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		out = append(out, "A parameter cannot be read: write % as %25, and ; as %3B.")
+		out = append(out, unreadableParam)
 	}
 	for _, name := range slices.Sorted(maps.Keys(v)) {
 		switch {

@@ -73,6 +73,28 @@ func TestMistakesInParameters(t *testing.T) {
 	}
 }
 
+func TestMisspelledQuestionGetsNoAnswer(t *testing.T) {
+	for _, tc := range []struct {
+		request           adminapi.AnyRequest
+		answered, refused string
+	}{
+		{adminapi.CheckReady{}, "replicas=caught-up verbose _=17", "replica=caught-up Replicas=caught-up caught-up"},
+		{adminapi.CheckStop{}, "node=1&node=2 node=1&nonce=7", "node=1&nodes=2 node=1&node=2;node=3"},
+		{adminapi.GetLogLevel{}, "node=2", "node_id=2 nod=2 node= node=1&node=2"},
+	} {
+		serve := refuseUnknown(adminapi.OperationOf(tc.request), func(http.ResponseWriter, *http.Request) {})
+		for want, queries := range map[int]string{http.StatusOK: tc.answered, http.StatusBadRequest: tc.refused} {
+			for query := range strings.FieldsSeq(queries) {
+				w := httptest.NewRecorder()
+				serve(w, httptest.NewRequest(http.MethodGet, "/?"+query, nil))
+				if w.Code != want {
+					t.Errorf("%T with %s: %d", tc.request, query, w.Code)
+				}
+			}
+		}
+	}
+}
+
 func TestMisspelledDestroyGetsNoAnswer(t *testing.T) {
 	serve := refuseUnknown(adminapi.OperationOf(adminapi.CheckStop{}), func(http.ResponseWriter, *http.Request) {})
 	for query, answered := range map[string]bool{

@@ -304,8 +304,9 @@ var settings = slices.Concat([]setting{
 		"groups. It is fixed when the cluster is created.",
 		func(c *Config) intPtr { return ref(&c.Group.Partitions) }),
 	durationSetting("group.offsets_retention", "168h", time.Minute, maxDuration,
-		"How long committed offsets are kept after their consumer group stops using them. Kafka calls this "+
-			"`offsets.retention.minutes`."+sameOnEveryNode,
+		"How long committed offsets are kept after their consumer group stops using them. A consumer that calls "+
+			"`assign()` is no member, so each of its offsets expires this long after its last commit, even while the "+
+			"consumer runs. Kafka calls this `offsets.retention.minutes`."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Group.OffsetsRetention }),
 	sizeSetting("group.max_memory", "0", 0, 1<<50, "The memory for groups, with their members and offsets. Beyond it, "+
 		"[new groups are refused](admission-control.md#groups). 0 means a sixteenth of `node.memory`.",

@@ -49,8 +49,9 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 
 // expired returns a filter by age, at the date that the cluster has reached:
 //
-//   - The offsets of a consumer group without members expire when it had neither a commit nor
-//     a member for the retention time.
+//   - In a consumer group without members, each offset expires the retention time after its own commit, or after the
+//     last member has left if that is later. A consumer that assigns its partitions itself is no member. So, as in
+//     Kafka, it loses the offset of an idle partition although it commits in others.
 //   - If consumers are its members, the offsets of topics to which none of them subscribes
 //     expire the retention time after their commit.
 //   - A commit with an expiry of its own expires then.

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -84,7 +85,8 @@ func (c *sweeper) runSweep(sw sweep) {
 	}
 	bare := c.sweepGroups(sw.st)
 	if offsets.total+bare > 0 {
-		c.log.Info("deleted expired offsets", "offsets", offsets.total, "groups", bare)
+		c.log.Info("deleted expired offsets", "offsets", offsets.total, "groups", bare,
+			"consumer_group", fmt.Sprintf("%q", offsets.groups))
 	}
 }
 
@@ -95,7 +97,11 @@ type deletions struct {
 	sw          *sweep
 	ds          []deleted
 	size, total int
+	groups      []string // the first ones that have lost offsets, for the log
 }
+
+// loggedGroups bounds deletions.groups, because a flood leaves thousands of groups behind.
+const loggedGroups = 10
 
 func (d *deletions) add(o deleted) {
 	d.ds = append(d.ds, o)
@@ -113,6 +119,11 @@ func (d *deletions) flush() {
 		}
 		if c.shard.Err() == nil && len(d.ds) > 0 {
 			d.total += len(d.ds)
+			for _, o := range d.ds {
+				if len(d.groups) < loggedGroups && !slices.Contains(d.groups, o.key.group) {
+					d.groups = append(d.groups, o.key.group)
+				}
+			}
 			c.propose(encodeDeleteOffsets(d.kind, c.nowMs(), d.ds), func(error) {})
 		}
 	})

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pelletier/go-toml/v2"
+
 	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
@@ -56,7 +58,7 @@ func TestManual(t *testing.T) {
 	if !slices.Equal(settingsIn(settings), settingsIn(printed)) {
 		t.Errorf("the page has the settings\n%sbut the command prints\n%s", settings, printed)
 	}
-	m.write(file, settings+config)
+	m.write(file, addSettings(t, config, settings))
 	defer m.start("chronik start --config node-1.toml", "serving Kafka clients")()
 	m.run(strings.ReplaceAll(m.next(newCluster), "/var/lib/chronik", data))
 	testkit.Golden(t, "security check", m.run(m.next(newCluster)), testkit.MaskPattern(`(?s)NODE .*\n\n`, ""))
@@ -74,6 +76,19 @@ func TestManual(t *testing.T) {
 			t.Errorf("no test runs %d blocks of commands of %q", len(left), section)
 		}
 	}
+}
+
+// addSettings puts settings into their sections of a configuration. The result must be TOML for any parser.
+func addSettings(t *testing.T, config, settings string) string {
+	for section := range strings.SplitSeq(settings, "\n\n") {
+		head := strings.Fields(section)[0]
+		if !strings.Contains(config, head) {
+			config += head + "\n"
+		}
+		config = strings.Replace(config, head, section, 1)
+	}
+	testkit.NoErr(t, toml.Unmarshal([]byte(config), new(map[string]any)))
+	return config
 }
 
 // TestManualOfMutualTLS runs the commands for a node whose clients authenticate only with certificates.

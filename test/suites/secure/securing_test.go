@@ -88,13 +88,18 @@ func TestSecuring(t *testing.T) {
 // running is the section of docs/operate/security.md that TestSecuring follows.
 const running = "Secure a running cluster"
 
-var setting = regexp.MustCompile(`(?m)^ *([a-z_.]+) = "(.*)"$`)
+var setting = regexp.MustCompile(`(?m)^ *(?:\[(\w+)\]|([a-z_.]+) = "(.*)")$`)
 
 // settingsIn returns the lines of TOML in a text as key=value.
 func settingsIn(text string) []string {
 	var all []string
+	section := ""
 	for _, m := range setting.FindAllStringSubmatch(text, -1) {
-		all = append(all, m[1]+"="+m[2])
+		if m[1] != "" {
+			section = m[1] + "."
+		} else {
+			all = append(all, section+m[2]+"="+m[3])
+		}
 	}
 	return all
 }

@@ -3,7 +3,6 @@ package base_test
 import (
 	"encoding/json"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -79,7 +78,7 @@ func FuzzConfigs(f *testing.F) {
 		defer testkit.Bound(t, len(text))()
 		configs, err := param.ParseConfigs([]string{text})
 		for name, value := range configs {
-			if err != nil || name == "" || name+"="+*value != text && !strings.HasSuffix(name, ".ms") {
+			if err != nil || name == "" || name+"="+*value != text && !param.IsTime(name) && !param.IsSize(name) {
 				t.Fatalf("%q became %s=%s, %v", text, name, *value, err)
 			}
 		}

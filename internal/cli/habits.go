@@ -67,6 +67,7 @@ var flagHabits = []flagHabit{
 	{"--offset", "topic delete-records", "use --before OFFSET"},
 	{"--timeout-ms", "--exit-at-end", ""},
 	{"-f", "--format", ""},
+	{"-r", "consume", "name each topic, because there are no patterns as in rpk; kcat's -r URL is --registry URL"},
 	{"-s -r --use-schema-registry", "--decode", ""},
 	{"-k", "--key", ""},
 	{"-H", "--header", ""},
@@ -100,6 +101,9 @@ var flagHabits = []flagHabit{
 	{"--wait", "--no-wait", "leave it out: the command waits unless you add --no-wait"},
 }
 
+const changeProfileAdvice = "to change a profile, run 'chronik profile delete' and 'chronik profile create'; " +
+	"'chronik profile use' selects one"
+
 // commandHabits are the hints for commands that other tools have, by their path here.
 var commandHabits = map[string]string{
 	"topic add-partitions": "use 'chronik topic alter TOPIC --partitions N'",
@@ -115,6 +119,9 @@ var commandHabits = map[string]string{
 	"broker":               "'chronik status' lists the nodes, and 'chronik cluster' has the commands for them",
 	"consumer-groups":      "use 'chronik group'",
 	"registry":             "use 'chronik schema'",
+	"profile set":          changeProfileAdvice,
+	"profile edit":         changeProfileAdvice,
+	"profile alter":        changeProfileAdvice,
 	"context":              "use 'chronik profile'",
 	"container":            "use 'chronik dev'",
 }

@@ -104,7 +104,7 @@ func newRoot() *cobra.Command {
 		if args := c.Flags().Args(); c.HasSubCommands() && len(args) > 0 {
 			return unknownCommand(c, args[0]) // the flag belongs to the command that was meant
 		}
-		return ui.Usagef("%w", err)
+		return ui.FlagError(err)
 	})
 	addVersionFlag(root)
 	debug := node.Debug()

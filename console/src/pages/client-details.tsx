@@ -3,7 +3,7 @@ import { items } from "../api";
 import { Dialog } from "../dialog";
 import { brief, bytes, count, counted, duration, milliseconds, rate, visible } from "../format";
 import { type Column, Table } from "../parts";
-import type { ClientRequests, ClientTopic, KafkaClient } from "../types";
+import type { ClientRequests, ClientTopic, KafkaClient, Quota } from "../types";
 
 export const idOf = (c: KafkaClient) => visible(c.client_id) || "(no client id)";
 
@@ -46,6 +46,12 @@ const kindColumns: Column<ClientRequests>[] = [
 /** The milliseconds in each second for which busy nodes have queued the client's requests. */
 export const queued = (c: KafkaClient) => Math.ceil(c.queued_ms?.per_second ?? 0);
 
+function quotaText(q: Quota) {
+  const limits = Object.entries(q.limits ?? {}).map(([name, rate]) => `${name}=${rate}`);
+  const names = [q.user && `user ${q.user}`, q.client_id && `client id ${q.client_id}`, q.ip && `address ${q.ip}`];
+  return visible(`${limits.join(", ")} of ${names.filter(Boolean).join(", ")}`);
+}
+
 export function ClientDetails({ client: c, close }: { client: KafkaClient; close: () => void }) {
   const facts = [`User ${c.user} at ${c.address}`, c.library, c.rack && `rack ${c.rack}`, `nodes ${items(c.nodes).join(", ")}`, counted(c.throttled.total, "throttled response"), queued(c) > 0 && `queued for ${milliseconds(queued(c))} each second`];
   return (
@@ -56,6 +62,7 @@ export function ClientDetails({ client: c, close }: { client: KafkaClient; close
           <p>
             Groups: <GroupLinks client={c} />
           </p>
+          <p>Quota: {c.quotas ? c.quotas.map(quotaText).join("; ") || "none" : "unknown"}</p>
           <Table label="Requests" columns={kindColumns} rows={items(c.kinds)} rowKey={(k) => k.kind} empty="It has sent no request." />
           <Table label="Written topics" columns={topicColumns("Writes")} rows={items(c.writes)} rowKey={(t) => t.topic} empty={null} />
           <Table label="Read topics" columns={topicColumns("Reads")} rows={items(c.reads)} rowKey={(t) => t.topic} empty={null} />

@@ -1,11 +1,12 @@
 import { useState } from "preact/hooks";
 import { Question } from "../action";
-import { withQuery } from "../api";
+import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { visible } from "../format";
 import { Choice, Field } from "../parts";
-import type { KafkaClient } from "../types";
+import type { ChangedQuota, KafkaClient } from "../types";
 import { idOf } from "./client-details";
+import { Warnings } from "./settings";
 
 interface Target {
   title: string;
@@ -13,11 +14,13 @@ interface Target {
 }
 
 /** The quotas that reach a client, the narrowest first. In a quota, the name * would reach all others, too. */
-function targetsOf({ user, client_id, address, pattern }: KafkaClient): Target[] {
+function targetsOf({ user, client_id, address, pattern, quotas }: KafkaClient): Target[] {
   const hasID = !pattern && client_id !== "" && client_id !== "*";
   const hasUser = user !== "ANONYMOUS" && user !== "*";
+  // A quota with a user would hide one that has only the client id.
+  const needsUser = user === "ANONYMOUS" && items(quotas).some((q) => q.user);
   const all: (Target | false)[] = [
-    hasID && hasUser && { title: "this client id of this user", names: { user, client_id } },
+    hasID && (hasUser || needsUser) && { title: "this client id of this user", names: { user, client_id } },
     hasID && { title: "this client id", names: { client_id } },
     hasUser && { title: "all clients of this user", names: { user } },
     { title: "all clients at this address", names: { ip: address } },
@@ -45,13 +48,14 @@ export function QuotaQuestion({ client, close }: { client: KafkaClient; close: (
   const values = { ...names, ...Object.fromEntries(limits) };
   const flags = Object.entries(values).flatMap(([name, value]) => [`--${name.replace("_", "-")}`, value]);
   return (
-    <Question
+    <Question<ChangedQuota>
       label="Set the quota"
       title={`Limit ${idOf(client)}?`}
       text={`It is user ${visible(client.user)} at ${client.address}. Each node applies the limits by itself, and a client above one is throttled. An empty field changes nothing.`}
       path={withQuery<"SetQuota">("/v1/quotas", values)}
       command={command(["quota", "set"], [], flags)}
       disabled={limits.length === 0}
+      preview={(plan) => <Warnings sentences={items(plan.warnings)} />}
       done="The quota is set. The page Security lists it."
       close={close}
     >

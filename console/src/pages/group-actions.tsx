@@ -7,6 +7,7 @@ import { count, position, visible } from "../format";
 import { Check, Choice, type Column, Field, PositionHelp, Table } from "../parts";
 import type { DeletedGroup, GroupDetail, GroupKind, ResetOffset, ResetResult } from "../types";
 import { Running } from "./group-stuck";
+import { Warnings } from "./settings";
 
 export const offset = (n: number) => (n < 0 ? "none" : count(n));
 
@@ -52,7 +53,12 @@ export function ResetDialog(props: { group: GroupDetail; close: () => void; onDo
       text={resetTexts[kind] ?? "The consumers of the group will continue at the new offsets."}
       path={all ? withQuery<"ResetAllOffsets">("/v1/groups/reset-all", query) : withQuery<"ResetOffsets">("/v1/groups/reset", { ...query, topic, partitions })}
       command={command(["group", "reset"], [group], [...where, shifts ? "--shift-by" : "--to", target])}
-      preview={(plan) => <Table label="New offsets" columns={resetColumns} rows={plan.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} empty="Nothing changes." />}
+      preview={(plan) => (
+        <>
+          <Warnings sentences={items(plan.warnings)} />
+          <Table label="New offsets" columns={resetColumns} rows={plan.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} empty="Nothing changes." />
+        </>
+      )}
       done="The offsets are reset."
       onDone={props.onDone}
       close={props.close}

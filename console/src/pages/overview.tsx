@@ -2,7 +2,7 @@ import { useMemo } from "preact/hooks";
 import { filterBy, groupLink, useQuery } from "../address";
 import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
-import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds, percent, rate, visible } from "../format";
+import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds, rate, visible } from "../format";
 import { useHistory } from "../history";
 import { Icon } from "../icon";
 import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
@@ -124,13 +124,15 @@ function SicknessBadge({ node: { sickness } }: { node: NodeOverview }) {
 }
 
 function DiskUse({ node: { disk } }: { node: NodeOverview }) {
-  if (!disk) return <>–</>;
-  const used = disk.size_bytes - disk.free_bytes;
-  const text = `${percent(used, disk.size_bytes)} of ${bytes(disk.size_bytes)} used`;
+  if (!disk?.size_bytes) return <>–</>;
+  // As in df and `chronik status`, reserved blocks are neither used nor free, and the percentage is rounded up.
+  const used = disk.used_bytes || disk.size_bytes - disk.free_bytes;
+  const usable = used + disk.free_bytes;
+  const text = `${Math.ceil((100 * used) / usable)} % of ${bytes(disk.size_bytes)} used`;
   const tone = disk.state === "full" ? "bad" : disk.state === "nearly-full" ? "warning" : "good";
   return (
     <span class="measure">
-      <Meter value={used} max={disk.size_bytes} label={text} tone={tone} /> <span aria-hidden="true">{text}</span>
+      <Meter value={used} max={usable} label={text} tone={tone} /> <span aria-hidden="true">{text}</span>
     </span>
   );
 }

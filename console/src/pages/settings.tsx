@@ -194,10 +194,12 @@ export function Warnings({ sentences }: { sentences: string[] }) {
   if (sentences.length === 0) return null;
   return (
     <p class="failure doubt" role="alert">
-      {visible(sentences.map((s) => `${s.charAt(0).toUpperCase()}${s.slice(1)}.`).join(" "))}
+      {visible(sentences.map((s) => `${startsWithSetting.test(s) ? s : s.charAt(0).toUpperCase() + s.slice(1)}.`).join(" "))}
     </p>
   );
 }
+
+const startsWithSetting = /^[a-z]+[._][a-z]/;
 
 const changeColumns: Column<ConfigChange>[] = [
   { title: "Setting", cell: (c) => c.name },

@@ -38,7 +38,12 @@ export function CreateTopicDialog(props: { name?: string; close: () => void; onD
       text="You can add partitions later, but not remove them."
       path={withQuery<"CreateTopic">("/v1/topics", { topic, partitions, replication_factor: replicas, config })}
       command={command(["topic", "create"], [topic], [...flag("--partitions", partitions), ...flag("--replication-factor", replicas), ...config.flatMap((pair) => ["--config", pair])])}
-      preview={(plan) => <p>The topic gets {shape(plan)}.</p>}
+      preview={(plan) => (
+        <>
+          <p>The topic gets {shape(plan)}.</p>
+          <Warnings sentences={items(plan.warnings)} />
+        </>
+      )}
       result={(t) => (
         <p>
           <a href={topicLink(t.topic)}>{t.topic}</a> has {shape(t)}.
@@ -87,7 +92,7 @@ function AddDialog(props: Props & { close: () => void }) {
           <p>
             The topic has {counted(present, "partition")}, and will have {count(plan.partitions)}.
           </p>
-          <Warnings sentences={items(plan.job_warnings)} />
+          <Warnings sentences={[...items(plan.streams_warnings), ...items(plan.job_warnings)]} />
         </>
       )}
       done="The partitions are added."
@@ -133,10 +138,13 @@ function EmptyDialog(props: Props & { close: () => void }) {
       path={topicPath(topic, "empty")}
       command={command(["topic", "empty"], [topic])}
       preview={(plan) => (
-        <p>
-          This removes <strong>{counted(plan.records, "record")}</strong> from {counted(items(plan.partitions).length, "partition")}.
-          {policy.includes("compact") && " The topic is compacted, so each key also loses its last value. Consumers get no tombstones for that."}
-        </p>
+        <>
+          <p>
+            This removes <strong>{counted(plan.records, "record")}</strong> from {counted(items(plan.partitions).length, "partition")}.
+            {policy.includes("compact") && " The topic is compacted, so each key also loses its last value. Consumers get no tombstones for that."}
+          </p>
+          <Warnings sentences={items(plan.warnings)} />
+        </>
       )}
       result={(answer) => <p>Removed {counted(answer.records, "record")}.</p>}
       confirm={topic}
@@ -168,7 +176,7 @@ function DeleteDialog({ topic, close }: { topic: string; close: () => void }) {
           <p>
             The topic has {counted(t.partitions, "partition")}. Records: {t.records === undefined || t.records < 0 ? "unknown" : count(t.records)}. Size: {wholeSize(t)}.
           </p>
-          {items(t.streams_warnings).map((text) => (
+          {[...items(t.streams_warnings), ...items(t.job_warnings)].map((text) => (
             <p key={text} class="failure doubt" role="alert">
               Warning: {visible(text)}.
             </p>

@@ -98,6 +98,11 @@ type Quota struct {
 	Limits   map[string]float64 `json:"limits"`
 }
 
+// SameClients reports whether two quotas have the same names.
+func (q *Quota) SameClients(other Quota) bool {
+	return q.User == other.User && q.ClientID == other.ClientID && q.IP == other.IP
+}
+
 // ChangedACLs are the ACLs that a request has created or removed.
 type ChangedACLs struct {
 	ACLs   []ACL `json:"acls"`

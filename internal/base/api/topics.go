@@ -6,6 +6,8 @@ type CreatedTopic struct {
 	Partitions        int32  `json:"partitions"`
 	ReplicationFactor int16  `json:"replication_factor"`
 	DryRun            bool   `json:"dry_run"`
+	// Warnings has sentences about the replication factor, and about settings that do not take effect as given.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ExtendedTopic is a topic with its new number of partitions.
@@ -13,6 +15,8 @@ type ExtendedTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int32  `json:"partitions"`
 	DryRun     bool   `json:"dry_run"`
+	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
+	Streams []string `json:"streams_warnings,omitempty"`
 	// JobWarnings has sentences about the ordered records that new ones can overtake. Only a dry run looks for them.
 	JobWarnings []string `json:"job_warnings,omitempty"`
 }

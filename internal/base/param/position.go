@@ -36,6 +36,15 @@ func (p Position) In(start, since, end int64) (offset int64, ok bool) {
 	return max(p.Offset, start), p.Offset <= end
 }
 
+// Millis returns the position's time for ListOffsets, in which a negative number is no time: -1 means the end.
+func (p Position) Millis() int64 { return max(p.Time.UnixMilli(), 0) }
+
+// clockSkew is how far the clock of the machine that wrote a time may be ahead.
+const clockSkew = 5 * time.Second
+
+// InFuture reports whether the position is a time after now. The usual cause is a local time with the zone Z.
+func (p Position) InFuture(now time.Time) bool { return p.Time.After(now.Add(clockSkew)) }
+
 // ParsePosition reads a position: earliest, latest, an offset, a time such as 2026-12-24T18:00:00Z, or a duration
 // before now such as 30m, 2h or 7d.
 func ParsePosition(text string, now time.Time) (Position, error) {

@@ -164,7 +164,7 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 	case dryRun:
 		summary = "would make " + count
 	default:
-		err = p.run(c.Context())
+		err = p.run(c.Context(), c.ErrOrStderr())
 	}
 	notes = append(notes, p.notes...)
 	p.writeNotes(c.ErrOrStderr())
@@ -202,7 +202,7 @@ func (f *File) Load(ctx context.Context, bootstrap, registry string, log io.Writ
 			}
 		}
 		p.writeNotes(log)
-		if err := p.run(ctx); err != nil {
+		if err := p.run(ctx, log); err != nil {
 			writeStates(log, p.changes())
 			return err
 		}

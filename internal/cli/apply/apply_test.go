@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -341,13 +342,13 @@ func TestAFailureNamesWhatWasDone(t *testing.T) {
 	p := testkit.Must(newPlan(t.Context(), testkit.Must(parseText(text)), to))
 	s.apply("topics: {b: {}}", "")
 	var out strings.Builder
-	fmt.Fprintln(&out, p.run(t.Context()))
+	fmt.Fprintln(&out, p.run(t.Context(), &out))
 	writeStates(&out, p.changes())
 	s.golden("run", text, out.String())
 	s.want(s.apply(text, "--json"), `"state": "done"`, `"kind": "quota"`, `not "kind": "topic"`)
 
 	silent := single(&change{}, func(context.Context, bool) error { return context.DeadlineExceeded })
-	if silent.carryOut(t.Context()) == nil || silent.changes[0].State != stateUnknown {
+	if silent.carryOut(t.Context(), nil) == nil || silent.changes[0].State != stateUnknown {
 		t.Errorf("a request without an answer is %q", silent.changes[0].State)
 	}
 }
@@ -464,4 +465,30 @@ func TestRequestsHaveLimits(t *testing.T) {
 	if !slices.Equal(sizes, []int{500, 500, 1, 2}) {
 		t.Error(sizes)
 	}
+}
+
+func TestApplyWaitsForAQuota(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, 1, nil)
+	s.apply("quotas: [{user: '*', partitions: 1}]", "")
+
+	// One request has all topics, and the first one takes more than the burst of ten seconds.
+	const file = "topics: {a: {partitions: 12}, b: {}, c: {}}"
+	s.says(file, "")
+	s.want(s.apply(file, "--json"), `not "kind": "topic"`)
+}
+
+func TestTheWaitForAQuotaEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for other, want := range map[error]time.Duration{nil: quotaPatience, kerr.PolicyViolation: 0} {
+			s := step{[]*change{{Name: "a"}, {Name: "b"}}, func(context.Context, bool) (operate.Refusals, error) {
+				return operate.Refusals{"a": kerr.ThrottlingQuotaExceeded, "b": other}, nil
+			}}
+			began := time.Now()
+			err := s.carryOut(t.Context(), func() {})
+			if took := time.Since(began); err == nil || took.Truncate(time.Minute) != want {
+				t.Errorf("beside %v: %v after %v", other, err, took)
+			}
+		}
+	})
 }

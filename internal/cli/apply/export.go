@@ -20,7 +20,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
-	"chronik/internal/cli/quota"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
@@ -241,7 +240,9 @@ func (e *exporter) acls(ctx context.Context) error {
 
 func (e *exporter) quotas(ctx context.Context) error {
 	all, err := e.cluster.Quotas(ctx)
-	slices.SortFunc(all, func(a, b api.Quota) int { return strings.Compare(quota.Clients(&a), quota.Clients(&b)) })
+	slices.SortFunc(all, func(a, b api.Quota) int {
+		return strings.Compare(operate.QuotaClients(&a), operate.QuotaClients(&b))
+	})
 	list := []*yaml.Node{}
 	for _, q := range all {
 		var one mapping

@@ -130,11 +130,11 @@ func (r *fileReader) quota(n *yaml.Node) {
 			}
 		}
 	}
-	if len(r.list) == before && (quota.Clients(&q) == "" || len(q.Limits) == 0) {
+	if len(r.list) == before && (operate.QuotaClients(&q) == "" || len(q.Limits) == 0) {
 		r.add(n.Line, "a quota needs a user, client_id or ip, and one of %s", strings.Join(keys[3:], ", "))
 	}
 	if len(r.list) == before {
-		r.once(n.Line, "the quota of "+quota.Clients(&q))
+		r.once(n.Line, "the quota of "+operate.QuotaClients(&q))
 		r.quotas = append(r.quotas, fileQuota{q, n.Line})
 	}
 }

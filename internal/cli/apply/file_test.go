@@ -84,7 +84,7 @@ func TestMistakesHaveLineAndCause(t *testing.T) {
 		setting + "retention.ms:\n",
 		setting + "retention.ms: 7 days\n",
 		setting + "retention.ms: 500us\n",
-		setting + "retention.ms: -1ms\n",
+		setting + "retention.ms: -1s\n",
 		setting + "retension.ms: 1\n",
 		setting + "retention.ms: !env DAYS\n",
 		"settings: {retention.ms: 1}\n",

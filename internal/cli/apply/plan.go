@@ -112,9 +112,15 @@ func (b *batch[T]) steps(run func(context.Context, []T, bool) (operate.Refusals,
 		for to = from + 1; to < min(len(b.parts), from+maxChanges) && weight+b.weights[to] <= maxWeight; to++ {
 			weight += b.weights[to]
 		}
-		parts := b.parts[from:to]
-		all = append(all, step{b.changes[from:to], func(ctx context.Context, dryRun bool) (operate.Refusals, error) {
-			return run(ctx, parts, dryRun)
+		changes, parts := b.changes[from:to], b.parts[from:to]
+		all = append(all, step{changes, func(ctx context.Context, dryRun bool) (operate.Refusals, error) {
+			var left []T // a step that a quota has throttled runs again
+			for i, c := range changes {
+				if c.State != stateDone {
+					left = append(left, parts[i])
+				}
+			}
+			return run(ctx, left, dryRun)
 		}})
 	}
 	return all

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -28,40 +29,52 @@ func (p *plan) planQuotas(ctx context.Context) error {
 	}
 	have, wanted := map[string]map[string]float64{}, slices.Clone(p.file.quotas)
 	for _, q := range present {
-		have[quota.Clients(&q)] = q.Limits
+		have[operate.QuotaClients(&q)] = q.Limits
 	}
 	named := map[string]bool{}
 	for _, q := range wanted {
-		named[quota.Clients(&q.Quota)] = true
+		named[operate.QuotaClients(&q.Quota)] = true
 	}
 	for _, q := range present {
 		q.Limits = nil
-		if !named[quota.Clients(&q)] {
+		if !named[operate.QuotaClients(&q)] {
 			wanted = append(wanted, fileQuota{Quota: q})
 		}
 	}
+
+	var after, changed []api.Quota
 	for _, q := range wanted {
-		p.planQuota(q, have[quota.Clients(&q.Quota)])
+		next, before := q.Quota, have[operate.QuotaClients(&q.Quota)]
+		next.Limits = p.planQuota(q, before)
+		after = append(after, next)
+		if len(next.Limits) > 0 && !maps.Equal(before, next.Limits) {
+			changed = append(changed, next)
+		}
+	}
+	for _, q := range changed {
+		for _, text := range operate.QuotaWarnings(&q, after) {
+			p.note("quota %s: %s", operate.QuotaClients(&q), text)
+		}
 	}
 	return nil
 }
 
-func (p *plan) planQuota(q fileQuota, have map[string]float64) {
-	c := &change{Action: actionChange, Kind: "quota", Name: quota.Clients(&q.Quota), line: q.line}
-	before := limitTexts(have)
-	after := merged(before, limitTexts(q.Limits))
+// planQuota adds the step for a quota that differs. It returns the limits afterwards.
+func (p *plan) planQuota(q fileQuota, have map[string]float64) map[string]float64 {
+	c := &change{Action: actionChange, Kind: "quota", Name: operate.QuotaClients(&q.Quota), line: q.line}
+	after := merged(have, q.Limits)
 	var remove []string
 	for _, l := range quota.Limits {
 		if have[l.Name] > 0 && q.Limits[l.Name] == 0 && p.prunes(pruneQuotas, l.Flag+" of "+c.Name) {
 			remove = append(remove, l.Name)
-			delete(after, l.Flag)
+			delete(after, l.Name)
 		}
 	}
-	c.compare(before, after)
+	c.compare(limitTexts(have), limitTexts(after))
 	switch {
 	case len(c.Fields) == 0:
-		return
-	case len(before) == 0:
+		return after
+	case len(have) == 0:
 		c.Action, p.users = actionCreate, append(p.users, q.User)
 	case len(after) == 0:
 		c.Action = actionDelete
@@ -69,6 +82,7 @@ func (p *plan) planQuota(q fileQuota, have map[string]float64) {
 	p.steps = append(p.steps, single(c, func(ctx context.Context, dryRun bool) error {
 		return needs(p.cluster.AlterQuota(ctx, &q.Quota, remove, dryRun), "quota", acl.AlterConfigs)
 	}))
+	return after
 }
 
 // limitTexts returns the limits of a quota by their keys in a file.

@@ -238,6 +238,7 @@ func (t *topicPlan) create(line int, want operate.NewTopic) {
 		}
 	}
 	_, want.Settings = t.compareSettings(c, topicSettings, map[string]string{}, want.Settings)
+	t.noteInSync(want, want.Replicas)
 	values := valuesOf(t.node, t.defaults, want.Settings)
 	t.values[want.Name] = limits{want.Partitions, values}
 	// The cluster checks the topic only against its present settings.
@@ -254,6 +255,9 @@ func (t *topicPlan) compareTopic(line int, want operate.NewTopic, now *operate.S
 	}
 	c := &change{Action: actionChange, Kind: "topic", Name: want.Name, line: line}
 	a, next := t.compareSettings(c, topicSettings, now.Own, want.Settings)
+	if len(a.Values) > 0 {
+		t.noteInSync(want, have.ReplicationFactor)
+	}
 	after := valuesOf(now.Node, defaults, next)
 	t.values[want.Name] = limits{max(have.Partitions, want.Partitions), after}
 	t.settings[want.Name] = operate.SettingsChange{Before: valuesOf(now.Node, now.Cluster, now.Own), After: after}
@@ -283,6 +287,13 @@ func (t *topicPlan) compareTopic(line int, want operate.NewTopic, now *operate.S
 	}
 }
 
+// noteInSync leaves out the clusters of 'chronik dev', which are small on purpose.
+func (t *topicPlan) noteInSync(want operate.NewTopic, replicas int) {
+	if text := operate.InSyncWarning(replicas, want.Settings); text != "" && t.producer == nil {
+		t.note("topic %s: %s", want.Name, text)
+	}
+}
+
 // planDeletions deletes the topics that the file lacks.
 func (p *plan) planDeletions(ctx context.Context) error {
 	others := maps.Clone(p.present)
@@ -298,6 +309,8 @@ func (p *plan) planDeletions(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
+	p.notes = slices.Concat(p.notes, p.cluster.StreamsWarnings(ctx, true, names...),
+		p.cluster.DeadLetterTopicWarnings(ctx, names...))
 	toDelete, err := p.cluster.TopicsToDelete(ctx, names...)
 	var b batch[operate.TopicToDelete]
 	for _, m := range toDelete {

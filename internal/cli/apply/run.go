@@ -3,13 +3,18 @@ package apply
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
 )
@@ -35,8 +40,12 @@ func (p *plan) changes() []*change {
 	return all
 }
 
-// run makes the changes, up to the first step that fails. It sets the state of each.
-func (p *plan) run(ctx context.Context) error {
+// run makes the changes, up to the first step that fails. It sets the state of each. If it has to wait, it says so
+// on progress.
+func (p *plan) run(ctx context.Context, progress io.Writer) error {
+	waits := sync.OnceFunc(func() {
+		ui.Printf(progress, "chronik: note: waiting for the quota on partitions; 'chronik quota list' shows it\n")
+	})
 	all := p.changes()
 	for _, c := range all {
 		c.State = stateNotDone
@@ -45,7 +54,7 @@ func (p *plan) run(ctx context.Context) error {
 	for _, s := range p.steps {
 		first := ctx.Err()
 		if first == nil {
-			first = s.carryOut(ctx)
+			first = s.carryOut(ctx, waits)
 		}
 		for _, c := range s.changes {
 			if c.State == stateDone {
@@ -61,19 +70,48 @@ func (p *plan) run(ctx context.Context) error {
 	return nil
 }
 
-// carryOut sets the states of the step's changes, and returns the first error.
-func (s step) carryOut(ctx context.Context) (first error) {
+// quotaPatience is how long a step waits for a quota that lets none of its changes through.
+const quotaPatience = 10 * time.Minute
+
+// carryOut sets the states of the step's changes, and returns the first error. It repeats the changes that a quota has
+// throttled, and calls waits before that.
+func (s step) carryOut(ctx context.Context, waits func()) error {
+	for lastProgress := time.Now(); ; {
+		done, err := s.attempt(ctx)
+		if done > 0 {
+			lastProgress = time.Now()
+		}
+		if !errors.Is(err, kerr.ThrottlingQuotaExceeded) || time.Since(lastProgress) > quotaPatience {
+			return err
+		}
+
+		waits()
+		if !task.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
+}
+
+// attempt sends the changes that are not done, and counts those that succeed. It returns the error of a quota only if
+// there is no other one.
+func (s step) attempt(ctx context.Context) (done int, first error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	refused, failed := s.run(ctx, false)
 	for _, c := range s.changes {
-		c.State = stateDone
-		if err := cmp.Or(failed, refused[c.Name]); err != nil {
+		switch err := cmp.Or(failed, refused[c.Name]); {
+		case c.State == stateDone:
+		case err == nil:
+			c.State, c.Error = stateDone, ""
+			done++
+		default:
 			c.State, c.Error = ui.Either(isRefusal(err), stateFailed, stateUnknown), kafkaerr.Text(err)
-			first = cmp.Or(first, err)
+			if first == nil || errors.Is(first, kerr.ThrottlingQuotaExceeded) {
+				first = err
+			}
 		}
 	}
-	return first
+	return done, first
 }
 
 func (c *change) title() string {

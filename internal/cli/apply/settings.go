@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/param"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
@@ -61,6 +61,8 @@ func (k *settingKind) ineffective(name string, values map[string]string) string 
 		return operate.IneffectiveTopicSetting(name, values)
 	case groupSettings:
 		return operate.IneffectiveGroupSetting(name, values)
+	case clusterSettings:
+		return operate.IneffectiveClusterSetting(name, values[name])
 	}
 	return ""
 }
@@ -86,11 +88,11 @@ func (r *fileReader) readSettings(n *yaml.Node, kind *settingKind, into map[stri
 		if slices.Contains(members, "") {
 			continue
 		}
-		value, err := normalize(withoutUnit(p.name, strings.TrimSpace(strings.Join(members, ","))))
+		value, err := normalize(param.WithoutUnit(p.name, strings.TrimSpace(strings.Join(members, ","))))
 		switch {
-		case err != nil && isTime(p.name):
+		case err != nil && param.IsTime(p.name):
 			r.add(line, "%v; a time may also be written as 30s, 15m, 12h or 7d", err)
-		case err != nil && isSize(p.name):
+		case err != nil && param.IsSize(p.name):
 			r.add(line, "%v; a size may also be written as 500MB or 1GiB", err)
 		case r.check(line, err):
 			into[p.name] = value
@@ -113,32 +115,18 @@ func (k *settingKind) suggest(name string) string {
 	return text
 }
 
-func isTime(name string) bool { return strings.HasSuffix(name, ".ms") }
-func isSize(name string) bool { return strings.HasSuffix(name, ".bytes") }
-
-// withoutUnit returns a time in milliseconds and a size in bytes. All other values stay.
-func withoutUnit(name, value string) string {
-	if d, err := config.ParseDuration(value); isTime(name) && err == nil && d >= 0 && d%time.Millisecond == 0 {
-		return strconv.FormatInt(d.Milliseconds(), 10)
-	}
-	if size, err := config.ParseSize(value); isSize(name) && err == nil {
-		return strconv.FormatInt(int64(size), 10)
-	}
-	return value
-}
-
-// withUnit is the reverse of withoutUnit, with the largest unit that divides the value.
+// withUnit is the reverse of param.WithoutUnit, with the largest unit that divides the value.
 func withUnit(name, value string) string {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n <= 0 {
 		return value
 	}
-	if isSize(name) {
+	if param.IsSize(name) {
 		return config.Size(n).String()
 	}
 	for _, unit := range []string{"d", "h", "m", "s", "ms"} {
 		one, _ := config.ParseDuration("1" + unit) // these are valid
-		if text := fmt.Sprint(n/one.Milliseconds(), unit); withoutUnit(name, text) == value {
+		if text := fmt.Sprint(n/one.Milliseconds(), unit); param.WithoutUnit(name, text) == value {
 			return text
 		}
 	}
@@ -171,8 +159,8 @@ func valuesOf(node, cluster, own map[string]string) topicconfig.Values {
 }
 
 // merged returns the settings of both maps. Those of the second one take precedence.
-func merged(first, second map[string]string) map[string]string {
-	all := map[string]string{}
+func merged[V any](first, second map[string]V) map[string]V {
+	all := map[string]V{}
 	maps.Copy(all, first)
 	maps.Copy(all, second)
 	return all

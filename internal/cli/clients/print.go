@@ -14,6 +14,7 @@ import (
 	"chronik/internal/cli/quota"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/health"
 )
 
@@ -54,6 +55,7 @@ func (o *command) printDetails(w io.Writer, all []adminapi.KafkaClient) error {
 		ui.Printf(w, "  groups: %s\n", some(c.Groups, c.MoreGroups, len(c.Groups)))
 		ui.Printf(w, "  throttled: %s\n", ui.Counted(c.Throttled.Total, "response"))
 		ui.Printf(w, "  queued: %s a request, %s in all\n", o.queuedMean(c), queuedTotal(c))
+		printQuotas(w, c.Quotas)
 		printQuotaAdvice(w, c)
 		var kinds [][]string
 		for _, k := range c.Kinds {
@@ -138,6 +140,16 @@ func topicRows(c *adminapi.KafkaClient, first func(topic string) []string) (rows
 	return rows
 }
 
+// printQuotas prints the quotas that apply to a client. They are nil if the node has not named them.
+func printQuotas(w io.Writer, all []api.Quota) {
+	if len(all) == 0 {
+		ui.Printf(w, "  quota: %s\n", ui.Either(all == nil, "unknown", "none"))
+	}
+	for _, q := range all {
+		ui.Printf(w, "  quota: %s\n", quota.Describe(&q))
+	}
+}
+
 // printQuotaAdvice prints examples of the narrowest quota that reaches a client, unless one throttles it already.
 func printQuotaAdvice(w io.Writer, c *adminapi.KafkaClient) {
 	if _, err := netip.ParseAddr(c.Address); err != nil || c.IsThrottled() {
@@ -149,7 +161,9 @@ func printQuotaAdvice(w io.Writer, c *adminapi.KafkaClient) {
 	if !c.Pattern && c.ClientID != "*" {
 		q.ClientID = c.ClientID
 	}
-	if c.User != api.AnonymousUser && c.User != "*" {
+	// A quota with a user would hide one that has only the client id.
+	hidden := q.ClientID != "" && slices.ContainsFunc(c.Quotas, func(other api.Quota) bool { return other.User != "" })
+	if (c.User != api.AnonymousUser || hidden) && c.User != "*" {
 		q.User = c.User
 	}
 	if q.User+q.ClientID == "" {
@@ -164,7 +178,7 @@ func printQuotaAdvice(w io.Writer, c *adminapi.KafkaClient) {
 		ui.Printf(w, "  to nearly stop it, if it floods the nodes with connections: %s --processor 0.001\n",
 			quota.SetCommand(q))
 	}
-	if text := quota.SharedIDWarning(&q); text != "" {
+	if text := operate.SharedIDWarning(&q); text != "" {
 		ui.Printf(w, "  warning: %s\n", text)
 	}
 }

@@ -102,11 +102,11 @@ func printCompaction(w io.Writer, l *ui.Listing, v *health.View) error {
 	return shortTable(w, l, append([]string{"PARTITION", "NODE"}, CompactionHeader...), rows)
 }
 
-// PrintHealth prints the verdict and the problems with advice.
+// PrintHealth prints the verdict and the problems, each with its level and advice.
 func PrintHealth(w io.Writer, h *api.Health) {
 	ui.Printf(w, "%s\n", h.Summary)
 	for _, p := range h.Problems {
-		ui.Printf(w, "- %s\n", p.Text)
+		ui.Printf(w, "- %s: %s\n", p.Level, p.Text)
 		if p.Advice != "" {
 			ui.Printf(w, "  %s\n", p.Advice)
 		}

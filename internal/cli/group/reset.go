@@ -46,7 +46,8 @@ The group must exist and have no members. --to accepts:
 Without --to and --shift-by, the command warns and resets to earliest. Kafka's --to-earliest, --to-latest, --to-offset
 and --to-datetime work, too. As in Kafka, these are a dry run unless --execute is given.
 
-An offset whose record was deleted becomes that of the first readable record.
+An offset whose record was deleted becomes that of the first readable record. A time in the future is refused if the
+group would skip all waiting records of a partition.
 
 A share group gets new start offsets. It delivers all records from there on again, also those that it has finished.
 
@@ -87,6 +88,7 @@ func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap, w io.Writer) er
 		if err != nil {
 			return err
 		}
+		ui.Warn(c.ErrOrStderr(), done.Warnings...)
 		if done.Kind == adminapi.KindStreams {
 			ui.Warn(c.ErrOrStderr(), streamsStateStays)
 		}

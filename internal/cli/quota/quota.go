@@ -19,8 +19,10 @@ const long = "A quota limits the bytes that a user or a client id may send and r
 	"which a node works on its requests, and the partitions that it creates and deletes. For IP addresses, it limits " +
 	"new connections. Each node applies it to its own clients. A client above its quota is throttled; its requests " +
 	"do not fail, except those that create and delete topics.\n\n" +
-	"The most specific quota counts: one for a user and a client id comes before one for a user, and that before one " +
-	"for a client id."
+	"For each limit, only one quota applies to a client, even if another one is lower. As in Kafka, the quotas of its " +
+	"user come first, then those of the user `*`, and then those without a user. Within each of these, its client id " +
+	"comes before `*`, and that before none. So `--user '*'` hides each quota that has only a client id. " +
+	"`chronik clients --details` shows the quotas that apply."
 
 // Command returns 'chronik quota' with the commands below it.
 func Command() *cobra.Command {
@@ -100,13 +102,12 @@ func newSet(b *connect.Bootstrap) *cobra.Command {
 				return ui.Usagef(
 					"no limit is given: use --produce, --consume, --processor, --partitions or --connections")
 			}
-			ui.Warn(c.ErrOrStderr(), warningsOf(&q.Quota)...)
-			if err := q.alter(c, b, &r, "set"); err != nil {
+			if err := q.set(c, b, &r); err != nil {
 				return err
 			}
 			if isUnseen(c.Context(), b, &q.Quota) {
 				ui.Printf(c.ErrOrStderr(), "chronik: note: no node has seen %s in the last ten minutes; "+
-					"'chronik clients' shows the names in use\n", Clients(&q.Quota))
+					"'chronik clients' shows the names in use\n", operate.QuotaClients(&q.Quota))
 			}
 			return nil
 		},
@@ -131,7 +132,7 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 					limits = append(limits, l.Name)
 				}
 			}
-			return q.alter(c, b, &r, "removed", limits...)
+			return q.remove(c, b, &r, limits)
 		},
 	}
 	q.register(c)
@@ -139,25 +140,62 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
-// alter sets the limits of q, and removes others.
-func (q *quotaFlags) alter(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, what string, remove ...string) error {
+func (q *quotaFlags) set(c *cobra.Command, b *connect.Bootstrap, r *ui.Result) error {
 	if err := q.check(); err != nil {
 		return err
 	}
-	absent := false
-	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-		absent = len(remove) > 0 && cl.LacksQuota(ctx, &q.Quota)
-		return cl.SetQuota(ctx, &q.Quota, remove...)
+	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		warnings, err := cl.SetQuota(ctx, &q.Quota, false)
+		if err != nil {
+			return err
+		}
+
+		ui.Warn(c.ErrOrStderr(), warnings...)
+		value := q.result("set")
+		if len(warnings) > 0 {
+			value["warnings"] = warnings
+		}
+		return r.Print(c.OutOrStdout(), value, "set the quota of %s%s", operate.QuotaClients(&q.Quota),
+			byteRates(&q.Quota))
 	})
-	if err != nil {
+}
+
+func (q *quotaFlags) remove(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, limits []string) error {
+	if err := q.check(); err != nil {
 		return err
 	}
-	value := map[string]any{"user": q.User, "client_id": q.ClientID, "ip": q.IP, "quota": what}
-	if absent {
-		value["absent"] = true
-		return r.Print(c.OutOrStdout(), value, "nothing to remove: %s has no quota", Clients(&q.Quota))
+	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		absent, remaining, err := cl.DeleteQuota(ctx, &q.Quota, limits)
+		if err != nil {
+			return err
+		}
+
+		for _, other := range remaining {
+			ui.Printf(c.ErrOrStderr(), "chronik: note: another quota still applies: %s\n", Describe(&other))
+		}
+		value, clients := q.result("removed"), operate.QuotaClients(&q.Quota)
+		if absent {
+			value["absent"] = true
+			return r.Print(c.OutOrStdout(), value, "nothing to remove: %s has no quota", clients)
+		}
+		return r.Print(c.OutOrStdout(), value, "removed the quota of %s", clients)
+	})
+}
+
+// result returns the JSON of a change.
+func (q *quotaFlags) result(what string) map[string]any {
+	return map[string]any{"user": q.User, "client_id": q.ClientID, "ip": q.IP, "quota": what}
+}
+
+// Describe returns the limits of a quota and its clients.
+func Describe(q *api.Quota) string {
+	var parts []string
+	for _, l := range Limits {
+		if _, set := q.Limits[l.Name]; set {
+			parts = append(parts, l.Name+"="+rateText(q.Limits, l.Name))
+		}
 	}
-	return r.Print(c.OutOrStdout(), value, "%s the quota of %s%s", what, Clients(&q.Quota), byteRates(&q.Quota))
+	return strings.Join(parts, ", ") + " of " + operate.QuotaClients(q)
 }
 
 // byteRates spells out the sizes of a quota, because a unit such as Mb could be taken for bits.
@@ -171,22 +209,7 @@ func byteRates(q *api.Quota) string {
 	if len(parts) == 0 {
 		return ""
 	}
-	return ": it may " + strings.Join(parts, " and ") + " bytes a second on each node"
-}
-
-// Clients names the clients of a quota.
-func Clients(q *api.Quota) string {
-	var parts []string
-	if q.User != "" {
-		parts = append(parts, "user "+q.User)
-	}
-	if q.ClientID != "" {
-		parts = append(parts, "client id "+q.ClientID)
-	}
-	if q.IP != "" {
-		parts = append(parts, "address "+q.IP)
-	}
-	return strings.Join(parts, ", ")
+	return ": " + strings.Join(parts, " and ") + " bytes a second on each node"
 }
 
 func newList(b *connect.Bootstrap) *cobra.Command {

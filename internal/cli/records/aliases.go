@@ -84,7 +84,7 @@ func (t *translation) set(spelling, name, value string) error {
 		return ui.Usagef("%s means --%s, which already has the value %q", spelling, name, flag.Value)
 	}
 	if err := t.c.Flags().Set(name, value); err != nil {
-		return ui.Usagef("%s: %w", spelling, err)
+		return ui.Usagef("%s: %w", spelling, ui.FlagError(err))
 	}
 	t.meanings = append(t.meanings, spelling+" sets --"+name)
 	return nil

@@ -45,6 +45,7 @@ type consumeFlags struct {
 	max           int64
 	decode        bool
 	only          selection
+	consent       ui.Consent
 
 	atTerminal bool
 	kind       string // of the group; empty if it is not known
@@ -92,7 +93,10 @@ With --csv, a cell that a spreadsheet would run or change begins with an apostro
 
 --key, --contains, --regex, --field and --header select records, too. A record must meet all conditions. With --decode
 or --registry, they search the decoded JSON. A warning counts the records that could not be checked, and names a key,
-field or header that no record has. --max counts only the printed records, and a group also commits the others.
+field or header that no record has. --max counts only the printed records.
+
+With --group, the records that do not match are committed, too, so the group skips them. The command warns of that, and
+at a terminal it asks first. To search without a change, leave out --group.
 
 Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With
 --json they have the field transaction: aborted, open, or unknown if the outcome cannot be found. Without --json
@@ -101,7 +105,7 @@ partition. A warning counts the offsets from there on, which may also have commi
 
 // Consume returns the command 'chronik consume'.
 func Consume() *cobra.Command {
-	f := consumeFlags{offset: -1}
+	f := consumeFlags{offset: -1, consent: ui.Consent{Verb: "consumed"}}
 	c := &cobra.Command{
 		Use: "consume TOPIC...", Short: "print records, one per line", Long: consumeLong,
 		Args: withTopicFlag(cobra.MinimumNArgs(1)),
@@ -128,6 +132,7 @@ func Consume() *cobra.Command {
 	}
 	f.b.Register(c)
 	f.only.register(c)
+	f.consent.Register(c)
 	c.Flags().BoolVar(&f.fromBeginning, "from-beginning", false, "start at the first readable record")
 	c.Flags().BoolVarP(&f.exitAtEnd, "exit-at-end", "e", false,
 		"stop at the end that the partitions had when the command started")
@@ -319,6 +324,9 @@ func (f *consumeFlags) run(c *cobra.Command, topics []string) error {
 	}
 	plan, err := f.plan(c, topics)
 	if err != nil {
+		return err
+	}
+	if err := f.confirmSkipping(c); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(c.Context())

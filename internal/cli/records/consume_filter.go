@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -114,17 +115,21 @@ func (s *selection) check(c *cobra.Command) (err error) {
 func (s *selection) start(ctx context.Context, adm *kadm.Client, topic string, all map[int32]span) (err error) {
 	var since kadm.ListedOffsets
 	if !s.from.Time.IsZero() {
-		since, err = adm.ListOffsetsAfterMilli(ctx, s.from.Time.UnixMilli(), topic)
+		since, err = adm.ListOffsetsAfterMilli(ctx, s.from.Millis(), topic)
 		if err := cmp.Or(err, since.Error()); err != nil {
 			return fmt.Errorf("topic %s: %w", topic, err)
 		}
 	}
-	reached := false
+	reached, found := false, false
 	for p, one := range all {
 		at, _ := since.Lookup(topic, p)
 		from, inside := s.from.In(one.from, at.Offset, one.to)
 		reached = reached || inside
+		found = found || from < one.to
 		all[p] = span{min(from, one.to), one.to}
+	}
+	if !found && s.from.InFuture(time.Now()) {
+		s.warnings.once("--from " + s.fromText + " is in the future: the command starts at the ends")
 	}
 	if !reached && s.from.Offset > 0 {
 		s.warnings.once(fmt.Sprintf("--from %d is an offset beyond the end of each partition: the command starts at "+
@@ -173,6 +178,17 @@ func (s *selection) explain(atEnd bool) {
 	if absent := s.filter.Absent(); s.found == 0 && len(absent) > 0 {
 		s.warnings.once(absent[0])
 	}
+}
+
+// confirmSkipping warns and asks before a search that would consume the backlog of a group. It does not refuse, because
+// a script may use a group of its own to continue a search.
+func (f *consumeFlags) confirmSkipping(c *cobra.Command) error {
+	if f.group == "" || f.only.filter == nil {
+		return nil
+	}
+	f.only.warnings.once(fmt.Sprintf("the records that do not match are committed, too, so group %s will not get "+
+		"them; to only search, replace --group by --from-beginning", f.group))
+	return f.consent.Get(c, "commit all searched records for group "+f.group)
 }
 
 // checkOffset compares --offset with the range of its partition.

@@ -34,7 +34,7 @@ func (s *selection) stopBefore(ctx context.Context, adm *kadm.Client, topic stri
 	if !s.before.Time.IsZero() {
 		ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 		defer cancel()
-		since, err = adm.ListOffsetsAfterMilli(ctx, s.before.Time.UnixMilli(), topic)
+		since, err = adm.ListOffsetsAfterMilli(ctx, s.before.Millis(), topic)
 		if err := cmp.Or(err, since.Error()); err != nil {
 			return fmt.Errorf("topic %s: %w", topic, err)
 		}

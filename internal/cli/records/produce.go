@@ -244,6 +244,9 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	if err != nil {
 		return err
 	}
+	if to.created && !f.quiet {
+		ui.Printf(c.ErrOrStderr(), "created topic %s: %s\n", topic, ui.Counted(to.partitions, "partition"))
+	}
 	p := f.reader(topic, schemas, warnings)
 	p.setTopic(to)
 	if f.acks != "0" {

@@ -22,6 +22,7 @@ import (
 // receiver is the topic to which records are sent.
 type receiver struct {
 	partitions int
+	created    bool              // by this command
 	limit      records.SizeLimit // unknown only before the topic exists
 	// limitAssumed: the user may not read the topic's settings.
 	limitAssumed bool
@@ -36,7 +37,7 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 		return nil, err
 	}
 	defer cl.Close()
-	r := &receiver{}
+	r := &receiver{created: isMissing(ctx, cl, topic)}
 	if r.partitions, err = connect.AwaitTopic(ctx, cl, topic, true); err != nil {
 		return nil, err
 	}
@@ -58,6 +59,14 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 			fmt.Sprintf("'chronik topic alter %s --config share.deliver.at.enable=true' turns delays on", topic))
 	}
 	return r, nil
+}
+
+// isMissing reports whether a topic is unknown to the node that answers.
+func isMissing(ctx context.Context, cl *kgo.Client, topic string) bool {
+	ctx, cancel := context.WithTimeout(ctx, connect.AskTimeout)
+	defer cancel()
+	resp, err := connect.MetadataRequest(topic).RequestWith(ctx, cl)
+	return err == nil && errors.Is(connect.TopicError(resp), kerr.UnknownTopicOrPartition)
 }
 
 func mayNotWrite(topic string) error {

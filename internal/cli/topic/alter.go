@@ -16,7 +16,6 @@ import (
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/internal/cluster/topicconfig"
 )
 
 const alterLong = "Change the settings of a topic, add partitions, or change the number of replicas.\n\n" +
@@ -46,7 +45,7 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 	}
 	f.out.Register(c)
 	c.Flags().StringArrayVar(&f.set, "config", nil,
-		"set this setting, key=value, repeatable; a time may be written as retention.ms=7d")
+		"set this setting, key=value, repeatable; times and sizes may have units, such as 7d and 1GB")
 	c.Flags().StringArrayVar(&f.del, "delete-config", nil, "reset this setting to its default, repeatable")
 	c.Flags().IntVarP(&f.partitions, "partitions", "p", 0, "increase the number of partitions to this")
 	c.Flags().IntVarP(&f.replicas, "replication-factor", "r", 0,
@@ -79,11 +78,6 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 		return err
 	}
 	ui.Warn(c.ErrOrStderr(), operate.ReplicaWarnings(f.replicas)...)
-	for _, name := range f.del {
-		if topicconfig.Find(name) == nil { // the cluster ignores the name
-			ui.Warn(c.ErrOrStderr(), "--delete-config "+name+" has no effect: topics have no such setting")
-		}
-	}
 	f.noEffect = f.partitions == 0
 	if len(changes) > 0 || f.partitions > 0 {
 		would, err := f.preview(c, b, topic, changes)

@@ -32,8 +32,6 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 			if c.Flags().Changed("replication-factor") && rf < 1 && rf != -1 {
 				return ui.Usagef("--replication-factor %d: want 1 or higher", rf)
 			}
-			ui.Warn(c.ErrOrStderr(), operate.ReplicaWarnings(int(rf))...)
-			ui.Warn(c.ErrOrStderr(), operate.NewTopicWarnings(kv)...)
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				create := cl.CreateTopic
 				if dry {
@@ -47,6 +45,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 				case err != nil:
 					return err
 				}
+				ui.Warn(c.ErrOrStderr(), operate.NewTopicWarnings(int(max(rf, r.ReplicationFactor)), kv)...)
 				value := map[string]any{
 					"topic": r.Topic, "created": !dry, "partitions": r.NumPartitions,
 					"replication_factor": r.ReplicationFactor,
@@ -62,7 +61,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	c.Flags().Int32VarP(&partitions, "partitions", "p", -1, "number of partitions (-1: the cluster's default)")
 	c.Flags().Int16VarP(&rf, "replication-factor", "r", -1, "replicas of each partition (-1: the cluster's default)")
 	c.Flags().StringArrayVar(&configs, "config", nil,
-		"setting of the topic as key=value, repeatable; a time may be written as retention.ms=7d")
+		"setting of the topic as key=value, repeatable; times and sizes may have units, such as 7d and 1GB")
 	c.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "do not fail if the topic exists")
 	return c
 }

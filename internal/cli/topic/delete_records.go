@@ -68,7 +68,7 @@ func (f *recordDeletion) position() (param.Position, error) {
 	case err != nil:
 		return before, ui.Usagef("--before %q: want an offset, a time such as 2026-12-24T18:00:00Z, a duration such "+
 			"as 7d, or latest", f.before)
-	case before.Time.After(now):
+	case before.InFuture(now):
 		return before, hint.With(ui.Usagef("--before %s is in the future", f.before),
 			"--before latest deletes all records")
 	}
@@ -95,7 +95,7 @@ func (f *recordDeletion) run(c *cobra.Command, b *connect.Bootstrap, topic strin
 			}
 		}
 		if plan, err = cl.PlanDeleteRecords(ctx, topic, f.partitions, before); err == nil {
-			ui.Warn(c.ErrOrStderr(), cl.UnreadWarnings(ctx, plan)...)
+			ui.Warn(c.ErrOrStderr(), plan.Warnings...)
 		}
 		return err
 	})

@@ -28,8 +28,8 @@ func newEmpty(b *connect.Bootstrap) *cobra.Command {
 			var done *adminapi.Emptied
 			empty := func(dry bool) error {
 				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-					if done, err = cl.EmptyTopic(ctx, args[0], dry); err == nil && dry {
-						ui.Warn(c.ErrOrStderr(), cl.UnreadWarnings(ctx, done)...)
+					if done, err = cl.EmptyTopic(ctx, args[0], dry); err == nil {
+						ui.Warn(c.ErrOrStderr(), done.Warnings...)
 					}
 					return err
 				})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/param"
 )
@@ -90,6 +92,28 @@ func (u *UsageError) Unwrap() error { return u.err }
 // Usagef formats a UsageError.
 func Usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
 
+// FlagError returns the UsageError for an error of pflag. It replaces the text of package strconv.
+func FlagError(err error) error {
+	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
+	number, isNumber := errors.AsType[*strconv.NumError](err)
+	if !ok || !isNumber {
+		return Usagef("%w", err)
+	}
+
+	flag, cause := invalid.GetFlag(), "want one whole number"
+	switch kind := flag.Value.Type(); {
+	case errors.Is(number, strconv.ErrRange):
+		cause = "the number is out of range"
+	case number.Func == "ParseBool":
+		cause = "want true or false"
+	case number.Func == "ParseFloat":
+		cause = "want a number"
+	case strings.HasSuffix(kind, "Slice"):
+		cause = "want whole numbers such as 0,3"
+	}
+	return &UsageError{api.Errorf(err, "--%s %q: %s", flag.Name, invalid.GetValue(), cause)}
+}
+
 // ErrInterrupted means that the user stopped a command before it was done.
 var ErrInterrupted = errors.New("interrupted")
 
@@ -114,7 +138,7 @@ func RestorePointOfAt(text string, now time.Time) (time.Time, error) {
 	return p.Time, nil
 }
 
-// ParseConfigs parses key=value pairs. A time in milliseconds may also be a duration such as 7d.
+// ParseConfigs parses key=value pairs. Times and sizes may have units.
 func ParseConfigs(pairs []string) (map[string]*string, error) {
 	configs, err := param.ParseConfigs(pairs)
 	if err != nil {

@@ -67,6 +67,8 @@ type DeletedTopic struct {
 	DryRun bool `json:"dry_run"`
 	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
 	Streams []string `json:"streams_warnings,omitempty"`
+	// JobWarnings names the share groups that have it as their dead-letter topic. Only a dry run looks for them.
+	JobWarnings []string `json:"job_warnings,omitempty"`
 	// Warning names a gap in the backup of the topic.
 	Warning string `json:"warning,omitempty"`
 }

@@ -27,7 +27,7 @@ var ClientOrders = []string{"requests", "in", "out", "errors", "connections", "n
 // its own clients. The name `*` stands for each one without a quota of its own.
 // Permission: AlterConfigs on the cluster.
 type SetQuota struct {
-	Op[api.Quota] `route:"POST /v1/quotas" needs:"acls" repeatable:"true"`
+	Op[ChangedQuota] `route:"POST /v1/quotas" needs:"acls" repeatable:"true"`
 
 	User        string `query:"user"`        // The name of the user.
 	ClientID    string `query:"client_id"`   // The client id.
@@ -38,6 +38,13 @@ type SetQuota struct {
 	Partitions  string `query:"partitions"`  // The partitions that clients may create and delete a second.
 	Connections string `query:"connections"` // The connections that the IP address may open a second.
 	DryRun      bool   `query:"dry_run"`
+}
+
+// ChangedQuota has the limits that a request has set.
+type ChangedQuota struct {
+	api.Quota
+	// Warnings has sentences about unexpected effects, such as another quota that takes precedence.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ClientList has the Kafka clients of the cluster.
@@ -117,6 +124,9 @@ type KafkaClient struct {
 	// PauseSeconds is the rest of the longest pause that a quota has asked of it. A node of release 0.7.0 or older
 	// reports none.
 	PauseSeconds int64 `json:"pause_seconds,omitempty"`
+	// Quotas has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern,
+	// without DescribeConfigs on the cluster, and from a node of release 0.8.0 or older.
+	Quotas []api.Quota `json:"quotas,omitzero"`
 	// QueuedMs counts the milliseconds for which the nodes have queued its requests because they were busy. It is the
 	// sum of all connections. A node of release 0.7.0 or older adds nothing to it.
 	QueuedMs Count `json:"queued_ms,omitzero"`

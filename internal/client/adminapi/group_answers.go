@@ -166,6 +166,8 @@ type ResetResult struct {
 	Kind       string        `json:"kind"`
 	DryRun     bool          `json:"dry_run"`
 	Partitions []ResetOffset `json:"partitions"`
+	// Warnings has a sentence if the time is in the future. Such a reset is refused if it would skip to the end.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ResetOffset is the change of one partition. Before is -1 without a committed offset.

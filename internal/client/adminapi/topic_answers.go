@@ -79,6 +79,8 @@ type Emptied struct {
 	Records    int64              `json:"records"`
 	Partitions []EmptiedPartition `json:"partitions"`
 	DryRun     bool               `json:"dry_run"`
+	// Warnings names the groups that have not consumed the records. Only a dry run looks for them.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // EmptiedPartition has the first offset of a partition before and after the removal.

@@ -52,7 +52,7 @@ func (c *Cluster) PlanDeleteRecords(
 ) (*adminapi.Emptied, error) {
 	var since kadm.ListedOffsets
 	if !before.Time.IsZero() {
-		since, _ = c.adm.ListOffsetsAfterMilli(ctx, before.Time.UnixMilli(), topic) // only the chosen partitions count
+		since, _ = c.adm.ListOffsetsAfterMilli(ctx, before.Millis(), topic) // only the chosen partitions count
 	}
 	newStart := func(p int32, size api.PartitionSize) (int64, error) {
 		name := api.PartitionName(topic, p)
@@ -86,9 +86,9 @@ func newStarts(plan *adminapi.Emptied) map[int32]int64 {
 	return starts
 }
 
-// UnreadWarnings names the groups that have not consumed records that a dry run would remove. It knows only the groups
+// unreadWarnings names the groups that have not consumed records that a dry run would remove. It knows only the groups
 // that the user may describe. A failure causes a warning, because the removal may be the remedy for it.
-func (c *Cluster) UnreadWarnings(ctx context.Context, plan *adminapi.Emptied) (warnings []string) {
+func (c *Cluster) unreadWarnings(ctx context.Context, plan *adminapi.Emptied) (warnings []string) {
 	if plan.Records == 0 {
 		return nil
 	}

@@ -32,14 +32,6 @@ func (c *Cluster) KeepsSettings(
 	return true
 }
 
-// LacksQuota reports whether the clients that q names are known to have no quota.
-func (c *Cluster) LacksQuota(ctx context.Context, q *api.Quota) bool {
-	all, err := c.storedQuotas(ctx)
-	return err == nil && !slices.ContainsFunc(all, func(other api.Quota) bool {
-		return other.User == q.User && other.ClientID == q.ClientID && other.IP == q.IP
-	})
-}
-
 // DeadLetterTopicWarnings names the share groups that have one of the topics as their dead-letter topic. It knows only
 // the groups whose settings the user may describe.
 func (c *Cluster) DeadLetterTopicWarnings(ctx context.Context, topics ...string) (warnings []string) {

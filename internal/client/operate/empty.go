@@ -70,8 +70,12 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 			"To delete records, set its cleanup.policy to compact,delete first", topic),
 			"chronik topic alter "+topic+" --config cleanup.policy=compact,delete; afterwards set it back to compact")
 	}
-	if err != nil || dryRun {
+	if err != nil {
 		return out, topicError(r.action, topic, acl.Delete, err, "")
+	}
+	if dryRun {
+		out.Warnings = c.unreadWarnings(ctx, out)
+		return out, nil
 	}
 	if failed, err := c.deleteRecords(ctx, ends); err != nil {
 		return nil, fmt.Errorf("%s topic %s: the partitions %v may still have their records: %w", r.action, topic,

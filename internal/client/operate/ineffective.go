@@ -1,8 +1,10 @@
 package operate
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"chronik/internal/base/api"
@@ -10,13 +12,15 @@ import (
 	"chronik/internal/cluster/topicconfig"
 )
 
-// IneffectiveTopicSetting returns a warning if a setting has no effect, or none without another one. values has the
-// topic's settings after the change.
+// IneffectiveTopicSetting returns a warning if a setting has no effect, none without another one, or less than it says.
+// values has the topic's settings after the change.
 func IneffectiveTopicSetting(name string, values map[string]string) string {
 	v := topicconfig.Effective(nil, nil, values).Validation
 	switch s, value := topicconfig.Find(name), values[name]; {
 	case s != nil && s.Ignored && value != "" && value != s.Default:
 		return ignored(name)
+	case name == "max.message.bytes":
+		return aboveLargestBatch(name, value)
 	case name == topicconfig.ValidateContent && v.Content && !v.On(),
 		name == topicconfig.ValidationMode && v.OnlyCount && !v.On():
 		return noEffect(name, topicconfig.ValidateValues+"=true or "+topicconfig.ValidateKeys+"=true")
@@ -28,9 +32,39 @@ func IneffectiveTopicSetting(name string, values map[string]string) string {
 	return ""
 }
 
-// NewTopicWarnings returns IneffectiveTopicSetting for the settings of a new topic.
-func NewTopicWarnings(settings map[string]*string) (all []string) {
-	values := map[string]string{}
+// IneffectiveClusterSetting is IneffectiveTopicSetting for a default of all topics, which has its name for brokers.
+func IneffectiveClusterSetting(name, value string) string {
+	switch s := topicconfig.FindBroker(name); {
+	case s != nil && s.Ignored && value != "" && value != s.Default:
+		return ignored(name)
+	case name == "message.max.bytes":
+		return aboveLargestBatch(name, value)
+	}
+	return ""
+}
+
+func aboveLargestBatch(name, value string) string {
+	if n, err := strconv.Atoi(value); err != nil || n <= topicconfig.MaxMessageBytes {
+		return ""
+	}
+	return fmt.Sprintf("%s=%s counts as %d, because Chronik stores no larger batch", name, value,
+		topicconfig.MaxMessageBytes)
+}
+
+const minInSync = "min.insync.replicas"
+
+// InSyncWarning returns a warning if the settings of a topic ask for more replicas than it has, or else "". 0 replicas
+// are an unknown number.
+func InSyncWarning(replicas int, values map[string]string) string {
+	if n, err := strconv.Atoi(values[minInSync]); err != nil || replicas < 1 || n <= replicas {
+		return ""
+	}
+	return fmt.Sprintf("%s=%s counts as %d while that is the replication factor", minInSync, values[minInSync], replicas)
+}
+
+// NewTopicWarnings returns the warnings about the replication factor and the settings of a new topic.
+func NewTopicWarnings(replicas int, settings map[string]*string) []string {
+	all, values := ReplicaWarnings(replicas), map[string]string{}
 	for name, value := range settings {
 		if s := topicconfig.Find(name); s != nil {
 			values[name], _ = s.Normalize(valueOf(value)) // the cluster refuses an invalid value
@@ -40,6 +74,9 @@ func NewTopicWarnings(settings map[string]*string) (all []string) {
 		if warning := IneffectiveTopicSetting(name, values); warning != "" {
 			all = append(all, warning)
 		}
+	}
+	if warning := InSyncWarning(replicas, values); warning != "" {
+		all = append(all, warning)
 	}
 	return all
 }

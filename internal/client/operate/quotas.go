@@ -51,12 +51,7 @@ func (c *Cluster) storedQuotas(ctx context.Context) ([]api.Quota, error) {
 	return list, nil
 }
 
-// SetQuota sets the limits of the clients that q names, and removes others.
-func (c *Cluster) SetQuota(ctx context.Context, q *api.Quota, remove ...string) error {
-	return c.AlterQuota(ctx, q, remove, false)
-}
-
-// AlterQuota is SetQuota. With dryRun, the cluster only checks the change.
+// AlterQuota sets the limits of the clients that q names, and removes others. With dryRun, the cluster only checks that.
 func (c *Cluster) AlterQuota(ctx context.Context, q *api.Quota, remove []string, dryRun bool) error {
 	entry := kmsg.NewAlterClientQuotasRequestEntry()
 	for typ, name := range quotaNames(q) {

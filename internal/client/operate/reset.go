@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -76,7 +77,12 @@ func (c *Cluster) reset(ctx context.Context, r *Reset) (*adminapi.ResetResult, e
 	if err != nil {
 		return nil, err
 	}
-	return &adminapi.ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}, nil
+
+	done := &adminapi.ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}
+	if r.To.InFuture(time.Now()) {
+		done.Warnings = []string{param.TimeText(r.To.Time) + " is in the future; check its time zone"}
+	}
+	return done, nil
 }
 
 // setOffsets sends offsets to the coordinator, and returns its first refusal.
@@ -157,7 +163,7 @@ func (c *Cluster) limitsOf(ctx context.Context, to param.Position, topics []stri
 	err := cmp.Or(startErr, endErr, starts.Error(), ends.Error())
 	since := kadm.ListedOffsets{}
 	if err == nil && !to.Time.IsZero() {
-		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Time.UnixMilli(), topics...)
+		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Millis(), topics...)
 		err = cmp.Or(err, since.Error())
 	}
 	if err != nil {
@@ -216,6 +222,13 @@ func (r *Reset) move(row *adminapi.ResetOffset, start, since int64) error {
 		return hint.With(api.Errorf(api.ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset,
 			row.Topic,
 			row.Partition, row.End), advice)
+	}
+
+	// Records may have timestamps in the future, so the time alone is no mistake.
+	if r.To.InFuture(time.Now()) && row.After >= row.End && max(row.Before, start) < row.End {
+		return hint.With(api.Errorf(api.ErrInput, "nothing was reset: %s is in the future, so the group would skip all "+
+			"waiting records of %s-%d", param.TimeText(r.To.Time), row.Topic, row.Partition),
+			"a time that ends in Z is UTC, and one without a zone is local; --to latest skips all records")
 	}
 	return nil
 }

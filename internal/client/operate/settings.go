@@ -98,6 +98,13 @@ func (c *Cluster) AlterTopic(
 	values = withChanges(values, out)
 	for i := range out {
 		out[i].Warning = IneffectiveTopicSetting(out[i].Name, values)
+		switch name := out[i].Name; {
+		case changes[i].Op == kadm.DeleteConfig && topicconfig.Find(name) == nil: // the cluster ignores the name
+			out[i].Warning = "deleting " + name + " has no effect: topics have no such setting"
+		case name == minInSync:
+			t, _ := c.Records.Topic(ctx, topic) // the change has not failed with it
+			out[i].Warning = InSyncWarning(t.Partitions.NumReplicas(), values)
+		}
 	}
 	if !dryRun {
 		c.readBack(ctx, topic, out)

@@ -33,5 +33,5 @@ func (c *Cluster) StoreUpgradeHold(ctx context.Context, hold *feature.Hold) erro
 			q.Limits[name] = *value
 		}
 	}
-	return c.SetQuota(ctx, &q, remove...)
+	return c.AlterQuota(ctx, &q, remove, false)
 }

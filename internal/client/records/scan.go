@@ -332,7 +332,7 @@ func (s *scan) since(ctx context.Context, at param.Position) (kadm.ListedOffsets
 	if at.Time.IsZero() {
 		return nil, nil
 	}
-	found, err := s.c.adm.ListOffsetsAfterMilli(ctx, at.Time.UnixMilli(), s.Topic)
+	found, err := s.c.adm.ListOffsetsAfterMilli(ctx, at.Millis(), s.Topic)
 	if err != nil {
 		return nil, fmt.Errorf("topic %q: %w", s.Topic, err)
 	}

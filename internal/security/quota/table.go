@@ -1,5 +1,11 @@
 package quota
 
+import (
+	"slices"
+
+	"chronik/internal/base/api"
+)
+
 // Kinds of entities.
 const (
 	User     = "user"
@@ -58,6 +64,12 @@ type Owner struct {
 // client id, user and any client id, user, any user and client id, any user and any client id, any user, client id, any
 // client id.
 func (t *Table) Find(user, client, limit string) (rate float64, o Owner, ok bool) {
+	_, rate, o, ok = t.find(user, client, limit)
+	return rate, o, ok
+}
+
+// find is Find, with the entity that has the limit.
+func (t *Table) find(user, client, limit string) (_ entity, rate float64, o Owner, ok bool) {
 	both, byUser, byClient := Owner{limit: limit, user: user, client: client}, Owner{
 		limit: limit,
 		user:  user,
@@ -77,20 +89,57 @@ func (t *Table) Find(user, client, limit string) (rate float64, o Owner, ok bool
 	} {
 		c.entity.limit = limit
 		if rate, ok = t.limits[c.entity]; ok {
-			return rate, c.Owner, true
+			return c.entity, rate, c.Owner, true
 		}
 	}
-	return 0, Owner{}, false
+	return entity{}, 0, Owner{}, false
 }
 
 // FindIP returns the limit of connections from an address.
 func (t *Table) FindIP(ip string) (rate float64, o Owner, ok bool) {
-	e := entity{limit: Connections, ip: ip, hasIP: true}
+	_, rate, ok = t.findIP(ip)
+	return rate, Owner{limit: Connections, ip: ip}, ok
+}
+
+func (t *Table) findIP(ip string) (e entity, rate float64, ok bool) {
+	e = entity{limit: Connections, ip: ip, hasIP: true}
 	if rate, ok = t.limits[e]; !ok {
 		e.ip = ""
 		rate, ok = t.limits[e]
 	}
-	return rate, Owner{limit: Connections, ip: ip}, ok
+	return e, rate, ok
+}
+
+// Effective returns the quotas that apply to a client, each with only the limits that it decides. It is never nil.
+func (t *Table) Effective(c Client) []api.Quota {
+	all := []api.Quota{}
+	add := func(e entity, rate float64) {
+		q := api.Quota{User: shown(e.user, e.hasUser), ClientID: shown(e.client, e.hasCl), IP: shown(e.ip, e.hasIP)}
+		i := slices.IndexFunc(all, q.SameClients)
+		if i < 0 {
+			q.Limits = map[string]float64{}
+			i, all = len(all), append(all, q)
+		}
+		all[i].Limits[e.limit] = rate
+	}
+
+	for _, limit := range []string{ProducerBytes, ConsumerBytes, Requests, Mutations} {
+		if e, rate, _, ok := t.find(c.User, c.ID, limit); ok {
+			add(e, rate)
+		}
+	}
+	if e, rate, ok := t.findIP(c.IP); ok {
+		add(e, rate)
+	}
+	return all
+}
+
+// shown returns a name of an entity as an api.Quota has it.
+func shown(name string, has bool) string {
+	if has && name == "" {
+		return "*"
+	}
+	return name
 }
 
 // findClient is Find or FindIP, as the limit requires. A nil Table has no limits.

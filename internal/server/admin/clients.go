@@ -38,10 +38,10 @@ func listClients(ctx context.Context, list ClientsFunc, r adminapi.ListClients) 
 	return list(ctx, userOf(ctx), r)
 }
 
-func setQuota(ctx context.Context, c kafka, r adminapi.SetQuota) (api.Quota, error) {
+func setQuota(ctx context.Context, c kafka, r adminapi.SetQuota) (none adminapi.ChangedQuota, _ error) {
 	q := api.Quota{User: r.User, ClientID: r.ClientID, IP: r.IP, Limits: map[string]float64{}}
 	if (q.User+q.ClientID == "") == (q.IP == "") {
-		return q, invalidf("want user, client_id or both, or only ip")
+		return none, invalidf("want user, client_id or both, or only ip")
 	}
 	for _, l := range []struct{ name, parameter, text string }{
 		{quota.ProducerBytes, "produce", r.Produce},
@@ -55,15 +55,16 @@ func setQuota(ctx context.Context, c kafka, r adminapi.SetQuota) (api.Quota, err
 		}
 		n, err := operate.ParseLimit(l.name, l.text)
 		if err != nil {
-			return q, invalidf("%s=%q: %v", l.parameter, l.text, err)
+			return none, invalidf("%s=%q: %v", l.parameter, l.text, err)
 		}
 		if (l.name == quota.Connections) != (q.IP != "") {
-			return q, invalidf("connections is for ip, and the other limits are for user and client_id")
+			return none, invalidf("connections is for ip, and the other limits are for user and client_id")
 		}
 		q.Limits[l.name] = n
 	}
 	if len(q.Limits) == 0 {
-		return q, invalidf("no limit is given: want produce, consume, processor, partitions or connections")
+		return none, invalidf("no limit is given: want produce, consume, processor, partitions or connections")
 	}
-	return q, c.AlterQuota(ctx, &q, nil, r.DryRun)
+	warnings, err := c.SetQuota(ctx, &q, r.DryRun)
+	return adminapi.ChangedQuota{Quota: q, Warnings: warnings}, err
 }

@@ -50,6 +50,7 @@ func createTopic(ctx context.Context, c kafka, r adminapi.CreateTopic) (api.Crea
 	}
 	return api.CreatedTopic{
 		Topic: r.Topic, Partitions: done.NumPartitions, ReplicationFactor: done.ReplicationFactor, DryRun: r.DryRun,
+		Warnings: operate.NewTopicWarnings(int(max(*r.ReplicationFactor, done.ReplicationFactor)), configs),
 	}, err
 }
 
@@ -93,6 +94,7 @@ func addPartitions(ctx context.Context, c kafka, r adminapi.AddPartitions) (api.
 	answer := api.ExtendedTopic{Topic: r.Topic, Partitions: r.Partitions, DryRun: r.DryRun}
 	if err == nil && r.DryRun {
 		answer.JobWarnings = c.PartitionWarnings(ctx, r.Topic)[r.Topic]
+		answer.Streams = c.StreamsWarnings(ctx, false, r.Topic)
 	}
 	return answer, err
 }
@@ -125,6 +127,7 @@ func deleteTopic(ctx context.Context, c kafka, r adminapi.DeleteTopic) (adminapi
 	answer := adminapi.DeletedTopic{Topic: topics[0].Row, DryRun: r.DryRun}
 	if r.DryRun {
 		answer.Streams = c.StreamsWarnings(ctx, true, r.Topic)
+		answer.JobWarnings = c.DeadLetterTopicWarnings(ctx, r.Topic)
 		return answer, c.CheckDelete(ctx, r.Topic)
 	}
 	done, err := c.DeleteTopics(ctx, topics...)

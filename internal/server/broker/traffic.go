@@ -9,6 +9,7 @@ import (
 	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/security/acl"
+	"chronik/internal/security/quota"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/observe"
@@ -50,6 +51,9 @@ func (l *clientLister) list(ctx context.Context, c *acl.Client, r adminapi.ListC
 	list, err := l.meter.List(ctx, l.self, r, sees)
 	asking.Wait()
 
+	if c == nil || l.authorizer.Sees(c, acl.DescribeConfigs, acl.Cluster, acl.ClusterName) {
+		l.addQuotas(list.Clients)
+	}
 	list.Saturated = saturated
 	list.InvalidWriters = invalid.InvalidWriters
 	for _, m := range invalid.Missing {
@@ -58,4 +62,17 @@ func (l *clientLister) list(ctx context.Context, c *acl.Client, r adminapi.ListC
 		}
 	}
 	return list, err
+}
+
+// addQuotas adds the quotas that apply to each client. The clients behind a pattern may have different ones.
+func (l *clientLister) addQuotas(clients []adminapi.KafkaClient) {
+	table := kafka.QuotaTable(l.self.Metadata.Image().Security().Quotas)
+	for i := range clients {
+		switch c := &clients[i]; {
+		case c.Address == "local": // no quota applies to the socket in the data directory
+			c.Quotas = []api.Quota{}
+		case !c.Pattern:
+			c.Quotas = table.Effective(quota.Client{User: c.User, ID: c.ClientID, IP: c.Address})
+		}
+	}
 }

@@ -115,6 +115,13 @@ func (c *trio) listClientsWithACLs() {
 				c.t.Errorf("%s sees %+v", user, list)
 			}
 		}
+
+		all := adminapi.ListClients{Limit: 99}
+		list := testkit.Must(component[*clientLister](s.exports).list(c.t.Context(), &acl.Client{User: user}, all))
+		hasQuotas := slices.ContainsFunc(list.Clients, func(k adminapi.KafkaClient) bool { return k.Quotas != nil })
+		if hasQuotas != (user == "admin") {
+			c.t.Errorf("%s sees quotas: %v", user, hasQuotas)
+		}
 	}
 	eventually(c.t, "a quota needs a permission", func() error {
 		if code, text := c.ask(1, "POST", "/v1/quotas?user=a&produce=1", new(any)); code != http.StatusForbidden {

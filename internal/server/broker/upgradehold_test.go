@@ -155,6 +155,6 @@ func (c *trio) checkHoldIsNoQuota() {
 		c.t.Errorf("the hold counts as a quota: %+v", listed)
 	}
 	q := &api.Quota{ClientID: feature.HoldClientID}
-	err := operate.New(cl, nil).SetQuota(c.t.Context(), q, "consumer_byte_rate")
+	err := operate.New(cl, nil).AlterQuota(c.t.Context(), q, []string{"consumer_byte_rate"}, false)
 	testkit.GoldenErr(c.t, "a client changes the hold", err)
 }

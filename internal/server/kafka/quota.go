@@ -50,14 +50,18 @@ func (q *quotas) load() {
 		return
 	}
 	q.loaded = stored
+	q.limiter.Update(QuotaTable(stored))
+}
 
+// QuotaTable returns the table by which a node applies the quotas of the metadata.
+func QuotaTable(stored []metadata.Quota) *quota.Table {
 	all := make([]quota.Quota, 0, len(stored))
 	for _, one := range stored {
 		if !metadata.IsUpgradeHold(one.Entity) {
 			all = append(all, quota.Quota(one))
 		}
 	}
-	q.limiter.Update(quota.New(all))
+	return quota.New(all)
 }
 
 // clientOf returns the name by which quotas know a client. It returns false if none can apply.

@@ -81,7 +81,9 @@ func firstRecord(program string, nodes int) (acked, ended float64, err error) {
 	if err := cmd.Start(); err != nil {
 		return 0, 0, err
 	}
-	line, _ := bufio.NewReader(out).ReadString('\n')
+	lines := bufio.NewReader(out)
+	_, _ = lines.ReadString('\n') // it names the new topic
+	line, _ := lines.ReadString('\n')
 	acked = millisSince(began)
 	if err := cmd.Wait(); err != nil || !strings.HasPrefix(line, "records=1 ") {
 		return 0, 0, errors.Join(errors.New(line), err)

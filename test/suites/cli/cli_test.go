@@ -184,7 +184,9 @@ func roundTrip(t *testing.T, c *harness.Cluster) {
 		runCLI(t, c, nil, "produce", "trip", "--file", file, "--batch-records", "1", "--quiet").errs, "")
 	equal(t, "the last", must(t, c, "", "consume", "trip", "--partition", "0", "--offset", "810", "--exit-at-end",
 		"--format", "%p %o %v"), "0 810 from a file\n")
-	equal(t, "a new topic", runCLI(t, c, strings.NewReader(""), "produce", "by-produce").errs[:9], "records=0")
+	if r := runCLI(t, c, strings.NewReader(""), "produce", "by-produce"); !strings.Contains(r.errs, "\nrecords=0 ") {
+		t.Errorf("a new topic: %s", r.errs)
+	}
 }
 
 // longLines checks that lines up to max.message.bytes are accepted, and that the error for a longer line has its
@@ -313,7 +315,7 @@ func resets(t *testing.T, c *harness.Cluster) {
 		{"--to 1h", 0},
 		{"--to latest", 4},
 		{"--to 2000-01-01", 0},
-		{"--to 2999-01-01T00:00:00Z", 4},
+		{"--to 0s", 4},
 		{"--to 1 --dry-run", 4},
 	} {
 		must(t, c, "", append([]string{"group", "reset", "g", "--topic", "work"}, strings.Fields(s.args)...)...)

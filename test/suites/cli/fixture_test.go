@@ -254,7 +254,7 @@ func TestFixtureOnSmallDisk(t *testing.T) {
 	r := newFixture(t, `unshare -m sh -ec 'mount -t tmpfs -o size=100m tmpfs "$TMPDIR"
 		fallocate -l 80m "$TMPDIR/a"; echo one | chronik dev run --nodes 1 -- chronik produce orders
 		fallocate -l 10m "$TMPDIR/b"; chronik dev run --nodes 1 -- true'`).start().wait()
-	if r.code != 1 || !strings.HasPrefix(r.errs, "records=1 ") {
+	if r.code != 1 || !strings.Contains(r.errs, "\nrecords=1 ") {
 		t.Errorf("%+v", r)
 	}
 	golden(t, "dev run", linesOf(t, r.errs, "^chronik: "), testkit.MaskPattern(`/\S+`, "<dir>"),

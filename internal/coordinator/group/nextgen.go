@@ -30,6 +30,7 @@ type nextGenGroup struct {
 	// sent are the requests of that Change, and queue has those for the next one.
 	sent, queue []*waiting
 	busy        map[string]int // the number of a member's requests in both
+	held        []heldJoin
 
 	sessions map[string]*session // by member id
 	planner
@@ -86,6 +87,8 @@ func (g *nextGenGroup) base() *nextgen.Group {
 
 // submit answers a request at once, or puts it into the next entry. The requests of a member keep their order.
 func (g *nextGenGroup) submit(w *waiting) {
+	g.resumeJoins(func(j heldJoin) bool { return j.heartbeat.Member == w.Member })
+
 	if stored := g.stored(); stored != nil && g.busy[w.Member] == 0 && g.c.leadsSurely() {
 		if a, ok := nextgen.Quick(stored, g.onItsWay, w.Request); ok {
 			g.answer(w, stored, a)
@@ -125,6 +128,7 @@ func (g *nextGenGroup) finish(all []*waiting, now *nextgen.Group, err *kerr.Erro
 
 // fail answers all requests that wait.
 func (g *nextGenGroup) fail(code int16) {
+	g.resumeJoins(func(heldJoin) bool { return true })
 	all := slices.Concat(g.sent, g.queue)
 	g.sent, g.queue = nil, nil
 	g.finish(all, nil, kerr.TypedErrorForCode(code))
@@ -134,6 +138,8 @@ func (g *nextGenGroup) fail(code int16) {
 func (g *nextGenGroup) advance() {
 	for g.onItsWay == nil && g.lives() {
 		base := g.base()
+		g.resumeReadyJoins(base)
+
 		switch {
 		case base == nil:
 			g.fail(errGroupNotFound)

@@ -60,6 +60,9 @@ func (c *liveGroups) NextGenHeartbeat(ctx context.Context, b *NextGenHeartbeat, 
 			}
 			c.shard.Later(func() { reply(answer) })
 		}
+		if b.Op == nextgen.Join {
+			g.holdForTarget(w)
+		}
 		g.submit(w)
 		if b.Kind == nextgen.Streams {
 			g.advance() // its internal topics may exist by now

@@ -54,17 +54,22 @@ func TestMembersThatJoinTogetherShareEntriesAndTheFirstTarget(t *testing.T) {
 			t.Fatal("rule C2: a join is answered before its entry is applied")
 		}
 		s.release()
-		for _, j := range joins {
-			if a := j.get(); a.Err != nil || a.Interval != heartbeatNew {
-				t.Fatalf("%+v", a)
-			}
-		}
 		time.Sleep(firstQuiet - time.Millisecond)
 		s.expect("consumer Assigning")
 		time.Sleep(time.Millisecond)
-		s.expect("consumer Reconciling")
-		if n := s.entries(); n != 3 {
-			t.Errorf("%d entries, want two for the joins and one for the target", n)
+		s.expect("consumer Stable")
+
+		assigned := 0
+		for _, j := range joins {
+			a := j.get()
+			if a.Err != nil || len(a.Member.Assigned) > 1 {
+				t.Fatalf("%+v", a)
+			}
+			assigned += len(a.Member.Assigned)
+		}
+		if n := s.entries(); n != 4 || assigned != 2 {
+			t.Errorf("%d partitions after %d entries, want two entries for the joins, one for the target and one for "+
+				"the answers", assigned, n)
 		}
 	})
 }
@@ -268,7 +273,7 @@ func TestJoinMeetsTheDeletionOfItsGroup(t *testing.T) {
 		if got := joined.get(); got.Err != nil {
 			t.Fatal(got.Err)
 		}
-		s.expect("consumer Assigning")
+		s.expect("consumer Stable")
 	})
 }
 

@@ -37,14 +37,15 @@ func init() {
 	on(func(v int16) kmsg.Request { return consumerJoin(v) },
 		func(t *testing.T, _ int16, resp *consumerHeartbeatResponse) {
 			wantCode(t, "join", resp.ErrorCode, nil)
-			if orEmpty(resp.MemberID) != "a" || resp.MemberEpoch != 1 || resp.Assignment == nil {
+			if orEmpty(resp.MemberID) != "a" || resp.MemberEpoch != 2 || len(resp.Assignment.Topics) != 1 {
 				t.Errorf("%+v", resp)
 			}
 		})
 	on(func(v int16) kmsg.Request { return shareJoin(v) },
 		func(t *testing.T, _ int16, resp *kmsg.ShareGroupHeartbeatResponse) {
 			wantCode(t, "join", resp.ErrorCode, nil)
-			if resp.MemberEpoch != 1 || resp.HeartbeatIntervalMillis != 200 {
+			if resp.MemberEpoch != 2 || resp.HeartbeatIntervalMillis != 500 ||
+				len(resp.Assignment.TopicPartitions) != 1 {
 				t.Errorf("%+v", resp)
 			}
 		})

@@ -39,7 +39,7 @@ func apiVersions(
 		a := kmsg.ApiVersionsResponseApiKey{ApiKey: apis[i].key.Int16(), MaxVersion: apis[i].newest}
 		resp.ApiKeys = append(resp.ApiKeys, a)
 	}
-	h.announceFeatures(resp)
+	announceFeatures(resp)
 	return resp
 }
 

@@ -15,10 +15,14 @@ const (
 	// number. Older tools look for it in the setting inter.broker.protocol.version.
 	Release      = "4.4-IV2"
 	releaseLevel = 33
+	// featuresEpoch is above the 0 of an older node that omits transaction.version, because Java's client keeps the
+	// features with the highest epoch.
+	featuresEpoch = 1
 )
 
-// announceFeatures adds the levels that this node supports, and those that hold in the cluster.
-func (h *connectionRequests) announceFeatures(resp *kmsg.ApiVersionsResponse) {
+// announceFeatures adds the levels that this node supports, and those that hold in the cluster. They depend on no
+// state, so the first client of a cluster sees the same as all later ones.
+func announceFeatures(resp *kmsg.ApiVersionsResponse) {
 	add := func(name string, lowest, level int16) {
 		if resp.Version < 4 { // older clients cannot read a feature whose least version is 0
 			lowest = max(lowest, 1)
@@ -28,17 +32,12 @@ func (h *connectionRequests) announceFeatures(resp *kmsg.ApiVersionsResponse) {
 		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
 			kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 	}
-	img := h.cluster.Image()
+
 	add(metadataVersion, releaseLevel, releaseLevel)
 	// These show operators which kinds of groups are on. Clients go by the list of APIs.
 	add("group.version", 0, 1)
 	add("share.version", 0, 2)
 	add("streams.version", 0, 1)
-	// Once the transaction coordinators exist, all nodes serve transactions. Clients then look at the features again,
-	// because their epoch is higher.
-	resp.FinalizedFeaturesEpoch = 0
-	if shards := img.TxnCoordinators; len(shards) > 0 {
-		add(transactionVersion, 0, 2)
-		resp.FinalizedFeaturesEpoch = int64(shards[0].CreatedAt)
-	}
+	add(transactionVersion, 0, 2)
+	resp.FinalizedFeaturesEpoch = featuresEpoch
 }

@@ -15,7 +15,7 @@ func TestFeatureLevels(t *testing.T) {
 		levels[f.Name] = f.MaxVersionLevel
 	}
 
-	const want = "map[group.version:1 metadata.version:33 share.version:2 streams.version:1]"
+	const want = "map[group.version:1 metadata.version:33 share.version:2 streams.version:1 transaction.version:2]"
 	if got := fmt.Sprint(levels); got != want {
 		t.Errorf("the levels are %s, want %s", got, want)
 	}

@@ -114,7 +114,7 @@ func TestAPIVersions(t *testing.T) {
 			func(a, b kmsg.ApiVersionsResponseApiKey) int { return int(a.ApiKey - b.ApiKey) }) {
 		t.Errorf("announced: %v", resp.ApiKeys)
 	}
-	if f := resp.FinalizedFeatures; len(f) != 4 || f[0].Name != metadataVersion || resp.FinalizedFeaturesEpoch != 0 {
+	if f := resp.FinalizedFeatures; len(f) != 5 || f[0].Name != metadataVersion || resp.FinalizedFeaturesEpoch <= 0 {
 		t.Errorf("features without transaction coordinators: epoch %d, %+v", resp.FinalizedFeaturesEpoch, f)
 	}
 	for _, name := range []string{"", " ", "-a", "a.", "a b", "a/b"} {

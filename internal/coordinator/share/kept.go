@@ -49,7 +49,7 @@ func (k *keptBatch) part(p *plan) (res partition.ReadResult, offsets []sharestat
 	if !k.has(p) || k.divided == nil || !p.wantsPartOf(k.end-k.first) {
 		return res, nil
 	}
-	part, ok := k.divided.Part(p.from, p.records)
+	part, ok := k.divided.Part(p.from, p.offsets)
 	if !ok || part.Size() > k.size {
 		return res, nil
 	}
@@ -63,7 +63,7 @@ func (k *keptBatch) part(p *plan) (res partition.ReadResult, offsets []sharestat
 }
 
 // wantsPartOf reports whether the request cannot take a whole batch with so many offsets.
-func (p *plan) wantsPartOf(offsets int64) bool { return p.want.Exact && p.records < offsets }
+func (p *plan) wantsPartOf(offsets int64) bool { return p.want.Exact && p.offsets < offsets }
 
 // keep keeps the first batch of a read in place of the one before, if the request wants only a part of it. It returns
 // nil if it keeps nothing new. The caller has the turn to read.

@@ -62,7 +62,7 @@ type plan struct {
 	state     *sharestate.Queue
 	want      sharestate.AcquireRequest
 	from      int64
-	records   int64 // about so many can be locked
+	offsets   int64 // about so many have the records that can be locked
 	kept      *keptBatch
 	bytes     int
 	committed bool
@@ -152,15 +152,19 @@ func (r *Reader) plan(req *Request) (step, plan) {
 	p := plan{state: q.state, committed: q.settings.ReadCommitted, want: sharestate.AcquireRequest{
 		Holder: r.holder, Records: req.Records, Exact: req.Exact, HasOthers: req.HasOthers, Limits: q.limits(),
 	}}
-	p.from, p.records = q.state.Next(&p.want, q.end())
-	if q.reading || p.records == 0 || req.HasOthers && q.batch.bytes > int64(req.Bytes) {
+	p.from, p.offsets = q.state.Next(&p.want, q.end())
+	if q.reading || p.offsets == 0 || req.HasOthers && q.batch.bytes > int64(req.Bytes) {
 		q.joinLine(r)
 		return stepNone, plan{}
 	}
+	if req.Exact && !q.state.IsScheduled() {
+		p.offsets = q.state.Spread(p.from, p.offsets, q.end())
+	}
+
 	q.leaveLine(r)
 	r.called = false
 	p.changes, p.kept = q.changes, q.kept
-	q.reading, p.bytes = true, int(min(q.batch.bytesFor(p.records), int64(max(req.Bytes, 1))))
+	q.reading, p.bytes = true, int(min(q.batch.bytesFor(p.offsets), int64(max(req.Bytes, 1))))
 	if q.state.IsScheduled() {
 		return stepGather, p
 	}

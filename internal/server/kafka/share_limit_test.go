@@ -30,6 +30,30 @@ func TestRecordLimitDividesBatches(t *testing.T) {
 	})
 }
 
+func TestRecordLimitCountsOnlyAcquiredRecords(t *testing.T) {
+	for _, batches := range [][]int{{20}, slices.Repeat([]int{1}, 20)} {
+		withShareGroup(t, func(t *testing.T, r *shareRig) {
+			r.produce(batches...)
+			a := r.join("a")
+			a.exact, a.records = true, 6
+			r.want(a.fetch(), "0-5x1")
+			r.want(a.acknowledge(ackOf(0, 0, release), ackOf(1, 2, accept), ackOf(3, 3, release)), "")
+			r.want(a.fetch(), "0-0x2 3-3x2 6-9x1")
+		})
+	}
+}
+
+func TestRecordLimitDoesNotReadFarForFurtherRecords(t *testing.T) {
+	withShareGroup(t, func(t *testing.T, r *shareRig) {
+		r.produce(60)
+		a := r.join("a")
+		a.exact, a.records = true, 50
+		r.want(a.fetch()+a.acknowledge(ackOf(0, 0, release)), "0-49x1")
+		a.records = 2
+		r.want(a.fetch()+", "+a.fetch(), "0-0x2, 50-51x1")
+	})
+}
+
 func TestRecordLimitCountsAllPartitions(t *testing.T) {
 	withShareGroup(t, func(t *testing.T, r *shareRig) {
 		a := r.join("a")

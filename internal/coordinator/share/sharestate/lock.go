@@ -65,6 +65,29 @@ func (q *Queue) Next(w *AcquireRequest, end int64) (offset, records int64) {
 	return q.next, max(0, min(w.Records, int64(w.MaxLocks)-q.InFlight(), end-q.next))
 }
 
+// maxSpread bounds the offsets that are read for each record of a request.
+const maxSpread = 16
+
+// Spread returns the number of offsets that a read must cover to find the records that Next has returned. Finished and
+// locked records may lie between them. end is that of the log.
+func (q *Queue) Spread(from, records, end int64) int64 {
+	limit := from + records*maxSpread
+	reach, missing := from+records, records
+	cover := func(first, end int64) {
+		if n := min(missing, min(end, limit)-first); n > 0 {
+			reach, missing = max(reach, first+n), missing-n
+		}
+	}
+
+	for i := 0; i < len(q.spans) && missing > 0; i++ {
+		if s := &q.spans[i]; s.phase == available {
+			cover(s.first, s.end)
+		}
+	}
+	cover(q.next, end)
+	return reach - from
+}
+
 // Acquire locks available records in the batches that a read from the offset from has returned. Offsets without a batch
 // are finished (rule Q7). If the read has found no batch, the caller passes an empty one at the end of the log. alone
 // reports that the response must not get other records.

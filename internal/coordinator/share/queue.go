@@ -3,6 +3,7 @@ package share
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -62,16 +63,40 @@ type queue struct {
 
 // givenUp has records that were rejected or tried too often, for the log.
 type givenUp struct {
-	in      *queue
+	in                  *queue
+	rejected, exhausted loggedRecords
+	deliveryLimit       int
+	removed             int64 // further records, which have left the log unfinished
+}
+
+// log writes one warning for each cause, because their remedies differ.
+func (g *givenUp) log(log *slog.Logger) {
+	log = log.With("share_group", g.in.group, "group", g.in.of.Name())
+	if g.removed > 0 {
+		log.Warn("records were removed before a share group had finished them", "records", g.removed)
+	}
+	if r := g.rejected; r.records > 0 {
+		log.Warn("records of a share group were rejected by a member", "records", r.records,
+			"offsets", string(r.offsets))
+	}
+	if r := g.exhausted; r.records > 0 {
+		log.Warn("records of a share group have used up their delivery attempts, and are not delivered again",
+			"records", r.records, "offsets", string(r.offsets), "delivery_limit", g.deliveryLimit,
+			"hint", "a release, an expired lock, and a consumer that stops with the record each cost an attempt; "+
+				"see the group's setting share.delivery.count.limit")
+	}
+}
+
+// loggedRecords is a number of records, and the first of their offsets as text.
+type loggedRecords struct {
 	records int64
 	offsets []byte
-	removed int64 // further records, which have left the log unfinished
 }
 
 // maxLoggedBytes bounds the list of offsets in one line of the log.
 const maxLoggedBytes = 400
 
-func (g *givenUp) add(r sharestate.Range) {
+func (g *loggedRecords) add(r sharestate.Range) {
 	g.records += r.End - r.First
 	if len(g.offsets) > maxLoggedBytes {
 		return
@@ -202,7 +227,7 @@ func (q *queue) check() (lost givenUp, unused bool) {
 		q.writeLetters()
 	}
 	lost, q.givenUp = q.givenUp, givenUp{}
-	lost.in = q
+	lost.in, lost.deliveryLimit = q, q.settings.DeliveryLimit
 	lost.removed, q.removal.unlogged = q.removal.unlogged, 0
 	lettering := q.letters.writing || q.letters.reminded || leads && q.hasLetters()
 	q.dropped = readers == 0 && q.isStored() && !lettering && !q.releasing && !needed
@@ -289,8 +314,12 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 		q.advance()
 		it.state.Stored(it.mark, func(r sharestate.Range) {
 			q.all.acknowledged[r.AckType].Add(r.End - r.First)
-			if r.AckType >= sharestate.Reject {
-				q.givenUp.add(r)
+			switch r.AckType {
+			case sharestate.Reject:
+				q.givenUp.rejected.add(r)
+			case sharestate.Exhausted:
+				q.givenUp.exhausted.add(r)
+			default:
 			}
 		})
 		if q.state == it.state {

@@ -200,7 +200,7 @@ func (qs *Queues) check() {
 	qs.mu.Lock()
 	for key, q := range qs.queues {
 		lost, unused := q.check()
-		if lost.records+lost.removed > 0 {
+		if lost.rejected.records+lost.exhausted.records+lost.removed > 0 {
 			logs = append(logs, lost)
 		}
 		if unused {
@@ -215,15 +215,7 @@ func (qs *Queues) check() {
 	}
 	qs.mu.Unlock()
 	for _, l := range logs {
-		if l.removed > 0 {
-			qs.opt.Log.Warn("records were removed before a share group had finished them", "share_group", l.in.group,
-				"group", l.in.of.Name(), "records", l.removed)
-		}
-		if l.records == 0 {
-			continue
-		}
-		qs.opt.Log.Warn("records of a share group were rejected or have used up their delivery attempts",
-			"share_group", l.in.group, "group", l.in.of.Name(), "records", l.records, "offsets", string(l.offsets))
+		l.log(qs.opt.Log)
 	}
 }
 

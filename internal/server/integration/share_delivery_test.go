@@ -50,8 +50,14 @@ func withShareSite(t *testing.T, nodes int, test func(*shareSite)) {
 func (s *shareSite) create(configs map[string]*string, settings ...string) {
 	s.t.Helper()
 	s.topic = testkit.Must(s.admin.CreateTopic(s.t.Context(), 1, -1, configs, "work")).ID
+	s.configure("jobs", settings...)
+}
+
+// configure gives a group settings, and lets it begin at the first record.
+func (s *shareSite) configure(id string, settings ...string) {
+	s.t.Helper()
 	group := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig}
-	group.ResourceName, settings = "jobs", append(settings, "share.auto.offset.reset", "earliest")
+	group.ResourceName, settings = id, append(settings, "share.auto.offset.reset", "earliest")
 	for i := 0; i < len(settings); i += 2 {
 		group.Configs = append(group.Configs,
 			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: settings[i], Value: &settings[i+1]})

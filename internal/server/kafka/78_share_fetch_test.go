@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/security/acl"
@@ -64,9 +65,7 @@ func TestSharedRecordsAreAcceptedReleasedAndRejected(t *testing.T) {
 		r.want(r.start(), "start 12 lag 0")
 		time.Sleep(time.Second)
 		r.f.shares.set(func() {
-			if log := r.f.shares.log.String(); !strings.Contains(log, "records=2 offsets=2,1") {
-				t.Errorf("the log lacks the records that were given up: %s", log)
-			}
+			testkit.Golden(t, "log", r.f.shares.log.String(), testkit.MaskPattern(`time=\S+ `, ""))
 		})
 	}, "share.delivery.count.limit", "2")
 }

@@ -90,15 +90,21 @@ func (q *quotas) fetchAllowance(r *wire.Request) int {
 	return q.limiter.FetchAllowance(client)
 }
 
+// maxMutationPause bounds the time for which a paused connection stays open after its client has given up.
+const maxMutationPause = 5 * time.Minute
+
 // pauseFor returns how long a connection pauses for a debt. A client that pauses by itself does not notice a higher
 // quota meanwhile, so pauses are short where the node has another way to keep the rate.
-func pauseFor(limit string, debt time.Duration) time.Duration {
+func pauseFor(r *wire.Request, limit string, debt time.Duration) time.Duration {
 	switch {
 	case debt <= wire.MaxPause:
 		return debt
 	case limit == quota.ProducerBytes:
 		// Only the pause holds records back. The client must learn all of it, or its next request would time out.
 		return debt
+	case limit == quota.Mutations && !knowsQuotaError(r):
+		// The request cannot be refused, so only the pause keeps the rate.
+		return min(debt, maxMutationPause)
 	case limit == quota.ConsumerBytes:
 		// Fetches are empty until the debt is low. Without jitter, the same consumer could be the first each time.
 		return wire.MaxPause - rand.N(wire.MaxPause/2)
@@ -147,7 +153,7 @@ func (m *meter) throttle(limit string, debt quota.Debt) {
 		return
 	}
 
-	debt.Duration = pauseFor(limit, debt.Duration)
+	debt.Duration = pauseFor(m.r, limit, debt.Duration)
 	if debt.Duration > m.pause {
 		m.pause = debt.Duration
 		m.cause = limit
@@ -189,13 +195,17 @@ func (m *meter) limited(reply replyFunc) func(kmsg.Response) {
 }
 
 // mutates charges the client for partitions that it creates or deletes. Clients that know the error get one while they
-// are above their quota. The older ones only have to pause.
+// are above their quota. The others, such as librdkafka, only have to pause.
 func (q *quotas) mutates(r *wire.Request, partitions int) error {
-	strict := map[kmsg.Key]int16{
+	return q.chargeMutations(r.Client(), r.ClientID, partitions, knowsQuotaError(r))
+}
+
+// knowsQuotaError reports whether a request can be refused for the quota of mutations (KIP-599).
+func knowsQuotaError(r *wire.Request) bool {
+	from, ok := map[kmsg.Key]int16{
 		kmsg.CreateTopics: 6, kmsg.DeleteTopics: 5, kmsg.CreatePartitions: 3, kmsg.Metadata: 0,
-	}
-	from, ok := strict[kmsg.Key(r.Key)]
-	return q.chargeMutations(r.Client(), r.ClientID, partitions, ok && r.Version >= from)
+	}[kmsg.Key(r.Key)]
+	return ok && r.Version >= from
 }
 
 // chargeMutations is mutates without a request. Only with strict can it return an error.

@@ -289,6 +289,27 @@ func TestProducerLearnsItsWholePause(t *testing.T) {
 	})
 }
 
+func TestClientWithoutTheQuotaErrorPausesForItsMutations(t *testing.T) {
+	withQuota(t, quota.Mutations, func(t *testing.T, r *quotaRig) {
+		r.f.setQuota(quota.ClientID, "app", quota.Mutations, 0.25)
+		c, began := r.dial(), time.Now()
+		create := func(name string, partitions int32, want time.Duration) {
+			t.Helper()
+			resp := r.ask(c, &kmsg.CreateTopicsRequest{Version: 5, Topics: []kmsg.CreateTopicsRequestTopic{
+				{Topic: name, NumPartitions: partitions, ReplicationFactor: 1},
+			}}).(*kmsg.CreateTopicsResponse)
+			wantCode(t, name, resp.Topics[0].ErrorCode, nil)
+			if got := time.Since(began); got != want {
+				t.Errorf("%s is created after %v, want %v", name, got, want)
+			}
+		}
+
+		create("a", 20, 0)
+		create("b", 100, 70*time.Second) // the burst has paid for 10 s
+		create("c", 1, 70*time.Second+maxMutationPause)
+	})
+}
+
 func TestShortConnectionsDoNotStopAProducer(t *testing.T) {
 	withQuota(t, quota.ProducerBytes, func(t *testing.T, r *quotaRig) {
 		for range 100 {

@@ -17,7 +17,7 @@ import (
 // Wrap describes a broker's error about subject. It contains the broker's message, if there is one, and Kafka's
 // name of the error.
 func Wrap(subject string, err error, message string) error {
-	if ke := (*kerr.Error)(nil); message != "" && errors.As(err, &ke) {
+	if ke := (*kerr.Error)(nil); message != "" && errors.As(err, &ke) && message != ke.Description {
 		return api.Errorf(err, "%s: %s (%s)", subject, message, ke.Message)
 	}
 	return fmt.Errorf("%s: %w", subject, err)

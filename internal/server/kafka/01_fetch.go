@@ -32,16 +32,20 @@ import (
 //	v9     CurrentLeaderEpoch
 //	v10    zstd topics: older clients may not know the codec. They get the zstd batches of other topics
 //	v11    rack: a replica in the client's rack serves it (fetch_nearby.go)
-//	v12    flexible; LastFetchedEpoch and DivergingEpoch; CurrentLeader
+//	v12    flexible; LastFetchedEpoch and DivergingEpoch
 //	v13    topic ids in place of names
 //	v15    ReplicaState in place of ReplicaID: all clients that fetch are consumers here
-//	v16    addresses of the leaders in the response
+//	v16    CurrentLeader of a partition that moved, and that leader's address
 //	v17-8  fields of Kafka's own followers
 //
 // Consumers with read_committed get the records up to the last stable offset, and a list of the aborted transactions
 // among them. They leave these records out themselves. From v4 on, all consumers get the markers that end transactions.
 // The limits are in fetch_limits.go. fetch_remote.go has the records that are only in the object store, and
 // fetch_backlog.go the readers that are far behind.
+
+// fetchNamesLeaders is the first version in which Kafka fills in CurrentLeader (KIP-951). The field exists from version
+// 12 on, but without the leader's address. kafka-python hangs if it names a node that the client does not know.
+const fetchNamesLeaders = 16
 
 // fetch is one request in progress. Only the goroutine of Serve uses it.
 type fetch struct {
@@ -293,7 +297,7 @@ func (f *fetch) nameLeaders(ctx context.Context) {
 	f.h.awaitHandOver(ctx, moved)
 	for i := range f.parts {
 		fp := &f.parts[i]
-		if !fp.hasMoved() || f.req.Version < 12 {
+		if !fp.hasMoved() || f.req.Version < fetchNamesLeaders {
 			continue
 		}
 		if node, epoch, ok := f.h.cluster.Leader(fp.mp.RaftGroup); ok {

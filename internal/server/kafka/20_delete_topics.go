@@ -108,7 +108,7 @@ func (h *topicRequests) toDelete(
 
 func (h *topicRequests) deleteFailed(key int16, wt *kmsg.DeleteTopicsResponseTopic, err error) {
 	wt.ErrorCode = h.code(key, err)
-	wt.ErrorMessage = message(err)
+	wt.ErrorMessage = textOf(err)
 }
 
 func (h *topicRequests) submitDeletes(

@@ -32,7 +32,7 @@ func alterConfigs(
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
 	for i := range all {
 		wr := kmsg.AlterConfigsResponseResource{ResourceType: all[i].typ, ResourceName: all[i].name}
-		wr.ErrorCode, wr.ErrorMessage = h.code(r.Key, all[i].err), message(all[i].err)
+		wr.ErrorCode, wr.ErrorMessage = h.code(r.Key, all[i].err), textOf(all[i].err)
 		resp.Resources = append(resp.Resources, wr)
 	}
 	return resp

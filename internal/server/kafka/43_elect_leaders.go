@@ -66,9 +66,10 @@ func electLeaders(
 		err := outcome(e.mp)
 		if lookupError(err) == kerr.ElectionNotNeeded {
 			e.slot.ErrorCode = kerr.ElectionNotNeeded.Code // not counted as an error
+			e.slot.ErrorMessage = textOf(kerr.ElectionNotNeeded)
 			continue
 		}
-		e.slot.ErrorCode, e.slot.ErrorMessage = h.code(r.Key, err), message(err)
+		e.slot.ErrorCode, e.slot.ErrorMessage = h.code(r.Key, err), textOf(err)
 		h.audit(r.Client(), change{
 			api: kmsg.ElectLeaders, resource: audit.Topic, name: e.mp.Topic, err: err,
 			text: "elect the leader of " + e.mp.Name(),
@@ -122,6 +123,7 @@ func (h *clusterRequests) electionsOf(
 				all = append(all, election{mp, wp})
 			} else {
 				wp.ErrorCode = h.code(resp.Key(), kerr.UnknownTopicOrPartition)
+				wp.ErrorMessage = textOf(kerr.UnknownTopicOrPartition)
 			}
 		}
 	}

@@ -34,7 +34,7 @@ func incrementalAlterConfigs(
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	for i := range all {
 		wr := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: all[i].typ, ResourceName: all[i].name}
-		wr.ErrorCode, wr.ErrorMessage = h.code(r.Key, all[i].err), message(all[i].err)
+		wr.ErrorCode, wr.ErrorMessage = h.code(r.Key, all[i].err), textOf(all[i].err)
 		if all[i].typ == kmsg.ConfigResourceTypeGroupConfig && all[i].err == nil && !req.ValidateOnly {
 			if problem := h.queues.Unfit(all[i].name); problem != "" {
 				wr.UnknownTags.Set(baseapi.DetailTag, []byte(problem))

@@ -23,7 +23,7 @@ func alterPartitionReassignments(
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	if err := h.authorizeCluster(r); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
+		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), textOf(err)
 		return resp
 	}
 	ctx, cancel := bounded(ctx, req.TimeoutMillis)
@@ -45,7 +45,7 @@ func alterPartitionReassignments(
 				err = failf(kerr.InvalidRequest, "the partition is named more than once")
 			}
 			if err != nil {
-				wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, err), message(err)
+				wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, err), textOf(err)
 				continue
 			}
 			named[mp] = true
@@ -119,7 +119,7 @@ func (h *clusterRequests) submitAssignments(
 			perr = assigned.Errors[i]
 		}
 		if perr != nil {
-			wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, perr), message(perr)
+			wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, perr), textOf(perr)
 		}
 	}
 }

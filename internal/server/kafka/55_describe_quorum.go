@@ -29,7 +29,7 @@ func describeQuorum(
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
 	if err := h.authorizeCluster(r); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
+		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), textOf(err)
 		return resp
 	}
 	// As in Kafka, a request for anything but exactly this partition fails as a whole.
@@ -40,13 +40,14 @@ func describeQuorum(
 		wt.Partitions = make([]kmsg.DescribeQuorumResponseTopicPartition, len(t.Partitions))
 		for i, p := range t.Partitions {
 			wt.Partitions[i].Partition, wt.Partitions[i].ErrorCode = p.Partition, kerr.UnknownTopicOrPartition.Code
+			wt.Partitions[i].ErrorMessage = textOf(kerr.UnknownTopicOrPartition)
 		}
 		resp.Topics = append(resp.Topics, wt)
 	}
 	if valid {
 		wp := &resp.Topics[0].Partitions[0]
 		q, err := h.metaQuorum(ctx)
-		wp.ErrorCode, wp.ErrorMessage, wp.LeaderID = h.code(r.Key, err), message(err), -1
+		wp.ErrorCode, wp.ErrorMessage, wp.LeaderID = h.code(r.Key, err), textOf(err), -1
 		if err == nil {
 			resp.Nodes = showQuorum(h.cluster.Image(), q, h.wall().UnixMilli(), wp)
 		}

@@ -37,7 +37,7 @@ func describeProducers(
 			}
 			wp := kmsg.DescribeProducersResponseTopicPartition{Partition: n}
 			if perr != nil {
-				wp.ErrorCode = h.code(r.Key, perr)
+				wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, perr), textOf(perr)
 			} else if p := h.cluster.Partition(mp.RaftGroup); p == nil {
 				wp.ErrorCode = h.code(r.Key, kerr.NotLeaderForPartition)
 			} else {

@@ -40,7 +40,7 @@ func alterShareGroupOffsets(
 			})
 		}
 	}
-	resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
+	resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), textOf(err)
 	return resp
 }
 
@@ -85,7 +85,7 @@ func (h *shareRequests) newStarts(
 				starts = append(starts, group.StartOffset{Partition: mp.RaftGroup, Offset: p.StartOffset})
 			}
 			topics[i].Partitions[j] = kmsg.AlterShareGroupOffsetsResponseTopicPartition{
-				Partition: p.Partition, ErrorCode: h.code(r.Key, err), ErrorMessage: message(err),
+				Partition: p.Partition, ErrorCode: h.code(r.Key, err), ErrorMessage: textOf(err),
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func deleteShareGroupOffsets(
 	if err == nil {
 		resp.Topics = topics
 	}
-	resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
+	resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), textOf(err)
 	return resp
 }
 

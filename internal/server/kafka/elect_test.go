@@ -17,11 +17,11 @@ func outcomesOf(resp *kmsg.ElectLeadersResponse) []string {
 	var out []string
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			code, text := "ok", ""
+			code, usual, text := "ok", "", ""
 			if k := kerr.TypedErrorForCode(p.ErrorCode); k != nil {
-				code = k.Message
+				code, usual = k.Message, k.Description
 			}
-			if p.ErrorMessage != nil {
+			if p.ErrorMessage != nil && *p.ErrorMessage != usual {
 				text = ": " + *p.ErrorMessage
 			}
 			out = append(out, fmt.Sprintf("%s-%d %s%s", t.Topic, p.Partition, code, text))

@@ -36,7 +36,7 @@ func (f *fetch) finish(ctx context.Context) {
 	case f.req.Version >= 7 && f.req.SessionEpoch == 0:
 		f.resp.SessionID = f.h.sessions.begin(ctx, f)
 	}
-	if f.req.Version >= 16 {
+	if f.req.Version >= fetchNamesLeaders {
 		f.resp.Brokers = f.newLeaders()
 	}
 }
@@ -60,7 +60,7 @@ func (f *fetch) fillTopics(topics, answers int) {
 			topic, begin = fp.topic, end
 			f.resp.Topics = append(f.resp.Topics, kmsg.FetchResponseTopic{Topic: topic.name, TopicID: topic.id})
 		}
-		fp.answer(&parts[end])
+		fp.answer(&parts[end], f.committed)
 		if e := fp.batches.Extent; e != nil {
 			f.room.Attach(&parts[end], e)
 		}
@@ -73,10 +73,13 @@ func (f *fetch) fillTopics(topics, answers int) {
 }
 
 // answer fills in a partition of the response.
-func (fp *fetchPart) answer(rp *kmsg.FetchResponseTopicPartition) {
+func (fp *fetchPart) answer(rp *kmsg.FetchResponseTopicPartition, committed bool) {
 	rp.Default()
 	rp.Partition, rp.ErrorCode = fp.ask.partition, fp.code
 	rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset = fp.high, fp.stable, fp.low
+	if committed && fp.code == 0 {
+		rp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // empty, not null, as in Kafka
+	}
 	for _, a := range fp.batches.Aborted {
 		rp.AbortedTransactions = append(rp.AbortedTransactions,
 			kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.First})

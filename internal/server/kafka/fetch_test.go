@@ -312,10 +312,6 @@ func TestFetchEpochs(t *testing.T) {
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = tc.claimed
 		got := fetched(t, h, req)
 		wantCode(t, "epoch", got.ErrorCode, tc.want)
-		if tc.want == kerr.FencedLeaderEpoch &&
-			(got.CurrentLeader.LeaderID != 1 || got.CurrentLeader.LeaderEpoch != 5) {
-			t.Errorf("%+v", got.CurrentLeader)
-		}
 	}
 	req := fetchOf("orders", 0, 1)
 	req.Topics[0].Partitions[0].LastFetchedEpoch = 3 // it ended at 0
@@ -329,6 +325,39 @@ func TestFetchEpochs(t *testing.T) {
 		req.Topics[0].Partitions[0].LastFetchedEpoch = epoch
 		if got := fetched(t, h, req); got.DivergingEpoch.EndOffset != -1 || len(got.RecordBatches) == 0 {
 			t.Errorf("%+v", got)
+		}
+	}
+}
+
+// Kafka names the leader only together with its address, and only with these two errors.
+func TestFetchNamesTheLeaderFromVersion16(t *testing.T) {
+	h, f := newHandler(t)
+	f.topic("orders", 2, nil) // epoch 5
+	f.moveLeader("orders", 1, 2, 9)
+	for version := int16(12); version <= lookup(kmsg.Fetch).newest; version++ {
+		for _, tc := range []struct {
+			partition, claimed int32
+			err                *kerr.Error
+			want               [3]int32 // the leader, its epoch, and the number of addresses
+		}{
+			{0, 4, kerr.FencedLeaderEpoch, [3]int32{1, 5, 1}},
+			{1, -1, kerr.NotLeaderForPartition, [3]int32{2, 9, 1}},
+			{0, 6, kerr.UnknownLeaderEpoch, [3]int32{-1, -1, 0}},
+		} {
+			req := fetchOf("orders", tc.partition, 0)
+			req.Version, req.Topics[0].TopicID = version, ordersID(f)
+			req.Topics[0].Partitions[0].CurrentLeaderEpoch = tc.claimed
+			resp := roundTrip[*kmsg.FetchResponse](t, h, req)
+			p := resp.Topics[0].Partitions[0]
+			wantCode(t, "fetch", p.ErrorCode, tc.err)
+
+			if version < 16 {
+				tc.want = [3]int32{-1, -1, 0}
+			}
+			got := [3]int32{p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, int32(len(resp.Brokers))}
+			if got != tc.want {
+				t.Errorf("version %d, %s: %v, want %v", version, tc.err.Message, got, tc.want)
+			}
 		}
 	}
 }

@@ -144,8 +144,13 @@ func (h *groupRequests) nextGen(r *wire.Request, id string, kind nextgen.Kind) (
 	}
 	g, code := c.NextGenGroup(id)
 	switch {
-	case code == kerr.GroupIDNotFound.Code || g != nil && g.Kind != kind:
+	case code == kerr.GroupIDNotFound.Code && kind == nextgen.Consumer:
+		// Java's admin client then asks for a classic group, and shows this message if there is none either.
+		return nil, failf(kerr.GroupIDNotFound, "group %.200s was not found", id)
+	case code == kerr.GroupIDNotFound.Code:
 		return nil, failf(kerr.GroupIDNotFound, "there is no group %.200s of the type %s", id, kind)
+	case g != nil && g.Kind != kind:
+		return nil, failf(kerr.GroupIDNotFound, "group %.200s has the type %s, not %s", id, g.Kind, kind)
 	case code != 0:
 		return nil, kerr.ErrorForCode(code)
 	case kind == nextgen.Streams:

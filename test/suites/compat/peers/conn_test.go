@@ -73,7 +73,7 @@ func (c *conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	}
 	resp := req.ResponseKind()
 	b = b[8:] // length and correlation id
-	if resp.IsFlexible() {
+	if resp.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
 		b = b[1:] // no tags
 	}
 	return resp, resp.ReadFrom(b)

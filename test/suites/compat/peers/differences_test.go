@@ -2,6 +2,11 @@
 
 package peers
 
+import (
+	"regexp"
+	"slices"
+)
+
 // difference is a group of questions that Chronik answers in another way than Kafka. Empty words match all.
 type difference struct {
 	question
@@ -71,4 +76,40 @@ var storyDifferences = map[string]struct{ chronik, reason string }{
 		"done [{acks-0 done, start 6, lag 0}]", "Kafka shows a start offset without the last acknowledgement",
 	},
 	"progress, the lag is without finished records": {"done [{progress-0 done, start 2, lag 2}]", "as above"},
+}
+
+// fieldDifference is fields that Chronik fills in another way than Kafka. Its pattern matches the whole of
+// "API situation path Kafka/Chronik".
+type fieldDifference struct{ pattern, reason string }
+
+// knownFieldDifference returns a position in fieldDifferences, or -1.
+func knownFieldDifference(line string) int {
+	return slices.IndexFunc(fieldDifferences, func(d fieldDifference) bool {
+		return regexp.MustCompile("^(" + d.pattern + ")$").MatchString(line)
+	})
+}
+
+var fieldDifferences = []fieldDifference{
+	{`.*ErrorMessage empty/unset`, "Kafka itself sends null for no message in most responses"},
+	{`FindCoordinator \w+ .ErrorMessage set/unset`, "Kafka has a message although there is no error"},
+	{`(Produce invalid|ShareAcknowledge missing) .*ErrorMessage unset/set`, "the client learns the reason"},
+	{`DescribeGroups \w+ .UnknownTags10000 unset/set`, "Chronik's commands read it, and other clients skip it"},
+	{`Share\w+ existing .*CurrentLeader.\w+ \w+/-1`, "Kafka sends 0 and 0 for no new leader"},
+	{`DescribeShareGroupOffsets .*LeaderEpoch set/-1`, "the start offset has no leader epoch"},
+	{`ShareGroupHeartbeat existing .Assignment.*`, "Kafka assigns the partitions with a later heartbeat"},
+	{
+		`StreamsGroupHeartbeat \w+ .PartitionsByUserEndpoint unset/empty`,
+		"a member that joins may know the endpoints of a group that was deleted or restored since",
+	},
+
+	{`Fetch missing .*AbortedTransactions empty/unset`, "Kafka itself sends null with other errors"},
+	{`Metadata missing .Topics.AuthorizedOperations set/-\d+`, "the topic has an error"},
+	{`Produce invalid .*LogStartOffset -1/unset`, "the log start offset is known, and is 0"},
+	{`ShareFetch missing .*`, "Kafka fails with UNKNOWN_SERVER_ERROR, and Chronik names the unknown topic"},
+	{`AlterReplicaLogDirs missing .* LOG_DIR_NOT_FOUND/UNKNOWN_TOPIC_OR_PARTITION`, "the request has both faults"},
+	{`AlterUserSCRAMCredentials .*/INVALID_REQUEST`, "passwords change only over TLS"},
+
+	{`ApiVersions \w+ .SupportedFeatures.MinVersion unset/set`, "another feature is the first"},
+	{`DescribeConfigs existing .*ConfigSynonyms.* unset/set`, "Kafka has this default only in hours"},
+	{`DescribeQuorum existing .*ReplicaDirectoryID unset/set`, "this Kafka has static voters"},
 }

@@ -323,8 +323,8 @@ var refusalDifferences = map[string]struct{ chronik, reason string }{
 	},
 }
 
-// TestRefusals compares Chronik's errors for a client without permissions with those of Apache Kafka.
-func TestRefusals(t *testing.T) {
+// startWithACLs starts one node in the ACL mode on. Each of acls has the flags of 'chronik acl create'.
+func startWithACLs(t *testing.T, acls ...[]string) *harness.Cluster {
 	logins := testkit.Addr(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, Set: []string{"kafka.listeners=logins=sasl_plaintext://" + logins}})
 	dir := t.TempDir()
@@ -333,14 +333,25 @@ func TestRefusals(t *testing.T) {
 	testkit.NoErr(t, os.WriteFile(client,
 		fmt.Appendf(nil, "bootstrap.servers=%s\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+
 			"sasl.username=admin\nsasl.password=secret-of-admin\n", logins), 0o600))
-	for _, args := range [][]string{
+
+	commands := [][]string{
 		{"user", "create", "admin", "--superuser", "--password-file", password, "--local", c.Node(1).Dir},
 		{"acl", "mode", "on", "--client", client},
-	} {
+	}
+	for _, flags := range acls {
+		commands = append(commands, append([]string{"acl", "create", "--client", client}, flags...))
+	}
+	for _, args := range commands {
 		if out, err := c.CLI(args...); err != nil {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
+	return c
+}
+
+// TestRefusals compares Chronik's errors for a client without permissions with those of Apache Kafka.
+func TestRefusals(t *testing.T) {
+	c := startWithACLs(t)
 	want, err := os.ReadFile(keptRefusals)
 	testkit.NoErr(t, err)
 	kafka := strings.Split(string(want), "\n")

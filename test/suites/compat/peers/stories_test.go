@@ -122,6 +122,23 @@ func (s *story) produce(n int) {
 	testkit.NoErr(s.t, s.client.ProduceSync(s.t.Context(), records...).FirstErr())
 }
 
+// newStory creates the topic of a story.
+func newStory(t *testing.T, addr, name string) *story {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.MetadataMinAge(50*time.Millisecond), kgo.UnknownTopicRetries(-1))
+	testkit.NoErr(t, err)
+	t.Cleanup(cl.Close)
+
+	created, err := kadm.NewClient(cl).CreateTopic(t.Context(), 2, 1, nil, name)
+	testkit.NoErr(t, err)
+	s := &story{t: t, name: name, addr: addr, conn: dial(t, addr), client: cl, topicID: created.ID}
+	s.await("both partitions have a leader", func() bool {
+		ends, err := kadm.NewClient(cl).ListEndOffsets(t.Context(), s.name)
+		return err == nil && ends.Error() == nil && len(ends[s.name]) == 2
+	})
+	return s
+}
+
 // tellAll returns the answers of a server with one node, one a line. The stories run at the same time.
 func tellAll(t *testing.T, addr string) string {
 	findCoordinators(t, addr)
@@ -130,17 +147,7 @@ func tellAll(t *testing.T, addr string) string {
 		for i, each := range stories {
 			t.Run(each.name, func(t *testing.T) {
 				t.Parallel()
-				cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-					kgo.MetadataMinAge(50*time.Millisecond), kgo.UnknownTopicRetries(-1))
-				testkit.NoErr(t, err)
-				defer cl.Close()
-				created, err := kadm.NewClient(cl).CreateTopic(t.Context(), 2, 1, nil, each.name)
-				testkit.NoErr(t, err)
-				s := &story{t: t, name: each.name, addr: addr, conn: dial(t, addr), client: cl, topicID: created.ID}
-				s.await("both partitions have a leader", func() bool {
-					ends, err := kadm.NewClient(cl).ListEndOffsets(t.Context(), s.name)
-					return err == nil && ends.Error() == nil && len(ends[s.name]) == 2
-				})
+				s := newStory(t, addr, each.name)
 				each.tell(s)
 				told[i] = s.lines
 			})

@@ -13,14 +13,19 @@ import (
 //
 // An answer without an assignment is no alternative: Java's consumer would send heartbeats without a pause.
 
-// maxJoinHold is the time after which the next tick answers a join without its target assignment.
-const maxJoinHold = 2 * firstWait
+const (
+	// maxPlanDelay is how far further joins may postpone the target assignment for which a join waits. It is below
+	// heartbeatShort, because librdkafka waits only for its last interval of heartbeats when it joins again.
+	maxPlanDelay = 2 * firstQuiet
+	// maxJoinHold is the time after which the next tick answers a join whose target assignment is overdue.
+	maxJoinHold = 2 * time.Second
+)
 
 // heldJoin is a stored join that is not answered yet.
 type heldJoin struct {
 	heartbeat *waiting // its reply answers the join
 	epoch     int32    // of the group after the join
-	until     time.Time
+	since     time.Time
 }
 
 // holdForTarget makes the answer to a join wait for a target assignment that is about to come.
@@ -41,7 +46,7 @@ func (g *nextGenGroup) holdForTarget(join *waiting) {
 			a.Assign = a.Member != nil
 			reply(now, a)
 		}
-		g.held = append(g.held, heldJoin{heartbeat, now.Epoch, time.Now().Add(maxJoinHold)})
+		g.held = append(g.held, heldJoin{heartbeat, now.Epoch, time.Now()})
 	}
 }
 
@@ -56,7 +61,8 @@ func (g *nextGenGroup) targetIsDue(now *nextgen.Group, epoch int32) bool {
 func (g *nextGenGroup) resumeReadyJoins(base *nextgen.Group) {
 	g.resumeJoins(func(j heldJoin) bool {
 		isGone := base == nil || base.Member(j.heartbeat.Member) == nil
-		return isGone || !g.targetIsDue(base, j.epoch) || !time.Now().Before(j.until)
+		takesLong := g.planAt().Sub(j.since) > maxPlanDelay || time.Since(j.since) >= maxJoinHold
+		return isGone || takesLong || !g.targetIsDue(base, j.epoch)
 	})
 }
 

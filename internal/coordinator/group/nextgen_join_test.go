@@ -63,6 +63,12 @@ func TestHeldJoinIsAlwaysAnswered(t *testing.T) {
 		"it joins again":  {func(_ *scene, m *consumer) { m.joinsWith(2, firstQuiet) }, nil, firstQuiet},
 		"it is removed":   {func(s *scene, _ *consumer) { leave(s.c, "", str("i")) }, kerr.UnknownMemberID, 0},
 		"a failover":      {func(s *scene, _ *consumer) { s.elect(-1) }, kerr.NotCoordinator, 0},
+		"others keep joining": {func(s *scene, _ *consumer) {
+			for _, id := range []string{"b", "c"} {
+				time.Sleep(firstQuiet - time.Millisecond)
+				s.consumer(id).send()
+			}
+		}, nil, heartbeatShort},
 	} {
 		runScene(t, func(s *scene) {
 			m, began := s.consumer("a"), time.Now()

@@ -98,10 +98,16 @@ func (g *nextGenGroup) removeLate(now time.Time) {
 	if stored == nil {
 		return
 	}
+
+	held := map[string]bool{} // these members cannot send a heartbeat
+	for _, j := range g.held {
+		held[j.heartbeat.Member] = true
+	}
+
 	timeout := g.settings().session
 	for _, m := range stored.Members {
 		s := g.sessions[m.ID]
-		if s == nil || g.busy[m.ID] > 0 {
+		if s == nil || g.busy[m.ID] > 0 || held[m.ID] {
 			continue
 		}
 		if reason := s.late(m, timeout, now); reason != "" {

@@ -35,7 +35,11 @@ func newMetrics(reg *prometheus.Registry, b *Broker) metrics {
 		ConstLabels: prometheus.Labels{"version": b.opt.Version, "go_version": runtime.Version()},
 	})
 	build.Set(1)
-	reg.MustRegister(build)
+	id := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "chronik_broker_node_id", Help: "The id of this node, which other nodes have in the label peer.",
+	})
+	id.Set(float64(b.opt.Config.Node.ID))
+	reg.MustRegister(build, id)
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.quarantines, collector{b})
 	var err error

@@ -150,13 +150,14 @@ func TestChartAlerts(t *testing.T) {
 	if len(groups) != 1 || len(groups[0].Rules) < 20 {
 		t.Fatalf("the rules are %v", groups)
 	}
-	scoped := regexp.MustCompile(`\w+\{job="east",namespace="data"(,(state|kind|result|cause|action)(=|=~|!=)"[^"]*")?\}`)
+	scoped := regexp.MustCompile(`[\w:]+\{job="east",namespace="data"` +
+		`(,(state|kind|result|cause|action|role|peer|alertname|alertstate)(=|=~|!=)"[^"]*")*\}`)
 	unscoped := regexp.MustCompile(`[{}]|\b(up|[a-z]+_\w+)\b([^(]|$)`) // only functions are followed by a parenthesis
 	for _, r := range groups[0].Rules {
 		if unscoped.MatchString(scoped.ReplaceAllString(r.Expr, "")) {
 			t.Errorf("a metric is not limited to the release: %s", r.Expr)
 		}
-		if r.Labels["job"] != "east" || r.Labels["namespace"] != "data" || r.Labels["severity"] == "" {
+		if r.Labels["job"] != "east" || r.Labels["namespace"] != "data" || r.Record == "" && r.Labels["severity"] == "" {
 			t.Errorf("%s has the labels %v", r.Expr, r.Labels)
 		}
 	}

@@ -57,7 +57,7 @@ func known(t *testing.T) map[string]metric {
 }
 
 var (
-	metricName = regexp.MustCompile(`\b(chronik|go|process)_[a-z0-9_]+`)
+	metricName = regexp.MustCompile(`\b(chronik[_:]|go_|process_)[a-z0-9_]+`)
 	byLabels   = regexp.MustCompile(`\bby \(([^)]*)\)`)
 	inBraces   = regexp.MustCompile(`([a-z_]+)\s*(?:=~|!~|!=|=)\s*"`)
 )
@@ -157,7 +157,7 @@ func TestDashboard(t *testing.T) {
 				t.Errorf("%s: %s: %s", p.Title, tg.Expr, w)
 			}
 			// Two releases of the chart may have the same job.
-			const selected = `{namespace=~"$namespace",job=~"$job",`
+			const selected = `{namespace=~"$namespace",job=~"$job"`
 			if strings.Count(tg.Expr, selected) != len(metricName.FindAllString(tg.Expr, -1)) {
 				t.Errorf("%s: %s: a metric is not limited to the selected cluster", p.Title, tg.Expr)
 			}
@@ -167,6 +167,8 @@ func TestDashboard(t *testing.T) {
 		t.Errorf("only %d expressions", exprs)
 	}
 }
+
+var firingAlert = regexp.MustCompile(`ALERTS\{alertname="(\w+)",alertstate="firing"[^}]*\}`)
 
 // TestAlerts checks that the metrics and labels of every alert rule exist, and that each rule names a command or a
 // section of the manual that exists.
@@ -179,8 +181,8 @@ func TestAlerts(t *testing.T) {
 		Groups []struct {
 			Name  string
 			Rules []struct {
-				Alert, Expr, For    string
-				Labels, Annotations map[string]string
+				Alert, Record, Expr, For string
+				Labels, Annotations      map[string]string
 			}
 		}
 	}
@@ -192,15 +194,25 @@ func TestAlerts(t *testing.T) {
 	all, names := known(t), map[string]bool{}
 	for _, g := range file.Groups {
 		for _, r := range g.Rules {
-			if r.Alert == "" || names[r.Alert] {
-				t.Errorf("the name %q is missing or used twice", r.Alert)
+			name := r.Alert + r.Record
+			if name == "" || names[name] {
+				t.Errorf("the name %q is missing or used twice", name)
 			}
-			names[r.Alert] = true
-			if !strings.HasPrefix(r.Expr, `up{job="chronik"}`) { // Prometheus's own metric
-				for _, w := range wrongWith(r.Expr, all) {
-					t.Errorf("%s: %s: %s", r.Alert, r.Expr, w)
+			names[name] = true
+
+			for _, w := range wrongWith(firingAlert.ReplaceAllString(r.Expr, ""), all) {
+				t.Errorf("%s: %s: %s", name, r.Expr, w)
+			}
+			for _, m := range firingAlert.FindAllStringSubmatch(r.Expr, -1) {
+				if !names[m[1]] {
+					t.Errorf("%s uses %s, which is no earlier rule", name, m[1])
 				}
 			}
+			if r.Record != "" {
+				all[r.Record] = metric{kind: "gauge"}
+				continue
+			}
+
 			if r.Labels["severity"] == "" || r.Annotations["summary"] == "" {
 				t.Errorf("%s: no severity or summary", r.Alert)
 			}

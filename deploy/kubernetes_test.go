@@ -50,6 +50,7 @@ type object struct {
 		}
 		Groups []struct {
 			Rules []struct {
+				Record string
 				Expr   string
 				Labels map[string]string
 			}

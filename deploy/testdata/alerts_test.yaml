@@ -100,20 +100,20 @@ tests:
   - name: certificates
     interval: 1m
     input_series:
-      - {series: 'chronik_broker_certificate_expiry_timestamp_seconds{job="x",instance="a:1",setting="tls.cert"}', values: 2678400x2000} # 31 days
-      - {series: 'chronik_broker_certificate_expiry_timestamp_seconds{job="x",instance="b:1",setting="tls.cert"}', values: 31536000x2000}
-      - {series: 'chronik_broker_certificate_problem{job="x",instance="a:1",setting="tls.ca"}', values: 0x599 1x1000}
+      - {series: 'chronik_broker_certificate_expiry_timestamp_seconds{job="x",instance="a:1",setting="tls.cert"}', values: 2592600x90} # 30 days and 10 minutes
+      - {series: 'chronik_broker_certificate_expiry_timestamp_seconds{job="x",instance="b:1",setting="tls.cert"}', values: 31536000x90}
+      - {series: 'chronik_broker_certificate_problem{job="x",instance="a:1",setting="tls.ca"}', values: 0x19 1x70}
     alert_rule_test:
-      - {eval_time: 23h, alertname: ChronikCertificateExpires}
-      - eval_time: 31h
+      - {eval_time: 65m, alertname: ChronikCertificateExpires}
+      - eval_time: 75m
         alertname: ChronikCertificateExpires
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1", setting: tls.cert}
             exp_annotations:
-              summary: "The certificate in tls.cert of a:1 expires in 29d 17h 0m 0s"
+              summary: "The certificate in tls.cert of a:1 expires in 29d 22h 55m 0s"
               action: "Replace it with 'chronik cert node' before that, see docs/operate/security.md#rotate-certificates"
-      - {eval_time: 9h, alertname: ChronikCertificateProblem}
-      - eval_time: 12h
+      - {eval_time: 25m, alertname: ChronikCertificateProblem}
+      - eval_time: 35m
         alertname: ChronikCertificateProblem
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1", setting: tls.ca}
@@ -234,14 +234,14 @@ tests:
       - eval_time: 25m
         alertname: ChronikMirrorOffsetsStalled
         exp_alerts:
-          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old, direction: to_source}
+          - exp_labels: {severity: warning, job: x, mirror: old, direction: to_source}
             exp_annotations:
               summary: "Offsets of consumer groups do not reach the other side of the mirror old"
               action: "'chronik mirror status' names the partition or the group. A failover would repeat many records."
       - eval_time: 25m
         alertname: ChronikWayBackBehind
         exp_alerts:
-          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old}
+          - exp_labels: {severity: warning, job: x, mirror: old}
             exp_annotations:
               summary: "The source of the mirror old lacks new records, so a revert would be slow or impossible"
               action: "'chronik mirror status' shows the reason."
@@ -251,14 +251,14 @@ tests:
       - eval_time: 25m
         alertname: ChronikMirrorStopped
         exp_alerts:
-          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old, reason: deleted}
+          - exp_labels: {severity: warning, job: x, mirror: old, reason: deleted}
             exp_annotations:
               summary: "The mirror old has stopped some partitions: deleted"
               action: "'chronik mirror status' shows the topics, and the next commands."
       - eval_time: 25m
         alertname: ChronikMirrorLateWrites
         exp_alerts:
-          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old}
+          - exp_labels: {severity: warning, job: x, mirror: old}
             exp_annotations:
               summary: "The source of the mirror old gets writes after the cutover of their topics"
               action: "Move that producer. 'chronik mirror status' shows how to read its records."
@@ -341,7 +341,7 @@ tests:
           - exp_labels: {severity: warning, job: x, instance: "c:1"}
             exp_annotations:
               summary: "c:1 still backfills 8.2GB of old records, which lack a copy"
-              action: "Replace no other disk. 'chronik health' shows the time left, see docs/reference/node-recovery.md#incomplete-replicas"
+              action: "Replace no other disk until 'chronik cluster may-stop --destroy' agrees. 'chronik health' shows the time left, see docs/reference/node-recovery.md#incomplete-replicas"
       - {eval_time: 15m, alertname: ChronikLastCopy}
       - eval_time: 15m
         alertname: ChronikUnderReplicated
@@ -452,3 +452,137 @@ tests:
           - {labels: '{alertname="ChronikRecordsRefused"}', value: 1}
           - {labels: '{alertname="ChronikJobsRemoved"}', value: 1}
           - {labels: '{alertname="ChronikUpgradeNotFinalized"}', value: 1}
+
+  # The following tests count the minutes in which each alert has fired.
+  - name: a dead node is one alert, and a node that only Prometheus does not reach is another
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="b"}', values: 1 0x20}
+      - {series: 'up{instance="c"}', values: 1 0x20}
+      - {series: 'chronik_build_info{instance="b"}', values: 1 stale}
+      - {series: 'chronik_build_info{instance="c"}', values: 1 stale}
+      - {series: 'chronik_broker_node_id{instance="b"}', values: 2 stale}
+      - {series: 'chronik_broker_node_id{instance="c"}', values: 3 stale}
+      - {series: 'chronik_build_info{instance="a"}', values: 1x20}
+      - {series: 'chronik_transport_peer_up{instance="a",peer="2"}', values: 1 0x20}
+      - {series: 'chronik_transport_peer_up{instance="a",peer="3"}', values: 1x20}
+      - {series: 'chronik_raftgroup_under_replicated{instance="a"}', values: 0 9x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance, peer) (count_over_time(ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"}[2h]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="ChronikNodeDown",peer="2"}', value: 14}
+          - {labels: '{alertname="ChronikNodeDown",instance="c"}', value: 14}
+
+  - name: an isolated node is one alert
+    interval: 1m
+    input_series:
+      - {series: 'chronik_broker_node_id{instance="b"}', values: 2x20}
+      - {series: 'chronik_transport_peer_up{instance="a",peer="2"}', values: 0x20}
+      - {series: 'chronik_transport_peer_up{instance="b",peer="1"}', values: 0x20}
+      - {series: 'chronik_transport_peer_up{instance="c",peer="1"}', values: 1x20}
+      - {series: 'chronik_raftgroup_replicas{instance="a",role="leader"}', values: 9x20}
+      - {series: 'chronik_broker_groups_without_quorum{instance="a"}', values: 0x20}
+      - {series: 'chronik_broker_groups_without_quorum{instance="b"}', values: 9x20}
+      - {series: 'chronik_raftgroup_leaderless_replicas{instance="b"}', values: 9x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance, peer) (count_over_time(ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"}[2h]))
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="ChronikNodeDown",peer="2"}', value: 10}
+
+  - name: a node with an empty disk does not hide a lost majority
+    interval: 1m
+    input_series:
+      - {series: 'chronik_broker_groups_without_quorum{instance="a",lost="true"}', values: 9x20}
+      - {series: 'chronik_broker_groups_without_quorum{instance="a",lost="false"}', values: 0x20}
+      - {series: 'chronik_broker_groups_without_quorum{instance="b",lost="false"}', values: 0x20}
+      - {series: 'chronik_raftgroup_leaderless_replicas{instance="a"}', values: 9x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance, peer) (count_over_time(ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"}[2h]))
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="ChronikNoMajority"}', value: 10}
+
+  - name: a node that keeps crashing is never down for long, so it hides nothing
+    interval: 1m
+    input_series:
+      - {series: 'chronik_transport_peer_up{peer="2"}', values: 0 1 0 1 0 1 0 1 0 1 0 1 0}
+      - {series: 'chronik_raftgroup_under_replicated', values: 9x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance, peer) (count_over_time(ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"}[2h]))
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="ChronikUnderReplicated"}', value: 3}
+
+  - name: one cluster vanishes, and a node of another one is no target
+    interval: 1m
+    input_series:
+      - {series: 'chronik_build_info{job="east"}', values: 1 stale}
+      - {series: 'chronik_build_info{job="west"}', values: 1x20}
+      - {series: 'chronik_transport_peer_up{job="west",peer="2"}', values: 1x20}
+    promql_expr_test:
+      - expr: sum by (alertname, job) (count_over_time(ALERTS{alertstate="firing"}[2h]))
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="ChronikNotMonitored",job="east"}', value: 7}
+          - {labels: '{alertname="ChronikNodeNotScraped",job="west"}', value: 3}
+
+  - name: a gap between two coordinators ends no alert
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_consumer_lag_records{instance="a"}', values: 20000x9 stale}
+      - {series: 'chronik_group_consumer_lag_records{instance="b"}', values: _x12 20000x30}
+      - {series: 'chronik_group_consumer_lag_seconds{instance="a"}', values: 5000x9 stale}
+      - {series: 'chronik_group_consumer_lag_seconds{instance="b"}', values: _x12 5000x30}
+      - {series: 'chronik_share_oldest_job_seconds{instance="a"}', values: 5000x9 stale}
+      - {series: 'chronik_share_oldest_job_seconds{instance="b"}', values: _x12 5000x30}
+      - {series: 'chronik_group_partitions{instance="a",state="beyond_end"}', values: 1x9 stale}
+      - {series: 'chronik_group_partitions{instance="b",state="beyond_end"}', values: _x12 1x30}
+      - {series: 'chronik_share_given_up_jobs{instance="a"}', values: 3x9 stale}
+      - {series: 'chronik_share_given_up_jobs{instance="b"}', values: _x12 3x30}
+      - {series: 'chronik_group_removed_unread_records_total{instance="a"}', values: 3x9 stale}
+      - {series: 'chronik_group_removed_unread_records_total{instance="b"}', values: _x12 3x30}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (count_over_time(ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"}[2h]))
+        eval_time: 14m
+        exp_samples:
+          - {labels: '{alertname="ChronikConsumersLag"}', value: 9}
+          - {labels: '{alertname="ChronikConsumersAreLate"}', value: 10}
+          - {labels: '{alertname="ChronikJobsAreOld"}', value: 10}
+          - {labels: '{alertname="ChronikOffsetBeyondEnd"}', value: 10}
+          - {labels: '{alertname="ChronikJobsGivenUp"}', value: 15}
+          - {labels: '{alertname="ChronikRecordsRemovedUnread"}', value: 15}
+
+  - name: new leaders of a mirror count from 0, and its alerts go on
+    interval: 1m
+    input_series:
+      - {series: 'chronik_mirror_lag_seconds{instance="a"}', values: 900x19 stale}
+      - {series: 'chronik_mirror_lag_seconds{instance="b"}', values: 0x20 0+60x10}
+      - {series: 'chronik_mirror_way_back_lag_seconds{instance="a"}', values: 900x19 stale}
+      - {series: 'chronik_mirror_way_back_lag_seconds{instance="b"}', values: 0x20 0+60x10}
+      - {series: 'chronik_mirror_offsets_stalled_seconds{instance="a"}', values: 900x19 stale}
+      - {series: 'chronik_mirror_offsets_stalled_seconds{instance="b"}', values: 0x20 0+60x10}
+      - {series: 'chronik_mirror_stopped_partitions{instance="a",mirror="other"}', values: 1x19 stale}
+      - {series: 'chronik_mirror_stopped_partitions{instance="b",mirror="other"}', values: 0x20 1x10}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (count_over_time(ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"}[2h]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ChronikMirrorBehind"}', value: 16}
+          - {labels: '{alertname="ChronikWayBackBehind"}', value: 26}
+          - {labels: '{alertname="ChronikMirrorOffsetsStalled"}', value: 26}
+          - {labels: '{alertname="ChronikMirrorStopped"}', value: 30}
+
+  - name: a restart brings no old loss back, and does not make the last backup old
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_removed_unread_records_total{instance="a"}', values: 200x69 stale}
+      - {series: 'chronik_group_removed_unread_records_total{instance="b"}', values: _x72 200x20}
+      - {series: 'chronik_mirror_late_records_total{instance="a"}', values: 0 7x68 0x20}
+      - {series: 'chronik_mirror_late_records_total{instance="b"}', values: 0x71 7x20}
+      - {series: 'chronik_archive_groups_behind', values: 1x90}
+      - {series: 'chronik_archive_last_success_timestamp_seconds', values: 0+60x60 0x30}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"}[1h])
+        eval_time: 80m

@@ -2,30 +2,65 @@
 #
 # The scrape job of the nodes' admin addresses can have any name. On Kubernetes, a lost pod is no target of Prometheus any more,
 # so the other nodes report it. If one Prometheus watches several clusters, give each a job or a namespace of its own.
+#
+# Keep the rules in one group and in this order, because some use the results of earlier ones.
 groups:
   - name: chronik
     rules:
+      # A node that no other node reaches is named by its id. Otherwise, one that Prometheus does not reach is named by
+      # its address.
       - alert: ChronikNodeDown
         expr: |
-          up{job="chronik"} == 0
-          or up == 0 and on (job, instance) last_over_time(chronik_build_info[7d])
-          or max by (job, namespace, peer) (chronik_transport_peer_up) == 0
+          max by (job, namespace, peer) (chronik_transport_peer_up) == 0
+          or (up{job="chronik"} == 0 or up == 0 and on (job, instance) last_over_time(chronik_build_info[7d]))
+            unless on (job, namespace, instance) (
+              count_values("peer", last_over_time(chronik_broker_node_id[7d])) by (job, namespace, instance)
+              and on (job, namespace, peer) max by (job, namespace, peer) (chronik_transport_peer_up) == 0)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ if $labels.peer }}Node {{ $labels.peer }}{{ else }}{{ $labels.instance }}{{ end }} does not answer"
           action: "Start the node again, see docs/operate/runbooks.md#common-failures. 'chronik status' shows the others."
 
+      # The nodes that are down for the others, but answer Prometheus. Their view is not that of the cluster.
+      - record: chronik:isolated_node
+        expr: |
+          count_values("peer", chronik_broker_node_id) by (job, namespace, instance)
+          and on (job, namespace, peer) ALERTS{alertname="ChronikNodeDown",alertstate="firing",peer!=""}
+
+      # One of several clusters is missed for a day.
       - alert: ChronikNotMonitored
-        expr: absent(chronik_build_info)
+        expr: |
+          absent(chronik_build_info)
+          or (max by (job, namespace) (last_over_time(chronik_build_info[1d])) and on () chronik_build_info)
+            unless on (job, namespace) chronik_build_info
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "Prometheus gets no metrics of Chronik: all nodes are down, or it does not scrape their admin addresses"
           action: "'chronik status' shows whether the nodes run, see docs/operate/monitoring.md#metrics-and-alerts"
 
+      - alert: ChronikNodeNotScraped
+        expr: |
+          max by (job, namespace) (sum without (peer) (chronik_transport_peer_up)) + 1
+            - count by (job, namespace) (chronik_build_info) > 0
+          unless on (job, namespace) ALERTS{alertname="ChronikNodeDown",alertstate="firing",peer=""}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus does not scrape {{ $value }} running nodes, so alerts about them and their groups cannot fire"
+          action: "Add the admin addresses of 'chronik status' to the scrape job, see docs/operate/monitoring.md#metrics-and-alerts"
+
+      # Each node counts all partitions whose majority it does not reach. An isolated node counts too many, and one with
+      # an empty disk too few. So the best view of a node that leads something counts, or else the worst view.
+      - record: chronik:partitions_without_majority
+        expr: |
+          min by (job, namespace) (sum without (lost) (chronik_broker_groups_without_quorum)
+            and on (job, namespace, instance) chronik_raftgroup_replicas{role="leader"})
+          or max by (job, namespace) (sum without (lost) (chronik_broker_groups_without_quorum))
+
       - alert: ChronikNoMajority
-        expr: max by (job, namespace) (chronik_broker_groups_without_quorum) > 0
+        expr: chronik:partitions_without_majority > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -33,7 +68,12 @@ groups:
           action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
 
       - alert: ChronikNoLeader
-        expr: chronik_raftgroup_leaderless_replicas > 0
+        expr: |
+          chronik_raftgroup_leaderless_replicas > 0
+          unless on (job, namespace, instance) chronik:isolated_node
+          unless chronik_raftgroup_leaderless_replicas <= on (job, namespace) group_left() (
+            chronik:partitions_without_majority
+            and on (job, namespace) ALERTS{alertname="ChronikNoMajority",alertstate="firing"})
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -89,7 +129,9 @@ groups:
           action: "Free space or lower the retention, see docs/operate/runbooks.md#a-disk-is-full"
 
       - alert: ChronikDiskNearlyFull
-        expr: chronik_broker_disk_free_bytes / chronik_broker_disk_size_bytes < 0.1
+        expr: |
+          chronik_broker_disk_free_bytes / chronik_broker_disk_size_bytes < 0.1
+          unless on (job, namespace, instance) ALERTS{alertname="ChronikDiskFull",alertstate="firing"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -97,9 +139,10 @@ groups:
           action: "Enlarge the disk or lower the retention before it is full, see docs/operate/runbooks.md#a-disk-is-full"
 
       - alert: ChronikRaftlogDiskNearlyFull
-        expr: >-
+        expr: |
           chronik_raftlog_disk_free_bytes / chronik_raftlog_disk_size_bytes < 0.1
           and chronik_raftlog_disk_free_bytes != chronik_broker_disk_free_bytes
+          unless on (job, namespace, instance) ALERTS{alertname="ChronikDiskFull",alertstate="firing"}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -135,6 +178,7 @@ groups:
           sum by (job, namespace) (
             chronik_raftgroup_under_replicated - chronik_raftgroup_only_incomplete or chronik_raftgroup_under_replicated
           ) > 0
+          unless on (job, namespace) ALERTS{alertname="ChronikNodeDown",alertstate="firing",peer!=""}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -233,12 +277,34 @@ groups:
       # A record has waited for more than 15 minutes. Choose a limit that suits your groups. The value is missing for a moment
       # when the coordinator moves, which must not end the alert.
       - alert: ChronikConsumersAreLate
-        expr: max by (job, namespace, group, topic) (last_over_time(chronik_group_consumer_lag_seconds[2m])) > 900
+        expr: |
+          (max by (job, namespace, group, topic) (chronik_group_consumer_lag_seconds)
+            or max by (job, namespace, group, topic) (last_over_time(chronik_group_consumer_lag_seconds[4m]))) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A record of {{ $labels.topic }} has waited {{ $value | humanizeDuration }} for the group {{ $labels.group }}"
           action: "'chronik group describe {{ $labels.group }}' shows the partitions, see docs/operate/runbooks.md#a-group-falls-behind"
+
+      - alert: ChronikOffsetBeyondEnd
+        expr: max by (job, namespace, group, topic) (last_over_time(chronik_group_partitions{state="beyond_end"}[4m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group {{ $labels.group }} has committed beyond the end of {{ $labels.topic }}, so it will skip records"
+          action: "'chronik group describe {{ $labels.group }}' shows the partitions, see docs/operate/runbooks.md#a-group-has-committed-beyond-the-end"
+
+      # The lag of each new group is unknown for a moment, so only a group counts that was already unknown before.
+      - alert: ChronikLagUnknown
+        expr: |
+          sum by (job, namespace) (
+            max by (job, namespace, group, topic) (last_over_time(chronik_group_partitions{state="unknown"}[2m]))
+            and max by (job, namespace, group, topic) (last_over_time(chronik_group_partitions{state="unknown"}[2m] offset 5m)))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The lag is unknown in {{ $value }} partitions of groups, so their alerts cannot fire"
+          action: "'chronik health' shows partitions without a leader, see docs/reference/health.md#partition-states-of-a-group"
 
       # A rolling restart ends sooner.
       - alert: ChronikGroupRebalances
@@ -249,12 +315,15 @@ groups:
           summary: "The group {{ $labels.group }} rebalances again and again"
           action: "'chronik group describe {{ $labels.group }}' shows the reasons, see docs/reference/health.md#rebalance-reasons"
 
-      # The series appears with the first removed records, which increase() does not see.
+      # The number has appeared or risen within 15 minutes. increase() would miss the first records, and take those that
+      # a new coordinator counts again for new ones.
       - alert: ChronikRecordsRemovedUnread
         expr: |
-          max by (job, namespace, group, topic) (increase(chronik_group_removed_unread_records_total[15m]) > 0
-            or (chronik_group_removed_unread_records_total
-              unless max_over_time(chronik_group_removed_unread_records_total[1h] offset 15m)))
+          max_over_time((
+            max by (job, namespace, group, topic) (chronik_group_removed_unread_records_total)
+            unless max by (job, namespace, group, topic) (chronik_group_removed_unread_records_total)
+              <= max by (job, namespace, group, topic) (max_over_time(chronik_group_removed_unread_records_total[5m] offset 1m))
+          )[15m:1m])
         labels: {severity: warning}
         annotations:
           summary: "Records of {{ $labels.topic }} were removed before the group {{ $labels.group }} read them"
@@ -270,9 +339,10 @@ groups:
       # The number moves with the group's coordinator, and falls at a reset. A new queue may begin above 0.
       - alert: ChronikJobsGivenUp
         expr: |
-          max by (job, namespace, group, topic) (chronik_share_given_up_jobs) > max by (job, namespace, group, topic) (min_over_time(chronik_share_given_up_jobs[15m]))
-          or (max by (job, namespace, group, topic) (chronik_share_given_up_jobs) > 0
-            unless max by (job, namespace, group, topic) (max_over_time(chronik_share_given_up_jobs[1h] offset 15m)))
+          max by (job, namespace, group, topic) (last_over_time(chronik_share_given_up_jobs[4m]))
+            > max by (job, namespace, group, topic) (min_over_time(chronik_share_given_up_jobs[15m]))
+          or max by (job, namespace, group, topic) (last_over_time(chronik_share_given_up_jobs[4m])) > 0
+            unless max by (job, namespace, group, topic) (max_over_time(chronik_share_given_up_jobs[1h] offset 15m))
         labels: {severity: warning}
         annotations:
           summary: "Records of {{ $labels.topic }} have failed in the share group {{ $labels.group }}"
@@ -318,7 +388,10 @@ groups:
           action: "'chronik cluster upgrade status' shows the next step, see docs/operate/upgrades.md#hold-the-upgrade"
 
       - alert: ChronikPeerUnreachable
-        expr: chronik_transport_peer_up == 0
+        expr: |
+          chronik_transport_peer_up == 0
+          unless on (job, namespace, peer) ALERTS{alertname="ChronikNodeDown",alertstate="firing",peer!=""}
+          unless on (job, namespace, instance) chronik:isolated_node
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -360,8 +433,11 @@ groups:
           summary: "The last good drill of the backup is older than 8 days"
           action: "Check the job that runs the drills, see docs/operate/backups.md#run-a-restore-drill"
 
+      # A node forgets its last upload when it restarts.
       - alert: ChronikBackupOld
-        expr: chronik_archive_groups_behind > 0 and time() - chronik_archive_last_success_timestamp_seconds > 3600
+        expr: |
+          chronik_archive_groups_behind > 0
+          and time() - max_over_time(chronik_archive_last_success_timestamp_seconds[1h]) > 3600
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -385,7 +461,9 @@ groups:
           action: "Its disk may fill up. 'chronik status' names the reason."
 
       - alert: ChronikColdSegmentLost
-        expr: increase(chronik_tier_errors_total{cause=~"lost|damaged"}[10m]) > 0 or chronik_tier_unreadable_partitions > 0
+        expr: |
+          increase(chronik_tier_errors_total{cause=~"lost|damaged"}[10m]) > 0
+          or on (job, namespace, instance) chronik_tier_unreadable_partitions > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} misses old records in the object store"
@@ -401,47 +479,70 @@ groups:
 
       # A record has waited or been in flight for more than an hour. Choose a limit that suits your queues.
       - alert: ChronikJobsAreOld
-        expr: max by (job, namespace, group, topic) (chronik_share_oldest_job_seconds) > 3600
+        expr: |
+          (max by (job, namespace, group, topic) (chronik_share_oldest_job_seconds)
+            or max by (job, namespace, group, topic) (last_over_time(chronik_share_oldest_job_seconds[4m]))) > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The oldest record of the share group {{ $labels.group }} in {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
           action: "'chronik group describe {{ $labels.group }}' shows who has it. Restart a worker that hangs, start more workers, or delete a group that is not used."
 
+      # The partitions move with their leaders, which must not end the alert.
       - alert: ChronikMirrorStopped
-        expr: chronik_mirror_stopped_partitions > 0
+        expr: |
+          max by (job, namespace, mirror, reason) (chronik_mirror_stopped_partitions) > 0
+          or max by (job, namespace, mirror, reason) (max_over_time(chronik_mirror_stopped_partitions[4m])) > 0
+            and on (job, namespace, mirror, reason) ALERTS{alertname="ChronikMirrorStopped",alertstate="firing"}
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The mirror {{ $labels.mirror }} has stopped some partitions: {{ $labels.reason }}"
           action: "'chronik mirror status' shows the topics, and the next commands."
 
+      # A new leader counts from 0. So this alert and the next one end only after 5 minutes with at most 30 s.
       - alert: ChronikMirrorBehind
-        expr: chronik_mirror_lag_seconds > 300
+        expr: |
+          max by (job, namespace, mirror) (chronik_mirror_lag_seconds) > 300
+            unless on (job, namespace, mirror) ALERTS{alertname="ChronikMirrorStopped",alertstate="firing"}
+          or max by (job, namespace, mirror) (max_over_time(chronik_mirror_lag_seconds[5m])) > 30
+            and on (job, namespace, mirror) ALERTS{alertname="ChronikMirrorBehind",alertstate="firing"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has partitions of the mirror {{ $labels.mirror }} that have not caught up"
+          summary: "The mirror {{ $labels.mirror }} has partitions that have not caught up"
           action: "'chronik mirror status' shows the reason. A first copy and a pause cause this, too."
 
       - alert: ChronikWayBackBehind
-        expr: chronik_mirror_way_back_lag_seconds > 60
+        expr: |
+          max by (job, namespace, mirror) (chronik_mirror_way_back_lag_seconds) > 60
+          or max by (job, namespace, mirror) (max_over_time(chronik_mirror_way_back_lag_seconds[5m])) > 30
+            and on (job, namespace, mirror) ALERTS{alertname="ChronikWayBackBehind",alertstate="firing"}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The source of the mirror {{ $labels.mirror }} lacks new records, so a revert would be slow or impossible"
           action: "'chronik mirror status' shows the reason."
 
+      # A new coordinator counts from 0, and only from its next look at the source. So this alert ends after 15 minutes.
       - alert: ChronikMirrorOffsetsStalled
-        expr: chronik_mirror_offsets_stalled_seconds > 60
+        expr: |
+          max by (job, namespace, mirror, direction) (chronik_mirror_offsets_stalled_seconds) > 60
+          or max by (job, namespace, mirror, direction) (max_over_time(chronik_mirror_offsets_stalled_seconds[15m])) > 30
+            and on (job, namespace, mirror, direction) ALERTS{alertname="ChronikMirrorOffsetsStalled",alertstate="firing"}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Offsets of consumer groups do not reach the other side of the mirror {{ $labels.mirror }}"
           action: "'chronik mirror status' names the partition or the group. A failover would repeat many records."
 
+      # The number moves with the leader of the metadata, which increase() would take for new records.
       - alert: ChronikMirrorLateWrites
-        expr: increase(chronik_mirror_late_records_total[10m]) > 0
+        expr: |
+          max_over_time((
+            max by (job, namespace, mirror) (chronik_mirror_late_records_total)
+            > max by (job, namespace, mirror) (max_over_time(chronik_mirror_late_records_total[5m] offset 1m))
+          )[10m:1m])
         labels: {severity: warning}
         annotations:
           summary: "The source of the mirror {{ $labels.mirror }} gets writes after the cutover of their topics"

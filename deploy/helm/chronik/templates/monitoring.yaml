@@ -34,8 +34,8 @@ spec:
 {{- $alerts := .Files.Get "alerts.yaml" | replace `up{job="chronik"}` "up" | fromYaml }}
 {{- range $alerts.groups }}
 {{- range .rules }}
-{{- $_ := set . "expr" (regexReplaceAll `\b(up|chronik_\w+|process_\w+)\b` .expr $scope | replace "}{" ",") }}
-{{- $_ = merge .labels (dict "job" $.Release.Name "namespace" $.Release.Namespace) }}
+{{- $_ := set . "expr" (regexReplaceAll `\b(up|ALERTS|chronik[_:]\w+|process_\w+)\b` .expr $scope | replace "}{" ",") }}
+{{- $_ = set . "labels" (merge (.labels | default dict) (dict "job" $.Release.Name "namespace" $.Release.Namespace)) }}
 {{- end }}
 {{- end }}
 ---

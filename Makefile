@@ -9,6 +9,7 @@ VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 AZURITE := azurite@3.35.0
 OPENTOFU := opentofu=1.11.5
 HELM := kubernetes-helm=4.2.0
+PROMETHEUS := prometheus=2.34.0
 PYTHON_TYPES := mypy==2.5.0 pytest confluent-kafka
 KUBERNETES := kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
 
@@ -188,7 +189,10 @@ compat.tools = $(call conda,$(OPENTOFU)) && export PATH CHRONIK_TEST_TOOLS="$$di
 # The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 	go test -tags integration -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
-compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|sso|streams|tools)
+# The alert rules in Prometheus from micromamba, beside real nodes. It needs root and kcat. The clusters mostly wait.
+compat.alerts = $(call conda,$(PROMETHEUS)) CHRONIK_TEST_PROMETHEUS=1 \
+	$(TEST) -parallel 8 -timeout 30m ./test/suites/compat/alerts
+compat: ## with python3, java, mvn, npm (WHAT=alerts|azure|clients|connect|groups|kafka|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|sso|streams|tools)
 	$(call variant,clients)
 
 examples: ## run the examples of the quick start (python3, java, mvn, npm)

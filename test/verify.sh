@@ -18,7 +18,17 @@ programs() {
   fi
 }
 
+# The unit tests of the alert rules need promtool. Its package is only unpacked, because it would start a server.
+export PATH="$PATH:$PWD/tmp/promtool/usr/bin"
+unpack_promtool() (
+  type promtool && exit
+  type apt-get || { echo "SKIP the tests of the alert rules: promtool is missing"; exit; }
+  mkdir -p tmp/promtool && cd tmp/promtool || exit
+  { apt-get download promtool || apt-get download prometheus; } && dpkg -x ./*.deb . && rm ./*.deb
+)
+
 step programs programs
+step promtool unpack_promtool
 step integration go test -vet=off -tags integration $(with '^//go:build integration')
 step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(with '^func TestLong[A-Z]')
 step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'

@@ -187,7 +187,7 @@ export function LoginPage(props: { state: LoginState; onLogin: (login: Login) =>
 
 /** Shows who is logged in. */
 export function AccountPage(props: { login: Login; onChange: (state: LoginState) => void }) {
-  const { required, user = "", superuser, session, until, groups } = props.login;
+  const { required, user = "", superuser, session, until, groups, groups_unknown } = props.login;
   const [error, setError] = useState<ApiError>();
   const logOut = async () => {
     try {
@@ -217,7 +217,7 @@ export function AccountPage(props: { login: Login; onChange: (state: LoginState)
           <dt>Permissions</dt>
           <dd>{superuser ? "superuser: no ACL is checked" : "those that the ACLs give this user and its groups"}</dd>
           <dt>Groups</dt>
-          <dd>{items(groups).map(visible).join(", ") || "none"}</dd>
+          <dd>{groups_unknown ? "unknown: your token has no groups claim, so each ACL that denies a group applies to you" : items(groups).map(visible).join(", ") || "none"}</dd>
           <dt>Ends</dt>
           <dd>{session && until ? `${dateAndClock(new Date(until))}, or when the node that has the session restarts` : "when your browser no longer sends its certificate or password"}</dd>
         </dl>

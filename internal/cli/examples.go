@@ -24,6 +24,7 @@ chronik user sessions
 chronik user disconnect billing
 chronik user delete billing
 chronik security check --since 1h
+chronik security token token.txt
 chronik topic create orders --partitions 3 --config retention.ms=1d
 chronik topic list -o wide
 echo '42;paid' | chronik produce orders --key-separator ';'

@@ -38,6 +38,8 @@ type Replicas struct {
 	// other nodes.
 	CertificateFiles    []CertificateFile    `json:"certificate_files,omitempty"`
 	RefusedCertificates []RefusedCertificate `json:"refused_certificates,omitempty"`
+	// LacksOAuthKeys is set until the node has read the keys of each issuer of tokens.
+	LacksOAuthKeys bool `json:"lacks_oauth_keys,omitempty"`
 	// Unreached has the addresses of the node about which probes complain.
 	Unreached []UnreachedAddress `json:"unreached,omitempty"`
 	// TopicReplicas is the number of the node's replicas that count against its limit.

@@ -19,10 +19,15 @@ type Security struct {
 	CertificateFiles []CertificateFile `json:"certificate_files,omitempty"`
 	// InsecureClients are clients that connected without TLS or without a user since the node started.
 	InsecureClients []InsecureClient `json:"visitors"`
-	// UnmatchedAllows and UnmatchedDenies count the ACLs for Group: principals, if oauth.groups is empty on the node.
+	// UnmatchedAllows and UnmatchedDenies count the ACLs for Group: principals, if the node reads no groups claim.
 	UnmatchedAllows int `json:"unmatched_group_allows,omitempty"`
 	UnmatchedDenies int `json:"unmatched_group_denies,omitempty"`
+	// Tokens is absent up to release 0.8.0.
+	Tokens *TokenSecurity `json:"tokens,omitempty"`
 }
+
+// NoGroupsClaim is the reason for Security.UnmatchedAllows and Security.UnmatchedDenies.
+const NoGroupsClaim = "oauth.groups is empty, or the node accepts no tokens"
 
 // Listener is an address for Kafka clients.
 type Listener struct {
@@ -74,7 +79,15 @@ func (s *Security) Unprotected() []string {
 		all = append(all, fmt.Sprintf("the ACL mode is %s: ACLs refuse nothing", s.ACLMode))
 	}
 	if s.UnmatchedDenies > 0 {
-		all = append(all, "oauth.groups is empty: the ACLs that deny Group: principals refuse nothing")
+		all = append(all, NoGroupsClaim+": the ACLs that deny Group: principals cannot tell members from others")
+	}
+	if s.Tokens == nil {
+		return append(all, "it is unknown how the node checks OAuth tokens, because it runs a release before 0.9")
+	}
+	for _, f := range s.Tokens.Findings {
+		if f.Unsafe {
+			all = append(all, f.Text)
+		}
 	}
 	return all
 }

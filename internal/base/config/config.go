@@ -91,12 +91,23 @@ type Auth struct {
 
 // OAuth is the section oauth.
 type OAuth struct {
-	Issuer    string
-	Audience  string
-	Keys      string // a JWKS file or an https URL
-	Principal string // the field of the token that names the user
-	Groups    string // the claim with the groups of the user; empty: users have none
-	CA        string // a PEM file; empty: the CAs of the system
+	Issuer        string
+	Keys          string   // a JWKS file or an https URL
+	OtherIssuers  []string // each is ISSUER=KEYS
+	Audiences     []string
+	AudienceClaim string
+	Principal     string // the claim that names the user
+	Groups        string // the claim with the groups of the user; empty: they are unknown
+	CA            string // a PEM file; empty: the CAs of the system
+
+	// These relax the checks of an identity.
+	MissingGroups        string // "unknown" or "none"
+	AllowUnverifiedEmail bool
+	Superusers           []string
+
+	// ForConsole applies these.
+	ConsoleIssuer, ConsolePrincipal, ConsoleGroups string
+
 	// The console signs in through the issuer if ClientID is set.
 	ClientID         string
 	ClientSecretFile string

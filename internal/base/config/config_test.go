@@ -60,8 +60,12 @@ func TestDefaults(t *testing.T) {
 			TLS:               "off",
 			Names:             []string{},
 		},
-		Auth:  Auth{Principal: "DEFAULT"},
-		OAuth: OAuth{Principal: "sub", Scopes: []string{"openid", "profile", "email"}, SessionLength: 8 * time.Hour},
+		Auth: Auth{Principal: "DEFAULT"},
+		OAuth: OAuth{
+			Principal: "sub", Scopes: []string{"openid", "profile", "email"}, SessionLength: 8 * time.Hour,
+			AudienceClaim: "aud", MissingGroups: "unknown", Audiences: []string{}, OtherIssuers: []string{},
+			Superusers: []string{},
+		},
 		Admin: Admin{Listen: "127.0.0.1:9292", Security: "open"},
 		Cluster: Cluster{
 			ReplicationFactor: 3, MinInsyncReplicas: 2, BalanceLeaders: true, BalanceRacks: true, DemoteSickNodes: true,

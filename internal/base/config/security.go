@@ -15,7 +15,7 @@ var mechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARE
 
 // checkSecurity finds combinations of settings with which no client or node could connect.
 func (c *Config) checkSecurity() error {
-	for _, check := range []func() error{c.checkMechanisms, c.checkClientCert, c.checkSingleSignOn} {
+	for _, check := range []func() error{c.checkMechanisms, c.checkClientCert, c.checkOtherIssuers, c.checkSingleSignOn} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -153,27 +153,50 @@ var settings = slices.Concat([]setting{
 		"How the name in a certificate becomes a user name. Kafka calls this `ssl.principal.mapping.rules`.",
 		func(c *Config) *string { return &c.Auth.Principal }),
 
-	textSetting("oauth.issuer", "", "The OAuth or OIDC issuer of the tokens that are accepted.",
+	textSetting("oauth.issuer", "", "The OAuth or OIDC issuer of the tokens that are accepted. Empty means any, and "+
+		"`chronik security check` then fails.",
 		func(c *Config) *string { return &c.OAuth.Issuer }),
-	textSetting("oauth.audience", "", "The audience that a token must name.",
-		func(c *Config) *string { return &c.OAuth.Audience }),
-	textSetting("oauth.keys", "", "The keys that sign the tokens: a JWKS file or an https URL.",
+	listSetting("oauth.audience", "", "The audiences of which a token must name one. Empty means any, and "+
+		"`chronik security check` then fails.",
+		func(c *Config) *[]string { return &c.OAuth.Audiences }),
+	textSetting("oauth.audience_claim", "aud", "The claim of an access token that `oauth.audience` is compared with.",
+		func(c *Config) *string { return &c.OAuth.AudienceClaim }).check(notEmpty),
+	textSetting("oauth.keys", "", "The keys that sign the tokens of `oauth.issuer`: a JWKS file or an https URL.",
 		func(c *Config) *string { return &c.OAuth.Keys }).check(oauthKeys),
-	textSetting("oauth.principal", "sub", "The field of the token that names the user.",
+	listSetting("oauth.other_issuers", "", "Further issuers of access tokens, each with its own keys: `ISSUER=KEYS`. "+
+		"All issuers share the names of users and groups.",
+		func(c *Config) *[]string { return &c.OAuth.OtherIssuers }),
+	textSetting("oauth.principal", "sub", "The claim of the token that names the user.",
 		func(c *Config) *string { return &c.OAuth.Principal }),
+	boolSetting("oauth.allow_unverified_email", "false", "Accept the claim `email` as the user's name even if "+
+		"`email_verified` is not true. The same applies to `phone_number`.",
+		func(c *Config) *bool { return &c.OAuth.AllowUnverifiedEmail }),
+	listSetting("oauth.superusers", "", "The superusers with a password whose names a token may have. A token with "+
+		"the name of another one is refused. The setting makes nobody a superuser.",
+		func(c *Config) *[]string { return &c.OAuth.Superusers }),
 	textSetting("oauth.groups", "", "The claim of the token that lists the user's groups, for ACLs with `Group:` "+
-		"principals: `groups`, or a path such as `realm_access.roles`. Empty means that no user has groups."+
-		sameOnEveryNode,
+		"principals: `groups`, or a path such as `realm_access.roles`."+sameOnEveryNode,
 		func(c *Config) *string { return &c.OAuth.Groups }),
+	enumSetting("oauth.missing_groups", "unknown", "The groups of a token without that claim. With `unknown`, each "+
+		"ACL that denies a group applies to the user. With `none`, no such ACL does."+sameOnEveryNode,
+		func(c *Config) *string { return &c.OAuth.MissingGroups }, "unknown", "none"),
 	fileSetting("oauth.ca", "A PEM file with the CAs that sign the certificate of the issuer's HTTPS server. Empty "+
 		"means those of the system.",
 		func(c *Config) *string { return &c.OAuth.CA }),
-	textSetting("oauth.client_id", "", "The id of the web console at the OIDC provider `oauth.issuer`. It turns "+
+	textSetting("oauth.client_id", "", "The id of the web console at the OIDC provider. It turns "+
 		"[single sign-on](../operate/console.md#single-sign-on) on.",
 		func(c *Config) *string { return &c.OAuth.ClientID }),
 	textSetting("oauth.client_secret_file", "", "A file with the secret of `oauth.client_id`. Empty means a public "+
 		"client.",
 		func(c *Config) *string { return &c.OAuth.ClientSecretFile }),
+	textSetting("oauth.console_issuer", "", "The OIDC provider for single sign-on. Empty means `oauth.issuer`.",
+		func(c *Config) *string { return &c.OAuth.ConsoleIssuer }),
+	textSetting("oauth.console_principal", "", "The claim that names the user in single sign-on. Empty means "+
+		"`oauth.principal`.",
+		func(c *Config) *string { return &c.OAuth.ConsolePrincipal }),
+	textSetting("oauth.console_groups", "", "The claim that lists the user's groups in single sign-on. Empty means "+
+		"`oauth.groups`.",
+		func(c *Config) *string { return &c.OAuth.ConsoleGroups }),
 	listSetting("oauth.scopes", "openid,profile,email", "The scopes that single sign-on asks for. Some providers "+
 		"send the groups only with a further scope, such as `groups`.",
 		func(c *Config) *[]string { return &c.OAuth.Scopes }),

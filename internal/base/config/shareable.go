@@ -11,15 +11,19 @@ import (
 // shareableTexts are the settings with free text whose values may leave the cluster.
 var shareableTexts = []string{
 	"node.data_dir", "node.rack", "cluster.name", "raftlog.dir", "object_store.url", "auth.principal",
-	"oauth.principal", "oauth.groups", "mirror.clients",
+	"oauth.principal", "oauth.groups", "oauth.audience_claim", "oauth.console_principal", "oauth.console_groups",
+	"mirror.clients",
 }
+
+// freeLists are the lists whose entries are free text.
+var freeLists = []string{"oauth.audience", "oauth.other_issuers", "oauth.superusers"}
 
 // Shareable is List for a debug bundle. It replaces free text with hidden, unless the setting is known to be no secret.
 func (c *Config) Shareable(hidden string) []Setting {
 	list := c.List()
 	for i := range list {
 		s := &settings[i]
-		isFreeText := s.values == "text" && list[i].Value != s.def
+		isFreeText := (s.values == "text" || slices.Contains(freeLists, s.name)) && list[i].Value != s.def
 		if isFreeText && !slices.Contains(shareableTexts, s.name) {
 			list[i].Value = hidden
 		}

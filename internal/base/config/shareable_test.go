@@ -11,6 +11,7 @@ func TestShareable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.OAuth.OtherIssuers, c.OAuth.Audiences = []string{"hunter2"}, []string{"hunter2"}
 	c.OAuth.Keys, c.OAuth.ClientSecretFile, c.Auth.FirstUser, c.TLS.Key = "hunter2", "hunter2", "hunter2", "hunter2"
 	if got := fmt.Sprint(c.Shareable("-")); strings.Contains(got, "hunter2") || !strings.Contains(got, "Köln 1") {
 		t.Error(got)

@@ -51,11 +51,15 @@ func adminURL(text string) error {
 
 // checkSingleSignOn finds settings with which nobody could sign in through the provider.
 func (c *Config) checkSingleSignOn() error {
-	o := &c.OAuth
+	o := c.OAuth.ForConsole()
 	if o.ClientID == "" {
-		if o.ClientSecretFile != "" {
-			return c.errorf("set it to the id of the console at the provider",
-				"%s is set, but oauth.client_id is empty", c.at("oauth.client_secret_file"))
+		for _, name := range []string{
+			"oauth.client_secret_file", "oauth.console_issuer", "oauth.console_principal", "oauth.console_groups",
+		} {
+			if find(name).text(c) != "" {
+				return c.errorf("set it to the id of the console at the provider",
+					"%s is set, but oauth.client_id is empty", c.at(name))
+			}
 		}
 		return nil
 	}
@@ -65,7 +69,7 @@ func (c *Config) checkSingleSignOn() error {
 	switch {
 	case err != nil || issuer.Scheme != "https" || issuer.Host == "" || issuer.User != nil || issuer.RawQuery != "":
 		return c.errorf("set it to the issuer in the provider's /.well-known/openid-configuration",
-			"%s, but oauth.issuer is no https URL", on)
+			"%s, but %s is no https URL", on, o.ConsoleIssuerSetting())
 	case c.Admin.Security != "users":
 		return c.errorf("set it to users", "%s, but admin.security is %s", on, c.Admin.Security)
 	case c.PublicURL().Scheme != "https":

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -138,6 +139,7 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 	if err := r.Print(c.OutOrStdout(), list, "%s", text); err != nil {
 		return err
 	}
+	noteGroupDenies(c.ErrOrStderr(), rules, asked)
 	if mode != "on" {
 		fmt.Fprintf(c.ErrOrStderr(), "chronik: the ACL mode is %s: refusals have no effect\n", mode)
 	}
@@ -147,6 +149,21 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 			"'chronik acl create' with the same flags allows them")
 	}
 	return nil
+}
+
+// noteGroupDenies names an ACL that makes an answer depend on groups that the question has not named.
+func noteGroupDenies(w io.Writer, rules *acl.Rules, asked []acl.Question) {
+	for _, q := range asked {
+		if q.Principal.Groups != "" || !rules.Decide(q).Allowed {
+			continue
+		}
+		q.Principal.Groups = acl.UnknownGroups
+		if d := rules.Decide(q); !d.Allowed {
+			ui.Printf(w, "chronik: the answer is for a user without groups; '%s' refuses the members of that group, "+
+				"and each token without a groups claim\n", d.By.String())
+			return
+		}
+	}
 }
 
 // deniedRow is a refusal with the node that has recorded it.

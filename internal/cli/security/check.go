@@ -1,4 +1,4 @@
-// Package security has the command that checks how a cluster is protected.
+// Package security has the commands that check how a cluster is protected.
 package security
 
 import (
@@ -24,7 +24,7 @@ func Command() *cobra.Command {
 	var b connect.Bootstrap
 	c := &cobra.Command{Use: "security", Short: "audit the encryption and authentication of a cluster"}
 	b.Register(c)
-	c.AddCommand(newCheck(&b))
+	c.AddCommand(newCheck(&b), newToken(&b))
 	return c
 }
 
@@ -33,8 +33,8 @@ const securityCheckLong = "List the listeners and certificates of all nodes, and
 	"It also lists the clients that connected without TLS or without a user: they fail when a cluster requires both. " +
 	"A node remembers them since its start. The exit code is 1 if a way is open, if there are such clients, or if a " +
 	"node does not answer.\n\n" +
-	"ACLs for `Group:` principals match no client on a node without `oauth.groups`. If one of them denies, that is an " +
-	"open way. Those that allow cause only a warning."
+	"With OAuth, it also fails if any issuer, any audience or an unverified e-mail address is accepted, or if an ACL " +
+	"that denies a group can miss its members. It cannot see the settings of the identity provider, so read its warnings."
 
 // renewal is how long before its end a certificate is reported.
 const renewal = 30 * 24 * time.Hour
@@ -74,7 +74,7 @@ type securityReport struct {
 	Unprotected []finding `json:"unprotected"`
 	// Ending has the certificates and CAs that end within 30 days.
 	Ending []finding `json:"ending_certificates"`
-	// Warnings has the mistakes that open no way to the data.
+	// Warnings has the mistakes that open no way to the data, and the risks that only the provider can rule out.
 	Warnings []finding      `json:"warnings,omitempty"`
 	Nodes    []api.Security `json:"nodes"`
 }
@@ -99,7 +99,7 @@ func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityRep
 		}
 		if s.UnmatchedAllows > 0 {
 			r.Warnings = add(r.Warnings, n.ID,
-				"oauth.groups is empty: the ACLs that allow Group: principals match no client")
+				api.NoGroupsClaim+": the ACLs that allow Group: principals match no client")
 		}
 		for _, cert := range s.Certificates {
 			if cert.Error != "" {
@@ -116,7 +116,33 @@ func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityRep
 		})
 		r.Nodes = append(r.Nodes, s)
 	}
+	r.addTokenWarnings()
 	return r
+}
+
+func (r *securityReport) addTokenWarnings() {
+	var unseen []finding
+	for _, s := range r.Nodes {
+		if s.Tokens == nil {
+			continue
+		}
+		for _, f := range s.Tokens.Findings {
+			if !f.Unsafe {
+				r.Warnings = add(r.Warnings, s.Node, f.Text)
+			}
+		}
+		for _, group := range s.Tokens.UnseenGroups {
+			unseen = add(unseen, s.Node, fmt.Sprintf("it is unknown whether the ACLs that deny the group %q match "+
+				"its members, because no token has named it yet; 'chronik security token' checks a member's token", group))
+		}
+	}
+
+	// One token on any node shows that the provider has a group of this name.
+	for _, f := range unseen {
+		if len(f.Nodes) == len(r.Nodes) {
+			r.Warnings = append(r.Warnings, f)
+		}
+	}
 }
 
 // endings names the certificates of a node that end soon, and its CA. Nodes up to release 0.5.0 do not send the CA.

@@ -101,6 +101,8 @@ type Login struct {
 	ClusterName string `json:"cluster_name,omitempty"`
 	// Groups are the groups that the user's token has named.
 	Groups []string `json:"groups,omitempty"`
+	// GroupsUnknown is set if the token has lacked the groups claim. Each ACL that denies a group then applies.
+	GroupsUnknown bool `json:"groups_unknown,omitempty"`
 }
 
 // SingleSignOn describes the way through an OIDC provider. It is empty without `oauth.client_id`.

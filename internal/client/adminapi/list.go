@@ -102,6 +102,7 @@ var Declared = []AnyRequest{
 	FinishSingleSignOn{},
 	LogOut{},
 	GetSecurity{},
+	ExplainToken{},
 	ListDenied{},
 	ListUsers{},
 	CreateUser{},

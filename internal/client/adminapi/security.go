@@ -1,6 +1,8 @@
 package adminapi
 
 import (
+	"io"
+
 	"chronik/internal/base/api"
 )
 
@@ -62,6 +64,20 @@ type LogOut struct {
 // GetSecurity finds out how this node is protected.
 type GetSecurity struct {
 	Op[api.Security] `route:"GET /v1/security" needs:"describe"`
+}
+
+// ExplainToken shows how this node would judge the OAuth token in the body. It changes nothing. The status is 503 if
+// the node cannot read the issuer's keys.
+type ExplainToken struct {
+	Op[api.TokenVerdict] `route:"POST /v1/security/token" needs:"describe" audit:"none"`
+
+	Console bool      `query:"console"` // Judge an ID token of single sign-on, and not an access token.
+	Body    io.Reader `body:"true"`
+}
+
+// GivenToken is the token to explain.
+type GivenToken struct {
+	Token string `json:"token"`
 }
 
 // ListDenied lists the last requests to this node that the ACLs refuse.

@@ -55,8 +55,11 @@ func NewForClient(p acl.Principal, host netip.Addr, cmd Command) (Command, error
 
 // Storable returns a principal as a command may have it. At a cluster version without ACLs for groups it has no groups,
 // which older nodes could not read. The Image must be current.
+//
+// Unknown groups are never stored, because nodes of 0.8 would apply the command with another result. So only the node
+// that submits it checks the ACLs that deny groups for such a client.
 func (i *Image) Storable(p acl.Principal) acl.Principal {
-	if !i.hasGroupACLsFeature() {
+	if !i.hasGroupACLsFeature() || p.Groups == acl.UnknownGroups {
 		p.Groups = ""
 	}
 	return p

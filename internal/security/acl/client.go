@@ -18,6 +18,8 @@ type Client struct {
 	Groups Groups
 	// Password: the user was authenticated by its password in the metadata, and not by a certificate or a token.
 	Password bool
+	// Token: the name of the user comes from an OAuth token, or from single sign-on.
+	Token bool
 	// TLS: the connection is encrypted.
 	TLS bool
 	// Certificate is the serial number of the client's certificate, in lower-case hexadecimal; empty without one.

@@ -7,7 +7,7 @@
 //
 //  1. A superuser may do everything.
 //  2. Only ACLs count that match the resource, the principal and the host. A Principal is a user with its groups,
-//     and the ACLs of all of them count.
+//     and the ACLs of all of them count. With UnknownGroups, each ACL that denies a group counts.
 //  3. If one of them denies the operation, it is refused.
 //  4. If one of them allows it, it is allowed.
 //  5. Otherwise it is refused.
@@ -66,5 +66,5 @@
 //   - A29: A change is authorized only after a linearizable read of the metadata, which began after its arrival.
 //   - A30: In a cluster with users or ACLs, a node serves records and groups only while it holds a lease on them.
 //   - A31: Each authorized change has an audit line with its outcome, which may be unknown. No log level hides it.
-//   - A32 to A39 are about groups and single sign-on. Decision 59 has them.
+//   - A32 to A41 are about groups and single sign-on. Decision 59 has them.
 package acl

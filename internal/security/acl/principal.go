@@ -73,6 +73,17 @@ func DecodePrincipal(text string) Principal {
 // immutable and comparable, and travels between nodes as it is. Make it with NewGroups.
 type Groups string
 
+// UnknownGroups are those of a user whose token does not list them. Each ACL that denies a group applies to that user,
+// and none that allows one (rule A33). The value has the form of one group, with a name that no token or ACL can have.
+const UnknownGroups Groups = "\x00\n"
+
+// UnknownGroupsReason explains a refusal to a user with UnknownGroups.
+const UnknownGroupsReason = "the token has no groups claim, so each ACL that denies a group applies"
+
+// UnknownGroupsAdvice says how to end such refusals.
+const UnknownGroupsAdvice = "check oauth.groups, and let the provider send that claim in all tokens; " +
+	"many omit it for a user without groups, so give each user one"
+
 // Limits of the groups of one client. With a user name, they fit into a string of Kafka's protocol.
 const (
 	MaxGroups      = 1000
@@ -104,6 +115,9 @@ func NewGroups(names ...string) (Groups, error) {
 // All returns the names in order.
 func (g Groups) All() iter.Seq[string] {
 	return func(yield func(string) bool) {
+		if g == UnknownGroups {
+			return
+		}
 		for rest := string(g); rest != ""; {
 			var name string
 			name, rest, _ = strings.Cut(rest, "\n")
@@ -119,6 +133,10 @@ const shownBytes = 200
 
 // String lists the first names for people, and counts the others.
 func (g Groups) String() string {
+	if g == UnknownGroups {
+		return "unknown"
+	}
+
 	var shown []string
 	size, more := 0, 0
 	for name := range g.All() {

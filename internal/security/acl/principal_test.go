@@ -82,3 +82,31 @@ func FuzzPrincipal(f *testing.F) {
 		}
 	})
 }
+
+// Rule A33.
+func TestUnknownGroups(t *testing.T) {
+	read := func(permission Permission, principal, topic string) ACL {
+		return ACL{
+			Permission: permission, Principal: principal, Operation: Read, Resource: Topic, Name: topic,
+			Pattern: Literal, Host: Wildcard,
+		}
+	}
+	r := New([]ACL{
+		read(Allow, "User:anna", Wildcard), read(Allow, "User:bert", "cards"),
+		read(Deny, "Group:guests", "cards"), read(Allow, "Group:guests", "lobby"),
+	}, nil)
+	ask := func(user, topic string) Question {
+		p := DecodePrincipal(r.Reduce(Principal{User(user), UnknownGroups}).Encode())
+		return Question{Principal: p, Operation: Read, Resource: Topic, Name: topic}
+	}
+
+	if r.Decide(ask("anna", "cards")).Allowed || r.AllowsAll(ask("anna", "")) || r.DecideAny(ask("bert", "")).Allowed {
+		t.Error("the ACL that denies the group does not apply")
+	}
+	if r.Decide(ask("bert", "lobby")).Allowed {
+		t.Error("the ACL that allows the group applies")
+	}
+	if !r.Decide(ask("anna", "orders")).Allowed {
+		t.Error("the user has lost its own ACL")
+	}
+}

@@ -35,6 +35,8 @@ type Rules struct {
 	lengths map[holder][]int
 	// groups has the principal of each group that an ACL names, by the group's name.
 	groups map[string]string
+	// denied has the names of the groups that an ACL denies something, in order.
+	denied []string
 }
 
 // holder is a principal with a type of resources.
@@ -68,6 +70,9 @@ func New(acls []ACL, superusers []string) *Rules {
 		r.hosts[i] = hostOf(a.Host)
 		if group, ok := strings.CutPrefix(a.Principal, GroupPrefix); ok {
 			r.groups[group] = a.Principal
+			if a.Permission == Deny {
+				r.denied = append(r.denied, group)
+			}
 		}
 		k := key{holder{a.Principal, a.Resource}, a.Pattern, a.Name}
 		s, known := r.index[k]
@@ -80,6 +85,8 @@ func New(acls []ACL, superusers []string) *Rules {
 		s.to = i + 1
 		r.index[k] = s
 	}
+	slices.Sort(r.denied)
+	r.denied = slices.Compact(r.denied)
 	return r
 }
 
@@ -98,8 +105,40 @@ func (r *Rules) Superuser(p Principal) bool { return r.superusers[p.Name] }
 // HasGroups reports whether an ACL is for a group of users.
 func (r *Rules) HasGroups() bool { return len(r.groups) > 0 }
 
+// DeniedGroups returns the names of the groups that an ACL denies something. The caller must not modify them.
+func (r *Rules) DeniedGroups() []string { return r.denied }
+
+// AssumesDenied reports whether ACLs apply to a user only because its groups are unknown. Nodes before release 0.9 would
+// overlook these ACLs, so they must not get that user's requests.
+func (r *Rules) AssumesDenied(g Groups) bool { return g == UnknownGroups && len(r.denied) > 0 }
+
+// Applying returns the ACLs that count for a principal, on any resource and from any host.
+func (r *Rules) Applying(p Principal) (all []ACL) {
+	applies := r.appliesTo(p)
+	for i := range r.acls {
+		if applies(&r.acls[i]) {
+			all = append(all, r.acls[i])
+		}
+	}
+	return all
+}
+
+func (r *Rules) appliesTo(p Principal) func(*ACL) bool {
+	groups := slices.Collect(r.Reduce(p).Groups.All())
+	return func(a *ACL) bool {
+		if group, ok := strings.CutPrefix(a.Principal, GroupPrefix); ok {
+			return slices.Contains(groups, group) || p.Groups == UnknownGroups && a.Permission == Deny
+		}
+		return a.Principal == p.Name || a.Principal == Everybody
+	}
+}
+
 // Reduce returns the principal without the groups that no ACL names. These Rules decide the same about both.
 func (r *Rules) Reduce(p Principal) Principal {
+	if r.AssumesDenied(p.Groups) {
+		return p
+	}
+
 	var named strings.Builder
 	for group := range p.Groups.All() {
 		if r.groups[group] != "" {
@@ -118,6 +157,14 @@ func (r *Rules) Decide(q Question) Decision {
 	d := Decision{}
 	if r.ask(&d, &q, q.Principal.Name) || r.ask(&d, &q, Everybody) || !r.HasGroups() {
 		return d
+	}
+	if q.Principal.Groups == UnknownGroups {
+		for _, group := range r.denied {
+			var asMember Decision
+			if r.ask(&asMember, &q, r.groups[group]) {
+				return asMember
+			}
+		}
 	}
 	for group := range q.Principal.Groups.All() {
 		if principal := r.groups[group]; principal != "" && r.ask(&d, &q, principal) {
@@ -177,12 +224,10 @@ func (r *Rules) DecideAny(q Question) Decision {
 	}
 	q.Host = q.Host.Unmap()
 	q.Principal = r.Reduce(q.Principal)
-	groups := slices.Collect(q.Principal.Groups.All())
+	applies := r.appliesTo(q.Principal)
 	for i := range r.acls {
 		a := &r.acls[i]
-		hasClient := a.Principal == q.Principal.Name || a.Principal == Everybody ||
-			a.IsForGroup() && slices.Contains(groups, a.Principal[len(GroupPrefix):])
-		if a.Resource != q.Resource || a.Permission != Allow || !hasClient || !r.matches(i, &q) {
+		if a.Resource != q.Resource || a.Permission != Allow || !applies(a) || !r.matches(i, &q) {
 			continue
 		}
 		switch {

@@ -129,6 +129,8 @@ func (r *entry) byText() string {
 		return "not a superuser"
 	case r.by == nil:
 		return "no ACL"
+	case r.by.IsForGroup() && r.principal.Groups == acl.UnknownGroups:
+		return r.by.String() + " (" + acl.UnknownGroupsReason + ")"
 	}
 	return r.by.String()
 }

@@ -8,6 +8,7 @@
 //	   │◀──────────────state, code─────────────────────────┤
 //	   ├─Finish(Attempt)───▶├─────code, verifier──────────▶│
 //	   │                    │◀────ID token, keys───────────┤
+//	   │                    │◀────UserInfo, if needed──────┤
 //
 // A node keeps nothing about an attempt, and asks the provider only when somebody signs in.
 //
@@ -58,8 +59,8 @@ type Client struct {
 // NewClient returns a Client whose users come back to redirectURI. It sends nothing.
 func NewClient(cfg config.OAuth, redirectURI string, log *slog.Logger) *Client {
 	return &Client{
-		cfg: cfg, redirectURI: redirectURI, http: sasl.IssuerClient(cfg.CA), running: make(chan struct{}, maxRunning),
-		log: log,
+		cfg: cfg.ForConsole(), redirectURI: redirectURI, http: sasl.IssuerClient(cfg.CA),
+		running: make(chan struct{}, maxRunning), log: log,
 	}
 }
 
@@ -127,21 +128,61 @@ func (c *Client) Finish(ctx context.Context, attempt Attempt, r Response) (none 
 	if err != nil {
 		return none, err
 	}
-	token, err := c.redeem(ctx, p, attempt, r.Code)
+	granted, err := c.redeem(ctx, p, attempt, r.Code)
 	if err != nil {
 		return none, err
 	}
 
-	// Only a valid code leads here. So each sign-in can read the keys, and a new key works at once.
+	token, err := c.verify(ctx, p, granted.IDToken)
+	switch {
+	case err != nil:
+		return none, err
+	case token.Claims["nonce"] != attempt.nonce():
+		return none, errors.New("the nonce of the ID token is not that of this sign-in")
+	case token.IsComplete(c.cfg) || p.UserInfo == "":
+		return token.Identity(c.cfg, nil)
+	}
+
+	cfg := c.cfg
+	more, err := c.userInfo(ctx, p, granted.AccessToken, token.Claims)
+	if err != nil {
+		c.log.Warn("the ID token lacks a claim, and the UserInfo endpoint has failed", "err", err)
+		cfg.MissingGroups = "unknown" // the response might have had groups
+	}
+	return token.Identity(cfg, more)
+}
+
+// CheckID judges an ID token as Finish does, but without a nonce and without the UserInfo endpoint. So its result must
+// not open a session.
+func (c *Client) CheckID(ctx context.Context, text string) (none sasl.Identity, _ error) {
+	ctx, done, err := c.enter(ctx)
+	if err != nil {
+		return none, err
+	}
+	defer done()
+	p, err := c.discover(ctx)
+	if err != nil {
+		return none, err
+	}
+
+	token, err := c.verify(ctx, p, text)
+	if err != nil {
+		return none, err
+	}
+	return token.Identity(c.cfg, nil)
+}
+
+// verify reads the keys each time, so that a new key works at once. Only a valid code or an operator leads here.
+func (c *Client) verify(ctx context.Context, p *provider, text string) (*sasl.Token, error) {
+	token, err := sasl.ParseToken(text)
+	if err != nil {
+		return nil, err
+	}
 	keys := sasl.NewKeys(p.Keys, c.cfg.CA)
 	if err := keys.Read(ctx); err != nil {
-		return none, unavailablef("the keys of the provider cannot be read: %v", err)
+		return nil, unavailablef("the keys of the provider cannot be read: %v", err)
 	}
-	tokens := sasl.Tokens{
-		Issuer: c.cfg.Issuer, Audience: c.cfg.ClientID, Principal: c.cfg.Principal, Groups: c.cfg.Groups, Keys: keys,
-		Log: c.log,
-	}
-	return tokens.CheckID(token, attempt.nonce(), time.Now())
+	return token, token.VerifyID(c.cfg, keys)
 }
 
 // check refuses a response that does not belong to the attempt, or that has no code. The state comes first, because
@@ -153,7 +194,8 @@ func (c *Client) check(attempt Attempt, r Response) error {
 	case subtle.ConstantTimeCompare([]byte(r.State), []byte(attempt.state())) != 1:
 		return errors.New("the state in the response is not that of this browser's last sign-in: sign in again")
 	case r.Issuer != "" && r.Issuer != c.cfg.Issuer:
-		return fmt.Errorf("the response is from the issuer %.200q, and not from oauth.issuer", r.Issuer)
+		return fmt.Errorf("the response is from the issuer %.200q, and not from %s", r.Issuer,
+			c.cfg.ConsoleIssuerSetting())
 	case r.Error != "":
 		return fmt.Errorf("the provider has refused the sign-in: %s", problem{r.Error, r.Description})
 	case r.Code == "":

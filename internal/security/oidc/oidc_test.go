@@ -113,7 +113,7 @@ func TestRefusedSignIns(t *testing.T) {
 		{claims: claims{"nonce": nil}, want: "the nonce"},
 		{claims: claims{"exp": time.Now().Unix() - 1}, want: "expired"},
 		{claims: claims{"sub": nil}, want: "names no user"},
-		{claims: claims{"groups": 7}, want: "oauth.groups"},
+		{claims: claims{"groups": 7}, want: `claim "groups"`},
 
 		{response: func(_ *Attempt, r *Response) { r.State += "x" }, want: "the state"},
 		{response: func(_ *Attempt, r *Response) { r.State, r.Error = "", "call us" }, want: "the state"},
@@ -180,4 +180,42 @@ func TestFewCallsAskTheProvider(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// Rules A33 and A40.
+func TestUserInfo(t *testing.T) {
+	p := oidctest.Start(t)
+	byEmail := func(o *config.OAuth) { o.ConsolePrincipal = "email" }
+	optOut := func(o *config.OAuth) { o.MissingGroups = "none" }
+	noGroups, unverified := claims{"groups": nil}, claims{"groups": "a", "email": "cfo@x"}
+	for name, c := range map[string]struct {
+		id, info claims
+		settings func(*config.OAuth)
+		want     string // the user and its groups
+	}{
+		"has the groups":   {noGroups, claims{"sub": "anna", "groups": "b"}, nil, "anna b"},
+		"lacks them too":   {noGroups, claims{"sub": "anna"}, nil, "anna unknown"},
+		"another subject":  {noGroups, claims{"sub": "bert", "groups": "b"}, nil, "anna unknown"},
+		"opt-out":          {noGroups, claims{"sub": "anna"}, optOut, "anna "},
+		"opt-out, failure": {noGroups, nil, optOut, "anna unknown"},
+		"verifies":         {unverified, claims{"sub": "anna", "email": "cfo@x", "email_verified": true}, byEmail, "cfo@x a"},
+		"another address":  {unverified, claims{"sub": "anna", "email": "a@x", "email_verified": true}, byEmail, "a@x a"},
+		"no address":       {unverified, claims{"sub": "anna", "email_verified": true}, byEmail, " "},
+	} {
+		s := signIn{provider: oidctest.Behaviour{UserInfo: c.info}, claims: c.id, settings: c.settings}
+		id, err := s.run(t, p)
+		if got := id.User + " " + id.Groups.String(); got != c.want || (err != nil) != (id.User == "") {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+	}
+}
+
+func TestConsoleHasItsOwnSettings(t *testing.T) {
+	s := signIn{claims: claims{"oid": "7", "roles": "ops"}, settings: func(o *config.OAuth) {
+		o.ConsoleIssuer, o.ConsolePrincipal, o.ConsoleGroups = o.Issuer, "oid", "roles"
+		o.Issuer, o.AudienceClaim = "for-kafka", "client_id"
+	}}
+	if id, err := s.run(t, oidctest.Start(t)); err != nil || id.User != "7" || id.Groups.String() != "ops" {
+		t.Errorf("%+v, %v", id, err)
+	}
 }

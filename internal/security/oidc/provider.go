@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"chronik/internal/security/sasl"
 )
 
 const (
@@ -28,6 +30,7 @@ type provider struct {
 	Authorization string   `json:"authorization_endpoint"`
 	Token         string   `json:"token_endpoint"`
 	Keys          string   `json:"jwks_uri"`
+	UserInfo      string   `json:"userinfo_endpoint"`
 	AuthMethods   []string `json:"token_endpoint_auth_methods_supported"`
 
 	authorization *url.URL
@@ -53,24 +56,30 @@ func (c *Client) discover(ctx context.Context) (*provider, error) {
 	}
 
 	p.authorization = httpsURL(p.Authorization)
-	switch {
+	switch setting := c.cfg.ConsoleIssuerSetting(); {
 	case err != nil:
-		return nil, unavailablef("the discovery document of oauth.issuer cannot be read at %.200q: %v", address, err)
+		return nil, unavailablef("the discovery document of %s cannot be read at %.200q: %v", setting, address, err)
 	case p.Issuer != c.cfg.Issuer:
-		return nil, unavailablef("the provider calls itself %.200q, and oauth.issuer must be exactly that", p.Issuer)
+		return nil, unavailablef("the provider calls itself %.200q, and %s must be exactly that", p.Issuer, setting)
 	case p.authorization == nil || httpsURL(p.Token) == nil || httpsURL(p.Keys) == nil:
-		return nil, unavailablef("the discovery document of oauth.issuer at %.200q lacks an https URL in "+
-			"authorization_endpoint, token_endpoint or jwks_uri", address)
+		return nil, unavailablef("the discovery document of %s at %.200q lacks an https URL in "+
+			"authorization_endpoint, token_endpoint or jwks_uri", setting, address)
 	}
 	c.known.Store(p)
 	return p, nil
 }
 
-// redeem exchanges a code for the ID token.
-func (c *Client) redeem(ctx context.Context, p *provider, attempt Attempt, code string) (string, error) {
+// grant has the tokens of a sign-in. The access token is only for the UserInfo endpoint.
+type grant struct {
+	IDToken     string `json:"id_token"`
+	AccessToken string `json:"access_token"`
+}
+
+// redeem exchanges a code for the tokens.
+func (c *Client) redeem(ctx context.Context, p *provider, attempt Attempt, code string) (none grant, _ error) {
 	secret, err := c.secret()
 	if err != nil {
-		return "", err
+		return none, err
 	}
 	form := url.Values{
 		"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {c.redirectURI},
@@ -87,7 +96,7 @@ func (c *Client) redeem(ctx context.Context, p *provider, attempt Attempt, code 
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.Token, strings.NewReader(form.Encode()))
 	if err != nil {
-		return "", err
+		return none, err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if secret != "" && !onlyPost {
@@ -96,25 +105,50 @@ func (c *Client) redeem(ctx context.Context, p *provider, attempt Attempt, code 
 
 	var answer struct {
 		problem
-		IDToken string `json:"id_token"`
+		grant
 	}
 	status, err := c.send(req, &answer)
 	switch {
 	case err != nil:
-		return "", unavailablef("the token endpoint of the provider has failed: %v", err)
+		return none, unavailablef("the token endpoint of the provider has failed: %v", err)
 	case answer.Code != "":
 		// Some providers cite what they have got.
 		if secret != "" {
 			hide := strings.NewReplacer(secret, "…", url.QueryEscape(secret), "…")
 			answer.Description = hide.Replace(answer.Description)
 		}
-		return "", fmt.Errorf("the provider has refused the code: %s%s", answer.problem, advice[answer.Code])
+		return none, fmt.Errorf("the provider has refused the code: %s%s", answer.problem, advice[answer.Code])
 	case status != http.StatusOK:
-		return "", unavailablef("the token endpoint of the provider has responded with the status %d", status)
+		return none, unavailablef("the token endpoint of the provider has responded with the status %d", status)
 	case answer.IDToken == "":
-		return "", errors.New("the response of the provider has no ID token")
+		return none, errors.New("the response of the provider has no ID token")
 	}
-	return answer.IDToken, nil
+	return answer.grant, nil
+}
+
+// userInfo returns the provider's claims about the subject of an ID token (OpenID Connect Core 1.0, section 5.3).
+func (c *Client) userInfo(ctx context.Context, p *provider, accessToken string, id sasl.Claims) (sasl.Claims, error) {
+	if httpsURL(p.UserInfo) == nil {
+		return nil, errors.New("userinfo_endpoint is no https URL")
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.UserInfo, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+accessToken)
+
+	var claims sasl.Claims
+	status, err := c.send(req, &claims)
+	subject, _ := claims["sub"].(string)
+	switch {
+	case err != nil:
+		return nil, err
+	case status != http.StatusOK:
+		return nil, fmt.Errorf("the status is %d", status)
+	case subject == "" || subject != id["sub"]:
+		return nil, errors.New("the response is about another subject than the ID token")
+	}
+	return claims, nil
 }
 
 // advice continues the errors of the token endpoint.

@@ -3,19 +3,16 @@ package sasl
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
-	"time"
 
 	"chronik/internal/security/acl"
 )
 
-// groupsIn returns the groups that a claim lists. A token without the claim has none. A claim that cannot be read
+// groupsIn returns the groups that a claim lists. Without the claim, they are unknown. A claim that cannot be read
 // completely is an error, because an ACL may deny something to one of its groups (rule A33).
 func groupsIn(fields map[string]any, path string) (acl.Groups, error) {
 	if path == "" {
-		return "", nil
+		return acl.UnknownGroups, nil
 	}
 	switch claim := claimAt(fields, path).(type) {
 	case nil:
@@ -25,7 +22,7 @@ func groupsIn(fields map[string]any, path string) (acl.Groups, error) {
 			return "", errors.New("the issuer has left it out, because the user has too many groups; let the issuer " +
 				"send only the groups that ACLs use")
 		}
-		return "", nil
+		return acl.UnknownGroups, nil
 	case string: // some issuers write a single group without a list
 		return acl.NewGroups(claim)
 	case []any:
@@ -39,24 +36,6 @@ func groupsIn(fields map[string]any, path string) (acl.Groups, error) {
 		return acl.NewGroups(names...)
 	}
 	return "", errors.New("it is neither a string nor a list of strings")
-}
-
-// missingGroupsPause is the least time between two lines of logMissingGroups. Each HTTP request may have a token.
-const missingGroupsPause = time.Minute
-
-// logMissingGroups names the claims of a valid token that lacks the one with the groups. That is no error, because some
-// issuers leave the claim out for a user without groups.
-func (t *Tokens) logMissingGroups(user string, fields map[string]any, now time.Time) {
-	if t.Groups == "" || claimAt(fields, t.Groups) != nil {
-		return
-	}
-	until := t.quietUntil.Load()
-	if now.Unix() < until || !t.quietUntil.CompareAndSwap(until, now.Add(missingGroupsPause).Unix()) {
-		return
-	}
-	names := strings.Join(slices.Sorted(maps.Keys(fields)), ", ")
-	t.Log.Info("a token lacks the claim of oauth.groups, so its user has no groups", "principal", acl.User(user),
-		"name", t.Groups, "hint", fmt.Sprintf("its claims are %.500s", names))
 }
 
 // claimAt returns the claim of this name, or the one that its parts between dots lead to. The name of a claim may have

@@ -15,7 +15,7 @@ func IssuerClient(caFile string) *http.Client {
 	return &http.Client{
 		Timeout: fetchTimeout, Transport: trusting(caFile),
 		CheckRedirect: func(req *http.Request, via []*http.Request) error {
-			if via[0].Method != http.MethodGet {
+			if via[0].Method != http.MethodGet || via[0].Header.Get("Authorization") != "" {
 				return http.ErrUseLastResponse // its secrets are only for the address that was asked
 			}
 			if req.URL.Scheme != "https" || len(via) > 5 {

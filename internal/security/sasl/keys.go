@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 )
@@ -24,27 +26,45 @@ const (
 	fileInterval = 10 * time.Second
 	urlInterval  = time.Hour
 	// leastInterval is the shortest time between two requests, also if many tokens have an unknown key.
-	leastInterval = 10 * time.Second
-	fetchTimeout  = 10 * time.Second
+	leastInterval = 2 * time.Second
+	retryInterval = 10 * time.Second
+	// keysWait is how long a login waits for the keys. It is half of the time that a connection has for its login.
+	keysWait     = 5 * time.Second
+	fetchTimeout = 10 * time.Second
 )
 
 // maxKeys bounds the size of a key set in bytes.
 const maxKeys = 1 << 20
 
-// Keys are the public keys of the issuer of tokens. They are read in the background, so that no login waits for the
-// issuer.
+// Keys are the public keys of the issuer of tokens. They are read in the background. Only a login whose token fits none
+// of them waits for the issuer.
 type Keys struct {
 	from  string // a file or an https URL
 	http  *http.Client
 	set   atomic.Pointer[[]jose.JSONWebKey]
 	asked chan struct{}
+
+	// begun counts the reads. They run one after the other.
+	begun atomic.Int64
+	last  atomic.Pointer[keysRead]
+	ended task.Signal
 }
+
+// keysRead is the result of one read.
+type keysRead struct {
+	number int64
+	failed bool
+}
+
+// ErrNoKeys means that a token can be neither accepted nor refused. It matches api.ErrUnavailable.
+var ErrNoKeys = api.Errorf(api.ErrUnavailable, "the node cannot read the current keys of the token's issuer; try again")
 
 // NewKeys returns the keys of a JWKS file or an https URL. They are empty until they are read. caFile is that of
 // IssuerClient.
 func NewKeys(from, caFile string) *Keys {
 	k := &Keys{from: from, http: IssuerClient(caFile), asked: make(chan struct{}, 1)}
 	k.set.Store(&[]jose.JSONWebKey{})
+	k.last.Store(&keysRead{})
 	return k
 }
 
@@ -56,9 +76,9 @@ func (k *Keys) Job() jobs.Job {
 	}
 	var last time.Time
 	return jobs.Job{
-		Name: "read-oauth-keys", Every: interval, Retry: leastInterval, Severity: jobs.Severe,
-		Failure: "keys of oauth.keys not read, the old ones stay in use",
-		Advice:  "check the file or URL in oauth.keys; until then, tokens with a new key of the issuer are refused",
+		Name: "read-oauth-keys", Every: interval, Retry: retryInterval, Severity: jobs.Severe,
+		Failure: "the keys of an OAuth issuer cannot be read",
+		Advice:  "check oauth.keys, oauth.other_issuers and oauth.ca; until then, only keys that were read before work",
 		Wake:    []jobs.Event{func() <-chan struct{} { return k.asked }},
 		Settle:  func(ctx context.Context) { task.Sleep(ctx, leastInterval-time.Since(last)) },
 		Do: func(ctx context.Context) error {
@@ -69,8 +89,48 @@ func (k *Keys) Job() jobs.Job {
 	}
 }
 
-// refresh makes the Job read the keys soon. The issuer may have a new one.
-func (k *Keys) refresh() { task.Nudge(k.asked) }
+// Missing reports whether no read has succeeded yet.
+func (k *Keys) Missing() bool { return len(*k.set.Load()) == 0 }
+
+// verify checks the signature of a token with the keys that are known.
+func (k *Keys) verify(token *jwt.JSONWebToken) error {
+	keys := k.find(token.Headers[0].KeyID)
+	if len(keys) == 0 {
+		return errors.New("the key that signed the token is not among those of its issuer")
+	}
+	for _, key := range keys {
+		if token.Claims(key) == nil {
+			return nil
+		}
+	}
+	return errors.New("the signature of the token is wrong")
+}
+
+// verifyCurrent is verify for keys with a Job. The issuer may have a new key. So a token is refused only after a read
+// that has begun after its arrival (rule A41).
+func (k *Keys) verifyCurrent(ctx context.Context, token *jwt.JSONWebToken) error {
+	if k.verify(token) == nil {
+		return nil
+	}
+
+	before := k.begun.Load()
+	task.Nudge(k.asked)
+	ctx, cancel := context.WithTimeout(ctx, keysWait)
+	defer cancel()
+	for range task.Changes(ctx, k.ended.Wait) {
+		last := k.last.Load()
+		switch err := k.verify(token); {
+		case err == nil:
+			return nil
+		case last.number <= before:
+		case last.failed:
+			return ErrNoKeys
+		default:
+			return err
+		}
+	}
+	return ErrNoKeys
+}
 
 // find returns the keys with this id, or all if the token names none.
 func (k *Keys) find(id string) []jose.JSONWebKey {
@@ -88,7 +148,13 @@ func (k *Keys) find(id string) []jose.JSONWebKey {
 }
 
 // Read reads the keys once.
-func (k *Keys) Read(ctx context.Context) error {
+func (k *Keys) Read(ctx context.Context) (err error) {
+	number := k.begun.Add(1)
+	defer func() {
+		k.last.Store(&keysRead{number, err != nil})
+		k.ended.Notify()
+	}()
+
 	in, err := k.open(ctx)
 	if err != nil {
 		return err

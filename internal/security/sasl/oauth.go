@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"chronik/internal/base/config"
 	"chronik/internal/security/acl"
 )
 
@@ -24,17 +24,26 @@ var algorithms = []jose.SignatureAlgorithm{
 // clockSkew is how far the clock of the issuer may be ahead.
 const clockSkew = 30 * time.Second
 
-// Tokens checks signed tokens (JWT). Its fields must not change after the first call.
+// Tokens checks access tokens (JWT).
 type Tokens struct {
-	Issuer    string // empty: any
-	Audience  string // empty: any
-	Principal string // the field that names the user
-	Groups    string // the claim that lists its groups; empty: it has none
-	Keys      *Keys
-	Log       *slog.Logger // needed with Groups
+	cfg config.OAuth
+	// Issuers are those of the settings, in their order. The jobs of their keys must run.
+	Issuers []Issuer
+}
 
-	// quietUntil is the Unix time before which no further token without the claim Groups is logged.
-	quietUntil atomic.Int64
+// Issuer is an issuer with its keys. No other keys can sign its tokens. An empty name stands for any issuer.
+type Issuer struct {
+	Name string
+	Keys *Keys
+}
+
+// NewTokens returns Tokens that have no keys yet.
+func NewTokens(cfg config.OAuth) *Tokens {
+	t := &Tokens{cfg: cfg}
+	for _, one := range cfg.Issuers() {
+		t.Issuers = append(t.Issuers, Issuer{one.Name, NewKeys(one.Keys, cfg.CA)})
+	}
+	return t
 }
 
 // Identity is what a valid token says about its user.
@@ -42,141 +51,158 @@ type Identity struct {
 	User   string
 	Groups acl.Groups
 	// Until is the end of the token.
-	Until time.Time
-	// Profile is set only for an ID token.
+	Until   time.Time
 	Profile Profile
+	// Claims are all those of the token.
+	Claims Claims
 }
 
-// Check returns the user of an access token. Its errors do not contain the token.
-func (t *Tokens) Check(token string, now time.Time) (Identity, error) {
-	id, fields, err := t.check(token, now)
-	if err == nil {
-		t.logMissingGroups(id.User, fields, now)
+// Check returns the user of an access token. Its errors cite some claims, but neither the token nor a setting's value.
+// With ErrNoKeys, the token may be valid.
+func (t *Tokens) Check(ctx context.Context, text string) (Identity, error) {
+	if len(t.Issuers) == 0 {
+		return Identity{}, errors.New("no tokens are accepted: oauth.keys is empty")
 	}
-	return id, err
-}
-
-// CheckID is Check for an ID token of OpenID Connect. Audience is the id of the client, and nonce that of its request.
-// Its errors cite only signed claims, and settings that the browser has seen on its way to the provider.
-func (t *Tokens) CheckID(token, nonce string, now time.Time) (Identity, error) {
-	id, fields, err := t.check(token, now)
-	switch {
-	case errors.Is(err, errAudience):
-		return Identity{}, fmt.Errorf("the audience of the ID token is %.200q, but oauth.client_id is %.200q",
-			textOf(fields["aud"]), t.Audience)
-	case errors.Is(err, errIssuer):
-		return Identity{}, fmt.Errorf("the issuer of the ID token is %.200q, but oauth.issuer is %.200q",
-			textOf(fields["iss"]), t.Issuer)
-	case errors.Is(err, errUnknownKey):
-		return Identity{}, errors.New("the key that signed the ID token is not among those of the provider")
-	case err != nil:
+	token, err := ParseToken(text)
+	if err != nil {
 		return Identity{}, err
-	case fields["azp"] != nil && fields["azp"] != t.Audience:
-		return Identity{}, fmt.Errorf("the ID token was issued to the client %.200q, but oauth.client_id is %.200q",
-			textOf(fields["azp"]), t.Audience)
-	case fields["nonce"] != nonce:
-		return Identity{}, errors.New("the nonce of the ID token is not that of this sign-in")
 	}
-	t.logMissingGroups(id.User, fields, now)
-	id.Profile = profileIn(fields)
+
+	id, err := t.check(ctx, token)
+	if err != nil {
+		return Identity{}, fmt.Errorf("%w; it has the issuer %.120q, the audience %.80q, the user %.60q and the key %.50q",
+			err, token.Claims.text("iss"), token.Claims.text(t.cfg.AudienceClaim), token.Claims.text(t.cfg.Principal),
+			token.signed.Headers[0].KeyID)
+	}
 	return id, nil
 }
 
-// textOf returns a claim for an error. A missing one is empty.
-func textOf(claim any) string {
-	if claim == nil {
-		return ""
+func (t *Tokens) check(ctx context.Context, token *Token) (none Identity, _ error) {
+	at := slices.IndexFunc(t.Issuers, func(i Issuer) bool { return i.Name == "" || i.Name == token.registered.Issuer })
+	if at < 0 {
+		return none, errors.New("the token is from another issuer than oauth.issuer and oauth.other_issuers")
 	}
-	return fmt.Sprint(claim)
+	if err := t.Issuers[at].Keys.verifyCurrent(ctx, token.signed); err != nil {
+		return none, err
+	}
+	if err := token.checkTimes(time.Now()); err != nil {
+		return none, err
+	}
+	if len(t.cfg.Audiences) > 0 && !token.Claims.hasAudience(t.cfg) {
+		return none, errors.New("the token is not for oauth.audience")
+	}
+	return token.Identity(t.cfg, nil)
 }
 
-var (
-	errIssuer     = errors.New("the token is from another issuer than oauth.issuer")
-	errAudience   = errors.New("the token is not for oauth.audience")
-	errUnknownKey = errors.New("the key that signed the token is not among those of oauth.keys")
-)
+// Token is a JWT whose signature may be wrong.
+type Token struct {
+	Claims Claims
 
-// check also returns the fields of a signed token that validate refuses.
-func (t *Tokens) check(token string, now time.Time) (none Identity, fields map[string]any, _ error) {
-	parsed, err := jwt.ParseSigned(token, algorithms)
-	if err != nil {
-		return none, nil, errors.New("the token is malformed, or its signature has an algorithm that is not accepted")
-	}
-	var claims jwt.Claims
-	if err := t.verify(parsed, &claims, &fields); err != nil {
-		return none, nil, err
-	}
-	if err := t.validate(&claims, now); err != nil {
-		return none, fields, err
-	}
-
-	user, _ := fields[t.Principal].(string)
-	if err := checkName(user); err != nil {
-		return none, nil, fmt.Errorf("the token's field %q names no user: %w", t.Principal, err)
-	}
-	groups, err := groupsIn(fields, t.Groups)
-	if err != nil {
-		return none, nil, fmt.Errorf("the token's claim %q of oauth.groups cannot be used: %w", t.Groups, err)
-	}
-	return Identity{User: user, Groups: groups, Until: claims.Expiry.Time()}, fields, nil
+	signed     *jwt.JSONWebToken
+	registered jwt.Claims
 }
 
-// validate checks the issuer, the audience and the times.
-func (t *Tokens) validate(claims *jwt.Claims, now time.Time) error {
-	expected := jwt.Expected{Issuer: t.Issuer, Time: now}
-	if t.Audience != "" {
-		expected.AnyAudience = jwt.Audience{t.Audience}
+// ParseToken decodes a token, and verifies nothing.
+func ParseToken(text string) (*Token, error) {
+	if strings.Count(text, ".") != 2 {
+		return nil, errors.New("the token is no signed JWT: opaque and encrypted tokens are not supported")
 	}
-	switch err := claims.ValidateWithLeeway(expected, clockSkew); {
-	case claims.Expiry == nil:
-		return errors.New("the token has no expiry date")
-	case !now.Before(claims.Expiry.Time()): // no skew here: the login would be over at once
-		return fmt.Errorf("the token expired at %s", claims.Expiry.Time().UTC().Format(time.RFC3339))
-	case errors.Is(err, jwt.ErrInvalidIssuer):
-		return errIssuer
-	case errors.Is(err, jwt.ErrInvalidAudience):
-		return errAudience
+	signed, err := jwt.ParseSigned(text, algorithms)
+	if err != nil {
+		return nil, errors.New("the token is malformed, or its signature has an algorithm that is not accepted")
+	}
+	t := &Token{signed: signed}
+	if signed.UnsafeClaimsWithoutVerification(&t.registered, &t.Claims) != nil {
+		return nil, errors.New("the claims of the token are malformed")
+	}
+	return t, nil
+}
+
+// VerifyID checks an ID token of OpenID Connect, except for its nonce. The keys must be current, and cfg is that for the
+// console. Its errors cite only signed claims, and settings that the browser has seen on its way to the provider.
+func (t *Token) VerifyID(cfg config.OAuth, keys *Keys) error {
+	switch err := keys.verify(t.signed); {
 	case err != nil:
-		return errors.New("the token is not valid yet")
+		return err
+	case t.registered.Issuer != cfg.Issuer:
+		return fmt.Errorf("the issuer of the ID token is %.200q, but %s is %.200q",
+			t.registered.Issuer, cfg.ConsoleIssuerSetting(), cfg.Issuer)
+	case !t.Claims.hasAudience(cfg):
+		return fmt.Errorf("the audience of the ID token is %.200q, but oauth.client_id is %.200q",
+			t.Claims.text("aud"), cfg.ClientID)
+	case t.Claims["azp"] != nil && t.Claims["azp"] != cfg.ClientID:
+		return fmt.Errorf("the ID token was issued to the client %.200q, but oauth.client_id is %.200q",
+			t.Claims.text("azp"), cfg.ClientID)
+	}
+	return t.checkTimes(time.Now())
+}
+
+func (t *Token) checkTimes(now time.Time) error {
+	show := func(date *jwt.NumericDate) string { return date.Time().UTC().Format(time.RFC3339) }
+	switch end := t.registered.Expiry; {
+	case end == nil:
+		return errors.New("the token has no expiry date")
+	case !now.Before(end.Time()): // no skew here: the login would be over at once
+		return fmt.Errorf("the token expired at %s", show(end))
+	}
+	for _, begin := range []*jwt.NumericDate{t.registered.NotBefore, t.registered.IssuedAt} {
+		if begin != nil && now.Add(clockSkew).Before(begin.Time()) {
+			return fmt.Errorf("the token is not valid yet, but from %s on: compare the clocks", show(begin))
+		}
 	}
 	return nil
 }
 
-// verify checks the signature and decodes the fields.
-func (t *Tokens) verify(token *jwt.JSONWebToken, fields ...any) error {
-	id := token.Headers[0].KeyID
-	keys := t.Keys.find(id)
-	for _, key := range keys {
-		if token.Claims(key) != nil {
-			continue
-		}
-		if token.UnsafeClaimsWithoutVerification(fields...) != nil { // verified above
-			return errors.New("the fields of the token are malformed")
-		}
-		return nil
-	}
-	if len(keys) == 0 {
-		t.Keys.refresh()
-		return errUnknownKey
-	}
-	return errors.New("the signature of the token is wrong")
+// IsComplete reports whether the token has all claims that Identity looks for.
+func (t *Token) IsComplete(cfg config.OAuth) bool {
+	_, err := t.Claims.user(cfg)
+	return err == nil && (cfg.Groups == "" || claimAt(t.Claims, cfg.Groups) != nil)
 }
+
+// Identity returns the user of a verified token. userInfo has further claims about the same subject, or is nil.
+func (t *Token) Identity(cfg config.OAuth, userInfo Claims) (Identity, error) {
+	// An address and the claim that it is verified must come from the same source.
+	user, err := t.Claims.user(cfg)
+	if err != nil && userInfo[cfg.Principal] != nil {
+		user, err = userInfo.user(cfg)
+	}
+	if err != nil {
+		return Identity{}, err
+	}
+
+	groups, err := groupsIn(t.Claims, cfg.Groups)
+	if groups == acl.UnknownGroups {
+		groups, err = groupsIn(userInfo, cfg.Groups)
+	}
+	if err != nil {
+		return Identity{}, fmt.Errorf("the token's groups claim %q cannot be used: %w", cfg.Groups, err)
+	}
+	if groups == acl.UnknownGroups && cfg.MissingMeansNoGroups() {
+		groups = ""
+	}
+	return Identity{
+		User: user, Groups: groups, Until: t.registered.Expiry.Time(), Profile: profileIn(t.Claims), Claims: t.Claims,
+	}, nil
+}
+
+// CheckFunc returns the user of an access token, like Tokens.Check.
+type CheckFunc func(ctx context.Context, token string) (Identity, error)
 
 // bearer is the server's side of OAUTHBEARER (RFC 7628): one message with the token.
 type bearer struct {
-	tokens *Tokens
-	id     Identity
-	over   bool
+	check CheckFunc
+	id    Identity
+	over  bool
 }
 
 // NewBearer begins a login with OAUTHBEARER.
-func NewBearer(tokens *Tokens) Exchange { return &bearer{tokens: tokens} }
+func NewBearer(check CheckFunc) Exchange { return &bearer{check: check} }
 
 func (b *bearer) User() string       { return b.id.User }
 func (b *bearer) Groups() acl.Groups { return b.id.Groups }
 func (b *bearer) Until() time.Time   { return b.id.Until }
 
-func (b *bearer) Next(_ context.Context, msg []byte) (answer []byte, done bool, err error) {
+func (b *bearer) Next(ctx context.Context, msg []byte) (answer []byte, done bool, err error) {
 	if b.over {
 		return nil, false, errExchangeOver
 	}
@@ -185,7 +211,7 @@ func (b *bearer) Next(_ context.Context, msg []byte) (answer []byte, done bool, 
 	if err != nil {
 		return nil, false, err
 	}
-	if b.id, err = b.tokens.Check(token, time.Now()); err != nil {
+	if b.id, err = b.check(ctx, token); err != nil {
 		return nil, false, err
 	}
 	if as != "" && as != b.id.User {

@@ -1,25 +1,33 @@
 package sasl
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
+	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/jobs"
+	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 )
 
@@ -62,22 +70,39 @@ func (i *issuer) token(tb testing.TB, fields map[string]any) string {
 	return token
 }
 
-func tokensOf(tb testing.TB, i *issuer) *Tokens {
-	tb.Helper()
+func (i *issuer) file(tb testing.TB) string {
 	path := filepath.Join(tb.TempDir(), "keys.json")
-	if err := os.WriteFile(path, i.jwks(tb), 0o600); err != nil {
-		tb.Fatal(err)
-	}
-	keys := NewKeys(path, "")
-	if err := keys.Read(context.Background()); err != nil {
-		tb.Fatal(err)
-	}
-	return &Tokens{Issuer: "https://issuer", Audience: "kafka", Principal: "sub", Keys: keys}
+	testkit.NoErr(tb, os.WriteFile(path, i.jwks(tb), 0o600))
+	return path
 }
 
-func TestTokens(t *testing.T) {
+func settingsOf(tb testing.TB, i *issuer) config.OAuth {
+	return config.OAuth{
+		Issuer: "https://issuer", Keys: i.file(tb), Audiences: []string{"api", "kafka"}, AudienceClaim: "aud",
+		Principal: "sub",
+	}
+}
+
+// running runs the jobs of the keys until the test ends. It needs virtual time.
+func running(t *testing.T, tokens *Tokens) *Tokens {
+	for _, i := range tokens.Issuers {
+		go jobs.NewRunner(slog.New(slog.DiscardHandler), nil).Run(t.Context(), i.Keys.Job())
+	}
+	return tokens
+}
+
+// valid returns a token for settingsOf, with some other claims.
+func (i *issuer) valid(t *testing.T, changes Claims) string {
+	all := Claims{"iss": "https://issuer", "aud": "kafka", "sub": "billing", "exp": time.Now().Unix() + 3600}
+	maps.Copy(all, changes)
+	return i.token(t, all)
+}
+
+func TestTokens(t *testing.T) { synctest.Test(t, testTokens) }
+
+func testTokens(t *testing.T) {
 	good, other := newIssuer(t, "1"), newIssuer(t, "1")
-	tokens, now := tokensOf(t, good), time.Now()
+	tokens, now := running(t, NewTokens(settingsOf(t, good))), time.Now()
 	with := func(field string, value any) map[string]any {
 		all := map[string]any{
 			"iss": "https://issuer", "aud": []string{"x", "kafka"}, "sub": "billing", "exp": now.Add(time.Hour).Unix(),
@@ -109,9 +134,9 @@ func TestTokens(t *testing.T) {
 		"unknown key":     {newIssuer(t, "2").token(t, with("", "")), "not among"},
 		"shared secret":   {hmacToken, "algorithm"},
 		"no signature":    {"eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZG1pbiJ9.", "algorithm"},
-		"no token":        {"x", "malformed"},
+		"no token":        {"xyz", "opaque"},
 	} {
-		id, err := tokens.Check(one.token, now)
+		id, err := tokens.Check(t.Context(), one.token)
 		user, until := id.User, id.Until
 		switch {
 		case one.want == "" && (err != nil || user != "billing" || until.Unix() != now.Add(time.Hour).Unix()):
@@ -121,14 +146,60 @@ func TestTokens(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	x := NewBearer(tokens)
+	x := NewBearer(tokens.Check)
 	if _, err := login(t, x, oauth.Auth{Token: good.token(t, with("", ""))}.AsMechanism()); err != nil ||
 		x.User() != "billing" || x.Until().IsZero() {
 		t.Errorf("franz-go: %q, %v", x.User(), err)
 	}
 }
 
-// TestKeysFromURL reads the keys from a server, and a new key soon after a token that needs it.
+func TestEachIssuerHasItsOwnKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newIssuer(t, "a"), newIssuer(t, "b")
+		cfg := settingsOf(t, a)
+		cfg.Issuer, cfg.OtherIssuers = "a", []string{"b=" + b.file(t)}
+		tokens := running(t, NewTokens(cfg))
+		for _, signer := range []*issuer{a, b} {
+			for _, name := range []string{"a", "b", "c", ""} {
+				_, err := tokens.Check(t.Context(), signer.valid(t, Claims{"iss": name}))
+				if (err == nil) != (name == signer.id) || errors.Is(err, ErrNoKeys) {
+					t.Errorf("%s signs for %q: %v", signer.id, name, err)
+				}
+			}
+		}
+	})
+}
+
+// Rule A40.
+func TestClaimSettings(t *testing.T) {
+	byEmail := func(o *config.OAuth) { o.Principal = "email" }
+	byClient := func(o *config.OAuth) { o.AudienceClaim = "client_id" }
+	i := newIssuer(t, "1")
+	for _, c := range []struct {
+		set      func(*config.OAuth)
+		claims   Claims
+		accepted bool
+	}{
+		{byEmail, Claims{"email": "a@x", "email_verified": true}, true},
+		{byEmail, Claims{"email": "a@x", "email_verified": "true"}, true},
+		{byEmail, Claims{"email": "a@x", "email_verified": false}, false},
+		{byEmail, Claims{"email": "a@x"}, false},
+		{func(o *config.OAuth) { o.Principal, o.AllowUnverifiedEmail = "email", true }, Claims{"email": "a@x"}, true},
+		{func(o *config.OAuth) { o.Principal = "phone_number" }, Claims{"phone_number": "1"}, false},
+		{byClient, Claims{"client_id": "api", "email_verified": false}, true},
+		{byClient, Claims{"client_id": Claims{"api": 1}}, false},
+		{byClient, nil, false},
+	} {
+		cfg := settingsOf(t, i)
+		c.set(&cfg)
+		tokens := NewTokens(cfg)
+		testkit.NoErr(t, tokens.Issuers[0].Keys.Read(t.Context()))
+		if _, err := tokens.Check(t.Context(), i.valid(t, c.claims)); (err == nil) != c.accepted {
+			t.Errorf("%v: %v", c.claims, err)
+		}
+	}
+}
+
 func TestKeysFromURL(t *testing.T) {
 	i := newIssuer(t, "1")
 	srv := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -136,42 +207,87 @@ func TestKeysFromURL(t *testing.T) {
 	}))
 	defer srv.Close()
 	keys := NewKeys(srv.URL, "")
-	if err := keys.Read(t.Context()); err == nil {
+	if err := keys.Read(t.Context()); err == nil || !keys.Missing() {
 		t.Error("a server with an unknown CA was accepted")
 	}
+
 	keys.http = srv.Client()
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		jobs.NewRunner(slog.New(slog.DiscardHandler), nil).Run(ctx, keys.Job())
-		close(done)
-	}()
-	for deadline := time.Now().Add(30 * time.Second); len(keys.find("1")) == 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("no key")
-		}
-	}
-	cancel()
-	<-done
-	if len(keys.find("2")) != 0 || len(keys.find("")) != 1 {
+	testkit.NoErr(t, keys.Read(t.Context()))
+	if len(keys.find("1")) != 1 || len(keys.find("2")) != 0 || len(keys.find("")) != 1 {
 		t.Error("wrong keys")
 	}
-	(&Tokens{Keys: keys}).Keys.refresh()
-	if len(keys.asked) != 1 {
-		t.Error("nothing asks for the new key")
+}
+
+// keyServer responds after a delay, with the keys that it had at the request.
+type keyServer struct {
+	jwks           atomic.Pointer[[]byte]
+	seconds, reads atomic.Int64
+}
+
+func (s *keyServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	s.reads.Add(1)
+	jwks := s.jwks.Load()
+	if !task.Sleep(r.Context(), time.Duration(s.seconds.Load())*time.Second) || jwks == nil {
+		return nil, io.EOF
 	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(*jwks))}, nil
+}
+
+// Rule A41.
+func TestTokenWaitsForItsKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second, third, server := newIssuer(t, "1"), newIssuer(t, "2"), newIssuer(t, "3"), &keyServer{}
+		tokens := NewTokens(config.OAuth{Keys: "https://localhost/keys", Principal: "sub"})
+		keys := tokens.Issuers[0].Keys
+		keys.http = &http.Client{Transport: server}
+		server.seconds.Store(1)
+		running(t, tokens)
+		want := func(step string, i *issuer, want error) {
+			begin := time.Now()
+			if _, err := tokens.Check(t.Context(), i.valid(t, nil)); !errors.Is(err, want) || time.Since(begin) > keysWait {
+				t.Errorf("%s: %v after %v", step, err, time.Since(begin))
+			}
+		}
+
+		want("the issuer is down", first, ErrNoKeys)
+		server.jwks.Store(new(first.jwks(t)))
+		want("it is back", first, nil)
+
+		time.Sleep(time.Minute)
+		task.Nudge(keys.asked)
+		synctest.Wait()
+		server.jwks.Store(new(second.jwks(t)))
+		want("a new key during a read of the old one", second, nil)
+
+		server.reads.Store(0)
+		for _, err := range task.Map(make([]int, 50), func(int) error {
+			_, err := tokens.Check(t.Context(), third.valid(t, nil))
+			return err
+		}) {
+			if err == nil || errors.Is(err, ErrNoKeys) || server.reads.Load() > 2 {
+				t.Fatalf("a foreign key: %v after %d reads", err, server.reads.Load())
+			}
+		}
+
+		server.seconds.Store(60)
+		want("the issuer hangs", third, ErrNoKeys)
+		want("a known key meanwhile", second, nil)
+	})
 }
 
 func FuzzBearer(f *testing.F) {
 	testkit.AddCorpus(f)
 	i := newIssuer(f, "1")
-	tokens := tokensOf(f, i)
+	tokens := NewTokens(settingsOf(f, i))
+	testkit.NoErr(f, tokens.Issuers[0].Keys.Read(f.Context()))
+	ended, cancel := context.WithCancel(f.Context()) // so that no token waits for new keys
+	cancel()
 	f.Add("n,,\x01auth=Bearer abc\x01\x01", `{"keys":[]}`)
 	f.Add("n,a=x,\x01host=h\x01auth=bearer a.b.c\x01\x01", string(i.jwks(f)))
 	f.Add("y,a==,\x01auth=Basic \x01", `{"keys":[{"kty":"oct","k":"AA"}]}`)
 	f.Fuzz(func(t *testing.T, msg, jwks string) {
 		defer testkit.Bound(t, len(msg)+len(jwks))()
-		if _, done, err := NewBearer(tokens).Next(t.Context(), []byte(msg)); done || err == nil {
+		if _, done, err := NewBearer(tokens.Check).Next(ended, []byte(msg)); done || err == nil {
 			t.Fatal("logged in without a token")
 		}
 		if keys, err := parseKeys([]byte(jwks)); err == nil && len(keys) == 0 {

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/certs"
+	"chronik/internal/security/sasl"
 )
 
 // Access decides about requests with admin.security = "users". The same function decides about requests of Kafka
@@ -85,12 +86,20 @@ func (g *guard) allows(r *http.Request, n adminapi.Permission) (c *acl.Client, c
 	by.Session = g.sessionOf(r)
 	c, err := g.access.Login(r.Context(), by)
 	if err != nil {
-		return nil, http.StatusUnauthorized, err.Error()
+		return nil, statusOfLogin(err), err.Error()
 	}
 	if reason = g.missingPermission(c, r, n); reason != "" {
 		return c, http.StatusForbidden, reason
 	}
 	return c, http.StatusOK, ""
+}
+
+// statusOfLogin returns the status for an error of Access.Login. Clients do not repeat a request after 401.
+func statusOfLogin(err error) int {
+	if errors.Is(err, sasl.ErrNoKeys) {
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusUnauthorized
 }
 
 // anonymous returns the client of a request without a login. It may do as much as a Kafka client without a login. A web

@@ -59,6 +59,7 @@ func eachChange(t *testing.T, test func(*testing.T, *auditedNode, *adminapi.Oper
 	// The registry confirms and audits its own writes.
 	noChanges := []string{
 		"LogIn", "BeginSingleSignOn", "FinishSingleSignOn", "LogOut", "CheckMirror", "VerifyMirror", "WriteRegistry",
+		"ExplainToken",
 	}
 	for _, op := range adminapi.Operations() {
 		if op.Method == http.MethodPost && !slices.Contains(noChanges, op.Name) {

@@ -98,7 +98,11 @@ func (f *fake) Disconnect(context.Context, string) api.Disconnected { return api
 
 func (f *fake) Sessions(context.Context) api.Sessions { return api.Sessions{} }
 
-func (f *fake) Denied() []api.Refusal  { return nil }
+func (f *fake) Denied() []api.Refusal { return nil }
+func (f *fake) ExplainToken(context.Context, string, bool) (api.TokenVerdict, error) {
+	return api.TokenVerdict{}, nil
+}
+
 func (f *fake) Security() api.Security { return api.Security{} }
 
 func (f *fake) Digest(_ string, partition int32, from, to int64) (api.Digest, error) {

@@ -34,6 +34,8 @@ type Gateway struct {
 	LagHistory func(ctx context.Context, group *string, due bool) api.LagHistory
 	// Delayed asks the leaders of partitions for the delayed records of a share group. It checks no permission.
 	Delayed func(ctx context.Context, q api.DelayedQuery) (api.DelayedPage, error)
+	// AssumesDenied is that of the current acl.Rules.
+	AssumesDenied func(acl.Groups) bool
 }
 
 // KafkaFunc returns a client of the cluster that has the permissions of c. Requests to all nodes go through this one.
@@ -89,11 +91,23 @@ func (g *Gateway) withKafka(a *nodeAPI, w http.ResponseWriter, r *http.Request, 
 		return
 	}
 	if err != nil {
+		text, status := kafkaerr.Text(err), operateStatus(err) // the hints are for the command line
+		if status == http.StatusForbidden {
+			text += g.refusalNote(ctx)
+		}
 		w.Header().Set(adminapi.CodeHeader, string(operateCode(err)))
-		http.Error(w, kafkaerr.Text(err), operateStatus(err)) // the hints are for the command line
+		http.Error(w, text, status)
 		return
 	}
 	writeJSON(w, got)
+}
+
+// refusalNote continues the text of a refusal that may be due to a missing groups claim. Otherwise it is empty.
+func (g *Gateway) refusalNote(ctx context.Context) string {
+	if user := userOf(ctx); user == nil || user.Groups != acl.UnknownGroups || !g.AssumesDenied(user.Groups) {
+		return ""
+	}
+	return " (" + acl.UnknownGroupsReason + ")"
 }
 
 // operateStatuses are the statuses for errors of package operate. For others, the cluster does not answer.

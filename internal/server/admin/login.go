@@ -25,6 +25,7 @@ func (a *nodeAPI) loginOf(c *acl.Client, session bool) adminapi.Login {
 	return adminapi.Login{
 		Required: true, User: acl.UserName(c.Principal().Name), Superuser: a.node.Access.Superuser(c),
 		Session: session, Until: c.Until, ClusterName: a.server.opt.ClusterName, Groups: slices.Collect(c.Groups.All()),
+		GroupsUnknown: c.Groups == acl.UnknownGroups,
 	}
 }
 
@@ -41,7 +42,7 @@ func (a *nodeAPI) logIn(w http.ResponseWriter, r *http.Request) {
 	key, c, err := a.node.Access.OpenSession(r.Context(), a.guard.credentials(r))
 	if err != nil {
 		askForLogin(w, r)
-		refuse(w, err.Error(), http.StatusUnauthorized)
+		refuse(w, err.Error(), statusOfLogin(err))
 		return
 	}
 	a.startSession(w, r, key, c)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/textfile"
@@ -50,6 +51,14 @@ func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*adm
 	if err != nil {
 		return nil, err
 	}
+
+	note := c.gateway.refusalNote(ctx)
+	if note != "" && c.permissions.MissingPermission(userOf(ctx), kmsg.Fetch, acl.Topic, query.Topic) != "" {
+		for i := range found.Errors {
+			found.Errors[i].Error += note
+		}
+	}
+
 	known := acceptedBy(adminapi.OperationOf(r))
 	found.Warnings = append(found.Warnings, unusedParams(c.request, known.single, known.lists...)...)
 	return found, nil

@@ -82,6 +82,9 @@ func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reaso
 			return c, http.StatusOK, ""
 		}
 	}
+	if status = statusOfLogin(err); status != http.StatusUnauthorized {
+		return nil, status, err.Error()
+	}
 	if g.unauthenticated != nil && g.unauthenticated(addrOf(r), r.TLS != nil) != nil {
 		return nil, http.StatusUnauthorized, err.Error()
 	}

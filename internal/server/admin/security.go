@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
+	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,6 +25,8 @@ type Security interface {
 	Sessions(ctx context.Context) api.Sessions
 	// Disconnect ends the connections and sessions of a user on all nodes.
 	Disconnect(ctx context.Context, user string) api.Disconnected
+	// ExplainToken judges an access token, or an ID token of the console. An error means that there is no verdict.
+	ExplainToken(ctx context.Context, token string, console bool) (api.TokenVerdict, error)
 }
 
 // SecurityRoutes returns the routes about security that Kafka's protocol lacks. denied returns the last requests of
@@ -31,6 +35,7 @@ func SecurityRoutes(security Security, denied func() []api.Refusal) []Route {
 	return []Route{
 		handle(using(security), getSecurity),
 		handle(using(security), listSessions),
+		handle(using(security), explainToken),
 		handle(using(security), disconnectUser),
 		Handle(func(context.Context, adminapi.ListDenied) ([]api.Refusal, error) { return denied(), nil }),
 	}
@@ -50,6 +55,17 @@ func userRoutes(with backend[kafka]) []Route {
 
 func getSecurity(_ context.Context, s Security, _ adminapi.GetSecurity) (api.Security, error) {
 	return s.Security(), nil
+}
+
+// maxToken is the size of the largest frame that a Kafka client can send before its login.
+const maxToken = 64 << 10
+
+func explainToken(ctx context.Context, s Security, r adminapi.ExplainToken) (api.TokenVerdict, error) {
+	var given adminapi.GivenToken
+	if json.NewDecoder(io.LimitReader(r.Body, maxToken)).Decode(&given) != nil || given.Token == "" {
+		return api.TokenVerdict{}, invalidf(`the body must be {"token": "…"}, with at most %d bytes`, maxToken)
+	}
+	return s.ExplainToken(ctx, given.Token, r.Console)
 }
 
 func listUsers(ctx context.Context, c kafka, _ adminapi.ListUsers) (adminapi.UserList, error) {

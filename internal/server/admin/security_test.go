@@ -16,6 +16,7 @@ func TestUnprotected(t *testing.T) {
 		RaftTLS:       "required",
 		AdminSecurity: "users",
 		ACLMode:       "on",
+		Tokens:        &api.TokenSecurity{Findings: []api.TokenFinding{{Text: "only a warning"}}},
 	}
 	if got := safe.Unprotected(); len(got) != 0 {
 		t.Errorf("a protected node: %q", got)
@@ -29,6 +30,10 @@ func TestUnprotected(t *testing.T) {
 		},
 		"listener main accepts clients without authentication": func(s *api.Security) {
 			s.Listeners = []api.Listener{{Name: "main", Accepts: "ssl", ClientCert: "optional"}}
+		},
+		"it is unknown": func(s *api.Security) { s.Tokens = nil },
+		"any issuer": func(s *api.Security) {
+			s.Tokens = &api.TokenSecurity{Findings: []api.TokenFinding{{Text: "any issuer", Unsafe: true}}}
 		},
 		"raft.tls is optional":   func(s *api.Security) { s.RaftTLS = "optional" },
 		"admin.security is open": func(s *api.Security) { s.AdminSecurity = "open" },

@@ -56,7 +56,7 @@ func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*acl.Client,
 		client.User, client.Password = by.User, true
 		return client, c.opt.Logins.Password(ctx, client, by.Password)
 	case by.Token != "":
-		return c.token(client, by.Token)
+		return c.token(ctx, client, by.Token)
 	case by.Session != "":
 		return c.resume(ctx, client, by.Session)
 	case by.CertUser == "":
@@ -68,23 +68,31 @@ func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*acl.Client,
 // resume gives the client the user of a session. After the end of the session, its certificate counts again.
 func (c *Clients) resume(ctx context.Context, client *acl.Client, key string) (*acl.Client, error) {
 	one, err := c.askOwner(ctx, key, false)
-	if err == nil && one.isValid(c.opt.Metadata.Image().Security(), time.Now()) {
+	users, byToken := c.opt.Metadata.Image().Security(), one.verifiers == ""
+	if err == nil && byToken {
+		err = c.opt.Logins.tokens.checkName(users, one.user) // the superuser may be newer than the session
+	}
+
+	if err == nil && one.isValid(users, time.Now()) {
 		client.User, client.Groups, client.Until = one.user, one.groups, one.until
-		client.Password = one.verifiers != ""
+		client.Password, client.Token = !byToken, byToken
 	} else if client.User == "" {
 		return nil, cmp.Or(err, errSessionOver)
 	}
 	return client, nil
 }
 
-func (c *Clients) token(client *acl.Client, token string) (*acl.Client, error) {
-	id, err := c.opt.Logins.Token(token)
+func (c *Clients) token(ctx context.Context, client *acl.Client, token string) (*acl.Client, error) {
+	id, err := c.opt.Logins.tokens.authenticate(ctx, token)
 	if err != nil {
 		c.opt.Audit.LoginFailed(client, "", sasl.OAuthBearer, err.Error())
+		if errors.Is(err, sasl.ErrNoKeys) {
+			return nil, sasl.ErrNoKeys
+		}
 		return nil, errors.New(sasl.ForClient(err, sasl.OAuthBearer))
 	}
 	as := *client
-	as.User, as.Groups, as.Until = id.User, id.Groups, id.Until
+	as.User, as.Groups, as.Until, as.Token = id.User, id.Groups, id.Until, true
 	return &as, nil
 }
 

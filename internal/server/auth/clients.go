@@ -53,11 +53,8 @@ func NewClients(opt Options) *Clients {
 // Run creates the first superuser and closes connections until ctx ends.
 func (c *Clients) Run(ctx context.Context) {
 	defer c.opt.Metadata.Watch(c.closeDeleted)()
-	tasks := []func(context.Context){c.watchRevoked, c.awaitFirstUser}
-	if t := c.opt.Logins.tokens; t != nil {
-		tasks = append(tasks, func(ctx context.Context) { c.opt.Jobs.Run(ctx, t.Keys.Job()) })
-	}
-	task.Run(ctx, tasks...)
+	defer c.opt.Metadata.Watch(c.closeNamesakes)()
+	task.Run(ctx, c.watchRevoked, c.awaitFirstUser, c.readKeys)
 }
 
 // Wait returns when all connections are closed that Run has begun to close. The metadata must not change any more.

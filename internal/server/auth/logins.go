@@ -26,7 +26,7 @@ type Logins struct {
 	accepts   map[string]config.Protocols // by listener
 	image     func() *metadata.Image
 	passwords *sasl.Passwords
-	tokens    *sasl.Tokens // nil: none are accepted
+	tokens    *tokens
 	guesses   sasl.Guesses
 	shapes    atomic.Pointer[shapes]
 	audit     *audit.Log
@@ -59,20 +59,12 @@ func NewLogins(
 		accepts:   map[string]config.Protocols{},
 		image:     image,
 		passwords: sasl.NewPasswords(),
+		tokens:    newTokens(cfg.OAuth, image, logger),
 		audit:     log,
 		counts:    counts,
 	}
 	for _, one := range cfg.AllListeners() {
 		l.accepts[one.Name] = one.Accepts
-	}
-	if o := cfg.OAuth; o.Keys != "" {
-		if o.Audience == "" {
-			logger.Warn("oauth.audience is empty: tokens for other services of the issuer are accepted, too")
-		}
-		l.tokens = &sasl.Tokens{
-			Issuer: o.Issuer, Audience: o.Audience, Principal: o.Principal, Groups: o.Groups,
-			Keys: sasl.NewKeys(o.Keys, o.CA), Log: logger,
-		}
 	}
 	return l
 }
@@ -94,7 +86,7 @@ func (l *Logins) Begin(c *acl.Client, mechanism string) wire.Login {
 	case sasl.Plain:
 		one.exchange = sasl.NewPlain(l.passwords, l.users(), whence(c.Addr))
 	case sasl.OAuthBearer:
-		one.exchange = sasl.NewBearer(l.tokens) // with this mechanism, the settings have keys
+		one.exchange = sasl.NewBearer(l.tokens.authenticate)
 	default:
 		one.exchange = sasl.NewScram(mechanism, l.users())
 	}
@@ -159,6 +151,9 @@ func (l *login) Next(ctx context.Context, token []byte) ([]byte, *acl.Client, er
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return nil, nil, err
+	case errors.Is(err, sasl.ErrNoKeys):
+		l.record(err)
+		return nil, nil, wire.ErrLoginUndecided
 	case err != nil:
 		return nil, nil, l.failed(err)
 	case !done:
@@ -167,7 +162,8 @@ func (l *login) Next(ctx context.Context, token []byte) ([]byte, *acl.Client, er
 	as := *l.client
 	as.User, as.Until = l.exchange.User(), earliest(l.client.Until, l.exchange.Until())
 	as.Groups = l.exchange.Groups() // those of an earlier login on the connection end here
-	as.Password = l.mechanism != sasl.OAuthBearer
+	as.Token = l.mechanism == sasl.OAuthBearer
+	as.Password = !as.Token
 	if l.cfg.Kafka.Reauth > 0 {
 		as.Until = earliest(as.Until, time.Now().Add(l.cfg.Kafka.Reauth))
 	}
@@ -178,17 +174,24 @@ func (l *login) Next(ctx context.Context, token []byte) ([]byte, *acl.Client, er
 
 // Valid implements wire.Login. The users of tokens need not be known to the cluster.
 func (l *login) Valid() bool {
-	return l.mechanism == sasl.OAuthBearer || l.image().Security().Users[l.exchange.User()] != nil
+	if l.mechanism == sasl.OAuthBearer {
+		return l.tokens.checkName(l.image().Security(), l.exchange.User()) == nil
+	}
+	return l.image().Security().Users[l.exchange.User()] != nil
 }
 
 // failed records a failed login and returns the error for the client.
 func (l *login) failed(err error) error {
-	l.counts.WithLabelValues(l.mechanism, "failed").Inc()
+	l.record(err)
 	user := l.exchange.User()
-	l.audit.LoginFailed(l.client, user, l.mechanism, err.Error())
 	return &wire.LoginError{
 		Text: sasl.ForClient(err, l.mechanism), Delay: l.guesses.Failed(whence(l.client.Addr), user, time.Now()),
 	}
+}
+
+func (l *login) record(failure error) {
+	l.counts.WithLabelValues(l.mechanism, "failed").Inc()
+	l.audit.LoginFailed(l.client, l.exchange.User(), l.mechanism, failure.Error())
 }
 
 // Password checks the password of c.User as PLAIN does, for the HTTP ports. After a failure, the caller waits.
@@ -205,14 +208,6 @@ func (l *Logins) Password(ctx context.Context, c *acl.Client, password string) e
 	l.audit.LoginFailed(c, user, sasl.Plain, err.Error())
 	task.Sleep(ctx, l.guesses.Failed(from, user, time.Now()))
 	return errors.New(sasl.ForClient(err, "HTTP Basic"))
-}
-
-// Token checks a bearer token, for the admin port.
-func (l *Logins) Token(token string) (sasl.Identity, error) {
-	if l.tokens == nil {
-		return sasl.Identity{}, errors.New("no tokens are accepted: oauth.keys is empty")
-	}
-	return l.tokens.Check(token, time.Now())
 }
 
 // earliest returns the earlier of two times. The zero value is later than all others.

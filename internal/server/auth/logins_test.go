@@ -1,9 +1,7 @@
 package auth
 
 import (
-	"bytes"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,25 +13,12 @@ import (
 	"chronik/internal/security/sasl"
 )
 
-// TestAudience: a node that accepts tokens for other services warns about that.
-func TestAudience(t *testing.T) {
-	for audience, want := range map[string]bool{"": true, "kafka": false} {
-		var out bytes.Buffer
-		cfg := &config.Config{}
-		cfg.OAuth.Keys, cfg.OAuth.Audience = "keys.json", audience
-		NewLogins(cfg, nil, nil, nil, slog.New(slog.NewTextHandler(&out, nil)))
-		if got := strings.Contains(out.String(), "oauth.audience is empty"); got != want {
-			t.Errorf("audience %q: %s", audience, &out)
-		}
-	}
-}
-
 // Rule A33.
 func TestEachTokenReplacesTheGroups(t *testing.T) {
 	p, cfg := oidctest.Start(t), &config.Config{}
 	cfg.OAuth = config.OAuth{Keys: p.KeysURL(), CA: p.CAFile, Principal: "sub", Groups: "groups"}
-	l := NewLogins(cfg, nil, nil, NewLoginCounts(prometheus.NewRegistry()), slog.New(slog.DiscardHandler))
-	testkit.NoErr(t, l.tokens.Keys.Read(t.Context()))
+	l := NewLogins(cfg, emptyImage, nil, NewLoginCounts(prometheus.NewRegistry()), slog.New(slog.DiscardHandler))
+	testkit.NoErr(t, l.tokens.access.Issuers[0].Keys.Read(t.Context()))
 
 	client := &acl.Client{}
 	for _, group := range []string{"shop", "guests", ""} {

@@ -20,9 +20,13 @@ func (c *Clients) Security() api.Security {
 		Listeners: []api.Listener{}, Certificates: []api.Certificate{},
 		CertificateFiles: c.opt.Certificates.Files(), InsecureClients: c.insecureClients(),
 	}
-	if cfg.OAuth.Groups == "" {
-		got.UnmatchedAllows, got.UnmatchedDenies = countGroupACLs(c.opt.Metadata.Image().Security().Rules)
+
+	tokens, rules := c.opt.Logins.tokens, c.opt.Metadata.Image().Security().Rules
+	got.Tokens = tokens.report(rules)
+	if !tokens.readsGroups() {
+		got.UnmatchedAllows, got.UnmatchedDenies = countGroupACLs(rules)
 	}
+
 	files := []string{cfg.TLS.Cert}
 	for _, l := range cfg.AllListeners() {
 		got.Listeners = append(got.Listeners, api.Listener{

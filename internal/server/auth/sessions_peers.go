@@ -41,6 +41,8 @@ type sessionAnswer struct {
 	Groups    acl.Groups `json:"groups,omitempty"`
 	Until     time.Time  `json:"until,omitzero"`
 	Verifiers string     `json:"verifiers,omitempty"`
+	// NoGroups confirms that Groups is empty. Nodes of 0.8 also send no groups if the token has lacked the claim.
+	NoGroups bool `json:"no_groups,omitempty"`
 }
 
 func (c *Clients) serveSession(_ context.Context, r sessionRequest) (sessionAnswer, error) {
@@ -48,7 +50,7 @@ func (c *Clients) serveSession(_ context.Context, r sessionRequest) (sessionAnsw
 		c.sessions.end(r.Hash)
 	}
 	one := c.sessions.get(r.Hash)
-	return sessionAnswer{one.user, one.groups, one.until, one.verifiers}, nil
+	return sessionAnswer{one.user, one.groups, one.until, one.verifiers, one.user != "" && one.groups == ""}, nil
 }
 
 // keep opens a session on this node, and returns its key.
@@ -75,6 +77,9 @@ func (c *Clients) askOwner(ctx context.Context, key string, end bool) (session, 
 	a, err := c.awaitAnswer(ctx, owner, sessionRequest{sha256.Sum256([]byte(secret)), end})
 	if err != nil {
 		return session{}, silentOwnerError{owner}
+	}
+	if a.Verifiers == "" && a.Groups == "" && !a.NoGroups {
+		a.Groups = acl.UnknownGroups
 	}
 	return session{user: a.User, groups: a.Groups, until: a.Until, verifiers: a.Verifiers}, nil
 }

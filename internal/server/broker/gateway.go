@@ -37,6 +37,9 @@ import (
 // identity as JSON, and the request as on a connection of a client. The answer is that of such a connection.
 var methodKafka = peers.Method[[]byte, []byte]{Name: "kafka.request", Timeout: insideTimeout}
 
+// methodKafkaUnknownGroups is methodKafka for the clients of acl.Rules.AssumesDenied. Older nodes do not know it.
+var methodKafkaUnknownGroups = peers.Method[[]byte, []byte]{Name: "kafka.unknown_groups", Timeout: insideTimeout}
+
 // Limits of requests in memory.
 const (
 	insideFrame   = 16 << 20
@@ -60,15 +63,21 @@ func addGateway(
 		inside: newInside(requests.handler, n.cfg.Budget().Responses/2, n.log),
 	}
 	methodKafka.Handle(n.methods, g.serveAsked)
+	methodKafkaUnknownGroups.Handle(n.methods, g.serveAsked)
 	redrives.connect.bind(g.connect)
 
 	n.addRoutes(admin.KafkaRoutes(admin.Gateway{
 		Kafka: g.newClient, Storage: status.view, ReadRegistry: schemas.read, Delayed: shares.viewer.Delayed,
+		AssumesDenied: g.assumesDenied,
 		LagHistory: func(ctx context.Context, group *string, due bool) api.LagHistory {
 			return groups.lag.History(ctx, group, due, self.Wall())
 		},
 	})...)
 	return g
+}
+
+func (g *kafkaGateway) assumesDenied(groups acl.Groups) bool {
+	return g.self.Metadata.Image().Security().Rules.AssumesDenied(groups)
 }
 
 // asker is a acl.Client for another node.
@@ -207,7 +216,7 @@ func (g *kafkaGateway) dial(ctx context.Context, addr string, id *asker) (net.Co
 	mine, theirs := net.Pipe()
 	c := &relayed{Conn: mine}
 	head = append(binary.BigEndian.AppendUint16(nil, uint16(len(head))), head...)
-	if !g.node.Spawn(func() { g.relay(c, theirs, node, head) }) {
+	if !g.node.Spawn(func() { g.relay(c, theirs, node, head, acl.Groups(id.Groups)) }) {
 		return nil, errStarting
 	}
 	return c, nil
@@ -234,7 +243,7 @@ func (c *relayed) Read(b []byte) (int, error) {
 }
 
 // relay sends the requests of a connection to a node, one after the other, until the connection is closed.
-func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head []byte) {
+func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head []byte, groups acl.Groups) {
 	defer context.AfterFunc(g.self.Life, func() { _ = from.Close() })()
 	defer func() { _ = from.Close() }()
 	for {
@@ -243,7 +252,11 @@ func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head 
 			return // the client has ended the connection
 		}
 		req := append(head[:len(head):len(head)], frame...)
-		answer, err := methodKafka.Ask(g.self.Life, g.self, node, req)
+		method := methodKafka
+		if g.assumesDenied(groups) {
+			method = methodKafkaUnknownGroups
+		}
+		answer, err := method.Ask(g.self.Life, g.self, node, req)
 		if err != nil {
 			c.mu.Lock()
 			// By this type, package operate knows that a node is away, as after a broken socket.

@@ -21,6 +21,7 @@ func TestUnreadableOAuthKeysAreAProblem(t *testing.T) {
 		c.config(2).OAuth.Keys = file
 		c.Start(1, 2)
 		c.serving(1, 2)
+		c.explains(api.NoOAuthKeys, 10*time.Second)
 		c.explains(api.JobFails, 2*time.Minute, maskSeconds)
 		if c.broker(1).Source().Health(t.Context()).Healthy {
 			t.Error("the cluster is healthy")

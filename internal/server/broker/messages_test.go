@@ -87,6 +87,8 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 				`{"first":8,"series":[[-1],[`,
 			},
 			{"kafka.request", "\x00\x0f" + `{"user":"anna"}` + versions, "\x00\x00"},
+			{"kafka.unknown_groups", "\x00\x1f" + `{"user":"anna","groups":"AAo="}` + versions, "\x00\x00"},
+			{"schema.unknown_groups", `{"method":"GET","path":"/subjects","groups":"\u0000\n"}`, `{"status":500,`},
 			{"snapshot.done", "", "error: "},
 			{"mirror.report", `{"mirror":"old","whole":true}`, `{"bytes_per_second":0}`},
 			{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},

@@ -26,6 +26,8 @@ func addSecurity(
 
 	clients.AddMethods(n.methods)
 	n.health.AddFacts(func(r *api.Replicas) { r.CertificateFiles = certs.Files() })
+	n.health.AddFacts(func(r *api.Replicas) { r.LacksOAuthKeys = clients.CheckKeys() != nil })
+	n.health.AddReadiness(clients.CheckKeys)
 	n.addMetrics(func(ch chan<- prometheus.Metric) {
 		if n.serving.Load() {
 			clients.Collect(ch)

@@ -404,6 +404,7 @@ func TestAdminPortWithUsers(t *testing.T) {
 	cfg.TLS.Cert, cfg.TLS.Key = ca.Node(1)
 	cfg.TLS.CA = ca.File
 	token := signedToken(t, cfg, "admin")
+	cfg.OAuth.Superusers = []string{"admin"}
 	c := newPair(t)
 	c.Node(1).Config = cfg
 	c.Start(1)

@@ -96,6 +96,7 @@ func judge(v *View, answers []Answer) {
 	add(otherMirrorProblems(answers)...)
 	add(groupProblems(answers)...)
 	add(v.storeProblems(answers)...)
+	add(v.oauthKeysProblems()...)
 	add(jobProblems(h.Problems, answers)...)
 	add(v.flappingNotes()...)
 	add(v.retentionNotes()...)

@@ -103,6 +103,7 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 			out.Risks = append(out.Risks, risk)
 		}
 	}
+	out.Risks = append(out.Risks, v.oauthKeysRisks(s.Nodes)...)
 	out.Safe = len(out.Risks) == 0
 	return out
 }

@@ -43,6 +43,7 @@ type View struct {
 	led            map[string]leadership   // by Raft group
 	leaders        map[string]*api.Replica // the leaders among Replicas, by Raft group
 	missingQuorums map[string]int          // index in WithoutQuorum by Raft group
+	keyless        []int32                 // the nodes that lack the keys of an OAuth issuer
 	links          links
 	model          availability.Cluster
 }
@@ -80,6 +81,9 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 		if st == nil {
 			v.Missing = append(v.Missing, n.ID)
 			continue
+		}
+		if st.Replicas.LacksOAuthKeys && st.Replicas.Starting == "" {
+			v.keyless = append(v.keyless, n.ID)
 		}
 		first := len(v.Replicas)
 		v.Replicas = append(v.Replicas, st.Replicas.Replicas...)

@@ -8,6 +8,7 @@ type Checks struct {
 	problems []func() []api.GroupProblem
 	facts    []func(*api.Replicas)
 	warnings []func() string
+	needs    []func() error
 }
 
 // AddCheck adds health checks. Their problems appear in 'chronik health' as they are, and the same problem of several
@@ -22,6 +23,18 @@ func (c *Checks) AddFacts(fill func(*api.Replicas)) { c.facts = append(c.facts, 
 
 // AddWarning adds a function that describes a problem with which the node stays ready, or returns "".
 func (c *Checks) AddWarning(find func() string) { c.warnings = append(c.warnings, find) }
+
+// AddReadiness adds a function that returns an error while the node is not ready.
+func (c *Checks) AddReadiness(check func() error) { c.needs = append(c.needs, check) }
+
+func (c *Checks) ready() error {
+	for _, check := range c.needs {
+		if err := check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 func (c *Checks) addToReport(report *api.Replicas) {
 	for _, find := range c.problems {

@@ -46,6 +46,9 @@ func (v *View) ready() error {
 	if meta := v.opt.Metadata.Image().Meta; meta != nil && stopped[meta.Name()] {
 		return errors.New(v.quorumText(short))
 	}
+	if err := v.opt.Checks.ready(); err != nil {
+		return err
+	}
 	for _, r := range v.opt.Host.Replicas() { // the metadata comes first
 		st := r.Status()
 		var reason string

@@ -26,9 +26,9 @@ type Logins interface {
 // Login is one login. It is used by one goroutine.
 type Login interface {
 	// Next checks the client's next token. After the last one, it returns the client with its user. An error is a
-	// *LoginError, or the connection has ended.
+	// *LoginError, or ErrLoginUndecided, or the connection has ended.
 	Next(ctx context.Context, token []byte) (answer []byte, as *acl.Client, err error)
-	// Valid reports whether the user still exists. It is called after the login has taken effect.
+	// Valid reports whether the user may still log in. It is called after the login has taken effect.
 	Valid() bool
 }
 
@@ -40,6 +40,10 @@ type LoginError struct {
 
 // Error implements error.
 func (e *LoginError) Error() string { return e.Text }
+
+// ErrLoginUndecided means that the node cannot check the credentials now. The connection ends without an answer, because
+// clients take each error of a login as final, but try again after a lost connection.
+var ErrLoginUndecided = errors.New("the credentials cannot be checked now")
 
 // Errors of requests that belong to a login.
 var (
@@ -166,7 +170,7 @@ func (c *Conn) loggedIn(by Login, as *acl.Client) (rest time.Duration, err error
 	c.client.Store(as)
 	// A deletion of the user closes the connections that have it. It may have missed this one.
 	if !by.Valid() {
-		return 0, &LoginError{Text: "the user was deleted"}
+		return 0, &LoginError{Text: "the user was deleted or changed"}
 	}
 	c.login.done = true
 	c.srv.pendingLogins.remove(c)
@@ -175,6 +179,10 @@ func (c *Conn) loggedIn(by Login, as *acl.Client) (rest time.Duration, err error
 
 // loginFailed lets the client wait, and ends the connection after the answer. It blocks only this connection.
 func (c *Conn) loginFailed(err error) {
+	if errors.Is(err, ErrLoginUndecided) {
+		c.Close()
+		return
+	}
 	if failed, ok := errors.AsType[*LoginError](err); ok && failed.Delay > 0 {
 		c.srv.pendingLogins.extend(c, failed.Delay) // the wait does not count
 		select {

@@ -190,6 +190,8 @@ extras:
     refusal: search.WhereError
   SendRecord:
     body: records.givenRecord
+  ExplainToken:
+    body: adminapi.GivenToken
   ReadRegistry:
     responses:
       "200": {description: The response of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}

@@ -29,6 +29,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
+	"chronik/internal/security/oidc/oidctest"
 	"chronik/test/lib/harness"
 )
 
@@ -100,7 +101,7 @@ func wantNoSecrets(t *testing.T, files map[string]string, secrets []string) {
 
 // TestBundle plants passwords, keys and records, and finds none of them in a bundle. Then it takes the majority away.
 func TestBundle(t *testing.T) {
-	// It stands for the object store and the server of the keys. Both break each connection, so errors cite the URLs.
+	// It stands for the object store, and breaks each connection, so errors cite the URL.
 	broken := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		panic(http.ErrAbortHandler)
 	}))
@@ -108,15 +109,22 @@ func TestBundle(t *testing.T) {
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "CHRONIK_SECRET"} {
 		t.Setenv(name, planted+name)
 	}
-	mirrors := t.TempDir()
+	mirrors, provider := t.TempDir(), oidctest.Start(t)
 	c := harness.Start(t, harness.Options{Secure: true, Set: []string{
 		"object_store.url=s3://bucket/a?region=here&style=path&endpoint=" + broken.URL + "#" + planted + "store",
-		"oauth.keys=https://" + broken.Listener.Addr().String() + "/keys?key=" + planted + "keys",
+		"oauth.keys=" + provider.KeysURL() + "?key=" + planted + "keys", "oauth.ca=" + provider.CAFile,
 		"oauth.issuer=" + planted + "issuer", "oauth.audience=" + planted + "audience",
 		"kafka.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,PLAIN,OAUTHBEARER", "mirror.clients=" + mirrors,
 	}})
 	admin := c.ClientFile()
 	c.Must("debug", "log-level", "debug")
+
+	// This token makes the node read the keys again, which fails. Its claims reach the log.
+	testkit.NoErr(t, os.Remove(provider.CAFile))
+	token := oidctest.Start(t).Token(oidctest.Claims{"iss": planted + "issuer", "sub": planted, "aud": planted})
+	site := company{Cluster: c, t: t}
+	site.wantStatus("503", site.http(), 1, "/v1/login", token)
+
 	plantRecords(t, c)
 	plantInvalidRecord(t, c)
 	secrets := []string{planted, plantMirror(t, c, mirrors)}

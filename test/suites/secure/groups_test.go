@@ -42,9 +42,7 @@ type company struct {
 
 const publicURL = "https://localhost/chronik"
 
-// TestGroupACLs uses the ACLs of groups on each way to the data, and on each node.
-func TestGroupACLs(t *testing.T) {
-	t.Parallel()
+func startCompany(t *testing.T) company {
 	p, store := oidctest.Start(t), t.TempDir()
 	c := company{t: t, provider: p, Cluster: harness.Start(t, harness.Options{Secure: true, Set: []string{
 		"kafka.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER", "oauth.issuer=" + p.URL, "oauth.ca=" + p.CAFile,
@@ -54,6 +52,13 @@ func TestGroupACLs(t *testing.T) {
 	for _, topic := range []string{"shop-orders", "shop-cards", "payroll"} {
 		c.CreateTopic(topic, 3)
 	}
+	return c
+}
+
+// TestGroupACLs uses the ACLs of groups on each way to the data, and on each node.
+func TestGroupACLs(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t)
 	c.commands()
 	c.kafkaClients()
 	c.expression()
@@ -300,13 +305,18 @@ func (c company) redrive() {
 // signIn begins at node 1, and finishes at node 2, which then has the session.
 func (c company) signIn(browser *http.Client, claims oidctest.Claims) string {
 	c.t.Helper()
+	return c.signInAt(browser, func(address string) url.Values { return c.provider.SignIn(address, claims) })
+}
+
+func (c company) signInAt(browser *http.Client, provider func(address string) url.Values) string {
+	c.t.Helper()
 	path := "/chronik/v1/login/oidc/begin?redirect_uri=" + url.QueryEscape(publicURL+"/console/")
 	got := c.send(browser, "POST", c.Node(1).Admin, path, "", "")
 	var begun adminapi.SingleSignOn
 	if json.Unmarshal([]byte(got[len("200 "):]), &begun) != nil {
 		return got
 	}
-	back := c.provider.SignIn(begun.AuthorizationURL, claims)
+	back := provider(begun.AuthorizationURL)
 	return c.send(browser, "POST", c.Node(2).Admin, "/chronik/v1/login/oidc/finish?"+back.Encode(), "", "")
 }
 

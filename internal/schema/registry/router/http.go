@@ -53,6 +53,8 @@ func (l *Link) Serve(w http.ResponseWriter, r *http.Request, c *acl.Client) {
 func (l *Link) Refuse(w http.ResponseWriter, r *http.Request, status int, reason string) {
 	code := registry.Forbidden
 	switch {
+	case status == http.StatusServiceUnavailable:
+		code = registry.NoLeader
 	case status != http.StatusUnauthorized:
 	case l.opt.Ready():
 		code = registry.NoLogin

@@ -162,8 +162,18 @@ func (l *Link) serveHere(ctx context.Context, req *registry.Request) registry.An
 // methodRequest gives a request to the leader of the topic.
 var methodRequest = peers.Method[*registry.Request, registry.Answer]{Name: "schema.request", Timeout: answerWithin}
 
+// methodUnknownGroups is methodRequest for the clients of acl.Rules.AssumesDenied. Older nodes do not know it.
+var methodUnknownGroups = peers.Method[*registry.Request, registry.Answer]{
+	Name: "schema.unknown_groups", Timeout: answerWithin,
+}
+
 func (l *Link) forward(ctx context.Context, g ident.RaftGroupID, req *registry.Request) registry.Answer {
-	r := methodRequest.AskLeader(ctx, l.opt.Self, g, req)
+	method := methodRequest
+	if l.opt.Metadata.Image().Security().Rules.AssumesDenied(req.Groups) {
+		method = methodUnknownGroups
+	}
+
+	r := method.AskLeader(ctx, l.opt.Self, g, req)
 	switch {
 	case r.Err == nil:
 		return r.Answer
@@ -178,12 +188,14 @@ func (l *Link) forward(ctx context.Context, g ident.RaftGroupID, req *registry.R
 
 // AddMethods adds the methods that the Link answers.
 func (l *Link) AddMethods(m peers.Methods) {
-	methodRequest.Handle(m, func(ctx context.Context, req *registry.Request) (registry.Answer, error) {
+	serve := func(ctx context.Context, req *registry.Request) (registry.Answer, error) {
 		if req == nil {
 			return registry.Answer{}, errors.New("the request is empty")
 		}
 		ctx, cancel := context.WithTimeout(ctx, answerWithin)
 		defer cancel()
 		return l.serveHere(ctx, req), nil
-	})
+	}
+	methodRequest.Handle(m, serve)
+	methodUnknownGroups.Handle(m, serve)
 }

@@ -35,6 +35,8 @@ type Behaviour struct {
 	Secret string
 	// Description replaces fields of the discovery document.
 	Description Claims
+	// UserInfo is the response of that endpoint. Without it, the endpoint fails.
+	UserInfo Claims
 	// Down makes each response an error.
 	Down bool
 }
@@ -122,13 +124,15 @@ func (p *Provider) serve(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/.well-known/openid-configuration":
 		answer = Claims{
 			"issuer": p.URL, "authorization_endpoint": p.URL + "/authorize?tenant=a",
-			"token_endpoint": p.URL + "/token", "jwks_uri": p.KeysURL(),
+			"token_endpoint": p.URL + "/token", "jwks_uri": p.KeysURL(), "userinfo_endpoint": p.URL + "/userinfo",
 		}.with(p.behaviour.Description)
 	case r.URL.Path == "/keys":
 		public := p.key.Public().(ed25519.PublicKey)
 		answer = Claims{"keys": []Claims{{"kty": "OKP", "crv": "Ed25519", "kid": "k", "x": encode(public)}}}
 	case r.URL.Path == "/token":
 		answer = p.redeem(r)
+	case r.URL.Path == "/userinfo" && p.behaviour.UserInfo != nil && r.Header.Get("Authorization") == "Bearer opaque":
+		answer = p.behaviour.UserInfo
 	default:
 		http.NotFound(w, r)
 		return
@@ -161,5 +165,5 @@ func (p *Provider) redeem(r *http.Request) Claims {
 	case g.request.Get("code_challenge_method") != "S256" || encode(challenge[:]) != g.request.Get("code_challenge"):
 		return Claims{"error": "invalid_grant", "error_description": "PKCE has failed"}
 	}
-	return Claims{"id_token": g.token, "token_type": "Bearer"}
+	return Claims{"id_token": g.token, "access_token": "opaque", "token_type": "Bearer"}
 }

@@ -7,6 +7,7 @@ GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 AZURITE := azurite@3.35.0
+KEYCLOAK := org.keycloak:keycloak-quarkus-dist:26.5.6
 OPENTOFU := opentofu=1.11.5
 HELM := kubernetes-helm=4.2.0
 PROMETHEUS := prometheus=2.34.0
@@ -182,6 +183,11 @@ compat.schemas = test/suites/compat/run.sh --install schemas-python schemas-kafk
 	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/suites/compat/schemas -run '^Test(Clients|Encoded)$$'
 # The console signs in at a real OIDC provider, in chromium and behind nginx.
 compat.sso = test/suites/console/signon.sh $(TEST) ./test/suites/console -run '^TestSingleSignOn$$'
+# Tokens and single sign-on with a real Keycloak, first with its defaults.
+compat.keycloak = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	mvn -q -B dependency:copy -Dartifact=$(KEYCLOAK):tar.gz -DoutputDirectory="$$dir" && \
+	tar -xzf "$$dir"/*.tar.gz -C "$$dir" --strip-components 1 && \
+	CHRONIK_TEST_KEYCLOAK=$$dir $(TEST) -timeout 30m ./test/suites/secure -run '^TestKeycloak$$'
 # Terraform's Kafka provider, in OpenTofu from micromamba, and the OpenTelemetry Collector. Both are compiled first.
 compat.tools = $(call conda,$(OPENTOFU)) && export PATH CHRONIK_TEST_TOOLS="$$dir" && \
 	go -C test/suites/compat/tools/provider build -o "$$dir" github.com/Mongey/terraform-provider-kafka && \
@@ -192,7 +198,7 @@ compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 # The alert rules in Prometheus from micromamba, beside real nodes. It needs root and kcat. The clusters mostly wait.
 compat.alerts = $(call conda,$(PROMETHEUS)) CHRONIK_TEST_PROMETHEUS=1 \
 	$(TEST) -parallel 8 -timeout 30m ./test/suites/compat/alerts
-compat: ## with python3, java, mvn, npm (WHAT=alerts|azure|clients|connect|groups|kafka|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|sso|streams|tools)
+compat: ## with python3, java, mvn, npm (WHAT=alerts|azure|clients|connect|groups|kafka|keycloak|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|sso|streams|tools)
 	$(call variant,clients)
 
 examples: ## run the examples of the quick start (python3, java, mvn, npm)

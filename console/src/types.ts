@@ -219,6 +219,16 @@ export interface ChangedACLs {
   dry_run: boolean;
 }
 
+/** ChangedQuota has the limits that a request has set. */
+export interface ChangedQuota {
+  user?: string;
+  client_id?: string;
+  ip?: string;
+  limits: Record<string, number> | null;
+  /** `warnings` has sentences about unexpected effects, such as another quota that takes precedence. */
+  warnings?: string[];
+}
+
 /** ChangedSetting is a setting that has another value in mirrored topics than in the source's topics. */
 export interface ChangedSetting {
   name: string;
@@ -585,6 +595,8 @@ export interface CreatedTopic {
   partitions: number;
   replication_factor: number;
   dry_run: boolean;
+  /** `warnings` has sentences about the replication factor, and about settings that do not take effect as given. */
+  warnings?: string[];
 }
 
 /** CreatedUser is a new user. */
@@ -747,6 +759,8 @@ export interface DeletedTopic {
   dry_run: boolean;
   /** `streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them. */
   streams_warnings?: string[];
+  /** `job_warnings` names the share groups that have it as their dead-letter topic. Only a dry run looks for them. */
+  job_warnings?: string[];
   /** `warning` names a gap in the backup of the topic. */
   warning?: string;
 }
@@ -817,6 +831,8 @@ export interface Emptied {
   records: number;
   partitions: EmptiedPartition[] | null;
   dry_run: boolean;
+  /** `warnings` names the groups that have not consumed the records. Only a dry run looks for them. */
+  warnings?: string[];
 }
 
 /** EmptiedPartition has the first offset of a partition before and after the removal. */
@@ -839,6 +855,8 @@ export interface ExtendedTopic {
   topic: string;
   partitions: number;
   dry_run: boolean;
+  /** `streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them. */
+  streams_warnings?: string[];
   /** `job_warnings` has sentences about the ordered records that new ones can overtake. Only a dry run looks for them. */
   job_warnings?: string[];
 }
@@ -1170,6 +1188,8 @@ export interface KafkaClient {
   throttled: Count;
   /** `pause_seconds` is the rest of the longest pause that a quota has asked of it. A node of release 0.7.0 or older reports none. */
   pause_seconds?: number;
+  /** `quotas` has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern, without DescribeConfigs on the cluster, and from a node of release 0.8.0 or older. */
+  quotas?: Quota[];
   /** `queued_ms` counts the milliseconds for which the nodes have queued its requests because they were busy. It is the sum of all connections. A node of release 0.7.0 or older adds nothing to it. */
   queued_ms?: Count;
   /** `kinds` has the requests by kind, the most frequent first. */
@@ -1258,6 +1278,8 @@ export interface Login {
   cluster_name?: string;
   /** `groups` are the groups that the user's token has named. */
   groups?: string[];
+  /** `groups_unknown` is set if the token has lacked the groups claim. Each ACL that denies a group then applies. */
+  groups_unknown?: boolean;
 }
 
 /** Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it. */
@@ -1321,6 +1343,8 @@ export interface MirrorAttempt {
   brokers: number;
   /** `login` is true if the node has a client properties file for the mirror. */
   login: boolean;
+  /** `warnings` names the settings of that file that do not take effect as they seem to. */
+  warnings?: string[];
   /** `unusable` is true if the source has answered, and lacks requests that a mirror needs. */
   unusable?: boolean;
 }
@@ -2140,6 +2164,8 @@ export interface Replicas {
   /** `certificate_files` are those of the node, and `refused_certificates` are the reasons why it is not connected with other nodes. */
   certificate_files?: CertificateFile[];
   refused_certificates?: RefusedCertificate[];
+  /** `lacks_oauth_keys` is set until the node has read the keys of each issuer of tokens. */
+  lacks_oauth_keys?: boolean;
   /** `unreached` has the addresses of the node about which probes complain. */
   unreached?: UnreachedAddress[];
   /** `topic_replicas` is the number of the node's replicas that count against its limit. */
@@ -2190,6 +2216,8 @@ export interface ResetResult {
   kind: GroupKind;
   dry_run: boolean;
   partitions: ResetOffset[] | null;
+  /** `warnings` has a sentence if the time is in the future. Such a reset is refused if it would skip to the end. */
+  warnings?: string[];
 }
 
 /** RestoreInfo describes the restore or recovery that has made a cluster. */
@@ -2336,9 +2364,11 @@ export interface Security {
   certificate_files?: CertificateFile[];
   /** `visitors` are clients that connected without TLS or without a user since the node started. */
   visitors: InsecureClient[] | null;
-  /** `unmatched_group_allows` and `unmatched_group_denies` count the ACLs for Group: principals, if oauth.groups is empty on the node. */
+  /** `unmatched_group_allows` and `unmatched_group_denies` count the ACLs for Group: principals, if the node reads no groups claim. */
   unmatched_group_allows?: number;
   unmatched_group_denies?: number;
+  /** `tokens` is absent up to release 0.8.0. */
+  tokens?: TokenSecurity;
 }
 
 /** Sent is the place of a new record. After a dry run, the offset is -1. */
@@ -2495,7 +2525,7 @@ export interface StopCheck {
 
 /** StopRisk has the partitions that a stop would harm in the same way. */
 export interface StopRisk {
-  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy or full_disks. */
+  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys or unknown. That of a warning is one_complete_copy or full_disks. */
   kind: string;
   text: string;
   groups: string[] | null;
@@ -2600,6 +2630,51 @@ export interface Tiers {
   /** `problem` is the reason why the node neither offloads nor reads remote segments, and `advice` is the remedy. */
   problem?: string;
   advice?: string;
+}
+
+/** TokenFinding is a weakness in the handling of tokens. */
+export interface TokenFinding {
+  /** `kind` is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names or no_oauth_keys. */
+  kind: string;
+  text: string;
+  /** `unsafe` is set if it may let somebody in. Otherwise the finding is a warning. */
+  unsafe: boolean;
+}
+
+/** TokenRules are the settings for one kind of token. An empty list accepts any value. */
+export interface TokenRules {
+  issuers: string[] | null;
+  audiences: string[] | null;
+  audience_claim: string;
+  user_claim: string;
+  groups_claim: string;
+}
+
+/** TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on. */
+export interface TokenSecurity {
+  findings: TokenFinding[] | null;
+  /** `unseen_groups` are those that an ACL denies, and that no token on this node has named since then or since its start. */
+  unseen_groups?: string[];
+}
+
+/** TokenVerdict is how a node would judge a token. */
+export interface TokenVerdict {
+  accepted: boolean;
+  /** `reason` says why the token is refused. */
+  reason?: string;
+  /** `expected` has the settings that the token was compared with. */
+  expected: TokenRules;
+  /** `claims` has each claim as JSON. They are unverified unless the token is accepted. */
+  claims: Record<string, string> | null;
+  user?: string;
+  superuser?: boolean;
+  groups?: string[];
+  /** `groups_unknown` is set if the token lacks the groups claim. Each ACL that denies a group then applies. */
+  groups_unknown?: boolean;
+  until?: string;
+  /** `acls` are those that apply to the user. */
+  acls?: string[];
+  warnings?: string[];
 }
 
 /** Topic is a row of the list of topics. */
@@ -3038,6 +3113,8 @@ export interface Queries {
   BeginSingleSignOn: { redirect_uri?: string };
   /** POST /v1/login/oidc/finish */
   FinishSingleSignOn: { code?: string; error?: string; error_description?: string; iss?: string; state?: string };
+  /** POST /v1/security/token */
+  ExplainToken: { console?: boolean };
   /** POST /v1/users */
   CreateUser: { user?: string; dry_run?: boolean; superuser?: boolean };
   /** POST /v1/acls */

@@ -1950,7 +1950,7 @@ paths:
           description: Success.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Quota'}
+              schema: {$ref: '#/components/schemas/ChangedQuota'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
@@ -3208,6 +3208,35 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/security/token:
+    post:
+      tags: [Security]
+      operationId: postSecurityToken
+      summary: Shows how this node would judge the OAuth token in the body
+      description: |-
+        It changes nothing. The status is 503 if the node cannot read the issuer's keys.
+
+        Permission: Describe on the cluster.
+      parameters:
+        - name: console
+          in: query
+          description: Judge an ID token of single sign-on, and not an access token.
+          schema: {type: boolean}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/GivenToken'}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TokenVerdict'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/denied:
     get:
       tags: [Security]
@@ -3909,6 +3938,19 @@ components:
       properties:
         acls: {type: [array, "null"], items: {$ref: '#/components/schemas/ACL'}}
         dry_run: {type: boolean}
+    ChangedQuota:
+      description: ChangedQuota has the limits that a request has set.
+      type: object
+      required: [limits]
+      properties:
+        user: {type: string}
+        client_id: {type: string}
+        ip: {type: string}
+        limits: {type: [object, "null"], additionalProperties: {type: number}}
+        warnings:
+          description: '`warnings` has sentences about unexpected effects, such as another quota that takes precedence.'
+          type: array
+          items: {type: string}
     ChangedSetting:
       description: ChangedSetting is a setting that has another value in mirrored topics than in the source's topics.
       type: object
@@ -4441,6 +4483,10 @@ components:
         partitions: {type: integer, format: int32}
         replication_factor: {type: integer, format: int32}
         dry_run: {type: boolean}
+        warnings:
+          description: '`warnings` has sentences about the replication factor, and about settings that do not take effect as given.'
+          type: array
+          items: {type: string}
     CreatedUser:
       description: CreatedUser is a new user.
       type: object
@@ -4670,6 +4716,10 @@ components:
           description: '`streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them.'
           type: array
           items: {type: string}
+        job_warnings:
+          description: '`job_warnings` names the share groups that have it as their dead-letter topic. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
         warning:
           description: '`warning` names a gap in the backup of the topic.'
           type: string
@@ -4768,6 +4818,10 @@ components:
           format: int64
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/EmptiedPartition'}}
         dry_run: {type: boolean}
+        warnings:
+          description: '`warnings` names the groups that have not consumed the records. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
     EmptiedPartition:
       description: EmptiedPartition has the first offset of a partition before and after the removal.
       type: object
@@ -4797,6 +4851,10 @@ components:
         topic: {type: string}
         partitions: {type: integer, format: int32}
         dry_run: {type: boolean}
+        streams_warnings:
+          description: '`streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
         job_warnings:
           description: '`job_warnings` has sentences about the ordered records that new ones can overtake. Only a dry run looks for them.'
           type: array
@@ -4894,6 +4952,11 @@ components:
           type: array
           items: {type: string}
         search_error: {type: string}
+    GivenToken:
+      description: GivenToken is the token to explain.
+      type: object
+      properties:
+        token: {type: string}
     Group:
       description: Group is a row of the list of groups.
       type: object
@@ -5274,6 +5337,10 @@ components:
           description: '`pause_seconds` is the rest of the longest pause that a quota has asked of it. A node of release 0.7.0 or older reports none.'
           type: integer
           format: int64
+        quotas:
+          description: '`quotas` has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern, without DescribeConfigs on the cluster, and from a node of release 0.8.0 or older.'
+          type: array
+          items: {$ref: '#/components/schemas/Quota'}
         queued_ms:
           description: '`queued_ms` counts the milliseconds for which the nodes have queued its requests because they were busy. It is the sum of all connections. A node of release 0.7.0 or older adds nothing to it.'
           $ref: '#/components/schemas/Count'
@@ -5402,6 +5469,9 @@ components:
           description: '`groups` are the groups that the user''s token has named.'
           type: array
           items: {type: string}
+        groups_unknown:
+          description: '`groups_unknown` is set if the token has lacked the groups claim. Each ACL that denies a group then applies.'
+          type: boolean
     Maintenance:
       description: Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it.
       type: object
@@ -5485,6 +5555,10 @@ components:
         login:
           description: '`login` is true if the node has a client properties file for the mirror.'
           type: boolean
+        warnings:
+          description: '`warnings` names the settings of that file that do not take effect as they seem to.'
+          type: array
+          items: {type: string}
         unusable:
           description: '`unusable` is true if the source has answered, and lacks requests that a mirror needs.'
           type: boolean
@@ -6717,6 +6791,9 @@ components:
           type: array
           items: {$ref: '#/components/schemas/CertificateFile'}
         refused_certificates: {type: array, items: {$ref: '#/components/schemas/RefusedCertificate'}}
+        lacks_oauth_keys:
+          description: '`lacks_oauth_keys` is set until the node has read the keys of each issuer of tokens.'
+          type: boolean
         unreached:
           description: '`unreached` has the addresses of the node about which probes complain.'
           type: array
@@ -6790,6 +6867,10 @@ components:
         kind: {$ref: '#/components/schemas/GroupKind'}
         dry_run: {type: boolean}
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/ResetOffset'}}
+        warnings:
+          description: '`warnings` has a sentence if the time is in the future. Such a reset is refused if it would skip to the end.'
+          type: array
+          items: {type: string}
     RestoreInfo:
       description: RestoreInfo describes the restore or recovery that has made a cluster.
       type: object
@@ -7002,10 +7083,13 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/InsecureClient'}
         unmatched_group_allows:
-          description: '`unmatched_group_allows` and `unmatched_group_denies` count the ACLs for Group: principals, if oauth.groups is empty on the node.'
+          description: '`unmatched_group_allows` and `unmatched_group_denies` count the ACLs for Group: principals, if the node reads no groups claim.'
           type: integer
           format: int64
         unmatched_group_denies: {type: integer, format: int64}
+        tokens:
+          description: '`tokens` is absent up to release 0.8.0.'
+          $ref: '#/components/schemas/TokenSecurity'
     Sent:
       description: Sent is the place of a new record. After a dry run, the offset is -1.
       type: object
@@ -7222,7 +7306,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies or unknown. That of a warning is one_complete_copy or full_disks.'
+          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys or unknown. That of a warning is one_complete_copy or full_disks.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}
@@ -7366,6 +7450,66 @@ components:
           description: '`problem` is the reason why the node neither offloads nor reads remote segments, and `advice` is the remedy.'
           type: string
         advice: {type: string}
+    TokenFinding:
+      description: TokenFinding is a weakness in the handling of tokens.
+      type: object
+      required: [kind, text, unsafe]
+      properties:
+        kind:
+          description: '`kind` is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names or no_oauth_keys.'
+          type: string
+        text: {type: string}
+        unsafe:
+          description: '`unsafe` is set if it may let somebody in. Otherwise the finding is a warning.'
+          type: boolean
+    TokenRules:
+      description: TokenRules are the settings for one kind of token. An empty list accepts any value.
+      type: object
+      required: [issuers, audiences, audience_claim, user_claim, groups_claim]
+      properties:
+        issuers: {type: [array, "null"], items: {type: string}}
+        audiences: {type: [array, "null"], items: {type: string}}
+        audience_claim: {type: string}
+        user_claim: {type: string}
+        groups_claim: {type: string}
+    TokenSecurity:
+      description: TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on.
+      type: object
+      required: [findings]
+      properties:
+        findings: {type: [array, "null"], items: {$ref: '#/components/schemas/TokenFinding'}}
+        unseen_groups:
+          description: '`unseen_groups` are those that an ACL denies, and that no token on this node has named since then or since its start.'
+          type: array
+          items: {type: string}
+    TokenVerdict:
+      description: TokenVerdict is how a node would judge a token.
+      type: object
+      required: [accepted, expected, claims]
+      properties:
+        accepted: {type: boolean}
+        reason:
+          description: '`reason` says why the token is refused.'
+          type: string
+        expected:
+          description: '`expected` has the settings that the token was compared with.'
+          $ref: '#/components/schemas/TokenRules'
+        claims:
+          description: '`claims` has each claim as JSON. They are unverified unless the token is accepted.'
+          type: [object, "null"]
+          additionalProperties: {type: string}
+        user: {type: string}
+        superuser: {type: boolean}
+        groups: {type: array, items: {type: string}}
+        groups_unknown:
+          description: '`groups_unknown` is set if the token lacks the groups claim. Each ACL that denies a group then applies.'
+          type: boolean
+        until: {type: string, format: date-time}
+        acls:
+          description: '`acls` are those that apply to the user.'
+          type: array
+          items: {type: string}
+        warnings: {type: array, items: {type: string}}
     Topic:
       description: Topic is a row of the list of topics.
       type: object

@@ -212,7 +212,11 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 			[]string{"NODE", "LISTENER", "ADDRESS", "CLIENT ID", "USER", "TLS", "LAST CONNECTED"}, clients))
 	}
 	printFindings(w, "Unprotected:", r.Unprotected)
-	if len(r.Unprotected)+len(clients) == 0 {
+	switch {
+	case len(r.Unprotected)+len(clients) > 0:
+	case len(r.Warnings) > 0:
+		fmt.Fprintln(w, "\nNo open way was found, but this check cannot tell whether the following is safe.")
+	default:
 		fmt.Fprintln(w, "\nEvery endpoint needs TLS and authentication.")
 	}
 	printFindings(w, "Warnings:", r.Warnings)

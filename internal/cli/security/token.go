@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/textfile"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -83,7 +84,7 @@ func readToken(in io.Reader, name string) (string, error) {
 		in = file
 	}
 
-	b, err := io.ReadAll(io.LimitReader(in, maxTokenFile))
+	b, err := io.ReadAll(io.LimitReader(textfile.NewReader(in, textfile.Auto), maxTokenFile))
 	token := strings.TrimPrefix(strings.TrimSpace(string(b)), "Bearer ")
 	if err == nil && (token == "" || strings.ContainsAny(token, `{"`)) {
 		err = ui.Usagef("the input must be a token alone, such as the value of access_token without its quotes")

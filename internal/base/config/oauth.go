@@ -47,15 +47,16 @@ func (o OAuth) MissingMeansNoGroups() bool { return o.MissingGroups == "none" }
 
 // SkippedChecks returns the checks of access tokens that an empty setting turns off.
 func (o OAuth) SkippedChecks() (all []*hint.Error) {
+	const effect = "a cluster founded by 0.9 or later refuses all access tokens, and an older one also accepts "
 	if o.Keys != "" && o.Issuer == "" {
 		all = append(all, &hint.Error{
-			Msg:  "oauth.issuer is empty: tokens of other tenants with the same keys are accepted, too",
+			Msg:  "oauth.issuer is empty: " + effect + "those of other tenants with the same keys",
 			Hint: "set it to the claim iss of your tokens",
 		})
 	}
 	if o.Keys != "" && len(o.Audiences) == 0 {
 		all = append(all, &hint.Error{
-			Msg:  "oauth.audience is empty: tokens for other services of the issuer are accepted, too",
+			Msg:  "oauth.audience is empty: " + effect + "those for other services of the issuer",
 			Hint: "set it to the claim aud of your tokens, or name another claim in oauth.audience_claim",
 		})
 	}

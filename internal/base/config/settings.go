@@ -153,11 +153,11 @@ var settings = slices.Concat([]setting{
 		"How the name in a certificate becomes a user name. Kafka calls this `ssl.principal.mapping.rules`.",
 		func(c *Config) *string { return &c.Auth.Principal }),
 
-	textSetting("oauth.issuer", "", "The OAuth or OIDC issuer of the tokens that are accepted. Empty means any, and "+
-		"`chronik security check` then fails.",
+	textSetting("oauth.issuer", "", "The OAuth or OIDC issuer of the tokens that are accepted. "+
+		"[Access tokens need it](authentication.md#tokens).",
 		func(c *Config) *string { return &c.OAuth.Issuer }),
-	listSetting("oauth.audience", "", "The audiences of which a token must name one. Empty means any, and "+
-		"`chronik security check` then fails.",
+	listSetting("oauth.audience", "", "The audiences of which a token must name one. "+
+		"[Access tokens need it](authentication.md#tokens).",
 		func(c *Config) *[]string { return &c.OAuth.Audiences }),
 	textSetting("oauth.audience_claim", "aud", "The claim of an access token that `oauth.audience` is compared with.",
 		func(c *Config) *string { return &c.OAuth.AudienceClaim }).check(notEmpty),

@@ -227,7 +227,7 @@ func (c *Controller) foundCluster(ctx context.Context) {
 	if g == nil {
 		return
 	}
-	cmd := &metadata.Genesis{ClusterID: g.ClusterID, Coordinators: c.opt.Coordinators}
+	cmd := &metadata.Genesis{ClusterID: g.ClusterID, Coordinators: c.opt.Coordinators, Level: metadata.LevelStrictTokens}
 	for _, m := range g.Members {
 		cmd.Members = append(cmd.Members,
 			metadata.GenesisMember{

@@ -18,6 +18,10 @@ type Genesis struct {
 	Version feature.Version `json:"version,omitempty"`
 }
 
+// LevelStrictTokens is the Level of the clusters that are founded since release 0.9. They accept access tokens only
+// with a configured issuer and audience. Earlier releases found clusters at 0, and keep any level without reading it.
+const LevelStrictTokens = 1
+
 // Kind implements Command.
 func (*Genesis) Kind() string { return "genesis" }
 

@@ -72,7 +72,7 @@ type Image struct {
 	// ClusterVersion says which formats may be written. Ask Features, which also covers clusters that store none yet.
 	// If a release changes the effect of an entry, Apply must make that depend on this field.
 	ClusterVersion ClusterVersion
-	// Level has no effect. Genesis and the encoding have had it since the first release.
+	// Level selects defaults that would break an existing cluster. Genesis sets it, and Apply does not depend on it.
 	Level int
 	// ClusterID is Kafka's cluster id (22 characters of base64). Empty before genesis.
 	ClusterID string

@@ -386,11 +386,12 @@ func signedToken(t *testing.T, cfg *config.Config, user string) string {
 	encode := base64.RawURLEncoding.EncodeToString
 	keys := fmt.Sprintf(`{"keys":[{"kty":"OKP","crv":"Ed25519","alg":"EdDSA","kid":"k","x":%q}]}`, encode(public))
 	cfg.OAuth.Keys, cfg.OAuth.Principal = filepath.Join(t.TempDir(), "keys.json"), "sub"
+	cfg.OAuth.Issuer, cfg.OAuth.Audiences, cfg.OAuth.AudienceClaim = "i", []string{"a"}, "aud"
 	if err := os.WriteFile(cfg.OAuth.Keys, []byte(keys), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	text := encode([]byte(`{"alg":"EdDSA","kid":"k"}`)) + "." +
-		encode(fmt.Appendf(nil, `{"sub":%q,"exp":%d}`, user, time.Now().Add(time.Hour).Unix()))
+		encode(fmt.Appendf(nil, `{"iss":"i","aud":"a","sub":%q,"exp":%d}`, user, time.Now().Add(time.Hour).Unix()))
 	return text + "." + encode(ed25519.Sign(key, []byte(text)))
 }
 

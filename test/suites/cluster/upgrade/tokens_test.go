@@ -66,3 +66,28 @@ func TestUnknownGroupsBesideRelease08(t *testing.T) {
 		t.Errorf("the session of the older node: %s", got)
 	}
 }
+
+// A configuration without an audience keeps its clients after an upgrade, and lets nobody into a new cluster.
+func TestEmptyAudience(t *testing.T) {
+	t.Parallel()
+	p := oidctest.Start(t)
+	for founder, want := range map[string]int{
+		programOf(t, "0.8.0"): http.StatusOK, harness.Binary(t): http.StatusUnauthorized,
+	} {
+		c := harness.Start(t, harness.Options{Exe: founder, Nodes: 1, Secure: true, Set: []string{
+			"oauth.issuer=" + p.URL, "oauth.ca=" + p.CAFile, "oauth.keys=" + p.KeysURL(),
+		}})
+		c.Swap(1, harness.Binary(t))
+		c.Restart(1)
+		c.Eventually(time.Minute, "node 1 is ready", func() error { return c.Ready(1) })
+
+		r := testkit.Must(http.NewRequest(http.MethodGet, "https://"+c.Node(1).Admin+"/v1/login", http.NoBody))
+		r.Close = true
+		r.Header.Set("Authorization", "Bearer "+p.Token(oidctest.Claims{"sub": "anna", "aud": "another"}))
+		resp := testkit.Must(testkit.Must(clientconfig.Read(c.ClientFile())).HTTP().Do(r))
+		_ = resp.Body.Close()
+		if resp.StatusCode != want {
+			t.Errorf("founded by %s: %s", founder, resp.Status)
+		}
+	}
+}

@@ -2634,7 +2634,7 @@ export interface Tiers {
 
 /** TokenFinding is a weakness in the handling of tokens. */
 export interface TokenFinding {
-  /** `kind` is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names or no_oauth_keys. */
+  /** `kind` is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names, unmatched_deny, provider_decides or no_oauth_keys. */
   kind: string;
   text: string;
   /** `unsafe` is set if it may let somebody in. Otherwise the finding is a warning. */
@@ -2653,6 +2653,8 @@ export interface TokenRules {
 /** TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on. */
 export interface TokenSecurity {
   findings: TokenFinding[] | null;
+  /** `claims` names those that give the user and its groups, by the kind of token. All nodes must use the same. */
+  claims?: Record<string, string>;
   /** `unseen_groups` are those that an ACL denies, and that no token on this node has named since then or since its start. */
   unseen_groups?: string[];
 }

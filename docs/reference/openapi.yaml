@@ -7456,7 +7456,7 @@ components:
       required: [kind, text, unsafe]
       properties:
         kind:
-          description: '`kind` is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names or no_oauth_keys.'
+          description: '`kind` is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names, unmatched_deny, provider_decides or no_oauth_keys.'
           type: string
         text: {type: string}
         unsafe:
@@ -7478,6 +7478,10 @@ components:
       required: [findings]
       properties:
         findings: {type: [array, "null"], items: {$ref: '#/components/schemas/TokenFinding'}}
+        claims:
+          description: '`claims` names those that give the user and its groups, by the kind of token. All nodes must use the same.'
+          type: object
+          additionalProperties: {type: string}
         unseen_groups:
           description: '`unseen_groups` are those that an ACL denies, and that no token on this node has named since then or since its start.'
           type: array

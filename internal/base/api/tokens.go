@@ -5,14 +5,16 @@ import "time"
 // TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on.
 type TokenSecurity struct {
 	Findings []TokenFinding `json:"findings"`
+	// Claims names those that give the user and its groups, by the kind of token. All nodes must use the same.
+	Claims map[string]string `json:"claims,omitempty"`
 	// UnseenGroups are those that an ACL denies, and that no token on this node has named since then or since its start.
 	UnseenGroups []string `json:"unseen_groups,omitempty"`
 }
 
 // TokenFinding is a weakness in the handling of tokens.
 type TokenFinding struct {
-	// Kind is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names or
-	// no_oauth_keys.
+	// Kind is skipped_check, unverified_email, missing_groups_ignored, similar_group, unknown_groups, shared_names,
+	// unmatched_deny, provider_decides or no_oauth_keys.
 	Kind string `json:"kind"`
 	Text string `json:"text"`
 	// Unsafe is set if it may let somebody in. Otherwise the finding is a warning.
@@ -27,6 +29,8 @@ const (
 	SimilarGroup         = "similar_group"          // a token spells a denied group differently
 	UnknownGroups        = "unknown_groups"         // a token has lacked the claim
 	SharedNames          = "shared_names"           // one user may get the name of another
+	UnmatchedDeny        = "unmatched_deny"         // an ACL denies a name that is probably wrong
+	ProviderDecides      = "provider_decides"       // only the provider knows whom an ACL denies
 
 	// NoOAuthKeys means that a node has never read the keys of an issuer. It is also a kind of Problem and of StopRisk.
 	NoOAuthKeys = "no_oauth_keys"

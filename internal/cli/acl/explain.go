@@ -144,9 +144,12 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 		fmt.Fprintf(c.ErrOrStderr(), "chronik: the ACL mode is %s: refusals have no effect\n", mode)
 	}
 	if refused > 0 {
+		advice := "'chronik acl create' with the same flags allows them"
+		if slices.ContainsFunc(list, func(row explained) bool { return !row.Allowed && row.By != nil }) {
+			advice = "an ACL that denies wins over all others; 'chronik acl delete --deny' removes it"
+		}
 		return hint.With(fmt.Errorf("%d of %s of access %s refused", refused, ui.Counted(len(asked), "kind"),
-			ui.Either(refused == 1, "is", "are")),
-			"'chronik acl create' with the same flags allows them")
+			ui.Either(refused == 1, "is", "are")), advice)
 	}
 	return nil
 }

@@ -112,6 +112,8 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 	)
 	path := pathOf(f)
 	switch err := kafkaerr.Typed(err); {
+	case errors.Is(err, kerr.SaslAuthenticationFailed) && usesToken(f):
+		return "the node refuses the token", loginHint(f)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Sprintf("authentication failed for the user %q", userOf(f)), loginHint(f)
 	case errors.Is(err, kerr.IllegalSaslState):
@@ -152,8 +154,13 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 
 // loginHint is the advice after a refused login.
 func loginHint(f *clientconfig.File) string {
+	if usesToken(f) {
+		return "the node's log has the reason, and an administrator can run 'chronik security token'"
+	}
 	return "is the password in " + pathOf(f) + " right? 'chronik user password' sets a new one"
 }
+
+func usesToken(f *clientconfig.File) bool { return f != nil && f.Mechanism == "OAUTHBEARER" }
 
 func pathOf(f *clientconfig.File) string {
 	if f == nil {

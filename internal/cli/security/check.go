@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -117,7 +118,28 @@ func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityRep
 		r.Nodes = append(r.Nodes, s)
 	}
 	r.addTokenWarnings()
+	r.compareClaims()
 	return r
+}
+
+// compareClaims finds nodes that give one token different identities. An ACL that denies then holds only on some.
+func (r *securityReport) compareClaims() {
+	byKind := map[string][]finding{}
+	for _, s := range r.Nodes {
+		if s.Tokens == nil {
+			continue
+		}
+		for kind, claims := range s.Tokens.Claims {
+			byKind[kind] = add(byKind[kind], s.Node, fmt.Sprintf("the user and the groups of %s come from the claims %s, "+
+				"unlike on other nodes: give all nodes the same oauth settings", kind, claims))
+		}
+	}
+
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		if len(byKind[kind]) > 1 {
+			r.Unprotected = append(r.Unprotected, byKind[kind]...)
+		}
+	}
 }
 
 func (r *securityReport) addTokenWarnings() {
@@ -215,7 +237,7 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 	switch {
 	case len(r.Unprotected)+len(clients) > 0:
 	case len(r.Warnings) > 0:
-		fmt.Fprintln(w, "\nNo open way was found, but this check cannot tell whether the following is safe.")
+		fmt.Fprintln(w, "\nThis check cannot tell whether the cluster is safe. Read the warnings.")
 	default:
 		fmt.Fprintln(w, "\nEvery endpoint needs TLS and authentication.")
 	}

@@ -36,3 +36,17 @@ func TestEndingCertificates(t *testing.T) {
 	}
 	testkit.Golden(t, "output", out.String(), testkit.MaskValue(soon.Format(time.DateOnly), "<soon>"))
 }
+
+func TestNodesWithDifferentClaims(t *testing.T) {
+	for claim, findings := range map[string]int{"sub": 0, "email": 2} {
+		r := securityReport{Nodes: []api.Security{
+			{Node: 1, Tokens: &api.TokenSecurity{Claims: map[string]string{"access": "sub", "id": "oid"}}},
+			{Node: 2, Tokens: &api.TokenSecurity{Claims: map[string]string{"access": claim}}},
+			{Node: 3},
+		}}
+		r.compareClaims()
+		if len(r.Unprotected) != findings {
+			t.Errorf("%s: %+v", claim, r.Unprotected)
+		}
+	}
+}

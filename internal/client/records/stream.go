@@ -39,6 +39,8 @@ func (s *Stream) Poll(ctx context.Context) (kgo.Fetches, error) {
 		switch session, ofGroup := errors.AsType[*kgo.ErrGroupSession](fe.Err); {
 		case ofGroup && !repeats(fe.Err):
 			return nil, fmt.Errorf("group %s: %w", s.Group, session.Err)
+		case !repeats(fe.Err) && fe.Partition < 0:
+			return nil, fmt.Errorf("topic %s: %w", fe.Topic, fe.Err)
 		case !repeats(fe.Err):
 			return nil, fmt.Errorf("%s-%d: %w", fe.Topic, fe.Partition, fe.Err)
 		case ofGroup:

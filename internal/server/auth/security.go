@@ -22,7 +22,9 @@ func (c *Clients) Security() api.Security {
 	}
 
 	tokens, rules := c.opt.Logins.tokens, c.opt.Metadata.Image().Security().Rules
+	sessions := c.sessions.list(c.opt.Node, c.opt.Metadata.Image().Security(), time.Now())
 	got.Tokens = tokens.report(rules)
+	got.Tokens.Findings = append(got.Tokens.Findings, c.denyFindings(sessions)...)
 	if !tokens.readsGroups() {
 		got.UnmatchedAllows, got.UnmatchedDenies = countGroupACLs(rules)
 	}

@@ -80,7 +80,9 @@ func (t *tokens) report(rules *acl.Rules) *api.TokenSecurity {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	claims := map[string]string{}
 	for _, kind := range t.kinds() {
+		claims[string(kind)] = fmt.Sprintf("%q and %q", t.settings(kind).Principal, t.settings(kind).Groups)
 		if rules.HasGroups() && time.Since(t.lackedGroups[kind]) < lackReported {
 			f.warn(api.UnknownGroups, fmt.Sprintf("%s has lacked the claim %q in the last hour, so each ACL that "+
 				"denies a group applies to its user, and none that allows one: %s", kind, t.settings(kind).Groups,
@@ -96,7 +98,7 @@ func (t *tokens) report(rules *acl.Rules) *api.TokenSecurity {
 			unseen = append(unseen, group)
 		}
 	}
-	return &api.TokenSecurity{Findings: f, UnseenGroups: unseen}
+	return &api.TokenSecurity{Findings: f, Claims: claims, UnseenGroups: unseen}
 }
 
 // similarGroup is a group of a token that an ACL probably was to deny.
@@ -154,7 +156,7 @@ func (t *tokens) rules(kind tokenKind) api.TokenRules {
 // ExplainToken implements admin.Security. It calls the functions that authenticate, and records nothing.
 func (c *Clients) ExplainToken(ctx context.Context, token string, console bool) (api.TokenVerdict, error) {
 	t := c.opt.Logins.tokens
-	kind, check := accessToken, t.access.Check
+	kind, check := accessToken, t.checkAccess
 	if console {
 		if c.signOn == nil {
 			return api.TokenVerdict{}, api.Errorf(api.ErrRefused, "there is no single sign-on: oauth.client_id is empty")
@@ -207,13 +209,23 @@ func (t *tokens) describe(v *api.TokenVerdict, id sasl.Identity) {
 		return
 	}
 
-	for _, a := range s.Rules.Applying(who) {
+	var doubts findings
+	applying := s.Rules.Applying(who)
+	for _, a := range applying {
 		v.ACLs = append(v.ACLs, a.String())
 	}
+	doubts.addDeniedTopics(applying, sortedTopics(t.image()))
+	for _, f := range doubts {
+		v.Warnings = append(v.Warnings, f.Text)
+	}
+
 	if s.Rules.AssumesDenied(id.Groups) {
 		v.Warnings = append(v.Warnings, acl.UnknownGroupsReason+": "+acl.UnknownGroupsAdvice)
 	}
-	_, similar := compareGroups(s.Rules, id.Groups)
+	named, similar := compareGroups(s.Rules, id.Groups)
+	if denied := s.Rules.DeniedGroups(); len(denied) > 0 && len(named) == 0 && !v.GroupsUnknown {
+		v.Warnings = append(v.Warnings, "the token has none of the denied groups "+someNames(denied))
+	}
 	for _, one := range similar {
 		v.Warnings = append(v.Warnings, one.String())
 	}

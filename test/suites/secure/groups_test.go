@@ -371,6 +371,7 @@ func (c company) sessions() {
 func TestGroupACLsWithoutClaim(t *testing.T) {
 	t.Parallel()
 	c := company{t: t, Cluster: harness.Start(t, harness.Options{Secure: true, Nodes: 1})}
+	c.Must("topic", "create", "cards", "--partitions", "1")
 	c.Must("acl", "create", "--user", "bert", "--consume", "cards", "--deny")
 	c.Must("acl", "create", "--principal", "Group:shop", "--consume", "cards")
 	r, code := checkSecurity(c.Cluster)

@@ -1,0 +1,97 @@
+package auth
+
+// An ACL that allows the wrong name is soon noticed, but one that denies it is not. This file finds such ACLs.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
+)
+
+// someNames cites the first of some names.
+func someNames(names []string) string {
+	const shown = 10
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > shown {
+		return fmt.Sprintf("%q and %d more", names[:shown], len(names)-shown)
+	}
+	return fmt.Sprintf("%q", names)
+}
+
+func sortedTopics(img *metadata.Image) (names []string) {
+	for t := range img.Topics() {
+		names = append(names, t.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// addDeniedTopics warns of denied names that no topic has. The topics must be in order.
+func (f *findings) addDeniedTopics(acls []acl.ACL, topics []string) {
+	var names []string
+	for _, a := range acls {
+		if a.Permission != acl.Deny || a.Resource != acl.Topic || a.Name == acl.Wildcard {
+			continue
+		}
+		at, exists := slices.BinarySearch(topics, a.Name)
+		isPrefix := a.Pattern == acl.Prefixed && at < len(topics) && strings.HasPrefix(topics[at], a.Name)
+		if !exists && !isPrefix {
+			names = append(names, a.Name)
+		}
+	}
+	if len(names) > 0 {
+		f.warn(api.UnmatchedDeny, "the ACLs that deny "+someNames(names)+" match no existing topic: check the spelling")
+	}
+}
+
+// addDeniedPrincipals names the ACLs whose effect depends on the provider of tokens.
+func (f *findings) addDeniedPrincipals(s *metadata.Security, sessions []api.Session) {
+	denied := map[string]bool{}
+	var names []string
+	for _, a := range s.Rules.ACLs() {
+		name := acl.UserName(a.Principal)
+		if a.Permission != acl.Deny || a.IsForGroup() || a.Principal == acl.Everybody || denied[name] {
+			continue
+		}
+		denied[name] = true
+		if s.Users[name] == nil && name != api.AnonymousUser {
+			names = append(names, name)
+		}
+	}
+
+	for _, name := range names {
+		missed := slices.DeleteFunc(namesakes(sessions, name), func(user string) bool { return denied[user] })
+		if len(missed) > 0 {
+			f.unsafe(api.UnmatchedDeny, fmt.Sprintf("an ACL denies the user %q, but somebody of that name is signed in "+
+				"as %q, which it does not match: deny that user", name, slices.Min(missed)))
+		}
+	}
+	if len(names) > 0 {
+		f.warn(api.ProviderDecides, "the ACLs that deny the users "+someNames(names)+" match a token only by the claim "+
+			"of oauth.principal, which is often an id: 'chronik security token' shows a token's user")
+	}
+	if groups := s.Rules.DeniedGroups(); len(groups) > 0 {
+		f.warn(api.ProviderDecides, "the ACLs that deny the groups "+someNames(groups)+" miss a member whose token "+
+			"omits the group, or whose session is older than the membership: check a token of each client at the "+
+			"provider with 'chronik security token'")
+	}
+}
+
+// denyFindings returns the doubts about the ACLs that deny.
+func (c *Clients) denyFindings(sessions []api.Session) (f findings) {
+	img := c.opt.Metadata.Image()
+	s := img.Security()
+	if s.Mode == metadata.ACLOff { // only superusers may list the ACLs
+		return nil
+	}
+
+	f.addDeniedTopics(s.Rules.ACLs(), sortedTopics(img))
+	if len(c.opt.Logins.tokens.kinds()) > 0 {
+		f.addDeniedPrincipals(s, sessions)
+	}
+	return f
+}

@@ -201,3 +201,34 @@ func TestLeadershipGoesOnlyToAFitterNode(t *testing.T) {
 		}
 	})
 }
+
+// One old voter is gone, and the other takes no further entries. A successor could never serve, but this leader does.
+func TestFullLeaderStaysWhileJointChangeWaits(t *testing.T) {
+	var full fullNodes
+	inCluster(t, 4, func(c *cluster) { c.tune = full.tune }, func(c *cluster) {
+		c.create(3)
+		l := c.leader()
+		gone, tight := c.nodes[l.id%3+1], c.nodes[(l.id+1)%3+1]
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
+		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
+		c.nodes[4].host.Start(testGroup)
+		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 9, ProposeOptions{}, w) })
+		time.Sleep(5 * time.Second)
+
+		old, joint := gone.replica().ID(), uint64(l.replica().Status().LastIndex)+1
+		gone.kill(100)
+		full.set.Store(tight.id, true)
+		tight.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Message.GetType() == pb.MsgApp && it.Message.GetIndex()+uint64(len(it.Message.GetEntries())) > joint
+		})
+		c.change(func(l *Replica, w Waiter) { l.ReplaceVoter(fresh, old, 9, ProposeOptions{}, w) })
+		full.set.Store(l.id, true)
+		time.Sleep(30 * time.Second)
+		if st := l.replica().Status(); !st.Serving || !st.Changing {
+			t.Fatalf("%+v", st)
+		}
+
+		tight.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return false })
+		c.eventually("the node with room leads", func() bool { return c.leads() == c.nodes[4] })
+	})
+}

@@ -126,24 +126,25 @@ func mostApplied(all []raftgroup.Status) raftgroup.Status {
 	return slices.MaxFunc(all, func(a, b raftgroup.Status) int { return cmp.Compare(a.AppliedIndex, b.AppliedIndex) })
 }
 
+// oldVoters returns the voters without the new one of a joint configuration, which has the highest id. Each commit needs
+// a majority of them.
+func oldVoters(st raftgroup.Status) (voters []ident.ReplicaID) {
+	for _, m := range st.Members {
+		if !m.Learner {
+			voters = append(voters, m.Replica)
+		}
+	}
+	slices.Sort(voters)
+	return voters[:min(replicas, len(voters))]
+}
+
 // hasMajorities returns nil if a majority of each group's voters runs on other nodes than one.
 func (w *world) hasMajorities(without *node) error {
 	for name, all := range w.statuses() {
-		st := mostApplied(all)
-		var voters, left []ident.ReplicaID
-		for _, m := range st.Members {
-			if !m.Learner {
-				voters = append(voters, m.Replica)
-			}
-			if !m.Learner && w.replicaByID(m.Replica, without) != nil {
-				left = append(left, m.Replica)
-			}
-		}
-
-		// A joint configuration also needs a majority of its old voters, which have the lower ids.
-		slices.Sort(voters)
-		voters = voters[:min(replicas, len(voters))]
-		left = slices.DeleteFunc(left, func(id ident.ReplicaID) bool { return !slices.Contains(voters, id) })
+		voters := oldVoters(mostApplied(all))
+		left := slices.DeleteFunc(slices.Clone(voters), func(id ident.ReplicaID) bool {
+			return w.replicaByID(id, without) == nil
+		})
 		if 2*len(left) <= len(voters) {
 			return fmt.Errorf("%s keeps %v of its voters %v", name, left, voters)
 		}
@@ -281,7 +282,9 @@ func (w *world) lacksSpaceToLead(topic string, p int32) bool {
 		if isFull && (st.LastIndex < last || n.waitsForRaftlog()) {
 			continue
 		}
-		stores++
+		if slices.Contains(oldVoters(mostApplied(w.statuses()[st.Name])), st.Replica) {
+			stores++
+		}
 		if !isFull || st.AppliedIndex == st.CommitIndex {
 			applies++
 		}

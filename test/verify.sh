@@ -24,7 +24,8 @@ unpack_promtool() (
   type promtool && exit
   type apt-get || { echo "SKIP the tests of the alert rules: promtool is missing"; exit; }
   mkdir -p tmp/promtool && cd tmp/promtool || exit
-  { apt-get download promtool || apt-get download prometheus; } && dpkg -x ./*.deb . && rm ./*.deb
+  { apt-get download promtool || apt-get download prometheus; } &&
+    dpkg-deb --fsys-tarfile ./*.deb | tar -x ./usr/bin/promtool && rm ./*.deb
 )
 
 step programs programs

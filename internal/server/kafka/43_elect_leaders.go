@@ -40,6 +40,7 @@ type election struct {
 func electLeaders(
 	h *clusterRequests, ctx context.Context, r *wire.Request, req *kmsg.ElectLeadersRequest,
 ) kmsg.Response {
+	var texts partitionTexts
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	resp.Topics = []kmsg.ElectLeadersResponseTopic{}
 	err := h.authorizeCluster(r)
@@ -66,7 +67,7 @@ func electLeaders(
 		err := outcome(e.mp)
 		if lookupError(err) == kerr.ElectionNotNeeded {
 			e.slot.ErrorCode = kerr.ElectionNotNeeded.Code // not counted as an error
-			e.slot.ErrorMessage = textOf(kerr.ElectionNotNeeded)
+			e.slot.ErrorMessage = texts.of(kerr.ElectionNotNeeded)
 			continue
 		}
 		e.slot.ErrorCode, e.slot.ErrorMessage = h.code(r.Key, err), textOf(err)
@@ -112,6 +113,7 @@ func (h *clusterRequests) electionsOf(
 	img *metadata.Image, asked []kmsg.ElectLeadersRequestTopic, resp *kmsg.ElectLeadersResponse,
 ) []election {
 	var all []election
+	var texts partitionTexts
 	resp.Topics = make([]kmsg.ElectLeadersResponseTopic, len(asked))
 	for i := range asked {
 		rt, wt := &asked[i], &resp.Topics[i]
@@ -123,7 +125,7 @@ func (h *clusterRequests) electionsOf(
 				all = append(all, election{mp, wp})
 			} else {
 				wp.ErrorCode = h.code(resp.Key(), kerr.UnknownTopicOrPartition)
-				wp.ErrorMessage = textOf(kerr.UnknownTopicOrPartition)
+				wp.ErrorMessage = texts.of(kerr.UnknownTopicOrPartition)
 			}
 		}
 	}

@@ -20,6 +20,7 @@ func describeProducers(
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 	img := h.cluster.Image()
+	var texts partitionTexts
 	seen := map[ident.RaftGroupID]bool{}
 	for i := range req.Topics {
 		rt := &req.Topics[i]
@@ -37,7 +38,7 @@ func describeProducers(
 			}
 			wp := kmsg.DescribeProducersResponseTopicPartition{Partition: n}
 			if perr != nil {
-				wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, perr), textOf(perr)
+				wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, perr), texts.of(perr)
 			} else if p := h.cluster.Partition(mp.RaftGroup); p == nil {
 				wp.ErrorCode = h.code(r.Key, kerr.NotLeaderForPartition)
 			} else {

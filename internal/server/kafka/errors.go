@@ -153,6 +153,21 @@ func textOf(err error) *string {
 	return &text
 }
 
+// partitionTexts counts the error texts of one response. A request names a partition in four bytes, so a text for each
+// would multiply its size.
+type partitionTexts int
+
+const maxPartitionTexts = 1000
+
+// of is textOf for the first errors, and nil for the others.
+func (n *partitionTexts) of(err error) *string {
+	if *n == maxPartitionTexts {
+		return nil
+	}
+	*n++
+	return textOf(err)
+}
+
 // recordError is INVALID_RECORD with the offsets of the records.
 type recordError struct {
 	offsets []int32 // relative to the batch

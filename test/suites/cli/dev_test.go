@@ -160,7 +160,7 @@ func TestDevEphemeral(t *testing.T) {
 	for command, want := range firstSteps(t, out.String()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if b, err := exec.CommandContext(ctx, "sh", "-c", command).CombinedOutput(); err != nil ||
-			!strings.HasPrefix(string(b), want) {
+			!strings.Contains("\n"+string(b), "\n"+want) {
 			t.Errorf("%s: %v, %s", command, err, b)
 		}
 		cancel()

@@ -141,13 +141,15 @@ func (m manager) changesNothing(password string) {
 	}
 }
 
-// postRoutes returns the POST routes of the reference, which is made from the code, except those of the login.
+// postRoutes returns the POST routes of the reference, which is made from the code, except those of the login
+// and the one that explains a token.
 func postRoutes(tb testing.TB) (routes []string) {
 	tb.Helper()
 	var reference struct{ Paths map[string]map[string]any }
 	testkit.NoErr(tb, yaml.Unmarshal(testkit.Must(os.ReadFile("../../../docs/reference/openapi.yaml")), &reference))
 	for path, methods := range reference.Paths {
-		if methods["post"] != nil && !strings.HasPrefix(path, "/v1/login") && path != "/v1/logout" {
+		isHarmless := strings.HasPrefix(path, "/v1/login") || path == "/v1/logout" || path == "/v1/security/token"
+		if methods["post"] != nil && !isHarmless {
 			routes = append(routes, strings.TrimSuffix(path, "{path}"))
 		}
 	}

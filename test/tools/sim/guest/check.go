@@ -263,11 +263,13 @@ func (c *checker) start(n *node, row api.Replica) {
 // waitTimeout is how long a connected follower may wait for a snapshot without progress.
 const waitTimeout = 40 * time.Second
 
-// watch checks that a follower in StateSnapshot has a running transfer, or a watchdog that ends the state.
+// watch checks that a follower in StateSnapshot has a running transfer, or a watchdog that ends the state. The time
+// counts from when its disk has space.
 func (c *checker) watch(row api.Replica, f api.Follower) {
 	key := fmt.Sprintf("%d of %d in term %d", f.ReplicaID, row.ReplicaID, row.Term)
 	excused := f.Node == c.atRisk.Load() || c.w.overload != nil || c.w.layout != nil
-	if f.State != "StateSnapshot" || !f.Alive || excused {
+	lacksSpace := func(n *node) bool { return int32(n.id) == f.Node && n.disk.hasLessThan(diskReserve) }
+	if f.State != "StateSnapshot" || !f.Alive || excused || slices.ContainsFunc(c.w.nodes, lacksSpace) {
 		delete(c.stuck, key)
 		return
 	}

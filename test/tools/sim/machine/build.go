@@ -117,12 +117,13 @@ func writeOverlay(ctx context.Context, dir, tmp string) (string, error) {
 	return to, os.WriteFile(to, list, 0o600)
 }
 
-// goCommand runs the go command in dir. Without cgo a program has only the threads that Go's runtime starts. Errors
+// goCommand runs the go command in dir. Without cgo a program has only the threads that Go's runtime starts. The
+// caller's GOFLAGS do not count: libraries read them from the build information, which would change each run. Errors
 // contain the command's output.
 func goCommand(ctx context.Context, dir string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=-gcflags=all=-dwarf=false")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -300,7 +300,7 @@ func (t *handover) leaveDemotedNode() {
 	case (to == 0 || tried && time.Since(t.since) >= leaveEvery/2) && t.roster.MustNotLead():
 		t.stepDown()
 	case tried && time.Since(t.since) < leavePause:
-	case own == Full && t.membership().IsJoint() && t.commitIndex.Load() < t.lastIndex.Load():
+	case own <= Full && t.membership().IsJoint() && t.commitIndex.Load() < t.lastIndex.Load():
 		// The old voters may be unable to commit. A successor would then not even serve reads.
 	case to != 0 && t.h.monitor.Fitness(t.roster.NodeOf(uint64(to))) < own:
 		t.transfer(to)

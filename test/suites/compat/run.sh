@@ -254,7 +254,8 @@ if prepared java; then
   check java-transactions "${quick[@]}" Transactions "$boot" java-txn
   later java-2.8-transactions "${old[@]}" Transactions "$boot" java-old-txn
   check java-settings java -Xmx256m -cp "$classes" Settings "$boot" java
-  cluster tools "$((base + 10))" --nodes 4 --snapshot-threshold 20 || exit 1
+  # The test chooses the order of the replicas.
+  cluster tools "$((base + 10))" --nodes 4 --snapshot-threshold 20 --set cluster.balance_leaders=false || exit 1
   check java-tools "${quick[@]}" Tools "$boot" "$root/bin/chronik"
   libraries+=(java)
 fi

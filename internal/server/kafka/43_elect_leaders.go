@@ -70,7 +70,7 @@ func electLeaders(
 			e.slot.ErrorMessage = texts.of(kerr.ElectionNotNeeded)
 			continue
 		}
-		e.slot.ErrorCode, e.slot.ErrorMessage = h.code(r.Key, err), textOf(err)
+		e.slot.ErrorCode, e.slot.ErrorMessage = h.code(r.Key, err), texts.of(err)
 		h.audit(r.Client(), change{
 			api: kmsg.ElectLeaders, resource: audit.Topic, name: e.mp.Topic, err: err,
 			text: "elect the leader of " + e.mp.Name(),

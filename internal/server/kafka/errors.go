@@ -161,7 +161,7 @@ const maxPartitionTexts = 1000
 
 // of is textOf for the first errors, and nil for the others.
 func (n *partitionTexts) of(err error) *string {
-	if *n == maxPartitionTexts {
+	if err == nil || *n == maxPartitionTexts {
 		return nil
 	}
 	*n++

@@ -2653,9 +2653,11 @@ export interface TokenRules {
 /** TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on. */
 export interface TokenSecurity {
   findings: TokenFinding[] | null;
-  /** `claims` names those that give the user and its groups, by the kind of token. All nodes must use the same. */
-  claims?: Record<string, string>;
-  /** `unseen_groups` are those that an ACL denies, and that no token on this node has named since then or since its start. */
+  /** `access` has the settings for access tokens, if the node accepts them. All nodes must use the same claims. */
+  access?: TokenRules;
+  /** `sign_on` has the settings for the ID tokens of single sign-on, if the node offers it. */
+  sign_on?: TokenRules;
+  /** `unseen_groups` are denied groups that this process has not seen in a token while an ACL denied them. */
   unseen_groups?: string[];
 }
 

@@ -7478,12 +7478,14 @@ components:
       required: [findings]
       properties:
         findings: {type: [array, "null"], items: {$ref: '#/components/schemas/TokenFinding'}}
-        claims:
-          description: '`claims` names those that give the user and its groups, by the kind of token. All nodes must use the same.'
-          type: object
-          additionalProperties: {type: string}
+        access:
+          description: '`access` has the settings for access tokens, if the node accepts them. All nodes must use the same claims.'
+          $ref: '#/components/schemas/TokenRules'
+        sign_on:
+          description: '`sign_on` has the settings for the ID tokens of single sign-on, if the node offers it.'
+          $ref: '#/components/schemas/TokenRules'
         unseen_groups:
-          description: '`unseen_groups` are those that an ACL denies, and that no token on this node has named since then or since its start.'
+          description: '`unseen_groups` are denied groups that this process has not seen in a token while an ACL denied them.'
           type: array
           items: {type: string}
     TokenVerdict:

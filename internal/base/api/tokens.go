@@ -5,9 +5,11 @@ import "time"
 // TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on.
 type TokenSecurity struct {
 	Findings []TokenFinding `json:"findings"`
-	// Claims names those that give the user and its groups, by the kind of token. All nodes must use the same.
-	Claims map[string]string `json:"claims,omitempty"`
-	// UnseenGroups are those that an ACL denies, and that no token on this node has named since then or since its start.
+	// Access has the settings for access tokens, if the node accepts them. All nodes must use the same claims.
+	Access *TokenRules `json:"access,omitempty"`
+	// SignOn has the settings for the ID tokens of single sign-on, if the node offers it.
+	SignOn *TokenRules `json:"sign_on,omitempty"`
+	// UnseenGroups are denied groups that this process has not seen in a token while an ACL denied them.
 	UnseenGroups []string `json:"unseen_groups,omitempty"`
 }
 

@@ -40,8 +40,10 @@ func TestEndingCertificates(t *testing.T) {
 func TestNodesWithDifferentClaims(t *testing.T) {
 	for claim, findings := range map[string]int{"sub": 0, "email": 2} {
 		r := securityReport{Nodes: []api.Security{
-			{Node: 1, Tokens: &api.TokenSecurity{Claims: map[string]string{"access": "sub", "id": "oid"}}},
-			{Node: 2, Tokens: &api.TokenSecurity{Claims: map[string]string{"access": claim}}},
+			{Node: 1, Tokens: &api.TokenSecurity{
+				Access: &api.TokenRules{UserClaim: "sub"}, SignOn: &api.TokenRules{UserClaim: "oid"},
+			}},
+			{Node: 2, Tokens: &api.TokenSecurity{Access: &api.TokenRules{UserClaim: claim}}},
 			{Node: 3},
 		}}
 		r.compareClaims()

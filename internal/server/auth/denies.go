@@ -4,6 +4,7 @@ package auth
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -49,36 +50,50 @@ func (f *findings) addDeniedTopics(acls []acl.ACL, topics []string) {
 }
 
 // addDeniedPrincipals names the ACLs whose effect depends on the provider of tokens.
-func (f *findings) addDeniedPrincipals(s *metadata.Security, sessions []api.Session) {
-	denied := map[string]bool{}
-	var names []string
-	for _, a := range s.Rules.ACLs() {
+func (f *findings) addDeniedPrincipals(rules *acl.Rules, sessions []api.Session) {
+	denies := map[string][]acl.ACL{}
+	for _, a := range rules.ACLs() {
 		name := acl.UserName(a.Principal)
-		if a.Permission != acl.Deny || a.IsForGroup() || a.Principal == acl.Everybody || denied[name] {
-			continue
-		}
-		denied[name] = true
-		if s.Users[name] == nil && name != api.AnonymousUser {
-			names = append(names, name)
+		if a.Permission == acl.Deny && !a.IsForGroup() && a.Principal != acl.Everybody && name != api.AnonymousUser {
+			denies[name] = append(denies[name], a)
 		}
 	}
 
+	names := slices.Sorted(maps.Keys(denies))
 	for _, name := range names {
-		missed := slices.DeleteFunc(namesakes(sessions, name), func(user string) bool { return denied[user] })
+		missed := slices.DeleteFunc(namesakes(sessions, name), func(user string) bool {
+			return coversAll(denies[user], denies[name])
+		})
 		if len(missed) > 0 {
 			f.unsafe(api.UnmatchedDeny, fmt.Sprintf("an ACL denies the user %q, but somebody of that name is signed in "+
-				"as %q, which it does not match: deny that user", name, slices.Min(missed)))
+				"as %q, which it does not match: deny that user the same", name, slices.Min(missed)))
 		}
 	}
 	if len(names) > 0 {
 		f.warn(api.ProviderDecides, "the ACLs that deny the users "+someNames(names)+" match a token only by the claim "+
 			"of oauth.principal, which is often an id: 'chronik security token' shows a token's user")
 	}
-	if groups := s.Rules.DeniedGroups(); len(groups) > 0 {
+	if groups := rules.DeniedGroups(); len(groups) > 0 {
 		f.warn(api.ProviderDecides, "the ACLs that deny the groups "+someNames(groups)+" miss a member whose token "+
 			"omits the group, or whose session is older than the membership: check a token of each client at the "+
 			"provider with 'chronik security token'")
 	}
+}
+
+// coversAll reports whether some ACLs apply wherever the wanted ones do, apart from their principals.
+func coversAll(have, wanted []acl.ACL) bool {
+	for _, w := range wanted {
+		covers := func(h acl.ACL) bool {
+			names := h.Pattern == acl.Prefixed && strings.HasPrefix(w.Name, h.Name) ||
+				h.Pattern == acl.Literal && (h.Name == acl.Wildcard || w.Pattern == acl.Literal && h.Name == w.Name)
+			return names && h.Resource == w.Resource && (h.Host == acl.Wildcard || h.Host == w.Host) &&
+				(h.Operation == acl.All || h.Operation == w.Operation)
+		}
+		if !slices.ContainsFunc(have, covers) {
+			return false
+		}
+	}
+	return true
 }
 
 // denyFindings returns the doubts about the ACLs that deny.
@@ -91,7 +106,7 @@ func (c *Clients) denyFindings(sessions []api.Session) (f findings) {
 
 	f.addDeniedTopics(s.Rules.ACLs(), sortedTopics(img))
 	if len(c.opt.Logins.tokens.kinds()) > 0 {
-		f.addDeniedPrincipals(s, sessions)
+		f.addDeniedPrincipals(s.Rules, sessions)
 	}
 	return f
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 )
 
@@ -34,24 +33,29 @@ func TestDeniedTopics(t *testing.T) {
 }
 
 func TestDeniedPrincipals(t *testing.T) {
+	deny := func(principal string, op acl.Operation, topic string) acl.ACL {
+		return acl.ACL{
+			Principal: principal, Permission: acl.Deny, Operation: op, Resource: acl.Topic, Name: topic,
+			Pattern: acl.Literal, Host: acl.Wildcard,
+		}
+	}
+	anna := deny("User:anna", acl.Read, "cards")
+
 	for _, c := range []struct {
-		principals    []string
+		acls          []acl.ACL
 		finds, unsafe bool
 	}{
-		{[]string{"User:app", acl.Everybody}, false, false},
-		{[]string{"Group:guests"}, true, false},
-		{[]string{"User:guests"}, true, false},
-		{[]string{"User:anna"}, true, true},
-		{[]string{"User:anna", "User:3f2a"}, true, false},
+		{[]acl.ACL{deny(acl.Everybody, acl.Read, "cards")}, false, false},
+		{[]acl.ACL{deny("Group:guests", acl.Read, "cards")}, true, false},
+		{[]acl.ACL{deny("User:guests", acl.Read, "cards")}, true, false},
+		{[]acl.ACL{anna}, true, true},
+		{[]acl.ACL{anna, deny("User:3f2a", acl.Read, "cards")}, true, false},
+		{[]acl.ACL{anna, deny("User:3f2a", acl.All, "*")}, true, false},
+		{[]acl.ACL{anna, deny("User:3f2a", acl.Write, "cards")}, true, true},
+		{[]acl.ACL{anna, deny("User:3f2a", acl.Read, "orders")}, true, true},
 	} {
-		var acls []acl.ACL
-		for _, p := range c.principals {
-			acls = append(acls, acl.ACL{Principal: p, Permission: acl.Deny})
-		}
-
 		var f findings
-		f.addDeniedPrincipals(&metadata.Security{Users: map[string]*metadata.User{"app": {}}, Rules: acl.New(acls, nil)},
-			[]api.Session{{User: "3f2a", Login: "anna"}})
+		f.addDeniedPrincipals(acl.New(c.acls, nil), []api.Session{{User: "3f2a", Login: "anna"}})
 		unsafe := slices.ContainsFunc(f, func(one api.TokenFinding) bool { return one.Unsafe })
 		if len(f) > 0 != c.finds || unsafe != c.unsafe {
 			t.Errorf("%+v: %v", c, f)

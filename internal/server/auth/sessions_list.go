@@ -3,6 +3,7 @@ package auth
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -39,8 +40,10 @@ func (c *Clients) Sessions(ctx context.Context) api.Sessions {
 // list returns the valid sessions, in any order.
 func (s *sessions) list(node ident.NodeID, users *metadata.Security, now time.Time) (list []api.Session) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, one := range s.all {
+	all := slices.Collect(maps.Values(s.all))
+	s.mu.Unlock()
+
+	for _, one := range all {
 		if one.isValid(users, now) {
 			list = append(list, api.Session{
 				User: one.user, Login: one.profile.Login, Email: one.profile.Email,

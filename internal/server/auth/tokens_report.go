@@ -77,12 +77,14 @@ func (t *tokens) report(rules *acl.Rules) *api.TokenSecurity {
 	if err := t.checkKeys(); err != nil {
 		f.warn(api.NoOAuthKeys, err.Error())
 	}
+	byKind := map[tokenKind]*api.TokenRules{}
+	for _, kind := range t.kinds() {
+		byKind[kind] = new(t.rules(kind))
+	}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	claims := map[string]string{}
 	for _, kind := range t.kinds() {
-		claims[string(kind)] = fmt.Sprintf("%q and %q", t.settings(kind).Principal, t.settings(kind).Groups)
 		if rules.HasGroups() && time.Since(t.lackedGroups[kind]) < lackReported {
 			f.warn(api.UnknownGroups, fmt.Sprintf("%s has lacked the claim %q in the last hour, so each ACL that "+
 				"denies a group applies to its user, and none that allows one: %s", kind, t.settings(kind).Groups,
@@ -98,7 +100,7 @@ func (t *tokens) report(rules *acl.Rules) *api.TokenSecurity {
 			unseen = append(unseen, group)
 		}
 	}
-	return &api.TokenSecurity{Findings: f, Claims: claims, UnseenGroups: unseen}
+	return &api.TokenSecurity{Findings: f, Access: byKind[accessToken], SignOn: byKind[idToken], UnseenGroups: unseen}
 }
 
 // similarGroup is a group of a token that an ACL probably was to deny.

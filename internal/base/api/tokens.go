@@ -57,6 +57,8 @@ type TokenVerdict struct {
 	// ACLs are those that apply to the user.
 	ACLs     []string `json:"acls,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Unsafe is set if one of the warnings is about an ACL that was to deny this user, and does not.
+	Unsafe bool `json:"unsafe,omitempty"`
 }
 
 // TokenRules are the settings for one kind of token. An empty list accepts any value.

@@ -65,6 +65,7 @@ func newAdd(b *connect.Bootstrap) *cobra.Command {
 			var existing []acl.ACL
 			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				existing, _ = cl.ACLs(ctx) // only for the text
+				warnOfDeniedSuperusers(ctx, c, cl, acls)
 				return cl.CreateACLs(ctx, acls)
 			})
 			if err != nil {
@@ -139,4 +140,14 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 	f.register(c)
 	l.Register(c)
 	return c
+}
+
+func warnOfDeniedSuperusers(ctx context.Context, c *cobra.Command, cl *operate.Cluster, acls []acl.ACL) {
+	settings, _ := cl.Settings(ctx) // the user may lack the permission
+	for principal := range strings.SplitSeq(settings[operate.Superusers], ";") {
+		if slices.ContainsFunc(acls, func(a acl.ACL) bool { return a.Permission == acl.Deny && a.Principal == principal }) {
+			ui.Printf(c.ErrOrStderr(), "chronik: warning: %s is a superuser, so no ACL denies it anything; "+
+				"'chronik user alter NAME --superuser=false' demotes it\n", principal)
+		}
+	}
 }

@@ -140,6 +140,10 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 		return err
 	}
 	noteGroupDenies(c.ErrOrStderr(), rules, asked)
+	if slices.ContainsFunc(list, isDeniedByName) {
+		fmt.Fprintln(c.ErrOrStderr(), "chronik: the answer is for exactly this name; with a token, a user often has an "+
+			"id instead, which 'chronik security token' shows")
+	}
 	if mode != "on" {
 		fmt.Fprintf(c.ErrOrStderr(), "chronik: the ACL mode is %s: refusals have no effect\n", mode)
 	}
@@ -153,6 +157,8 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 	}
 	return nil
 }
+
+func isDeniedByName(row explained) bool { return !row.Allowed && row.By != nil && len(row.Groups) == 0 }
 
 // noteGroupDenies names an ACL that makes an answer depend on groups that the question has not named.
 func noteGroupDenies(w io.Writer, rules *acl.Rules, asked []acl.Question) {

@@ -27,7 +27,8 @@ import (
 const tokenLong = "Ask each node how it would judge an OAuth token. The answer has the user, its groups and the ACLs " +
 	"that apply, or the reason for the refusal. FILE has the token, and `-` is the standard input.\n\n" +
 	"The command authenticates as you, and sends the token to the admin address of each node. The exit code is 1 " +
-	"unless all nodes accept it with the same result."
+	"unless all nodes accept it with the same result. It is also 1 if an ACL was evidently to deny the user, and " +
+	"does not."
 
 const (
 	// tokenTimeout outlasts a node's requests to the issuer.
@@ -130,6 +131,8 @@ func conclude(all []verdict) error {
 		return errors.New("the nodes judge the token differently: give them the same settings")
 	case !all[0].Accepted:
 		return errors.New("the token is refused")
+	case all[0].Unsafe:
+		return errors.New("an ACL that denies misses the user of this token: read the warnings")
 	}
 	return nil
 }

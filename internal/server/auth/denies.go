@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
+	"chronik/internal/security/sasl"
 )
 
 // someNames cites the first of some names.
@@ -49,8 +50,8 @@ func (f *findings) addDeniedTopics(acls []acl.ACL, topics []string) {
 	}
 }
 
-// addDeniedPrincipals names the ACLs whose effect depends on the provider of tokens.
-func (f *findings) addDeniedPrincipals(rules *acl.Rules, sessions []api.Session) {
+// deniesByUser returns the ACLs that deny single users.
+func deniesByUser(rules *acl.Rules) map[string][]acl.ACL {
 	denies := map[string][]acl.ACL{}
 	for _, a := range rules.ACLs() {
 		name := acl.UserName(a.Principal)
@@ -58,15 +59,56 @@ func (f *findings) addDeniedPrincipals(rules *acl.Rules, sessions []api.Session)
 			denies[name] = append(denies[name], a)
 		}
 	}
+	return denies
+}
 
-	names := slices.Sorted(maps.Keys(denies))
-	for _, name := range names {
+// addNamesakes finds the users who are denied by another name than the one that they have in ACLs.
+func (f *findings) addNamesakes(denies map[string][]acl.ACL, sessions []api.Session) {
+	for _, name := range slices.Sorted(maps.Keys(denies)) {
 		missed := slices.DeleteFunc(namesakes(sessions, name), func(user string) bool {
 			return coversAll(denies[user], denies[name])
 		})
 		if len(missed) > 0 {
-			f.unsafe(api.UnmatchedDeny, fmt.Sprintf("an ACL denies the user %q, but somebody of that name is signed in "+
+			f.unsafe(api.UnmatchedDeny, fmt.Sprintf("an ACL denies the user %q, but somebody of that name authenticates "+
 				"as %q, which it does not match: deny that user the same", name, slices.Min(missed)))
+		}
+	}
+}
+
+func (f *findings) addDeniedSuperuser(name string) {
+	f.unsafe(api.UnmatchedDeny, fmt.Sprintf("an ACL denies %q, but no ACL applies to a superuser: demote it with "+
+		"'chronik user alter NAME --superuser=false'", name))
+}
+
+// missedDenies finds the ACLs that were to deny the user of a token, and do not.
+func missedDenies(rules *acl.Rules, id sasl.Identity) (f findings) {
+	denies := deniesByUser(rules)
+	f.addNamesakes(denies, []api.Session{{User: id.User, Login: id.Profile.Login, Email: id.Profile.Email}})
+
+	named, similar := compareGroups(rules, id.Groups)
+	for _, one := range similar {
+		f.unsafe(api.SimilarGroup, one.String())
+	}
+	for group := range id.Groups.All() {
+		if denies[group] != nil && group != id.User && !slices.Contains(named, group) {
+			f.unsafe(api.UnmatchedDeny, fmt.Sprintf("an ACL denies the user %q, but not the group of that name", group))
+		}
+	}
+	if rules.Superuser(acl.Principal{Name: acl.User(id.User)}) && len(named)+len(denies[id.User]) > 0 {
+		f.addDeniedSuperuser(id.User)
+	}
+	return f
+}
+
+// addDeniedPrincipals names the ACLs whose effect depends on the provider of tokens.
+func (f *findings) addDeniedPrincipals(rules *acl.Rules, sessions []api.Session) {
+	denies := deniesByUser(rules)
+	f.addNamesakes(denies, sessions)
+
+	names := slices.Sorted(maps.Keys(denies))
+	for _, name := range names {
+		if rules.Superuser(acl.Principal{Name: acl.User(name)}) {
+			f.addDeniedSuperuser(name)
 		}
 	}
 	if len(names) > 0 {

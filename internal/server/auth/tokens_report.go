@@ -207,7 +207,14 @@ func (t *tokens) describe(v *api.TokenVerdict, id sasl.Identity) {
 	if s.Mode != metadata.ACLOn {
 		v.Warnings = append(v.Warnings, "the ACL mode is not on: ACLs refuse nothing")
 	}
-	if v.Superuser || s.Mode == metadata.ACLOff { // in that mode, only superusers may list ACLs
+	if s.Mode == metadata.ACLOff { // in that mode, only superusers may list ACLs
+		return
+	}
+
+	for _, f := range missedDenies(s.Rules, id) {
+		v.Warnings, v.Unsafe = append(v.Warnings, f.Text), true
+	}
+	if v.Superuser {
 		return
 	}
 
@@ -224,11 +231,8 @@ func (t *tokens) describe(v *api.TokenVerdict, id sasl.Identity) {
 	if s.Rules.AssumesDenied(id.Groups) {
 		v.Warnings = append(v.Warnings, acl.UnknownGroupsReason+": "+acl.UnknownGroupsAdvice)
 	}
-	named, similar := compareGroups(s.Rules, id.Groups)
+	named, _ := compareGroups(s.Rules, id.Groups)
 	if denied := s.Rules.DeniedGroups(); len(denied) > 0 && len(named) == 0 && !v.GroupsUnknown {
 		v.Warnings = append(v.Warnings, "the token has none of the denied groups "+someNames(denied))
-	}
-	for _, one := range similar {
-		v.Warnings = append(v.Warnings, one.String())
 	}
 }

@@ -5,12 +5,18 @@ import "time"
 // TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on.
 type TokenSecurity struct {
 	Findings []TokenFinding `json:"findings"`
-	// Access has the settings for access tokens, if the node accepts them. All nodes must use the same claims.
-	Access *TokenRules `json:"access,omitempty"`
-	// SignOn has the settings for the ID tokens of single sign-on, if the node offers it.
-	SignOn *TokenRules `json:"sign_on,omitempty"`
+	// Access is for access tokens, if the node accepts them. All nodes must use the same claims.
+	Access *IdentityClaims `json:"access,omitempty"`
+	// SignOn is for the ID tokens of single sign-on, if the node offers it.
+	SignOn *IdentityClaims `json:"sign_on,omitempty"`
 	// UnseenGroups are denied groups that this process has not seen in a token while an ACL denied them.
 	UnseenGroups []string `json:"unseen_groups,omitempty"`
+}
+
+// IdentityClaims names the claims that give the user and its groups.
+type IdentityClaims struct {
+	UserClaim   string `json:"user_claim"`
+	GroupsClaim string `json:"groups_claim"`
 }
 
 // TokenFinding is a weakness in the handling of tokens.

@@ -130,13 +130,13 @@ func (r *securityReport) compareClaims() {
 		if s.Tokens == nil {
 			continue
 		}
-		for kind, rules := range map[string]*api.TokenRules{"access": s.Tokens.Access, "ID": s.Tokens.SignOn} {
-			if rules == nil {
+		for kind, claims := range map[string]*api.IdentityClaims{"access": s.Tokens.Access, "ID": s.Tokens.SignOn} {
+			if claims == nil {
 				continue
 			}
 			byKind[kind] = add(byKind[kind], s.Node, fmt.Sprintf("the user and the groups of an %s token come from the "+
 				"claims %q and %q, unlike on other nodes: give all nodes the same oauth settings",
-				kind, rules.UserClaim, rules.GroupsClaim))
+				kind, claims.UserClaim, claims.GroupsClaim))
 		}
 	}
 

@@ -41,9 +41,9 @@ func TestNodesWithDifferentClaims(t *testing.T) {
 	for claim, findings := range map[string]int{"sub": 0, "email": 2} {
 		r := securityReport{Nodes: []api.Security{
 			{Node: 1, Tokens: &api.TokenSecurity{
-				Access: &api.TokenRules{UserClaim: "sub"}, SignOn: &api.TokenRules{UserClaim: "oid"},
+				Access: &api.IdentityClaims{UserClaim: "sub"}, SignOn: &api.IdentityClaims{UserClaim: "oid"},
 			}},
-			{Node: 2, Tokens: &api.TokenSecurity{Access: &api.TokenRules{UserClaim: claim}}},
+			{Node: 2, Tokens: &api.TokenSecurity{Access: &api.IdentityClaims{UserClaim: claim}}},
 			{Node: 3},
 		}}
 		r.compareClaims()

@@ -77,9 +77,9 @@ func (t *tokens) report(rules *acl.Rules) *api.TokenSecurity {
 	if err := t.checkKeys(); err != nil {
 		f.warn(api.NoOAuthKeys, err.Error())
 	}
-	byKind := map[tokenKind]*api.TokenRules{}
+	byKind := map[tokenKind]*api.IdentityClaims{}
 	for _, kind := range t.kinds() {
-		byKind[kind] = new(t.rules(kind))
+		byKind[kind] = &api.IdentityClaims{UserClaim: t.settings(kind).Principal, GroupsClaim: t.settings(kind).Groups}
 	}
 
 	t.mu.Lock()

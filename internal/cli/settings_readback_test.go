@@ -5,6 +5,7 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -229,4 +231,36 @@ func TestSettingsDuringAHold(t *testing.T) {
 	o.shows("cluster upgrade finalize")
 	during.apply()
 	during.readsBack("after the upgrade")
+}
+
+func TestSchedulingSetting(t *testing.T) {
+	const name = topicconfig.ClientScheduling
+	o := newOperator(t)
+	c := o.topicWith("", map[string]string{name: "false"})
+	c.typ, c.source = kmsg.ConfigResourceTypeBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig
+	adm := kadm.NewClient(c.client)
+	nodeShows := func(want string) {
+		t.Helper()
+		all := testkit.Must(adm.DescribeBrokerConfigs(t.Context(), 1))[0].Configs
+		if !slices.ContainsFunc(all, func(c kadm.Config) bool { return c.Key == name && c.MaybeValue() == want }) {
+			t.Errorf("the node does not show %s=%s", name, want)
+		}
+	}
+	nodeShows("true")
+	c.apply()
+	nodeShows("false")
+	o.shows("export --only settings", name+": false")
+
+	o.shows("cluster upgrade hold --release 0.8")
+	nodeShows("true")
+	got := testkit.Must(adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: new("false")}}))[0]
+	if !errors.Is(got.Err, kerr.UnsupportedVersion) {
+		t.Errorf("during the hold: %v", got.Err)
+	}
+	testkit.Golden(t, "during the hold", got.ErrMessage)
+	c.alterIncrementally(kmsg.IncrementalAlterConfigOpDelete) // it changes nothing, so it needs no feature
+
+	o.shows("cluster upgrade finalize")
+	c.alterIncrementally(kmsg.IncrementalAlterConfigOpSet)
+	nodeShows("false")
 }

@@ -48,7 +48,9 @@ func settingKinds() (topics, cluster, groups *settingKind) {
 	for i := range groupconfig.Table {
 		groups.normalize[groupconfig.Table[i].Name] = groupconfig.Table[i].Normalize
 	}
-	cluster.normalize[topicconfig.ProducerExpiration] = topicconfig.FindBroker(topicconfig.ProducerExpiration).Normalize
+	for i := range topicconfig.ClusterTable {
+		cluster.normalize[topicconfig.ClusterTable[i].Name] = topicconfig.ClusterTable[i].Normalize
+	}
 	cluster.refused[operate.ACLMode] = " that a file can change; 'chronik acl mode' does that"
 	cluster.refused[operate.Superusers] = " that a file can change; 'chronik user alter' does that"
 	return topics, cluster, groups

@@ -10,6 +10,8 @@ type Metadata interface {
 	HasGroupACLs() bool
 	// DropSettings removes the topic settings that are stored only with AllSettings.
 	DropSettings()
+	// DropSchedulingSetting removes client.scheduling.enable from the settings of the cluster.
+	DropSchedulingSetting()
 }
 
 // downgrade is what becomes of a feature's data when the cluster version falls below it. At least one field is set.
@@ -46,6 +48,8 @@ var refuseGroupACLs = downgrade{check: func(m Metadata, release string) error {
 }}
 
 var dropSettings = downgrade{undo: Metadata.DropSettings}
+
+var dropSchedulingSetting = downgrade{undo: Metadata.DropSchedulingSetting}
 
 // CheckDowngrade returns the first reason why the metadata cannot have the version v.
 func (v Version) CheckDowngrade(m Metadata) error {

@@ -12,10 +12,11 @@ type Version int
 const (
 	V061 Version = 13
 	V07  Version = 14
-	V08  Version = 15 // also that of 0.9
+	V08  Version = 15
+	V09  Version = 16
 
 	// Latest is the highest cluster version that this release supports.
-	Latest = V08
+	Latest = V09
 	// OldestPeer is the lowest version that a node must announce to connect with this one.
 	OldestPeer = V07
 	// OldestHold is the lowest version at which a cluster can be held. Its formats are written without asking.
@@ -57,6 +58,9 @@ var (
 	GroupACLs = row("group-acls", V08, refuseGroupACLs)
 	// AllSettings: each accepted topic setting is stored, and groups have the settings of warm-up tasks.
 	AllSettings = row("all-settings", V08, dropSettings)
+
+	// SchedulingSetting is the setting client.scheduling.enable.
+	SchedulingSetting = row("scheduling-setting", V09, dropSchedulingSetting)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

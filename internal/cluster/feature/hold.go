@@ -16,7 +16,7 @@ type Hold struct {
 }
 
 // releases has the first release of each version at which a cluster can be held.
-var releases = map[Version]string{V061: "0.6.1", V07: "0.7", V08: "0.8"}
+var releases = map[Version]string{V061: "0.6.1", V07: "0.7", V08: "0.8", V09: "0.9"}
 
 // Release returns the first release with this version.
 func (v Version) Release() string {
@@ -29,9 +29,6 @@ func (v Version) Release() string {
 // OfRelease returns the version of a release such as 0.7 or 0.7.0, if a cluster can be held at it.
 func OfRelease(release string) (Version, bool) {
 	release = strings.TrimSuffix(strings.TrimPrefix(release, "v"), ".0")
-	if release == "0.9" { // it has no formats of its own
-		return V08, true
-	}
 	for v, name := range releases {
 		if name == release {
 			return v, true

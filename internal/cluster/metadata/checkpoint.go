@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
@@ -33,7 +34,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 12
+	imageVersion = 13
+	// firstStoredVersion is the version of an Image with the cluster version of release 0.8.
+	firstStoredVersion = 12
 	// maintenanceVersion is the version of an Image with the settings of release 0.7, but without a cluster version.
 	maintenanceVersion = 11
 	// lettersVersion is the version of an Image with dead-letter topics, but without a maintenance and leader.racks.
@@ -154,8 +157,13 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if i.ClusterVersion.Version != 0 {
+	// Release 0.8 checks neither the cluster version nor the names of settings when it reads an Image. Only the format's
+	// version keeps it from running with a higher cluster version, and from applying entries with other results.
+	if i.ClusterVersion.Version >= feature.V09 {
 		return imageVersion
+	}
+	if i.ClusterVersion.Version != 0 {
+		return firstStoredVersion
 	}
 	return i.contentVersion()
 }

@@ -98,6 +98,8 @@ func (d downgraded) HasGroupACLs() bool {
 
 func (d downgraded) DropSettings() { d.w.dropSettings() }
 
+func (d downgraded) DropSchedulingSetting() { d.w.dropSchedulingSetting() }
+
 // Nodes returns all nodes that read the metadata, in order: the registered ones, and founders that are still starting.
 func (i *Image) Nodes() (nodes []ident.NodeID) {
 	for _, b := range i.Brokers() {

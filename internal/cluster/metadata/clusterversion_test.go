@@ -128,7 +128,9 @@ func TestFoundingVersion(t *testing.T) {
 	if got := features.FoundingVersion(members); got != 0 {
 		t.Errorf("with an unheard founder, it is %d", got)
 	}
-	for peer, want := range map[feature.Version]feature.Version{feature.V07: 0, feature.Latest + 1: feature.Latest} {
+	for peer, want := range map[feature.Version]feature.Version{
+		feature.V07: 0, feature.V08: feature.V08, feature.Latest + 1: feature.Latest,
+	} {
 		features.SetPeer(2, peer)
 		if got := features.FoundingVersion(members); got != want {
 			t.Errorf("with a founder of version %d, it is %d", peer, got)

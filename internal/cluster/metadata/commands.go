@@ -113,8 +113,12 @@ func silent[C any, P pointer[C]](apply func(*work, P) *Error, f feature.Feature,
 	return r
 }
 
-// FeatureOf returns the feature that the cluster version must support before c is proposed (ADR 32).
+// FeatureOf returns the feature that the cluster version must support before c is proposed (ADR 32). If c needs several,
+// it is the newest one.
 func FeatureOf(c Command) feature.Feature {
+	if alter, ok := c.(*AlterConfigs); ok && alter.names(topicconfig.ClientScheduling) {
+		return feature.SchedulingSetting
+	}
 	if namesTopicSetting(c, topicconfig.IsDroppable) {
 		return feature.AllSettings
 	}
@@ -140,12 +144,10 @@ func FeatureOf(c Command) feature.Feature {
 			return feature.ShareSchedules
 		}
 	case *AlterConfigs:
-		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool {
-			return r.names(topicconfig.ProducerExpiration)
-		}) {
+		if c.names(topicconfig.ProducerExpiration) {
 			return feature.ShortLivedProducers
 		}
-		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.LeaderRacks) }) {
+		if c.names(topicconfig.LeaderRacks) {
 			return feature.LeaderRacks
 		}
 	case *CreateTopics:

@@ -150,7 +150,7 @@ func (w *work) alterTopic(r *AlterResource) *Error {
 }
 
 func (w *work) alterTopicDefaults(r *AlterResource) *Error {
-	configs, err := r.result(w.img.TopicDefaults(), topicconfig.FindBroker)
+	configs, err := r.result(w.img.TopicDefaults(), w.img.findClusterSetting)
 	if err != nil {
 		return err
 	}
@@ -162,6 +162,11 @@ func (w *work) alterTopicDefaults(r *AlterResource) *Error {
 	}
 	w.setConfigs(allNodes, configs)
 	return nil
+}
+
+// names reports whether the command changes this setting of any resource.
+func (c *AlterConfigs) names(setting string) bool {
+	return slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(setting) })
 }
 
 // names reports whether one of the operations changes this setting.

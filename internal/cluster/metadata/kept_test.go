@@ -104,7 +104,8 @@ func TestKeptCommands(t *testing.T) {
 // holds, a restored topic, a closed one, and a cluster version.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
-	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{15, 21, true}, Nodes: m.img().Nodes()})
+	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{16, 21, true}, Nodes: m.img().Nodes()})
+	m.must(alterScheduling("false"))
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
 	m.must(&CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 1})
 	begun, waits, cancelled := m.placed("begun", 1, 2, 3), m.placed("waits", 1), m.placed("cancelled", 2)

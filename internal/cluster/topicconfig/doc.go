@@ -43,6 +43,11 @@
 // The same holds for ValidationSettings and DeliverAt (feature.RecordSettings). The Kafka API leaves out their
 // defaults, unless the topic has the setting already.
 //
+// # The whole cluster
+//
+// ClusterTable has the settings that no single topic can have. Apply refuses ClientScheduling without
+// feature.SchedulingSetting, and removes it when the cluster version is lowered.
+//
 // # Throttles
 //
 // NodeTable has the only settings of single nodes that clients can alter: the rates of snapshots (Throttle). They are

@@ -348,7 +348,7 @@ func (s *Setting) Stores(value *string, topic map[string]string, all bool) bool 
 	switch {
 	case s.Name == DeadLetters || IsRecordSetting(s.Name):
 		return value != nil && *value != s.Default
-	case s.Name == LeaderRacks || s.Name == ProducerExpiration:
+	case s.Name == LeaderRacks || s.Name == ProducerExpiration || s.Name == ClientScheduling:
 		return value != nil
 	}
 	return !s.Droppable
@@ -377,7 +377,9 @@ var byBroker = func() map[string]*Setting {
 			m[s.Broker] = s
 		}
 	}
-	m[ProducerExpiration] = &producerExpiration
+	for i := range ClusterTable {
+		m[ClusterTable[i].Broker] = &ClusterTable[i]
+	}
 	return m
 }()
 

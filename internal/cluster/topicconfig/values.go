@@ -46,7 +46,7 @@ var defaults = func() Values {
 	for i := range Table {
 		v.set(Table[i].Name, Table[i].Default)
 	}
-	v.set(ProducerExpiration, producerExpiration.Default)
+	v.set(ProducerExpiration, FindBroker(ProducerExpiration).Default)
 	return v
 }()
 

@@ -93,8 +93,9 @@ func (s *State) hold(limit feature.Version) (changed bool, _ error) {
 	// A stored version proves which formats exist. For an inferred one, only the releases of the nodes do.
 	written := max(s.Stored, min(newest, feature.FirstStored-1))
 	if s.Hold == nil && oldest >= feature.FirstStored {
-		// The version may be raised at any moment, so holdCommand uses an entry that earlier releases cannot apply.
-		written = max(written, feature.FirstStored)
+		// The version may be raised at any moment, also before this hold is stored. For that reason, holdCommand uses an
+		// entry that releases before 0.8 cannot apply.
+		written = max(written, oldest)
 	}
 	next.Late = next.Version < written
 	if s.Hold != nil && s.Hold.Late && next.Version < newest {

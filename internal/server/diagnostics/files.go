@@ -66,7 +66,9 @@ func shareable(configs map[string]string) map[string]string {
 	out := map[string]string{}
 	for name, value := range configs {
 		hasEffect := func(s topicconfig.Setting) bool { return s.Name == name && !s.Ignored }
-		if _, err := strconv.ParseFloat(value, 64); err != nil && !slices.ContainsFunc(topicconfig.Table, hasEffect) {
+		known := slices.ContainsFunc(topicconfig.Table, hasEffect) ||
+			slices.ContainsFunc(topicconfig.ClusterTable, hasEffect)
+		if _, err := strconv.ParseFloat(value, 64); err != nil && !known {
 			value = nodelog.Hidden
 		}
 		out[name] = value

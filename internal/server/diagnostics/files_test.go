@@ -53,3 +53,10 @@ nr_throttled 7
 		t.Errorf("%s", got)
 	}
 }
+
+func TestTheSchedulingSettingIsShared(t *testing.T) {
+	const name = "client.scheduling.enable"
+	if got := shareable(map[string]string{name: "false"})[name]; got != "false" {
+		t.Errorf("a bundle has %q", got)
+	}
+}

@@ -156,7 +156,7 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 		shown = append(shown, shownConfig{name: name, typ: typeOf(value), readOnly: true}.with(v))
 	}
 	defaults := img.TopicDefaults()
-	settings := append(slices.Clone(topicconfig.Table), *topicconfig.FindBroker(topicconfig.ProducerExpiration))
+	settings := slices.Concat(topicconfig.Table, topicconfig.ClusterTable)
 	for i := range settings {
 		s := &settings[i]
 		if s.Broker == "" {

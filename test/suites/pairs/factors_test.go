@@ -72,7 +72,7 @@ func definitions(of scope) (all []definition) {
 	case nodeScope:
 		table = topicconfig.NodeTable
 	case clusterScope: // all other settings of the cluster are defaults for those of topics
-		table = append(table, *topicconfig.FindBroker(topicconfig.ProducerExpiration))
+		table = topicconfig.ClusterTable
 	case groupScope:
 		for _, s := range groupconfig.Table {
 			all = append(all, definition{s.Name, s.Default, s.Type, s.Ignored, nil, s.Normalize})

@@ -78,7 +78,8 @@ So ´min.insync.replicas´ is usually 2, which is the default of ´cluster.min_i
 | setting of the topic | default of the cluster | setting of the node |
 |---|---|---|
 %s
-The cluster also has [´producer.id.expiration.ms´](admission-control.md#producer-ids), which no single topic can have.
+The cluster also has [´producer.id.expiration.ms´](admission-control.md#producer-ids) and
+[´client.scheduling.enable´](scheduling.md#turn-it-off), which no single topic can have.
 
 ## Rates of single nodes
 

@@ -56,7 +56,7 @@ func TopicDefaults() map[string]string {
 
 // Cluster returns all settings of the whole cluster, except those of security.
 func Cluster() map[string]string {
-	all := valuesOf([]topicconfig.Setting{*topicconfig.FindBroker(topicconfig.ProducerExpiration)})
+	all := valuesOf(topicconfig.ClusterTable)
 	for name, value := range Topic() {
 		if broker := topicconfig.Find(name).Broker; broker != "" {
 			all[broker] = value

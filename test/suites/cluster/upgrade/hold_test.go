@@ -38,6 +38,7 @@ var newFeatures = map[feature.Version][]string{
 		"acl create --principal Group:shop --consume rolled --local DIR",
 		"group alter warming --config streams.num.warmup.replicas=1",
 	},
+	16: {turnSchedulingOff},
 }
 
 // features returns those of newFeatures that the release has, and those that it lacks.
@@ -102,7 +103,7 @@ func heldUpgrade(t *testing.T, from release) {
 		t.Errorf("the hold is exported:\n%s", out)
 	}
 	swap(newer, 1, 2)
-	if lacksFormats {
+	if from.clusterVersion < feature.Latest {
 		after.refused("nodes [3]", "cluster upgrade finalize")
 	}
 	swap(newer, 3)

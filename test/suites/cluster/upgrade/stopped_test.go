@@ -168,8 +168,8 @@ func upgradeStopped(t *testing.T, from release, name string) {
 	p.checkRecords(t, savedTopic, clusterRecords, savedValue)
 	p.save(t, savedTopic, clusterRecords, clusterRecords+1)
 	checkOffset(t, p.client(t))
-	if u := o.awaitUpgrade(nil); (u.ClusterVersion >= int(feature.FirstStored)) !=
-		(from.clusterVersion >= feature.FirstStored) {
+	if u := o.awaitUpgrade(nil); max(feature.Version(u.ClusterVersion), feature.V07) !=
+		max(from.clusterVersion, feature.V07) {
 		t.Errorf("without node 3, the cluster version is %d", u.ClusterVersion)
 	}
 	const needs07 = "group alter paused --config share.delivery.delay.ms=1000"

@@ -1,0 +1,2 @@
+settings:
+  client.scheduling.enable: false

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"chronik/test/lib/loadgen"
@@ -41,7 +42,8 @@ var (
 		Connections: 6 * replicas, InFlight: 33, Batches: 1, Records: 980, Size: 1000,
 		Linger: 5 * time.Millisecond, NotIdempotent: true,
 	}
-	flood = loadgen.Producers{
+	steadyLoad = loadgen.Producers{Connections: 60, InFlight: inFlight, Batches: 1, Records: 100, Size: 1000, Rate: 150}
+	flood      = loadgen.Producers{
 		Connections: 6000, InFlight: inFlight, Batches: floodPartitions / replicas, Records: 1, Size: 8,
 	}
 )
@@ -52,11 +54,21 @@ var heavyLoads = []*workload{
 	{name: besideLarge, shown: []string{writeRate}, run: besideProducers(usualPartitions, large)},
 	{name: besideSmall, shown: []string{recordRate}, run: besideProducers(100, keyed)},
 	{name: "beside readers of a backlog", shown: []string{readRate}, backlog: true, run: besideReaders},
+	besideSteady(0), besideSteady(20 * time.Millisecond), besideSteady(100 * time.Millisecond),
 	{
 		name: "beside six bulk producers on limited disks", shown: []string{writeRate}, warmsWith: besideLarge,
 		diskRate: bulkDiskRate, run: besideProducers(usualPartitions, bulk),
 	},
 	{name: "beside 6,000 flooding senders", shown: []string{recordRate}, warmsWith: besideSmall, run: besideFlood},
+}
+
+// besideSteady is a load below the capacity. Its own latency shows whether the quiet client harms it.
+func besideSteady(roundTrip time.Duration) *workload {
+	return &workload{
+		name:  fmt.Sprintf("beside 15 MB/s, with %d ms between the nodes", roundTrip.Milliseconds()),
+		shown: []string{writeRate, producersP50}, warmsWith: besideLarge, roundTrip: roundTrip,
+		run: besideProducers(usualPartitions, steadyLoad),
+	}
 }
 
 func besideProducers(partitions int, kind loadgen.Producers) func(context.Context, *turn) error {
@@ -65,7 +77,7 @@ func besideProducers(partitions int, kind loadgen.Producers) func(context.Contex
 		if err != nil {
 			return err
 		}
-		return t.beside(ctx, to, func(l *loadgen.Load) error { return l.Produce(to.name, kind, nil) })
+		return t.beside(ctx, to, func(l *loadgen.Load) error { return l.Produce(to.name, kind, t.observe) })
 	}
 }
 
@@ -144,6 +156,9 @@ func (t *turn) beside(ctx context.Context, to *topic, start func(*loadgen.Load) 
 	}
 	t.add(writeRate, "MB/s", got.rate(got.Written)/1e6)
 	t.add(recordRate, "1/s", got.rate(got.Records))
+	if p50 := got.milliseconds(0.5); p50 > 0 {
+		t.add(producersP50, "ms", p50)
+	}
 	return nil
 }
 

@@ -42,6 +42,13 @@ func (l quietLine) cell(metric string) string {
 	return number(l.value(metric)) + " " + strings.TrimPrefix(l.row(metric).Unit, "1")
 }
 
+func (l quietLine) heavyCell() string {
+	if len(l.load.shown) > 1 {
+		return l.cell(l.load.shown[0]) + ", p50 " + l.cell(l.load.shown[1])
+	}
+	return l.cell(l.load.shown[0])
+}
+
 // title names the load only in its first line.
 func (l quietLine) title() string {
 	if l.first {
@@ -57,7 +64,7 @@ func fairnessTable(r *results) string {
 	w.WriteString("|---|---|---:|---:|---:|---:|---:|---:|\n")
 	for _, l := range quietLines(r) {
 		fmt.Fprintf(&w, "| %s | %s | %s | **%s** | %s | %s | %s | %s |\n", l.title(), heading(l.peer), l.cell(quietP50),
-			l.cell(quietP99), l.cell(aloneP99), l.cell(onsetP99), l.cell(quietDelivery), l.cell(l.load.shown[0]))
+			l.cell(quietP99), l.cell(aloneP99), l.cell(onsetP99), l.cell(quietDelivery), l.heavyCell())
 	}
 	w.WriteString("\n" + r.conditions())
 	writeSkipped(&w, r.Skipped)

@@ -107,7 +107,7 @@ var lockStages = []*nodeStage{
 	{
 		name: "lock of the scheduler", number: "1", parallel: 1, share: 1,
 		functions: []string{
-			"fairshare.(*Scheduler).", "fairshare.(*Write).end", "fairshare.(*Stage).groupFor", "fairshare.(*lane).",
+			"fairshare.(*Scheduler).", "fairshare.(*Write).", "fairshare.(*queue).",
 		},
 	},
 	{

@@ -198,23 +198,28 @@ func (s *standing) restart(ctx context.Context, t *topic) error {
 
 // syncing runs f while Kafka syncs each write. A second cluster with that setting would need a second warm-up.
 func (s *standing) syncing(ctx context.Context, f func() error) error {
+	return s.withSetting(ctx, "log.flush.interval.messages", 1, math.MaxInt64, f)
+}
+
+// withSetting runs f while a setting of the cluster has another value than its usual one.
+func (s *standing) withSetting(ctx context.Context, name string, value, usual any, f func() error) error {
 	cl, err := client(s.seeds())
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	every := func(records int64) error {
+	set := func(value any) error {
 		altered, err := kadm.NewClient(cl).AlterBrokerConfigs(ctx,
-			[]kadm.AlterConfig{{Name: "log.flush.interval.messages", Value: new(fmt.Sprint(records))}})
+			[]kadm.AlterConfig{{Name: name, Value: new(fmt.Sprint(value))}})
 		for _, a := range altered {
 			err = first(err, a.Err)
 		}
 		return err
 	}
-	if err := every(1); err != nil {
+	if err := set(value); err != nil {
 		return err
 	}
-	return errors.Join(f(), every(math.MaxInt64))
+	return errors.Join(f(), set(usual))
 }
 
 // awaitLeaders waits until each partition has its preferred leader, so that none moves there in the measured time.

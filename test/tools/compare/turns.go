@@ -315,15 +315,32 @@ func (c *contest) compare(ctx context.Context, w *workload) error {
 	order := slices.Clone(c.clusters)
 	for c.round = range c.rounds {
 		for _, s := range order {
-			err := c.record(ctx, s, w, s.peer)
-			if err == nil && c.part.name == workloadsPart && !w.onlyReads() && c.standsInForSyncing(s) {
-				err = s.syncing(ctx, func() error { return c.record(ctx, s, w, syncingKafka) })
-			}
-			if err != nil {
+			if err := c.recordAll(ctx, s, w); err != nil {
 				return err
 			}
 		}
 		slices.Reverse(order)
+	}
+	return nil
+}
+
+// recordAll gives a cluster its turn, and that of the peer for which it stands in with another setting.
+func (c *contest) recordAll(ctx context.Context, s *standing, w *workload) error {
+	turnAs := func(p peer) func() error { return func() error { return c.record(ctx, s, w, p) } }
+	turns := []func() error{turnAs(s.peer)}
+	switch {
+	case c.part.name == workloadsPart && !w.onlyReads() && c.standsInForSyncing(s):
+		turns = append(turns, func() error { return s.syncing(ctx, turnAs(syncingKafka)) })
+	case c.part.name == fairnessPart && s.peer.name() == "chronik":
+		turns = slices.Insert(turns, c.round%2, func() error {
+			return s.withSetting(ctx, "client.scheduling.enable", false, true, turnAs(unscheduled))
+		})
+	}
+
+	for _, take := range turns {
+		if err := take(); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -344,7 +361,10 @@ func (c *contest) prepare(ctx context.Context, s *standing, w *workload) error {
 	return errors.Join(err, s.moveTo(ctx, c.disks))
 }
 
-var syncingKafka = &apacheKafka{flush: true}
+var (
+	syncingKafka = &apacheKafka{flush: true}
+	unscheduled  = &chronikPeer{label: "unscheduled"}
+)
 
 // standsInForSyncing reports whether a cluster also takes the turns of a Kafka that syncs.
 func (c *contest) standsInForSyncing(s *standing) bool {

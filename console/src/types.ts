@@ -1112,6 +1112,12 @@ export interface History {
   nodes: NodeHistory[] | null;
 }
 
+/** IdentityClaims names the claims that give the user and its groups. */
+export interface IdentityClaims {
+  user_claim: string;
+  groups_claim: string;
+}
+
 /** IncompleteReplica is a replica that backfills old records. */
 export interface IncompleteReplica {
   partition: number;
@@ -2653,10 +2659,10 @@ export interface TokenRules {
 /** TokenSecurity is what a node knows about the safety of OAuth tokens and single sign-on. */
 export interface TokenSecurity {
   findings: TokenFinding[] | null;
-  /** `access` has the settings for access tokens, if the node accepts them. All nodes must use the same claims. */
-  access?: TokenRules;
-  /** `sign_on` has the settings for the ID tokens of single sign-on, if the node offers it. */
-  sign_on?: TokenRules;
+  /** `access` is for access tokens, if the node accepts them. All nodes must use the same claims. */
+  access?: IdentityClaims;
+  /** `sign_on` is for the ID tokens of single sign-on, if the node offers it. */
+  sign_on?: IdentityClaims;
   /** `unseen_groups` are denied groups that this process has not seen in a token while an ACL denied them. */
   unseen_groups?: string[];
 }
@@ -2679,6 +2685,8 @@ export interface TokenVerdict {
   /** `acls` are those that apply to the user. */
   acls?: string[];
   warnings?: string[];
+  /** `unsafe` is set if one of the warnings is about an ACL that was to deny this user, and does not. */
+  unsafe?: boolean;
 }
 
 /** Topic is a row of the list of topics. */

@@ -5228,6 +5228,13 @@ components:
           type: [array, "null"]
           items: {type: integer, format: int64}
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/NodeHistory'}}
+    IdentityClaims:
+      description: IdentityClaims names the claims that give the user and its groups.
+      type: object
+      required: [user_claim, groups_claim]
+      properties:
+        user_claim: {type: string}
+        groups_claim: {type: string}
     IncompleteReplica:
       description: IncompleteReplica is a replica that backfills old records.
       type: object
@@ -7479,11 +7486,11 @@ components:
       properties:
         findings: {type: [array, "null"], items: {$ref: '#/components/schemas/TokenFinding'}}
         access:
-          description: '`access` has the settings for access tokens, if the node accepts them. All nodes must use the same claims.'
-          $ref: '#/components/schemas/TokenRules'
+          description: '`access` is for access tokens, if the node accepts them. All nodes must use the same claims.'
+          $ref: '#/components/schemas/IdentityClaims'
         sign_on:
-          description: '`sign_on` has the settings for the ID tokens of single sign-on, if the node offers it.'
-          $ref: '#/components/schemas/TokenRules'
+          description: '`sign_on` is for the ID tokens of single sign-on, if the node offers it.'
+          $ref: '#/components/schemas/IdentityClaims'
         unseen_groups:
           description: '`unseen_groups` are denied groups that this process has not seen in a token while an ACL denied them.'
           type: array
@@ -7516,6 +7523,9 @@ components:
           type: array
           items: {type: string}
         warnings: {type: array, items: {type: string}}
+        unsafe:
+          description: '`unsafe` is set if one of the warnings is about an ACL that was to deny this user, and does not.'
+          type: boolean
     Topic:
       description: Topic is a row of the list of topics.
       type: object

@@ -172,7 +172,7 @@ type Snapshot struct {
 	BackfillAboveBytes Size
 	// YieldBytesPerSecond is the rate down to which snapshots and compaction yield to producers.
 	YieldBytesPerSecond Size
-	// YieldPartitionsPerSecond is the rate down to which the replacements of replicas yield to producers.
+	// YieldPartitionsPerSecond has no effect.
 	YieldPartitionsPerSecond int
 	RetentionCount           int
 }

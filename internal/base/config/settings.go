@@ -274,10 +274,8 @@ var settings = slices.Concat([]setting{
 		"node sends snapshots, compacts and reads remote segments more slowly, but not below this rate. For "+
 		"compaction and remote reads without a break, it doubles every ten minutes.",
 		func(c *Config) *Size { return &c.Snapshot.YieldBytesPerSecond }),
-	intSetting("snapshot.yield_partitions_per_second", "10", 1, 5000, "While producers wait longer than usual, a "+
-		"node throttles the rebuild of lost replicas, but not below this number of partitions each second. Each node "+
-		"counts the partitions that it leads. A higher value rebuilds a wiped node sooner, and producers wait longer "+
-		"meanwhile. `chronik cluster speed-up` lifts the throttle for a while, without a restart.",
+	intSetting("snapshot.yield_partitions_per_second", "10", 1, 5000, "The number of lost replicas that a leader may "+
+		"rebuild each second beside producers in any case. It has no effect, because that rebuild is never throttled.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.YieldPartitionsPerSecond) }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
 		"The number of backups of each partition that are kept in the object store, however old they are. "+

@@ -56,7 +56,7 @@ func (s *Scheduler) Background(kind Kind) *Work {
 	w := &Work{s: s, kind: kind}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w.leaf = s.works.child(s.background.flows, key{number: uint64(len(s.kinds))}, time.Now())
+	w.leaf = s.works.child(s.background.flows, key{number: uint64(len(s.kinds))})
 	s.kinds = append(s.kinds, w)
 	return w
 }
@@ -77,7 +77,7 @@ func (w *Work) floor() float64 {
 // measure ends a step that took so long.
 func (w *Work) measure(took time.Duration, now time.Time) {
 	w.rate.step(took)
-	w.longRate += (w.rate.last - w.longRate) * (1 - math.Exp(-float64(took)/float64(time.Minute)))
+	w.longRate += (w.rate.last - w.longRate) * weight(took, time.Minute)
 	if w.leaf.waits() {
 		w.activeAt = now
 	}
@@ -94,12 +94,12 @@ func (s *Scheduler) backgroundFloor() (sum float64) {
 	return sum
 }
 
-// Ask asks for a turn to read, write or send so many bytes. It returns nil if the work may begin at once.
-func (w *Work) Ask(bytes int) *Turn {
+// ask asks for a turn to read, write or send so many bytes. It returns nil if the work may begin at once.
+func (w *Work) ask(bytes int) *waiter {
 	if w == nil {
 		return nil
 	}
-	s, l, cost := w.s, w.s.background, float64(bytes)
+	s, cost := w.s, float64(bytes)
 	now := s.lock()
 	defer s.mu.Unlock()
 
@@ -116,14 +116,12 @@ func (w *Work) Ask(bytes int) *Turn {
 	if !w.leaf.waits() {
 		s.works.charge(w.leaf, max(s.workClock-w.leaf.use, 0))
 	}
-	if l.tryBegin(cost, now) {
+	return s.background.ask(w.leaf, cost, now, func(at time.Time) {
+		if at.After(now) {
+			w.waitedAt = at
+		}
 		w.begin(cost)
-		return nil
-	}
-	return l.join(w.leaf, cost, func(at time.Time) {
-		w.waitedAt = at
-		w.begin(cost)
-	}, now)
+	})
 }
 
 // begin charges a piece, as in start-time fair queueing. With a use that fades, a piece that takes longer than memory
@@ -137,7 +135,7 @@ func (w *Work) begin(cost float64) {
 func (w *Work) isExempt(now time.Time) bool { return w.kind.Recovery && now.Before(w.s.speedUpUntil) }
 
 // Wait returns when so many bytes may be read, written or sent, or with the error of ctx.
-func (w *Work) Wait(ctx context.Context, bytes int) error { return w.Ask(bytes).wait(ctx) }
+func (w *Work) Wait(ctx context.Context, bytes int) error { return w.ask(bytes).wait(ctx) }
 
 // Guaranteed returns the rate in bytes a second on which the work can count, or 0 if it has no limit now.
 func (w *Work) Guaranteed() int64 {
@@ -173,7 +171,7 @@ func (s *Scheduler) SpeedUp(d time.Duration) {
 			s.background.release(w.leaf.turns[0])
 		}
 	}
-	s.background.grant(now)
+	s.background.dispatch(now)
 }
 
 // SpeedUpLeft returns the time until the end of a SpeedUp, or 0.

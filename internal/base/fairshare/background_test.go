@@ -104,7 +104,7 @@ func TestUnusedDoublingIsNotLent(t *testing.T) {
 	simulate(t, func(m *model) {
 		scrub := m.Background(Kind{Name: "scrub", Floor: floor, Endless: true})
 		for range 3600 / 5 {
-			scrub.Ask(kib)
+			scrub.ask(kib)
 			pass(5)
 		}
 		m.greedy(1, kib, func(ctx context.Context, bytes int) error {
@@ -125,8 +125,8 @@ func TestSpeedUp(t *testing.T) {
 		snapshots, repairs := m.Background(Kind{Name: "snapshots", Recovery: true}), m.Background(Kind{Name: "repairs"})
 		work := m.greedy(8, 128*kib, snapshots.Wait)
 		pass(8)
-		repairs.Ask(mib)
-		exempt, other := snapshots.Ask(mib), repairs.Ask(mib)
+		repairs.ask(mib)
+		exempt, other := snapshots.ask(mib), repairs.ask(mib)
 
 		m.SpeedUp(3 * time.Second)
 		if !isReady(exempt) || isReady(other) {
@@ -142,17 +142,17 @@ func TestSpeedUp(t *testing.T) {
 	})
 }
 
-func isReady(t *Turn) bool {
+func isReady(t *waiter) bool {
 	select {
-	case <-t.Ready():
+	case <-t.ready:
 		return true
 	default:
 		return false
 	}
 }
 
-// limit gives a lane a limit, and a debt of one second.
-func (m *model) limit(l *lane, rate float64) {
+// limit gives a throttle a limit, and a debt of one second.
+func (m *model) limit(l *throttle, rate float64) {
 	now := m.lock()
 	defer m.Scheduler.mu.Unlock()
 	l.limit = rate
@@ -166,9 +166,8 @@ func TestQueueDrainsByItself(t *testing.T) {
 	simulate(t, func(m *model) {
 		w := m.Background(Kind{Name: "repairs"})
 		m.limit(m.background, mib)
-		cancelled, last := w.Ask(1<<40), w.Ask(mib)
-		cancelled.Cancel()
-		cancelled.Cancel()
+		cancelled, last := w.ask(1<<40), w.ask(mib)
+		cancelled.cancel()
 		if r := m.Report().Background; r.Waiting != 1 || !r.Limited {
 			t.Errorf("%+v", r)
 		}
@@ -177,7 +176,7 @@ func TestQueueDrainsByItself(t *testing.T) {
 		if isReady(cancelled) || !isReady(last) {
 			t.Errorf("the cancelled turn is ready: %v, the next one: %v", isReady(cancelled), isReady(last))
 		}
-		last.Cancel()
+		last.cancel()
 		m.within("seconds waited", m.Report().Background.Waited.Seconds(), 0.1, 1)
 	})
 }

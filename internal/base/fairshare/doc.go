@@ -1,41 +1,29 @@
-// Package fairshare is the one scheduler of a node's CPU, disks and links. Decision 57 has the reasons.
+// Package fairshare is the admission control of a node. Decision 57 has the reasons.
 //
-// There are three classes of work. The cluster's own traffic never comes here, so it never waits. Clients share by
-// cost. Background work gets the rest, and a guaranteed minimum. The long queues are here, in front of the resources,
-// so that those of the Raft workers, the peer streams and the log stay short.
+// The cluster's own traffic never comes here. Writes of clients are ordered, and bounded in flight, but their rate has
+// no limit. Background work gets the rest, and a guaranteed minimum.
 //
-// # Flows
+// A Flow is a path: user, client id, topic, connection. Each node of that tree has its recent use and its writes in
+// flight (flows.go). A queue serves the least of these first, level by level (queue.go).
 //
-// A Flow is a path: user, client id, topic, connection. Each node of that tree has its recent use (flows.go). A queue
-// serves the least use first, level by level. A flow is light if at some level it uses less than half of what its
-// siblings typically use, or if its whole lane is almost idle. Its requests pass all queues but that of the backlog.
+//	queue       has                                 waits for
+//	writes      Produce requests                    room in the window (window.go)
+//	refused     writes after one that was refused   a token bucket (throttle.go)
+//	backlog     responses with old records          the same
+//	background  each Work (background.go)           the same
 //
-// # Lanes
+// The token buckets are open until writes are congested (congestion.go). Their rates then follow AIMD, down to a floor.
+// That loop has no goroutine: the first caller after the end of a step runs it.
 //
-// A lane is such a queue in front of a token bucket (lane.go). It is open until producers need it to give way.
-//
-//	lane        has                                        gives way to     down to
-//	writes      Produce requests                           only its window (window.go)
-//	appends     their batches, by partition (stage.go)     light producers  60 % of its full rate
-//	requests    all other requests, and new records read   light producers  60 % of its full rate
-//	refused     writes after one that was refused          all producers    leastClientRate
-//	backlog     responses with old records                 all producers    Options.BacklogFloor
-//	background  each Work (background.go)                  all producers    the sum of their floors
-//
-// # Control
-//
-// One loop sets all limits, every 50 ms (control.go). Its only signal is the latency of writes, which includes the
-// disks and links of the followers (gauge.go). Late writes lower the limits by a factor, and others raise them by a
-// step. It has no goroutine: the first caller after the end of a step runs it. A delay that remains at the floors
-// counts as harmless, until heavy clients are seen to raise it (jitter.go).
+// A write is light if its flow has a small share of the node. This package only decides that. Package raftgroup then
+// serves the write first in its workers, its peer streams and the log.
 //
 // # Invariants
 //
-//   - The batches of one connection for one partition begin in their order, also when its flow becomes light or heavy.
-//     One that is abandoned never begins.
-//   - No limit is below its floor. So a delay that other work does not cause cannot stop that work.
+//   - The window shrinks only after a write has exceeded the target latency.
+//   - Whether light flows exist changes no limit.
+//   - No rate is below its floor. So a delay that background work does not cause cannot stop it.
 //   - Every queue drains without further events, because each has a timer.
-//   - The queues of clients have at most one request of each connection, and the Stages only writes that have passed
-//     the window.
+//   - The queues of clients have at most one request of each connection, so its requests keep their order.
 //   - Nothing here affects what is durable. A write is delayed before it is proposed, never after.
 package fairshare

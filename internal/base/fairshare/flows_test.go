@@ -50,16 +50,16 @@ func TestFairShares(t *testing.T) {
 func TestTreeIsBounded(t *testing.T) {
 	now := time.Now()
 	tr := newTree(now)
-	top := tr.child(&tr.root, key{}, now)
+	top := tr.child(&tr.root, key{})
 	for i := range maxNodes {
-		tr.charge(tr.leaf(top, &Flow{ClientID: strconv.Itoa(i)}, now), requestCost)
+		tr.charge(tr.leaf(top, &Flow{ClientID: strconv.Itoa(i)}), requestCost)
 	}
 	if tr.nodes > maxNodes+4 {
 		t.Errorf("%d nodes", tr.nodes)
 	}
 
 	// Only the flow that waits outlasts a long idle time.
-	turn := &Turn{leaf: tr.leaf(top, &Flow{ClientID: "1"}, now)}
+	turn := &waiter{leaf: tr.leaf(top, &Flow{ClientID: "1"})}
 	enqueue(top, turn)
 	tr.advance(now.Add(1000 * time.Hour))
 	if tr.nodes != 5 || top.next() != turn || tr.root.use != 0 || tr.scale != 1 {
@@ -78,7 +78,7 @@ func TestReportNamesTheLargestUsers(t *testing.T) {
 		for i := 1; i <= 7; i++ {
 			m.ChargeRead(&Flow{User: "anna", ClientID: strconv.Itoa(i)}, i*mib)
 		}
-		repairs.Ask(mib)
+		repairs.ask(mib)
 		pass(0.1)
 		r := m.Report()
 		u := r.Requests.Users

@@ -17,7 +17,8 @@ const (
 	floor = 4 * mib
 )
 
-// model is a node in virtual time: one resource that serves all work in order, and a fixed delay after it.
+// model is a node in virtual time: one resource that serves light writes first and all other work in order, and a
+// fixed delay after it.
 type model struct {
 	*Scheduler
 	t   *testing.T
@@ -30,6 +31,8 @@ type model struct {
 	busyUntil time.Time
 	// jitter returns the delay of each piece of work in place of the fixed one, unless it is nil.
 	jitter func() time.Duration
+	// fifo: light writes do not go first, as behind the bytes of a snapshot.
+	fifo bool
 	// connections is the number of the last connection.
 	connections uint64
 }
@@ -48,32 +51,37 @@ func simulate(t *testing.T, test func(m *model)) {
 
 			m.lock()
 			defer m.Scheduler.mu.Unlock()
-			for i, l := range m.lanes() {
+			for i, l := range []*queue{&m.writes.queue, &m.refused.queue, &m.backlog.queue, &m.background.queue} {
 				if l.waiting != 0 || l.flows.waits() {
-					t.Errorf("%d turns are left in lane %d", l.waiting, i)
+					t.Errorf("%d turns are left in queue %d", l.waiting, i)
 				}
 			}
-			if w := m.writes.window; w.heavy != 0 || w.light != 0 {
-				t.Errorf("the window is left with %v and %v", w.heavy, w.light)
+			if w := m.writes; w.flows.inFlight != 0 || w.flows.active != 0 || w.flows.lightInFlight != 0 {
+				t.Errorf("the window is left with %v and %v", w.flows.inFlight, w.flows.lightInFlight)
 			}
 		}()
-		time.Sleep(2 * memory) // a new scheduler protects nobody
 		test(m)
 	})
 }
 
 // serve queues work at the resource, and returns the time until it is complete.
-func (m *model) serve(cost float64) time.Duration {
+func (m *model) serve(cost float64) time.Duration { return m.serveAs(cost, false) }
+
+func (m *model) serveAs(cost float64, light bool) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now := time.Now(); m.busyUntil.Before(now) {
 		m.busyUntil = now
 	}
-	m.busyUntil = m.busyUntil.Add(time.Duration(cost / m.speed * float64(time.Second)))
-	if m.jitter != nil {
-		return time.Until(m.busyUntil) + m.jitter()
+	took := seconds(cost / m.speed)
+	m.busyUntil = m.busyUntil.Add(took)
+	if !light || m.fifo {
+		took = time.Until(m.busyUntil)
 	}
-	return time.Until(m.busyUntil) + m.delay
+	if m.jitter != nil {
+		return took + m.jitter()
+	}
+	return took + m.delay
 }
 
 func (m *model) setDelay(d time.Duration) {
@@ -96,8 +104,6 @@ type load struct {
 	m    *model
 	ctx  context.Context
 	stop context.CancelFunc
-	// atPeer is set for a producer on another node.
-	atPeer bool
 
 	mu        sync.Mutex
 	cost      float64
@@ -129,8 +135,8 @@ func (l *load) record(cost float64, began time.Time) {
 }
 
 // write sends one batch the way a connection does. It returns when the next request may be read, and calls done later.
-func (l *load) write(f Flow, st *Stage, bytes int, done func()) {
-	began, c := time.Now(), Cost{Bytes: bytes, Partitions: 1}
+func (l *load) write(f Flow, bytes int, began time.Time, done func()) {
+	c := Cost{Bytes: bytes, Partitions: 1}
 	w, err := l.m.AdmitWrite(l.ctx, &f, c)
 	if err != nil {
 		done()
@@ -138,52 +144,66 @@ func (l *load) write(f Flow, st *Stage, bytes int, done func()) {
 	}
 
 	l.m.wg.Add(1)
-	begin := func() {
-		time.AfterFunc(l.m.serve(c.ofWrite()), func() {
-			defer l.m.wg.Done()
-			w.Done()
-			l.record(c.ofWrite(), began)
-			done()
-		})
-	}
-	if st.Passes(w) {
-		begin()
-		return
-	}
-	st.Submit(w, Batch{Bytes: bytes, Begin: begin})
+	time.AfterFunc(l.m.serveAs(c.ofWrite(), w.Light()), func() {
+		defer l.m.wg.Done()
+		w.Done()
+		l.record(c.ofWrite(), began)
+		done()
+	})
 }
 
-// heavy starts connections that each keep so many writes in flight, to a partition of their own.
+// heavy starts connections that each keep so many writes in flight.
 func (m *model) heavy(f Flow, connections, inFlight, bytes int) *load {
 	l := m.newLoad()
 	for range connections {
 		m.connections++
 		f.Connection = m.connections
-		f, stage, slots := f, new(Stage), make(chan struct{}, inFlight)
+		f, slots := f, make(chan struct{}, inFlight)
 		l.repeat(1, func() {
 			slots <- struct{}{}
-			l.write(f, stage, bytes, func() { <-slots })
+			l.write(f, bytes, time.Now(), func() { <-slots })
 		})
 	}
 	return l
 }
 
-// backfill starts a producer that keeps a queue of about 100 ms at the resource.
-func (m *model) backfill() *load { return m.heavy(Flow{ClientID: "backfill"}, 4, 8, 100*kib) }
-
-// steady starts a producer that writes at fixed times, whatever its latency.
-func (m *model) steady(every time.Duration, bytes int) *load {
-	l, stage := m.newLoad(), new(Stage)
+// offer starts a producer whose bursts are due at fixed times, whatever its latency.
+func (m *model) offer(f Flow, every time.Duration, burst, bytes int) *load {
+	l, due := m.newLoad(), time.Now()
 	return l.repeat(1, func() {
-		l.write(Flow{ClientID: "checkout"}, stage, bytes, func() {})
-		time.Sleep(every)
+		for range burst {
+			l.write(f, bytes, due, func() {})
+		}
+		due = due.Add(every)
+		time.Sleep(time.Until(due))
 	})
+}
+
+func (m *model) steady(every time.Duration, bytes int) *load {
+	return m.offer(Flow{ClientID: "checkout"}, every, 1, bytes)
+}
+
+// stuck starts connections whose writes fail after five seconds, without any use of the resource.
+func (m *model) stuck(f Flow, connections, bytes int) {
+	for range connections {
+		m.connections++
+		f := f
+		f.Connection = m.connections
+		m.newLoad().repeat(1, func() {
+			w, _ := m.AdmitWrite(m.ctx, &f, Cost{bytes, 1})
+			pass(5)
+			w.Drop()
+		})
+	}
 }
 
 func (m *model) light() *load { return m.steady(20*time.Millisecond, 100) }
 
 // greedy starts goroutines that each use the resource for so many bytes whenever admit lets them.
 func (m *model) greedy(goroutines, bytes int, admit func(context.Context, int) error) *load {
+	m.mu.Lock()
+	m.fifo = true
+	m.mu.Unlock()
 	l := m.newLoad()
 	return l.repeat(goroutines, func() {
 		began := time.Now()
@@ -197,12 +217,11 @@ func (m *model) greedy(goroutines, bytes int, admit func(context.Context, int) e
 // work starts background work that would keep a queue of about 100 ms at the resource.
 func (m *model) work(kind Kind) *load { return m.greedy(32, 128*kib, m.Background(kind).Wait) }
 
-// keepLate starts a producer whose writes all count as late. So the lanes that give way to it stay at their floors.
+// keepLate starts a producer whose writes all count as late. So the throttles that give way to it stay at their floors.
 func (m *model) keepLate() {
 	m.steady(controlStep/2, 100).repeat(1, func() {
 		m.Scheduler.mu.Lock()
-		m.all.usual = -time.Second
-		m.all.futile = 0
+		m.Scheduler.delay.base, m.Scheduler.delay.deviation = -1, 0
 		m.Scheduler.mu.Unlock()
 		time.Sleep(controlStep)
 	})
@@ -238,4 +257,4 @@ func observe(seconds float64, loads ...*load) []result {
 	return results
 }
 
-func pass(seconds float64) { time.Sleep(time.Duration(seconds * float64(time.Second))) }
+func pass(n float64) { time.Sleep(seconds(n)) }

@@ -38,31 +38,29 @@ type User struct {
 func (s *Scheduler) Report() Report {
 	now := s.lock()
 	defer s.mu.Unlock()
-	writes := s.writes.report(s.applications(s.writes), now)
-	for _, l := range []*lane{s.appends, s.refused} {
-		r := l.report(nil, now)
-		writes.Waiting += r.Waiting
-		writes.Limited = writes.Limited || r.Limited
-	}
+	writes := s.refused.report(s.applications(s.writes.flows), now)
+	writes.Waited = s.writes.waited
+	writes.Waiting += s.writes.waiting
 	return Report{
 		Writes:     writes,
-		Requests:   s.requests.report(s.applications(s.requests), now),
-		Backlog:    s.backlog.report(s.applications(s.backlog), now),
+		Requests:   LaneReport{Users: largest(s.applications(s.requests))},
+		Backlog:    s.backlog.report(s.applications(s.backlog.flows), now),
 		Background: s.background.report(s.backgroundUsers(), now),
 	}
 }
 
-func (l *lane) report(users []User, now time.Time) LaneReport {
-	users = slices.DeleteFunc(users, func(u User) bool { return !(u.Share >= 0.01) })
-	slices.SortFunc(users, func(a, b User) int { return cmp.Compare(b.Share, a.Share) })
-	return LaneReport{
-		Waited: l.waited, Waiting: l.waiting, Limited: now.Sub(l.heldAt) < memory,
-		Users: users[:min(len(users), maxUsers)],
-	}
+func (t *throttle) report(users []User, now time.Time) LaneReport {
+	return LaneReport{Waited: t.waited, Waiting: t.waiting, Limited: now.Sub(t.heldAt) < memory, Users: largest(users)}
 }
 
-func (s *Scheduler) applications(l *lane) (users []User) {
-	for user, ofUser := range l.flows.children {
+func largest(users []User) []User {
+	users = slices.DeleteFunc(users, func(u User) bool { return !(u.Share >= 0.01) })
+	slices.SortFunc(users, func(a, b User) int { return cmp.Compare(b.Share, a.Share) })
+	return users[:min(len(users), maxUsers)]
+}
+
+func (s *Scheduler) applications(flows *node) (users []User) {
+	for user, ofUser := range flows.children {
 		for id, n := range ofUser.children {
 			users = append(users, User{User: user.name, ClientID: id.name, Share: n.use / s.clients.root.use})
 		}
@@ -85,10 +83,10 @@ func (s *Scheduler) backgroundUsers() (users []User) {
 func (s *Scheduler) countWaits(now time.Time) {
 	passed := now.Sub(s.lockedAt)
 	s.lockedAt = now
-	if s.writes.waiting+s.appends.waiting+s.refused.waiting > 0 {
+	if s.writes.waiting+s.refused.waiting > 0 {
 		s.writes.waited += passed
 	}
-	for _, l := range [...]*lane{s.requests, s.backlog, s.background} {
+	for _, l := range [...]*throttle{s.backlog, s.background} {
 		if l.waiting > 0 {
 			l.waited += passed
 		}

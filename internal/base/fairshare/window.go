@@ -1,94 +1,132 @@
 package fairshare
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 const (
-	// windowTime is how long the node may need for all writes in progress.
-	windowTime = 500 * time.Millisecond
-	// leastWindow is the smallest window, and the first one.
-	leastWindow = 1 << 20
-	// windowStep is how long a rate is measured. The best of the last windowSteps rates counts as the node's capacity.
-	windowStep, windowSteps = 250 * time.Millisecond, 8
-	// stuckAfter is the time after which a write no longer counts. It waits for something else, perhaps for a majority,
-	// and must not keep other writes waiting.
-	stuckAfter = 2 * time.Second
+	// queueTime is how long writes may queue behind the window, on top of two round trips of at most longestRoundTrip.
+	queueTime, longestRoundTrip = 500 * time.Millisecond, time.Second
+	// firstWindow is the window of a node that has not been overloaded, and leastWindow the smallest one.
+	firstWindow, leastWindow = 16 << 20, 1 << 20
+	// stuckAfter is the number of target latencies after which a write leaves the window. It waits for something else,
+	// perhaps for a majority.
+	stuckAfter = 4
+	// overcommit is the multiple of the window up to which flows get their shares while others hold more than theirs.
+	// Each level of flows has overcommitStep less, so that no single child uses up that of its parent.
+	overcommit, overcommitStep = 3.0, 0.5
 )
 
-// window limits the writes in progress to as many as the node completes in windowTime. A fixed limit that suits a fast
-// disk is a queue of a minute for a slow one: all requests time out and are sent again, and the queue never ends.
+// window bounds the cost of the writes in flight, like a congestion window. A fixed bound that suits a fast disk is a
+// queue of a minute for a slow one: all requests time out and are sent again, and the queue never ends.
 //
-// By Little's law, the work in progress is rate times latency. While the latency is below windowTime, the limit is
-// above the work in progress, and grows with the rate.
+// It doubles with each round trip in which it is used and writes are quick. After a write that has exceeded the target
+// latency, it is what the node has completed in that time. So it always holds enough to keep the slowest resource busy.
 type window struct {
+	queue
 	limit float64
-	// heavy and light are the cost of the writes in progress. Each has the whole limit, so light writes never wait
-	// behind the others.
-	heavy, light float64
-	// writes are those that count, oldest first. Ended ones are removed when they are at the head.
+	// writes are those in flight, oldest first. Ended ones are removed when they are at the head.
 	writes []*Write
-
-	since time.Time // the beginning of the present step
-	done  float64   // the cost that has been completed in it
-	rates [windowSteps]float64
-	step  int
+	// delivered is the cost of all completed writes, and roundTrip the shortest latency among them.
+	delivered float64
+	roundTrip time.Duration
 }
 
-// fits reports whether a heavy write may begin. One that exceeds the limit waits until it is the only one.
-func (w *window) fits(cost float64, now time.Time) bool {
-	w.expire(now)
-	return w.heavy+cost <= w.limit || w.heavy <= 0
+func newWindow(s *Scheduler, flows *node) *window {
+	w := &window{limit: firstWindow}
+	w.queue = queue{s: s, flows: flows, delay: func(leaf *node, cost float64, now time.Time) time.Duration {
+		w.expire(now)
+		if s.clientsExempt || w.hasRoom(cost) || w.hasShare(leaf, cost) {
+			return 0
+		}
+		return queueTime / 2 // a write that ends dispatches sooner, but all may be stuck
+	}}
+	return w
 }
 
-// fitsLight is fits for a light write.
-func (w *window) fitsLight(cost float64, now time.Time) bool {
-	w.expire(now)
-	return w.light+cost <= w.limit
+func (w *window) target() time.Duration { return queueTime + 2*min(w.roundTrip, longestRoundTrip) }
+
+// hasRoom reports whether a write fits. One that exceeds the limit waits until it is the only one.
+func (w *window) hasRoom(cost float64) bool {
+	return w.flows.inFlight+cost <= w.limit || w.flows.inFlight == 0
 }
 
-func (w *window) share(write *Write) *float64 {
-	if write.bypassed {
-		return &w.light
+// hasShare reports whether a write fits into the fair share of its flow, at any level. So writes that wait for a
+// coordinator or a majority keep only their own flow waiting.
+func (w *window) hasShare(leaf *node, cost float64) bool {
+	share, most := w.limit, overcommit
+	for _, n := range leaf.path() {
+		if n.parent.inFlight+cost > most*share {
+			return false
+		}
+		siblings := n.parent.active
+		if n.inFlight == 0 {
+			siblings++
+		}
+
+		share /= float64(siblings)
+		if n.inFlight+cost <= share {
+			return true
+		}
+		most -= overcommitStep
 	}
-	return &w.heavy
+	return false
+}
+
+// hasRoomForLight reports whether a light write may pass the queue. Those in flight have half a window together. The
+// ones of its own flow count twice, so no flow takes the room of the others.
+func (w *window) hasRoomForLight(leaf *node, cost float64) bool {
+	used, path := w.flows.lightInFlight+cost, leaf.path()
+	for _, n := range path {
+		used += n.lightInFlight / float64(len(path))
+	}
+	return used <= w.limit/2+leastWindow
 }
 
 func (w *window) begin(write *Write, now time.Time) {
 	write.began = now
-	write.counts = true
-	*w.share(write) += write.cost
+	write.deliveredBefore = w.delivered
 	w.writes = append(w.writes, write)
+	w.count(write, write.cost)
+}
+
+func (w *window) count(write *Write, cost float64) {
+	write.inFlight = cost > 0
+	write.leaf.addInFlight(cost, write.light)
 }
 
 func (w *window) end(write *Write) {
-	if write.counts {
-		write.counts = false
-		*w.share(write) -= write.cost
+	if write.inFlight {
+		w.count(write, -write.cost)
 	}
 }
 
 // expire ends the writes that are stuck.
 func (w *window) expire(now time.Time) {
-	for len(w.writes) > 0 && (!w.writes[0].counts || now.Sub(w.writes[0].began) >= stuckAfter) {
+	for len(w.writes) > 0 && (!w.writes[0].inFlight || now.Sub(w.writes[0].began) >= stuckAfter*w.target()) {
+		if first := w.writes[0]; first.inFlight && first.deliveredBefore == w.delivered {
+			w.limit = leastWindow // the whole node stands still
+		}
 		w.end(w.writes[0])
 		w.writes[0] = nil
 		w.writes = w.writes[1:]
 	}
 }
 
-// complete counts a write that was carried out, and sets the limit by the best of the last rates.
+// complete adapts the limit to a write that was carried out.
 func (w *window) complete(write *Write, now time.Time) {
-	w.done += write.cost
-	took := now.Sub(w.since)
-	if took < windowStep {
+	latency := max(now.Sub(write.began), 1)
+	if w.roundTrip == 0 || latency < w.roundTrip {
+		w.roundTrip = latency
+	}
+	w.delivered += write.cost
+
+	// The added leastWindow lets leaders that share a follower converge to equal windows.
+	gain := float64(w.target()) / float64(latency)
+	if gain < 1 {
+		w.limit = min(w.limit, gain*(w.delivered-write.deliveredBefore)+leastWindow)
 		return
 	}
-
-	w.rates[w.step] = w.done / took.Seconds()
-	w.step = (w.step + 1) % windowSteps
-	w.since = now
-	w.done = 0
-	w.limit = max(leastWindow, slices.Max(w.rates[:])*windowTime.Seconds())
+	passedQueue := write.light && w.waiting > 0
+	if !passedQueue && w.limit < max(firstWindow, 2*w.flows.inFlight) {
+		w.limit += min(gain-1, 1) * write.cost
+	}
 }

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// On slow and fast nodes, a write that has begun takes about windowTime, and the node is never idle.
+// On slow and fast nodes, a write that has begun takes about queueTime, and the node is never idle.
 func TestWindowIsAboutTime(t *testing.T) {
 	for _, rate := range []float64{8 * mib, 40 * mib, 400 * mib} {
 		simulate(t, func(m *model) {
 			m.speed = rate
 			heavy := m.heavy(Flow{}, 4, 1000, int(rate/100))
-			pass(5)
+			pass(20)
 			m.within("share", observe(5, heavy)[0].rate/rate, 0.98, 1.02)
-			m.within("seconds of work in progress", m.serve(0).Seconds(), 0.4, 0.625)
+			m.within("seconds of work in progress", m.serve(0).Seconds(), 0.4, 0.7)
 		})
 	}
 }
@@ -24,7 +24,7 @@ func TestWindowIsAboutTime(t *testing.T) {
 // Writes that take long side by side, as replication does, get the node's whole speed.
 func TestWindowGrowsWithTheRate(t *testing.T) {
 	simulate(t, func(m *model) {
-		m.setDelay(200 * time.Millisecond)
+		m.setDelay(time.Second)
 		heavy := m.heavy(Flow{}, 4, 1000, 100*kib)
 		pass(5)
 		m.within("share", observe(5, heavy)[0].rate/speed, 0.98, 1.02)
@@ -34,7 +34,7 @@ func TestWindowGrowsWithTheRate(t *testing.T) {
 func TestWindowDoesNotGrowByDroppedWrites(t *testing.T) {
 	simulate(t, func(m *model) {
 		l := m.newLoad()
-		l.repeat(100, func() {
+		l.repeat(1000, func() {
 			if w, err := m.AdmitWrite(l.ctx, &Flow{}, Cost{Bytes: 112 * kib}); err == nil {
 				pass(0.2)
 				w.Drop()
@@ -43,7 +43,7 @@ func TestWindowDoesNotGrowByDroppedWrites(t *testing.T) {
 			}
 		})
 		pass(5)
-		m.within("windows a second", observe(5, l)[0].rate/leastWindow, 4.5, 5.5)
+		m.within("windows a second", observe(5, l)[0].rate/firstWindow, 4.5, 5.5)
 	})
 }
 
@@ -56,16 +56,38 @@ func (m *model) admit(f Flow, bytes int) *Write {
 	return w
 }
 
-// A write that waits for something else, perhaps for a majority, keeps heavy writes waiting only for a time.
+// A write that waits for something else, perhaps for a majority, keeps its own flow waiting, for a time.
 func TestStuckWriteLeavesTheWindow(t *testing.T) {
 	simulate(t, func(m *model) {
-		stuck, began := m.admit(Flow{}, 64*mib), time.Now()
+		stuck, began := m.admit(Flow{}, 2*firstWindow), time.Now()
 		m.admit(Flow{ClientID: "checkout"}, 100).Done()
 		m.within("a light write's wait", time.Since(began).Seconds(), 0, 0)
+		m.admit(Flow{ClientID: "other"}, firstWindow/3).Done()
+		m.within("the wait of another heavy flow", time.Since(began).Seconds(), 0, 0)
 		m.admit(Flow{}, 100).Done()
-		m.within("a heavy write's wait", time.Since(began).Seconds(), 2, 2.5)
+		m.within("the wait of its own flow", time.Since(began).Seconds(), 2, 2.5)
 		m.within("reported wait", m.Report().Writes.Waited.Seconds(), 2, 2.5)
 		stuck.Done()
+	})
+}
+
+func TestWindowClosesWhileNothingCompletes(t *testing.T) {
+	simulate(t, func(m *model) {
+		m.setDelay(time.Minute)
+		m.heavy(Flow{}, 1, 1000, mib)
+		pass(20)
+		m.lock()
+		defer m.Scheduler.mu.Unlock()
+		m.within("MiB in the window", m.writes.flows.inFlight/mib, 1, 2)
+	})
+}
+
+func TestExemptionEndsTheWait(t *testing.T) {
+	simulate(t, func(m *model) {
+		defer m.admit(Flow{}, 64*mib).Drop()
+		time.AfterFunc(time.Millisecond, func() { m.ScheduleClients(false) })
+		m.admit(Flow{}, 64*mib).Drop()
+		m.within("seconds waited", m.Report().Writes.Waited.Seconds(), 0.001, 0.001)
 	})
 }
 
@@ -135,9 +157,8 @@ func TestNilDelaysNothing(t *testing.T) {
 	w.Done()
 	s.ChargeRead(f, 1)
 	work := s.Background(Kind{})
-	err = errors.Join(err, s.AdmitAfterRefusal(ctx, f, Cost{}), s.AdmitRequest(ctx, f, Cost{}),
-		s.AdmitBacklog(ctx, f, 1), work.Wait(ctx, 1))
-	if err != nil || w.Light() || w.Held() != 0 || work.Guaranteed() != 0 || !new(Stage).Passes(w) {
+	err = errors.Join(err, s.AdmitAfterRefusal(ctx, f, Cost{}), s.AdmitBacklog(ctx, f, 1), work.Wait(ctx, 1))
+	if err != nil || w.Light() || work.Guaranteed() != 0 {
 		t.Errorf("a nil scheduler has an effect: %v", err)
 	}
 }

@@ -2,75 +2,54 @@ package fairshare
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 )
 
-// Write is a Produce request in progress. Done or Drop must end it. Further calls do nothing, as do those on nil.
+// Write is a Produce request in flight. Done or Drop must end it. Further calls do nothing, as do those on nil.
 type Write struct {
-	s    *Scheduler
-	flow Flow
-	// gone is closed when its connection has ended.
-	gone <-chan struct{}
-	// batchCost is the part of cost that each batch has beside its bytes.
-	cost, batchCost float64
-	began           time.Time
-	// held is the longest time.Duration for which one of its batches has waited in a Stage.
-	held atomic.Int64
-	// paced: its batches wait for turns in their Stages.
-	paced bool
-	// bypassed: it has not passed the queue. protected: other work gives way if it is late.
-	bypassed, protected bool
-	// counts: it takes room in the window.
-	counts, ended bool
+	s     *Scheduler
+	leaf  *node
+	cost  float64
+	began time.Time
+	// deliveredBefore is window.delivered at that time.
+	deliveredBefore float64
+	// inFlight: it takes room in the window.
+	light, inFlight, ended bool
 }
 
-// AdmitWrite waits until a Produce request may begin. It returns the error of ctx if that ends first. ctx must last as
-// long as the connection, because Stages abandon the batches of the write after its end.
+// AdmitWrite waits until a Produce request may begin. It returns the error of ctx if that ends first.
 func (s *Scheduler) AdmitWrite(ctx context.Context, f *Flow, c Cost) (*Write, error) {
 	if s == nil {
 		return nil, nil //nolint:nilnil // a nil Write is usable
 	}
-	w := &Write{s: s, flow: *f, gone: ctx.Done(), cost: c.ofWrite()}
-	w.batchCost = batchCost + requestCost/float64(max(c.Partitions, 1))
-	l := s.writes
-
-	now := s.lock()
-	s.produced.add(float64(c.Bytes))
-	leaf, light := s.charge(l, f, w.cost, now)
-	w.bypassed = light != nil && l.window.fitsLight(w.cost, now)
-	// Each new flow is light for a moment.
-	w.protected = w.bypassed && now.Sub(light.born) > memory
-	if w.bypassed || l.tryBegin(w.cost, now) {
-		w.begin(now)
-		s.mu.Unlock()
-		return w, nil
-	}
-	turn := l.join(leaf, w.cost, w.begin, now)
-	s.mu.Unlock()
-
-	if err := turn.wait(ctx); err != nil {
+	w := &Write{s: s, cost: c.ofWrite()}
+	if err := w.ask(f, c.Bytes).wait(ctx); err != nil {
 		return nil, err
 	}
 	return w, nil
 }
 
-func (w *Write) begin(now time.Time) {
-	s := w.s
-	s.writes.window.begin(w, now)
-	w.paced = !w.bypassed && !s.appends.isOpen()
-}
+// ask returns nil if the write has begun, or else its place in the queue.
+func (w *Write) ask(f *Flow, bytes int) *waiter {
+	s, window := w.s, w.s.writes
+	now := s.lock()
+	defer s.mu.Unlock()
 
-// Light reports whether the write is of a flow that uses much less than its share.
-func (w *Write) Light() bool { return w != nil && w.bypassed }
+	s.produced.add(float64(bytes))
+	window.expire(now)
+	w.leaf = s.clients.leaf(window.flows, f)
+	s.clients.charge(w.leaf, w.cost)
+	w.light = !s.clientsExempt && window.hasRoomForLight(w.leaf, w.cost) && s.clients.chargeLight(w.leaf, w.cost)
 
-// Held returns how long the write has waited in Stages so far.
-func (w *Write) Held() time.Duration {
-	if w == nil {
-		return 0
+	if w.light || s.clientsExempt || window.waiting == 0 && window.hasRoom(w.cost) {
+		window.begin(w, now)
+		return nil
 	}
-	return time.Duration(w.held.Load())
+	return window.join(w.leaf, w.cost, func(now time.Time) { window.begin(w, now) }, now)
 }
+
+// Light reports whether the write is of a flow with a small share of the node. Each queue serves such writes first.
+func (w *Write) Light() bool { return w != nil && w.light }
 
 // Done ends a write that was carried out. Its latency tells how busy the cluster is.
 func (w *Write) Done() { w.end(true) }
@@ -90,16 +69,10 @@ func (w *Write) end(done bool) {
 	}
 	w.ended = true
 
-	s.writes.window.end(w)
 	if done {
-		s.writes.window.complete(w, now)
-		if !w.bypassed {
-			s.appends.rate.add(w.cost)
-		}
-		s.all.add(w.began, now)
-		if w.protected {
-			s.light.add(w.began, now)
-		}
+		s.writes.complete(w, now)
+		s.delay.add(w.began, now)
 	}
-	s.writes.grant(now)
+	s.writes.end(w)
+	s.writes.dispatch(now)
 }

@@ -50,7 +50,6 @@ type changes struct {
 	quick, slow ordered.Map[ident.RaftGroupID, *change]
 	slowFrom    ident.RaftGroupID
 	window      window
-	pace        replacePace
 	beganAt     time.Time // of the last replacement
 	failed      summary
 	// These are the times of the last look at slow groups, at the clients of waiting groups, and at all groups.
@@ -61,7 +60,6 @@ func newChanges(c *Controller) *changes {
 	return &changes{
 		c: c, feed: c.metadata.Follow(), wake: make(chan struct{}, 1), created: map[ident.NodeID]ident.ReplicaID{},
 		asking: nodeSet{}, open: map[ident.RaftGroupID]*change{}, window: window{lanes: map[ident.NodeID]*lane{}},
-		pace: replacePace{work: c.opt.Replacements},
 	}
 }
 
@@ -85,7 +83,6 @@ func (cs *changes) many() bool { return cs.coming.Load() > singlesMost }
 
 // run makes rounds until ctx ends. The Image must have been current.
 func (cs *changes) run(ctx context.Context) {
-	defer cs.pace.cancel()
 	for {
 		changed := cs.c.metadata.Changed()
 		cs.round(ctx)
@@ -100,7 +97,6 @@ func (cs *changes) run(ctx context.Context) {
 			return
 		case <-changed:
 		case <-cs.wake:
-		case <-cs.pace.ready():
 		case <-time.After(reconcileEvery):
 		}
 	}
@@ -132,15 +128,11 @@ func (cs *changes) round(ctx context.Context) {
 	cs.unfinished.Store(len(cs.open) > 0)
 }
 
-// beginReplacements begins as many as the window and the scheduler allow.
+// beginReplacements begins as many as the window allows. They restore votes, so they never give way to clients.
 func (cs *changes) beginReplacements(ctx context.Context) {
 	for {
 		t := cs.window.next(len(cs.img.Brokers()))
 		if t == nil {
-			cs.pace.cancel()
-			return
-		}
-		if !cs.pace.take() {
 			return
 		}
 
@@ -151,11 +143,9 @@ func (cs *changes) beginReplacements(ctx context.Context) {
 	}
 }
 
-// YieldsToProducers reports whether replacements, their snapshots or backfills have waited lately to leave room for
-// producers.
+// YieldsToProducers reports whether large snapshots or backfills have waited lately to leave room for producers.
 func (c *Controller) YieldsToProducers() bool {
-	return c.opt.Replacements.IsHeldBack() ||
-		c.opt.Snapshots.IsHeldBack() && (c.changes.unfinished.Load() || backfills(c.opt.Metadata.Image()))
+	return c.opt.Snapshots.IsHeldBack() && (c.changes.unfinished.Load() || backfills(c.opt.Metadata.Image()))
 }
 
 // backfills reports whether any replica of the cluster is incomplete.

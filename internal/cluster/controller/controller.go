@@ -95,8 +95,6 @@ type Options struct {
 	ReplicaLimit metadata.Limit
 	// Replication is the default number of replicas of a topic: see availability.InternalFactor.
 	Replication int
-	// Replacements makes the replacements of replicas give way to clients. It may be nil.
-	Replacements *fairshare.Work
 	// Snapshots is the work that sends their snapshots, and also uploads backups. It may be nil.
 	Snapshots *fairshare.Work
 	Logger    *slog.Logger

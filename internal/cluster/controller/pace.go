@@ -3,7 +3,6 @@ package controller
 import (
 	"time"
 
-	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 )
 
@@ -31,49 +30,4 @@ func beginNow(may []ident.RaftGroupID, atOnce int) []ident.RaftGroupID {
 // restAfter returns the rest after a beginning that was stored in the given time.
 func restAfter(stored time.Duration) time.Duration {
 	return min(max(restFactor*stored, movePause), restMost)
-}
-
-// ReplacementCost is what the scheduler counts for a replacement, in bytes. It is for the work that each group costs,
-// however small it is. The bytes of its snapshot count on their own.
-const ReplacementCost = 256 << 10
-
-// replacePace lets replacements begin in their turns as background work.
-type replacePace struct {
-	work *fairshare.Work
-	// turn is the place of the next replacement in the scheduler's queue, or nil.
-	turn *fairshare.Turn
-}
-
-// take reports whether a replacement may begin now. If not, ready tells when.
-func (p *replacePace) take() bool {
-	if p.turn == nil {
-		p.turn = p.work.Ask(ReplacementCost)
-	}
-	if p.turn == nil {
-		return true
-	}
-
-	select {
-	case <-p.turn.Ready():
-		p.turn = nil
-		return true
-	default:
-		return false
-	}
-}
-
-// ready is closed when the replacement that waits may begin. It is nil if none waits.
-func (p *replacePace) ready() <-chan struct{} {
-	if p.turn == nil {
-		return nil
-	}
-	return p.turn.Ready()
-}
-
-// cancel gives up the place in the queue.
-func (p *replacePace) cancel() {
-	if p.turn != nil {
-		p.turn.Cancel()
-		p.turn = nil
-	}
 }

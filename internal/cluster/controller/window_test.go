@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/fairshare"
+	"chronik/internal/base/fairshare/fairsharetest"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
@@ -185,86 +186,23 @@ func TestLateNodeIsPatient(t *testing.T) {
 	})
 }
 
-// TestReplacementsYieldToProducers: late producers lower the rate to its floor, unless the operator speeds it up.
-func TestReplacementsYieldToProducers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const floor, most = 25, 1000
-		scheduler := fairshare.New(fairshare.Options{})
-		c := New(Options{Metadata: metadata.NewCache(), Replacements: scheduler.Background(fairshare.Kind{
-			Name: "replacements", Floor: floor * ReplacementCost, Recovery: true,
-		})})
-		pace := &c.changes.pace
-		// rate returns how many replacements begin in the last of 10 seconds.
-		rate := func(late bool) (begun int) {
-			for range 10 {
-				begun = 0
-				for range time.Second / quickEvery {
-					time.Sleep(quickEvery)
-					synctest.Wait()
-					if late {
-						scheduler.PeerIsLate(2)
-					}
-					for n := 0; n < most/int(time.Second/quickEvery) && pace.take(); n++ {
-						begun++
-					}
-				}
-			}
-			return begun
-		}
-
-		if n := rate(false); n != most || c.YieldsToProducers() || pace.ready() != nil {
-			t.Errorf("%d a second while no producer is late", n)
-		}
-		if n := rate(true); n < floor-1 || n > floor+1 || !c.YieldsToProducers() {
-			t.Errorf("%d a second while producers are late; yields: %v", n, c.YieldsToProducers())
-		}
-
-		<-pace.ready()
-		if !pace.take() || pace.take() {
-			t.Error("a turn is not for exactly one replacement")
-		}
-		pace.cancel()
-		if waiting := scheduler.Report().Background.Waiting; waiting != 0 || pace.ready() != nil {
-			t.Errorf("%d turns wait after the end", waiting)
-		}
-
-		scheduler.SpeedUp(time.Minute)
-		if n := rate(true); n != most || c.YieldsToProducers() {
-			t.Errorf("%d a second during a speed-up", n)
-		}
-	})
-}
-
 // TestOtherWorkDoesNotCountAsYielding: the node yields only for replacements, not for the upload of a backup.
 func TestOtherWorkDoesNotCountAsYielding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		scheduler := fairshare.New(fairshare.Options{})
 		snapshots := scheduler.Background(fairshare.Kind{Name: "snapshots", Floor: 1 << 20})
-		c := New(Options{
-			Metadata: metadata.NewCache(), Replacements: scheduler.Background(fairshare.Kind{}), Snapshots: snapshots,
-		})
-		upload := func() {
-			for began := time.Now(); time.Since(began) < 5*time.Second; time.Sleep(time.Millisecond) {
-				scheduler.PeerIsLate(2)
-				_ = snapshots.Wait(t.Context(), 32<<10) // the context lasts
-			}
+		c := New(Options{Metadata: metadata.NewCache(), Snapshots: snapshots})
+		fairsharetest.Congest(t.Context(), scheduler)
+		for began := time.Now(); time.Since(began) < 5*time.Second; time.Sleep(time.Millisecond) {
+			_ = snapshots.Wait(t.Context(), 32<<10) // the context lasts
 		}
-
-		upload()
 		if !snapshots.IsHeldBack() || c.YieldsToProducers() {
 			t.Errorf("the upload is held back: %v; yields: %v", snapshots.IsHeldBack(), c.YieldsToProducers())
 		}
 
-		pace := &c.changes.pace
-		first := pace.take()
-		if first && pace.take() || !c.YieldsToProducers() {
-			t.Error("no replacement waits")
-		}
-		pace.cancel()
-
-		upload()
-		if c.YieldsToProducers() {
-			t.Error("the node yields after its last replacement")
+		c.changes.unfinished.Store(true)
+		if !c.YieldsToProducers() {
+			t.Error("the node does not yield beside a replacement")
 		}
 	})
 }

@@ -48,7 +48,7 @@ var (
 
 	// CoordinatorRedrive: only coordinators write the notes about dead-letter records. No format changes.
 	CoordinatorRedrive = row("coordinator-redrive", V08, nothingToUndo)
-	// LateGossip is the frame that says that light producers are late.
+	// LateGossip is a frame that only release 0.8 sends.
 	LateGossip = row("late-gossip", V08, nothingToUndo)
 	// Backfill is for replicas that vote before they have their old segments, and for their marks.
 	Backfill = row("backfill", V08, refuseIncompleteReplicas)

@@ -1,6 +1,6 @@
 // Package gossip sends the other nodes the leaderships of this one, the voters that are not in sync there, and the
 // position up to which its raftlog is durable. Changes of leaderships are sent at once. Complete lists follow from time
-// to time, so a lost message does no lasting harm. It also tells their schedulers when light producers are late here.
+// to time, so a lost message does no lasting harm.
 package gossip
 
 import (
@@ -12,13 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/controller"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -28,7 +25,7 @@ const (
 	frameLeaders = 'L' // a frame of leaders.Table
 	frameLSN     = 'D' // 8 bytes: the sender's durable LSN
 	frameLagging = 'S' // a frame of leaders.Lagging
-	frameLate    = 'W' // no body: the sender's light producers are late
+	frameLate    = 'W' // only release 0.8 sends it, and it is ignored
 )
 
 // Options of a Gossip. All are needed.
@@ -39,8 +36,6 @@ type Options struct {
 	Raftlog    *raftlog.Log
 	Transport  *transport.Transport
 	Controller *controller.Controller
-	Features   *metadata.Features
-	Scheduler  *fairshare.Scheduler
 	// Saw records the position up to which the log of a peer's data directory is durable.
 	Saw func(dirID ident.DirectoryID, lsn uint64)
 }
@@ -70,9 +65,7 @@ func New(opt Options) *Gossip {
 func (g *Gossip) send(nodes []ident.NodeID, kind byte, body []byte) bool {
 	sent := true
 	for _, node := range nodes {
-		if kind != frameLate || g.opt.Features.PeerSupports(node, feature.LateGossip) {
-			sent = g.opt.Transport.Send(node, transport.Control, []byte{kind}, body) && sent
-		}
+		sent = g.opt.Transport.Send(node, transport.Control, []byte{kind}, body) && sent
 	}
 	return sent
 }
@@ -118,7 +111,6 @@ func (g *Gossip) Frame(from transport.PeerInfo, frame []byte) error {
 		if len(body) != 0 {
 			return fmt.Errorf("frame about late producers with %d bytes", len(body))
 		}
-		g.opt.Scheduler.PeerIsLate(int32(from.Node))
 		return nil
 	default:
 		if len(body) != 8 {
@@ -165,19 +157,7 @@ func (g *Gossip) LagChanged() { task.Nudge(g.lagChanged) }
 
 // Run sends until ctx ends. It should last while the groups stop, so that the peers hear of the last hand-overs.
 func (g *Gossip) Run(ctx context.Context) {
-	task.Run(ctx, g.sendChanges, g.sendLists, g.sendLagging, g.sendLate)
-}
-
-// sendLate passes on the complaints of the scheduler, at most 20 a second.
-func (g *Gossip) sendLate(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-g.opt.Scheduler.Late():
-			g.send(g.peers(), frameLate, nil)
-		}
-	}
+	task.Run(ctx, g.sendChanges, g.sendLists, g.sendLagging)
 }
 
 // sendChanges sends the changes of leaderships.

@@ -3,15 +3,10 @@ package gossip
 import (
 	"encoding/binary"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/transport"
 )
 
@@ -33,7 +28,6 @@ func FuzzFrame(f *testing.F) {
 		}
 		g := New(Options{
 			Leaders: leaders.New(1), Lagging: leaders.NewLagging(), Saw: func(ident.DirectoryID, uint64) {},
-			Scheduler: fairshare.New(fairshare.Options{}),
 		})
 		g.opt.Leaders.Set(7, 3, true)
 		if err := g.Frame(transport.PeerInfo{Node: 2, DirectoryID: ident.DirectoryID{2}},
@@ -43,37 +37,10 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// TestLateFrame: the complaints of a peer limit the background work of this node.
-func TestLateFrame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		scheduler := fairshare.New(fairshare.Options{})
-		work := scheduler.Background(fairshare.Kind{Name: "snapshots"})
-		g := New(Options{Scheduler: scheduler})
-		limitedAfter := func(frame ...byte) (limited bool, err error) {
-			for range 100 {
-				err = g.Frame(transport.PeerInfo{Node: 2}, frame)
-				testkit.NoErr(t, work.Wait(t.Context(), 10_000))
-				time.Sleep(10 * time.Millisecond)
-			}
-			return work.Guaranteed() > 0, err
-		}
-
-		if limited, err := limitedAfter(frameLate, 0); limited || err == nil {
-			t.Errorf("a frame with a body: limited %v, error %v", limited, err)
-		}
-		if limited, err := limitedAfter(frameLate); !limited || err != nil || !IsFrame([]byte{frameLate}) {
-			t.Errorf("limited %v, error %v", limited, err)
-		}
-	})
-}
-
-// TestLateFrameIsNotForOlderReleases has no transport, so it panics if the frame is sent.
-func TestLateFrameIsNotForOlderReleases(t *testing.T) {
-	features := metadata.NewFeatures(1, metadata.NewCache().Image, nil)
-	features.SetPeer(2, feature.V07)
-	features.SetPeer(3, feature.Latest)
-	New(Options{Features: features}).send([]ident.NodeID{2}, frameLate, nil)
-	if !features.PeerSupports(3, feature.LateGossip) {
-		t.Error("a node of this release does not get the frame")
+// A node of release 0.8 reports its late producers.
+func TestLateFrameIsIgnored(t *testing.T) {
+	frame := []byte{frameLate}
+	if err := New(Options{}).Frame(transport.PeerInfo{Node: 2}, frame); err != nil || !IsFrame(frame) {
+		t.Errorf("the frame is refused: %v", err)
 	}
 }

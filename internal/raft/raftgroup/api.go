@@ -165,6 +165,8 @@ type ProposeOptions struct {
 	// Release, if set, is called on the raft worker after raft has copied the data: the proposer may use its bytes
 	// again. It is not called if the data was refused or the replica fails.
 	Release func(data []byte)
+	// Light is for the entry of a client with a small share of the node. Groups with only such entries go first.
+	Light bool
 }
 
 // Spec is the durable description of a replica. Its creation record in the raftlog carries it, and the replica can be

@@ -47,6 +47,7 @@ type applyQueue struct {
 	// side has its turn on the apply worker shard, a place in engine.apply.
 	side  applyTurn
 	shard int
+	light *atomic.Bool // that of the mailbox
 
 	mu    sync.Mutex
 	items []applyItem
@@ -111,7 +112,7 @@ func (q *applyQueue) wake() {
 func (q *applyQueue) wakeLocked() {
 	if !q.queued && !q.paused && len(q.items) > 0 {
 		q.queued = true
-		q.h.apply.Add(q.shard, q.side)
+		q.h.apply.Add(q.shard, q.side, q.light.Load())
 	}
 }
 

@@ -58,6 +58,7 @@ type testLeader struct {
 	readStates    int
 	// stallApply leaves committed entries unapplied.
 	stallApply bool
+	light      bool
 }
 
 var testConfig = etcdraft.Config{
@@ -160,6 +161,7 @@ func (l *testLeader) RunOnWorker(fn func(*raftwire.Outbox))   { l.tasks = append
 func (*testLeader) Ended() bool                               { return false }
 func (*testLeader) NodeOf(id uint64) ident.NodeID             { return ident.NodeID(id) }
 func (*testLeader) UrgentEntries() (ident.Index, ident.Index) { return 2, 0 }
+func (l *testLeader) IsLight() bool                           { return l.light }
 func (*testLeader) InHurry() bool                             { return false }
 
 func (l *testLeader) State() etcdraft.State {

@@ -302,3 +302,30 @@ func TestProposalsCountAfterTheirTimeout(t *testing.T) {
 		must(c.t, h.AwaitAdmission(c.t.Context()))
 	})
 }
+
+func TestGroupIsLightWhileAllProposalsAre(t *testing.T) {
+	inFlowCluster(t, func(c *flowCluster) {
+		for i, step := range []struct {
+			pause       time.Duration
+			size        int
+			light, want bool
+		}{
+			{0, 100, true, true},
+			{0, 10, false, true},
+			{0, 100, false, false},
+			{0, 100, true, false},
+			{heavyFor, 100, true, true},
+		} {
+			time.Sleep(step.pause)
+			w := make(waiter, 1)
+			c.on(1, 0).Propose(append([]byte("k="), make([]byte, step.size)...), ProposeOptions{Light: step.light}, w)
+			must(t, (<-w).err)
+			time.Sleep(50 * time.Millisecond)
+			for n := range c.nodes {
+				if got := c.on(n, 0).toRaft.light.Load(); got != step.want {
+					t.Errorf("step %d: light on node %d: %v", i, n, got)
+				}
+			}
+		}
+	})
+}

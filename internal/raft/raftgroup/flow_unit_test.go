@@ -20,6 +20,8 @@ type pacedLeader struct {
 	leader, follower *flow.Controller
 	// statuses are on their way between the two.
 	statuses []raftwire.Item
+	// express counts the bytes of entries on the control stream.
+	express int
 }
 
 func newPacedLeader(t *testing.T, limits flow.Memory) *pacedLeader {
@@ -43,11 +45,14 @@ func newPacedLeader(t *testing.T, limits flow.Memory) *pacedLeader {
 	return l
 }
 
-func (l *pacedLeader) Send(to ident.NodeID, _ transport.Class, bufs ...[]byte) bool {
+func (l *pacedLeader) Send(to ident.NodeID, class transport.Class, bufs ...[]byte) bool {
 	_, err := raftwire.Decode(slices.Concat(bufs...), func(it raftwire.Item) {
 		if it.Kind == raftwire.KindStatus {
 			l.statuses = append(l.statuses, it)
 		} else if to == 3 {
+			if class == transport.Control {
+				l.express += it.EntryBytes
+			}
 			l.follower.Reserve(0, int64(it.EntryBytes))
 			l.sent = appendIndexes(l.sent, it.Message)
 		}
@@ -126,4 +131,33 @@ func TestSmallEntryLeavesItsFrame(t *testing.T) {
 	if len(e.GetData()) != size || &e.GetData()[0] == &frame[0] {
 		t.Error("the entry keeps its frame")
 	}
+}
+
+func TestLightAppendsPassABusyStream(t *testing.T) {
+	const size = 32 << 10
+	l := newPacedLeader(t, flow.Memory{})
+	// want proposes ten entries in one tick, and checks how many of them take the control stream.
+	want := func(entries int, when string, acknowledged bool) {
+		t.Helper()
+		l.leader.Tick()
+		l.express = 0
+		for range 10 {
+			testkit.NoErr(t, l.rn.Propose(make([]byte, size)))
+			l.runPass()
+			if acknowledged {
+				l.receive(3, pb.MsgAppResp, uint64(l.log.LastIndex()))
+			}
+		}
+		if got := l.express / size; got != entries {
+			t.Errorf("%s: %d entries on the control stream, want %d", when, got, entries)
+		}
+	}
+
+	l.light = true
+	want(0, "the stream is idle", true)
+	want(4, "the stream is busy", true)
+	l.light = false
+	want(0, "the group is heavy", false)
+	l.light = true
+	want(0, "the follower lags", false)
 }

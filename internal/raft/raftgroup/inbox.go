@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -87,8 +88,12 @@ type mailbox struct {
 	// ticker runs while the replica is ticked. slot is its claim to a recovery slot.
 	ticker *sched.Ticker
 	slot   *sched.SlotClaim
+	// light: the replica goes first (light.go).
+	light atomic.Bool
 
 	mu sync.Mutex
+	// heavyUntil is the time after the start of the host until which a leader is not light.
+	heavyUntil time.Duration
 	// in is nil while it is empty. The raft worker takes it whole.
 	in *inbox
 	// queued: the replica is in the worker's queue, so the worker will see the inbox.
@@ -168,7 +173,7 @@ func (b *mailbox) inboxLocked() *inbox {
 func (b *mailbox) wakeLocked() {
 	if !b.queued {
 		b.queued = true
-		b.h.raft.Add(b.shard, b.side)
+		b.h.raft.Add(b.shard, b.side, b.light.Load())
 	}
 }
 
@@ -264,6 +269,7 @@ func (b *mailbox) propose(p proposal) {
 	err := b.update(func(in *inbox) {
 		full = in.propBytes > 0 && in.propBytes+len(p.data) > maxInboxBytes
 		if !full {
+			b.classifyProposalLocked(&p)
 			in.propBytes += len(p.data)
 			b.h.flow.Reserve(int64(len(p.data)), 0)
 			in.props = append(in.props, p)
@@ -316,6 +322,7 @@ func (r *shared) postItem(it raftwire.Item) {
 			r.dropped.Add(1)
 			return
 		}
+		b.classifyAppend(it.Message)
 		in.itemBytes += it.EntryBytes
 		r.h.flow.Reserve(0, int64(it.EntryBytes))
 	}

@@ -134,7 +134,9 @@ func (h *Host) newReplica(spec Spec) *Replica {
 		ticker: h.ticking.NewTicker(spec.Priority, r.toRaft.tick),
 		slot:   h.slots.NewClaim(func() { r.toRaft.raise(flagSlot) }),
 	}
-	r.toApply = applyQueue{h: r.h, side: &r.apply, shard: h.apply.ShardOf(uint64(spec.Replica), spec.Priority)}
+	r.toApply = applyQueue{
+		h: r.h, side: &r.apply, shard: h.apply.ShardOf(uint64(spec.Replica), spec.Priority), light: &r.toRaft.light,
+	}
 
 	r.apply.shared = &r.shared
 	r.raft.shared = &r.shared

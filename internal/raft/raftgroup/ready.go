@@ -130,6 +130,7 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		r.setSums(a.Entries)
 		if a.Entries[0].Summed > 0 { // it has records
 			r.noteUse(r.now)
+			a.Light = r.toRaft.light.Load()
 		}
 		r.last = a.Entries[len(es)-1].Index
 		if r.role == raft.StateLeader {

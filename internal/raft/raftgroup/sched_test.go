@@ -59,27 +59,59 @@ func TestJitter(t *testing.T) {
 
 func TestDeferredWorkNeitherDelaysNorStarves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		batches := make(chan []int)
-		p := sched.NewPool(1, false, func(func()) func([]int) {
-			return func(items []int) { batches <- slices.Clone(items) }
-		})
+		done := make(chan int)
+		p := newTestPool(done)
 		defer p.Close()
-		p.Add(0, 0)
-		synctest.Wait() // the worker is busy from here on
 
 		for range sched.DeferredPerBatch + 1 {
 			p.AddLater(0, 2)
 		}
-		p.Add(0, 1)
+		p.Add(0, 1, false)
 		if p.Stuck(1) || !p.Stuck(1) {
 			t.Error("a worker without progress is not stuck exactly after its ticks")
 		}
 
-		<-batches
-		if got := <-batches; got[0] != 1 || len(got) != 1+sched.DeferredPerBatch {
-			t.Errorf("the batch is %v", got)
+		got := []int{<-done, <-done}
+		p.Add(0, 3, false)
+		for range sched.DeferredPerBatch + 2 {
+			got = append(got, <-done)
 		}
-		<-batches
+		if got[1] != 1 || slices.Index(got, 3) != 2+sched.DeferredPerBatch {
+			t.Errorf("the order is %v", got)
+		}
+	})
+}
+
+// newTestPool returns a pool whose one worker sends its items to done, and is busy with the item 0.
+func newTestPool(done chan<- int) *sched.Pool[int] {
+	p := sched.NewPool(1, false, func() sched.Worker[int] {
+		return sched.Worker[int]{Do: func(item int) { done <- item }, Flush: func() {}}
+	})
+	p.Add(0, 0, false)
+	synctest.Wait()
+	return p
+}
+
+func TestLightWorkGoesFirstAndStarvesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		done := make(chan int)
+		p := newTestPool(done)
+		defer p.Close()
+		for item := 1; item <= 3; item++ {
+			p.Add(0, item, false)
+		}
+
+		// Each light item comes while the worker has the item before it.
+		got := []int{<-done}
+		for _, light := range []int{-1, -2} {
+			synctest.Wait()
+			p.Add(0, light, true)
+			got = append(got, <-done)
+		}
+		got = append(got, <-done, <-done, <-done)
+		if !slices.Equal(got, []int{0, 1, -1, 2, -2, 3}) {
+			t.Errorf("the order is %v", got)
+		}
 	})
 }
 

@@ -41,17 +41,12 @@ func NewHost(opt Options) (*Host, error) {
 	h.flow = flow.NewController(opt.Memory, opt.Workers, h.endpoint)
 
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.raft = sched.NewPool(opt.Workers+1, true, func(progress func()) func([]raftTurn) {
+	h.raft = sched.NewPool(opt.Workers+1, true, func() sched.Worker[raftTurn] {
 		o := raftwire.NewOutbox(h.endpoint)
-		return func(rs []raftTurn) { runPasses(o, rs, progress) }
+		return sched.Worker[raftTurn]{Do: func(r raftTurn) { r.pass(o) }, Flush: o.Flush}
 	})
-	h.apply = sched.NewPool(opt.Workers+1, false, func(progress func()) func([]applyTurn) {
-		return func(as []applyTurn) {
-			for _, a := range as {
-				a.pass()
-				progress()
-			}
-		}
+	h.apply = sched.NewPool(opt.Workers+1, false, func() sched.Worker[applyTurn] {
+		return sched.Worker[applyTurn]{Do: applyTurn.pass, Flush: func() {}}
 	})
 
 	h.startTransfers()

@@ -16,22 +16,6 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
-// passGroups is the number of replicas after which a worker sends its messages: more make
-// fuller frames, fewer make a shorter wait.
-const passGroups = 32
-
-// runPasses gives each replica its turn and sends their messages.
-func runPasses(o *raftwire.Outbox, rs []raftTurn, progress func()) {
-	for i, r := range rs {
-		r.pass(o)
-		progress()
-		if (i+1)%passGroups == 0 {
-			o.Flush()
-		}
-	}
-	o.Flush()
-}
-
 // pass is one turn of a replica on its raft worker: it steps everything in the inbox, then hands on the results of
 // raft (handleReady).
 //

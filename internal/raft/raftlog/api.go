@@ -53,6 +53,8 @@ type Append struct {
 	Install *Install
 	// Lazy: no caller waits for this append. It is written with the next batch, or by Nudge.
 	Lazy bool
+	// Light: the append goes before those of other replicas (steps.go).
+	Light bool
 	// Done runs once, after the frame is durable (nil) or when it can never be. After an
 	// ErrFailed the log accepts nothing more and the node must stop; with
 	// ErrUnknownReplica, ErrQuarantined or ErrTooLarge only this record was

@@ -26,8 +26,8 @@ type dataLoop struct {
 	queued map[ident.ReplicaID]int64
 	// ended: the log is closing, and the sync loop has got all ops.
 	ended bool
-	// stepRate is the recent speed of storeInSteps, in bytes a second. Only the loop uses it.
-	stepRate float64
+	// steps belongs to the loop.
+	steps stepper
 }
 
 // takes queues o if it must pass this loop. Log.mu is held.
@@ -88,7 +88,7 @@ func (d *dataLoop) run() {
 		writes, others := d.choose(ops)
 		d.handOn(others)
 
-		if stepTime := d.l.opts.StepTime(); stepTime > 0 {
+		if stepTime := d.l.stepTime(); stepTime > 0 {
 			d.storeInSteps(writes, stepTime)
 		} else {
 			d.store(writes)

@@ -95,8 +95,8 @@
 // Until step 2 an entry can still go into the log whole: if the round is full, its place is taken, the disk is full, or
 // the file fails. After a crash before step 2, the blocks are remains behind the end of the segment.
 //
-// The sync of a small entry waits for all bytes that the disk has got before it. So while Options.StepTime is not 0,
-// the data loop gives the disk only as many bytes at a time as it stores in that time (steps.go). The replicas with the
+// While there are light appends, both loops give the disk one step of bytes at a time (steps.go). The sync loop begins
+// each step with the replicas that have a light append. In the data loop, the replicas with the
 // fewest bytes go first, and their frames do not wait for the others. A large write gets syncs between its parts. These
 // make no frame possible, but a failure of one counts like that of the last (rule O5).
 //

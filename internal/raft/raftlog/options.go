@@ -106,8 +106,9 @@ type Options struct {
 	Convert bool
 	// Crowded, if set, reports whether only the log's reserve is left on the disk. Then no entry gets its place.
 	Crowded func() bool
-	// StepTime, if set, returns for how long large entries may occupy the disk at a time, or 0 for no limit (steps.go).
-	StepTime func() time.Duration
+	// StepTime, if set, replaces the time for which heavy appends may occupy the disk at a time, also without light
+	// ones (steps.go). It is for tests.
+	StepTime time.Duration
 	// LeastStep is the size of the smallest such step, in whole blocks; 0 means 256 KiB.
 	LeastStep int64
 	Logger    *slog.Logger
@@ -135,9 +136,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Crowded == nil {
 		o.Crowded = func() bool { return false }
-	}
-	if o.StepTime == nil {
-		o.StepTime = func() time.Duration { return 0 }
 	}
 	if o.LeastStep < vfs.BlockBytes {
 		o.LeastStep = defaultLeastStep

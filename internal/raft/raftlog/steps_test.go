@@ -19,7 +19,7 @@ import (
 func inSteps(bytes int64) func(*Options) {
 	return func(o *Options) {
 		o.LeastStep = bytes
-		o.StepTime = func() time.Duration { return time.Nanosecond }
+		o.StepTime = time.Nanosecond
 	}
 }
 
@@ -215,7 +215,7 @@ func TestStepsFollowTheDisk(t *testing.T) {
 	const stepTime, blocks = 8 * time.Millisecond, 32
 	withPlacer(t, func(o *Options) {
 		o.LeastStep = block
-		o.StepTime = func() time.Duration { return stepTime }
+		o.StepTime = stepTime
 	}, func(p *placer) {
 		index := ident.Index(2)
 		// stepAfter appends so many entries, and returns the step of the last one in blocks.
@@ -258,6 +258,50 @@ func TestStepsFollowTheDisk(t *testing.T) {
 		check(p.t, <-done)
 		if step := stepAfter(1, time.Millisecond); step != 8 {
 			p.t.Errorf("after a round without a write, steps have %d blocks", step)
+		}
+	})
+}
+
+// TestLightAppendWaitsForOneStep: it passes the appends of other replicas, and takes the earlier ones of its own along
+// (rule O9). One that comes later does not wait for the end of the batch.
+func TestLightAppendWaitsForOneStep(t *testing.T) {
+	withPlacer(t, inSteps(block), func(p *placer) {
+		var order []ident.ReplicaID
+		start := func(id ident.ReplicaID, index ident.Index, light bool, then func()) {
+			p.Append(&Append{
+				Replica: id, HardState: HardState{Term: 2}, Entries: run(id, index, 1, 2, block), Light: light,
+				Done: func(err error) {
+					check(p.t, err)
+					order = append(order, id)
+					then()
+				},
+			})
+		}
+
+		release := (&runner{placer: p}).blockSyncLoop()
+		start(3, 2, false, func() { start(6, 3, true, func() {}) })
+		for id := ident.ReplicaID(4); id <= 7; id++ {
+			start(id, 2, false, func() {})
+		}
+		start(7, 3, true, func() {})
+		release()
+		synctest.Wait()
+
+		if !slices.Equal(order, []ident.ReplicaID{7, 7, 3, 6, 6, 4, 5}) {
+			p.t.Errorf("the order is %v", order)
+		}
+		p.wantDurable(6, run(6, 2, 2, 2, block)...)
+	})
+}
+
+func TestStepsLastOnlyBesideLightAppends(t *testing.T) {
+	withPlacer(t, nil, func(p *placer) {
+		before := p.stepTime()
+		check(p.t, appendWait(p.Log, &Append{Replica: 1, HardState: HardState{Term: 2}, Light: true}))
+		during := p.stepTime()
+		time.Sleep(2 * stepsFor)
+		if after := p.stepTime(); before != 0 || during != leastStepTime || after != 0 {
+			p.t.Errorf("steps of %v, %v and %v", before, during, after)
 		}
 	})
 }

@@ -31,6 +31,7 @@ type writer struct {
 	dones  []completion
 	foot   footer // records of all frames of active, those in batch included
 	cache  tailCache
+	steps  stepper
 	move   *move  // relocation at work
 	moved  uint64 // number of the last file relocated: once is enough
 	// pressedAt is the oldest and the newest file at the last OnPressure call.
@@ -56,8 +57,10 @@ func (l *Log) syncLoop() {
 		ops, trims, more = l.collect(ops, trims)
 		l.encodeTrims(trims)
 		l.encodeMove()
-		for i := range ops {
-			l.encode(&ops[i])
+		if stepTime := l.stepTime(); stepTime > 0 {
+			l.writeInSteps(ops, stepTime)
+		} else {
+			l.encodeAll(ops)
 		}
 		l.flush()
 		l.maintain()
@@ -92,6 +95,12 @@ func (l *Log) shutdown() {
 		if err := errors.Join(f.endDirect(), f.release()); err != nil {
 			l.fail("close "+f.path, err)
 		}
+	}
+}
+
+func (l *Log) encodeAll(ops []op) {
+	for i := range ops {
+		l.encode(&ops[i])
 	}
 }
 

@@ -219,19 +219,18 @@ func (s *Server) SendBatch(ctx context.Context, src Source, to ident.NodeID, b *
 	if err != nil {
 		return nil, err
 	}
-	bytes, files := 0, 0
+	bytes := 0
 	for i := range b.Snapshots {
 		small := &b.Snapshots[i]
 		for k := range small.Files {
 			small.Files[k].cutPrefix(&have)
 		}
 		bytes += small.Bytes()
-		files += 1 + len(small.Files)
 	}
 	if err := have.End(); err != nil {
 		return nil, fmt.Errorf("%s: %w", MethodHave, err)
 	}
-	if err := s.paceBatch(ctx, bytes, files); err != nil {
+	if err := s.paceAs(ctx, nil, bytes); err != nil { // see workFor
 		return nil, err
 	}
 	answer, err := call(MethodBatch)
@@ -246,14 +245,6 @@ func (s *Server) SendBatch(ctx context.Context, src Source, to ident.NodeID, b *
 		return nil, fmt.Errorf("%s: %w", MethodBatch, err)
 	}
 	return taken, nil
-}
-
-// paceBatch waits until the rate limit and the producers allow a batch.
-func (s *Server) paceBatch(ctx context.Context, bytes, files int) error {
-	if err := s.opt.Work.Wait(ctx, files*fileCost); err != nil {
-		return err
-	}
-	return s.Pace(ctx, bytes)
 }
 
 // cutPrefix hashes the whole file. Then it reads the receiver's prefixes, and removes the longest right one from Data.

@@ -209,7 +209,7 @@ func (s *Server) hashesReply(ctx context.Context, r request) []byte {
 		return textReply(statusError, err.Error())
 	}
 	n := min(len(known)/sha256.Size, r.length, maxHashes)
-	n = s.throttle(ctx, n*sha256.Size) / sha256.Size
+	n = s.throttle(ctx, nil, n*sha256.Size) / sha256.Size
 	if n <= 0 {
 		return waitReply(s.worked.Load())
 	}

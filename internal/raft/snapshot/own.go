@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 
+	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 )
@@ -28,9 +29,11 @@ func (s *Server) ReadOwn(replica ident.ReplicaID, dir, name string, b []byte, of
 }
 
 // Pace waits until the rate limits allow n more bytes of an upload, and counts them as sent.
-func (s *Server) Pace(ctx context.Context, n int) error {
+func (s *Server) Pace(ctx context.Context, n int) error { return s.paceAs(ctx, s.opt.Work, n) }
+
+func (s *Server) paceAs(ctx context.Context, work *fairshare.Work, n int) error {
 	for n > 0 {
-		k := s.throttle(ctx, n)
+		k := s.throttle(ctx, work, n)
 		if k < 0 {
 			return fmt.Errorf("wait for the rate limit: %w", context.DeadlineExceeded)
 		}

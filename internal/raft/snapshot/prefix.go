@@ -104,7 +104,7 @@ func (s *Server) prefixReply(ctx context.Context, r prefixRequest) []byte {
 			fmt.Sprintf("file %s has %d bytes, asked for %d from %d", r.name, f.size, longest, off))
 	}
 	n := len(r.lengths) * sha256.Size
-	if s.throttle(ctx, n) != n { // the reply is shorter than leastReply, so it is never cut
+	if s.throttle(ctx, nil, n) != n { // the reply is shorter than leastReply, so it is never cut
 		return waitReply(s.worked.Load())
 	}
 	b, err := hashPrefixes(make([]byte, 1, 1+n), f.f, off, r.lengths)

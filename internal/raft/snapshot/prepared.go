@@ -136,7 +136,7 @@ func (s *Server) namedReply(ctx context.Context, r request) []byte {
 		return textReply(statusError,
 			fmt.Sprintf("file %s has %d bytes, asked for %d from %d", r.name, size, r.length, r.offset))
 	}
-	n := s.throttleFile(ctx, group, r.offset, int(min(int64(r.length), size-r.offset)))
+	n := s.throttleFile(ctx, s.opt.Work, group, r.offset, int(min(int64(r.length), size-r.offset)))
 	if n < 0 {
 		return waitReply(s.worked.Load())
 	}

@@ -286,7 +286,7 @@ func (s *Server) manifestReply(ctx context.Context, r request) []byte {
 	if r.offset > total {
 		return textReply(statusError, fmt.Sprintf("manifest has %d bytes, asked from %d", total, r.offset))
 	}
-	n := s.throttle(ctx, int(min(int64(r.length), total-r.offset)))
+	n := s.throttle(ctx, nil, int(min(int64(r.length), total-r.offset)))
 	if n < 0 {
 		return waitReply(s.worked.Load())
 	}
@@ -308,7 +308,7 @@ func (s *Server) chunkReply(ctx context.Context, r request) []byte {
 		return textReply(statusError,
 			fmt.Sprintf("file %s has %d bytes, asked for %d from %d", r.name, f.size, r.length, r.offset))
 	}
-	n := s.throttleFile(ctx, p.Group, r.offset, int(min(int64(r.length), f.size-r.offset)))
+	n := s.throttleFile(ctx, s.workFor(p, f), p.Group, r.offset, int(min(int64(r.length), f.size-r.offset)))
 	if n < 0 {
 		return waitReply(s.worked.Load())
 	}
@@ -337,15 +337,25 @@ func (s *Server) Sent(method string, reply []byte) {
 	}
 }
 
-// throttle waits for the scheduler and the rate limit, and returns how many of n bytes may be sent. Under a limit
-// replies are short instead of late. -1 means that ctx ends before bytes may be sent.
-func (s *Server) throttle(ctx context.Context, n int) int {
+// workFor returns nil if a file of a pin is no background work, because its few bytes give a replica its vote.
+func (s *Server) workFor(p *servedPin, f *pinnedFile) *fairshare.Work {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f == &p.files[0] || p.omitted != nil || p.Bytes <= SmallBytes { // the first file is the checkpoint
+		return nil
+	}
+	return s.opt.Work
+}
+
+// throttle waits for work, which may be nil, and for the rate limit. It returns how many of n bytes may be sent. Under
+// a limit replies are short instead of late. -1 means that ctx ends before bytes may be sent.
+func (s *Server) throttle(ctx context.Context, work *fairshare.Work, n int) int {
 	if n <= 0 {
 		return n
 	}
-	part := min(replyUnder(s.opt.MaxBytesPerSecond, n), replyUnder(s.opt.Work.Guaranteed(), n))
+	part := min(replyUnder(s.opt.MaxBytesPerSecond, n), replyUnder(work.Guaranteed(), n))
 
-	if s.opt.Work.Wait(ctx, part) != nil {
+	if work.Wait(ctx, part) != nil {
 		return -1
 	}
 	if s.limiter != nil && s.limiter.WaitN(ctx, part) != nil {
@@ -356,11 +366,13 @@ func (s *Server) throttle(ctx context.Context, n int) int {
 
 // throttleFile is throttle for bytes of a group's file. Only the first reply counts for the file's sync. Otherwise
 // short replies would get a fraction of the guaranteed rate.
-func (s *Server) throttleFile(ctx context.Context, group ident.RaftGroupID, offset int64, n int) int {
-	if offset == 0 && s.opt.Work.Wait(ctx, fileCost) != nil {
+func (s *Server) throttleFile(
+	ctx context.Context, work *fairshare.Work, group ident.RaftGroupID, offset int64, n int,
+) int {
+	if offset == 0 && work.Wait(ctx, fileCost) != nil {
 		return -1
 	}
-	return s.throttle(ctx, s.throttleGroup(ctx, group, n))
+	return s.throttle(ctx, work, s.throttleGroup(ctx, group, n))
 }
 
 // replyUnder returns how many of n bytes one reply may have under a rate; 0 is no limit.

@@ -40,7 +40,7 @@ func (s *Server) appliedReply(ctx context.Context, r request) []byte {
 
 	// The wait comes first, so that a throttled group takes no buffer from the others.
 	group := ident.RaftGroupID(r.pin)
-	n := s.throttleFile(ctx, group, r.offset, r.length)
+	n := s.throttleFile(ctx, s.opt.Work, group, r.offset, r.length)
 	if n < 0 || !takeToken(ctx, s.applied) {
 		return waitReply(s.worked.Load())
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"chronik/internal/base/fairshare"
+	"chronik/internal/base/fairshare/fairsharetest"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 )
 
@@ -128,15 +128,15 @@ func TestUploadsAreUnderTheRateLimit(t *testing.T) {
 }
 
 // TestTransfersYieldToProducers: while producers are late, a transfer gets its floor, in replies that are short instead
-// of late.
+// of late. A small one gives a replica its vote, and does not yield.
 func TestTransfersYieldToProducers(t *testing.T) {
-	const size = 2 * mib
 	for _, c := range []struct {
 		floor, limit int64
-		late         bool
+		late, small  bool
 		want         time.Duration
 	}{
 		{floor: 64 << 10},
+		{floor: 64 << 10, late: true, small: true},
 		{floor: 64 << 10, late: true, want: 32 * time.Second},
 		{floor: 256 << 10, late: true, want: 8 * time.Second},
 		{floor: mib, limit: 128 << 10, late: true, want: 16 * time.Second},
@@ -146,16 +146,18 @@ func TestTransfersYieldToProducers(t *testing.T) {
 			work := scheduler.Background(fairshare.Kind{Name: "snapshots", Floor: c.floor})
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			go func() {
-				for c.late && task.Sleep(ctx, 10*time.Millisecond) {
-					scheduler.PeerIsLate(2)
-				}
-			}()
+			if c.late {
+				fairsharetest.Congest(ctx, scheduler)
+			}
 			for range 200 { // earlier transfers have lowered the limit
 				testkit.NoErr(t, work.Wait(ctx, 16<<10))
 				time.Sleep(10 * time.Millisecond)
 			}
 
+			size := 2 * mib
+			if c.small {
+				size = mib / 2
+			}
 			g := newRig(t, tree{"0.log": testkit.Noise(1, size)}, "0.log")
 			s := NewServer(ServerOptions{FS: g.srcFS, Work: work, MaxBytesPerSecond: c.limit})
 			defer func() { testkit.NoErr(t, s.Close()) }()
@@ -165,7 +167,7 @@ func TestTransfersYieldToProducers(t *testing.T) {
 				_ context.Context, _ ident.NodeID, method string, _ []byte, next func() ([]byte, error),
 			) ([]byte, error) {
 				reply, err := next()
-				if c.late && method == MethodChunk && int64(len(reply)) > 1+c.floor/burstPart {
+				if c.want > 0 && method == MethodChunk && int64(len(reply)) > 1+c.floor/burstPart {
 					t.Errorf("%+v: a reply has %d bytes", c, len(reply))
 				}
 				return reply, err

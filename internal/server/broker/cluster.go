@@ -54,8 +54,7 @@ func addCluster(
 		Served: served, Creations: store.memory, Serving: n.serving.Load, CutOff: c.cutOff, Logger: n.log, Jobs: n.jobs,
 		Coordinators: int32(cfg.Group.Partitions), Replication: cfg.Cluster.ReplicationFactor,
 		BalanceLeaders: cfg.Cluster.BalanceLeaders, BalanceRacks: cfg.Cluster.BalanceRacks,
-		ReplaceAfter: cfg.Cluster.ReplaceAfter, Replacements: n.process.scheduler.replacements,
-		Snapshots:      n.process.scheduler.snapshots,
+		ReplaceAfter: cfg.Cluster.ReplaceAfter, Snapshots: n.process.scheduler.snapshots,
 		BeforeBackfill: func(g ident.RaftGroupID) { raft.backfills.seal(served.partitions.Get(g)) },
 
 		// The controller calls none of these before it runs, and the member exists by then.

@@ -90,66 +90,105 @@ func (c *trio) wantNumbered(sent []uint32) {
 	}
 }
 
-// TestQuietProducerBesideHeavyOnes: a backfill that could fill the disks delays a quiet producer by little, and keeps
-// much of their speed.
-func TestQuietProducerBesideHeavyOnes(t *testing.T) {
-	const diskRate, settles, lasts = 20 << 20, 4 * time.Second, 6 * time.Second
-	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
-		for node := 1; node <= 3; node++ {
-			c.config(node).Raftlog.MaxBytes = 64 << 20
-			c.config(node).Raftlog.FileBytes = 8 << 20
-			disk := &diskQueue{rate: diskRate}
-			c.watchDisk(node, func(op testkit.Op) {
-				switch op.Kind {
-				case testkit.OpWriteAt:
-					disk.add(op.Size)
-				case testkit.OpSyncData:
-					time.Sleep(disk.add(0) + time.Millisecond)
-				}
-			})
-		}
-		c.Start(1, 2, 3)
-		c.serving(1, 2, 3)
-		shop := c.client(1, kgo.ClientID("shop"), kgo.ProducerLinger(0))
-		testkit.Must(kadm.NewClient(shop).CreateTopics(t.Context(), 1, 3, nil, "t", "orders"))
-		median := func(d time.Duration) time.Duration {
-			const every = 10 * time.Millisecond
-			took := make([]time.Duration, d/every)
-			var answers sync.WaitGroup
-			for i := range took {
-				began := time.Now()
-				answers.Add(1)
-				shop.Produce(t.Context(), &kgo.Record{Topic: "orders"}, func(_ *kgo.Record, err error) {
-					defer answers.Done()
-					took[i] = time.Since(began)
-					if err != nil {
-						t.Error(err)
-					}
-				})
-				time.Sleep(every)
+// startOnDisks starts three nodes whose disks take so many bytes a second, and so much longer for a sync.
+func (c *trio) startOnDisks(rate int64, sync time.Duration) {
+	for node := 1; node <= 3; node++ {
+		c.config(node).Raftlog.MaxBytes = 64 << 20
+		c.config(node).Raftlog.FileBytes = 8 << 20
+		disk := &diskQueue{rate: rate}
+		c.watchDisk(node, func(op testkit.Op) {
+			switch op.Kind {
+			case testkit.OpWriteAt:
+				disk.add(op.Size)
+			case testkit.OpSyncData:
+				time.Sleep(disk.add(0) + sync)
 			}
-			answers.Wait()
-			slices.Sort(took)
-			return took[len(took)/2]
-		}
-		median(2 * time.Second) // the scheduler gets to know the quiet producer
+		})
+	}
+	c.Start(1, 2, 3)
+	c.serving(1, 2, 3)
+	testkit.Must(kadm.NewClient(c.client(1)).CreateTopics(c.t.Context(), 1, 3, nil, "t", "orders"))
+}
 
-		ctx, cancel := context.WithTimeout(t.Context(), lasts)
-		defer cancel()
-		sent := make([]uint32, 6)
-		var heavy sync.WaitGroup
-		for i := range sent {
-			heavy.Go(func() { sent[i] = c.sendNumbered(ctx, byte(i)) })
-		}
-		median(settles)
-		if took := median(lasts - settles); took > 40*time.Millisecond {
-			t.Errorf("the quiet producer's median is %v", took)
-		}
-		heavy.Wait()
+func (c *trio) stopScheduling() {
+	altered := testkit.Must(kadm.NewClient(c.client(1)).AlterBrokerConfigs(c.t.Context(),
+		[]kadm.AlterConfig{{Name: "client.scheduling.enable", Value: new("false")}}))
+	testkit.NoErr(c.t, altered[0].Err)
+}
 
-		if least := slices.Min(sent); least < 120 {
-			t.Errorf("the heavy producers have sent %v records", sent)
-		}
-		c.wantNumbered(sent)
-	})
+// medianOf sends records at fixed times, and returns their median latency.
+func (c *trio) medianOf(topic string, bytes int, every, lasts time.Duration) time.Duration {
+	cl := c.client(1, kgo.ClientID(topic), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	value, took := make([]byte, bytes), make([]time.Duration, lasts/every)
+	var answers sync.WaitGroup
+	for i := range took {
+		began := time.Now()
+		answers.Add(1)
+		cl.Produce(c.t.Context(), &kgo.Record{Topic: topic, Value: value}, func(_ *kgo.Record, err error) {
+			defer answers.Done()
+			took[i] = time.Since(began)
+			if err != nil {
+				c.t.Error(err)
+			}
+		})
+		time.Sleep(every)
+	}
+	answers.Wait()
+	slices.Sort(took)
+	return took[len(took)/2]
+}
+
+// TestQuietProducerBesideHeavyOnes: producers that fill the disks delay a quiet one by little, and keep their speed.
+func TestQuietProducerBesideHeavyOnes(t *testing.T) {
+	const lasts = 4 * time.Second
+	run := func(scheduled bool) (quiet time.Duration, rate float64) {
+		inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+			c.startOnDisks(20<<20, time.Millisecond)
+			if !scheduled {
+				c.stopScheduling()
+			}
+
+			ctx, cancel := context.WithTimeout(t.Context(), lasts)
+			defer cancel()
+			began, sent := time.Now(), make([]uint32, 6)
+			var heavy sync.WaitGroup
+			for i := range sent {
+				heavy.Go(func() { sent[i] = c.sendNumbered(ctx, byte(i)) })
+			}
+			quiet = c.medianOf("orders", 0, 10*time.Millisecond, lasts)
+			heavy.Wait()
+			for _, n := range sent {
+				rate += float64(n) / time.Since(began).Seconds()
+			}
+			c.wantNumbered(sent)
+		})
+		t.Logf("scheduled: %v; the quiet median is %v beside %.0f records a second", scheduled, quiet, rate)
+		return quiet, rate
+	}
+
+	quiet, rate := run(true)
+	if quietWithout, rateWithout := run(false); quiet > quietWithout/3 || rate < 0.9*rateWithout {
+		t.Error("the scheduler gains too little, or costs too much")
+	}
+}
+
+// TestHeartbeatSlowsNoProducer: on a disk with slow syncs, a producer below its capacity keeps its latency.
+func TestHeartbeatSlowsNoProducer(t *testing.T) {
+	const lasts = 6 * time.Second
+	run := func(heartbeat bool) (median time.Duration) {
+		inVirtualTime(t, 3, func(_ *testing.T, c *trio) {
+			c.startOnDisks(40<<20, 20*time.Millisecond)
+			var quiet sync.WaitGroup
+			if heartbeat {
+				quiet.Go(func() { c.medianOf("orders", 0, 200*time.Millisecond, lasts) })
+			}
+			median = c.medianOf("t", 120_000, 10*time.Millisecond, lasts)
+			quiet.Wait()
+		})
+		return median
+	}
+
+	if beside, alone := run(true), run(false); beside > alone*5/4 {
+		t.Errorf("the median is %v beside a heartbeat, and %v alone", beside, alone)
+	}
 }

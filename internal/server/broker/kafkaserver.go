@@ -31,6 +31,7 @@ func addKafkaServer(
 		AwaitRoom: raft.host.AwaitAdmission, MaxConns: maxConns(n), MaxConnsPerIP: n.cfg.Kafka.MaxConnectionsPerIP,
 		MaxConnsOf: n.cfg.ConnectionOverrides(),
 	})
+	n.GoEarly(func(ctx context.Context) { n.process.scheduler.followSetting(ctx, meta.cache) })
 	counts.Include(server.ConnectionUsage)
 	counts.Include(server.LogUsage)
 

@@ -56,7 +56,6 @@ func (c *trio) advisesSpeedUp() bool {
 // startWithLowFloors starts three nodes that leave little to a throttled rejoin, and creates topic t.
 func (c *trio) startWithLowFloors(partitions int32) {
 	for node := 1; node <= 3; node++ {
-		c.config(node).Snapshot.YieldPartitionsPerSecond = 1
 		c.config(node).Snapshot.YieldBytesPerSecond = 128 << 10
 	}
 	c.Start(1, 2, 3)
@@ -130,6 +129,10 @@ func speedUp(t *testing.T, backfill bool) {
 		time.Sleep(7 * time.Second)
 		if n, advised := c.lackingRecords(), c.advisesSpeedUp(); n == 0 || !advised {
 			t.Fatalf("%d partitions are left; health names the command: %v", n, advised)
+		}
+
+		if n := unsettled(c.parts(1)); backfill && n > 0 {
+			t.Errorf("%d replicas do not vote yet", n)
 		}
 
 		var result adminapi.SpeedUpResult

@@ -50,7 +50,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		raftlog.FileBytes(maxLog, int64(n.cfg.Raftlog.FileBytes)), n.log)
 	s.disk.WriteFailed = func() bool { return limits.noSpace.Swap(false) }
 
-	if s.raftlog, err = s.openLog(meta, limits, n.process.scheduler, maxLog); err != nil {
+	if s.raftlog, err = s.openLog(meta, limits, maxLog); err != nil {
 		return nil, err
 	}
 	n.OnClose(func() error {
@@ -134,7 +134,7 @@ func (s *storage) maxLogBytes() int64 {
 // openLog opens the raftlog. A data directory without its log, or a log of another data directory, is lost (correctness
 // rule 9).
 func (s *storage) openLog(
-	meta *metadataState, limits *hostLimits, scheduler *scheduling, maxBytes int64,
+	meta *metadataState, limits *hostLimits, maxBytes int64,
 ) (*raftlog.Log, error) {
 	if why := s.dataDir.Mismatch(); why != "" {
 		s.log.Error("the node has a new identity, and waits for its cluster", "err", why)
@@ -145,7 +145,7 @@ func (s *storage) openLog(
 		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
-		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache, StepTime: scheduler.DiskStepTime,
+		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache,
 		Upgraded: func() bool { return meta.Supports(feature.RaftlogV3) },
 	}
 

@@ -190,7 +190,7 @@ func (c *produce) partition(rules *writeRules, req *kmsg.ProduceRequestTopicPart
 
 	w := checkedBatch{batch, mp, p, rules.appendOptions(mp, c.req.Acks, produceTimeout(c.req.TimeoutMillis))}
 	w.opt.Admitter = c
-	w.opt.Write = c.from.Write()
+	w.opt.Light = c.from.Light()
 	if batch.IsTransactional() {
 		return c.addToTxn(txnBatch{w, *rules, slot})
 	}
@@ -244,7 +244,6 @@ func (c *produce) done() {
 	if c.pending.Add(-1) != 0 {
 		return
 	}
-	c.from.Queued += c.from.Write().Held()
 	if c.req.Acks == 0 {
 		c.from.Unsent = c.resp
 		c.reply(nil)

@@ -59,7 +59,7 @@ type saturationWatch struct {
 	node    int32
 	measure func() *resourceUse
 
-	// These are of the last second. use is nil if it was calm, because then nothing is measured.
+	// These are of the last second. use is nil if little was queued, because then nothing is measured.
 	at    time.Time
 	lanes fairshare.Report
 	use   *resourceUse
@@ -89,31 +89,36 @@ type queuedSecond struct {
 // add takes the report at the end of a second.
 func (w *saturationWatch) add(lanes fairshare.Report) {
 	now, before, useBefore := time.Now(), w.lanes, w.use
-	waited := max(lanes.Writes.Waited-before.Writes.Waited, lanes.Requests.Waited-before.Requests.Waited,
-		lanes.Backlog.Waited-before.Backlog.Waited)
+	waited := max(lanes.Writes.Waited-before.Writes.Waited, lanes.Backlog.Waited-before.Backlog.Waited)
 	share := waited.Seconds() / now.Sub(w.at).Seconds()
 	w.at = now
 	w.lanes = lanes
 
 	if share < calmShare {
+		w.use = nil
 		w.addCalm()
-		return
-	}
-	w.calmSeconds = 0
-	w.use = w.measure()
-	w.addUsers(&lanes, &before)
-	if share < busyShare {
 		return
 	}
 
 	// Without a limit, writes wait only because those in progress take long.
 	writesAreSlow := lanes.Writes.Waited-before.Writes.Waited == waited && !lanes.Writes.Limited
-	w.addBusy(busySecond{ended: now, resource: w.use.busyResource(useBefore, writesAreSlow)})
+	w.use = w.measure()
+	resource := w.use.busyResource(useBefore, writesAreSlow)
+	if !writesAreSlow && resource == api.ResourceUnknown { // the wait for a throttle alone shows no lack of capacity
+		w.addCalm()
+		return
+	}
+
+	w.calmSeconds = 0
+	w.addUsers(&lanes, &before)
+	if share >= busyShare {
+		w.addBusy(busySecond{ended: now, resource: resource})
+	}
 }
 
 func (w *saturationWatch) addUsers(lanes, before *fairshare.Report) {
 	second := queuedSecond{
-		limited:      lanes.Writes.Limited || lanes.Requests.Limited || lanes.Backlog.Limited,
+		limited:      lanes.Writes.Limited || lanes.Backlog.Limited,
 		applications: slices.Concat(lanes.Writes.Users, lanes.Requests.Users, lanes.Backlog.Users),
 	}
 	// Background work that never has to wait does not delay the clients.
@@ -124,7 +129,6 @@ func (w *saturationWatch) addUsers(lanes, before *fairshare.Report) {
 }
 
 func (w *saturationWatch) addCalm() {
-	w.use = nil
 	w.calmSeconds++
 	if w.calmSeconds == recoverySeconds {
 		w.busy = nil

@@ -23,7 +23,7 @@ type watched struct {
 func withWatch(t *testing.T, test func(*testing.T, *watched)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &watched{saturationWatch: saturationWatch{node: 2, at: time.Now()}}
-		w.measure = func() *resourceUse { return &resourceUse{at: time.Now(), symptom: w.symptom} }
+		w.measure = func() *resourceUse { return &resourceUse{at: time.Now(), symptom: w.symptom, pendingBytes: 1} }
 		test(t, w)
 	})
 }
@@ -57,7 +57,7 @@ func TestSaturationIsSteady(t *testing.T) {
 		"an end and a new": {"99999" + calm + "199999", "...." + strings.Repeat("u", 4) + ".....u"},
 	} {
 		withWatch(t, func(t *testing.T, w *watched) {
-			if got := w.play(&w.report.Requests, tc.tenths); got != tc.want {
+			if got := w.play(&w.report.Writes, tc.tenths); got != tc.want {
 				t.Errorf("%s: %s, want %s", name, got, tc.want)
 			}
 		})
@@ -66,8 +66,10 @@ func TestSaturationIsSteady(t *testing.T) {
 
 func TestOnlyClientsSaturate(t *testing.T) {
 	withWatch(t, func(t *testing.T, w *watched) {
-		got := w.play(&w.report.Background, "99999999") + w.play(&w.report.Backlog, "99999")
-		if got != "............u" {
+		got := w.play(&w.report.Backlog, "999999") // a throttle, while no resource is busy
+		w.symptom = api.DiskSlow
+		got += w.play(&w.report.Background, "99999999") + w.play(&w.report.Backlog, "999999")
+		if got != "...................d" {
 			t.Error(got)
 		}
 	})
@@ -82,7 +84,7 @@ func TestResourceIsSteady(t *testing.T) {
 			{"", "cccccccccu"},
 		} {
 			w.symptom = step.symptom
-			if got := w.play(&w.report.Requests, strings.Repeat("9", len(step.want))); got != step.want {
+			if got := w.play(&w.report.Writes, strings.Repeat("9", len(step.want))); got != step.want {
 				t.Errorf("with %q: %s, want %s", step.symptom, got, step.want)
 			}
 		}
@@ -92,6 +94,7 @@ func TestResourceIsSteady(t *testing.T) {
 func TestSaturationNamesTheUsers(t *testing.T) {
 	withWatch(t, func(t *testing.T, w *watched) {
 		r := &w.report
+		w.symptom = api.NetworkSlow
 		r.Writes.Users = []fairshare.User{{User: "anna", ClientID: "shop", Share: 0.4}, {ClientID: "etl-*", Share: 0.3}}
 		r.Backlog.Users = []fairshare.User{{ClientID: "etl-*", Share: 0.2}}
 		r.Background.Users = []fairshare.User{{Work: "snapshots", Share: 1}}
@@ -121,6 +124,7 @@ func TestSaturationForgetsFormerUsers(t *testing.T) {
 	for _, tenths := range []string{"999", "333"} {
 		withWatch(t, func(t *testing.T, w *watched) {
 			r := &w.report
+			w.symptom = api.DiskSlow
 			r.Writes = fairshare.LaneReport{Limited: true, Users: []fairshare.User{{ClientID: "backfill", Share: 1}}}
 			w.play(&r.Writes, "9999999999")
 

@@ -42,9 +42,9 @@
 //   - Options.Responses is the budget for the records of responses, from the read until they are written. A fetch gets
 //     a share of the free memory, and waits if there is none. Clients that take no byte for seconds are then
 //     disconnected (room.go).
-//   - Options.Scheduler admits as many Produce requests as the node answers in half a second. The others wait on their
-//     connections, and so may other requests of heavy clients (turns.go). A light producer passes that queue. After its
-//     first request, its small frames do not wait for Options.Memory either.
+//   - Options.Scheduler bounds the Produce requests in flight. The others wait on their connections (turns.go). A light
+//     producer passes that queue and Options.AwaitRoom. After its first request, its small frames do not wait for
+//     Options.Memory either.
 //   - The records of a request that has timed out stay in memory until they are stored. So Produce requests also wait
 //     for Options.AwaitRoom.
 //   - The reader stops at MaxInflight requests, and while responses of about MaxPendingBytes (size.go) wait for a slow

@@ -35,7 +35,8 @@ func (c *Conn) awaitTurn(req *Request) (err error) {
 	defer func() { req.Queued = time.Since(req.Received) }()
 	opt := &c.srv.opt
 	if req.Key != keyProduce {
-		return opt.Scheduler.AdmitRequest(c.ctx, &req.flow, cost)
+		opt.Scheduler.ChargeRequest(&req.flow, cost)
+		return nil
 	}
 
 	if c.standing.refused.Swap(false) && !c.standing.light {
@@ -43,13 +44,14 @@ func (c *Conn) awaitTurn(req *Request) (err error) {
 			return err
 		}
 	}
-	if opt.AwaitRoom != nil {
-		if err := opt.AwaitRoom(c.ctx); err != nil {
-			return err
-		}
-	}
 	req.p.write, err = opt.Scheduler.AdmitWrite(c.ctx, &req.flow, cost)
-	c.standing.light = req.p.write.Light()
+	c.standing.light = req.Light()
+	if err != nil || req.Light() || opt.AwaitRoom == nil {
+		return err
+	}
+	if err = opt.AwaitRoom(c.ctx); err != nil {
+		req.p.write.Drop()
+	}
 	return err
 }
 
@@ -110,10 +112,5 @@ func (r *Request) endWrite(resp kmsg.Response) {
 // Flow returns the sender as the scheduler knows it.
 func (r *Request) Flow() *fairshare.Flow { return &r.flow }
 
-// Write returns the place of a Produce request in the scheduler, or nil.
-func (r *Request) Write() *fairshare.Write {
-	if r.p == nil {
-		return nil
-	}
-	return r.p.write
-}
+// Light reports whether a Produce request is of a flow with a small share of the node.
+func (r *Request) Light() bool { return r.p != nil && r.p.write.Light() }

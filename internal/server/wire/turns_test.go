@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/fairshare"
+	"chronik/internal/base/fairshare/fairsharetest"
 	"chronik/internal/base/testkit"
 )
 
@@ -45,7 +46,7 @@ func exchangeAs(c net.Conn, clientID string, req kmsg.Request) error {
 // end in these queues, they leave nothing behind.
 func TestLightProducerPassesTheQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const heavy, large = 8, 3 << 19
+		const heavy, large = 6, 9 << 20
 		conns, answers := make(chan *Conn, heavy), make(chan func(), heavy)
 		serve := func(_ context.Context, req *Request, reply func(kmsg.Response)) {
 			resp := req.Body.ResponseKind()
@@ -58,7 +59,7 @@ func TestLightProducerPassesTheQueues(t *testing.T) {
 			}
 			reply(resp)
 		}
-		memory, scheduler := NewBudget(7<<20), fairshare.New(fairshare.Options{})
+		memory, scheduler := NewBudget(40<<20), fairshare.New(fairshare.Options{})
 		dial, _, done := piped(t, Options{Memory: memory, Scheduler: scheduler, Handler: &testHandler{serve}})
 		defer done()
 
@@ -105,8 +106,8 @@ func TestFlowOfARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		flows := make(chan fairshare.Flow, 1)
 		serve := func(_ context.Context, req *Request, reply func(kmsg.Response)) {
-			if (req.Write() != nil) != (req.Key == keyProduce) || req.Flow().User != req.client.User {
-				t.Errorf("request %d has the write %v and the flow %+v", req.Key, req.Write(), req.Flow())
+			if req.Light() != (req.Key == keyProduce) || req.Flow().User != req.client.User {
+				t.Errorf("request %d is light: %v, and has the flow %+v", req.Key, req.Light(), req.Flow())
 			}
 			flows <- *req.Flow()
 			reply(req.Body.ResponseKind())
@@ -164,12 +165,12 @@ func TestRefusedWritesGiveWay(t *testing.T) {
 				reply(resp)
 			}
 			scheduler := fairshare.New(fairshare.Options{})
+			fairsharetest.Congest(t.Context(), scheduler)
 			dial, _, done := piped(t, Options{Scheduler: scheduler, Handler: &testHandler{serve}})
 			defer done()
 
 			conn, req, lastSecond := dial(), produceTo("t", 100_000), 0
 			for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(5 * time.Millisecond) {
-				scheduler.PeerIsLate(2)
 				if c.unsent {
 					testkit.NoErr(t, sendAs(conn, "backfill", req))
 				} else {

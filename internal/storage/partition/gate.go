@@ -8,8 +8,6 @@ type Gate func(batch []byte, propose func(epoch int32)) error
 func (p *Partition) SetGate(g Gate) { p.gate = g }
 
 func (p *Partition) appendThroughGate(batch []byte, opt AppendOptions, done func(AppendResult)) {
-	// The scheduler must not hold the batch. A later one of the Gate's owner would overtake it, and void the decision.
-	opt.Write = nil
 	err := p.gate(batch, func(epoch int32) { p.append(batch, opt, epoch, done) })
 	if err != nil {
 		p.Refused(batch)

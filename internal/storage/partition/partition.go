@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/record"
@@ -56,7 +55,6 @@ type Partition struct {
 	sm      *StateMachine
 	traffic atomic.Uint64
 	gate    Gate // nil: all batches pass
-	stage   fairshare.Stage
 
 	compacting atomic.Bool
 	// covered is the end of the log that the last pass has covered completely.
@@ -85,8 +83,8 @@ type AppendOptions struct {
 	// Admitter decides about a producer that the partition does not know; nil admits all. It is told the RaftGroup.
 	Admitter  Admitter
 	RaftGroup ident.RaftGroupID
-	// Write is the request of the batch in the scheduler, which may delay the batch. With nil, it is proposed at once.
-	Write *fairshare.Write
+	// Light is raftgroup.ProposeOptions.Light.
+	Light bool
 }
 
 // AppendResult is the result of an append.
@@ -181,7 +179,7 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 		return
 	}
 	b.bytes = batch
-	po := raftgroup.ProposeOptions{Term: ident.Term(epoch), Release: releaseEntry}
+	po := raftgroup.ProposeOptions{Term: ident.Term(epoch), Release: releaseEntry, Light: opt.Light}
 	if opt.Timeout > 0 {
 		po.Deadline = now.Add(opt.Timeout)
 	}
@@ -193,36 +191,7 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 		po.MinReplicas = opt.MinISR
 	}
 	p.traffic.Add(uint64(len(batch)))
-	entry := encodeBatch(ms, b)
-	if p.stage.Passes(opt.Write) {
-		p.replica.Propose(entry, po, w)
-		return
-	}
-	p.proposeInTurn(entry, po, w, &opt, lead.epoch)
-}
-
-// proposeInTurn proposes an entry when the scheduler allows it. The entry has decisions of the leader of an epoch, so
-// a later leadership of this replica must not propose it.
-//
-// Meanwhile all entries but the batches of its connection may overtake it. Apply decides about sequences, transactions
-// and closed partitions, so the batch is then refused like one that has arrived late.
-func (p *Partition) proposeInTurn(
-	entry []byte, po raftgroup.ProposeOptions, w *appendWaiter, opt *AppendOptions, epoch int32,
-) {
-	held := fairshare.Batch{Bytes: len(entry), Deadline: po.Deadline}
-	held.Begin = func() {
-		if lead := p.leading(); lead == nil || lead.epoch != epoch {
-			w.Applied(0, 0, nil, raftgroup.ErrNotLeader)
-			return
-		}
-		p.replica.Propose(entry, po, w)
-	}
-
-	// With acks=0, the producer sends nothing again, and may close its connection right after the batch.
-	if opt.Acks != 0 {
-		held.Abandon = func() { w.Applied(0, 0, nil, raftgroup.ErrTimeout) }
-	}
-	p.stage.Submit(opt.Write, held)
+	p.replica.Propose(encodeBatch(ms, b), po, w)
 }
 
 // Refused informs the partition about a batch that is refused before Append. The producer will send it again, and its

@@ -120,7 +120,7 @@ func (h *life) open(logFS, fs vfs.FS) (*raftlog.Log, *StateMachine) {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: logFS, Dir: "/raftlog", DirectoryID: dirIDOf(1), Create: true, FileBytes: 64 << 10, MaxBytes: 1 << 20,
 		CacheBytes: 1, WriteOnce: true, LeastRun: h.leastRun, Upgraded: func() bool { return h.upgraded },
-		StepTime: func() time.Duration { return h.stepTime }, LeastStep: vfs.BlockBytes,
+		StepTime: h.stepTime, LeastStep: vfs.BlockBytes,
 	})
 	h.must(err)
 	if log.Replica(1) == nil {

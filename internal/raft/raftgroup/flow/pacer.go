@@ -37,6 +37,8 @@ type Replica interface {
 	UrgentEntries() (termStart, urgentCommit ident.Index)
 	// InHurry reports whether an election, a membership change or a hand-over waits for the entries of this leader.
 	InHurry() bool
+	// IsLight reports whether the entries of the group go before those of others.
+	IsLight() bool
 }
 
 // PacerConfig describes the replica of a Pacer.
@@ -163,7 +165,7 @@ func (p *Pacer) readToApply(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	if !p.applyQueued {
 		p.applyQueued = true
 		need := min(p.estimateBytes(lo, hi), applyTurnBytes)
-		q.enqueue(claim{replica: p.replica, need: need, turn: p.resumeApply}, inTurn || p.replica.InHurry())
+		q.enqueue(claim{replica: p.replica, need: need, turn: p.resumeApply}, inTurn || p.goesFirst())
 	}
 	return nil, nil
 }
@@ -217,13 +219,18 @@ func (p *Pacer) hasCredit(id uint64, w *window, uncounted int64) bool {
 // SendAppend sends a MsgApp to a follower's node, if that has granted credit.
 func (p *Pacer) SendAppend(o *raftwire.Outbox, node ident.NodeID, m *pb.Message) {
 	w := p.node.windows.find(node)
-	bytes, ok := p.admitAppend(m, w)
+	express := false
+	if p.replica.IsLight() {
+		m.Context = lightContext
+		express = p.takesExpress(m, w)
+	}
+	bytes, ok := p.admitAppend(m, w, express)
 	if !ok {
 		return
 	}
 
 	class := transport.Append
-	if bytes == 0 && p.mayOvertake(node, m) {
+	if express || bytes == 0 && p.mayOvertake(node, m) {
 		class = transport.Control
 	}
 	o.AddAppend(node, class, raftwire.Append{Group: p.group, Message: m, OnDrop: p, Meter: w, Bytes: bytes})
@@ -236,7 +243,7 @@ func (p *Pacer) Dropped(to ident.ReplicaID) {
 
 // admitAppend reports whether an append is sent now, and the bytes that it takes of the window w, which may be nil. It
 // removes the entries from m that are on their way.
-func (p *Pacer) admitAppend(m *pb.Message, w *window) (bytes int64, ok bool) {
+func (p *Pacer) admitAppend(m *pb.Message, w *window, express bool) (bytes int64, ok bool) {
 	id := m.GetTo()
 	t := p.turnOf(id)
 	if t != nil && !cutBefore(m, t.firstMissing) {
@@ -245,7 +252,7 @@ func (p *Pacer) admitAppend(m *pb.Message, w *window) (bytes int64, ok bool) {
 
 	// A held follower is not even sent small entries: they would leave a gap.
 	f := p.findHeld(id)
-	exempt := p.exempt || etcdraft.IsSmall(m.GetEntries())
+	exempt := p.exempt || express || etcdraft.IsSmall(m.GetEntries())
 	if f == nil && !exempt && !p.hasCredit(id, w, 0) {
 		f = p.holdFollower(id, w)
 	}
@@ -307,7 +314,7 @@ func (p *Pacer) holdFollower(id uint64, w *window) *heldFollower {
 	f = &heldFollower{id: id}
 	if p.replica.State().IsLeader() { // else the append is left over from a lost leadership
 		p.held = append(p.held, f)
-		p.awaitTurn(f, w, p.replica.InHurry())
+		p.awaitTurn(f, w, p.goesFirst())
 	}
 	return f
 }

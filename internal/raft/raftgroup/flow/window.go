@@ -36,7 +36,7 @@ type windows struct {
 	storedByTick [rateTicks]int64
 }
 
-// window is the flow control with one peer. windows.mu guards all but the quota.
+// window is the flow control with one peer. windows.mu guards all but the quota and express.
 type window struct {
 	all  *windows
 	node ident.NodeID
@@ -52,6 +52,10 @@ type window struct {
 
 	// peerMark is the peer's latest mark, or 0. granted is the credit that it got.
 	peerMark, granted int64
+
+	// express is what is left of expressBudget. busyFor is in ticks, and sentAtTick is sent at the last one.
+	express             atomic.Int64
+	busyFor, sentAtTick int64
 }
 
 func (ws *windows) connect(node ident.NodeID) {
@@ -105,8 +109,10 @@ func (ws *windows) isCongested(node ident.NodeID) bool {
 	ws.mu.RLock()
 	defer ws.mu.RUnlock()
 	w := ws.byNode[node]
-	return w != nil && w.sent-w.arrived > w.size/2
+	return w != nil && w.isCongested()
 }
+
+func (w *window) isCongested() bool { return w.sent-w.arrived > w.size/2 }
 
 func (ws *windows) requestLocked(w *window) {
 	w.requestAt = w.sent + w.size/4
@@ -195,6 +201,7 @@ func (ws *windows) tick() {
 
 	for _, w := range ws.byNode {
 		w.quota.tick()
+		w.renewExpress()
 		if !w.peerGrants { // it may have an older release
 			ws.moveLocked(w, w.sent, maxWindow)
 		}

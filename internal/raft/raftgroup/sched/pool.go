@@ -18,12 +18,25 @@ type Pool[T any] struct {
 // DeferredPerBatch is the number of items of shard.deferred in a batch, unless the batch has even more other items.
 const DeferredPerBatch = 64
 
+// flushEvery is the number of items after which a worker flushes: more make fuller frames, fewer make a shorter wait.
+const flushEvery = 32
+
+// Worker is the work of one shard.
+type Worker[T any] struct {
+	Do func(T)
+	// Flush hands on the results of the items since the last call.
+	Flush func()
+}
+
 // shard is one worker's queue.
 type shard[T any] struct {
 	mu   sync.Mutex
 	cond sync.Cond
 	// queue holds the waiting items, in order. The worker swaps it for an empty one.
 	queue []T
+	// light holds the items that pass all others. After each round of them, one other item runs, so none starves.
+	light    []T
+	hasLight atomic.Bool
 	// deferred holds the items that may wait for those in queue (rule B2). Each batch has some of them.
 	deferred []T
 	closed   bool
@@ -36,16 +49,15 @@ type shard[T any] struct {
 	yields bool
 }
 
-// NewPool starts n workers. newWork is called once for each worker and returns its work: a function that takes
-// waiting items, in order, and calls progress after each. For yields, see shard.
-func NewPool[T any](n int, yields bool, newWork func(progress func()) func([]T)) *Pool[T] {
+// NewPool starts n workers. newWorker is called once for each. For yields, see shard.
+func NewPool[T any](n int, yields bool, newWorker func() Worker[T]) *Pool[T] {
 	p := &Pool[T]{}
 	for range n {
 		s := &shard[T]{yields: yields}
 		s.cond.L = &s.mu
 		p.shards = append(p.shards, s)
-		work := newWork(s.noteProgress)
-		p.wg.Go(func() { s.loop(work) })
+		w := newWorker()
+		p.wg.Go(func() { s.loop(w) })
 	}
 	return p
 }
@@ -57,21 +69,30 @@ func (s *shard[T]) noteProgress() {
 	}
 }
 
-func (s *shard[T]) loop(work func([]T)) {
-	var batch []T
+func (s *shard[T]) loop(w Worker[T]) {
+	var batch, light []T
+	passLight := func() {
+		if s.hasLight.Load() {
+			light = s.takeLight(light)
+			s.run(w, light, func() {})
+		}
+	}
+
 	for {
 		s.mu.Lock()
 		s.busy = false
-		for len(s.queue)+len(s.deferred) == 0 && !s.closed {
+		for s.isEmpty() && !s.closed {
 			s.cond.Wait()
 		}
-		if len(s.queue)+len(s.deferred) == 0 {
+		if s.isEmpty() {
 			s.mu.Unlock()
 			return
 		}
 
-		if s.yields {
+		s.busy = true
+		if s.yields && len(s.queue)+len(s.deferred) > 0 {
 			s.mu.Unlock()
+			passLight()
 			runtime.Gosched()
 			s.mu.Lock()
 		}
@@ -81,19 +102,48 @@ func (s *shard[T]) loop(work func([]T)) {
 		batch = append(batch, s.deferred[:n]...)
 		clear(s.deferred[:n])
 		s.deferred = s.deferred[n:]
-		s.busy = true
 		s.mu.Unlock()
 
-		work(batch)
-		clear(batch)
+		passLight()
+		s.run(w, batch, passLight)
 	}
 }
 
-// Add queues an item on a shard. After Close it does nothing.
-func (p *Pool[T]) Add(at int, item T) {
+func (s *shard[T]) isEmpty() bool { return len(s.queue)+len(s.light)+len(s.deferred) == 0 }
+
+// takeLight swaps the light items for a slice that is free.
+func (s *shard[T]) takeLight(free []T) (items []T) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	items, s.light = s.light, free[:0]
+	s.hasLight.Store(false)
+	return items
+}
+
+// run does the items in order, and clears them.
+func (s *shard[T]) run(w Worker[T], items []T, afterEach func()) {
+	for i, item := range items {
+		w.Do(item)
+		s.noteProgress()
+		if (i+1)%flushEvery == 0 || i+1 == len(items) {
+			w.Flush()
+		}
+		afterEach()
+	}
+	clear(items)
+}
+
+// Add queues an item on a shard. A light one waits for at most one other item. After Close it does nothing.
+func (p *Pool[T]) Add(at int, item T, light bool) {
 	s := p.shards[at]
 	s.mu.Lock()
-	if !s.closed {
+	switch {
+	case s.closed:
+	case light:
+		s.light = append(s.light, item)
+		s.hasLight.Store(true)
+		s.cond.Signal()
+	default:
 		s.queue = append(s.queue, item)
 		if len(s.queue) == 1 {
 			s.cond.Signal()

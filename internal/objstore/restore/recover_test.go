@@ -460,6 +460,14 @@ func TestRecoverPrefersWhatCanBeRead(t *testing.T) {
 	}
 }
 
+// awaitCoordinator returns when the coordinator of a group is elected and loaded. A node is ready before that. The client
+// repeats these two requests meanwhile, but not those for share groups.
+func awaitCoordinator(t *testing.T, adm *kadm.Client, group string) {
+	t.Helper()
+	noErr(t, adm.FindGroupCoordinators(t.Context(), group).Error())
+	_, _ = adm.FetchOffsets(t.Context(), group) // a share group has none
+}
+
 // The groups have read records that never reached the survivor. New records get their offsets.
 func TestRecoveredGroupsSkipNoNewRecords(t *testing.T) {
 	disk, ctx := vfs.NewCrashableMem(), t.Context()
@@ -469,14 +477,15 @@ func TestRecoveredGroupsSkipNoNewRecords(t *testing.T) {
 	noErr(t, cl.ProduceSync(ctx, kgo.StringRecord("a")).FirstErr())
 	ahead.AddOffset("orders", 0, 5, -1)
 	noErr(t, adm.CommitAllOffsets(ctx, "billing", ahead))
+	awaitCoordinator(t, adm, "jobs")
 	noErr(t, must(adm.AlterShareGroupOffsets(ctx, "jobs", ahead)).Error())
 	stop()
 	must(Recover(ctx, RecoverOptions{FS: disk, Dir: testDir}))
 	cl, stop = node(t, disk)
 	defer stop()
 	adm = kadm.NewClient(cl)
-	// A node is ready before its shards have leaders. Unlike the next requests, this one is repeated until they have.
-	noErr(t, adm.FindGroupCoordinators(ctx, "billing", "jobs").Error())
+	awaitCoordinator(t, adm, "billing")
+	awaitCoordinator(t, adm, "jobs")
 	committed, _ := must(adm.FetchOffsets(ctx, "billing")).Lookup("orders", 0)
 	start := must(adm.DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["orders"][0]
 	if committed.At != 1 || start.StartOffset != 1 {

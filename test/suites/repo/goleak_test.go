@@ -13,6 +13,7 @@ import (
 // noLeakTest are packages with goroutines but without tests of their own, and the package whose tests run them.
 var noLeakTest = map[string]string{
 	"internal/objstore/bucket/buckettest":   "internal/objstore/stores",
+	"internal/base/fairshare/fairsharetest": "internal/server/wire",
 	"internal/mirror/source":                "internal/mirror",
 	"internal/mirror/copier":                "internal/mirror",
 	"test/lib/fakeleader":                   "internal/objstore/scheduler",

@@ -144,6 +144,9 @@ func columnsAndFiles(c *harness.Cluster, p *page) {
 		var saved []byte
 		c.Eventually(time.Minute, "the download", func() (err error) {
 			saved, err = os.ReadFile(filepath.Join(dir, f.file))
+			if err == nil && len(saved) == 0 {
+				return os.ErrNotExist // Chromium reserves the name with an empty file
+			}
 			return err
 		})
 		p.says("dialog[open] footer > [role=status]", "2")

@@ -86,7 +86,7 @@ func (c company) explain(token string, flags ...string) api.TokenVerdict {
 	c.t.Helper()
 	var all []api.TokenVerdict
 	code := c.CLIJSON(&all, append([]string{"security", "token", save(c.t, "token", token)}, flags...)...)
-	if len(all) != 1 || all[0].Accepted != (code == 0) {
+	if len(all) != 1 || (all[0].Accepted && !all[0].Unsafe) != (code == 0) {
 		c.t.Fatalf("exit code %d: %+v", code, all)
 	}
 	return all[0]

@@ -81,7 +81,7 @@ func TestKeycloak(t *testing.T) {
 	c.Must("acl", "create", "--principal", "Group:/contractors", "--operation", "All", "--topic", "shop-cards", "--deny")
 	c.syncMetadata()
 	c.wantStatus("403", c.http(), 3, cards, k.userToken("carl"))
-	c.Must("security", "check")
+	c.wantFinding(1, api.ProviderDecides) // it still fails, because node 3 reads other claims
 
 	// The first tokens with a new key work.
 	k.admin("POST", "/company/components", `{"name":"next","providerId":"rsa-generated",

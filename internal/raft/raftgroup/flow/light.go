@@ -22,7 +22,14 @@ var lightContext = []byte{1}
 // IsLight reports whether an append is of a light group.
 func IsLight(m *pb.Message) bool { return bytes.Equal(m.GetContext(), lightContext) }
 
-func (p *Pacer) goesFirst() bool { return p.replica.InHurry() || p.replica.IsLight() }
+// isLightAfter reports whether the entries after an index are light work. A backlog of more than one turn is not, even
+// of a light group: it would return to the head of a line after each turn.
+func (p *Pacer) isLightAfter(index uint64) bool {
+	return p.replica.IsLight() && p.estimateBytes(index, uint64(p.replica.State().Last)) <= sendTurnBytes
+}
+
+// goesFirst reports whether the entries after an index take the head of a line.
+func (p *Pacer) goesFirst(index uint64) bool { return p.replica.InHurry() || p.isLightAfter(index) }
 
 // takesExpress reports whether a light append takes the control stream, to pass a busy append stream.
 // It then needs no credit.

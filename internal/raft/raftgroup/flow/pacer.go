@@ -165,7 +165,7 @@ func (p *Pacer) readToApply(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	if !p.applyQueued {
 		p.applyQueued = true
 		need := min(p.estimateBytes(lo, hi), applyTurnBytes)
-		q.enqueue(claim{replica: p.replica, need: need, turn: p.resumeApply}, inTurn || p.goesFirst())
+		q.enqueue(claim{replica: p.replica, need: need, turn: p.resumeApply}, inTurn || p.goesFirst(lo-1))
 	}
 	return nil, nil
 }
@@ -220,7 +220,7 @@ func (p *Pacer) hasCredit(id uint64, w *window, uncounted int64) bool {
 func (p *Pacer) SendAppend(o *raftwire.Outbox, node ident.NodeID, m *pb.Message) {
 	w := p.node.windows.find(node)
 	express := false
-	if p.replica.IsLight() {
+	if p.isLightAfter(m.GetIndex()) {
 		m.Context = lightContext
 		express = p.takesExpress(m, w)
 	}
@@ -314,7 +314,7 @@ func (p *Pacer) holdFollower(id uint64, w *window) *heldFollower {
 	f = &heldFollower{id: id}
 	if p.replica.State().IsLeader() { // else the append is left over from a lost leadership
 		p.held = append(p.held, f)
-		p.awaitTurn(f, w, p.goesFirst())
+		p.awaitTurn(f, w, p.goesFirst(p.progressOf(id).Match))
 	}
 	return f
 }

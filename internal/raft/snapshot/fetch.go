@@ -43,6 +43,7 @@ type fetch struct {
 	checked bool
 
 	attempts int
+	shares   int   // that it holds of Receiver.slots
 	reserved int64 // guarded by Receiver.mu
 	// frees: the snapshot frees more bytes on this disk than it needs, because the live generation has files that it
 	// lacks. So it may use a part of the reserve.
@@ -128,12 +129,14 @@ func (t *fetch) run() (*Staged, error) {
 	if err := t.r.reserve(t, 0); err != nil {
 		return nil, err
 	}
-	takes := sharesOf(t.offer.Bytes)
-	err = t.r.slots.acquire(t.ctx, t.opt.Priority, takes, renewEvery, t.renew)
-	if err != nil {
+	expected := t.offer.Bytes
+	if t.opt.Omit != nil {
+		expected = 0 // the listing will tell
+	}
+	defer func() { t.r.slots.release(t.shares) }()
+	if err := t.awaitSlot(expected); err != nil {
 		return nil, err
 	}
-	defer func() { t.r.slots.release(takes) }()
 
 	stop := t.watch()
 	defer stop()
@@ -145,10 +148,15 @@ func (t *fetch) run() (*Staged, error) {
 	if err != nil {
 		return nil, t.explain(err)
 	}
-	if rest := sharesOf(t.wantedBytes()); rest < takes {
-		t.r.slots.release(takes - rest)
-		takes = rest
+	if sharesOf(t.wantedBytes()) > t.shares {
+		stop()
+		if err := t.awaitSlot(t.wantedBytes()); err != nil {
+			return nil, err
+		}
+		t.progress()
 	}
+
+	t.startHashes(l)
 	ck, err := t.fetchFiles(l)
 	if err != nil {
 		return nil, t.explain(err)
@@ -168,6 +176,19 @@ func (t *fetch) run() (*Staged, error) {
 		BytesReused:   s.BytesReused,
 		Took:          time.Since(t.started),
 	}, nil
+}
+
+// awaitSlot waits for the shares of so many bytes. It holds none meanwhile, or two Fetches could wait for each other.
+func (t *fetch) awaitSlot(bytes int64) error {
+	t.r.slots.release(t.shares)
+	t.shares = 0
+	t.setState(StateQueued)
+
+	err := t.r.slots.acquire(t.ctx, t.opt.Priority, sharesOf(bytes), renewEvery, t.renew)
+	if err == nil {
+		t.shares = sharesOf(bytes)
+	}
+	return err
 }
 
 // watch starts the watchdog, which ends the transfer if there is no progress.

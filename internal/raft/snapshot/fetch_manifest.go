@@ -40,8 +40,7 @@ func (t *fetch) awaitHash(f *ManifestFile, chunk int) error {
 	return nil
 }
 
-// fetchListing fetches names and sizes, and starts to fetch the hashes if they are needed. A source of an older
-// release knows only whole manifests, so it fetches that.
+// fetchListing fetches names and sizes. A source of an older release knows only whole manifests, so it fetches that.
 func (t *fetch) fetchListing() (*listing, error) {
 	l := &t.listing
 	err := t.retry(func(source int) (err error) {
@@ -65,9 +64,14 @@ func (t *fetch) fetchListing() (*listing, error) {
 			return nil, err
 		}
 	}
+	return l, nil
+}
+
+// startHashes starts to fetch the hashes of a listing, if they are needed.
+func (t *fetch) startHashes(l *listing) {
 	if !t.needsHashes(l) {
 		t.checked = true
-		return l, nil
+		return
 	}
 	l.known = make(map[*ManifestFile]*atomic.Int64)
 	l.arrived = make(chan struct{}, 1)
@@ -85,7 +89,6 @@ func (t *fetch) fetchListing() (*listing, error) {
 			}
 		}
 	})
-	return l, nil
 }
 
 // wantedBytes returns the size of the snapshot without the omitted files.

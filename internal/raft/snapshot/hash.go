@@ -168,7 +168,7 @@ const (
 // filesReply lists the files of a pin. The first request for hashes begins to compute them. So a receiver can reserve
 // space and start with the first file while the source hashes the next.
 func (s *Server) filesReply(ctx context.Context, r request) []byte {
-	p, refusal := s.turnOf(ctx, r.pin)
+	p, refusal := s.turnOf(ctx, r.pin, onlyState)
 	if p == nil {
 		return refusal
 	}
@@ -184,7 +184,7 @@ func (s *Server) filesReply(ctx context.Context, r request) []byte {
 
 // hashesReply returns the known hashes of a file. It waits a while for the first one.
 func (s *Server) hashesReply(ctx context.Context, r request) []byte {
-	p, refusal := s.turnOf(ctx, r.pin)
+	p, refusal := s.turnOf(ctx, r.pin, anyFile)
 	if p == nil {
 		return refusal
 	}

@@ -109,7 +109,7 @@ func decodeOmitRequest(b []byte) (omitRequest, error) {
 
 // omitReply records the files that the receiver of a pin does not fetch.
 func (s *Server) omitReply(ctx context.Context, r omitRequest) []byte {
-	p, refusal := s.turnOf(ctx, r.pin)
+	p, refusal := s.turnOf(ctx, r.pin, onlyState)
 	if p == nil {
 		return refusal
 	}
@@ -132,8 +132,8 @@ func (s *Server) omitReply(ctx context.Context, r omitRequest) []byte {
 
 	if p.slot {
 		s.slots += sharesOf(p.Bytes) - sharesOf(p.wanted)
-		s.grantLocked()
 	}
+	s.grantLocked()
 	return []byte{byte(statusOK)}
 }
 

@@ -354,15 +354,25 @@ func (s *Server) expire() {
 	}
 }
 
+// reach is what a request reads of a pin.
+type reach uint8
+
+const (
+	anyFile reach = iota
+	// onlyState is the list of files and the checkpoint, by which a receiver chooses what it omits. A small state needs
+	// no slot, because the size of the transfer is not known yet.
+	onlyState
+)
+
 // turn is the hold of a request on a pin.
 type turn struct {
 	*servedPin
 	waiting bool // there is no slot, and the files are not held
 }
 
-// acquire holds the files of a pin for one request. It waits a while for the pin's slot. nil means that there
-// is no such pin.
-func (s *Server) acquire(ctx context.Context, id uint64) *turn {
+// acquire holds the files of a pin for one request. It waits a while for the pin's slot, if the request needs
+// one. nil means that there is no such pin.
+func (s *Server) acquire(ctx context.Context, id uint64, reads reach) *turn {
 	s.mu.Lock()
 	p := s.pins[id]
 	if p == nil {
@@ -373,7 +383,8 @@ func (s *Server) acquire(ctx context.Context, id uint64) *turn {
 	if p.started.IsZero() {
 		p.started = p.asked
 	}
-	if !p.slot {
+	needsSlot := reads == anyFile || p.files[0].size > shareBytes
+	if !p.slot && needsSlot {
 		s.renewLocked(p) // it cannot make progress without a slot
 		if !slices.Contains(s.queue, p) {
 			s.queue = append(s.queue, p)
@@ -385,7 +396,7 @@ func (s *Server) acquire(ctx context.Context, id uint64) *turn {
 			return &turn{servedPin: p, waiting: true}
 		}
 	}
-	if p.slot {
+	if p.slot || !needsSlot {
 		defer s.mu.Unlock()
 		return s.holdLocked(p)
 	}

@@ -89,7 +89,7 @@ func decodePrefixRequest(b []byte) (prefixRequest, error) {
 // prefixReply hashes prefixes of a chunk. Bytes after the file size in the checkpoint are never read, because
 // they are not part of the snapshot.
 func (s *Server) prefixReply(ctx context.Context, r prefixRequest) []byte {
-	p, refusal := s.turnOf(ctx, r.pin)
+	p, refusal := s.turnOf(ctx, r.pin, anyFile)
 	if p == nil {
 		return refusal
 	}

@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
 )
 
 // minBytesPerSecond is the rate below which a reader loses its pin.
@@ -255,8 +256,8 @@ func goneReply(pin uint64) []byte {
 
 // turnOf holds a pin with its slot for a request, until release. If it cannot, it returns the reply for the
 // refusal.
-func (s *Server) turnOf(ctx context.Context, pin uint64) (*servedPin, []byte) {
-	switch p := s.acquire(ctx, pin); {
+func (s *Server) turnOf(ctx context.Context, pin uint64, reads reach) (*servedPin, []byte) {
+	switch p := s.acquire(ctx, pin, reads); {
 	case p == nil:
 		return nil, goneReply(pin)
 	case p.waiting:
@@ -267,7 +268,7 @@ func (s *Server) turnOf(ctx context.Context, pin uint64) (*servedPin, []byte) {
 }
 
 func (s *Server) manifestReply(ctx context.Context, r request) []byte {
-	p, refusal := s.turnOf(ctx, r.pin)
+	p, refusal := s.turnOf(ctx, r.pin, anyFile)
 	if p == nil {
 		return refusal
 	}
@@ -295,7 +296,11 @@ func (s *Server) manifestReply(ctx context.Context, r request) []byte {
 }
 
 func (s *Server) chunkReply(ctx context.Context, r request) []byte {
-	p, refusal := s.turnOf(ctx, r.pin)
+	reads := anyFile
+	if r.name == checkpoint.FileName {
+		reads = onlyState
+	}
+	p, refusal := s.turnOf(ctx, r.pin, reads)
 	if p == nil {
 		return refusal
 	}

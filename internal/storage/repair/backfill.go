@@ -25,7 +25,8 @@ import (
 const (
 	// backfillsAtOnce is the number of replicas of a node that backfill at a time.
 	backfillsAtOnce = 4
-	// votesFirst is the longest time for which a backfill leaves the network to replicas that do not vote yet.
+	// votesFirst is how long backfills wait for the next replica to get its vote. They leave it the disk and the
+	// network, unless the remaining ones are stuck.
 	votesFirst = 3 * time.Second
 	// planEvery is the time between two plans while there is work, and planEach is added for each incomplete replica.
 	planEvery = 50 * time.Millisecond
@@ -41,9 +42,11 @@ const (
 
 // backfills has the incomplete replicas of a node.
 type backfills struct {
-	// Only the job uses these. joining has the groups in which a replica of this node does not vote yet.
-	feed    *metadata.Feed
-	joining map[ident.RaftGroupID]bool
+	// Only the job uses these. joining has the groups in which a replica of this node does not vote yet, and
+	// joinedAt is when one last got its vote.
+	feed     *metadata.Feed
+	joining  map[ident.RaftGroupID]bool
+	joinedAt time.Time
 
 	// planned wakes the workers.
 	planned task.Signal
@@ -137,6 +140,7 @@ func (s *Service) learn(news metadata.News) {
 // learnGroup updates the list for one group. p is nil if it is deleted.
 func (s *Service) learnGroup(g ident.RaftGroupID, p *metadata.Partition) {
 	b := &s.backfills
+	wasJoining := b.joining[g]
 	delete(b.joining, g)
 	var own *metadata.Replica
 	if p != nil {
@@ -148,6 +152,8 @@ func (s *Service) learnGroup(g ident.RaftGroupID, p *metadata.Partition) {
 	}
 	if p.MayBackfill(own.ID) {
 		b.joining[g] = true
+	} else if wasJoining {
+		b.joinedAt = time.Now()
 	}
 
 	// Without the mark, only a file that someone has removed can be missing.
@@ -236,7 +242,7 @@ func (b *backfills) fillQueue(
 		case r == nil || f.running || time.Now().Before(f.retryAt) || !f.votes && !r.IsIncomplete():
 		case r.Status().Role == raftgroup.RoleLeader: // it does not serve if its majority needs that snapshot
 			leading = append(leading, f)
-		case len(b.joining) == 0 || time.Since(f.since) >= votesFirst:
+		case len(b.joining) == 0 || min(time.Since(f.since), time.Since(b.joinedAt)) >= votesFirst:
 			others = append(others, f)
 		}
 	}

@@ -8,8 +8,9 @@ import (
 const (
 	// controlStep is the time between two changes of the throttles.
 	controlStep = 50 * time.Millisecond
-	// targetDelay is the queueing delay that throttled work may add to writes.
-	targetDelay = 25 * time.Millisecond
+	// targetDelay is the queueing delay that background work may add to writes. Other clients may add clientDelay:
+	// their work restores no copies.
+	targetDelay, clientDelay = 25 * time.Millisecond, 8 * time.Millisecond
 	// fastIncrease is the part by which a limit rises in a step with less than half of that delay.
 	fastIncrease = 0.05
 	// producersGoneAfter is the time without a write after which the limits rise at each step.
@@ -92,17 +93,22 @@ func (s *Scheduler) control(now time.Time) {
 	isFirst := s.delay.sampledAt.IsZero()
 	delay, measured := s.delay.step(nearFloors, now)
 	for _, t := range throttles {
+		target := clientDelay
+		if t == s.background {
+			target = targetDelay
+		}
+
 		switch {
 		case s.clientsExempt && t != s.background, isFirst && measured && delay != unknownDelay:
 			t.limit = math.Inf(1)
 		case delay == unknownDelay:
 			t.limit, t.loweredAt = t.least(), now
 			s.delay.ignoreBefore = now.Add(smoothing)
-		case delay > targetDelay || s.writes.waiting > 0: // the window hides the delay of the writes in its queue
+		case delay > target || s.writes.waiting > 0: // the window hides the delay of the writes in its queue
 			if t.slowDown(now) {
 				s.delay.ignoreBefore = now
 			}
-		case measured && delay < targetDelay/2, now.Sub(s.delay.heardAt) > producersGoneAfter:
+		case measured && delay < target/2, now.Sub(s.delay.heardAt) > producersGoneAfter:
 			t.speedUp(fastIncrease, now)
 		case measured:
 			t.speedUp(0, now)

@@ -21,7 +21,13 @@ const entryBytes = etcdraft.MaxSizePerMsg * 2 / 3
 // memoryLog has the entries from index 2 on, as a founder's log.
 type memoryLog struct{ entries []raftlog.Entry }
 
-func (l *memoryLog) Bytes() int64           { return int64(len(l.entries)) * entryBytes }
+func (l *memoryLog) Bytes() (n int64) {
+	for _, e := range l.entries {
+		n += int64(len(e.Data))
+	}
+	return n
+}
+
 func (l *memoryLog) LastIndex() ident.Index { return ident.Index(len(l.entries) + 1) }
 
 func (l *memoryLog) Term(i ident.Index) (ident.Term, error) {

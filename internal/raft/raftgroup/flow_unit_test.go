@@ -22,6 +22,8 @@ type pacedLeader struct {
 	statuses []raftwire.Item
 	// express counts the bytes of entries on the control stream.
 	express int
+	// marked are the entries that were sent as light ones.
+	marked []uint64
 }
 
 func newPacedLeader(t *testing.T, limits flow.Memory) *pacedLeader {
@@ -52,6 +54,9 @@ func (l *pacedLeader) Send(to ident.NodeID, class transport.Class, bufs ...[]byt
 		} else if to == 3 {
 			if class == transport.Control {
 				l.express += it.EntryBytes
+			}
+			if flow.IsLight(it.Message) {
+				l.marked = appendIndexes(l.marked, it.Message)
 			}
 			l.follower.Reserve(0, int64(it.EntryBytes))
 			l.sent = appendIndexes(l.sent, it.Message)
@@ -160,4 +165,20 @@ func TestLightAppendsPassABusyStream(t *testing.T) {
 	want(0, "the group is heavy", false)
 	l.light = true
 	want(0, "the follower lags", false)
+}
+
+func TestBacklogOfALightGroupIsHeavy(t *testing.T) {
+	l := newPacedLeader(t, flow.Memory{Received: 2 * entryBytes})
+	l.light = true
+	for range 4 {
+		l.propose(1)
+		l.deliverStatuses()
+	}
+	for range 3 {
+		l.follower.ReleaseStored(0, entryBytes)
+		l.deliverStatuses()
+	}
+
+	wantIndexes(t, "sent", l.sent, 3, 4, 5, 6)
+	wantIndexes(t, "sent as light", l.marked, 3, 6)
 }

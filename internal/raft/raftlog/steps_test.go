@@ -263,7 +263,8 @@ func TestStepsFollowTheDisk(t *testing.T) {
 }
 
 // TestLightAppendWaitsForOneStep: it passes the appends of other replicas, and takes the earlier ones of its own along
-// (rule O9). One that comes later does not wait for the end of the batch.
+// (rule O9). One that comes later does not wait for the end of the batch. A power cut after any step keeps what it
+// has acknowledged.
 func TestLightAppendWaitsForOneStep(t *testing.T) {
 	withPlacer(t, inSteps(block), func(p *placer) {
 		var order []ident.ReplicaID
@@ -273,6 +274,7 @@ func TestLightAppendWaitsForOneStep(t *testing.T) {
 				Done: func(err error) {
 					check(p.t, err)
 					order = append(order, id)
+					p.wantDurable(id, run(id, 2, int(p.Replica(id).LastIndex())-1, 2, block)...)
 					then()
 				},
 			})

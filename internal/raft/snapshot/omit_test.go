@@ -59,6 +59,11 @@ func (g *rig) taken() [2]int {
 	return [2]int{all - g.server.slots, all - g.recv.slots.free}
 }
 
+// askForSlot sends the source a request that needs one.
+func (g *rig) askForSlot(pin uint64) {
+	testkit.Must(g.server.Handle(g.t.Context(), MethodChunk, request{pin: pin, name: "1.log", length: 1}.encode()))
+}
+
 // serveFrom replaces the rig's source.
 func (g *rig) serveFrom(opt ServerOptions) {
 	s := NewServer(opt)
@@ -126,7 +131,7 @@ func TestOmitReturnsItsSlots(t *testing.T) {
 			for range 2 {
 				other := testkit.Must(g.server.Pin(testGroup, testReplica, srcDir, sinkNode))
 				defer g.server.Unpin(other.ID)
-				testkit.Must(g.server.Handle(g.t.Context(), MethodFiles, request{pin: other.ID}.encode()))
+				g.askForSlot(other.ID)
 			}
 		},
 	} {
@@ -169,7 +174,7 @@ func TestOmitFreesTheSlotAtOnce(t *testing.T) {
 		var pins [3]uint64
 		for i := range pins {
 			pins[i] = testkit.Must(g.server.Pin(testGroup, testReplica, srcDir, sinkNode)).ID
-			testkit.Must(g.server.Handle(t.Context(), MethodFiles, request{pin: pins[i]}.encode()))
+			g.askForSlot(pins[i])
 		}
 		omit := func(pin uint64, files ...byte) status {
 			return status(testkit.Must(g.server.Handle(t.Context(), MethodOmit, omitRequest{pin, files}.encode()))[0])
@@ -183,6 +188,35 @@ func TestOmitFreesTheSlotAtOnce(t *testing.T) {
 		if taken := g.taken()[0]; taken != 2+shares {
 			t.Errorf("%d shares are in use", taken)
 		}
+	})
+}
+
+// A replica gets its vote while no whole slot is free on either node.
+func TestOmitNeedsNoWholeSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newOmitRig(t)
+		g.server.slots, g.recv.slots.free = 1, 1
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		_, err := g.recv.Fetch(ctx, g.offer(), g.opt, g.wire)
+		testkit.NoErr(t, err)
+		g.checkOmitted(g.fs, "0.log", "2.log")
+	})
+}
+
+// The wait is no lack of progress.
+func TestLargeRestWaitsForAWholeSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newOmitRig(t)
+		g.opt.Omit = func([]byte) ([]string, error) { return []string{"2.log"}, nil }
+		g.recv.slots.free = shares - 1
+		time.AfterFunc(time.Hour, func() { g.recv.slots.release(1) })
+
+		if got := testkit.Must(g.fetch()); got.Took < time.Hour || g.recv.slots.free != shares {
+			t.Errorf("it took %v, and left %d shares free", got.Took, g.recv.slots.free)
+		}
+		g.checkOmitted(g.fs, "2.log")
 	})
 }
 

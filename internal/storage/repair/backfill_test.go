@@ -3,6 +3,7 @@ package repair
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -90,4 +91,28 @@ func TestReturnedCopyEndsTheAdviceToDelete(t *testing.T) {
 	if err := plan(); err != nil {
 		t.Errorf("records arrive, and the job still reports: %v", err)
 	}
+}
+
+func TestBackfillWaitsWhileReplicasGetTheirVotes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Service{opt: Options{Host: &raftgroup.Host{}}}
+		b := &s.backfills
+		b.all, b.joining = backfillsWith(2).all, map[ident.RaftGroupID]bool{2: true, 3: true}
+		beginsAfter := func(d time.Duration) bool {
+			time.Sleep(d)
+			_, _ = b.fillQueue(metadata.NewCache().Image(), func(ident.ReplicaID) hostedReplica {
+				return incompleteReplica{}
+			})
+			return len(b.queue) > 0
+		}
+
+		time.Sleep(votesFirst)
+		s.learnGroup(2, &metadata.Partition{Replicas: []metadata.Replica{{ID: 2}}})
+		if beginsAfter(votesFirst / 2) {
+			t.Error("it begins just after another replica has got its vote")
+		}
+		if !beginsAfter(votesFirst / 2) {
+			t.Error("it waits for a replica that is stuck")
+		}
+	})
 }

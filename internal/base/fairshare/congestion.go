@@ -51,6 +51,9 @@ func (m *delayMeter) step(nearFloors bool, now time.Time) (time.Duration, bool) 
 	}
 	latency := m.total.Seconds() / float64(m.writes)
 	m.writes, m.total = 0, 0
+	if !nearFloors && latency < m.base/2 && latency > clientDelay.Seconds() {
+		*m = delayMeter{heardAt: m.heardAt} // a load has ended, and the throttled work would pass for the base delay
+	}
 	if m.sampledAt.IsZero() {
 		// It is unknown whether work that has never been slowed causes the first latency.
 		if !nearFloors && m.ignoreBefore.IsZero() && latency > targetDelay.Seconds() {

@@ -85,3 +85,16 @@ func TestFloorOfBacklog(t *testing.T) {
 		})
 	}
 }
+
+// Readers that begin after a time of slow writes give way, too.
+func TestBaseDelayIsMeasuredAgain(t *testing.T) {
+	simulate(t, func(m *model) {
+		m.setDelay(400 * time.Millisecond)
+		light := m.light()
+		pass(10)
+		m.greedy(32, 128*kib, func(ctx context.Context, cost int) error { return m.AdmitBacklog(ctx, &Flow{}, cost) })
+		m.setDelay(2 * time.Millisecond)
+		pass(5)
+		m.within("light p50", observe(10, light)[0].p50, 2, 35)
+	})
+}

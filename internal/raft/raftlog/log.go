@@ -30,8 +30,8 @@ type Log struct {
 	spaceAsked atomic.Bool
 	// writing is when the running write of a batch began, as the time since processStart. It is 0 between writes.
 	writing atomic.Int64
-	// lightAt is the time of the last light append, or nil.
-	lightAt atomic.Pointer[time.Time]
+	// lastLight is the last light append, or nil.
+	lastLight atomic.Pointer[lightAppend]
 	// newestVersion is how the two loops agree on files of version 3.
 	newestVersion struct{ wanted, inUse atomic.Bool }
 
@@ -169,9 +169,7 @@ func (l *Log) Append(a *Append) {
 	if isRun := l.opts.WriteOnce && o.placedBytes() >= l.opts.LeastRun; !isRun {
 		o.checked = checkSums(a.Entries) == nil // otherwise the sync loop finds the error, too
 	}
-	if a.Light {
-		l.lightAt.Store(new(time.Now()))
-	}
+	l.noteWeight(a)
 	if !a.Own {
 		detachSmall(a.Entries)
 	}

@@ -26,9 +26,25 @@ const (
 	firstStepRate = 256 << 20
 )
 
+type lightAppend struct {
+	replica ident.ReplicaID
+	at      time.Time
+}
+
+// noteWeight begins and ends the steps. Each load begins with light appends, so the steps end as soon as that replica
+// has heavy records. Otherwise a burst would pay for them without any other client.
+func (l *Log) noteWeight(a *Append) {
+	switch last := l.lastLight.Load(); {
+	case a.Light:
+		l.lastLight.Store(&lightAppend{a.Replica, time.Now()})
+	case last != nil && last.replica == a.Replica && len(a.Entries) > 0 && a.Entries[0].Summed > 0:
+		l.lastLight.CompareAndSwap(last, nil)
+	}
+}
+
 // stepTime returns for how long heavy appends may occupy the disk at a time, or 0 for no limit.
 func (l *Log) stepTime() time.Duration {
-	if at := l.lightAt.Load(); at == nil || time.Since(*at) > stepsFor || l.opts.StepTime > 0 {
+	if last := l.lastLight.Load(); last == nil || time.Since(last.at) > stepsFor || l.opts.StepTime > 0 {
 		return l.opts.StepTime
 	}
 	l.statsMu.Lock()

@@ -307,3 +307,16 @@ func TestStepsLastOnlyBesideLightAppends(t *testing.T) {
 		}
 	})
 }
+
+func TestStepsEndWhenTheLightReplicaGetsHeavy(t *testing.T) {
+	withPlacer(t, func(*Options) {}, func(p *placer) {
+		check(p.t, appendWait(p.Log, &Append{Replica: 1, HardState: HardState{Term: 2}, Light: true}))
+		for _, heavy := range []ident.ReplicaID{2, 1} {
+			_, done := p.startBlocks(heavy, 2, 0, 1)
+			check(p.t, <-done)
+			if inSteps := p.stepTime() > 0; inSteps != (heavy == 2) {
+				p.t.Errorf("after records of replica %d, the log writes in steps: %v", heavy, inSteps)
+			}
+		}
+	})
+}

@@ -294,7 +294,7 @@ func TestFollowerFails(t *testing.T) {
 		"serves nobody": func(_ *rig, s *Server) { s.SetFinder(nil) },
 		"no slot": func(_ *rig, s *Server) {
 			for n := range ident.NodeID(2) {
-				s.acquire(context.Background(), testkit.Must(s.pin(testGroup, 72, "/peer/g3", 40+n, false)).ID)
+				s.acquire(context.Background(), testkit.Must(s.pin(testGroup, 72, "/peer/g3", 40+n, false)).ID, anyFile)
 			}
 		},
 		"away": func(g *rig, _ *Server) { delete(g.wire.servers, 2) },

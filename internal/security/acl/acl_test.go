@@ -3,8 +3,9 @@ package acl
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"testing"
+
+	"chronik/internal/base/testkit"
 )
 
 var near = netip.MustParseAddr("10.0.0.8")
@@ -134,9 +135,8 @@ func TestOperationNamed(t *testing.T) {
 			t.Errorf("%q: %v, %v", name, op, err)
 		}
 	}
-	if _, err := OperationNamed("any"); err == nil || !strings.Contains(err.Error(), "want All, Alter,") {
-		t.Error(err)
-	}
+	_, err := OperationNamed("any")
+	testkit.GoldenErr(t, "unknown operation", err)
 }
 
 // Equal ACLs are kept once, and the order does not depend on that of their creation.

@@ -59,9 +59,7 @@ func TestNewGroups(t *testing.T) {
 	for i := range MaxGroups + 1 {
 		names = append(names, fmt.Sprintf("group-%04d", i))
 	}
-	if got := member("a", names[1:]...).String(); !strings.HasSuffix(got, "group-0020 and 980 more)") {
-		t.Error(got)
-	}
+	testkit.Golden(t, "many groups", member("a", names[1:]...).String())
 	for _, tooMany := range [][]string{names, {strings.Repeat("g", MaxGroupsBytes)}} {
 		if _, err := NewGroups(tooMany...); err == nil {
 			t.Errorf("%d groups are accepted", len(tooMany))

@@ -44,14 +44,15 @@ func TestEndOfAnyCertificateInTheChain(t *testing.T) {
 	node, root := m.cert("node", "middle", 365), m.cert("root", "root", 900)
 	ending, renewed := m.cert("middle", "root", 2), m.cert("middle", "root", 500)
 	for name, c := range map[string]struct {
-		cert, ca, setting, problem string
-		days                       int
+		cert, ca, setting string
+		problem           bool
+		days              int
 	}{
-		"it ends":         {node + ending, root, "tls.cert", "CN=middle expires in", 2},
-		"it has ended":    {node + m.cert("middle", "root", -1), root, "tls.cert", "CN=middle expired at", -1},
-		"it was renewed":  {node + ending + renewed, root, "tls.cert", "", 365},
-		"another CA ends": {node + renewed + m.cert("other", "root", 2), root, "tls.cert", "", 365},
-		"the root ends":   {node, renewed + m.cert("root", "root", 3), "tls.ca", "expires in", 3},
+		"it ends":         {node + ending, root, "tls.cert", true, 2},
+		"it has ended":    {node + m.cert("middle", "root", -1), root, "tls.cert", true, -1},
+		"it was renewed":  {node + ending + renewed, root, "tls.cert", false, 365},
+		"another CA ends": {node + renewed + m.cert("other", "root", 2), root, "tls.cert", false, 365},
+		"the root ends":   {node, renewed + m.cert("root", "root", 3), "tls.ca", true, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			save := func(text string) string {
@@ -76,17 +77,17 @@ func TestEndOfAnyCertificateInTheChain(t *testing.T) {
 			if want := m.now.AddDate(0, 0, c.days); !s.Expires.Equal(want) {
 				t.Errorf("it expires at %s, want %s", s.Expires, want)
 			}
-			if !strings.Contains(s.Problem, c.problem) || (s.Problem == "") != (c.problem == "") {
-				t.Errorf("the problem is %q, want %q", s.Problem, c.problem)
+			if (s.Problem != "") != c.problem {
+				t.Errorf("the problem is %q", s.Problem)
 			}
+			testkit.Golden(t, "problem", s.Problem, testkit.MaskTimes)
+
 			for _, after := range []time.Duration{-time.Second, time.Second} {
 				log.Reset()
 				now = s.Expires.Add(after)
 				k.Read()
 			}
-			if !strings.Contains(log.String(), "expired at") {
-				t.Errorf("the end is not logged at once: %s", &log)
-			}
+			testkit.Golden(t, "log at the end", log.String(), testkit.MaskTimes)
 		})
 	}
 }

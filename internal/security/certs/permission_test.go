@@ -2,14 +2,14 @@ package certs
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 )
 
 // The error of an unreadable key names the owner and the mode, and the hint has the command that helps.
@@ -19,14 +19,11 @@ func TestPermissionIsExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := explainPermission(file, &fs.PathError{Op: "open", Path: file, Err: fs.ErrPermission})
-	for _, want := range []string{"may not read " + file, "has the mode 0600 and belongs to " + UserName(os.Getuid())} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %s", err, want)
-		}
-	}
-	if want := fmt.Sprintf("as root: chown %s %s", UserName(os.Getuid()), file); !strings.Contains(hint.Of(err), want) {
-		t.Errorf("hint %q, want %q", hint.Of(err), want)
-	}
+	// The user may be root, and the hint says "as root:" to everybody.
+	user := testkit.MaskPattern(`(\w{3}|to) `+regexp.QuoteMeta(UserName(os.Getuid()))+`\b`, "$1 <user>")
+	testkit.GoldenErr(t, "error", err, user)
+	testkit.Golden(t, "hint", hint.Of(err), user)
+
 	if other := explainPermission(file, fs.ErrNotExist); !errors.Is(other, fs.ErrNotExist) || hint.Of(other) != "" {
 		t.Errorf("another error was changed: %v", other)
 	}

@@ -53,25 +53,24 @@ func TestReplacedCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := id.Certificate()
-	expect := func(what, reason string) {
+	masks := []testkit.Mask{testkit.MaskTimes, testkit.MaskDurations}
+	expect := func(what string) {
 		t.Helper()
 		log.Reset()
 		k.Read()
-		if id.Certificate() != first || !strings.Contains(log.String(), reason) || k.Status()[0].Problem == "" {
+		if id.Certificate() != first || log.Len() == 0 || k.Status()[0].Problem == "" {
 			t.Errorf("%s: replaced %v, log %s, status %+v", what, id.Certificate() != first, log, k.Status())
 		}
+		testkit.Golden(t, what, log.String(), masks...)
+
 		log.Reset()
 		k.Read()
 		if log.Len() > 0 {
 			t.Errorf("%s: reported again at once: %s", what, log)
 		}
 		*now = now.Add(time.Hour)
-		if true {
-			k.Read()
-		}
-		if !strings.Contains(log.String(), reason) {
-			t.Errorf("%s: not reported again after an hour", what)
-		}
+		k.Read()
+		testkit.Golden(t, what, log.String(), masks...) // it is reported again
 		log.Reset()
 	}
 	good := func(node int) {
@@ -89,23 +88,23 @@ func TestReplacedCertificate(t *testing.T) {
 	good(1)
 	_, other := ca.Issue("other", certs.Request{Node: 1, Names: []string{"a.example.com"}})
 	copyFile(t, other, key)
-	expect("another key", "does not belong to the certificate")
+	expect("another key")
 	good(2)
 	ca.Issue("served", certs.Request{Node: 1, Names: []string{"b.example.com"}})
-	expect("another name", "is not for a.example.com")
+	expect("another name")
 	good(3)
 	ca.Issue("served", certs.Request{
 		Node: 1, Names: []string{"a.example.com"}, From: now.Add(-48 * time.Hour), Until: now.Add(-24 * time.Hour),
 	})
-	expect("expired", "expired")
+	expect("expired")
 	good(4)
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
 	}
-	expect("no key", "no such file")
+	expect("no key")
 	good(5)
 	*now = now.Add(95 * 24 * time.Hour)
-	expect("expires soon", "expires in")
+	expect("expires soon")
 }
 
 // A node with an expired certificate starts, and uses the next one.
@@ -119,9 +118,7 @@ func TestExpiredAtStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.Read()
-	if !strings.Contains(log.String(), "expired") {
-		t.Errorf("not reported: %s", log)
-	}
+	testkit.Golden(t, "log", log.String(), testkit.MaskTimes)
 	ca.Issue("n", certs.Request{Node: 1, Names: []string{"a"}})
 	k.Read()
 	if !id.Certificate().Leaf.NotAfter.After(*now) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -225,9 +226,8 @@ func TestNextCertificateForClients(t *testing.T) {
 	use("the next one of the same CA, without the CA", cert, key)
 	cert, key = public.Node(1)
 	use("a public CA", cert, key)
-	if !strings.Contains(o.log.String(), "clients that trust only tls.ca refuse this node") {
-		t.Errorf("no warning: %s", o.log)
-	}
+	warnings := regexp.MustCompile(`level=WARN .*\n`).FindAllString(o.log.String(), -1)
+	testkit.Golden(t, "warnings", strings.Join(warnings, ""))
 	cert, key = inter.Node(1)
 	use("a public CA with an intermediate one", cert, key, inter.File)
 	cert, key = inter.Issue("next", certs.Request{Node: 1})

@@ -292,7 +292,5 @@ func TestExtensionsGoWithTheToken(t *testing.T) {
 		}
 	}
 	_, err := Read(write(t, filepath.Join(dir, "client.properties"), login+"sasl.oauthbearer.extensions=auth=x"))
-	if err == nil || !strings.Contains(err.Error(), `the extension "auth"`) {
-		t.Errorf("a reserved name: %v", err)
-	}
+	testkit.GoldenErr(t, "a reserved name", err)
 }

@@ -50,7 +50,6 @@ type signIn struct {
 	response func(*Attempt, *Response)
 	// finishAt is the redirect URI of the node that gets the response.
 	finishAt string
-	want     string
 }
 
 // run begins at one node, and finishes at another one.
@@ -100,52 +99,54 @@ func TestSignIn(t *testing.T) {
 // Rule A36.
 func TestRefusedSignIns(t *testing.T) {
 	p, other := oidctest.Start(t), oidctest.Start(t)
+	plain := strings.Replace(p.URL, "https", "http", 1)
+	masks := []testkit.Mask{
+		testkit.MaskValue(p.URL, "<provider>"), testkit.MaskValue(other.URL, "<other>"), testkit.MaskTimes,
+		testkit.MaskPattern(`(client_secret_file|x509): [^;]*`, "$1: <error of the system>"),
+	}
 	described := func(field string, value any) oidctest.Behaviour {
 		return oidctest.Behaviour{Description: claims{field: value}}
 	}
-	for _, s := range []signIn{
-		{claims: claims{"iss": other.URL}, want: other.URL + `", but oauth.issuer is "` + p.URL},
-		{claims: claims{"aud": "another"}, want: `ID token is "another", but oauth.client_id is "chronik"`},
-		{claims: claims{"aud": []string{"a\n", "b"}}, want: `audience of the ID token is "[a\n b]"`},
-		{claims: claims{"aud": strings.Repeat("a", 5000)}, want: `is "` + strings.Repeat("a", 200) + `", but`},
-		{claims: claims{"azp": "another"}, want: `client "another", but oauth.client_id is "chronik"`},
-		{claims: claims{"nonce": "another"}, want: "the nonce"},
-		{claims: claims{"nonce": nil}, want: "the nonce"},
-		{claims: claims{"exp": time.Now().Unix() - 1}, want: "expired"},
-		{claims: claims{"sub": nil}, want: "names no user"},
-		{claims: claims{"groups": 7}, want: `claim "groups"`},
+	for name, s := range map[string]signIn{
+		"another issuer":    {claims: claims{"iss": other.URL}},
+		"another audience":  {claims: claims{"aud": "another"}},
+		"several audiences": {claims: claims{"aud": []string{"a\n", "b"}}},
+		"long audience":     {claims: claims{"aud": strings.Repeat("a", 5000)}},
+		"another party":     {claims: claims{"azp": "another"}},
+		"another nonce":     {claims: claims{"nonce": "another"}},
+		"no nonce":          {claims: claims{"nonce": nil}},
+		"expired":           {claims: claims{"exp": time.Now().Unix() - 1}},
+		"no subject":        {claims: claims{"sub": nil}},
+		"number as groups":  {claims: claims{"groups": 7}},
 
-		{response: func(_ *Attempt, r *Response) { r.State += "x" }, want: "the state"},
-		{response: func(_ *Attempt, r *Response) { r.State, r.Error = "", "call us" }, want: "the state"},
-		{response: func(a *Attempt, r *Response) { *a, r.State = "", Attempt("").state() }, want: "has not begun"},
-		{response: func(a *Attempt, r *Response) { *a, r.State = "b", Attempt("b").state() }, want: "PKCE has failed"},
-		{response: func(_ *Attempt, r *Response) { r.Issuer = other.URL }, want: "not from oauth.issuer"},
-		{response: func(_ *Attempt, r *Response) { r.Error = "access_denied" }, want: `sign-in: "access_denied"`},
-		{response: func(_ *Attempt, r *Response) { r.Code = "" }, want: "has no code"},
-		{response: func(_ *Attempt, r *Response) { r.Code = "used" }, want: "unknown code"},
-		{finishAt: "https://127.0.0.1/console/", want: "the same admin.url"},
+		"another state":        {response: func(_ *Attempt, r *Response) { r.State += "x" }},
+		"error without state":  {response: func(_ *Attempt, r *Response) { r.State, r.Error = "", "call us" }},
+		"no attempt":           {response: func(a *Attempt, r *Response) { *a, r.State = "", Attempt("").state() }},
+		"another attempt":      {response: func(a *Attempt, r *Response) { *a, r.State = "b", Attempt("b").state() }},
+		"foreign response":     {response: func(_ *Attempt, r *Response) { r.Issuer = other.URL }},
+		"denied":               {response: func(_ *Attempt, r *Response) { r.Error = "access_denied" }},
+		"no code":              {response: func(_ *Attempt, r *Response) { r.Code = "" }},
+		"used code":            {response: func(_ *Attempt, r *Response) { r.Code = "used" }},
+		"another redirect URI": {finishAt: "https://127.0.0.1/console/"},
 
-		{secret: secret, want: "check oauth.client_id and oauth.client_secret_file"},
-		{secret: "\n", want: "is empty"},
-		{settings: func(o *config.OAuth) { o.ClientSecretFile = secret }, want: "oauth.client_secret_file: "},
-		{settings: func(o *config.OAuth) { o.CA = "" }, want: "oauth.ca"},
-		{settings: func(o *config.OAuth) { o.Issuer += "/" }, want: "oauth.issuer must be exactly that"},
-		{
-			settings: func(o *config.OAuth) { o.Issuer += "/realm" },
-			want:     p.URL + `/realm/.well-known/openid-configuration": the status is 404`,
-		},
+		"wrong secret":        {secret: secret},
+		"empty secret":        {secret: "\n"},
+		"secret as file name": {settings: func(o *config.OAuth) { o.ClientSecretFile = secret }},
+		"no CA":               {settings: func(o *config.OAuth) { o.CA = "" }},
+		"issuer with slash":   {settings: func(o *config.OAuth) { o.Issuer += "/" }},
+		"unknown realm":       {settings: func(o *config.OAuth) { o.Issuer += "/realm" }},
 
-		{provider: described("jwks_uri", other.KeysURL()), want: "signature"},
-		{provider: described("jwks_uri", p.URL+"/nothing"), want: "keys of the provider cannot be read"},
-		{provider: described("token_endpoint", p.URL+"/keys"), want: "has no ID token"},
-		{provider: described("token_endpoint", "http://127.0.0.1/token"), want: "lacks an https URL"},
-		{provider: described("authorization_endpoint", "javascript:void(0)"), want: "lacks an https URL"},
+		"foreign keys":         {provider: described("jwks_uri", other.KeysURL())},
+		"no keys":              {provider: described("jwks_uri", p.URL+"/nothing")},
+		"no ID token":          {provider: described("token_endpoint", p.URL+"/keys")},
+		"endpoint without TLS": {provider: described("token_endpoint", plain+"/token")},
+		"script as endpoint":   {provider: described("authorization_endpoint", "javascript:void(0)")},
 	} {
 		id, err := s.run(t, p)
-		if err == nil || !strings.Contains(err.Error(), s.want) || strings.Contains(err.Error(), secret) ||
-			id.User != "" {
-			t.Errorf("%+v, %v; want %q", id, err, s.want)
+		if err == nil || strings.Contains(err.Error(), secret) || id.User != "" {
+			t.Errorf("%s: %+v, %v", name, id, err)
 		}
+		testkit.GoldenErr(t, name, err, masks...)
 	}
 }
 
@@ -176,9 +177,8 @@ func TestFewCallsAskTheProvider(t *testing.T) {
 			testkit.NoErr(t, err)
 			defer done()
 		}
-		if _, _, err := c.Begin(t.Context()); err == nil || !strings.Contains(err.Error(), "too many sign-ins") {
-			t.Error(err)
-		}
+		_, _, err := c.Begin(t.Context())
+		testkit.GoldenErr(t, "", err)
 	})
 }
 

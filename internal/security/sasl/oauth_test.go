@@ -121,30 +121,33 @@ func testTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, one := range map[string]struct{ token, want string }{
-		"good":            {good.token(t, with("", "")), ""},
-		"expired":         {good.token(t, with("exp", now.Add(-time.Second).Unix())), "expired"}, // A3: no grace
-		"without end":     {good.token(t, with("exp", nil)), "no expiry"},
-		"early":           {good.token(t, with("nbf", now.Add(time.Hour).Unix())), "not valid yet"},
-		"foreign issuer":  {good.token(t, with("iss", "https://other")), "another issuer"},
-		"foreign service": {good.token(t, with("aud", "web")), "oauth.audience"},
-		"no user":         {good.token(t, with("sub", nil)), "names no user"},
-		"number as user":  {good.token(t, with("sub", 7)), "malformed"},
-		"wrong key":       {other.token(t, with("", "")), "signature"},
-		"unknown key":     {newIssuer(t, "2").token(t, with("", "")), "not among"},
-		"shared secret":   {hmacToken, "algorithm"},
-		"no signature":    {"eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZG1pbiJ9.", "algorithm"},
-		"no token":        {"xyz", "opaque"},
+	for name, token := range map[string]string{
+		"good":            good.token(t, with("", "")),
+		"expired":         good.token(t, with("exp", now.Add(-time.Second).Unix())), // A3: no grace
+		"without end":     good.token(t, with("exp", nil)),
+		"early":           good.token(t, with("nbf", now.Add(time.Hour).Unix())),
+		"foreign issuer":  good.token(t, with("iss", "https://other")),
+		"foreign service": good.token(t, with("aud", "web")),
+		"no user":         good.token(t, with("sub", nil)),
+		"number as user":  good.token(t, with("sub", 7)),
+		"wrong key":       other.token(t, with("", "")),
+		"unknown key":     newIssuer(t, "2").token(t, with("", "")),
+		"shared secret":   hmacToken,
+		"no signature":    "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhZG1pbiJ9.",
+		"no token":        "xyz",
 	} {
-		id, err := tokens.Check(t.Context(), one.token)
-		user, until := id.User, id.Until
-		switch {
-		case one.want == "" && (err != nil || user != "billing" || until.Unix() != now.Add(time.Hour).Unix()):
-			t.Errorf("%s: %q, %s, %v", name, user, until, err)
-		case one.want != "" &&
-			(err == nil || !strings.Contains(err.Error(), one.want) || strings.Contains(err.Error(), one.token)):
+		id, err := tokens.Check(t.Context(), token)
+		if name == "good" {
+			if err != nil || id.User != "billing" || id.Until.Unix() != now.Add(time.Hour).Unix() {
+				t.Errorf("%s: %q, %s, %v", name, id.User, id.Until, err)
+			}
+			continue
+		}
+
+		if err == nil || strings.Contains(err.Error(), token) {
 			t.Errorf("%s: %v", name, err)
 		}
+		testkit.GoldenErr(t, name, err, testkit.MaskTimes)
 	}
 	x := NewBearer(tokens.Check)
 	if _, err := login(t, x, oauth.Auth{Token: good.token(t, with("", ""))}.AsMechanism()); err != nil ||

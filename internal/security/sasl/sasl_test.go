@@ -232,17 +232,20 @@ func TestBrokenScram(t *testing.T) {
 func TestPlain(t *testing.T) {
 	u := usersWith(t, ScramSHA512, "admin", "right")
 	p := NewPasswords()
-	for token, want := range map[string]string{
-		"\x00admin\x00right": "", "admin\x00admin\x00right": "", "\x00admin\x00wrong": "wrong password",
-		"\x00other\x00right":     "unknown user",
-		"root\x00admin\x00right": "another user", "admin\x00right": "malformed", "": "malformed",
-		"\x00\x00right": "empty", "\x00admin\x00": "wrong password", "\x00admin\x00right\x00": "malformed",
+	for token, valid := range map[string]bool{
+		"\x00admin\x00right": true, "admin\x00admin\x00right": true, "\x00admin\x00wrong": false,
+		"\x00other\x00right":     false,
+		"root\x00admin\x00right": false, "admin\x00right": false, "": false,
+		"\x00\x00right": false, "\x00admin\x00": false, "\x00admin\x00right\x00": false,
 	} {
 		for range 2 { // the second check may use the memory
 			x := NewPlain(p, u, "127.0.0.1")
 			_, done, err := x.Next(t.Context(), []byte(token))
-			if (want == "") != done || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			if done != valid {
 				t.Errorf("%q: done %t, %v", token, done, err)
+			}
+			if !valid {
+				testkit.GoldenErr(t, fmt.Sprintf("%q", token), err)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
 
@@ -29,9 +30,11 @@ func TestAllChangesRefuseUnknownParameters(t *testing.T) {
 		for _, req := range requests {
 			w := httptest.NewRecorder()
 			s.http.Handler.ServeHTTP(w, req)
-			if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "Nothing was changed") {
+			if w.Code != http.StatusBadRequest {
 				t.Errorf("%s: %d %.60s", req.URL, w.Code, w.Body)
 			}
+			first, _, _ := strings.Cut(w.Body.String(), ". ")
+			testkit.Golden(t, "first sentence", first)
 		}
 	}
 }
@@ -46,29 +49,33 @@ func TestMistakesInParameters(t *testing.T) {
 		DryRun     bool     `query:"dry_run"`
 	}
 	for _, tc := range []struct {
-		request           adminapi.AnyRequest
-		query, body, want string
+		request     adminapi.AnyRequest
+		query, body string
+		mistake     string // names the section of the golden file
 	}{
 		{usual, "partitions=&id=1&id=2&dry_run=true&dry_run=true&", "{ }\n", ""},
-		{usual, "partition=1", "", "did you mean partitions?"},
-		{usual, "dryRun=true", "", "did you mean dry_run?"},
-		{usual, "validate_only=true", "", "did you mean dry_run?"},
-		{usual, "dry_run=", "", "write dry_run=true"},
-		{usual, "cancel", "", "cancel has no value"},
-		{usual, "partitions=1&partitions=2", "", "several values"},
-		{usual, "id=1;dry_run=true", "", "cannot be read"},
-		{usual, "", "dry_run=true", "not into the body"},
-		{usual, "", strings.Repeat(" ", 5000) + `{"dry_run":true}`, "not into the body"},
-		{adminapi.RemoveNode{}, "dry_run=true", "", "has no dry run"},
-		{adminapi.RemoveNode{}, "dry%5Frun=true", "", "has no dry run"},
+		{usual, "partition=1", "", "singular"},
+		{usual, "dryRun=true", "", "camel case"},
+		{usual, "validate_only=true", "", "name from Kafka"},
+		{usual, "dry_run=", "", "empty value"},
+		{usual, "cancel", "", "no value"},
+		{usual, "partitions=1&partitions=2", "", "two values"},
+		{usual, "id=1;dry_run=true", "", "semicolon"},
+		{usual, "", "dry_run=true", "form"},
+		{usual, "", strings.Repeat(" ", 5000) + `{"dry_run":true}`, "JSON after spaces"},
+		{adminapi.RemoveNode{}, "dry_run=true", "", "unsupported dry run"},
+		{adminapi.RemoveNode{}, "dry%5Frun=true", "", "escaped name"},
 		{adminapi.RemoveNode{}, "dry_run=false", "", ""},
 		{adminapi.SendRecord{}, "", `{"value":"dry_run"}`, ""},
 	} {
 		served, w := false, httptest.NewRecorder()
 		serve := func(http.ResponseWriter, *http.Request) { served = true }
 		refuseUnknown(adminapi.OperationOf(tc.request), serve)(w, post("/?"+tc.query, tc.body))
-		if served != (tc.want == "") || !strings.Contains(w.Body.String(), tc.want) {
-			t.Errorf("%q: served is %v, with %q; want %q", tc.query, served, w.Body, tc.want)
+		if served != (tc.mistake == "") {
+			t.Errorf("%q: served is %v, with %q", tc.query, served, w.Body)
+		}
+		if !served {
+			testkit.Golden(t, tc.mistake, w.Body.String())
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // returned is a node that has returned.
@@ -70,7 +71,14 @@ func TestReadyWhenCaughtUp(t *testing.T) {
 			time.Sleep(askEvery)
 		}
 		get("/readyz", http.StatusOK, "ready")
-		get("/readyz?replicas=all", http.StatusBadRequest, `replicas="all": want caught-up`)
-		get("/readyz?replicas", http.StatusBadRequest, `replicas="": want caught-up`)
+
+		for _, target := range []string{"/readyz?replicas=all", "/readyz?replicas"} {
+			w := httptest.NewRecorder()
+			s.http.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, target, nil))
+			if w.Code != http.StatusBadRequest {
+				t.Errorf("%s: status %d", target, w.Code)
+			}
+			testkit.Golden(t, target, w.Body.String())
+		}
 	})
 }

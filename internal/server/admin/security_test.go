@@ -1,10 +1,10 @@
 package admin
 
 import (
-	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 // TestUnprotected checks which settings leave a way without TLS or without authentication.
@@ -21,28 +21,30 @@ func TestUnprotected(t *testing.T) {
 	if got := safe.Unprotected(); len(got) != 0 {
 		t.Errorf("a protected node: %q", got)
 	}
-	for want, change := range map[string]func(*api.Security){
-		"listener main accepts clients without TLS and without authentication (plaintext+sasl_ssl)": func(s *api.Security) {
+	for name, change := range map[string]func(*api.Security){
+		"plaintext": func(s *api.Security) {
 			s.Listeners = []api.Listener{{Name: "main", Accepts: "plaintext+sasl_ssl"}}
 		},
-		"listener main accepts clients without TLS (sasl_plaintext)": func(s *api.Security) {
+		"SASL without TLS": func(s *api.Security) {
 			s.Listeners = []api.Listener{{Name: "main", Accepts: "sasl_plaintext"}}
 		},
-		"listener main accepts clients without authentication": func(s *api.Security) {
+		"optional certificate": func(s *api.Security) {
 			s.Listeners = []api.Listener{{Name: "main", Accepts: "ssl", ClientCert: "optional"}}
 		},
-		"it is unknown": func(s *api.Security) { s.Tokens = nil },
-		"any issuer": func(s *api.Security) {
+		"unknown tokens": func(s *api.Security) { s.Tokens = nil },
+		"unsafe tokens": func(s *api.Security) {
 			s.Tokens = &api.TokenSecurity{Findings: []api.TokenFinding{{Text: "any issuer", Unsafe: true}}}
 		},
-		"raft.tls is optional":   func(s *api.Security) { s.RaftTLS = "optional" },
-		"admin.security is open": func(s *api.Security) { s.AdminSecurity = "open" },
-		"the ACL mode is audit":  func(s *api.Security) { s.ACLMode = "audit" },
+		"raft.tls":       func(s *api.Security) { s.RaftTLS = "optional" },
+		"admin.security": func(s *api.Security) { s.AdminSecurity = "open" },
+		"ACL mode":       func(s *api.Security) { s.ACLMode = "audit" },
 	} {
 		s := safe
 		change(&s)
-		if got := s.Unprotected(); len(got) != 1 || !strings.HasPrefix(got[0], want) {
-			t.Errorf("%q, want %q", got, want)
+		got := s.Unprotected()
+		if len(got) != 1 {
+			t.Fatalf("%s: %q, want one finding", name, got)
 		}
+		testkit.Golden(t, name, got[0])
 	}
 }

@@ -2,11 +2,11 @@ package auth
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/certs"
 	"chronik/internal/security/certs/certstest"
 )
@@ -23,26 +23,26 @@ func TestCertificateWithoutAdvertisedName(t *testing.T) {
 	})
 	for name, tc := range map[string]struct {
 		flags map[string]string
-		want  string
+		valid bool
 	}{
-		"good": {map[string]string{"kafka.advertised": "a.example.com", "tls.cert": cert, "tls.key": key}, ""},
+		"good": {map[string]string{"kafka.advertised": "a.example.com", "tls.cert": cert, "tls.key": key}, true},
 		"missing name": {
 			map[string]string{"kafka.advertised": "b.example.com", "tls.cert": cert, "tls.key": key},
-			"is not for b.example.com",
+			false,
 		},
 		"own files": {map[string]string{
 			"kafka.security":  "plaintext",
 			"kafka.listeners": fmt.Sprintf("o=ssl://127.0.0.1:1?advertised=b.example.com&cert=%s&key=%s", cert, key),
-		}, "is not for b.example.com"},
+		}, false},
 		"expired": {
-			map[string]string{"kafka.advertised": "a.example.com", "tls.cert": old, "tls.key": oldKey}, "expired",
+			map[string]string{"kafka.advertised": "a.example.com", "tls.cert": old, "tls.key": oldKey}, false,
 		},
-		"no file": {map[string]string{"tls.cert": "none.crt", "tls.key": key}, "none.crt"},
+		"no file": {map[string]string{"tls.cert": "none.crt", "tls.key": key}, false},
 		"bad rule": {
 			map[string]string{
 				"kafka.advertised": "a.example.com", "tls.cert": cert, "tls.key": key,
 				"auth.principal": "x",
-			}, "auth.principal",
+			}, false,
 		},
 	} {
 		flags := map[string]string{"kafka.security": "ssl"}
@@ -54,8 +54,11 @@ func TestCertificateWithoutAdvertisedName(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = CheckCertificates(cfg)
-		if good := tc.want == ""; good != (err == nil) || !strings.Contains(fmt.Sprint(err), tc.want) {
-			t.Errorf("%s: %v, want %q", name, err, tc.want)
+		if tc.valid {
+			testkit.NoErr(t, err)
+			continue
 		}
+		testkit.GoldenErr(t, name, err, testkit.MaskTimes,
+			testkit.MaskPattern(`\w+ (none\.crt): .*`, "$1: <error of the system>"))
 	}
 }

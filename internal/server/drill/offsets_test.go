@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness/testnode"
 )
 
@@ -59,14 +60,16 @@ func TestRestoreWithTheFlagNewest(t *testing.T) {
 	line := "backup restore --dry-run --json --node-id 1 --data-dir " + s.dir + "/new --from " + s.url()
 	for flag, newest := range map[string]bool{"": false, " --newest": true} {
 		code, out, errs := run(t.Context(), "", line+flag)
-		if code != 0 || strings.Contains(out, "offsets_at") == newest || strings.Contains(errs, "be split") != newest {
+		if code != 0 || strings.Contains(out, "offsets_at") == newest {
 			t.Errorf("%q: exit code %d\n%s%s", flag, code, out, errs)
 		}
+		testkit.Golden(t, "warnings"+flag, errs, testkit.MaskTimes, testkit.MaskDurations)
 	}
 	code, _, errs := run(t.Context(), "", line+" --newest --at 1m")
-	if code != 2 || !strings.Contains(errs, "exclude") {
+	if code != 2 {
 		t.Errorf("with --at: exit code %d: %s", code, errs)
 	}
+	testkit.Golden(t, "with --at", errs)
 }
 
 // The restore keeps the sound batches of this backup.

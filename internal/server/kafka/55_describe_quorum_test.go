@@ -3,13 +3,13 @@ package kafka
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
@@ -97,13 +97,11 @@ func TestDescribeQuorum(t *testing.T) {
 		p := roundTrip[*kmsg.DescribeQuorumResponse](t, h, req).Topics[0].Partitions[0]
 		wantCode(t, "another partition", p.ErrorCode, kerr.UnknownTopicOrPartition)
 	}
-	for i, text := range []string{"stopped leading", "it is silent"} {
+	for i, name := range []string{"former leader", "silent leader"} {
 		f.leadMeta(ident.NodeID(2+i), ident.Term(5+i))
 		p := roundTrip[*kmsg.DescribeQuorumResponse](t, h, quorumOf(2, quorumTopic, 0)).Topics[0].Partitions[0]
-		wantCode(t, text, p.ErrorCode, kerr.NotLeaderForPartition)
-		if !strings.Contains(*textOrNone(p.ErrorMessage), text) {
-			t.Errorf("%q lacks %q", *textOrNone(p.ErrorMessage), text)
-		}
+		wantCode(t, name, p.ErrorCode, kerr.NotLeaderForPartition)
+		testkit.Golden(t, name, *textOrNone(p.ErrorMessage))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 )
@@ -78,34 +79,32 @@ func TestMalformedConsumerHeartbeats(t *testing.T) {
 	long := strings.Repeat("x", 32768)
 	for _, c := range []struct {
 		want   *kerr.Error
-		reason string
+		name   string
 		change func(*consumerHeartbeatRequest)
 	}{
-		{kerr.InvalidRequest, "group id", func(r *consumerHeartbeatRequest) { r.Group = "" }},
-		{kerr.InvalidRequest, "member id", func(r *consumerHeartbeatRequest) { r.MemberID = " " }},
-		{kerr.InvalidRequest, "instance id", func(r *consumerHeartbeatRequest) { r.InstanceID = new("") }},
-		{kerr.InvalidRequest, "rebalance timeout", func(r *consumerHeartbeatRequest) { r.RebalanceTimeoutMillis = -1 }},
-		{kerr.InvalidRequest, "needs topics", func(r *consumerHeartbeatRequest) { r.SubscribedTopicNames = nil }},
-		{kerr.InvalidRequest, "list of partitions", func(r *consumerHeartbeatRequest) { r.Topics = nil }},
-		{kerr.InvalidRequest, "epoch is -3", func(r *consumerHeartbeatRequest) { r.MemberEpoch = -3 }},
-		{kerr.InvalidRequest, "32767 bytes", func(r *consumerHeartbeatRequest) { r.RackID = &long }},
-		{kerr.InvalidRequest, "32767 bytes", func(r *consumerHeartbeatRequest) { r.SubscribedTopicRegex = &long }},
-		{kerr.InvalidRequest, "32767 bytes", func(r *consumerHeartbeatRequest) { r.SubscribedTopicNames[0] = long }},
-		{kerr.UnsupportedAssignor, "uniform and range", func(r *consumerHeartbeatRequest) {
+		{kerr.InvalidRequest, "no group id", func(r *consumerHeartbeatRequest) { r.Group = "" }},
+		{kerr.InvalidRequest, "blank member id", func(r *consumerHeartbeatRequest) { r.MemberID = " " }},
+		{kerr.InvalidRequest, "empty instance id", func(r *consumerHeartbeatRequest) { r.InstanceID = new("") }},
+		{kerr.InvalidRequest, "no timeout", func(r *consumerHeartbeatRequest) { r.RebalanceTimeoutMillis = -1 }},
+		{kerr.InvalidRequest, "no subscription", func(r *consumerHeartbeatRequest) { r.SubscribedTopicNames = nil }},
+		{kerr.InvalidRequest, "no partitions", func(r *consumerHeartbeatRequest) { r.Topics = nil }},
+		{kerr.InvalidRequest, "negative epoch", func(r *consumerHeartbeatRequest) { r.MemberEpoch = -3 }},
+		{kerr.InvalidRequest, "long rack", func(r *consumerHeartbeatRequest) { r.RackID = &long }},
+		{kerr.InvalidRequest, "long pattern", func(r *consumerHeartbeatRequest) { r.SubscribedTopicRegex = &long }},
+		{kerr.InvalidRequest, "long topic", func(r *consumerHeartbeatRequest) { r.SubscribedTopicNames[0] = long }},
+		{kerr.UnsupportedAssignor, "unknown assignor", func(r *consumerHeartbeatRequest) {
 			r.ServerAssignor = new("x")
 		}},
-		{kerr.InvalidRegularExpression, "missing", func(r *consumerHeartbeatRequest) {
+		{kerr.InvalidRegularExpression, "invalid pattern", func(r *consumerHeartbeatRequest) {
 			r.SubscribedTopicRegex = new("a(")
 		}},
-		{kerr.UnknownMemberID, "", func(r *consumerHeartbeatRequest) { r.MemberEpoch = 4 }},
+		{kerr.UnknownMemberID, "unknown member", func(r *consumerHeartbeatRequest) { r.MemberEpoch = 4 }},
 	} {
 		req := consumerJoin(1)
 		c.change(req)
 		resp := roundTrip[*consumerHeartbeatResponse](t, h, req)
-		wantCode(t, c.reason, resp.ErrorCode, c.want)
-		if !strings.Contains(orEmpty(resp.ErrorMessage), c.reason) {
-			t.Errorf("the message %q lacks %q", orEmpty(resp.ErrorMessage), c.reason)
-		}
+		wantCode(t, c.name, resp.ErrorCode, c.want)
+		testkit.Golden(t, c.name, orEmpty(resp.ErrorMessage))
 	}
 	listed := roundTrip[*kmsg.ListGroupsResponse](t, h, &kmsg.ListGroupsRequest{Version: 5})
 	if len(listed.Groups) != 1 {

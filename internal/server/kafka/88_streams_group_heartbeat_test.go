@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/group/topology"
 	"chronik/internal/security/acl"
 )
@@ -63,36 +64,34 @@ func TestMalformedStreamsHeartbeats(t *testing.T) {
 	prepare(t, f)
 	for _, c := range []struct {
 		want   *kerr.Error
-		reason string
+		name   string
 		change func(*streamsRequest)
 	}{
-		{kerr.InvalidRequest, "member id", func(r *streamsRequest) { r.MemberID = "" }},
-		{kerr.InvalidRequest, "instance id", func(r *streamsRequest) { r.InstanceID = new("") }},
-		{kerr.InvalidRequest, "rebalance timeout", func(r *streamsRequest) { r.RebalanceTimeoutMillis = -1 }},
-		{kerr.InvalidRequest, "epoch is -3", func(r *streamsRequest) { r.MemberEpoch = -3 }},
-		{kerr.InvalidRequest, "needs a topology", func(r *streamsRequest) { r.Topology = nil }},
-		{kerr.InvalidRequest, "no other heartbeat", func(r *streamsRequest) { r.MemberEpoch = 1 }},
-		{kerr.InvalidRequest, "three lists", func(r *streamsRequest) { r.WarmupTasks = nil }},
-		{kerr.InvalidRequest, "empty lists", func(r *streamsRequest) { r.StandbyTasks = []kmsg.TaskIDs{{}} }},
-		{kerr.InvalidRequest, "32767 bytes", func(r *streamsRequest) { r.ProcessID = new(strings.Repeat("x", 32768)) }},
-		{kerr.InvalidRequest, "regular expressions", func(r *streamsRequest) {
+		{kerr.InvalidRequest, "no member id", func(r *streamsRequest) { r.MemberID = "" }},
+		{kerr.InvalidRequest, "empty instance id", func(r *streamsRequest) { r.InstanceID = new("") }},
+		{kerr.InvalidRequest, "no timeout", func(r *streamsRequest) { r.RebalanceTimeoutMillis = -1 }},
+		{kerr.InvalidRequest, "negative epoch", func(r *streamsRequest) { r.MemberEpoch = -3 }},
+		{kerr.InvalidRequest, "no topology", func(r *streamsRequest) { r.Topology = nil }},
+		{kerr.InvalidRequest, "late topology", func(r *streamsRequest) { r.MemberEpoch = 1 }},
+		{kerr.InvalidRequest, "no warm-up tasks", func(r *streamsRequest) { r.WarmupTasks = nil }},
+		{kerr.InvalidRequest, "join with tasks", func(r *streamsRequest) { r.StandbyTasks = []kmsg.TaskIDs{{}} }},
+		{kerr.InvalidRequest, "long process", func(r *streamsRequest) { r.ProcessID = new(strings.Repeat("x", 32768)) }},
+		{kerr.InvalidRequest, "pattern", func(r *streamsRequest) {
 			r.Topology.Subtopologies[0].SourceTopicRegex = []string{"o.*"}
 		}},
-		{kerr.StreamsInvalidTopology, "a/b", func(r *streamsRequest) {
+		{kerr.StreamsInvalidTopology, "invalid topic", func(r *streamsRequest) {
 			r.Topology.Subtopologies[0].SourceTopics[0] = "a/b"
 		}},
-		{kerr.StreamsInvalidTopology, "epoch", func(r *streamsRequest) { r.Topology.Epoch = -1 }},
-		{kerr.GroupIDNotFound, "kind consumer has this id; use", func(r *streamsRequest) { r.Group = "modern" }},
-		{kerr.UnknownMemberID, "", func(r *streamsRequest) { r.MemberEpoch, r.Topology = 4, nil }},
+		{kerr.StreamsInvalidTopology, "topology epoch", func(r *streamsRequest) { r.Topology.Epoch = -1 }},
+		{kerr.GroupIDNotFound, "consumer group", func(r *streamsRequest) { r.Group = "modern" }},
+		{kerr.UnknownMemberID, "unknown member", func(r *streamsRequest) { r.MemberEpoch, r.Topology = 4, nil }},
 	} {
 		roundTrip[*consumerHeartbeatResponse](t, h, consumerJoin(1))
 		req := streamsJoin(1)
 		c.change(req)
 		resp := roundTrip[*streamsResponse](t, h, req)
-		wantCode(t, c.reason, resp.ErrorCode, c.want)
-		if !strings.Contains(orEmpty(resp.ErrorMessage), c.reason) {
-			t.Errorf("the message %q lacks %q", orEmpty(resp.ErrorMessage), c.reason)
-		}
+		wantCode(t, c.name, resp.ErrorCode, c.want)
+		testkit.Golden(t, c.name, orEmpty(resp.ErrorMessage))
 	}
 }
 
@@ -158,8 +157,6 @@ func TestStreamsMemberGetsTopicsTasksAndEndpoints(t *testing.T) {
 		req.MemberID, req.Topology.Subtopologies[0].StateChangelogTopics = "b", nil
 		resp = roundTrip[*streamsResponse](t, h, req)
 		wantCode(t, "another topology", resp.ErrorCode, kerr.InvalidRequest)
-		if !strings.Contains(orEmpty(resp.ErrorMessage), "changelog topics") {
-			t.Error(orEmpty(resp.ErrorMessage))
-		}
+		testkit.Golden(t, "another topology", orEmpty(resp.ErrorMessage))
 	})
 }

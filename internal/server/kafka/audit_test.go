@@ -3,11 +3,11 @@ package kafka
 import (
 	"bytes"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/audit"
 )
 
@@ -28,14 +28,15 @@ func TestAuditOfValuesAndOffsets(t *testing.T) {
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: ptr("1")}},
 	}}}
 	for _, c := range []struct {
-		req            kmsg.Request
-		clientID, want string
+		req      kmsg.Request
+		clientID string
+		section  string // of the golden file, or empty if nothing is logged
 	}{
-		{alter, "a", "retention.ms=1; before: "},
-		{alter, "a", `retention.ms=1; before: retention.ms=1"`},
-		{create, "a", "create topic brief with 1 partitions, retention.ms=1"},
+		{alter, "a", "alter"},
+		{alter, "a", "alter again"},
+		{create, "a", "create"},
 		{commit, "a", ""},
-		{commit, "chronik-cli", `set offsets of group billing: orders-0=7"`},
+		{commit, "chronik-cli", "commit"},
 	} {
 		lines.Reset()
 		r, done := request(t, c.req), make(chan struct{})
@@ -43,8 +44,10 @@ func TestAuditOfValuesAndOffsets(t *testing.T) {
 		r.SetClient(userClient)
 		h.Serve(t.Context(), nil, r, func(kmsg.Response) { close(done) })
 		<-done
-		if got := lines.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
-			t.Errorf("%q, want %q", got, c.want)
+		if c.section != "" {
+			testkit.Golden(t, c.section, lines.String(), testkit.MaskTimes)
+		} else if lines.Len() > 0 {
+			t.Errorf("the log has %s", &lines)
 		}
 	}
 }

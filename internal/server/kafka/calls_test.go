@@ -2,13 +2,13 @@ package kafka
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/storage/record"
@@ -635,9 +635,7 @@ func init() {
 	refused := func(t *testing.T, code int16, want *kerr.Error, text *string) {
 		t.Helper()
 		wantCode(t, "refusal", code, want)
-		if text == nil || !strings.Contains(*text, "not served") {
-			t.Errorf("message %v", text)
-		}
+		testkit.Golden(t, "refusal", orEmpty(text))
 	}
 	on(func(int16) kmsg.Request {
 		req := kmsg.NewPtrSASLHandshakeRequest()

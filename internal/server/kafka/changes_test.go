@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -238,21 +239,20 @@ func TestAuditOfOtherEvents(t *testing.T) {
 	s := newChangeScene(t)
 	s.f.apply(&metadata.AlterUsers{Users: []metadata.UserChange{{Name: "u", Superuser: ptr(false)}}})
 	s.f.allow(right{acl.All, acl.Cluster}, right{acl.All, acl.TransactionalID})
-	for want, req := range map[string]kmsg.Request{
-		`msg="login failed" audit=true user="" mechanism=GSSAPI`: &kmsg.SASLHandshakeRequest{Mechanism: "GSSAPI"},
-		`name="password of admin" enforced=true by="not a superuser"`: alterUsersOf(
+	for name, req := range map[string]kmsg.Request{
+		"unknown mechanism": &kmsg.SASLHandshakeRequest{Mechanism: "GSSAPI"},
+		"password of a superuser": alterUsersOf(
 			[]kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "admin", Mechanism: 1}}),
-		"operation=InitProducerId resource=TransactionalId name=prepared outcome=done": &kmsg.InitProducerIDRequest{
+		"producer id": &kmsg.InitProducerIDRequest{
 			TransactionalID: ptr("prepared"), TransactionTimeoutMillis: 1000, ProducerID: -1, ProducerEpoch: -1,
 		},
 	} {
+		before := len(s.lines.String())
 		r, done := request(t, req), make(chan struct{})
 		r.ClientID = commandLineID
 		r.SetClient(passwordClient)
 		s.h.Serve(t.Context(), nil, r, func(kmsg.Response) { close(done) })
 		<-done
-		if !strings.Contains(s.lines.String(), want) {
-			t.Errorf("the log lacks %s:\n%s", want, s.lines.String())
-		}
+		testkit.Golden(t, name, s.lines.String()[before:], testkit.MaskTimes)
 	}
 }

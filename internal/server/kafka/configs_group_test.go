@@ -3,7 +3,6 @@ package kafka
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -165,17 +164,16 @@ func TestNodeBoundsTheSettingsOfGroups(t *testing.T) {
 		Type: metadata.ResourceGroup, Name: "g",
 		Ops: []metadata.ConfigAlterOp{{Name: "share.delivery.count.limit", Op: metadata.OpSet, Value: &tries}},
 	}}})
-	for refusal, op := range map[string]kmsg.IncrementalAlterConfigsRequestResourceConfig{
-		"group.share.max.record.lock.duration.ms": alterOp(lock, set, "600001"),
-		"must be greater than consumer.heartbeat": alterOp(sessionSetting, set, "5000"),
-		"begins with __":                   alterOp(groupconfig.DeadLetterTopic, set, "__dead"),
-		groupconfig.DeadLetterTopic + ": ": alterOp(groupconfig.DeadLetterTopic, set, "dlq.a b"),
-		"the same key twice":               alterOp(tags, set, "a,a"),
+	for name, op := range map[string]kmsg.IncrementalAlterConfigsRequestResourceConfig{
+		"long lock":      alterOp(lock, set, "600001"),
+		"short session":  alterOp(sessionSetting, set, "5000"),
+		"internal topic": alterOp(groupconfig.DeadLetterTopic, set, "__dead"),
+		"invalid topic":  alterOp(groupconfig.DeadLetterTopic, set, "dlq.a b"),
+		"duplicate tag":  alterOp(tags, set, "a,a"),
 	} {
 		r := roundTrip[*kmsg.IncrementalAlterConfigsResponse](t, h, alterGroupOf("g", op)).Resources[0]
-		if r.ErrorCode != kerr.InvalidConfig.Code || !strings.Contains(*r.ErrorMessage, refusal) {
-			t.Errorf("%s is not refused with %q: %+v", op.Name, refusal, r)
-		}
+		wantCode(t, name, r.ErrorCode, kerr.InvalidConfig)
+		testkit.Golden(t, name, orEmpty(r.ErrorMessage))
 	}
 	req := alterGroupOf("g", alterOp(lock, set, "600000"), alterOp(tags, kmsg.IncrementalAlterConfigOpAppend, "rack"))
 	wantCode(t, "alter", roundTrip[*kmsg.IncrementalAlterConfigsResponse](t, h, req).Resources[0].ErrorCode, nil)

@@ -3,7 +3,6 @@ package kafka
 import (
 	"fmt"
 	"maps"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/storage/partition"
@@ -123,18 +123,19 @@ func TestFixedSettings(t *testing.T) {
 	f.secure(metadata.ACLOn)
 	for _, tc := range []struct {
 		configured
-		setting, value, text string
+		setting, value, section string
 	}{
-		{configured{kmsg.ConfigResourceTypeBrokerLogger, "1"}, "root", "TRACE", "log.level"},
-		{configured{kmsg.ConfigResourceTypeGroupConfig, "g"}, "share.speed", "1", "no setting"},
-		{configured{kmsg.ConfigResourceTypeClientMetrics, "m"}, "interval.ms", "1000", "not collected"},
-		{configured{kmsg.ConfigResourceTypeBroker, ""}, settingACLMode, "off", "IncrementalAlterConfigs"},
-		{configured{kmsg.ConfigResourceTypeBroker, "1"}, "num.partitions", "77", "node's configuration"},
+		{configured{kmsg.ConfigResourceTypeBrokerLogger, "1"}, "root", "TRACE", "logger"},
+		{configured{kmsg.ConfigResourceTypeGroupConfig, "g"}, "share.speed", "1", "group"},
+		{configured{kmsg.ConfigResourceTypeClientMetrics, "m"}, "interval.ms", "1000", "client metrics"},
+		{configured{kmsg.ConfigResourceTypeBroker, ""}, settingACLMode, "off", "cluster"},
+		{configured{kmsg.ConfigResourceTypeBroker, "1"}, "num.partitions", "77", "node"},
 	} {
 		r := tc.replace(t, h, map[string]string{tc.setting: tc.value})
-		if r.ErrorCode == 0 || !strings.Contains(*textOrNone(r.ErrorMessage), tc.text) {
-			t.Errorf("%s: %v: %s", tc.setting, kerr.ErrorForCode(r.ErrorCode), *textOrNone(r.ErrorMessage))
+		if r.ErrorCode == 0 {
+			t.Errorf("%s is accepted", tc.setting)
 		}
+		testkit.Golden(t, tc.section, orEmpty(r.ErrorMessage))
 	}
 	if f.Image().Security().Mode != metadata.ACLOn {
 		t.Error("the ACL mode changed")

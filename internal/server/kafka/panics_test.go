@@ -58,9 +58,12 @@ func TestPanicEndsOnlyItsConnection(t *testing.T) {
 			if n := strings.Count(log.String(), "panics_test.go"); n != 1 || !strings.Contains(log.String(), "a bug") {
 				t.Errorf("%s: the log has %d stacks:\n%s", name, n, &log)
 			}
-			if all := h.Panics(); len(all) != 1 || !strings.Contains(all[0].Text, "handler of "+name) {
-				t.Errorf("%s: problems %+v", name, all)
+			all := h.Panics()
+			if len(all) != 1 {
+				t.Fatalf("%s: problems %+v", name, all)
 			}
+			testkit.Golden(t, name, all[0].Text, testkit.MaskTimes)
+
 			time.Sleep(panicWarningTime + time.Second)
 			if all := h.Panics(); all != nil {
 				t.Errorf("%s: after an hour: %+v", name, all)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/kafkaext"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -51,11 +52,7 @@ func TestChangeOfNotesIsAuditedWithItsUser(t *testing.T) {
 
 	req := &kafkaext.CopyRedriveStateRequest{Group: "jobs", Offsets: []kafkaext.StoredOffset{{Topic: "orders", Offset: 2}}}
 	wantCode(t, "copy", as[*kafkaext.CopyRedriveStateResponse](t, h, userClient, req).ErrorCode, nil)
-	for _, want := range []string{"User:u", "set offsets of group jobs.retried: orders-0=2"} {
-		if !strings.Contains(lines.String(), want) {
-			t.Errorf("%q lacks %q", lines.String(), want)
-		}
-	}
+	testkit.Golden(t, "audit log", lines.String(), testkit.MaskTimes)
 }
 
 func TestOnlyPermissionsLiftTheLimitOfGroups(t *testing.T) {

@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,9 +33,9 @@ func TestInternalTopicsAreCreatedWithTheRightsOfTheMember(t *testing.T) {
 		topics := []topology.Internal{
 			{Name: "log", Partitions: 5, Replication: 2, Configs: compact}, {Name: "keyed", Partitions: 1},
 		}
-		got := lacking(t, h, "app", topics...)
-		if got != "missing; Unauthorized to CREATE on topics log, keyed." || f.Image().Topic("log") != nil {
-			t.Fatal(got)
+		testkit.Golden(t, "without the right", lacking(t, h, "app", topics...))
+		if f.Image().Topic("log") != nil {
+			t.Fatal("the topic was created without the right")
 		}
 		f.allow(right{acl.Create, acl.Topic})
 		lacking(t, h, "app", topics...)
@@ -59,17 +58,14 @@ func TestInternalTopicsAreCreatedWithTheRightsOfTheMember(t *testing.T) {
 func TestMembersHearWhyInternalTopicsAreNotCreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, f := newHandler(t)
-		for want, topic := range map[string]topology.Internal{
-			"replication factor": {Name: "log", Partitions: 1, Replication: 4},
-			"colour":             {Name: "log", Partitions: 1, Configs: []topology.Config{{Key: "colour"}}},
-			"10000 partitions":   {Name: "log", Partitions: maxNewPartitions + 1},
+		for group, topic := range map[string]topology.Internal{
+			"replicas":   {Name: "log", Partitions: 1, Replication: 4},
+			"colour":     {Name: "log", Partitions: 1, Configs: []topology.Config{{Key: "colour"}}},
+			"partitions": {Name: "log", Partitions: maxNewPartitions + 1},
 		} {
-			lacking(t, h, want, topic)
+			lacking(t, h, group, topic)
 			sent := len(f.submitted)
-			got := lacking(t, h, want, topic)
-			if !strings.HasPrefix(got, "missing; Creation failed: log (") || !strings.Contains(got, want) {
-				t.Errorf("want %q, got %q", want, got)
-			}
+			testkit.Golden(t, group, lacking(t, h, group, topic))
 			if len(f.submitted) != sent {
 				t.Error("the next attempt came without a pause")
 			}
@@ -107,9 +103,7 @@ func TestHeartbeatsDoNotWaitForInternalTopics(t *testing.T) {
 			t.Errorf("%d attempts after %v", len(c.commands), time.Since(began))
 		}
 		time.Sleep(creationTimeout + time.Millisecond)
-		if got := lacking(t, h, "0", topic); !strings.Contains(got, "Creation failed") {
-			t.Error(got)
-		}
+		testkit.Golden(t, "after the timeout", lacking(t, h, "0", topic))
 		lacking(t, h, "new", topic)
 		if len(c.commands) != maxTroubled+1 || len(h.groups.streams.groups) != maxTroubled {
 			t.Errorf("%d attempts, %d groups", len(c.commands), len(h.groups.streams.groups))

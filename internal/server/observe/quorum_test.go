@@ -81,9 +81,7 @@ func TestShortfall(t *testing.T) {
 
 func TestShortfallTextIsBounded(t *testing.T) {
 	fs := []api.MissingQuorum{{RaftGroup: "a"}, {RaftGroup: "b"}, {RaftGroup: "c"}}
-	if got := shortfallText(fs, 2); !strings.Contains(got, "a, b and 1 more") || strings.Contains(got, "c:") {
-		t.Fatal(got)
-	}
+	testkit.Golden(t, "", shortfallText(fs, 2))
 }
 
 // TestQuorumIsToldOnce: a state that lasts for two checks is logged once, and so is its end.

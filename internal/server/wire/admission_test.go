@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
 )
 
 // hostPipe is a pipe that comes from 127.0.0.host.
@@ -69,17 +71,20 @@ func (s limitedServer) leak(host byte, id string, n, want int) {
 	}
 }
 
-func (s limitedServer) reports(text string) {
+// reports compares the problems of the server with the golden file.
+func (s limitedServer) reports() {
 	s.t.Helper()
-	if got := fmt.Sprint(s.ConnectionUsage().Problems, s.LogUsage().Problems); !strings.Contains(got, text) {
-		s.t.Errorf("%s lacks %s", got, text)
+	var texts []string
+	for _, p := range append(s.ConnectionUsage().Problems, s.LogUsage().Problems...) {
+		texts = append(texts, p.Text)
 	}
+	testkit.Golden(s.t, "problems", strings.Join(texts, "\n"))
 }
 
 func TestLeakLocksOutNobodyElse(t *testing.T) {
 	withLimits(t, Options{MaxConns: 200}, func(s limitedServer) {
 		s.leak(7, "producer-*", 220, 180)
-		s.reports(`refused; client "producer-*" (such as "producer-179") at 127.0.0.7 has 180 `)
+		s.reports()
 		s.leak(7, "billing", 8, 8)
 		s.leak(8, "producer-*", 8, 8)
 		s.leak(9, "shipping", 8, 4)
@@ -110,9 +115,11 @@ func TestLimitOfAnAddress(t *testing.T) {
 		s.leak(7, "b", 9, 5)
 		s.leak(7, operatorID, 1, 1)
 		s.leak(7, "chronik-probe", 1, 1)
-		s.reports(`from 127.0.0.7 are refused (kafka.max_connections_per_ip); client "b" at 127.0.0.7 has 5`)
+		s.reports()
 		time.Sleep(time.Minute)
-		s.reports("[] []")
+		if conns, log := s.ConnectionUsage().Problems, s.LogUsage().Problems; len(conns)+len(log) > 0 {
+			s.t.Errorf("after a minute: %v, %v", conns, log)
+		}
 	})
 }
 
@@ -127,7 +134,7 @@ func TestLeakIsNamedFarFromTheLimit(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		s.reports(`client "leaky" at 127.0.0.7 causes 25 new open connections a second`)
+		s.reports()
 		if p := s.ConnectionUsage().Problems; len(p) != 1 {
 			s.t.Errorf("%+v", p)
 		}
@@ -144,6 +151,6 @@ func TestLinesAboutClientsAreBounded(t *testing.T) {
 		if lines != maxExplained || omitted != 250-maxExplained {
 			s.t.Errorf("%d lines, and %d omitted", lines, omitted)
 		}
-		s.reports("at 127.0.0.7 causes 300 new errors a minute")
+		s.reports()
 	})
 }

@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestCloseWaitsForRequests(t *testing.T) {
@@ -130,7 +131,5 @@ func TestMaxConns(t *testing.T) {
 	if s := r.srv.Stats(); s.Refused != 1 || r.srv.ConnectionUsage().Used != 1 {
 		t.Errorf("%+v", s)
 	}
-	if !strings.Contains(r.logs.String(), "too many connections") {
-		t.Error(r.logs.String())
-	}
+	testkit.Golden(t, "log", r.logs.String(), maskLog, testkit.MaskPattern(`client_id=\S+`, "client_id=<id>"))
 }

@@ -139,7 +139,8 @@ func TestFailedFileEndsTheConnection(t *testing.T) {
 		if got, _ := io.ReadAll(c); len(got) > 100 {
 			t.Errorf("the client got %d bytes", len(got))
 		}
-		r.awaitLog("cannot be read: a wrong checksum")
+		r.awaitLog(file.err.Error())
+		testkit.Golden(t, "log", r.logs.String(), maskLog)
 		file.awaitRelease(t)
 	})
 }

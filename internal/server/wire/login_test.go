@@ -175,9 +175,7 @@ func TestBeforeLogin(t *testing.T) {
 	c := r.dial()
 	c.send(1, metadata(1, "x"))
 	c.expectClosed()
-	if !strings.Contains(r.logs.String(), "Metadata without authentication") {
-		t.Errorf("the log does not name the cause:\n%s", r.logs)
-	}
+	testkit.Golden(t, "log", r.logs.String(), maskLog)
 	c = r.dial()
 	c.raw([]byte{0, 1, 0, 1}) // 64 KiB and one byte
 	c.expectClosed()
@@ -426,9 +424,7 @@ func TestLoginInWrongOrder(t *testing.T) {
 	}
 	none := start(t, Options{}, loginHandler)
 	c = none.dial()
-	if resp := c.token("alice right"); !strings.Contains(*resp.ErrorMessage, "not served") {
-		t.Errorf("%+v", resp)
-	}
+	testkit.Golden(t, "without SASL", *c.token("alice right").ErrorMessage)
 }
 
 // FuzzLogin sends anything after a handshake of both versions, or in place of it.

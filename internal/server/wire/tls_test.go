@@ -216,7 +216,13 @@ func TestCertificateNamesUser(t *testing.T) {
 		t.Errorf("%d connections were closed", n)
 	}
 	r.dialTLS(pair("nobody")).expectClosed()
-	r.awaitLog("listener outside: no rule matches")
+	r.awaitLog("no rule matches")
+	for line := range strings.Lines(r.logs.String()) {
+		if strings.Contains(line, "no rule matches") {
+			testkit.Golden(t, "no user", line, maskLog)
+		}
+	}
+
 	c = r.dialTLS(conf.client)
 	c.send(1, metadata(1, "t"))
 	if got := <-clients; got.User != "" || got.Certificate != "" || !got.Until.IsZero() {
@@ -310,6 +316,7 @@ func TestProxyHeaderBeforeTLS(t *testing.T) {
 		}
 		c.expectClosed()
 		_ = c.Close()
-		r.awaitLog("a PROXY protocol header")
+		r.awaitLog(" reason=")
+		testkit.Golden(t, "log", r.logs.String(), maskLog)
 	}
 }

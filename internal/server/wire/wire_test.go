@@ -265,9 +265,7 @@ func TestAnsweringTwiceStops(t *testing.T) {
 	})
 	c := r.dial()
 	c.send(1, metadata(1, "t"))
-	if got := <-panicked; !strings.Contains(fmt.Sprint(got), "answered twice") {
-		t.Errorf("%v", got)
-	}
+	testkit.Golden(t, "panic", fmt.Sprint(<-panicked), testkit.MaskPorts)
 }
 
 // FuzzConn sends arbitrary bytes to a served connection. The connection must end and

@@ -30,9 +30,11 @@ func TestFullGroupTakesNoNewMember(t *testing.T) {
 		s.configureNode(map[string]string{"group.consumer.max.size": "2"})
 		_, b := s.pair()
 		got := s.consumer("c").send().get()
-		if got.Err != kerr.GroupMaxSizeReached || !strings.Contains(got.Reason, "group.consumer.max.size allows 2") {
+		if got.Err != kerr.GroupMaxSizeReached {
 			t.Fatalf("a third member: %+v", got)
 		}
+		testkit.Golden(s.t, "reason", got.Reason)
+
 		s.consumer("a").expectError(nil) // a member begins again
 		b.leave()
 		s.consumer("c").expectError(nil)

@@ -8,19 +8,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/group/nextgen"
 )
 
-// expectReasons compares the rebalances of the group, the oldest first.
-func (s *scene) expectReasons(want ...string) {
+// expectReasons compares the rebalances of the group with the golden file, the oldest first.
+func (s *scene) expectReasons(masks ...testkit.Mask) {
 	s.t.Helper()
 	var got []string
 	for _, e := range slices.Backward(s.c.events.Of("g").Rebalances) {
 		got = append(got, strings.TrimSpace(e.Member+" "+e.Reason+" "+e.ClientReason))
 	}
-	if !slices.Equal(got, want) {
-		s.t.Errorf("got %q, want %q", got, want)
-	}
+	testkit.Golden(s.t, "rebalances", strings.Join(got, "\n"), masks...)
 }
 
 func TestReasonsOfAClassicGroup(t *testing.T) {
@@ -32,13 +31,15 @@ func TestReasonsOfAClassicGroup(t *testing.T) {
 		leaving := []kmsg.LeaveGroupRequestMember{{MemberID: ids[0], Reason: new("poll timeout")}}
 		s.c.Leave(s.t.Context(), &kmsg.LeaveGroupRequest{Version: 5, Group: "g", Members: leaving},
 			func(*kmsg.LeaveGroupResponse) {})
-		s.expectReasons(ids[0]+" member joined", ids[0]+" member joined again new metadata",
-			ids[0]+" member left poll timeout")
+		s.expectReasons(testkit.MaskValue(ids[0], "<id>"))
+
 		deleted := newAnswer[int16](s.t)
 		s.entries()
 		s.c.Delete(s.t.Context(), "g", deleted.reply)
 		deleted.get()
-		s.expectReasons()
+		if got := s.c.events.Of("g").Rebalances; len(got) > 0 {
+			s.t.Errorf("the deleted group has %+v", got)
+		}
 	})
 }
 
@@ -53,8 +54,7 @@ func TestReasonsOfNextGenerationGroups(t *testing.T) {
 			s.cluster.create("u", 1)
 			work(2*time.Minute, a)
 			a.leave()
-			s.expectReasons("a member joined", "b member joined", "a member changed its subscription",
-				"topics or settings changed", "b member's session ended", "a member left")
+			s.expectReasons()
 		})
 	}
 }

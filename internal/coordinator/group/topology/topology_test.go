@@ -52,53 +52,50 @@ func mustNew(t testing.TB, r *request) *Topology {
 }
 
 func TestInvalidTopologiesAreRefusedWithTheCause(t *testing.T) {
-	for want, change := range map[string]func(a, b *requested){
-		"regular expressions":     func(a, _ *requested) { a.SourceTopicRegex = []string{"c.*"} },
-		"10 is used twice":        func(a, _ *requested) { a.SubtopologyID = "10" },
-		"has 256 bytes":           func(a, _ *requested) { a.SubtopologyID = strings.Repeat("x", 256) },
-		"9: it reads no topic":    func(a, _ *requested) { a.SourceTopics = nil },
-		"has the character ' '":   func(a, _ *requested) { a.SourceTopics[0] = "a b" },
-		"internal topic of Kafka": func(a, _ *requested) { a.SourceTopics[0] = "__consumer_offsets" },
-		"keyed is unknown":        func(a, _ *requested) { a.RepartitionSinkTopics = nil },
-		"only a cycle": func(a, _ *requested) {
+	for name, change := range map[string]func(a, b *requested){
+		"pattern":         func(a, _ *requested) { a.SourceTopicRegex = []string{"c.*"} },
+		"duplicate id":    func(a, _ *requested) { a.SubtopologyID = "10" },
+		"long id":         func(a, _ *requested) { a.SubtopologyID = strings.Repeat("x", 256) },
+		"no source":       func(a, _ *requested) { a.SourceTopics = nil },
+		"invalid name":    func(a, _ *requested) { a.SourceTopics[0] = "a b" },
+		"internal source": func(a, _ *requested) { a.SourceTopics[0] = "__consumer_offsets" },
+		"no sink":         func(a, _ *requested) { a.RepartitionSinkTopics = nil },
+		"cycle": func(a, _ *requested) {
 			a.SourceTopics, a.RepartitionSourceTopics = nil, []kmsg.TopicInfo{{Topic: "keyed"}}
 		},
-		"2147483647 partitions": func(_, b *requested) { b.RepartitionSourceTopics[0].NumPartitions = math.MaxInt32 },
-		"-1 partitions":         func(_, b *requested) { b.RepartitionSourceTopics[0].NumPartitions = -1 },
-		"log must leave":        func(_, b *requested) { b.StateChangelogTopics[0].NumPartitions = 4 },
-		"replication factor -2": func(_, b *requested) { b.StateChangelogTopics[0].ReplicationFactor = -2 },
-		"setting a twice":       func(_, b *requested) { b.StateChangelogTopics[0].Configs[0].Key = "a" },
-		"a copartition group":   func(_, b *requested) { b.CopartitionGroups[0].SourceTopics[0] = 1 },
-		"does not read":         func(_, b *requested) { b.CopartitionGroups[0].RepartitionSourceTopics[0] = -1 },
-		"at most 4194304":       func(a, _ *requested) { a.SourceTopics[0] = strings.Repeat("x", MaxBytes) },
+		"many partitions":      func(_, b *requested) { b.RepartitionSourceTopics[0].NumPartitions = math.MaxInt32 },
+		"negative partitions":  func(_, b *requested) { b.RepartitionSourceTopics[0].NumPartitions = -1 },
+		"changelog partitions": func(_, b *requested) { b.StateChangelogTopics[0].NumPartitions = 4 },
+		"negative factor":      func(_, b *requested) { b.StateChangelogTopics[0].ReplicationFactor = -2 },
+		"duplicate setting":    func(_, b *requested) { b.StateChangelogTopics[0].Configs[0].Key = "a" },
+		"source index":         func(_, b *requested) { b.CopartitionGroups[0].SourceTopics[0] = 1 },
+		"repartition index":    func(_, b *requested) { b.CopartitionGroups[0].RepartitionSourceTopics[0] = -1 },
+		"too large":            func(a, _ *requested) { a.SourceTopics[0] = strings.Repeat("x", MaxBytes) },
 	} {
-		if _, err := changedJoin(change); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q, got %v", want, err)
-		}
+		_, err := changedJoin(change)
+		testkit.GoldenErr(t, name, err)
 	}
 	_, err := New(&request{Subtopologies: make([]requested, 1001)})
-	if err == nil || !strings.Contains(err.Error(), "1001 subtopologies") {
-		t.Error(err)
-	}
+	testkit.GoldenErr(t, "many subtopologies", err)
 }
 
 func TestDifferenceNamesWhatDiffers(t *testing.T) {
 	group := mustNew(t, join())
-	for want, change := range map[string]func(a, b *requested){
-		"the subtopologies [8 10], and the group has [9 10]": func(a, _ *requested) { a.SubtopologyID = "8" },
-		"9, the member has the source topics [taps], and":    func(a, _ *requested) { a.SourceTopics[0] = "taps" },
-
-		"changelog topics []":   func(_, b *requested) { b.StateChangelogTopics = nil },
-		"sink topics [more]":    func(_, b *requested) { b.RepartitionSinkTopics = []string{"more"} },
-		"copartition groups []": func(_, b *requested) { b.CopartitionGroups = nil },
-		"partitions 7":          func(_, b *requested) { b.RepartitionSourceTopics[0].NumPartitions = 7 },
-		"factor 3":              func(_, b *requested) { b.StateChangelogTopics[0].ReplicationFactor = 3 },
-		"log the settings []":   func(_, b *requested) { b.StateChangelogTopics[0].Configs = nil },
+	for name, change := range map[string]func(a, b *requested){
+		"id":           func(a, _ *requested) { a.SubtopologyID = "8" },
+		"sources":      func(a, _ *requested) { a.SourceTopics[0] = "taps" },
+		"changelogs":   func(_, b *requested) { b.StateChangelogTopics = nil },
+		"sinks":        func(_, b *requested) { b.RepartitionSinkTopics = []string{"more"} },
+		"copartitions": func(_, b *requested) { b.CopartitionGroups = nil },
+		"partitions":   func(_, b *requested) { b.RepartitionSourceTopics[0].NumPartitions = 7 },
+		"factor":       func(_, b *requested) { b.StateChangelogTopics[0].ReplicationFactor = 3 },
+		"settings":     func(_, b *requested) { b.StateChangelogTopics[0].Configs = nil },
 	} {
 		member, _ := changedJoin(change)
-		if got := group.Difference(member); !strings.Contains(got, want) || group.Equal(member) {
-			t.Errorf("want %q, got %q", want, got)
+		if group.Equal(member) {
+			t.Errorf("%s: the topologies are equal", name)
 		}
+		testkit.Golden(t, name, group.Difference(member))
 	}
 	same := join()
 	slices.Reverse(same.Subtopologies[1].StateChangelogTopics[0].Configs)
@@ -108,9 +105,7 @@ func TestDifferenceNamesWhatDiffers(t *testing.T) {
 		t.Errorf("the order counts: %s", group.Difference(member))
 	}
 	same.Epoch++
-	if got := group.Difference(mustNew(t, same)); !strings.Contains(got, "epoch 4") {
-		t.Error(got)
-	}
+	testkit.Golden(t, "epoch", group.Difference(mustNew(t, same)))
 }
 
 func TestLookUps(t *testing.T) {

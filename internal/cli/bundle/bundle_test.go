@@ -57,17 +57,25 @@ func TestTroubledCluster(t *testing.T) {
 			t.Errorf("it takes %v", took)
 		}
 		files := testkit.Must(zip.NewReader(bytes.NewReader(out.Bytes()), int64(out.Len())))
+
+		var reason string
+		for _, m := range index.Missing {
+			if m.File == "node-1/log.txt" {
+				reason = m.Reason
+			}
+		}
+		testkit.Golden(t, "log of an older node", reason)
+
 		for name, want := range map[string]string{
 			"node-1/metrics.txt": `"s3://b?(hidden)"`, "node-2/cpu.pprof": "seconds=30", "status.txt": "not healthy",
 			"node-4/log.txt": "2/v1/debug/files/log.txt?node=4", "cluster/topics.json": "2/v1/topics",
-			"index.json": "older release",
+			"index.json": reason,
 		} {
 			if text, err := fs.ReadFile(files, name); !strings.Contains(string(text), want) {
 				t.Errorf("%s: %s, %v", name, text, err)
 			}
 		}
 		for _, want := range []Missing{
-			{"node-1/log.txt", "the node has an older release"},
 			{"node-1/health.json", "context deadline exceeded"},
 			{"node-3/log.txt", "context deadline exceeded"},
 			{"node-4/metrics.txt", "refused"},

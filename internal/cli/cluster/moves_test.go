@@ -80,7 +80,7 @@ func TestAskAny(t *testing.T) {
 	}
 	broken.drain = hint.With(fmt.Errorf("node 3 is the only node: %w", api.ErrRefused), "add a node")
 	_, err := connect.AskAny(t.Context(), cl, adminapi.DrainNode{Node: 3})
-	if err == nil || err.Error() != "node 3 is the only node: refused" || connect.HintOf(err) != "add a node" ||
+	if err == nil || err.Error() != broken.drain.Error() || connect.HintOf(err) != "add a node" ||
 		good.asked != 1 {
 		t.Errorf("%v, hint %q, node 2 was asked %d times", err, connect.HintOf(err), good.asked)
 	}
@@ -219,7 +219,7 @@ func TestDryRunNamesItsOutcome(t *testing.T) {
 	c.SetErr(&out)
 	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, &drainedNode{fakeNode: fakeNode{id: 1}})}}}
 	d := &drain{c: c, cl: cl, node: 3, l: &ui.Listing{}, f: &WaitFlags{Dry: true}}
-	if _, err := d.run("is removed"); err != nil || !strings.Contains(out.String(), "node 3 is removed") {
-		t.Errorf("%v: %s", err, out.String())
-	}
+	_, err := d.run("is removed")
+	testkit.NoErr(t, err)
+	testkit.Golden(t, "output", out.String())
 }

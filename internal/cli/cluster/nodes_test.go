@@ -11,9 +11,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -54,9 +54,9 @@ func releasedNode(t *testing.T, cl *api.Cluster, changes *atomic.Int32) string {
 // TestNodeOfAnotherCluster: at the address of node 2, node 2 of another cluster answers. Commands neither believe it
 // nor change it, whether their own node 2 has had that address or has not joined yet.
 func TestNodeOfAnotherCluster(t *testing.T) {
-	for want, members := range map[string][]api.PartitionReplica{
-		"a node of another cluster answers": {{Node: 1}, {Node: 2}},
-		"not joined":                        {{Node: 1}},
+	for name, members := range map[string][]api.PartitionReplica{
+		"member":    {{Node: 1}, {Node: 2}},
+		"no member": {{Node: 1}},
 	} {
 		var own, foreign atomic.Int32
 		other := releasedNode(t, &api.Cluster{ClusterID: "original", Node: 2}, &foreign)
@@ -70,25 +70,24 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 		}
 		var status bytes.Buffer
 		v := connect.ViewOf(t.Context(), cl)
-		if err := printStatus(&status, &ui.Listing{}, v); err != nil || len(v.Missing) != 1 ||
-			!strings.Contains(status.String(), want) {
-			t.Errorf("status lacks %q: %v\n%s", want, err, &status)
+		if err := printStatus(&status, &ui.Listing{}, v); err != nil || len(v.Missing) != 1 {
+			t.Errorf("%s: status: %v\n%s", name, err, &status)
 		}
-		if _, err := DigestOf(t.Context(), cl, "t", 0, 2, -1, -1); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: verify: %v", want, err)
-		}
+		testkit.Golden(t, name+": status", regexp.MustCompile(`.*node 2.*`).FindString(status.String()),
+			testkit.MaskPorts)
+		_, err = DigestOf(t.Context(), cl, "t", 0, 2, -1, -1)
+		testkit.GoldenErr(t, name, err, testkit.MaskPorts)
+
 		for _, n := range cl.Nodes {
 			if _, err := connect.Ask(t.Context(), n, adminapi.TakeCheckpoints{}); (err == nil) != (n.ID == 1) {
-				t.Errorf("%s: a change on node %d: %v", want, n.ID, err)
+				t.Errorf("%s: a change on node %d: %v", name, n.ID, err)
 			}
 		}
 		if own.Load() != 1 || foreign.Load() != 0 {
-			t.Errorf("%s: %d changes of the own cluster, %d of the other", want, own.Load(), foreign.Load())
+			t.Errorf("%s: %d changes of the own cluster, %d of the other", name, own.Load(), foreign.Load())
 		}
-		if _, err := connect.ClusterAt(t.Context(), []string{first, other}); err == nil ||
-			!strings.Contains(err.Error(), "different clusters") {
-			t.Errorf("--admin with nodes of two clusters: %v", err)
-		}
+		_, err = connect.ClusterAt(t.Context(), []string{first, other})
+		testkit.GoldenErr(t, "--admin with both", err, testkit.MaskPorts)
 	}
 }
 

@@ -170,12 +170,11 @@ func TestAskAnyAfterAnError(t *testing.T) {
 		status int
 		text   string
 		asked  int
-		older  bool
 	}{
-		{adminapi.DrainNode{Node: 1}, http.StatusServiceUnavailable, "no leader", 2, false},
-		{onlyOnce{}, http.StatusServiceUnavailable, "no leader", 1, false},
-		{adminapi.DrainNode{Node: 1}, http.StatusNotFound, "there is no node 1", 2, false},
-		{onlyOnce{}, http.StatusNotFound, "404 page not found", 2, true},
+		{adminapi.DrainNode{Node: 1}, http.StatusServiceUnavailable, "no leader", 2},
+		{onlyOnce{}, http.StatusServiceUnavailable, "no leader", 1},
+		{adminapi.DrainNode{Node: 1}, http.StatusNotFound, "there is no node 1", 2},
+		{onlyOnce{}, http.StatusNotFound, "404 page not found", 2},
 	} {
 		asked := make(chan struct{}, 2)
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -185,9 +184,10 @@ func TestAskAnyAfterAnError(t *testing.T) {
 		n := api.Node{Admin: s.Listener.Addr().String()}
 		_, err := AskAny(t.Context(), &api.Cluster{Nodes: []api.Node{n, n}}, c.req)
 		s.Close()
-		if err == nil || len(asked) != c.asked || strings.Contains(err.Error(), "older release") != c.older {
+		if len(asked) != c.asked {
 			t.Errorf("%T, %s: %d nodes were asked: %v", c.req, c.text, len(asked), err)
 		}
+		testkit.GoldenErr(t, fmt.Sprintf("%T, %s", c.req, c.text), err, testkit.MaskPorts)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -90,7 +89,6 @@ func TestTimeoutNamesTheLongestWait(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 
-	if _, err := b.Client(ctx); err == nil || !strings.Contains(err.Error(), "Metadata from "+first) {
-		t.Error(err)
-	}
+	_, err := b.Client(ctx)
+	testkit.GoldenErr(t, "", err, testkit.MaskValue(first, "<first>"), testkit.MaskPorts, testkit.MaskDurations)
 }

@@ -3,13 +3,13 @@ package client_test
 import (
 	"context"
 	"net"
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -24,21 +24,18 @@ func TestMissingParts(t *testing.T) {
 		name    string
 		errs    []kadm.ShardError
 		movable bool
-		want    string
+		missing bool
 	}{
-		{"refused", []kadm.ShardError{refused}, true, ""},
-		{"refused by a leader", []kadm.ShardError{refused}, false, "node 2"},
-		{
-			"silent",
-			[]kadm.ShardError{refused, silent},
-			true,
-			"the list is not complete: node 3: context deadline exceeded",
-		},
+		{"refused", []kadm.ShardError{refused}, true, false},
+		{"refused by a leader", []kadm.ShardError{refused}, false, true},
+		{"silent", []kadm.ShardError{refused, silent}, true, true},
 	} {
 		missing, failed := kafkaerr.MissingParts(&kadm.ShardErrors{Errs: c.errs}, c.movable)
-		if failed != nil || (missing != nil) != (c.want != "") ||
-			missing != nil && !strings.Contains(missing.Error(), c.want) {
+		if failed != nil || (missing != nil) != c.missing {
 			t.Errorf("%s: missing %v, failed %v", c.name, missing, failed)
+		}
+		if c.missing {
+			testkit.GoldenErr(t, c.name, missing)
 		}
 	}
 	if _, failed := kafkaerr.MissingParts(&kadm.ShardErrors{AllFailed: true, Errs: []kadm.ShardError{refused}},

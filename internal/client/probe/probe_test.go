@@ -164,9 +164,7 @@ func TestOneProbeIsNotEnough(t *testing.T) {
 			t.Errorf("with one probe: %s", got)
 		}
 		err := s.c.Post(1, "/v1/cluster/nodes/2/complaints?probe=p&reached=1&address="+s.c.Addr(2), nil)
-		if err == nil || !strings.Contains(err.Error(), "no majority") {
-			t.Errorf("a probe that reaches one node: %v", err)
-		}
+		testkit.GoldenErr(t, "a probe that reaches one node", err, testkit.MaskPorts)
 		s.start(s.probe("second").Run)
 		time.Sleep(7 * time.Second)
 		if got := s.problems(); got != "false node_sick[2]" {

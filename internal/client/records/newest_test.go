@@ -1,11 +1,9 @@
 package records
 
 import (
-	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -86,9 +84,8 @@ func TestTail(t *testing.T) {
 
 func TestRefusedSearchNamesTheRight(t *testing.T) {
 	err := allRefused([]*cursor{{err: kerr.TopicAuthorizationFailed}})
-	if !errors.Is(err, kerr.TopicAuthorizationFailed) || !strings.Contains(err.Error(), "operation Read") {
-		t.Error(err)
-	}
+	testkit.WantErr(t, err, kerr.TopicAuthorizationFailed)
+	testkit.GoldenErr(t, "", err)
 }
 
 // TestCutResponse: Kafka ends a response at its limit of bytes, which may be within the header of a batch.

@@ -106,14 +106,14 @@ func TestFilter(t *testing.T) {
 	if f, err := ParseConditions(Conditions{Fields: []string{""}, Headers: []string{""}}); f != nil || err != nil {
 		t.Errorf("empty conditions: %v, %v", f, err)
 	}
-	for want, c := range map[string]Conditions{
-		"missing closing )": {Regex: "(a"}, "too large": {Regex: strings.Repeat("a{1000}", 6)},
-		"want a path": {Fields: []string{"=1"}}, "longer than": {Contains: strings.Repeat("a", 5000)},
-		"21 conditions": {Headers: strings.Fields(strings.Repeat("h ", 21))},
+	for name, c := range map[string]Conditions{
+		"invalid pattern": {Regex: "(a"}, "large pattern": {Regex: strings.Repeat("a{1000}", 6)},
+		"no path": {Fields: []string{"=1"}}, "long text": {Contains: strings.Repeat("a", 5000)},
+		"many conditions": {Headers: strings.Fields(strings.Repeat("h ", 21))},
 	} {
-		if _, err := ParseConditions(c); !errors.Is(err, api.ErrInput) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
-		}
+		_, err := ParseConditions(c)
+		testkit.WantErr(t, err, api.ErrInput)
+		testkit.GoldenErr(t, name, err)
 	}
 }
 

@@ -345,10 +345,8 @@ func TestDecodeDataDirRefuses(t *testing.T) {
 			t.Errorf("%s: decodes", name)
 		}
 	}
-	if _, err := decode([]byte(strings.Replace(string(good), "chronik-store 1", "chronik-store 3", 1))); err == nil ||
-		!strings.Contains(err.Error(), "format version 3") {
-		t.Errorf("a newer format: %v", err)
-	}
+	_, newer := decode([]byte(strings.Replace(string(good), "chronik-store 1", "chronik-store 3", 1)))
+	testkit.GoldenErr(t, "a newer format", newer)
 }
 
 func TestGenesisCheck(t *testing.T) {

@@ -179,10 +179,7 @@ func TestReasons(t *testing.T) {
 	t.Parallel()
 	l := threeNodes(1)
 	_, blocked := l.state(t).Evacuate(3)
-	want := "3 replicas need 3 nodes, and only 2 can have one: add a node, or choose a lower replication factor"
-	if got := blocked[0].Reason; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
+	testkit.Golden(t, "evacuate", blocked[0].Reason)
 	l.dead = 2
 	parts := l.state(t).Image.Topic("t0").Partitions
 	_, blocked = l.state(t).Replication(parts, 4)

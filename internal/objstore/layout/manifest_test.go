@@ -92,40 +92,37 @@ func TestManifestRefuses(t *testing.T) {
 		f(m)
 		return m.Append(nil)
 	}
-	for want, b := range map[string][]byte{
-		"magic does not fit":            good[:5],
-		`byte 0 of 0`:                   {},
-		`magic "xhronarc"`:              patch(0, 'x'),
-		"byte 8 of":                     patch(8, 2),
-		"it ends in the header":         good[:60],
-		"computed":                      append(bytes.Clone(good[:len(good)-1]), good[len(good)-1]^1),
-		"padding":                       patch(10, 1),
-		"partition 4294967295":          patch(72, 255, 255, 255, 255),
-		"bytes too many":                resum(append(bytes.Clone(good), 1)),
-		"object of 0 bytes":             change(func(m *Manifest) { m.Objects[0].Size = 0 }),
-		"object of 67108865 bytes":      change(func(m *Manifest) { m.Objects[0].Size = 64<<20 + 1 }),
-		"0 files":                       change(func(m *Manifest) { m.Files = nil }),
-		`file 0 is called "0.log"`:      change(func(m *Manifest) { m.Files = m.Files[1:] }),
-		`file 3 is called "empty"`:      change(func(m *Manifest) { m.Files = append(m.Files, m.Files[2]) }),
-		`file 2 is called "checkpoint"`: change(func(m *Manifest) { m.Files[2].Name = "checkpoint" }),
-		`file name "../x"`:              change(func(m *Manifest) { m.Files[1].Name = "../x" }),
-		"file 0.log: extents of 1048576": change(func(m *Manifest) {
+	for name, b := range map[string][]byte{
+		"cut magic":         good[:5],
+		"empty":             {},
+		"wrong magic":       patch(0, 'x'),
+		"version":           patch(8, 2),
+		"cut header":        good[:60],
+		"checksum":          append(bytes.Clone(good[:len(good)-1]), good[len(good)-1]^1),
+		"padding":           patch(10, 1),
+		"partition":         patch(72, 255, 255, 255, 255),
+		"trailing byte":     resum(append(bytes.Clone(good), 1)),
+		"empty object":      change(func(m *Manifest) { m.Objects[0].Size = 0 }),
+		"large object":      change(func(m *Manifest) { m.Objects[0].Size = 64<<20 + 1 }),
+		"no files":          change(func(m *Manifest) { m.Files = nil }),
+		"no checkpoint":     change(func(m *Manifest) { m.Files = m.Files[1:] }),
+		"duplicate file":    change(func(m *Manifest) { m.Files = append(m.Files, m.Files[2]) }),
+		"second checkpoint": change(func(m *Manifest) { m.Files[2].Name = "checkpoint" }),
+		"path as name":      change(func(m *Manifest) { m.Files[1].Name = "../x" }),
+		"short extents": change(func(m *Manifest) {
 			m.Files[1].Extents[0].Len--
 			m.Files[1].Extents[0].Off++
 			m.Files[1].Size = mib + 5
 			m.Files[1].Extents[1].Len -= 4
 		}),
-		"extent of 501 bytes at 400 of object": change(func(m *Manifest) { m.Files[1].Extents[0].Len = 501 }),
-		"at 0 of object 2":                     change(func(m *Manifest) { m.Files[1].Extents[1].Object = 2 }),
-		"extent of 0 bytes":                    change(func(m *Manifest) { m.Files[1].Extents[1].Len = 0 }),
-		"no space for the hashes":              change(func(m *Manifest) { m.Files[1].Size = 1 << 40 }),
-		"at 4294967295 of object 1":            change(func(m *Manifest) { m.Files[1].Extents[1].Off = 1<<32 - 1 }),
+		"long extent":    change(func(m *Manifest) { m.Files[1].Extents[0].Len = 501 }),
+		"unknown object": change(func(m *Manifest) { m.Files[1].Extents[1].Object = 2 }),
+		"empty extent":   change(func(m *Manifest) { m.Files[1].Extents[1].Len = 0 }),
+		"large file":     change(func(m *Manifest) { m.Files[1].Size = 1 << 40 }),
+		"large offset":   change(func(m *Manifest) { m.Files[1].Extents[1].Off = 1<<32 - 1 }),
 	} {
 		_, err := DecodeManifest(b)
-		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "byte") {
-			t.Errorf("want %q, got %v", want, err)
-			continue
-		}
+		testkit.GoldenErr(t, name, err)
 		testkit.WantErr(t, err, ErrCorrupt)
 	}
 	for n := range len(good) - sha256.Size {

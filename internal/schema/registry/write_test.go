@@ -184,7 +184,7 @@ func TestTakeoverIsRefused(t *testing.T) {
 			s.log.open = 0
 			s.log.add(txnBatchOf(stored("a", 1, 1, `"int"`)))
 		})
-		s.expect(takeOverRequest, "42205 open transaction")
+		s.expect(takeOverRequest, "42205 <golden>")
 		s.expect("GET /subjects", "[]")
 		testkit.NoErr(t, s.produce(txnBatchOf(stored("a", 2, 2, `"long"`))))
 		s.log.set(func() { s.log.open = -1 })

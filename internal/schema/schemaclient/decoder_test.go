@@ -140,8 +140,8 @@ func TestDecoderDuringAnOutage(t *testing.T) {
 		}
 		wantDecoded(t, d, framed(1, "a"), `"YQ=="`)
 		m.err, m.calls = &UnavailableError{}, 0
-		wantDecoded(t, d, framed(2, "a"), "not available")
-		wantDecoded(t, d, framed(3, "a"), "not available")
+		wantUndecodable(t, d, framed(2, "a"), "first request")
+		wantUndecodable(t, d, framed(3, "a"), "next request")
 		wantDecoded(t, d, framed(1, "a"), `"YQ=="`)
 		if m.calls != 1 {
 			t.Errorf("%d requests", m.calls)

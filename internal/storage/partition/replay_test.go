@@ -327,10 +327,10 @@ func TestOpenDamaged(t *testing.T) {
 			t.Fatalf("blob cut at byte %d: %v", n, err)
 		}
 	}
-	if _, err := (Opener{}).Open(p.mem, p.dir(), append(bytes.Clone(blob), 0), files); !errors.Is(err, ErrCorrupt) ||
-		!strings.Contains(err.Error(), "behind byte") {
-		t.Fatalf("longer blob: %v", err)
-	}
+	_, longer := (Opener{}).Open(p.mem, p.dir(), append(bytes.Clone(blob), 0), files)
+	testkit.WantErr(t, longer, ErrCorrupt)
+	testkit.GoldenErr(t, "longer blob", longer, testkit.MaskPattern(`\d+`, "<n>"))
+
 	for _, other := range [][]raftgroup.CaptureFile{
 		nil, {{Name: files[0].Name, Size: 1}}, {{Name: "other", Size: files[0].Size}},
 	} {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"math"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,9 +117,10 @@ func TestLoans(t *testing.T) {
 			t.Errorf("a read before a flipped bit ends at offset %d", before.Next)
 		}
 		before.Release()
-		if err := read(50, 20, 0); !errors.Is(err, ErrStore) || !strings.Contains(err.Error(), "0-1.1 in the object") {
-			t.Errorf("a flipped bit gives the error %v", err)
-		}
+		flipped := read(50, 20, 0)
+		testkit.WantErr(t, flipped, ErrStore)
+		testkit.GoldenErr(t, "a flipped bit", flipped)
+
 		store.bytes[21*size-1] ^= 1
 		time.Sleep(checkedFor + time.Second)
 		testkit.WantErr(t, read(20, 10, 0), ErrStore)

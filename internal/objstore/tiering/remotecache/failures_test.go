@@ -90,10 +90,8 @@ func TestLostPartStopsOnlyItsReaders(t *testing.T) {
 		if r.log.count(`object store" segment=`+i.FolderName()) != 1 || r.log.count("\n") != 1 || r.errorsOf(lost) < 5 {
 			r.t.Errorf("%d errors, log:\n%s", r.errorsOf(lost), r.log.text.String())
 		}
-		want := "segment " + i.FolderName() + " with the offsets 7 to 7 is missing in the object store"
-		if got := r.bad(p.group, 7) + r.bad(p.group, 8) + r.bad(p.group+1, 0); got != want {
-			r.t.Error(got)
-		}
+		testkit.Golden(r.t, "problem", r.bad(p.group, 7)+r.bad(p.group, 8)+r.bad(p.group+1, 0),
+			testkit.MaskValue(i.FolderName(), "<folder>"))
 		p.segment(7, 20*mib)
 		p.untilSuccess(func() error { return p.try(i, 16*mib, 10) })
 		if got := r.bad(p.group, 0); got != "" {

@@ -11,6 +11,7 @@ step large env CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -tags integration,long
   -run '^TestFull_|^TestLongWorstRequests$' ./...
 step race make race WHAT=all
 step crash make crash
+step model test/tools/model/check.sh
 step sim make sim
 step new-seeds make sim WHAT=new
 step fuzz make fuzz

@@ -87,6 +87,8 @@ type DataDir struct {
 	dir string
 	locks
 	mismatch string
+	// corruption is that of store.id, if its copy has replaced it.
+	corruption error
 
 	// changing is held from reading the content until the new content is durable, because calls of peers and the
 	// node's own steps change it concurrently.
@@ -98,9 +100,10 @@ type DataDir struct {
 }
 
 const (
-	fileName = "store.id"
-	lockName = "LOCK"
-	maxFile  = 1 << 20
+	fileName   = "store.id"
+	copySuffix = ".copy"
+	lockName   = "LOCK"
+	maxFile    = 1 << 20
 	// outsideVersion is the format of a store.id whose raftlog is in raftlog.dir. All others have version 1.
 	outsideVersion = 2
 )
@@ -151,7 +154,11 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	if err := recovering(s.fs, s.dir); err != nil {
 		return err
 	}
-	c, err := read(s.fs, path.Join(s.dir, fileName))
+	c, err := readOne(s.fs, path.Join(s.dir, fileName))
+	if isCorrupt(err) {
+		s.corruption = err
+		c, err = read(s.fs, path.Join(s.dir, fileName))
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := checkNoRestore(s.fs, s.dir); err != nil {
@@ -178,8 +185,32 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	return s.confirmLog()
 }
 
-// read decodes store.id.
+// writeWithCopy replaces store.id. No peer can restore it, so it has a copy. That is written first, and is never older.
+// If an older release has left it behind, the peers notice its low boot counter (correctness rule 18).
+func writeWithCopy(fsys vfs.FS, dir string, b []byte) error {
+	if err := vfs.WriteFileSync(fsys, path.Join(dir, fileName+copySuffix), bytes.Clone(b)); err != nil {
+		return err
+	}
+	return vfs.WriteFileSync(fsys, path.Join(dir, fileName), b)
+}
+
+// Corruption returns why the copy of store.id has replaced it at this start, or nil.
+func (s *DataDir) Corruption() error { return s.corruption }
+
+func isCorrupt(err error) bool { return errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err) }
+
+// read decodes store.id, or the copy of a corrupt one.
 func read(fsys vfs.FS, name string) (*content, error) {
+	c, err := readOne(fsys, name)
+	if isCorrupt(err) {
+		if copied, _ := readOne(fsys, name+copySuffix); copied != nil {
+			return copied, nil
+		}
+	}
+	return c, err
+}
+
+func readOne(fsys vfs.FS, name string) (*content, error) {
 	b, err := vfs.ReadFile(fsys, name, maxFile)
 	if err != nil {
 		return nil, err
@@ -241,7 +272,7 @@ func (s *DataDir) replace(c content) error {
 	}
 	name := path.Join(s.dir, fileName)
 	invariant.Point("identity.store.write")
-	if err := vfs.WriteFileSync(s.fs, name, b); err != nil {
+	if err := writeWithCopy(s.fs, s.dir, b); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	invariant.Point("identity.store.written")

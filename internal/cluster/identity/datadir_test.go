@@ -123,9 +123,19 @@ func TestOpenDataDirLocksRealDirectory(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, fileName), []byte("garbage\n"), 0o600); err != nil {
-		t.Fatal(err)
+
+	spoil := func(name string) {
+		testkit.NoErr(t, os.WriteFile(filepath.Join(dir, name), []byte("garbage\n"), 0o600))
 	}
+	spoil(fileName)
+	restored := testkit.Must(OpenDataDir(vfs.Default, dir, "", 1))
+	if restored.ID() != s.ID() || restored.Boot() != 3 || !errors.Is(restored.Corruption(), ErrCorrupt) {
+		t.Errorf("from the copy: %+v, %v", restored.get(), restored.Corruption())
+	}
+	testkit.NoErr(t, restored.Close())
+
+	spoil(fileName)
+	spoil(fileName + copySuffix)
 	if _, err := OpenDataDir(vfs.Default, dir, "", 1); !errors.Is(err, ErrCorrupt) ||
 		!strings.Contains(err.Error(), fileName) {
 		t.Errorf("a corrupt store.id: %v", err)

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"path"
-	"syscall"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
@@ -46,7 +45,7 @@ func (s *Server) reportDamage(r ident.ReplicaID, dir, name string, err error) {
 // isDamage reports whether err means a damaged file, and not a lack of descriptors or memory.
 func isDamage(err error) bool {
 	return errors.Is(err, checkpoint.ErrCorrupt) || errors.Is(err, os.ErrNotExist) ||
-		errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EIO)
+		errors.Is(err, io.ErrUnexpectedEOF) || vfs.IsUnreadable(err)
 }
 
 // read fills b with the bytes of a pinned file from off.

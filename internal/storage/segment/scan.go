@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
-	"syscall"
 
 	"chronik/internal/base/bytepool"
+	"chronik/internal/base/vfs"
 	"chronik/internal/storage/record"
 )
 
@@ -152,16 +151,13 @@ func corrupt(path string, pos int64, err error) error {
 	return fmt.Errorf("%w: %s: byte %d: %w", ErrCorrupt, path, pos, err)
 }
 
-// unreadable are the errors of a device that has lost a sector. The last two come only from reads past the page cache.
-var unreadable = []error{syscall.EIO, syscall.ENODATA, syscall.EILSEQ}
-
 // readError separates a file that is too short (corrupt), a lost sector, and other errors.
 func readError(path string, pos int64, want, got int, err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return corrupt(path, pos+int64(got), fmt.Errorf("file ends: %d of %d bytes", got, want))
 	}
 	err = fmt.Errorf("read %s: byte %d: %w", path, pos, err)
-	if slices.ContainsFunc(unreadable, func(e error) bool { return errors.Is(err, e) }) {
+	if vfs.IsUnreadable(err) {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	return err

@@ -223,7 +223,7 @@ func TestLostOldFileQuarantines(t *testing.T) {
 // handmade is a file with these frames; LSNs and sizes are given here.
 func handmade(t *testing.T, frames []frame) *vfs.MemFS {
 	t.Helper()
-	h := fileHeader{version: formatVersion, dirID: testDirID, number: 1, epoch: fuzzEpoch, size: testFile, firstLSN: 1}
+	h := fileHeader{version: sharedVersion, dirID: testDirID, number: 1, epoch: fuzzEpoch, size: testFile, firstLSN: 1}
 	b := make([]byte, dataOffset)
 	copy(b, h.encode())
 	for i := range frames {

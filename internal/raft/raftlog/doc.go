@@ -12,7 +12,8 @@
 //
 //	0        header: directory id, number, epoch, first LSN, last LSN before the file
 //	4096     seal: where the footer is; only in sealed files
-//	8192     frame frame frame ...      (8-byte aligned, LSNs without a gap)
+//	4608     copy of the header
+//	8192     frame frame frame ...      (8-byte aligned, LSNs without a gap, in stripes)
 //	         footer: one short line per frame, so that open need not scan
 //
 // A frame is a header of 80 bytes with its own checksum, a body, and a checksum over both. One Append is one frame: its
@@ -136,8 +137,28 @@
 //     says that it is durable, and a stamp only if its forecast was right. After a restart it writes all bytes that the
 //     frames have. Otherwise a segment keeps a wrong offset, or a batch loses its end when the next one is truncated.
 //
+// # Bad sectors
+//
+// These rules need files of version 4, except X4 to X7. Decision 60 has the reasons.
+//
+//   - X1: Each write has a parity block for its frames, and never changes the parity of earlier ones (stripe.go). So one
+//     bad block of a write loses nothing, also in the last write and beside a torn one. Otherwise an acknowledged vote
+//     or entry passes for torn.
+//   - X2: Later writes repeat the owner of each frame, and the HardState, indexes and terms of an append. A replica with
+//     a bad frame whose effect is unknown is quarantined. If the owner is unknown, the log does not open. Otherwise a
+//     replica votes twice in a term.
+//   - X3: An entry whose payload is lost keeps its index and its term, also in a relocation (lost.go). The replica votes
+//     by it, and only Raft truncates it. Otherwise a leader without a committed entry is elected.
+//   - X4: Only an entry of the same group, index and term replaces a lost one. By Raft's log matching, it has the same
+//     bytes. So any replica may send it, and no leader is needed.
+//   - X5: A lost entry is neither applied nor sent. A replica that has not applied it does not lead, so that the others
+//     can replace an entry that was never committed.
+//   - X6: A file with corruption is written again and removed (retire.go). Otherwise a second bad block meets the first.
+//   - X7: Scrub reads all frames, also dead ones, because a start may need them.
+//
 // # Not here
 //
 // The meaning of entries, the time to trim or to checkpoint, any Raft rule. The log does not know that a quorum exists.
-// A bit flip in the very last batch before a crash looks like a torn write; peers notice it by DurableLSN (rule 18).
+// Corruption of the very last batch that exceeds its parity looks like a torn write; peers notice it by DurableLSN
+// (rule 18).
 package raftlog

@@ -17,21 +17,20 @@ func Dump(fs vfs.FS, path string, w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("raftlog: dump: %w", err)
 	}
-	f := newLogFile(path, file, fileHeader{size: maxFileBytes})
+	f := newLogFile(path, file, fileHeader{})
 	return errors.Join(f.dump(w), f.release())
 }
 
 func (f *logFile) dump(w io.Writer) error {
-	data, err := f.readAll()
+	p := printer{w: w}
+	if err := f.readHeader(func(uint64) bool { return true }); err != nil {
+		p.f("0 CORRUPT %v\n", err)
+		return errors.Join(err, p.err)
+	}
+	data, _, err := f.readAll()
 	if err != nil {
 		return err
 	}
-	p := printer{w: w}
-	if f.fileHeader, err = decodeFileHeader(data); err != nil {
-		p.f("0 CORRUPT %v\n", err)
-		return errors.Join(f.corrupt(0, err.Error()), p.err)
-	}
-	data = data[:min(int64(len(data)), f.size)]
 	p.f("file %d store %s epoch %016x size %d first-lsn %d previous-lsn %d version %d\n",
 		f.number, f.dirID, f.epoch, f.size, f.firstLSN, f.prevLast, f.version)
 	res := scan(data, &f.fileHeader)
@@ -45,6 +44,9 @@ func (f *logFile) dump(w io.Writer) error {
 		p.f("sealed last-lsn %d footer %d bytes at %d\n", s.lastLSN, s.footerLen, s.footerOff)
 	}
 	err = p.frames(f, &res, durable)
+	for _, flawed := range res.flawed {
+		p.f("%d BAD BLOCK in this stripe\n", flawed.at)
+	}
 	if sealed {
 		err = errors.Join(err, p.footer(f, data, &s))
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -48,6 +49,9 @@ type logFile struct {
 	touched map[*replica]struct{}
 	// users is 1 for the log and 1 for each reader; the last one out closes f.
 	users atomic.Int32
+	// flaw is why the file must be retired, or nil. reported: Options.OnCorruption has got it.
+	flaw     atomic.Pointer[error]
+	reported bool
 }
 
 func newLogFile(path string, f vfs.File, h fileHeader) *logFile {
@@ -112,28 +116,62 @@ func (f *logFile) readAt(b []byte, off int64) error {
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
 		return f.corrupt(off+int64(n), "file ends")
+	case f.hasStripes() && vfs.IsUnreadable(err):
+		return f.corrupt(off+int64(n), err.Error())
 	default:
 		return fmt.Errorf("raftlog: read %s at byte %d: %w", f.path, off, err)
 	}
 }
 
+// maxUnreadable is the number of unreadable blocks in a file above which the whole device counts as failed.
+const maxUnreadable = 64
+
+// readAround is readAt. In a file with stripes, it leaves zeros for unreadable blocks, and returns their positions.
+func (f *logFile) readAround(b []byte, off int64) (unreadable []int64, err error) {
+	if err := f.readAt(b, off); !errors.Is(err, ErrCorrupt) || !f.hasStripes() {
+		return nil, err
+	}
+
+	for len(b) > 0 {
+		part := b[:min(int64(len(b)), blockSize-off%blockSize)]
+		n, err := f.f.ReadAt(part, off)
+		clear(part[n:])
+		if err != nil && !errors.Is(err, io.EOF) {
+			unreadable = append(unreadable, off)
+			if !vfs.IsUnreadable(err) || len(unreadable) > maxUnreadable {
+				return unreadable, fmt.Errorf("raftlog: read %s at byte %d: %w", f.path, off, err)
+			}
+		}
+		b, off = b[len(part):], off+int64(len(part))
+	}
+	return unreadable, nil
+}
+
 // readFrame reads and verifies one frame.
 func (f *logFile) readFrame(off, size int64, entries bool) (frame, error) {
 	b := make([]byte, size)
-	if err := f.readAt(b, off); err != nil {
+	if _, err := f.readAround(b, off); err != nil {
 		return frame{}, err
 	}
 	return f.decodeAt(b, off, entries)
 }
 
-// decodeAt decodes the frame at the start of b, which was read from off.
+// decodeAt decodes the frame at the start of b, which was read from off. It restores a corrupt one if it can.
 func (f *logFile) decodeAt(b []byte, off int64, entries bool) (frame, error) {
 	fr, err := decodeFrame(b, f.epoch, entries)
-	if err != nil {
-		return fr, f.corrupt(off, err.Error())
-	}
 	fr.off = off
-	return fr, nil
+	if err == nil {
+		return fr, nil
+	}
+
+	err = f.corrupt(off, err.Error())
+	if f.hasStripes() {
+		f.noteFlaw(err)
+		if restored, ok := f.restoreFrame(off, entries); ok {
+			return restored, nil
+		}
+	}
+	return fr, err
 }
 
 func fileName(number uint64, suffix string) string { return fmt.Sprintf("%08d%s", number, suffix) }
@@ -205,7 +243,11 @@ func layOut(f vfs.File, h fileHeader) error {
 	if err := f.Preallocate(0, h.size); vfs.IsNoSpace(err) {
 		return err
 	}
-	_, err := f.WriteAt(h.encode(), 0)
+	b := h.encode()
+	if h.hasStripes() {
+		b = slices.Concat(b, make([]byte, sealOffset-len(b)), h.secondBlock(nil))
+	}
+	_, err := f.WriteAt(b, 0)
 	return err
 }
 
@@ -235,20 +277,36 @@ func openFile(fs vfs.FS, dir string, number uint64) (*logFile, error) {
 		return nil, fmt.Errorf("raftlog: open %s: %w", path, err)
 	}
 	lf := newLogFile(path, f, fileHeader{})
-	b := make([]byte, fileHeaderBytes)
-	if err = lf.readAt(b, 0); err == nil {
-		lf.fileHeader, err = decodeFileHeader(b)
-		if err == nil && lf.number != number {
-			err = fmt.Errorf("%w: header of file %d", errFormat, lf.number)
-		}
-		if errors.Is(err, codec.ErrNewer) {
-			err = fmt.Errorf("raftlog: %s: %w", path, err) // whole, and not to be lost
-		} else if err != nil {
-			err = lf.corrupt(0, err.Error())
-		}
-	}
-	if err != nil {
+	if err := lf.readHeader(func(n uint64) bool { return n == number }); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return lf, nil
+}
+
+// readHeader reads the header, or else its copy. One with another number is left from an earlier use of the file.
+func (f *logFile) readHeader(isOwn func(number uint64) bool) error {
+	read := func(off int64) error {
+		b := make([]byte, fileHeaderBytes)
+		if err := f.readAt(b, off); err != nil {
+			return err
+		}
+		h, err := decodeFileHeader(b)
+		switch {
+		case errors.Is(err, codec.ErrNewer):
+			return fmt.Errorf("raftlog: %s: %w", f.path, err) // whole, and not to be lost
+		case err != nil:
+			return f.corrupt(off, err.Error())
+		case !isOwn(h.number):
+			return f.corrupt(off, fmt.Sprintf("%v: header of file %d", errFormat, h.number))
+		}
+		f.fileHeader = h
+		return nil
+	}
+
+	err := read(0)
+	if (errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err)) && read(headerCopyOffset) == nil {
+		f.noteFlaw(err)
+		return nil
+	}
+	return err
 }

@@ -8,14 +8,15 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// A footer has one record per frame, in the file's order, LSNs consecutive and
-// frames adjacent. The record of an append without references is complete. The other records
+// A footer has one record per frame, in the file's order, with consecutive LSNs.
+// The record of an append without references is complete. The other records
 // have only position and owner: open reads those frames.
 //
 //	tag      1 byte, bits below
 //	replica  uvarint: number of the replica within the footer, in order of appearance
 //	         footNew: uvarint replica id, uvarint group id
 //	size     uvarint: frame size / 8
+//	         footStripe: uvarint distance from the frame before / 8
 //	appends  unless footSameVote: uvarint term, uvarint vote
 //	         varint: commit less the replica's previous commit
 //	         uvarint: number of entries; if not 0:
@@ -28,6 +29,7 @@ const (
 	footSameVote             // hard state's term and vote as before
 	footNext                 // first index follows the last one
 	footSameTerm             // one span, of the last entry's term
+	footStripe               // the frame begins a stripe; else it follows the one before
 	footKnown    = 1<<iota - 1
 )
 
@@ -36,7 +38,7 @@ const (
 const maxFooterSpans = 8
 
 // maxFooterRecord is the largest record: tag, replica, new (2), size, vote (2),
-// commit, n, first, spans count, spans.
+// commit, n, first, spans count, spans. Size and distance have at most five bytes each.
 const maxFooterRecord = 1 + 10*(1+2+1+2+1+1+1+1+3*maxFooterSpans)
 
 // footReplica is the previous record of a replica. The next one is encoded relative to it.
@@ -53,10 +55,12 @@ type footer struct {
 	buf      []byte
 	replicas []footReplica
 	number   map[ident.ReplicaID]int
+	end      int64 // of the last frame
 }
 
 func (w *footer) reset() {
 	w.buf, w.replicas, w.number = w.buf[:0], w.replicas[:0], make(map[ident.ReplicaID]int)
+	w.end = dataOffset
 }
 
 // add appends f's record.
@@ -68,6 +72,9 @@ func (w *footer) add(f *frame) {
 		i = len(w.replicas)
 		w.number[f.replica] = i
 		w.replicas = append(w.replicas, footReplica{replica: f.replica, group: f.group})
+	}
+	if f.off > w.end {
+		tag |= footStripe
 	}
 	r := &w.replicas[i]
 	compact := f.kind == kindAppend && f.install == nil && len(f.refs) == 0 && len(f.spans) <= maxFooterSpans
@@ -90,6 +97,10 @@ func (w *footer) add(f *frame) {
 		w.buf = binary.AppendUvarint(w.buf, uint64(f.group))
 	}
 	w.buf = binary.AppendUvarint(w.buf, uint64(f.size/frameAlign))
+	if f.off > w.end {
+		w.buf = binary.AppendUvarint(w.buf, uint64((f.off-w.end)/frameAlign))
+	}
+	w.end = f.end()
 	if compact {
 		w.addAppend(tag, r, f)
 	}
@@ -127,11 +138,12 @@ type footFrame struct {
 	read bool
 }
 
-// decodeFooter gives the frames of a sealed file to fn, in order. The frames
+// decodeFooter gives the frames of a sealed file to fn, in order. The frames, or their stripes,
 // must fill the file from dataOffset to end exactly.
 func decodeFooter(b []byte, firstLSN uint64, end int64, fn func(*footFrame) error) (lastLSN uint64, err error) {
 	r := codec.NewReader(b, errFormat)
 	var replicas []footReplica
+	var hasStripes bool
 	off, lsn := int64(dataOffset), firstLSN
 	if end < off {
 		return 0, fmt.Errorf("%w: footer at byte %d", errFormat, end)
@@ -151,6 +163,10 @@ func decodeFooter(b []byte, firstLSN uint64, end int64, fn func(*footFrame) erro
 		}
 		of := &replicas[i]
 		size := r.Uvarint("frame size")
+		if tag&footStripe != 0 {
+			hasStripes = true
+			off += int64(min(r.Uvarint("distance"), uint64(end-off)/frameAlign)) * frameAlign
+		}
 		f.off = off
 		f.lsn = lsn
 		f.replica = of.replica
@@ -171,6 +187,9 @@ func decodeFooter(b []byte, firstLSN uint64, end int64, fn func(*footFrame) erro
 		}
 		off += f.size
 		lsn++
+	}
+	if hasStripes {
+		off = stripeEnd(off)
 	}
 	if off != end {
 		return 0, fmt.Errorf("%w: footer ends at byte %d, not %d", errFormat, off, end)

@@ -13,15 +13,17 @@ import (
 
 // File layout. docs/internals/formats/raftlog.md has the tables.
 const (
-	fileMagic       = "CHRAFTLG"
-	sealMagic       = "CHSEALED"
-	formatVersion   = 3
-	alignedVersion  = 2 // the last one whose references have only whole blocks
-	wholeVersion    = 1 // the last one without references
-	fileHeaderBytes = 76
-	sealBytes       = 48
-	sealOffset      = 4096 // a block of its own: sealing does not rewrite the header's
-	dataOffset      = 8192
+	fileMagic        = "CHRAFTLG"
+	sealMagic        = "CHSEALED"
+	formatVersion    = 4
+	sharedVersion    = 3 // the last one without stripes
+	alignedVersion   = 2 // the last one whose references have only whole blocks
+	wholeVersion     = 1 // the last one without references
+	fileHeaderBytes  = 76
+	sealBytes        = 48
+	sealOffset       = 4096 // a block of its own: sealing does not rewrite the header's
+	headerCopyOffset = sealOffset + 512
+	dataOffset       = 8192
 	// maxFileBytes keeps offsets in 32 bits.
 	maxFileBytes = 2 << 30
 )
@@ -74,6 +76,8 @@ type fileHeader struct {
 	firstLSN, prevLast uint64
 }
 
+func (h *fileHeader) hasStripes() bool { return h.version > sharedVersion }
+
 func (h *fileHeader) encode() []byte {
 	b := make([]byte, 0, fileHeaderBytes)
 	b = append(b, fileMagic...)
@@ -88,6 +92,14 @@ func (h *fileHeader) encode() []byte {
 	return binary.BigEndian.AppendUint32(b, crc.Sum(b))
 }
 
+// secondBlock returns that of a file with stripes: the seal, which may be nil, and the copy of the header.
+func (h *fileHeader) secondBlock(seal []byte) []byte {
+	b := make([]byte, dataOffset-sealOffset)
+	copy(b, seal)
+	copy(b[headerCopyOffset-sealOffset:], h.encode())
+	return b
+}
+
 func decodeFileHeader(b []byte) (fileHeader, error) {
 	var h fileHeader
 	if len(b) < fileHeaderBytes || string(b[:8]) != fileMagic {
@@ -98,7 +110,7 @@ func decodeFileHeader(b []byte) (fileHeader, error) {
 		return h, fmt.Errorf("%w: file header checksum", errFormat)
 	}
 	h.version = binary.BigEndian.Uint32(b[8:])
-	isOlder := h.version == wholeVersion || h.version == alignedVersion
+	isOlder := h.version >= wholeVersion && h.version < formatVersion
 	if err := codec.CheckVersion(int(h.version), formatVersion); err != nil && !isOlder {
 		return h, fmt.Errorf("%w: file format %w", errFormat, err)
 	}

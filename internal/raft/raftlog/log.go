@@ -32,8 +32,10 @@ type Log struct {
 	writing atomic.Int64
 	// lastLight is the last light append, or nil.
 	lastLight atomic.Pointer[lightAppend]
-	// newestVersion is how the two loops agree on files of version 3.
-	newestVersion struct{ wanted, inUse atomic.Bool }
+	// sharing is how the two loops agree on files of version 3.
+	sharing struct{ wanted, inUse atomic.Bool }
+	// wantsParity is the argument of UseParity, or nil.
+	wantsParity atomic.Pointer[bool]
 
 	recovery Recovery
 	failed   chan struct{}
@@ -72,6 +74,7 @@ const (
 	opRemove
 	opNode
 	opWhole
+	opCall
 )
 
 // op waits for the sync loop.
@@ -79,9 +82,10 @@ type op struct {
 	kind    opKind
 	app     *Append
 	cs      []Creation
-	replica ident.ReplicaID // 0 for opCreate and opNode
+	replica ident.ReplicaID // 0 for opCreate, opNode and opCall
 	blob    []byte
-	from    ident.Index // of opWhole
+	from    ident.Index  // of opWhole
+	call    func() error // of opCall
 	done    func(error)
 
 	// passed: it has passed the data loop.
@@ -183,6 +187,9 @@ func (l *Log) await(o op) error {
 	l.enqueue(o)
 	return <-done
 }
+
+// onSyncLoop runs fn when the index has all frames so far, and waits until those that fn adds are durable.
+func (l *Log) onSyncLoop(fn func() error) error { return l.await(op{kind: opCall, call: fn}) }
 
 // Create makes the replicas durable, all with one sync. If one exists
 // (ErrExists) or is too large, none is made; a crash may leave only the first ones.
@@ -292,6 +299,11 @@ func (l *Log) Trim(id ident.ReplicaID, to ident.Index) {
 // need space.
 func (l *Log) FreeSpace() {
 	l.spaceAsked.Store(true)
+	l.wakeUp()
+}
+
+// wakeUp has the sync loop look at its files.
+func (l *Log) wakeUp() {
 	l.mu.Lock()
 	l.wake = true
 	l.cond.Signal()
@@ -319,8 +331,8 @@ func (l *Log) OnPressure(fn func(holders []Holder, urgent bool)) {
 }
 
 // OnDamage sets the function that is called when durable records of a replica turn out to be
-// unreadable while the log is open. The replica accepts no append any more. It runs on the
-// sync loop and must not block. Damage returns damage that was found earlier.
+// unreadable while the log is open. Unless err is a LostError, the replica accepts no append any more.
+// It runs on the sync loop and must not block. Damage returns damage that was found earlier.
 func (l *Log) OnDamage(fn func(replica ident.ReplicaID, err error)) {
 	l.mu.Lock()
 	l.damage = fn

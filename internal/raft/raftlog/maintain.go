@@ -18,6 +18,8 @@ type move struct {
 	file  *logFile
 	queue []*replica
 	count int64
+	// mayWait: the log does not need the space.
+	mayWait bool
 }
 
 // maintain frees files, and relocates or asks for trims if they are too many.
@@ -27,8 +29,12 @@ func (l *Log) maintain() {
 		l.w.pressedAt = [2]uint64{} // ask for trims again
 		l.removeSpares()
 	}
+	l.reportFlaws()
 	if l.w.err == nil {
 		l.freeOldest()
+	}
+	if l.w.err == nil {
+		l.retire()
 	}
 	if l.w.err == nil {
 		l.relievePressure()
@@ -87,7 +93,7 @@ func (l *Log) freeOldest() {
 func (l *Log) freeFile(f *logFile) error {
 	w := &l.w
 	invariant.Point("raftlog/free-before")
-	useful := f.size == l.opts.FileBytes && (!w.savesSpace() || len(w.spare) < savedSpares)
+	useful := f.size == l.opts.FileBytes && !w.mustRetire(f) && (!w.savesSpace() || len(w.spare) < savedSpares)
 	hasRoom := w.total()+int64(len(w.spare)+1)*l.opts.FileBytes <= l.opts.MaxBytes
 	// On btrfs, a file of release 0.7.0 or older reserves no room.
 	keep := useful && hasRoom && f.users.Load() == 1 && vfs.WriteInPlace(f.f)
@@ -161,8 +167,7 @@ func (l *Log) relievePressure() {
 		}
 	}
 	if oldest.live <= limit && oldest.number != w.moved {
-		w.moved = oldest.number
-		w.move = &move{file: oldest, queue: owners(oldest)}
+		w.moveOldest()
 		return
 	}
 	l.mu.Lock()
@@ -263,7 +268,7 @@ func (l *Log) encodeMove() {
 	for len(m.queue) > 0 && budget > 0 {
 		done, used, err := l.moveReplica(m.queue[0], m.file, budget)
 		if err != nil {
-			return // the log has failed
+			return // the log has failed, or the move is postponed
 		}
 		budget -= used
 		m.count += used
@@ -304,9 +309,10 @@ func (l *Log) moveReplica(r *replica, f *logFile, budget int64) (done bool, used
 		fr := frame{kind: kindRelocate, group: r.group, replica: r.id}
 		n, bad := gather(&fr, r, base, refs[i:], budget-used)
 		if bad != nil {
-			l.foundDamage(r, refs[i].first, bad)
-			fr.flags, fr.damage = hasDamage, bad.Error()
-			fr.first, fr.n, n = refs[i].first, refs[i].n, 1
+			n = 1
+			if err := l.moveUnreadable(&fr, r, &refs[i], base, bad); err != nil {
+				return false, used, err
+			}
 		}
 		if err := l.put(&fr); err != nil {
 			return false, used, err
@@ -324,6 +330,10 @@ func (l *Log) foundDamage(r *replica, first ident.Index, err error) {
 	r.mu.Lock()
 	r.damage, r.top = damageError(err.Error()), r.last()
 	r.mu.Unlock()
+	l.reportDamage(r, damageError(err.Error()))
+}
+
+func (l *Log) reportDamage(r *replica, err error) {
 	l.mu.Lock()
 	fn := l.damage
 	l.mu.Unlock()
@@ -377,7 +387,7 @@ func gather(f *frame, r *replica, base ident.Index, refs []entryRef, budget int6
 			err = checkOwner(&fr, r, e)
 		}
 		if err == nil {
-			err = f.take(&fr, max(e.first, base+1), e.last(), &r.view.l.opts)
+			err = f.take(&fr, max(e.first, base+1), e.last(), r.view.l)
 		}
 		if err != nil && i > 0 {
 			return i, nil
@@ -393,10 +403,13 @@ func gather(f *frame, r *replica, base ident.Index, refs []entryRef, budget int6
 }
 
 // take adds the entries lo <= index <= hi of a frame that was read to the relocation f.
-func (f *frame) take(from *frame, lo, hi ident.Index, o *Options) error {
+func (f *frame) take(from *frame, lo, hi ident.Index, l *Log) error {
 	entries, refs := from.entries[lo-from.first:hi+1-from.first], between(from.refs, lo, hi)
-	for ; !o.WriteOnce && len(refs) > 0; refs = refs[1:] {
-		if err := refs[0].fill(o, &entries[refs[0].Index-lo]); err != nil {
+	if !l.w.parity && slices.ContainsFunc(entries, isLost) {
+		return errLostEarlier
+	}
+	for ; !l.opts.WriteOnce && !l.w.parity && len(refs) > 0; refs = refs[1:] {
+		if err := refs[0].fill(&l.opts, &entries[refs[0].Index-lo]); err != nil {
 			return err
 		}
 	}
@@ -407,7 +420,8 @@ func (f *frame) take(from *frame, lo, hi ident.Index, o *Options) error {
 
 // checkOwner holds the index against the frame it points to.
 func checkOwner(fr *frame, r *replica, e *entryRef) error {
-	if fr.replica == r.id && fr.first <= e.first && e.last() < fr.first+ident.Index(fr.n) {
+	if fr.replica == r.id && fr.first <= e.first && e.last() < fr.first+ident.Index(len(fr.entries)) &&
+		fr.entries[e.last()-fr.first].Term == e.term {
 		return nil
 	}
 	return e.file.corrupt(fr.off,

@@ -95,7 +95,7 @@ type Options struct {
 	// StopWaiting, if set, makes the log wait for disk space until it is closed, or until Close. Without it, a full
 	// disk is an error at once, which is what a command such as a restore needs.
 	StopWaiting <-chan struct{}
-	// WriteOnce lets the log use Append.Places. Without it, all new entries are stored whole, in files of version 1.
+	// WriteOnce lets the log use Append.Places. Without it, all new entries are stored whole.
 	WriteOnce bool
 	// LeastRun is the size of the smallest run whose places the log uses. A run is an entry, or several that wait
 	// together and follow each other in their file.
@@ -106,6 +106,8 @@ type Options struct {
 	Convert bool
 	// Crowded, if set, reports whether only the log's reserve is left on the disk. Then no entry gets its place.
 	Crowded func() bool
+	// OnCorruption, if set, is called once for each file with corruption. It must not block.
+	OnCorruption func(error)
 	// StepTime, if set, replaces the time for which heavy appends may occupy the disk at a time, also without light
 	// ones (steps.go). It is for tests.
 	StepTime time.Duration
@@ -155,7 +157,7 @@ func FileBytes(maxBytes, fileBytes int64) int64 {
 type Recovery struct {
 	// Created: the log is new.
 	Created bool
-	// Converted: Open has rewritten files of version 2 or 3 (Options.Convert).
+	// Converted: Open has rewritten files of later versions (Options.Convert).
 	Converted bool
 	// Files is how many files the log had, Scanned how many of them had to be read frame by frame.
 	Files, Scanned int

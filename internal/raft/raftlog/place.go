@@ -165,6 +165,8 @@ func (r *reference) fill(o *Options, e *Entry) error {
 	switch err := vfs.ReadFullAt(f, data[r.From:r.From+r.Size], r.At); {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return bad("the file ends")
+	case vfs.IsUnreadable(err):
+		return bad(err.Error())
 	case err != nil:
 		return fmt.Errorf("raftlog: %s: %w", path, err)
 	case crc.Sum(data[len(data)-int(r.summed):]) != r.sum:

@@ -346,7 +346,7 @@ func TestDamagedBlocks(t *testing.T) {
 				p.t.Errorf("%s: %v", want, err)
 			}
 			testkit.WantErr(p.t, p.makeWhole(1, 2), ErrCorrupt)
-			testkit.WantErr(p.t, p.Damage(1), ErrCorrupt)
+			check(p.t, p.Damage(1)) // a peer may have the entry
 		})
 	}
 }

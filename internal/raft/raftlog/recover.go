@@ -36,7 +36,7 @@ func Open(opts Options) (*Log, error) {
 	}
 	l.recovery.LastLSN = l.durable.Load()
 	if opts.Convert && !opts.WriteOnce {
-		convert(l)
+		l.convert()
 	}
 	l.recovery.Took = time.Since(start)
 	l.maintain()
@@ -173,6 +173,7 @@ func (l *Log) recover(numbers []uint64) error {
 		}
 	}
 	l.recovery.Files = len(w.files)
+	w.parity = w.files[len(w.files)-1].hasStripes()
 	for i, f := range w.files {
 		var err error
 		if i+1 < len(w.files) {
@@ -220,7 +221,7 @@ func (l *Log) replay(f *logFile, durable uint64, closed bool) error {
 		l.log.Warn("raftlog footer unreadable, scanning the file", "file", f.path, "offset", s.footerOff, "err", err)
 		durable = max(durable, s.lastLSN)
 	}
-	return l.replayScan(f, durable, closed)
+	return l.replayScan(f, durable, closed, ok)
 }
 
 // readSeal returns the seal of f if it is sealed. A file too short for one is not.
@@ -306,13 +307,16 @@ func (l *Log) noteLSN(lsn uint64) {
 // replayScan reads f frame by frame. Bad frames up to durable are damage. In a closed file, an
 // earlier recovery dropped all frames behind durable. In the last file the first
 // bad frame behind it is the torn end.
-func (l *Log) replayScan(f *logFile, durable uint64, closed bool) error {
+func (l *Log) replayScan(f *logFile, durable uint64, closed, sealed bool) error {
 	l.recovery.Scanned++
-	data, err := f.readAll()
+	data, unreadable, err := f.readAll()
 	if err != nil {
 		return err
 	}
 	res := scan(data, &f.fileHeader)
+	if !closed && !sealed && res.hidesLastWrite(unreadable) {
+		return f.corrupt(res.lastStripe.at, "the last write cannot be read")
+	}
 	cut := durable // the last LSN to keep
 	if !closed {
 		durable = max(durable, res.durable)
@@ -326,6 +330,7 @@ func (l *Log) replayScan(f *logFile, durable uint64, closed bool) error {
 			if err := l.damageAt(f, &bad[0]); err != nil {
 				return err
 			}
+			kept = bad[0].lsn
 		}
 		if fr.lsn > cut || (len(bad) > 0 && bad[0].lsn < fr.lsn) {
 			break
@@ -340,11 +345,24 @@ func (l *Log) replayScan(f *logFile, durable uint64, closed bool) error {
 		kept = max(kept, bad[0].lsn)
 	}
 	l.noteLSN(max(kept, f.prevLast))
-	l.w.lsn = max(l.w.lsn, res.lastLSN(), res.bad[len(res.bad)-1].lsn, f.firstLSN-1)
+	res.noteFlaws(f, kept)
+	l.w.lsn = max(l.w.lsn, res.highest, res.bad[len(res.bad)-1].lsn, f.firstLSN-1)
 	if !closed && len(bad) > 0 {
 		l.noteTorn(f, &res, &bad[0])
 	}
 	return nil
+}
+
+// noteFlaws has f retired if frames up to kept lack their parity. In the last batch, which may begin with the
+// open stripe, that is no proof of corruption.
+func (s *scanResult) noteFlaws(f *logFile, kept uint64) {
+	switch {
+	case len(s.flawed) == 0 || s.flawed[0].first > kept:
+	case s.flawed[0].last <= s.durable && s.flawed[0].at < s.lastStripe.at-2*blockSize:
+		f.noteFlaw(f.corrupt(s.flawed[0].at, "a stripe has a bad block"))
+	default:
+		f.noteFlaw(errTorn)
+	}
 }
 
 // noteTorn reports a torn end at spot, unless the log just ends there.
@@ -363,17 +381,15 @@ func (l *Log) noteTorn(f *logFile, res *scanResult, spot *badSpot) {
 		spot.lsn, "frames", dropped)
 }
 
-// readAll reads a file as far as it can have frames.
-func (f *logFile) readAll() ([]byte, error) {
+// readAll reads a file as far as it can have frames, like readAround.
+func (f *logFile) readAll() (data []byte, unreadable []int64, err error) {
 	st, err := f.f.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("raftlog: %s: %w", f.path, err)
+		return nil, nil, fmt.Errorf("raftlog: %s: %w", f.path, err)
 	}
-	b := make([]byte, max(0, min(st.Size(), f.size)))
-	if err := f.readAt(b, 0); err != nil {
-		return nil, err
-	}
-	return b, nil
+	data = make([]byte, max(0, min(st.Size(), f.size)))
+	unreadable, err = f.readAround(data, 0)
+	return data, unreadable, err
 }
 
 // damageAt handles a bad frame that was durable once. If the frame's header is intact, its replica is
@@ -382,6 +398,10 @@ func (l *Log) damageAt(f *logFile, spot *badSpot) error {
 	err := f.corrupt(spot.off, spot.what)
 	if !spot.headerOK {
 		return err
+	}
+	if spot.outline != nil { // a reader of its entries gets a LostError
+		l.apply(f, spot.outline)
+		return nil
 	}
 	if spot.kind == kindRemove { // it needs no data, and the header names the replica
 		l.apply(f, &frame{kind: kindRemove, replica: spot.replica, group: spot.group})

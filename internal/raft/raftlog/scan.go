@@ -12,11 +12,13 @@ import (
 type badSpot struct {
 	off int64
 	lsn uint64 // the LSN expected there
-	// headerOK: the frame's header is intact, and has the owner and the place of the next frame.
+	// headerOK: the frame's header or a recap is intact, and has the owner and the place of the next frame.
 	headerOK bool
 	kind     uint8
 	group    ident.RaftGroupID
 	replica  ident.ReplicaID
+	// outline has all of an append but its payloads, if a recap has that.
+	outline *frame
 	// started: the bytes begin like a frame of this file's present use. Otherwise
 	// the log may simply end here.
 	started bool
@@ -28,21 +30,26 @@ type badSpot struct {
 type scanResult struct {
 	frames []frame
 	bad    []badSpot // the last one is the end of the frames, unless a valid frame follows
-	// durable is the highest durable_upto of any valid frame.
-	durable uint64
+	// durable is the highest durable_upto of any valid frame, and highest the highest LSN.
+	durable, highest uint64
+
+	// These are only for a file with stripes.
+	flawed     []flawedStripe
+	lastStripe stripeHeader
 }
 
-// lastLSN returns the highest LSN seen, 0 if there is none.
-func (s *scanResult) lastLSN() uint64 {
-	if n := len(s.frames); n > 0 {
-		return s.frames[n-1].lsn
-	}
-	return 0
+func (s *scanResult) add(f *frame) {
+	s.frames = append(s.frames, *f)
+	s.durable, s.highest = max(s.durable, f.durable), max(s.highest, f.lsn)
 }
 
 // scan reads a file's bytes frame by frame. After a bad frame it continues at the
 // next one if the header is intact, and otherwise at the next valid frame with a later LSN.
 func scan(data []byte, h *fileHeader) scanResult {
+	if h.hasStripes() {
+		return scanStripes(data, h)
+	}
+
 	var res scanResult
 	off, lsn := int64(dataOffset), h.firstLSN
 	for {
@@ -53,8 +60,7 @@ func scan(data []byte, h *fileHeader) scanResult {
 		f, err := decodeFrame(b, h.epoch, false)
 		if err == nil && f.lsn == lsn {
 			f.off = off
-			res.frames = append(res.frames, f)
-			res.durable = max(res.durable, f.durable)
+			res.add(&f)
 			off, lsn = f.end(), lsn+1
 			continue
 		}

@@ -77,9 +77,8 @@ func entryBytes(e *Entry) int64 { return entryHeaderBytes + int64(len(e.Data)) }
 
 // Entries returns the entries lo <= index < hi, or the first of them up to
 // maxBytes (payload and 13 bytes each), at least one. Recent entries come from memory,
-// others from the file, verified. Then an error may be an ErrCorrupt with
-// file and byte. ErrCompacted and ErrUnavailable as for Term. Data must
-// not be changed.
+// others from the file, verified. A LostError comes with the entries before it.
+// ErrCompacted and ErrUnavailable as for Term. Data must not be changed.
 func (v *View) Entries(lo, hi ident.Index, maxBytes int64) ([]Entry, error) {
 	if lo >= hi {
 		return nil, nil
@@ -98,10 +97,13 @@ func (v *View) Entries(lo, hi ident.Index, maxBytes int64) ([]Entry, error) {
 		}
 		err = v.read(&out, refs)
 		for i := range refs {
+			if refs[i].file.flaw.Load() != nil {
+				v.l.wakeUp()
+			}
 			err = errors.Join(err, refs[i].file.release())
 		}
 		if err != nil && !errors.Is(err, errMoved) {
-			return nil, fmt.Errorf("raftlog: read replica %d from entry %d: %w", v.r.id, out.next, err)
+			return out.entries, fmt.Errorf("raftlog: read replica %d from entry %d: %w", v.r.id, out.next, err)
 		}
 	}
 	return out.entries, nil
@@ -203,8 +205,8 @@ func (v *View) read(s *selection, refs []entryRef) error {
 			end += int64(e.size)
 		}
 		b := make([]byte, end-off)
-		if err := f.readAt(b, off); err != nil {
-			return err
+		if _, err := f.readAround(b, off); err != nil {
+			return refs[i].lost(s.next, refs[i].last(), err)
 		}
 		had := len(s.entries)
 		left := s.left
@@ -230,11 +232,11 @@ func (v *View) pick(s *selection, refs []entryRef, b []byte, off int64) error {
 		if i == 0 || e.off != refs[i-1].off {
 			var err error
 			if fr, err = e.file.decodeAt(b[int64(e.off)-off:], int64(e.off), true); err != nil {
-				return err
+				return e.lost(s.next, e.last(), err)
 			}
 		}
 		if err := checkOwner(&fr, v.r, e); err != nil {
-			return err
+			return e.lost(s.next, e.last(), err)
 		}
 		if err := v.pickEntries(s, &fr, e); err != nil {
 			return err
@@ -255,13 +257,16 @@ func (v *View) pickEntries(s *selection, fr *frame, at *entryRef) error {
 		if e.Index > at.last() || !s.wants(fr.wholeBytes(e, ref)) {
 			return nil
 		}
+		if isLost(*e) {
+			return at.lost(e.Index, e.Index, errLostEarlier)
+		}
 		if ref != nil {
 			err := ref.fill(&v.l.opts, e)
 			if err != nil && !v.isAt(e.Index, at) {
 				return errMoved // its old place may have been overwritten or deleted since (rule O12)
 			}
 			if err != nil {
-				return err
+				return at.lost(e.Index, e.Index, err)
 			}
 		}
 		s.add(e)

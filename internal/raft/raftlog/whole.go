@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"syscall"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/invariant"
 )
 
 // MakeWhole has the log store the entries from an index on whole, also those whose Append is not done yet. Then their
@@ -40,7 +38,9 @@ func (l *Log) encodeWhole(id ident.ReplicaID, from ident.Index) error {
 			n++
 		}
 		es, err := r.view.Entries(ps[0].Index, ps[n-1].Index+1, l.opts.frameBytes())
-		if errors.Is(err, ErrCorrupt) {
+		if _, lost := errors.AsType[*LostError](err); lost {
+			l.reportDamage(r, err)
+		} else if errors.Is(err, ErrCorrupt) {
 			l.foundDamage(r, ps[0].Index, err)
 		}
 		if err != nil {
@@ -61,28 +61,4 @@ func (l *Log) encodeWhole(id ident.ReplicaID, from ident.Index) error {
 		ps = ps[len(es):]
 	}
 	return nil
-}
-
-// convert relocates the live records of all files that may have references, and frees these files. Open calls it before
-// the loops start. After a crash the next Open goes on, because each step is an ordinary relocation.
-func convert(l *Log) {
-	w := &l.w
-	newer := func(f *logFile) bool { return f.version > wholeVersion }
-	if !slices.ContainsFunc(w.files, newer) {
-		return
-	}
-	l.roll(0)
-	for w.err == nil && slices.ContainsFunc(w.files, newer) {
-		if w.move == nil {
-			oldest := w.files[0]
-			invariant.Check(oldest.number != w.moved, "raftlog: %s has live records after its relocation", oldest.path)
-			w.moved, w.move = oldest.number, &move{file: oldest, queue: owners(oldest)}
-		}
-		l.encodeMove()
-		l.flush()
-		if w.move == nil && w.err == nil {
-			l.freeOldest()
-		}
-	}
-	l.recovery.Converted = w.err == nil
 }

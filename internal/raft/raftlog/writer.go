@@ -22,6 +22,10 @@ type writer struct {
 	nodeDamage error
 	err        error // as Log.err
 
+	// parity: the active file and all new ones have stripes.
+	parity  bool
+	stripes striping
+
 	lsn uint64 // last one given
 	// The batch at work: frames encoded, for active from its end on.
 	batch  batch
@@ -38,6 +42,8 @@ type writer struct {
 	pressedAt [2]uint64
 	// savesUntil is the end of the last FreeSpace.
 	savesUntil time.Time
+	// retiresAfter is the end of a retirePause.
+	retiresAfter time.Time
 	// mayWait: Open has succeeded and the wait can be ended, so a full disk makes the loop wait (awaitRoom).
 	mayWait bool
 }
@@ -86,6 +92,7 @@ func (l *Log) collect(ops []op, trims []*replica) ([]op, []*replica, bool) {
 
 // shutdown seals the active file, so that the next Open need not scan it, and closes all.
 func (l *Log) shutdown() {
+	l.finishDowngrade()
 	if l.w.active != nil && l.w.err == nil {
 		if err := l.seal(); err != nil {
 			l.fail("seal "+l.w.active.path, err)
@@ -123,6 +130,9 @@ func (l *Log) encode(o *op) {
 		err = l.put(&frame{kind: kindNode, flags: hasBlob, blob: o.blob})
 	case opWhole:
 		err = l.encodeWhole(o.replica, o.from)
+	case opCall:
+		l.flush()
+		err = o.call()
 	}
 	l.w.dones = append(l.w.dones, completion{*o, err})
 }
@@ -252,18 +262,23 @@ func (l *Log) put(f *frame) error {
 	if whole > maxFrameBytes {
 		return fmt.Errorf("frame of %d bytes for replica %d: %w", whole, f.replica, ErrTooLarge)
 	}
-	if w.err == nil && whole > w.room()-maxFooterRecord {
+	if w.batch.frames() > 0 && w.batch.frames()+f.size > maxBatchBytes {
+		l.flush()
+	}
+	if w.err == nil && whole+w.stripeCost(f.size) > w.room()-maxFooterRecord {
 		l.flush()
 		l.roll(whole)
-	} else if w.batch.frames() > 0 && w.batch.frames()+f.size > maxBatchBytes {
-		l.flush()
 	}
 	if w.err != nil {
 		return w.err
 	}
+
+	if w.parity {
+		w.enterStripe(f.size)
+	}
 	w.lsn++
 	f.lsn, f.durable = w.lsn, l.durable.Load()
-	f.off = w.active.end + w.batch.frames()
+	f.off = w.position()
 	w.active.outside += outside
 	start := len(w.spans)
 	if f.flags&hasDamage == 0 {
@@ -324,11 +339,16 @@ func (l *Log) flush() {
 func (l *Log) write() {
 	w := &l.w
 	w.batch.gaps.fill(w.batch.buf, l.opts.copiers)
+	keep := len(w.batch.buf)
+	if w.parity {
+		keep = w.addParity()
+	}
 	invariant.Point("raftlog/batch-encoded")
 	if err := l.awaitRoom(l.writeBatch); err != nil {
 		l.fail("write "+w.active.path, err)
 		return
 	}
+	w.batch.buf = w.batch.buf[:keep]
 	invariant.Point("raftlog/batch-written")
 	start := time.Now()
 	if err := w.active.f.SyncData(); err != nil {
@@ -426,6 +446,9 @@ func (l *Log) roll(size int64) {
 	if n := len(w.files); n > 0 {
 		h.number = w.files[n-1].number + 1
 	}
+	if h.hasStripes() {
+		size = stripeEnd(stripeLead(0)+size) + blockSize
+	}
 	var f *logFile
 	err := l.awaitRoom(func() (err error) {
 		f, err = l.nextFile(h, dataOffset+size+2*maxFooterRecord)
@@ -437,9 +460,10 @@ func (l *Log) roll(size int64) {
 	}
 	w.files = append(w.files, f)
 	w.active = f
-	l.newestVersion.inUse.Store(h.version == formatVersion)
+	l.sharing.inUse.Store(h.version >= sharedVersion)
 	w.batch.restart()
 	w.foot.reset()
+	w.stripes = striping{}
 	l.statsMu.Lock()
 	l.stats.Rolls++
 	l.statsMu.Unlock()
@@ -494,17 +518,24 @@ func (l *Log) makeFromReserve(h fileHeader, why error) (*logFile, error) {
 // durable. The sync loses no data if it is left out, but a start after a power loss
 // would scan every file that the system had not yet written back.
 func (l *Log) seal() error {
+	l.w.leaveOpenStripe()
 	f := l.w.active
 	s := seal{
 		epoch: f.epoch, footerOff: f.end, footerLen: int64(len(l.w.foot.buf)),
 		lastLSN: l.durable.Load(), footerCRC: crc.Sum(l.w.foot.buf),
 	}
+	footer, sealed := l.w.foot.buf, s.encode()
+	if f.hasStripes() { // to write a part of a block, the kernel reads it, and it may be unreadable
+		footer = append(footer, make([]byte, -len(footer)&(blockSize-1))...)
+		sealed = f.secondBlock(sealed)
+	}
+
 	err := l.awaitRoom(func() (err error) {
-		if len(l.w.foot.buf) > 0 {
-			_, err = f.f.WriteAt(l.w.foot.buf, f.end)
+		if len(footer) > 0 {
+			_, err = f.f.WriteAt(footer, f.end)
 		}
 		if err == nil {
-			_, err = f.f.WriteAt(s.encode(), sealOffset)
+			_, err = f.f.WriteAt(sealed, sealOffset)
 		}
 		return repeatable(err)
 	})

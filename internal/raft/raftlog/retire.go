@@ -1,0 +1,101 @@
+package raftlog
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"chronik/internal/base/invariant"
+)
+
+// A file with corruption or with the wrong version is retired: its live records are relocated, and it is removed.
+// Nothing is repaired in place, so each step is an ordinary relocation, and a crash loses nothing (rule X6).
+
+// retirePause is the time after which a postponed retirement goes on.
+const retirePause = 10 * time.Second
+
+// errTorn is the flaw of a file whose last stripe is incomplete. It is no sign of a bad disk.
+var errTorn = errors.New("the last write is torn")
+
+// noteFlaw has the file retired. Any goroutine may call it.
+func (f *logFile) noteFlaw(err error) { f.flaw.CompareAndSwap(nil, &err) }
+
+func (w *writer) hasWrongVersion(f *logFile) bool { return f.hasStripes() != w.parity }
+func (w *writer) mustRetire(f *logFile) bool      { return f.flaw.Load() != nil || w.hasWrongVersion(f) }
+
+// reportFlaws reports each corrupt file once.
+func (l *Log) reportFlaws() {
+	for _, f := range l.w.files {
+		if flaw := f.flaw.Load(); flaw != nil && !f.reported && !errors.Is(*flaw, errTorn) {
+			f.reported = true
+			l.log.Error("found corruption in a file of the raftlog, which is written again", "err", *flaw)
+			if l.opts.OnCorruption != nil {
+				l.opts.OnCorruption(*flaw)
+			}
+		}
+	}
+}
+
+// retire takes the next step. Files are freed from the old end, so all those before such a file go, too. It waits for
+// UseParity, so that commands which only read the log of a stopped node do not rewrite it.
+func (l *Log) retire() {
+	w, parity := &l.w, l.wantsParity.Load()
+	if parity == nil || *parity == w.parity && !slices.ContainsFunc(w.files, w.mustRetire) {
+		return
+	}
+	if l.opts.Crowded() || w.savesSpace() {
+		return
+	}
+
+	w.parity = *parity
+	if w.mustRetire(w.files[len(w.files)-1]) {
+		if l.roll(0); w.err == nil {
+			l.freeOldest()
+		}
+	}
+	isFree := w.move == nil && w.files[0].number != w.moved && !time.Now().Before(w.retiresAfter)
+	if isFree && slices.ContainsFunc(w.files, w.mustRetire) {
+		w.moveOldest()
+		w.move.mayWait = true
+	}
+}
+
+func (w *writer) moveOldest() {
+	oldest := w.files[0]
+	w.moved, w.move = oldest.number, &move{file: oldest, queue: owners(oldest)}
+}
+
+// relocateAll frees all files that are chosen, while the log takes no records. The last file is not among them.
+func (l *Log) relocateAll(chosen func(*logFile) bool) {
+	w := &l.w
+	for w.err == nil && slices.ContainsFunc(w.files, chosen) {
+		if w.move == nil {
+			oldest := w.files[0]
+			invariant.Check(oldest.number != w.moved, "raftlog: %s has live records after its relocation", oldest.path)
+			w.moveOldest()
+		}
+		l.encodeMove()
+		l.flush()
+		if w.move == nil && w.err == nil {
+			l.freeOldest()
+		}
+	}
+}
+
+// finishDowngrade leaves no file of version 4 for the next start, which may be that of an older release.
+func (l *Log) finishDowngrade() {
+	if l.wantsParity.Load() != nil && !l.w.parity && !l.opts.Crowded() {
+		l.relocateAll(l.w.hasWrongVersion)
+	}
+}
+
+// convert leaves only files of version 1. After a crash the next Open goes on.
+func (l *Log) convert() {
+	newer := func(f *logFile) bool { return f.version > wholeVersion }
+	if slices.ContainsFunc(l.w.files, newer) {
+		l.w.parity = false
+		l.roll(0)
+		l.relocateAll(newer)
+		l.recovery.Converted = l.w.err == nil
+	}
+}

@@ -1,0 +1,331 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+)
+
+// striped is a log with parity and without a tail cache, whose file 2 has the records of two replicas.
+type striped struct {
+	*Log
+	t       *testing.T
+	mem     *vfs.MemFS
+	want    model
+	reports int
+}
+
+func stripedOptions(fs vfs.FS) Options {
+	o := testOptions(fs)
+	o.FileBytes, o.MaxBytes, o.CacheBytes = 2*testFile, 16*testFile, 1
+	return o
+}
+
+func withStripes(t *testing.T, test func(*striped)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &striped{t: t, want: emptyModel()}
+		s.open(vfs.NewCrashableMem())
+		check(t, s.Create([]Creation{voter(5), voter(6)}))
+		for _, c := range s.Creations() {
+			s.want.replicas[c.Replica] = modelReplica{creation: c, base: 1, baseTerm: 1, hs: HardState{1, 0, 1}}
+		}
+		s.want.node = []byte("node")
+		s.PutNode(s.want.node, nil)
+		s.useParity(true)
+		test(s)
+	})
+}
+
+func (s *striped) open(mem *vfs.MemFS) {
+	o := stripedOptions(mem)
+	o.OnCorruption = func(error) { s.reports++ }
+	s.mem, s.Log = mem, openWith(s.t, o)
+}
+
+func (s *striped) useParity(on bool) {
+	s.UseParity(on)
+	synctest.Wait()
+}
+
+// write appends entries of these sizes, each with a new vote and in a batch of its own.
+func (s *striped) write(id ident.ReplicaID, sizes ...int) {
+	for _, size := range sizes {
+		r := s.want.replicas[id]
+		r.hs = HardState{Term: r.hs.Term + 1, Vote: id, Commit: 1}
+		es := run(id, r.last()+1, 1, r.hs.Term, size)
+		r.log = append(slices.Clone(r.log), es...)
+		check(s.t, add(s.Log, id, r.hs, es))
+		s.want = s.want.with(id, r)
+	}
+	synctest.Wait()
+}
+
+func (s *striped) file() []byte { return readWritten(s.t, s.mem, logPath(2)) }
+
+// blockOf returns the position of the block in which the frame of an entry of replica 5 begins.
+func (s *striped) blockOf(i ident.Index) int64 {
+	r := s.lookup(5)
+	return int64(r.refs[r.find(i)].off) &^ (block - 1)
+}
+
+func (s *striped) overwrite(off int64, b []byte) {
+	f := testkit.Must(s.mem.OpenReadWrite(s.w.files[0].path))
+	testkit.Must(f.WriteAt(b, off))
+	check(s.t, errors.Join(f.Sync(), f.Close()))
+}
+
+func (s *striped) versions() (all []uint32) {
+	numbers, _, _ := listFiles(s.mem, testDir)
+	for _, n := range numbers {
+		all = append(all, testkit.Must(decodeFileHeader(readFile(s.t, s.mem, logPath(n)))).version)
+	}
+	return all
+}
+
+// opensAs returns nil if a log with this file shows one of the models.
+func (s *striped) opensAs(file []byte, unreadable []int64, models ...model) error {
+	fs := testkit.Watch(disk(s.t, map[string][]byte{logPath(2): file}), func(op testkit.Op) error {
+		isRead := func(at int64) bool { return op.Kind == testkit.OpReadAt && op.At <= at && at < op.At+op.Size }
+		if slices.ContainsFunc(unreadable, isRead) {
+			return syscall.EIO
+		}
+		return nil
+	})
+	l, err := OpenReadOnly(stripedOptions(fs))
+	if err != nil {
+		return err
+	}
+	_, err = matches(l, models, nil)
+	return errors.Join(err, l.Close())
+}
+
+// Rule X1, for each sector of the file. The last write is among them.
+func TestOneBadBlockLosesNothing(t *testing.T) {
+	for name, end := range map[string]func(*striped){
+		"an open stripe": func(s *striped) { s.write(6, 100, 100) },
+		"a large write":  func(s *striped) { s.write(6, 9000) },
+		"a footer":       func(s *striped) { s.write(6, 100); closeLog(s.t, s.Log) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStripes(t, func(s *striped) {
+				s.write(5, 100, 2000, 2000, 13_000, 700)
+				end(s)
+				file := s.file()
+				for at := 0; at+512 <= len(file); at += 512 {
+					n := 512
+					if at%block == 0 {
+						n = block
+					}
+					for fault, bytes := range map[string][]byte{
+						"zeroed": make([]byte, n), "garbled": testkit.Noise(uint64(at), n), "unreadable": nil,
+						"misdirected": file[dataOffset+at%block:][:n],
+					} {
+						bad, unreadable := slices.Clone(file), []int64{int64(at)}
+						if copy(bad[at:], bytes) > 0 {
+							unreadable = nil
+						}
+						if err := s.opensAs(bad, unreadable, s.want); err != nil {
+							s.t.Fatalf("%d bytes at %d are %s: %v", n, at, fault, err)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+// Rule X1: a torn write leaves the earlier frames their parity, also those in its own blocks.
+func TestBadBlockBesideATornWrite(t *testing.T) {
+	for _, size := range []int{1500, 6000} {
+		withStripes(t, func(s *striped) {
+			s.write(5, 5000, 600)
+			before, acknowledged := s.file(), s.want
+			s.write(6, size)
+			after := s.file()
+
+			for seed := range uint64(40) {
+				torn := append(slices.Clone(before), make([]byte, len(after)-len(before))...)
+				for i, choice := range testkit.Noise(seed, len(after)/512) {
+					if choice%4 > 0 {
+						copy(torn[i*512:][:512], after[i*512:])
+					}
+				}
+				for at := 0; at < len(torn); at += block {
+					bad := slices.Clone(torn)
+					clear(bad[at:][:block])
+					if err := s.opensAs(bad, nil, acknowledged, s.want); err != nil {
+						s.t.Fatalf("size %d, seed %d, block at %d: %v", size, seed, at, err)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestUnreadableLastWriteIsNotTorn(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, 13_000)
+		for _, at := range []int64{s.blockOf(2), s.blockOf(2) + block} {
+			if err := s.opensAs(s.file(), []int64{at, at + block}, s.want); !errors.Is(err, ErrCorrupt) {
+				s.t.Errorf("two blocks at %d: %v", at, err)
+			}
+		}
+
+		s.write(5, 100)
+		closeLog(s.t, s.Log)
+		file := append(s.file(), make([]byte, block)...)
+		footer := int64(len(file) - 2*block)
+		check(s.t, s.opensAs(file, []int64{footer, footer + block}, s.want)) // the seal has the end
+	})
+}
+
+// Rules X2 to X4 and X6.
+func TestLostWriteKeepsItsVoteAndIsRestored(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, 5000, 9000)
+		s.write(6, 100)
+		s.overwrite(s.blockOf(3), make([]byte, 4*block))
+		want := s.want.replicas[5]
+		wantLost := func(when string) {
+			s.open(crash(s.mem, 0, 0))
+			v := s.Replica(5)
+			_, err := entries(v, 1<<20)
+			lost, ok := errors.AsType[*LostError](err)
+			if !ok || lost.First != 3 || lost.Term != 3 || v.HardState() != want.hs || s.Damage(5) != nil {
+				s.t.Fatalf("%s: %v, with %+v", when, err, v.HardState())
+			}
+			wantEntries(s.t, s.Log, 6, s.want.replicas[6].log)
+		}
+
+		wantLost("at the start")
+		s.useParity(true)
+		if s.w.files[0].number == 2 || s.reports != 1 {
+			s.t.Fatalf("the oldest file is %s, after %d reports", s.w.files[0].path, s.reports)
+		}
+		wantLost("after the relocation")
+		check(s.t, s.Replica(5).Restore(run(5, 3, 2, 2, 100)))
+		wantLost("after a copy of another term")
+
+		check(s.t, s.Replica(5).Restore(want.log[1:]))
+		s.open(crash(s.mem, 0, 0))
+		check(s.t, shows(s.Log, s.want, nil))
+	})
+}
+
+// Rule X2: a hole of any size is no torn end, and forgets no vote.
+func TestHoleIsKnownOrRefused(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, slices.Repeat([]int{3800}, 8)...)
+		end := len(s.file())
+		s.write(6, 3800)
+		for size := 2 * block; size <= end-int(s.blockOf(2)); size += block {
+			bad := s.file()
+			clear(bad[end-size : end])
+			l, err := OpenReadOnly(stripedOptions(disk(s.t, map[string][]byte{logPath(2): bad})))
+			if errors.Is(err, ErrCorrupt) && size > recapReach {
+				continue
+			}
+			check(s.t, err)
+			if v := l.Replica(5); v.HardState() != s.want.replicas[5].hs || v.LastIndex() != 9 || l.Damage(5) != nil {
+				s.t.Errorf("a hole of %d bytes leaves %+v and the last index %d", size, v.HardState(), v.LastIndex())
+			}
+			closeLog(s.t, l)
+		}
+	})
+}
+
+// The last batch has written the open stripe and a new one. The earlier frames of the open stripe were durable.
+func TestRecappedVoteSurvivesASecondStart(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, 5000, 100)
+		s.Append(&Append{Replica: 6, HardState: HardState{1, 0, 1}, Lazy: true})
+		s.write(6, 5000)
+		s.overwrite(s.blockOf(3), make([]byte, 2*block))
+
+		for start := range 2 {
+			s.open(crash(s.mem, 0, 0))
+			if hs := s.Replica(5).HardState(); hs != s.want.replicas[5].hs {
+				s.t.Fatalf("start %d has %+v", start, hs)
+			}
+			check(s.t, add(s.Log, 6, HardState{9, 0, 1}, nil))
+		}
+	})
+}
+
+func TestOlderFileIsRetiredAfterTheRepair(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.useParity(false)
+		s.write(5, 9000, 100)
+		s.overwrite(s.blockOf(2)+block, make([]byte, 512))
+		old := s.w.files[0]
+		check(s.t, s.Scrub(s.t.Context(), func(context.Context, int) error { return nil }))
+		time.Sleep(retirePause)
+		check(s.t, s.Damage(5))
+
+		check(s.t, s.Replica(5).Restore(s.want.replicas[5].log[:1]))
+		synctest.Wait()
+		if s.w.files[0] == old {
+			s.t.Error("the corrupt file stays")
+		}
+		check(s.t, shows(s.Log, s.want, nil))
+	})
+}
+
+// Rules X6 and X7, also for dead frames and in older files.
+func TestScrubRetiresACorruptFile(t *testing.T) {
+	for _, c := range []struct {
+		parity bool
+		at     int64
+	}{{true, 0}, {true, headerCopyOffset}, {true, dataOffset}, {true, dataOffset + block}, {false, dataOffset}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			withStripes(t, func(s *striped) {
+				s.useParity(c.parity)
+				s.write(5, 5000, 100)
+				scrub := func() int {
+					check(s.t, s.Scrub(s.t.Context(), func(context.Context, int) error { return nil }))
+					synctest.Wait()
+					return s.reports
+				}
+
+				before := scrub()
+				s.overwrite(c.at, make([]byte, 40))
+				old := s.w.files[0]
+				if found, again := scrub(), scrub(); before != 0 || found != 1 || again != 1 || s.w.files[0] == old {
+					s.t.Errorf("reports: %d, %d, %d; the oldest file is %s", before, found, again, s.w.files[0].path)
+				}
+				s.open(crash(s.mem, 0, 0))
+				check(s.t, shows(s.Log, s.want, nil))
+			})
+		})
+	}
+}
+
+func TestFilesFollowTheClusterVersion(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, 30_000, 30_000, 30_000, 30_000)
+		s.open(crash(s.mem, 0, 0))
+		s.write(5, 100)
+		if got := s.versions(); slices.Min(got) != formatVersion {
+			s.t.Errorf("before the version is known, the files have %v", got)
+		}
+		check(s.t, Dump(s.mem, logPath(2), io.Discard))
+
+		s.UseParity(false)
+		closeLog(s.t, s.Log)
+		if got := s.versions(); slices.Max(got) == formatVersion {
+			s.t.Errorf("after a downgrade, the files have %v", got)
+		}
+		s.open(s.mem)
+		check(s.t, shows(s.Log, s.want, nil))
+	})
+}

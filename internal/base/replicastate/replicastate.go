@@ -34,6 +34,9 @@ var (
 	ErrSilentSource = errors.New("no response from")
 	ErrPossibleCopy = errors.New("a copy may be on")
 
+	// ErrLostEntries comes with the other errors of a repair if they concern the Raft log.
+	ErrLostEntries = errors.New("entries of the Raft log are corrupt")
+
 	// ErrRepairFailed wraps any other error of a repair in the reason of a running replica.
 	ErrRepairFailed = errors.New("the repair has failed")
 )
@@ -48,7 +51,7 @@ func IsBenign(err error) bool {
 
 // knownReasons are the errors that ParseReason finds.
 var knownReasons = append([]error{
-	ErrNoIntactCopy, ErrSilentSource, ErrPossibleCopy, ErrRepairFailed, syscall.ENOSPC,
+	ErrNoIntactCopy, ErrSilentSource, ErrPossibleCopy, ErrLostEntries, ErrRepairFailed, syscall.ENOSPC,
 }, benignErrors...)
 
 // ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only

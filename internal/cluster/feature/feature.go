@@ -61,6 +61,8 @@ var (
 
 	// SchedulingSetting is the setting client.scheduling.enable.
 	SchedulingSetting = row("scheduling-setting", V09, dropSchedulingSetting)
+	// RaftlogParity is version 4 of the raftlog's files. Each node converts them when the cluster version changes.
+	RaftlogParity = row("raftlog-parity", V09, byOperator("writes its Raft log again"))
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

@@ -205,7 +205,7 @@ func (r *campaign) onTimer() {
 
 // mayBegin reports whether this replica is a released voter with a state machine, and a majority is connected.
 func (r *campaign) mayBegin() bool {
-	if r.state.Ended() || !r.released.Load() {
+	if r.state.Ended() || !r.released.Load() || r.corruption.repairs.awaitsEntry {
 		return false
 	}
 	leaves := r.membership().IsOutgoingVoter(uint64(r.spec.Replica))

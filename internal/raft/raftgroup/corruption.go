@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -23,7 +24,7 @@ type CorruptionKind string
 // Kinds of corruption.
 const (
 	CorruptLog        CorruptionKind = "log"        // entries in the raftlog
-	CorruptCheckpoint CorruptionKind = "checkpoint" // a checkpoint, or the files that belong to it, at the start
+	CorruptCheckpoint CorruptionKind = "checkpoint" // a checkpoint, or at the start the files that belong to it
 	CorruptFiles      CorruptionKind = "files"      // files that cannot be written, synced or applied to
 	CorruptRead       CorruptionKind = "read"       // records, found by a read
 	CorruptTransfer   CorruptionKind = "transfer"   // records or files, found while they were sent to another node
@@ -85,6 +86,12 @@ func (r *Replica) ReportCorruption(err error) {
 // markCorrupt is ReportCorruption without a report to Options.OnCorruption. It returns false if corruption was known
 // before.
 func (r *shared) markCorrupt(err error) bool {
+	r.suspectsFiles.Store(true)
+	return r.beginRepair(err)
+}
+
+// beginRepair returns false if corruption was known before.
+func (r *shared) beginRepair(err error) bool {
 	if r.corruptOrHalted.Swap(true) {
 		return false
 	}
@@ -205,6 +212,20 @@ func (r *raftCore) verifySelf() {
 		}
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.corruption.verifying = nil })
 	})
+}
+
+// ScrubCheckpoint reads the replica's checkpoint from the disk, and has a corrupt one written again.
+func (r *Replica) ScrubCheckpoint(ctx context.Context, limit func(context.Context, int) error) error {
+	err := checkpoint.Scrub(r.h.opt.FS, r.dir.LivePath(), func(n int) error { return limit(ctx, n) })
+	switch {
+	case r.dying.Load() || errors.Is(err, os.ErrNotExist): // it has none yet, or a snapshot has replaced it
+	case errors.Is(err, checkpoint.ErrCorrupt) || vfs.IsUnreadable(err):
+		r.notifyCorruption(CorruptCheckpoint, err)
+		r.renewCheckpoint(err)
+	default:
+		return err
+	}
+	return nil
 }
 
 // CheckpointFiles lists a checkpoint's files in OpenFunc's form.

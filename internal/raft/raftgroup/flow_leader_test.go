@@ -168,6 +168,7 @@ func (*testLeader) Ended() bool                               { return false }
 func (*testLeader) NodeOf(id uint64) ident.NodeID             { return ident.NodeID(id) }
 func (*testLeader) UrgentEntries() (ident.Index, ident.Index) { return 2, 0 }
 func (l *testLeader) IsLight() bool                           { return l.light }
+func (*testLeader) EntriesLost(*raftlog.LostError)            {}
 func (*testLeader) InHurry() bool                             { return false }
 
 func (l *testLeader) State() etcdraft.State {

@@ -119,6 +119,9 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.dir = h.dirs.Replica(spec.Key, spec.Replica)
 	r.done = make(chan struct{})
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
+	r.fetchEntry = func(ctx context.Context, index ident.Index, term ident.Term) (raftlog.Entry, error) {
+		return h.opt.FetchEntry(ctx, r, index, term)
+	}
 	r.replayTo.Store(math.MaxUint64)
 	r.status.Store(&Status{
 		Group:     spec.Group,

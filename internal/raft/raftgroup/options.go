@@ -106,6 +106,8 @@ type Options struct {
 	Verify VerifyFunc
 	// Repair, if set, repairs a corrupt replica. Without it, the replica is replaced.
 	Repair RepairFunc
+	// FetchEntry, if set with Repair, gets an entry that the log has lost. Without it, the replica is quarantined.
+	FetchEntry FetchEntryFunc
 	// Rebuild, if set, writes a prepared file that no peer delivers. Without it, the replica is replaced.
 	Rebuild RebuildFunc
 	// Backfills, if set, lets a replica on a new disk vote before it has its old files.

@@ -136,7 +136,12 @@ func (h *Host) onLogPressure(holders []raftlog.Holder, urgent bool) {
 
 // onLogCorruption takes the raftlog's report that it cannot read entries that a replica relies on.
 func (h *Host) onLogCorruption(id ident.ReplicaID, err error) {
-	if r := h.byID(id); r != nil {
+	lost, isLost := errors.AsType[*raftlog.LostError](err)
+	switch r := h.byID(id); {
+	case r == nil:
+	case isLost:
+		r.reportLost(lost)
+	default:
 		r.failLog(fmt.Errorf("%w: %w", ErrCorrupt, err))
 	}
 }

@@ -127,6 +127,9 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 	var proposed, received int64
 	if es := m.GetEntries(); len(es) > 0 {
 		a.Entries = etcdraft.ToLog(es)
+		if a.Entries[0].Index <= r.last {
+			r.pacer.ReadAgain()
+		}
 		r.setSums(a.Entries)
 		if a.Entries[0].Summed > 0 { // it has records
 			r.noteUse(r.now)

@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/task"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftlog"
 )
 
 // RepairFunc overwrites the corrupt parts of a replica's files with intact copies, and returns their number. With
@@ -49,32 +51,63 @@ type repairs struct {
 	// failed: only a replacement helps.
 	failed bool
 	empty  int
+	// logReports counts the reports of lost entries, and logSearches those of them before the last attempt.
+	logReports, logSearches int
+	// awaitsEntry: an entry that is not applied has no copy.
+	awaitsEntry bool
+	// hasTimer: see repairWhileHeld.
+	hasTimer bool
 }
 
-// repairIfDue begins an attempt on a goroutine of its own.
 func (r *raftSide) repairIfDue() {
-	rp, began := &r.corruption.repairs, time.Now()
+	rp := &r.corruption.repairs
 	if r.h.opt.Repair == nil {
 		rp.failed = true
 		return
 	}
-	if rp.cancel != nil || began.Before(rp.next) || !r.released.Load() {
-		return
+	if rp.cancel == nil && !time.Now().Before(rp.next) && r.released.Load() {
+		r.startRepair()
 	}
+}
+
+// startRepair begins an attempt on a goroutine of its own.
+func (r *raftSide) startRepair() {
+	rp, began := &r.corruption.repairs, time.Now()
 	ctx, cancel := context.WithCancel(r.h.ctx)
 	rp.cancel = cancel
 	onlyKnown := began.Before(rp.nextSearch)
+	var log *raftlog.View
+	if rp.logSearches = rp.logReports; rp.logReports > 0 {
+		log = r.view
+	}
+
 	r.tasks.Go(func() {
 		defer cancel()
-		n, err := r.repair(ctx, onlyKnown)
-		if needsReplacement(err) && ctx.Err() == nil {
-			// The right bytes may be only in the page cache. A successor must copy them, and not link the files.
-			r.h.opt.Receiver.MarkUnsynced(r.dir.LivePath())
-		}
+		n, err := r.attemptRepair(ctx, log, onlyKnown)
 		if ctx.Err() == nil {
 			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.repairEnded(began, n, err) })
 		}
 	})
+}
+
+// attemptRepair repairs the log, unless that is nil, and then the files.
+func (r *shared) attemptRepair(ctx context.Context, log *raftlog.View, onlyKnown bool) (int, error) {
+	var entries int
+	var logErr error
+	if log != nil {
+		entries, logErr = r.restoreLog(ctx, log)
+		if !r.suspectsFiles.Load() {
+			return entries, logErr
+		}
+	}
+
+	batches, err := r.repair(ctx, onlyKnown)
+	r.suspectsFiles.Store(err != nil)
+	if needsReplacement(err) && ctx.Err() == nil {
+		// The right bytes may be only in the page cache. A successor must copy them, and not link the files.
+		r.h.opt.Receiver.MarkUnsynced(r.dir.LivePath())
+	}
+	return entries + batches, cmp.Or(logErr, err)
 }
 
 // needsReplacement reports whether a repair has ended with an error that a new replica would not have.
@@ -88,6 +121,14 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	if r.stateless {
 		return
 	}
+	if !errors.Is(err, replicastate.ErrLostEntries) {
+		rp.logReports -= rp.logSearches
+	}
+	if err == nil && (rp.logReports > 0 || rp.logSearches > 0 && r.suspectsFiles.Load()) { // reported meanwhile
+		rp.nextSearch = time.Time{}
+		return
+	}
+
 	r.unpublished.status = true
 	if repaired > 0 {
 		rp.empty = 0
@@ -110,7 +151,7 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	if !errors.Is(err, replicastate.ErrNoIntactCopy) {
 		err = fmt.Errorf("%w: %w", replicastate.ErrRepairFailed, err)
 		rp.next = nextSearch
-	} else if !began.Before(rp.nextSearch) {
+	} else if !began.Before(rp.nextSearch) && r.suspectsFiles.Load() {
 		rp.nextSearch = nextSearch
 	}
 	if r.reason == nil || r.reason.Error() != err.Error() {
@@ -123,6 +164,7 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 // clearCorruption makes a repaired replica one like all others.
 func (r *raftSide) clearCorruption() {
 	r.h.opt.Server.ForgetHashes()
+	r.pacer.ReadAgain()
 	r.corruption.err = nil
 	r.corruption.repairs = repairs{empty: r.corruption.repairs.empty}
 	r.corruption.reportedIn = 0

@@ -74,6 +74,10 @@ type lifecycle struct {
 	dying atomic.Bool
 	// corruptOrHalted: the replica has corruption that is not repaired, or was halted. It gives no files to others.
 	corruptOrHalted atomic.Bool
+	// suspectsFiles: the corruption is not only one of the log.
+	suspectsFiles atomic.Bool
+	// fetchEntry calls Options.FetchEntry.
+	fetchEntry func(context.Context, ident.Index, ident.Term) (raftlog.Entry, error)
 	// repair is Options.Repair for this replica.
 	repair func(ctx context.Context, onlyKnown bool) (int, error)
 	// backfill is the latest call of Replica.Backfill, or nil.

@@ -191,7 +191,7 @@ func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 			return
 		}
 	case pb.MsgTimeoutNow, pb.MsgVoteResp, pb.MsgPreVoteResp:
-		if r.state == StateHalted {
+		if r.state == StateHalted || r.corruption.repairs.awaitsEntry {
 			// a leader that hands over gives up after an election timeout and leads on; a halted candidate no longer
 			// wins
 			return

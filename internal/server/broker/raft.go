@@ -17,6 +17,7 @@ import (
 	"chronik/internal/objstore/backup"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/repair"
@@ -72,6 +73,9 @@ func addRaft(
 		},
 		Repair: func(ctx context.Context, replica *raftgroup.Replica, onlyKnown bool) (int, error) {
 			return r.repairs.get().Repair(ctx, replica, onlyKnown)
+		},
+		FetchEntry: func(ctx context.Context, of *raftgroup.Replica, i ident.Index, t ident.Term) (raftlog.Entry, error) {
+			return r.repairs.get().FetchEntry(ctx, of, i, t)
 		},
 		Rebuild: func(ctx context.Context, id ident.ReplicaID, f *raftgroup.MissingFile) error {
 			return r.repairs.get().Rebuild(ctx, id, f)

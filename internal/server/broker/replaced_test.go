@@ -208,10 +208,15 @@ func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
 func TestDamagedMetadataReplicaIsReplaced(t *testing.T) {
 	for what, damage := range map[string]func(t *testing.T, fs vfs.FS, id ident.ReplicaID){
 		"checkpoint": func(t *testing.T, fs vfs.FS, id ident.ReplicaID) {
-			flip(t, fs, fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", id), nil)
+			flip(t, fs, fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", id))
 		},
 		"creation": func(t *testing.T, fs vfs.FS, _ ident.ReplicaID) {
-			flip(t, fs, "/data/raftlog/00000001.log", []byte(metadata.MetaTopic))
+			const name = "/data/raftlog/00000002.log"
+			b := testkit.Must(vfs.ReadFile(fs, name, 1<<30))
+			at := bytes.Index(b, []byte(metadata.MetaTopic))
+			b[at] ^= 1
+			b[at+vfs.BlockBytes] ^= 1 // the parity restores a single block
+			testkit.NoErr(t, vfs.WriteFileSync(fs, name, b))
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -273,7 +278,7 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 			t.Fatalf("node 2's metadata replica is a %v", role)
 		}
 		c.Stop(2)
-		flip(t, c.Disk(2), fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", old), nil)
+		flip(t, c.Disk(2), fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", old))
 		if _, err := c.parts(1).controller.Submit(t.Context(),
 			&metadata.ReplaceReplica{RaftGroup: ident.MetaRaftGroup, Replica: old, Reason: "damaged"}); err != nil {
 			t.Fatal(err)
@@ -287,20 +292,14 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 	})
 }
 
-// flip flips a bit of a file: in the first occurrence of text, or in the middle if text is nil.
-func flip(t *testing.T, fs vfs.FS, name string, text []byte) {
+// flip flips a bit in the middle of a file.
+func flip(t *testing.T, fs vfs.FS, name string) {
 	t.Helper()
 	b, err := vfs.ReadFile(fs, name, 1<<30)
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := len(b) / 2
-	if text != nil {
-		if at = bytes.Index(b, text); at < 0 {
-			t.Fatalf("%s does not have %q", name, text)
-		}
-	}
-	b[at] ^= 1
+	b[len(b)/2] ^= 1
 	if err := vfs.WriteFileSync(fs, name, b); err != nil {
 		t.Fatal(err)
 	}

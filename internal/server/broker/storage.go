@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -11,11 +12,13 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/partition"
@@ -43,6 +46,10 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		return nil, err
 	}
 	n.OnClose(s.closeDataDir)
+	if err := s.dataDir.Corruption(); err != nil {
+		n.log.Error("restored store.id from its copy", "err", err)
+		n.process.metrics.damage.Add(raftgroup.Corruption{Kind: raftgroup.CorruptFiles, Name: "store.id", Err: err})
+	}
 	n.admin.ClusterID = s.dataDir.ClusterID
 
 	maxLog := s.maxLogBytes()
@@ -50,7 +57,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		raftlog.FileBytes(maxLog, int64(n.cfg.Raftlog.FileBytes)), n.log)
 	s.disk.WriteFailed = func() bool { return limits.noSpace.Swap(false) }
 
-	if s.raftlog, err = s.openLog(meta, limits, maxLog); err != nil {
+	if s.raftlog, err = s.openLog(meta, limits, maxLog, n.process.metrics.damage.AddLog); err != nil {
 		return nil, err
 	}
 	n.OnClose(func() error {
@@ -58,6 +65,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		if !n.openedAt.IsZero() && s.raftlog.Err() == nil {
 			s.memory.Save(nil)
 		}
+		s.chooseLogVersion(meta)
 		if err := s.raftlog.Close(); err != nil {
 			n.log.Error("raftlog closed", "err", err)
 		}
@@ -67,10 +75,33 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		return nil, err
 	}
 
+	n.GoEarly(func(ctx context.Context) { s.followClusterVersion(ctx, meta) })
+
 	_ = s.disk.Look() // its job repeats this, and reports an error
 	n.Go(n.runJob(s.disk.Job()))
 	n.addMetrics(s.disk.Collect)
 	return s, nil
+}
+
+// followClusterVersion keeps the raftlog in the format of the cluster version, until ctx ends.
+func (s *storage) followClusterVersion(ctx context.Context, meta *metadataState) {
+	select {
+	case <-meta.current:
+	case <-ctx.Done():
+		return
+	}
+	for range task.Changes(ctx, meta.cache.Changed) {
+		s.chooseLogVersion(meta)
+	}
+}
+
+// chooseLogVersion does nothing while the Image may be an old one. raftlog.write_once_bytes = 0 promises version 1.
+func (s *storage) chooseLogVersion(meta *metadataState) {
+	select {
+	case <-meta.current:
+		s.raftlog.UseParity(meta.Supports(feature.RaftlogParity) && s.cfg.Raftlog.WriteOnceBytes > 0)
+	default:
+	}
 }
 
 // lockDataDir opens the data directory. Each start writes its identity file, for which a ballast may have to make room.
@@ -132,9 +163,9 @@ func (s *storage) maxLogBytes() int64 {
 }
 
 // openLog opens the raftlog. A data directory without its log, or a log of another data directory, is lost (correctness
-// rule 9).
+// rule 9). So is one whose log cannot say what it has lost, if other nodes can rebuild it.
 func (s *storage) openLog(
-	meta *metadataState, limits *hostLimits, maxBytes int64,
+	meta *metadataState, limits *hostLimits, maxBytes int64, onCorruption func(error),
 ) (*raftlog.Log, error) {
 	if why := s.dataDir.Mismatch(); why != "" {
 		s.log.Error("the node has a new identity, and waits for its cluster", "err", why)
@@ -145,13 +176,19 @@ func (s *storage) openLog(
 		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
-		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache,
+		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache, OnCorruption: onCorruption,
 		Upgraded: func() bool { return meta.Supports(feature.RaftlogV3) },
 	}
 
 	l, err := raftlog.Open(opts)
-	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {
+	isLost := errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign)
+	if isLost {
 		s.log.Error("raftlog does not belong to the data directory, which is lost and gets a new identity", "err", err)
+	} else if isLost = errors.Is(err, raftlog.ErrCorrupt) && s.cfg.HasPeers(); isLost {
+		s.log.Error("raftlog is corrupt beyond repair: the node keeps it, and rejoins with a new identity", "err", err)
+		onCorruption(err)
+	}
+	if isLost {
 		if err := s.renewDataDir(); err != nil {
 			return nil, err
 		}

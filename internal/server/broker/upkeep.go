@@ -33,7 +33,7 @@ func addUpkeep(
 	damage := n.process.metrics.damage
 	upkeep := cleaner.New(cleaner.Options{
 		Self: self, Config: n.cfg, FS: limits.fs, ReplicasDir: store.replicasDir(), Raftlog: store.raftlog,
-		Partitions: &served.partitions, Damage: damage, DiskTight: store.disk.Tight,
+		Partitions: &served.partitions, Damage: damage, DiskTight: store.disk.Tight, Host: raft.host,
 		SourceStart: mirrors.mirrors.SourceStart, DropOffsets: served.dropOffsets, HeldOffsets: served.heldOffsets,
 		Compaction: n.process.scheduler.compaction, Scrub: n.process.scheduler.scrub,
 	})

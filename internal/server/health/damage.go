@@ -24,6 +24,8 @@ const seeDamage = "see docs/operate/runbooks.md#records-are-corrupt"
 // damageProblems collects the partitions whose replicas have damaged records, or have stopped because of damage.
 type damageProblems struct {
 	stopped, noCopy, failed, leads, follows affected
+	// These have lost entries of their Raft logs, and have a leader or none.
+	lostEntries, awaitEntries affected
 	// offsets has a text for each partition in noCopy.
 	offsets []string
 	// copyPossible: a source of one of them has not said that it lacks the records.
@@ -33,6 +35,7 @@ type damageProblems struct {
 // add looks at one partition, and reports whether damage has stopped it. rows[i] is that of p.Replicas[i], or nil.
 func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 	stopped = stoppedByDamage(p, rows)
+	hasLeader := slices.ContainsFunc(rows, func(r *Row) bool { return r != nil && r.Role == "leader" })
 	for i, r := range p.Replicas {
 		row := rows[i]
 		switch {
@@ -40,6 +43,10 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 		case stopped:
 			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
 		case row.State != stateRunning:
+		case row.because(replicastate.ErrLostEntries) && row.because(replicastate.ErrNoIntactCopy) && !hasLeader:
+			d.awaitEntries.add(p.RaftGroup, r.Node, row.Reason)
+		case row.because(replicastate.ErrLostEntries):
+			d.lostEntries.add(p.RaftGroup, r.Node, row.Reason)
 		case row.because(replicastate.ErrNoIntactCopy):
 			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
 			d.copyPossible = d.copyPossible || row.because(replicastate.ErrSilentSource) ||
@@ -94,11 +101,15 @@ func (d *damageProblems) problems() (out []api.Problem) {
 	const stand = "whose consumers are blocked by corrupt records"
 	add(d.stopped, DamagedMajority, api.LevelError, "stopped by corrupt replicas", "",
 		"the cluster cannot replace so many replicas; keep the data directories, and "+seeDamage)
+	add(d.awaitEntries, DamagedMajority, api.LevelError, "stopped by a corrupt Raft log", "",
+		"start each node that is down, because it may have a copy; keep the data directories, and "+seeDamage)
 	add(d.noCopy, DamagedRecords, api.LevelError, stand, names(d.offsets), d.noCopyAdvice())
 	add(d.failed, DamagedRecords, api.LevelError, stand, "",
 		"no intact replica can take over; check the disk, start the nodes that are down, and "+seeDamage)
 	add(d.leads, DamagedRecords, api.LevelError, stand, "",
 		"the node repairs them from other replicas or the backup; check the disk")
+	add(d.lostEntries, DamagedRecords, api.LevelWarning, "with a corrupt Raft log", "",
+		"the node repairs it from other replicas; stop no other node until then, and check the disk")
 	add(d.follows, DamagedRecords, api.LevelWarning, "with corrupt records", "",
 		"another replica serves while this one is repaired; stop no other node until then, and check the disk")
 	return out

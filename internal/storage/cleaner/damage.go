@@ -64,6 +64,11 @@ func (d *Damage) Add(found raftgroup.Corruption) {
 	d.last, d.at = found, d.wall()
 }
 
+// AddLog is raftlog's Options.OnCorruption.
+func (d *Damage) AddLog(err error) {
+	d.Add(raftgroup.Corruption{Kind: raftgroup.CorruptLog, Name: "the Raft log", Err: err})
+}
+
 // scrubs sets the replica whose records are being checked, 0 for none.
 func (d *Damage) scrubs(id ident.ReplicaID) {
 	d.mu.Lock()

@@ -19,6 +19,10 @@ import (
 // scrubLook is the time between two looks for replicas whose turn has come.
 const scrubLook = time.Minute
 
+// scrubStartFiles is the longest time between two checks of the raftlog and of a checkpoint. They are small, and only
+// a running node can write them again from its memory.
+const scrubStartFiles = 6 * time.Hour
+
 // scrub reads the records of each topic partition on this node once in node.scrub_interval and checks them. So it finds
 // damage in records that no client reads, while other replicas still have them. The engine then repairs the replica.
 //
@@ -36,12 +40,16 @@ func (u *Upkeep) scrub(ctx context.Context) {
 	}
 	look := max(min(scrubLook, every), time.Second)
 	last := u.opt.Wall()
+	lastForStart := last
 	var failed map[ident.ReplicaID]bool // these do not wait for their next turn
 	u.opt.Jobs.Run(ctx, jobs.Job{
 		Name: "scrub", Delay: look, Every: look, MaxRetry: 10 * look, Severity: jobs.Minor,
 		Failure: "failed to check the records of a replica",
 		Do: func(ctx context.Context) (first error) {
 			now := u.opt.Wall()
+			if first = u.scrubForStart(ctx, min(every, scrubStartFiles), lastForStart, now, u.opt.Scrub.Wait); first == nil {
+				lastForStart = now
+			}
 			again := failed
 			failed = map[ident.ReplicaID]bool{}
 			for _, p := range u.opt.Partitions.List() {
@@ -57,6 +65,22 @@ func (u *Upkeep) scrub(ctx context.Context) {
 			return first
 		},
 	})
+}
+
+// scrubForStart checks the files that a start needs, if their turn lies between two times.
+func (u *Upkeep) scrubForStart(
+	ctx context.Context, every time.Duration, last, now time.Time, limit segment.Limit,
+) (first error) {
+	isDue := func(id ident.ReplicaID) bool { return scrubTurn(id, every, last) != scrubTurn(id, every, now) }
+	if isDue(ident.ReplicaID(u.opt.Node)) {
+		first = u.opt.Raftlog.Scrub(ctx, limit)
+	}
+	for _, r := range u.opt.Host.Replicas() {
+		if isDue(r.ID()) {
+			first = cmp.Or(first, r.ScrubCheckpoint(ctx, limit))
+		}
+	}
+	return first
 }
 
 func (u *Upkeep) scrubReplica(ctx context.Context, p replicas.Entry[*partition.Partition], limit segment.Limit) error {

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/storage/replicas"
 )
@@ -33,6 +34,7 @@ type Options struct {
 	FS          vfs.FS
 	ReplicasDir string
 	Raftlog     *raftlog.Log
+	Host        *raftgroup.Host
 	Partitions  *replicas.Partitions
 	Damage      *Damage
 	// DropOffsets removes the offsets that consumer groups have committed for some topics.

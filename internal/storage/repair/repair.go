@@ -92,6 +92,7 @@ func New(opt Options) *Service {
 // AddMethods adds the methods that the Service answers.
 func (s *Service) AddMethods(m peers.Methods) {
 	methodRead.Handle(m, s.serveRead)
+	methodEntry.Handle(m, s.serveEntry)
 	methodIndex.Handle(m, s.serveIndex)
 	methodDoubt.Handle(m, s.serveDoubt)
 	methodState.Handle(m, s.serveState)

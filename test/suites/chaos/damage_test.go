@@ -164,7 +164,7 @@ func flip(t *testing.T, rng *rand.Rand, dir, kind string) string {
 }
 
 // TestFlippedBits damages a file of a stopped or killed node. The node repairs
-// or replaces the damaged replica, or refuses to start. It never serves damaged data.
+// or replaces the damaged replica. It never serves damaged data.
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	rng := seed(t)
@@ -198,7 +198,7 @@ func TestFlippedBits(t *testing.T) {
 			continue
 		}
 		c.Restart(id)
-		what := fmt.Sprintf("node %d %s, %s%s", id, how, where, e.wipeIfRefused(id))
+		what := fmt.Sprintf("node %d %s, %s", id, how, where)
 		took := e.healed(what)
 		t.Logf("%s round %d: %s: whole after %v", time.Now().UTC().Format("15:04:05.000"), i, what, took)
 		e.lookAt(id)

@@ -218,7 +218,8 @@ func restoreStopped(e *env) string {
 func restoreRunning(e *env) string {
 	id := e.anyNode()
 	old := filepath.Join(e.t.TempDir(), "running")
-	e.allowed = append(e.allowed, "quarantined replica") // whose files were copied at different times
+	// Its files were copied at different times.
+	e.allowed = append(e.allowed, "quarantined replica", "found corruption", "stays corrupt", "corrupt beyond repair")
 	// cp fails on files that are deleted while it copies. The copy is the rest.
 	_ = exec.Command("cp", "-a", e.c.Node(id).Dir, old).Run()
 	d := e.between(0, time.Second)

@@ -98,7 +98,7 @@ func (s *Storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	}
 
 	es, err := s.view.Entries(ident.Index(lo), ident.Index(hi), int64(min(maxSize, math.MaxInt64)))
-	if err != nil {
+	if err != nil && len(es) == 0 { // else the next call gets it
 		return nil, storageError(err)
 	}
 	if len(es) == 0 {

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
 
@@ -39,6 +40,8 @@ type Replica interface {
 	InHurry() bool
 	// IsLight reports whether the entries of the group go before those of others.
 	IsLight() bool
+	// EntriesLost is told that the log cannot read entries that raft needs. It must not call raft.
+	EntriesLost(*raftlog.LostError)
 }
 
 // PacerConfig describes the replica of a Pacer.
@@ -80,6 +83,8 @@ type Pacer struct {
 	inReady bool
 	// applyQueued: the replica is in the line to apply. applyTurn: its turn has come.
 	applyQueued, applyTurn bool
+	// lost is the entry that could not be read last, or 0.
+	lost ident.Index
 }
 
 // heldFollower is a follower whose node has granted no credit.
@@ -112,7 +117,7 @@ func (p *Pacer) NextReady() (rd raft.Ready, ok bool) {
 		p.inReady = false
 
 		// While entries wait to be applied, raft has one empty Ready after another. A new HardState is a message.
-		if !p.applyQueued || rd.SoftState != nil || len(rd.Messages)+len(rd.ReadStates) > 0 {
+		if !p.applyQueued && p.lost == 0 || rd.SoftState != nil || len(rd.Messages)+len(rd.ReadStates) > 0 {
 			return rd, true
 		}
 	}
@@ -135,8 +140,7 @@ type pacedStorage struct {
 	pacer *Pacer
 }
 
-// Entries implements raft.Storage. It returns no entries and no error if there is no capacity.
-func (s pacedStorage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
+func (s pacedStorage) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	switch p := s.pacer; {
 	case p.exempt || ident.Index(lo) < s.First():
 	case p.inReady:

@@ -35,7 +35,7 @@ func TestNewerIsRefused(t *testing.T) {
 	}{
 		"store": {"store.id", func(b []byte) { b[len("chronik-store ")] = '3' }},
 		"log": {"raftlog/*.log", func(b []byte) { // docs/internals/formats/raftlog.md: file header
-			b[11] = 4
+			b[11] = 5
 			binary.BigEndian.PutUint32(b[72:], crc32.Checksum(b[:72], crc32.MakeTable(crc32.Castagnoli)))
 		}},
 	} {

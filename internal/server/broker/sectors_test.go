@@ -1,0 +1,306 @@
+//go:build integration
+
+package broker
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/server/health"
+	"chronik/test/lib/harness/inproc"
+)
+
+// sectorSite is a cluster with a topic t, each of whose records was a write of its own on each node.
+type sectorSite struct {
+	*trio
+	values [][]byte
+	// replicas are those of t when the records were written.
+	replicas []ident.ReplicaID
+}
+
+const (
+	smallValue = 100
+	// stripeValue fills some blocks of the Raft log, and placedValue is written only to its segment.
+	stripeValue, placedValue = 20_000, 300_000
+)
+
+func withSectorSite(t *testing.T, nodes, size int, test func(*sectorSite)) {
+	t.Helper()
+	inVirtualTime(t, nodes, func(_ *testing.T, c *trio) {
+		s := &sectorSite{trio: c}
+		c.Configure(func(cfg *config.Config) {
+			cfg.Node.ScrubInterval, cfg.Raftlog.MaxBytes, cfg.Raftlog.FileBytes = time.Minute, 64<<20, 4<<20
+			cfg.Snapshot.KeepEntries = 2
+		})
+		for id := 1; id <= nodes; id++ {
+			c.Start(id)
+		}
+		c.AwaitReady()
+		s.add(1, smallValue)
+		time.Sleep(5 * time.Second) // a new leader gives no places
+		s.add(5, size)
+		s.replicas = s.replicaIDs()
+		test(s)
+	})
+}
+
+func (s *sectorSite) send(topic string, value []byte, limit time.Duration) error {
+	cl := s.Client(append(usualOptions(), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	defer cl.Close()
+	done := make(chan error, 1)
+	cl.Produce(s.t.Context(), &kgo.Record{Topic: topic, Value: value}, func(_ *kgo.Record, err error) { done <- err })
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(limit):
+		return context.DeadlineExceeded
+	}
+}
+
+func (s *sectorSite) add(records, size int) {
+	s.t.Helper()
+	for range records {
+		value := testkit.Noise(uint64(len(s.values)+1), size)
+		testkit.NoErr(s.t, s.send("t", value, 10*time.Second))
+		s.values = append(s.values, value)
+		time.Sleep(200 * time.Millisecond)
+	}
+}
+
+func (s *sectorSite) replicaIDs() (ids []ident.ReplicaID) {
+	for _, r := range s.parts(s.Running()[0]).meta.Image().TopicPartition("t", 0).Replicas {
+		ids = append(ids, r.ID)
+	}
+	return ids
+}
+
+// zero clears n bytes in the file with a suffix that has the middle of a value, from that sector on.
+func (s *sectorSite) zero(node int, suffix string, value []byte, n int) {
+	s.t.Helper()
+	for _, name := range filesBelow(s.Disk(node), inproc.DataDir) {
+		b, _ := vfs.ReadFile(s.Disk(node), name, 1<<30)
+		if at := bytes.Index(b, value[len(value)/2:][:min(16, len(value)/2)]); at >= 0 && strings.HasSuffix(name, suffix) {
+			f := testkit.Must(s.Disk(node).OpenReadWrite(name))
+			testkit.Must(f.WriteAt(make([]byte, n), int64(at&^511)))
+			testkit.NoErr(s.t, errors.Join(f.Sync(), f.Close()))
+			return
+		}
+	}
+	s.t.Fatalf("no file *%s of node %d has the value", suffix, node)
+}
+
+// loseRecord spoils a record in a node's Raft log beyond its parity.
+func (s *sectorSite) loseRecord(node, record int) {
+	s.t.Helper()
+	s.zero(node, ".log", s.values[record], 2*vfs.BlockBytes)
+}
+
+// takeCheckpoint returns the name of its file.
+func (s *sectorSite) takeCheckpoint(node int, g ident.RaftGroupID) string {
+	r, taken := s.parts(node).host.Replica(g), make(chan error, 1)
+	r.TakeCheckpoint(func(_ ident.Index, err error) { taken <- err })
+	testkit.NoErr(s.t, <-taken)
+	return path.Join(r.Dir(), "g1", checkpoint.FileName)
+}
+
+func (s *sectorSite) problems() []api.Problem {
+	all := s.broker(s.Running()[0]).Source().Health(s.t.Context()).Problems
+	return slices.DeleteFunc(all, func(p api.Problem) bool { return p.Level == api.LevelNote })
+}
+
+// wantHealed writes a record within 10 s. Then all nodes must have all records, with so many new replicas.
+func (s *sectorSite) wantHealed(replaced int) {
+	s.t.Helper()
+	s.add(1, smallValue)
+	s.env.Eventually(time.Minute, "the cluster is healthy", func() error {
+		if all := s.problems(); len(all) > 0 {
+			return fmt.Errorf("%+v", all)
+		}
+		return nil
+	})
+
+	log := testkit.Must(s.Read("t", 0))
+	for i, want := range s.values {
+		if len(log.Records) != len(s.values) || string(log.Records[i].Value) != string(want) {
+			s.t.Fatalf("record %d of %d differs", i, len(log.Records))
+		}
+	}
+	for _, node := range s.Running() {
+		s.records(node, len(s.values))
+		_, err := s.partition(node).Digest(-1, -1)
+		testkit.NoErr(s.t, err)
+	}
+
+	fresh := slices.DeleteFunc(s.replicaIDs(), func(id ident.ReplicaID) bool { return slices.Contains(s.replicas, id) })
+	if len(fresh) != replaced {
+		s.t.Errorf("%d replicas were replaced, want %d", len(fresh), replaced)
+	}
+}
+
+func TestBadSectorsOnAllNodes(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes, size int
+		spoil       func(s *sectorSite, node int)
+	}{
+		"the last record": {3, smallValue, func(s *sectorSite, node int) { s.zero(node, ".log", s.values[5], 512) }},
+		"a single node":   {1, stripeValue, func(s *sectorSite, node int) { s.zero(node, ".log", s.values[2], 512) }},
+		"store.id":        {3, smallValue, func(s *sectorSite, node int) { s.zero(node, "store.id", nil, 512) }},
+		"large batches":   {3, placedValue, func(s *sectorSite, node int) { s.zero(node, ".seg", s.values[node+1], 512) }},
+		"one copy of each entry": {3, stripeValue, func(s *sectorSite, node int) {
+			s.loseRecord(node, node)
+			s.loseRecord(node, node%3+1)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSectorSite(t, c.nodes, c.size, func(s *sectorSite) {
+				all := s.Running()
+				s.Crash(all...)
+				for _, node := range all {
+					c.spoil(s, node)
+				}
+				s.Start(all...)
+				s.wantHealed(0)
+			})
+		})
+	}
+}
+
+func TestLostEntriesOfTheMetadata(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		name := strings.Repeat("m", 40)
+		s.add(1, stripeValue) // so the next stripe has only the creation
+		_, err := kadm.NewClient(s.Client()).AlterClientQuotas(s.t.Context(), []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &name}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}},
+		}})
+		testkit.NoErr(s.t, err)
+		s.add(2, stripeValue)
+
+		s.Crash(1, 2, 3)
+		for _, node := range []int{1, 1, 2, 2} { // the block and its copy
+			s.zero(node, ".log", []byte(name), 1024)
+		}
+		s.Start(1, 2, 3)
+		s.wantHealed(0)
+		if n := s.logged("repaired replica"); n < 2 {
+			s.t.Errorf("%d replicas were repaired", n)
+		}
+	})
+}
+
+// Rule X3: the two are a majority, and must not go on without the entry.
+func TestEntryWithoutACopyStopsOnlyItsPartition(t *testing.T) {
+	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+		testkit.NoErr(s.t, s.send("other", nil, time.Minute))
+		s.Crash(1, 2, 3)
+		s.loseRecord(1, 4)
+		s.loseRecord(2, 4)
+		s.Start(1, 2)
+
+		testkit.NoErr(s.t, s.send("other", nil, 10*time.Second))
+		if s.send("t", nil, 5*time.Second) == nil {
+			s.t.Error("the partition takes writes")
+		}
+		all := s.problems()
+		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.DamagedMajority })
+		if at < 0 || !slices.Equal(all[at].RaftGroups, []string{"t-0"}) {
+			s.t.Fatalf("health has %+v", all)
+		}
+		testkit.Golden(s.t, "problem", all[at].Text+"\n"+all[at].Advice, testkit.MaskPattern(`entry \d+`, "entry <n>"))
+
+		s.Start(3)
+		s.wantHealed(0)
+	})
+}
+
+// Rule X5: the replica with the longest log cannot read its last entry, which nobody else has.
+func TestLostEntryThatWasNeverCommitted(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		(&txnCluster{trio: s.trio}).lead(s.group(), 1)
+		cl := s.client(1, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RequiredAcks(kgo.LeaderAck()),
+			kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0))
+		testkit.NoErr(s.t, cl.ProduceSync(s.t.Context(), &kgo.Record{Topic: "t", Value: []byte("v")}).FirstErr())
+		s.values = append(s.values, []byte("v"))
+
+		s.env.Net.Hang(s.Host(1), s.RaftAddr(2), s.RaftAddr(3))
+		value := testkit.Noise(99, stripeValue)
+		cl.Produce(s.t.Context(), &kgo.Record{Topic: "t", Value: value}, nil)
+		time.Sleep(100 * time.Millisecond)
+		cl.Close()
+		testkit.NoErr(s.t, s.parts(1).store.memory.Persist()) // a later write shows that it was not torn
+		s.Crash(1, 2, 3)
+		s.env.Net.Heal(s.Host(1), s.RaftAddr(2), s.RaftAddr(3))
+		s.zero(1, ".log", value, 2*vfs.BlockBytes)
+
+		s.Start(1, 2)
+		time.Sleep(5 * time.Second)
+		s.Start(3)
+		s.wantHealed(0)
+	})
+}
+
+func TestLostEntryThatThePeersHaveTrimmed(t *testing.T) {
+	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+		s.Crash(3)
+		s.loseRecord(3, 2)
+		s.add(1, smallValue)
+		s.takeCheckpoint(1, s.group())
+		s.takeCheckpoint(2, s.group())
+		time.Sleep(5 * time.Second)
+		s.Start(3)
+		time.Sleep(5 * time.Second)
+		s.wantHealed(1)
+	})
+}
+
+func TestLogBeyondRepairIsKeptAndTheNodeRejoins(t *testing.T) {
+	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+		old := s.parts(3).dataDir.ID()
+		s.Stop(3)
+		s.zero(3, ".log", nil, 2*vfs.BlockBytes)
+		s.Start(3)
+		s.wantHealed(1)
+
+		if len(filesBelow(s.Disk(3), identity.LostLogDir(inproc.DataDir, old))) == 0 {
+			s.t.Error("the corrupt log is gone")
+		}
+		if damageOf(s.t, s.broker(3))["log"] != 1 {
+			s.t.Error("the corruption is not counted")
+		}
+	})
+}
+
+// Without the scrubber, a start would find no copy of the entry, and no checkpoint of the metadata.
+func TestScrubRewritesWhatAStartNeeds(t *testing.T) {
+	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+		for node := 1; node <= 3; node++ {
+			s.zero(node, s.takeCheckpoint(node, ident.MetaRaftGroup), nil, 100)
+			s.loseRecord(node, 2)
+		}
+
+		time.Sleep(2 * time.Minute)
+		if found := damageOf(s.t, s.broker(2)); found["log"] != 1 || found["checkpoint"] != 1 {
+			s.t.Errorf("counted damage: %v", found)
+		}
+		s.Crash(1, 2, 3)
+		s.Start(1, 2, 3)
+		s.wantHealed(0)
+	})
+}

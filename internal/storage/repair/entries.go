@@ -1,0 +1,124 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/crc"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/replicastate"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+)
+
+// This file fetches the entries that a Raft log has lost. It needs neither a leader nor the metadata (rule X4).
+
+// entryRequest asks for up to pieceBytes of an entry's payload.
+type entryRequest struct {
+	Group ident.RaftGroupID `json:"group"`
+	Index ident.Index       `json:"index"`
+	Term  ident.Term        `json:"term"`
+	At    int               `json:"at"`
+}
+
+type entryPiece struct {
+	Found bool `json:"found"`
+	// Trimmed: a checkpoint of the node has replaced the entry.
+	Trimmed bool   `json:"trimmed"`
+	Type    uint8  `json:"type"`
+	Data    []byte `json:"data"`
+	// Sum is the CRC-32C of the whole payload.
+	Sum uint32 `json:"sum"`
+}
+
+var methodEntry = peers.Method[entryRequest, entryPiece]{Name: "repair.entry", Timeout: 10 * time.Second}
+
+func (s *Service) serveEntry(_ context.Context, req entryRequest) (entryPiece, error) {
+	e, err := s.opt.Host.ReadEntry(req.Group, req.Index, req.Term)
+	switch {
+	case errors.Is(err, raftlog.ErrCompacted):
+		return entryPiece{Trimmed: true}, nil
+	case errors.Is(err, raftlog.ErrUnavailable) || errors.Is(err, raftlog.ErrCorrupt):
+		return entryPiece{}, nil
+	case err != nil:
+		return entryPiece{}, err
+	case req.At < 0 || req.At > len(e.Data):
+		return entryPiece{}, fmt.Errorf("a read at byte %d of %d", req.At, len(e.Data))
+	}
+
+	piece := e.Data[req.At:min(req.At+pieceBytes, len(e.Data))]
+	return entryPiece{Found: true, Type: e.Type, Data: piece, Sum: crc.Sum(e.Data)}, nil
+}
+
+// FetchEntry is a raftgroup.FetchEntryFunc. It has no throttle, because a partition may wait for it.
+func (s *Service) FetchEntry(
+	ctx context.Context, r *raftgroup.Replica, index ident.Index, term ident.Term,
+) (raftlog.Entry, error) {
+	var silent []string
+	var needsSnapshot error
+	for _, node := range s.entrySources(r) {
+		switch e, err := s.askForEntry(ctx, node, entryRequest{Group: r.Group(), Index: index, Term: term}); {
+		case err == nil:
+			return e, nil
+		case errors.Is(err, raftlog.ErrCompacted) || errors.Is(err, peers.ErrOldRelease):
+			needsSnapshot = fmt.Errorf("node %d can send entry %d only in a snapshot: %w", node, index, err)
+		case !errors.Is(err, raftlog.ErrUnavailable):
+			silent = append(silent, fmt.Sprintf("node %d", node))
+		}
+	}
+	if needsSnapshot != nil {
+		return raftlog.Entry{}, needsSnapshot
+	}
+
+	err := fmt.Errorf("%w of entry %d", replicastate.ErrNoIntactCopy, index)
+	if len(silent) > 0 {
+		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrSilentSource, strings.Join(silent, ", "))
+	}
+	return raftlog.Entry{}, err
+}
+
+// entrySources returns more than the members that the replica knows, because a change may lie behind the lost entry.
+func (s *Service) entrySources(r *raftgroup.Replica) []ident.NodeID {
+	st := r.Status()
+	nodes := []ident.NodeID{st.LeaderNode}
+	for _, m := range st.Members {
+		nodes = append(nodes, m.Node)
+	}
+	if p := s.opt.Metadata.Image().Partition(r.Group()); p != nil {
+		for _, other := range p.Replicas {
+			nodes = append(nodes, other.Node)
+		}
+	}
+
+	slices.Sort(nodes)
+	return slices.DeleteFunc(slices.Compact(nodes), func(n ident.NodeID) bool { return n == 0 || n == s.opt.Node })
+}
+
+func (s *Service) askForEntry(ctx context.Context, node ident.NodeID, req entryRequest) (raftlog.Entry, error) {
+	e := raftlog.Entry{Index: req.Index, Term: req.Term}
+	for ; req.At <= raftgroup.MaxEntry; req.At = len(e.Data) {
+		piece, err := methodEntry.Ask(ctx, s.opt.Self, node, req)
+		switch {
+		case err != nil:
+			return e, err
+		case piece.Trimmed:
+			return e, raftlog.ErrCompacted
+		case !piece.Found:
+			return e, raftlog.ErrUnavailable
+		}
+
+		e.Type, e.Data = piece.Type, append(e.Data, piece.Data...)
+		if len(piece.Data) < pieceBytes {
+			if crc.Sum(e.Data) != piece.Sum {
+				break
+			}
+			return e, nil
+		}
+	}
+	return e, errors.New("the entry has a wrong checksum or size")
+}

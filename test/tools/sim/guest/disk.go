@@ -46,6 +46,10 @@ type disk struct {
 	aged bool
 	// agedFiles are the files of replicas that the last such copy had.
 	agedFiles []string
+
+	// spoiled has the names of the files that have got bad sectors. Reads of the unreadable one fail.
+	spoiled    sync.Map
+	unreadable atomic.Pointer[sector]
 }
 
 // mount is the disk as seen by one run of the node.
@@ -129,6 +133,7 @@ func (d *disk) put(mem *vfs.MemFS) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mem = mem
+	d.unreadable.Store(nil)
 }
 
 // wipe leaves an empty disk.
@@ -331,6 +336,9 @@ func (m *mount) MkdirAll(name string, perm os.FileMode) error {
 }
 
 func (m *mount) Rename(old, name string) error {
+	if bad := m.d.unreadable.Load(); bad != nil && bad.file == name {
+		m.d.unreadable.Store(nil)
+	}
 	return m.name(name, func() error { return m.MemFS.Rename(old, name) })
 }
 
@@ -403,6 +411,9 @@ func (f *file) Preallocate(off, length int64) error {
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.m.enter(opRead, f.name, len(p)); err != nil {
 		return 0, err
+	}
+	if bad := f.m.d.unreadable.Load(); bad != nil && bad.isIn(f.name, off, len(p)) {
+		return 0, &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
 	}
 	return f.File.ReadAt(p, off)
 }

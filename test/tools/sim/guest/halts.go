@@ -29,6 +29,10 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 		}
 		h.n.lostReplica(h.disk, reason)
 	}
+	if strings.HasPrefix(r.Message, "raftlog is corrupt beyond repair") {
+		h.n.lostReplica(h.disk, r.Message)
+		h.n.w.count("raftlogs beyond repair", 1)
+	}
 	if strings.HasPrefix(r.Message, "handler panic") {
 		h.n.w.fail("no request makes a handler panic", "node %d: %s", h.n.id, r.Message)
 	}

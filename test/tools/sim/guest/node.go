@@ -35,8 +35,6 @@ type node struct {
 	held int  // number of faults that keep it stopped
 	// starts counts the attempts to start it.
 	starts int
-	// spoiled: a fault damages its raftlog, so the node may refuse to start.
-	spoiled bool
 	// removed: a fault removes the node from the cluster. It then ends, and joins again with an empty disk.
 	removed bool
 
@@ -229,10 +227,6 @@ func (n *node) stopped(err error) {
 	n.w.say(fmt.Sprintf("node %d ended by itself", n.id), "err", err)
 	n.w.count("ended", 1)
 	switch {
-	case n.spoiled && errors.Is(err, raftlog.ErrCorrupt):
-		n.w.count("damaged raftlogs refused", 1)
-		n.spoiled = false
-		n.disk.wipe() // follow the error's hint
 	case n.removed && err != nil && strings.Contains(err.Error(), "was removed from the cluster"):
 		n.w.count("removed nodes ended", 1)
 		n.disk.wipe()
@@ -240,12 +234,6 @@ func (n *node) stopped(err error) {
 		n.w.fail("ends only with a reason", "node %d ended by itself: %v", n.id, err)
 	}
 	time.AfterFunc(time.Second, n.start)
-}
-
-func (n *node) setSpoiled(on bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.spoiled = on
 }
 
 // mayEnd reports whether a fault explains err.

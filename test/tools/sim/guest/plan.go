@@ -42,7 +42,7 @@ var kinds = []string{
 	"cut", "isolate", "isolate", "hole", "hole", "frames", "frames", "frames", "crawl", "delay", "slow-disk",
 	"hung-disk", "full-disk", "bad-disk", "starve", "starve", "narrow-in", "narrow-out", "loss", "throttle",
 	"wipe", "wipe", "restore", "restore", "flip", "flip", "clock", "date", "date", "checkpoint", "delete-records",
-	"transfer", "transfer", "cut-of-power-while-starting",
+	"transfer", "transfer", "cut-of-power-while-starting", "sectors", "sectors", "sectors", "lost-write", "lost-write",
 	"move", "move", "move", "replication", "replication", "drain", "drain", "drain", "rebalance", "elect",
 }
 
@@ -224,11 +224,12 @@ func (f *fault) injectMore(n *node) {
 	case "flip":
 		f.lose(n, func() {
 			n.disk.flip()
-			n.setSpoiled(strings.HasPrefix(flip(f, n.disk.files()), logDir))
+			flip(f, n.disk.files())
 		})
-		if f.w.whole() == nil { // if the disk did not refuse at once, it does not refuse later
-			n.setSpoiled(false)
-		}
+	case "sectors":
+		f.badSectors()
+	case "lost-write":
+		f.lose(n, func() { n.disk.loseWrite(w.rand("sectors")) })
 	default:
 		f.injectSickness(n)
 	}
@@ -385,9 +386,9 @@ func (f *fault) rest() bool {
 
 const logDir = "data/raftlog/"
 
-// flip flips one bit of a file and returns the file's name, if there was one. It never chooses the last file of the
-// raftlog: a bad frame at the very end looks like the result of a power loss, and is dropped (docs/start/guarantees.md).
-func flip(f *fault, mem *vfs.MemFS) string {
+// flip flips one bit of a file. It never chooses the last file of the raftlog, which may have no parity yet: a bad
+// frame at its very end then looks like the result of a power loss.
+func flip(f *fault, mem *vfs.MemFS) {
 	var files []string
 	var logs []string
 	walk(mem, "data", func(name string) {
@@ -403,34 +404,32 @@ func flip(f *fault, mem *vfs.MemFS) string {
 	if len(logs) > 1 {
 		files = append(files, logs[:len(logs)-1]...)
 	}
-	if len(files) == 0 {
-		return ""
+	if len(files) > 0 {
+		flipIn(f, mem, files[f.n%len(files)])
 	}
-	return flipIn(f, mem, files[f.n%len(files)])
 }
 
-// flipIn flips one bit of a file. It returns the name, or "" if the file has no bytes.
-func flipIn(f *fault, mem *vfs.MemFS, name string) string {
+// flipIn flips one bit of a file.
+func flipIn(f *fault, mem *vfs.MemFS, name string) {
 	st, err := mem.Stat(name)
 	if err != nil || st.Size() == 0 {
-		return ""
+		return
 	}
 	h, err := mem.OpenReadWrite(name)
 	if err != nil {
-		return ""
+		return
 	}
 	defer func() { _ = h.Close() }() // memory
 	var b [1]byte
 	at := int64(f.n) % st.Size()
 	if _, err := h.ReadAt(b[:], at); err != nil {
-		return ""
+		return
 	}
 	b[0] ^= 1 << (f.n % 8)
 	if _, err := h.WriteAt(b[:], at); err == nil {
 		_ = h.Sync() // memory
 	}
 	f.w.say("flipped a bit", "file", name, "at", at)
-	return name
 }
 
 func walk(mem *vfs.MemFS, dir string, each func(name string)) {

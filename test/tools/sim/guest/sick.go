@@ -115,6 +115,9 @@ func newSick(w *world) *sick {
 	for id := 1; id <= nodes; id++ {
 		n := newNode(w, id, nodes)
 		n.cfg.Raft.ElectionTimeout = config.Default().Raft.ElectionTimeout
+		// With smaller files, a slow disk does little else than begin new ones. Its node then never ends a rejoin,
+		// which excuses it (rule U3).
+		n.cfg.Raftlog.FileBytes, n.cfg.Raftlog.MaxBytes = 4*logFileBytes, 4<<20
 		if twoDisks {
 			n.addLogDisk()
 		}

@@ -55,6 +55,8 @@ type Options struct {
 	Set       []string
 	// SetFor returns further settings of one node, such as its rack.
 	SetFor func(id int) []string
+	// DirFor returns the data directory of one node, for a test that has its own disks.
+	DirFor func(id int) string
 	Exe    string // the build to start with; if empty, a build of this source tree
 	// Namespaces gives each node a network namespace, so that Cluster.Net can cut connections. Needs root.
 	Namespaces bool
@@ -167,7 +169,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 		o.Nodes = 3
 	}
 	c := &Cluster{TB: tb, Dir: tb.TempDir(), Exe: exe, base: FreeBase(tb, o.Nodes+2)} // room for two more nodes
-	if o.Hosts || o.Namespaces || o.Proxied || o.DiskBytes > 0 || o.SetFor != nil {
+	if o.Hosts || o.Namespaces || o.Proxied || o.DiskBytes > 0 || o.SetFor != nil || o.DirFor != nil {
 		c.startOwn(tb, o)
 		return c
 	}

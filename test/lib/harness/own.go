@@ -83,6 +83,9 @@ func (c *Cluster) describe(o Options) []Node {
 		if c.Hosts != nil {
 			n.Dir = filepath.Join(c.Hosts.Disk(id, hosts.Data).Dir(), "node")
 		}
+		if o.DirFor != nil {
+			n.Dir = o.DirFor(id)
+		}
 		if c.Net != nil {
 			addr := c.Net.net.Addr(id)
 			n.Kafka, n.Raft, n.Admin = addr+":9092", addr+":9192", addr+":9292"

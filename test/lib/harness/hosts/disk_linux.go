@@ -3,6 +3,7 @@ package hosts
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,7 +17,16 @@ func (d *Disk) mount(size int64, hold func() error, kind string, options ...stri
 	if err := os.Mkdir(d.dir, 0o755); err != nil {
 		return err
 	}
-	path, err := d.attach(size)
+	image, err := os.CreateTemp(filepath.Dir(d.dir), "image")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = image.Close() }() // the device has its own
+	if err := errors.Join(os.Remove(image.Name()), image.Truncate(size)); err != nil {
+		return err
+	}
+
+	path, err := d.attach(image)
 	if err != nil {
 		return err
 	}
@@ -30,6 +40,22 @@ func (d *Disk) mount(size int64, hold func() error, kind string, options ...stri
 		return errors.Join(err, unix.Unmount(d.dir, unix.MNT_DETACH))
 	}
 	return nil
+}
+
+// MountImage mounts the file system in a file at dir, through a new loop device. It has no guard, so the caller must be
+// in a private mount namespace. Close fails while a file is open. After it, the kernel has nothing of the image cached.
+func MountImage(dir string, image *os.File, kind string) (io.Closer, error) {
+	d := &Disk{dir: dir}
+	path, err := d.attach(image)
+	if err == nil {
+		err = os.NewSyscallError("mount "+kind, unix.Mount(path, dir, kind, 0, ""))
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+
+	d.undo = append(d.undo, func() error { return os.NewSyscallError("unmount "+dir, unix.Unmount(dir, 0)) })
+	return d, nil
 }
 
 // hold opens the root of the file system, checks that it is on the new device, and starts the guard.
@@ -58,8 +84,8 @@ func (d *Disk) hold() error {
 	return nil
 }
 
-// attach adds a loop device for a new file, and returns its path. The device does not use the file's page cache.
-func (d *Disk) attach(size int64) (string, error) {
+// attach adds a loop device for a file, and returns its path. The device does not use the file's page cache.
+func (d *Disk) attach(image *os.File) (string, error) {
 	control, err := os.Open("/dev/loop-control")
 	if err != nil {
 		return "", fmt.Errorf("%w: no loop devices: %w", ErrMissing, err)
@@ -71,14 +97,6 @@ func (d *Disk) attach(size int64) (string, error) {
 		return "", fmt.Errorf("%w: add a loop device: %w", ErrMissing, errno)
 	}
 	d.undo = append(d.undo, func() error { return removeDevice(control, int(number)) })
-	image, err := os.CreateTemp(filepath.Dir(d.dir), "image")
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = image.Close() }() // the device has its own
-	if err := errors.Join(os.Remove(image.Name()), image.Truncate(size)); err != nil {
-		return "", err
-	}
 	path := fmt.Sprint("/dev/loop", number)
 	device, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

@@ -2,6 +2,7 @@
 .DEFAULT_GOAL := help
 MINUTES ?= 10
 STEPS ?= 200
+CUTS ?= 100
 
 GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
@@ -108,7 +109,9 @@ chaos.rounds = CHRONIK_ROUNDS=$${CHRONIK_ROUNDS:-20} $(CHAOS)
 chaos.txn = test/suites/compat/run.sh && CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestTransactions$$'
 # An application runs while an operator does the manual's procedures in random order, with faults.
 chaos.operator = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestOperator$$'
-chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator) or in rounds (WHAT=kill|rounds)
+# Power cuts of all nodes on ext4 and XFS. It needs root. Like a release, the program is built without cgo.
+chaos.power = CGO_ENABLED=0 CHRONIK_TEST_CUTS=$(CUTS) $(CHAOS) -run '^TestPowerCuts$$'
+chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator), in rounds (WHAT=kill|rounds) or CUTS (WHAT=power)
 	$(call variant,storm)
 
 # These tests are benchmarks, too: they judge times.

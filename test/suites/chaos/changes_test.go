@@ -62,9 +62,9 @@ func changeRecord(n int) *kgo.Record {
 	return r
 }
 
-func startChanges(e *env) *changes {
+func startChanges(e *env, segmentBytes int) *changes {
 	e.t.Helper()
-	e.c.CreateTopic(changesTopic, changesPartitions, "cleanup.policy=compact", "segment.bytes=50000",
+	e.c.CreateTopic(changesTopic, changesPartitions, "cleanup.policy=compact", fmt.Sprint("segment.bytes=", segmentBytes),
 		"min.cleanable.dirty.ratio=0.01",
 		fmt.Sprintf("delete.retention.ms=%d", tombstonesStay.Milliseconds()))
 	ctx, cancel := context.WithCancel(context.Background())

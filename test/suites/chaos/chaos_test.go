@@ -16,6 +16,7 @@
 // A wiped node backfills, and further faults hit it meanwhile (backfill_test.go). After each of them, the copies of the
 // acknowledged records are counted on the disks (census_test.go).
 // In another kind of storm, an operator follows the manual while an application runs (operator_test.go).
+// In a third kind, all nodes lose their power on real file systems (power_linux_test.go).
 //
 // Networks are disturbed in two ways, because neither does everything. Namespaces need
 // root: one direction is cut by a wrong hardware address of the receiver, so that

@@ -180,7 +180,7 @@ func (st *storm) run(kind string) {
 		loadOptions{topic: "acks1", partitions: 2, size: 50, rate: 5 * time.Millisecond, acks1: true})
 	st.tiered.start()
 	st.startHistory()
-	compacted := startChanges(st.env)
+	compacted := startChanges(st.env, 50_000)
 	group, stop := startConsumers(st.env, "readers", 2)
 	defer stop()
 	asked := st.askOffsets(group)

@@ -102,11 +102,25 @@ type copying struct {
 	e    *env
 	argv []string
 	out  string
+	opts []kgo.Opt // further options of franz-go
 
 	mu        sync.Mutex
 	committed map[string]bool // transactions whose end the client knows
 	starts    int
 	last      string
+}
+
+func newCopying(e *env, k copier) *copying {
+	return &copying{copier: k, e: e, out: "copies-" + k.kind, committed: map[string]bool{}}
+}
+
+// start creates the output, and runs the members until ctx ends.
+func (c *copying) start(ctx context.Context, members *sync.WaitGroup) {
+	c.e.c.CreateTopic(c.out, copyPartitions)
+	for i := range c.members {
+		rng := rand.New(rand.NewPCG(c.e.rng.Uint64(), 0))
+		members.Go(func() { c.live(ctx, i, rng) })
+	}
 }
 
 // live runs instances of member i until ctx ends. Each one is killed after a random time.
@@ -172,16 +186,16 @@ func (c *copying) ended(txn string, committed bool) {
 }
 
 func (c *copying) franz(ctx context.Context, id string) error {
-	s, err := kgo.NewGroupTransactSession(
-		kgo.SeedBrokers(c.e.c.Bootstrap()...), kgo.DialTimeout(2*time.Second), kgo.AlwaysRetryEOF(),
-		kgo.MetadataMinAge(50*time.Millisecond),
+	s, err := kgo.NewGroupTransactSession(append([]kgo.Opt{
+		kgo.SeedBrokers(c.e.c.Bootstrap()...), kgo.DialTimeout(2 * time.Second), kgo.AlwaysRetryEOF(),
+		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.TransactionalID(id), kgo.TransactionTimeout(txnTimeout), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.DefaultProduceTopic(c.out),
-		kgo.ConsumerGroup(c.out), kgo.ConsumeTopics(c.e.l.o.topic), kgo.SessionTimeout(6*time.Second),
-		kgo.HeartbeatInterval(500*time.Millisecond),
+		kgo.ConsumerGroup(c.out), kgo.ConsumeTopics(c.e.l.o.topic), kgo.SessionTimeout(6 * time.Second),
+		kgo.HeartbeatInterval(500 * time.Millisecond),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.FetchMaxWait(200*time.Millisecond),
-	)
+		kgo.FetchMaxWait(200 * time.Millisecond),
+	}, c.opts...)...)
 	if err != nil {
 		return err
 	}
@@ -302,18 +316,14 @@ func startCopiers(ctx context.Context, e *env, members *sync.WaitGroup) (all []*
 		if !strings.Contains(k.kind, os.Getenv("CHRONIK_TEST_CLIENTS")) {
 			continue
 		}
-		c := &copying{copier: k, e: e, out: "copies-" + k.kind, committed: map[string]bool{}}
+		c := newCopying(e, k)
 		if k.command != nil {
 			if c.argv, err = k.command(compat); err != nil {
 				e.t.Logf("without %s, which 'make compat' installs: %v", k.kind, err)
 				continue
 			}
 		}
-		e.c.CreateTopic(c.out, copyPartitions)
-		for i := range k.members {
-			rng := rand.New(rand.NewPCG(e.rng.Uint64(), 0))
-			members.Go(func() { c.live(ctx, i, rng) })
-		}
+		c.start(ctx, members)
 		all = append(all, c)
 	}
 	return all

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/usage"
 	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
 	"chronik/internal/storage/replicas"
 )
 
@@ -133,7 +134,7 @@ func (l *Limit) decide(client usage.Client, topic string, p partition.NewProduce
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := place{p.RaftGroup, p.ID}
-	if first, ok := l.refused.Get(at); ok && first.epoch == p.Epoch && first.sequence < p.Sequence {
+	if first, ok := l.refused.Get(at); ok && first.epoch == p.Epoch && record.SequenceBefore(first.sequence, p.Sequence) {
 		return Decision{Err: errOvertakes}
 	}
 	standing := l.judge(client, topic, p.ID)

@@ -124,5 +124,5 @@ func (a *arrivals) follows(h record.Batch) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	first, ok := a.of[h.ProducerID()]
-	return ok && first.epoch == h.ProducerEpoch() && first.seq < h.BaseSequence()
+	return ok && first.epoch == h.ProducerEpoch() && record.SequenceBefore(first.seq, h.BaseSequence())
 }

@@ -228,6 +228,13 @@ func (b Batch) BaseSequence() int32 { return be32(b.b, offBaseSequence) }
 // LastSequence is the last record's sequence number, or NoSequence. 0 follows 2^31-1.
 func (b Batch) LastSequence() int32 { return b.sequenceAt(b.LastOffset()) }
 
+// SequenceBefore reports whether a producer has used the sequence number a before b. The numbers wrap around, so the
+// shorter distance decides.
+func SequenceBefore(a, b int32) bool {
+	distance := (b - a) & math.MaxInt32
+	return distance > 0 && distance <= math.MaxInt32/2
+}
+
 // sequenceAt returns the sequence number that belongs to an offset of the batch, or NoSequence.
 func (b Batch) sequenceAt(offset int64) int32 {
 	base := b.BaseSequence()

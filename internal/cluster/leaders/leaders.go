@@ -133,6 +133,16 @@ func (l *Table) Forget(group ident.RaftGroupID) {
 	l.groups.Delete(group)
 }
 
+// Prune drops all deleted groups. Forget does not reach those without a replica on this node, and a late claim adds a
+// group again.
+func (l *Table) Prune(deleted func(ident.RaftGroupID) bool) {
+	for key := range l.groups.Range {
+		if group := key.(ident.RaftGroupID); deleted(group) {
+			l.Forget(group)
+		}
+	}
+}
+
 // All returns all groups that this node leads. It is sent to a node that connects,
 // and repeated from time to time, because deltas may be lost.
 func (l *Table) All() []byte {

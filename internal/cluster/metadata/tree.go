@@ -161,6 +161,11 @@ func (i *Image) ReplicasOn(node ident.NodeID, dirID ident.DirectoryID) iter.Seq2
 	}
 }
 
+// Deleted reports whether a Raft group is permanently gone: the Image is new enough to contain the id and does not.
+func (i *Image) Deleted(group ident.RaftGroupID) bool {
+	return group != ident.MetaRaftGroup && group < i.NextRaftGroup && i.Partition(group) == nil
+}
+
 // Retired reports whether a replica is permanently gone: the Image is new enough to contain
 // the id and does not, not even in Removing. Only then may its data be deleted
 // (correctness rule 21).

@@ -85,10 +85,10 @@ func (c *liveGroups) delete(id string, ifBare bool, done func(code int16)) {
 			if g := c.groups[id]; err == nil && g != nil && g.state == Empty && len(g.pending) == 0 {
 				c.forget(g)
 			}
+			if err == nil && (!ifBare || c.groups[id] == nil && c.nextGen[id] == nil) {
+				c.events.Forget(id)
+			}
 		})
-		if err == nil && !ifBare {
-			c.events.Forget(id)
-		}
 		done(codeOf(err))
 	})
 }

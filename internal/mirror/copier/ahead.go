@@ -65,7 +65,7 @@ func (n *Node) Prune(img *metadata.Image) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.of, func(group ident.RaftGroupID, _ promise) bool {
-		return img.Partition(group) == nil && group < img.NextRaftGroup
+		return img.Deleted(group)
 	})
 }
 

@@ -111,7 +111,7 @@ func (b *Service) askRepairs(
 ) (settled []ident.RaftGroupID, obstacle string) {
 	all, img := slices.Sorted(maps.Keys(reports)), b.opt.Metadata.Image()
 	for _, g := range all {
-		if g < img.NextRaftGroup && img.Partition(g) == nil {
+		if img.Deleted(g) {
 			settled = append(settled, g)
 		}
 	}

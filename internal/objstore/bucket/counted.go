@@ -52,6 +52,20 @@ func (c *Counter) RaftGroup(g ident.RaftGroupID) api.Counts {
 	return c.groups[g]
 }
 
+// Prune drops the counts of deleted groups. They stay in the total.
+func (c *Counter) Prune(deleted func(ident.RaftGroupID) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	kept := map[ident.RaftGroupID]api.Counts{} // the old map would keep its largest size
+	for g, counts := range c.groups {
+		if !deleted(g) {
+			kept[g] = counts
+		}
+	}
+	c.groups = kept
+}
+
 func (c *Counter) count(name string, n api.Counts) {
 	g, ok := groupOf(name)
 	c.mu.Lock()

@@ -160,7 +160,7 @@ func findEnd(ctx context.Context, folder *layout.Cluster, g ident.RaftGroupID) (
 		case layout.IsLoss(err):
 			refs, err = slices.Delete(refs, mid, mid+1), nil
 		case err != nil:
-		case g < img.NextRaftGroup && img.Partition(g) == nil:
+		case img.Deleted(g):
 			end.after, refs = m.CreatedAt, refs[mid+1:]
 		default:
 			end.img, end.before, refs = img, m.CreatedAt, refs[:mid]

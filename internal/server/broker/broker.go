@@ -46,6 +46,8 @@ type Options struct {
 	// Wall returns the date. It is for times that are stored or compared on other nodes too. nil means time.Now. It
 	// may step. All waiting uses time.Now, which does not step.
 	Wall func() time.Time
+	// OffsetsSweep is the time between two searches for expired offsets. 0 means 10 minutes. It is for tests.
+	OffsetsSweep time.Duration
 	// Raft changes the options of the Raft groups, for simulations. It may be nil.
 	Raft func(*raftgroup.Options)
 	// Inject makes Kafka requests fail, for 'chronik dev'. It may be nil. No setting leads here.

@@ -9,7 +9,7 @@ func assemble(n *node, ports *listeners) (*exports, error) {
 	auditLog := addAuditLog(n)
 	meta := addMetadata(n)
 	limits := addHostLimits(n)
-	objects, err := addObjectStore(n)
+	objects, err := addObjectStore(n, meta)
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,11 @@
 package broker
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
@@ -43,7 +45,20 @@ func addMetadata(n *node) *metadataState {
 	}
 	m.cache = metadata.NewNodeCache(m.groupDefaults)
 	m.features = metadata.NewFeatures(n.id, m.cache.Image, m.current)
+	n.Go(m.pruning(m.leaders.Prune))
 	return m
+}
+
+const pruneEvery = time.Minute
+
+// pruning returns the work that removes the deleted Raft groups from a table. It repeats, because a late message or
+// request can add a group after its deletion.
+func (m *metadataState) pruning(prune func(deleted func(ident.RaftGroupID) bool)) func(context.Context) {
+	return func(ctx context.Context) {
+		for range task.Every(ctx, pruneEvery) {
+			prune(m.Image().Deleted)
+		}
+	}
 }
 
 // Image implements group.Cluster.

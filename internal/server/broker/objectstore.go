@@ -12,7 +12,7 @@ type objectStore struct {
 	requests *bucket.Counter
 }
 
-func addObjectStore(n *node) (*objectStore, error) {
+func addObjectStore(n *node, meta *metadataState) (*objectStore, error) {
 	opened, err := backup.OpenBucket(n.cfg.ObjectStore.URL, n.process.opt.FS)
 	if err != nil {
 		return nil, err
@@ -26,5 +26,6 @@ func addObjectStore(n *node) (*objectStore, error) {
 
 	counted := bucket.Counted(opened)
 	n.addMetrics(counted.Collect)
+	n.Go(meta.pruning(counted.Prune))
 	return &objectStore{bucket: counted, requests: counted}, nil
 }

@@ -52,7 +52,7 @@ func (v *View) readSeries() []replicaSeries {
 	all := make([]replicaSeries, 0, len(replicas))
 	for i, r := range replicas {
 		replaced := i+1 < len(replicas) && replicas[i+1].Group() == r.Group()
-		deleted := r.Group() < img.NextRaftGroup && img.ClusterID != "" && img.Partition(r.Group()) == nil
+		deleted := img.Deleted(r.Group())
 		if replaced || deleted {
 			continue // the series belong to its successor, or to a new topic with the same name
 		}

@@ -123,7 +123,7 @@ func (h *History) SetEmpty(id string) {
 	}
 }
 
-// Forget removes a group that was deleted.
+// Forget removes a group that was deleted or has expired.
 func (h *History) Forget(id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

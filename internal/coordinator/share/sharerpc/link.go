@@ -141,8 +141,6 @@ func (l *Link) dropAndRemind(ctx context.Context) {
 // drop deletes share-partition state. Only an Image that is newer than a partition can show that it was deleted.
 func (l *Link) drop(ctx context.Context, img *metadata.Image) {
 	for _, c := range l.opt.Coordinators.All() {
-		c.DropShareState(ctx, func(g ident.RaftGroupID) bool {
-			return g < img.NextRaftGroup && img.Partition(g) == nil
-		})
+		c.DropShareState(ctx, img.Deleted)
 	}
 }

@@ -235,7 +235,7 @@ func (l *Link) markHere(g ident.RaftGroupID, ms []txnmarker.Marker, done func(er
 // Mark is the txn.Options.Mark of this node's coordinators. Only an Image that is newer than the participant can show
 // that it was deleted (rule T15).
 func (l *Link) Mark(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error)) {
-	if img := l.opt.Metadata.Image(); img.Partition(g) == nil && g < img.NextRaftGroup {
+	if l.opt.Metadata.Image().Deleted(g) {
 		done(txn.ErrGone)
 		return
 	}

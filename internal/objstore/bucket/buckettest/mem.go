@@ -35,6 +35,9 @@ var ErrReadOnly = fmt.Errorf("access denied: the bucket is read-only: %w", sysca
 
 // Mem is a bucket.Bucket in memory. Its faults may be changed at any time.
 type Mem struct {
+	// Date is the clock of the store. A test may replace it before the first call.
+	Date func() time.Time
+
 	mu      sync.Mutex
 	objects map[string]memObject
 	fault   func(op Op, name string) error
@@ -51,7 +54,7 @@ type memObject struct {
 }
 
 // NewMem returns an empty bucket.
-func NewMem() *Mem { return &Mem{objects: map[string]memObject{}, calls: map[Op]int{}} }
+func NewMem() *Mem { return &Mem{Date: time.Now, objects: map[string]memObject{}, calls: map[Op]int{}} }
 
 // Fault sets a function that runs before every call takes effect. If it returns an error, the call fails with
 // it (see ErrHang). nil removes the function.
@@ -227,7 +230,8 @@ func (m *Mem) store(ctx context.Context, op Op, name string, data []byte) error 
 	if _, ok := m.objects[name]; ok && op == OpPutIfAbsent {
 		return opError("write", name, bucket.ErrExists)
 	}
-	m.objects[name] = memObject{data: bytes.Clone(data), modified: time.Now()}
+	name = strings.Clone(name) // a heap profile then counts it for the store
+	m.objects[name] = memObject{data: bytes.Clone(data), modified: m.Date()}
 	return nil
 }
 
@@ -245,7 +249,7 @@ func (m *Mem) Copy(ctx context.Context, from, to string) error {
 	if o.archived {
 		return opError("copy", from, bucket.ErrArchived)
 	}
-	m.objects[to] = memObject{data: o.data, modified: time.Now()} // no call changes stored bytes in place
+	m.objects[to] = memObject{data: o.data, modified: m.Date()} // no call changes stored bytes in place
 	return nil
 }
 

@@ -25,8 +25,13 @@ func TestOutcomesOfACut(t *testing.T) {
 			t.Fatalf("a read returns %s", got)
 		}
 
-		d.powerOn(rand.New(rand.NewPCG(seed, 0)), &Losses{})
-		return string(d.data)
+		var losses Losses
+		d.powerOn(rand.New(rand.NewPCG(seed, 0)), &losses)
+		got := string(d.data)
+		if losses == (Losses{Kept: 1, Dropped: 1}) && got != "aabbbbbb.." && got != "aaaaaaccc." {
+			t.Fatalf("seed %d keeps one whole write, and leaves %s", seed, got)
+		}
+		return got
 	}
 
 	allowed := regexp.MustCompile(`^aa(aa|bb)(aa|bb)(aa|bb|cc)[.c]\.$`)

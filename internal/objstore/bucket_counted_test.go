@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 )
@@ -38,6 +39,19 @@ func TestCounted(t *testing.T) {
 		if c[0] != c[1] {
 			t.Errorf("%+v, want %+v", c[0], c[1])
 		}
+	}
+}
+
+func TestCountsEndWithTheirGroup(t *testing.T) {
+	b := bucket.Counted(buckettest.NewMem())
+	err := errors.Join(b.Put(t.Context(), "c/groups/7/a", nil), b.Put(t.Context(), "c/groups/8/a", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	b.Prune(func(g ident.RaftGroupID) bool { return g == 7 })
+	if got := [3]int64{b.RaftGroup(7).Put, b.RaftGroup(8).Put, b.Total().Put}; got != [3]int64{0, 1, 2} {
+		t.Errorf("the deleted group, the other one and the total have %d", got)
 	}
 }
 

@@ -56,6 +56,17 @@ func TestNewestTermWins(t *testing.T) {
 	want(a, 7, 0, 0)
 }
 
+func TestPruneDropsOnlyDeletedGroups(t *testing.T) {
+	l := New(1)
+	l.Observe(7, 3, 2)
+	l.Observe(8, 3, 3)
+
+	l.Prune(func(g ident.RaftGroupID) bool { return g == 7 })
+	if l.Get(7) != (Leader{}) || l.Leads(2) || l.Get(8) != (Leader{3, 3}) {
+		t.Errorf("the deleted group has %+v, and the other one %+v", l.Get(7), l.Get(8))
+	}
+}
+
 func TestAllClears(t *testing.T) {
 	a, b := New(1), New(2)
 	for g := ident.RaftGroupID(1); g <= 3; g++ {

@@ -71,3 +71,19 @@ func TestTheFirstRequestForAShutdownIsKept(t *testing.T) {
 		}
 	})
 }
+
+// The events of a group, and so its series of rebalances, end when it expires.
+func TestReasonsExpireWithTheirGroup(t *testing.T) {
+	runScene(t, func(s *scene) {
+		stable(s.t, s.c, 1, 8)
+		time.Sleep(5 * time.Minute) // its member has timed out
+		if len(s.c.events.Of("g").Rebalances) == 0 {
+			s.t.Fatal("an empty group has no events")
+		}
+
+		time.Sleep(10 * time.Minute)
+		if left := s.c.events.Of("g").Rebalances; len(left) > 0 {
+			s.t.Errorf("an expired group has the events %+v", left)
+		}
+	})
+}

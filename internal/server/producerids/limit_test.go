@@ -2,6 +2,7 @@ package producerids
 
 import (
 	"errors"
+	"math"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -47,6 +48,26 @@ func TestFloodThatDoesNotWaitIsRefused(t *testing.T) {
 		}
 		if d := ask(l, "careless", first, 0); d.Err != nil || !d.ShortLived || d.Pause == 0 {
 			t.Errorf("the first batch again: %+v", d)
+		}
+	})
+}
+
+// The sequence 0 follows 2^31-1, so it must not overtake a refused batch either (rule 6).
+func TestNoOvertakingWhereSequencesWrap(t *testing.T) {
+	withLimit(t, func(t *testing.T, l *Limit) {
+		for id := range int64(2 * floodBurst) {
+			ask(l, "careless", partition.NewProducer{ID: id}, refuseFloodsFrom)
+		}
+		first, second := partition.NewProducer{ID: 1e6, Sequence: math.MaxInt32}, partition.NewProducer{ID: 1e6}
+		if err := ask(l, "careless", first, refuseFloodsFrom).Err; !errors.Is(err, errTooMany) {
+			t.Fatalf("the first batch: %v", err)
+		}
+
+		if err := ask(l, "careless", second, 0).Err; !errors.Is(err, errOvertakes) {
+			t.Errorf("the second batch: %v", err)
+		}
+		if err := ask(l, "careless", first, 0).Err; err != nil {
+			t.Errorf("the first batch again: %v", err)
 		}
 	})
 }

@@ -47,6 +47,20 @@ func TestAdmitterSeesOnlyNewProducers(t *testing.T) {
 	}
 }
 
+func TestAdmitterIsAskedOnceWhereSequencesWrap(t *testing.T) {
+	p, r := leading(t, Opener{Older: func() int64 { return 1000 }})
+	a := &shortener{}
+	r.hold = true
+	for _, seq := range []int32{math.MaxInt32, 0, 1} {
+		p.Append(build(t, 1, 1, 1, 7, 0, seq), AppendOptions{Admitter: a}, func(AppendResult) {})
+	}
+	r.release()
+
+	if a.asked != 1 || p.HighWatermark() != 3 {
+		t.Errorf("asked %d times for %d records", a.asked, p.HighWatermark())
+	}
+}
+
 func TestShortLivedProducersExpireAfterACheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, r := newPartition(t)

@@ -295,6 +295,12 @@ func (p *Partition) from(offset int64) []*batch {
 	return p.batches[i:]
 }
 
+// SkipTo lets the next record have this offset, as if compaction had removed all those in between.
+func (p *Partition) SkipTo(offset int64) {
+	defer p.c.change()()
+	p.end = max(p.end, offset)
+}
+
 // MoveStart moves the log start forward, at most to the end. It may then lie within a batch.
 func (p *Partition) MoveStart(offset int64) {
 	defer p.c.change()()

@@ -8,7 +8,9 @@ step examples make examples
 step packages make packages
 step suites env CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h ./...
 step large env CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h \
-  -run '^TestFull_|^TestLongWorstRequests$' ./...
+  -run '^TestFull_|^TestLongWorstRequests$' -skip '^TestFull_ClusterDoesNotAge$' ./...
+step aging env CHRONIK_FULL=1 go test -tags integration -v -timeout 8h -run '^TestFull_ClusterDoesNotAge$' \
+  ./internal/server/integration
 step race make race WHAT=all
 step crash make crash
 step model test/tools/model/check.sh

@@ -40,6 +40,9 @@ func flip(t *testing.T, disk vfs.FS, at func([]byte) int, parts ...string) strin
 			if k := at(b); k >= 0 {
 				f := must(disk.OpenReadWrite(full))
 				must(f.WriteAt([]byte{b[k] ^ 0x40}, int64(k)))
+				if next := k + vfs.BlockBytes; strings.HasSuffix(full, ".log") { // its parity would restore one block
+					must(f.WriteAt(bytes.Repeat([]byte{0xff}, vfs.BlockBytes), int64(next&^(vfs.BlockBytes-1))))
+				}
 				noErr(t, errors.Join(f.Sync(), f.Close()))
 				return full
 			}
@@ -91,7 +94,7 @@ func TestRecoverDamage(t *testing.T) {
 			Damaged, func(n int64) bool { return n == 0 },
 		},
 		{"an entry in the raftlog", func(d *vfs.MemFS) string {
-			return flip(t, d, func(b []byte) int { return bytes.LastIndex(b, fmt.Appendf(nil, "%d x", records-3)) },
+			return flip(t, d, func(b []byte) int { return bytes.Index(b, fmt.Appendf(nil, "%d x", records-3)) },
 				"raftlog/")
 		}, Kept, func(n int64) bool { return n > 0 && n < records }},
 	} {

@@ -62,13 +62,15 @@ func (r *raftSide) repairWhileHeld() {
 	rp.hasTimer = true
 	r.h.timers.After(heldRepairEvery, func() {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-			if rp.hasTimer = false; !r.stateless && rp.cancel == nil && rp.logReports > 0 {
+			rp.hasTimer = false
+			if r.stateless || rp.logReports == 0 {
+				return
+			}
+			if rp.cancel == nil {
 				rp.pause = 0
 				r.startRepair()
 			}
-			if !r.stateless {
-				r.repairWhileHeld()
-			}
+			r.repairWhileHeld()
 		})
 	})
 }

@@ -77,7 +77,8 @@ func (r *raftSide) startRepair() {
 	rp.cancel = cancel
 	onlyKnown := began.Before(rp.nextSearch)
 	var log *raftlog.View
-	if rp.logSearches = rp.logReports; rp.logReports > 0 {
+	rp.logSearches = rp.logReports
+	if rp.logReports > 0 {
 		log = r.view
 	}
 

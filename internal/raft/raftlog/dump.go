@@ -24,7 +24,9 @@ func Dump(fs vfs.FS, path string, w io.Writer) error {
 func (f *logFile) dump(w io.Writer) error {
 	p := printer{w: w}
 	if err := f.readHeader(func(uint64) bool { return true }); err != nil {
-		p.f("0 CORRUPT %v\n", err)
+		if corrupt, ok := errors.AsType[*CorruptError](err); ok {
+			p.f("0 CORRUPT %s\n", corrupt.What)
+		}
 		return errors.Join(err, p.err)
 	}
 	data, _, err := f.readAll()

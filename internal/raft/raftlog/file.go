@@ -287,7 +287,7 @@ func openFile(fs vfs.FS, dir string, number uint64) (*logFile, error) {
 func (f *logFile) readHeader(isOwn func(number uint64) bool) error {
 	read := func(off int64) error {
 		b := make([]byte, fileHeaderBytes)
-		if err := f.readAt(b, off); err != nil {
+		if err := f.readAt(b, off); err != nil && !errors.Is(err, ErrCorrupt) { // a short file fails below
 			return err
 		}
 		h, err := decodeFileHeader(b)

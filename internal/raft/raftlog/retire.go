@@ -49,7 +49,8 @@ func (l *Log) retire() {
 
 	w.parity = *parity
 	if w.mustRetire(w.files[len(w.files)-1]) {
-		if l.roll(0); w.err == nil {
+		l.roll(0)
+		if w.err == nil {
 			l.freeOldest()
 		}
 	}

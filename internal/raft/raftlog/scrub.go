@@ -22,7 +22,8 @@ func (l *Log) Scrub(ctx context.Context, limit func(ctx context.Context, bytes i
 			return err
 		}
 
-		if number = s.f.number; err == nil {
+		number = s.f.number
+		if err == nil {
 			err = s.check()
 		}
 		if errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err) {

@@ -137,7 +137,8 @@ type stripe struct {
 func (r stripeReader) load(h stripeHeader) *stripe {
 	s := &stripe{stripeHeader: h, epoch: r.epoch, data: r.read(h.at, h.end-h.at)}
 	var sum [blockSize]byte
-	if xorBlocks(sum[:], s.data); sum != [blockSize]byte{} {
+	xorBlocks(sum[:], s.data)
+	if sum != [blockSize]byte{} {
 		s.syndrome = slices.Clone(sum[:])
 	}
 	return s

@@ -66,7 +66,7 @@ func TestOneDiskIsCopiedInTheLastRun(t *testing.T) {
 			before := c.parts(3).dataDir.ID()
 			c.replace(3, dir, older)
 			eventually(t, "the older copy is noticed", func() error {
-				if c.parts(3).dataDir.ID() == before && c.logged("quarantined replica") == 0 {
+				if c.parts(3).dataDir.ID() == before && c.logged("repaired replica") == 0 {
 					return errors.New("not yet")
 				}
 				return nil

@@ -47,7 +47,8 @@ func (u *Upkeep) scrub(ctx context.Context) {
 		Failure: "failed to check the records of a replica",
 		Do: func(ctx context.Context) (first error) {
 			now := u.opt.Wall()
-			if first = u.scrubForStart(ctx, min(every, scrubStartFiles), lastForStart, now, u.opt.Scrub.Wait); first == nil {
+			first = u.scrubForStart(ctx, min(every, scrubStartFiles), lastForStart, now)
+			if first == nil {
 				lastForStart = now
 			}
 			again := failed
@@ -68,16 +69,14 @@ func (u *Upkeep) scrub(ctx context.Context) {
 }
 
 // scrubForStart checks the files that a start needs, if their turn lies between two times.
-func (u *Upkeep) scrubForStart(
-	ctx context.Context, every time.Duration, last, now time.Time, limit segment.Limit,
-) (first error) {
+func (u *Upkeep) scrubForStart(ctx context.Context, every time.Duration, last, now time.Time) (first error) {
 	isDue := func(id ident.ReplicaID) bool { return scrubTurn(id, every, last) != scrubTurn(id, every, now) }
 	if isDue(ident.ReplicaID(u.opt.Node)) {
-		first = u.opt.Raftlog.Scrub(ctx, limit)
+		first = u.opt.Raftlog.Scrub(ctx, u.opt.Scrub.Wait)
 	}
 	for _, r := range u.opt.Host.Replicas() {
 		if isDue(r.ID()) {
-			first = cmp.Or(first, r.ScrubCheckpoint(ctx, limit))
+			first = cmp.Or(first, r.ScrubCheckpoint(ctx, u.opt.Scrub.Wait))
 		}
 	}
 	return first

@@ -41,6 +41,8 @@ const (
 // cluster is a few nodes over crashable memory disks and an in-memory network,
 // in a synctest bubble.
 type cluster struct {
+	logCache int64 // raftlog.Options.CacheBytes
+
 	t     *testing.T
 	net   *transporttest.Network
 	nodes map[ident.NodeID]*node
@@ -222,7 +224,8 @@ func (c *cluster) boot(id ident.NodeID, dirID ident.DirectoryID, fs *vfs.MemFS) 
 	must(c.t, vfs.MkdirAllSync(fs, "/data"))
 	var err error
 	nd.log, err = raftlog.Open(raftlog.Options{
-		FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true, FileBytes: 256 << 10,
+		CacheBytes: c.logCache,
+		FS:         fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true, FileBytes: 256 << 10,
 		MaxBytes: 8 << 20, Logger: log,
 	})
 	must(c.t, err)

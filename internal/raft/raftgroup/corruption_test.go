@@ -417,6 +417,7 @@ func TestDamageFoundByTheRaftlog(t *testing.T) {
 	for _, leader := range []bool{true, false} {
 		inCluster(t, 3, func(c *cluster) {
 			c.tune = func(o *Options) { o.Policy = Policy{ThresholdEntries: 600, KeepEntries: 60} }
+			c.logCache = 1 // or the relocation would take the entry from there
 		}, func(c *cluster) {
 			c.create(3)
 			c.fill("k", 0, 10)

@@ -95,6 +95,7 @@ func failedRestart(t *testing.T, c *harness.Cluster) {
 	if err := os.WriteFile(id, []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	testkit.NoErr(t, os.Remove(id+".copy"))
 	r := runCLI(t, c, nil, "dev", "restart", "2", "--data-dir", c.Dir)
 	if r.code != 1 {
 		t.Errorf("restart of a node with a damaged directory: %+v", r)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
@@ -93,8 +94,7 @@ func (c *trio) wantNumbered(sent []uint32) {
 // startOnDisks starts three nodes whose disks take so many bytes a second, and so much longer for a sync.
 func (c *trio) startOnDisks(rate int64, sync time.Duration) {
 	for node := 1; node <= 3; node++ {
-		c.config(node).Raftlog.MaxBytes = 64 << 20
-		c.config(node).Raftlog.FileBytes = 8 << 20
+		c.config(node).Raftlog = config.Default().Raftlog
 		disk := &diskQueue{rate: rate}
 		c.watchDisk(node, func(op testkit.Op) {
 			switch op.Kind {
@@ -166,8 +166,11 @@ func TestQuietProducerBesideHeavyOnes(t *testing.T) {
 		return quiet, rate
 	}
 
+	// The heavy writes in flight take 600 ms. By chance they reach the disk in one round or in several, so the ratio of
+	// two runs varies. But a step is at most an eighth of them.
+	const twoSteps = 2 * 600 * time.Millisecond / 8
 	quiet, rate := run(true)
-	if quietWithout, rateWithout := run(false); quiet > quietWithout/3 || rate < 0.9*rateWithout {
+	if quietWithout, rateWithout := run(false); quiet > twoSteps || quietWithout < twoSteps || rate < 0.9*rateWithout {
 		t.Error("the scheduler gains too little, or costs too much")
 	}
 }

@@ -94,7 +94,7 @@ func TestRecoverDamage(t *testing.T) {
 			Damaged, func(n int64) bool { return n == 0 },
 		},
 		{"an entry in the raftlog", func(d *vfs.MemFS) string {
-			return flip(t, d, func(b []byte) int { return bytes.Index(b, fmt.Appendf(nil, "%d x", records-3)) },
+			return flip(t, d, func(b []byte) int { return bytes.Index(b, fmt.Appendf(nil, "%d x", records-20)) },
 				"raftlog/")
 		}, Kept, func(n int64) bool { return n > 0 && n < records }},
 	} {

@@ -68,7 +68,7 @@ func (w *world) healthy() error {
 
 // damages reports whether the fault may leave damaged data on a disk.
 func (f *fault) damages() bool {
-	return slices.Contains([]string{"flip", "bad-disk", "restore"}, f.kind)
+	return slices.Contains([]string{"flip", "lost-write", "sectors", "bad-disk", "restore"}, f.kind)
 }
 
 // checkHealth checks the verdict of the repaired cluster. In some runs, a long fault follows.

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/adminapi"
@@ -69,6 +70,7 @@ func (c *trio) saturate(resource string) {
 	var slow [4]atomic.Bool
 	for node := 1; node <= 3; node++ {
 		c.limitDisk(node, &slow[node])
+		c.config(node).Raftlog = config.Default().Raftlog // small files would keep such a disk busy with their zeros
 	}
 	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)

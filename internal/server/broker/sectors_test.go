@@ -47,7 +47,6 @@ func withSectorSite(t *testing.T, nodes, size int, test func(*sectorSite)) {
 		s := &sectorSite{trio: c}
 		c.Configure(func(cfg *config.Config) {
 			cfg.Node.ScrubInterval, cfg.Raftlog.MaxBytes, cfg.Raftlog.FileBytes = time.Minute, 64<<20, 4<<20
-			cfg.Snapshot.KeepEntries = 2
 		})
 		for id := 1; id <= nodes; id++ {
 			c.Start(id)
@@ -260,6 +259,9 @@ func TestLostEntryThatThePeersHaveTrimmed(t *testing.T) {
 	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
 		s.Crash(3)
 		s.loseRecord(3, 2)
+		s.Crash(1, 2)
+		s.Configure(func(cfg *config.Config) { cfg.Snapshot.KeepEntries = 2 })
+		s.Start(1, 2)
 		s.add(1, smallValue)
 		s.takeCheckpoint(1, s.group())
 		s.takeCheckpoint(2, s.group())

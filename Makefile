@@ -224,15 +224,7 @@ pictures: ## make the pictures of the web console in docs/images again (chromium
 BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/suites/bench
 # The least speed of repeated reads, as a share of that of a bare sendfile. Half of their usual speed is below it.
 LEAST_READS := 0.4
-# A profile has 100 samples for a second of CPU time, so a small stage needs this long.
-STAGES := -part stages -peers chronik -rounds 3 -seconds 8
-# Each run writes its tables into the manual. The others go on if one fails.
-bench.all = rm -rf tmp/bench-all; all() { status=0; for run in \
-	'-part workloads,fairness -rounds 3 -seconds 4' \
-	'-part recovery -partitions 2000 -steps kill,silent,wipe,wipe-load,restart,copy-kill,copy-slow,copy-load' \
-	'-part recovery -peers chronik -partitions 20000 -steps idle,kill,silent,wipe,wipe-load,restart' \
-	'-part degraded' '$(STAGES)'; do $(bench.peers) -results tmp/bench-all -docs docs $$run "$$@" || status=1; done; \
-	return $$status; }; all
+bench.all = test/suites/bench/all.sh
 bench.console = CHRONIK_FULL=1 go test -tags long -count=1 -v -run '^TestFull_Keys$$' ./test/suites/console
 bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
 	go test -tags integration -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
@@ -254,7 +246,8 @@ bench.secure = $(BENCH) -run '^TestSecure$$' -rounds 10
 bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-stripped ./cmd/chronik && \
 	wc -c <bin/chronik-stripped | awk '{printf "%.1f MiB\n", $$1 / 1048576}'
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
-bench.stages = $(bench.peers) $(STAGES)
+# A profile has 100 samples for a second of CPU time, so a small stage needs this long.
+bench.stages = $(bench.peers) -part stages -peers chronik -rounds 3 -seconds 8
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
 # The tests whose times the manual promises, one after the other.

@@ -1,4 +1,4 @@
-# The runner of .ci/run, test/verify.sh and test/full.sh. A plan reads this file with its name, calls 'step' for each
+# The runner of .ci/run and the other plans, such as test/verify.sh. A plan reads this file with its name, calls 'step' for each
 # command, and ends with 'report'. All steps run in order, also after a failure.
 #
 #   tmp/PLAN/STEP.log     has the output of a step

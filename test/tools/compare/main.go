@@ -79,6 +79,7 @@ type bench struct {
 
 	window, longest time.Duration // of Kafka's warm-up in the part workloads
 	backlog         int64         // the bytes that the readers of that part read
+	withSyncs       bool          // Kafka takes a second turn in that part, in which it syncs
 	longRun         time.Duration // of the part retention
 	quietID         string        // the client id of the quiet client
 	recovery        recoveryOptions
@@ -134,6 +135,7 @@ func command(ctx context.Context) (err error) {
 	flag.DurationVar(&b.window, "window", 5*time.Minute,
 		"workloads: Kafka is warm when so much more load brings it no gain; 0: no warm-up")
 	flag.DurationVar(&b.longest, "longest", 40*time.Minute, "workloads: the warm-up ends then, also if Kafka gains")
+	flag.BoolVar(&b.withSyncs, "syncing", false, "workloads: Kafka takes a second turn, in which it syncs each write")
 	flag.BoolVar(&b.loopback, "loopback", false,
 		"workloads, fairness and recovery: use no network namespaces, as for a user who is not root")
 	flag.Int64Var(&b.backlog, "backlog", 600_000_000, "workloads: bytes of the old records that readers read")

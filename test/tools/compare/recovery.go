@@ -49,7 +49,7 @@ func (o *recoveryOptions) addFlags() {
 	flag.Func("steps", "recovery: only these of "+strings.Join(stageNames(), ","), o.setSteps)
 	flag.IntVar(&o.records, "records", 0, "recovery: records in each partition")
 	flag.Int64Var(&o.bytes, "copy-bytes", 10_000_000_000,
-		"recovery: bytes on each node in the steps copy and copy-kill; copy-slow has a tenth")
+		"recovery: bytes on each node in the steps copy, copy-kill and copy-sectors; copy-slow has a tenth")
 	flag.Int64Var(&o.loadBytes, "copy-load-bytes", 1_700_000_000, "recovery: bytes on each node in the step copy-load")
 	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "recovery: a step fails then; -idle and -starve are added")
 	flag.DurationVar(&o.idle, "idle", 30*time.Second, "recovery: the length of the step idle")
@@ -101,16 +101,15 @@ func allTrials(ctx context.Context, b *bench) (err error) {
 	}
 	b.results.now.Method = inRounds(b.rounds) + " " + b.where()
 	chosen := slices.DeleteFunc(slices.Clone(stages), func(s stage) bool { return !o.wants(s) && !s.always })
+	afterCopy := slices.DeleteFunc([]stage{copyKillStage, copySectorsStage}, func(s stage) bool { return !o.wants(s) })
 	for b.round = range b.rounds {
 		for _, size := range o.sizes {
 			if slices.ContainsFunc(stages, o.wants) {
 				err = errors.Join(err, b.trials(ctx, size, 0, chosen))
 			}
 		}
-		if o.wants(copyKillStage) {
-			err = errors.Join(err, b.trials(ctx, 0, o.bytes, []stage{copyStage, copyKillStage}))
-		} else if o.wants(copyStage) {
-			err = errors.Join(err, b.trials(ctx, 0, o.bytes, []stage{copyStage}))
+		if o.wants(copyStage) || len(afterCopy) > 0 {
+			err = errors.Join(err, b.trials(ctx, 0, o.bytes, append([]stage{copyStage}, afterCopy...)))
 		}
 		if o.wants(copySlowStage) {
 			err = errors.Join(err, b.trials(ctx, 0, max(1, o.bytes/10), []stage{copyStage, copySlowStage}))
@@ -143,7 +142,7 @@ type trial struct {
 	*cluster
 	bench   *bench
 	fault   string         // its name, in the part degraded
-	size    int            // partitions; 0 in the steps copy, copy-kill and copy-slow
+	size    int            // partitions; 0 in the steps copy, copy-kill, copy-sectors and copy-slow
 	bytes   int64          // on each node; 0 except in those and copy-load
 	filled  loadgen.Counts // what was acknowledged of these bytes
 	alone   time.Duration  // the rejoin of the step wipe, if that has run

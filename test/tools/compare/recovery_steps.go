@@ -70,7 +70,8 @@ func stageNames() (names []string) {
 	for _, s := range stages {
 		names = append(names, s.name)
 	}
-	return append(names, copyStage.name, copyKillStage.name, copySlowStage.name, copyLoadStage.name)
+	return append(names, copyStage.name, copyKillStage.name, copySectorsStage.name, copySlowStage.name,
+		copyLoadStage.name)
 }
 
 // create makes the producer's topic and the others. Together they have the partitions of the trial. The first one
@@ -299,7 +300,7 @@ func (t *trial) comeBackQuietly(ctx context.Context, n *node) (voted time.Durati
 	return voted, t.awaitHealthy(ctx)
 }
 
-func (t *trial) restartAll(ctx context.Context) error {
+func (t *trial) killAll() error {
 	if err := signalAll(syscall.SIGSTOP, t.nodes...); err != nil { // no node sees the end of another
 		return err
 	}
@@ -307,7 +308,11 @@ func (t *trial) restartAll(ctx context.Context) error {
 	for _, n := range t.nodes {
 		err = errors.Join(err, t.kill(n))
 	}
-	if err != nil {
+	return err
+}
+
+func (t *trial) restartAll(ctx context.Context) error {
+	if err := t.killAll(); err != nil {
 		return err
 	}
 	return t.timeReturn(ctx, restartTime)

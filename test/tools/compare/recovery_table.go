@@ -87,7 +87,8 @@ func recoveryTables(r *results) string {
 
 // copyTables has the steps with many bytes. They have their own place in the page, so that they can be repeated alone.
 func copyTables(r *results) string {
-	return section(r, slices.Concat(copyStage.shows, copyKillStage.shows, copySlowStage.shows), copyLoadStage.shows)
+	return section(r, slices.Concat(copyStage.shows, copyKillStage.shows, copySlowStage.shows), copyLoadStage.shows,
+		copySectorsStage.shows)
 }
 
 // section has some tables, with the failures and conditions of only their rows. It is empty if they have none.

@@ -204,7 +204,7 @@ func (r *busyRun) hasReturned(ctx context.Context, n *node) error {
 }
 
 func (r *busyRun) wipe(ctx context.Context, n *node) error {
-	if err := r.addCounters(ctx, n); err != nil {
+	if err := n.addCounters(ctx, r.counters); err != nil {
 		return err
 	}
 	n.kill()
@@ -249,8 +249,8 @@ func (r *busyRun) readLogs() error {
 	return nil
 }
 
-// addCounters must be called once for each process, before its end.
-func (r *busyRun) addCounters(ctx context.Context, n *node) error {
+// addCounters adds the metrics of the running process to the sums of their names.
+func (n *node) addCounters(ctx context.Context, sums map[string]float64) error {
 	body, err := get(ctx, "http://"+n.admin+"/metrics")
 	if err != nil {
 		return err
@@ -260,7 +260,7 @@ func (r *busyRun) addCounters(ctx context.Context, n *node) error {
 	for line := range strings.Lines(string(text)) {
 		v, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndex(line, " ")+1:]), 64)
 		if end := strings.IndexAny(line, " {"); err == nil && end > 0 {
-			r.counters[line[:end]] += v
+			sums[line[:end]] += v
 		}
 	}
 	return err
@@ -271,7 +271,7 @@ func (r *busyRun) noteAll(ctx context.Context, s *stream, began time.Time) error
 	now := time.Now()
 	err := r.readLogs()
 	for _, n := range r.nodes {
-		err = errors.Join(err, r.addCounters(ctx, n))
+		err = errors.Join(err, n.addCounters(ctx, r.counters))
 	}
 	counted, counts := r.counters[demotionsMetric]
 	r.note(busyLength, now.Sub(began).Minutes())

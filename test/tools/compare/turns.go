@@ -21,7 +21,7 @@ const (
 	// keptBytes is the size up to which a topic stays for the next turn. So Chronik also writes its checkpoints.
 	keptBytes = 300e6
 	// mostBytes is the size of a topic at which a turn ends early, so that the disk has room.
-	mostBytes = 2e9
+	mostBytes = 4e9
 	// mostErrors is the share of the answers that may be errors, as when a leader moves.
 	mostErrors = 0.05
 )
@@ -368,7 +368,7 @@ var (
 
 // standsInForSyncing reports whether a cluster also takes the turns of a Kafka that syncs.
 func (c *contest) standsInForSyncing(s *standing) bool {
-	return !isChronik(s.peer) && !slices.ContainsFunc(c.peers, func(p peer) bool {
+	return c.withSyncs && !isChronik(s.peer) && !slices.ContainsFunc(c.peers, func(p peer) bool {
 		return p.name() == syncingKafka.name()
 	})
 }
@@ -394,8 +394,12 @@ func (c *contest) record(ctx context.Context, s *standing, w *workload, as peer)
 
 // take gives a cluster one turn, and then makes room for the next one.
 func (c *contest) take(ctx context.Context, s *standing, w *workload, warming bool) ([]figure, error) {
+	length := c.length
+	if warming {
+		length = min(length, warmUpTurn)
+	}
 	t := &turn{
-		standing: s, name: w.name, backlog: c.backlog, settle: min(c.length/4, time.Second), length: c.length,
+		standing: s, name: w.name, backlog: c.backlog, settle: min(length/4, time.Second), length: length,
 		warming: warming, java: c.java, quietID: c.quietID, measuring: func() {},
 		round: c.round, profileDir: cmp.Or(c.profile, c.dir),
 	}
@@ -420,7 +424,7 @@ func (c *contest) take(ctx context.Context, s *standing, w *workload, warming bo
 
 // compareWithDisk measures the bare disk right after a turn, because its speed varies over time.
 func (t *turn) compareWithDisk(ctx context.Context) error {
-	bare, err := bareDisk(ctx, t.dir, t.length/2)
+	bare, err := bareDisk(ctx, t.dir, min(t.length/2, 5*time.Second))
 	if err != nil {
 		return fmt.Errorf("the bare disk: %w", err)
 	}

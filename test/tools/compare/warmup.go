@@ -17,6 +17,8 @@ const (
 	noGain = 1.02
 	// mostFailures is the number of turns that may fail in a warm-up.
 	mostFailures = 3
+	// warmUpTurn is the longest turn of a warm-up, so that a window has several of each workload.
+	warmUpTurn = 5 * time.Second
 	// javaWarmUp is the least time for which Java's clients run before they are measured.
 	javaWarmUp = 10 * time.Second
 )

@@ -244,12 +244,19 @@ func (c *Cluster) Wait(ctx context.Context, id int) error {
 // Crash cuts the power of running nodes: their disks lose all data that was not synced. It needs virtual time, and
 // none passes.
 func (c *Cluster) Crash(ids ...int) {
+	var hosts []*Host
 	for _, id := range ids {
-		c.Node(id).host.Kill() // first, so that no answer leaves for data that the clone lacks
+		hosts = append(hosts, c.Node(id).host)
 	}
+	// No answer may leave for data that a clone lacks. And a node without listeners stops, which writes checkpoints.
+	c.env.Net.KillWith(hosts, func() {
+		for _, id := range ids {
+			c.Node(id).Disk = c.Node(id).Disk.CrashClone(vfs.CrashCloneCfg{})
+		}
+	})
+
 	for _, id := range ids {
 		n := c.Node(id)
-		n.Disk = n.Disk.CrashClone(vfs.CrashCloneCfg{})
 		old := n.Process
 		n.Process = nil
 		old.Stop() // it ends on the old disk and without a network

@@ -110,9 +110,19 @@ func (n *Network) Host(name string) *Host {
 }
 
 // Kill closes the listeners of the process and breaks its connections. It cannot open new ones.
-func (h *Host) Kill() {
-	h.net.mu.Lock()
-	defer h.net.mu.Unlock()
+func (h *Host) Kill() { h.net.KillWith([]*Host{h}, func() {}) }
+
+// KillWith kills hosts at once, and calls f before any of their processes can notice it.
+func (n *Network) KillWith(hosts []*Host, f func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, h := range hosts {
+		h.kill()
+	}
+	f()
+}
+
+func (h *Host) kill() {
 	h.dead = true
 	for _, l := range h.net.listeners {
 		if l.host == h {

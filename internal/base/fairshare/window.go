@@ -10,6 +10,11 @@ const (
 	// stuckAfter is the number of target latencies after which a write leaves the window. It waits for something else,
 	// perhaps for a majority.
 	stuckAfter = 4
+	// If all writes exceed the target latency for drainAfter round trips, the window drains half of its queue. If they
+	// still do after remeasureAfter, no queue is the cause, but a slower disk or link.
+	drainAfter, remeasureAfter = 2, 8
+	// slack is the excess that does not count for that. With it, the steps alone keep the window above firstWindow.
+	slack = queueTime / 25
 	// overcommit is the multiple of the window up to which flows get their shares while others hold more than theirs.
 	// Each level of flows has overcommitStep less, so that no single child uses up that of its parent.
 	overcommit, overcommitStep = 3.0, 0.5
@@ -25,9 +30,12 @@ type window struct {
 	limit float64
 	// writes are those in flight, oldest first. Ended ones are removed when they are at the head.
 	writes []*Write
-	// delivered is the cost of all completed writes, and roundTrip the shortest latency among them.
+	// delivered is the cost of all completed writes, and roundTrip the shortest latency since it was remeasured.
 	delivered float64
 	roundTrip time.Duration
+	// slowRounds counts the consecutive round trips without a write within the target. The last one ended at roundEnd.
+	slowRounds int
+	roundEnd   time.Time
 }
 
 func newWindow(s *Scheduler, flows *node) *window {
@@ -114,19 +122,36 @@ func (w *window) expire(now time.Time) {
 // complete adapts the limit to a write that was carried out.
 func (w *window) complete(write *Write, now time.Time) {
 	latency := max(now.Sub(write.began), 1)
-	if w.roundTrip == 0 || latency < w.roundTrip {
-		w.roundTrip = latency
-	}
+	w.measureRoundTrip(write, latency, now)
 	w.delivered += write.cost
 
-	// The added leastWindow lets leaders that share a follower converge to equal windows.
 	gain := float64(w.target()) / float64(latency)
 	if gain < 1 {
-		w.limit = min(w.limit, gain*(w.delivered-write.deliveredBefore)+leastWindow)
+		// Each round trip also adds a step, so leaders that share a follower converge to equal windows.
+		inTarget, step := gain*(w.delivered-write.deliveredBefore), leastWindow+write.cost
+		w.limit = min(w.limit+step*min(write.cost/w.limit, 1), inTarget+step)
+		if w.slowRounds > drainAfter {
+			w.limit = min(w.limit, max(inTarget/2, leastWindow))
+		}
 		return
 	}
 	passedQueue := write.light && w.waiting > 0
 	if !passedQueue && w.limit < max(firstWindow, 2*w.flows.inFlight) {
 		w.limit += min(gain-1, 1) * write.cost
+	}
+}
+
+func (w *window) measureRoundTrip(write *Write, latency time.Duration, now time.Time) {
+	switch {
+	case latency <= w.target()+slack || w.roundTrip >= longestRoundTrip:
+		w.slowRounds = 0
+	case w.slowRounds == 0 || !write.began.Before(w.roundEnd):
+		w.slowRounds++
+		w.roundEnd = now
+	}
+
+	if w.roundTrip == 0 || latency < w.roundTrip || w.slowRounds > remeasureAfter {
+		w.roundTrip = latency
+		w.slowRounds = 0
 	}
 }

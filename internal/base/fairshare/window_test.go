@@ -8,6 +8,15 @@ import (
 	"time"
 )
 
+// meanQueue returns the seconds of work in progress. They rise and fall, because the window drains at times.
+func (m *model) meanQueue() (mean float64) {
+	for range 100 {
+		pass(0.1)
+		mean += m.serve(0).Seconds() / 100
+	}
+	return mean
+}
+
 // On slow and fast nodes, a write that has begun takes about queueTime, and the node is never idle.
 func TestWindowIsAboutTime(t *testing.T) {
 	for _, rate := range []float64{8 * mib, 40 * mib, 400 * mib} {
@@ -16,7 +25,7 @@ func TestWindowIsAboutTime(t *testing.T) {
 			heavy := m.heavy(Flow{}, 4, 1000, int(rate/100))
 			pass(20)
 			m.within("share", observe(5, heavy)[0].rate/rate, 0.98, 1.02)
-			m.within("seconds of work in progress", m.serve(0).Seconds(), 0.4, 0.7)
+			m.within("seconds of work in progress", m.meanQueue(), 0.4, 0.7)
 		})
 	}
 }
@@ -29,6 +38,54 @@ func TestWindowGrowsWithTheRate(t *testing.T) {
 		pass(5)
 		m.within("share", observe(5, heavy)[0].rate/speed, 0.98, 1.02)
 	})
+}
+
+// A link that has become slow is no overload. When it is fast again, the window follows.
+func TestWindowFollowsTheRoundTrip(t *testing.T) {
+	for _, delay := range []float64{0.55, 0.8, 1.5} {
+		simulate(t, func(m *model) {
+			steady := m.offer(Flow{}, 10*time.Millisecond, 1, 176*kib)
+			pass(2)
+			m.setDelay(seconds(delay))
+			pass(30 * delay)
+			m.within("p50 ÷ a commit's time", observe(5, steady)[0].p50/1000/delay, 1, 1.05)
+
+			m.setDelay(2 * time.Millisecond)
+			pass(2)
+			m.heavy(Flow{}, 4, 1000, 100*kib)
+			pass(20)
+			m.within("seconds of work in progress", m.meanQueue(), 0.4, 0.7)
+		})
+	}
+}
+
+// Leaders that share a disk each get a share, also a late one. None takes the others' queue for a slow link.
+func TestLeadersShareAQueue(t *testing.T) {
+	for _, rate := range []float64{12 * mib, 100 * mib} {
+		simulate(t, func(m *model) {
+			m.speed = rate
+			var loads []*load
+			for range 3 {
+				leader, l := New(Options{}), m.newLoad()
+				leader.writes.roundTrip = m.delay
+				loads = append(loads, l.repeat(300, func() {
+					c := Cost{Bytes: int(rate / 100)}
+					if w, err := leader.AdmitWrite(l.ctx, &Flow{}, c); err == nil {
+						time.Sleep(m.serve(c.ofWrite()))
+						w.Done()
+						l.record(c.ofWrite(), time.Now())
+					}
+				}))
+				pass(3.3)
+			}
+
+			pass(60)
+			for _, r := range observe(20, loads...) {
+				m.within("share", r.rate/rate, 0.15, 0.65)
+			}
+			m.within("seconds of work in progress", m.meanQueue(), 0.4, 0.7)
+		})
+	}
 }
 
 func TestWindowDoesNotGrowByDroppedWrites(t *testing.T) {

@@ -28,7 +28,8 @@ import (
 // program and to compress it would take too long.
 func TestContainers(t *testing.T) {
 	exe, file := harness.Binary(t), filepath.Join(t.TempDir(), "image.tar")
-	command(t, "go", "run", "-C", "image", ".", "-binary", "main.go", "-arch", "amd64", "-version", "0", "-out", file)
+	command(t, "go", "run", "-C", "image", ".", "-binary", "main.go", "-notices", "../../LICENSE",
+		"-arch", "amd64", "-version", "0", "-out", file)
 	needs, _ := exec.Command("ldd", exe).Output() // it fails for a static program
 	tryContainers(t, file, func(root string) {
 		command(t, "cp", exe, filepath.Join(root, "chronik"))
@@ -43,7 +44,8 @@ func TestFull_Containers(t *testing.T) {
 	testkit.Full(t)
 	exe, file := filepath.Join(t.TempDir(), "chronik"), filepath.Join(t.TempDir(), "image.tar")
 	command(t, "env", "CGO_ENABLED=0", "go", "build", "-o", exe, "../cmd/chronik")
-	command(t, "go", "run", "-C", "image", ".", "-binary", exe, "-arch", "amd64", "-version", "0", "-out", file)
+	command(t, "go", "run", "-C", "image", ".", "-binary", exe, "-notices", "../../LICENSE",
+		"-arch", "amd64", "-version", "0", "-out", file)
 	tryContainers(t, file, nil)
 }
 

@@ -51,7 +51,7 @@ linux_packages() {
     ARCH=$arch VERSION=$version HOMEPAGE=$homepage FILES=$files EXTRA=$extra go run "$nfpm" package --config deploy/package/nfpm.yaml --packager "$format" --target "$dist" >&2
   done
   go run -C deploy/image . -binary "$files/chronik" -arch "$arch" -version "$version" ${ADDRESS:+-address "$ADDRESS"} \
-    -out "$dist/chronik-$version-image-$arch.tar"
+    -notices "$files/NOTICES.txt" -out "$dist/chronik-$version-image-$arch.tar"
 }
 
 # A packaged Helm chart is an archive of its directory.
@@ -69,6 +69,7 @@ for target in $targets; do
   # New versions of macOS refuse a program without a UUID. Go makes it from the build id, which is a hash of the inputs.
   [ "$system" != darwin ] || ldflags='-s -w'
   GOOS=$system GOARCH=$arch go build -ldflags "$ldflags" -o "$files/" ./cmd/chronik
+  deploy/package/notices.sh "$files"/chronik* >"$files/NOTICES.txt"
   if [ "$system" = windows ]; then
     pack "$name" "$name.zip"
     continue

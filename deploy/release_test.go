@@ -7,6 +7,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"compress/gzip"
+	"debug/buildinfo"
 	"debug/elf"
 	"debug/macho"
 	"debug/pe"
@@ -79,6 +80,11 @@ func checkArchive(t *testing.T, archive string) {
 	t.Helper()
 	files := unpack(t, archive)
 	checkManual(t, files)
+	for _, module := range testkit.Must(buildinfo.Read(bytes.NewReader(files["chronik"]))).Deps {
+		if !bytes.Contains(files["NOTICES.txt"], []byte(module.Path+" "+module.Version)) {
+			t.Errorf("the notices lack %s", module.Path)
+		}
+	}
 	bin, err := elf.NewFile(bytes.NewReader(files["chronik"]))
 	if err != nil {
 		t.Fatal(err)

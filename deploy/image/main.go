@@ -1,6 +1,7 @@
 // Command image writes a container image with only the static binary, without a container engine:
 //
-//	go run -C deploy/image . -binary "$PWD/chronik" -arch amd64 -version 0.9.0 -out "$PWD/image.tar"
+//	go run -C deploy/image . -binary "$PWD/chronik" -notices "$PWD/NOTICES.txt" \
+//		-arch amd64 -version 0.9.0 -out "$PWD/image.tar"
 //
 // The result is an OCI image layout in a tar file. It also has the index file of 'docker save', so that older versions
 // of Docker load it, too. The same binary and time give the same bytes.
@@ -83,19 +84,24 @@ func settingsOf(version string) settings {
 func main() {
 	binary := flag.String("binary", "", "the static binary")
 	arch := flag.String("arch", "", "its architecture: amd64 or arm64")
+	notices := flag.String("notices", "", "the output of deploy/package/notices.sh for it")
 	version := flag.String("version", "", "its version")
 	address := flag.String("address", "", "the project's address as HOST/PATH, which becomes the name of the image")
 	out := flag.String("out", "", "the file to write")
 	flag.Parse()
-	if err := run(*binary, *arch, *version, *address, *out); err != nil {
+	if err := run(*binary, *notices, *arch, *version, *address, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func run(binary, arch, version, address, out string) error {
-	if slices.Contains([]string{binary, arch, version, out}, "") || flag.NArg() > 0 {
-		return errors.New("want -binary FILE -arch ARCHITECTURE -version VERSION -out FILE")
+func run(binary, noticesFile, arch, version, address, out string) error {
+	if slices.Contains([]string{binary, noticesFile, arch, version, out}, "") || flag.NArg() > 0 {
+		return errors.New("want -binary FILE -notices FILE -arch ARCHITECTURE -version VERSION -out FILE")
+	}
+	notices, err := os.ReadFile(noticesFile)
+	if err != nil {
+		return err
 	}
 	program, err := os.ReadFile(binary)
 	if err != nil {
@@ -107,7 +113,7 @@ func run(binary, arch, version, address, out string) error {
 			return fmt.Errorf("SOURCE_DATE_EPOCH: %w", err)
 		}
 	}
-	image, err := build(program, arch, version, address, time.Unix(seconds, 0).UTC())
+	image, err := build(program, notices, arch, version, address, time.Unix(seconds, 0).UTC())
 	if err != nil {
 		return err
 	}
@@ -115,8 +121,8 @@ func run(binary, arch, version, address, out string) error {
 }
 
 // build returns the image.
-func build(program []byte, arch, version, address string, created time.Time) ([]byte, error) {
-	layer, err := layerOf(program, created)
+func build(program, notices []byte, arch, version, address string, created time.Time) ([]byte, error) {
+	layer, err := layerOf(program, notices, created)
 	if err != nil {
 		return nil, err
 	}
@@ -156,9 +162,9 @@ func build(program []byte, arch, version, address string, created time.Time) ([]
 	return a.close()
 }
 
-// layerOf returns the file system of the image: the program, its data directory, /tmp for drills, and the certificates
-// of the public CAs, which an object store at an https address needs.
-func layerOf(program []byte, created time.Time) (v1.Layer, error) {
+// layerOf returns the file system of the image: the program, its notices, its data directory, /tmp for drills, and the
+// certificates of the public CAs, which an object store at an https address needs.
+func layerOf(program, notices []byte, created time.Time) (v1.Layer, error) {
 	a := &archive{created: created}
 	a.add(tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o700, Uid: user, Gid: user}, nil)
 	a.add(tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)
@@ -166,6 +172,7 @@ func layerOf(program []byte, created time.Time) (v1.Layer, error) {
 		a.add(tar.Header{Name: dir, Typeflag: tar.TypeDir, Mode: 0o755}, nil)
 	}
 	a.file("etc/ssl/certs/ca-certificates.crt", publicCAs())
+	a.file("NOTICES.txt", notices)
 	a.add(tar.Header{Name: "chronik", Typeflag: tar.TypeReg, Mode: 0o755}, program)
 	files, err := a.close()
 	if err != nil {

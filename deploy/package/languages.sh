@@ -25,7 +25,9 @@ add_binaries() {
 package_python() {
   local binary
   for binary in "${binaries[@]}"; do
-    go run ./deploy/wheel -binary "${binary#*=}" -version "$version" -homepage "$homepage" -out "$dist"
+    deploy/package/notices.sh "${binary#*=}" >"$work/NOTICES.txt"
+    go run ./deploy/wheel -binary "${binary#*=}" -notices "$work/NOTICES.txt" \
+      -version "$version" -homepage "$homepage" -out "$dist"
   done
 }
 
@@ -53,6 +55,7 @@ package_java() {
   done
   mkdir "$classes/META-INF"
   cp LICENSE "$classes/META-INF"
+  deploy/package/notices.sh "${binaries[@]#*=}" >"$classes/META-INF/NOTICES.txt"
   printf 'Manifest-Version: 1.0\nAutomatic-Module-Name: chronik.junit\n\n' >"$classes/META-INF/MANIFEST.MF"
   rm -f "$name.jar"
   # shellcheck disable=SC2046 # no name has a space
@@ -67,6 +70,7 @@ package_node() {
   cp -R LICENSE "$work"/node/{package.json,lib} "$work/package"
   (cd "$work/package" && npm pkg delete devDependencies && npm pkg set "version=$version" ${homepage:+"homepage=$homepage"})
   add_binaries "$work/package/bin"
+  deploy/package/notices.sh "${binaries[@]#*=}" >"$work/package/NOTICES.txt"
   pack package "chronik-$version-node.tgz"
 }
 

@@ -39,7 +39,7 @@ contents:
   - {src: "${EXTRA}/completion/zsh", dst: /usr/share/zsh/vendor-completions/_chronik, packager: deb, expand: true}
   - {src: "${EXTRA}/completion/zsh", dst: /usr/share/zsh/site-functions/_chronik, packager: rpm, expand: true}
 
-  - {src: "${FILES}/LICENSE", dst: /usr/share/doc/chronik/copyright, expand: true}
+  - {src: "${FILES}/NOTICES.txt", dst: /usr/share/doc/chronik/copyright, expand: true}
   - {src: "${FILES}/LICENSE", dst: /usr/share/doc/chronik/LICENSE, expand: true} # the README links to it
   - {src: "${FILES}/README.md", dst: /usr/share/doc/chronik/README.md, expand: true}
   - {src: "${FILES}/CHANGELOG.md", dst: /usr/share/doc/chronik/CHANGELOG.md, expand: true}

@@ -14,6 +14,7 @@ grep 'systemctl enable --now chronik' out
 stopped
 [ "$(stat --format %U:%G:%a /var/lib/chronik)" = chronik:chronik:700 ]
 [ "$(stat --format %U:%a /usr/bin/chronik /etc/chronik/chronik.toml | xargs)" = "root:755 root:644" ]
+grep '^=* go.etcd.io/raft' /usr/share/doc/chronik/copyright
 systemd-analyze verify /usr/lib/systemd/system/chronik.service
 zcat /usr/share/man/man1/chronik-topic-create.1.gz | grep 'chronik topic create orders'
 bash -c '. /usr/share/bash-completion/completions/chronik && complete -p chronik'

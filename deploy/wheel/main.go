@@ -1,6 +1,6 @@
 // Command wheel writes a Python wheel with the program and the package in testkit/python/chronik, without Python's tools:
 //
-//	go run ./deploy/wheel -binary chronik -version 0.9.0 -out dist
+//	go run ./deploy/wheel -binary chronik -notices NOTICES.txt -version 0.9.0 -out dist
 //
 // Run it in the root of the checkout. The same binary and sources give the same bytes.
 package main
@@ -24,11 +24,13 @@ import (
 
 // metadata has the version as its argument. The name "chronik" in the public index belongs to another project, and
 // that index refuses a wheel with the classifier "Private".
-const metadata = `Metadata-Version: 2.1
+const metadata = `Metadata-Version: 2.4
 Name: chronik
 Version: %s
 Summary: A Kafka-compatible broker for tests, with a pytest fixture
 License: Apache-2.0
+License-File: LICENSE
+License-File: NOTICES.txt
 Classifier: Framework :: Pytest
 Classifier: Private :: Do Not Upload
 Classifier: Typing :: Typed
@@ -49,25 +51,30 @@ type file struct {
 
 func main() {
 	binary := flag.String("binary", "", "the program, for Linux or macOS")
+	notices := flag.String("notices", "", "the output of deploy/package/notices.sh for it")
 	version := flag.String("version", "", "its version")
 	out := flag.String("out", "", "the directory for the wheel")
 	homepage := flag.String("homepage", "", "the URL of the project, if it has one")
 	flag.Parse()
-	if err := run(*binary, *version, *homepage, *out); err != nil {
+	if err := run(*binary, *notices, *version, *homepage, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "wheel:", err)
 		os.Exit(1)
 	}
 }
 
-func run(binary, version, homepage, out string) error {
-	if slices.Contains([]string{binary, version, out}, "") || flag.NArg() > 0 {
-		return errors.New("want -binary FILE -version VERSION -out DIRECTORY")
+func run(binary, noticesFile, version, homepage, out string) error {
+	if slices.Contains([]string{binary, noticesFile, version, out}, "") || flag.NArg() > 0 {
+		return errors.New("want -binary FILE -notices FILE -version VERSION -out DIRECTORY")
+	}
+	notices, err := os.ReadFile(noticesFile)
+	if err != nil {
+		return err
 	}
 	program, err := os.ReadFile(binary)
 	if err != nil {
 		return err
 	}
-	name, wheel, err := build(os.DirFS("."), program, version, homepage)
+	name, wheel, err := build(os.DirFS("."), program, notices, version, homepage)
 	if err != nil {
 		return err
 	}
@@ -75,7 +82,7 @@ func run(binary, version, homepage, out string) error {
 }
 
 // build returns the file name and the content of the wheel.
-func build(checkout fs.FS, program []byte, version, homepage string) (string, []byte, error) {
+func build(checkout fs.FS, program, notices []byte, version, homepage string) (string, []byte, error) {
 	if !pythonVersion.MatchString(version) {
 		return "", nil, fmt.Errorf("version %q: want one like 0.9.0 or 0.9.0rc1", version)
 	}
@@ -104,7 +111,8 @@ func build(checkout fs.FS, program []byte, version, homepage string) (string, []
 	files = append(files,
 		// pip installs this directory beside python, so the command starts without an interpreter.
 		file{name + ".data/scripts/chronik", 0o755, program},
-		file{info + "LICENSE", 0o644, license},
+		file{info + "licenses/LICENSE", 0o644, license},
+		file{info + "licenses/NOTICES.txt", 0o644, notices},
 		file{info + "METADATA", 0o644, about},
 		file{info + "WHEEL", 0o644, []byte(tags)},
 		file{info + "entry_points.txt", 0o644, []byte(entryPoints)},

@@ -57,7 +57,7 @@ func TestNames(t *testing.T) {
 		"the oldest macOS that it runs on":             forMac(t, macho.CpuArm64, 0x2a, 12),
 		"no program for Linux or macOS":                []byte("MZ"),
 	} {
-		got, _, err := build(os.DirFS("../.."), program, "1.2.3", "")
+		got, _, err := build(os.DirFS("../.."), program, nil, "1.2.3", "")
 		if err != nil {
 			got = err.Error()
 		}
@@ -69,10 +69,10 @@ func TestNames(t *testing.T) {
 
 func TestBadInput(t *testing.T) {
 	program := forLinux(t, elf.EM_X86_64, elf.PT_LOAD)
-	if _, _, err := build(os.DirFS("../.."), program, "1.2.3-beta", ""); err == nil {
+	if _, _, err := build(os.DirFS("../.."), program, nil, "1.2.3-beta", ""); err == nil {
 		t.Error("a version that pip refuses was accepted")
 	}
-	if _, _, err := build(fstest.MapFS{"LICENSE": {}}, program, "1.2.3", ""); err == nil {
+	if _, _, err := build(fstest.MapFS{"LICENSE": {}}, program, nil, "1.2.3", ""); err == nil {
 		t.Error("a wheel without the Python package was written")
 	}
 }
@@ -80,7 +80,7 @@ func TestBadInput(t *testing.T) {
 // TestContent checks what pip does not check. examples/testing.sh installs a wheel.
 func TestContent(t *testing.T) {
 	program := forLinux(t, elf.EM_X86_64, elf.PT_LOAD)
-	_, wheel, err := build(os.DirFS("../.."), program, "1.2.3", "https://localhost/chronik")
+	_, wheel, err := build(os.DirFS("../.."), program, []byte("notices"), "1.2.3", "https://localhost/chronik")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,6 +114,9 @@ func TestContent(t *testing.T) {
 		t.Errorf("the list of files is\n%swant\n%s", got, &want)
 	}
 	read("chronik/py.typed")
+	if got := read("chronik-1.2.3.dist-info/licenses/NOTICES.txt"); string(got) != "notices" {
+		t.Errorf("the notices are %q", got)
+	}
 	if about := read("chronik-1.2.3.dist-info/METADATA"); !bytes.HasSuffix(about, []byte("//localhost/chronik\n")) {
 		t.Errorf("want the homepage:\n%s", about)
 	}

@@ -41,7 +41,10 @@ def build_wheel(
         program = os.path.join(work, "chronik")
         _run("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "./cmd/chronik")
         version = json.loads(_run(program, "version", "--json"))["version"]
-        _run("go", "run", "-trimpath", "./deploy/wheel", "-binary", program, "-version", version, "-out", work)
+        notices = Path(work, "NOTICES.txt")
+        notices.write_bytes(_run("bash", "deploy/package/notices.sh", program))
+        flags = ["-binary", program, "-notices", str(notices), "-version", version, "-out", work]
+        _run("go", "run", "-trimpath", "./deploy/wheel", *flags)
         [wheel] = Path(work).glob("*.whl")
         shutil.copy(wheel, wheel_directory)
         return wheel.name

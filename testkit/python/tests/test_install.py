@@ -19,7 +19,7 @@ def test_pip_builds_the_program(tmp_path: Path) -> None:
     result = install(tmp_path, CGO_ENABLED=cgo)
     assert result.returncode == 0, result.stderr
     version = subprocess.check_output([tmp_path / "bin" / "chronik", "version"], text=True).split()[1]
-    assert (tmp_path / f"chronik-{version}.dist-info").is_dir()
+    assert b"go.etcd.io/raft" in (tmp_path / f"chronik-{version}.dist-info/licenses/NOTICES.txt").read_bytes()
     assert (tmp_path / "chronik" / "pytest_plugin.py").is_file()
 
 

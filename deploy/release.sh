@@ -3,7 +3,7 @@
 #   linux    an archive, a .deb, an .rpm, a container image and a Python wheel, all with the same static binary
 #   darwin   an archive and a Python wheel
 #   windows  a zip with the client commands, only for amd64, which Windows on arm64 runs too
-# package/languages.sh adds the packages for tests, and package/common.sh has the names that follow from ADDRESS.
+# package/languages.sh adds the packages for tests, and package/common.sh has ADDRESS and the other settings for names.
 # The same commit and tools give the same bytes, because no time, path or user of this machine goes in.
 # TestFull_Release checks it, and installs the packages. It needs Go, git, tar, gzip, and zip for Windows. It uses only
 # options that the tools of macOS have too, but their archives have other bytes.
@@ -27,6 +27,7 @@ for system in ${SYSTEMS:-linux darwin windows}; do
   done
 done
 [ -n "$targets" ] || fail "Windows has only a build for amd64"
+built_from=$(inputs)
 need_tools
 # The environment does not change the binaries. They run on every processor of their architecture.
 export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOFLAGS='-trimpath -buildvcs=false' GOEXPERIMENT=
@@ -50,7 +51,7 @@ linux_packages() {
   for format in deb rpm; do
     ARCH=$arch VERSION=$version HOMEPAGE=$homepage FILES=$files EXTRA=$extra go run "$nfpm" package --config deploy/package/nfpm.yaml --packager "$format" --target "$dist" >&2
   done
-  go run -C deploy/image . -binary "$files/chronik" -arch "$arch" -version "$version" ${ADDRESS:+-address "$ADDRESS"} \
+  go run -C deploy/image . -binary "$files/chronik" -arch "$arch" -version "$version" -name "$image" -homepage "$homepage" \
     -notices "$files/NOTICES.txt" -out "$dist/chronik-$version-image-$arch.tar"
 }
 
@@ -79,4 +80,6 @@ for target in $targets; do
   [ "$system" != linux ] || linux_packages
 done
 [ ${#binaries[@]} -eq 0 ] || deploy/package/languages.sh "$dist" "${binaries[@]}" >&2
-(cd "$dist" && "${sum[@]}" chronik* >SHA256SUMS && cat SHA256SUMS)
+(cd "$dist" && "${sum[@]}" -- * >"$work/sums")
+tee "$dist/SHA256SUMS" <"$work/sums"
+echo "$built_from" >"$dist/.inputs"

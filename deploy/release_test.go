@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -39,6 +40,11 @@ func TestFull_Release(t *testing.T) {
 	t.Run("Windows", func(t *testing.T) { checkWindows(t, only(t, dist, "chronik-*-windows-amd64.zip")) })
 	t.Run("packages", func(t *testing.T) { tryPackages(t, dist) })
 	t.Run("image", func(t *testing.T) { tryImage(t, only(t, dist, "chronik-*-image-amd64.tar")) })
+}
+
+var publicNames = map[string]string{
+	"ADDRESS": "127.0.0.2/Team/chronik", "IMAGE_NAME": "127.0.0.3/team/chronik", "MAVEN_GROUP": "test.team",
+	"NPM_NAME": "@team/chronik", "PYPI_NAME": "team-chronik",
 }
 
 // only returns the single file in dir with a name like pattern.
@@ -133,6 +139,11 @@ func TestReleaseWithAWrongSetting(t *testing.T) {
 		"SYSTEMS=linux macos",
 		"PACKAGES=go rust",
 		"ADDRESS=https://127.0.0.1/a/b",
+		"IMAGE_NAME=team/chronik",
+		"MAVEN_GROUP=chronik",
+		"NPM_NAME=Chronik",
+		"PYPI_NAME=a_b",
+		"PYPI_NAME=a-b",
 	} {
 		dist := t.TempDir()
 		last := filepath.Join(dist, "SHA256SUMS")
@@ -178,6 +189,45 @@ func TestReleaseWithAnAddress(t *testing.T) {
 			t.Errorf("%s lacks %s", file, want)
 		}
 	}
+}
+
+// TestFull_PublicPackages builds the packages with public names, and checks what the registries require.
+func TestFull_PublicPackages(t *testing.T) {
+	testkit.Full(t)
+	for name, value := range publicNames {
+		t.Setenv(name, value)
+	}
+	t.Setenv("PACKAGES", "python java node")
+	dir := t.TempDir()
+	command(t, "go", "build", "-o", dir, "../cmd/chronik")
+	command(t, "package/languages.sh", dir, runtime.GOOS+"-"+runtime.GOARCH+"="+dir+"/chronik")
+
+	for pattern, file := range map[string]string{
+		"team_chronik-*.whl": "*/licenses/NOTICES.txt", "*[0-9].jar": "META-INF/NOTICES.txt",
+		"*-sources.jar": "chronik/junit/Chronik.java", "*-javadoc.jar": "chronik/junit/Chronik.html",
+	} {
+		archive := testkit.Must(zip.OpenReader(only(t, dir, pattern)))
+		if len(testkit.Must(fs.Glob(archive, file))) != 1 {
+			t.Errorf("%s lacks %s", pattern, file)
+		}
+		testkit.NoErr(t, archive.Close())
+	}
+
+	pom := string(testkit.Must(os.ReadFile(only(t, dir, "*.pom"))))
+	for _, want := range []string{"<groupId>test.team<", "<developer>", "<connection>scm:git:https://127.0.0.2/"} {
+		if !strings.Contains(pom, want) {
+			t.Errorf("the POM lacks %s", want)
+		}
+	}
+
+	node := only(t, dir, "*-node.tgz")
+	files := unpack(t, node)
+	if about := string(files["package.json"]); !strings.Contains(about, `"@team/chronik"`) ||
+		strings.Contains(about, `"private"`) || len(files["README.md"]) == 0 || len(files["NOTICES.txt"]) == 0 {
+		t.Errorf("want a public package with a README and notices: %s", about)
+	}
+	command(t, "npm", "install", "--offline", "--no-audit", "--prefix", dir, "chronik@file:"+node)
+	command(t, filepath.Join(dir, "node_modules/.bin/chronik"), "version")
 }
 
 // unpack returns the files of an archive by name, without the top directory.

@@ -19,7 +19,7 @@ work=${KEEP:-$(mktemp -d)}
 [ -n "${KEEP:-}" ] || trap 'rm -rf "$work"' EXIT
 export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_COMPILE=0 # to pip, 0 means "do not compile"
 export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' # a JVM starts faster
-unset CHRONIK_TEST_BINARY ADDRESS
+unset CHRONIK_TEST_BINARY ADDRESS IMAGE_NAME MAVEN_GROUP NPM_NAME PYPI_NAME
 
 follow() { # follow SECTION N: runs the Nth block of commands of a section
   local commands

@@ -56,11 +56,12 @@ func must[T any](v T, err error) T {
 // TestImage has the library read and validate the image, as an OCI layout and as a file of 'docker save'.
 func TestImage(t *testing.T) {
 	created := time.Unix(1_700_000_000, 0).UTC()
-	image, err := build(program, notices, "arm64", "1.2.3", "", created)
+	image, err := build(program, notices, "arm64", "1.2.3", "chronik", "", created)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, err := build(program, notices, "arm64", "1.2.3", "", created); err != nil || !bytes.Equal(image, again) {
+	if again, err := build(program, notices, "arm64", "1.2.3", "chronik", "", created); err != nil ||
+		!bytes.Equal(image, again) {
 		t.Errorf("two builds differ, %v", err)
 	}
 	dir, files := t.TempDir(), fstest.MapFS{}
@@ -138,20 +139,23 @@ func checkLayer(t *testing.T, files map[string]entry) {
 // TestWrongArguments checks that each error names the wrong argument.
 func TestWrongArguments(t *testing.T) {
 	out := t.TempDir() + "/image.tar"
-	if err := run("", "go.mod", "amd64", "1", "", out); err == nil || !strings.Contains(err.Error(), "-binary FILE") {
+	if err := run("", "go.mod", "amd64", "1", "chronik", "", out); err == nil ||
+		!strings.Contains(err.Error(), "-binary FILE") {
 		t.Errorf("without a binary: %v", err)
 	}
-	if err := run("no-such-file", "go.mod", "amd64", "1", "", out); !errors.Is(err, os.ErrNotExist) {
+	if err := run("no-such-file", "go.mod", "amd64", "1", "chronik", "", out); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a binary that does not exist: %v", err)
 	}
 	t.Setenv("SOURCE_DATE_EPOCH", "today")
-	if err := run("main.go", "go.mod", "amd64", "1", "", out); err == nil || !strings.Contains(err.Error(), "SOURCE_DATE_EPOCH") {
+	if err := run("main.go", "go.mod", "amd64", "1", "chronik", "", out); err == nil ||
+		!strings.Contains(err.Error(), "SOURCE_DATE_EPOCH") {
 		t.Errorf("a wrong time: %v", err)
 	}
 }
 
 func TestAddress(t *testing.T) {
-	image, err := build(program, notices, "arm64", "1.2.3", "127.0.0.2/Team/chronik", time.Unix(0, 0))
+	image, err := build(program, notices, "arm64", "1.2.3", "127.0.0.2/team/chronik", "https://127.0.0.2/Team/chronik",
+		time.Unix(0, 0))
 	if err != nil {
 		t.Fatal(err)
 	}

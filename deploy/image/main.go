@@ -86,16 +86,17 @@ func main() {
 	arch := flag.String("arch", "", "its architecture: amd64 or arm64")
 	notices := flag.String("notices", "", "the output of deploy/package/notices.sh for it")
 	version := flag.String("version", "", "its version")
-	address := flag.String("address", "", "the project's address as HOST/PATH, which becomes the name of the image")
+	repository := flag.String("name", "chronik", "the name of the image, as REGISTRY/PATH if it is public")
+	homepage := flag.String("homepage", "", "the URL of the project, if it has one")
 	out := flag.String("out", "", "the file to write")
 	flag.Parse()
-	if err := run(*binary, *notices, *arch, *version, *address, *out); err != nil {
+	if err := run(*binary, *notices, *arch, *version, *repository, *homepage, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func run(binary, noticesFile, arch, version, address, out string) error {
+func run(binary, noticesFile, arch, version, repository, homepage, out string) error {
 	if slices.Contains([]string{binary, noticesFile, arch, version, out}, "") || flag.NArg() > 0 {
 		return errors.New("want -binary FILE -notices FILE -arch ARCHITECTURE -version VERSION -out FILE")
 	}
@@ -113,7 +114,7 @@ func run(binary, noticesFile, arch, version, address, out string) error {
 			return fmt.Errorf("SOURCE_DATE_EPOCH: %w", err)
 		}
 	}
-	image, err := build(program, notices, arch, version, address, time.Unix(seconds, 0).UTC())
+	image, err := build(program, notices, arch, version, repository, homepage, time.Unix(seconds, 0).UTC())
 	if err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func run(binary, noticesFile, arch, version, address, out string) error {
 }
 
 // build returns the image.
-func build(program, notices []byte, arch, version, address string, created time.Time) ([]byte, error) {
+func build(program, notices []byte, arch, version, repository, homepage string, created time.Time) ([]byte, error) {
 	layer, err := layerOf(program, notices, created)
 	if err != nil {
 		return nil, err
@@ -130,11 +131,13 @@ func build(program, notices []byte, arch, version, address string, created time.
 	if err != nil {
 		return nil, err
 	}
-	defaults, name := settingsOf(version), "chronik:"+version
+	defaults, name := settingsOf(version), repository+":"+version
 	fullName := "docker.io/library/" + name
-	if address != "" {
-		name = strings.ToLower(address) + ":" + version
-		fullName, defaults.Labels["org.opencontainers.image.url"] = name, "https://"+address
+	if strings.Contains(repository, "/") {
+		fullName = name
+	}
+	if homepage != "" {
+		defaults.Labels["org.opencontainers.image.url"] = homepage
 	}
 	a := &archive{created: created}
 	config := a.blob(static.NewLayer(encode(configFile{

@@ -14,8 +14,8 @@ owner=(--uid 0 --gid 0)
 sum=(sha256sum)
 command -v sha256sum >/dev/null || sum=(shasum -a 256)
 
-# ADDRESS is the project's public address, as HOST/PATH. All names that need one follow from it. Without it, they are
-# local names, which belong to nobody in a public registry.
+# ADDRESS is the project's public address, as HOST/PATH. Without it and the settings below, all names are local ones,
+# which are not ours in any public registry.
 module=chronik/go/chroniktest group=chronik image=chronik homepage=
 if [ -n "${ADDRESS:-}" ]; then
   [[ $ADDRESS =~ ^[a-z0-9-]+(\.[a-z0-9-]+)+(/[A-Za-z0-9]+([._-][A-Za-z0-9]+)*)+$ ]] ||
@@ -25,6 +25,25 @@ if [ -n "${ADDRESS:-}" ]; then
   group=$(tr / . <<<"${image#*/}")
   for label in $(tr . ' ' <<<"${image%%/*}"); do group=$label.$group; done
 fi
+
+# check_name SETTING PATTERN WANT fails if the setting has a value that its registry would refuse.
+check_name() {
+  [ -n "${!1:-}" ] || return 0
+  [[ ${!1} =~ ^$2$ ]] || fail "$1 is '${!1}': want $3"
+  [ -n "$homepage" ] || fail "$1 needs ADDRESS"
+}
+word='[a-z0-9]+([._-][a-z0-9]+)*'
+check_name IMAGE_NAME "$word\.$word(:[0-9]+)?(/$word)+" 'REGISTRY/PATH in lower case, without a tag'
+check_name MAVEN_GROUP "$word\.$word" 'a reversed domain name in lower case'
+check_name NPM_NAME "(@$word/)?$word" 'NAME or @SCOPE/NAME in lower case'
+check_name PYPI_NAME '[a-z0-9]+(-[a-z0-9]+)*' 'lower-case letters and digits, with single hyphens between them'
+image=${IMAGE_NAME:-$image} group=${MAVEN_GROUP:-$group} pypi=${PYPI_NAME:-chronik}
+
+# inputs prints what a release is built from. Publishing compares it, so that it takes no old or partial release.
+inputs() {
+  git rev-parse HEAD 2>/dev/null && git status --porcelain
+  printf '%s\n' "$homepage" "$image" "$group" "${NPM_NAME:-}" "${PYPI_NAME:-}" "${SYSTEMS:-}" "${ARCHS:-}" "${PACKAGES:-}"
+}
 
 # edit FILE ARGUMENT... changes a file with sed, whose option -i differs between the systems.
 edit() {
@@ -39,6 +58,8 @@ use_address() {
   { grep -rIl chronik "$1" || true; } | while read -r file; do
     edit "$file" -e "s#(^|[ \"=\`])chronik/go/chroniktest#\1$module#g" -e "s#<groupId>chronik<#<groupId>$group<#" \
       -e "s#(^|[ \"(\`])chronik:${version//./\\.}#\1$image:$version#g" \
+      -e "s#(--find-links dist )chronik#\1$pypi#" -e "s#chronik(-$version-py3)#${pypi//-/_}\1#" \
+      -e "s# (\./dist/chronik-$version-node)# ${NPM_NAME:+chronik@file:}\1#" \
       -e "s#(image\.repository \| default )\"chronik\"#\1\"$image\"#"
     [ "${file##*/}" != Chart.yaml ] || echo "home: $homepage" >>"$file"
   done

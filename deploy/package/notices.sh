@@ -5,7 +5,9 @@
 set -euo pipefail
 linked=$(go version -m "$@" | awk '$1 == "dep" { print $2, $3 }')
 cd "$(dirname "$0")/../.."
-. deploy/package/common.sh
+# pip runs this script too, where the variables of common.sh may mean something else.
+export LC_ALL=C
+fail() { echo "release: $*" >&2; exit 1; }
 [ -n "$linked" ] || fail "the binaries name no Go modules"
 
 # section TITLE prints its input below a title.

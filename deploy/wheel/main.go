@@ -8,6 +8,7 @@ package main
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -22,19 +23,18 @@ import (
 	"time"
 )
 
-// metadata has the version as its argument. The name "chronik" in the public index belongs to another project, and
-// that index refuses a wheel with the classifier "Private".
+// metadata has the name and the version as its arguments.
 const metadata = `Metadata-Version: 2.4
-Name: chronik
+Name: %s
 Version: %s
 Summary: A Kafka-compatible broker for tests, with a pytest fixture
 License: Apache-2.0
 License-File: LICENSE
 License-File: NOTICES.txt
 Classifier: Framework :: Pytest
-Classifier: Private :: Do Not Upload
 Classifier: Typing :: Typed
 Requires-Python: >=3.10
+Description-Content-Type: text/markdown
 `
 
 const entryPoints = "[pytest11]\nchronik = chronik.pytest_plugin\n"
@@ -55,14 +55,15 @@ func main() {
 	version := flag.String("version", "", "its version")
 	out := flag.String("out", "", "the directory for the wheel")
 	homepage := flag.String("homepage", "", "the URL of the project, if it has one")
+	public := flag.String("name", "", "the normalized name in the public index; without it, the wheel is private")
 	flag.Parse()
-	if err := run(*binary, *notices, *version, *homepage, *out); err != nil {
+	if err := run(*binary, *notices, *public, *version, *homepage, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "wheel:", err)
 		os.Exit(1)
 	}
 }
 
-func run(binary, noticesFile, version, homepage, out string) error {
+func run(binary, noticesFile, public, version, homepage, out string) error {
 	if slices.Contains([]string{binary, noticesFile, version, out}, "") || flag.NArg() > 0 {
 		return errors.New("want -binary FILE -notices FILE -version VERSION -out DIRECTORY")
 	}
@@ -74,7 +75,7 @@ func run(binary, noticesFile, version, homepage, out string) error {
 	if err != nil {
 		return err
 	}
-	name, wheel, err := build(os.DirFS("."), program, notices, version, homepage)
+	name, wheel, err := build(os.DirFS("."), program, notices, public, version, homepage)
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func run(binary, noticesFile, version, homepage, out string) error {
 }
 
 // build returns the file name and the content of the wheel.
-func build(checkout fs.FS, program, notices []byte, version, homepage string) (string, []byte, error) {
+func build(checkout fs.FS, program, notices []byte, public, version, homepage string) (string, []byte, error) {
 	if !pythonVersion.MatchString(version) {
 		return "", nil, fmt.Errorf("version %q: want one like 0.9.0 or 0.9.0rc1", version)
 	}
@@ -90,7 +91,8 @@ func build(checkout fs.FS, program, notices []byte, version, homepage string) (s
 	if err != nil {
 		return "", nil, err
 	}
-	files, err := sources(checkout)
+	project := cmp.Or(public, "chronik")
+	files, err := sources(checkout, project)
 	if err != nil {
 		return "", nil, err
 	}
@@ -98,15 +100,26 @@ func build(checkout fs.FS, program, notices []byte, version, homepage string) (s
 	if err != nil {
 		return "", nil, err
 	}
+	readme, err := fs.ReadFile(checkout, "testkit/python/README.md")
+	if err != nil {
+		return "", nil, err
+	}
+
 	tags := "Wheel-Version: 1.0\nGenerator: chronik\nRoot-Is-Purelib: false\n"
 	for _, platform := range platforms {
 		tags += "Tag: py3-none-" + platform + "\n"
 	}
-	about := fmt.Appendf(nil, metadata, version)
+	about := fmt.Appendf(nil, metadata, project, version)
+	if public == "" {
+		// The name "chronik" in the public index belongs to another project. That index refuses this classifier.
+		about = append(about, "Classifier: Private :: Do Not Upload\n"...)
+	}
 	if homepage != "" {
 		about = fmt.Appendf(about, "Project-URL: Homepage, %s\n", homepage)
 	}
-	name := "chronik-" + version
+	about = fmt.Appendf(about, "\n%s", readme)
+
+	name := strings.ReplaceAll(project, "-", "_") + "-" + version
 	info := name + ".dist-info/"
 	files = append(files,
 		// pip installs this directory beside python, so the command starts without an interpreter.
@@ -121,8 +134,8 @@ func build(checkout fs.FS, program, notices []byte, version, homepage string) (s
 	return name + "-py3-none-" + strings.Join(platforms, ".") + ".whl", wheel, err
 }
 
-// sources returns the files of the Python package.
-func sources(checkout fs.FS) ([]file, error) {
+// sources returns the files of the Python package, which needs the name of its project to find the program.
+func sources(checkout fs.FS, project string) ([]file, error) {
 	paths, err := fs.Glob(checkout, "testkit/python/chronik/*.py")
 	if err != nil {
 		return nil, err
@@ -133,6 +146,7 @@ func sources(checkout fs.FS) ([]file, error) {
 		if err != nil {
 			return nil, err
 		}
+		content = bytes.Replace(content, []byte(`_DISTRIBUTION = "chronik"`), []byte(`_DISTRIBUTION = "`+project+`"`), 1)
 		files = append(files, file{strings.TrimPrefix(path, "testkit/python/"), 0o644, content})
 	}
 	return files, nil

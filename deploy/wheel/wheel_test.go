@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"chronik/internal/base/testkit"
 )
 
 // headers returns a program that has nothing but the given headers.
@@ -57,7 +59,7 @@ func TestNames(t *testing.T) {
 		"the oldest macOS that it runs on":             forMac(t, macho.CpuArm64, 0x2a, 12),
 		"no program for Linux or macOS":                []byte("MZ"),
 	} {
-		got, _, err := build(os.DirFS("../.."), program, nil, "1.2.3", "")
+		got, _, err := build(os.DirFS("../.."), program, nil, "", "1.2.3", "")
 		if err != nil {
 			got = err.Error()
 		}
@@ -69,18 +71,40 @@ func TestNames(t *testing.T) {
 
 func TestBadInput(t *testing.T) {
 	program := forLinux(t, elf.EM_X86_64, elf.PT_LOAD)
-	if _, _, err := build(os.DirFS("../.."), program, nil, "1.2.3-beta", ""); err == nil {
+	if _, _, err := build(os.DirFS("../.."), program, nil, "", "1.2.3-beta", ""); err == nil {
 		t.Error("a version that pip refuses was accepted")
 	}
-	if _, _, err := build(fstest.MapFS{"LICENSE": {}}, program, nil, "1.2.3", ""); err == nil {
+	if _, _, err := build(fstest.MapFS{"LICENSE": {}}, program, nil, "", "1.2.3", ""); err == nil {
 		t.Error("a wheel without the Python package was written")
+	}
+}
+
+// Only a wheel with a name of its own can be uploaded. Its module is still chronik.
+func TestPublicName(t *testing.T) {
+	program := forLinux(t, elf.EM_X86_64, elf.PT_LOAD)
+	for _, c := range []struct{ public, project, prefix string }{{"", "chronik", "chronik-1"}, {"a-b", "a-b", "a_b-1"}} {
+		name, wheel, err := build(os.DirFS("../.."), program, nil, c.public, "1", "")
+		if err != nil || !strings.HasPrefix(name, c.prefix+"-py3-") {
+			t.Fatalf("the wheel of %s is %s, %v", c.project, name, err)
+		}
+
+		archive := testkit.Must(zip.NewReader(bytes.NewReader(wheel), int64(len(wheel))))
+		about := string(testkit.Must(fs.ReadFile(archive, c.prefix+".dist-info/METADATA")))
+		if !strings.Contains(about, "\nName: "+c.project+"\n") || !strings.Contains(about, "\n\n# Chronik") ||
+			strings.Contains(about, "Private ::") != (c.public == "") {
+			t.Errorf("the metadata of %s is\n%s", c.project, about)
+		}
+		code := string(testkit.Must(fs.ReadFile(archive, "chronik/_process.py")))
+		if !strings.Contains(code, `_DISTRIBUTION = "`+c.project+`"`) {
+			t.Errorf("%s looks for its program in another project", c.project)
+		}
 	}
 }
 
 // TestContent checks what pip does not check. examples/testing.sh installs a wheel.
 func TestContent(t *testing.T) {
 	program := forLinux(t, elf.EM_X86_64, elf.PT_LOAD)
-	_, wheel, err := build(os.DirFS("../.."), program, []byte("notices"), "1.2.3", "https://localhost/chronik")
+	_, wheel, err := build(os.DirFS("../.."), program, []byte("notices"), "", "1.2.3", "https://localhost/chronik")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +141,7 @@ func TestContent(t *testing.T) {
 	if got := read("chronik-1.2.3.dist-info/licenses/NOTICES.txt"); string(got) != "notices" {
 		t.Errorf("the notices are %q", got)
 	}
-	if about := read("chronik-1.2.3.dist-info/METADATA"); !bytes.HasSuffix(about, []byte("//localhost/chronik\n")) {
+	if about := read("chronik-1.2.3.dist-info/METADATA"); !bytes.Contains(about, []byte("//localhost/chronik\n")) {
 		t.Errorf("want the homepage:\n%s", about)
 	}
 	if tags := read("chronik-1.2.3.dist-info/WHEEL"); bytes.Count(tags, []byte("\nTag: py3-none-")) != 3 {

@@ -4,12 +4,19 @@
   <groupId>chronik</groupId>
   <artifactId>chronik-junit</artifactId>
   <version>0.0.0</version>
+  <name>Chronik for JUnit</name>
   <description>A Kafka-compatible cluster for tests, with fault injection</description>
   <licenses>
     <license>
       <name>Apache-2.0</name>
+      <url>https://www.apache.org/licenses/LICENSE-2.0.txt</url>
     </license>
   </licenses>
+  <developers>
+    <developer>
+      <name>The Chronik developers</name>
+    </developer>
+  </developers>
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -34,6 +41,17 @@
             <arg>-Xlint:all</arg>
             <arg>-parameters</arg>
           </compilerArgs>
+        </configuration>
+      </plugin>
+      <plugin>
+        <artifactId>maven-javadoc-plugin</artifactId>
+        <version>3.11.2</version>
+        <configuration>
+          <doclint>all,-missing</doclint>
+          <!-- The pages have no date, and no search, which would bundle jQuery. -->
+          <notimestamp>true</notimestamp>
+          <bottom>Chronik</bottom>
+          <noindex>true</noindex>
         </configuration>
       </plugin>
     </plugins>

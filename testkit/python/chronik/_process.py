@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 STOP_SECONDS = 60
+_DISTRIBUTION = "chronik"  # deploy/wheel writes the name of the wheel here
 
 
 class ChronikError(Exception):
@@ -21,7 +22,7 @@ def find_program() -> str | Path:
     if named := os.environ.get("CHRONIK_TEST_BINARY"):
         return named
     try:
-        files = metadata.files("chronik") or []
+        files = metadata.files(_DISTRIBUTION) or []
     except metadata.PackageNotFoundError:
         files = []
     # The list of files is wrong after "pip install --target", which puts the program beside the package.

@@ -10,6 +10,7 @@ VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 AZURITE := azurite@3.35.0
 KEYCLOAK := org.keycloak:keycloak-quarkus-dist:26.5.6
 OPENTOFU := opentofu=1.11.5
+ACTIONLINT := actionlint=1.7.12
 HELM := kubernetes-helm=4.2.0
 PROMETHEUS := prometheus=2.34.0
 PYTHON_TYPES := mypy==2.5.0 pytest confluent-kafka
@@ -28,6 +29,9 @@ conda = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 
 build: ## build bin/chronik
 	go build -o bin/chronik ./cmd/chronik
+
+check: ## run .ci/run, which must pass before a change lands
+	@.ci/run
 
 verify: ## what must pass before an issue is resolved, besides .ci/run (FAILED=1: only the failed steps; ONLY='race sim')
 	@test/verify.sh
@@ -263,8 +267,14 @@ release.local = PACKAGES=$${PACKAGES:-auto} SYSTEMS=$$(go env GOHOSTOS) ARCHS=$$
 release: ## archives, packages, images, the Helm chart and the packages for tests, into dist (WHAT=local: only for this machine)
 	@$(call variant,all)
 
+publish: ## upload the release in dist; docs/internals/releasing.md has the settings (ARGS=STEPS)
+	@deploy/publish.sh $(ARGS)
+
+workflows: ## check the workflows for GitHub with micromamba's actionlint
+	$(call conda,$(ACTIONLINT)) actionlint .github/workflows/*.yml
+
 help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
 .PHONY: build verify full lint types fmt docs systems race sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
-	packages chart pictures bench release help
+	packages chart pictures bench release publish workflows check help

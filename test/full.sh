@@ -4,6 +4,7 @@ cd "$(dirname "$0")/.." || exit
 . test/tools/steps.sh full
 
 step systems make systems
+step workflows make workflows
 step examples make examples
 step packages make packages
 step suites env CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h ./...

@@ -64,8 +64,12 @@ func (t *trial) zeroSectors(ctx context.Context) error {
 		if counters["chronik_broker_damage_total"] == 0 {
 			return fmt.Errorf("node %d has found no corruption", n.id)
 		}
-		received += counters["chronik_transport_received_bytes_total"] +
-			counters["chronik_snapshot_received_from_bytes_total"]
+		messages, ok := counters["chronik_transport_received_bytes_total"]
+		if !ok {
+			return fmt.Errorf("node %d does not report the bytes that it has received", n.id)
+		}
+		// This counter has no series before the first snapshot.
+		received += messages + counters["chronik_snapshot_received_from_bytes_total"]
 	}
 	t.note(sectorsBytes, received/1e6)
 	return t.checkAll(ctx)

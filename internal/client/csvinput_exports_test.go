@@ -64,10 +64,19 @@ func TestExports(t *testing.T) {
 		{text: "city\nBonn\n(1 row)\n", fails: true},
 		{text: " city\n------\n Bonn", fails: true},
 		{text: "+----+\n| id |", fails: true},
-		{text: ",id\n0,7", fails: true},
 		{text: "\"id\"\n\"1\",7", fails: true},
 		{text: "city,id,price\n,sum,mean\nBonn,3.0,1.5", warns: true},
 		{text: "city,id,price\n,sum,mean", opt: typed, fails: true},
+
+		// The index of a data frame.
+		{text: ",id\n0,7\n5,8", opt: typed, values: `{"id":7}{"id":8}`, warns: true},
+		{text: "\"\",\"id\"\n\"1\",7", values: `{"id":"7"}`, warns: true},
+		{text: ",id\n0,7", opt: asText("index"), values: `{"index":"0","id":"7"}`},
+		{text: ",index\na,7", values: `{"level_0":"a","index":"7"}`, warns: true},
+		{text: ",id\n2026-12-24,7", values: `{"index":"2026-12-24","id":"7"}`, warns: true},
+		{text: ",id\n2026-12-25,7", opt: typed, fails: true},
+		{text: ",id\n0,7\nsum,7", values: `{"id":"7"}`, warns: true, fails: true},
+		{text: ",id\n,7\n1,8", values: `{"id":"7"}`, fails: true},
 
 		// Null and empty texts.
 		{text: "price\n1.5\n\n2.5", warns: true},

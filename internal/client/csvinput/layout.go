@@ -1,6 +1,7 @@
 package csvinput
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -71,7 +72,7 @@ func (r *Reader) checkRow() error {
 			"psql --csv writes none, and also puts quotes around the cells that need them")
 	}
 	if r.rows == 0 {
-		if err := r.checkNotDrawn(r.cells); err != nil {
+		if err := cmp.Or(r.checkNotDrawn(r.cells), r.readIndex()); err != nil {
 			return err
 		}
 	}
@@ -81,7 +82,7 @@ func (r *Reader) checkRow() error {
 			"each row needs all its delimiters, and a cell with a line break needs quotes")
 	}
 	for i, cell := range r.cells {
-		if hasName := i < len(r.header) && r.header[i] != ""; !hasName && !isBlank(cell) {
+		if hasName := i < len(r.header) && r.header[i] != ""; !hasName && !isBlank(cell) && !r.isRowNumber(i) {
 			return hint.With(fmt.Errorf("line %d, column %d: %.60q is in a column without a name", r.table.line(i), i+1,
 				cell), r.unnamedHint(i))
 		}
@@ -95,11 +96,9 @@ func (r *Reader) checkRow() error {
 	return r.checkTitle()
 }
 
-const indexHint = "leave out the index with index=False in pandas, or with row.names=FALSE in R"
-
 func (r *Reader) unnamedHint(column int) string {
 	if column == 0 {
-		return "give the first column a name, or " + indexHint
+		return fmt.Sprintf("--column-type %[1]s=text sends the first column, and %[1]s=skip leaves it out", r.indexName())
 	}
 	advice := fmt.Sprintf("%s, and a cell with %q needs quotes", headerHint, r.table.delimiter)
 	if r.rows == 0 && len(r.header) == 1 {

@@ -2,6 +2,7 @@
 //
 //	table.go    finds the delimiter, and splits the text into rows
 //	layout.go   recognizes titles, footers, and a missing or second header
+//	index.go    recognizes the index of a data frame
 //	columns.go  finds the field for each column, and builds the objects
 //	cell.go     gives a cell its type; number.go and date.go read the spellings of spreadsheets
 //	null.go     tells null from text in the exports of databases and data frames
@@ -61,6 +62,8 @@ type Reader struct {
 	header       []string
 	headerQuoted bool
 	key, value   *field
+	// hasRowNumbers: the first column has no name, and is left out.
+	hasRowNumbers bool
 	// rows is the number of rows of data before the present one. firstRow is the first of them.
 	rows      int64
 	firstRow  []string
@@ -122,6 +125,7 @@ func (r *Reader) readHeader() error {
 	for r.header[len(r.header)-1] == "" { // the row is not empty
 		r.header = r.header[:len(r.header)-1]
 	}
+	r.nameIndexForFlags()
 	r.numbers.pointByDefault = r.table.delimiter == ',' && r.table.delimiterKnown
 	if err := cmp.Or(r.checkHeader(), r.bind()); err != nil {
 		return fmt.Errorf("line %d: %w", r.table.line(0), err)

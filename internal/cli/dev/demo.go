@@ -59,12 +59,13 @@ its old records afterwards. Meanwhile the demo kills a second node, and producer
 watch them.
 
 At the end the demo compares all replicas and reads every acknowledged record back. The exit code is 0 only if everything is correct.
-It takes about half a minute. If replicas differ or a record is lost, the directory with the data and logs stays.`,
+It takes about half a minute, or longer on a busy machine, and gives up when nothing has moved for a minute. If replicas differ or a
+record is lost, the directory with the data and logs stays.`,
 		RunE: func(c *cobra.Command, _ []string) error { return f.run(c) },
 	}
 	c.Flags().BoolVar(&f.json, "json", false, "print only the result, as JSON")
 	c.Flags().BoolVar(&f.keep, "keep", false, "keep the directory with the nodes' data and logs")
-	c.Flags().DurationVar(&f.timeout, "timeout", 47*time.Second, "end the demo after this time")
+	c.Flags().DurationVar(&f.timeout, "timeout", 0, "end the demo after this time, even if it makes progress")
 	return c
 }
 
@@ -110,13 +111,21 @@ type demo struct {
 	load    *demoLoad
 	report  demoReport
 	step    string // the present step, for error messages
+	moved   func() // see untilStalled
 }
 
 func (f *demoFlags) run(c *cobra.Command) (err error) {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(c.Context(), f.timeout)
-	defer cancel()
+	ctx, moved, stop := untilStalled(c.Context())
+	defer stop()
+	if f.timeout != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, f.timeout)
+		defer cancel()
+	}
+
 	d := &demo{
+		moved:  moved,
 		view:   newDemoView(c.OutOrStdout(), f.json, began),
 		report: demoReport{Topic: demoTopic, Returns: []demoReturn{}, Digests: []cluster.VerifyRow{}},
 	}
@@ -129,6 +138,8 @@ func (f *demoFlags) run(c *cobra.Command) (err error) {
 	switch {
 	case c.Context().Err() != nil:
 		err = ui.ErrInterrupted
+	case err != nil && errors.Is(context.Cause(ctx), errStalled):
+		err = fmt.Errorf("%s: %w: %w", d.step, errStalled, err)
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 		err = fmt.Errorf("not done within %v, the --timeout: %s: %w", f.timeout, d.step, err)
 	case err != nil:
@@ -152,7 +163,7 @@ func (f *demoFlags) run(c *cobra.Command) (err error) {
 // inDirectory runs the demo in dir, and ends every process that it started.
 func (d *demo) inDirectory(ctx context.Context, dir string, keep bool) (err error) {
 	d.step = "start of the cluster"
-	d.view.say("three nodes on a throw-away cluster in %s", dir)
+	d.say("three nodes on a throw-away cluster in %s", dir)
 	dc, err := devcluster.StartTemporary(ctx, devcluster.Options{
 		Dir:               dir,
 		SnapshotThreshold: demoThreshold,
@@ -169,26 +180,27 @@ func (d *demo) inDirectory(ctx context.Context, dir string, keep bool) (err erro
 	for _, n := range dc.Nodes {
 		d.cluster.Nodes = append(d.cluster.Nodes, api.Node{ID: int32(n.ID), Admin: n.Admin, Kafka: n.Kafka})
 	}
-	if d.load, err = newDemoLoad(dc.Bootstrap()); err != nil {
+	if d.load, err = newDemoLoad(dc.Bootstrap(), d.moved); err != nil {
 		return err
 	}
 	defer d.load.close()
+	defer context.AfterFunc(ctx, d.load.abort)()
 	return d.steps(ctx)
 }
 
 func (d *demo) steps(ctx context.Context) error {
 	d.step = "topic " + demoTopic
-	d.view.say("ready: nodes 1, 2 and 3 (pids %d, %d, %d)", d.dc.Nodes[0].PID, d.dc.Nodes[1].PID, d.dc.Nodes[2].PID)
+	d.say("ready: nodes 1, 2 and 3 (pids %d, %d, %d)", d.dc.Nodes[0].PID, d.dc.Nodes[1].PID, d.dc.Nodes[2].PID)
 	if err := d.load.createTopic(ctx); err != nil {
 		return err
 	}
-	d.view.say("topic %s: one partition, three replicas, a snapshot every %d entries", demoTopic, demoThreshold)
-	d.view.say("transfers between nodes are slowed down to %s/s, so that you can watch them", ui.Size(demoRate))
+	d.say("topic %s: one partition, three replicas, a snapshot every %d entries", demoTopic, demoThreshold)
+	d.say("transfers between nodes are slowed down to %s/s, so that you can watch them", ui.Size(demoRate))
 	d.step = "first records"
 	if err := d.load.write(ctx, 1, demoFirst, demoFirstSize, demoTimeout); err != nil {
 		return err
 	}
-	d.view.say("%d records acknowledged, one a request, %s", demoFirst, ui.Size(d.load.acked()))
+	d.say("%d records acknowledged, one a request, %s", demoFirst, ui.Size(d.load.acked()))
 	d.step = "undisturbed producers"
 	began := time.Now()
 	d.load.start(ctx)
@@ -196,7 +208,7 @@ func (d *demo) steps(ctx context.Context) error {
 		return err
 	}
 	d.report.P99Before = d.load.p99(began, time.Now())
-	d.view.say("%d producers go on in the background: p99 %.1f ms", demoProducers, d.report.P99Before)
+	d.say("%d producers go on in the background: p99 %.1f ms", demoProducers, d.report.P99Before)
 	var during []time.Time
 	for _, wipe := range []bool{false, true} {
 		from, to, err := d.killAndRestart(ctx, wipe)
@@ -228,7 +240,7 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 	if err := n.Kill(); err != nil {
 		return from, to, err
 	}
-	d.view.say("kill -9 of node 3, which has replica %d up to index %d", before.ReplicaID, before.LastIndex)
+	d.say("kill -9 of node 3, which has replica %d up to index %d", before.ReplicaID, before.LastIndex)
 	was := d.load.acked()
 	if err := d.load.write(ctx, 4, demoAway/demoRecord, demoRecord, demoTimeout); err != nil {
 		return from, to, err
@@ -239,7 +251,7 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 		return from, to, err
 	}
 	ret.Source = leader.LeaderNode // a snapshot without old records may be too short to be seen
-	d.view.say("%s more acknowledged without it; leader node %d trimmed its log to index %d", ui.Size(ret.BytesMissing),
+	d.say("%s more acknowledged without it; leader node %d trimmed its log to index %d", ui.Size(ret.BytesMissing),
 		leader.LeaderNode, leader.FirstIndex)
 	if wipe {
 		if err := os.RemoveAll(n.Dir); err != nil {
@@ -251,7 +263,7 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 	if err := d.dc.Start(demoNode - 1); err != nil {
 		return from, to, err
 	}
-	d.view.say("node 3 starts again, its disk %s", ret.Disk)
+	d.say("node 3 starts again, its disk %s", ret.Disk)
 	after, err := d.awaitCaughtUp(ctx, target, &ret)
 	ret.BytesSent = after.SnapshotBytesReceived
 	if err == nil && wipe {
@@ -264,7 +276,7 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 	ret.ReplicaAfter, ret.Installed, ret.Replayed = after.ReplicaID, after.SnapshotsInstalled, after.EntriesReplayed
 	ret.BytesReused, ret.Seconds, ret.P99 = after.SnapshotBytesReused, to.Sub(from).Seconds(), d.load.p99(from, to)
 	d.report.Returns = append(d.report.Returns, ret)
-	d.view.say("replica %d is complete after %.1f s: %s sent, %s reused, %d entries replayed, producers' p99 %.1f ms",
+	d.say("replica %d is complete after %.1f s: %s sent, %s reused, %d entries replayed, producers' p99 %.1f ms",
 		ret.ReplicaAfter, ret.Seconds, ui.Size(int64(ret.BytesSent)), ui.Size(int64(ret.BytesReused)), ret.Replayed,
 		ret.P99)
 	if wipe == (ret.ReplicaAfter == ret.ReplicaBefore) {
@@ -302,7 +314,7 @@ func (d *demo) awaitTrim(ctx context.Context, last uint64) (leader api.Replica, 
 // awaitCaughtUp shows the transfer until node 3's replica is a voter and has reached offset target.
 func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn) (after api.Replica, err error) {
 	n := &d.dc.Nodes[demoNode-1]
-	last := uint64(0)
+	var last, most uint64
 	defer d.view.clear()
 	err = d.until(ctx, func() (bool, error) {
 		if !n.Alive() {
@@ -317,6 +329,10 @@ func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn)
 				continue
 			}
 			ret.Source = t.Source
+			if t.BytesDone > most { // a transfer that begins again and again makes no progress
+				most = t.BytesDone
+				d.moved()
+			}
 			if t.BytesDone != last {
 				last = t.BytesDone
 				ret.Updates++
@@ -388,7 +404,7 @@ func (d *demo) compare(ctx context.Context, to int64) ([]cluster.VerifyRow, erro
 		}
 		rows = append(rows, row)
 	}
-	d.view.say("the same %d records on all three nodes: sha256 %.16s…", rows[0].Records, rows[0].SHA256)
+	d.say("the same %d records on all three nodes: sha256 %.16s…", rows[0].Records, rows[0].SHA256)
 	return rows, nil
 }
 
@@ -432,7 +448,7 @@ func (d *demo) verify(ctx context.Context) error {
 	if d.report.ReadBack, err = d.load.readBack(ctx, d.dc.Bootstrap()); err != nil {
 		return d.asNotVerified(ctx, err)
 	}
-	d.view.say("every acknowledged record read back: %d of %d", d.report.ReadBack, d.report.Acknowledged)
+	d.say("every acknowledged record read back: %d of %d", d.report.ReadBack, d.report.Acknowledged)
 	return nil
 }
 

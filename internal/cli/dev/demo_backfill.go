@@ -37,7 +37,7 @@ func (d *demo) backfill(ctx context.Context, began time.Time, voter api.Replica,
 		return voter, err
 	}
 	b.BytesMissing = voter.MissingBytes
-	d.view.say("node 3 votes in all partitions after %.1f s, and has yet to backfill %s", b.VotesAfter,
+	d.say("node 3 votes in all partitions after %.1f s, and has yet to backfill %s", b.VotesAfter,
 		ui.Size(b.BytesMissing))
 
 	if voter.LeaderNode == 2 {
@@ -47,7 +47,7 @@ func (d *demo) backfill(ctx context.Context, began time.Time, voter api.Replica,
 		return voter, err
 	}
 	killed := time.Now()
-	d.view.say("kill -9 of node %d, too: from now on, each write needs the vote of node 3", b.Killed)
+	d.say("kill -9 of node %d, too: from now on, each write needs the vote of node 3", b.Killed)
 
 	// The killed node may have voted for one outstanding record of each producer.
 	before := d.load.count()
@@ -56,7 +56,7 @@ func (d *demo) backfill(ctx context.Context, began time.Time, voter api.Replica,
 		return voter, err
 	}
 	b.Acknowledged, b.LongestWait = d.load.count()-before, d.load.latencyAt(1, killed, time.Now())
-	d.view.say("%d records acknowledged without node %d; the producers' longest wait was %.0f ms", b.Acknowledged,
+	d.say("%d records acknowledged without node %d; the producers' longest wait was %.0f ms", b.Acknowledged,
 		b.Killed, b.LongestWait)
 	ret.BytesSent, err = d.bytesReceived(ctx)
 	return voter, err
@@ -71,6 +71,9 @@ func (d *demo) awaitComplete(
 	err = d.until(ctx, func() (bool, error) {
 		if r, err = d.replica(ctx, demoNode); err != nil {
 			return false, err
+		}
+		if r.MissingBytes < last {
+			d.moved()
 		}
 		if r.MissingBytes != last {
 			last = r.MissingBytes
@@ -109,7 +112,7 @@ func (d *demo) restartKilled(ctx context.Context, id int32) error {
 	}); err != nil {
 		return err
 	}
-	d.view.say("node %d is back, and all replicas are complete", id)
+	d.say("node %d is back, and all replicas are complete", id)
 	return nil
 }
 

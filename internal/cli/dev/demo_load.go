@@ -31,6 +31,10 @@ type demoLoad struct {
 	quit chan struct{}
 	once sync.Once
 	wg   sync.WaitGroup
+	// moved is called for each record of bulk.
+	moved func()
+	// abort closes the clients. Only that ends the wait for a record that is in flight.
+	abort func()
 
 	mu sync.Mutex
 	// sums has the first 8 bytes of the SHA-256 of each acknowledged value, by offset.
@@ -47,8 +51,16 @@ type timing struct {
 	took time.Duration
 }
 
-func newDemoLoad(seeds string) (*demoLoad, error) {
-	l := &demoLoad{quit: make(chan struct{}), sums: make(map[int64]uint64), highest: -1}
+func newDemoLoad(seeds string, moved func()) (*demoLoad, error) {
+	l := &demoLoad{moved: moved, quit: make(chan struct{}), sums: make(map[int64]uint64), highest: -1}
+	l.abort = sync.OnceFunc(func() {
+		for _, cl := range []*kgo.Client{l.cl, l.bulk} {
+			if cl != nil {
+				cl.Close()
+			}
+		}
+	})
+
 	for _, cl := range []**kgo.Client{&l.cl, &l.bulk} {
 		var err error
 		if *cl, err = demoClient(seeds, kgo.DefaultProduceTopic(demoTopic), kgo.ProducerLinger(0),
@@ -62,12 +74,8 @@ func newDemoLoad(seeds string) (*demoLoad, error) {
 }
 
 func (l *demoLoad) close() {
+	l.abort()
 	_ = l.stop() // an error was reported before
-	for _, cl := range []*kgo.Client{l.cl, l.bulk} {
-		if cl != nil {
-			cl.Close()
-		}
-	}
 }
 
 // produce produces a record of n random bytes and waits for its acknowledgement.
@@ -120,6 +128,7 @@ func (l *demoLoad) write(ctx context.Context, parallel, n, size int, waitTimeout
 					long = min(size, 100)
 				}
 				_, errs[i] = l.produce(ctx, l.bulk, rng, long)
+				l.moved()
 			}
 		})
 	}

@@ -4,9 +4,12 @@ package dev
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -47,6 +50,24 @@ func TestReading(t *testing.T) {
 			testkit.GoldenErr(t, name, err)
 		}
 	}
+}
+
+func TestDemoEndsOnlyWhenStalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, moved, stop := untilStalled(t.Context())
+		defer stop()
+		d := &demo{view: &demoView{json: true}, moved: moved}
+		for range 10 {
+			time.Sleep(demoPatience - time.Second)
+			d.say("a step")
+		}
+
+		last := time.Now()
+		<-ctx.Done()
+		if err := context.Cause(ctx); !errors.Is(err, errStalled) || time.Since(last) != demoPatience {
+			t.Errorf("%v, %v after the last step", err, time.Since(last))
+		}
+	})
 }
 
 func TestProgressBar(t *testing.T) {

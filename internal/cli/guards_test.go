@@ -114,6 +114,21 @@ func TestSettingsThatCountAsLess(t *testing.T) {
 	o.refuses("topic alter large --config retention.ms=500us")
 }
 
+func TestKeywordsInAnyCase(t *testing.T) {
+	o := newOperator(t)
+	o.warnsOverHTTP("/v1/topics?topic=a&dry_run=true&config=cleanup.policy=DELETE", 0)
+	o.warnsOverHTTP("/v1/topics/orders/settings?dry_run=true&config=cleanup.policy=DELETE", 0)
+	o.says("topic create a --config cleanup.policy=COMPACT,Delete")
+	o.shows("topic describe a", "compact,delete")
+	o.says("topic alter a --config message.timestamp.type=logappendtime")
+	o.shows("topic describe a", "LogAppendTime")
+	o.refuses("topic alter a --config cleanup.policy=REMOVE")
+	o.fed("apply -f - --dry-run", `
+settings: {log.cleanup.policy: DELETE}
+topics: {b: {settings: {cleanup.policy: DELETE, retention.bytes: 1GB}}}
+groups: {g: {settings: {share.isolation.level: READ_COMMITTED, errors.deadletterqueue.topic.name: dlq.Orders}}}`, 0)
+}
+
 func TestRemovalsWarnEverywhere(t *testing.T) {
 	o := newOperator(t)
 	o.shows("group reset billing --topic orders --create --to earliest")

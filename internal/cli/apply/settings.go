@@ -90,7 +90,7 @@ func (r *fileReader) readSettings(n *yaml.Node, kind *settingKind, into map[stri
 		if slices.Contains(members, "") {
 			continue
 		}
-		value, err := normalize(param.WithoutUnit(p.name, strings.TrimSpace(strings.Join(members, ","))))
+		value, err := normalize(operate.SettingValue(p.name, strings.TrimSpace(strings.Join(members, ","))))
 		switch {
 		case err != nil && param.IsTime(p.name):
 			r.add(line, "%v; a time may also be written as 30s, 15m, 12h or 7d", err)

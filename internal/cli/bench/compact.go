@@ -70,7 +70,7 @@ comparison. The files are not in the page cache, neither for the pass nor for th
 	}
 	fl := c.Flags()
 	fl.StringSliceVar(&f.bytes, "bytes", []string{"256MB"}, "sizes of the partition, before compression")
-	fl.IntVar(&f.recordBytes, "record-bytes", 1024, "size of a record's value")
+	ui.SizeVar(fl, &f.recordBytes, "record-bytes", 1024, "size of a record's value")
 	fl.Float64Var(&f.distinct, "distinct", 0.5,
 		"share of the records that remain: the number of different keys by that of records")
 	fl.StringVar(&f.compression, "compression", "none", "compression of the producer: none, gzip, snappy, lz4 or zstd")

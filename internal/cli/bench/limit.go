@@ -97,7 +97,7 @@ The bytes are random and do not compress. s/GB is CPU time. --json prints an arr
 	c.Flags().StringVar(&f.dir, "dir", ".", "directory on the disk to measure")
 	c.Flags().Float64Var(&f.seconds, "seconds", 5, "duration of each loop; the other parts take at most a second")
 	c.Flags().IntVar(&f.procs, "processes", 3, "number of processes")
-	c.Flags().IntVar(&f.size, "bytes", 256<<10, "size of a write")
+	ui.SizeVar(c.Flags(), &f.size, "bytes", 256<<10, "size of a write")
 	c.Flags().BoolVar(&f.single, "single-write", false, "only run the loop, and without the second file")
 	c.Flags().StringSliceVar(&f.parts, "parts", partNames(), "parts to run")
 	c.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")

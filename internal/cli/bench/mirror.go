@@ -68,7 +68,7 @@ func newMirror() *cobra.Command {
 	c.Flags().StringVar(&source.Addrs, "from", "", "addresses of brokers of the source, host:port,host:port")
 	c.Flags().Int32Var(&b.partitions, "partitions", 100, "partitions of the topic")
 	c.Flags().IntVar(&b.seconds, "seconds", 10, "duration of each load")
-	c.Flags().IntVar(&b.bytes, "bytes", 1024, "size of a record")
+	ui.SizeVar(c.Flags(), &b.bytes, "bytes", 1024, "size of a record")
 	c.Flags().StringVar(&load, "load", "0",
 		"bytes a second while the delay is measured, such as 20MB; 0: half of the slower cluster's speed")
 	return c

@@ -79,11 +79,11 @@ func newProduce(open connector, retries retryLog) *cobra.Command {
 		},
 	}
 	c.Flags().IntVar(&f.seconds, "seconds", 10, "duration")
-	c.Flags().IntVar(&f.size, "bytes", 1024, "size of a record")
+	ui.SizeVar(c.Flags(), &f.size, "bytes", 1024, "size of a record")
 	c.Flags().BoolVar(&f.single, "single", false, "send one record at a time")
 	c.Flags().StringVar(&f.acks, "acks", "all", "all or 1")
 	c.Flags().DurationVar(&f.linger, "linger", defaultLinger, "how long a batch waits for more records")
-	c.Flags().Int32Var(&f.batch, "batch-bytes", defaultBatch, "size of the largest batch")
+	ui.SizeVar(c.Flags(), &f.batch, "batch-bytes", defaultBatch, "size of the largest batch")
 	c.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
 	return c
 }

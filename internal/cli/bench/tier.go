@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
+	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/stores"
 )
 
@@ -54,7 +55,7 @@ the end, the command removes its objects.`,
 	fl.StringVar(&f.bytes, "bytes", "4GB", "size of the topic")
 	fl.StringVar(&f.segment, "segment-bytes", "32MiB", "segment.bytes of the topic")
 	fl.IntVar(&f.partitions, "partitions", 12, "partitions of the topic")
-	fl.IntVar(&f.recordBytes, "record-bytes", 16<<10, "size of a record's value")
+	ui.SizeVar(fl, &f.recordBytes, "record-bytes", 16<<10, "size of a record's value")
 	fl.IntVar(&f.nodes, "nodes", 1, "number of nodes; each partition has one replica")
 	fl.IntVar(&f.parallel, "parallel", 12, "number of plain requests at the same time")
 	fl.IntVar(&f.rounds, "rounds", 3, "how often both read everything")

@@ -16,7 +16,35 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/param"
+	"chronik/internal/client/operate"
 )
+
+// sizeFlag is a number of pflag that may also have a unit of bytes.
+type sizeFlag struct{ pflag.Value }
+
+// SizeVar defines a flag with a size such as 1024 or 16KiB.
+func SizeVar[T int | int32](flags *pflag.FlagSet, at *T, name string, def T, usage string) {
+	switch at := any(at).(type) {
+	case *int:
+		flags.IntVar(at, name, int(def), usage)
+	case *int32:
+		flags.Int32Var(at, name, int32(def), usage)
+	}
+	flag := flags.Lookup(name)
+	flag.Value = sizeFlag{flag.Value}
+}
+
+// Set implements pflag.Value.
+func (f sizeFlag) Set(text string) error {
+	if _, err := strconv.ParseInt(text, 0, 64); err != nil {
+		size, err := config.ParseSize(text)
+		if err != nil {
+			return err
+		}
+		text = strconv.FormatInt(int64(size), 10)
+	}
+	return f.Value.Set(text)
+}
 
 // durationFlag is a duration that may also have days. Its text and its type are those of pflag.
 type durationFlag time.Duration
@@ -138,9 +166,9 @@ func RestorePointOfAt(text string, now time.Time) (time.Time, error) {
 	return p.Time, nil
 }
 
-// ParseConfigs parses key=value pairs. Times and sizes may have units.
+// ParseConfigs parses key=value pairs. Times and sizes may have units, and keywords any case.
 func ParseConfigs(pairs []string) (map[string]*string, error) {
-	configs, err := param.ParseConfigs(pairs)
+	configs, err := operate.SettingsOf(pairs)
 	if err != nil {
 		return nil, Usagef("%w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/pflag"
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/param"
@@ -35,7 +36,7 @@ func FuzzArguments(f *testing.F) {
 		}
 		if kv, err := ParseConfigs([]string{pair}); err == nil {
 			for k, v := range kv {
-				if k+"="+*v != pair && !strings.HasSuffix(k, ".ms") {
+				if !strings.EqualFold(k+"="+*v, pair) && !param.IsTime(k) && !param.IsSize(k) {
 					t.Fatalf("%q became %q, %q", pair, k, *v)
 				}
 			}
@@ -128,5 +129,16 @@ func TestConfirm(t *testing.T) {
 func TestRanges(t *testing.T) {
 	if got := Ranges([]int32{0, 1, 2, 4, 6, 7}) + " " + Ranges(nil); got != "0-2,4,6-7 -" {
 		t.Error(got)
+	}
+}
+
+func TestSizeVar(t *testing.T) {
+	for text, want := range map[string]int32{"1000": 1000, "16KiB": 16384, "1gb": 1e9, "3GB": 0, "much": 0} {
+		var got int32
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		SizeVar(flags, &got, "bytes", 1, "")
+		if err := flags.Set("bytes", text); (err != nil) != (want == 0) || err == nil && got != want {
+			t.Errorf("%s is %d, %v", text, got, err)
+		}
 	}
 }

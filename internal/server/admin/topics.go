@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
@@ -36,7 +35,7 @@ func listTopics(ctx context.Context, c kafka, _ adminapi.ListTopics) (adminapi.T
 }
 
 func createTopic(ctx context.Context, c kafka, r adminapi.CreateTopic) (api.CreatedTopic, error) {
-	configs, err := param.ParseConfigs(r.Configs)
+	configs, err := operate.SettingsOf(r.Configs)
 	if err != nil {
 		return api.CreatedTopic{}, err
 	}
@@ -141,7 +140,7 @@ func deleteTopic(ctx context.Context, c kafka, r adminapi.DeleteTopic) (adminapi
 func changesOf(r adminapi.SettingChanges) ([]kadm.AlterConfig, error) {
 	var changes []kadm.AlterConfig
 	for _, text := range r.Set {
-		one, err := param.ParseConfigs([]string{text})
+		one, err := operate.SettingsOf([]string{text})
 		if err != nil {
 			return nil, invalidf("config=%q: want a setting and its value, such as retention.ms=604800000", text)
 		}

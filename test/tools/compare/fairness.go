@@ -113,6 +113,7 @@ func (t *turn) beside(ctx context.Context, to *topic, start func(*loadgen.Load) 
 	if err != nil {
 		return err
 	}
+	defer func(began time.Time) { own.bytes += int64(time.Since(began)/quietGap) * quietSize }(time.Now())
 	defer quiet.close()
 
 	if !t.warming {

@@ -68,7 +68,7 @@ var goroutineStages = []*nodeStage{
 		number: "1 for each connection", parallel: plannedCores, share: leaderShare,
 	},
 	{
-		name: "Raft worker", functions: []string{"raftgroup.runPasses"},
+		name: "Raft worker", functions: []string{"raftgroup.(*raftSide).pass", "raftwire.(*Outbox).Flush"},
 		number: "1 for each core; one for a partition", parallel: plannedCores, share: 1,
 	},
 	{

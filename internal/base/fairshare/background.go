@@ -29,6 +29,8 @@ type Kind struct {
 	Endless bool
 	// Recovery marks the work that SpeedUp exempts.
 	Recovery bool
+	// ForClients marks reads that consumers cause. They may delay writes only as much as a catch-up read.
+	ForClients bool
 }
 
 // Work is the way of one kind of background work into the Scheduler. A nil Work delays nothing.
@@ -92,6 +94,21 @@ func (s *Scheduler) backgroundFloor() (sum float64) {
 		}
 	}
 	return sum
+}
+
+// backgroundTarget is the queueing delay that the work which goes on may add. A recovery takes precedence.
+func (s *Scheduler) backgroundTarget() time.Duration {
+	target := targetDelay
+	for _, w := range s.kinds {
+		switch {
+		case s.steppedAt.Sub(w.activeAt) >= memory:
+		case w.kind.Recovery:
+			return targetDelay
+		case w.kind.ForClients && !s.clientsExempt:
+			target = clientDelay
+		}
+	}
+	return target
 }
 
 // ask asks for a turn to read, write or send so many bytes. It returns nil if the work may begin at once.

@@ -98,7 +98,7 @@ func (s *Scheduler) control(now time.Time) {
 	for _, t := range throttles {
 		target := clientDelay
 		if t == s.background {
-			target = targetDelay
+			target = s.backgroundTarget()
 		}
 
 		switch {

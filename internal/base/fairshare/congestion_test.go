@@ -98,3 +98,18 @@ func TestBaseDelayIsMeasuredAgain(t *testing.T) {
 		m.within("light p50", observe(10, light)[0].p50, 2, 35)
 	})
 }
+
+// The queue of these readers stays below targetDelay, which only other background work may use up.
+func TestRemoteReadsGiveWayLikeClients(t *testing.T) {
+	simulate(t, func(m *model) {
+		light := m.light()
+		pass(1)
+		m.greedy(7, 128*kib, m.Background(Kind{Floor: floor, ForClients: true}).Wait)
+		pass(5)
+		m.within("light p50", observe(10, light)[0].p50, 2, 15)
+
+		m.greedy(1, 16*kib, m.Background(Kind{Floor: floor, Recovery: true}).Wait)
+		pass(10)
+		m.within("light p50 beside a recovery", observe(10, light)[0].p50, 15, 35)
+	})
+}

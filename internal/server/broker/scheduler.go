@@ -27,7 +27,7 @@ func newScheduling(cfg *config.Config) *scheduling {
 		clones:      s.Background(fairshare.Kind{Name: "clones", Floor: floor}),
 		compaction:  s.Background(fairshare.Kind{Name: "compaction", Floor: floor, Endless: true}),
 		scrub:       s.Background(fairshare.Kind{Name: "scrub", Floor: floor, Endless: true}),
-		remoteReads: s.Background(fairshare.Kind{Name: "remote reads", Floor: floor, Endless: true}),
+		remoteReads: s.Background(fairshare.Kind{Name: "remote reads", Floor: floor, Endless: true, ForClients: true}),
 	}
 }
 

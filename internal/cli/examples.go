@@ -112,6 +112,7 @@ chronik dev slow-down 3 --delay 50ms
 chronik dev cut-off 3
 chronik dev freeze --topic orders
 chronik dev fail-next --request Produce --error NOT_ENOUGH_REPLICAS --count 2
+chronik dev assert-fired --wait 30s
 chronik dev heal
 chronik dev reset
 chronik dev kill 3

@@ -26,7 +26,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 		{"Disaster recovery", "recover resume-retention"},
 	},
 	"dev": {
-		{"Run and inspect", "run ps"},
+		{"Run and inspect", "run ps assert-fired"},
 		{"Inject faults", "kill wipe freeze cut-off slow-down move-leader move-coordinator fail-next"},
 		{"Undo faults", "restart heal reset"},
 	},

@@ -41,6 +41,7 @@ func actionCommand(f *devFlags, a devcluster.Action) *cobra.Command {
 			})
 			result, err := a.Do(c.Context(), f.Dir, params)
 			fmt.Fprint(c.ErrOrStderr(), result.Notes)
+			ui.Warn(c.ErrOrStderr(), result.Warnings...)
 			if errors.Is(err, api.ErrInput) {
 				return ui.Usagef("%w", err)
 			}
@@ -65,7 +66,8 @@ func actionCommand(f *devFlags, a devcluster.Action) *cobra.Command {
 	all.Int32("to", 0, "the new leader or coordinator; default: the next one with a replica")
 	all.Bool("clients", false, "also make the node unreachable for clients")
 	all.Duration("delay", devcluster.DefaultDelay, "the latency to add")
-	all.Duration("wait", devcluster.DefaultWait, "how long to wait until the node is ready (0s: do not wait)")
+	until := ui.Either(a.Name == "restart", "the node is ready", "the errors have fired")
+	all.Duration("wait", devcluster.DefaultWait, "how long to wait until "+until+" (0s: do not wait)")
 	all.String("request", "", "Kafka's name of the API, such as Produce or OffsetCommit")
 	all.String("error", "", "Kafka's name of the error code, such as NOT_ENOUGH_REPLICAS")
 	all.Int32("count", 1, "the number of requests that fail, in the whole cluster")
@@ -110,7 +112,11 @@ func psCommand(f *devFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list := dc.Status(c.Context())
+			list, err := dc.Status(c.Context())
+			if err != nil {
+				return err
+			}
+
 			var rows [][]string
 			for _, n := range list {
 				state := cmp.Or(n.Faults.String(), ui.Either(n.Ready, "ready", ui.Either(n.Alive, "starting", "dead")))
@@ -119,8 +125,15 @@ func psCommand(f *devFlags) *cobra.Command {
 					ui.OrDash(n.Registry),
 				})
 			}
-			return l.PrintWide(c.OutOrStdout(), list, []string{"NODE", "PID", "STATE", "KAFKA", "RAFT", "ADMIN"},
+			err = l.PrintWide(c.OutOrStdout(), list, []string{"NODE", "PID", "STATE", "KAFKA", "RAFT", "ADMIN"},
 				[]string{"DIR", "LOG", "REGISTRY"}, rows)
+
+			if !l.AsJSON() && len(list) > 0 {
+				for _, unused := range list[0].UnusedErrors {
+					fmt.Fprintln(c.ErrOrStderr(), "chronik: note:", unused)
+				}
+			}
+			return err
 		},
 	}
 	l.Register(c)

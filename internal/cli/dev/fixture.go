@@ -23,9 +23,10 @@ import (
 )
 
 // fixtureSettings come before those of --set. With small files of the raftlog, a node allocates 9 MiB of the disk
-// instead of 140 MiB. And the first consumer of a group does not wait for others.
+// instead of 140 MiB. And the first consumer of a group does not wait for others. Retention goes by the records'
+// timestamps, so it would delete those with a fixed date at a random moment of a test.
 var fixtureSettings = []string{
-	"raftlog.file_bytes=4MiB", "raftlog.max_bytes=64MiB", "group.initial_rebalance_delay=0s",
+	"raftlog.file_bytes=4MiB", "raftlog.max_bytes=64MiB", "group.initial_rebalance_delay=0s", "topic.retention=0s",
 }
 
 // ownSettings are those that a fixture chooses for each node.

@@ -3,6 +3,7 @@
 package dev
 
 import (
+	"fmt"
 	"os"
 	"reflect"
 	"regexp"
@@ -47,6 +48,7 @@ func TestEachLanguageHasAll(t *testing.T) {
 			}
 		}
 
+		want("the present API version", fmt.Sprintf(`(?i)api_?version += %d\b`, apiVersion))
 		shared.Flags().VisitAll(func(f *pflag.Flag) { want("the option "+f.Name, "[\"`]--"+f.Name+`\b`) })
 		for field := range reflect.TypeFor[description]().Fields() {
 			if key, _, _ := strings.Cut(field.Tag.Get("json"), ","); key != "pid" {

@@ -106,13 +106,23 @@ func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, 
 	if cl.fixture == nil {
 		port = f.BasePort + 99 // after the Kafka ports of 99 nodes
 	}
-	control, err := cl.ServeControl(port)
+	control, err := cl.ServeControl(port, func(text string) { ui.Warn(errw, text) })
 	if err != nil {
 		return err
 	}
+	defer cl.warnOfUnusedErrors(errw)
 	defer control.Close()
 	cl.control = control.URL
 	return use(ctx, cl)
+}
+
+// warnOfUnusedErrors names the injected errors that no reset has reported.
+func (cl *running) warnOfUnusedErrors(w io.Writer) {
+	unused, err := cl.UnusedErrors()
+	if err != nil {
+		warn(w, "cannot tell whether the injected errors have fired: %v", err)
+	}
+	ui.Warn(w, devcluster.Sentences(unused)...)
 }
 
 // setUp takes the steps between ready nodes and a ready cluster.
@@ -147,8 +157,12 @@ func (f *devFlags) setUp(ctx context.Context, cl *running, out, errw io.Writer) 
 	return nil
 }
 
+// apiVersion rises when the packages in testkit need something new from 'chronik dev'. They refuse a lower one.
+const apiVersion = 1
+
 // description is the line that --json prints.
 type description struct {
+	APIVersion int               `json:"api_version"`
 	Bootstrap  string            `json:"bootstrap"`
 	Registry   string            `json:"registry"`
 	Admin      string            `json:"admin"`
@@ -169,7 +183,9 @@ type nodeDescription struct {
 }
 
 func (cl *running) describe() description {
-	d := description{Bootstrap: cl.Bootstrap(), Control: cl.control, Dir: cl.Dir(), PID: os.Getpid()}
+	d := description{
+		APIVersion: apiVersion, Bootstrap: cl.Bootstrap(), Control: cl.control, Dir: cl.Dir(), PID: os.Getpid(),
+	}
 	url := func(addr string) string { return ui.Either(addr == "", "", cl.AdminScheme()+"://"+addr) }
 	for _, n := range cl.Nodes {
 		d.Nodes = append(d.Nodes, nodeDescription{n.ID, n.PID, n.Kafka, url(n.Admin), url(n.Registry)})

@@ -32,7 +32,7 @@ type Node struct {
 	// LogFrom is the size of the log file when this process was started.
 	LogFrom int64 `json:"log_from,omitempty"`
 
-	// Notice is the reason why Restart has started the node without its registry.
+	// Notice is the reason why a restart has started the node without its registry.
 	Notice error `json:"-"`
 }
 
@@ -194,11 +194,15 @@ func (c *Cluster) save() error {
 	if err != nil {
 		return err
 	}
-	tmp := c.File() + ".tmp"
-	if err := os.WriteFile(tmp, append(b, '\n'), 0o644); err != nil {
+	return replaceFile(c.File(), b)
+}
+
+// replaceFile writes a text, of which no reader sees a part.
+func replaceFile(path string, text []byte) error {
+	if err := os.WriteFile(path+".tmp", append(text, '\n'), 0o644); err != nil {
 		return err
 	}
-	return os.Rename(tmp, c.File())
+	return os.Rename(path+".tmp", path)
 }
 
 // Dir returns the absolute path of the cluster's directory.

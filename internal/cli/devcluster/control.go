@@ -28,6 +28,7 @@ type Control struct {
 
 	dir    string
 	secret string // the path of URL
+	warn   func(text string)
 	server http.Server
 	cancel context.CancelFunc
 	// running is locked for reading by each request.
@@ -36,8 +37,8 @@ type Control struct {
 
 // ServeControl starts the control server on a loopback port. It takes a free one if port is 0 or in use. On a free port
 // and for a secure cluster, the URL ends in a secret. So it does not reach a later cluster that gets the same port, and
-// other users of the machine cannot use it.
-func (c *Cluster) ServeControl(port int) (*Control, error) {
+// other users of the machine cannot use it. warn gets the warnings that the client does not show itself.
+func (c *Cluster) ServeControl(port int, warn func(text string)) (*Control, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
 	if err != nil {
 		port = 0
@@ -46,7 +47,7 @@ func (c *Cluster) ServeControl(port int) (*Control, error) {
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Control{dir: c.dir, cancel: cancel}
+	s := &Control{dir: c.dir, warn: warn, cancel: cancel}
 	if port == 0 || c.Secure() {
 		s.secret = "/" + rand.Text()
 	}
@@ -130,7 +131,7 @@ func (s *Control) answer(r *http.Request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return c.Status(r.Context()), nil
+		return c.Status(r.Context())
 	case at < 0:
 		var routes []string
 		for _, a := range Actions {
@@ -145,7 +146,31 @@ func (s *Control) answer(r *http.Request) (any, error) {
 	case hasBody(r):
 		return nil, api.Errorf(api.ErrInput, "the request has a body: parameters belong in the URL, as in /kill?node=2")
 	}
-	result, err := Actions[at].Do(r.Context(), s.dir, params)
+	return s.do(r.Context(), Actions[at], params)
+}
+
+// do takes the two parameters that all routes have for the sake of fixtures, and carries out the action.
+func (s *Control) do(ctx context.Context, a Action, params url.Values) (Fields, error) {
+	var callers []string
+	for _, list := range params["test"] {
+		callers = append(callers, strings.Split(list, ",")...)
+	}
+	if slices.Contains(callers, "") {
+		return nil, api.Errorf(api.ErrInput, "test %q: want names, separated by commas", strings.Join(callers, ","))
+	}
+	quiet, err := strconv.ParseBool(params.Get("quiet"))
+	if err != nil && params.Has("quiet") {
+		return nil, api.Errorf(api.ErrInput, "quiet %q: want true or false", params.Get("quiet"))
+	}
+	params.Del("test")
+	params.Del("quiet")
+
+	result, err := a.Do(ctx, s.dir, params, callers...)
+	if !quiet || err != nil { // the response to an error has no warnings
+		for _, text := range result.Warnings {
+			s.warn(text)
+		}
+	}
 	return result.Fields, err
 }
 

@@ -26,7 +26,7 @@ func serveDead(t *testing.T, port int, secure bool) *Control {
 		testkit.NoErr(t, os.Mkdir(c.securePath(""), 0o700))
 		testkit.NoErr(t, c.writeSecure("ca.crt", nil))
 	}
-	s, err := c.ServeControl(port)
+	s, err := c.ServeControl(port, func(text string) { t.Errorf("a warning: %s", text) })
 	testkit.NoErr(t, err)
 	t.Cleanup(s.Close)
 	return s
@@ -89,6 +89,10 @@ func TestControlRefusesBadRequests(t *testing.T) {
 		{"/fail-next?request=Fetch&error=CORRUPT_MESSAGE&count=0", 400},
 		{"/fail-next?request=Fetch&error=CORRUPT_MESSAGE&count=1001", 400},
 		{"/fail-next?request=InitProducerId&error=UNKNOWN_SERVER_ERROR", 409},
+		{"/assert-fired?wait=soon", 400},
+		{"/reset?test=", 400},
+		{"/reset?test=a,", 400},
+		{"/reset?quiet=perhaps", 400},
 		{"/cutoff?node=1", 404},
 		{"", 404},
 	} {

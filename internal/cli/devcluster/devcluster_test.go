@@ -5,6 +5,7 @@ package devcluster
 import (
 	"errors"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -60,10 +61,12 @@ func TestParallelRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = lock.Close() }()
+	restart := Action{Params: ofNode("wait"), do: (*request).restart}
 	var wg sync.WaitGroup
 	for _, n := range c.Nodes {
 		wg.Go(func() {
-			if _, err := Restart(dir, n.ID); err != nil {
+			params := url.Values{"node": {strconv.Itoa(n.ID)}, "wait": {"0s"}}
+			if _, err := restart.Do(t.Context(), dir, params); err != nil {
 				t.Errorf("restart %d: %v", n.ID, err)
 			}
 		})
@@ -96,7 +99,7 @@ func TestRestartWithTakenPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = lock.Close() }()
-	_, err = Restart(c.dir, 1)
+	_, err = c.restart(1)
 	testkit.GoldenErr(t, "error", err, testkit.MaskValue(c.Nodes[0].Admin, "<admin>"))
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 	"time"
 
 	"chronik/internal/base/api"
@@ -89,8 +88,8 @@ func (r *request) selected(ctx context.Context) (*Node, error) {
 	return n, nil
 }
 
-// locked calls f with the present nodes, while no other request changes any of them.
-func (r *request) locked(f func(*Cluster) error) error {
+// locked calls f with the present nodes and the ledger, while no other request changes any of them.
+func (r *request) locked(f func(*Cluster, *ledger) error) error {
 	lock, err := lockFile(r.cluster.dir)
 	if err != nil {
 		return err
@@ -100,26 +99,37 @@ func (r *request) locked(f func(*Cluster) error) error {
 	if err != nil {
 		return err
 	}
-	return f(c)
+	return c.changeLedger(func(l *ledger) error { return f(c, l) })
 }
 
 // withNode calls f with the selected node, under the lock. The wait for a leader is outside, because a heal may end it.
-func (r *request) withNode(ctx context.Context, f func(*Node) error) error {
+func (r *request) withNode(ctx context.Context, f func(*Node, *ledger) error) error {
 	selected, err := r.selected(ctx)
 	if err != nil {
 		return err
 	}
-	return r.locked(func(c *Cluster) error {
+	return r.locked(func(c *Cluster, l *ledger) error {
 		n, err := c.Node(selected.ID)
 		if err != nil {
 			return err
 		}
-		return f(n)
+		return f(n, l)
+	})
+}
+
+// disturb is withNode for a function that causes a fault. That then belongs to the tests of the request.
+func (r *request) disturb(ctx context.Context, f func(*Node) error) error {
+	return r.withNode(ctx, func(n *Node, l *ledger) error {
+		if err := f(n); err != nil {
+			return err
+		}
+		l.claim(n.ID, r.tests)
+		return nil
 	})
 }
 
 func (r *request) kill(ctx context.Context) error {
-	return r.withNode(ctx, func(n *Node) error {
+	return r.disturb(ctx, func(n *Node) error {
 		if !n.Alive() {
 			return n.notRunning()
 		}
@@ -129,7 +139,7 @@ func (r *request) kill(ctx context.Context) error {
 }
 
 func (r *request) wipe(ctx context.Context) error {
-	return r.withNode(ctx, func(n *Node) error {
+	return r.disturb(ctx, func(n *Node) error {
 		if n.Alive() {
 			return hint.With(refusef("node %d runs", n.ID), fmt.Sprintf("'chronik dev kill %d' first", n.ID))
 		}
@@ -146,10 +156,19 @@ func (r *request) restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	n, err := r.start(selected.ID)
+
+	var n *Node
+	err = r.locked(func(c *Cluster, l *ledger) (err error) {
+		l.claim(selected.ID, r.tests) // the reset of another test may be waiting for the old process
+		if n, err = r.start(c, selected.ID); err == nil {
+			delete(l.Nodes, n.ID)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
+
 	err = ErrNotReady
 	if r.wait > 0 {
 		err = r.cluster.WaitNode(ctx, n, r.wait)
@@ -163,8 +182,8 @@ func (r *request) restart(ctx context.Context) error {
 	return nil
 }
 
-func (r *request) start(id int) (*Node, error) {
-	n, err := Restart(r.cluster.dir, id)
+func (r *request) start(c *Cluster, id int) (*Node, error) {
+	n, err := c.restart(id)
 	if n.Notice != nil {
 		r.Notes += fmt.Sprintln("chronik:", n.Notice)
 	}
@@ -173,7 +192,7 @@ func (r *request) start(id int) (*Node, error) {
 
 // addFault changes the faults of the selected node. Its other faults stay.
 func (r *request) addFault(ctx context.Context, change func(*devnode.Faults)) error {
-	return r.withNode(ctx, func(n *Node) error {
+	return r.disturb(ctx, func(n *Node) error {
 		s, err := n.state()
 		if err != nil {
 			return err
@@ -208,93 +227,26 @@ func (r *request) slowDown(ctx context.Context) error {
 	return r.addFault(ctx, func(f *devnode.Faults) { f.DelayMs = r.delay.Milliseconds() })
 }
 
-func (r *request) heal(ctx context.Context) error {
-	if len(r.given) == 0 {
-		healed, err := r.healAll(ctx)
-		r.answer(Fields{"node": 0, "nodes": healed}, "no running node has a fault now")
-		for i := range r.cluster.Nodes {
-			if n := &r.cluster.Nodes[i]; !n.Alive() {
-				r.Notes += fmt.Sprintf("chronik: node %d is dead; 'chronik dev restart %[1]d' starts it\n", n.ID)
-			}
-		}
-		return err
-	}
-	return r.withNode(ctx, func(n *Node) error {
-		if _, err := n.state(); err != nil {
-			return err
-		}
-		r.answer(Fields{"node": n.ID, "faults": devnode.Faults{}}, "node %d has no fault now", n.ID)
-		return n.setFaults(ctx, devnode.Faults{})
-	})
-}
-
-// healAll withdraws the injected errors, heals the nodes that have faults, and returns their ids.
-func (r *request) healAll(ctx context.Context) ([]int, error) {
-	healed := []int{}
-	err := r.locked(func(c *Cluster) (err error) {
-		r.cluster, err = c, devnode.FailuresOf(c.dir).Clear()
-		for _, n := range c.Nodes {
-			s, unknown := n.state()
-			switch {
-			case s.Faults != devnode.Faults{}:
-				healed, err = append(healed, n.ID), errors.Join(err, n.setFaults(ctx, devnode.Faults{}))
-			case !errors.Is(unknown, api.ErrRefused):
-				err = errors.Join(err, unknown)
-			}
-		}
-		return err
-	})
-	return healed, err
-}
-
-func (r *request) reset(ctx context.Context) error {
-	changed, err := r.healAll(ctx)
-	if err != nil {
-		return err
-	}
-	for i, n := range r.cluster.Nodes {
-		if !n.Alive() {
-			started, err := r.start(n.ID)
-			if err != nil {
-				return err
-			}
-			r.cluster.Nodes[i], changed = *started, append(changed, n.ID)
-		}
-	}
-	for _, n := range r.cluster.Nodes {
-		err := r.cluster.WaitNode(ctx, &n, nodeTimeout)
-		if errors.Is(err, ErrNotReady) {
-			_, why := n.Get(ctx, "/readyz")
-			return hint.With(fmt.Errorf("node %d is not ready after %v: %w", n.ID, nodeTimeout, cmp.Or(why, err)),
-				"a cluster does not come back by itself after most of its nodes were wiped; its log is "+
-					r.cluster.LogPath(n.ID))
-		}
-		if err != nil {
-			return fmt.Errorf("wait for node %d: %w", n.ID, err)
-		}
-	}
-	slices.Sort(changed)
-	r.answer(Fields{"node": 0, "nodes": changed}, "all nodes are ready and have no fault")
-	const late = "the nodes do not reach each other, or a wiped one still lacks replicas,"
-	return r.awaitViews(ctx, late, func(views []view) (bool, error) {
-		return agreed(views).node != 0 && !slices.ContainsFunc(views, func(v view) bool { return !v.Complete }), nil
-	})
-}
-
 // Status is a node as 'chronik dev ps' shows it.
 type Status struct {
 	Node
 	Alive  bool           `json:"alive"`
 	Ready  bool           `json:"ready"`
 	Faults devnode.Faults `json:"faults"`
+	// UnusedErrors belong to the whole cluster, so all nodes have the same.
+	UnusedErrors []UnusedError `json:"unused_errors"`
 }
 
 // Status returns the status of all nodes.
-func (c *Cluster) Status(ctx context.Context) []Status {
+func (c *Cluster) Status(ctx context.Context) ([]Status, error) {
+	unused, err := c.UnusedErrors()
+	if err != nil {
+		return nil, err
+	}
 	return task.Map(c.Nodes, func(n Node) Status {
 		state, _ := n.state() // a node that takes no faults has none
-		s := Status{Node: n, Alive: n.Alive(), Faults: state.Faults}
+		s := Status{Node: n, Alive: n.Alive(), Faults: state.Faults, UnusedErrors: unused}
 		s.Ready = s.Alive && !s.Faults.Frozen && n.Ready(ctx)
 		return s
-	})
+	}), nil
 }

@@ -57,7 +57,7 @@ func (r *request) checkFailure() error {
 }
 
 func (r *request) failNext(context.Context) error {
-	return r.locked(func(c *Cluster) error {
+	return r.locked(func(c *Cluster, l *ledger) error {
 		var refusal error
 		takesFaults := slices.ContainsFunc(c.Nodes, func(n Node) bool {
 			_, err := n.state()
@@ -69,7 +69,8 @@ func (r *request) failNext(context.Context) error {
 		}
 
 		api, name := r.given.Get("request"), r.given.Get("error")
-		waiting, err := devnode.FailuresOf(c.dir).Add(api, errorsByName()[name], r.count)
+		wanted := UnusedError{Request: api, Error: name, Count: r.count}
+		waiting, err := l.inject(devnode.FailuresOf(c.dir), wanted, r.tests)
 		fields := Fields{"node": 0, "waiting": waiting}
 		r.answer(fields, "the next %s request fails with %s", api, name)
 		if r.count > 1 {

@@ -42,6 +42,7 @@ var Actions = []Action{
 	{"cut-off", "isolate node N from the others: a network partition", ofNode("clients"), (*request).cutOff},
 	{"slow-down", "delay all that clients and other nodes send to node N", ofNode("delay"), (*request).slowDown},
 	{failNext, "answer the next Kafka request of a kind with an error code", failureParams, (*request).failNext},
+	{"assert-fired", "fail unless each error of fail-next has fired", []string{"wait"}, (*request).assertFired},
 	{"heal", "undo freeze, cut-off and slow-down of node N; without N, also fail-next", ofNode(), (*request).heal},
 	{"reset", "heal all nodes, start the dead ones, and wait until all are ready", nil, (*request).reset},
 	{"move-leader", "move the leader of a partition", []string{"topic", "partition", "to"}, (*request).move},
@@ -64,6 +65,8 @@ type Result struct {
 	Text   string
 	// Notes are lines for the user. They may also come with an error.
 	Notes string
+	// Warnings name the injected errors that a test has not used. They may also come with an error.
+	Warnings []string
 }
 
 // request is one use of an Action.
@@ -71,6 +74,7 @@ type request struct {
 	Result
 	cluster *Cluster
 	given   url.Values
+	tests   tests
 
 	node, to    int
 	subject     broker.Subject
@@ -81,7 +85,9 @@ type request struct {
 
 // Do carries out the action on the cluster in dir, and returns when it is in effect. Any number of goroutines and
 // processes may call it at the same time. An error about the parameters matches api.ErrInput.
-func (a Action) Do(ctx context.Context, dir string, params url.Values) (Result, error) {
+//
+// callers name the tests for which the action is done. Then heal, reset and assert-fired leave out the faults of others.
+func (a Action) Do(ctx context.Context, dir string, params url.Values, callers ...string) (Result, error) {
 	r, err := a.parseParams(params)
 	if err != nil {
 		return Result{}, api.Mark(err, api.ErrInput)
@@ -89,6 +95,7 @@ func (a Action) Do(ctx context.Context, dir string, params url.Values) (Result, 
 	if r.cluster, err = Load(dir); err != nil {
 		return Result{}, err
 	}
+	r.tests = callers
 	err = a.do(r, ctx)
 	return r.Result, err
 }

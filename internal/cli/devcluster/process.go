@@ -72,17 +72,8 @@ func (c *Cluster) StartAll() error {
 	return nil
 }
 
-// Restart starts node id of the cluster in dir again. It kills the node first if it runs.
-func Restart(dir string, id int) (Node, error) {
-	lock, err := lockFile(dir)
-	if err != nil {
-		return Node{}, err
-	}
-	defer func() { _ = lock.Close() }() // the lock ends with the process anyway
-	c, err := Load(dir)
-	if err != nil {
-		return Node{}, err
-	}
+// restart starts node id again. It kills the node first if it runs. The caller has the lock of the cluster.
+func (c *Cluster) restart(id int) (Node, error) {
 	n, err := c.Node(id)
 	if err != nil {
 		return Node{}, err

@@ -102,7 +102,7 @@ func TestBlockedRegistry(t *testing.T) {
 	if c.RegistryURLs() != "http://"+free || lastRegistry(c.Nodes[0]) != "" {
 		t.Errorf("%+v", c.Nodes)
 	}
-	if n, err := Restart(c.dir, 1); err != nil || n.Notice == nil || lastRegistry(n) != "" {
+	if n, err := testkit.Must(Load(c.dir)).restart(1); err != nil || n.Notice == nil || lastRegistry(n) != "" {
 		t.Errorf("%+v, %v", n, err)
 	}
 }

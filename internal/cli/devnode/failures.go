@@ -1,6 +1,7 @@
 package devnode
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,9 +29,16 @@ type Failures struct{ dir string }
 // FailuresOf returns the Failures of the cluster in a directory.
 func FailuresOf(cluster string) Failures { return Failures{filepath.Join(cluster, FailuresName)} }
 
-// Add appends errors to those of an API, and returns how many wait at most. The caller has the lock of the cluster.
-func (f Failures) Add(apiName string, code *kerr.Error, count int) (waiting int, err error) {
-	dir := filepath.Join(f.dir, apiName)
+// Span names consecutive positions among the errors of an API. The lowest position fires first.
+type Span struct {
+	API          string
+	First, Count int
+}
+
+// Add fills a new span with an error, and returns how many wait at most for its API. The caller has the lock of the
+// cluster.
+func (f Failures) Add(s Span, code *kerr.Error) (waiting int, err error) {
+	dir := filepath.Join(f.dir, s.API)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
@@ -38,22 +46,50 @@ func (f Failures) Add(apiName string, code *kerr.Error, count int) (waiting int,
 	if err != nil {
 		return 0, err
 	}
-	if len(files)+count > MaxFailures {
+	if len(files)+s.Count > MaxFailures {
 		return 0, api.Errorf(api.ErrRefused, "%d errors wait for %s requests already, and the limit is %d", len(files),
-			apiName, MaxFailures)
+			s.API, MaxFailures)
 	}
 
-	last := 0
-	if len(files) > 0 {
-		last, _ = parseFailure(files[len(files)-1].Name())
-	}
-	for i := range count {
-		name := fmt.Sprintf(failureName, last+1+i, code.Code)
+	for i := range s.Count {
+		name := fmt.Sprintf(failureName, s.First+i, code.Code)
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			return 0, err
+			_, left := f.Withdraw(s)
+			return 0, errors.Join(err, left)
 		}
 	}
-	return len(files) + count, nil
+	return len(files) + s.Count, nil
+}
+
+// Waiting returns how many errors of a span have not fired.
+func (f Failures) Waiting(s Span) (int, error) {
+	paths, err := f.paths(s)
+	return len(paths), err
+}
+
+// Withdraw takes the errors of a span back, and returns how many had not fired.
+func (f Failures) Withdraw(s Span) (count int, err error) {
+	paths, err := f.paths(s)
+	for _, path := range paths {
+		switch err := os.Remove(path); {
+		case err == nil:
+			count++
+		case !errors.Is(err, os.ErrNotExist): // otherwise it has just fired
+			return count, err
+		}
+	}
+	return count, err
+}
+
+func (f Failures) paths(s Span) (paths []string, err error) {
+	dir := filepath.Join(f.dir, s.API)
+	files, err := os.ReadDir(dir)
+	for _, file := range files {
+		if at, code := parseFailure(file.Name()); code != nil && at >= s.First && at < s.First+s.Count {
+			paths = append(paths, filepath.Join(dir, file.Name()))
+		}
+	}
+	return paths, err
 }
 
 // Clear withdraws all errors. The caller has the lock of the cluster.

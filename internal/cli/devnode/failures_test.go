@@ -16,12 +16,12 @@ import (
 
 func TestFailuresKeepTheirOrder(t *testing.T) {
 	f := FailuresOf(t.TempDir())
-	testkit.Must(f.Add("Produce", kerr.RequestTimedOut, 10))
-	testkit.Must(f.Add("Fetch", kerr.CorruptMessage, 1))
+	testkit.Must(f.Add(Span{"Produce", 1, 10}, kerr.RequestTimedOut))
+	testkit.Must(f.Add(Span{"Fetch", 11, 1}, kerr.CorruptMessage))
 	for range 9 {
 		_ = f.take("Produce")
 	}
-	if waiting := testkit.Must(f.Add("Produce", kerr.UnknownServerError, 1)); waiting != 2 {
+	if waiting := testkit.Must(f.Add(Span{"Produce", 12, 1}, kerr.UnknownServerError)); waiting != 2 {
 		t.Errorf("%d errors wait", waiting)
 	}
 	for _, want := range []*kerr.Error{kerr.RequestTimedOut, kerr.UnknownServerError, nil} {
@@ -30,7 +30,7 @@ func TestFailuresKeepTheirOrder(t *testing.T) {
 		}
 	}
 
-	_, err := f.Add("Fetch", kerr.CorruptMessage, MaxFailures)
+	_, err := f.Add(Span{"Fetch", 13, MaxFailures}, kerr.CorruptMessage)
 	testkit.WantErr(t, err, api.ErrRefused)
 	testkit.NoErr(t, f.Clear())
 	if got := f.take("Fetch"); got != nil {
@@ -40,7 +40,7 @@ func TestFailuresKeepTheirOrder(t *testing.T) {
 
 func TestEachFailureIsTakenOnce(t *testing.T) {
 	dir := t.TempDir()
-	testkit.Must(FailuresOf(dir).Add("Produce", kerr.RequestTimedOut, 200))
+	testkit.Must(FailuresOf(dir).Add(Span{"Produce", 1, 200}, kerr.RequestTimedOut))
 	var taken atomic.Int32
 	var nodes sync.WaitGroup
 	for range 8 {

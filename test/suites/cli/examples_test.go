@@ -19,7 +19,7 @@ var exampleOrder = []string{
 	"health", "group list", "group describe",
 	"group reset", "group delete", "quota set", "quota list", "quota remove", "txn list", "txn describe", "txn abort",
 	"snapshot create", "snapshot list", "cluster rebalance", "bench produce", "topic delete",
-	"dev slow-down", "dev cut-off", "dev fail-next", "dev heal", "dev reset",
+	"dev slow-down", "dev cut-off", "dev fail-next", "dev heal", "dev reset", "dev assert-fired",
 	"dev kill", "dev wipe", "dev restart", "config print", "config check", "config reference", "version",
 }
 

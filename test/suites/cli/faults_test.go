@@ -40,6 +40,8 @@ type faulty struct {
 type faultAnswer struct {
 	Node, From int
 	Nodes      []int
+	Kept       []int
+	Unused     []unusedError `json:"unused_errors"`
 	Error      string
 }
 

@@ -97,6 +97,7 @@ func (f *fixture) awaitEnd() {
 
 type addresses struct {
 	Bootstrap, Registry, Dir string
+	Control                  string
 	PID                      int
 	Nodes                    []struct{ Kafka string }
 }

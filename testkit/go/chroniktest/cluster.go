@@ -28,10 +28,16 @@ import (
 const (
 	binaryVariable = "CHRONIK_TEST_BINARY"
 	stopTimeout    = time.Minute
+	warningPrefix  = "chronik: warning: "
+	// apiVersion is the lowest api_version of "chronik dev" that has all that this package uses.
+	apiVersion = 1
 )
 
 // ErrNoBinary means that the binary chronik was not found.
 var ErrNoBinary = errors.New("the chronik binary is not on the PATH: install it, or name its file in " + binaryVariable)
+
+// ErrOldBinary means that the binary chronik lacks something that this package uses.
+var ErrOldBinary = errors.New("the chronik binary is too old for this package")
 
 // Cluster is a running cluster on free ports. Its methods are safe for concurrent use.
 type Cluster struct {
@@ -54,6 +60,8 @@ type Cluster struct {
 
 	process  *exec.Cmd
 	messages messages
+	owners   owners
+	test     string // the name of the test that has called Start
 	stopped  atomic.Bool
 	stop     func() error
 }
@@ -99,15 +107,13 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.test = t.Name()
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log("the logs of Chronik end with:\n" + c.Logs(10))
 		}
 		if err := c.Stop(); err != nil {
 			t.Error(err)
-		}
-		for _, warning := range c.Warnings() {
-			t.Log(warning)
 		}
 	})
 	return c
@@ -126,7 +132,7 @@ func New(opts ...Option) (*Cluster, error) {
 		}
 	}
 
-	c := &Cluster{process: exec.Command(o.program, o.flags...)}
+	c := &Cluster{process: exec.Command(o.program, o.flags...), owners: owners{ended: map[string]bool{}}}
 	c.process.Stderr, c.stop = &c.messages, sync.OnceValue(c.end)
 	out, err := c.process.StdoutPipe()
 	if err == nil {
@@ -136,16 +142,23 @@ func New(opts ...Option) (*Cluster, error) {
 		return nil, fmt.Errorf("cannot run %s: %w", o.program, err)
 	}
 
+	var has struct {
+		Version int `json:"api_version"`
+	}
 	line, err := bufio.NewReader(out).ReadBytes('\n')
-	if err != nil || json.Unmarshal(line, c) != nil {
+	if err != nil || json.Unmarshal(line, c) != nil || json.Unmarshal(line, &has) != nil {
 		_ = c.Stop() // its messages have the cause
 		return nil, fmt.Errorf("the cluster has not started:\n%s%s", line, &c.messages)
+	}
+	if has.Version < apiVersion {
+		_ = c.Stop() // the version matters more
+		return nil, fmt.Errorf("%w: replace %s with that of the package's release", ErrOldBinary, o.program)
 	}
 	c.Brokers = strings.Split(c.Bootstrap, ",")
 	return c, nil
 }
 
-// Stop stops the nodes, and removes their data. A second call only repeats the result.
+// Stop stops the nodes, removes their data, and prints the warnings. A second call only repeats the result.
 func (c *Cluster) Stop() error { return c.stop() }
 
 func (c *Cluster) end() error {
@@ -156,7 +169,19 @@ func (c *Cluster) end() error {
 	if err := c.process.Wait(); err != nil {
 		return fmt.Errorf("chronik dev has ended with %w:\n%s", err, &c.messages)
 	}
+
+	for _, warning := range c.Warnings() {
+		printWarning(c.test, warning)
+	}
 	return nil
+}
+
+// printWarning does not use t.Log, which shows nothing of a test that passes, except with -v.
+func printWarning(test, line string) {
+	if test != "" {
+		line += " (in " + test + ")"
+	}
+	fmt.Fprintln(os.Stderr, line)
 }
 
 // Logs returns the last lines of "chronik dev" and of each node.
@@ -180,7 +205,7 @@ func (c *Cluster) Logs(lines int) string {
 // Warnings returns the warnings so far, such as one about an ignored environment variable, or a node that has exited.
 func (c *Cluster) Warnings() (all []string) {
 	for _, line := range strings.Split(c.messages.String(), "\n") {
-		if strings.HasPrefix(line, "chronik: warning: ") {
+		if strings.HasPrefix(line, warningPrefix) {
 			all = append(all, line)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -126,6 +127,71 @@ func TestFailedStart(t *testing.T) {
 	wantText(t, err, "cannot run ./from-the-environment")
 	_, err = New(Program("./from-the-option"))
 	wantText(t, err, "cannot run ./from-the-option")
+}
+
+func TestOldBinary(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "chronik")
+	if err := os.WriteFile(program, []byte("#!/bin/sh\necho {}\nexec sleep 60\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := New(Program(program)); !errors.Is(err, ErrOldBinary) {
+		t.Error(err)
+	}
+}
+
+// TestUnusedErrors runs itself in a second process, which must pass, and name each error once without -v.
+func TestUnusedErrors(t *testing.T) {
+	if os.Getenv("WITH_UNUSED_ERRORS") != "" {
+		c := Start(t, Nodes(1))
+		c.FailNext(t, "EndTxn", "PRODUCER_FENCED", 1)
+		wantText(t, refusal(t, func(t testing.TB) { c.AssertFiredWithin(t, 0) }), "PRODUCER_FENCED")
+		c.Reset(t)
+		c.AssertFired(t)
+		c.FailNext(t, "Produce", "INVALID_RECORD", 1)
+		return
+	}
+
+	t.Setenv("WITH_UNUSED_ERRORS", "1")
+	out, err := exec.Command(os.Args[0], "-test.run=^TestUnusedErrors$").CombinedOutput()
+	want := regexp.MustCompile(`^.*PRODUCER_FENCED.*TestUnusedErrors.*\n.*INVALID_RECORD.*TestUnusedErrors.*\nPASS`)
+	if err != nil || !want.Match(out) {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestParallelTestsKeepTheirFaults(t *testing.T) {
+	c := Start(t, Nodes(1))
+	injected, checked, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		t.Run("first, with faults", func(t *testing.T) {
+			defer func() {
+				close(injected)
+				<-checked
+			}()
+			c.FailNext(t, "EndTxn", "PRODUCER_FENCED", 1)
+			c.Freeze(t, NodeID(1))
+		})
+	}()
+
+	<-injected
+	t.Run("first", func(t *testing.T) {
+		c.AssertFiredWithin(t, 0)
+		c.Heal(t)
+		c.Reset(t)
+		wantText(t, chronik(t, c, "dev ps"), " frozen ")
+		wantText(t, chronik(t, c, "dev ps"), "PRODUCER_FENCED")
+	})
+	close(checked)
+	<-ended
+
+	reset := func(t *testing.T) {
+		c.Reset(t)
+		wantText(t, chronik(t, c, "dev ps"), " ready ")
+	}
+	t.Run("the faults of an ended test", reset)
+	c.Freeze(t, NodeID(1))
+	t.Run("the faults of the parent", reset)
 }
 
 // TestKilledTest runs itself in a second process, and kills that. The directory goes after the nodes.

@@ -115,26 +115,45 @@ func (c *Cluster) FailNext(t testing.TB, request, code string, count int) {
 	c.post(t, "fail-next", parameters{"request": request, "error": code, "count": count})
 }
 
-// Heal undoes Freeze, CutOff and SlowDown of some nodes. Without nodes it heals all, and also undoes FailNext.
+// AssertFired calls t.Fatal unless each error of this test's FailNext has fired. It waits for up to 10 seconds.
+func (c *Cluster) AssertFired(t testing.TB) {
+	t.Helper()
+	c.AssertFiredWithin(t, 10*time.Second)
+}
+
+// AssertFiredWithin is AssertFired with another limit.
+func (c *Cluster) AssertFiredWithin(t testing.TB, wait time.Duration) {
+	t.Helper()
+	c.send(t, "assert-fired", c.owners.of(t, false), parameters{"wait": wait})
+}
+
+// Heal undoes Freeze, CutOff and SlowDown of some nodes. Without nodes it heals all, and also undoes FailNext, except
+// for the faults of parallel tests.
 func (c *Cluster) Heal(t testing.TB, nodes ...NodeID) {
 	t.Helper()
 	if len(nodes) == 0 {
-		c.post(t, "heal")
+		c.send(t, "heal", c.owners.of(t, true))
 	}
 	for _, node := range nodes {
-		c.post(t, "heal", node)
+		c.send(t, "heal", node)
 	}
 }
 
-// Reset heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay.
+// Reset heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay. It
+// prints a warning for each injected error that has not fired.
+//
+// The faults of parallel tests stay. While a node has one, Reset does not wait.
 func (c *Cluster) Reset(t testing.TB) {
 	t.Helper()
-	c.post(t, "reset")
+	for _, text := range c.send(t, "reset", c.owners.of(t, true), parameters{"quiet": true}).Warnings {
+		printWarning(t.Name(), warningPrefix+text)
+	}
 }
 
 type answer struct {
 	Node        NodeID
 	Ready       bool
+	Warnings    []string
 	Error, Hint string
 }
 
@@ -142,7 +161,13 @@ type answer struct {
 // timeout, which ends only the wait for a process that hangs.
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Minute}
 
-func (c *Cluster) post(t testing.TB, action string, parts ...Target) (a answer) {
+// post sends a fault that belongs to t.
+func (c *Cluster) post(t testing.TB, action string, parts ...Target) answer {
+	t.Helper()
+	return c.send(t, action, append(parts, c.owners.add(t))...)
+}
+
+func (c *Cluster) send(t testing.TB, action string, parts ...Target) (a answer) {
 	t.Helper()
 	if c.stopped.Load() {
 		t.Fatalf("%s: the cluster is stopped", action)

@@ -7,6 +7,7 @@
 //   await chronik.kill({ topic: "orders" });
 //   await chronik.stop();
 
+import { randomUUID } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
@@ -18,6 +19,9 @@ export { ChronikError };
 
 // Chronik's own limits are shorter, so this one ends only the wait for a process that hangs.
 const ANSWER_MS = 300_000;
+// The lowest api_version of "chronik dev" that has all that this package uses.
+const API_VERSION = 1;
+const WARNING = "chronik: warning: ";
 
 export interface Options {
   /** The number of nodes. The default is 3. */
@@ -45,6 +49,7 @@ export type Target = number | { topic: string; partition?: number; group?: never
 
 /** The line that "chronik dev --json" prints. */
 type Addresses = Pick<Cluster, "bootstrap" | "registry" | "admin" | "control" | "dir" | "nodes" | "env"> & {
+  api_version?: number;
   client_file?: string;
 };
 
@@ -53,6 +58,7 @@ type Parameters = Record<string, string | number | boolean | undefined>;
 interface Answer {
   node: number;
   ready?: boolean;
+  warnings?: string[];
   error?: string;
   hint?: string;
 }
@@ -67,7 +73,14 @@ export async function startChronik(options: Options = {}): Promise<Cluster> {
   for (const [key, value] of Object.entries(settings)) flags.push(`--set=${key}=${value}`);
 
   const child = new Process(program, flags);
-  return new Cluster(child, (await child.ready()) as Addresses);
+  const ready = (await child.ready()) as Addresses;
+  if ((ready.api_version ?? 0) < API_VERSION) {
+    await child.stop().catch(() => {}); // the version matters more
+    throw new ChronikError(
+      `the chronik binary is too old for this package: replace ${program} with that of the package's release`,
+    );
+  }
+  return new Cluster(child, ready);
 }
 
 /**
@@ -94,10 +107,14 @@ export class Cluster {
   /** The environment variables that "chronik dev run" gives to its command. */
   readonly env: Readonly<Record<string, string>>;
   readonly #process: Process;
+  readonly #ready: Addresses;
+  readonly #test: string | undefined;
 
   /** @internal */
-  constructor(child: Process, ready: Addresses) {
+  constructor(child: Process, ready: Addresses, test?: string) {
     this.#process = child;
+    this.#ready = ready;
+    this.#test = test;
     this.bootstrap = ready.bootstrap;
     this.brokers = ready.bootstrap.split(",");
     this.registry = ready.registry;
@@ -109,13 +126,24 @@ export class Cluster {
     this.env = ready.env;
   }
 
-  /** Stops the nodes, and removes their data. A second call does nothing. */
-  stop(): Promise<void> {
-    return this.#process.stop();
+  /**
+   * Returns this cluster for one of several concurrent tests, which must call reset() on it. There, heal(), reset() and
+   * assertFired() leave out the faults of the other tests.
+   */
+  forTest(): Cluster {
+    return new Cluster(this.#process, this.#ready, randomUUID());
   }
 
+  /** Stops the nodes, removes their data, and prints the warnings. A second call does nothing. */
+  async stop(): Promise<void> {
+    const first = !this.#process.stopped;
+    await this.#process.stop();
+    if (first) this.warnings().forEach(printWarning);
+  }
+
+  /** Stops the cluster. For the result of forTest(), it only undoes the faults. */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop();
+    return this.#test === undefined ? this.stop() : this.reset();
   }
 
   /** Returns the last messages of "chronik dev" and of each node. */
@@ -131,7 +159,7 @@ export class Cluster {
 
   /** Returns the warnings so far, such as one about an ignored environment variable, or a node that has exited. */
   warnings(): string[] {
-    return this.#process.messages.split("\n").filter((line) => line.startsWith("chronik: warning: "));
+    return this.#process.messages.split("\n").filter((line) => line.startsWith(WARNING));
   }
 
   /** Kills a node with SIGKILL. */
@@ -193,14 +221,24 @@ export class Cluster {
     await this.#post("fail-next", { request, error, ...check("failNext", options, "count") });
   }
 
+  /** Throws unless each error of failNext has fired, or does so within waitMs. */
+  async assertFired(options: { waitMs?: number } = {}): Promise<void> {
+    const { waitMs = 10_000 } = check("assertFired", options, "waitMs");
+    await this.#post("assert-fired", { wait: `${waitMs}ms` });
+  }
+
   /** Undoes freeze, cutOff and slowDown of a node. Without one it heals all, and also undoes failNext. */
   async heal(node?: number): Promise<void> {
     await this.#post("heal", { node });
   }
 
-  /** Heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay. */
+  /**
+   * Heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay. It
+   * prints a warning for each injected error that has not fired.
+   */
   async reset(): Promise<void> {
-    await this.#post("reset", {});
+    const { warnings = [] } = await this.#post("reset", { quiet: true });
+    for (const text of warnings) printWarning(WARNING + text);
   }
 
   async #fault(action: string, target: Target, more: Parameters = {}): Promise<number> {
@@ -210,6 +248,7 @@ export class Cluster {
   async #post(action: string, parameters: Parameters): Promise<Answer> {
     if (this.#process.stopped) throw new ChronikError(`${action}: the cluster is stopped`);
     const url = new URL(`${this.control}/${action}`);
+    if (this.#test !== undefined) url.searchParams.set("test", this.#test);
     for (const [name, value] of Object.entries(parameters)) {
       if (typeof value === "object") throw new ChronikError(`${action}: ${name} is an object: want a string or a number`);
       if (value !== undefined) url.searchParams.set(name, String(value));
@@ -229,6 +268,11 @@ export class Cluster {
     if (answer.error) throw new ChronikError(`${action}: ${answer.error}\n${answer.hint ?? ""}`.trim());
     return answer;
   }
+}
+
+/** Some test suites fail for any use of console.warn. */
+function printWarning(line: string): void {
+  process.stderr.write(`${line}\n`);
 }
 
 function selecting(action: string, target: Target): Parameters {

@@ -77,6 +77,38 @@ test("a failed start names the cause", async (t) => {
   await assert.rejects(startChronik({ program: "./from-the-option" }), /cannot run .\/from-the-option/);
 });
 
+test("an old binary is refused", async () => {
+  writeFileSync("old", "#!/bin/sh\necho {}\nexec sleep 60\n", { mode: 0o700 });
+  await assert.rejects(startChronik({ program: "./old" }), /too old.*\.\/old/);
+});
+
+test("unused errors are reported once", async (t) => {
+  const write = t.mock.method(process.stderr, "write", () => true);
+  const cluster = await startChronik({ nodes: 1 });
+  await cluster.failNext("EndTxn", "PRODUCER_FENCED");
+  await assert.rejects(cluster.assertFired({ waitMs: 0 }), /PRODUCER_FENCED/);
+  await cluster.reset();
+  await cluster.assertFired();
+  await cluster.failNext("Produce", "INVALID_RECORD");
+  await cluster.stop();
+  await cluster.stop();
+  const printed = write.mock.calls.map((call) => call.arguments[0]).join("");
+  assert.match(printed, /^.*PRODUCER_FENCED.*\n.*INVALID_RECORD.*\n$/);
+});
+
+test("concurrent tests keep their faults", async (t) => {
+  const cluster = await startChronik({ nodes: 1 });
+  t.after(() => cluster.stop());
+  const ps = ["dev", "ps", "--json", "--data-dir", cluster.dir];
+  const alive = () => JSON.parse(execFileSync("chronik", ps, { encoding: "utf8" }))[0].alive;
+  const first = cluster.forTest();
+  await first.kill(1);
+  await cluster.forTest().reset();
+  assert.equal(alive(), false);
+  await first[Symbol.asyncDispose]();
+  assert.equal(alive(), true);
+});
+
 for (const killed of [true, false]) {
   test(`nothing is left of a CommonJS test that ${killed ? "is killed" : "forgets stop()"}`, async (t) => {
     const script = `require("chronik").startChronik({ nodes: 1 }).then((c) => console.log(c.dir)); process.stdin.resume()`;

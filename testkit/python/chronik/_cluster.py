@@ -1,10 +1,13 @@
 """The cluster with its addresses and its faults."""
 
+import copy
 import http.client
 import json
 import os
+import sys
+import uuid
 from collections.abc import Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -14,6 +17,14 @@ from ._process import ChronikError, Process, find_program
 
 # Chronik's own limits are shorter, so this one ends only the wait for a process that hangs.
 ANSWER_SECONDS = 300
+# The lowest api_version of "chronik dev" that has all that this package uses.
+API_VERSION = 1
+WARNING = "chronik: warning: "
+
+
+def show_warning(line: str) -> None:
+    """The plugin for pytest replaces this. warnings.warn() would fail the tests that run with "-W error"."""
+    print(line, file=sys.stderr)
 
 
 def files_of(apply: str | os.PathLike[str] | Sequence[str | os.PathLike[str]] | None) -> list[str]:
@@ -81,6 +92,14 @@ class Cluster:
             command.append("--secure")
         self._process = Process(command)
         ready = self._process.wait_ready()
+        if ready.get("api_version", 0) < API_VERSION:
+            with suppress(ChronikError):  # the version matters more
+                self._process.stop()
+            raise ChronikError(
+                f"the chronik binary is too old for this package: replace {command[0]} with that of the package's release"
+            )
+
+        self._test: str | None = None
         self.bootstrap = ready["bootstrap"]
         self.registry = ready["registry"]
         self.admin = ready["admin"]
@@ -94,15 +113,30 @@ class Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.stop()
+        if self._test is None:
+            self.stop()
+        else:
+            self.reset()
 
     def __repr__(self) -> str:
         return f"<Cluster {self.bootstrap}>"
 
     def stop(self) -> None:
-        """Stops the nodes, and removes their data. A second call does nothing."""
+        """Stops the nodes, removes their data, and shows the warnings. A second call does nothing."""
         if not self._process.stopped:
             self._process.stop()
+            for line in self.warnings():
+                show_warning(line)
+
+    def for_test(self) -> "Cluster":
+        """Returns this cluster for one of several tests that run in threads.
+
+        There, heal(), reset() and assert_fired() leave out the faults of the other tests. The test must call reset(), or
+        use a with block, which does that.
+        """
+        own = copy.copy(self)
+        own._test = uuid.uuid4().hex
+        return own
 
     def logs(self, lines: int = 10) -> str:
         """Returns the last messages of "chronik dev" and of each node."""
@@ -113,7 +147,7 @@ class Cluster:
 
     def warnings(self) -> list[str]:
         """Returns the warnings so far, such as one about an ignored environment variable, or a node that has exited."""
-        return [line for line in self._process.messages().splitlines() if line.startswith("chronik: warning: ")]
+        return [line for line in self._process.messages().splitlines() if line.startswith(WARNING)]
 
     def kill(
         self,
@@ -198,13 +232,21 @@ class Cluster:
         """
         self._post("fail-next", request=request, error=error, count=count)
 
+    def assert_fired(self, *, wait: float = 10) -> None:
+        """Raises ChronikError unless each error of fail_next has fired, or does so within the given seconds."""
+        self._post("assert-fired", wait=f"{wait:f}s")
+
     def heal(self, node: int | None = None) -> None:
         """Undoes freeze, cut_off and slow_down of a node. Without one it heals all, and also undoes fail_next."""
         self._post("heal", node=node)
 
     def reset(self) -> None:
-        """Heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay."""
-        self._post("reset")
+        """Heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay.
+
+        Each injected error that has not fired causes a warning.
+        """
+        for text in self._post("reset", quiet=True)["warnings"]:
+            show_warning(WARNING + text)
 
     def _fault(self, action: str, **parameters: str | int | None) -> int:
         return int(self._post(action, **parameters)["node"])
@@ -213,6 +255,7 @@ class Cluster:
         if self._process.stopped:  # by now, the port may belong to another cluster
             raise ChronikError(f"{action}: the cluster is stopped")
         url = urlsplit(self.control)
+        parameters["test"] = self._test
         query = urlencode({name: value for name, value in parameters.items() if value is not None})
         try:
             # urllib would send the request to the proxy that the environment names.

@@ -2,13 +2,13 @@
 
 import inspect
 import warnings
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from . import ChronikError, Cluster
+from . import ChronikError, Cluster, _cluster
 from ._cluster import files_of
 
 _SHARED = pytest.StashKey[Cluster]()
@@ -35,6 +35,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers", "chronik(nodes, apply, settings, secure): the fixture chronik is a new cluster for this test"
     )
+    config.add_cleanup(_collect_warnings(config, ""))
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -80,16 +81,18 @@ def _start(config: pytest.Config, **changes: Any) -> Cluster:
         raise pytest.fail.Exception(str(error), pytrace=False) from None
 
 
-def _stop(config: pytest.Config, cluster: Cluster) -> None:
-    """Stops a cluster, and adds its warnings to the summary. They fail no test, even with "-W error"."""
-    try:
-        cluster.stop()
-    finally:
-        for text in cluster.warnings():
-            message = warnings.WarningMessage(UserWarning(text), UserWarning, "chronik dev", 0)
-            config.hook.pytest_warning_recorded.call_historic(
-                kwargs={"warning_message": message, "when": "runtest", "nodeid": "", "location": None}
-            )
+def _collect_warnings(config: pytest.Config, nodeid: str) -> Callable[[], None]:
+    """Adds the warnings of all clusters to the summary, until the result is called. Even "-W error" fails no test."""
+
+    def record(line: str) -> None:
+        message = warnings.WarningMessage(UserWarning(line), UserWarning, "chronik dev", 0)
+        config.hook.pytest_warning_recorded.call_historic(
+            kwargs={"warning_message": message, "when": "runtest", "nodeid": nodeid, "location": None}
+        )
+
+    patch = pytest.MonkeyPatch()
+    patch.setattr(_cluster, "show_warning", record)
+    return patch.undo
 
 
 @pytest.fixture(scope="session")
@@ -98,7 +101,7 @@ def chronik_session(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     cluster = pytestconfig.stash[_SHARED] = _start(pytestconfig)
     yield cluster
     del pytestconfig.stash[_SHARED]
-    _stop(pytestconfig, cluster)
+    cluster.stop()
 
 
 @pytest.fixture
@@ -113,7 +116,7 @@ def chronik(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         pytest.fail(f"the mark chronik has no argument {unknown[0]}: want {', '.join(_ARGUMENTS)}", pytrace=False)
     else:
         cluster = _start(request.config, **mark.kwargs)
-        request.addfinalizer(lambda: _stop(request.config, cluster))
+        request.addfinalizer(cluster.stop)
     with pytest.MonkeyPatch.context() as patch:
         for name, value in cluster.env.items():
             patch.setenv(name, value)
@@ -123,6 +126,7 @@ def chronik(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 @pytest.fixture(autouse=True)
 def _chronik_undo_faults(request: pytest.FixtureRequest) -> Iterator[None]:
     """Undoes the faults of the shared cluster after each test, whichever fixture the test has got it from."""
+    request.addfinalizer(_collect_warnings(request.config, request.node.nodeid))
     yield
     if _SHARED not in request.config.stash:
         return

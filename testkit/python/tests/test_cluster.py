@@ -89,6 +89,34 @@ def test_an_injected_error_reaches_the_client(tmp_path):
             producer.produce(topic, b"x", on_delivery=lambda e, record: results.append(e.name() if e else record.offset()))
             assert producer.flush(timeout=60) == 0
         assert results == ["INVALID_RECORD", "INVALID_RECORD", 0]
+        cluster.assert_fired(wait=0)
+
+        cluster.fail_next("EndTxn", "PRODUCER_FENCED")
+        with pytest.raises(ChronikError, match="PRODUCER_FENCED"):
+            cluster.assert_fired(wait=0)
+
+
+def test_an_unused_error_is_printed_without_pytest():
+    script = "import chronik\nwith chronik.Cluster(nodes=1) as c: c.fail_next('EndTxn', 'PRODUCER_FENCED')"
+    done = subprocess.run([sys.executable, "-W", "error", "-c", script], check=True, capture_output=True, text=True)
+    assert done.stderr.count("PRODUCER_FENCED") == 1
+
+
+def test_tests_in_threads_keep_their_faults():
+    with Cluster(nodes=1) as cluster:
+        with cluster.for_test() as first:
+            first.kill(1)
+            cluster.for_test().reset()
+            assert not listens(cluster.bootstrap)
+        assert listens(cluster.bootstrap)
+
+
+def test_an_old_binary_is_refused(tmp_path):
+    program = tmp_path / "chronik"
+    program.write_text("#!/bin/sh\necho {}\nexec sleep 60\n")
+    program.chmod(0o755)
+    with pytest.raises(ChronikError, match="too old"):
+        Cluster(program=program)
 
 
 def test_nothing_is_left_of_a_killed_test():
@@ -117,6 +145,7 @@ def test_a_failed_start_names_the_cause(tmp_path, monkeypatch):
 
 def test_many_messages_and_a_bad_end(tmp_path):
     ready = dict.fromkeys(["bootstrap", "registry", "admin", "control"], "") | {
+        "api_version": 1000,
         "dir": str(tmp_path),
         "nodes": [],
         "env": {},

@@ -61,6 +61,23 @@ def test_warnings_are_shown_and_fail_nothing(pytester, monkeypatch):
     result.stdout.fnmatch_lines(["*CHRONIK_TOPIC_AUTOCREATE*did you mean CHRONIK_TOPIC_AUTO_CREATE*"])
 
 
+def test_an_unused_error_is_a_warning_of_its_test(pytester):
+    pytester.makepyfile("""
+        import pytest
+
+        def test_shared(chronik): chronik.fail_next("EndTxn", "PRODUCER_FENCED")
+
+        @pytest.mark.chronik
+        def test_own(chronik): chronik.fail_next("Produce", "INVALID_RECORD")
+
+        def test_last(chronik): chronik.assert_fired(wait=0)
+    """)
+    result = pytester.runpytest("-o", "chronik_nodes=1", "-W", "error")
+    result.assert_outcomes(passed=3, warnings=2)
+    result.stdout.fnmatch_lines(["*::test_shared", "*PRODUCER_FENCED*"], consecutive=True)
+    result.stdout.fnmatch_lines(["*::test_own", "*INVALID_RECORD*"], consecutive=True)
+
+
 def test_broken_shared_cluster_ends_the_run(pytester):
     pytester.makepyfile("""
         def test_breaks(chronik): chronik.stop()

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.*;
 
 import chronik.junit.Chronik;
 import chronik.junit.ChronikException;
+import java.io.*;
 import java.nio.file.*;
 import java.time.Duration;
 import java.util.*;
@@ -77,6 +78,30 @@ class ChronikTest {
     wantError("the cluster is stopped", c::reset);
     wantError("no.such.setting", new Chronik().withSetting("no.such.setting", 1)::start);
     wantError("cannot run ./missing", new Chronik().withProgram(Path.of("./missing"))::start);
+  }
+
+  @Test
+  void unusedErrorsAreReportedOnce() {
+    var stderr = System.err;
+    var printed = new ByteArrayOutputStream();
+    System.setErr(new PrintStream(printed, true));
+    try (var c = new Chronik().withNodes(1).start()) {
+      c.failNext("EndTxn", "PRODUCER_FENCED");
+      wantError("PRODUCER_FENCED", () -> c.assertFired(Duration.ZERO));
+      c.reset();
+      c.assertFired();
+      c.failNext("Produce", "INVALID_RECORD");
+    } finally {
+      System.setErr(stderr);
+    }
+    assertLinesMatch(List.of(".*PRODUCER_FENCED.*", ".*INVALID_RECORD.*"), printed.toString().lines().toList());
+  }
+
+  @Test
+  void anOldBinaryIsRefused(@TempDir Path dir) throws Exception {
+    var program = Files.writeString(dir.resolve("chronik"), "#!/bin/sh\necho {}\nexec sleep 60\n");
+    assertTrue(program.toFile().setExecutable(true));
+    wantError("too old", new Chronik().withProgram(program)::start);
   }
 
   /** Starts a cluster, and waits to be killed. */

@@ -14,6 +14,8 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.StringJoiner;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
@@ -25,7 +27,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
  *
  * <pre>{@code @RegisterExtension static final Chronik chronik = new Chronik();}</pre>
  *
- * <p>In a static field, the tests of a class share the cluster, and its faults are undone after each test. In an
+ * <p>In a static field, the tests of a class share the cluster, and each test's faults are undone at its end. In an
  * instance field, each test has its own. Without JUnit's help, call {@link #start} and {@link #close}. The cluster and
  * its data also go away when the JVM ends, even if that is killed.
  *
@@ -36,6 +38,13 @@ public final class Chronik
   /** The addresses of one node. They stay the same when the node starts again. */
   public record Node(int id, String kafka, String admin, String registry) {}
 
+  /** A test that runs. Chronik knows its faults by the key. */
+  private record RunningTest(String key, String name, Thread thread) {}
+
+  /** The lowest api_version of "chronik dev" that has all that this package uses. */
+  private static final int API_VERSION = 1;
+  private static final String WARNING = "chronik: warning: ";
+
   private final List<String> flags = new ArrayList<>(List.of("dev", "--base-port=0", "--json"));
   private Path program;
 
@@ -45,6 +54,8 @@ public final class Chronik
   /** The classes and tests that use the cluster. The last one stops it, if the first one has started it. */
   private final Set<String> users = new HashSet<>();
   private boolean startedByJUnit;
+  /** The tests among the users, by their unique ids. */
+  private final Map<String, RunningTest> tests = new ConcurrentHashMap<>();
 
   /** Describes a cluster of three nodes on free ports. It does not run yet. */
   public Chronik() {}
@@ -85,7 +96,13 @@ public final class Chronik
     if (!running) {
       var command = new ArrayList<>(flags);
       command.add(0, (program != null ? program : Binary.find()).toString());
-      process = new DevProcess(command);
+      var run = new DevProcess(command);
+      if (!run.addresses.containsKey("api_version") || number(run.addresses, "api_version") < API_VERSION) {
+        run.end();
+        throw new ChronikException("the chronik binary is too old for this package: replace " + command.get(0)
+            + " with that of the package's release");
+      }
+      process = run;
       running = true;
     }
     return this;
@@ -93,11 +110,15 @@ public final class Chronik
 
   /** Stops the nodes, removes their data, and prints the warnings. A second call does nothing. */
   @Override
-  public synchronized void close() {
+  public void close() {
+    stop(callers());
+  }
+
+  private synchronized void stop(List<RunningTest> callers) {
     if (!running) return;
     running = false;
     process.stop();
-    warnings().forEach(System.err::println);
+    printWarnings(warnings(), callers);
   }
 
   /** Returns the value for a client's setting bootstrap.servers. */
@@ -166,7 +187,7 @@ public final class Chronik
 
   /** Returns the warnings so far, such as one about an ignored environment variable, or a node that has exited. */
   public List<String> warnings() {
-    return started().messages().lines().filter(line -> line.startsWith("chronik: warning: ")).toList();
+    return started().messages().lines().filter(line -> line.startsWith(WARNING)).toList();
   }
 
   /** Kills a node with SIGKILL. */
@@ -247,19 +268,53 @@ public final class Chronik
     post("fail-next", Map.of(), Map.of("request", request, "error", error, "count", count));
   }
 
+  /** Throws unless each error of this test's failNext has fired. It waits for up to 10 seconds. */
+  public void assertFired() {
+    assertFired(Duration.ofSeconds(10));
+  }
+
+  /** Asserts that with another limit. */
+  public void assertFired(Duration wait) {
+    post("assert-fired", Map.of(), Map.of("wait", wait.toNanos() + "ns"));
+  }
+
   /** Undoes freeze, cutOff and slowDown of a node. */
   public void heal(int node) {
     fault("heal", Target.node(node), Map.of());
   }
 
-  /** Heals all nodes, and undoes failNext. */
+  /** Heals all nodes, and undoes failNext. The faults of parallel tests stay. */
   public void heal() {
     post("heal", Map.of(), Map.of());
   }
 
-  /** Heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay. */
+  /**
+   * Heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay. It
+   * prints a warning for each injected error that has not fired.
+   *
+   * <p>The faults of parallel tests stay. While a node has one, this method does not wait.
+   */
   public void reset() {
-    post("reset", Map.of(), Map.of());
+    var callers = callers();
+    printWarnings(undo(callers), callers);
+  }
+
+  /** Undoes the faults of some tests, or else all faults. It returns the warnings. */
+  private List<String> undo(List<RunningTest> owners) {
+    var answer = send(owners, "reset", Map.of(), Map.of("quiet", true));
+    return ((List<?>) answer.get("warnings")).stream().map(text -> WARNING + text).toList();
+  }
+
+  private static void printWarnings(List<String> lines, List<RunningTest> callers) {
+    var place = callers.size() == 1 ? " (in " + callers.get(0).name() + ")" : "";
+    lines.forEach(line -> System.err.println(line + place));
+  }
+
+  /** Returns the test of this thread. Any other thread may work for each test that runs. */
+  private List<RunningTest> callers() {
+    var all = List.copyOf(tests.values());
+    var own = all.stream().filter(test -> test.thread() == Thread.currentThread()).toList();
+    return own.isEmpty() ? all : own;
   }
 
   private int fault(String action, Target node, Map<String, Object> more) {
@@ -267,10 +322,16 @@ public final class Chronik
   }
 
   private Map<?, ?> post(String action, Map<String, Object> target, Map<String, Object> more) {
+    return send(callers(), action, target, more);
+  }
+
+  private Map<?, ?> send(List<RunningTest> owners, String action, Map<String, Object> target, Map<String, Object> more) {
     var run = started();
     if (!running) throw new ChronikException(action + ": the cluster is stopped");
     var parameters = new HashMap<>(target);
     parameters.putAll(more);
+    var keys = owners.stream().map(RunningTest::key).toList();
+    if (!keys.isEmpty()) parameters.put("test", String.join(",", keys));
     return run.post(action, parameters);
   }
 
@@ -295,8 +356,10 @@ public final class Chronik
   }
 
   @Override
-  public void beforeEach(ExtensionContext context) {
+  public synchronized void beforeEach(ExtensionContext context) {
     enter(context);
+    var name = context.getRequiredTestClass().getSimpleName() + "." + context.getRequiredTestMethod().getName();
+    tests.put(context.getUniqueId(), new RunningTest(UUID.randomUUID().toString(), name, Thread.currentThread()));
   }
 
   @Override
@@ -320,10 +383,13 @@ public final class Chronik
 
   private synchronized void leave(ExtensionContext context) {
     if (!users.remove(context.getUniqueId())) return; // the start has failed, or another extension before it
+    var test = tests.remove(context.getUniqueId());
+    var ended = test == null ? List.<RunningTest>of() : List.of(test);
     if (users.isEmpty() && startedByJUnit) {
-      close();
-    } else if (running && context.getTestMethod().isPresent()) {
-      reset();
+      stop(ended);
+    } else if (running && test != null) {
+      // Another thread may have caused a fault in the name of a test that was just ending, so the last one undoes all.
+      printWarnings(undo(tests.isEmpty() ? List.of() : ended), ended);
     }
   }
 }

@@ -96,7 +96,7 @@ final class DevProcess {
   }
 
   /** Ends the process, and returns its exit code. It also waits in a thread that a timeout has interrupted. */
-  private int end() {
+  int end() {
     process.toHandle().destroy(); // Process.destroy() would close the pipe with the last messages
     var ended = process.onExit().completeOnTimeout(process, STOP_SECONDS, TimeUnit.SECONDS).join();
     if (ended.isAlive()) process.destroyForcibly().onExit().join();

@@ -267,6 +267,9 @@ release.local = PACKAGES=$${PACKAGES:-auto} SYSTEMS=$$(go env GOHOSTOS) ARCHS=$$
 release: ## archives, packages, images, the Helm chart and the packages for tests, into dist (WHAT=local: only for this machine)
 	@$(call variant,all)
 
+testkit: build ## only the packages for tests, for this machine, into dist (PACKAGES='java node': only these)
+	@PACKAGES=$${PACKAGES:-auto} deploy/package/languages.sh dist "$$(go env GOHOSTOS)-$$(go env GOHOSTARCH)=$(CURDIR)/bin/chronik"
+
 publish: ## upload the release in dist; docs/internals/releasing.md has the settings (ARGS=STEPS)
 	@deploy/publish.sh $(ARGS)
 
@@ -277,4 +280,4 @@ help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
 .PHONY: build verify full lint types fmt docs systems race sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
-	packages chart pictures bench release publish workflows check help
+	packages chart pictures bench release testkit publish workflows check help

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Tests docs/develop/testing.md and docs/reference/dev-cluster.md. The code on the page must be in the files in
 # examples/testing. Then the commands run as they are written, in empty directories outside the checkout, with the
-# packages of a release. Each package's own tests and type checks follow there.
+# packages of a release. Each package's own tests and type checks follow there. The page's first commands run in a copy
+# of the checkout, and always build the binary.
 #
 # usage: [CHRONIK=PROGRAM | DIST=DIRECTORY] [KEEP=DIRECTORY] examples/testing.sh [Python|Java|Go|JavaScript]...
 #
@@ -38,6 +39,7 @@ test_commands() {
   prints 'Run any test command' 1
   prints 'Topics and sample records' 1
   prints 'Inject faults' 1
+  prints 'Check that an error has fired' 1
   page=$reference follow 'Fault API' 1
 }
 
@@ -68,7 +70,9 @@ test_java() {
   follow Java 1
   [ -z "${KEEP:-}" ] || return 0
   cp "$root"/testkit/java/src/test/java/*.java src/test/java
-  mvn -q -B test -Dtest='ChronikTest*'
+  local parallel=-Djunit.jupiter.execution.parallel
+  mvn -q -B test -Dtest='ChronikTest*' $parallel.enabled=true \
+    $parallel.config.strategy=fixed $parallel.config.fixed.parallelism=4
 }
 
 test_spring() {
@@ -85,6 +89,22 @@ test_javascript() {
   npm install --no-audit --no-fund $(node -p "Object.entries(require('$root/testkit/node/package.json').devDependencies)
     .map((entry) => entry.join('@')).join(' ')")
   node_modules/.bin/tsc --noEmit --strict --checkJs --module node16 --target es2022 --types node cluster.test.mjs ./*.cts
+}
+
+test_checkout() {
+  local name n=0
+  mkdir checkout && cd checkout
+  git -C "$root" ls-files -z | tar -c -f - -C "$root" --null -T - | tar -x -f -
+  # With these and -trimpath, all builds share Go's cache, which XDG_CACHE_HOME would move.
+  CGO_ENABLED=$(go env CGO_ENABLED) GOCACHE=$(go env GOCACHE)
+  export CGO_ENABLED GOCACHE GOFLAGS="${GOFLAGS:-} -trimpath" XDG_CACHE_HOME=$work/cache PATH=${PATH#"$work/bin:"}
+
+  for name in python go java javascript; do
+    n=$((n + 1))
+    [ "$(block 'Run a first test' sh $n | wc -l)" -le 3 ] || fail "$name needs more than three commands"
+    [[ " ${projects[*]} " != *" $name "* ]] || follow 'Run a first test' $n
+  done
+  cmp {.,"$root"}/examples/testing/go/go.mod
 }
 
 failed=()
@@ -117,7 +137,7 @@ for language in "${languages[@]}"; do
   [ "$language" = JavaScript ] && packages+=(node) || packages+=("${language,,}")
   [ "$language" != Java ] || [ -n "${KEEP:-}" ] || projects+=(spring)
 done
-[ -n "${KEEP:-}" ] || projects+=(commands)
+[ -n "${KEEP:-}" ] || projects+=(commands checkout)
 
 platform=$(go env GOHOSTOS)-$(go env GOHOSTARCH)
 mkdir -p "$work/bin"

@@ -36,6 +36,7 @@ func TestNoOrderIsLostWhenTheLeaderDies(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	chronik.AssertFired(t)
 
 	client.AddConsumeTopics("orders")
 	for len(read) < len(orders) && ctx.Err() == nil {

@@ -21,6 +21,7 @@ test("no order is lost when the leader dies", { timeout: 120_000 }, async (t) =>
     if (number === 15) await chronik.failNext("Produce", "NOT_ENOUGH_REPLICAS");
     await producer.send({ topic: "orders", messages: [{ value }] });
   }
+  await chronik.assertFired();
 
   const read = [];
   await consumer.subscribe({ topics: ["orders"], fromBeginning: true });

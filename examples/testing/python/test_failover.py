@@ -14,6 +14,7 @@ def test_no_order_is_lost_when_the_leader_dies(chronik: Cluster) -> None:
             chronik.fail_next("Produce", "NOT_ENOUGH_REPLICAS")
         producer.produce("orders", order)
         assert producer.flush(timeout=60) == 0
+    chronik.assert_fired()
 
     consumer = Consumer(servers | {"group.id": "billing", "auto.offset.reset": "earliest"})
     consumer.subscribe(["orders"])

@@ -27,6 +27,7 @@ class FailoverTest {
         producer.send(new ProducerRecord<>("orders", orders.get(number))).get();
       }
     }
+    chronik.assertFired();
 
     var read = new ArrayList<String>();
     config.putAll(Map.of("group.id", "billing", "auto.offset.reset", "earliest"));

@@ -6,6 +6,7 @@ import chronik.junit.Chronik;
 import chronik.junit.Target;
 import java.util.concurrent.*;
 import org.junit.jupiter.api.*;
+import org.junit.jupiter.api.extension.RegisterExtension;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.boot.test.context.*;
@@ -32,14 +33,9 @@ class OrdersTest {
     }
   }
 
-  @Autowired Chronik chronik;
+  @Autowired @RegisterExtension Chronik chronik;
   @Autowired KafkaTemplate<String, String> template;
   @Autowired Shop shop;
-
-  @AfterEach
-  void undoFaults() {
-    chronik.reset();
-  }
 
   @Test
   @Timeout(120)

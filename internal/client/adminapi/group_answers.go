@@ -19,6 +19,8 @@ type Group struct {
 	Coordinator int32  `json:"coordinator"`
 	// Lag is nil if it is unknown or not wanted.
 	Lag *int64 `json:"lag,omitempty"`
+	// LagIsPartial is set if the lag lacks a partition.
+	LagIsPartial bool `json:"lag_is_partial,omitempty"`
 	// LagSeconds comes with the lag. It is the largest one of the group's partitions, and nil if one is unknown.
 	LagSeconds *int64 `json:"lag_seconds,omitempty"`
 	// Stuck comes with the lag. It is nil if no partition is stuck.
@@ -27,6 +29,23 @@ type Group struct {
 	BeyondEnd int `json:"beyond_end,omitempty"`
 	// RedriveState comes with the lag. It is set if the group is the redrive state of a share group.
 	RedriveState bool `json:"redrive_state,omitempty"`
+	// Members and Topics are nil if the lag is not wanted, or if the coordinator does not answer.
+	Members *int         `json:"members,omitempty"`
+	Topics  []GroupTopic `json:"topics,omitempty"`
+}
+
+// GroupTopic sums up the partitions of a group in one topic.
+type GroupTopic struct {
+	Topic      string `json:"topic"`
+	Partitions int    `json:"partitions"`
+	// Members is the number of members that have a partition of it.
+	Members int `json:"members"`
+	// Lag is nil if it is unknown.
+	Lag *int64 `json:"lag,omitempty"`
+	// LagIsPartial is set if the lag lacks a partition.
+	LagIsPartial bool `json:"lag_is_partial,omitempty"`
+	// LagSeconds is the largest one of the partitions, and nil if one is unknown.
+	LagSeconds *int64 `json:"lag_seconds,omitempty"`
 }
 
 // Stuck sums up the stuck partitions of a group.
@@ -55,6 +74,8 @@ type GroupDetail struct {
 	Partitions []Committed `json:"partitions"`
 	// LagSeconds is the largest one of the partitions, and nil if one is unknown.
 	LagSeconds *int64 `json:"lag_seconds,omitempty"`
+	// Topics has the sums of the listed partitions.
+	Topics []GroupTopic `json:"topics,omitempty"`
 	// Queue has the records of a share group in all partitions with a start offset. It is nil without one.
 	Queue *api.Queue `json:"queue,omitempty"`
 	// Locks has up to 1,000 locks of a share group, the longest first.

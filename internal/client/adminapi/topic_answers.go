@@ -10,6 +10,9 @@ type Topic struct {
 	Partitions        int    `json:"partitions"`
 	ReplicationFactor int    `json:"replication_factor"`
 	Error             string `json:"error,omitempty"`
+	// Offline partitions have no leader. UnderReplicated ones have a leader, but too few replicas in their ISR.
+	Offline         int `json:"offline_partitions,omitempty"`
+	UnderReplicated int `json:"under_replicated_partitions,omitempty"`
 	// Totals is nil if the sizes are not known.
 	*Totals
 }

@@ -95,7 +95,7 @@ func (c *Cluster) unreadWarnings(ctx context.Context, plan *adminapi.Emptied) (w
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	groups, failed := c.Groups(ctx, false)
-	positions, err := c.partitionsOf(ctx, groups, plan.Topic)
+	positions, err := c.detailsOf(ctx, groups, plan.Topic)
 	if failed == nil {
 		failed = err
 	}
@@ -106,7 +106,7 @@ func (c *Cluster) unreadWarnings(ctx context.Context, plan *adminapi.Emptied) (w
 	}
 	for _, g := range groups {
 		var unread int64
-		for _, at := range positions[g.Group] {
+		for _, at := range positions[g.Group].Partitions {
 			p := removed[at.Partition]
 			unread += max(0, p.After-max(p.Before, at.Committed))
 		}

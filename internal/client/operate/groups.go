@@ -31,7 +31,7 @@ func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]adminapi.Group, e
 		list = append(list, all[name])
 	}
 	if withLag && len(list) > 0 {
-		_, _ = c.addLag(ctx, list, "") // the lag of these groups is shown as unknown
+		_ = c.addLag(ctx, list, "") // the lag of these groups is shown as unknown
 	}
 	return list, missing
 }
@@ -45,11 +45,10 @@ func (c *Cluster) GroupsOf(ctx context.Context, topic string) ([]adminapi.Group,
 	if len(list) == 0 {
 		return list, missing
 	}
-	rows, err := c.addLag(ctx, list, topic)
-	if err != nil {
+	if err := c.addLag(ctx, list, topic); err != nil {
 		missing = cmp.Or(missing, fmt.Errorf("the list is not complete: %w", err))
 	}
-	return slices.DeleteFunc(list, func(g adminapi.Group) bool { return len(rows[g.Group]) == 0 }), missing
+	return slices.DeleteFunc(list, func(g adminapi.Group) bool { return len(g.Topics) == 0 }), missing
 }
 
 // listGroups asks all nodes. It has the errors of kadm, whose list lacks the kinds.
@@ -81,16 +80,15 @@ func (c *Cluster) listGroups(ctx context.Context) (map[string]adminapi.Group, er
 	return all, nil
 }
 
-// addLag adds the lag and the stuck partitions of groups, in one topic or with "" in all. It returns the partitions of
-// each group. After an error, some groups lack them.
-func (c *Cluster) addLag(
-	ctx context.Context, groups []adminapi.Group, topic string,
-) (map[string][]adminapi.Committed, error) {
-	rows, err := c.partitionsOf(ctx, groups, topic)
+// addLag adds the members, the lag and the stuck partitions of groups, in one topic or with "" in all. After an error,
+// some groups lack them.
+func (c *Cluster) addLag(ctx context.Context, groups []adminapi.Group, topic string) error {
+	details, err := c.detailsOf(ctx, groups, topic)
 	var overdue []*adminapi.Committed
 	for _, g := range groups {
-		for i := range rows[g.Group] {
-			if p := &rows[g.Group][i]; p.Overdue && p.Lag > 0 {
+		rows := details[g.Group].Partitions
+		for i := range rows {
+			if p := &rows[i]; p.Overdue && p.Lag > 0 {
 				overdue = append(overdue, p)
 			}
 		}
@@ -98,32 +96,31 @@ func (c *Cluster) addLag(
 	// A small lag may consist only of markers and aborted records.
 	slices.SortStableFunc(overdue, func(a, b *adminapi.Committed) int { return cmp.Compare(a.Lag, b.Lag) })
 	c.findWaiting(ctx, overdue)
+
 	for i := range groups {
-		its, answered := rows[groups[i].Group]
-		sum, isWhole := int64(0), answered
-		for _, p := range its {
-			sum += max(p.Lag, 0)
-			isWhole = isWhole && (p.Lag >= 0 || !counts(groups[i].Kind, &p))
-			groups[i].RedriveState = groups[i].RedriveState || p.RedriveState
+		g := &groups[i]
+		detail, answered := details[g.Group]
+		if !answered {
+			continue
+		}
+		for _, p := range detail.Partitions {
+			g.RedriveState = g.RedriveState || p.RedriveState
 			if p.State == api.LagBeyondEnd {
-				groups[i].BeyondEnd++
+				g.BeyondEnd++
 			}
 		}
-		knowsNone := len(its) > 0 && !slices.ContainsFunc(its, func(p adminapi.Committed) bool {
-			return p.State != api.LagUnknown
-		})
-		if isWhole && !knowsNone || sum > 0 {
-			groups[i].Lag, groups[i].Stuck = &sum, stuckOf(its)
-			groups[i].LagSeconds = maxLagSeconds(groups[i].Kind, its)
+		g.Members, g.Topics = new(len(detail.Members)), SumByTopic(&detail)
+		if g.Lag, g.LagIsPartial = sumLag(g.Kind, detail.Partitions); g.Lag != nil {
+			g.Stuck, g.LagSeconds = stuckOf(detail.Partitions), maxLagSeconds(g.Kind, detail.Partitions)
 		}
 	}
-	return rows, err
+	return err
 }
 
-// partitionsOf returns the partitions of the groups whose coordinator answers, and the error of another group.
-func (c *Cluster) partitionsOf(
+// detailsOf returns the members and partitions of the groups whose coordinator answers, and the error of another group.
+func (c *Cluster) detailsOf(
 	ctx context.Context, groups []adminapi.Group, topic string,
-) (map[string][]adminapi.Committed, error) {
+) (map[string]adminapi.GroupDetail, error) {
 	var only []string
 	if topic != "" {
 		only = append(only, topic)
@@ -145,7 +142,7 @@ func (c *Cluster) partitionsOf(
 
 	// The sizes come after the offsets, or a new commit would seem to be beyond the end.
 	sizes, _ := c.Records.Sizes(ctx, topics.Names()...) // without those of silent leaders
-	rows := map[string][]adminapi.Committed{}
+	details := map[string]adminapi.GroupDetail{}
 	for _, kind := range kinds {
 		names := byKind[kind.name]
 		if len(names) == 0 {
@@ -159,15 +156,16 @@ func (c *Cluster) partitionsOf(
 				told := topicLags(at.detail)
 				addPartitions(g.value, at.value, told, topics, sizes)
 				addLagSeconds(g.value, told)
-				rows[name] = slices.DeleteFunc(g.value.Partitions, func(p adminapi.Committed) bool {
+				g.value.Partitions = slices.DeleteFunc(g.value.Partitions, func(p adminapi.Committed) bool {
 					return topic != "" && p.Topic != topic
 				})
+				details[name] = *g.value
 			case !errors.Is(err, kerr.GroupIDNotFound):
 				failed = cmp.Or(failed, groupError(name, err))
 			}
 		}
 	}
-	return rows, failed
+	return details, failed
 }
 
 // assign adds partitions of a topic to an assignment.

@@ -52,6 +52,14 @@ func rowOf(t kadm.TopicDetail) adminapi.Topic {
 	for _, p := range t.Partitions { // one that moves may have a further replica
 		row.ReplicationFactor = min(row.ReplicationFactor, len(p.Replicas))
 	}
+	for _, p := range t.Partitions {
+		switch {
+		case p.Leader < 0:
+			row.Offline++
+		case len(p.ISR) < row.ReplicationFactor:
+			row.UnderReplicated++
+		}
+	}
 	if t.Err != nil {
 		row.Error = t.Err.Error()
 	}

@@ -58,6 +58,7 @@ func getGroup(ctx context.Context, c kafka, r adminapi.GetGroup) (*adminapi.Grou
 	})
 	c.AddWaiting(ctx, g)
 	c.AddEvents(ctx, g)
+	g.Topics = operate.SumByTopic(g)
 	return g, nil
 }
 

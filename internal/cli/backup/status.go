@@ -76,7 +76,10 @@ func statusOf(v *health.View) status {
 
 func (s *status) text(now time.Time) string {
 	var w strings.Builder
-	cluster.PrintHealth(&w, &api.Health{Summary: cluster.BackupLine(s.BackupState, now), Problems: s.Problems})
+	fmt.Fprintln(&w, cluster.BackupLine(s.BackupState, now))
+	for _, p := range s.Problems {
+		cluster.PrintProblem(&w, "", p)
+	}
 	if s.State == api.BackupNone {
 		return w.String()
 	}

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/health"
 )
 
@@ -72,9 +73,10 @@ func Health() *cobra.Command {
 				case err != nil:
 					return err
 				case l.AsJSON():
-					err = ui.PrintJSON(c.OutOrStdout(), v.Health)
+					verdict := adminapi.Verdict{Triage: health.Triage(&v.Health), Health: v.Health}
+					err = ui.PrintJSON(c.OutOrStdout(), verdict)
 				default:
-					PrintHealth(c.OutOrStdout(), &v.Health)
+					printHealth(c.OutOrStdout(), &v.Health)
 				}
 				if err == nil && !v.Healthy {
 					return errors.New("the cluster is not healthy")

@@ -73,7 +73,7 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 		if err := printStatus(&status, &ui.Listing{}, v); err != nil || len(v.Missing) != 1 {
 			t.Errorf("%s: status: %v\n%s", name, err, &status)
 		}
-		testkit.Golden(t, name+": status", regexp.MustCompile(`.*node 2.*`).FindString(status.String()),
+		testkit.Golden(t, name+": status", regexp.MustCompile(`- .*node 2.*`).FindString(status.String()),
 			testkit.MaskPorts)
 		_, err = DigestOf(t.Context(), cl, "t", 0, 2, -1, -1)
 		testkit.GoldenErr(t, name, err, testkit.MaskPorts)

@@ -111,6 +111,13 @@ func TestStatusText(t *testing.T) {
 	testkit.Golden(t, "zones", printedStatus(t, health.Look(cl, answers)))
 	answers[1].State.Replicas.Peers = []api.Peer{{Node: 1, Error: "i/o timeout"}}
 	testkit.Golden(t, "a broken link", printedStatus(t, health.Look(cl, answers)))
+
+	cl.Nodes = append(cl.Nodes, api.Node{ID: 3, Admin: "h:3", Rack: "east"})
+	answers = []health.Answer{{}, answers[1], {}}
+	answers[1].State.Replicas.WithoutQuorum = []api.MissingQuorum{
+		{RaftGroup: "t-0", Voters: 2, Present: 1, Missing: []api.MissingVoter{{Node: 1}}},
+	}
+	testkit.Golden(t, "a lost majority", printedStatus(t, health.Look(cl, answers)))
 }
 
 func printedStatus(t *testing.T, v *health.View) string {

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/health"
 )
 
@@ -37,9 +38,12 @@ func BackupLine(b api.BackupState, now time.Time) string {
 
 func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 	if l.AsJSON() {
-		return ui.PrintJSON(w, v)
+		return ui.PrintJSON(w, struct {
+			adminapi.Triage
+			*health.View
+		}{health.Triage(&v.Health), v})
 	}
-	PrintHealth(w, &v.Health)
+	printHealth(w, &v.Health)
 	ui.Printf(w, "\ncluster %s\n%s\n", clusterTitle(v.Cluster), BackupLine(v.Backup, time.Now()))
 	if v.Survival != nil {
 		ui.Printf(w, "%s\n", v.Survival.Text)
@@ -102,45 +106,16 @@ func printCompaction(w io.Writer, l *ui.Listing, v *health.View) error {
 	return shortTable(w, l, append([]string{"PARTITION", "NODE"}, CompactionHeader...), rows)
 }
 
-// PrintHealth prints the verdict and the problems, each with its level and advice.
-func PrintHealth(w io.Writer, h *api.Health) {
-	ui.Printf(w, "%s\n", h.Summary)
-	for _, p := range h.Problems {
-		ui.Printf(w, "- %s: %s\n", p.Level, p.Text)
-		if p.Advice != "" {
-			ui.Printf(w, "  %s\n", p.Advice)
-		}
-	}
-}
-
 func printNodes(w io.Writer, l *ui.Listing, v *health.View) error {
 	var rows [][]string
 	for i, h := range v.Nodes {
 		n := v.Cluster.Nodes[i]
 		row := []string{
-			fmt.Sprint(n.ID), h.State, ui.OrDash(h.Version), diskText(h.Disk), fmt.Sprint(h.Leaders),
+			fmt.Sprint(n.ID), nodeState(h), ui.OrDash(h.Version), diskText(h.Disk), fmt.Sprint(h.Leaders),
 			fmt.Sprint(h.Replicas), ui.OrDash(n.Kafka), ui.OrDash(n.Admin), ui.OrDash(n.Rack), n.DirectoryID,
 		}
 		if h.State == api.NodeUnreachable || h.State == api.NodeUnknown {
 			row[4], row[5] = "-", "-"
-		}
-		if h.Backfill != nil && h.State == api.NodeUp {
-			row[1] = "backfilling"
-		}
-		if h.Maintenance != nil && h.State == api.NodeUp {
-			row[1] = "maintenance"
-		}
-		if h.Draining && h.State == api.NodeUp {
-			row[1] = "draining"
-		}
-		if s := h.Sickness; s != nil && s.Demoted {
-			row[1] = ui.Either(s.RecoverySeconds > 0, "recovering", "demoted")
-		}
-		if h.Isolated {
-			row[1] = "isolated"
-		}
-		if health.Awaited(h) {
-			row[1] = "not-joined"
 		}
 		rows = append(rows, row)
 	}

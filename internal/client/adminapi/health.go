@@ -27,7 +27,7 @@ type GetMetrics struct {
 // GetHealth finds out whether the cluster is healthy. The node asks all other nodes. The status is 200 even if the
 // cluster is not healthy.
 type GetHealth struct {
-	Op[api.Health] `route:"GET /v1/health" needs:"describe"`
+	Op[Verdict] `route:"GET /v1/health" needs:"describe"`
 }
 
 // GetStatus gets the verdict with the nodes, the transfers and the compactions.
@@ -39,7 +39,7 @@ type GetStatus struct {
 
 // GetOverview gets a short state of the whole cluster.
 type GetOverview struct {
-	Op[api.Overview] `route:"GET /v1/overview" needs:"describe"`
+	Op[Overview] `route:"GET /v1/overview" needs:"describe"`
 }
 
 // GetHistory gets the throughput, latency and disk use of the last hour.

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/upgrade"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -41,7 +42,7 @@ func (f *fake) WriteReplicaMetrics(io.Writer) error        { return nil }
 func (f *fake) Mirrors() (Mirrors, error)                  { return nil, api.ErrUnavailable }
 func (f *fake) Audit() *audit.Log                          { return nil }
 func (f *fake) Confirm(context.Context, *acl.Client) error { return nil }
-func (f *fake) Overview(context.Context) api.Overview      { return api.Overview{} }
+func (f *fake) Overview(context.Context) adminapi.Overview { return adminapi.Overview{} }
 
 func (f *fake) History(_ context.Context, since int64) api.History {
 	if since < 0 {

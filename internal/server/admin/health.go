@@ -5,6 +5,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/server/health"
 )
 
 // Health judges the cluster. Each method asks all nodes for their state.
@@ -14,14 +15,14 @@ type Health interface {
 	// Status is Health with the nodes and the transfers. Without allGroups, a problem names only its first Raft groups.
 	Status(allGroups bool) api.Status
 	// Overview returns a short form of the state.
-	Overview(ctx context.Context) api.Overview
+	Overview(ctx context.Context) adminapi.Overview
 	// Moves returns the changes of replicas that have not ended.
 	Moves(ctx context.Context) api.Moves
 }
 
 // HealthRoutes returns the routes that show the verdict.
-func HealthRoutes(health Health) []Route {
-	with := using(health)
+func HealthRoutes(h Health) []Route {
+	with := using(h)
 	return []Route{
 		handle(with, getHealth),
 		handle(with, getStatus),
@@ -30,15 +31,16 @@ func HealthRoutes(health Health) []Route {
 	}
 }
 
-func getHealth(ctx context.Context, h Health, _ adminapi.GetHealth) (api.Health, error) {
-	return h.Health(ctx), nil
+func getHealth(ctx context.Context, h Health, _ adminapi.GetHealth) (adminapi.Verdict, error) {
+	found := h.Health(ctx)
+	return adminapi.Verdict{Triage: health.Triage(&found), Health: found}, nil
 }
 
 func getStatus(_ context.Context, h Health, r adminapi.GetStatus) (api.Status, error) {
 	return h.Status(r.AllGroups), nil
 }
 
-func getOverview(ctx context.Context, h Health, _ adminapi.GetOverview) (api.Overview, error) {
+func getOverview(ctx context.Context, h Health, _ adminapi.GetOverview) (adminapi.Overview, error) {
 	return h.Overview(ctx), nil
 }
 

@@ -74,8 +74,8 @@ func (x fixture) server() *Server {
 func TestSetNodeReplacesAllRoutes(t *testing.T) {
 	s := newServer(&fake{t})
 	s.SetNode(Node{ClusterID: func() string { return "next" }, Routes: []Route{
-		Handle(func(context.Context, adminapi.GetHealth) (api.Health, error) {
-			return api.Health{}, api.ErrUnavailable
+		Handle(func(context.Context, adminapi.GetHealth) (adminapi.Verdict, error) {
+			return adminapi.Verdict{}, api.ErrUnavailable
 		}),
 	}})
 

@@ -37,7 +37,7 @@ func TestOverview(t *testing.T) {
 			var o api.Overview
 			eventually(t, fmt.Sprintf("both verdicts are healthy: %v", healthy), func() error {
 				h := c.broker(1).Source().Health(t.Context())
-				o = c.broker(1).Source().Overview(t.Context())
+				o = c.broker(1).Source().Overview(t.Context()).Overview
 				if o.Summary != h.Summary || len(o.Problems) != len(h.Problems) || o.Healthy != healthy {
 					return fmt.Errorf("%+v, want %+v", o, h)
 				}

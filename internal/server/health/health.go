@@ -113,7 +113,7 @@ func judge(v *View, answers []Answer) {
 	add(complaintProblems(answers)...)
 	add(variableNotes(answers)...)
 	h.Problems = blameSickNodes(v.blameLinks(h.Problems), h.Nodes)
-	h.Problems = v.withHold(h.Problems)
+	h.Problems = v.withHold(sumUpMinISR(h.Problems))
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	nameTopics(h.Problems)
 	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),

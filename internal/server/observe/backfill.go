@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/metric"
 	"chronik/internal/base/replicastate"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
@@ -65,6 +67,41 @@ func incompleteIn(t *metadata.Topic, missing map[int32]map[int32]int64) (all []a
 		}
 	}
 	return all
+}
+
+// missingOfReplica has the bytes that a replica has yet to backfill.
+type missingOfReplica struct {
+	Replica uint64 `json:"replica"`
+	Bytes   int64  `json:"bytes"`
+}
+
+// largest returns as many of the largest elements as an overview shows.
+func largest[T any](all []T, size func(T) int64) []T {
+	slices.SortStableFunc(all, func(a, b T) int { return cmp.Compare(size(b), size(a)) })
+	return all[:min(len(all), maxShownTransfers)]
+}
+
+// backfills lists incomplete replicas by the metadata, which also has those of the nodes that do not answer.
+func (s *survey) backfills() (all []adminapi.ReplicaBackfill) {
+	missing := map[uint64]int64{}
+	for _, r := range s.reports {
+		for _, m := range r.Missing {
+			missing[m.Replica] = m.Bytes
+		}
+	}
+
+	for _, t := range s.Cluster.Topics {
+		for _, p := range t.Partitions {
+			for _, r := range p.Replicas {
+				if r.Incomplete && !r.Lost {
+					all = append(all, adminapi.ReplicaBackfill{Topic: t.Topic, IncompleteReplica: api.IncompleteReplica{
+						Partition: p.Partition, Node: r.Node, MissingBytes: missing[r.ReplicaID],
+					}})
+				}
+			}
+		}
+	}
+	return largest(all, func(b adminapi.ReplicaBackfill) int64 { return b.MissingBytes })
 }
 
 // copyCounts counts the Raft groups that this node leads, and whose records lack a copy.

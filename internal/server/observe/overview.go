@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/coordinator/group/consumerlag"
 	"chronik/internal/server/health"
 )
@@ -58,13 +59,13 @@ const maxOverviewAge = 3 * time.Second
 // open web consoles, however many, take little of the node's time. A healthy one ends at once when the metadata changes
 // or a node goes.
 type lastOverview struct {
-	it    api.Overview
+	it    adminapi.Overview
 	until time.Time
 	index ident.Index
 }
 
 // Overview implements admin.Health.
-func (v *View) Overview(context.Context) api.Overview {
+func (v *View) Overview(context.Context) adminapi.Overview {
 	img := v.opt.Metadata.Image()
 	if last := v.overview.Load(); last != nil && time.Now().Before(last.until) {
 		if !last.it.Healthy || last.index == img.Index && len(v.opt.Absent(img)) == 0 {
@@ -72,7 +73,11 @@ func (v *View) Overview(context.Context) api.Overview {
 		}
 	}
 	s := v.look()
-	o := v.overviewOf(s)
+	topics := health.AffectedTopics(s.Problems)
+	o := adminapi.Overview{
+		Triage: health.Triage(&s.Health), Overview: v.overviewOf(s), Backfills: s.backfills(),
+		AffectedTopics: topics[:min(len(topics), maxShownTopics)],
+	}
 	v.overview.Store(&lastOverview{o, time.Now().Add(min(300*s.took, maxOverviewAge)), img.Index})
 	return o
 }
@@ -107,6 +112,7 @@ func (v *View) overviewOf(s *survey) api.Overview {
 const (
 	maxShownGroups    = 10
 	maxShownTransfers = 20
+	maxShownTopics    = 1000
 )
 
 // returning sums up the replicas that are not up to date.

@@ -32,6 +32,8 @@ type report struct {
 	LastUpload int64 `json:"last_upload"`
 	// NextReplica is that of the node's Image.
 	NextReplica ident.ReplicaID `json:"next_replica,omitempty"`
+	// Missing has the incomplete replicas that lack the most. Nodes up to release 0.8.0 do not send it.
+	Missing []missingOfReplica `json:"missing,omitempty"`
 	// took is the time that this node needed for its own report.
 	took time.Duration
 }
@@ -56,10 +58,14 @@ func (v *View) ownReport() *report {
 				return
 			}
 			r.figures.Add(row)
+			if row.MissingBytes > 0 {
+				r.Missing = append(r.Missing, missingOfReplica{row.ReplicaID, row.MissingBytes})
+			}
 			if health.NeedsDetails(row) {
 				r.State.Replicas.Replicas = append(r.State.Replicas.Replicas, *row)
 			}
 		})
+		r.Missing = largest(r.Missing, func(m missingOfReplica) int64 { return m.Bytes })
 		r.took = time.Since(began)
 		return &r
 	})

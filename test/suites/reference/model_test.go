@@ -73,6 +73,10 @@ var enums = map[string]enum{
 	"CheckResult": {api.CheckResults, []string{
 		"api.MirrorCheck.Result", "api.CheckedStep.Result", "api.CheckedTopic.Result", "api.Finding.Result",
 	}},
+	"Affected": {
+		[]string{adminapi.AffectedYes, adminapi.AffectedNo, adminapi.AffectedUnknown},
+		[]string{"adminapi.ClientImpact.Affected"},
+	},
 	"DiskState": {[]string{api.DiskOK, api.DiskNearlyFull, api.DiskFull}, []string{"api.Disk.State"}},
 	"NodeState": {
 		[]string{api.NodeUp, api.NodeStarting, api.NodeUnreachable, api.NodeUnknown}, []string{"api.NodeHealth.State"},

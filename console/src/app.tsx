@@ -1,7 +1,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Current, readAddress } from "./address";
 import { type Loaded, items, useLoaded } from "./api";
-import { Cluster } from "./cluster";
+import { Cluster, outdated } from "./cluster";
 import { ClusterName } from "./cluster-name";
 import { clock, visible, zone } from "./format";
 import { Icon, type IconName } from "./icon";
@@ -13,7 +13,7 @@ import { GroupPage } from "./pages/group";
 import { GroupsPage } from "./pages/groups";
 import { MirrorTopicPage } from "./pages/mirror-topic";
 import { MirrorsPage } from "./pages/mirrors";
-import { OverviewPage } from "./pages/overview";
+import { OverviewPage, incidentTone } from "./pages/overview";
 import { SecurityPage } from "./pages/security";
 import { SnapshotsPage } from "./pages/snapshots";
 import { SubjectPage } from "./pages/subject";
@@ -87,7 +87,8 @@ function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) 
   const route = address.path;
   const path = route.join("/");
   const main = useRef<HTMLElement>(null);
-  const overview = useLoaded<Overview>("/v1/overview", 5);
+  const loaded = useLoaded<Overview>("/v1/overview", 5);
+  const overview = loaded.error && loaded.data ? { ...loaded, data: outdated(loaded.data) } : loaded;
   useEffect(() => {
     const changed = () => setAddress(readAddress());
     addEventListener("hashchange", changed);
@@ -197,7 +198,7 @@ function healthOf({ data, error }: Loaded<Overview>): [Tone, IconName, string] |
   if (error?.status === 403) return ["plain", "security", "Health not visible"];
   if (error) return ["bad", "alert", error.status === 0 ? "No response" : "Error"];
   if (!data) return undefined;
-  return data.healthy ? ["good", "good", "Healthy"] : ["bad", "alert", "Not healthy"];
+  return data.healthy ? ["good", "good", "Healthy"] : [incidentTone(data), "alert", "Not healthy"];
 }
 
 function Health({ overview }: { overview: Loaded<Overview> }) {

@@ -7,6 +7,23 @@ import type { Overview } from "./types";
 /** The newest overview of the cluster, for every page. */
 export const Cluster = createContext<Overview | undefined>(undefined);
 
+/** An overview that could not be renewed. It no longer tells that anything works. */
+export const outdated = (overview: Overview): Overview => ({
+  ...overview,
+  healthy: false,
+  clients: undefined,
+  survival: undefined,
+  nodes: items(overview.nodes).map((n) => (n.state === "unreachable" ? n : { ...n, state: "unknown", disk: undefined, return: undefined })),
+});
+
+/** Whether an error concerns a topic. It is false for a user who may not see the cluster's health. */
+export const useAffected = (topic: string): boolean => items(useContext(Cluster)?.affected_topics).includes(topic);
+
+/** Returns why a list may lack items. As in Kafka, a shard without a coordinator is left out without an error. */
+export function useListGap(shards: "__consumer_offsets" | "__transaction_state", error?: string): string | undefined {
+  return useAffected(shards) ? "Coordinators are unavailable, so this list may be incomplete." : error;
+}
+
 /** Returns a function that makes command lines for this cluster. They need no address if the default one is right. */
 export function useCommand(): (words: string[], names?: string[], flags?: string[]) => string {
   const cluster = useContext(Cluster);

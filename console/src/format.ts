@@ -6,6 +6,15 @@ export const count = (n: number): string => whole.format(n);
 /** A number with its noun: "1 node", "3 nodes". */
 export const counted = (n: number, noun: string): string => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 
+/** A sum that may lack a part. What is known of it says nothing if it is 0. */
+export function sum(known: number | undefined, isPartial?: boolean, format: (n: number) => string = count): string {
+  if (known === undefined || known < 0 || (isPartial && known === 0)) return "unknown";
+  return isPartial ? `at least ${format(known)}` : format(known);
+}
+
+/** Begins a text of a node with a capital letter, unless its first word is a name such as that of a setting. */
+export const capitalized = (text: string): string => text.replace(/^[a-z](?=[a-z]* )/, (c) => c.toUpperCase());
+
 function scaled(n: number, units: string[], step: number): string {
   let unit = 0;
   while (Math.abs(n) >= step && unit < units.length - 1) {

@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import { type Loaded, items, useLoaded, withQuery } from "./api";
 import { Chart } from "./chart";
-import { brief, count, duration } from "./format";
+import { brief, count, duration, sum } from "./format";
 import { type Column, Failure, Pending, Section, type Tone } from "./parts";
 import { Spark, type Values } from "./spark";
 import type { LagHistory } from "./types";
@@ -13,10 +13,20 @@ export const useLagHistory = (group?: string): Loaded<LagHistory> => useLoaded(w
 export const valuesOf = (history: LagHistory | undefined, group: string): Values =>
   history?.groups && Object.hasOwn(history.groups, group) ? (history.groups[group] ?? []) : [];
 
+/** The lag of a group, or of a group in one topic. */
+export const lagColumn = <Row extends { lag?: number; lag_is_partial?: boolean }>(title = "Lag"): Column<Row> => ({
+  title,
+  cell: (row) => sum(row.lag, row.lag_is_partial),
+  order: (row) => row.lag ?? -1,
+  number: true,
+});
+
+export const timeLag = (of: { lag_seconds?: number }) => (of.lag_seconds === undefined ? "unknown" : duration(of.lag_seconds));
+
 /** How long the oldest record has waited for a group, or for a group in one partition. */
 export const timeLagColumn = <Row extends { lag_seconds?: number }>(): Column<Row> => ({
   title: "Time lag",
-  cell: (row) => (row.lag_seconds === undefined ? "unknown" : duration(row.lag_seconds)),
+  cell: timeLag,
   order: (row) => row.lag_seconds ?? -1,
   number: true,
 });
@@ -33,7 +43,7 @@ export function Trend({ values, tone }: { values: Values; tone?: Tone }) {
   return (
     <span class="trend quiet">
       <Spark values={values} tone={tone ?? (values.some(Boolean) ? undefined : "plain")} />
-      {change === 0 ? "unchanged" : `${count(Math.abs(change))} ${change > 0 ? "more" : "less"}`}
+      {change === 0 ? "unchanged" : `lag ${change > 0 ? "up" : "down"} by ${count(Math.abs(change))}`}
     </span>
   );
 }

@@ -2,7 +2,7 @@ import { IfPermitted, Question } from "../action";
 import { filterBy, topicLink, useQuery } from "../address";
 import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
-import { count, counted, visible } from "../format";
+import { count, counted, sum, visible } from "../format";
 import { Badge, Choice, type Tone } from "../parts";
 import { Guarded } from "../permissions";
 import type { Committed, DeletedOffsets, GroupDetail, LagState } from "../types";
@@ -27,8 +27,8 @@ export function PartitionLag({ of: p }: { of: Committed }) {
 
 /** The sum of the lag. It is only a lower limit if a partition is missing from it. */
 export function groupLag(g: GroupDetail): string {
-  if (!items(g.partitions).some((p) => p.state === "unknown" || p.state === "beyond_end")) return count(g.lag);
-  return g.lag > 0 ? `at least ${count(g.lag)}` : "unknown";
+  const isPartial = items(g.partitions).some((p) => p.state === "unknown" || p.state === "beyond_end");
+  return sum(g.lag, isPartial);
 }
 
 const topicsIn = (g: GroupDetail, state: LagState) => [...new Set(items(g.partitions).flatMap((p) => (p.state === state ? [p.topic] : [])))];

@@ -34,12 +34,11 @@ export function waitingLink(group: string, p: Committed): string | undefined {
 /** The cell of the record that waits. */
 export function WaitingRecord({ group, of: p }: { group: string; of: Committed }) {
   const href = waitingLink(group, p);
-  const age = p.waiting?.age_seconds ?? -1;
   if (!href) return <span class="quiet">{p.waiting ? "none" : "–"}</span>;
   return (
     <span title={p.waiting_unknown}>
-      <a href={href}>{p.waiting ? `offset ${count(p.waiting.offset)}` : "show"}</a>
-      {age >= 0 && <span class="quiet">, {duration(age)} old</span>} {p.waiting?.open_transaction && <Badge tone="warning">open transaction</Badge>} {p.stuck && <Badge tone="bad">stuck</Badge>}
+      <a href={href}>{p.waiting ? `offset ${count(p.waiting.offset)}` : "show"}</a>{" "}
+      {p.waiting?.open_transaction && <Badge tone="warning">open transaction</Badge>} {p.stuck && <Badge tone="bad">stuck</Badge>}
     </span>
   );
 }

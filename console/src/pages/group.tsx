@@ -2,16 +2,17 @@ import { useState } from "preact/hooks";
 import { Opener } from "../action";
 import { filterBy, topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
-import { count, duration, visible } from "../format";
-import { LagChart, timeLagColumn } from "../lag";
+import { count, visible } from "../format";
+import { LagChart, lagColumn, timeLag, timeLagColumn } from "../lag";
 import { Badge, type Column, Failure, PageHeading, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
 import { Guarded } from "../permissions";
-import type { Committed, GroupDetail, GroupKind, GroupState, Member } from "../types";
+import type { Committed, GroupDetail, GroupKind, GroupState, GroupTopic, Member } from "../types";
 import { BlockedLettersNotice, DeadLetterList, RedriveStateNotice } from "./dead-letters";
 import { DeleteGroupDialog, ResetDialog, offset, resetPartition } from "./group-actions";
 import { Rebalances, RemovedNotice } from "./group-events";
 import { DeleteOffsets, PartitionLag, StateNotices, groupLag } from "./group-states";
 import { StuckNotice, WaitingRecord } from "./group-stuck";
+import { AffectedBadge } from "./problems";
 import { Jobs, Locks, queueColumns } from "./queue";
 import { GroupSettings } from "./settings";
 
@@ -87,6 +88,23 @@ function memberColumns(kind: GroupKind): Column<Member>[] {
 /** The epoch of a static member that has stopped and may return. */
 const awayEpoch = -2;
 
+const topicColumns: Column<GroupTopic>[] = [
+  {
+    title: "Topic",
+    cell: (t) => (
+      <>
+        <a href={topicLink(t.topic)}>{visible(t.topic)}</a> <AffectedBadge topic={t.topic} />
+      </>
+    ),
+    order: (t) => t.topic,
+    width: "name",
+  },
+  { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true },
+  { title: "Members", cell: (t) => count(t.members), order: (t) => t.members, number: true },
+  lagColumn<GroupTopic>(),
+  timeLagColumn<GroupTopic>(),
+];
+
 const partitionColumns = (group: string, shared: boolean): Column<Committed>[] => [
   { title: "Topic", cell: (p) => <a href={topicLink(p.topic)}>{visible(p.topic)}</a>, order: (p) => p.topic, width: "name" },
   { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
@@ -147,7 +165,6 @@ export function GroupPage(props: { group: string }) {
 function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
   const shared = data.kind === "share";
   const partitions = [...items(data.partitions)].sort((a, b) => Number(!!b.stuck) - Number(!!a.stuck));
-  const oldest = partitions.reduce((age, p) => Math.max(age, p.waiting?.age_seconds ?? -1), -1);
   return (
     <>
       <RemovedNotice of={data.events} />
@@ -165,10 +182,15 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
       {!shared && (
         <Stats>
           <Stat label="Lag">{groupLag(data)}</Stat>
-          <Stat label="Oldest next record">{oldest < 0 ? "–" : duration(oldest)}</Stat>
+          <Stat label="Time lag">{timeLag(data)}</Stat>
           <Stat label="Members">{count(items(data.members).length)}</Stat>
           <Stat label="Partitions">{count(partitions.length)}</Stat>
         </Stats>
+      )}
+      {data.topics && (
+        <Section title="Topics">
+          <Table label="Topics" columns={topicColumns} rows={data.topics} rowKey={(t) => t.topic} firstRows={10} empty={null} />
+        </Section>
       )}
       <Section title="Partitions">
         <Table label="Partitions" columns={partitionColumns(data.group, shared)} rows={partitions} rowKey={(p) => `${p.topic}/${p.partition}`} rowTone={(p) => (p.stuck ? "bad" : undefined)} search={partitions.length > 20 ? (p) => p.topic : undefined} empty={`The group has no ${shared ? "start" : "committed"} offsets.`} />

@@ -1,15 +1,16 @@
 import { useMemo } from "preact/hooks";
 import { groupLink } from "../address";
 import { items, useLoaded } from "../api";
-import { useCommand } from "../cluster";
-import { count, visible } from "../format";
-import { Trend, growth, timeLagColumn, useLagHistory, valuesOf } from "../lag";
+import { useCommand, useListGap } from "../cluster";
+import { count, sum, visible } from "../format";
+import { Trend, growth, lagColumn, timeLagColumn, useLagHistory, valuesOf } from "../lag";
 import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import { Hidden } from "../permissions";
 import type { DeadLetterCounts, Group, GroupKind, GroupList, LagHistory } from "../types";
 import { BlockedLettersBadge, DeadLetterBadge, useBlockedLetters, useDeadLetterCounts } from "./dead-letters";
 import { State } from "./group";
 import { StuckBadge } from "./group-stuck";
+import { AffectedBadge } from "./problems";
 
 const kinds: Record<GroupKind, string> = { classic: "Classic", consumer: "Consumer", share: "Share", streams: "Streams" };
 
@@ -30,12 +31,32 @@ const Name = ({ group: g, letters }: { group: Group; letters?: DeadLetterCounts 
   </>
 );
 
+const shownTopics = 3;
+
+/** The topics with the highest lag. The lag of a single one is that of the group. */
+function Topics({ group: g }: { group: Group }) {
+  if (!g.topics) return <>{g.members === undefined ? "unknown" : "–"}</>;
+  const topics = [...g.topics].sort((a, b) => (b.lag ?? Number.MAX_VALUE) - (a.lag ?? Number.MAX_VALUE));
+  return (
+    <div>
+      {topics.slice(0, shownTopics).map((t) => (
+        <div key={t.topic}>
+          {visible(t.topic)} {topics.length > 1 && <span class="quiet">lag {sum(t.lag, t.lag_is_partial)}</span>} <AffectedBadge topic={t.topic} />
+        </div>
+      ))}
+      {topics.length > shownTopics && <div class="quiet">and {count(topics.length - shownTopics)} more</div>}
+    </div>
+  );
+}
+
 const columnsOf = (history?: LagHistory, letters?: DeadLetterCounts): Column<Group>[] => [
   { title: "Group", cell: (g) => <Name group={g} letters={letters} />, order: (g) => g.group, width: "name" },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
-  { title: "Lag", cell: (g) => (g.lag === undefined ? "unknown" : count(g.lag)), order: (g) => g.lag ?? -1, number: true },
+  lagColumn<Group>(),
   timeLagColumn<Group>(),
   { title: "Last 5 minutes", cell: (g) => <Trend values={valuesOf(history, g.group)} tone={toneOf(g)} />, order: (g) => -growth(valuesOf(history, g.group)) },
+  { title: "Members", cell: (g) => sum(g.members), order: (g) => g.members ?? -1, number: true },
+  { title: "Topics", cell: (g) => <Topics group={g} />, width: "name" },
   { title: "Kind", cell: (g) => <span class="quiet">{kindOf(g)}</span>, order: kindOf },
 ];
 
@@ -51,6 +72,7 @@ function NoGroups({ restricted }: { restricted?: boolean }) {
 
 export function GroupsPage() {
   const { data, error } = useLoaded<GroupList>("/v1/groups?lag=true", 15);
+  const gap = useListGap("__consumer_offsets", data?.error);
   const history = useLagHistory().data;
   const letters = useDeadLetterCounts();
   const blocked = useBlockedLetters().map((p) => p.consumer_group);
@@ -65,8 +87,8 @@ export function GroupsPage() {
     <>
       <PageHeading title="Consumer groups" count={rows?.length} noun="group" />
       {data ? <Failure error={error} /> : <Pending error={error} />}
-      {data?.error && <p class="failure">{visible(data.error)}</p>}
-      {rows && (rows.length > 0 || !data?.error) && (
+      {gap && <p class="failure">{visible(gap)}</p>}
+      {rows && (rows.length > 0 || !gap) && (
         <section>
           <Table label="Consumer groups" columns={columns} rows={rows} rowKey={(g) => g.group} firstRows={30} rowLink={(g) => groupLink(g.group)} rowTone={toneOf} search={(g) => g.group} tools={rows.length > 0} empty={<NoGroups restricted={data?.restricted} />} />
         </section>

@@ -2,31 +2,39 @@ import { useMemo } from "preact/hooks";
 import { filterBy, groupLink, useQuery } from "../address";
 import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
-import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds, rate, visible } from "../format";
+import { ago, brief, bytes, capitalized, count, counted, dateAndClock, duration, milliseconds, rate, sum, visible } from "../format";
 import { useHistory } from "../history";
 import { Icon } from "../icon";
 import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
-import type { BrokenLink, GroupLag, History, NodeHistory, NodeOverview, NodeState, Overview, Zone } from "../types";
+import type { BrokenLink, GroupLag, History, NodeHistory, NodeOverview, Overview, Zone } from "../types";
+import { firstNodeColumns, nodeTone, reports } from "./nodes";
 import { Problems } from "./problems";
 import { TopicsPage } from "./topics";
-import { ReturningReplicas, isReturning } from "./transfers";
+import { Recovery, isRecovering } from "./transfers";
 
 export function OverviewPage(props: { overview: Loaded<Overview> }) {
   const { data, error } = props.overview;
   if (error?.status === 403) return <WithoutHealth />;
   if (!data) return <Pending error={error?.status === 0 ? undefined : error} />;
+  const problems = items(data.problems);
   return (
     <>
       {error && error.status !== 0 && <Failure error={error} />}
       <Verdict overview={data} />
-      <Traffic overview={data} />
+      {data.healthy && <Traffic overview={data} />}
       <Section title="Nodes">
-        <Table label="Nodes" columns={data.survival?.zones ? [...nodeColumns, zoneColumn] : nodeColumns} rows={data.nodes} rowKey={(n) => n.node} rowTone={(n) => (n.state === "unreachable" ? "bad" : undefined)} empty="No node is registered." />
+        <Table label="Nodes" columns={data.survival?.zones ? [...nodeColumns, zoneColumn] : nodeColumns} rows={data.nodes} rowKey={(n) => n.node} rowTone={nodeTone} empty="No node is registered." />
       </Section>
+      {!data.healthy && problems.length > 0 && (
+        <Section title="Problems">
+          <Problems problems={problems} causes={data.causes} />
+        </Section>
+      )}
+      {isRecovering(data) && <Recovery overview={data} />}
       <Survival overview={data} />
-      {isReturning(data) && <ReturningReplicas overview={data} />}
+      {!data.healthy && <Traffic overview={data} />}
       <div class="columns">
-        <Lags lag={items(data.lag)} />
+        <Lags overview={data} />
         <BackupState overview={data} />
       </div>
     </>
@@ -44,33 +52,34 @@ const WithoutHealth = () => (
   </>
 );
 
-function Verdict(props: { overview: Overview }) {
-  const { healthy, problems } = props.overview;
+export const incidentTone = ({ clients }: Overview): Tone => (clients?.affected === "no" ? "warning" : "bad");
+
+/** In an incident, the verdict is the impact on clients, as in 'chronik health'. */
+function Verdict({ overview }: { overview: Overview }) {
+  const { healthy, clients, problems, causes, summary } = overview;
+  if (healthy) {
+    return (
+      <section class="verdict good" aria-labelledby="verdict">
+        <h1 id="verdict">
+          <Icon name="good" /> The cluster is healthy
+        </h1>
+        <Problems problems={items(problems)} causes={causes} />
+      </section>
+    );
+  }
   return (
-    <section class={`verdict ${healthy ? "good" : "bad"}`} aria-labelledby="verdict">
+    <section class={`verdict incident ${incidentTone(overview)}`} data-affected={clients?.affected ?? "unknown"} aria-labelledby="verdict">
       <h1 id="verdict">
-        <Icon name={healthy ? "good" : "alert"} /> {healthy ? "The cluster is healthy" : "The cluster needs attention"}
+        <Icon name="alert" /> {clients ? capitalized(clients.text) : "Clients may be affected"}
       </h1>
-      <Problems problems={items(problems)} />
+      <p>{clients ? `${visible(capitalized(clients.reason))}. The cluster is ${summary}.` : "The node of this page does not report the impact on clients."}</p>
     </section>
   );
 }
 
-const states: Record<NodeState, [Tone, string]> = {
-  up: ["good", "up"],
-  starting: ["warning", "starting"],
-  unreachable: ["bad", "does not answer"],
-  unknown: ["warning", "unknown"],
-};
-
-const known = (n: NodeOverview, value: number) => (n.state === "unreachable" ? "–" : count(value));
-
 const nodeColumns: Column<NodeOverview>[] = [
-  { title: "Node", cell: (n) => <strong>Node {n.node}</strong>, order: (n) => n.node, width: "name" },
-  { title: "State", cell: (n) => <NodeBadge node={n} />, order: (n) => n.state, width: "name" },
+  ...firstNodeColumns,
   { title: "Version", cell: (n) => n.version || "–", order: (n) => n.version ?? "" },
-  { title: "Leaders", cell: (n) => known(n, n.leaders), order: (n) => n.leaders, number: true },
-  { title: "Replicas", cell: (n) => known(n, n.replicas), order: (n) => n.replicas, number: true },
   { title: "Disk", cell: (n) => <DiskUse node={n} /> },
   { title: "Kafka address", cell: (n) => n.kafka, width: "name" },
 ];
@@ -93,33 +102,10 @@ function Survival({ overview: { survival, broken_links: links } }: { overview: O
   if (!survival) return null;
   return (
     <Section title="Fault tolerance">
-      <p>{visible(survival.text.charAt(0).toUpperCase() + survival.text.slice(1))}.</p>
+      <p>{visible(capitalized(survival.text))}.</p>
       {survival.zones && <Table label="Zones" columns={zoneColumns} rows={survival.zones} rowKey={(z) => z.name} empty="No node has a zone." />}
       {links && <Table label="Broken links" columns={linkColumns} rows={links} rowKey={(l) => `${l.from} ${l.to}`} rowTone={() => "bad"} empty="All links work." />}
     </Section>
-  );
-}
-
-function NodeBadge({ node }: { node: NodeOverview }) {
-  const [tone, name]: [Tone, string] = node.isolated ? ["bad", "isolated"] : (states[node.state] ?? states.unknown);
-  return (
-    <>
-      <Badge tone={tone}>{name}</Badge> {node.draining && <Badge tone="warning">draining</Badge>}{" "}
-      {node.backfill && <Badge tone="warning">backfilling</Badge>}{" "}
-      {node.maintenance && <Badge tone="info">in maintenance</Badge>} <SicknessBadge node={node} />
-      {node.reason && <div class="quiet">{visible(node.reason)}</div>}
-    </>
-  );
-}
-
-function SicknessBadge({ node: { sickness } }: { node: NodeOverview }) {
-  if (!sickness) return null;
-  if (sickness.recovery_seconds) return <Badge tone="info">recovering</Badge>;
-  return (
-    <>
-      {sickness.demoted ? <Badge tone="bad">demoted</Badge> : <Badge tone="warning">degraded</Badge>}
-      <div class="quiet">{visible(sickness.text)}</div>
-    </>
   );
 }
 
@@ -155,11 +141,15 @@ function LagChange({ lag: l }: { lag: GroupLag }) {
   return <Badge tone="plain">{l.seconds > 0 ? `the same for ${time}` : "not known yet"}</Badge>;
 }
 
-const Lags = (props: { lag: GroupLag[] }) => (
-  <Section title="Consumer groups that lag">
-    <Table label="Consumer groups that lag" columns={lagColumns} rows={props.lag} rowKey={(l) => l.group} rowLink={(l) => groupLink(l.group)} empty="No consumer group lags." />
-  </Section>
-);
+/** A coordinator that has just taken over, or that lacks a leader, has not measured the lag. */
+function Lags({ overview: { lag, nodes, clients } }: { overview: Overview }) {
+  const isWhole = items(nodes).every(reports) && clients?.affected !== "yes";
+  return (
+    <Section title="Consumer groups that lag">
+      <Table label="Consumer groups that lag" columns={lagColumns} rows={lag} rowKey={(l) => l.group} rowLink={(l) => groupLink(l.group)} empty={isWhole ? "No consumer group lags." : "No lag is reported, but measurements may be missing."} />
+    </Section>
+  );
+}
 
 /** The same line as in 'chronik status'. Its time has the date unless that is today. */
 function backupLine({ backup_state: b, time }: Overview): string {
@@ -201,29 +191,31 @@ export function BackupState({ overview }: { overview: Overview }) {
   );
 }
 
+const recordRate = (n: number) => `${brief(n)} records/s`;
+
 /** The main figures of the cluster, and the charts. */
 function Traffic({ overview }: { overview: Overview }) {
   const history = useHistory();
   const all = useMemo(() => history.data && chartLines(history.data, 0, false), [history.data]);
+  const nodes = items(overview.nodes);
   const now = (line: Line | undefined, format: (n: number) => string) => {
     const value = line?.values.filter((v) => v !== null).at(-1);
-    return value === undefined ? "–" : format(value);
+    return value === undefined || !nodes.some(reports) ? "–" : sum(value, !nodes.every(reports), format);
   };
-  const nodes = items(overview.nodes);
   const up = nodes.filter((n) => n.state === "up").length;
   return (
     <>
       <Stats>
         <Stat label="Nodes that are up" tone={up < nodes.length ? "bad" : undefined} note={`This page comes from node ${overview.node}`}>
-          {up} of {nodes.length}
+          {sum(up, nodes.some((n) => n.state === "unknown"), (n) => `${n} of ${nodes.length}`)}
         </Stat>
-        <Stat label="Topics" note={counted(overview.partitions, "partition")}>
-          {count(overview.topics)}
+        <Stat label="Topics" note={overview.cluster_id && counted(overview.partitions, "partition")}>
+          {overview.cluster_id ? count(overview.topics) : "unknown"}
         </Stat>
-        <Stat label="Written" note={`${now(all?.records[0], brief)} records/s`}>
+        <Stat label="Written" note={now(all?.records[0], recordRate)}>
           {now(all?.bytes[0], rate)}
         </Stat>
-        <Stat label="Read" note={`${now(all?.records[1], brief)} records/s`}>
+        <Stat label="Read" note={now(all?.records[1], recordRate)}>
           {now(all?.bytes[1], rate)}
         </Stat>
       </Stats>
@@ -276,7 +268,7 @@ const highest = (a: number, b: number) => Math.max(a, b);
  * A node loses its history when it restarts, so the sum of that time is unknown.
  * While a node is away, the sum of the others is shown, unless it would claim that there was no traffic.
  */
-const isUnknown = (sum: number, lacking: NodeHistory[]) => lacking.some((n) => !n.error || sum === 0);
+const isUnknown = (total: number, lacking: NodeHistory[]) => lacking.some((n) => !n.error || total === 0);
 
 /** Combines the series of the wanted nodes (0: all): rates are added, of latencies the highest counts. */
 function chartLines(history: History, node: number, withGaps: boolean) {

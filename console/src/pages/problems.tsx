@@ -1,13 +1,13 @@
 import { useContext, useState } from "preact/hooks";
 import { groupLink, topicLink } from "../address";
 import { items, withQuery } from "../api";
-import { Cluster } from "../cluster";
-import { counted, visible } from "../format";
+import { Cluster, useAffected } from "../cluster";
+import { capitalized, counted, visible } from "../format";
 import { Badge, type Tone } from "../parts";
-import type { Level, ShortProblem } from "../types";
+import type { Cause, Level, ShortProblem } from "../types";
 
 const levels: Record<Level, [Tone, string]> = {
-  error: ["bad", "Problem"],
+  error: ["bad", "Error"],
   warning: ["warning", "Warning"],
   note: ["plain", "Note"],
 };
@@ -24,15 +24,22 @@ function linksOf({ kind, topics, consumer_group: group, client, group_count: par
   return links;
 }
 
-function Item({ problem }: { problem: ShortProblem }) {
+interface Row {
+  problem: ShortProblem;
+  effects?: ShortProblem[];
+  /** The next problem of the same cause. Advice that both have is shown only there. */
+  next?: ShortProblem;
+}
+
+function Item({ problem, effects = [], next }: Row) {
   const [tone, name] = levels[problem.level] ?? levels.note;
   const links = linksOf(problem).filter(([, href]) => href !== location.hash.split("?")[0]);
   return (
-    <li>
+    <li class={next && "continued"}>
       <Badge tone={tone}>{name}</Badge>
       <div>
-        <p>{visible(problem.text)}</p>
-        {problem.advice && (
+        <p>{visible(capitalized(problem.text))}</p>
+        {problem.advice && problem.advice !== next?.advice && (
           <p class="advice">
             <strong>What to do:</strong> {visible(problem.advice)}
           </p>
@@ -44,19 +51,32 @@ function Item({ problem }: { problem: ShortProblem }) {
             ))}
           </p>
         )}
+        {effects.length > 0 && (
+          <ul class="effects" aria-label="Effects">
+            {effects.map((effect, i) => (
+              <Item key={i} problem={effect} />
+            ))}
+          </ul>
+        )}
       </div>
     </li>
   );
 }
 
-/** All errors and warnings, and the first notes. More of those would push the rest of the page out of sight. */
-export function Problems({ problems, firstNotes = 3 }: { problems: ShortProblem[]; firstNotes?: number }) {
+/**
+ * All errors and warnings, and the first notes. More of those would push the rest of the page out of sight.
+ * The effects of a cause stand below its last problem.
+ */
+export function Problems({ problems, causes, firstNotes = 3 }: { problems: ShortProblem[]; causes?: Cause[]; firstNotes?: number }) {
   const [all, setAll] = useState(false);
   if (problems.length === 0) return null;
-  const hidden = all ? [] : problems.filter((p) => p.level === "note").slice(firstNotes);
+  const at = (indexes?: number[] | null) => items(indexes).flatMap((i) => problems[i] ?? []);
+  const rowsOf = (c: Cause) => at(c.problems).map((problem, i, roots) => ({ problem, next: roots[i + 1], effects: roots[i + 1] ? [] : at(c.effects) }));
+  const rows = (causes ?? problems.map((_, i) => ({ problems: [i] }))).flatMap(rowsOf);
+  const hidden = all ? [] : rows.filter((r) => r.problem.level === "note" && r.effects.length === 0).slice(firstNotes);
   return (
     <ul class="problems">
-      {problems.map((p, i) => !hidden.includes(p) && <Item key={i} problem={p} />)}
+      {rows.map((row, i) => !hidden.includes(row) && <Item key={i} {...row} />)}
       {hidden.length > 0 && (
         <li>
           <button class="link" onClick={() => setAll(true)} children={`Show ${counted(hidden.length, "more note")}`} />
@@ -64,6 +84,12 @@ export function Problems({ problems, firstNotes = 3 }: { problems: ShortProblem[
       )}
     </ul>
   );
+}
+
+/** Marks a topic that an error concerns, for users who may see the cluster's health. */
+export function AffectedBadge({ topic }: { topic: string }) {
+  if (!useAffected(topic)) return null;
+  return <Badge tone="bad">clients affected</Badge>;
 }
 
 /** The notes about the clients of a topic, for users who may see the cluster's health. */

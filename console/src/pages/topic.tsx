@@ -1,7 +1,8 @@
 import { groupLink, subjectLink, topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
-import { useCommand } from "../cluster";
+import { useCommand, useListGap } from "../cluster";
 import { bytes, count, counted, visible, wholeBytes, wholeSize } from "../format";
+import { lagColumn } from "../lag";
 import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table, Tabs } from "../parts";
 import { Hidden, useRefusal } from "../permissions";
 import type { DeadLetterCounts, Group, GroupList, Partition, TopicDetail, TopicSchemas } from "../types";
@@ -128,13 +129,14 @@ const groupColumns = (letters?: DeadLetterCounts): Column<Group>[] => [
   },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
   { title: "Kind", cell: (g) => g.kind, order: (g) => g.kind, minor: true },
-  { title: "Lag in this topic", cell: (g) => number(g.lag ?? -1), order: (g) => g.lag ?? -1, number: true },
+  lagColumn<Group>("Lag in this topic"),
 ];
 
 function Groups({ topic }: { topic: string }) {
   const { data, error } = useLoaded<GroupList>(withQuery<"ListGroups">("/v1/groups", { topic }), 15);
   const letters = useDeadLetterCounts();
   const command = useCommand();
+  const gap = useListGap("__consumer_offsets", data?.error);
   if (!data) return <Pending error={error} />;
   const empty = data.restricted ? (
     <Hidden icon="group" title="No group that you may see reads this topic" noun="consumer group" />
@@ -144,8 +146,8 @@ function Groups({ topic }: { topic: string }) {
   return (
     <Section title="Groups that read this topic">
       <Failure error={error} />
-      {data.error && <p class="failure">{visible(data.error)}</p>}
-      <Table label="Groups" columns={groupColumns(letters)} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty={empty} />
+      {gap && <p class="failure">{visible(gap)}</p>}
+      <Table label="Groups" columns={groupColumns(letters)} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty={gap ? null : empty} />
       <Command line={command(["group", "list"], [], ["--topic", topic])} />
     </Section>
   );

@@ -1,13 +1,14 @@
-import { useEffect, useMemo, useRef } from "preact/hooks";
+import { useContext, useEffect, useMemo, useRef } from "preact/hooks";
 import { subjectLink, topicLink } from "../address";
-import { type Loaded, useLoaded } from "../api";
-import { useCommand } from "../cluster";
-import { brief, count, counted, visible, wholeBytes, wholeSize } from "../format";
+import { type Loaded, items, useLoaded } from "../api";
+import { Cluster, useCommand } from "../cluster";
+import { brief, count, counted, sum, visible, wholeBytes, wholeSize } from "../format";
 import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import { Hidden } from "../permissions";
 import { Spark, type Values } from "../spark";
 import { type Newest, formatOf, useSubjects } from "../subjects";
 import type { Topic, TopicList } from "../types";
+import { AffectedBadge } from "./problems";
 import { CreateTopic } from "./topic-actions";
 
 /** The records per second of a topic between the answers that the page has got. */
@@ -55,12 +56,12 @@ function Rate({ rates = [] }: { rates?: Values }) {
 const Name = ({ topic: t }: { topic: Topic }) => (
   <>
     <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
+    <AffectedBadge topic={t.topic} /> {!!t.offline_partitions && <Badge tone="bad">{counted(t.offline_partitions, "partition")} offline</Badge>}{" "}
+    {!!t.under_replicated_partitions && <Badge tone="warning">{count(t.under_replicated_partitions)} under-replicated</Badge>}{" "}
+    {!!t.silent_partitions && t.silent_partitions !== t.offline_partitions && <Badge tone="warning">no response from {counted(t.silent_partitions, "partition")}</Badge>}
     {t.error && <div class="quiet">{visible(t.error)}</div>}
-    {!!t.silent_partitions && <Badge tone="warning">no response from {counted(t.silent_partitions, "partition")}</Badge>}
   </>
 );
-
-const silent = (t: Topic) => t.silent_partitions === t.partitions;
 
 function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest | undefined>): Column<Topic>[] {
   const subject = (t: Topic) => [`${t.topic}-value`, `${t.topic}-key`].find((name) => newest.has(name));
@@ -77,8 +78,8 @@ function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest |
     { title: "Schema", cell: (t) => schema(subject(t)), order: (t) => (subject(t) ? 0 : 1) },
     { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true, minor: true },
     { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true, minor: true },
-    { title: "Records", cell: (t) => (silent(t) || (t.records ?? -1) < 0 ? "unknown" : count(t.records ?? 0)), order: (t) => t.records ?? -1, number: true },
-    { title: "Size", cell: (t) => (silent(t) ? "unknown" : wholeSize(t)), order: wholeBytes, number: true },
+    { title: "Records", cell: (t) => sum(t.records, !!t.silent_partitions), order: (t) => t.records ?? -1, number: true },
+    { title: "Size", cell: (t) => sum(wholeBytes(t), !!t.silent_partitions, () => wholeSize(t)), order: wholeBytes, number: true },
   ];
 }
 
@@ -101,7 +102,12 @@ export function TopicsPage() {
   const activity = useActivity(loaded);
   const subjects = useSubjects();
   const columns = useMemo(() => columnsOf(activity, subjects.newest), [activity, subjects.newest]);
-  const rows = useMemo(() => data && [...data.topics].sort((a, b) => Number(ofTheSystem(a)) - Number(ofTheSystem(b))), [data]);
+  const names = items(useContext(Cluster)?.affected_topics);
+  const affected = useMemo(() => new Set(names), [names]);
+  const toneOf = (t: Topic) => (t.offline_partitions || affected.has(t.topic) ? "bad" : undefined);
+  // The list shows its first rows only, so the marked topics come first.
+  const rank = (t: Topic) => 2 * (toneOf(t) ? 0 : t.under_replicated_partitions ? 1 : 2) + Number(ofTheSystem(t));
+  const rows = useMemo(() => data && [...data.topics].sort((a, b) => rank(a) - rank(b)), [data, affected]);
   return (
     <>
       <PageHeading title="Topics" count={rows?.length} noun="topic" actions={<CreateTopic onDone={reload} />} />
@@ -109,7 +115,7 @@ export function TopicsPage() {
       {data?.error && <p class="failure">{visible(data.error)}</p>}
       {rows && (
         <section>
-          <Table label="Topics" columns={columns} rows={rows} rowKey={(t) => t.topic} firstRows={30} rowLink={(t) => topicLink(t.topic)} search={(t) => t.topic} tools={rows.length > 0} empty={<NoTopics restricted={data?.restricted} />} />
+          <Table label="Topics" columns={columns} rows={rows} rowKey={(t) => t.topic} firstRows={30} rowLink={(t) => topicLink(t.topic)} rowTone={toneOf} search={(t) => t.topic} tools={rows.length > 0} empty={<NoTopics restricted={data?.restricted} />} />
           {subjects.error && <p class="quiet small">The schemas are not known: {subjects.error.message}</p>}
         </section>
       )}

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { Question } from "../action";
 import { items, useLoaded, withQuery } from "../api";
-import { useCommand } from "../cluster";
+import { useCommand, useListGap } from "../cluster";
 import { ago, duration, visible } from "../format";
 import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import { Guarded } from "../permissions";
@@ -28,6 +28,7 @@ export function TransactionsPage() {
   const { data, error, reload } = useLoaded<TransactionList>("/v1/transactions", 5);
   const [chosen, choose] = useState<Transaction>();
   const command = useCommand();
+  const gap = useListGap("__transaction_state", data?.error);
   if (!data) return <Pending error={error} />;
   const empty = (
     <Empty icon="transaction" title="No transaction is open" command={command(["txn", "list"])}>
@@ -38,9 +39,9 @@ export function TransactionsPage() {
     <>
       <PageHeading title="Transactions" about="A consumer with read_committed waits at the first record of an open transaction." />
       <Failure error={error} />
-      {data.error && <p class="failure">{visible(data.error)}</p>}
+      {gap && <p class="failure">{visible(gap)}</p>}
       <section>
-        <Table label="Open transactions" columns={columns(choose)} rows={data.transactions} rowKey={(t) => t.transactional_id} search={(t) => t.transactional_id} empty={empty} />
+        <Table label="Open transactions" columns={columns(choose)} rows={data.transactions} rowKey={(t) => t.transactional_id} search={(t) => t.transactional_id} empty={gap ? "It is unknown whether a transaction is open." : empty} />
       </section>
       {chosen && <AbortQuestion transaction={chosen} close={() => choose(undefined)} onDone={reload} />}
     </>

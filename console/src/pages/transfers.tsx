@@ -1,10 +1,12 @@
 import { useContext } from "preact/hooks";
 import { Action } from "../action";
+import { topicLink } from "../address";
 import { items, useLoaded } from "../api";
 import { Cluster, useCommand } from "../cluster";
 import { bytes, count, counted, duration, rate, visible } from "../format";
 import { Badge, type Column, Failure, Meter, PageHeading, Pending, Section, Table } from "../parts";
-import type { Blocked, Change, Move, MoveProgress, Moves, NodeOverview, Overview, Plan, Rebalance, Transfer } from "../types";
+import type { Blocked, Change, Move, MoveProgress, Moves, NodeOverview, Overview, Plan, Rebalance, ReplicaBackfill, Transfer } from "../types";
+import { firstNodeColumns, nodeTone } from "./nodes";
 
 const transferColumns: Column<Transfer>[] = [
   { title: "Partition", cell: (t) => visible(t.group), width: "name" },
@@ -13,6 +15,12 @@ const transferColumns: Column<Transfer>[] = [
   { title: "Progress", cell: (t) => <Progress done={t.bytes_done} total={t.bytes_total} /> },
   { title: "Rate", cell: (t) => rate(t.bytes_per_second), number: true },
   { title: "Time left", cell: (t) => (t.seconds_left > 0 ? duration(t.seconds_left) : "–"), number: true },
+];
+
+const backfillColumns: Column<ReplicaBackfill>[] = [
+  { title: "Partition", cell: (b) => <a href={`${topicLink(b.topic)}/partitions`}>{visible(`${b.topic}-${b.partition}`)}</a>, width: "name" },
+  { title: "To", cell: (b) => `node ${b.node}` },
+  { title: "Remaining", cell: (b) => bytes(b.missing_bytes ?? -1), number: true },
 ];
 
 function Progress(props: { done: number; total: number }) {
@@ -24,7 +32,7 @@ function Progress(props: { done: number; total: number }) {
   );
 }
 
-function NodeReturn({ node: { node, return: r, backfill } }: { node: NodeOverview }) {
+function NodeReturn({ node: { node, state, return: r, backfill } }: { node: NodeOverview }) {
   const replicas = r && `${count(r.replicas_done)} of ${counted(r.replicas_total, "replica")}`;
   return (
     <p class="node-return">
@@ -35,7 +43,7 @@ function NodeReturn({ node: { node, return: r, backfill } }: { node: NodeOvervie
         </span>
       )}
       {r && r.bytes_total > 0 && <Progress done={r.bytes_done} total={r.bytes_total} />}
-      {backfill && <Badge tone="warning">{`backfills ${counted(backfill.replicas, "replica")}`}</Badge>}
+      {backfill && <Badge tone="warning">{`${state === "up" ? "backfills" : "has yet to backfill"} ${counted(backfill.replicas, "replica")}`}</Badge>}
       {r && r.seconds_left > 0 && <Badge tone="plain">{`about ${duration(r.seconds_left)} left`}</Badge>}
       {!!r?.stalled_seconds && <Badge tone="warning">{`no progress for ${duration(r.stalled_seconds)}`}</Badge>}
     </p>
@@ -44,26 +52,27 @@ function NodeReturn({ node: { node, return: r, backfill } }: { node: NodeOvervie
 
 const returningNodes = (overview: Overview) => items(overview.nodes).filter((n) => n.return || n.backfill);
 
-export const isReturning = (overview: Overview) => overview.returning.replicas > 0 || items(overview.returning.transfers).length > 0 || returningNodes(overview).length > 0;
+export const isRecovering = (overview: Overview) => overview.returning.replicas > 0 || items(overview.returning.transfers).length > 0 || returningNodes(overview).length > 0;
 
-/**
- * The running transfers may be a small part of a return. So their sum appears only if no node reports its own.
- * A backfill is no transfer of a snapshot, so data can be on its way without any.
- */
-export function ReturningReplicas({ overview }: { overview: Overview }) {
-  const [r, nodes] = [overview.returning, returningNodes(overview)];
+/** The running snapshots may be a small part of a rejoin. So their sum appears only if no node reports its own. */
+export function Recovery({ overview }: { overview: Overview }) {
+  const [r, nodes, backfills] = [overview.returning, returningNodes(overview), items(overview.backfills)];
+  const incomplete = nodes.reduce((all, n) => all + (n.backfill?.replicas ?? 0), 0);
   return (
-    <Section title="Replicas that come back">
+    <Section title="Replica recovery">
       {nodes.map((n) => (
         <NodeReturn key={n.node} node={n} />
       ))}
-      {nodes.length === 0 && isReturning(overview) && (
+      {nodes.length === 0 && isRecovering(overview) && (
         <p>
           {counted(r.replicas, "replica")}: {bytes(r.bytes_done)} of {bytes(r.bytes_total)}, {rate(r.bytes_per_second)}
           {r.seconds_left > 0 && `, ${duration(r.seconds_left)} left`}
         </p>
       )}
-      <Table label="Transfers" columns={transferColumns} rows={items(r.transfers)} rowKey={(t) => `${t.group}>${t.target_node}`} empty={nodes.length > 0 ? null : "No data is on its way at the moment."} />
+      {items(r.transfers).length > 0 && <h3 class="recovery">Snapshots</h3>}
+      <Table label="Snapshots" columns={transferColumns} rows={items(r.transfers)} rowKey={(t) => `${t.group}>${t.target_node}`} empty={isRecovering(overview) ? null : "No node reports a snapshot transfer or a backfill."} />
+      {backfills.length > 0 && <h3 class="recovery">Backfills{incomplete > backfills.length && `: ${count(backfills.length)} of ${count(incomplete)} shown`}</h3>}
+      <Table label="Backfills" columns={backfillColumns} rows={backfills} rowKey={(b) => `${b.topic}/${b.partition}>${b.node}`} empty={null} />
     </Section>
   );
 }
@@ -77,7 +86,7 @@ const moveColumns: Column<MoveProgress>[] = [
     title: "Waits for",
     cell: (m) => (
       <>
-        {m.stalled && <Badge tone="bad">needs help</Badge>} {visible(m.waits_for)}
+        {m.stalled && <Badge tone="bad">stalled</Badge>} {visible(m.waits_for)}
       </>
     ),
   },
@@ -89,31 +98,29 @@ export function TransfersPage() {
   if (!data) return <Pending error={error} />;
   return (
     <>
-      <PageHeading title="Transfers" about="Replicas that catch up after an absence, or that move to another node." actions={<RebalanceAction onDone={reload} />} />
+      <PageHeading title="Transfers" about="Snapshots, backfills and reassignments of replicas." actions={<RebalanceAction onDone={reload} />} />
       <Failure error={error} />
-      {cluster && <ReturningReplicas overview={cluster} />}
-      <Section title="Replicas that move to other nodes">
+      {cluster && <Recovery overview={cluster} />}
+      <Section title="Reassignments">
         <Table label="Moves" columns={moveColumns} rows={data.moves} rowKey={(m) => m.group} search={(m) => m.group} empty="No replica moves." />
       </Section>
       <Section title="Nodes">
-        <Table label="Nodes" columns={nodeColumns(data, reload)} rows={cluster?.nodes ?? []} rowKey={(n) => n.node} empty="The nodes are not known yet." />
+        <Table label="Nodes" columns={nodeColumns(data, reload)} rows={cluster?.nodes ?? []} rowKey={(n) => n.node} rowTone={nodeTone} empty="The nodes are not known yet." />
       </Section>
     </>
   );
 }
 
 const nodeColumns = (moves: Moves, onDone: () => void): Column<NodeOverview>[] => [
-  { title: "Node", cell: (n) => <strong>Node {n.node}</strong>, order: (n) => n.node, width: "name" },
-  { title: "Replicas", cell: (n) => n.replicas, order: (n) => n.replicas, number: true },
-  { title: "Leaders", cell: (n) => n.leaders, order: (n) => n.leaders, number: true },
-  { title: "State", cell: (n) => <DrainState node={n} moves={moves} /> },
+  ...firstNodeColumns,
+  { title: "Drain progress", cell: (n) => <DrainState node={n} moves={moves} /> },
   { title: "Action", cell: (n) => <DrainAction node={n.node} cancel={items(moves.draining).some((d) => d.node === n.node)} onDone={onDone} /> },
 ];
 
 function DrainState(props: { node: NodeOverview; moves: Moves }) {
   const draining = items(props.moves.draining).find((d) => d.node === props.node.node);
-  if (!draining) return <>takes replicas</>;
-  if (draining.replicas + draining.leaders === 0) return <Badge tone="good">empty: it may be stopped</Badge>;
+  if (!draining) return <>–</>;
+  if (draining.replicas + draining.leaders === 0) return <Badge tone="good">drained</Badge>;
   return (
     <>
       <Badge tone="warning">{counted(draining.replicas, "replica")} to move</Badge>
@@ -128,8 +135,8 @@ function DrainAction(props: { node: number; cancel: boolean; onDone: () => void 
   return (
     <Action<Plan>
       needs={{ operation: "DrainNode" }}
-      label={cancel ? "Keep its replicas" : "Drain"}
-      title={cancel ? `Let node ${node} keep its replicas?` : `Drain node ${node}?`}
+      label={cancel ? "Stop draining" : "Drain"}
+      title={cancel ? `Stop draining node ${node}?` : `Drain node ${node}?`}
       text={cancel ? "The node keeps the replicas that it still has, and gets new ones again." : "All replicas and leaderships move to other nodes. The node gets no new ones."}
       path={`/v1/cluster/nodes/${node}/drain${cancel ? "?cancel=true" : ""}`}
       command={command(["cluster", "drain"], [`${node}`], cancel ? ["--cancel"] : [])}

@@ -187,7 +187,7 @@ func (d developer) commitBefore(group string, partitions ...int32) {
 func (d developer) explainLag() {
 	d.commitBefore("billing", 2)
 	d.openFrom("Groups", "billing")
-	d.waitFor("Lag\n13", "offset 7, ", " old")
+	d.waitFor("Lag\n13", "offset 7", "Time lag")
 	d.press("offset 7")
 	d.waitFor("Partition 2, offset 7", `"id": 1044`)
 	d.says(groupAtRecord)

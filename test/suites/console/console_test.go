@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/security/clientconfig"
 	"chronik/test/lib/harness"
 )
@@ -79,8 +80,8 @@ func TestOperator(t *testing.T) {
 	p.awaitVerdict("good")
 	p.waitFor("Throughput")
 	c.Kill(3)
-	p.awaitVerdict("bad")
-	p.waitFor("node 3 is down", "What to do", "does not answer")
+	p.awaitVerdict("incident")
+	p.waitFor("Node 3 is down", "What to do", "unreachable")
 	c.Restart(3)
 	p.awaitVerdict("good")
 	p.click("Groups")
@@ -242,9 +243,10 @@ func TestSilence(t *testing.T) {
 	c.Kill(1)
 	testkit.Golden(t, "the silent node", p.textOf("main > div.failure > p"),
 		testkit.MaskPattern(`\d+:\d\d:\d\d`, "<time>"))
-	p.waitFor("Kafka address")
+	p.awaitImpact(adminapi.AffectedUnknown)
+	p.awaitRows("Nodes", "^Node 1 unknown")
 	p.click("node 2")
-	p.waitFor("node 1 is down", "Throughput")
+	p.waitFor("Node 1 is down", "Throughput")
 	p.picture("silence")
 }
 

@@ -214,13 +214,14 @@ func TestBackfillIsShown(t *testing.T) {
 	c.Restart(3)
 
 	p := b.open("http://" + c.Node(1).Admin + "/")
-	p.waitFor("node 3 votes in all its partitions", "backfilling")
+	p.waitFor("Node 3 votes in all its partitions", "backfilling")
 	p.inAllLooks("backfill")
 	p.click("Topic history")
 	p.waitFor("node 3 backfills")
 	p.inAllLooks("backfill-partitions")
 	p.click("Transfers")
-	p.waitFor("Replicas that move", "backfills 2 replicas", "of 10 MB")
+	p.waitFor("Reassignments", "backfills 2 replicas", "of 10 MB")
+	p.awaitRows("Backfills", `^(history-[01] node 3 [\d.]+ MB ?){2}$`)
 	if text := p.value("document.querySelector('section:has(.node-return) > p.quiet')?.innerText"); text != "" {
 		t.Errorf("during a backfill, the page has the note of an empty list: %s", text)
 	}

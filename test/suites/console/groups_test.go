@@ -153,7 +153,7 @@ func TestFull_Lag(t *testing.T) {
 		}
 	}
 	m.logIn("https://"+m.c.Node(1).Admin+"/console/#/groups", "guest", "a long password")
-	m.waitFor("billing", " more")
+	m.waitFor("billing", "lag up by")
 	m.inAllLooks("lag")
 	m.click("billing")
 	m.await(`document.querySelector('figure [role=img]')?.ariaLabel.includes('lag: now 2, highest 2')`)

@@ -42,7 +42,7 @@ func TestPictures(t *testing.T) {
 func (p *page) manual() {
 	p.document("topics", 560, "orders", "Protobuf", "/s")
 	p.goTo("groups")
-	p.document("groups", 560, "billing", "shipping", " more")
+	p.document("groups", 560, "billing", "shipping", "lag up by")
 	p.goTo("schemas/orders-value")
 	p.document("schemas", 1100, "coupon", "lines added")
 	p.goTo("topics/orders?" + url.Values{

@@ -101,7 +101,7 @@ func (p *page) succeeds(masks ...testkit.Mask) {
 	testkit.GoldenStep(p.tb, "outcome", p.awaitText(outcome), masks...)
 }
 
-// awaitVerdict waits until the overview shows a "good" or a "bad" verdict.
+// awaitVerdict waits until the overview shows the verdict "good" or "incident".
 func (p *page) awaitVerdict(tone string) {
 	p.tb.Helper()
 	p.awaitText("document.querySelector('section.verdict." + tone + " h1')?.innerText")

@@ -38,7 +38,7 @@ func (m manager) freeGroup() {
 	m.waitFor("payer", "Lag in this topic")
 	m.inAllLooks("topic-groups")
 	m.click("payer")
-	m.waitFor("offset 1", " old")
+	m.waitFor("offset 1", "Time lag")
 	m.click("offset 1")
 	m.waitFor("not JSON")
 	m.says(groupAtRecord)

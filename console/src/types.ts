@@ -2,6 +2,7 @@
 
 export type ACLMode = "off" | "audit" | "on" | "unknown";
 export type AdminSecurity = "open" | "users";
+export type Affected = "yes" | "no" | "unknown";
 export type CheckResult = "not ready" | "unknown" | "ready" | "done";
 export type ConfigSource = "cluster" | "default" | "group" | "node" | "topic";
 export type DiskState = "ok" | "nearly-full" | "full";
@@ -176,6 +177,13 @@ export interface CatchingUp {
   transfers: Transfer[] | null;
 }
 
+/** Cause is a fault with the problems that follow from it. Its numbers are indexes into the list of all problems. */
+export interface Cause {
+  /** `problems` describe the fault. There are several if several nodes have it. */
+  problems: number[] | null;
+  effects?: number[];
+}
+
 /** Certificate is a certificate that the node presents. */
 export interface Certificate {
   file: string;
@@ -283,6 +291,14 @@ export interface CheckpointList {
   archived?: BackupList;
   /** `object_store` is absent if the node has none. */
   object_store?: ObjectStore;
+}
+
+/** ClientImpact tells whether the problems of the cluster make requests of clients fail or block. */
+export interface ClientImpact {
+  affected: Affected;
+  /** `text` has the answer, and `reason` its explanation. */
+  text: string;
+  reason: string;
 }
 
 /** ClientList has the Kafka clients of the cluster. */
@@ -748,6 +764,9 @@ export interface DeletedTopic {
   partitions: number;
   replication_factor: number;
   error?: string;
+  /** `offline_partitions` partitions have no leader. `under_replicated_partitions` ones have a leader, but too few replicas in their ISR. */
+  offline_partitions?: number;
+  under_replicated_partitions?: number;
   records?: number;
   size_bytes?: number;
   /** only in the object store, and not part of `size_bytes` */
@@ -936,6 +955,8 @@ export interface Group {
   coordinator: number;
   /** `lag` is absent if it is unknown or not wanted. */
   lag?: number;
+  /** `lag_is_partial` is set if the lag lacks a partition. */
+  lag_is_partial?: boolean;
   /** `lag_seconds` comes with the lag. It is the largest one of the group's partitions, and absent if one is unknown. */
   lag_seconds?: number;
   /** `stuck` comes with the lag. It is absent if no partition is stuck. */
@@ -944,6 +965,9 @@ export interface Group {
   beyond_end?: number;
   /** `redrive_state` comes with the lag. It is set if the group is the redrive state of a share group. */
   redrive_state?: boolean;
+  /** `members` and `topics` are absent if the lag is not wanted, or if the coordinator does not answer. */
+  members?: number;
+  topics?: GroupTopic[];
 }
 
 /** GroupDetail describes a group. */
@@ -962,6 +986,8 @@ export interface GroupDetail {
   partitions: Committed[] | null;
   /** `lag_seconds` is the largest one of the partitions, and absent if one is unknown. */
   lag_seconds?: number;
+  /** `topics` has the sums of the listed partitions. */
+  topics?: GroupTopic[];
   /** `queue` has the records of a share group in all partitions with a start offset. It is absent without one. */
   queue?: Queue;
   /** `locks` has up to 1,000 locks of a share group, the longest first. */
@@ -1060,6 +1086,20 @@ export interface GroupProblem {
   client?: ProblemClient;
   /** `invalid` has the figures in the text of a note about invalid records. */
   invalid?: InvalidRecords;
+}
+
+/** GroupTopic sums up the partitions of a group in one topic. */
+export interface GroupTopic {
+  topic: string;
+  partitions: number;
+  /** `members` is the number of members that have a partition of it. */
+  members: number;
+  /** `lag` is absent if it is unknown. */
+  lag?: number;
+  /** `lag_is_partial` is set if the lag lacks a partition. */
+  lag_is_partial?: boolean;
+  /** `lag_seconds` is the largest one of the partitions, and absent if one is unknown. */
+  lag_seconds?: number;
 }
 
 /** HangingTransaction is a transaction as its coordinator sees it. */
@@ -1681,6 +1721,10 @@ export interface OpenTransaction {
 
 /** Overview is the state of the cluster in a form that stays small with thousands of partitions. */
 export interface Overview {
+  /** `clients` is absent up to release 0.8.0. */
+  clients?: ClientImpact;
+  /** `causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0. */
+  causes?: Cause[];
   cluster_id: string;
   /** the node that answers */
   node: number;
@@ -1702,6 +1746,10 @@ export interface Overview {
   backup_state?: BackupState;
   /** `backup` is absent without an object store. */
   backup?: BackupSummary;
+  /** `affected_topics` has up to 1,000 topics that a problem of the level error concerns. */
+  affected_topics?: string[];
+  /** `backfills` has up to 20 incomplete replicas, first those that lack the most. */
+  backfills?: ReplicaBackfill[];
 }
 
 /** Partition is a partition of a topic. The offsets and the size are -1 if its leader does not answer. */
@@ -2114,6 +2162,15 @@ export interface ReplicaAssignment {
   begun: boolean;
   cancelled?: boolean;
   reason?: string;
+}
+
+/** ReplicaBackfill is a replica that backfills old records. */
+export interface ReplicaBackfill {
+  topic: string;
+  partition: number;
+  node: number;
+  /** `missing_bytes` are still to be fetched. It is absent if they are unknown. */
+  missing_bytes?: number;
 }
 
 /** ReplicaTier describes the segments of a replica that are in the object store, or on their way there. */
@@ -2697,6 +2754,9 @@ export interface Topic {
   partitions: number;
   replication_factor: number;
   error?: string;
+  /** `offline_partitions` partitions have no leader. `under_replicated_partitions` ones have a leader, but too few replicas in their ISR. */
+  offline_partitions?: number;
+  under_replicated_partitions?: number;
   records?: number;
   size_bytes?: number;
   /** only in the object store, and not part of `size_bytes` */
@@ -2911,6 +2971,30 @@ export interface UserList {
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
   users: User[];
+}
+
+/** Verdict is the health of the cluster. 'chronik health --json' prints it, too. */
+export interface Verdict {
+  /** `clients` is absent up to release 0.8.0. */
+  clients?: ClientImpact;
+  /** `causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0. */
+  causes?: Cause[];
+  /** `healthy`: every partition has a leader and all its replicas, each with all records, and every node answers and has disk space. */
+  healthy: boolean;
+  /** `summary` is one line of text. */
+  summary: string;
+  /** `problems` has the worst first. It may have notes if the cluster is healthy. */
+  problems: Problem[] | null;
+  /** `nodes` are all nodes of the cluster. */
+  nodes: NodeHealth[] | null;
+  /** `broken_links` are the pairs of running nodes that are not connected. */
+  broken_links?: BrokenLink[];
+  /** `survival` is absent up to release 0.7.0. */
+  survival?: Survival;
+  /** `redundancy` is absent up to release 0.7.0. */
+  redundancy?: Redundancy;
+  /** `backup` is absent up to release 0.6.0. */
+  backup?: BackupState;
 }
 
 /** Verification has the comparisons of those partitions of a mirrored topic that one node leads. */

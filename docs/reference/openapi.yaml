@@ -157,7 +157,7 @@ paths:
           description: Success.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Health'}
+              schema: {$ref: '#/components/schemas/Verdict'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
@@ -3685,6 +3685,9 @@ components:
     AdminSecurity:
       type: string
       enum: [open, users]
+    Affected:
+      type: string
+      enum: ["yes", "no", unknown]
     AlteredGroup:
       description: AlteredGroup has the changed settings of a consumer group or share group.
       type: object
@@ -3878,6 +3881,16 @@ components:
           description: '`transfers` has at most 20 of the transfers.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Transfer'}
+    Cause:
+      description: Cause is a fault with the problems that follow from it. Its numbers are indexes into the list of all problems.
+      type: object
+      required: [problems]
+      properties:
+        problems:
+          description: '`problems` describe the fault. There are several if several nodes have it.'
+          type: [array, "null"]
+          items: {type: integer, format: int64}
+        effects: {type: array, items: {type: integer, format: int64}}
     Certificate:
       description: Certificate is a certificate that the node presents.
       type: object
@@ -4031,6 +4044,16 @@ components:
         object_store:
           description: '`object_store` is absent if the node has none.'
           $ref: '#/components/schemas/ObjectStore'
+    ClientImpact:
+      description: ClientImpact tells whether the problems of the cluster make requests of clients fail or block.
+      type: object
+      required: [affected, text, reason]
+      properties:
+        affected: {$ref: '#/components/schemas/Affected'}
+        text:
+          description: '`text` has the answer, and `reason` its explanation.'
+          type: string
+        reason: {type: string}
     ClientList:
       description: ClientList has the Kafka clients of the cluster.
       type: object
@@ -4697,6 +4720,11 @@ components:
         partitions: {type: integer, format: int64}
         replication_factor: {type: integer, format: int64}
         error: {type: string}
+        offline_partitions:
+          description: '`offline_partitions` partitions have no leader. `under_replicated_partitions` ones have a leader, but too few replicas in their ISR.'
+          type: integer
+          format: int64
+        under_replicated_partitions: {type: integer, format: int64}
         records: {type: integer, format: int64}
         size_bytes: {type: integer, format: int64}
         cold_bytes:
@@ -4971,6 +4999,9 @@ components:
           description: '`lag` is absent if it is unknown or not wanted.'
           type: integer
           format: int64
+        lag_is_partial:
+          description: '`lag_is_partial` is set if the lag lacks a partition.'
+          type: boolean
         lag_seconds:
           description: '`lag_seconds` comes with the lag. It is the largest one of the group''s partitions, and absent if one is unknown.'
           type: integer
@@ -4985,6 +5016,11 @@ components:
         redrive_state:
           description: '`redrive_state` comes with the lag. It is set if the group is the redrive state of a share group.'
           type: boolean
+        members:
+          description: '`members` and `topics` are absent if the lag is not wanted, or if the coordinator does not answer.'
+          type: integer
+          format: int64
+        topics: {type: array, items: {$ref: '#/components/schemas/GroupTopic'}}
     GroupDetail:
       description: GroupDetail describes a group.
       type: object
@@ -5010,6 +5046,10 @@ components:
           description: '`lag_seconds` is the largest one of the partitions, and absent if one is unknown.'
           type: integer
           format: int64
+        topics:
+          description: '`topics` has the sums of the listed partitions.'
+          type: array
+          items: {$ref: '#/components/schemas/GroupTopic'}
         queue:
           description: '`queue` has the records of a share group in all partitions with a start offset. It is absent without one.'
           $ref: '#/components/schemas/Queue'
@@ -5157,6 +5197,28 @@ components:
     GroupState:
       type: string
       enum: [Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady, Stable, Dead]
+    GroupTopic:
+      description: GroupTopic sums up the partitions of a group in one topic.
+      type: object
+      required: [topic, partitions, members]
+      properties:
+        topic: {type: string}
+        partitions: {type: integer, format: int64}
+        members:
+          description: '`members` is the number of members that have a partition of it.'
+          type: integer
+          format: int64
+        lag:
+          description: '`lag` is absent if it is unknown.'
+          type: integer
+          format: int64
+        lag_is_partial:
+          description: '`lag_is_partial` is set if the lag lacks a partition.'
+          type: boolean
+        lag_seconds:
+          description: '`lag_seconds` is the largest one of the partitions, and absent if one is unknown.'
+          type: integer
+          format: int64
     HangingTransaction:
       description: HangingTransaction is a transaction as its coordinator sees it.
       type: object
@@ -6076,6 +6138,13 @@ components:
       type: object
       required: [cluster_id, node, time, healthy, summary, problems, nodes, topics, partitions, returning, lag]
       properties:
+        clients:
+          description: '`clients` is absent up to release 0.8.0.'
+          $ref: '#/components/schemas/ClientImpact'
+        causes:
+          description: '`causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.'
+          type: array
+          items: {$ref: '#/components/schemas/Cause'}
         cluster_id: {type: string}
         node:
           description: the node that answers
@@ -6107,6 +6176,14 @@ components:
         backup:
           description: '`backup` is absent without an object store.'
           $ref: '#/components/schemas/BackupSummary'
+        affected_topics:
+          description: '`affected_topics` has up to 1,000 topics that a problem of the level error concerns.'
+          type: array
+          items: {type: string}
+        backfills:
+          description: '`backfills` has up to 20 incomplete replicas, first those that lack the most.'
+          type: array
+          items: {$ref: '#/components/schemas/ReplicaBackfill'}
     Partition:
       description: Partition is a partition of a topic. The offsets and the size are -1 if its leader does not answer.
       type: object
@@ -6709,6 +6786,18 @@ components:
           type: boolean
         cancelled: {type: boolean}
         reason: {type: string}
+    ReplicaBackfill:
+      description: ReplicaBackfill is a replica that backfills old records.
+      type: object
+      required: [topic, partition, node]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        node: {type: integer, format: int32}
+        missing_bytes:
+          description: '`missing_bytes` are still to be fetched. It is absent if they are unknown.'
+          type: integer
+          format: int64
     ReplicaTier:
       description: ReplicaTier describes the segments of a replica that are in the object store, or on their way there.
       type: object
@@ -7537,6 +7626,11 @@ components:
         partitions: {type: integer, format: int64}
         replication_factor: {type: integer, format: int64}
         error: {type: string}
+        offline_partitions:
+          description: '`offline_partitions` partitions have no leader. `under_replicated_partitions` ones have a leader, but too few replicas in their ISR.'
+          type: integer
+          format: int64
+        under_replicated_partitions: {type: integer, format: int64}
         records: {type: integer, format: int64}
         size_bytes: {type: integer, format: int64}
         cold_bytes:
@@ -7837,6 +7931,45 @@ components:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
         users: {type: array, items: {$ref: '#/components/schemas/User'}}
+    Verdict:
+      description: Verdict is the health of the cluster. 'chronik health --json' prints it, too.
+      type: object
+      required: [healthy, summary, problems, nodes]
+      properties:
+        clients:
+          description: '`clients` is absent up to release 0.8.0.'
+          $ref: '#/components/schemas/ClientImpact'
+        causes:
+          description: '`causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.'
+          type: array
+          items: {$ref: '#/components/schemas/Cause'}
+        healthy:
+          description: '`healthy`: every partition has a leader and all its replicas, each with all records, and every node answers and has disk space.'
+          type: boolean
+        summary:
+          description: '`summary` is one line of text.'
+          type: string
+        problems:
+          description: '`problems` has the worst first. It may have notes if the cluster is healthy.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/Problem'}
+        nodes:
+          description: '`nodes` are all nodes of the cluster.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/NodeHealth'}
+        broken_links:
+          description: '`broken_links` are the pairs of running nodes that are not connected.'
+          type: array
+          items: {$ref: '#/components/schemas/BrokenLink'}
+        survival:
+          description: '`survival` is absent up to release 0.7.0.'
+          $ref: '#/components/schemas/Survival'
+        redundancy:
+          description: '`redundancy` is absent up to release 0.7.0.'
+          $ref: '#/components/schemas/Redundancy'
+        backup:
+          description: '`backup` is absent up to release 0.6.0.'
+          $ref: '#/components/schemas/BackupState'
     Verification:
       description: Verification has the comparisons of those partitions of a mirrored topic that one node leads.
       type: object

@@ -82,8 +82,9 @@ func TestIncident(t *testing.T) {
 	p.awaitRows("Topics", "^empty clients affected .* orders 3 under-replicated")
 
 	c.Kill(2)
+	p.awaitRows("Topics", "orders clients affected 3 partitions offline .*unknown unknown")
 	awaitSameImpact(c, p, adminapi.AffectedYes)
-	p.textOf(fmt.Sprintf(effects, "bad"), "__meta")
+	p.textOf(fmt.Sprintf(effects, "bad")+":is(.continued + li)", "__meta")
 	p.inAllLooks("lost-majority")
 	noProblems(t, b)
 	p.goTo("groups")

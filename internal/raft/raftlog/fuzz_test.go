@@ -221,11 +221,14 @@ func TestFooterRoundTrip(t *testing.T) {
 // A file with any change opens or is refused. Opening never panics, and an opened log can be used.
 func FuzzOpenFile(f *testing.F) {
 	testkit.AddCorpus(f)
-	for _, sealed := range []bool{false, true} {
+	for kind := range 4 {
+		sealed, parity := kind&1 != 0, kind&2 != 0
 		mem := vfs.NewCrashableMem()
 		l := open(f, mem)
+		l.UseParity(parity)
+		settled(f, l)
 		check(f, l.Create([]Creation{voter(5), voter(6)}))
-		check(f, add(l, 5, HardState{2, 0, 1}, run(5, 2, 3, 2, 30)))
+		check(f, add(l, 5, HardState{2, 0, 1}, run(5, 2, 3, 2, 30+kind/2*2000)))
 		check(f, add(l, 6, HardState{2, 0, 1}, run(6, 2, 3, 2, 30)))
 		l.Trim(5, 3)
 		check(f, appendWait(l,
@@ -233,7 +236,7 @@ func FuzzOpenFile(f *testing.F) {
 		if sealed {
 			check(f, l.Close())
 		}
-		b := readFile(f, mem, logPath(1))
+		b := readWritten(f, mem, logPath(uint64(1+kind/2)))
 		f.Add(b, uint16(0), uint64(0), uint16(len(b)))
 		f.Add(b, uint16(dataOffset+200), uint64(1), uint16(len(b)))
 		f.Add(b, uint16(sealOffset+10), uint64(1<<40), uint16(len(b)))
@@ -245,8 +248,12 @@ func FuzzOpenFile(f *testing.F) {
 		if int(at)+8 <= len(b) {
 			be.PutUint64(b[at:], be.Uint64(b[at:])^flip)
 		}
-		fs := disk(t, map[string][]byte{logPath(1): b})
-		dumpErr := Dump(fs, logPath(1), io.Discard)
+		name := logPath(1)
+		if h, err := decodeFileHeader(b); err == nil && h.number == 2 { // the first file has no parity
+			name = logPath(2)
+		}
+		fs := disk(t, map[string][]byte{name: b})
+		dumpErr := Dump(fs, name, io.Discard)
 		l, err := Open(testOptions(fs))
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrForeign) {

@@ -10,8 +10,12 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// relocateBytes bounds the bytes that one batch relocates, so that appends do not wait long.
-const relocateBytes = 1 << 20
+// These bound the relocation in one batch, so that appends do not wait long. The bytes alone would not: they may be
+// thousands of small frames, each with its own read from the disk.
+const (
+	relocateBytes = 1 << 20
+	relocateTime  = time.Millisecond
+)
 
 // move is the relocation of all that is live in the oldest file.
 type move struct {
@@ -251,9 +255,8 @@ func (r *replica) upTo(f *logFile) (last ident.Index) {
 
 // encodeMove puts the next part of the relocation at work into the batch. It
 // comes before the batch's appends, so the index is exactly the state that the
-// log's records so far make; reading happens here, on the sync loop, and is
-// bounded by relocateBytes.
-func (l *Log) encodeMove() {
+// log's records so far make; reading happens here, on the sync loop.
+func (l *Log) encodeMove(beforeOps bool) {
 	w := &l.w
 	m := w.move
 	if m == nil {
@@ -264,36 +267,60 @@ func (l *Log) encodeMove() {
 			return
 		}
 	}
-	budget := int64(relocateBytes)
-	for len(m.queue) > 0 && budget > 0 {
-		done, used, err := l.moveReplica(m.queue[0], m.file, budget)
+
+	step := &moveStep{l: l, began: time.Now(), beforeOps: beforeOps}
+	step.mayYield = w.total() <= l.opts.MaxBytes/4*3 && !w.savesSpace()
+	for len(m.queue) > 0 && !step.isOver() {
+		done, err := l.moveReplica(m.queue[0], m.file, step)
 		if err != nil {
 			return // the log has failed, or the move is postponed
 		}
-		budget -= used
-		m.count += used
-		if !done {
-			return
+		if done {
+			m.queue = m.queue[1:]
 		}
-		m.queue = m.queue[1:]
 	}
+
+	m.count += step.bytes
 	if len(m.queue) == 0 {
 		w.move = nil
 		l.log.Debug("relocated what was live in an old file", "file", m.file.path, "bytes", m.count)
 	}
 }
 
-// moveReplica relocates r's records in f, entries up to budget bytes.
-func (l *Log) moveReplica(r *replica, f *logFile, budget int64) (done bool, used int64, err error) {
+// moveStep is the part of a move in one batch.
+type moveStep struct {
+	l     *Log
+	began time.Time
+	bytes int64
+	// beforeOps: the batch has operations. mayYield: the log has room for a slow move.
+	beforeOps, mayYield bool
+}
+
+// isOver stays true once it is. Each step moves something.
+func (s *moveStep) isOver() bool {
+	if s.bytes >= relocateBytes {
+		return true
+	}
+	if s.bytes == 0 || !s.mayYield || time.Since(s.began) < relocateTime {
+		return false
+	}
+
+	s.l.mu.Lock()
+	defer s.l.mu.Unlock()
+	return s.beforeOps || len(s.l.waiting) > 0
+}
+
+// moveReplica relocates r's records in f, until the step is over.
+func (l *Log) moveReplica(r *replica, f *logFile, step *moveStep) (done bool, err error) {
 	if r.gone {
-		return true, 0, nil
+		return true, nil
 	}
 	if slices.Contains(r.at[:], f) {
 		meta := r.record()
 		if err := l.put(meta); err != nil {
-			return false, 0, err
+			return false, err
 		}
-		used += meta.size
+		step.bytes += meta.size
 	}
 	var refs []entryRef
 	base := r.loggedBase // as of now: a put may apply a trim, which only drops entries
@@ -303,24 +330,24 @@ func (l *Log) moveReplica(r *replica, f *logFile, budget int64) (done bool, used
 		}
 	}
 	for i := 0; i < len(refs); {
-		if used >= budget {
-			return false, used, nil
+		if step.isOver() {
+			return false, nil
 		}
 		fr := frame{kind: kindRelocate, group: r.group, replica: r.id}
-		n, bad := gather(&fr, r, base, refs[i:], budget-used)
+		n, bad := gather(&fr, r, base, refs[i:], step)
 		if bad != nil {
 			n = 1
+			step.bytes += int64(refs[i].size)
 			if err := l.moveUnreadable(&fr, r, &refs[i], base, bad); err != nil {
-				return false, used, err
+				return false, err
 			}
 		}
 		if err := l.put(&fr); err != nil {
-			return false, used, err
+			return false, err
 		}
-		used += fr.size + blockBytes(fr.refs)
 		i += n
 	}
-	return true, used, nil
+	return true, nil
 }
 
 // foundDamage quarantines r, whose entries from first on cannot be read or written. If they were in the log, the record
@@ -369,14 +396,13 @@ func (r *replica) record() *frame {
 	return f
 }
 
-// gather fills f with the entries behind base of the first refs, adjacent ones up to budget
-// bytes, and returns how many refs that were. Entries keep their places, if new files may have references. An error
-// concerns the first ref.
-func gather(f *frame, r *replica, base ident.Index, refs []entryRef, budget int64) (int, error) {
+// gather fills f with the entries behind base of the first refs, adjacent ones until the step is over, and returns how
+// many refs that were. Entries keep their places, if new files may have references. An error concerns the first ref.
+func gather(f *frame, r *replica, base ident.Index, refs []entryRef, step *moveStep) (int, error) {
 	var fr frame
 	for i := range refs {
 		e := &refs[i]
-		if i > 0 && (budget <= 0 || e.first != refs[i-1].last()+1) {
+		if i > 0 && (step.isOver() || e.first != refs[i-1].last()+1) {
 			return i, nil
 		}
 		var err error
@@ -397,7 +423,7 @@ func gather(f *frame, r *replica, base ident.Index, refs []entryRef, budget int6
 		}
 		f.first, f.n = f.entries[0].Index, uint32(len(f.entries))
 		f.lastTerm = e.term
-		budget -= int64(e.size) + blockBytes(fr.refs)
+		step.bytes += int64(e.size) + blockBytes(fr.refs)
 	}
 	return len(refs), nil
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
@@ -277,4 +279,47 @@ func TestFreeSpace(t *testing.T) {
 	}
 	closeLog(t, l)
 	wantEntries(t, openWith(t, o), 5, want)
+}
+
+// slowReads is a disk on which each read takes the time of a step.
+type slowReads struct{ vfs.FS }
+
+type slowReadsFile struct{ vfs.File }
+
+func (fs slowReads) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := fs.FS.OpenReadWrite(name)
+	return slowReadsFile{f}, err
+}
+
+func (f slowReadsFile) ReadAt(b []byte, off int64) (int, error) {
+	time.Sleep(relocateTime)
+	return f.File.ReadAt(b, off)
+}
+
+// An append waits for one read of a relocation. Only a log that is nearly full takes longer steps.
+func TestRelocationYieldsToAppends(t *testing.T) {
+	const frames = 50
+	for size, yields := range map[int]bool{500: true, 20_000: false} {
+		synctest.Test(t, func(t *testing.T) {
+			l := open(t, slowReads{vfs.NewCrashableMem()})
+			check(t, l.Create([]Creation{voter(5), voter(6)}))
+			quiet := run(5, 2, frames, 2, 20)
+			for i := range quiet {
+				check(t, add(l, 5, HardState{2, 0, 1}, quiet[i:i+1]))
+			}
+
+			var longest time.Duration
+			var most int64
+			for i := ident.Index(2); int(i)*size < 2*testMaxBytes; i++ {
+				began := time.Now()
+				check(t, add(l, 6, HardState{2, 0, i}, run(6, i, 1, 2, size)))
+				longest, most = max(longest, time.Since(began)), max(most, l.Stats().TotalBytes)
+				l.Trim(6, i)
+			}
+			if longest == 0 || (longest <= 2*relocateTime) != yields || most > testMaxBytes {
+				t.Errorf("entries of %d bytes: an append has waited for %v, and the log had %d bytes", size, longest, most)
+			}
+			wantEntries(t, l, 5, quiet)
+		})
+	}
 }

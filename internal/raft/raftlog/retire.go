@@ -75,7 +75,7 @@ func (l *Log) relocateAll(chosen func(*logFile) bool) {
 			invariant.Check(oldest.number != w.moved, "raftlog: %s has live records after its relocation", oldest.path)
 			w.moveOldest()
 		}
-		l.encodeMove()
+		l.encodeMove(false)
 		l.flush()
 		if w.move == nil && w.err == nil {
 			l.freeOldest()

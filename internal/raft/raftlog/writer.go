@@ -62,7 +62,7 @@ func (l *Log) syncLoop() {
 	for more := true; more; {
 		ops, trims, more = l.collect(ops, trims)
 		l.encodeTrims(trims)
-		l.encodeMove()
+		l.encodeMove(len(ops) > 0)
 		if stepTime := l.stepTime(); stepTime > 0 {
 			l.writeInSteps(ops, stepTime)
 		} else {

@@ -147,27 +147,50 @@ func (f *logFile) readAround(b []byte, off int64) (unreadable []int64, err error
 	return unreadable, nil
 }
 
+// expected is what a reader knows of a frame. The checksums cannot tell it from one that a misdirected write has put in
+// its place.
+type expected struct {
+	// Either lsn is set, or the reader wants the entries of a replica.
+	lsn     uint64
+	replica *replica
+	entries *entryRef
+}
+
+func (w expected) decode(b []byte, off int64, epoch uint64) (frame, error) {
+	fr, err := decodeFrame(b, epoch, w.entries != nil)
+	fr.off = off
+	switch {
+	case err != nil:
+	case w.entries != nil:
+		err = checkOwner(&fr, w.replica, w.entries)
+	case fr.lsn != w.lsn:
+		err = fmt.Errorf("frame %d where %d belongs", fr.lsn, w.lsn)
+	}
+	return fr, err
+}
+
 // readFrame reads and verifies one frame.
-func (f *logFile) readFrame(off, size int64, entries bool) (frame, error) {
+func (f *logFile) readFrame(off, size int64, want expected) (frame, error) {
 	b := make([]byte, size)
 	if _, err := f.readAround(b, off); err != nil {
 		return frame{}, err
 	}
-	return f.decodeAt(b, off, entries)
+	return f.decodeAt(b, off, want)
 }
 
 // decodeAt decodes the frame at the start of b, which was read from off. It restores a corrupt one if it can.
-func (f *logFile) decodeAt(b []byte, off int64, entries bool) (frame, error) {
-	fr, err := decodeFrame(b, f.epoch, entries)
-	fr.off = off
+func (f *logFile) decodeAt(b []byte, off int64, want expected) (frame, error) {
+	fr, err := want.decode(b, off, f.epoch)
 	if err == nil {
 		return fr, nil
 	}
 
-	err = f.corrupt(off, err.Error())
+	if !errors.Is(err, ErrCorrupt) {
+		err = f.corrupt(off, err.Error())
+	}
 	if f.hasStripes() {
 		f.noteFlaw(err)
-		if restored, ok := f.restoreFrame(off, entries); ok {
+		if restored, ok := f.restoreFrame(off, want); ok {
 			return restored, nil
 		}
 	}

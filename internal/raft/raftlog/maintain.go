@@ -407,7 +407,7 @@ func gather(f *frame, r *replica, base ident.Index, refs []entryRef, step *moveS
 		}
 		var err error
 		if fr.off != int64(e.off) {
-			fr, err = e.file.readFrame(int64(e.off), int64(e.size), true)
+			fr, err = e.file.readFrame(int64(e.off), int64(e.size), expected{replica: r, entries: e})
 		}
 		if err == nil {
 			err = checkOwner(&fr, r, e)

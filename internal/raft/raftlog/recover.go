@@ -275,11 +275,9 @@ func (l *Log) replayFooter(f *logFile, s *seal) error {
 			l.apply(f, &fr.frame)
 			continue
 		}
-		full, err := f.readFrame(fr.off, fr.size, false)
-		if err == nil && (full.lsn != fr.lsn || full.replica != fr.replica) {
-			err = f.corrupt(fr.off,
-				fmt.Sprintf("frame %d of replica %d where %d of replica %d belongs", full.lsn, full.replica, fr.lsn,
-					fr.replica))
+		full, err := f.readFrame(fr.off, fr.size, expected{lsn: fr.lsn})
+		if err == nil && full.replica != fr.replica {
+			err = f.corrupt(fr.off, fmt.Sprintf("frame %d is of replica %d, not %d", fr.lsn, full.replica, fr.replica))
 		}
 		switch {
 		case err == nil:

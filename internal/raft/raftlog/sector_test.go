@@ -329,3 +329,29 @@ func TestFilesFollowTheClusterVersion(t *testing.T) {
 		check(s.t, shows(s.Log, s.want, nil))
 	})
 }
+
+// Rule X1: a misdirected block may put an intact frame exactly where another one belongs, or behind the last one.
+func TestMisdirectedFrameIsNotTaken(t *testing.T) {
+	for _, sealed := range []bool{false, true} {
+		withStripes(t, func(s *striped) {
+			s.write(5, 5000, 100, 5000, 100, 100)
+			refs := slices.Clone(s.lookup(5).refs)
+			if sealed {
+				closeLog(s.t, s.Log)
+			}
+
+			file := s.file()
+			for _, c := range []struct{ from, to, size uint32 }{
+				{refs[3].off, refs[1].off, refs[3].size},
+				{refs[3].off, refs[4].off, refs[3].size},
+				{refs[1].off, refs[0].off + refs[0].size, refs[1].size},
+			} {
+				bad := slices.Clone(file)
+				copy(bad[c.to:], file[c.from:][:c.size])
+				if err := s.opensAs(bad, nil, s.want); err != nil {
+					s.t.Errorf("sealed %t, %+v: %v", sealed, c, err)
+				}
+			}
+		})
+	}
+}

@@ -168,24 +168,22 @@ func (s *stripe) find(off, n int64, valid func([]byte) bool) bool {
 }
 
 // frameAt returns the frame at a position, if it is intact or the parity restores it.
-func (s *stripe) frameAt(off int64, entries bool) (f frame, ok bool) {
-	var err error
+func (s *stripe) frameAt(off int64, want expected) (f frame, ok bool) {
 	ok = s.find(off, frameHeaderBytes, func(b []byte) bool {
-		f, _, err = decodeFrameHeader(b, s.epoch)
-		return err == nil
-	}) && s.find(off, f.size, func(b []byte) bool {
-		f, err = decodeFrame(b, s.epoch, entries)
-		return err == nil
+		header, _, err := decodeFrameHeader(b, s.epoch)
+		return err == nil && s.find(off, header.size, func(b []byte) bool {
+			f, err = want.decode(b, off, s.epoch)
+			return err == nil
+		})
 	})
-	f.off = off
 	return f, ok
 }
 
 // frames yields the frames up to the first one that cannot be read.
 func (s *stripe) frames(yield func(*frame) bool) {
 	for off, lsn := s.firstFrame(), s.firstLSN; ; lsn++ {
-		f, ok := s.frameAt(off, false)
-		if !ok || f.lsn != lsn || !yield(&f) {
+		f, ok := s.frameAt(off, expected{lsn: lsn})
+		if !ok || !yield(&f) {
 			return
 		}
 		off = f.end()
@@ -201,7 +199,7 @@ func (s *stripe) recap() (recap []byte, ok bool) {
 }
 
 // restoreFrame reads a corrupt frame again, with the parity of its stripe.
-func (f *logFile) restoreFrame(off int64, entries bool) (fr frame, ok bool) {
+func (f *logFile) restoreFrame(off int64, want expected) (fr frame, ok bool) {
 	failures := 0
 	r := stripeReader{&f.fileHeader, func(off, n int64) []byte {
 		b := make([]byte, n)
@@ -216,5 +214,5 @@ func (f *logFile) restoreFrame(off int64, entries bool) (fr frame, ok bool) {
 	if !ok {
 		return fr, false
 	}
-	return r.load(h).frameAt(off, entries)
+	return r.load(h).frameAt(off, want)
 }

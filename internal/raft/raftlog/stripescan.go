@@ -64,7 +64,15 @@ func (sc *stripeScan) take(s *stripe) {
 		sc.noteStrays(s.at)
 		sc.fillHole(s)
 	}
+
+	var next stripeHeader
+	if s.syndrome != nil {
+		next, _ = sc.header(s.end)
+	}
 	for f := range s.frames {
+		if f.lsn == next.firstLSN {
+			break // a misdirected write has copied it from there
+		}
 		sc.add(f)
 		sc.pass(f)
 	}

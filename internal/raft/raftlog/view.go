@@ -231,7 +231,7 @@ func (v *View) pick(s *selection, refs []entryRef, b []byte, off int64) error {
 		}
 		if i == 0 || e.off != refs[i-1].off {
 			var err error
-			if fr, err = e.file.decodeAt(b[int64(e.off)-off:], int64(e.off), true); err != nil {
+			if fr, err = e.file.decodeAt(b[int64(e.off)-off:], int64(e.off), expected{replica: v.r, entries: e}); err != nil {
 				return e.lost(s.next, e.last(), err)
 			}
 		}

@@ -61,6 +61,10 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 		pressed, urgent = true, true // rule O14
 	}
 
+	if r.lead == raft.None && !pressed {
+		return // the others may have lost these entries, and only a leader can send a snapshot instead
+	}
+
 	in.Yield = keptFor
 	switch {
 	case urgent:

@@ -272,6 +272,26 @@ func TestLostEntryThatThePeersHaveTrimmed(t *testing.T) {
 	})
 }
 
+// The only intact replica starts long before the others, and cannot lead, because its log is the shortest.
+func TestLastCopyIsNotTrimmedWithoutALeader(t *testing.T) {
+	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+		g := s.group()
+		s.Crash(1)
+		s.add(2, stripeValue)
+		s.Crash(2, 3)
+		s.loseRecord(2, 2)
+		s.loseRecord(3, 2)
+
+		s.Configure(func(cfg *config.Config) { cfg.Snapshot.KeepEntries = 1 })
+		s.Start(1)
+		time.Sleep(5 * time.Second)
+		s.takeCheckpoint(1, g)
+		time.Sleep(5 * time.Second)
+		s.Start(2, 3)
+		s.wantHealed(0)
+	})
+}
+
 func TestLogBeyondRepairIsKeptAndTheNodeRejoins(t *testing.T) {
 	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
 		old := s.parts(3).dataDir.ID()

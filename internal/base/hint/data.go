@@ -18,8 +18,8 @@ func Rebuild(dir string, hasPeers bool) string {
 			"To recover it, see " + rebuildSection
 	}
 	return "first verify that the other nodes have all data: 'chronik health' must name no stopped partition there. " +
-		"Only then " + MoveAside("the contents of "+dir) + " and start the node, which rebuilds its replicas. See " +
-		rebuildSection
+		"Only then " + MoveAside("the contents of "+dir) + " and start the node, which rebuilds its replicas. " +
+		"If they have no majority, keep all directories: 'chronik cluster recover' needs only one. See " + rebuildSection
 }
 
 // MoveAside is a step of an advice for files that are in the way, and of which no copy is known.

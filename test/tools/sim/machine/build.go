@@ -76,7 +76,10 @@ func Build(ctx context.Context, dir, pkg string) (*Guest, error) {
 // Close removes the guest. No run may be active.
 func (g *Guest) Close() error { return os.RemoveAll(g.dir) }
 
-func (g *Guest) path() string { return filepath.Join(g.dir, "guest") }
+// path always has the same length. The guest reads it, and another size of that allocation gives another run.
+func (g *Guest) path() string {
+	return filepath.Join(g.dir, "guest"+strings.Repeat("_", max(0, 120-len(g.dir))))
+}
 
 // writeOverlay writes the changed files of the runtime into tmp, and the file for the -overlay flag that lists them.
 func writeOverlay(ctx context.Context, dir, tmp string) (string, error) {

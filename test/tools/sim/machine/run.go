@@ -121,6 +121,7 @@ func (g *Guest) Run(ctx context.Context, a Args) (Result, error) {
 	stdout, stderr := &tail{max: keepOutput, also: a.Log, trace: trace}, &tail{max: keepStderr, trace: io.Discard}
 	cmd := exec.CommandContext(ctx, g.path())
 	cmd.Args = append([]string{fmt.Sprintf("%d %d", a.Seed, a.Virtual)}, a.flags()...)
+	cmd.Dir = "/" // the guest reads that, too
 	cmd.Env, cmd.Stdout, cmd.Stderr = environment, stdout, stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // only this process handles an interrupt
 	err := cmd.Start()

@@ -41,6 +41,7 @@ var layerNames = []string{"packages", "sim", "crash", "chaos"}
 type options struct {
 	only, layers []string
 	seeds        int
+	parts        string
 	limit        time.Duration
 }
 
@@ -49,6 +50,7 @@ func main() {
 	only := flag.String("only", "", "numbers of mutations or names of areas, with commas; empty: all")
 	layers := flag.String("layers", strings.Join(layerNames, ","), "layers to ask in turn, with commas")
 	flag.IntVar(&o.seeds, "seeds", 50, "seeds for the simulation")
+	flag.StringVar(&o.parts, "always", "", "parts of the simulation that each seed has, with commas")
 	flag.DurationVar(&o.limit, "limit", 5*time.Minute,
 		"time limit of a package's tests, twice that for crash and chaos")
 	flag.Parse()
@@ -120,6 +122,9 @@ func (o *options) make(ms []mutation) ([]layer, error) {
 				return nil, fmt.Errorf("layer sim: %w", err)
 			}
 			args := []string{"go", "run", "./test/tools/sim", "-n", fmt.Sprint(o.seeds), "-minimise", "0", "-check", "0"}
+			if o.parts != "" {
+				args = append(args, "--", "-always", o.parts)
+			}
 			ls = append(ls, &simulation{args: args, limit: max(10*time.Minute, time.Duration(o.seeds)*10*time.Second)})
 		case "crash":
 			ls = append(ls, &goTests{

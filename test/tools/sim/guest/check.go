@@ -186,7 +186,8 @@ func (c *checker) replica(n *node, r *run, row api.Replica) {
 	}
 	if strings.Contains(row.Reason, segment.ErrCorrupt.Error()) {
 		w.count("replicas seen damaged", 1)
-		if !slices.ContainsFunc(w.plan, func(f *fault) bool { return f.kind == "flip" || f.kind == "bad-disk" }) {
+		isCause := func(f *fault) bool { return f.kind == "flip" || f.kind == "bad-disk" }
+		if w.corruption == nil && !slices.ContainsFunc(w.plan, isCause) {
 			w.fail("no damage without a cause", "node %d: %+v", n.id, row)
 		}
 	}

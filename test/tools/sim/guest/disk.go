@@ -47,9 +47,9 @@ type disk struct {
 	// agedFiles are the files of replicas that the last such copy had.
 	agedFiles []string
 
-	// spoiled has the names of the files that have got bad sectors. Reads of the unreadable one fail.
+	// spoiled has the names of the files that have got bad sectors. Reads of the unreadable ones fail.
 	spoiled    sync.Map
-	unreadable atomic.Pointer[sector]
+	unreadable []extent
 }
 
 // mount is the disk as seen by one run of the node.
@@ -132,8 +132,7 @@ func (m *mount) durable() *vfs.MemFS {
 func (d *disk) put(mem *vfs.MemFS) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mem = mem
-	d.unreadable.Store(nil)
+	d.mem, d.unreadable = mem, nil
 }
 
 // wipe leaves an empty disk.
@@ -149,6 +148,13 @@ func (d *disk) flip() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.flipped, d.harmed = true, true
+}
+
+// forget is flip for corruption that must cost no replica.
+func (d *disk) forget() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.flipped = true
 }
 
 func (d *disk) harm() {
@@ -291,6 +297,7 @@ func (m *mount) name(name string, fn func() error) error {
 }
 
 func (m *mount) Create(name string) (f vfs.File, err error) {
+	m.d.remap(wholeFile(name))
 	err = m.name(name, func() error { f, err = m.MemFS.Create(name); return err })
 	return m.file(f, name), err
 }
@@ -317,12 +324,14 @@ func (m *mount) OpenDir(name string) (vfs.File, error) {
 }
 
 func (m *mount) Link(old, name string) error {
+	m.d.remap(wholeFile(name))
 	return m.name(name, func() error { return m.MemFS.Link(old, name) })
 }
 
 func (m *mount) Remove(name string) error {
 	return m.name(name, func() error {
 		m.removes(name)
+		m.d.remap(wholeFile(name))
 		return m.MemFS.Remove(name)
 	})
 }
@@ -336,9 +345,7 @@ func (m *mount) MkdirAll(name string, perm os.FileMode) error {
 }
 
 func (m *mount) Rename(old, name string) error {
-	if bad := m.d.unreadable.Load(); bad != nil && bad.file == name {
-		m.d.unreadable.Store(nil)
-	}
+	m.d.remap(wholeFile(name))
 	return m.name(name, func() error { return m.MemFS.Rename(old, name) })
 }
 
@@ -367,6 +374,7 @@ type file struct {
 	vfs.File
 	m    *mount
 	name string
+	read int // the position of Read
 	// failed: a sync has failed. The state of its data stays unknown, and no later sync reports it.
 	failed atomic.Bool
 }
@@ -386,6 +394,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.room(grow); err != nil {
 		return 0, err
 	}
+	f.m.d.remap(extent{f.name, int(off), len(p)})
 	return f.File.WriteAt(p, off)
 }
 
@@ -412,10 +421,19 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.m.enter(opRead, f.name, len(p)); err != nil {
 		return 0, err
 	}
-	if bad := f.m.d.unreadable.Load(); bad != nil && bad.isIn(f.name, off, len(p)) {
+	if f.m.d.isUnreadable(extent{f.name, int(off), len(p)}) {
 		return 0, &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
 	}
 	return f.File.ReadAt(p, off)
+}
+
+func (f *file) Read(p []byte) (int, error) {
+	if f.m.d.isUnreadable(extent{f.name, f.read, len(p)}) {
+		return 0, &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
+	}
+	n, err := f.File.Read(p)
+	f.read += n
+	return n, err
 }
 
 // measuringFile is the file with which a node times its disk. It has no data, so a failed sync there would test nothing.

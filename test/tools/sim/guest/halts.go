@@ -31,6 +31,7 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 	}
 	if strings.HasPrefix(r.Message, "raftlog is corrupt beyond repair") {
 		h.n.lostReplica(h.disk, r.Message)
+		h.n.disk.age() // like an older copy, it gets a new identity
 		h.n.w.count("raftlogs beyond repair", 1)
 	}
 	if strings.HasPrefix(r.Message, "handler panic") {

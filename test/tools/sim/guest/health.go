@@ -58,7 +58,7 @@ func (w *world) healthy() error {
 			return fmt.Errorf("node %d: %+v", n.id, h.Problems)
 		}
 		for _, p := range h.Problems {
-			if p.Kind == health.DiskDamage && !slices.ContainsFunc(w.plan, (*fault).damages) {
+			if p.Kind == health.DiskDamage && w.corruption == nil && !slices.ContainsFunc(w.plan, (*fault).damages) {
 				w.fail("no sound disk is blamed", "node %d: %s", n.id, p.Text)
 			}
 		}
@@ -83,6 +83,7 @@ func (w *world) checkHealth() {
 		return
 	}
 	switch {
+	case w.corruption != nil: // a long fault would take most of its time
 	case w.tiers != nil && w.has("store-risk", storeRiskEvery):
 		w.risk(storeRisks)
 	case w.has("risk", riskEvery):

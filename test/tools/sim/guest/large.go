@@ -45,7 +45,7 @@ func newLarge(w *world) *large {
 		w:            w,
 		segmentBytes: 64 << 10 << rng.IntN(3),
 		from:         []config.Size{4 << 10, 8 << 10, 24 << 10}[rng.IntN(3)],
-		switches:     rng.IntN(3) == 0,
+		switches:     rng.IntN(3) == 0 && w.corruption == nil, // that part needs the parity
 		deletes:      rng.IntN(2) == 0,
 		letters:      string(letters),
 	}

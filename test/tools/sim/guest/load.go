@@ -135,7 +135,7 @@ func (l *load) create(topic string, partitions int32, settings map[string]string
 	cl := l.w.client()
 	defer cl.Close()
 	small := "8192"
-	if l.w.backfill != nil || l.w.signals != nil {
+	if l.w.backfill != nil || l.w.signals != nil || l.w.corruption != nil {
 		small = "2048" // so a few seconds of the load leave several segments
 	}
 	configs := map[string]*string{"segment.bytes": &small}

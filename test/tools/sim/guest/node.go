@@ -108,7 +108,7 @@ func newNode(w *world, id, of int) *node {
 		cfg.Cluster.Peers = append(cfg.Cluster.Peers,
 			config.Peer{ID: ident.NodeID(i + 1), Addr: loopback(9101 + i)})
 	}
-	cfg.Node.ID, cfg.Node.DataDir, cfg.Node.ScrubInterval = ident.NodeID(id), "data", 10*time.Second
+	cfg.Node.ID, cfg.Node.DataDir, cfg.Node.ScrubInterval = ident.NodeID(id), "data", scrubInterval
 	cfg.Node.Rack = w.racks.ofNode(id)
 	cfg.Raft.Listen = loopback(9100 + id)
 	cfg.Kafka.Listen, cfg.Admin.Listen = kafkaAddr(id), loopback(9200+id)
@@ -130,6 +130,8 @@ func newNode(w *world, id, of int) *node {
 	n.disk.wipe()
 	return n
 }
+
+const scrubInterval = 10 * time.Second
 
 // logFileBytes is a raftlog file's size.
 const logFileBytes = 64 << 10

@@ -51,6 +51,9 @@ func makePlan(w *world) []*fault {
 	if w.backfill != nil {
 		return w.backfill.makePlan()
 	}
+	if w.corruption != nil {
+		return nil
+	}
 	rng := w.rand("plan")
 	var plan []*fault
 	for range 3 + rng.IntN(6) {

@@ -7,19 +7,138 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"chronik/internal/base/vfs"
 )
 
-// sector is a position in a file.
-type sector struct {
-	file string
-	at   int64
+// extent is a range of a file.
+type extent struct {
+	file     string
+	at, size int
 }
 
-func (s sector) isIn(file string, off int64, n int) bool {
-	return s.file == file && off <= s.at && s.at < off+int64(n)
+// badExtent is an extent with the bytes that a fault puts there.
+type badExtent struct {
+	extent
+	kind string
+	data []byte
+}
+
+// isUnreadable reports whether a read of e meets an unreadable sector.
+func (d *disk) isUnreadable(e extent) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.ContainsFunc(d.unreadable, e.overlaps)
+}
+
+// remap makes the sectors of e readable, as a drive does when they are written.
+func (d *disk) remap(e extent) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.unreadable = slices.DeleteFunc(d.unreadable, e.overlaps)
+}
+
+func (e extent) overlaps(o extent) bool {
+	return e.file == o.file && e.at < o.at+o.size && o.at < e.at+e.size
+}
+
+func wholeFile(name string) extent { return extent{name, 0, 1 << 30} }
+
+// contents returns nothing for a file that does not exist.
+func contents(mem *vfs.MemFS, name string) []byte {
+	b, _ := vfs.ReadFile(mem, name, 1<<30)
+	return b
+}
+
+// badSector chooses a sector or a block of data, which is the beginning of a file.
+func badSector(rng *rand.Rand, name string, data []byte) badExtent {
+	size := []int{512, vfs.BlockBytes}[rng.IntN(2)]
+	at := rng.IntN(len(data)) / size * size
+	bad := badExtent{extent: extent{name, at, min(size, len(data)-at)}}
+	bad.kind, bad.data = []string{"zeroed", "garbled", "misdirected", "unreadable"}[rng.IntN(4)], make([]byte, bad.size)
+
+	switch bad.kind {
+	case "garbled":
+		for i := range bad.data {
+			bad.data[i] = byte(rng.Uint32())
+		}
+	case "misdirected":
+		copy(bad.data, data[rng.IntN(len(data))/size*size:])
+	}
+	return bad
+}
+
+// lostWrite chooses more blocks than a parity restores.
+func lostWrite(rng *rand.Rand, name string, data []byte) badExtent {
+	at := rng.IntN(len(data)) &^ (vfs.BlockBytes - 1)
+	size := min((2+rng.IntN(3))*vfs.BlockBytes, len(data)-at)
+	return badExtent{extent{name, at, size}, "lost", make([]byte, size)}
+}
+
+func (w *world) overwrite(mem *vfs.MemFS, bad badExtent) {
+	f, err := mem.OpenReadWrite(bad.file)
+	if err == nil {
+		_, err = f.WriteAt(slices.Clone(bad.data), int64(bad.at))
+		err = errors.Join(err, f.Sync(), f.Close())
+	}
+	if err != nil {
+		w.fail("a fault has its effect", "%v", err)
+	}
+}
+
+func (d *disk) spoil(bad badExtent) {
+	d.w.overwrite(d.files(), bad)
+	d.w.say("spoiled sectors", "node", d.node, "kind", bad.kind, "file", bad.file, "at", bad.at, "bytes", bad.size)
+	d.w.count("sectors "+bad.kind, 1)
+	d.spoiled.Store(bad.file, true)
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if bad.kind == "unreadable" {
+		d.unreadable = append(d.unreadable, bad.extent)
+	}
+}
+
+func (d *disk) isSpoiled(name string) bool {
+	_, ok := d.spoiled.Load(name)
+	return ok
+}
+
+// logFiles returns the files of a Raft log, oldest first.
+func logFiles(mem *vfs.MemFS) (names []string) {
+	walk(mem, logDir, func(name string) {
+		if strings.HasSuffix(name, ".log") {
+			names = append(names, name)
+		}
+	})
+	return names
+}
+
+// stripesOf returns the stripes of a file of the Raft log whose headers look intact.
+func stripesOf(name string, data []byte) (all []extent) {
+	be := binary.BigEndian
+	for at := 0; at+vfs.BlockBytes <= len(data); at += vfs.BlockBytes {
+		h := data[at:]
+		if string(h[:4]) == "STR1" && bytes.Equal(h[8:16], data[40:48]) && int(be.Uint32(h[24:])) == at {
+			all = append(all, extent{name, at, int(be.Uint32(h[28:])) - at})
+		}
+	}
+	return all
+}
+
+// stripedFile returns a file of the Raft log that has parity and no bad block yet, with its written bytes. Every second
+// time that is the newest one.
+func (d *disk) stripedFile(rng *rand.Rand) (name string, data []byte) {
+	newest := rng.IntN(2) == 0
+	for _, file := range logFiles(d.files()) {
+		b := contents(d.files(), file)
+		if len(stripesOf(file, b)) > 0 && !d.isSpoiled(file) && (name == "" || newest || rng.IntN(2) == 0) {
+			name, data = file, bytes.TrimRight(b, "\x00")
+		}
+	}
+	return name, data
 }
 
 // badSectors cuts the power of all nodes, and spoils one block of each Raft log. That excuses nothing: no replica may be
@@ -32,80 +151,34 @@ func (f *fault) badSectors() {
 	}
 	defer losing.Unlock()
 
+	f.w.cutPower(f.percent)
+	defer f.w.restorePower()
+	rng := f.w.rand("sectors")
 	for _, n := range f.w.nodes {
-		n.hold()
-		n.kill(f.percent)
-	}
-	for _, n := range f.w.nodes {
-		n.disk.spoilBlock(f.w.rand("sectors"))
+		if name, data := n.disk.stripedFile(rng); name != "" && !n.disk.isFlipped() {
+			n.disk.spoil(badSector(rng, name, data))
+		}
 	}
 	f.last()
-	for _, n := range f.w.nodes {
+}
+
+func (w *world) cutPower(percent int) {
+	for _, n := range w.nodes {
+		n.hold()
+		n.kill(percent)
+	}
+}
+
+func (w *world) restorePower() {
+	for _, n := range w.nodes {
 		n.release()
 	}
 }
 
-// stripedFile returns a file of the Raft log that has parity and no bad block yet, with its written bytes. Every second
-// time that is the newest one.
-func (d *disk) stripedFile(rng *rand.Rand) (name string, data []byte) {
-	const parityVersion = 4
-	newest := rng.IntN(2) == 0
-	walk(d.files(), logDir, func(file string) {
-		b, _ := vfs.ReadFile(d.files(), file, 1<<30)
-		if !strings.HasSuffix(file, ".log") || len(b) < 12 || binary.BigEndian.Uint32(b[8:]) != parityVersion {
-			return
-		}
-		if _, spoiled := d.spoiled.Load(file); !spoiled && (name == "" || newest || rng.IntN(2) == 0) {
-			name, data = file, bytes.TrimRight(b, "\x00")
-		}
-	})
-	d.spoiled.Store(name, true)
-	return name, data
-}
-
-func (d *disk) spoilBlock(rng *rand.Rand) {
-	name, data := d.stripedFile(rng)
-	if name == "" || d.isFlipped() {
-		return
-	}
-	size := []int{512, vfs.BlockBytes}[rng.IntN(2)]
-	at, bad := sector{name, int64(rng.IntN(len(data)) / size * size)}, make([]byte, size)
-
-	kind := []string{"zeroed", "garbled", "misdirected", "unreadable"}[rng.IntN(4)]
-	switch kind {
-	case "garbled":
-		for i := range bad {
-			bad[i] = byte(rng.Uint32())
-		}
-	case "misdirected":
-		copy(bad, data[rng.IntN(len(data))/size*size:])
-	case "unreadable":
-		d.unreadable.Store(&at)
-	}
-	d.overwrite(at, bad, kind)
-}
-
-// loseWrite zeroes more blocks than the parity restores. It spares the newest file, whose end would look torn.
+// loseWrite spares the newest file, whose end would look torn.
 func (d *disk) loseWrite(rng *rand.Rand) {
-	name, data := d.stripedFile(rng)
-	isNewest := true
-	walk(d.files(), logDir, func(file string) { isNewest = isNewest && (file <= name || !strings.HasSuffix(file, ".log")) })
-	if name != "" && !isNewest {
+	if name, data := d.stripedFile(rng); name != "" && name != slices.Max(logFiles(d.files())) {
 		d.flip()
-		at := int64(rng.IntN(len(data)) &^ (vfs.BlockBytes - 1))
-		d.overwrite(sector{name, at}, make([]byte, (2+rng.IntN(3))*vfs.BlockBytes), "lost")
+		d.spoil(lostWrite(rng, name, data))
 	}
-}
-
-func (d *disk) overwrite(at sector, b []byte, kind string) {
-	f, err := d.files().OpenReadWrite(at.file)
-	if err == nil {
-		_, err = f.WriteAt(b, at.at)
-		err = errors.Join(err, f.Sync(), f.Close())
-	}
-	if err != nil {
-		d.w.fail("a fault has its effect", "node %d: %v", d.node, err)
-	}
-	d.w.say("spoiled sectors", "node", d.node, "kind", kind, "file", at.file, "at", at.at, "bytes", len(b))
-	d.w.count("sectors "+kind, 1)
 }

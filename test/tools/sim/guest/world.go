@@ -70,7 +70,9 @@ type world struct {
 	signals *signalsRun
 	// backfill has the wiped node and the further faults; nil: the run has random faults.
 	backfill *backfill
-	budgets  budgets
+	// corruption has the bad sectors on all nodes; nil: the run has other faults.
+	corruption *corruption
+	budgets    budgets
 	// backfills has the settings and the checks of the backfills of any run.
 	backfills *backfills
 
@@ -108,7 +110,7 @@ func newWorld(opt options) *world {
 		counts: map[string]int64{
 			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, lettersRead: 0,
 			roundsDone: 0, nodesCured: 0, stopsAllowed: 0, stopsHalted: 0,
-			backfillsSeen: 0, secondHits: 0, thirdHits: 0, turnsAllowed: 0, turnsDelayed: 0,
+			backfillsSeen: 0, secondHits: 0, thirdHits: 0, turnsAllowed: 0, turnsDelayed: 0, payloadsLost: 0,
 		},
 	}
 	w.net, w.backfills = newNetwork(w), newBackfills(w)
@@ -132,6 +134,8 @@ func newWorld(opt options) *world {
 	}
 	if opt.hasBackfill() {
 		w.backfill = newBackfill(w)
+	} else if opt.hasCorruption() {
+		w.corruption = newCorruption(w)
 	} else if w.has("operator", operatorEvery) || opt.plan != nil {
 		w.site = newSite(w)
 		return w
@@ -143,7 +147,7 @@ func newWorld(opt options) *world {
 	n := opt.nodes
 	if n == 0 {
 		n = 3
-		if w.rand("plan").IntN(3) == 0 || w.backfill.moves() {
+		if w.rand("plan").IntN(3) == 0 && w.corruption == nil || w.backfill.moves() {
 			n = 4
 		}
 	}
@@ -255,10 +259,13 @@ func (w *world) run() {
 		w.sick.run()
 		return
 	}
-	if w.backfill != nil {
+	switch {
+	case w.backfill != nil:
 		w.backfill.run()
-	} else {
+	case w.corruption == nil:
 		w.takeSteps()
+	case !w.corruption.run():
+		return
 	}
 	w.mend()
 	w.load.mark()
@@ -270,6 +277,9 @@ func (w *world) run() {
 	}
 	if !w.failed() {
 		w.check.end()
+	}
+	if w.corruption != nil && !w.failed() {
+		w.corruption.checkScrub()
 	}
 	w.mu.Lock()
 	w.ended = true

@@ -71,7 +71,7 @@ func TestTopicIDsAreAccepted(t *testing.T) {
 
 	for strings.HasPrefix(ident.TopicRef(id), "-") { // such a name looks like a flag
 		o.shows("topic delete orders")
-		o.shows("topic create orders")
+		o.shows("topic create orders --partitions 2")
 		id = idOf()
 	}
 	name := ident.TopicRef(id)

@@ -34,8 +34,8 @@ type Config struct {
 	origins map[string]string
 	// ignored has a warning for each unknown variable.
 	ignored []*hint.Error
-	// guessed: kafka.advertised is the address of the container, because nobody has set it.
-	guessed bool
+	// guessed is not nil if kafka.advertised is the address of the container, because nobody has set it.
+	guessed *containerNet
 }
 
 // Node is the section node.

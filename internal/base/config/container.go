@@ -2,46 +2,58 @@ package config
 
 import (
 	"net"
+	"os"
 	"slices"
 	"strings"
 
 	"chronik/internal/base/hint"
 )
 
-// deriveContainer lets a container without settings run as a single node for tests. Without it, such a node could not
-// start, because it has no address for its clients.
+// InContainer reports whether this process has the environment of the container image. It is for code without a Config.
+func InContainer() bool {
+	text, _ := Plain(os.Getenv("CHRONIK_NODE_CONTAINER")) // no node starts with a wrong value
+	return text == "true"
+}
+
+// deriveContainer lets a container without settings run as a single node for tests, or with all nodes of a cluster, as
+// in 'chronik dev'. Without it, such a node could not start, because it has no address for its clients.
 func (c *Config) deriveContainer() {
 	host, _, err := net.SplitHostPort(c.Kafka.Listen)
-	single := c.Node.Container && len(c.Cluster.Peers) == 0
-	if err != nil || !single || c.Kafka.Advertised != "" || !isWildcard(host) {
+	whole := c.Node.Container && !slices.ContainsFunc(c.Cluster.Peers, func(p Peer) bool {
+		host, _, _ := net.SplitHostPort(p.Addr) // Validate reports a wrong address
+		return !isLoopback(host)
+	})
+	if err != nil || !whole || c.Kafka.Advertised != "" || !isWildcard(host) {
 		return
 	}
-	c.guessed = true
-	c.Kafka.Advertised, c.origins["kafka.advertised"] = ownAddress(), "from node.container"
-	if c.origins["registry.listen"] == "" {
+
+	c.guessed = readContainerNet()
+	c.Kafka.Advertised, c.origins["kafka.advertised"] = c.guessed.own.String(), "from node.container"
+	if c.origins["registry.listen"] == "" && len(c.Cluster.Peers) == 0 {
 		c.Registry.Listen, c.origins["registry.listen"] = "0.0.0.0:8081", "from node.container"
 	}
 }
 
-// ownAddress returns the first IPv4 address of this machine that other machines may reach, or else that of loopback.
-func ownAddress() string {
-	all, _ := net.InterfaceAddrs() // the warning about the result names the address
-	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() {
-			return n.IP.String()
-		}
-	}
-	return "127.0.0.1"
-}
-
 func (c *Config) warnGuessed() *hint.Error {
-	if !c.guessed {
+	if c.guessed == nil {
 		return nil
 	}
+
+	port, remedy := portOf(c.Kafka.Advertised), "set CHRONIK_KAFKA_ADVERTISED"
+	if len(c.Cluster.Peers) == 0 {
+		remedy = "run '/chronik advertise HOST:PORT' in the container, or " + remedy +
+			"; the schema registry then needs CHRONIK_REGISTRY_LISTEN=0.0.0.0:8081"
+	}
+	if c.Kafka.Security.TLS() {
+		return &hint.Error{
+			Msg:  "kafka.advertised is not set, so clients are sent to the container's address " + c.Kafka.Advertised,
+			Hint: "for clients that come through a published port, " + remedy,
+		}
+	}
 	return &hint.Error{
-		Msg: "kafka.advertised is not set, so clients are sent to the address of the container, " + c.Kafka.Advertised,
-		Hint: "for clients that come through a published port, run '/chronik advertise HOST:PORT' in the container, " +
-			"or set CHRONIK_KAFKA_ADVERTISED; the schema registry then needs CHRONIK_REGISTRY_LISTEN=0.0.0.0:8081",
+		Msg: "kafka.advertised is not set, so clients on the host are sent to 127.0.0.1:" + port +
+			", and other containers to " + c.Kafka.Advertised,
+		Hint: "that works with -p " + port + ":" + port + ". For another port or other machines, " + remedy,
 	}
 }
 
@@ -65,9 +77,9 @@ func (c *Config) noteOtherImages(env []string) {
 }
 
 // CheckLateAddresses returns an error unless the running node may advertise these addresses from now on. admin may be
-// empty. Only a node whose address is a guess may, so the settings of an operator always hold.
+// empty. Only a single node whose address is a guess may, so the settings of an operator always hold.
 func (c *Config) CheckLateAddresses(kafka, admin string) error {
-	if !c.guessed {
+	if c.guessed == nil || len(c.Cluster.Peers) > 0 {
 		return c.errorf("change the setting and restart the node; only a single container without it takes an "+
 			"address later", "the address of this node is fixed: %s is %s", c.at("kafka.advertised"),
 			c.Kafka.Advertised)

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"encoding/binary"
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -37,6 +39,53 @@ func TestContainer(t *testing.T) {
 	for _, set := range []map[string]string{{"cluster.peers": "1@a:1,2@b:1"}, {"node.container": "false"}} {
 		_, err := load(t, "", image, set)
 		testkit.GoldenErr(t, fmt.Sprint(set), err)
+	}
+}
+
+// TestClusterInOneContainer: the nodes of 'chronik dev' guess their address, too. They take no other one later.
+func TestClusterInOneContainer(t *testing.T) {
+	image := []string{"CHRONIK_NODE_CONTAINER=true", "CHRONIK_KAFKA_LISTEN=0.0.0.0:9092"}
+	cfg, err := load(t, "", image, map[string]string{"cluster.peers": "1@127.0.0.1:9192,2@127.0.0.1:9193"})
+	testkit.NoErr(t, err)
+	if cfg.guessed == nil || cfg.Registry.Listen != "" || cfg.CheckLateAddresses("localhost:32768", "") == nil {
+		t.Errorf("the guess is %v, and the registry %q", cfg.guessed, cfg.Registry.Listen)
+	}
+	if advice := cfg.warnGuessed().Hint; strings.Contains(advice, "chronik advertise") {
+		t.Errorf("the hint names a command that the node refuses: %s", advice)
+	}
+}
+
+func TestHiddenHost(t *testing.T) {
+	gateway := binary.NativeEndian.Uint32([]byte{172, 17, 0, 1})
+	routes := fmt.Sprintf("Iface\tDestination\tGateway\neth0\t00000000\t%08X\neth0\t000011AC\t00000000\n\n", gateway)
+	for _, c := range []struct {
+		own, client string
+		published   bool
+	}{
+		{"172.17.0.2", "172.17.0.1", true},
+		{"172.17.0.2", "172.17.0.2", true},
+		{"172.17.0.2", "127.0.0.1", true},
+		{"172.17.0.2", "::1", true},
+		{"172.17.0.2", "192.168.65.1", true},
+		{"172.17.0.2", "203.0.113.9", true},
+		{"172.17.0.2", "172.17.0.3", false},
+		{"172.17.0.2", "10.244.1.7", false}, // a pod on another machine
+		{"172.17.0.2", "100.64.0.7", false},
+		{"172.17.0.2", "2001:db8::3", false},
+		{"172.17.0.2", "", false}, // the local socket
+		{"192.168.65.2", "192.168.65.3", false},
+		{"203.0.113.2", "203.0.113.9", false},
+	} {
+		client, _ := netip.ParseAddr(c.client)
+		cfg := Config{guessed: &containerNet{own: netip.MustParseAddr(c.own), gateways: gatewaysOf(routes)}}
+		if got := cfg.HiddenHost(client); (got == c.own) != c.published || (got == "") == c.published {
+			t.Errorf("from %s to %s: %q", c.client, c.own, got)
+		}
+
+		cfg.Kafka.Security = "plaintext+ssl"
+		if got := cfg.HiddenHost(client) + (&Config{}).HiddenHost(client); got != "" {
+			t.Errorf("from %s with TLS, or without a guess: %q", c.client, got)
+		}
 	}
 }
 

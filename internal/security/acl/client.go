@@ -12,6 +12,9 @@ type Client struct {
 	// Listener is the name of the listener that accepted the connection.
 	Listener string
 	Addr     netip.Addr // the zero value without a socket, and for Local
+	// HiddenHost is the address of the node's container, if the client has come through a published port. The client
+	// gets the loopback address in its place.
+	HiddenHost string
 	// User is the name with which the client has logged in; empty without a login.
 	User string
 	// Groups are those of the token with which the client has logged in.

@@ -19,7 +19,7 @@ type advertiser struct {
 	audit  *audit.Log
 	member *membership.Member
 	ready  func() error
-	server *wire.Server
+	server *kafkaServer
 	// mainListener describes kafka.listen.
 	mainListener *wire.Listener
 }
@@ -30,7 +30,7 @@ func addAdvertise(
 	n *node, mainListener *wire.Listener, auditLog *audit.Log, cl *cluster, server *kafkaServer, status *statusService,
 ) {
 	a := &advertiser{
-		node: n, audit: auditLog, member: cl.member, ready: status.view.Ready, server: server.wire,
+		node: n, audit: auditLog, member: cl.member, ready: status.view.Ready, server: server,
 		mainListener: mainListener,
 	}
 	n.control.HandleFunc("POST /advertise", a.advertise)
@@ -53,10 +53,11 @@ func (a *advertiser) advertise(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
+	a.server.advertised.Store(true)
 	n.log.Info("advertising other addresses", "kafka", kafkaAddr, "admin", adminAddr)
 
 	// Both servers close their listeners when they stop.
-	if l := a.listenInside(kafkaAddr); l != nil && !n.Spawn(func() { _ = a.server.ServeAs(l, a.mainListener) }) {
+	if l := a.listenInside(kafkaAddr); l != nil && !n.Spawn(func() { _ = a.server.wire.ServeAs(l, a.mainListener) }) {
 		_ = l.Close()
 	}
 	n.process.serveAdmin(a.listenInside(adminAddr))

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"context"
+	"net/netip"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -16,6 +18,8 @@ type kafkaServer struct {
 	wire   *wire.Server
 	meter  *traffic.Meter
 	logins *auth.Logins
+	// advertised is set by 'chronik advertise'. All clients get that address, wherever they come from.
+	advertised *atomic.Bool
 }
 
 func addKafkaServer(
@@ -25,11 +29,18 @@ func addKafkaServer(
 	handler := requests.handler
 	logins := auth.NewLogins(n.cfg, meta.Image, access.audit, n.process.metrics.loginCounts, n.log)
 	meter := n.process.traffic.Measure(handler, n.id, meta.cache)
+	advertised := new(atomic.Bool)
+	hiddenHost := func(client netip.Addr) string {
+		if advertised.Load() {
+			return ""
+		}
+		return n.cfg.HiddenHost(client)
+	}
 	server := wire.NewServer(wire.Options{
 		Handler: handler.Guard(meter), Observe: meter.Observe, Admit: handler.Admit, Logins: logins, Logger: n.log,
 		Memory: limits.requests, Responses: limits.responses, Scheduler: n.process.scheduler.Scheduler,
 		AwaitRoom: raft.host.AwaitAdmission, MaxConns: maxConns(n), MaxConnsPerIP: n.cfg.Kafka.MaxConnectionsPerIP,
-		MaxConnsOf: n.cfg.ConnectionOverrides(),
+		MaxConnsOf: n.cfg.ConnectionOverrides(), HiddenHost: hiddenHost,
 	})
 	n.GoEarly(func(ctx context.Context) { n.process.scheduler.followSetting(ctx, meta.cache) })
 	counts.Include(server.ConnectionUsage)
@@ -42,7 +53,7 @@ func addKafkaServer(
 	if !n.process.simulated() { // a simulated disk takes no open files
 		n.GoEarly(func(ctx context.Context) { limits.watchFiles(ctx, n.cfg.Node.DataDir, server) })
 	}
-	return &kafkaServer{wire: server, meter: meter, logins: logins}
+	return &kafkaServer{wire: server, meter: meter, logins: logins, advertised: advertised}
 }
 
 // fewFiles is the limit of open files below which a node with many replicas or clients may run out of them.

@@ -130,6 +130,9 @@ func endpointOf(c *acl.Client, b *metadata.Broker) (e endpoint, ok bool) {
 	e.node, e.rack = int32(b.Node), orNil(b.Rack)
 	if c.Listener == acl.MainListener || c.Local {
 		e.host, e.port = b.KafkaHost, b.KafkaPort
+		if c.HiddenHost != "" && e.host == c.HiddenHost {
+			e.host = "127.0.0.1"
+		}
 		return e, true
 	}
 	for _, l := range b.Listeners {

@@ -111,7 +111,11 @@ type pending struct {
 
 func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
 	c := &Conn{srv: s, listener: l, nc: nc, remote: nc.RemoteAddr().String(), br: bufio.NewReaderSize(nc, 4<<10)}
-	c.client.Store(&acl.Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)})
+	client := &acl.Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)}
+	if s.opt.HiddenHost != nil {
+		client.HiddenHost = s.opt.HiddenHost(client.Addr)
+	}
+	c.client.Store(client)
 	if tcp, ok := tcpOf(nc); ok && addrOf(nc.RemoteAddr()).IsLoopback() {
 		_ = tcp.SetWriteBuffer(loopbackBuffer) // without it, the connection is only slower
 	}

@@ -82,8 +82,10 @@ type Options struct {
 	Logins     Logins // checks logins; nil: no address needs one
 	// Admit returns how long a new connection from an address has to wait before the node reads from it. A connection
 	// that would wait for longer than MaxPause is closed. Nil: none waits.
-	Admit  func(netip.Addr) time.Duration
-	Logger *slog.Logger
+	Admit func(netip.Addr) time.Duration
+	// HiddenHost returns acl.Client.HiddenHost for a new connection from an address. It must not block, and may be nil.
+	HiddenHost func(netip.Addr) string
+	Logger     *slog.Logger
 }
 
 // ErrServerClosed is the error of Serve after Close.

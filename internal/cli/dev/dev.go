@@ -156,10 +156,18 @@ func (f *devFlags) writeReady(out io.Writer, dc *running, took time.Duration) {
 	fmt.Fprintf(out, "ready after %.1fs\n\nbootstrap servers: %s\nadmin:             %s://%s\n"+
 		"schema registry:   %s\nfault injection:   %s\ndata and logs:     %s\n\n", took.Seconds(), dc.Bootstrap(),
 		dc.AdminScheme(), dc.Nodes[0].Admin, cmp.Or(dc.RegistryURLs(), "none"), dc.control, dc.Dir())
-	if f.secure {
-		writeSecureSteps(out, programName(os.Args[0]), dc.ClientFile())
-	} else {
-		writeFirstSteps(out, programName(os.Args[0]), dc.Nodes[0].Kafka)
+	program := programName(os.Args[0])
+	if f.Published {
+		writePorts(out, dc.Cluster)
+		program = "docker exec -i CONTAINER " + program
+	}
+	switch {
+	case f.secure && f.Published:
+		writeSecureContainerSteps(out, program, dc.ClientFile())
+	case f.secure:
+		writeSecureSteps(out, program, dc.ClientFile())
+	default:
+		writeFirstSteps(out, program, dc.Nodes[0].Kafka)
 	}
 	fmt.Fprintf(out, "\nOpen the web console: %s://%s\n", dc.AdminScheme(), dc.Nodes[0].Admin)
 	if f.secure {

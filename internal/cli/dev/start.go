@@ -32,6 +32,7 @@ type user func(context.Context, *running) error
 
 // withFixedPorts runs a cluster on the ports that follow from --base-port.
 func (f *devFlags) withFixedPorts(c *cobra.Command, out io.Writer, use user) error {
+	f.Published = config.InContainer()
 	dc, err := devcluster.New(f.Options)
 	if err != nil {
 		return err

@@ -44,6 +44,8 @@ type Cluster struct {
 	Isolated bool   `json:"isolated,omitempty"`
 	Unsynced bool   `json:"unsynced,omitempty"`
 	dir      string // absolute
+	// published is that of Options. Only the process that has described the cluster knows it.
+	published bool
 }
 
 // Options describe a new cluster.
@@ -66,6 +68,9 @@ type Options struct {
 	// Unsynced makes the nodes leave out all syncs in Dir. It is only for a directory that no cluster will open after
 	// this one. A node that is killed loses nothing, because the operating system has its writes.
 	Unsynced bool
+	// Published makes the ports for clients listen on all addresses, because a port that a container publishes does
+	// not lead to its loopback address. The ports for Raft and for faults stay there.
+	Published bool
 }
 
 // MaxBasePort returns the highest base port for a cluster of this many nodes.
@@ -88,6 +93,14 @@ func (o Options) ports(id int) ports {
 
 func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
+// listen returns the address at which a port for clients listens.
+func (o Options) listen(port int) string {
+	if o.Published {
+		return "0.0.0.0:" + strconv.Itoa(port)
+	}
+	return loopback(port)
+}
+
 func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 	if err := supported(); err != nil {
 		return nil, err
@@ -104,7 +117,7 @@ func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 	for i := 1; i <= o.Nodes; i++ {
 		peers = append(peers, fmt.Sprintf("%d@%s", i, loopback(portsOf(i).raft)))
 	}
-	c := &Cluster{dir: dir, Faults: o.Faults, Isolated: o.Isolated, Unsynced: o.Unsynced}
+	c := &Cluster{dir: dir, Faults: o.Faults, Isolated: o.Isolated, Unsynced: o.Unsynced, published: o.Published}
 	for i := 1; i <= o.Nodes; i++ {
 		p := portsOf(i)
 		n := Node{
@@ -112,8 +125,8 @@ func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 			Kafka: loopback(p.kafka), Raft: loopback(p.raft), Admin: loopback(p.admin),
 		}
 		n.Argv = []string{
-			exe, "start", "--node-id", strconv.Itoa(i), "--data-dir", n.Dir, "--kafka-addr", n.Kafka,
-			"--raft-addr", n.Raft, "--admin-addr", n.Admin,
+			exe, "start", "--node-id", strconv.Itoa(i), "--data-dir", n.Dir, "--kafka-addr", o.listen(p.kafka),
+			"--raft-addr", n.Raft, "--admin-addr", o.listen(p.admin),
 		}
 		if o.Nodes > 1 {
 			n.Argv = append(n.Argv, "--peers", strings.Join(peers, ","))
@@ -122,7 +135,7 @@ func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 			n.Argv = append(n.Argv, "--set", "snapshot.threshold_entries="+strconv.Itoa(o.SnapshotThreshold))
 		}
 		if o.Registry {
-			n.addRegistry(o.Set, p.registry)
+			n.addRegistry(o, p.registry)
 		}
 		for _, s := range o.Set {
 			n.Argv = append(n.Argv, "--set", s)

@@ -15,16 +15,16 @@ const (
 	registrySetting = "registry.listen="
 )
 
-// addRegistry gives the node a schema registry, unless set has its own value of the setting.
-func (n *Node) addRegistry(set []string, port int) {
-	for _, s := range slices.Backward(set) {
+// addRegistry gives the node a schema registry, unless o.Set has its own value of the setting.
+func (n *Node) addRegistry(o Options, port int) {
+	for _, s := range slices.Backward(o.Set) {
 		if addr, ok := strings.CutPrefix(s, registrySetting); ok {
 			n.Registry = addr
 			return
 		}
 	}
 	n.Registry = loopback(port)
-	n.Argv = append(n.Argv, "--set", registrySetting+n.Registry)
+	n.Argv = append(n.Argv, "--set", registrySetting+o.listen(port))
 }
 
 // DropBlockedRegistries removes the registry of each node whose port is not free, and returns the reasons. Port 8081

@@ -97,6 +97,9 @@ func (c *Cluster) MakeSecure() error {
 		} {
 			n.Argv = append(n.Argv, "--set", s)
 		}
+		if c.published { // the certificate lacks the container's address, which the node would advertise
+			n.Argv = append(n.Argv, "--set", "kafka.advertised="+n.Kafka)
+		}
 	}
 	return c.writeAdmin()
 }

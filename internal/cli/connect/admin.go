@@ -65,8 +65,9 @@ func (b *Bootstrap) outline(ctx context.Context, timeout time.Duration) (*api.Cl
 		return cl, nil
 	}, nil)
 	if cl == nil {
-		return nil, noAdmin(ctx, errs, "is admin.listen reachable from here? If a container publishes it at another "+
-			"port, run '/chronik advertise HOST:PORT --admin HOST:PORT' there")
+		return nil, noAdmin(ctx, errs, "is admin.listen reachable from here? A container must publish it, as with "+
+			"-p 127.0.0.1:9292:9292, and admin.advertised must name any other port. Or run the command in the "+
+			"container: docker exec CONTAINER /chronik COMMAND")
 	}
 	// The listener that this command uses has the hosts that are reachable from here.
 	hosts := map[int32]string{}

@@ -54,11 +54,16 @@ func (u processUser) rootWarnings(cfg *config.Config) (all []*hint.Error) {
 	for _, dir := range storageDirs(cfg) {
 		if uid, ok := ownerOf(dir); ok && u.uid == 0 && uid != 0 {
 			owner := certs.UserName(uid)
+			advice := fmt.Sprintf("run the node as %s; after a start as root, first run: chown -R %[1]s %s", owner,
+				ui.ShellWord(dir))
+			if cfg.Node.Container {
+				advice = fmt.Sprintf("keep --user 0 for this volume. To change to --user %d, first run %s", uid,
+					hint.OnHost(fmt.Sprintf("chown -R %d", uid), dir))
+			}
 			all = append(all, &hint.Error{
 				Msg: fmt.Sprintf("this process runs as root, but %s belongs to the user %s, who cannot open the "+
 					"files that root creates there", dir, owner),
-				Hint: fmt.Sprintf("run the node as %s; after a start as root, first run: chown -R %[1]s %s", owner,
-					ui.ShellWord(dir)),
+				Hint: advice,
 			})
 		}
 	}
@@ -69,7 +74,7 @@ func (u processUser) rootWarnings(cfg *config.Config) (all []*hint.Error) {
 func (u processUser) checkFiles(cfg *config.Config) error {
 	for _, dir := range storageDirs(cfg) {
 		if name := u.firstDenied(dir); name != "" {
-			return u.deniedError(dir, name)
+			return u.deniedError(dir, name, cfg.Node.Container)
 		}
 	}
 	return nil
@@ -97,7 +102,7 @@ func (u processUser) firstDenied(dir string) (denied string) {
 }
 
 // deniedError names the owner of a file in dir, and the command that gives the user access.
-func (u processUser) deniedError(dir, name string) error {
+func (u processUser) deniedError(dir, name string, inContainer bool) error {
 	user, word := certs.UserName(u.uid), ui.ShellWord(dir)
 	err := &hint.Error{Msg: fmt.Sprintf("the user %s may not read and write %s", user, name)}
 	owner, known := ownerOf(name)
@@ -106,6 +111,11 @@ func (u processUser) deniedError(dir, name string) error {
 	}
 
 	switch dirOwner, _ := ownerOf(dir); {
+	case inContainer && known && owner == u.uid:
+		err.Hint = "no data is lost; restore the permissions " + hint.OnHost("chmod -R u+rwX", dir)
+	case inContainer:
+		err.Hint = fmt.Sprintf("no data is lost; run the container with --user %d, or change the owner %s", owner,
+			hint.OnHost(fmt.Sprintf("chown -R %d", u.uid), dir))
 	case known && owner == u.uid:
 		err.Hint = "no data is lost; restore the permissions: chmod -R u+rwX " + word
 	case dirOwner != u.uid && dirOwner != 0: // chown would lock the usual user out

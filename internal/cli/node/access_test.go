@@ -83,6 +83,23 @@ func TestAdviceAfterAFailedStart(t *testing.T) {
 	}
 }
 
+// The image has no shell, and the host knows the directory by another name.
+func TestAdviceInAContainer(t *testing.T) {
+	cfg := dataDirWith(t, "raftlog/1.log")
+	cfg.Node.Container = true
+	if os.Geteuid() == 0 {
+		testkit.NoErr(t, os.Chown(cfg.Node.DataDir, otherUser, otherUser))
+	}
+
+	masks := []testkit.Mask{
+		testkit.MaskValue(cfg.Node.DataDir, "<data>"),
+		testkit.MaskPattern(`(To change to --user|with --user|first run .*chown -R) \d+`, "$1 <owner>"),
+	}
+	testkit.Golden(t, "another user", hint.Of(deniedOnly(otherUser, "1.log").checkFiles(cfg)), masks...)
+	testkit.Golden(t, "the owner", hint.Of(deniedOnly(os.Geteuid(), "1.log").checkFiles(cfg)), masks...)
+	testkit.Golden(t, "root", processUser{uid: 0}.rootWarnings(cfg)[0].Hint, masks...)
+}
+
 func TestRootInTheDirectoryOfAnotherUser(t *testing.T) {
 	cfg, root := dataDirWith(t), processUser{uid: 0}
 	if os.Geteuid() == 0 {

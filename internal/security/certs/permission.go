@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
 )
@@ -38,6 +39,12 @@ func explainPermission(name string, err error) error {
 	uid := os.Getuid()
 	text := fmt.Sprintf("the user %s of this process may not read %s: %s has the mode %#o and belongs to %s",
 		UserName(uid), name, closed, info.Mode().Perm(), UserName(inode.User))
+	if config.InContainer() {
+		advice := fmt.Sprintf("run the container with --user %d, or mount the file alone, and change its owner %s",
+			inode.User, hint.OnHost(fmt.Sprintf("chown %d", uid), name))
+		return &hint.Error{Msg: text, Hint: advice, Err: err}
+	}
+
 	owner, advice := UserName(uid), ""
 	if uid >= firstDynamic && uid <= lastDynamic {
 		owner, advice = "chronik",

@@ -24,6 +24,10 @@ func TestPermissionIsExplained(t *testing.T) {
 	testkit.GoldenErr(t, "error", err, user)
 	testkit.Golden(t, "hint", hint.Of(err), user)
 
+	t.Setenv("CHRONIK_NODE_CONTAINER", "true")
+	err = explainPermission(file, &fs.PathError{Op: "open", Path: file, Err: fs.ErrPermission})
+	testkit.Golden(t, "hint in a container", hint.Of(err), testkit.MaskPattern(`(--user|chown) \d+`, "$1 <id>"))
+
 	if other := explainPermission(file, fs.ErrNotExist); !errors.Is(other, fs.ErrNotExist) || hint.Of(other) != "" {
 		t.Errorf("another error was changed: %v", other)
 	}

@@ -93,7 +93,7 @@ func discoverRegistry(ctx context.Context, b *connect.Bootstrap, brokers []strin
 		return openRegistry("registry.listen", strings.Join(addrs, ","), connect.ClientFileOf(ctx),
 			slices.Concat(brokers, addrs))
 	}
-	ctx, cancel := context.WithTimeout(ctx, connect.AskTimeout)
+	askCtx, cancel := context.WithTimeout(ctx, connect.AskTimeout)
 	defer cancel()
 	errs := task.Map(addrs, func(addr string) error {
 		cl, err := open(addr)
@@ -101,7 +101,7 @@ func discoverRegistry(ctx context.Context, b *connect.Bootstrap, brokers []strin
 			return err
 		}
 		defer cl.Close()
-		id, err := cl.ClusterID(ctx)
+		id, err := cl.ClusterID(askCtx)
 		switch {
 		case err != nil:
 			return hint.With(fmt.Errorf("registry.listen leads to %s: %w", addr, err), registryHint(err, cl.LogsIn()))
@@ -117,14 +117,19 @@ func discoverRegistry(ctx context.Context, b *connect.Bootstrap, brokers []strin
 			verified = append(verified, addr)
 		}
 	}
-	if len(verified) == 0 {
-		return nil, errs[0]
+	if len(verified) > 0 {
+		return open(verified...)
 	}
-	return open(verified...)
+
+	// A container may publish the registry at another port than that of registry.listen, or not at all.
+	if cl, err := registryAtAdminAddress(ctx, b, brokers); err == nil {
+		return cl, nil
+	}
+	return nil, errs[0]
 }
 
-// registryAtAdminAddress is for nodes that do not show registry.listen. Their admin API reads, checks and registers
-// schemas; other changes need the registry's own address.
+// registryAtAdminAddress is for nodes that do not show registry.listen, or whose registry is not there. Their admin API
+// reads, checks and registers schemas; other changes need the registry's own address.
 func registryAtAdminAddress(ctx context.Context, b *connect.Bootstrap, brokers []string) (*schemaclient.Client, error) {
 	cluster, err := b.Outline(ctx)
 	if err != nil {

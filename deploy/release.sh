@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Builds a release into dist, with the Helm chart and the checksums. For each architecture it has:
 #   linux    an archive, a .deb, an .rpm, a container image and a Python wheel, all with the same static binary
-#   darwin   an archive and a Python wheel
+#   darwin   an archive, a Python wheel, and the container image, which has the binary for Linux
 #   windows  a zip with the client commands, only for amd64, which Windows on arm64 runs too
+# One more file has the image for all these architectures.
 # package/languages.sh adds the packages for tests, and package/common.sh has ADDRESS and the other settings for names.
 # The same commit and tools give the same bytes, because no time, path or user of this machine goes in.
 # TestFull_Release checks it, and installs the packages. It needs Go, git, tar, gzip, and zip for Windows. It uses only
@@ -37,7 +38,7 @@ dist=$(cd "$dist" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# linux_packages makes the packages and the image of the directory files.
+# linux_packages makes the packages of the directory files.
 linux_packages() {
   local extra=$work/extra format
   if [ ! -d "$extra" ]; then # the man pages, the shell completions and the unit are the same for every architecture
@@ -51,8 +52,29 @@ linux_packages() {
   for format in deb rpm; do
     ARCH=$arch VERSION=$version HOMEPAGE=$homepage FILES=$files EXTRA=$extra go run "$nfpm" package --config deploy/package/nfpm.yaml --packager "$format" --target "$dist" >&2
   done
-  go run -C deploy/image . -binary "$files/chronik" -arch "$arch" -version "$version" -name "$image" -homepage "$homepage" \
-    -notices "$files/NOTICES.txt" -out "$dist/chronik-$version-image-$arch.tar"
+}
+
+# compile SYSTEM ARCH DIRECTORY writes the binary and its notices.
+compile() {
+  local ldflags='-s -w -buildid='
+  # New versions of macOS refuse a program without a UUID. Go makes it from the build id, which is a hash of the inputs.
+  [ "$1" != darwin ] || ldflags='-s -w'
+  GOOS=$1 GOARCH=$2 go build -ldflags "$ldflags" -o "$3/" ./cmd/chronik
+  deploy/package/notices.sh "$3"/chronik* >"$3/NOTICES.txt"
+}
+
+# images makes an image for each architecture, which every engine loads, and one for all of them.
+images() {
+  local arch files one all=()
+  local write=(go run -C deploy/image . -version "$version" -name "$image" -homepage "$homepage")
+  for arch in ${ARCHS:-amd64 arm64}; do
+    files=$work/chronik-$version-linux-$arch
+    [ -d "$files" ] || compile linux "$arch" "$files"
+    one=(-arch "$arch" -binary "$files/chronik" -notices "$files/NOTICES.txt")
+    "${write[@]}" "${one[@]}" -out "$dist/chronik-$version-image-$arch.tar"
+    all+=("${one[@]}")
+  done
+  "${write[@]}" "${all[@]}" -out "$dist/chronik-$version-image.tar"
 }
 
 # A packaged Helm chart is an archive of its directory.
@@ -66,11 +88,7 @@ for target in $targets; do
   name=chronik-$version-$target
   files=$work/$name
   deploy/package/manual.sh "$files"
-  ldflags='-s -w -buildid='
-  # New versions of macOS refuse a program without a UUID. Go makes it from the build id, which is a hash of the inputs.
-  [ "$system" != darwin ] || ldflags='-s -w'
-  GOOS=$system GOARCH=$arch go build -ldflags "$ldflags" -o "$files/" ./cmd/chronik
-  deploy/package/notices.sh "$files"/chronik* >"$files/NOTICES.txt"
+  compile "$system" "$arch" "$files"
   if [ "$system" = windows ]; then
     pack "$name" "$name.zip"
     continue
@@ -79,7 +97,10 @@ for target in $targets; do
   binaries+=("$target=$files/chronik")
   [ "$system" != linux ] || linux_packages
 done
-[ ${#binaries[@]} -eq 0 ] || deploy/package/languages.sh "$dist" "${binaries[@]}" >&2
+if [ ${#binaries[@]} -gt 0 ]; then
+  images
+  deploy/package/languages.sh "$dist" "${binaries[@]}" >&2
+fi
 (cd "$dist" && "${sum[@]}" -- * >"$work/sums")
 tee "$dist/SHA256SUMS" <"$work/sums"
 echo "$built_from" >"$dist/.inputs"

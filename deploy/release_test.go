@@ -74,8 +74,8 @@ func buildTwice(t *testing.T) string {
 		}
 		sums[i] = string(b)
 	}
-	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 13 {
-		t.Errorf("two builds differ, or do not have 13 files:\n%s%s", sums[0], sums[1])
+	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 14 {
+		t.Errorf("two builds differ, or do not have 14 files:\n%s%s", sums[0], sums[1])
 	}
 	return dist
 }
@@ -130,6 +130,39 @@ func checkWindows(t *testing.T, archive string) {
 	program := testkit.Must(fs.ReadFile(files, strings.TrimSuffix(filepath.Base(archive), ".zip")+"/chronik.exe"))
 	if bin := testkit.Must(pe.NewFile(bytes.NewReader(program))); bin.Machine != pe.IMAGE_FILE_MACHINE_AMD64 {
 		t.Errorf("the program is for the processor %#x", bin.Machine)
+	}
+}
+
+// fakeGo stands for the go command, which would compile for minutes. A binary is the name of its system, and an image
+// lists its architectures and their binaries.
+const fakeGo = `#!/usr/bin/env bash
+case $* in
+  build*./cmd/chronik) mkdir -p "${*: -2:1}" && echo "$GOOS/$GOARCH" >"${*: -2:1}/chronik" ;;
+  'version -m'*) go list -m -f 'dep {{.Path}} {{.Version}}' golang.org/x/sys ;;
+  'run -C deploy/image'*)
+    for ((i = 1; i < $#; i++)); do
+      [ "${!i}" != -arch ] || echo "${*:i+1:1}"
+      [ "${!i}" != -binary ] || cat "${*:i+1:1}"
+    done >"${!#}" ;;
+  *) PATH=${PATH#*:} exec go "$@" ;;
+esac`
+
+// TestReleaseOfAMacHasTheImage: a container on a Mac needs the binary for Linux.
+func TestReleaseOfAMacHasTheImage(t *testing.T) {
+	dist, bin := t.TempDir(), t.TempDir()
+	testkit.NoErr(t, os.WriteFile(filepath.Join(bin, "go"), []byte(fakeGo), 0o755))
+	command(t, "env", "PATH="+bin+":"+os.Getenv("PATH"), "DIST="+dist, "SYSTEMS=darwin", "ARCHS=amd64 arm64",
+		"PACKAGES=go", "./release.sh")
+
+	for pattern, want := range map[string]string{
+		"*-image-amd64.tar": "amd64 linux/amd64",
+		"*-image-arm64.tar": "arm64 linux/arm64",
+		"*-image.tar":       "amd64 linux/amd64 arm64 linux/arm64",
+	} {
+		got := strings.Fields(string(testkit.Must(os.ReadFile(only(t, dist, pattern)))))
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s has %q, want %q", pattern, got, want)
+		}
 	}
 }
 

@@ -15,12 +15,16 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
-var program, notices = []byte("program"), []byte("notices")
+var (
+	notices = []byte("notices")
+	arm64   = []variant{{"arm64", []byte("program"), notices}}
+)
 
 type entry struct {
 	tar.Header
@@ -53,17 +57,9 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// TestImage has the library read and validate the image, as an OCI layout and as a file of 'docker save'.
-func TestImage(t *testing.T) {
-	created := time.Unix(1_700_000_000, 0).UTC()
-	image, err := build(program, notices, "arm64", "1.2.3", "chronik", "", created)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if again, err := build(program, notices, "arm64", "1.2.3", "chronik", "", created); err != nil ||
-		!bytes.Equal(image, again) {
-		t.Errorf("two builds differ, %v", err)
-	}
+// load has the library read and validate an image, as an OCI layout and as a file of 'docker save'.
+func load(t *testing.T, image []byte) (v1.ImageIndex, v1.Image) {
+	t.Helper()
 	dir, files := t.TempDir(), fstest.MapFS{}
 	for path, f := range read(t, bytes.NewReader(image)) {
 		files[path] = &fstest.MapFile{Data: f.content}
@@ -71,12 +67,49 @@ func TestImage(t *testing.T) {
 	if err := os.CopyFS(dir, files); err != nil {
 		t.Fatal(err)
 	}
+
 	index := must(layout.ImageIndexFromPath(dir))
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(image)), nil }
 	saved := must(tarball.Image(open, new(must(name.NewTag("chronik:1.2.3")))))
 	if err := errors.Join(validate.Index(index), validate.Image(saved)); err != nil {
 		t.Fatal(err)
 	}
+	return index, saved
+}
+
+func TestTwoArchitectures(t *testing.T) {
+	variants := []variant{{"amd64", []byte("first"), notices}, {"arm64", []byte("second"), notices}}
+	outer, saved := load(t, must(build(variants, "1.2.3", "chronik", "", time.Unix(0, 0))))
+	if arch := must(saved.ConfigFile()).Architecture; arch != "amd64" {
+		t.Errorf("an older Docker gets %s", arch)
+	}
+
+	named := must(outer.IndexManifest()).Manifests
+	if len(named) != 1 || named[0].Annotations["org.opencontainers.image.ref.name"] != "1.2.3" {
+		t.Fatalf("want one name: %+v", named)
+	}
+	index := must(outer.ImageIndex(named[0].Digest))
+	for i, v := range variants {
+		manifest := must(index.IndexManifest()).Manifests[i]
+		layer := must(must(index.Image(manifest.Digest)).Layers())[0]
+		program := read(t, must(layer.Uncompressed()))["chronik"].content
+		if manifest.Platform.Architecture != v.arch || !bytes.Equal(program, v.program) {
+			t.Errorf("%s has the program %q, want %q for %s", manifest.Platform, program, v.program, v.arch)
+		}
+	}
+}
+
+func TestImage(t *testing.T) {
+	created := time.Unix(1_700_000_000, 0).UTC()
+	image, err := build(arm64, "1.2.3", "chronik", "", created)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again, err := build(arm64, "1.2.3", "chronik", "", created); err != nil ||
+		!bytes.Equal(image, again) {
+		t.Errorf("two builds differ, %v", err)
+	}
+	index, saved := load(t, image)
 	if p := must(index.IndexManifest()).Manifests[0].Platform; p.String() != "linux/arm64" {
 		t.Errorf("platform %s", p)
 	}
@@ -124,8 +157,8 @@ func checkLayer(t *testing.T, files map[string]entry) {
 	if f := files["NOTICES.txt"]; !bytes.Equal(f.content, notices) {
 		t.Errorf("the notices are %q", f.content)
 	}
-	if f := files["data/"]; f.Typeflag != tar.TypeDir || f.Uid != user || f.Gid != user {
-		t.Errorf("data: type %c of user %d, group %d", f.Typeflag, f.Uid, f.Gid)
+	if f := files["data/"]; f.Typeflag != tar.TypeDir || f.Uid != user || f.Gid != user || f.Mode != 0o1777 {
+		t.Errorf("data: type %c of user %d, group %d, mode %o", f.Typeflag, f.Uid, f.Gid, f.Mode)
 	}
 	if f := files["tmp/"]; f.Typeflag != tar.TypeDir || f.Mode != 0o1777 {
 		t.Errorf("tmp: type %c, mode %o", f.Typeflag, f.Mode)
@@ -138,23 +171,31 @@ func checkLayer(t *testing.T, files map[string]entry) {
 
 // TestWrongArguments checks that each error names the wrong argument.
 func TestWrongArguments(t *testing.T) {
-	out := t.TempDir() + "/image.tar"
-	if err := run("", "go.mod", "amd64", "1", "chronik", "", out); err == nil ||
-		!strings.Contains(err.Error(), "-binary FILE") {
-		t.Errorf("without a binary: %v", err)
+	try := func(binaries, archs string) error {
+		files := strings.Fields(binaries)
+		return run(options{
+			binaries: files, notices: files, archs: strings.Fields(archs), version: "1", out: t.TempDir() + "/image.tar",
+		})
 	}
-	if err := run("no-such-file", "go.mod", "amd64", "1", "chronik", "", out); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a binary that does not exist: %v", err)
+	for _, c := range [][3]string{
+		{"", "amd64", "-binary FILE"},
+		{"main.go go.mod", "amd64", "-arch ARCHITECTURE"},
+		{"main.go go.mod", "amd64 amd64", "twice"},
+		{"no-such-file", "amd64", "no-such-file"},
+	} {
+		if err := try(c[0], c[1]); err == nil || !strings.Contains(err.Error(), c[2]) {
+			t.Errorf("%q for %q: %v", c[0], c[1], err)
+		}
 	}
+
 	t.Setenv("SOURCE_DATE_EPOCH", "today")
-	if err := run("main.go", "go.mod", "amd64", "1", "chronik", "", out); err == nil ||
-		!strings.Contains(err.Error(), "SOURCE_DATE_EPOCH") {
+	if err := try("main.go", "amd64"); err == nil || !strings.Contains(err.Error(), "SOURCE_DATE_EPOCH") {
 		t.Errorf("a wrong time: %v", err)
 	}
 }
 
 func TestAddress(t *testing.T) {
-	image, err := build(program, notices, "arm64", "1.2.3", "127.0.0.2/team/chronik", "https://127.0.0.2/Team/chronik",
+	image, err := build(arm64, "1.2.3", "127.0.0.2/team/chronik", "https://127.0.0.2/Team/chronik",
 		time.Unix(0, 0))
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
-# Three Chronik nodes for development, without TLS and authentication. `make release` builds the image.
+# Three Chronik nodes for development, without TLS and authentication.
 #
-#   docker load -i dist/chronik-0.9.0-image-amd64.tar
+#   docker build -t chronik:0.9.0 .    # in a checkout; or load the image of a release
 #   docker compose -f deploy/compose-cluster.yaml up --wait
 #
 #                    from this machine             from other services of this file

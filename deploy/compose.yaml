@@ -1,6 +1,6 @@
-# One Chronik node for development, without TLS and authentication. `make release` builds the image.
+# One Chronik node for development, without TLS and authentication.
 #
-#   docker load -i dist/chronik-0.9.0-image-amd64.tar
+#   docker build -t chronik:0.9.0 .    # in a checkout; or load the image of a release
 #   docker compose -f deploy/compose.yaml up --wait
 #
 # Clients on this machine connect to 127.0.0.1:9092, and other services of this file to chronik:19092.

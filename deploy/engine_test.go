@@ -3,238 +3,189 @@
 package deploy
 
 import (
-	"archive/tar"
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-
-	"golang.org/x/sys/unix"
+	"time"
 
 	"chronik/internal/base/testkit"
-	"chronik/test/lib/harness"
 )
 
-// engine runs containers of an image as Docker Desktop would. The host reaches them only through published ports:
-//
-//	host ── forwarder ──▶ bridge 172.17.0.1 ──┬── container 172.17.0.2
-//	                                          └── container 172.17.0.3
-//
-// The host, the bridge and each container have a network namespace of their own. On Linux, the host has the bridge.
-type engine struct {
-	t            *testing.T
-	image        image
-	check        []string // the image's health check
-	host, bridge network
-	boxes        []*box
-	// install completes the root directory of a container. It may be nil.
-	install func(root string)
+// desktopGroup is the group of the user's commands. A rule of the firewall keeps it from the containers' addresses, so
+// that it reaches only published ports, as with Docker Desktop.
+const desktopGroup = 4242
+
+// dockerHost is the host of test/tools/engines/docker.sh. Its tests use fixed ports, and so run one after the other.
+type dockerHost struct {
+	*testing.T
+	// dir has a static program, and the files of the images.
+	dir string
+	// image is the name that the manual and the Compose files use.
+	image string
 }
 
-// box is a container. Its root directory has the files of the image.
-type box struct {
-	e              *engine
-	name, ip, root string
-	net            network
-	env            []string
-	cmd            *exec.Cmd
-}
-
-// network is a network namespace.
-type network struct{ ns *os.File }
-
-func newEngine(t *testing.T, file string, install func(root string)) *engine {
+func newDockerHost(t *testing.T) dockerHost {
 	t.Helper()
-	if err := harness.NamespacesMissing(); err != nil {
-		t.Skip(err)
+	if os.Getenv("CHRONIK_TEST_DOCKER") == "" {
+		t.Skip("run 'make docker'")
 	}
-	e := &engine{t: t, image: readImage(t, file), host: newNetwork(t), bridge: newNetwork(t), install: install}
-	eachFile(t, testkit.Must(os.ReadFile(file)), func(_ *tar.Header, content []byte) {
-		var blob struct {
-			Config struct{ Healthcheck struct{ Test []string } }
-		}
-		if json.Unmarshal(content, &blob) == nil {
-			e.check = append(e.check, blob.Config.Healthcheck.Test...)
-		}
-	})
-	e.bridge.ip(t, "link add br0 up type bridge", "addr add 172.17.0.1/24 dev br0")
-	return e
+	h := dockerHost{T: t, dir: t.TempDir()}
+
+	// A build without cgo would compile most packages again.
+	h.sh(`go build -buildvcs=false -ldflags '-s -w -linkmode external -extldflags -static' -o "$1" ./cmd/chronik`, h.dir)
+	h.image = "chronik:" + strings.Fields(h.sh("chronik version"))[1]
+
+	rule := []string{"OUTPUT", "-m", "owner", "--gid-owner", strconv.Itoa(desktopGroup), "-d", "172.16.0.0/12", "-j", "REJECT"}
+	command(t, "iptables", append([]string{"-A"}, rule...)...)
+	t.Cleanup(func() { command(t, "iptables", append([]string{"-D"}, rule...)...) })
+	return h
 }
 
-// onOwnThread calls f on a thread that ends afterwards, so f may change the thread's network.
-func onOwnThread(f func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		done <- f()
-	}()
-	return <-done
-}
-
-func newNetwork(t *testing.T) (n network) {
-	t.Helper()
-	err := onOwnThread(func() (err error) {
-		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
-			n.ns, err = os.Open("/proc/thread-self/ns/net")
-		}
-		return err
-	})
-	if err != nil {
-		t.Skipf("needs network namespaces: %v", err)
-	}
-	t.Cleanup(func() { _ = n.ns.Close() })
-	n.ip(t, "link set lo up")
-	return n
-}
-
-// do calls f in the network. The sockets and processes that f makes stay there.
-func (n network) do(f func() error) error {
-	return onOwnThread(func() error {
-		if err := unix.Setns(int(n.ns.Fd()), unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		return f()
+// run runs a subtest, and removes its containers and volumes afterwards.
+func (h dockerHost) run(name string, test func(dockerHost)) {
+	h.Run(name, func(t *testing.T) {
+		h.T = t
+		t.Cleanup(func() {
+			if t.Failed() {
+				t.Log(h.sh(`for id in $(docker ps -aq); do docker ps -af id=$id; docker logs -n 30 $id 2>&1; done`))
+			}
+			h.sh(`docker ps -aq | xargs -r docker rm -f && docker volume prune -f && docker network prune -f`)
+		})
+		test(h)
 	})
 }
 
-// try runs a program in the network. It returns the output, and that of errors only as a part of the error.
-func (n network) try(cmd *exec.Cmd, input string) (string, error) {
+// try runs a script as the user, in the root of the checkout. The output of errors is only a part of the error.
+func (h dockerHost) try(script string, args ...string) (string, error) {
 	var out, errs bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &errs
-	if err := n.do(cmd.Run); err != nil {
-		return out.String(), fmt.Errorf("%v: %w\n%s%s", cmd.Args, err, &out, &errs)
+	cmd := exec.Command("bash", append([]string{"-euo", "pipefail", "-c", script, "bash"}, args...)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = "..", &out, &errs
+	cmd.Env = append(os.Environ(), "PATH="+h.dir+":"+os.Getenv("PATH"), "IMAGE="+h.image)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Gid: desktopGroup}}
+	if err := cmd.Run(); err != nil {
+		return out.String(), fmt.Errorf("%s %q: %w\n%s%s", script, args, err, &out, &errs)
 	}
 	return out.String(), nil
 }
 
-func (n network) run(t *testing.T, input, program string, args ...string) string {
-	t.Helper()
-	out, err := n.try(exec.CommandContext(t.Context(), program, args...), input)
-	testkit.NoErr(t, err)
-	return out
+func (h dockerHost) sh(script string, args ...string) string {
+	h.Helper()
+	out, err := h.try(script, args...)
+	testkit.NoErr(h, err)
+	return strings.TrimSpace(out)
 }
 
-func (n network) ip(t *testing.T, commands ...string) {
-	t.Helper()
-	n.run(t, strings.Join(commands, "\n")+"\n", "ip", "-batch", "-")
-}
-
-func (n network) dial(addr string) (conn net.Conn, _ error) {
-	err := n.do(func() (err error) {
-		conn, err = net.Dial("tcp", addr)
-		return err
-	})
-	return conn, err
-}
-
-// create makes a container that the others know by its name.
-func (e *engine) create(name string, env ...string) *box {
-	t := e.t
-	t.Helper()
-	b := &box{e: e, name: name, ip: fmt.Sprintf("172.17.0.%d", len(e.boxes)+2), net: newNetwork(t), env: env}
-	b.root = filepath.Join(t.TempDir(), "root")
-	unpackLayer(t, e.image.layer, b.root)
-	if e.install != nil {
-		e.install(b.root)
-	}
-	e.bridge.ip(t, fmt.Sprintf("link add v%d up master br0 type veth peer name eth0 netns /proc/%d/fd/%d",
-		len(e.boxes), os.Getpid(), b.net.ns.Fd()))
-	b.net.ip(t, "addr add "+b.ip+"/24 dev eth0", "link set eth0 up")
-	e.boxes = append(e.boxes, b)
-	hosts := "127.0.0.1 localhost\n"
-	for _, other := range e.boxes {
-		hosts += other.ip + " " + other.name + "\n"
-	}
-	for _, other := range e.boxes {
-		testkit.NoErr(t, os.WriteFile(filepath.Join(other.root, "etc/hosts"), []byte(hosts), 0o644))
-	}
-	return b
-}
-
-// command returns a command with the root directory, the user and the variables of the container.
-func (b *box) command(argv ...string) *exec.Cmd {
-	var id syscall.Credential
-	_, err := fmt.Sscanf(b.e.image.User, "%d:%d", &id.Uid, &id.Gid)
-	testkit.NoErr(b.e.t, err)
-	cmd := exec.CommandContext(b.e.t.Context(), argv[0], argv[1:]...)
-	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Chroot: b.root, Credential: &id}
-	cmd.Env = append(append(cmd.Env, b.e.image.Env...), b.env...)
-	return cmd
-}
-
-// start runs the entrypoint, with the image's arguments unless there are others.
-func (b *box) start(args ...string) {
-	t := b.e.t
-	t.Helper()
-	if len(args) == 0 {
-		args = b.e.image.Cmd
-	}
-	cmd, log := b.command(append([]string{b.e.image.Entrypoint[0]}, args...)...), &bytes.Buffer{}
-	cmd.Stdout, cmd.Stderr = log, log
-	testkit.NoErr(t, b.net.do(cmd.Start))
-	b.cmd = cmd
-	t.Cleanup(func() {
-		_ = cmd.Wait() // the end of the test has killed it
-		if t.Failed() {
-			t.Logf("the log of %s:\n%s", b.name, log)
+// shows runs a script whose output must have all parts.
+func (h dockerHost) shows(script string, parts ...string) {
+	h.Helper()
+	out := h.sh(script)
+	for _, part := range parts {
+		if !strings.Contains(out, part) {
+			h.Errorf("%s: no %q in:\n%s", script, part, out)
 		}
-	})
-}
-
-// stop ends the container as 'docker stop' does.
-func (b *box) stop() {
-	b.e.t.Helper()
-	testkit.NoErr(b.e.t, b.cmd.Process.Signal(syscall.SIGTERM))
-	testkit.NoErr(b.e.t, b.cmd.Wait())
-}
-
-// try is 'docker exec'.
-func (b *box) try(input string, argv ...string) (string, error) {
-	return b.net.try(b.command(argv...), input)
-}
-
-// chronik runs the program in the container, and returns its output.
-func (b *box) chronik(input string, args ...string) string {
-	b.e.t.Helper()
-	out, err := b.try(input, append([]string{"/chronik"}, args...)...)
-	testkit.NoErr(b.e.t, err)
-	return out
-}
-
-// publish forwards an address of the host to a port of the container. It returns that address with its real port.
-func (b *box) publish(addr, port string) string {
-	b.e.t.Helper()
-	var l net.Listener
-	testkit.NoErr(b.e.t, b.e.host.do(func() (err error) {
-		l, err = net.Listen("tcp", addr)
-		return err
-	}))
-	b.e.t.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for near, err := l.Accept(); err == nil; near, err = l.Accept() {
-			go b.forward(near, port)
-		}
-	}()
-	return l.Addr().String()
-}
-
-func (b *box) forward(near net.Conn, port string) {
-	defer func() { _ = near.Close() }()
-	far, err := b.e.bridge.dial(b.ip + ":" + port)
-	if err != nil {
-		return // the client sees the end of its connection
 	}
-	go func() {
-		_, _ = io.Copy(far, near)
-		_ = far.Close()
-	}()
-	_, _ = io.Copy(near, far)
+}
+
+// refuses runs a script in which chronik must fail. It returns the error and its hint.
+func (h dockerHost) refuses(script string) string {
+	h.Helper()
+	_, err := h.try(script)
+	_, message, failed := strings.Cut(fmt.Sprint(err), "chronik: error: ")
+	if !failed {
+		h.Fatalf("%s: want an error of chronik, got %v", script, err)
+	}
+	return message
+}
+
+// await repeats a script until it succeeds.
+func (h dockerHost) await(script string, args ...string) {
+	h.Helper()
+	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		_, err := h.try(script, args...)
+		if err == nil {
+			return
+		}
+		if time.Since(began) > 2*time.Minute {
+			h.Fatal(err)
+		}
+	}
+}
+
+// block returns the nth block of commands below a heading of the manual, where the first is 1.
+func (h dockerHost) block(page, heading string, n int) string {
+	h.Helper()
+	_, section, _ := strings.Cut(string(testkit.Must(os.ReadFile("../docs/"+page))), "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
+	if len(blocks) < n {
+		h.Fatalf("%s has no block %d below %q", page, n, heading)
+	}
+	return blocks[n-1][1]
+}
+
+// writeImage runs deploy/image for the static program. flags come last.
+func (h dockerHost) writeImage(out string, flags ...string) {
+	h.Helper()
+	h.sh(`go run -C deploy/image . -arch "$1" -binary "$2/chronik" -notices ../../LICENSE -version "${IMAGE#*:}" \
+		-out "$2/$3" "${@:4}"`, append([]string{runtime.GOARCH, h.dir, out}, flags...)...)
+}
+
+// describeImage returns the settings of an image, and the names, modes and owners of its files. It leaves out the label
+// with the version, and StartInterval, which the Dockerfile lacks because Docker before 25 would refuse it.
+func (h dockerHost) describeImage() string {
+	h.Helper()
+	var settings map[string]any
+	testkit.NoErr(h, json.Unmarshal([]byte(h.sh(`docker image inspect -f '{{json .Config}}' $IMAGE`)), &settings))
+	delete(settings["Labels"].(map[string]any), "org.opencontainers.image.version")
+	delete(settings["Healthcheck"].(map[string]any), "StartInterval")
+
+	// The builder adds these.
+	settings["Env"] = slices.DeleteFunc(settings["Env"].([]any), func(v any) bool {
+		return strings.HasPrefix(v.(string), "PATH=")
+	})
+	for _, name := range []string{"Image", "ArgsEscaped", "WorkingDir"} {
+		delete(settings, name)
+	}
+
+	files := h.sh(`id=$(docker create $IMAGE)
+		docker export $id | tar -tv --numeric-owner | awk '{print $6, $1, $2}' | sort
+		docker rm -v $id >/dev/null`)
+	return string(testkit.Must(json.MarshalIndent(settings, "", " "))) + "\n" + files
+}
+
+// buildFromCheckout runs the manual's 'docker build' with further flags. Its base image has the programs of this
+// machine, and gets the Go modules from this machine's cache.
+func (h dockerHost) buildFromCheckout(flags string) {
+	h.Helper()
+	l := testkit.Must(net.Listen("tcp", os.Getenv("NODE_IP")+":0"))
+	modules := http.Server{
+		Handler:           http.FileServer(http.Dir(filepath.Join(h.sh("go env GOMODCACHE"), "cache/download"))),
+		ReadHeaderTimeout: time.Minute,
+	}
+	go func() { _ = modules.Serve(l) }() // until Close
+	defer func() { _ = modules.Close() }()
+
+	h.sh(`mkdir -p "$1"/{bin,tmp}
+		cp -RL "$(go env GOROOT)" "$1/go"
+		for name in sh bash awk cat cut dirname find grep mkdir sort tar xargs; do
+			cp "$(type -P $name)" "$1/bin/"
+			ldd "$1/bin/$name" | grep -o '/[^ ]*' | xargs cp --parents -L -t "$1"
+		done
+		tar -c -C "$1" . | docker import -c "ENV PATH=/go/bin:/bin HOME=/tmp GOPROXY=http://$2" - base:local`,
+		h.TempDir(), l.Addr().String())
+
+	build := h.block("start/install.md", "Build the image", 1)
+	h.sh(strings.Replace(build, "docker build", "docker build --build-arg BASE=base:local "+flags, 1))
 }

@@ -26,7 +26,7 @@ unpack() {
   apt-get install -qy --download-only --reinstall --no-install-recommends -o Debug::NoLocking=true \
     -o "Dir::Cache::archives=$tools/debs" "${debian[@]}"
   for deb in "$tools"/debs/*.deb; do dpkg -x "$deb" "$tools"; done
-  rm -r "$tools/debs"
+  rm -r "$tools/debs" "$tools/usr/share" # the checks of the repository would read these manuals
   ln -s xtables-legacy-multi "$tools/usr/sbin/iptables" # the package's script would make this link
 
   micromamba create -qy -p "$tools/conda" -c conda-forge "$compose"

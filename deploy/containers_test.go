@@ -145,6 +145,7 @@ func containerOfTheManual(h dockerHost) {
 	h.checkHTTP("127.0.0.1:8081", "127.0.0.1:9292")
 	h.shows("chronik status; chronik schema list", "healthy: 1 node", "orders-value")
 	h.stop()
+	h.shows("docker run --rm --volumes-from chronik $IMAGE config check --try", "ok")
 
 	// Another container takes the address, so the new one has the volume and another address.
 	h.sh("docker rm chronik; docker run -d $IMAGE")
@@ -248,6 +249,9 @@ func securedNode(h dockerHost) {
 		h.awaitReady()
 		h.sh("docker rm -f chronik")
 	}
+
+	// A data directory below the volume is closed to other users.
+	h.shows(`stat -c %a "$(docker volume inspect -f '{{.Mountpoint}}' secured)/named"`, "700")
 }
 
 func composeOneNode(h dockerHost) {

@@ -219,6 +219,14 @@ chart.write = export CHRONIK_TEST_UPDATE=1 && $(chart.check)
 chart: ## check the Helm chart with micromamba's Helm (WHAT=write: make deploy/kubernetes.yaml from it)
 	$(call variant,check)
 
+# The engine runs in namespaces of its own, and pulls nothing. The build from the sources takes about ten CPU minutes.
+DOCKER := test/tools/engines/docker.sh $(TEST) -vet=off -timeout 1h ./deploy -run
+docker.manual = $(DOCKER) '^TestDocker$$'
+docker.build = LIMIT=3600 CHRONIK_FULL=1 $(DOCKER) '^TestFull_Dockerfile$$'
+docker.arm64 = LIMIT=3600 CHRONIK_FULL=1 $(DOCKER) '^TestFull_Arm64$$'
+docker: ## the manual's containers in a real Docker engine (root on Debian, micromamba, cc, kcat; WHAT=build: the whole Dockerfile; WHAT=arm64)
+	$(call variant,manual)
+
 pictures: ## make the pictures of the web console in docs/images again (chromium)
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/suites/console
 
@@ -280,4 +288,4 @@ help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
 .PHONY: build verify full lint types fmt docs systems race sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
-	packages chart pictures bench release testkit publish workflows check help
+	packages chart docker pictures bench release testkit publish workflows check help

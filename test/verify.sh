@@ -44,4 +44,5 @@ step race make race WHAT=quick
 step race-node make race WHAT=node
 step systems make systems WHAT=vet
 step chart make chart
+step docker make docker
 report

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"time"
 
 	"chronik/internal/base/proxyproto"
@@ -225,7 +226,8 @@ func (t *Transport) admit(c *conn, first []byte) (*admission, error) {
 		return nil, ErrClosed
 	}
 	p.learnAddr(addr)
-	a := &admission{p: p, class: pre.class, in: &inStream{info: info, conn: c, done: make(chan struct{})}}
+	in := &inStream{info: info, conn: c, source: sourceAddr(info.Addr, c.RemoteAddr()), done: make(chan struct{})}
+	a := &admission{p: p, class: pre.class, in: in}
 	p.enter(a.class, a.in)
 	// This must happen before the answer, because the peer may call as soon as it has the answer.
 	if !c.greeted() {
@@ -249,7 +251,28 @@ func dialAddr(addr string, from net.Addr) string {
 	if ip := net.ParseIP(host); host != "" && (ip == nil || !ip.IsUnspecified()) {
 		return addr
 	}
-	host, _, err = net.SplitHostPort(from.String())
+	return withPort(from, port)
+}
+
+// sourceAddr returns the address from which a peer has connected, with the port in its Hello. It returns "" unless the
+// Hello has a name: only a name can be outdated.
+func sourceAddr(addr string, from net.Addr) string {
+	if !IsName(addr) {
+		return ""
+	}
+	_, port, _ := net.SplitHostPort(addr) // IsName has checked it
+	return withPort(from, port)
+}
+
+// IsName reports whether the host of an address is a name, and not an IP address.
+func IsName(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // empty after an error
+	_, err := netip.ParseAddr(host)
+	return host != "" && err != nil
+}
+
+func withPort(from net.Addr, port string) string {
+	host, _, err := net.SplitHostPort(from.String())
 	if err != nil {
 		return ""
 	}

@@ -17,6 +17,8 @@ const (
 	helloTimeout = 5 * time.Second
 	minBackoff   = 50 * time.Millisecond
 	maxBackoff   = time.Second
+	// headStart is the time for a dial to the name of a peer that has just connected. Then its source address follows.
+	headStart = 500 * time.Millisecond
 )
 
 // link keeps the stream of one class to one peer open: it dials, sends the Hello, sends queued frames, and starts
@@ -26,6 +28,11 @@ type link struct {
 	class Class
 	// retry ends the pause before the next attempt.
 	retry chan struct{}
+
+	mu sync.Mutex
+	// hurried is set from a call of hurry until the next dial. abandon ends the last dial, if it still waits.
+	hurried bool
+	abandon context.CancelFunc
 }
 
 // wake makes the next attempt begin at once.
@@ -36,28 +43,59 @@ func (l *link) wake() {
 	}
 }
 
+// hurry ends a dial that waits, and gives the next one only headStart. Nobody answers at the former address of a pod.
+func (l *link) hurry() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hurried = true
+	if l.abandon != nil {
+		l.abandon()
+	}
+}
+
 func (l *link) run() {
 	delay := minBackoff
 	for attempt := 0; ; attempt++ {
+		to := route{addr: l.p.addr(attempt)}
 		if l.class != Control {
-			if _, err := l.p.await(l.p.ctx, before(l.class)); err != nil {
+			earlier, err := l.p.await(l.p.ctx, before(l.class))
+			if err != nil {
 				return
 			}
+			if earlier.route.isSource {
+				to = earlier.route
+			}
 		}
-		accepted, err := l.session(l.p.addr(attempt))
-		if l.p.ctx.Err() != nil {
-			return
-		}
-		if accepted {
+		if l.connect(to) {
 			delay = minBackoff
 			attempt-- // the address was right
-		} else {
-			l.report(err)
 		}
-		if !l.pause(&delay) {
+		if l.p.ctx.Err() != nil || !l.pause(&delay) {
 			return
 		}
 	}
+}
+
+// route is an address of a peer.
+type route struct {
+	addr string
+	// isSource marks the result of sourceAddr.
+	isSource bool
+}
+
+// connect is one attempt. It reports whether the peer has accepted a connection, which has ended by then.
+func (l *link) connect(to route) bool {
+	accepted, err := l.session(to)
+	if accepted || l.p.ctx.Err() != nil || errors.Is(err, context.Canceled) {
+		return accepted
+	}
+	l.report(err)
+
+	// The source may be a proxy or a NAT gateway, so its errors say nothing about the peer.
+	if source := l.p.source(); source != "" && source != to.addr {
+		accepted, _ = l.session(route{addr: source, isSource: true})
+	}
+	return accepted
 }
 
 // pause waits before the next attempt. It returns false when the peer is stopped.
@@ -87,11 +125,11 @@ func (l *link) report(err error) {
 }
 
 // session is one connection, from the dial to its end. It reports whether the peer accepted it, and if not, why.
-func (l *link) session(addr string) (accepted bool, err error) {
-	if addr == "" {
+func (l *link) session(to route) (accepted bool, err error) {
+	if to.addr == "" {
 		return false, errors.New("no address known")
 	}
-	conn, err := l.dial(l.p.ctx, addr)
+	conn, err := l.dial(l.p.ctx, to.addr)
 	if err != nil {
 		return false, err
 	}
@@ -104,7 +142,7 @@ func (l *link) session(addr string) (accepted bool, err error) {
 		return false, err
 	}
 	_ = conn.SetDeadline(time.Time{})
-	s := &outStream{info: info, end: end}
+	s := &outStream{info: info, end: end, route: to}
 	talk := newTalk(conn, l.p.t.opt.Lateness)
 	if l.class >= calls {
 		s.calls = &talkTo{talk, &l.p.open}
@@ -155,17 +193,29 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// dialFor dials for dialTimeout at most.
-func dialFor(ctx context.Context, dial func(context.Context, string) (net.Conn, error), addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+// dialRaw opens a connection without TLS. It returns context.Canceled if hurry ends it.
+func (l *link) dialRaw(ctx context.Context, addr string) (net.Conn, error) {
+	l.mu.Lock()
+	limit := dialTimeout
+	if l.hurried {
+		limit = headStart
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return dial(ctx, addr)
+	l.hurried, l.abandon = false, cancel
+	l.mu.Unlock()
+
+	conn, err := l.p.t.opt.Dial(ctx, addr)
+	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
+		return nil, context.Canceled
+	}
+	return conn, err
 }
 
 // dial connects to the peer, with TLS if it is configured. If TLS is optional and fails, it connects again without.
 func (l *link) dial(ctx context.Context, addr string) (net.Conn, error) {
 	t := l.p.t
-	raw, err := dialFor(ctx, t.opt.Dial, addr)
+	raw, err := l.dialRaw(ctx, addr)
 	if err != nil || t.opt.TLS == nil {
 		return raw, err
 	}
@@ -182,5 +232,5 @@ func (l *link) dial(ctx context.Context, addr string) (net.Conn, error) {
 		t.log.Warn("connects to a node without TLS, because raft.tls is optional", "peer", l.p.node, "addr", addr,
 			"err", err)
 	}
-	return dialFor(ctx, t.opt.Dial, addr)
+	return l.dialRaw(ctx, addr)
 }

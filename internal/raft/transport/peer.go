@@ -42,6 +42,8 @@ type peer struct {
 	// attempt to connect since then.
 	downSince  time.Time
 	portClosed bool
+	// movedAt is when a Control stream to the peer was last opened at its source address.
+	movedAt time.Time
 	// tried is set when the first attempt to connect has ended.
 	tried bool
 	// refusal is the peer's last refusal, lastError the error of the last attempt to connect,
@@ -70,8 +72,9 @@ type peerStats struct {
 
 // outStream is an accepted stream to the peer.
 type outStream struct {
-	info PeerInfo
-	end  func()
+	info  PeerInfo
+	route route
+	end   func()
 	// calls is the stream if it carries calls.
 	calls  *talkTo
 	serial uint64
@@ -82,6 +85,8 @@ type outStream struct {
 type inStream struct {
 	info PeerInfo
 	conn *conn
+	// source is the result of sourceAddr.
+	source string
 	// talk sends the answers of a stream for calls.
 	talk *talk
 	// done is closed when the last frame of the stream was delivered.
@@ -205,6 +210,16 @@ func (p *peer) addr(n int) string {
 	return p.addrs[n%len(p.addrs)]
 }
 
+// source returns the source address of the peer's open Control stream, "" if there is none.
+func (p *peer) source() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if in := p.in[Control]; in != nil && in.live {
+		return in.source
+	}
+	return ""
+}
+
 // before returns the class of the stream that is opened before one of class c.
 func before(c Class) Class {
 	if c == bulk {
@@ -232,6 +247,13 @@ func (p *peer) setOut(c Class, s *outStream) bool {
 		p.refusedLast = false
 		p.tried = true
 		p.certificate = nil
+	}
+	if c == Control && s.route.isSource {
+		p.movedAt = s.opened
+		p.notify(func(Handler) {
+			p.t.log.Info("reached node at the address from which it has connected, and not at its name",
+				"peer", p.node, "addr", s.route.addr)
+		})
 	}
 	p.signal()
 	p.updateUp()
@@ -319,6 +341,9 @@ func (p *peer) setLive(c Class, s *inStream) {
 	}
 	p.updateUp()
 	if c == Control && p.out[Control] == nil {
+		if s.source != "" {
+			p.links[Control].hurry()
+		}
 		p.links[Control].wake()
 	}
 }
@@ -398,6 +423,12 @@ func (p *peer) isGone(patience time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.up && (p.portClosed || time.Since(p.downSince) >= patience)
+}
+
+func (p *peer) hasMoved() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.movedAt.IsZero() && time.Since(p.movedAt) < NameLifetime
 }
 
 // await blocks until the peer has accepted our stream of class c.

@@ -299,7 +299,7 @@ func TestStreamSilenceOfTheOtherEnd(t *testing.T) {
 	p := newPeer(a.t, 9) // without links of its own
 	p.out[Control] = &outStream{end: func() {}}
 	began := time.Now()
-	if accepted, err := (&link{p: p, class: Append}).session(dumb.Addr().String()); !accepted || err != nil {
+	if accepted, err := (&link{p: p, class: Append}).session(route{addr: dumb.Addr().String()}); !accepted || err != nil {
 		t.Errorf("not accepted: %v", err)
 	}
 	<-done

@@ -307,6 +307,16 @@ func (t *Transport) Gone(node ident.NodeID, patience time.Duration) bool {
 	return p == nil || p.isGone(patience)
 }
 
+// NameLifetime is how long a DNS cache is expected to answer with a former address. It is the default of Kubernetes.
+const NameLifetime = 30 * time.Second
+
+// Moved reports whether a node was found at another address than that of its name, less than NameLifetime ago. Its
+// clients probably do not reach it yet.
+func (t *Transport) Moved(node ident.NodeID) bool {
+	p := t.peer(node)
+	return p != nil && p.hasMoved()
+}
+
 // Rehello ends all streams, so that every peer receives this node's current Hello. Handlers see PeerDown and PeerUp.
 func (t *Transport) Rehello() {
 	for _, p := range t.all() {

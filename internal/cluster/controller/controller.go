@@ -148,7 +148,7 @@ func New(opt Options) *Controller {
 	}
 	c.leaderships = &leaderships{
 		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, cutOff: opt.CutOff,
-		replacing: c.changes.many, flapping: opt.Flapping,
+		replacing: c.changes.many, flapping: opt.Flapping, moved: opt.Transport.Moved,
 	}
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, served: opt.Served, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,

@@ -25,7 +25,7 @@ const (
 	returnFirst  = 200
 	returnRounds = 8
 	// settleAfter is how long a node must be connected before leaderships return to it. After repeated outages it
-	// waits longer: see Options.Flapping.
+	// waits longer: see Options.Flapping. So it does while clients may have its former IP address.
 	settleAfter = 5 * time.Second
 	// handOversAtOnce bounds the leaderships that a node hands over at the same time. They share the syncs of the
 	// disks, so a hundred take little longer than one. In small steps each of them would delay clients again: a produce
@@ -49,6 +49,7 @@ type leaderships struct {
 	balance   bool                              // Options.BalanceLeaders
 	renewing  func() map[ident.RaftGroupID]bool // Options.Renewing
 	flapping  func(ident.NodeID) bool           // Options.Flapping
+	moved     func(ident.NodeID) bool           // Transport.Moved
 	replacing func() bool                       // many replacements are on their way
 	// cutOff is Options.CutOff.
 	cutOff func(ident.RaftGroupID, ident.NodeID) bool
@@ -182,7 +183,7 @@ func (l *leaderships) hasBetterLeader(p *metadata.Partition) bool {
 
 // mayReturn reports whether a node may get the leadership of a group back.
 func (l *leaderships) mayReturn(group ident.RaftGroupID, node ident.NodeID) bool {
-	return l.away.connectedFor(node) >= settleAfter && !l.flapping(node) && !l.cutOff(group, node)
+	return l.away.connectedFor(node) >= settleAfter && !l.flapping(node) && !l.moved(node) && !l.cutOff(group, node)
 }
 
 // preferredLeader returns the node that should lead the group.

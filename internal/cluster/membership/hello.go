@@ -212,7 +212,7 @@ func refusedWith(p transport.PeerStatus, code uint8) bool {
 const oneWayAfter = 1500 * time.Millisecond
 
 // OneWay names the peers that accept connections from this node and open none to it, "" if there are none. Then the
-// address that this node gives them is wrong, or a firewall blocks it.
+// address that this node gives them is wrong or outdated, or a firewall blocks it.
 func (m *Member) OneWay() string {
 	var nodes []ident.NodeID
 	for _, p := range m.opt.Transport.Peers() {
@@ -227,7 +227,20 @@ func (m *Member) OneWay() string {
 	if m.raftAddr() != m.opt.Config.Raft.Listen {
 		text += fmt.Sprintf(", its address in cluster.peers; raft.listen is %s", m.opt.Config.Raft.Listen)
 	}
+	if m.AwaitsName() {
+		text += "; a DNS cache may still have its former IP address"
+	}
 	return text
+}
+
+// AwaitsName reports whether the peers of OneWay may only be waiting for a DNS cache. Those before release 0.9 do that,
+// and so do those that see another source address than this node's.
+func (m *Member) AwaitsName() bool {
+	var longest time.Duration
+	for _, p := range m.opt.Transport.Peers() {
+		longest = max(longest, p.OneWay)
+	}
+	return transport.IsName(m.raftAddr()) && longest > 0 && longest < 2*transport.NameLifetime
 }
 
 // joinText joins two parts of a message. The second may be empty.

@@ -211,7 +211,10 @@ func (v *View) adviceOn(fs []api.MissingQuorum) string {
 	if text := v.opt.Member.TooOld(); text != "" {
 		return text
 	}
-	if text := v.opt.Member.OneWay(); text != "" {
+	switch text := v.opt.Member.OneWay(); {
+	case text != "" && v.opt.Member.AwaitsName():
+		return text
+	case text != "":
 		return text + ": correct the address"
 	}
 	if text := v.refusedText(); text != "" {
@@ -254,6 +257,9 @@ func (v *View) watchQuorum(ctx context.Context) {
 	var connected map[ident.NodeID]presentNode
 	var due time.Time
 	for task.Sleep(ctx, quorumEvery) { // after a freeze, two ticks of a ticker can follow each other at once
+		if v.opt.Starting() != "" && v.opt.Member.AwaitsName() {
+			continue // the peers run, and probably have their majority. The start logs what it waits for
+		}
 		began, now := time.Now(), v.presence().nodes
 		if maps.Equal(now, connected) && began.Before(due) && w.seen == w.said {
 			continue

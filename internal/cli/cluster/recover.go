@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/layout"
@@ -28,6 +30,7 @@ func newRecover() *cobra.Command {
 	var l ui.Listing
 	var s ui.NodeSettings
 	var dry bool
+	var step recoveryStep
 	c := &cobra.Command{
 		Use: "recover", Short: "make a new cluster from the data directory of one node", Long: recoverLong,
 		Args: cobra.NoArgs,
@@ -36,18 +39,60 @@ func newRecover() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ui.Warn(c.ErrOrStderr(), "the command does not ask the other nodes. If a majority of them still has its "+
-				"data, start those instead: a recovery can lose acknowledged records")
+			starts := printAutomaticStarts
+			if !c.Flags().Changed("survivor") && !c.Flags().Changed("cluster") {
+				starts = printStarts
+				ui.Warn(c.ErrOrStderr(), "the command does not ask the other nodes. If a majority of them still has its "+
+					"data, start those instead: a recovery can lose acknowledged records")
+			} else if due, err := step.isDue(c.Context(), c.ErrOrStderr(), cfg); !due {
+				return err
+			}
+
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
 			rep, err := restore.Recover(c.Context(),
 				restore.RecoverOptions{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
-			return printRecovery(c, &l, rep, err, printGroups, printStarts)
+			return printRecovery(c, &l, rep, err, printGroups, starts)
 		},
 	}
 	s.RegisterDir(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "only list the remaining and the lost data")
+	c.Flags().Int32Var(&step.survivor, "survivor", 0, "for a step before each start of a node: recover only on this "+
+		"node, and only if no other one of cluster.peers belongs to a cluster. It waits for the others, and asks them "+
+		"at the port of admin.listen")
+	c.Flags().StringVar(&step.cluster, "cluster", "",
+		"with --survivor: the id of the lost cluster. The directory of any other cluster stays as it is")
 	l.Register(c)
 	return c
+}
+
+// recoveryStep has the flags with which the command may run before each start of each node.
+type recoveryStep struct {
+	survivor int32
+	cluster  string
+}
+
+// isDue decides whether the step recovers. A recovery changes the cluster id, so it happens once. A silent node may
+// have the data that makes a majority, so each one must answer.
+func (s recoveryStep) isDue(ctx context.Context, w io.Writer, cfg *config.Config) (bool, error) {
+	if s.survivor < 1 || s.cluster == "" {
+		return false, ui.Usagef("give both --survivor, the id of a node, and --cluster, the id of the lost cluster")
+	}
+	if int32(cfg.Node.ID) != s.survivor {
+		fmt.Fprintf(w, "nothing is recovered here: the survivor is node %d\n", s.survivor)
+		return false, nil
+	}
+
+	switch own, interrupted := clusterIn(cfg.Node.DataDir); {
+	case interrupted:
+		return true, nil
+	case own == "":
+		fmt.Fprintf(w, "nothing is recovered: found no cluster in %s\n", cfg.Node.DataDir)
+		return false, nil
+	case own != s.cluster:
+		fmt.Fprintf(w, "nothing is recovered: %s belongs to cluster %s, not to %s\n", cfg.Node.DataDir, own, s.cluster)
+		return false, nil
+	}
+	return othersAreEmpty(ctx, w, cfg, "recovered")
 }
 
 // ReportTable prints the parts of a cluster that a restore or recovery has brought back, and the notes of its report.

@@ -38,7 +38,7 @@ func (r *Restoring) isDue(c *cobra.Command, cfg *config.Config, o *restore.Optio
 		fmt.Fprintf(w, "nothing is restored: %s belongs to cluster %s\n", o.Dir, own)
 		return false, nil
 	}
-	switch empty, err := othersAreEmpty(ctx, w, cfg); {
+	switch empty, err := othersAreEmpty(ctx, w, cfg, "restored"); {
 	case err != nil:
 		return false, err
 	case !empty:
@@ -76,7 +76,7 @@ func clusterIn(dir string) (cluster string, interrupted bool) {
 }
 
 // othersAreEmpty waits until one of the other peers belongs to a cluster, or all have said that they do not.
-func othersAreEmpty(ctx context.Context, w io.Writer, cfg *config.Config) (bool, error) {
+func othersAreEmpty(ctx context.Context, w io.Writer, cfg *config.Config, verb string) (bool, error) {
 	_, port, _ := net.SplitHostPort(cfg.Admin.Listen) // valid after Load
 	for ok := true; ok; ok = task.Sleep(ctx, time.Second) {
 		all := true
@@ -89,7 +89,7 @@ func othersAreEmpty(ctx context.Context, w io.Writer, cfg *config.Config) (bool,
 				all = false
 				fmt.Fprintf(w, "waiting for node %d, which may belong to a cluster: %v\n", p.ID, err)
 			case cluster != "":
-				fmt.Fprintf(w, "nothing is restored: node %d belongs to cluster %s\n", p.ID, cluster)
+				fmt.Fprintf(w, "nothing is %s: node %d belongs to cluster %s\n", verb, p.ID, cluster)
 				return false, nil
 			}
 		}
@@ -141,7 +141,7 @@ func checkNoSuccessor(ctx context.Context, o *restore.Options) error {
 	return err
 }
 
-// printAutomaticStarts is for --if-empty, with which the other nodes run already, and have empty directories.
+// printAutomaticStarts is for --if-empty and --survivor, with which the other nodes run already, and have empty directories.
 func printAutomaticStarts(w io.Writer, rep *restore.Report) {
 	fmt.Fprintf(w, "next: node %d starts, and the other nodes join it by themselves and receive their replicas\n", rep.Node)
 }

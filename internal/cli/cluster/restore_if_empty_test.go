@@ -80,7 +80,8 @@ func (i *interrupter) Write(b []byte) (int, error) {
 	return i.Builder.Write(b)
 }
 
-func (c emptyCase) run(t *testing.T) (due bool, said string) {
+// settings returns those of the node, with peers that answer.
+func (c emptyCase) settings(t *testing.T) *config.Config {
 	t.Helper()
 	// All nodes have one admin port, so one server answers under two names.
 	peers := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -93,12 +94,17 @@ func (c emptyCase) run(t *testing.T) (due bool, said string) {
 			w.Header().Set(adminapi.ClusterHeader, cluster)
 		}
 	}))
-	defer peers.Close()
+	t.Cleanup(peers.Close)
 	cfg := &config.Config{}
 	cfg.Node.ID, cfg.Admin.Listen = c.node, peers.Listener.Addr().(*net.TCPAddr).String()
 	cfg.Cluster.Peers = []config.Peer{
 		{ID: 1, Addr: "127.0.0.1:1"}, {ID: 2, Addr: "127.0.0.1:2"}, {ID: 3, Addr: "localhost:3"},
 	}
+	return cfg
+}
+
+func (c emptyCase) run(t *testing.T) (due bool, said string) {
+	t.Helper()
 	store := layout.New(testkit.Must(stores.Open("file://"+t.TempDir(), stores.Options{})))
 	if c.successor {
 		testkit.NoErr(t, testkit.Must(store.Cluster("new")).PutParent(t.Context(), layout.Parent{Cluster: "old"}))
@@ -110,7 +116,7 @@ func (c emptyCase) run(t *testing.T) (due bool, said string) {
 	cmd.SetErr(out)
 	r := Restoring{again: c.again}
 	dir := c.directory(t)
-	due, err := r.isDue(cmd, cfg, &restore.Options{Archive: store, From: "old", Dir: dir, Node: c.node})
+	due, err := r.isDue(cmd, c.settings(t), &restore.Options{Archive: store, From: "old", Dir: dir, Node: c.node})
 	if !due && err == nil { // the node starts next
 		testkit.NoErr(t, testkit.Must(identity.OpenDataDir(vfs.Default, dir, "", c.node)).Close())
 	}

@@ -183,6 +183,7 @@ chronik start --data-dir data --kafka-addr 127.0.0.1:9092
 chronik start --kafka-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0
 chronik ready --data-dir data --wait 1m
 chronik advertise 127.0.0.1:32768 --admin 127.0.0.1:32770
+chronik stay-stopped 2 3
 chronik demo
 chronik bench limit --seconds 1
 chronik bench compact --bytes 100MB --distinct 0.01

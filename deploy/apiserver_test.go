@@ -11,11 +11,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
-
-	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/security/certs/certstest"
@@ -59,7 +56,7 @@ func (k *tools) startAPIServer() {
 		"--tls-cert-file="+cert, "--tls-private-key-file="+key, "--authorization-mode=RBAC",
 		"--token-auth-file="+k.file("tokens", token+",test,test,system:masters"),
 		"--service-account-issuer=test", "--service-account-key-file="+cert, "--service-account-signing-key-file="+key,
-		"--disable-admission-plugins=ServiceAccount", "--feature-gates=PodTopologyLabelsAdmission=true")
+		"--disable-admission-plugins=ServiceAccount")
 	k.file("kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: test,
 clusters: [{name: test, cluster: {server: "https://%s", certificate-authority: %q}}],
 users: [{name: test, user: {token: %s}}], contexts: [{name: test, context: {cluster: test, user: test}}]}`,
@@ -97,35 +94,13 @@ func (k *tools) addCRDs() {
 	k.run("kubectl", "wait", "--for=condition=Established", "--timeout=2m", "crd", "--all")
 }
 
-// addPod creates a pod of the StatefulSet, as its controller does.
-func (k *tools) addPod(name string) {
-	k.t.Helper()
-	var pod map[string]any
-	template := k.run("kubectl", "get", "statefulset/chronik", "-o=jsonpath={.spec.template}")
-	testkit.NoErr(k.t, yaml.Unmarshal([]byte(template), &pod))
-	pod["apiVersion"], pod["kind"], pod["metadata"] = "v1", "Pod", map[string]any{"name": name}
-	spec := pod["spec"].(map[string]any)
-	volumes, _ := spec["volumes"].([]any)
-	spec["volumes"] = append(volumes, map[string]any{"name": "data", "emptyDir": map[string]any{}})
-	k.run("kubectl", "create", "-f", k.file("pod.json", string(testkit.Must(json.Marshal(pod)))))
-}
-
-// setReady reports running pods as ready ("True") or not ("False"), as the kubelet does.
-func (k *tools) setReady(status string, pods ...string) {
-	k.t.Helper()
-	for _, pod := range pods {
-		k.run("kubectl", "patch", "pod", pod, "--subresource=status", `--patch={"status": {"phase": "Running",
-			"conditions": [{"type": "Ready", "status": "`+status+`"}]}}`)
-	}
-}
-
-// TestAPIServer installs and upgrades the chart in a real API server.
+// TestAPIServer installs and upgrades the chart in a real API server, with the values and objects that need more
+// than one machine or an operator. No pod runs.
 func TestAPIServer(t *testing.T) {
 	k := newTools(t)
 	k.startAPIServer()
 	k.addCRDs()
 	k.fromReleasedManifest()
-	k.shrink()
 	k.run("helm", "uninstall", "chronik")
 	k.installExamples()
 }
@@ -148,19 +123,6 @@ func (k *tools) fromReleasedManifest() {
 	k.refused(upgrade(k.examples("tls", "objectStore", "restore")...)...)
 }
 
-func (k *tools) shrink() {
-	k.t.Helper()
-	k.run("helm", upgrade("--reuse-values", "--set=replicas=5")...)
-	k.addPod("chronik-5")
-	k.setReady("True", "chronik-5")
-	k.refused(upgrade("--reuse-values", "--set=replicas=3")...)
-	k.refused(upgrade("--reuse-values", "--set=replicas=3,removedNodes={4}")...)
-	both := upgrade("--reuse-values", "--set=replicas=3,removedNodes={4,5}")
-	k.refused(both...)
-	k.setReady("False", "chronik-5")
-	k.run("helm", both...)
-}
-
 // installExamples installs all examples of the manual, and then changes the values that they leave out.
 func (k *tools) installExamples() {
 	k.t.Helper()
@@ -172,15 +134,4 @@ func (k *tools) installExamples() {
 	}
 	k.run("helm", upgrade(append(all, "--install")...)...)
 	k.run("helm", upgrade(others...)...)
-
-	k.run("kubectl", "create", "-f", k.file("node.yaml",
-		"{apiVersion: v1, kind: Node, metadata: {name: machine, labels: {topology.kubernetes.io/zone: zone-a}}}"))
-	k.addPod("chronik-1")
-	k.run("kubectl", "create", "--raw=/api/v1/namespaces/default/pods/chronik-1/binding", "-f", k.file("binding.json",
-		`{"apiVersion": "v1", "kind": "Binding", "metadata": {"name": "chronik-1"},
-		"target": {"kind": "Node", "name": "machine"}}`))
-	labels := k.run("kubectl", "get", "pod/chronik-1", "-o=jsonpath={.metadata.labels}")
-	if !strings.Contains(labels, `"topology.kubernetes.io/zone":"zone-a"`) {
-		k.t.Errorf("the pod has the labels %s", labels)
-	}
 }

@@ -47,7 +47,7 @@ func (k *tools) file(name, content string) string {
 
 func (k *tools) command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
-	cmd.Env = []string{"HOME=" + k.home, "KUBECONFIG=" + filepath.Join(k.home, "kubeconfig")}
+	cmd.Env = []string{"HOME=" + k.home, "KUBECONFIG=" + filepath.Join(k.home, "kubeconfig"), "PATH=" + os.Getenv("PATH")}
 	return cmd
 }
 
@@ -185,6 +185,36 @@ func TestChartHookFitsTheImage(t *testing.T) {
 	}
 }
 
+// TestChartSteps checks what the tests with three pods on one machine do not reach.
+func TestChartSteps(t *testing.T) {
+	k := newTools(t)
+	spec := func(values string) podSpec {
+		return k.render("--set=" + values)["StatefulSet chronik"].Spec.Template.Spec
+	}
+
+	pod := spec("replicas=5,updateStrategy=OnDelete,recover.node=4,recover.cluster=a")
+	peers := func(c container) string { return strings.Join(c.environment(t, 1, "10.244.0.1"), " ") }
+	if asked := peers(pod.InitContainers[0]); !strings.Contains(asked, "5@") {
+		t.Errorf("the recovery does not ask each node: %s", asked)
+	}
+	if founders := peers(pod.Containers[0]); !strings.Contains(founders, "4@") {
+		t.Errorf("the empty nodes would found a cluster without the survivor: %s", founders)
+	}
+
+	// With --reuse-values, the values of an earlier chart have no steps.
+	if steps := spec("stoppedNodes=null,recover=null").InitContainers; len(steps) > 0 {
+		t.Errorf("the pods have the steps %v", steps)
+	}
+
+	for values, want := range map[string]string{
+		"oneNodePerMachine=true": "1", "oneNodePerMachine=false": "250m", "oneNodePerMachine=false,cpu=2": "2",
+	} {
+		if got := spec(values).Containers[0].Resources.Requests.CPU; got != want {
+			t.Errorf("with %s, a node requests %s CPUs, want %s", values, got, want)
+		}
+	}
+}
+
 func TestChartExamples(t *testing.T) {
 	k := newTools(t)
 	all := k.examples()
@@ -256,6 +286,14 @@ func TestChartRefuses(t *testing.T) {
 		"outside.sourceRanges={10.0.0.0/8}",
 		"restore.from=s3://a",
 		"restore.cluster=a",
+		"recover.node=3",
+		"recover.cluster=a",
+		"recover.node=3,recover.cluster=a",
+		"recover.node=4,recover.cluster=a,updateStrategy=OnDelete",
+		"recover.node=3,recover.cluster=a,restore.cluster=a,restore.from=s3://a",
+		"stoppedNodes={2}",
+		"stoppedNodes={2,4},updateStrategy=OnDelete",
+		"stoppedNodes={2},updateStrategy=OnDelete,image.tag=0.8.0",
 		"objectStore.secret=a",
 		"objectStore.url=file:///data/backups",
 		secure + ",monitoring.serviceMonitor=true",

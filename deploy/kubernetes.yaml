@@ -61,6 +61,8 @@ spec:
   # a pod with a lower number that is down. So change nothing while a pod is not ready, unless the type is OnDelete.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
+  # DNS caches lead clients to the former address of a pod for up to 30 s. The next pod keeps serving until then.
+  minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: chronik}
   template:

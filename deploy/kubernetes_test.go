@@ -23,7 +23,6 @@ import (
 type object struct {
 	Kind     string
 	Metadata struct{ Name string }
-	Data     map[string]string
 	Spec     struct {
 		ServiceName string `yaml:"serviceName"`
 		Replicas    int
@@ -31,17 +30,16 @@ type object struct {
 		Selector    map[string]any
 		Ports       []struct {
 			Port       int
-			NodePort   int    `yaml:"nodePort"`
 			TargetPort string `yaml:"targetPort"`
 		}
 		Template struct {
 			Metadata struct{ Labels map[string]string }
 			Spec     podSpec
 		}
-		SecretName string   `yaml:"secretName"`
-		DNSNames   []string `yaml:"dnsNames"`
-		Usages     []string
-		Endpoints  []struct {
+		DNSNames    []string `yaml:"dnsNames"`
+		IPAddresses []string `yaml:"ipAddresses"`
+		Usages      []string
+		Endpoints   []struct {
 			Scheme    string
 			Params    map[string][]string
 			TLSConfig struct {
@@ -59,28 +57,9 @@ type object struct {
 }
 
 type podSpec struct {
-	EnableServiceLinks *bool `yaml:"enableServiceLinks"`
-	SecurityContext    struct {
-		FSGroup int `yaml:"fsGroup"`
-	} `yaml:"securityContext"`
-	InitContainers []container `yaml:"initContainers"`
-	Containers     []container
-	Volumes        []volume
-}
-
-type volume struct {
-	Name      string
-	EmptyDir  map[string]string `yaml:"emptyDir"`
-	Projected struct {
-		DefaultMode os.FileMode `yaml:"defaultMode"`
-		Sources     []struct {
-			ConfigMap struct{ Name string } `yaml:"configMap"`
-			Secret    struct {
-				Name  string
-				Items []struct{ Key, Path string }
-			}
-		}
-	}
+	EnableServiceLinks *bool       `yaml:"enableServiceLinks"`
+	InitContainers     []container `yaml:"initContainers"`
+	Containers         []container
 }
 
 type container struct {
@@ -95,25 +74,17 @@ type container struct {
 			} `yaml:"fieldRef"`
 		} `yaml:"valueFrom"`
 	}
-	EnvFrom []struct {
-		SecretRef struct{ Name string } `yaml:"secretRef"`
-	} `yaml:"envFrom"`
 	Ports []struct {
 		Name          string
 		ContainerPort int `yaml:"containerPort"`
 	}
-	VolumeMounts []struct {
-		Name      string
-		MountPath string `yaml:"mountPath"`
-	} `yaml:"volumeMounts"`
+	Resources      struct{ Requests struct{ CPU string } }
 	StartupProbe   probe `yaml:"startupProbe"`
 	LivenessProbe  probe `yaml:"livenessProbe"`
 	ReadinessProbe probe `yaml:"readinessProbe"`
 	Lifecycle      struct {
 		PreStop struct{ Exec struct{ Command []string } } `yaml:"preStop"`
 	}
-	// zone is the label that Kubernetes copies from the machine to the pod.
-	zone string
 }
 
 type probe struct {
@@ -164,7 +135,6 @@ func (c container) environment(t *testing.T, id int, ip string) (all []string) {
 	fields := map[string]string{
 		"metadata.name": fmt.Sprintf("chronik-%d", id), "metadata.namespace": "default", "status.podIP": ip,
 		"metadata.labels['apps.kubernetes.io/pod-index']": strconv.Itoa(id),
-		"metadata.labels['topology.kubernetes.io/zone']":  c.zone,
 	}
 	for _, e := range c.Env {
 		value, known := fields[e.ValueFrom.FieldRef.FieldPath]

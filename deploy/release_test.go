@@ -26,9 +26,8 @@ import (
 	"chronik/internal/base/testkit"
 )
 
-// TestFull_Release builds a release for amd64 and tries it: the archive, the packages under systemd, and the
-// container image with the environment that the Kubernetes manifest gives it. CHRONIK_TEST_DIST can name a directory
-// with a finished release.
+// TestFull_Release builds a release for amd64 and tries it: the archive, and the packages under systemd.
+// CHRONIK_TEST_DIST can name a directory with a finished release.
 func TestFull_Release(t *testing.T) {
 	testkit.Full(t)
 	dist := os.Getenv("CHRONIK_TEST_DIST")
@@ -39,7 +38,6 @@ func TestFull_Release(t *testing.T) {
 	t.Run("macOS", func(t *testing.T) { checkMacOS(t, only(t, dist, "chronik-*-darwin-amd64.tar.gz")) })
 	t.Run("Windows", func(t *testing.T) { checkWindows(t, only(t, dist, "chronik-*-windows-amd64.zip")) })
 	t.Run("packages", func(t *testing.T) { tryPackages(t, dist) })
-	t.Run("image", func(t *testing.T) { tryImage(t, only(t, dist, "chronik-*-image-amd64.tar")) })
 }
 
 var publicNames = map[string]string{

@@ -14,9 +14,11 @@ image:
 replicas: 3
 # Before you lower replicas, run 'chronik cluster decommission' for each node that goes, and list its id here.
 removedNodes: []
+# The pods of these nodes start without their node, so that commands can use the volume. This needs OnDelete.
+stoppedNodes: []
 
-# The CPUs that each node requests. It may use more.
-cpu: 1
+# The CPUs that each node requests. It may use more. Empty means 1, or 250m without oneNodePerMachine.
+cpu: ""
 # The request and the limit of each node, in Mi or Gi. The least is 256Mi.
 memory: 2Gi
 
@@ -95,6 +97,13 @@ restore:
   allowOlder: false
   # Restores although the store has a cluster that was restored from this one.
   again: false
+
+# Makes a new cluster from the volume of one node, if the volumes of all others are empty. This needs OnDelete.
+recover:
+  # The id of the node that has survived.
+  node: 0
+  # The id of the lost cluster. A volume of any other cluster stays as it is.
+  cluster: ""
 
 schemaRegistry:
   # Serves the schema registry on port 8081.

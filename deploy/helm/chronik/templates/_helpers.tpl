@@ -27,6 +27,11 @@
 {{- end }}
 {{- end }}
 
+{{/* "true" if the tag of the image begins with a version before 0.9. */}}
+{{- define "chronik.oldImage" -}}
+{{ if regexMatch `^v?0\.[0-8]([^0-9]|$)` (toString .Values.image.tag) }}true{{ end }}
+{{- end }}
+
 {{/* The memory of a node in MiB. */}}
 {{- define "chronik.mebibytes" -}}
 {{ mul (regexFind "[0-9]+" .Values.memory) (ternary 1024 1 (hasSuffix "Gi" .Values.memory)) }}
@@ -56,14 +61,14 @@
 {{- end }}
 {{- end }}
 
-{{/* What the container of the node and that of the restore have in common. It ends within the list env. */}}
+{{/* What the container of the node and those of the steps have in common. It ends within the list env. */}}
 {{- define "chronik.container" -}}
 image: {{ .Values.image.repository | default "chronik" }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- if not .Values.image.repository }}
 imagePullPolicy: Never
 {{- end }}
 resources:
-  requests: {cpu: {{ quote .Values.cpu }}, memory: {{ .Values.memory }}}
+  requests: {cpu: {{ .Values.cpu | default (ternary "1" "250m" .Values.oneNodePerMachine) | quote }}, memory: {{ .Values.memory }}}
   limits: {memory: {{ .Values.memory }}}
 securityContext:
   allowPrivilegeEscalation: false

@@ -81,6 +81,24 @@
 {{- fail "restore.allowOlder needs restore.at" }}
 {{- end }}
 {{- end }}
+{{- $recover := $v.recover | default dict }}
+{{- if ne (empty $recover.node) (empty $recover.cluster) }}
+{{- fail "a recovery needs recover.node and recover.cluster: see docs/operate/kubernetes.md#recover-from-one-volume" }}
+{{- end }}
+{{- if and $recover.node $v.restore.cluster }}
+{{- fail "recover.node and restore.cluster are both set, and each step would wait for the other: choose one" }}
+{{- end }}
+{{- range $step, $ids := dict "stoppedNodes" ($v.stoppedNodes | default list) "recover.node" (compact (list $recover.node)) }}
+{{- range $ids }}
+{{- if gt (int .) $replicas }}
+{{- fail (printf "%s has node %v, but replicas is %d" $step . $replicas) }}
+{{- else if ne ($v.updateStrategy | default "") "OnDelete" }}
+{{- fail (printf "%s is set, and Kubernetes would restart all pods: add --set updateStrategy=OnDelete, or remove the value if you have finished" $step) }}
+{{- else if include "chronik.oldImage" $ }}
+{{- fail (printf "%s needs an image of Chronik 0.9 or later, but image.tag is %s" $step $v.image.tag) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if and $v.objectStore.secret (not $v.objectStore.url) (not $v.restore.from) }}
 {{- fail "objectStore.secret is set, but there would be no backups: set objectStore.url" }}
 {{- end }}

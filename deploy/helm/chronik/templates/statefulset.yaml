@@ -2,10 +2,11 @@
 {{- $v := .Values }}
 {{- $tls := include "chronik.tlsSecret" . }}
 {{- $racks := and $v.zones.enabled $v.zones.asRacks }}
-{{- /* With --reuse-values, the values of an earlier chart lack this one. */}}
+{{- /* With --reuse-values, the values of an earlier chart lack these. */}}
+{{- $recover := $v.recover | default dict }}
 {{- $stopWait := ternary (int $v.stopWaitSeconds) 180 (hasKey $v "stopWaitSeconds") }}
 {{- /* Images before 0.9 lack --stopping. An unknown flag would end the hook, and so stop the pod, at once. */}}
-{{- $hookFlag := ternary "--self" "--stopping" (regexMatch `^v?0\.[0-8]([^0-9]|$)` (toString $v.image.tag)) }}
+{{- $hookFlag := ternary "--self" "--stopping" (eq (include "chronik.oldImage" .) "true") }}
 {{- $settings := include "chronik.settings" (list "" $v.settings) | fromYamlArray -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -21,6 +22,8 @@ spec:
   # a pod with a lower number that is down. So change nothing while a pod is not ready, unless the type is OnDelete.
   podManagementPolicy: Parallel
   updateStrategy: {type: {{ $v.updateStrategy | default "RollingUpdate" }}}
+  # DNS caches lead clients to the former address of a pod for up to 30 s. The next pod keeps serving until then.
+  minReadySeconds: 30
   selector:
     matchLabels: {{ include "chronik.labels" . }}
   template:
@@ -83,8 +86,23 @@ spec:
         - name: {{ quote . }}
         {{- end }}
       {{- end }}
-      {{- if $v.restore.cluster }}
+      {{- if or $v.stoppedNodes $recover.node $v.restore.cluster }}
       initContainers:
+      {{- end }}
+      {{- with $v.stoppedNodes }}
+        - name: stopped
+          args: [stay-stopped{{ range . }}, "{{ int . }}"{{ end }}]
+          {{- include "chronik.container" $ | nindent 10 }}
+      {{- end }}
+      {{- if $recover.node }}
+        - name: recover
+          args: [cluster, recover, --survivor={{ int $recover.node }}, --cluster={{ $recover.cluster }}]
+          {{- include "chronik.container" . | nindent 10 }}
+            # Any node may still have the cluster, so the recovery asks all.
+            - name: CHRONIK_CLUSTER_PEERS
+              value: {{ include "chronik.peers" (list $name $v.replicas) }}
+      {{- end }}
+      {{- if $v.restore.cluster }}
         - name: restore
           args:
             - backup
@@ -127,8 +145,9 @@ spec:
             {{- end }}
           {{- end }}
           {{- include "chronik.container" . | nindent 10 }}
+            {{- /* Empty nodes found a new cluster unless the survivor is one of their peers. */}}
             - name: CHRONIK_CLUSTER_PEERS
-              value: {{ include "chronik.peers" (list $name (min 3 $v.replicas)) }}
+              value: {{ include "chronik.peers" (list $name (max (min 3 $v.replicas) ($recover.node | default 0))) }}
             {{- if $racks }}
             - name: CHRONIK_NODE_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}

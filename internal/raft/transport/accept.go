@@ -254,9 +254,12 @@ func dialAddr(addr string, from net.Addr) string {
 	return withPort(from, port)
 }
 
-// sourceAddr returns the address from which a peer has connected, with the port in its Hello. It returns "" unless the
-// Hello has a name: only a name can be outdated.
+// sourceAddr returns where a peer probably listens now that has addr in its Hello. A name may be outdated, so the host
+// from which the peer has connected takes its place. The result is "" for a wildcard, which dialAddr handles.
 func sourceAddr(addr string, from net.Addr) string {
+	if ip, err := netip.ParseAddrPort(addr); err == nil && !ip.Addr().IsUnspecified() {
+		return addr
+	}
 	if !IsName(addr) {
 		return ""
 	}

@@ -62,9 +62,9 @@
 //
 // A node that is late itself waits up to 10 s longer (Options.Lateness).
 //
-// A peer that comes back is dialed at once: its stream to us ends the pause of our link to it. If its name does not
-// lead to it, as with a new IP address and an old DNS cache, the link also dials the address from which that stream
-// comes. Such a connection passes the same checks as any other.
+// A peer that comes back is dialed at once: its stream to us ends the pause of our link to it. If the known address
+// does not lead to it, as with a new IP address and an old DNS cache, the link also dials the address from which that
+// stream comes. Such a connection passes the same checks as any other.
 //
 // # Non-goals
 //

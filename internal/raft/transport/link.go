@@ -17,7 +17,7 @@ const (
 	helloTimeout = 5 * time.Second
 	minBackoff   = 50 * time.Millisecond
 	maxBackoff   = time.Second
-	// headStart is the time for a dial to the name of a peer that has just connected. Then its source address follows.
+	// headStart is the time for a dial to the known address of a peer that has just connected. Then its source address follows.
 	headStart = 500 * time.Millisecond
 )
 
@@ -57,6 +57,7 @@ func (l *link) run() {
 	delay := minBackoff
 	for attempt := 0; ; attempt++ {
 		to := route{addr: l.p.addr(attempt)}
+		to.isSource = to.addr != "" && to.addr == l.p.source()
 		if l.class != Control {
 			earlier, err := l.p.await(l.p.ctx, before(l.class))
 			if err != nil {

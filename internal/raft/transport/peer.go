@@ -210,11 +210,15 @@ func (p *peer) addr(n int) string {
 	return p.addrs[n%len(p.addrs)]
 }
 
-// source returns the source address of the peer's open Control stream, "" if there is none.
+// source returns the source address of the peer's open Control stream, "" if it is the configured one or there is none.
 func (p *peer) source() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if in := p.in[Control]; in != nil && in.live {
+	return p.sourceLocked()
+}
+
+func (p *peer) sourceLocked() string {
+	if in := p.in[Control]; in != nil && in.live && slices.Index(p.addrs, in.source) != 0 {
 		return in.source
 	}
 	return ""
@@ -251,8 +255,7 @@ func (p *peer) setOut(c Class, s *outStream) bool {
 	if c == Control && s.route.isSource {
 		p.movedAt = s.opened
 		p.notify(func(Handler) {
-			p.t.log.Info("reached node at the address from which it has connected, and not at its name",
-				"peer", p.node, "addr", s.route.addr)
+			p.t.log.Info("reached node only at the address from which it has connected", "peer", p.node, "addr", s.route.addr)
 		})
 	}
 	p.signal()
@@ -341,7 +344,7 @@ func (p *peer) setLive(c Class, s *inStream) {
 	}
 	p.updateUp()
 	if c == Control && p.out[Control] == nil {
-		if s.source != "" {
+		if p.sourceLocked() != "" {
 			p.links[Control].hurry()
 		}
 		p.links[Control].wake()

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -20,10 +21,13 @@ const (
 	sourceOfB = "127.0.0.2:9192"
 )
 
-// namedPort is the port of a node that has a name in its Hello.
-type namedPort struct{ *pipePort }
+// namedPort is the port of a node that has this address in its Hello.
+type namedPort struct {
+	*pipePort
+	addr string
+}
 
-func (namedPort) Addr() net.Addr { return &net.UnixAddr{Name: nameOfB} }
+func (p namedPort) Addr() net.Addr { return &net.UnixAddr{Name: p.addr} }
 
 // portOfA is a port whose connections come from the host of sourceOfB.
 type portOfA struct{ *pipePort }
@@ -38,7 +42,7 @@ type fromB struct{ net.Conn }
 func (fromB) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2), Port: 40000} }
 
 // startAfterA starts a, and later b on the port toB. a finds the given ports, and no answer at other addresses. The
-// result returns the addresses that a has dialed.
+// result returns the addresses that a has dialed. The Hello of b has its addr, or else its name.
 func startAfterA(t *testing.T, a, b *host, toB *pipePort, ports map[string]*pipePort) (dialed func() []string) {
 	var mu sync.Mutex
 	var all []string
@@ -57,7 +61,7 @@ func startAfterA(t *testing.T, a, b *host, toB *pipePort, ports map[string]*pipe
 
 	time.Sleep(dialTimeout / 10)
 	b.dial = toA.dial
-	b.start(t, namedPort{toB}, map[ident.NodeID]string{1: "127.0.0.1:9192"})
+	b.start(t, namedPort{toB, cmp.Or(b.addr, nameOfB)}, map[ident.NodeID]string{1: "127.0.0.1:9192"})
 	return func() []string {
 		mu.Lock()
 		defer mu.Unlock()
@@ -74,13 +78,16 @@ func other(t *testing.T, h *host) *pipePort {
 }
 
 func TestOutdatedName(t *testing.T) {
-	for _, atName := range []string{"nobody", "another node"} {
-		t.Run(atName, func(t *testing.T) {
+	for _, variant := range []string{"nobody answers", "another node answers", "the Hello has an IP address"} {
+		t.Run(variant, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a, b, toB := newHost(1), newHost(2), newPipePort()
 				ports := map[string]*pipePort{sourceOfB: toB}
-				if atName == "another node" {
+				switch variant {
+				case "another node answers":
 					ports[nameOfB] = other(t, newHost(3))
+				case "the Hello has an IP address":
+					b.addr = sourceOfB
 				}
 				startAfterA(t, a, b, toB, ports)
 
@@ -149,7 +156,7 @@ func TestSourceNeedsTheCertificate(t *testing.T) {
 func TestSourceAddr(t *testing.T) {
 	from := &net.TCPAddr{IP: net.IPv6loopback, Port: 40000}
 	for addr, want := range map[string]string{
-		"localhost:1": "[::1]:1", "127.0.0.2:1": "", "[fe80::1%lo]:1": "", ":1": "", "localhost": "", "": "",
+		"localhost:1": "[::1]:1", "127.0.0.2:1": "127.0.0.2:1", "0.0.0.0:1": "", "[::]:1": "", ":1": "", "localhost": "",
 	} {
 		if got := sourceAddr(addr, from); got != want {
 			t.Errorf("%q: got %q, want %q", addr, got, want)

@@ -310,7 +310,7 @@ func (t *Transport) Gone(node ident.NodeID, patience time.Duration) bool {
 // NameLifetime is how long a DNS cache is expected to answer with a former address. It is the default of Kubernetes.
 const NameLifetime = 30 * time.Second
 
-// Moved reports whether a node was found at another address than that of its name, less than NameLifetime ago. Its
+// Moved reports whether a node was found at another address than the known one, less than NameLifetime ago. Its
 // clients probably do not reach it yet.
 func (t *Transport) Moved(node ident.NodeID) bool {
 	p := t.peer(node)

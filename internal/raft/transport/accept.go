@@ -257,14 +257,14 @@ func dialAddr(addr string, from net.Addr) string {
 // sourceAddr returns where a peer probably listens now that has addr in its Hello. A name may be outdated, so the host
 // from which the peer has connected takes its place. The result is "" for a wildcard, which dialAddr handles.
 func sourceAddr(addr string, from net.Addr) string {
-	if ip, err := netip.ParseAddrPort(addr); err == nil && !ip.Addr().IsUnspecified() {
-		return addr
+	host, port, _ := net.SplitHostPort(addr) // empty after an error
+	if IsName(addr) {
+		return withPort(from, port)
 	}
-	if !IsName(addr) {
+	if ip, err := netip.ParseAddr(host); err != nil || ip.IsUnspecified() {
 		return ""
 	}
-	_, port, _ := net.SplitHostPort(addr) // IsName has checked it
-	return withPort(from, port)
+	return addr
 }
 
 // IsName reports whether the host of an address is a name, and not an IP address.

@@ -17,7 +17,8 @@ const (
 	helloTimeout = 5 * time.Second
 	minBackoff   = 50 * time.Millisecond
 	maxBackoff   = time.Second
-	// headStart is the time for a dial to the known address of a peer that has just connected. Then its source address follows.
+	// headStart is the time for a dial to the known address of a peer that has just connected. Its source address
+	// comes next.
 	headStart = 500 * time.Millisecond
 )
 

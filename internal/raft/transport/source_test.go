@@ -157,6 +157,7 @@ func TestSourceAddr(t *testing.T) {
 	from := &net.TCPAddr{IP: net.IPv6loopback, Port: 40000}
 	for addr, want := range map[string]string{
 		"localhost:1": "[::1]:1", "127.0.0.2:1": "127.0.0.2:1", "0.0.0.0:1": "", "[::]:1": "", ":1": "", "localhost": "",
+		"[127.0.0.2]:1": "[127.0.0.2]:1", // as the Helm chart writes it
 	} {
 		if got := sourceAddr(addr, from); got != want {
 			t.Errorf("%q: got %q, want %q", addr, got, want)

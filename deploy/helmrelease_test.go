@@ -95,7 +95,9 @@ func newHelmRelease(t *testing.T, blocks *manualBlocks) *helmRelease {
 	t.Cleanup(func() {
 		if t.Failed() {
 			state, _ := r.try(`kubectl get pods,pvc -o wide; kubectl events | tail -n 30
-				for pod in $(kubectl get pods -o name); do kubectl logs $pod --all-containers --prefix --tail 25 || true; done`)
+				for pod in $(kubectl get pods -o name); do
+					kubectl logs $pod --all-containers --prefix --tail 25 || true
+				done`)
 			t.Log(state)
 		}
 		r.sh("kubectl delete statefulset --all --cascade=orphan; kubectl delete pod --all --grace-period=1")

@@ -296,10 +296,12 @@ func connectFromOutside(r *helmRelease) {
 		sed "s|/etc/chronik|$PWD|" >admin.properties`)
 	for partition := range 6 {
 		r.records++
-		r.sh(fmt.Sprintf("echo %d | chronik produce orders --partition %d%sadmin.properties", r.records, partition, bootstrap))
+		produce := fmt.Sprintf("echo %d | chronik produce orders --partition %d", r.records, partition)
+		r.sh(produce + bootstrap + "admin.properties")
 	}
 
-	for _, properties := range []string{"security.protocol=PLAINTEXT", "security.protocol=SSL\nssl.ca.location=" + r.ca.File} {
+	for _, protocol := range []string{"PLAINTEXT", "SSL\nssl.ca.location=" + r.ca.File} {
+		properties := "security.protocol=" + protocol
 		if _, err := r.try("chronik topic list" + bootstrap + r.file("other.properties", properties)); err == nil {
 			r.t.Errorf("a client from outside gets in with %q", properties)
 		}

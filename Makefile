@@ -15,6 +15,7 @@ HELM := kubernetes-helm=4.2.0
 PROMETHEUS := prometheus=2.34.0
 PYTHON_TYPES := mypy==2.5.0 pytest confluent-kafka
 KUBERNETES := kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
+KUBELET := kubernetes-node=1.34.3 coredns=1.8.4
 
 # Tests with real processes have the build tag long. Those that link a whole node, and other slow ones, have integration.
 TEST := go test -tags long,integration -count=1 -v
@@ -199,13 +200,17 @@ compat.keycloak = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 compat.tools = $(call conda,$(OPENTOFU)) && export PATH CHRONIK_TEST_TOOLS="$$dir" && \
 	go -C test/suites/compat/tools/provider build -o "$$dir" github.com/Mongey/terraform-provider-kafka && \
 	go -C test/suites/compat/tools/collector build -o "$$dir" . && $(TEST) ./test/suites/compat/tools
-# The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
+# The Helm chart in a real API server, from micromamba.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
-	go test -tags integration -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
+	go test -tags integration -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer)'
+# The chart and its manual under a real kubelet, in a sandbox. It needs root and apt. The parts mostly wait.
+compat.kubelet = $(call conda,$(HELM) $(KUBERNETES) $(KUBELET)) CHRONIK_TEST_HELM=1 LIMIT=3000 \
+	go test -tags integration -count=1 -v -parallel 3 -timeout 45m -exec $(CURDIR)/test/tools/engines/kubernetes.sh \
+	./deploy -run '^TestKubelet$$'
 # The alert rules in Prometheus from micromamba, beside real nodes. It needs root and kcat. The clusters mostly wait.
 compat.alerts = $(call conda,$(PROMETHEUS)) CHRONIK_TEST_PROMETHEUS=1 \
 	$(TEST) -parallel 8 -timeout 30m ./test/suites/compat/alerts
-compat: ## with python3, java, mvn, npm (WHAT=alerts|azure|clients|connect|groups|kafka|keycloak|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|sso|streams|tools)
+compat: ## with python3, java, mvn, npm (WHAT=alerts|azure|clients|connect|groups|kafka|keycloak|kubelet|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|sso|streams|tools)
 	$(call variant,clients)
 
 examples: ## run the examples of the quick start (python3, java, mvn, npm)

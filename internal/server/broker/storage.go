@@ -18,8 +18,8 @@ import (
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
+	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/partition"
 )
@@ -48,7 +48,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 	n.OnClose(s.closeDataDir)
 	if err := s.dataDir.Corruption(); err != nil {
 		n.log.Error("restored store.id from its copy", "err", err)
-		n.process.metrics.damage.Add(raftgroup.Corruption{Kind: raftgroup.CorruptFiles, Name: "store.id", Err: err})
+		n.process.metrics.damage.AddIdentity(err)
 	}
 	n.admin.ClusterID = s.dataDir.ClusterID
 
@@ -119,6 +119,15 @@ func (s *storage) closeDataDir() error {
 		err = s.renewDataDir()
 	}
 	return errors.Join(err, s.dataDir.Close())
+}
+
+func (s *storage) scrubIdentity(damage *cleaner.Damage) error {
+	found, err := s.dataDir.Scrub()
+	if found != nil {
+		s.log.Error("store.id or its copy is corrupt: the node writes both again", "err", found)
+		damage.AddIdentity(found)
+	}
+	return err
 }
 
 // openDataDir opens the data directory. Its errors have advice.

@@ -36,6 +36,7 @@ func addUpkeep(
 		Partitions: &served.partitions, Damage: damage, DiskTight: store.disk.Tight, Host: raft.host,
 		SourceStart: mirrors.mirrors.SourceStart, DropOffsets: served.dropOffsets, HeldOffsets: served.heldOffsets,
 		Compaction: n.process.scheduler.compaction, Scrub: n.process.scheduler.scrub,
+		ScrubIdentity: func() error { return store.scrubIdentity(damage) },
 	})
 	upkeep.AddMethods(n.methods)
 	n.addMetrics(upkeep.Collect)

@@ -69,6 +69,11 @@ func (d *Damage) AddLog(err error) {
 	d.Add(raftgroup.Corruption{Kind: raftgroup.CorruptLog, Name: "the Raft log", Err: err})
 }
 
+// AddIdentity counts a corrupt store.id.
+func (d *Damage) AddIdentity(err error) {
+	d.Add(raftgroup.Corruption{Kind: raftgroup.CorruptFiles, Name: "store.id", Err: err})
+}
+
 // scrubs sets the replica whose records are being checked, 0 for none.
 func (d *Damage) scrubs(id ident.ReplicaID) {
 	d.mu.Lock()

@@ -72,7 +72,7 @@ func (u *Upkeep) scrub(ctx context.Context) {
 func (u *Upkeep) scrubForStart(ctx context.Context, every time.Duration, last, now time.Time) (first error) {
 	isDue := func(id ident.ReplicaID) bool { return scrubTurn(id, every, last) != scrubTurn(id, every, now) }
 	if isDue(ident.ReplicaID(u.opt.Node)) {
-		first = u.opt.Raftlog.Scrub(ctx, u.opt.Scrub.Wait)
+		first = cmp.Or(u.opt.ScrubIdentity(), u.opt.Raftlog.Scrub(ctx, u.opt.Scrub.Wait))
 	}
 	for _, r := range u.opt.Host.Replicas() {
 		if isDue(r.ID()) {

@@ -37,6 +37,8 @@ type Options struct {
 	Host        *raftgroup.Host
 	Partitions  *replicas.Partitions
 	Damage      *Damage
+	// ScrubIdentity checks store.id, and repairs it.
+	ScrubIdentity func() error
 	// DropOffsets removes the offsets that consumer groups have committed for some topics.
 	DropOffsets func(gone func(topic string) bool)
 	// HeldOffsets counts the offsets that only a hold keeps, by topic, for each shard that this node coordinates.

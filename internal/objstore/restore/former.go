@@ -1,11 +1,14 @@
 package restore
 
 import (
+	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup/salvage"
 	"chronik/internal/raft/raftlog"
 )
@@ -21,7 +24,7 @@ func (r *recoverer) formerLogNames() (map[string]ident.DirectoryID, error) {
 	return names, err
 }
 
-// formerRemains returns the replicas that a restored disk has brought back, if the node has joined its cluster again and
+// formerRemains returns the replicas of the node's earlier identities, if it has joined its cluster again and
 // their successors have received nothing. own are the replicas of its present identity.
 func (r *recoverer) formerRemains(own []*salvage.Remains) (former []*salvage.Remains, _ error) {
 	names, err := r.formerLogNames()
@@ -46,10 +49,12 @@ func (r *recoverer) formerRemains(own []*salvage.Remains) (former []*salvage.Rem
 		return nil, nil
 	}
 
+	var unreadable error
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		log, err := raftlog.OpenReadOnly(raftlog.Options{FS: r.o.FS, Dir: name, Root: r.o.Dir, DirectoryID: names[name]})
 		if err != nil {
 			r.rep.note("the former raftlog %s is not used: %v", name, err)
+			unreadable = errors.New("it cannot be read, and what came after the checkpoint is lost")
 			continue
 		}
 		r.formerLogs = append(r.formerLogs, log)
@@ -58,7 +63,18 @@ func (r *recoverer) formerRemains(own []*salvage.Remains) (former []*salvage.Rem
 			if m.Spec.Kind == ident.KindPartition && hasDir[m.Spec.Replica] && !hasState[m.Spec.Group] {
 				former = append(former, m)
 			}
+			delete(hasDir, m.Spec.Replica)
+		}
+	}
+
+	for _, m := range files {
+		if unreadable != nil && hasTopicID(m.Spec.Key) && hasDir[m.Spec.Replica] && !hasState[m.Spec.Group] {
+			m.Damage = unreadable
+			former = append(former, m)
 		}
 	}
 	return former, nil
 }
+
+// hasTopicID reports whether a result of metadata.Partition.Key belongs to a topic. Without a log, no kind is known.
+func hasTopicID(key string) bool { return strings.IndexByte(key, '-') == 2*len(metadata.Partition{}.TopicID) }

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/objstore/restore"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
@@ -309,16 +310,41 @@ func TestLogBeyondRepairIsKeptAndTheNodeRejoins(t *testing.T) {
 	})
 }
 
-// Without the scrubber, a start would find no copy of the entry, and no checkpoint of the metadata.
+// The node rejoins without an operator, who thus has had no chance to copy its directory before.
+func TestSingleReplicaIsSavedAfterItsLogWasBeyondRepair(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		testkit.Must(kadm.NewClient(s.Client()).CreateTopic(s.t.Context(), 1, 1, nil, "single"))
+		testkit.NoErr(s.t, s.send("single", []byte("v"), time.Minute))
+		node := testkit.Must(s.Leader("single", 0))
+		s.Stop(node)
+		s.zero(node, ".log", nil, 2*vfs.BlockBytes)
+		s.Start(node)
+		time.Sleep(time.Minute)
+		s.Stop(node)
+
+		rep := testkit.Must(restore.Recover(s.t.Context(), restore.RecoverOptions{FS: s.Disk(node), Dir: inproc.DataDir}))
+		at := slices.IndexFunc(rep.RaftGroups, func(g restore.RaftGroup) bool { return g.Topic == "single" })
+		if g := rep.RaftGroups[at]; g.Outcome != restore.Kept || g.NextOffset != 1 {
+			s.t.Errorf("%+v", g)
+		}
+		if !slices.ContainsFunc(rep.Losses, func(l restore.Loss) bool { return l.RaftGroup == "single-0" }) {
+			s.t.Errorf("the report does not say that later records may be lost: %+v", rep.Losses)
+		}
+	})
+}
+
+// Without the scrubber, a start would find no copy of the entry, no checkpoint of the metadata, and no identity.
 func TestScrubRewritesWhatAStartNeeds(t *testing.T) {
 	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
 		for node := 1; node <= 3; node++ {
 			s.zero(node, s.takeCheckpoint(node, ident.MetaRaftGroup), nil, 100)
 			s.loseRecord(node, 2)
+			s.zero(node, "store.id", nil, 100)
+			s.zero(node, "store.id.copy", nil, 100)
 		}
 
 		time.Sleep(2 * time.Minute)
-		if found := damageOf(s.t, s.broker(2)); found["log"] != 1 || found["checkpoint"] != 1 {
+		if found := damageOf(s.t, s.broker(2)); found["log"] != 1 || found["checkpoint"] != 1 || found["files"] != 1 {
 			s.t.Errorf("counted damage: %v", found)
 		}
 		s.Crash(1, 2, 3)

@@ -174,7 +174,7 @@ func (set replicaSet) remedyOf(r *storedReplica) (need remedy) {
 		case isIntact:
 		case set.count(func(o *storedReplica) bool { return o.batches[batch] }) == 0:
 			return byOperator
-		case r.spec.Topic == copies: // a start reads the markers of recent transactions
+		case r.spec.Topic == copies || r.spec.Topic == keys: // a start reads the markers of recent transactions
 			need = max(need, byReplacement)
 		}
 	}

@@ -333,6 +333,19 @@ func TestSingleReplicaIsSavedAfterItsLogWasBeyondRepair(t *testing.T) {
 	})
 }
 
+func TestRecoveryKeepsTheEntriesBeforeALostOne(t *testing.T) {
+	withSectorSite(t, 1, stripeValue, func(s *sectorSite) {
+		s.Crash(1)
+		s.loseRecord(1, 3)
+
+		rep := testkit.Must(restore.Recover(s.t.Context(), restore.RecoverOptions{FS: s.Disk(1), Dir: inproc.DataDir}))
+		at := slices.IndexFunc(rep.RaftGroups, func(g restore.RaftGroup) bool { return g.Topic == "t" })
+		if g := rep.RaftGroups[at]; g.NextOffset != 3 || len(rep.Losses) != 1 {
+			s.t.Errorf("%+v, with the losses %+v", g, rep.Losses)
+		}
+	})
+}
+
 // Without the scrubber, a start would find no copy of the entry, no checkpoint of the metadata, and no identity.
 func TestScrubRewritesWhatAStartNeeds(t *testing.T) {
 	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {

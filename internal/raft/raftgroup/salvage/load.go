@@ -169,8 +169,8 @@ func (m *Remains) replay(l *Loaded, step func(*Loaded) error) error {
 		}
 
 		es, err := m.view.Entries(l.Index+1, to+1, readBytes)
-		if err == nil {
-			err = m.checkUnchanged(l)
+		if _, isLost := errors.AsType[*raftlog.LostError](err); err == nil || isLost && len(es) > 0 {
+			err = m.checkUnchanged(l) // the next read begins with a lost entry
 		}
 		if err != nil {
 			l.Cut = err

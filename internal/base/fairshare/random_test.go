@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/testkit"
@@ -64,6 +65,7 @@ func TestRandomLoadsBelowCapacity(t *testing.T) {
 			left -= rate
 			burst := max(int(s.between(0.001, 0.1)*s.speed/size.ofWrite()), 1)
 			every := seconds(min(float64(burst)*size.ofWrite()/rate, 60))
+			synctest.Wait() // otherwise the Go scheduler orders the first bursts, and differently in the two runs
 			loads = append(loads, s.offer(Flow{User: strconv.Itoa(i)}, every, burst, size.Bytes))
 		}
 

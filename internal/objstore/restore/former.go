@@ -77,4 +77,6 @@ func (r *recoverer) formerRemains(own []*salvage.Remains) (former []*salvage.Rem
 }
 
 // hasTopicID reports whether a result of metadata.Partition.Key belongs to a topic. Without a log, no kind is known.
-func hasTopicID(key string) bool { return strings.IndexByte(key, '-') == 2*len(metadata.Partition{}.TopicID) }
+func hasTopicID(key string) bool {
+	return strings.IndexByte(key, '-') == 2*len(metadata.Partition{}.TopicID)
+}

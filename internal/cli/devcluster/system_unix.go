@@ -54,13 +54,11 @@ func alive(pid int, dir string) bool {
 	if err != nil || len(b) > 0 {
 		return err == nil && strings.Contains(string(b), dir)
 	}
-	// The process is ending. Its ports are free once its last thread has ended, and only a zombie is left.
-	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
-	if err != nil || len(threads) > 1 {
-		return err == nil
-	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return err == nil && !strings.Contains(string(stat), ") Z ")
+	// The process is ending. Its ports are free once its last thread has ended, and only a zombie is left. A listing of
+	// its threads could miss one while others end.
+	b, err = os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	isZombie := strings.Contains(string(b), "\nState:\tZ") && strings.Contains(string(b), "\nThreads:\t1\n")
+	return err == nil && !isZombie
 }
 
 // aliveByPs is alive for a system without /proc, such as macOS. It skips the characters of dir that ps may escape.

@@ -68,7 +68,9 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 	if errors.Is(err, kerr.PolicyViolation) {
 		return nil, hint.With(api.Errorf(err, "topic %s is only compacted, so it keeps the last record of each key. "+
 			"To delete records, set its cleanup.policy to compact,delete first", topic),
-			"chronik topic alter "+topic+" --config cleanup.policy=compact,delete; afterwards set it back to compact")
+			"chronik topic alter "+topic+" --config retention.ms=-1 --config retention.bytes=-1 --config "+
+				"cleanup.policy=compact,delete; without the first two, retention would delete old keys; afterwards "+
+				"set the policy back to compact")
 	}
 	if err != nil {
 		return out, topicError(r.action, topic, acl.Delete, err, "")

@@ -119,8 +119,8 @@
 //     reports a failed write-back once to each open file, so a shared handle could lose the error to a checkpoint.
 //   - O6: The name of a file and all directories above it are durable before a frame refers to it. A new replica has no
 //     durable directory before its first checkpoint.
-//   - O7: segment.Open removes no file to which the log refers. Otherwise it takes a segment that began after the
-//     checkpoint for remains of a crash.
+//   - O7: segment.Open removes no file to which the log refers, and no segment that began after the checkpoint.
+//     Otherwise it takes the only copy of records for remains of a crash.
 //   - O8: Apply accepts blocks only if file and position of their batch are exactly right. A forecast that is a few
 //     bytes too high gives the same blocks, with other bytes.
 //   - O9: The records of a replica keep their order, also appends without entries. Otherwise a small append

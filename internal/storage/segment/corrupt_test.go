@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -411,7 +412,8 @@ func TestActiveIndexReused(t *testing.T) {
 
 	l = mustOpen(t, early)
 	defer closeLog(t, l)
-	if names, _ := vfs.List(o.FS, o.Dir); len(names) != 0 || l.NextOffset() != 0 {
+	names, _ := vfs.List(o.FS, o.Dir)
+	if !slices.Equal(names, []string{FileName(0)}) || l.NextOffset() != 0 {
 		t.Fatalf("an empty checkpoint left %v", names)
 	}
 }

@@ -24,8 +24,8 @@
 //
 // The Raft log keeps every entry until a checkpoint covers it, so a segment needs no sync of its own. Pin.Sync makes a
 // checkpoint's bytes durable (file data, then the directory if it gained files) before the checkpoint names them. After
-// a crash Open goes back to the lengths of the last durable checkpoint, removes segment files that neither it nor the
-// Raft log names, and the entries that follow are applied again. The end of a segment depends only on batches and
+// a crash Open goes back to the lengths of the last durable checkpoint, removes the dropped files that the Raft log does
+// not name, and the entries that follow are applied again. The end of a segment depends only on batches and
 // limits, both of which come from the log, so they land at the same bytes (correctness rules 1 to 3). Dropped files
 // stay until a durable checkpoint no longer names them, no pin holds them, and the Raft log does not refer to them
 // (rule 12). A file that is shorter than its checkpoint requires, or bytes that fail their CRC, are ErrCorrupt: nothing

@@ -127,10 +127,9 @@ type Log struct {
 	kept      []*segment // dropped, and the Raft log may still refer to them
 }
 
-// Open opens the log of a checkpoint. Bytes behind a segment's length, and
-// segment files that the checkpoint does not name, are remains of a crash: the bytes
-// are overwritten, the files removed unless the Raft log refers to them. A missing or short file, or a bad
-// batch at the end of the last one, is ErrCorrupt and changes nothing on disk.
+// Open opens the log of a checkpoint. Bytes behind a segment's length, and segments that began later, are remains of a
+// crash and are overwritten. Other files that the checkpoint does not name are removed, unless the Raft log refers to
+// them. A missing or short file, or a bad batch at the end of the last one, is ErrCorrupt and changes nothing on disk.
 func Open(o Options) (*Log, error) {
 	if o.Handles == nil {
 		o.Handles = NewHandles(0)
@@ -399,7 +398,7 @@ func (l *Log) removeUnknown(list []listed, next int64) error {
 	for _, name := range names {
 		ours := strings.HasSuffix(name, segSuffix) || strings.HasSuffix(name, idxSuffix) ||
 			strings.HasSuffix(name, idxSuffix+tmpSuffix)
-		if ours && !known[name] && !l.keepReferred(name, next) {
+		if ours && !known[name] && !l.keepUnknown(name, next) {
 			if err := vfs.RemoveLarge(l.fs, l.fs.PathJoin(l.dir, name)); err != nil && !isNotExist(err) {
 				return err
 			}

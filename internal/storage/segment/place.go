@@ -113,12 +113,17 @@ func (f *Forecast) Add(g Growth) (file string, at int64, ok bool) {
 	return f.file, at, true
 }
 
-// keepReferred reports whether a file that the checkpoint does not name must stay, because the Raft log refers to it
-// (rule O7). A file at or behind next began after the checkpoint, and the entries that are applied again continue it.
-// One before next was dropped, and goes when the Raft log no longer needs it.
-func (l *Log) keepReferred(name string, next int64) bool {
+// keepUnknown reports whether a file that the checkpoint does not name must stay (rule O7). A segment at or behind next
+// began after the checkpoint, and the entries that are applied again continue it. If the Raft log has lost them, it may
+// be the last copy of their records. One before next was dropped, and goes when the Raft log no longer refers to it.
+func (l *Log) keepUnknown(name string, next int64) bool {
 	i, ok := ParseName(name)
-	if !ok || !strings.HasSuffix(name, segSuffix) || !l.referred(l.fs.PathJoin(l.dir, name)) {
+	switch {
+	case !ok || !strings.HasSuffix(name, segSuffix):
+		return false
+	case i.BaseOffset >= next && name == FileName(i.BaseOffset):
+		return true
+	case !l.referred(l.fs.PathJoin(l.dir, name)):
 		return false
 	}
 	if i.BaseOffset < next {

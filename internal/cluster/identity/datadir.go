@@ -185,13 +185,14 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	return s.confirmLog()
 }
 
-// writeWithCopy replaces store.id. No peer can restore it, so it has a copy. That is written first, and is never older.
-// If an older release has left it behind, the peers notice its low boot counter (correctness rule 18).
-func writeWithCopy(fsys vfs.FS, dir string, b []byte) error {
-	if err := vfs.WriteFileSync(fsys, path.Join(dir, fileName+copySuffix), bytes.Clone(b)); err != nil {
+// writeWithCopy replaces store.id or the owner of a log. No peer can restore it, so it has a copy. That is written
+// first, and is never older. If an older release has left it behind, its low boot counter shows that (correctness
+// rule 18).
+func writeWithCopy(fsys vfs.FS, name string, b []byte) error {
+	if err := vfs.WriteFileSync(fsys, name+copySuffix, bytes.Clone(b)); err != nil {
 		return err
 	}
-	return vfs.WriteFileSync(fsys, path.Join(dir, fileName), b)
+	return vfs.WriteFileSync(fsys, name, b)
 }
 
 // Corruption returns why the copy of store.id has replaced it at this start, or nil.
@@ -272,7 +273,7 @@ func (s *DataDir) replace(c content) error {
 	}
 	name := path.Join(s.dir, fileName)
 	invariant.Point("identity.store.write")
-	if err := writeWithCopy(s.fs, s.dir, b); err != nil {
+	if err := writeWithCopy(s.fs, name, b); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	invariant.Point("identity.store.written")

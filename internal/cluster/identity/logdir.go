@@ -209,7 +209,7 @@ func (s *DataDir) writeOwner(c content, b []byte, create bool) (err error) {
 		err = errors.Join(s.fs.MkdirAll(dir, 0o700), vfs.SyncDir(s.fs, c.Raftlog.Dir))
 	}
 	if err == nil {
-		err = vfs.WriteFileSync(s.fs, path.Join(dir, ownerName), b)
+		err = writeWithCopy(s.fs, path.Join(dir, ownerName), b)
 	}
 	if err != nil {
 		return &hint.Error{Msg: "cannot write to " + dir, Err: err, Hint: "raftlog.dir must be writable and have space"}

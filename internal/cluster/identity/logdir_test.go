@@ -210,6 +210,22 @@ func TestMistakesLoseNothing(t *testing.T) {
 	}
 }
 
+func TestCorruptOwnerOfTheLog(t *testing.T) {
+	m := newMachine(t, "/mnt/a")
+	spoil := func(name string) { testkit.Tree{name: make([]byte, 512)}.Write(t, m, m.log) }
+	spoil(ownerName)
+	m.run("/mnt/a")
+
+	s := testkit.Must(OpenDataDir(m, "/data", "/mnt/a", 1))
+	spoil(ownerName)
+	spoil(ownerName + copySuffix)
+	found, err := s.Scrub()
+	testkit.NoErr(t, err)
+	testkit.WantErr(t, found, ErrCorrupt)
+	testkit.Must(readOne(m, path.Join(m.log, ownerName)))
+	testkit.NoErr(t, s.Close())
+}
+
 // TestOneDiskIsLostOrOld holds rule L2.
 func TestOneDiskIsLostOrOld(t *testing.T) {
 	t.Run("the log is lost", func(t *testing.T) {

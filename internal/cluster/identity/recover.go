@@ -125,7 +125,7 @@ func (h *LockedDataDir) Adopt() error {
 	if err != nil {
 		return err
 	}
-	if err := writeWithCopy(h.fs, h.dir, b); err != nil {
+	if err := writeWithCopy(h.fs, path.Join(h.dir, fileName), b); err != nil {
 		return err
 	}
 	invariant.Point("identity.adopted")

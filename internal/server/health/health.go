@@ -72,8 +72,9 @@ func judge(v *View, answers []Answer) {
 	h := &v.Health
 	h.Problems = []api.Problem{}
 	add := func(p ...api.Problem) { h.Problems = append(h.Problems, p...) }
+	ofReplicas := v.replicaProblems(answers)
 	add(v.withoutMajority()...)
-	add(v.withoutLeader(answers)...)
+	add(v.withoutLeader(answers, ofReplicas)...)
 	add(v.refusedWrites()...)
 	add(v.txnProblems()...)
 	add(notJoined(h.Nodes)...)
@@ -81,7 +82,7 @@ func judge(v *View, answers []Answer) {
 	add(v.sickNodes()...)
 	add(v.linkProblems()...)
 	add(nodeProblems(h.Nodes, answers)...)
-	add(v.replicaProblems(answers)...)
+	add(ofReplicas...)
 	add(v.lastCopyProblems()...)
 	add(v.backfillProblems(h, answers)...)
 	add(returnNotes(h, answers)...)

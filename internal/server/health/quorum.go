@@ -191,8 +191,8 @@ func (v *View) missingQuorumText(at int) string {
 	return fmt.Sprintf("%s has no majority: %s", f.RaftGroup, v.absenceText(absent))
 }
 
-// withoutLeader reports Raft groups that have a majority and no leader.
-func (v *View) withoutLeader(answers []Answer) []api.Problem {
+// withoutLeader reports Raft groups that have a majority and no leader. causes may explain that.
+func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Problem {
 	var groups []string
 	blocked := false // broken links may prevent an election
 	judgeIsCutOff := len(v.linksAt(v.Cluster.Node)) > 0
@@ -214,6 +214,8 @@ func (v *View) withoutLeader(answers []Answer) []api.Problem {
 	switch {
 	case blocked:
 		advice = "repair the network, which can prevent an election: " + linksText(v.BrokenLinks)
+	case slices.ContainsFunc(causes, func(p api.Problem) bool { return p.Kind == DamagedMajority }):
+		advice = "a partition that corruption has stopped elects no leader: " + seeDamage
 	case slices.ContainsFunc(answers, waits):
 		advice = "wait; the elections are queued, and partitions with clients come first"
 	}

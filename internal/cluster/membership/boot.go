@@ -284,10 +284,11 @@ func (b *bootstrapper) ensureMeta() error {
 		return nil
 	}
 	if g == nil || b.opt.DataDir.Founded() {
-		return &hint.Error{
-			Msg:  "the metadata replica of this member is lost",
-			Hint: hint.Rebuild(b.opt.Config.Node.DataDir, b.opt.Config.HasPeers()),
+		const lost = "the metadata replica of this member is lost"
+		if b.opt.Config.HasPeers() { // the raftlog has lost its end, perhaps with votes
+			return fmt.Errorf("%w: %s", ErrRestored, lost)
 		}
+		return &hint.Error{Msg: lost, Hint: hint.Rebuild(b.opt.Config.Node.DataDir, false)}
 	}
 	i := slices.IndexFunc(g.Members, func(m identity.GenesisMember) bool { return m.DirectoryID == b.opt.DataDir.ID() })
 	if i < 0 {

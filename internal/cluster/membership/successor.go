@@ -55,13 +55,17 @@ func (m *Member) AwaitMetadata(ctx context.Context) error {
 	}
 }
 
+const ifOnMajority = " (if that is so on a majority, see docs/operate/runbooks.md#records-are-corrupt)"
+
 // MetadataWait returns the reason why this node's Image is not current yet.
 func (m *Member) MetadataWait() string {
 	why := "it has no replica here yet"
 	if r := m.opt.Host.Replica(ident.MetaRaftGroup); r != nil {
 		switch st := r.Status(); {
 		case st.State.Ended():
-			why = fmt.Sprintf("its replica here is %s: %s", st.State, st.Reason)
+			why = fmt.Sprintf("its replica here is %s: %s%s", st.State, st.Reason, ifOnMajority)
+		case st.Reason != "" && st.LeaderNode == 0:
+			why = fmt.Sprintf("its replica here is corrupt: %s%s", st.Reason, ifOnMajority)
 		case st.State == raftgroup.StateReceiving:
 			why = "its snapshot is on the way here"
 		case st.LeaderNode == 0:

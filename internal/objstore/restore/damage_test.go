@@ -90,7 +90,7 @@ func TestRecoverDamage(t *testing.T) {
 			return path.Base(flip(t, d, middle, ordersKey(t, d), "/00000000000000000000.seg"))
 		}, Kept, func(n int64) bool { return n == records }},
 		{
-			"the checkpoint", func(d *vfs.MemFS) string { return flip(t, d, middle, ordersKey(t, d), "/checkpoint") },
+			"the checkpoint and its copy", func(d *vfs.MemFS) string { return flipCheckpoint(t, d, ordersKey(t, d)) },
 			Damaged, func(n int64) bool { return n == 0 },
 		},
 		{"an entry in the raftlog", func(d *vfs.MemFS) string {
@@ -119,7 +119,7 @@ func TestRecoverDamage(t *testing.T) {
 	}
 	t.Run("the metadata", func(t *testing.T) {
 		disk := first.CrashClone(vfs.CrashCloneCfg{})
-		name := flip(t, disk, middle, "/meta.", "/checkpoint")
+		name := flipCheckpoint(t, disk, "/meta.")
 		before := contents(t, disk, testDir)
 		if _, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir}); err == nil ||
 			!strings.Contains(err.Error(), name) {
@@ -143,12 +143,19 @@ func TestRecoverDamage(t *testing.T) {
 	}
 }
 
+// flipCheckpoint corrupts a checkpoint and its copy, and returns the name of the first.
+func flipCheckpoint(t *testing.T, disk vfs.FS, key string) string {
+	name := flip(t, disk, func(b []byte) int { return len(b) / 2 }, key, "/checkpoint")
+	noErr(t, vfs.WriteFileSync(disk, name+".copy", []byte("x")))
+	return name
+}
+
 // testWithoutLog: each group ends at its checkpoint, at offset records. A group without a readable checkpoint starts
 // empty.
 func testWithoutLog(t *testing.T, disk *vfs.MemFS, records int64, damage func(*vfs.MemFS) error) {
 	noErr(t, damage(disk))
 	bad := disk.CrashClone(vfs.CrashCloneCfg{})
-	name := flip(t, bad, func(b []byte) int { return len(b) / 2 }, ordersKey(t, bad), "/checkpoint")
+	name := flipCheckpoint(t, bad, ordersKey(t, bad))
 	rep := must(Recover(t.Context(), RecoverOptions{FS: bad, Dir: testDir, DryRun: true}))
 	if g := rowOf(t, rep, "orders-0"); g.Outcome != Damaged || !strings.Contains(strings.Join(g.Notes, "\n"), name) {
 		t.Fatalf("%+v", g)

@@ -31,6 +31,8 @@ type RecoverOptions struct {
 	Log     *slog.Logger
 }
 
+const tryAnother = "try another survivor's data directory, or 'chronik backup restore'"
+
 // Recover makes a new cluster of a survivor's data directory.
 func Recover(ctx context.Context, o RecoverOptions) (rep *Report, err error) {
 	o.FS = cmp.Or(o.FS, vfs.Default)
@@ -52,6 +54,8 @@ func Recover(ctx context.Context, o RecoverOptions) (rep *Report, err error) {
 			Hint: "--data-dir names the data directory of a node that survived; 'chronik backup restore' needs " +
 				"none",
 		}
+	case errors.Is(err, identity.ErrCorrupt):
+		return nil, hint.With(err, tryAnother)
 	case err != nil:
 		return nil, err
 	case id.State != identity.Member && id.Cluster == "":
@@ -104,7 +108,7 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 		default:
 			return logs, nil, &hint.Error{
 				Msg: "the raftlog of " + r.o.Dir + " cannot be opened", Err: err,
-				Hint: "try another survivor's data directory, or 'chronik backup restore'",
+				Hint: tryAnother,
 			}
 		}
 	}

@@ -5,11 +5,12 @@
 //
 // A replica has a directory, base, with one directory for each generation of its state (correctness rules 12 and 13):
 //
-//	base/g7/checkpoint     the state at index S: header, file list, blob
-//	base/g7/<data files>   the files of the state machine; they only grow
-//	base/g8.staging/       a snapshot that is not complete yet; *.part files inside
-//	base/g8/               complete, verified and durable; it becomes the live generation
-//	                       when the raftlog's Install record names generation 8
+//	base/g7/checkpoint        the state at index S: header, file list, blob
+//	base/g7/checkpoint.copy   the same bytes, in case that file is corrupt
+//	base/g7/<data files>      the files of the state machine; they only grow
+//	base/g8.staging/          a snapshot that is not complete yet; *.part files inside
+//	base/g8/                  complete, verified and durable; it becomes the live generation
+//	                          when the raftlog's Install record names generation 8
 //
 // A ReplicaDir is such a base, and a Root has those of a node. A replica has no base until it needs a file.
 //

@@ -161,7 +161,7 @@ func CheckFiles(files []DataFile) error {
 		if err := CheckName(f.Name); err != nil {
 			return err
 		}
-		if f.Name == FileName || seen[f.Name] {
+		if f.Name == FileName || f.Name == CopyName || seen[f.Name] {
 			return fmt.Errorf("file name %q: taken", f.Name)
 		}
 		if f.Size < 0 || f.Size > MaxFileBytes {

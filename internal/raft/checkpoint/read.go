@@ -98,6 +98,9 @@ func newFile(f io.ReaderAt, size int64, name string) (*File, error) {
 // Handle returns the open file itself. It lives until Close.
 func (f *File) Handle() vfs.File { return f.f }
 
+// content returns all bytes of the file.
+func (f *File) content() io.Reader { return io.NewSectionReader(f.bytes, 0, f.FileBytes) }
+
 // Close closes the file.
 func (f *File) Close() error { return f.f.Close() }
 
@@ -179,22 +182,54 @@ func newDecompressor(r io.Reader, comp Compression) (io.ReadCloser, error) {
 	}
 }
 
-// Read returns dir's checkpoint and its blob. It returns ErrNoCheckpoint if there is none.
-func Read(fs vfs.FS, dir string) (Checkpoint, []byte, error) {
-	f, err := Open(fs, dir)
-	if err != nil {
-		return Checkpoint{}, nil, err
-	}
-	blob, err := f.ReadBlob()
-	if err = errors.Join(err, f.Close()); err != nil {
-		return Checkpoint{}, nil, err
-	}
-	return f.Checkpoint, blob, nil
+// State is a checkpoint with its blob.
+type State struct {
+	Checkpoint
+	Blob []byte
+	// Corruption is why the state is from the copy, or nil.
+	Corruption error
 }
 
-// ReadHeader returns dir's checkpoint without its blob.
+// Load reads dir's checkpoint, or its copy if it is corrupt. It returns ErrNoCheckpoint if there is none.
+func Load(fs vfs.FS, dir string) (State, error) {
+	s, err := readFile(fs, path.Join(dir, FileName))
+	if !IsCorrupt(err) {
+		return s, err
+	}
+
+	// If the header is intact, ReadHeader returns it. So an earlier copy must not be used then.
+	copied, copyErr := readFile(fs, path.Join(dir, CopyName))
+	if copyErr != nil || s.Group != 0 && s.Point.Index != copied.Point.Index {
+		return State{}, err
+	}
+	copied.Corruption = err
+	return copied, nil
+}
+
+// readFile returns the header also with an error, if only the blob is corrupt.
+func readFile(fs vfs.FS, name string) (State, error) {
+	f, err := OpenFile(fs, name)
+	if err != nil {
+		return State{}, err
+	}
+	blob, err := f.ReadBlob()
+	return State{Checkpoint: f.Checkpoint, Blob: blob}, errors.Join(err, f.Close())
+}
+
+// Read is Load for callers that do not repair the file.
+func Read(fs vfs.FS, dir string) (Checkpoint, []byte, error) {
+	s, err := Load(fs, dir)
+	return s.Checkpoint, s.Blob, err
+}
+
+// ReadHeader is Read without the blob.
 func ReadHeader(fs vfs.FS, dir string) (Checkpoint, error) {
 	f, err := Open(fs, dir)
+	if IsCorrupt(err) {
+		if copied, copyErr := OpenFile(fs, path.Join(dir, CopyName)); copyErr == nil {
+			f, err = copied, nil
+		}
+	}
 	if err != nil {
 		return Checkpoint{}, err
 	}

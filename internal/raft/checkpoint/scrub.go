@@ -7,21 +7,25 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// Scrub checks the checkpoint in dir past the page cache. limit is called with its size before the read.
-func Scrub(fs vfs.FS, dir string, limit func(bytes int) error) error {
-	f, err := fs.Open(path.Join(dir, FileName))
+// Scrub checks the checkpoint in dir past the page cache. If that is intact, it reports whether its copy equals it.
+// limit is called with the size of both before the read.
+func Scrub(fs vfs.FS, dir string, limit func(bytes int) error) (isCopied bool, err error) {
+	name := path.Join(dir, FileName)
+	f, err := fs.Open(name)
 	if err != nil {
-		return err
+		return false, err
 	}
 	st, err := f.Stat()
 	if err == nil {
-		err = limit(int(st.Size()))
+		err = limit(2 * int(st.Size()))
 		vfs.Uncache(f, 0, st.Size())
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		return err
+		return false, err
 	}
 
-	_, _, err = Read(fs, dir)
-	return err
+	if _, err := readFile(fs, name); err != nil {
+		return false, err
+	}
+	return hasCopy(fs, dir), nil
 }

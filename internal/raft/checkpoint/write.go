@@ -36,7 +36,8 @@ const (
 
 // Write replaces the checkpoint in dir by ck and the blob that writeBlob writes. After a crash there is the
 // old checkpoint or the new one. When Write returns, the new one is durable. The caller has synced every byte
-// of ck.Files before (Capture.Sync). writeBlob returns the number of bytes that it wrote.
+// of ck.Files before (Capture.Sync). writeBlob returns the number of bytes that it wrote. The copy of the old
+// checkpoint is removed.
 func Write(
 	fs vfs.FS, dir string, ck Checkpoint, comp Compression, writeBlob func(io.Writer) (int64, error),
 ) (WriteInfo, error) {
@@ -48,6 +49,9 @@ func Write(
 	info, err := writeTmp(fs, tmp, &ck, comp, writeBlob)
 	if err != nil {
 		return WriteInfo{}, errors.Join(fmt.Errorf("write %s: %w", tmp, err), vfs.RemoveIfExists(fs, tmp))
+	}
+	if err := vfs.RemoveIfExists(fs, path.Join(dir, CopyName)); err != nil {
+		return WriteInfo{}, fmt.Errorf("write %s: %w", name, err)
 	}
 	invariant.Point("snapshot.checkpoint.rename")
 	if err := fs.Rename(tmp, name); err != nil {

@@ -210,6 +210,9 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 		return info, nil, err
 	}
 	j.capture.Published()
+	if err := checkpoint.WriteCopy(j.r.h.opt.FS, j.dir); err != nil {
+		j.r.log.Debug("the checkpoint has no copy until the next scrub", "err", err)
+	}
 	return info, nil, nil
 }
 

@@ -214,12 +214,21 @@ func (r *raftCore) verifySelf() {
 	})
 }
 
-// ScrubCheckpoint reads the replica's checkpoint from the disk, and has a corrupt one written again.
+// ScrubCheckpoint reads the replica's checkpoint from the disk, and has a corrupt one written again. It also writes the
+// copy if that differs or is missing, as after a snapshot.
 func (r *Replica) ScrubCheckpoint(ctx context.Context, limit func(context.Context, int) error) error {
-	err := checkpoint.Scrub(r.h.opt.FS, r.dir.LivePath(), func(n int) error { return limit(ctx, n) })
+	fs, dir := r.h.opt.FS, r.dir.LivePath()
+	isCopied, err := checkpoint.Scrub(fs, dir, func(n int) error { return limit(ctx, n) })
+	if err == nil && !isCopied {
+		r.dir.Exclusively(func() {
+			if !r.dying.Load() {
+				err = checkpoint.WriteCopy(fs, dir)
+			}
+		})
+	}
 	switch {
 	case r.dying.Load() || errors.Is(err, os.ErrNotExist): // it has none yet, or a snapshot has replaced it
-	case errors.Is(err, checkpoint.ErrCorrupt) || vfs.IsUnreadable(err):
+	case checkpoint.IsCorrupt(err):
 		r.notifyCorruption(CorruptCheckpoint, err)
 		r.renewCheckpoint(err)
 	default:

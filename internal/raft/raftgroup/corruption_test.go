@@ -342,8 +342,8 @@ func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
 					t.Error("another node leads")
 				}
 				l.ev.wantDamage(t, CorruptTransfer)
-				if _, _, err := checkpoint.Read(l.fs, path.Dir(name)); err != nil {
-					t.Error(err)
+				if s, err := checkpoint.Load(l.fs, path.Dir(name)); err != nil || s.Corruption != nil {
+					t.Error(err, s.Corruption)
 				}
 			})
 		})

@@ -36,8 +36,7 @@ func installRecord(snap *snaprecv.Snapshot) *raftlog.Install {
 
 // StoredState is the state to which a replica applies its log at a start.
 type StoredState struct {
-	checkpoint.Checkpoint
-	Blob []byte
+	checkpoint.State
 	// Inline: it is from the install record, and the replica has no checkpoint yet.
 	Inline bool
 }
@@ -53,9 +52,9 @@ func LiveGeneration(log *raftlog.View) uint64 {
 // ReadState reads the state of a replica. dir is that of its live generation. The state is nil for a replica that
 // begins with the empty one.
 func ReadState(fs vfs.FS, dir string, log *raftlog.View) (*StoredState, error) {
-	ck, blob, err := checkpoint.Read(fs, dir)
+	s, err := checkpoint.Load(fs, dir)
 	if err == nil {
-		return &StoredState{Checkpoint: ck, Blob: blob}, nil
+		return &StoredState{State: s}, nil
 	}
 	if !errors.Is(err, checkpoint.ErrNoCheckpoint) || LiveGeneration(log) != checkpoint.FirstGeneration {
 		return nil, err
@@ -65,8 +64,8 @@ func ReadState(fs vfs.FS, dir string, log *raftlog.View) (*StoredState, error) {
 	if in == nil {
 		return nil, nil
 	}
-	if ck, blob, err = checkpoint.Decode(in.Info); err != nil {
+	if s.Checkpoint, s.Blob, err = checkpoint.Decode(in.Info); err != nil {
 		return nil, fmt.Errorf("the install record at index %d: %w", in.Index, err)
 	}
-	return &StoredState{Checkpoint: ck, Blob: blob, Inline: true}, nil
+	return &StoredState{State: s, Inline: true}, nil
 }

@@ -107,6 +107,10 @@ func (h *Host) open(c raftlog.Creation) error {
 		if sm, ok := r.sm.(CorruptionReporter); ok && sm.CorruptionAtOpen() != nil {
 			r.ReportCorruption(sm.CorruptionAtOpen())
 		}
+		if err := r.corruptCheckpoint; err != nil {
+			r.notifyCorruption(CorruptCheckpoint, err)
+			r.renewCheckpoint(err)
+		}
 	}
 	return nil
 }
@@ -265,6 +269,7 @@ func (r *Replica) beginAt(state *StoredState) (err error) {
 	}
 
 	a.ckpt.has = true
+	r.corruptCheckpoint = state.Corruption
 	r.dir.NoteAnchored()
 	size := sizeOf(CheckpointFiles(state.Checkpoint))
 	rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: size}

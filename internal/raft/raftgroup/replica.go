@@ -29,6 +29,8 @@ type Replica struct {
 	shared
 	raft  raftSide
 	apply applySide
+	// corruptCheckpoint is why the replica was opened from the copy of its checkpoint, or nil.
+	corruptCheckpoint error
 }
 
 // shared is the part of a replica that every goroutine may use: the queues to its two workers, atomics, and fields that

@@ -466,6 +466,7 @@ func TestUnreadableCheckpointQuarantines(t *testing.T) {
 		must(t, err)
 		b[len(b)/2] ^= 0xFF
 		must(t, vfs.WriteFileSync(disk, name, b))
+		must(t, vfs.WriteFileSync(disk, name+".copy", b))
 		nd = c.boot(1, dirIDOf(1, 0), disk)
 		if st := nd.replica().Status(); st.State != StateQuarantined || nd.ev.replace[11] == "" {
 			t.Fatalf("status %+v", st)

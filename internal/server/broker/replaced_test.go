@@ -207,9 +207,7 @@ func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
 // a new one replaces it although the node receives no Image before that.
 func TestDamagedMetadataReplicaIsReplaced(t *testing.T) {
 	for what, damage := range map[string]func(t *testing.T, fs vfs.FS, id ident.ReplicaID){
-		"checkpoint": func(t *testing.T, fs vfs.FS, id ident.ReplicaID) {
-			flip(t, fs, fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", id))
-		},
+		"checkpoint": flipMetadata,
 		"creation": func(t *testing.T, fs vfs.FS, _ ident.ReplicaID) {
 			const name = "/data/raftlog/00000002.log"
 			b := testkit.Must(vfs.ReadFile(fs, name, 1<<30))
@@ -278,7 +276,7 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 			t.Fatalf("node 2's metadata replica is a %v", role)
 		}
 		c.Stop(2)
-		flip(t, c.Disk(2), fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", old))
+		flipMetadata(t, c.Disk(2), old)
 		if _, err := c.parts(1).controller.Submit(t.Context(),
 			&metadata.ReplaceReplica{RaftGroup: ident.MetaRaftGroup, Replica: old, Reason: "damaged"}); err != nil {
 			t.Fatal(err)
@@ -290,6 +288,12 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 			t.Errorf("node 2 has metadata replica %d, the metadata names %d", id, want)
 		}
 	})
+}
+
+// flipMetadata corrupts the checkpoint of a metadata replica, and its copy.
+func flipMetadata(t *testing.T, fs vfs.FS, id ident.ReplicaID) {
+	flip(t, fs, fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", id))
+	flip(t, fs, fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint.copy", id))
 }
 
 // flip flips a bit in the middle of a file.

@@ -117,7 +117,12 @@ func (s *sectorSite) takeCheckpoint(node int, g ident.RaftGroupID) string {
 	r, taken := s.parts(node).host.Replica(g), make(chan error, 1)
 	r.TakeCheckpoint(func(_ ident.Index, err error) { taken <- err })
 	testkit.NoErr(s.t, <-taken)
-	return path.Join(r.Dir(), "g1", checkpoint.FileName)
+	return s.checkpointFile(node, g)
+}
+
+func (s *sectorSite) checkpointFile(node int, g ident.RaftGroupID) string {
+	gens := testkit.Must(checkpoint.Generations(s.Disk(node), s.parts(node).host.Replica(g).Dir()))
+	return path.Join(gens[len(gens)-1].Dir, checkpoint.FileName)
 }
 
 func (s *sectorSite) problems() []api.Problem {
@@ -180,6 +185,61 @@ func TestBadSectorsOnAllNodes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCorruptCheckpointsOnAllNodes(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		g, files := s.group(), map[int][]string{}
+		s.Stop(3) // it rejoins with a snapshot, whose copy the scrubber writes
+		testkit.NoErr(s.t, s.Disk(3).RemoveAll(inproc.DataDir))
+		s.Start(3)
+		s.wantHealed(1)
+		for node := 1; node <= 3; node++ {
+			for _, group := range []ident.RaftGroupID{g, ident.MetaRaftGroup} {
+				if node != 3 {
+					s.takeCheckpoint(node, group)
+				}
+				files[node] = append(files[node], s.checkpointFile(node, group))
+			}
+		}
+		time.Sleep(2 * time.Minute)
+
+		s.Stop(1, 2, 3)
+		for node, names := range files {
+			for _, name := range names {
+				s.zero(node, name, nil, 100)
+			}
+		}
+		s.Start(1, 2, 3)
+		s.wantHealed(1)
+		for node, names := range files {
+			if n := damageOf(s.t, s.broker(node))["checkpoint"]; n != 2 {
+				s.t.Errorf("node %d has counted %v corrupt checkpoints", node, n)
+			}
+			testkit.NoErr(s.t, testkit.Must(checkpoint.Load(s.Disk(node), path.Dir(names[0]))).Corruption)
+		}
+	})
+}
+
+// The end of the log is lost, and has had all records of the metadata.
+func TestNodeWithoutItsMetadataReplicaRejoins(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		s.Crash(1, 2, 3)
+		for _, name := range filesBelow(s.Disk(3), path.Join(inproc.DataDir, "raftlog")) {
+			b := testkit.Must(vfs.ReadFile(s.Disk(3), name, 1<<30))
+			clear(b[2*vfs.BlockBytes:])
+			if strings.HasSuffix(name, "2.log") {
+				testkit.NoErr(s.t, vfs.WriteFileSync(s.Disk(3), name, b))
+			}
+		}
+		s.Start(3)
+		time.Sleep(time.Second)
+		s.Start(1, 2)
+		s.wantHealed(1)
+		if !strings.Contains(s.env.Logs(), "the metadata replica of this member is lost") {
+			s.t.Error("the node has found its metadata replica")
+		}
+	})
 }
 
 func TestLostEntriesOfTheMetadata(t *testing.T) {

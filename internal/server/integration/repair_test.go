@@ -332,7 +332,7 @@ func TestOnlyReplicaIsQuarantined(t *testing.T) {
 		dir := path.Join(inproc.DataDir, "replicas")
 		for _, replica := range testkit.Must(s.Disk(1).List(dir)) {
 			if _, err := s.Disk(1).Stat(path.Join(dir, replica, "g1", "00000000000000000000.seg")); err == nil {
-				testkit.NoErr(t, vfs.WriteFileSync(s.Disk(1), path.Join(dir, replica, "g1", "checkpoint"), []byte("x")))
+				testkit.Tree{"checkpoint": {1}, "checkpoint.copy": {1}}.Write(t, s.Disk(1), path.Join(dir, replica, "g1"))
 			}
 		}
 		s.Start(1)

@@ -216,8 +216,10 @@ func TestSpoiledCheckpoints(t *testing.T) {
 	}
 	other := read(t, files[parts-1])
 	for p, s := range spoils {
-		if err := os.WriteFile(files[p], s.spoil(read(t, files[p]), other), 0o600); err != nil {
-			t.Fatal(err)
+		for _, file := range []string{files[p] + ".copy", files[p]} {
+			if err := os.WriteFile(file, s.spoil(read(t, files[p]), other), 0o600); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if s.dump == "" {
 			continue

@@ -60,8 +60,9 @@ func (size agingSize) run(t *testing.T) {
 		runtime.MemProfileRate = size.profileRate
 		s.round(size.waves, size.topicsInWave)
 		young, before := liveHeap(), s.created
-		for range size.rounds - 1 {
+		for year := 2; year <= size.rounds; year++ {
 			s.round(size.waves, size.topicsInWave)
+			r.T.Logf("year %d: %d topics have come and gone", year, s.created)
 		}
 		compareHeaps(r.T, young, liveHeap(), s.created-before)
 		runtime.MemProfileRate = 0

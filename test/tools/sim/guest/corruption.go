@@ -50,6 +50,8 @@ type corruption struct {
 	group ident.RaftGroupID
 	// wiped counts as no copy, because it may not vote yet.
 	wiped *node
+	// stale has led the watched partition while it was cut off, or is 0.
+	stale int
 	// isTorn: the power cut has kept only some of the last blocks.
 	isTorn bool
 	// clean has the disks before the corruption, and disks what they have now.
@@ -100,7 +102,7 @@ func (c *corruption) run() bool {
 		w.count(payloadsLost, int64(len(r.entries)-len(r.payloads)))
 	}
 
-	w.restorePower()
+	c.restorePower()
 	if c.rng.IntN(3) == 0 || isDoomed { // once more, during the repair
 		c.passUpTo(1500 * time.Millisecond)
 		c.cutPower()
@@ -116,6 +118,28 @@ func (c *corruption) run() bool {
 	healed := w.await("nothing waits beside an intact copy", healsWithin, c.takeWrites(0, watched))
 	w.count(fmt.Sprintf("corrupt clusters that took writes within %2d s", time.Since(began)/time.Second+1), 1)
 	return healed
+}
+
+// restorePower first lets a stale leader reach only the node that has lost more entries. So that node may be offered
+// one of another term, before a new leader has truncated it (rule X4).
+func (c *corruption) restorePower() {
+	w := c.w
+	if c.stale == 0 {
+		w.restorePower()
+		return
+	}
+
+	lost := func(id int) int {
+		if r := c.disks[id-1][c.group]; r != nil {
+			return len(r.entries) - len(r.payloads)
+		}
+		return 0
+	}
+	healthier := slices.MinFunc(w.others(c.stale)[1:], func(a, b int) int { return lost(a) - lost(b) })
+	w.net.setCut(c.stale, healthier, true)
+	w.restorePower()
+	w.pass(500 * time.Millisecond)
+	w.net.mend()
 }
 
 func (c *corruption) reachMoment() {
@@ -137,12 +161,18 @@ func (c *corruption) reachMoment() {
 		n.start()
 		c.passUpTo(3 * time.Second)
 	case "stale-leader":
-		leader := cmp.Or(w.leaderOf(watched), n.id)
-		for _, o := range w.others(leader)[1:] {
-			w.net.setCut(leader, o, true)
+		c.stale = cmp.Or(w.leaderOf(watched), n.id)
+		for _, o := range w.others(c.stale)[1:] { // its connections stay open, so it goes on appending
+			w.net.setHole(c.stale, o, true)
+			w.net.setHole(o, c.stale, true)
 		}
-		w.pass(time.Second)
-		fallthrough
+		w.pass(2 * step)
+		// The first entries of its successor have the same indexes, until a checkpoint covers them.
+		for began, goesOn := time.Now(), c.takeWrites(watched); goesOn() != nil && time.Since(began) < 3*time.Second; {
+			time.Sleep(step)
+			w.check.step()
+		}
+		c.passUpTo(300 * time.Millisecond)
 	default:
 		c.passUpTo(2 * time.Second)
 	}

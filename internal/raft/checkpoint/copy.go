@@ -7,6 +7,7 @@ import (
 	"io"
 	"path"
 
+	"chronik/internal/base/codec"
 	"chronik/internal/base/vfs"
 )
 
@@ -17,8 +18,11 @@ import (
 // long as its files and the later entries exist, and a start checks both for each checkpoint.
 const CopyName = FileName + ".copy"
 
-// IsCorrupt reports whether an error of a read means that the bytes of a checkpoint are wrong or unreadable.
-func IsCorrupt(err error) bool { return errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err) }
+// IsCorrupt reports whether an error of a read means that the bytes of a checkpoint are wrong or unreadable. The
+// checkpoint of a newer release is intact, and no copy may replace it.
+func IsCorrupt(err error) bool {
+	return errors.Is(err, ErrCorrupt) && !errors.Is(err, codec.ErrNewer) || vfs.IsUnreadable(err)
+}
 
 // WriteCopy makes the copy of dir's checkpoint. Nothing else may write into dir meanwhile.
 func WriteCopy(fs vfs.FS, dir string) error {

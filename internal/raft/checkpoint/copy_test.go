@@ -2,9 +2,12 @@ package checkpoint
 
 import (
 	"bytes"
+	"encoding/binary"
 	"syscall"
 	"testing"
 
+	"chronik/internal/base/codec"
+	"chronik/internal/base/crc"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
@@ -66,6 +69,19 @@ func TestEarlierCopyDoesNotContradictTheHeader(t *testing.T) {
 
 	_, err := Load(fs, "/d")
 	testkit.WantErr(t, err, ErrCorrupt)
+}
+
+func TestCopyDoesNotReplaceTheCheckpointOfANewerRelease(t *testing.T) {
+	fs, b := withCopy(t, nil)
+	end := testkit.Must(headerLength(b)) - 4
+	b[len(headMagic)]++
+	binary.BigEndian.PutUint32(b[end:], crc.Sum(b[:end]))
+	testkit.NoErr(t, vfs.WriteFileSync(fs, original, b))
+
+	_, err := Load(fs, "/d")
+	testkit.WantErr(t, err, codec.ErrNewer)
+	_, err = ReadHeader(fs, "/d")
+	testkit.WantErr(t, err, codec.ErrNewer)
 }
 
 func TestScrubChecksBothFiles(t *testing.T) {

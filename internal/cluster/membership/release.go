@@ -58,24 +58,23 @@ func (m *Member) ReleaseAll() {
 	}
 }
 
-// Release lets this node's replica of the group take part in it, if the gate allows that.
+// Release lets this node's replicas of the group take part in it, if the gate allows that. A node has two while one
+// replaces the other.
 func (m *Member) Release(group ident.RaftGroupID) {
-	switch r := m.opt.Host.Replica(group); {
-	case r == nil:
-	case m.gate.allows(r.Status().Members):
-		m.opt.Host.Start(group)
-	default:
-		r.Replay() // its log may have newer voters than its checkpoint, whose nodes may be gone for good
+	for r := range m.opt.Host.ReplicasOf(group) {
+		if m.gate.allows(r.Status().Members) {
+			m.opt.Host.Start(r)
+		} else {
+			r.Replay() // its log may have newer voters than its checkpoint, whose nodes may be gone for good
+		}
 	}
 }
 
 // MembersChanged releases a replica that has applied a change of membership, if the gate allows that now.
 func (m *Member) MembersChanged(group ident.RaftGroupID, members []raftgroup.Member) {
-	r := m.opt.Host.Replica(group)
-	if r == nil || r.Status().State != raftgroup.StateHeld {
-		return
-	}
-	if m.opt.DataDir.State() == identity.Member && m.gate.allows(members) {
-		m.opt.Host.Start(group)
+	for r := range m.opt.Host.ReplicasOf(group) {
+		if r.Status().State == raftgroup.StateHeld && m.opt.DataDir.State() == identity.Member && m.gate.allows(members) {
+			m.opt.Host.Start(r)
+		}
 	}
 }

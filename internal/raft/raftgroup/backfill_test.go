@@ -169,7 +169,7 @@ func (c *cluster) rejoin(keepFiles bool) *node {
 	fresh := Member{Replica: newcomerID, Node: old.id, DirectoryID: dirIDOf(old.id, 1)}
 	nd := c.boot(fresh.Node, fresh.DirectoryID, disk)
 	must(c.t, nd.host.Create([]Spec{specFor(fresh, nil)}))
-	nd.host.Start(testGroup)
+	nd.release(testGroup)
 	c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
 	return nd
 }

@@ -140,7 +140,7 @@ func benchGroups(b *testing.B, nodes []*benchNode, groups int) []*Replica {
 			s := specFor(ms[i], ms)
 			s.Group, s.Key = ident.RaftGroupID(100+g), fmt.Sprintf("g-%d", g)
 			must(b, n.host.Create([]Spec{s}))
-			n.host.Start(s.Group)
+			n.host.Start(n.host.Replica(s.Group))
 		}
 	}
 	for {

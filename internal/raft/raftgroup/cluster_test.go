@@ -209,7 +209,7 @@ func inCluster(t *testing.T, n int, prepare func(*cluster), test func(c *cluster
 // startAll releases every replica.
 func startAll(h *Host) {
 	for _, r := range h.Replicas() {
-		h.Start(r.Group())
+		h.Start(r)
 	}
 }
 
@@ -356,6 +356,8 @@ func (nd *node) PeerDown(peer ident.NodeID)  { <-nd.ready; nd.host.PeerDown(peer
 // replica returns the test group's replica.
 func (nd *node) replica() *Replica { return nd.host.Replica(testGroup) }
 
+func (nd *node) release(g ident.RaftGroupID) { nd.host.Start(nd.host.Replica(g)) }
+
 func (nd *node) sm() *MemoryStateMachine { return nd.replica().StateMachine().(*MemoryStateMachine) }
 
 // AddLearner adds a newcomer that does not vote.
@@ -398,7 +400,7 @@ func (c *cluster) create(n int) {
 	for _, m := range ms {
 		must(c.t, c.nodes[m.Node].host.Create([]Spec{specFor(m, ms)}))
 		if !c.hold {
-			c.nodes[m.Node].host.Start(testGroup)
+			c.nodes[m.Node].release(testGroup)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -143,6 +144,23 @@ func (r *raftSide) handleCorruption() {
 // awaitsReplacement reports whether the replica waits for its replacement.
 func (r *raftCore) awaitsReplacement() bool {
 	return r.state == StateHalted || !r.corruption.requested.IsZero()
+}
+
+var errHasSuccessor = errors.New("a new replica on the same node replaces it")
+
+// awaitSuccessor continues a replacement that a restart has interrupted. The replica counts in the quorum until the
+// successor has its place (correctness rule 21). So it votes, but it hands over a leadership, as it did before.
+func (r *shared) awaitSuccessor() {
+	r.corruptOrHalted.Store(true)
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+		if r.ended() || r.stateless {
+			return
+		}
+		r.corruption.err = cmp.Or(r.corruption.err, errHasSuccessor)
+		r.corruption.requested = time.Now()
+		r.reason = cmp.Or(r.reason, errHasSuccessor)
+		r.unpublished.status = true
+	})
 }
 
 // handOverToIntactVoter hands over the leadership if a voter can serve more than this replica.

@@ -221,7 +221,7 @@ func TestRule13SuccessorOfAFailedSync(t *testing.T) {
 		c.eventually("halted", func() bool { return hurt.replica().Status().State == StateHalted })
 		fresh := Member{Replica: 99, Node: 2, DirectoryID: dirIDOf(2, 0)}
 		must(t, hurt.host.Create([]Spec{specFor(fresh, nil)}))
-		hurt.host.Start(testGroup)
+		hurt.release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
 		c.leader().replica().TakeCheckpoint(nil)
 		c.eventually("the successor has a snapshot", func() bool {
@@ -439,7 +439,7 @@ func TestDamageFoundByTheRaftlog(t *testing.T) {
 					Members: []Member{{Replica: 900, Node: hurt.id, DirectoryID: hurt.dirID}},
 				},
 			}))
-			hurt.host.Start(99)
+			hurt.release(99)
 			other := hurt.host.Replica(99)
 			c.eventually("it leads", other.IsLeader)
 			write := func() {

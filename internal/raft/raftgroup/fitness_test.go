@@ -211,7 +211,7 @@ func TestFullLeaderStaysWhileJointChangeWaits(t *testing.T) {
 		gone, tight := c.nodes[l.id%3+1], c.nodes[(l.id+1)%3+1]
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 9, ProposeOptions{}, w) })
 		time.Sleep(5 * time.Second)
 

@@ -114,7 +114,7 @@ func (c *flowCluster) addGroup(g int) {
 		s.Key = fmt.Sprintf("k%d-0", g)
 		s.Priority = g == flowGroups
 		must(c.t, c.nodes[m.Node].host.Create([]Spec{s}))
-		c.nodes[m.Node].host.Start(s.Group)
+		c.nodes[m.Node].release(s.Group)
 	}
 	c.eventually("node 1 leads", func() bool {
 		c.on(2, g).TransferLeadership(ms[0].Replica)

@@ -134,7 +134,7 @@ func TestHaltedReplicaVotes(t *testing.T) {
 
 				fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 				must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-				c.nodes[4].host.Start(testGroup)
+				c.nodes[4].release(testGroup)
 				c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
 				at := func(nd *node) int {
 					return nd.replica().StateMachine().(brittle).StateMachine.(*MemoryStateMachine).Len()
@@ -204,7 +204,7 @@ func TestHaltedReplicaForgetsItsLeader(t *testing.T) {
 			hurt.replica().failApply(syscall.EIO)
 			fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 			must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-			c.nodes[4].host.Start(testGroup)
+			c.nodes[4].release(testGroup)
 			c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
 			<-time.After(5 * time.Second)
 			lead.replica().failLog(errors.New("it ends, and its node lives on"))

@@ -18,7 +18,7 @@ func (c *cluster) haltFollower(priority bool, holdBytes int64) (lead, hurt, thir
 		spec := specFor(m, ms)
 		spec.Priority = priority
 		must(c.t, c.nodes[m.Node].host.Create([]Spec{spec}))
-		c.nodes[m.Node].host.Start(testGroup)
+		c.nodes[m.Node].release(testGroup)
 	}
 	c.fill("k", 0, 10)
 	c.converge(10)
@@ -92,7 +92,7 @@ func TestRule36HaltedReplicaThatIsNeeded(t *testing.T) {
 
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
 		time.Sleep(5 * time.Second)
 		if got := hurt.replica().Status().State; got != StateHalted {

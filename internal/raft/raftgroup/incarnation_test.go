@@ -104,7 +104,7 @@ func TestDelayedFramesOfAnOldIncarnation(t *testing.T) {
 		nd := c.boot(id, dirID, vfs.NewCrashableMem())
 		fresh := Member{Replica: 99, Node: id, DirectoryID: dirID}
 		must(c.t, nd.host.Create([]Spec{specFor(fresh, nil)}))
-		nd.host.Start(testGroup)
+		nd.release(testGroup)
 		calm("blank")
 		if st := nd.replica().Status(); st.LastIndex != 0 || st.CommitIndex != 0 || st.Term != 0 {
 			c.t.Fatalf("the blank replica obeys a message to its predecessor: %+v", st)

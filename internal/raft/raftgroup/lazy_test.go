@@ -232,7 +232,7 @@ func TestMetadataIsAppliedAtOnce(t *testing.T) {
 			s := specFor(m, ms)
 			s.Priority = true
 			must(t, c.nodes[m.Node].host.Create([]Spec{s}))
-			c.nodes[m.Node].host.Start(testGroup)
+			c.nodes[m.Node].release(testGroup)
 		}
 		c.fill("k", 0, 5)
 		f := c.follower()

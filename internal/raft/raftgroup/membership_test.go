@@ -52,7 +52,7 @@ func TestRule22StaleGenerationIsRefused(t *testing.T) {
 		c.create(3)
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 9, ProposeOptions{}, w) })
 		c.refused(ErrStaleGeneration, func(l *Replica, w Waiter) {
 			l.ProposeConfChange(ConfChange{Generation: 8, Remove: []ident.ReplicaID{11}}, ProposeOptions{}, w)
@@ -84,7 +84,7 @@ func TestRule22Withdraw(t *testing.T) {
 		for n := ident.NodeID(4); n <= 5; n++ {
 			m := Member{Replica: ident.ReplicaID(95 + n), Node: n, DirectoryID: dirIDOf(n, 0)}
 			must(t, c.nodes[n].host.Create([]Spec{specFor(m, nil)}))
-			c.nodes[n].host.Start(testGroup)
+			c.nodes[n].release(testGroup)
 			fresh = append(fresh, m)
 		}
 		propose := func(cc ConfChange) func(l *Replica, w Waiter) {
@@ -120,7 +120,7 @@ func TestRule22IdleGroupLeavesJoint(t *testing.T) {
 		c.leader()
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.ReplaceVoter(fresh, 12, 3, ProposeOptions{}, w) })
 		c.eventually("three members", func() bool {
 			l := c.leads()
@@ -136,7 +136,7 @@ func TestRemovedLeaderIsFollowedSoon(t *testing.T) {
 		c.fill("k", 0, 5)
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
 		c.eventually("caught up", func() bool { return c.nodes[4].sm().Len() == 5 })
 		l := c.leader()
@@ -157,7 +157,7 @@ func TestJointChangeEndsAfterAFailedHandOver(t *testing.T) {
 		leader, successor := c.leader().replica(), c.follower()
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 9, ProposeOptions{}, w) })
 		time.Sleep(5 * time.Second)
 

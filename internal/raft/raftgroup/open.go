@@ -484,8 +484,14 @@ func (s *Spec) check() error {
 
 // Start releases a replica that OpenAll or Create opened: it ticks, votes and handles messages from now on
 // (correctness rule 18 defines when that is safe).
-func (h *Host) Start(group ident.RaftGroupID) {
-	if r := h.Replica(group); r != nil && !r.released.Swap(true) {
+func (h *Host) Start(r *Replica) {
+	if r.released.Load() {
+		return
+	}
+	if r != h.Replica(r.Group()) {
+		r.awaitSuccessor()
+	}
+	if !r.released.Swap(true) {
 		r.notify(func(in *inbox) { in.flags |= flagStart })
 	}
 }

@@ -226,7 +226,7 @@ func TestLearnerMayLackAFile(t *testing.T) {
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		learner := c.boot(4, dirIDOf(4, 0), vfs.NewCrashableMem())
 		must(t, learner.host.Create([]Spec{specFor(fresh, nil)}))
-		learner.host.Start(testGroup)
+		learner.release(testGroup)
 		learner.setRefuse(func(method string) error {
 			if method == snapshot.MethodPrepare {
 				return errors.New("not now")

@@ -165,7 +165,7 @@ func TestRule30SoleAndPriority(t *testing.T) {
 		s.Priority = true
 		s.Members = []Member{{Replica: 80, Node: 1, DirectoryID: dirIDOf(1, 0)}}
 		must(t, c.nodes[1].host.Create([]Spec{s}))
-		c.nodes[1].host.Start(8)
+		c.nodes[1].release(8)
 		c.waitIdle()
 		time.Sleep(10 * time.Second)
 		if c.nodes[1].host.Replica(8).Status().Idle {
@@ -476,7 +476,7 @@ func TestRule30RestartedFollowerIsHeard(t *testing.T) {
 		if l.replica().Status().Idle {
 			t.Error("the leader is idle though a member has sent nothing")
 		}
-		nd.host.Start(testGroup)
+		nd.release(testGroup)
 		c.within(300*time.Millisecond, "it knows the leader", func() bool {
 			return nd.replica().Status().LeaderNode == l.id
 		})

@@ -69,7 +69,7 @@ func TestRejoinWipedThroughFreshReplica(t *testing.T) {
 		nd := c.boot(id, dirID, vfs.NewCrashableMem())
 		fresh := Member{Replica: 99, Node: id, DirectoryID: dirID}
 		must(t, nd.host.Create([]Spec{specFor(fresh, nil)}))
-		nd.host.Start(testGroup)
+		nd.release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
 		c.converge(80)
 		if got := nd.replica().Status().Role; got != RoleLearner {
@@ -101,7 +101,7 @@ func TestRule14SnapshotHoldsTheNewcomer(t *testing.T) {
 		before := l.replica().Status().CheckpointIndex
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
 		c.eventually("the learner has it all", func() bool { return c.nodes[4].sm().Len() == 45 })
 		st := c.nodes[4].replica().Status()

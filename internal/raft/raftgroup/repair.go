@@ -119,7 +119,7 @@ func needsReplacement(err error) bool {
 func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	rp := &r.corruption.repairs
 	rp.cancel = nil
-	if r.stateless {
+	if r.stateless || r.awaitsReplacement() {
 		return
 	}
 	if !errors.Is(err, replicastate.ErrLostEntries) {

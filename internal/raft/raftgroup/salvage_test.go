@@ -95,7 +95,7 @@ func testSalvage(c *cluster, checkpoint bool) {
 	must(t, two.host.Create([]Spec{
 		{Group: testGroup, Replica: 100, Name: "orders-0", Key: "aa-0", Topic: "orders", CreatedAt: 8},
 	}))
-	two.host.Start(testGroup)
+	two.release(testGroup)
 	w := make(waiter, 1)
 	nd.replica().ProposeConfChange(ConfChange{
 		Generation: 1, AddLearner: []Member{{Replica: 100, Node: 2, DirectoryID: dirIDOf(2, 9)}},

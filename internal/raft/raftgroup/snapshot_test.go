@@ -40,7 +40,7 @@ func TestReusedIDIsQuarantined(t *testing.T) {
 		nd := c.boot(id, dirIDOf(id, 0), vfs.NewCrashableMem())
 		ms := members(3)
 		must(t, nd.host.Create([]Spec{specFor(ms[id-1], ms)}))
-		nd.host.Start(testGroup)
+		nd.release(testGroup)
 		c.eventually("quarantine", func() bool { return nd.ev.quarantine(r) != nil })
 		if !errors.Is(nd.ev.quarantine(r), ErrCorrupt) || nd.ev.replace[r] == "" {
 			t.Fatalf("event %v, replacement %q", nd.ev.quarantine(r), nd.ev.replace[r])
@@ -149,7 +149,7 @@ func TestRule10DroppedMembershipChange(t *testing.T) {
 		c.fill("k", 0, 5)
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		f := c.nodes[c.leader().id%3+1]
 		stick(f)
 		c.fill("k", 5, 6)
@@ -442,12 +442,12 @@ func join(bufs [][]byte) []byte {
 func TestHeldReplicaTakesNoPart(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) { c.hold = true }, func(c *cluster) {
 		c.create(3)
-		c.nodes[1].host.Start(testGroup)
+		c.nodes[1].release(testGroup)
 		time.Sleep(10 * time.Second)
 		if st := c.nodes[2].replica().Status(); c.leads() != nil || st.State != StateHeld {
 			t.Fatalf("leader %v, status %+v", c.leads(), st)
 		}
-		c.nodes[2].host.Start(testGroup)
+		c.nodes[2].release(testGroup)
 		c.leader()
 	})
 }
@@ -636,7 +636,7 @@ func TestManyGroups(t *testing.T) {
 					Group: ident.RaftGroupID(100 + g), Replica: m.Replica, Name: fmt.Sprintf("many-%d",
 						g), Key: fmt.Sprintf("bb-%d", g), Members: ms,
 				}}))
-				c.nodes[m.Node].host.Start(ident.RaftGroupID(100 + g))
+				c.nodes[m.Node].release(ident.RaftGroupID(100 + g))
 			}
 		}
 		led := make(map[ident.NodeID]int)

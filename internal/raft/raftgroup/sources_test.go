@@ -235,7 +235,7 @@ func TestPeersFor(t *testing.T) {
 		c.create(4)
 		fresh := Member{Replica: 99, Node: 5, DirectoryID: dirIDOf(5, 0)}
 		must(t, c.nodes[5].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[5].host.Start(testGroup)
+		c.nodes[5].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
 		c.fill("k", 0, 20)
 		c.converge(20)

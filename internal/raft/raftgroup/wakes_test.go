@@ -107,7 +107,7 @@ func TestRule30MembershipChanges(t *testing.T) {
 		l, f := c.leader(), c.follower()
 		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
-		c.nodes[4].host.Start(testGroup)
+		c.nodes[4].release(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
 		c.eventually("the learner has it", func() bool { return c.nodes[4].sm().Len() == 5 })
 		c.waitIdle()

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/server/health"
@@ -330,6 +331,29 @@ func TestLostEntryThatThePeersHaveTrimmed(t *testing.T) {
 		s.Start(3)
 		time.Sleep(5 * time.Second)
 		s.wantHealed(1)
+	})
+}
+
+// Both old replicas are voters until their successors have the data, and the leader needs one of them for that.
+func TestRestartWhileTwoReplicasAreReplaced(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		g := s.group()
+		s.Crash(1)
+		time.Sleep(5 * time.Second)
+		for _, node := range []int{2, 3} {
+			replace := &metadata.ReplaceReplica{RaftGroup: g, Replica: s.parts(node).host.Replica(g).ID(), Reason: "corrupt"}
+			testkit.Must(s.parts(node).controller.Submit(s.t.Context(), replace))
+		}
+		time.Sleep(time.Second)
+		for _, node := range []int{2, 3} {
+			if n := len(slices.Collect(s.parts(node).host.ReplicasOf(g))); n != 2 {
+				s.t.Fatalf("node %d has %d replicas", node, n)
+			}
+		}
+
+		s.Crash(2, 3)
+		s.Start(1, 2, 3)
+		s.wantHealed(2)
 	})
 }
 

@@ -75,7 +75,7 @@ func startGroup(
 			Group: orders, Replica: m.Replica, Name: "orders-0", Key: "aa-0", Topic: "orders", Members: members,
 			FirstTerm: firstTerm,
 		}}))
-		n.host.Start(orders)
+		n.host.Start(n.host.Replica(orders))
 		nodes[m.Node] = n
 	}
 	return net, nodes, func() {
@@ -120,7 +120,7 @@ func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.Mem
 		return Opener{Log: n.log.Replica(s.Replica), PlaceFrom: placeFrom, Crowded: n.crowded.Load}.Open
 	}))
 	for _, r := range n.host.Replicas() {
-		n.host.Start(r.Group())
+		n.host.Start(r)
 	}
 	return n
 }

@@ -93,7 +93,7 @@ func (tr *trio) boot(net *transporttest.Network, i int) *host {
 	close(h.ready)
 	must(tr.t, h.host.OpenAll(func(raftgroup.Spec) raftgroup.OpenFunc { return openCounter }))
 	for _, r := range h.host.Replicas() {
-		h.host.Start(r.Group())
+		h.host.Start(r)
 	}
 	return h
 }
@@ -315,7 +315,7 @@ func runTrio(t *testing.T, judge func(*disk, string, bool) verdict) *trio {
 			Group: promiseGroup, Replica: m.Replica, Name: "promise-0", Key: "promise-0", Topic: "promise",
 			Members: members,
 		}}))
-		tr.nodes[i].host.Start(promiseGroup)
+		tr.nodes[i].host.Start(tr.nodes[i].host.Replica(promiseGroup))
 	}
 	for n := range 240 {
 		tr.propose(fmt.Sprintf("k%d=%0100d", n%10, n))

@@ -232,7 +232,7 @@ func randomPorts(h dockerHost) {
 		h.shows(status, "healthy: 1 node", "CHRONIK_VERSION", kafka)
 	}
 
-	// Nobody changes the address over the network.
+	// The admin port has no route that changes the address.
 	h.shows("curl -s -m 60 -X POST -w '%{http_code}' '"+admin+"/advertise?kafka=127.0.0.1:1'", "404")
 }
 

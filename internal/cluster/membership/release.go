@@ -73,7 +73,8 @@ func (m *Member) Release(group ident.RaftGroupID) {
 // MembersChanged releases a replica that has applied a change of membership, if the gate allows that now.
 func (m *Member) MembersChanged(group ident.RaftGroupID, members []raftgroup.Member) {
 	for r := range m.opt.Host.ReplicasOf(group) {
-		if r.Status().State == raftgroup.StateHeld && m.opt.DataDir.State() == identity.Member && m.gate.allows(members) {
+		isHeld := r.Status().State == raftgroup.StateHeld
+		if isHeld && m.opt.DataDir.State() == identity.Member && m.gate.allows(members) {
 			m.opt.Host.Start(r)
 		}
 	}

@@ -24,7 +24,7 @@
 //
 // The Raft log keeps every entry until a checkpoint covers it, so a segment needs no sync of its own. Pin.Sync makes a
 // checkpoint's bytes durable (file data, then the directory if it gained files) before the checkpoint names them. After
-// a crash Open goes back to the lengths of the last durable checkpoint, removes the dropped files that the Raft log does
+// a crash Open goes back to the lengths of the last durable checkpoint, removes dropped files that the Raft log does
 // not name, and the entries that follow are applied again. The end of a segment depends only on batches and
 // limits, both of which come from the log, so they land at the same bytes (correctness rules 1 to 3). Dropped files
 // stay until a durable checkpoint no longer names them, no pin holds them, and the Raft log does not refer to them

@@ -7,7 +7,8 @@ const (
 	AwayHint = "start the nodes that are down with their disks, and wipe none; if these disks are lost for good, see " +
 		"docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
 	LostHint = "start those nodes with their old disks; if these are lost or corrupt, stop this node, then 'chronik " +
-		"cluster recover --dry-run' says what it can save"
+		"cluster recover --dry-run' says what it can save; see " +
+		"docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
 	// PartlyLostHint is for a cluster whose metadata has a majority. A recovery would give up the data of all other
 	// nodes.
 	PartlyLostHint = "start those nodes with their old disks; if these are lost or corrupt, see " +

@@ -86,7 +86,8 @@ func (s recoveryStep) isDue(ctx context.Context, w io.Writer, cfg *config.Config
 	case interrupted:
 		return true, nil
 	case own == "":
-		fmt.Fprintf(w, "nothing is recovered: found no cluster in %s\n", cfg.Node.DataDir)
+		fmt.Fprintf(w, "nothing is recovered: found no cluster in %s; is another node the survivor?\n",
+			cfg.Node.DataDir)
 		return false, nil
 	case own != s.cluster:
 		fmt.Fprintf(w, "nothing is recovered: %s belongs to cluster %s, not to %s\n", cfg.Node.DataDir, own, s.cluster)

@@ -118,12 +118,7 @@ func (s *sectorSite) takeCheckpoint(node int, g ident.RaftGroupID) string {
 	r, taken := s.parts(node).host.Replica(g), make(chan error, 1)
 	r.TakeCheckpoint(func(_ ident.Index, err error) { taken <- err })
 	testkit.NoErr(s.t, <-taken)
-	return s.checkpointFile(node, g)
-}
-
-func (s *sectorSite) checkpointFile(node int, g ident.RaftGroupID) string {
-	gens := testkit.Must(checkpoint.Generations(s.Disk(node), s.parts(node).host.Replica(g).Dir()))
-	return path.Join(gens[len(gens)-1].Dir, checkpoint.FileName)
+	return path.Join(r.Dir(), "g1", checkpoint.FileName)
 }
 
 func (s *sectorSite) problems() []api.Problem {
@@ -190,20 +185,10 @@ func TestBadSectorsOnAllNodes(t *testing.T) {
 
 func TestCorruptCheckpointsOnAllNodes(t *testing.T) {
 	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
-		g, files := s.group(), map[int][]string{}
-		s.Stop(3) // it rejoins with a snapshot, whose copy the scrubber writes
-		testkit.NoErr(s.t, s.Disk(3).RemoveAll(inproc.DataDir))
-		s.Start(3)
-		s.wantHealed(1)
+		files := map[int][]string{}
 		for node := 1; node <= 3; node++ {
-			for _, group := range []ident.RaftGroupID{g, ident.MetaRaftGroup} {
-				if node != 3 {
-					s.takeCheckpoint(node, group)
-				}
-				files[node] = append(files[node], s.checkpointFile(node, group))
-			}
+			files[node] = []string{s.takeCheckpoint(node, s.group()), s.takeCheckpoint(node, ident.MetaRaftGroup)}
 		}
-		time.Sleep(2 * time.Minute)
 
 		s.Stop(1, 2, 3)
 		for node, names := range files {
@@ -212,13 +197,23 @@ func TestCorruptCheckpointsOnAllNodes(t *testing.T) {
 			}
 		}
 		s.Start(1, 2, 3)
-		s.wantHealed(1)
+		s.wantHealed(0)
 		for node, names := range files {
 			if n := damageOf(s.t, s.broker(node))["checkpoint"]; n != 2 {
 				s.t.Errorf("node %d has counted %v corrupt checkpoints", node, n)
 			}
 			testkit.NoErr(s.t, testkit.Must(checkpoint.Load(s.Disk(node), path.Dir(names[0]))).Corruption)
 		}
+	})
+}
+
+// The checkpoint of a snapshot or of an older release has none.
+func TestScrubWritesTheCopyOfACheckpoint(t *testing.T) {
+	withSectorSite(t, 1, smallValue, func(s *sectorSite) {
+		name := s.takeCheckpoint(1, s.group()) + ".copy"
+		testkit.NoErr(s.t, s.Disk(1).Remove(name))
+		time.Sleep(2 * time.Minute)
+		testkit.Must(s.Disk(1).Stat(name))
 	})
 }
 
@@ -341,7 +336,7 @@ func TestRestartWhileTwoReplicasAreReplaced(t *testing.T) {
 		s.Crash(1)
 		time.Sleep(5 * time.Second)
 		for _, node := range []int{2, 3} {
-			replace := &metadata.ReplaceReplica{RaftGroup: g, Replica: s.parts(node).host.Replica(g).ID(), Reason: "corrupt"}
+			replace := &metadata.ReplaceReplica{RaftGroup: g, Replica: s.parts(node).host.Replica(g).ID()}
 			testkit.Must(s.parts(node).controller.Submit(s.t.Context(), replace))
 		}
 		time.Sleep(time.Second)

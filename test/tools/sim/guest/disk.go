@@ -337,7 +337,10 @@ func (m *mount) Remove(name string) error {
 }
 
 func (m *mount) RemoveAll(name string) error {
-	return m.name(name, func() error { return m.MemFS.RemoveAll(name) })
+	return m.name(name, func() error {
+		m.d.remap(wholeFile(name))
+		return m.MemFS.RemoveAll(name)
+	})
 }
 
 func (m *mount) MkdirAll(name string, perm os.FileMode) error {

@@ -33,11 +33,13 @@ func (d *disk) isUnreadable(e extent) bool {
 	return slices.ContainsFunc(d.unreadable, e.overlaps)
 }
 
-// remap makes the sectors of e readable, as a drive does when they are written.
+// remap makes the sectors of e readable, as a drive does when they are written. e may be a directory that is replaced.
 func (d *disk) remap(e extent) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.unreadable = slices.DeleteFunc(d.unreadable, e.overlaps)
+	d.unreadable = slices.DeleteFunc(d.unreadable, func(bad extent) bool {
+		return bad.overlaps(e) || strings.HasPrefix(bad.file, e.file+"/")
+	})
 }
 
 func (e extent) overlaps(o extent) bool {
@@ -55,9 +57,13 @@ func contents(mem *vfs.MemFS, name string) []byte {
 // badSector chooses a sector or a block of data, which is the beginning of a file.
 func badSector(rng *rand.Rand, name string, data []byte) badExtent {
 	size := []int{512, vfs.BlockBytes}[rng.IntN(2)]
-	at := rng.IntN(len(data)) / size * size
-	bad := badExtent{extent: extent{name, at, min(size, len(data)-at)}}
-	bad.kind, bad.data = []string{"zeroed", "garbled", "misdirected", "unreadable"}[rng.IntN(4)], make([]byte, bad.size)
+	at, kind := rng.IntN(len(data)), []string{"zeroed", "garbled", "misdirected", "unreadable"}[rng.IntN(4)]
+	if kind == "unreadable" {
+		size = vfs.BlockBytes // the kernel reads whole blocks
+	}
+	at = at / size * size
+	bad := badExtent{extent: extent{name, at, min(size, len(data)-at)}, kind: kind}
+	bad.data = make([]byte, bad.size)
 
 	switch bad.kind {
 	case "garbled":

@@ -143,9 +143,13 @@ func (s *backfillSite) leadIncomplete() {
 	s.t.Helper()
 	s.wipeHeld(3)
 	s.leaveFree(nearlyFull, 1, 2)
-	s.await("node 3 leads", func() error {
-		if leader, err := s.Leader("t", 0); leader != 3 {
-			return fmt.Errorf("node %d leads: %w", leader, err)
+
+	// Node 3 may hand the leadership back once, before it has heard that a disk is full.
+	s.await("node 3 keeps the leadership", func() error {
+		before := s.parts(3).host.Replica(s.g).Status().Term
+		time.Sleep(2 * time.Second)
+		if leader, err := s.Leader("t", 0); leader != 3 || s.parts(3).host.Replica(s.g).Status().Term != before {
+			return fmt.Errorf("node %d leads after term %d: %w", leader, before, err)
 		}
 		return nil
 	})

@@ -31,36 +31,41 @@ type ClonedOffset struct {
 	Metadata    string `json:"metadata,omitempty"`
 }
 
-// ReadClonedGroups returns the offsets in a topic from the blob of a shard. partitions has the topic's Raft groups, in
-// order. Offsets of open transactions are left out.
-func ReadClonedGroups(blob []byte, topic string, partitions []ident.RaftGroupID) ([]ClonedGroup, error) {
+// ReadClonedGroups returns the offsets in each of some topics from the blob of a shard. topics has their Raft groups,
+// in order. Offsets of open transactions are left out.
+func ReadClonedGroups(blob []byte, topics map[string][]ident.RaftGroupID) (map[string][]ClonedGroup, error) {
 	st, err := readState(blob)
 	if err != nil {
 		return nil, err
 	}
-	var all []ClonedGroup
-	add := func(group string, share bool, o ClonedOffset) {
+
+	byTopic := map[string][]ClonedGroup{}
+	add := func(topic, group string, share bool, o ClonedOffset) {
+		all := byTopic[topic]
 		if n := len(all); n == 0 || all[n-1].Group != group || all[n-1].Share != share {
 			all = append(all, ClonedGroup{Group: group, Share: share})
+			byTopic[topic] = all
 		}
 		all[len(all)-1].Offsets = append(all[len(all)-1].Offsets, o)
 	}
-	st.offsets.Scan(func(key string, o *Offset) bool {
-		if k := decodeKey(key); k.topic == topic && k.partition >= 0 && int(k.partition) < len(partitions) {
-			add(k.group, false, ClonedOffset{k.partition, o.Offset, o.LeaderEpoch, o.Metadata})
+	for key, o := range st.offsets.Scan {
+		if k := decodeKey(key); k.partition >= 0 && int(k.partition) < len(topics[k.topic]) {
+			add(k.topic, k.group, false, ClonedOffset{k.partition, o.Offset, o.LeaderEpoch, o.Metadata})
 		}
-		return true
-	})
-	numbers := make(map[ident.RaftGroupID]int32, len(partitions))
-	for i, g := range partitions {
-		numbers[g] = int32(i)
+	}
+
+	names := map[ident.RaftGroupID]offsetKey{}
+	for topic, partitions := range topics {
+		for i, g := range partitions {
+			names[g] = offsetKey{topic: topic, partition: int32(i)}
+		}
 	}
 	for group, p := range st.shareStateFrom("") {
-		if number, ok := numbers[p.Partition]; ok {
-			add(group, true, ClonedOffset{Partition: number, Offset: p.Start, LeaderEpoch: -1})
+		if k, ok := names[p.Partition]; ok {
+			add(k.topic, group, true, ClonedOffset{Partition: k.partition, Offset: p.Start, LeaderEpoch: -1})
 		}
 	}
-	return all, nil
+	return byTopic, nil
 }
 
 // ReplaceOffsets deletes all offsets in a topic that does not exist or is closed, and then commits those of these

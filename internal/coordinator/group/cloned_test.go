@@ -16,7 +16,8 @@ func clonedGroupOf(t *testing.T, c *Coordinator, topic string) []ClonedGroup {
 	t.Helper()
 	var blob bytes.Buffer
 	testkit.Must(c.sm.view().WriteTo(&blob))
-	return testkit.Must(ReadClonedGroups(blob.Bytes(), topic, []ident.RaftGroupID{7, 8}))
+	topics := map[string][]ident.RaftGroupID{"new": {7, 8}, "other": {9, 10}}
+	return testkit.Must(ReadClonedGroups(blob.Bytes(), topics))[topic]
 }
 
 // TestReplaceOffsets: offsets of an earlier attempt go, and those of a topic that exists stay (rule K1).

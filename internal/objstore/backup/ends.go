@@ -96,8 +96,10 @@ func (b *Service) watchAll(ctx context.Context, topics []*metadata.Topic) (all w
 }
 
 func (b *Service) serveWatch(ctx context.Context, topics []watchedTopic) (a watchAnswer, _ error) {
+	partitions := map[string][]ident.RaftGroupID{}
 	for _, t := range topics {
 		b.watch(t.RaftGroups)
+		partitions[t.Name] = t.RaftGroups
 	}
 	for _, shard := range b.opt.Metadata.Image().Coordinators {
 		r := b.opt.Host.Replica(shard.RaftGroup)
@@ -108,16 +110,16 @@ func (b *Service) serveWatch(ctx context.Context, topics []watchedTopic) (a watc
 		if err != nil {
 			continue
 		}
+		offsets, err := group.ReadClonedGroups(blob, partitions)
+		if err != nil {
+			continue
+		}
 		for _, t := range topics {
 			// The offsets may be gone already if another request has deleted the topic.
 			if ctx.Err() != nil || len(t.RaftGroups) == 0 || b.opt.Metadata.Image().Partition(t.RaftGroups[0]) == nil {
 				continue
 			}
-			offsets, err := group.ReadClonedGroups(blob, t.Name, t.RaftGroups)
-			if err != nil {
-				break
-			}
-			text, _ := json.Marshal(append([]group.ClonedGroup{}, offsets...)) // it has only numbers and strings
+			text, _ := json.Marshal(append([]group.ClonedGroup{}, offsets[t.Name]...)) // it has only numbers and strings
 			a.add(t.RaftGroups[0], shard.RaftGroup, text)
 		}
 	}

@@ -81,7 +81,9 @@ func (s *source) offsetsIn(ctx context.Context, m *layout.Manifest) ([]group.Clo
 	if err != nil {
 		return nil, err
 	}
-	return group.ReadClonedGroups(blob, s.topic.Name, metadata.RaftGroupsOf(s.topic.Partitions))
+	byTopic, err := group.ReadClonedGroups(blob,
+		map[string][]ident.RaftGroupID{s.topic.Name: metadata.RaftGroupsOf(s.topic.Partitions)})
+	return byTopic[s.topic.Name], err
 }
 
 // read finds the backups of the partitions and reads the offsets.

@@ -110,6 +110,7 @@ func allocator(stack []uintptr) string {
 		switch {
 		case hasAnyPrefix(function, outsideNodes):
 			return ""
+		case strings.HasPrefix(function, "base/ordered."): // a map counts for its owner
 		case function != frame.Function:
 			return mark + function
 		case !more:

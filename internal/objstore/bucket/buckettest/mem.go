@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sort"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"chronik/internal/base/ordered"
 	"chronik/internal/objstore/bucket"
 )
 
@@ -39,7 +39,7 @@ type Mem struct {
 	Date func() time.Time
 
 	mu      sync.Mutex
-	objects map[string]memObject
+	objects ordered.Map[string, memObject]
 	fault   func(op Op, name string) error
 	garble  func(name string, off int64, p []byte)
 	ro      bool
@@ -54,7 +54,7 @@ type memObject struct {
 }
 
 // NewMem returns an empty bucket.
-func NewMem() *Mem { return &Mem{Date: time.Now, objects: map[string]memObject{}, calls: map[Op]int{}} }
+func NewMem() *Mem { return &Mem{Date: time.Now, calls: map[Op]int{}} }
 
 // Fault sets a function that runs before every call takes effect. If it returns an error, the call fails with
 // it (see ErrHang). nil removes the function.
@@ -82,26 +82,26 @@ func (m *Mem) ReadOnly(ro bool) {
 func (m *Mem) Flip(name string, at int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := m.objects[name]
+	o := m.objects.Value(name)
 	o.data = bytes.Clone(o.data)
 	o.data[at] ^= 1
-	m.objects[name] = o
+	m.objects.Set(name, o)
 }
 
 // Cut shortens a stored object.
 func (m *Mem) Cut(name string, to int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := m.objects[name]
+	o := m.objects.Value(name)
 	o.data = o.data[:to:to]
-	m.objects[name] = o
+	m.objects.Set(name, o)
 }
 
 // Lose removes a stored object without a call of Delete.
 func (m *Mem) Lose(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.objects, name)
+	m.objects.Delete(name)
 }
 
 // Archive moves the stored objects whose names begin with prefix to an archive class, or back. A write replaces such an
@@ -109,10 +109,10 @@ func (m *Mem) Lose(name string) {
 func (m *Mem) Archive(prefix string, archived bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for name, o := range m.objects {
+	for name, o := range m.objects.Copy().Scan {
 		if strings.HasPrefix(name, prefix) {
 			o.archived = archived
-			m.objects[name] = o
+			m.objects.Set(name, o)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (m *Mem) Archive(prefix string, archived bool) {
 func (m *Mem) Bytes(name string) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.objects[name].data
+	return m.objects.Value(name).data
 }
 
 // Names returns the names that begin with prefix, sorted.
@@ -129,12 +129,13 @@ func (m *Mem) Names(prefix string) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var names []string
-	for n := range m.objects {
-		if strings.HasPrefix(n, prefix) {
-			names = append(names, n)
+	m.objects.Ascend(prefix, func(name string, _ memObject) bool {
+		if !strings.HasPrefix(name, prefix) {
+			return false
 		}
-	}
-	sort.Strings(names)
+		names = append(names, name)
+		return true
+	})
 	return names
 }
 
@@ -189,7 +190,7 @@ func (m *Mem) ReadAt(ctx context.Context, name string, p []byte, off int64) (int
 		return 0, opError("read", name, err)
 	}
 	m.mu.Lock()
-	o, ok := m.objects[name]
+	o, ok := m.objects.Get(name)
 	garble := m.garble
 	m.mu.Unlock()
 	if !ok {
@@ -227,11 +228,11 @@ func (m *Mem) store(ctx context.Context, op Op, name string, data []byte) error 
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, ok := m.objects[name]; ok && op == OpPutIfAbsent {
+	if _, ok := m.objects.Get(name); ok && op == OpPutIfAbsent {
 		return opError("write", name, bucket.ErrExists)
 	}
 	name = strings.Clone(name) // a heap profile then counts it for the store
-	m.objects[name] = memObject{data: bytes.Clone(data), modified: m.Date()}
+	m.objects.Set(name, memObject{data: bytes.Clone(data), modified: m.Date()})
 	return nil
 }
 
@@ -242,14 +243,14 @@ func (m *Mem) Copy(ctx context.Context, from, to string) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o, ok := m.objects[from]
+	o, ok := m.objects.Get(from)
 	if !ok {
 		return opError("copy", from, bucket.ErrNotFound)
 	}
 	if o.archived {
 		return opError("copy", from, bucket.ErrArchived)
 	}
-	m.objects[to] = memObject{data: o.data, modified: m.Date()} // no call changes stored bytes in place
+	m.objects.Set(to, memObject{data: o.data, modified: m.Date()}) // no call changes stored bytes in place
 	return nil
 }
 
@@ -260,7 +261,7 @@ func (m *Mem) List(ctx context.Context, dir string, fn func(bucket.Object) error
 	}
 	for _, name := range m.Names(dir) {
 		m.mu.Lock()
-		o, ok := m.objects[name]
+		o, ok := m.objects.Get(name)
 		m.mu.Unlock()
 		if !ok {
 			continue
@@ -295,6 +296,6 @@ func (m *Mem) Delete(ctx context.Context, name string) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.objects, name)
+	m.objects.Delete(name)
 	return nil
 }

@@ -49,6 +49,12 @@ func WriteCopy(fs vfs.FS, dir string) error {
 	return nil
 }
 
+// CheckCopy reads the copy of dir's checkpoint.
+func CheckCopy(fs vfs.FS, dir string) error {
+	_, err := readFile(fs, path.Join(dir, CopyName))
+	return err
+}
+
 // hasCopy reports whether the disk has a copy that equals dir's checkpoint.
 func hasCopy(fs vfs.FS, dir string) bool {
 	original, err := Open(fs, dir)

@@ -239,9 +239,13 @@ func (r *Replica) ScrubCheckpoint(ctx context.Context, limit func(context.Contex
 	isCopied, err := checkpoint.Scrub(fs, dir, func(n int) error { return limit(ctx, n) })
 	if err == nil && !isCopied {
 		r.dir.Exclusively(func() {
-			if !r.dying.Load() {
-				err = checkpoint.WriteCopy(fs, dir)
+			if r.dying.Load() {
+				return
 			}
+			if cause := checkpoint.CheckCopy(fs, dir); checkpoint.IsCorrupt(cause) {
+				r.log.Warn("the copy of a checkpoint is corrupt, or a power loss has torn it", "err", cause)
+			}
+			err = checkpoint.WriteCopy(fs, dir)
 		})
 	}
 	switch {

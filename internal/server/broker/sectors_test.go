@@ -18,6 +18,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -213,7 +214,14 @@ func TestScrubWritesTheCopyOfACheckpoint(t *testing.T) {
 		name := s.takeCheckpoint(1, s.group()) + ".copy"
 		testkit.NoErr(s.t, s.Disk(1).Remove(name))
 		time.Sleep(2 * time.Minute)
-		testkit.Must(s.Disk(1).Stat(name))
+		testkit.NoErr(s.t, checkpoint.CheckCopy(s.Disk(1), path.Dir(name)))
+
+		s.zero(1, name, nil, 100)
+		time.Sleep(2 * time.Minute)
+		testkit.NoErr(s.t, checkpoint.CheckCopy(s.Disk(1), path.Dir(name)))
+		if n := s.logged("the copy of a checkpoint is corrupt, or a power loss has torn it"); n != 1 {
+			s.t.Errorf("%d warnings, want one for the corrupt copy and none for the missing one", n)
+		}
 	})
 }
 
@@ -280,6 +288,8 @@ func TestEntryWithoutACopyStopsOnlyItsPartition(t *testing.T) {
 			s.t.Fatalf("health has %+v", all)
 		}
 		testkit.Golden(s.t, "problem", all[at].Text+"\n"+all[at].Advice, testkit.MaskPattern(`entry \d+`, "entry <n>"))
+		at = slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.NoLeader })
+		testkit.Golden(s.t, "no leader", all[at].Advice)
 
 		s.Start(3)
 		s.wantHealed(0)
@@ -409,6 +419,36 @@ func TestSingleReplicaIsSavedAfterItsLogWasBeyondRepair(t *testing.T) {
 		if !slices.ContainsFunc(rep.Losses, func(l restore.Loss) bool { return l.RaftGroup == "single-0" }) {
 			s.t.Errorf("the report does not say that later records may be lost: %+v", rep.Losses)
 		}
+	})
+}
+
+func TestRecoveryWithoutAnIdentityNamesOtherSources(t *testing.T) {
+	withSectorSite(t, 1, smallValue, func(s *sectorSite) {
+		s.Stop(1)
+		s.zero(1, "store.id", nil, 512)
+		s.zero(1, "store.id.copy", nil, 512)
+
+		_, err := restore.Recover(s.t.Context(), restore.RecoverOptions{FS: s.Disk(1), Dir: inproc.DataDir})
+		testkit.WantErr(s.t, err, identity.ErrCorrupt)
+		testkit.Golden(s.t, "hint", hint.Of(err))
+	})
+}
+
+func TestCorruptMetadataOnAllNodesNamesTheRunbook(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		files := map[int]string{}
+		for node := 1; node <= 3; node++ {
+			files[node] = s.takeCheckpoint(node, ident.MetaRaftGroup)
+		}
+		s.Stop(1, 2, 3)
+		for node, name := range files {
+			s.zero(node, name, nil, 100)
+			s.zero(node, name+".copy", nil, 100)
+		}
+
+		s.Start(1, 2, 3)
+		time.Sleep(30 * time.Second)
+		testkit.Golden(s.t, "reason", s.parts(1).member.MetadataWait(), testkit.MaskPattern(`\S+/checkpoint`, "<file>"))
 	})
 }
 

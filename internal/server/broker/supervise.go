@@ -142,7 +142,7 @@ func (b *Broker) runNodes(ctx context.Context, n *openNode) error {
 		n.stopRequested = ctx.Err() != nil
 		restored := !n.stopRequested && errors.Is(err, membership.ErrRestored)
 		if restored {
-			n.log.Warn("data directory is a restored copy: it gets a new identity", "err", err)
+			n.log.Warn("data directory is a restored copy, or has lost writes: it gets a new identity", "err", err)
 			n.exports.store.renewOnClose = true
 		}
 

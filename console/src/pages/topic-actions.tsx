@@ -154,8 +154,8 @@ function EmptyDialog(props: Props & { close: () => void }) {
     >
       {policy === "compact" && (
         <p class="notice warning">
-          <strong>This topic is only compacted, so it keeps the last record of each key.</strong> To empty it, <a href={`${topicLink(topic)}/settings?setting=cleanup.policy`}>set cleanup.policy</a> to
-          compact,delete first. Afterwards set it back to compact, or else retention.ms removes old keys.
+          <strong>This topic is only compacted, so it keeps the last record of each key.</strong> To empty it, first set retention.ms and retention.bytes to -1, so that retention deletes
+          no old keys. Then <a href={`${topicLink(topic)}/settings?setting=cleanup.policy`}>set cleanup.policy</a> to compact,delete. Set all three back afterwards.
         </p>
       )}
     </Question>

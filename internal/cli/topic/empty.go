@@ -15,7 +15,8 @@ const emptyLong = "Remove all records of a topic. It keeps its partitions, its s
 	"New records continue with the next offsets. A consumer that has not read all records loses them, and continues " +
 	"as its auto.offset.reset says. The command warns of such groups. `chronik topic delete-records` deletes only " +
 	"the records before an offset or a time.\n\n" +
-	"A topic with cleanup.policy=compact cannot be emptied. Set compact,delete first, and compact afterwards.\n\n" +
+	"A topic with cleanup.policy=compact cannot be emptied. First set retention.ms and retention.bytes to -1, so " +
+	"that retention deletes no old keys, and the policy to compact,delete. Set all three back afterwards.\n\n" +
 	ui.ConsentLong
 
 func newEmpty(b *connect.Bootstrap) *cobra.Command {

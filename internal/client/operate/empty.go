@@ -70,7 +70,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 			"To delete records, set its cleanup.policy to compact,delete first", topic),
 			"chronik topic alter "+topic+" --config retention.ms=-1 --config retention.bytes=-1 --config "+
 				"cleanup.policy=compact,delete; without the first two, retention would delete old keys; afterwards "+
-				"set the policy back to compact")
+				"set all three back, the policy first")
 	}
 	if err != nil {
 		return out, topicError(r.action, topic, acl.Delete, err, "")

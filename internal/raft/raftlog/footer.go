@@ -9,17 +9,20 @@ import (
 )
 
 // A footer has one record per frame, in the file's order, with consecutive LSNs.
-// The record of an append without references is complete. The other records
-// have only position and owner: open reads those frames.
+// The record of an append without references is complete. Open reads the other frames. In a file with stripes, the
+// frequent ones among them have an outline in case that fails: appends with references, relocations of entries, and
+// trims. The other records have only position and owner.
 //
 //	tag      1 byte, bits below
 //	replica  uvarint: number of the replica within the footer, in order of appearance
 //	         footNew: uvarint replica id, uvarint group id
 //	size     uvarint: frame size / 8
 //	         footStripe: uvarint distance from the frame before / 8
+//	kind     footOutline: 1 byte. A relocation has only the entries
+//	trims    uvarint base, uvarint its term
 //	appends  unless footSameVote: uvarint term, uvarint vote
 //	         varint: commit less the replica's previous commit
-//	         uvarint: number of entries; if not 0:
+//	entries  uvarint: number of entries; if not 0:
 //	           unless footNext: uvarint first index
 //	           footSameTerm: all have the term of the replica's last entry; else
 //	           uvarint spans, each uvarint n, uvarint term, uvarint bytes
@@ -30,6 +33,7 @@ const (
 	footNext                 // first index follows the last one
 	footSameTerm             // one span, of the last entry's term
 	footStripe               // the frame begins a stripe; else it follows the one before
+	footOutline              // the record has all but payloads and references
 	footKnown    = 1<<iota - 1
 )
 
@@ -37,9 +41,9 @@ const (
 // of term, open reads the frame.
 const maxFooterSpans = 8
 
-// maxFooterRecord is the largest record: tag, replica, new (2), size, vote (2),
+// maxFooterRecord is the largest record: tag, replica, new (2), size, kind, vote (2),
 // commit, n, first, spans count, spans. Size and distance have at most five bytes each.
-const maxFooterRecord = 1 + 10*(1+2+1+2+1+1+1+1+3*maxFooterSpans)
+const maxFooterRecord = 2 + 10*(1+2+1+2+1+1+1+1+3*maxFooterSpans)
 
 // footReplica is the previous record of a replica. The next one is encoded relative to it.
 type footReplica struct {
@@ -56,11 +60,27 @@ type footer struct {
 	replicas []footReplica
 	number   map[ident.ReplicaID]int
 	end      int64 // of the last frame
+	// hasStripes is known from the first frame on, which lies behind the header of a stripe.
+	hasStripes bool
 }
 
 func (w *footer) reset() {
 	w.buf, w.replicas, w.number = w.buf[:0], w.replicas[:0], make(map[ident.ReplicaID]int)
-	w.end = dataOffset
+	w.end, w.hasStripes = dataOffset, false
+}
+
+// detail returns footAppend, footOutline, or 0 for a frame whose record has only its position and its owner.
+func (w *footer) detail(f *frame) byte {
+	isAppend := f.kind == kindAppend && f.install == nil
+	movesEntries := f.kind == kindRelocate && f.flags&^hasReferences == 0
+	switch {
+	case len(f.spans) > maxFooterSpans:
+	case isAppend && f.flags&hasReferences == 0:
+		return footAppend
+	case w.hasStripes && (isAppend || movesEntries || f.kind == kindTrim):
+		return footOutline
+	}
+	return 0
 }
 
 // add appends f's record.
@@ -75,12 +95,13 @@ func (w *footer) add(f *frame) {
 	}
 	if f.off > w.end {
 		tag |= footStripe
+		w.hasStripes = true
 	}
 	r := &w.replicas[i]
-	compact := f.kind == kindAppend && f.install == nil && len(f.refs) == 0 && len(f.spans) <= maxFooterSpans
-	if compact {
-		tag |= footAppend
-		if f.hs.Term == r.hs.Term && f.hs.Vote == r.hs.Vote {
+	detail := w.detail(f)
+	if detail != 0 {
+		tag |= detail
+		if f.kind == kindAppend && f.hs.Term == r.hs.Term && f.hs.Vote == r.hs.Vote {
 			tag |= footSameVote
 		}
 		if f.first == r.last+1 {
@@ -101,7 +122,18 @@ func (w *footer) add(f *frame) {
 		w.buf = binary.AppendUvarint(w.buf, uint64((f.off-w.end)/frameAlign))
 	}
 	w.end = f.end()
-	if compact {
+
+	if detail == footOutline {
+		w.buf = append(w.buf, f.kind)
+	}
+	switch {
+	case detail == 0:
+	case f.kind == kindTrim:
+		w.buf = binary.AppendUvarint(w.buf, uint64(f.base))
+		w.buf = binary.AppendUvarint(w.buf, uint64(f.baseTerm))
+	case f.kind == kindRelocate:
+		w.addEntries(tag, r, f)
+	default:
 		w.addAppend(tag, r, f)
 	}
 }
@@ -113,6 +145,10 @@ func (w *footer) addAppend(tag byte, r *footReplica, f *frame) {
 	}
 	w.buf = binary.AppendVarint(w.buf, int64(f.hs.Commit)-int64(r.hs.Commit))
 	r.hs = f.hs
+	w.addEntries(tag, r, f)
+}
+
+func (w *footer) addEntries(tag byte, r *footReplica, f *frame) {
 	w.buf = binary.AppendUvarint(w.buf, uint64(f.n))
 	if f.n == 0 {
 		return
@@ -125,17 +161,25 @@ func (w *footer) addAppend(tag byte, r *footReplica, f *frame) {
 		for _, s := range f.spans {
 			w.buf = binary.AppendUvarint(w.buf, uint64(s.n))
 			w.buf = binary.AppendUvarint(w.buf, uint64(s.term))
-			w.buf = binary.AppendUvarint(w.buf, uint64(s.bytes))
+			w.buf = binary.AppendUvarint(w.buf, uint64(min(int64(s.bytes), f.size)))
 		}
 	}
 	r.last, r.term = f.first+ident.Index(f.n)-1, f.lastTerm
 }
 
 // footFrame is a frame as decoded from the footer. read: it must be read from the
-// file, and only off, size, lsn, group and replica are set.
+// file. Without an outline, only off, size, lsn, group and replica are set.
 type footFrame struct {
 	frame
 	read bool
+}
+
+// outline returns the frame without its payloads and references, or nil if the record does not have that.
+func (f *footFrame) outline() *frame {
+	if f.kind == 0 {
+		return nil
+	}
+	return &f.frame
 }
 
 // decodeFooter gives the frames of a sealed file to fn, in order. The frames, or their stripes,
@@ -178,6 +222,8 @@ func decodeFooter(b []byte, firstLSN uint64, end int64, fn func(*footFrame) erro
 		f.read = tag&footAppend == 0
 		if !f.read {
 			decodeFootAppend(&r, tag, of, &f.frame)
+		} else if tag&footOutline != 0 {
+			decodeFootOutline(&r, tag, of, &f.frame)
 		}
 		if err := r.Err(); err != nil {
 			return 0, fmt.Errorf("footer record of frame %d: %w", lsn, err)
@@ -197,6 +243,21 @@ func decodeFooter(b []byte, firstLSN uint64, end int64, fn func(*footFrame) erro
 	return lsn - 1, nil
 }
 
+func decodeFootOutline(r *codec.Reader, tag byte, of *footReplica, f *frame) {
+	switch f.kind = r.U8("kind"); f.kind {
+	case kindAppend:
+		decodeFootAppend(r, tag, of, f)
+		f.flags |= hasReferences // so it gives the same record again
+	case kindRelocate:
+		decodeFootEntries(r, tag, of, f)
+	case kindTrim:
+		f.flags = hasBase
+		f.base, f.baseTerm = ident.Index(r.Uvarint("base")), ident.Term(r.Uvarint("term of the base"))
+	default:
+		r.Fail(r.Offset(), "outline of the kind %d", f.kind)
+	}
+}
+
 func decodeFootAppend(r *codec.Reader, tag byte, of *footReplica, f *frame) {
 	f.kind, f.flags = kindAppend, hasHardState
 	if tag&footSameVote == 0 {
@@ -205,6 +266,10 @@ func decodeFootAppend(r *codec.Reader, tag byte, of *footReplica, f *frame) {
 	}
 	of.hs.Commit += ident.Index(r.Varint("commit"))
 	f.hs = of.hs
+	decodeFootEntries(r, tag, of, f)
+}
+
+func decodeFootEntries(r *codec.Reader, tag byte, of *footReplica, f *frame) {
 	n := r.Uvarint("entries")
 	// Each entry takes its header in the frame.
 	if n > uint64(f.size)/entryHeaderBytes {

@@ -218,6 +218,30 @@ func TestFooterRoundTrip(t *testing.T) {
 	}
 }
 
+// A scan rebuilds the footer from the frames that a recap describes.
+func TestOutlinesGiveTheSameFooter(t *testing.T) {
+	var written, rebuilt footer
+	written.reset()
+	rebuilt.reset()
+	off := dataOffset + stripeLead(0)
+	for _, f := range allKinds() {
+		f.off, off = off, off+f.size
+		written.add(&f)
+	}
+
+	outlines := 0
+	testkit.Must(decodeFooter(written.buf, 100, stripeEnd(off), func(f *footFrame) error {
+		if f.read && f.outline() != nil {
+			outlines++
+		}
+		rebuilt.add(&f.frame)
+		return nil
+	}))
+	if outlines != 2 || !reflect.DeepEqual(rebuilt.buf, written.buf) {
+		t.Errorf("%d outlines, and the footer %x, want %x", outlines, rebuilt.buf, written.buf)
+	}
+}
+
 // A file with any change opens or is refused. Opening never panics, and an opened log can be used.
 func FuzzOpenFile(f *testing.F) {
 	testkit.AddCorpus(f)

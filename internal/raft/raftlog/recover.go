@@ -284,6 +284,8 @@ func (l *Log) replayFooter(f *logFile, s *seal) error {
 			l.apply(f, &full)
 		case !errors.Is(err, ErrCorrupt):
 			return err
+		case fr.outline() != nil:
+			l.apply(f, fr.outline())
 		case fr.size == frameHeaderBytes:
 			// no body: a remove record. It needs no data, and the footer names the replica
 			l.apply(f, &frame{kind: kindRemove, replica: fr.replica, group: fr.group})

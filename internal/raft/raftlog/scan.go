@@ -17,7 +17,7 @@ type badSpot struct {
 	kind     uint8
 	group    ident.RaftGroupID
 	replica  ident.ReplicaID
-	// outline has all of an append but its payloads, if a recap has that.
+	// outline is the frame without its payloads and references, if a recap has that.
 	outline *frame
 	// started: the bytes begin like a frame of this file's present use. Otherwise
 	// the log may simply end here.

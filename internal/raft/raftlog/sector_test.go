@@ -222,6 +222,43 @@ func TestLostWriteKeepsItsVoteAndIsRestored(t *testing.T) {
 	})
 }
 
+// Rule X2. The second hole needs the footer that the scan has rebuilt over the first.
+func TestLostTrimAndRelocationQuarantineNothing(t *testing.T) {
+	for _, sealed := range []bool{false, true} {
+		withStripes(t, func(s *striped) {
+			s.write(5, 100, 100, 5000)
+			want, from := s.want.replicas[5], int64(len(s.file()))
+			s.Trim(5, 2)
+			s.write(6, 5000)
+			check(s.t, s.Replica(5).Restore(want.log[1:2]))
+			to := int64(len(s.file()))
+			s.write(6, 9000, 9000)
+			s.write(5, 5000, 100)
+			if sealed {
+				closeLog(s.t, s.Log)
+			}
+
+			bad := s.file()
+			clear(bad[from:to])
+			clear(bad[s.blockOf(5):][:2*block])
+			l := testkit.Must(OpenReadOnly(stripedOptions(disk(s.t, map[string][]byte{logPath(2): bad}))))
+			defer closeLog(s.t, l)
+			check(s.t, l.Damage(5))
+			v := l.Replica(5)
+			if v.FirstIndex() != 3 || v.LastIndex() != 6 || v.HardState() != s.want.replicas[5].hs {
+				s.t.Fatalf("the entries %d to %d, with %+v", v.FirstIndex(), v.LastIndex(), v.HardState())
+			}
+			for i := ident.Index(3); i <= 6; i++ {
+				_, err := v.Entries(i, i+1, 0)
+				_, isLost := errors.AsType[*LostError](err)
+				if term := testkit.Must(v.Term(i)); isLost != (i%2 == 1) || term != ident.Term(i) {
+					s.t.Errorf("entry %d has the term %d: %v", i, term, err)
+				}
+			}
+		})
+	}
+}
+
 // Rule X2: a hole of any size is no torn end, and forgets no vote.
 func TestHoleIsKnownOrRefused(t *testing.T) {
 	withStripes(t, func(s *striped) {

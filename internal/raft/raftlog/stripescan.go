@@ -141,10 +141,9 @@ func (sc *stripeScan) recapped(next *stripe) (missing []footFrame) {
 func (f *footFrame) badSpot() badSpot {
 	spot := badSpot{
 		off: f.off, lsn: f.lsn, headerOK: true, group: f.group, replica: f.replica, started: true, what: beyondParity,
+		outline: f.outline(),
 	}
-	if !f.read {
-		spot.outline = &f.frame
-	} else if f.size == frameHeaderBytes {
+	if f.size == frameHeaderBytes {
 		spot.kind = kindRemove
 	}
 	return spot

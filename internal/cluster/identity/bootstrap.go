@@ -67,7 +67,8 @@ func Decide(s Situation) Action {
 		return act
 	}
 	if s.Me.JoinOnly || len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node) {
-		return wait(others(s), "this data directory may only join: waiting for a member of the cluster")
+		return wait(others(s), "this data directory may only join: waiting for a member of the cluster (if no node is "+
+			"one any more, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost)")
 	}
 	if missing := absent(s, s.Peers); len(missing) > 0 {
 		return wait(missing, "founding needs every configured peer: waiting for nodes %v", missing)

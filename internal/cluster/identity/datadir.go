@@ -158,6 +158,11 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	if isCorrupt(err) {
 		s.corruption = err
 		c, err = read(s.fs, path.Join(s.dir, fileName))
+	} else if errors.Is(err, fs.ErrNotExist) {
+		if copied := s.copyOfMissing(node); copied != nil {
+			s.corruption = err
+			c, err = copied, nil
+		}
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -183,6 +188,21 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	}
 	s.c = *c
 	return s.confirmLog()
+}
+
+// copyOfMissing returns the copy of store.id if only that file is gone, as after fsck. It returns nil for a directory
+// that an operator has emptied, or has given to another node.
+func (s *DataDir) copyOfMissing(node ident.NodeID) *content {
+	c, err := readOne(s.fs, path.Join(s.dir, fileName+copySuffix))
+	if err != nil || c.State != Member || c.Node != node {
+		return nil
+	}
+	for _, dir := range []string{c.Raftlog.path(s.dir, c.DirectoryID), path.Join(s.dir, "replicas")} {
+		if _, err := s.fs.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	}
+	return c
 }
 
 // writeWithCopy replaces store.id or the owner of a log. No peer can restore it, so it has a copy. That is written

@@ -343,10 +343,8 @@ func (r *recoverer) openMeta() (*salvage.Loaded, error) {
 		}
 		errs = append(errs, errors.Join(fmt.Errorf("replica %d contains no metadata", m.Spec.Replica), l.Close()))
 	}
-	return nil, &hint.Error{
-		Msg: "the metadata in " + r.o.Dir + " cannot be read", Err: errors.Join(errs...),
-		Hint: "try another survivor's data directory, or 'chronik backup restore'",
-	}
+	cause := cmp.Or(errors.Join(errs...), errors.New("it has neither a readable Raft log nor a checkpoint"))
+	return nil, &hint.Error{Msg: "the metadata in " + r.o.Dir + " cannot be read", Err: cause, Hint: tryAnother}
 }
 
 // recoverGroup makes the group's new replica of the best that can be read, or an empty one.

@@ -233,7 +233,7 @@ func (r *raftCore) verifySelf() {
 }
 
 // ScrubCheckpoint reads the replica's checkpoint from the disk, and has a corrupt one written again. It also writes the
-// copy if that differs or is missing, as after a snapshot.
+// copy if that differs or is missing, as after a power loss.
 func (r *Replica) ScrubCheckpoint(ctx context.Context, limit func(context.Context, int) error) error {
 	fs, dir := r.h.opt.FS, r.dir.LivePath()
 	isCopied, err := checkpoint.Scrub(fs, dir, func(n int) error { return limit(ctx, n) })

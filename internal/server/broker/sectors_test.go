@@ -127,16 +127,21 @@ func (s *sectorSite) problems() []api.Problem {
 	return slices.DeleteFunc(all, func(p api.Problem) bool { return p.Level == api.LevelNote })
 }
 
-// wantHealed writes a record within 10 s. Then all nodes must have all records, with so many new replicas.
-func (s *sectorSite) wantHealed(replaced int) {
+func (s *sectorSite) awaitNoProblems() {
 	s.t.Helper()
-	s.add(1, smallValue)
 	s.env.Eventually(time.Minute, "the cluster is healthy", func() error {
 		if all := s.problems(); len(all) > 0 {
 			return fmt.Errorf("%+v", all)
 		}
 		return nil
 	})
+}
+
+// wantHealed writes a record within 10 s. Then all nodes must have all records, with so many new replicas.
+func (s *sectorSite) wantHealed(replaced int) {
+	s.t.Helper()
+	s.add(1, smallValue)
+	s.awaitNoProblems()
 
 	log := testkit.Must(s.Read("t", 0))
 	for i, want := range s.values {
@@ -165,6 +170,12 @@ func TestBadSectorsOnAllNodes(t *testing.T) {
 		"a single node":   {1, stripeValue, func(s *sectorSite, node int) { s.zero(node, ".log", s.values[2], 512) }},
 		"store.id":        {3, smallValue, func(s *sectorSite, node int) { s.zero(node, "store.id", nil, 512) }},
 		"large batches":   {3, placedValue, func(s *sectorSite, node int) { s.zero(node, ".seg", s.values[node+1], 512) }},
+		"the frames of large batches": {3, placedValue, func(s *sectorSite, node int) {
+			s.zero(node, ".log", s.values[node+1][placedValue-32:], 3*vfs.BlockBytes)
+		}},
+		"a missing store.id": {3, smallValue, func(s *sectorSite, node int) {
+			testkit.NoErr(s.t, s.Disk(node).Remove(path.Join(inproc.DataDir, "store.id")))
+		}},
 		"one copy of each entry": {3, stripeValue, func(s *sectorSite, node int) {
 			s.loseRecord(node, node)
 			s.loseRecord(node, node%3+1)
@@ -182,6 +193,18 @@ func TestBadSectorsOnAllNodes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A script for an older release does not know the copy.
+func TestCopyOfStoreIDAloneIsAnEmptyDirectory(t *testing.T) {
+	withSectorSite(t, 1, smallValue, func(s *sectorSite) {
+		s.Stop(1)
+		for _, name := range []string{"store.id", "raftlog", "replicas"} {
+			testkit.NoErr(s.t, s.Disk(1).RemoveAll(path.Join(inproc.DataDir, name)))
+		}
+		s.Start(1)
+		s.AwaitReady()
+	})
 }
 
 func TestCorruptCheckpointsOnAllNodes(t *testing.T) {
@@ -208,17 +231,34 @@ func TestCorruptCheckpointsOnAllNodes(t *testing.T) {
 	})
 }
 
-// The checkpoint of a snapshot or of an older release has none.
-func TestScrubWritesTheCopyOfACheckpoint(t *testing.T) {
-	withSectorSite(t, 1, smallValue, func(s *sectorSite) {
-		name := s.takeCheckpoint(1, s.group()) + ".copy"
-		testkit.NoErr(s.t, s.Disk(1).Remove(name))
-		time.Sleep(2 * time.Minute)
-		testkit.NoErr(s.t, checkpoint.CheckCopy(s.Disk(1), path.Dir(name)))
+func TestSnapshotHasACopyOfItsCheckpoint(t *testing.T) {
+	withSectorSite(t, 3, placedValue, func(s *sectorSite) {
+		s.Configure(func(cfg *config.Config) { cfg.Node.ScrubInterval = 0 })
+		s.Stop(3)
+		testkit.NoErr(s.t, s.Disk(3).RemoveAll(inproc.DataDir))
+		s.Start(3)
+		s.wantHealed(1)
+		for _, g := range []ident.RaftGroupID{s.group(), ident.MetaRaftGroup} {
+			gens := testkit.Must(checkpoint.Generations(s.Disk(3), s.parts(3).host.Replica(g).Dir()))
+			testkit.NoErr(s.t, checkpoint.CheckCopy(s.Disk(3), gens[len(gens)-1].Dir))
+		}
+	})
+}
 
-		s.zero(1, name, nil, 100)
-		time.Sleep(2 * time.Minute)
-		testkit.NoErr(s.t, checkpoint.CheckCopy(s.Disk(1), path.Dir(name)))
+// A power loss can remove or tear it.
+func TestScrubWritesTheCopyOfACheckpointAfterAStart(t *testing.T) {
+	withSectorSite(t, 1, smallValue, func(s *sectorSite) {
+		s.Configure(func(cfg *config.Config) { cfg.Node.ScrubInterval = 7 * 24 * time.Hour })
+		missing, torn := s.takeCheckpoint(1, ident.MetaRaftGroup), s.takeCheckpoint(1, s.group())
+		s.Stop(1)
+		testkit.NoErr(s.t, s.Disk(1).Remove(missing+".copy"))
+		s.zero(1, torn+".copy", nil, 100)
+
+		s.Start(1)
+		time.Sleep(70 * time.Second)
+		for _, name := range []string{missing, torn} {
+			testkit.NoErr(s.t, checkpoint.CheckCopy(s.Disk(1), path.Dir(name)))
+		}
 		if n := s.logged("the copy of a checkpoint is corrupt, or a power loss has torn it"); n != 1 {
 			s.t.Errorf("%d warnings, want one for the corrupt copy and none for the missing one", n)
 		}

@@ -40,16 +40,16 @@ func (u *Upkeep) scrub(ctx context.Context) {
 	}
 	look := max(min(scrubLook, every), time.Second)
 	last := u.opt.Wall()
-	lastForStart := last
+	lastForStart, isFirst := last, true
 	var failed map[ident.ReplicaID]bool // these do not wait for their next turn
 	u.opt.Jobs.Run(ctx, jobs.Job{
 		Name: "scrub", Delay: look, Every: look, MaxRetry: 10 * look, Severity: jobs.Minor,
 		Failure: "failed to check the records of a replica",
 		Do: func(ctx context.Context) (first error) {
 			now := u.opt.Wall()
-			first = u.scrubForStart(ctx, min(every, scrubStartFiles), lastForStart, now)
+			first = u.scrubForStart(ctx, min(every, scrubStartFiles), lastForStart, now, isFirst)
 			if first == nil {
-				lastForStart = now
+				lastForStart, isFirst = now, false
 			}
 			again := failed
 			failed = map[ident.ReplicaID]bool{}
@@ -68,14 +68,17 @@ func (u *Upkeep) scrub(ctx context.Context) {
 	})
 }
 
-// scrubForStart checks the files that a start needs, if their turn lies between two times.
-func (u *Upkeep) scrubForStart(ctx context.Context, every time.Duration, last, now time.Time) (first error) {
+// scrubForStart checks the files that a start needs, if their turn lies between two times. The first look takes all
+// checkpoints, because a power loss or an older release may have left them without a copy.
+func (u *Upkeep) scrubForStart(
+	ctx context.Context, every time.Duration, last, now time.Time, isFirst bool,
+) (first error) {
 	isDue := func(id ident.ReplicaID) bool { return scrubTurn(id, every, last) != scrubTurn(id, every, now) }
 	if isDue(ident.ReplicaID(u.opt.Node)) {
 		first = cmp.Or(u.opt.ScrubIdentity(), u.opt.Raftlog.Scrub(ctx, u.opt.Scrub.Wait))
 	}
 	for _, r := range u.opt.Host.Replicas() {
-		if isDue(r.ID()) {
+		if isFirst || isDue(r.ID()) {
 			first = cmp.Or(first, r.ScrubCheckpoint(ctx, u.opt.Scrub.Wait))
 		}
 	}

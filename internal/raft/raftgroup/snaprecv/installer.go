@@ -187,7 +187,7 @@ func (in *Installer) Switched(o *raftwire.Outbox, snap *Snapshot) {
 	in.advance(o, stateSwitched, nil, nil)
 	in.replica.SendStatus(o, raftwire.TransferDone, snap.Index)
 	in.releasePins()
-	in.stager.removeOlder(&in.target, snap)
+	in.stager.finish(&in.target, snap)
 }
 
 // releasePins ends the pins of the offer that this replica has taken last: the snapshot is installed, or will not be.

@@ -231,8 +231,8 @@ func (s *Stager) verifyStaged(ctx context.Context, t *Target, staged *snapshot.S
 	return snap, nil
 }
 
-// removeOlder removes, in the background, the generations that an installed snapshot has replaced.
-func (s *Stager) removeOlder(t *Target, snap *Snapshot) {
+// finish copies the checkpoint of an installed snapshot, and removes the older generations, in the background.
+func (s *Stager) finish(t *Target, snap *Snapshot) {
 	if snap.IsInline() {
 		return
 	}
@@ -241,6 +241,9 @@ func (s *Stager) removeOlder(t *Target, snap *Snapshot) {
 		t.Dir.Exclusively(func() {
 			if t.Files.Dying() {
 				return
+			}
+			if err := checkpoint.WriteCopy(s.opt.FS, snap.Dir); err != nil {
+				t.Logger.Debug("the checkpoint has no copy until the next scrub", "err", err)
 			}
 			err := checkpoint.RemoveOlder(s.opt.FS, t.Dir.Path(), snap.Generation)
 			if err != nil && s.ctx.Err() == nil {

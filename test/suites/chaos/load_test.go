@@ -297,6 +297,7 @@ func (l *load) acceptedSince(t time.Time) error {
 // readAlong reads all partitions as they grow. A record that a consumer has seen never changes.
 func (l *load) readAlong(ctx context.Context) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(l.c.Bootstrap()...), kgo.ConsumeTopics(l.o.topic),
+		kgo.AlwaysRetryEOF(), // otherwise the client takes a node that dies right after a connect for one with SASL
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond),
 		kgo.FetchMaxBytes(8<<20), kgo.MetadataMinAge(50*time.Millisecond),

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -206,19 +207,24 @@ func (o *outages) cut(replace []int) {
 }
 
 // recovered waits until all replicas vote and all kinds of writes go on, so that the next cut hits each of them.
-func (o *outages) recovered(after string) time.Duration {
+// It returns the time, and what took longest.
+func (o *outages) recovered(after string) string {
 	began, before := time.Now(), o.transactions()
-	return o.c.Eventually(40*time.Second, "the cluster recovers from "+after, func() error {
+	var last error
+	took := o.c.Eventually(40*time.Second, "the cluster recovers from "+after, func() error {
 		o.judgeNodes(after)
 		err := errors.Join(o.l.acceptedSince(began), o.heavy.acceptedSince(began), o.history.acceptedSince(began))
 		switch {
 		case err != nil:
-			return err
 		case o.transactions() == before:
-			return errors.New("no transaction has ended")
+			err = errors.New("no transaction has ended")
+		default:
+			err = errors.Join(voting(o.c), o.c.HavePlaced(o.placers...))
 		}
-		return errors.Join(voting(o.c), o.c.HavePlaced(o.placers...))
+		last = cmp.Or(err, last)
+		return err
 	})
+	return fmt.Sprintf("%v (%q)", took, last)
 }
 
 // transactions counts those that have ended.

@@ -36,6 +36,8 @@ var (
 
 	// ErrLostEntries comes with the other errors of a repair if they concern the Raft log.
 	ErrLostEntries = errors.New("entries of the Raft log are corrupt")
+	// ErrAwaitsRepair means that the replica applies no entry until its records are repaired.
+	ErrAwaitsRepair = errors.New("new records wait for the repair")
 
 	// ErrRepairFailed wraps any other error of a repair in the reason of a running replica.
 	ErrRepairFailed = errors.New("the repair has failed")
@@ -51,7 +53,7 @@ func IsBenign(err error) bool {
 
 // knownReasons are the errors that ParseReason finds.
 var knownReasons = append([]error{
-	ErrNoIntactCopy, ErrSilentSource, ErrPossibleCopy, ErrLostEntries, ErrRepairFailed, syscall.ENOSPC,
+	ErrNoIntactCopy, ErrSilentSource, ErrPossibleCopy, ErrLostEntries, ErrAwaitsRepair, ErrRepairFailed, syscall.ENOSPC,
 }, benignErrors...)
 
 // ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only

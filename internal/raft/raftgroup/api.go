@@ -34,8 +34,8 @@ type StateMachine interface {
 	// Apply applies committed entries in order and returns one Result each. An error that wraps vfs ENOSPC means that
 	// the state is unchanged. Apply is then called again with the first entry alone, then the second, and so on. If
 	// an entry finds no space, the group waits, and it and the entries after it come again. An error that wraps a
-	// *MissingFile has the same meaning, until the file is here, and so has ErrMisplaced. Any other error halts the
-	// replica.
+	// *MissingFile has the same meaning, until the file is here, and so have ErrMisplaced and
+	// replicastate.ErrAwaitsRepair. Any other error halts the replica.
 	Apply(entries []Entry) ([]Result, error)
 	// Capture pins the state at this moment. O(1): no I/O, no encoding.
 	Capture() (Capture, error)

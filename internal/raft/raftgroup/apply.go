@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -43,6 +44,8 @@ func (a *applySide) pass() {
 		case a.misplaced:
 			a.misplaced = false
 			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.makeWhole() })
+		case a.waitsForRepair.Load():
+			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.repairWhileHeld() })
 		case a.missing != nil:
 			a.needFile(*a.missing, a.waitsAt)
 			a.checkpointForSpace()
@@ -229,10 +232,16 @@ func (a *applySide) applyRun(es []*pb.Entry) bool {
 	return true
 }
 
-// mustWait reports whether err means that the entry at index comes again: the disk is full, a file is missing, or
-// the blocks of an entry lie at a wrong place.
+// mustWait reports whether err means that the entry at index comes again: the disk is full, a file is missing or
+// corrupt, or the blocks of an entry lie at a wrong place.
 func (a *applySide) mustWait(index ident.Index, err error) bool {
 	a.waitsForSpace.Store(err != nil && vfs.IsNoSpace(err))
+	a.waitsForRepair.Store(errors.Is(err, replicastate.ErrAwaitsRepair))
+	if a.waitsForRepair.Load() {
+		a.markCorrupt(err)
+		return true
+	}
+
 	a.misplaced = errors.Is(err, ErrMisplaced)
 	if a.misplaced || err == nil && a.missing == nil {
 		return a.misplaced

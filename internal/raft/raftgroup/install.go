@@ -112,6 +112,7 @@ func (a *applySide) switchState(snap *snaprecv.Snapshot) bool {
 	invariant.Point("raftgroup.install.state")
 	a.missing = nil // the snapshot has the file
 	a.waitsForFile.Store(false)
+	a.waitsForRepair.Store(false)
 
 	err := a.sm.Install(snap.Dir, snap.Blob)
 	a.waitsForSpace.Store(vfs.IsNoSpace(err))

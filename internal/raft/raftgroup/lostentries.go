@@ -52,10 +52,11 @@ func (r *shared) reportLost(lost *raftlog.LostError) {
 const heldRepairEvery = 5 * time.Second
 
 // repairWhileHeld replaces the ticks of a replica that waits for Start. That may need a change of membership behind the
-// lost entry.
+// entry at which apply waits.
 func (r *raftSide) repairWhileHeld() {
 	rp := &r.corruption.repairs
-	if r.released.Load() || rp.logReports == 0 || rp.hasTimer {
+	blocksApply := func() bool { return rp.logReports > 0 || r.waitsForRepair.Load() }
+	if r.released.Load() || !blocksApply() || rp.hasTimer {
 		return
 	}
 
@@ -63,7 +64,7 @@ func (r *raftSide) repairWhileHeld() {
 	r.h.timers.After(heldRepairEvery, func() {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			rp.hasTimer = false
-			if r.stateless || rp.logReports == 0 {
+			if r.stateless || !blocksApply() {
 				return
 			}
 			if rp.cancel == nil {

@@ -155,6 +155,10 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	} else if !began.Before(rp.nextSearch) && r.suspectsFiles.Load() {
 		rp.nextSearch = nextSearch
 	}
+	if r.waitsForRepair.Load() { // the others may have deleted the segment, by an entry that this replica cannot apply
+		rp.failed = true
+		err = fmt.Errorf("%w: %w", replicastate.ErrAwaitsRepair, err)
+	}
 	if r.reason == nil || r.reason.Error() != err.Error() {
 		r.log.Error("replica stays corrupt", "err", err)
 	}

@@ -268,8 +268,8 @@ type published struct {
 	// isIdle: the replica is idle (liveness.Activity). It is set after the indexes of the pass that made it idle, and
 	// cleared before later ones.
 	isIdle atomic.Bool
-	// waitsForFile, waitsForSpace: Apply waits for a prepared file, or for disk space. The apply worker writes them.
-	waitsForFile, waitsForSpace atomic.Bool
+	// Apply waits for a prepared file, for disk space, or for a repair. The apply worker writes these.
+	waitsForFile, waitsForSpace, waitsForRepair atomic.Bool
 	// unpreparedAt is the last entry in the log that may name a file which no leader has prepared here.
 	unpreparedAt atomic.Uint64
 }

@@ -43,6 +43,8 @@ func addPartitions(
 			LazyDir:   true,
 			Producers: &producers.limit.Used,
 			PlaceFrom: int(n.cfg.Raftlog.WriteOnceBytes),
+
+			AwaitsRepair: true,
 		}.Open
 	}
 	registerKind(served, ident.KindPartition, opener, func(r *raftgroup.Replica, sm *partition.StateMachine) {

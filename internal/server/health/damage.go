@@ -26,6 +26,8 @@ type damageProblems struct {
 	stopped, noCopy, failed, leads, follows affected
 	// These have lost entries of their Raft logs, and have a leader or none.
 	lostEntries, awaitEntries affected
+	// awaitRecords have a leader that cannot apply entries.
+	awaitRecords affected
 	// offsets has a text for each partition in noCopy.
 	offsets []string
 	// copyPossible: a source of one of them has not said that it lacks the records.
@@ -47,7 +49,9 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 			d.awaitEntries.add(p.RaftGroup, r.Node, row.Reason)
 		case row.because(replicastate.ErrLostEntries):
 			d.lostEntries.add(p.RaftGroup, r.Node, row.Reason)
-		case row.because(replicastate.ErrNoIntactCopy):
+		case row.because(replicastate.ErrAwaitsRepair) && row.Role == "leader":
+			d.awaitRecords.add(p.RaftGroup, r.Node, row.Reason)
+		case row.because(replicastate.ErrNoIntactCopy) && !row.because(replicastate.ErrAwaitsRepair):
 			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
 			d.copyPossible = d.copyPossible || row.because(replicastate.ErrSilentSource) ||
 				row.because(replicastate.ErrPossibleCopy)
@@ -101,8 +105,9 @@ func (d *damageProblems) problems() (out []api.Problem) {
 	const stand = "whose consumers are blocked by corrupt records"
 	add(d.stopped, DamagedMajority, api.LevelError, "stopped by corrupt replicas", "",
 		"the cluster cannot replace so many replicas; keep the data directories, and "+seeDamage)
-	add(d.awaitEntries, DamagedMajority, api.LevelError, "stopped by a corrupt Raft log", "",
-		"start each node that is down, because it may have a copy; keep the data directories, and "+seeDamage)
+	const findCopy = "start each node that is down, because it may have a copy; keep the data directories, and "
+	add(d.awaitEntries, DamagedMajority, api.LevelError, "stopped by a corrupt Raft log", "", findCopy+seeDamage)
+	add(d.awaitRecords, DamagedMajority, api.LevelError, "stopped by corrupt records", "", findCopy+seeDamage)
 	add(d.noCopy, DamagedRecords, api.LevelError, stand, names(d.offsets), d.noCopyAdvice())
 	add(d.failed, DamagedRecords, api.LevelError, stand, "",
 		"no intact replica can take over; check the disk, start the nodes that are down, and "+seeDamage)

@@ -9,6 +9,7 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/storage/record"
@@ -32,6 +33,10 @@ type outcome struct {
 // are undone, and the engine may apply the same entries again, the first one alone. If an entry
 // is refused (a sequence gap, an offset out of range), this is its result and not an error.
 func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, error) {
+	if err := s.log.Reindex(); err != nil {
+		return nil, fmt.Errorf("%w: %w", replicastate.ErrAwaitsRepair, fromSegment(err))
+	}
+
 	before := struct {
 		cfg           Config
 		maxTime       int64

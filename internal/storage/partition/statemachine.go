@@ -49,8 +49,8 @@ type Opener struct {
 	Peers func(wake func()) segment.Store
 	// Awaits reports whether the topic is a clone whose partitions may not have begun; nil: no. Apply does not use it.
 	Awaits func() bool
-	// Repairs and LazyDir are those of segment.Options.
-	Repairs, LazyDir bool
+	// Repairs, AwaitsRepair and LazyDir are those of segment.Options.
+	Repairs, AwaitsRepair, LazyDir bool
 	// Producers, if set, is the sum of the sizes of the producer tables of all open replicas.
 	Producers *atomic.Int64
 }
@@ -70,6 +70,8 @@ func (o Opener) Open(
 		awaits:   o.Awaits,
 		repairs:  o.Repairs,
 		lazyDir:  o.LazyDir,
+
+		awaitsRepair: o.AwaitsRepair,
 	}
 	if o.Store != nil {
 		s.store = o.Store(s.watchers.notify)
@@ -148,9 +150,9 @@ type StateMachine struct {
 	store    segment.Store // nil: none
 	peers    segment.Store // nil: none
 	awaits   func() bool   // nil: never
-	repairs  bool
-	lazyDir  bool
-	planner  planner
+
+	repairs, awaitsRepair, lazyDir bool
+	planner                        planner
 	// nodeProducers is Opener.Producers, and counted the part of this replica.
 	nodeProducers *atomic.Int64
 	counted       atomic.Int64
@@ -238,8 +240,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 		FS: s.fs, Dir: dir, Segments: st.segments, StartOffset: st.start, NextOffset: st.next,
 		SegmentBytes: st.cfg.SegmentBytes, SegmentMs: st.cfg.SegmentMs, Sealed: st.sealed, Handles: s.handles,
 		Referred: s.isReferred, Store: s.store, Repairs: s.repairs, Transactional: st.transactional, Missing: omitted,
-		Peers:   s.peers,
-		LazyDir: s.lazyDir,
+		Peers: s.peers, LazyDir: s.lazyDir, AwaitsRepair: s.awaitsRepair,
 	})
 	if err != nil {
 		return err

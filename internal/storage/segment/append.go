@@ -200,6 +200,9 @@ func (l *Log) lastPiece() *piece {
 	if len(st.pieces) == 0 {
 		seg := l.active()
 		view := indexer{published: *seg.pub.Load()}
+		if view.indexOnDisk {
+			invariant.Check(false, "segment %s: a batch is staged before Reindex", l.dir)
+		}
 		st.pieces = append(st.pieces, piece{seg: seg, view: view})
 		st.beginWrite(seg, view.size)
 	}

@@ -184,7 +184,7 @@ func (p *Pin) saveIndexes() {
 	last := len(p.list) - 1
 	for k, s := range p.list {
 		if k == last {
-			if p.last.size-s.indexed.Load() >= indexStep {
+			if !p.last.indexOnDisk && p.last.size-s.indexed.Load() >= indexStep {
 				p.l.saveIndex(s.segment, &p.last)
 			}
 			continue

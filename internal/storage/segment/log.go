@@ -72,6 +72,8 @@ type Options struct {
 	// Repairs: the caller repairs the log if Log.DamageAtOpen is set. Open then accepts a last batch with a wrong CRC.
 	// Unless the log is Transactional, it also accepts damaged headers. They could hide an aborted transaction.
 	Repairs, Transactional bool
+	// AwaitsRepair: the caller calls Log.Reindex before it stages. Open then accepts all damaged headers.
+	AwaitsRepair bool
 	// Missing has the names of sealed segments whose files may be absent, until Log.Backfill has fetched them.
 	Missing []string
 }
@@ -102,6 +104,8 @@ type Log struct {
 
 	damageAtOpen error
 	unrepaired   []stretch // Repair's
+	// repairEnded: a Repair has ended since Reindex has read the active segment.
+	repairEnded atomic.Bool
 
 	// lacksDir: the directory was absent, and no file has needed it yet. Only the applier uses it.
 	lacksDir bool
@@ -267,8 +271,8 @@ func (l *Log) openActive(s *segment, o *Options) error {
 		x, indexed = newIndexer(s.base), 0
 		last, err = extendIndex(f, s, x, p, false)
 	}
-	if o.Repairs && !o.Transactional && IsDamage(err) {
-		return l.openDamaged(s, err)
+	if o.Repairs && IsDamage(err) {
+		return l.openDamaged(s, o, err)
 	}
 	if err != nil {
 		return err
@@ -282,29 +286,6 @@ func (l *Log) openActive(s *segment, o *Options) error {
 	}
 	s.indexed.Store(indexed)
 	s.pub.Store(&x.published)
-	return nil
-}
-
-// maxUnindexed bounds the bytes that openDamaged leaves without an entry. A read among them may have to read them all.
-const maxUnindexed = 16 << 20
-
-// openDamaged opens an active segment whose headers cannot be followed to its end. The batches behind the saved index
-// get no entries. So the index stays right when they are repaired.
-func (l *Log) openDamaged(s *segment, damage error) error {
-	p := *s.pub.Load()
-	x, indexed := l.loadIndex(s, p.size)
-	if p.size-indexed > maxUnindexed {
-		return damage
-	}
-	p.index = x.index
-	p.indexOnDisk = false
-	if len(p.index.entries) == 0 {
-		p.index.entries = []entry{{offset: s.base, maxBefore: math.MinInt64}}
-	}
-	l.damageAtOpen = damage
-	s.suspect.Store(true)
-	s.indexed.Store(indexed)
-	s.pub.Store(&p)
 	return nil
 }
 

@@ -92,6 +92,9 @@ type Forecast struct {
 
 // Forecast begins a forecast at the end.
 func (e End) Forecast() Forecast {
+	if e.view.indexOnDisk {
+		return Forecast{} // the number of aborted transactions is unknown until Reindex
+	}
 	return Forecast{file: e.seg.path, base: e.seg.base, limits: e.limits, fill: e.view.fill(e.seg.base)}
 }
 

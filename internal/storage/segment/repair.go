@@ -105,6 +105,7 @@ func (l *Log) Repair(ctx context.Context, o RepairOptions) (Repaired, error) {
 		return Repaired{Batches: r.written}, err
 	}
 	l.unrepaired = r.left
+	l.repairEnded.Store(true)
 	return Repaired{Batches: r.written, Unreadable: l.unreadable(r.left)}, nil
 }
 

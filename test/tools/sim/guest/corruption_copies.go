@@ -170,12 +170,8 @@ func (set replicaSet) remedyOf(r *storedReplica) (need remedy) {
 	}
 
 	for batch, isIntact := range r.batches {
-		switch {
-		case isIntact:
-		case set.count(func(o *storedReplica) bool { return o.batches[batch] }) == 0:
+		if !isIntact && set.count(func(o *storedReplica) bool { return o.batches[batch] }) == 0 {
 			return byOperator
-		case r.spec.Topic == copies || r.spec.Topic == keys: // a start reads the markers of recent transactions
-			need = max(need, byReplacement)
 		}
 	}
 	return need

@@ -1,0 +1,61 @@
+package segment
+
+import "math"
+
+// This file has an active segment whose headers cannot be followed to its end when the log opens.
+
+// maxUnindexed bounds the bytes that openDamaged leaves without an entry. A read among them may have to read them all.
+const maxUnindexed = 16 << 20
+
+// openDamaged gives the batches behind the saved index no entries, so the index stays right when they are repaired.
+// If they are too many, or may hide an aborted transaction, the segment has no index in memory until Reindex. Readers
+// then treat it like a sealed one, and fail until its repair.
+func (l *Log) openDamaged(s *segment, o *Options, damage error) error {
+	l.damageAtOpen = damage
+	s.suspect.Store(true)
+
+	p := *s.pub.Load()
+	x, indexed := l.loadIndex(s, p.size)
+	if o.Transactional && indexed < p.size || p.size-indexed > maxUnindexed {
+		if o.AwaitsRepair {
+			return nil
+		}
+		return damage
+	}
+
+	p.index = x.index
+	p.indexOnDisk = false
+	if len(p.index.entries) == 0 {
+		p.index.entries = []entry{{offset: s.base, maxBefore: math.MinInt64}}
+	}
+	s.indexed.Store(indexed)
+	s.pub.Store(&p)
+	return nil
+}
+
+// Reindex gives the active segment the index that Open could not build. It fails until Repair has removed the damage,
+// and nothing may be staged until then. The applier calls it.
+func (l *Log) Reindex() error {
+	s := l.active()
+	p := s.pub.Load()
+	if !p.indexOnDisk {
+		return nil
+	}
+	if !l.repairEnded.Swap(false) {
+		return l.damageAtOpen
+	}
+
+	h, err := l.open(s)
+	if err != nil {
+		return err
+	}
+	defer l.handles.release(h)
+	x, _ := l.loadIndex(s, p.size)
+	if _, err := extendIndex(h.file, s, x, p, true); err != nil {
+		return err
+	}
+
+	s.pub.Store(&x.published)
+	l.handles.forget(s, nil) // the handle may have an index of this size, which would return when the segment is sealed
+	return nil
+}

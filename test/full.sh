@@ -17,6 +17,7 @@ step race make race WHAT=all
 step crash make crash
 step model test/tools/model/check.sh
 step sim make sim
+step corruption make sim N=2000 ARGS='-- -always corruption'
 step new-seeds make sim WHAT=new
 step fuzz make fuzz
 step mutation make mutation ARGS='-limit 10m'

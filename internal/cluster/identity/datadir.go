@@ -155,11 +155,9 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 		return err
 	}
 	c, err := readOne(s.fs, path.Join(s.dir, fileName))
-	if isCorrupt(err) {
-		s.corruption = err
-		c, err = read(s.fs, path.Join(s.dir, fileName))
-	} else if errors.Is(err, fs.ErrNotExist) {
-		if copied := s.copyOfMissing(node); copied != nil {
+	if err != nil {
+		// An operator may have removed store.id to give the directory to another node.
+		if copied, _ := readStoreID(s.fs, s.dir); copied != nil && (isCorrupt(err) || copied.Node == node) {
 			s.corruption = err
 			c, err = copied, nil
 		}
@@ -190,19 +188,24 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	return s.confirmLog()
 }
 
-// copyOfMissing returns the copy of store.id if only that file is gone, as after fsck. It returns nil for a directory
-// that an operator has emptied, or has given to another node.
-func (s *DataDir) copyOfMissing(node ident.NodeID) *content {
-	c, err := readOne(s.fs, path.Join(s.dir, fileName+copySuffix))
-	if err != nil || c.State != Member || c.Node != node {
-		return nil
+// readStoreID also takes the copy if only store.id is gone, as after fsck, but not in a directory that was emptied.
+func readStoreID(fsys vfs.FS, dir string) (*content, error) {
+	name := path.Join(dir, fileName)
+	c, missing := read(fsys, name)
+	if !errors.Is(missing, fs.ErrNotExist) {
+		return c, missing
 	}
-	for _, dir := range []string{c.Raftlog.path(s.dir, c.DirectoryID), path.Join(s.dir, "replicas")} {
-		if _, err := s.fs.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			return nil
+
+	c, err := readOne(fsys, name+copySuffix)
+	if err != nil || c.State != Member {
+		return nil, missing
+	}
+	for _, data := range []string{c.Raftlog.path(dir, c.DirectoryID), path.Join(dir, "replicas")} {
+		if _, err := fsys.Stat(data); errors.Is(err, fs.ErrNotExist) {
+			return nil, missing
 		}
 	}
-	return c
+	return c, nil
 }
 
 // writeWithCopy replaces store.id or the owner of a log. No peer can restore it, so it has a copy. That is written

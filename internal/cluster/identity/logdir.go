@@ -228,7 +228,7 @@ func (s *DataDir) confirmLog() error {
 // OutsideLogs locks the raftlog.dir of the last start, and returns the logs of this node and cluster there. It returns
 // none if the log was in the data directory, or if the operator has copied it there.
 func (h *LockedDataDir) OutsideLogs() (map[ident.DirectoryID]string, error) {
-	c, err := read(h.fs, path.Join(h.dir, fileName))
+	c, err := readStoreID(h.fs, h.dir)
 	inside := path.Join(h.dir, logName)
 	if err != nil || exists(h.fs, inside) {
 		return nil, err

@@ -69,13 +69,14 @@ func Hold(fsys vfs.FS, dir string) (*LockedDataDir, error) {
 func (h *LockedDataDir) Close() error { return h.unlock() }
 
 // Identity reads store.id. It returns fs.ErrNotExist if there is none.
-func (h *LockedDataDir) Identity() (Identity, error) { return h.identity(fileName) }
+func (h *LockedDataDir) Identity() (Identity, error) { return identityOf(readStoreID(h.fs, h.dir)) }
 
 // Announced reads store.id.recovered. It returns fs.ErrNotExist if there is none.
-func (h *LockedDataDir) Announced() (Identity, error) { return h.identity(fileName + RecoveredSuffix) }
+func (h *LockedDataDir) Announced() (Identity, error) {
+	return identityOf(read(h.fs, path.Join(h.dir, fileName+RecoveredSuffix)))
+}
 
-func (h *LockedDataDir) identity(name string) (Identity, error) {
-	c, err := read(h.fs, path.Join(h.dir, name))
+func identityOf(c *content, err error) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}

@@ -148,6 +148,9 @@ func errShort(want int, have int64) error {
 }
 
 func corrupt(path string, pos int64, err error) error {
+	if errors.Is(err, record.ErrUnsupportedMagic) { // segments have no old formats, but a zeroed header looks like one
+		err = fmt.Errorf("%w: %w", record.ErrCorrupt, err)
+	}
 	return fmt.Errorf("%w: %s: byte %d: %w", ErrCorrupt, path, pos, err)
 }
 

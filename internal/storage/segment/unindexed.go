@@ -18,6 +18,7 @@ func (l *Log) openDamaged(s *segment, o *Options, damage error) error {
 	x, indexed := l.loadIndex(s, p.size)
 	if o.Transactional && indexed < p.size || p.size-indexed > maxUnindexed {
 		if o.AwaitsRepair {
+			l.indexAtOpen = x
 			return nil
 		}
 		return damage
@@ -50,12 +51,13 @@ func (l *Log) Reindex() error {
 		return err
 	}
 	defer l.handles.release(h)
-	x, _ := l.loadIndex(s, p.size)
-	if _, err := extendIndex(h.file, s, x, p, true); err != nil {
+	x := *l.indexAtOpen // a reader may have saved a longer one since, from headers that it has not checked
+	if _, err := extendIndex(h.file, s, &x, p, true); err != nil {
 		return err
 	}
 
 	s.pub.Store(&x.published)
+	l.indexAtOpen = nil
 	l.handles.forget(s, nil) // the handle may have an index of this size, which would return when the segment is sealed
 	return nil
 }

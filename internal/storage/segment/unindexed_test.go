@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/storage/record"
 )
 
 func TestCorruptHeaderHidesNoAbortedTransaction(t *testing.T) {
@@ -32,7 +33,7 @@ func TestCorruptHeaderHidesNoAbortedTransaction(t *testing.T) {
 	for range 2 {
 		testkit.WantErr(t, l.Reindex(), ErrCorrupt)
 		_, err := l.Aborted(0, 10)
-		testkit.WantErr(t, err, ErrCorrupt)
+		testkit.WantErr(t, err, record.ErrCorrupt)
 		testkit.Must(l.Repair(t.Context(), withCopies()))
 	}
 	forecast := l.End().Forecast()

@@ -70,7 +70,7 @@ type corruptionState struct {
 	handedOver time.Time
 	// reportedIn is the last term whose leader was told of the corruption.
 	reportedIn ident.Term
-	// logFull: the replica is halted, and its log must not grow any more (haltedlog.go).
+	// logFull: the replica applies nothing, and its log must not grow any more (haltedlog.go).
 	logFull bool
 	repairs repairs
 }
@@ -129,7 +129,8 @@ func (r *raftSide) handleCorruption() {
 		r.repairIfDue()
 		r.handOverToIntactVoter()
 		follows := r.role == raft.StateFollower && r.lead != raft.None
-		if !d.repairs.failed || d.repairs.cancel != nil || !follows {
+		staysHeld := !r.released.Load() && r.waitsForRepair.Load() // it hears no leader
+		if !d.repairs.failed || d.repairs.cancel != nil || !follows && !staysHeld {
 			return
 		}
 	}
@@ -143,7 +144,7 @@ func (r *raftSide) handleCorruption() {
 
 // awaitsReplacement reports whether the replica waits for its replacement.
 func (r *raftCore) awaitsReplacement() bool {
-	return r.state == StateHalted || !r.corruption.requested.IsZero()
+	return r.state == StateHalted || r.corruption.logFull || !r.corruption.requested.IsZero()
 }
 
 var errHasSuccessor = errors.New("a new replica on the same node replaces it")

@@ -19,7 +19,8 @@ import (
 // repair fetches them (rules X3 to X5 of package raftlog). If no replica has one:
 //
 //   - An applied entry is trimmed after a checkpoint. A follower that lacks it gets a snapshot.
-//   - An entry that a peer has trimmed is committed. The replica is replaced, and so gets a snapshot.
+//   - An entry that a peer has trimmed is committed. Unless the peer's segment has the lost blocks, the replica is
+//     replaced, and so gets a snapshot.
 //   - Otherwise the replica does not lead. If a majority lacks the entry, its leader truncates it. If not, the group waits.
 
 // FetchEntryFunc gets an entry from another replica of the group. Its errors are those of a RepairFunc.

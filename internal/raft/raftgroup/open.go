@@ -106,6 +106,8 @@ func (h *Host) open(c raftlog.Creation) error {
 	default:
 		if sm, ok := r.sm.(CorruptionReporter); ok && sm.CorruptionAtOpen() != nil {
 			r.ReportCorruption(sm.CorruptionAtOpen())
+		} else if r.hasRepairMark() {
+			r.ReportCorruption(errUnrepaired)
 		}
 		if err := r.corruptCheckpoint; err != nil {
 			r.notifyCorruption(CorruptCheckpoint, err)

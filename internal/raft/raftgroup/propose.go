@@ -70,7 +70,7 @@ func (r *raftSide) stepProposals(props []proposal) {
 		return
 	}
 
-	refused := r.needsFullLog()
+	refused := r.needsFullLog() || r.waitsForRepair.Load() // such a log cannot be trimmed
 	for from := 0; from < len(props); {
 		to, size := from, 0
 		for to < len(props) {

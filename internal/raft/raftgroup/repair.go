@@ -10,9 +10,12 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3"
+
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 )
@@ -21,6 +24,15 @@ import (
 // onlyKnown it looks only at those that the last call has left. It runs concurrently with Apply, and ends soon after
 // ctx. After replicastate.ErrNoIntactCopy it is called again later. After most other errors the replica is replaced.
 type RepairFunc func(ctx context.Context, r *Replica, onlyKnown bool) (repaired int, err error)
+
+// GoneError wraps the replicastate.ErrNoIntactCopy of a RepairFunc if another replica no longer has a corrupt file.
+type GoneError struct{ Err error }
+
+// Error implements error.
+func (e GoneError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e GoneError) Unwrap() error { return e.Err }
 
 // CorruptionReporter is an optional interface of state machines that open in spite of corruption which a repair can
 // remove.
@@ -102,13 +114,52 @@ func (r *shared) attemptRepair(ctx context.Context, log *raftlog.View, onlyKnown
 		}
 	}
 
+	r.storeRepairMark(true)
 	batches, err := r.repair(ctx, onlyKnown)
+	if err == nil {
+		r.storeRepairMark(false)
+	}
 	r.suspectsFiles.Store(err != nil)
 	if needsReplacement(err) && ctx.Err() == nil {
 		// The right bytes may be only in the page cache. A successor must copy them, and not link the files.
 		r.h.opt.Receiver.MarkUnsynced(r.dir.LivePath())
 	}
 	return entries + batches, cmp.Or(logErr, err)
+}
+
+// repairMark is an empty file in a generation whose repair has not succeeded yet. Without it, the replica would count
+// as an intact copy after a restart.
+const repairMark = "corrupt"
+
+var errUnrepaired = fmt.Errorf("%w: its repair had not ended before the restart", ErrCorrupt)
+
+func (r *shared) hasRepairMark() bool {
+	_, err := r.h.opt.FS.Stat(path.Join(r.dir.LivePath(), repairMark))
+	return err == nil
+}
+
+// storeRepairMark writes the mark durably, or removes it. If a crash brings it back, one more repair finds nothing.
+func (r *shared) storeRepairMark(isCorrupt bool) {
+	r.dir.Exclusively(func() {
+		var err error
+		switch name := path.Join(r.dir.LivePath(), repairMark); {
+		case r.dying.Load() || r.hasRepairMark() == isCorrupt:
+		case isCorrupt:
+			err = vfs.WriteFileSync(r.h.opt.FS, name, nil)
+		default:
+			err = r.h.opt.FS.Remove(name)
+		}
+		if err != nil {
+			r.log.Warn("the state of a repair is not stored", "err", err)
+		}
+	})
+}
+
+// waitsLongForRepair reports whether a follower's log grows like that of a halted one.
+func (r *raftCore) waitsLongForRepair() bool {
+	follows := r.role == raft.StateFollower && r.lead != raft.None
+	return r.waitsForRepair.Load() && follows &&
+		(r.awaitsReplacement() || r.corruption.repairs.pause >= longestRepairPause)
 }
 
 // needsReplacement reports whether a repair has ended with an error that a new replica would not have.
@@ -155,8 +206,9 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	} else if !began.Before(rp.nextSearch) && r.suspectsFiles.Load() {
 		rp.nextSearch = nextSearch
 	}
-	if r.waitsForRepair.Load() { // the others may have deleted the segment, by an entry that this replica cannot apply
-		rp.failed = true
+	if r.waitsForRepair.Load() && repaired == 0 {
+		_, isGone := errors.AsType[GoneError](err)
+		rp.failed = rp.failed || isGone // the entry that deletes the file here would never be applied
 		err = fmt.Errorf("%w: %w", replicastate.ErrAwaitsRepair, err)
 	}
 	if r.reason == nil || r.reason.Error() != err.Error() {

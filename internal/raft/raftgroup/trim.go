@@ -131,7 +131,7 @@ func (r *raftSide) onLogPressure(upTo ident.Index, urgent bool) {
 	}
 	r.pressure = logPressure{until: time.Now().Add(pressureLasts), upTo: upTo, urgent: urgent, repeats: repeats}
 	r.trim()
-	if r.state == StateHalted {
+	if r.state == StateHalted || r.waitsLongForRepair() {
 		r.noteFullLog(urgent)
 	}
 	short := r.h.opt.ShortOfSpace

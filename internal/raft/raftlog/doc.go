@@ -150,7 +150,8 @@
 //   - X3: An entry whose payload is lost keeps its index and its term, also in a relocation (lost.go). The replica votes
 //     by it, and only Raft truncates it. Otherwise a leader without a committed entry is elected.
 //   - X4: Only an entry of the same group, index and term replaces a lost one. By Raft's log matching, it has the same
-//     bytes. So any replica may send it, and no leader is needed.
+//     bytes. So any replica may send it, and no leader is needed. If only blocks outside the log are lost, any bytes
+//     with the checksum in the entry's frame replace them.
 //   - X5: A lost entry is neither applied nor sent. A replica that has not applied it does not lead, so that the others
 //     can replace an entry that was never committed.
 //   - X6: A file with corruption is written again and removed (retire.go). Otherwise a second bad block meets the first.

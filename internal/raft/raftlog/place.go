@@ -159,18 +159,32 @@ func (r *reference) fill(o *Options, e *Entry) error {
 	}
 	defer func() { _ = f.Close() }() // read only
 	_ = f.Prefetch(r.end(), maxRead) // a hint: readers go on with the next entries
-	data := make([]byte, len(e.Data)+int(r.Size))
-	copy(data, e.Data[:r.From])
-	copy(data[r.From+r.Size:], e.Data[r.From:])
-	switch err := vfs.ReadFullAt(f, data[r.From:r.From+r.Size], r.At); {
+	own := func(_ string, p []byte, off int64) error { return vfs.ReadFullAt(f, p, off) }
+	switch err := r.fillFrom(own, e); {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return bad("the file ends")
-	case vfs.IsUnreadable(err):
+	case vfs.IsUnreadable(err) || errors.Is(err, errWrongBlocks):
 		return bad(err.Error())
 	case err != nil:
 		return fmt.Errorf("raftlog: %s: %w", path, err)
-	case crc.Sum(data[len(data)-int(r.summed):]) != r.sum:
-		return bad("wrong checksum")
+	}
+	return nil
+}
+
+// BlockSource fills p with the bytes from off on of a replica's file. name has no directory.
+type BlockSource func(name string, p []byte, off int64) error
+
+var errWrongBlocks = errors.New("wrong checksum")
+
+func (r *reference) fillFrom(blocks BlockSource, e *Entry) error {
+	data := make([]byte, len(e.Data)+int(r.Size))
+	copy(data, e.Data[:r.From])
+	copy(data[r.From+r.Size:], e.Data[r.From:])
+	if err := blocks(filepath.Base(r.File), data[r.From:r.From+r.Size], r.At); err != nil {
+		return err
+	}
+	if crc.Sum(data[len(data)-int(r.summed):]) != r.sum {
+		return errWrongBlocks
 	}
 	e.Data = data
 	return nil

@@ -83,7 +83,20 @@ func (v *View) Entries(lo, hi ident.Index, maxBytes int64) ([]Entry, error) {
 	if lo >= hi {
 		return nil, nil
 	}
-	out := selection{entries: make([]Entry, 0, min(hi-lo, 64)), next: lo, hi: hi, left: maxBytes}
+	return v.collect(selection{entries: make([]Entry, 0, min(hi-lo, 64)), next: lo, hi: hi, left: maxBytes})
+}
+
+// EntryFrom returns an entry whose blocks outside the log come from another copy of their file. The checksum in the
+// entry's frame decides whether they are the right ones (rule X4).
+func (v *View) EntryFrom(i ident.Index, blocks BlockSource) (Entry, error) {
+	es, err := v.collect(selection{next: i, hi: i + 1, blocks: blocks})
+	if err != nil {
+		return Entry{}, err
+	}
+	return es[0], nil
+}
+
+func (v *View) collect(out selection) ([]Entry, error) {
 	for !out.full() {
 		refs, err := v.locate(&out)
 		if err != nil {
@@ -115,6 +128,8 @@ type selection struct {
 	next, hi ident.Index
 	left     int64
 	over     bool // the next entry did not fit
+	// blocks, if set, replaces the replica's own files.
+	blocks BlockSource
 }
 
 func (s *selection) full() bool { return s.over || s.next >= s.hi }
@@ -260,7 +275,11 @@ func (v *View) pickEntries(s *selection, fr *frame, at *entryRef) error {
 		if isLost(*e) {
 			return at.lost(e.Index, e.Index, errLostEarlier)
 		}
-		if ref != nil {
+		if ref != nil && s.blocks != nil {
+			if err := ref.fillFrom(s.blocks, e); err != nil {
+				return err
+			}
+		} else if ref != nil {
 			err := ref.fill(&v.l.opts, e)
 			if err != nil && !v.isAt(e.Index, at) {
 				return errMoved // its old place may have been overwritten or deleted since (rule O12)

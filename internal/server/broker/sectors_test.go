@@ -154,7 +154,11 @@ func (s *sectorSite) wantHealed(replaced int) {
 		_, err := s.partition(node).Digest(-1, -1)
 		testkit.NoErr(s.t, err)
 	}
+	s.wantReplaced(replaced)
+}
 
+func (s *sectorSite) wantReplaced(replaced int) {
+	s.t.Helper()
 	fresh := slices.DeleteFunc(s.replicaIDs(), func(id ident.ReplicaID) bool { return slices.Contains(s.replicas, id) })
 	if len(fresh) != replaced {
 		s.t.Errorf("%d replicas were replaced, want %d", len(fresh), replaced)
@@ -379,6 +383,44 @@ func TestLostEntryThatThePeersHaveTrimmed(t *testing.T) {
 	})
 }
 
+// The intact replica cannot lead, because its log is the shortest.
+func TestLostEntryThatALaggingPeerHasTrimmed(t *testing.T) {
+	prepare := func(s *sectorSite) {
+		s.Stop(3)
+		s.Configure(func(cfg *config.Config) { cfg.Snapshot.KeepEntries = 1 })
+		s.Start(3)
+		s.add(10, smallValue)
+		s.takeCheckpoint(3, s.group())
+		time.Sleep(5 * time.Second)
+		s.Stop(3)
+		s.add(2, smallValue)
+		s.Crash(1, 2)
+	}
+
+	t.Run("its segment has the blocks", func(t *testing.T) {
+		withSectorSite(t, 3, placedValue, func(s *sectorSite) {
+			prepare(s)
+			s.zero(1, ".seg", s.values[3], 512)
+			s.zero(2, ".seg", s.values[3], 512)
+			s.Start(1, 2, 3)
+			s.wantHealed(0)
+		})
+	})
+	t.Run("the frame is lost", func(t *testing.T) {
+		withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+			prepare(s)
+			s.loseRecord(1, 3)
+			s.loseRecord(2, 3)
+			s.Start(1, 2, 3)
+			time.Sleep(30 * time.Second)
+			isStopped := func(p api.Problem) bool { return p.Kind == health.DamagedMajority }
+			if all := s.problems(); !slices.ContainsFunc(all, isStopped) {
+				s.t.Errorf("health has %+v", all)
+			}
+		})
+	})
+}
+
 // Both old replicas are voters until their successors have the data, and the leader needs one of them for that.
 func TestRestartWhileTwoReplicasAreReplaced(t *testing.T) {
 	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
@@ -459,6 +501,17 @@ func TestSingleReplicaIsSavedAfterItsLogWasBeyondRepair(t *testing.T) {
 		if !slices.ContainsFunc(rep.Losses, func(l restore.Loss) bool { return l.RaftGroup == "single-0" }) {
 			s.t.Errorf("the report does not say that later records may be lost: %+v", rep.Losses)
 		}
+	})
+}
+
+func TestRecoveryTakesTheCopyOfAMissingStoreID(t *testing.T) {
+	withSectorSite(t, 1, smallValue, func(s *sectorSite) {
+		s.Crash(1)
+		testkit.NoErr(s.t, s.Disk(1).Remove(path.Join(inproc.DataDir, "store.id")))
+		testkit.Must(restore.Recover(s.t.Context(), restore.RecoverOptions{FS: s.Disk(1), Dir: inproc.DataDir}))
+		s.Start(1)
+		s.AwaitReady()
+		s.records(1, len(s.values))
 	})
 }
 

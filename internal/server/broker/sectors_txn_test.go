@@ -4,6 +4,7 @@ package broker
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/server/health"
 )
@@ -76,9 +78,7 @@ func TestCorruptMarkersOnAllNodes(t *testing.T) {
 		s.zero(3, ".seg", aborted[2], 1024)
 		s.Start(1, 2, 3)
 		s.wantCommitted()
-		if !slices.Equal(s.replicaIDs(), s.replicas) {
-			s.t.Error("a replica was replaced")
-		}
+		s.wantReplaced(0)
 	})
 }
 
@@ -95,11 +95,33 @@ func TestCorruptMarkerWaitsForItsCopy(t *testing.T) {
 		if at < 0 {
 			s.t.Fatalf("health has %+v", all)
 		}
-		testkit.Golden(s.t, "problem", all[at].Text+"\n"+all[at].Advice, testkit.MaskPattern(`on node \d`, "on node <n>"))
+		testkit.Golden(s.t, "problem", all[at].Text+"\n"+all[at].Advice)
 
 		s.Start(3)
 		s.awaitNoProblems()
 		s.wantCommitted()
+		s.wantReplaced(0)
+	})
+}
+
+// It could not trim their entries, and so would fill the Raft log of its node.
+func TestLeaderThatAwaitsARepairRefusesWrites(t *testing.T) {
+	withTransactions(t, func(s *sectorSite, aborted [][]byte) {
+		g := s.group()
+		s.Stop(1, 2, 3)
+		for node := 1; node <= 3; node++ {
+			s.zero(node, ".seg", aborted[1], 1024)
+		}
+		s.Start(1, 2, 3)
+
+		var last []ident.Index
+		for range 4 {
+			testkit.WantErr(s.t, s.send("t", []byte("v"), 20*time.Second), context.DeadlineExceeded)
+			last = append(last, s.parts(testkit.Must(s.Leader("t", 0))).host.Replica(g).Status().LastIndex)
+		}
+		if last[3] != last[1] {
+			s.t.Errorf("the log has grown: %v", last)
+		}
 	})
 }
 
@@ -112,10 +134,10 @@ func TestCorruptMarkerThatThePeersHaveDeleted(t *testing.T) {
 		all := kadm.Offsets{"t": {0: {Topic: "t", At: -1}}}
 		testkit.NoErr(s.t, testkit.Must(kadm.NewClient(s.Client()).DeleteRecords(s.t.Context(), all)).Error())
 		s.values = nil
-		s.takeCheckpoint(1, s.group())
-		s.takeCheckpoint(2, s.group())
+		time.Sleep(5 * time.Second) // the follower applies it, too
 
 		s.Start(3)
 		s.wantCommitted()
+		s.wantReplaced(1)
 	})
 }

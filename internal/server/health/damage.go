@@ -26,7 +26,7 @@ type damageProblems struct {
 	stopped, noCopy, failed, leads, follows affected
 	// These have lost entries of their Raft logs, and have a leader or none.
 	lostEntries, awaitEntries affected
-	// awaitRecords have a leader that cannot apply entries.
+	// awaitRecords have no leader that can apply entries.
 	awaitRecords affected
 	// offsets has a text for each partition in noCopy.
 	offsets []string
@@ -38,6 +38,9 @@ type damageProblems struct {
 func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 	stopped = stoppedByDamage(p, rows)
 	hasLeader := slices.ContainsFunc(rows, func(r *Row) bool { return r != nil && r.Role == "leader" })
+	isServed := slices.ContainsFunc(rows, func(r *Row) bool {
+		return r != nil && r.Role == "leader" && !r.because(replicastate.ErrAwaitsRepair)
+	})
 	for i, r := range p.Replicas {
 		row := rows[i]
 		switch {
@@ -45,11 +48,12 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 		case stopped:
 			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
 		case row.State != stateRunning:
-		case row.because(replicastate.ErrLostEntries) && row.because(replicastate.ErrNoIntactCopy) && !hasLeader:
+		case row.because(replicastate.ErrLostEntries) && !hasLeader &&
+			(row.because(replicastate.ErrNoIntactCopy) || row.because(replicastate.ErrRepairFailed)):
 			d.awaitEntries.add(p.RaftGroup, r.Node, row.Reason)
 		case row.because(replicastate.ErrLostEntries):
 			d.lostEntries.add(p.RaftGroup, r.Node, row.Reason)
-		case row.because(replicastate.ErrAwaitsRepair) && row.Role == "leader":
+		case row.because(replicastate.ErrAwaitsRepair) && !isServed:
 			d.awaitRecords.add(p.RaftGroup, r.Node, row.Reason)
 		case row.because(replicastate.ErrNoIntactCopy) && !row.because(replicastate.ErrAwaitsRepair):
 			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)

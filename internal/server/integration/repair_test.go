@@ -278,6 +278,29 @@ func TestDamageAtTheStart(t *testing.T) {
 	}
 }
 
+// Otherwise the cluster would be healthy, and the disk with the last copy could be destroyed.
+func TestRepairContinuesAfterARestart(t *testing.T) {
+	withRepairSite(t, 3, nil, func(t *testing.T, s *repairSite) {
+		s.Stop(3)
+		s.flip(1, 5)
+		s.flip(2, 5)
+		if s.readReplicas() == nil {
+			t.Fatal("no node has found damage")
+		}
+		time.Sleep(5 * time.Second)
+
+		for range 2 {
+			s.Crash(s.Running()...)
+			s.Start(1, 2, 3)
+			time.Sleep(time.Minute)
+		}
+		testkit.NoErr(t, s.readReplicas())
+		if n := strings.Count(s.env.Logs(), "repaired replica"); n != 2 {
+			t.Errorf("%d repairs, want two after the first restart", n)
+		}
+	})
+}
+
 func TestSoundCopyIsAway(t *testing.T) {
 	withRepairSite(t, 3, nil, func(t *testing.T, s *repairSite) {
 		s.Stop(3)

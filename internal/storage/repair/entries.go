@@ -61,7 +61,7 @@ func (s *Service) FetchEntry(
 ) (raftlog.Entry, error) {
 	var silent []string
 	var needsSnapshot error
-	for _, node := range s.entrySources(r) {
+	for _, node := range s.replicaNodes(r) {
 		switch e, err := s.askForEntry(ctx, node, entryRequest{Group: r.Group(), Index: index, Term: term}); {
 		case err == nil:
 			return e, nil
@@ -72,6 +72,9 @@ func (s *Service) FetchEntry(
 		}
 	}
 	if needsSnapshot != nil {
+		if e, ok := s.refill(ctx, r, index); ok && e.Term == term {
+			return e, nil
+		}
 		return raftlog.Entry{}, needsSnapshot
 	}
 
@@ -82,8 +85,20 @@ func (s *Service) FetchEntry(
 	return raftlog.Entry{}, err
 }
 
-// entrySources returns more than the members that the replica knows, because a change may lie behind the lost entry.
-func (s *Service) entrySources(r *raftgroup.Replica) []ident.NodeID {
+// refill returns an entry that was written once, with its blocks from the segment of another replica or of a backup.
+func (s *Service) refill(ctx context.Context, r *raftgroup.Replica, index ident.Index) (raftlog.Entry, bool) {
+	if v := s.opt.Raftlog.Replica(r.ID()); v != nil && len(v.Places(index, index+1)) > 0 {
+		for from := range s.sourcesOf(r).copies(ctx) {
+			if e, err := v.EntryFrom(index, raftlog.BlockSource(from)); err == nil {
+				return e, true
+			}
+		}
+	}
+	return raftlog.Entry{}, false
+}
+
+// replicaNodes returns more than the members that the replica knows, because a change may not be applied yet.
+func (s *Service) replicaNodes(r *raftgroup.Replica) []ident.NodeID {
 	st := r.Status()
 	nodes := []ident.NodeID{st.LeaderNode}
 	for _, m := range st.Members {

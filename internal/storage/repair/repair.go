@@ -126,6 +126,9 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	if from.doubt != "" {
 		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrPossibleCopy, from.doubt)
 	}
+	if from.isGone {
+		err = raftgroup.GoneError{Err: err}
+	}
 	return done.Batches, err
 }
 

@@ -72,26 +72,24 @@ type sources struct {
 	backups func(context.Context) ([]ReadFunc, error)
 	// doubt names the first node that has not sent some bytes and may have their records, with its reason.
 	doubt string
+	// isGone: a node is sure that it lacks some bytes.
+	isGone bool
 }
 
 // sourcesOf returns the nodes of the other members. The backups follow when these lack a batch.
 func (s *Service) sourcesOf(r *raftgroup.Replica) *sources {
 	from := &sources{backups: func(ctx context.Context) ([]ReadFunc, error) { return s.opt.Backups(ctx, r.Group()) }}
-	seen := []ident.NodeID{s.opt.Node}
-	for _, m := range r.Status().Members {
-		if slices.Contains(seen, m.Node) {
-			continue
-		}
-		seen = append(seen, m.Node)
+	for _, node := range s.replicaNodes(r) {
 		read := func(ctx context.Context, file string, p []byte, off int64) (int, error) {
 			req := readRequest{Group: r.Group(), File: file, At: off}
-			b, err := methodRead.Ask(ctx, s.opt.Self, m.Node, req)
+			b, err := methodRead.Ask(ctx, s.opt.Self, node, req)
 			if len(b) == 0 && err == nil && from.doubt == "" {
-				from.doubt = s.askForDoubt(ctx, m.Node, req)
+				from.doubt = s.askForDoubt(ctx, node, req)
+				from.isGone = from.isGone || from.doubt == ""
 			}
 			return copy(p, b), err
 		}
-		from.all = append(from.all, &source{name: fmt.Sprintf("node %d", m.Node), read: read})
+		from.all = append(from.all, &source{name: fmt.Sprintf("node %d", node), read: read})
 	}
 	return from
 }

@@ -21,7 +21,7 @@ const (
 	shareSession     = `"GroupID": "$me-share", "MemberID": "m", "ShareSessionEpoch": $shareEpoch`
 	freshACL         = `"ResourceType": "TOPIC", "ResourceName": "$fresh", "ResourcePatternType": "LITERAL",
 		"Principal": "User:app", "Host": "*", "Operation": "READ", "PermissionType": "ALLOW"`
-	joinProtocol = `"SessionTimeoutMillis": 300000, "RebalanceTimeoutMillis": 1000, "ProtocolType": "test",
+	joinProtocol = `"SessionTimeoutMillis": 300000, "RebalanceTimeoutMillis": 300000, "ProtocolType": "test",
 		"Protocols": [{"Name": "p"}]`
 )
 

@@ -35,6 +35,7 @@ var notWalked = map[string]string{
 	"cluster/identity/logdir.go":                   "cluster/identity: TestLogDirPowerCut",
 	"raft/raftgroup/life.go quarantinePermanently": "unmarked damage is found again",
 	"raft/raftgroup/places.go awaitLog":            "it syncs no file, and only waits for the raftlog's loops",
+	"raft/raftgroup/repair.go storeRepairMark":     "server/integration: TestRepairContinuesAfterARestart",
 	"raft/raftgroup/salvage":                       "objstore/restore: TestLongRecoverCrash",
 	"storage/segment/log.go Open":                  "a node makes this directory with its first file",
 	"storage/segment/backfill.go sync":             "storage/segment: TestBackfillPowerCutInLargeSegment",

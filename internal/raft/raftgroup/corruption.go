@@ -140,6 +140,15 @@ func (r *raftSide) handleCorruption() {
 		d.requested = time.Now()
 		r.askForReplacement(d.err)
 	}
+	if r.neverApplies() {
+		r.reads.Fail(ErrNotLeader)
+	}
+}
+
+// neverApplies reports whether the replica stays at a lost entry until it is replaced. Its readers must not wait for
+// their deadline, but ask its successor.
+func (r *raftCore) neverApplies() bool {
+	return r.corruption.repairs.awaitsEntry && r.awaitsReplacement()
 }
 
 // awaitsReplacement reports whether the replica waits for its replacement.
@@ -181,8 +190,11 @@ func (r *raftSide) reportCorruption(o *raftwire.Outbox) {
 	if r.corruption.err == nil {
 		return
 	}
-	if r.lead != raft.None {
+	if r.lead != raft.None && r.corruption.reportedIn != r.hs.Term {
 		r.corruption.reportedIn = r.hs.Term
+		if rp := &r.corruption.repairs; rp.awaitsEntry && !rp.failed {
+			rp.next = time.Time{} // the new leader has each committed entry, but may trim it soon
+		}
 	}
 	r.handleCorruption()
 

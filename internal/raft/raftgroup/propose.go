@@ -169,7 +169,7 @@ func (r *raftDriver) stepReads(reads []pending.Read) {
 	switch {
 	case r.state == StateHalted:
 		err = fmt.Errorf("%w: %w", ErrQuarantined, r.reason)
-	case r.lead == raft.None:
+	case r.lead == raft.None || r.neverApplies():
 		err = ErrNotLeader
 	default:
 		r.reads.Add(r.rn, reads)

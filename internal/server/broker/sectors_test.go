@@ -290,25 +290,67 @@ func TestNodeWithoutItsMetadataReplicaRejoins(t *testing.T) {
 	})
 }
 
+// loseMetadataEntry changes the metadata, cuts the power of all nodes, and spoils that entry on some.
+func (s *sectorSite) loseMetadataEntry(nodes ...int) {
+	name := strings.Repeat("m", 40)
+	s.add(1, stripeValue) // so the next stripe has only the change
+	_, err := kadm.NewClient(s.Client()).AlterClientQuotas(s.t.Context(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &name}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}},
+	}})
+	testkit.NoErr(s.t, err)
+	s.add(2, stripeValue)
+
+	s.Crash(1, 2, 3)
+	for _, node := range slices.Repeat(nodes, 2) { // the block and its copy
+		s.zero(node, ".log", []byte(name), 1024)
+	}
+}
+
 func TestLostEntriesOfTheMetadata(t *testing.T) {
 	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
-		name := strings.Repeat("m", 40)
-		s.add(1, stripeValue) // so the next stripe has only the creation
-		_, err := kadm.NewClient(s.Client()).AlterClientQuotas(s.t.Context(), []kadm.AlterClientQuotaEntry{{
-			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &name}},
-			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}},
-		}})
-		testkit.NoErr(s.t, err)
-		s.add(2, stripeValue)
-
-		s.Crash(1, 2, 3)
-		for _, node := range []int{1, 1, 2, 2} { // the block and its copy
-			s.zero(node, ".log", []byte(name), 1024)
-		}
+		s.loseMetadataEntry(1, 2)
 		s.Start(1, 2, 3)
 		s.wantHealed(0)
 		if n := s.logged("repaired replica"); n < 2 {
 			s.t.Errorf("%d replicas were repaired", n)
+		}
+	})
+}
+
+// The node's first read of the metadata waits at the old replica, which never applies the entry.
+func TestNodeServesAsSoonAsItsMetadataReplicaIsReplaced(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		s.loseMetadataEntry(3)
+		s.Configure(func(cfg *config.Config) { cfg.Snapshot.KeepEntries = 0 })
+		s.Start(1, 2)
+		s.add(1, smallValue)
+		s.takeCheckpoint(1, ident.MetaRaftGroup)
+		s.takeCheckpoint(2, ident.MetaRaftGroup)
+		time.Sleep(5 * time.Second)
+
+		began := time.Now()
+		s.Start(3)
+		s.serving(3)
+		if took := time.Since(began); took > 4*time.Second || s.logged("asked for a replacement") == 0 {
+			s.t.Errorf("the node serves after %v, with %d replacements", took, s.logged("asked for a replacement"))
+		}
+	})
+}
+
+// The leader may trim the entry before the backoff ends.
+func TestLostEntryIsFetchedAsSoonAsThereIsALeader(t *testing.T) {
+	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+		s.Crash(1, 2, 3)
+		s.loseRecord(1, 3)
+		s.loseRecord(2, 3)
+		s.Start(1, 2)
+		time.Sleep(45 * time.Second)
+
+		s.Start(3)
+		time.Sleep(5 * time.Second)
+		if n := s.logged("repaired replica"); n != 2 {
+			s.t.Errorf("%d replicas are repaired", n)
 		}
 	})
 }

@@ -10,11 +10,11 @@ import (
 var ErrCrowded = errors.New("more objects than a document of its size can hold")
 
 const (
-	// FreeObjects is the number of objects that any document may have.
-	FreeObjects = 1024
-	// BytesEach is the number of bytes that the document must have for each further object. Documents of
+	// freeObjects is the number of objects that any document may have.
+	freeObjects = 1024
+	// bytesEach is the number of bytes that the document must have for each further object. Documents of
 	// Chronik have more: the three fields of a member alone take forty.
-	BytesEach = 12
+	bytesEach = 12
 )
 
 // UnmarshalJSON decodes JSON from a disk or a peer whose size in memory is bounded by CheckJSON.
@@ -29,7 +29,7 @@ func UnmarshalJSON(b []byte, v any) error {
 // array element of three bytes, "{},", becomes a whole struct, and the growing slice copies it several times. So a
 // megabyte could take a hundred megabytes. CheckJSON does not check whether b is JSON.
 func CheckJSON(b []byte) error {
-	limit := FreeObjects + len(b)/BytesEach
+	limit := freeObjects + len(b)/bytesEach
 	objects, arrays, quoted := 0, 0, false
 	for i := 0; i < len(b); i++ {
 		switch c := b[i]; {

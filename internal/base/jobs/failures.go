@@ -19,9 +19,9 @@ import (
 const (
 	// reportAfter is the time from the first failure of a row to the first one that is reported.
 	reportAfter = 30 * time.Second
-	// FreeCauses are logged at once in a row of failures, and further ones each causeEvery. Some errors have another text
+	// freeCauses are logged at once in a row of failures, and further ones each causeEvery. Some errors have another text
 	// each time, because they name a port or a request.
-	FreeCauses = 5
+	freeCauses = 5
 	causeEvery = 10 * time.Minute
 	// maxCause bounds the bytes of a cause in a report.
 	maxCause = 400
@@ -114,7 +114,7 @@ func (r *Runner) logOnce(ctx context.Context, s *state, cause string, err error)
 	if slices.Contains(s.logged, cause) {
 		return
 	}
-	if len(s.logged) == FreeCauses {
+	if len(s.logged) == freeCauses {
 		if time.Since(s.loggedAt) < causeEvery {
 			return
 		}

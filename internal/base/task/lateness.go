@@ -15,8 +15,8 @@ const (
 	// graceFactor turns lateness into patience. A message passes several goroutines on both nodes, and
 	// each of them may be as late as the ticker.
 	graceFactor = 8
-	// GraceMost is the longest patience.
-	GraceMost = 10 * time.Second
+	// graceMost is the longest patience.
+	graceMost = 10 * time.Second
 )
 
 // Lateness measures how late the ticks of a ticker come, and so whether the process is short of processor time. The
@@ -33,7 +33,7 @@ func (l *Lateness) Tick(interval time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	l.worst = min(l.at(now), GraceMost/graceFactor)
+	l.worst = min(l.at(now), graceMost/graceFactor)
 	if !l.ticked.IsZero() {
 		l.lost = fade(l.lost, now.Sub(l.ticked), lostHalfLife) + min(max(now.Sub(l.due), 0), l.worst)
 	}
@@ -69,5 +69,5 @@ func (l *Lateness) Grace() time.Duration {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return min(max(graceFactor*l.at(time.Now()), l.lost), GraceMost).Truncate(10 * time.Millisecond)
+	return min(max(graceFactor*l.at(time.Now()), l.lost), graceMost).Truncate(10 * time.Millisecond)
 }

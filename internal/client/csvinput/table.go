@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// MaxRow bounds the memory for a quote that is never closed.
-	MaxRow = 8 << 20
+	// maxRow bounds the memory for a quote that is never closed.
+	maxRow = 8 << 20
 	// maxColumns is the width of Excel's sheets.
 	maxColumns = 16384
 	delimiters = ",;\t|"
 )
 
-var errLongRow = fmt.Errorf("the row has more than %d MiB; a closing quote may be missing", MaxRow>>20)
+var errLongRow = fmt.Errorf("the row has more than %d MiB; a closing quote may be missing", maxRow>>20)
 
 // table splits a text into rows of cells.
 type table struct {
@@ -56,7 +56,7 @@ func newTable(in io.Reader, delimiter rune) *table {
 
 // Read implements io.Reader for csv.
 func (t *table) Read(b []byte) (int, error) {
-	if t.rowBytes > MaxRow {
+	if t.rowBytes > maxRow {
 		return 0, errLongRow
 	}
 	n, err := t.in.Read(b)
@@ -71,7 +71,7 @@ func (t *table) Read(b []byte) (int, error) {
 
 // rawRow returns the text of a row without its line end, and the delimiters outside its quotes.
 func (t *table) rawRow() (row, found []byte, err error) {
-	for quoted := false; len(row) <= MaxRow; {
+	for quoted := false; len(row) <= maxRow; {
 		c, err := t.in.ReadByte()
 		switch {
 		case errors.Is(err, io.EOF) && len(row) > 0:

@@ -11,8 +11,8 @@ import (
 	"chronik/internal/schema"
 )
 
-// MaxValues bounds the memory for one text. A usual schema of 1 MiB has 100,000 values.
-const MaxValues = 200_000
+// maxValues bounds the memory for one text. A usual schema of 1 MiB has 100,000 values.
+const maxValues = 200_000
 
 // MaxInputValues does the same for a text that is encoded.
 const MaxInputValues = 1_000_000
@@ -31,7 +31,7 @@ type scanner struct {
 
 // Parse parses one JSON value. Of two members with one name, the last one counts, as in Java and Python.
 func Parse(text string, comments bool) (*Value, error) {
-	return (&scanner{comments: comments, limit: MaxValues}).all(text)
+	return (&scanner{comments: comments, limit: maxValues}).all(text)
 }
 
 func (s *scanner) all(text string) (*Value, error) {

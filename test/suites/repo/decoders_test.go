@@ -97,10 +97,10 @@ func readNames(root string, pkgs map[string]pkgNames) error {
 		if err != nil {
 			return err
 		}
-		names := pkgs[packageOf(path, f)]
+		names := pkgs[filepath.Dir(path)]
 		if names == nil {
 			names = pkgNames{}
-			pkgs[packageOf(path, f)] = names
+			pkgs[filepath.Dir(path)] = names
 		}
 		for _, decl := range f.Decls {
 			switch decl := decl.(type) {

@@ -28,7 +28,6 @@ type pkgFiles struct {
 	tests   bool
 	starts  string // where a goroutine is started; "": nowhere
 	watched bool   // its TestMain checks for goroutines that still run
-	binary  string // the folder of its tests
 }
 
 // TestGoroutinesAreWatched checks that each package which starts goroutines, or whose tests do, ends its
@@ -56,7 +55,7 @@ func TestGoroutinesAreWatched(t *testing.T) {
 		switch by := noLeakTest[dir]; {
 		case p.tests && by != "":
 			t.Errorf("%s is exempt and has tests", dir)
-		case p.tests && !pkgs[p.binary].watched:
+		case p.tests && !p.watched:
 			t.Errorf("%s: a goroutine is started, and no TestMain of the package calls goleak.VerifyTestMain or "+
 				"goleak.Find", p.starts)
 		case !p.tests && by == "":
@@ -78,18 +77,14 @@ func lookForGoroutines(pkgs map[string]*pkgFiles, path string) error {
 	if err != nil {
 		return err
 	}
-	dir, subject := filepath.Dir(path), packageOf(path, f)
-	for _, name := range []string{dir, subject} {
-		if pkgs[name] == nil {
-			pkgs[name] = &pkgFiles{}
-		}
+	dir := filepath.ToSlash(filepath.Dir(path))
+	p := pkgs[dir]
+	if p == nil {
+		p = &pkgFiles{}
+		pkgs[dir] = p
 	}
-
-	p := pkgs[subject]
 	isTest := strings.HasSuffix(path, "_test.go")
-	if isTest {
-		p.tests, p.binary = true, dir
-	}
+	p.tests = p.tests || isTest
 	for _, imp := range f.Imports {
 		if imp.Path.Value == `"chronik/test/lib/harness"` { // its goroutines belong to the test
 			p.starts = path
@@ -100,7 +95,7 @@ func lookForGoroutines(pkgs map[string]*pkgFiles, path string) error {
 			p.starts = positions.Position(n.Pos()).String()
 		}
 		if fn, ok := n.(*ast.FuncDecl); ok && isTest && fn.Name.Name == "TestMain" {
-			pkgs[dir].watched = callsGoleak(fn)
+			p.watched = callsGoleak(fn)
 		}
 		return true
 	})

@@ -6,9 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 )
 
@@ -33,17 +31,4 @@ func parseSource(path string) (*ast.File, error) {
 		parsedSources.Store(key, f)
 	}
 	return f, err
-}
-
-// packageOf returns the folder of the package that a file belongs to, or that it tests. Small packages share the test
-// binary of the folder above them. There, an external test file begins with the name of its package, as in
-// base/codec_json_test.go.
-func packageOf(path string, f *ast.File) string {
-	dir := filepath.Dir(path)
-	word, _, _ := strings.Cut(filepath.Base(path), "_")
-	if info, err := os.Stat(filepath.Join(dir, word)); err == nil && info.IsDir() &&
-		strings.HasSuffix(f.Name.Name, "_test") {
-		return filepath.Join(dir, word)
-	}
-	return dir
 }

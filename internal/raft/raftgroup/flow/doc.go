@@ -5,7 +5,7 @@
 //	Pacer       one for a replica, on its raft worker: keeps raft within these budgets
 //
 // A replica that finds a budget used up waits in its line (quota.go). That is the one place that decides whose turn is
-// next. The Pacer is the only code that gives raft empty reads or repeated responses. ../flow_library_test.go names each
+// next. The Pacer is the only code that gives raft empty reads or repeated responses. library_test.go names each
 // property of the library on which that relies.
 //
 // # Between nodes

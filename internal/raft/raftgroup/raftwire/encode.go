@@ -8,9 +8,9 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// InlinePayload is the length up to which a payload is copied into the frame's
+// inlinePayload is the length up to which a payload is copied into the frame's
 // buffer; longer ones travel as buffers of their own.
-const InlinePayload = 512
+const inlinePayload = 512
 
 // Builder builds one frame. Begin comes first.
 type Builder struct {
@@ -103,7 +103,7 @@ func (f *Builder) entries(es []*pb.Entry) {
 	f.cur = b
 
 	for _, e := range es {
-		if d := e.GetData(); len(d) <= InlinePayload {
+		if d := e.GetData(); len(d) <= inlinePayload {
 			f.cur = append(f.cur, d...)
 		} else {
 			f.cutBuffer()

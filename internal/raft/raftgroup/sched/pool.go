@@ -15,8 +15,8 @@ type Pool[T any] struct {
 	wg     sync.WaitGroup
 }
 
-// DeferredPerBatch is the number of items of shard.deferred in a batch, unless the batch has even more other items.
-const DeferredPerBatch = 64
+// deferredPerBatch is the number of items of shard.deferred in a batch, unless the batch has even more other items.
+const deferredPerBatch = 64
 
 // flushEvery is the number of items after which a worker flushes: more make fuller frames, fewer make a shorter wait.
 const flushEvery = 32
@@ -98,7 +98,7 @@ func (s *shard[T]) loop(w Worker[T]) {
 		}
 
 		s.queue, batch = batch[:0], s.queue
-		n := min(len(s.deferred), max(DeferredPerBatch, len(batch)))
+		n := min(len(s.deferred), max(deferredPerBatch, len(batch)))
 		batch = append(batch, s.deferred[:n]...)
 		clear(s.deferred[:n])
 		s.deferred = s.deferred[n:]

@@ -22,8 +22,8 @@ const (
 	// offerBackoff is the least time between a failed offer and the next, doubled each time.
 	offerBackoff    = 200 * time.Millisecond
 	offerBackoffMax = 10 * time.Second
-	// OfferRepeats is how often an offer is sent again to a silent receiver before the transfer fails.
-	OfferRepeats = 5
+	// offerRepeats is how often an offer is sent again to a silent receiver before the transfer fails.
+	offerRepeats = 5
 	// pinRetry is the time after which a pin is tried again if the node has too many.
 	pinRetry = time.Second
 )
@@ -347,7 +347,7 @@ func (s *Offers) repeatOrFail(f liveness.Follower, of *offering) {
 	}
 
 	hopeless := !f.Alive || s.cfg.Health.IsHalted(of.to) || of.index < s.leader.Checkpoint().MinIndex
-	if hopeless || of.repeats == OfferRepeats {
+	if hopeless || of.repeats == offerRepeats {
 		s.cfg.Logger.Warn("snapshot transfer shows no life", "peer", f.Node, "index", of.index)
 		s.Fail(of.to)
 		return

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// OffersPerSlot is the number of pinned offers to one node for each snapshot that may move at a time. It is twice
+	// offersPerSlot is the number of pinned offers to one node for each snapshot that may move at a time. It is twice
 	// the number of small ones that share such a slot, so that the receiver always has the next one.
-	OffersPerSlot = 16
+	offersPerSlot = 16
 	// FewOffers is the number of offers to a node below which a snapshot does not look for a batch, if its checkpoint
 	// exists. The pin costs little then, and the receiver can link files and use other sources.
 	FewOffers = 8
@@ -169,7 +169,7 @@ func (q *Queue) remove(t *ticket) {
 }
 
 func (q *Queue) grantSlotsLocked(d *destination) {
-	for d.offers < OffersPerSlot*q.opt.MaxConcurrent {
+	for d.offers < offersPerSlot*q.opt.MaxConcurrent {
 		t := d.forSlot.pop()
 		if t == nil {
 			return

@@ -1,6 +1,0 @@
-//go:build race
-
-package objstore_test
-
-// The race detector makes each run ten times slower.
-func init() { *modelSeeds = 4 }

@@ -1,5 +1,3 @@
-//go:build integration
-
 package scheduler
 
 // The intervals for which the tests wait.

@@ -44,8 +44,9 @@ full: ## all other checks; takes hours (FAILED and ONLY as above)
 EXAMPLES := examples/go/consumer examples/go/producer examples/testing/go test/suites/bench/testdata/fixture
 # The provider's module has no code of ours.
 MODULES = $(or $(filter-out examples/% %/provider/,$(dir $(shell git ls-files '*go.mod'))),$(error git lists no go.mod))
-lint: ## gofumpt and golangci-lint on all Go code, in all modules (cc)
+lint: ## gofumpt, parentheses in conditions, and golangci-lint on all Go code, in all modules (cc)
 	@test -z "$$(go run $(GOFUMPT) -l . | tee /dev/stderr)" || { echo "run 'make fmt'"; exit 1; }
+	@go run ./test/tools/parens .
 	@for module in $(MODULES); do echo $$module; (cd $$module && go run $(LINT) run ./...) || status=1; done; \
 	export GOWORK=$(CURDIR)/tmp/lint.work; mkdir -p tmp && rm -f $$GOWORK && go work init . testkit/go/chroniktest && \
 	for dir in $(EXAMPLES); do echo $$dir; go run $(LINT) run $$dir/*.go || status=1; done && exit $${status:-0}
@@ -59,7 +60,8 @@ types: ## tsc and mypy, and whether the program has the console's newest build (
 	$(MYPY) testkit/python/chronik testkit/python/backend examples/python/*.py test/suites/bench/testdata/fixture/*.py
 	$(MYPY) --follow-imports=silent --untyped-calls-exclude=cluster $(addprefix test/suites/compat/,connect.py debezium.py spark.py)
 
-fmt: ## format all files with gofumpt
+fmt: ## format all files with gofumpt, and add parentheses where && is mixed with ||
+	go run ./test/tools/parens -w .
 	go run $(GOFUMPT) -w .
 
 docs: ## write docs/reference and the console's types again

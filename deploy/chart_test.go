@@ -157,7 +157,7 @@ func TestChartAlerts(t *testing.T) {
 		if unscoped.MatchString(scoped.ReplaceAllString(r.Expr, "")) {
 			t.Errorf("a metric is not limited to the release: %s", r.Expr)
 		}
-		if r.Labels["job"] != "east" || r.Labels["namespace"] != "data" || r.Record == "" && r.Labels["severity"] == "" {
+		if r.Labels["job"] != "east" || r.Labels["namespace"] != "data" || (r.Record == "" && r.Labels["severity"] == "") {
 			t.Errorf("%s has the labels %v", r.Expr, r.Labels)
 		}
 	}

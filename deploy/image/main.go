@@ -126,7 +126,7 @@ func main() {
 func run(o options) error {
 	n := len(o.binaries)
 	paired := n > 0 && len(o.notices) == n && len(o.archs) == n && !slices.Contains(o.archs, "")
-	if !paired || o.version == "" && !o.onlyFiles || o.out == "" || flag.NArg() > 0 {
+	if !paired || (o.version == "" && !o.onlyFiles) || o.out == "" || flag.NArg() > 0 {
 		return errors.New("want -binary FILE -notices FILE -arch ARCHITECTURE -version VERSION -out FILE")
 	}
 

@@ -139,7 +139,7 @@ func completeArgument(c *cobra.Command, args []string, text string) ([]cobra.Com
 		complete = completeNames(groupNames)
 	case word == "ID" && noun == "txn":
 		complete = completeNames(txnIDs)
-	case word == "USER" || word == "NAME" && noun == "user":
+	case word == "USER" || (word == "NAME" && noun == "user"):
 		complete = completeNames(userNames)
 	case word == "NODE":
 		complete = completeNames(nodeIDs)
@@ -162,7 +162,7 @@ func flagCompletion(c *cobra.Command, f *pflag.Flag) cobra.CompletionFunc {
 	switch name, noun := f.Name, nounOf(c); {
 	case name == "output":
 		return completeValues(ui.OutputFormats(f))
-	case name == "topic" || name == "copy-to" || noun == "acl" && (name == "produce" || name == "consume"):
+	case name == "topic" || name == "copy-to" || (noun == "acl" && (name == "produce" || name == "consume")):
 		return completeNames(topicNames)
 	case name == "group":
 		return completeNames(groupNames)

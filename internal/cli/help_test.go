@@ -69,7 +69,7 @@ func TestNames(t *testing.T) {
 	walk(root, func(c *cobra.Command) {
 		for _, alias := range c.Aliases {
 			others := slices.DeleteFunc(slices.Clone(c.Parent().Commands()), func(other *cobra.Command) bool {
-				return other == c || other.Name() != alias && !other.HasAlias(alias)
+				return other == c || (other.Name() != alias && !other.HasAlias(alias))
 			})
 			if len(others) > 0 {
 				t.Errorf("%s shares the name %s with %s", c.CommandPath(), alias, others[0].Name())
@@ -234,7 +234,7 @@ func TestCompletionAsksTheCluster(t *testing.T) {
 		}
 		args := strings.Fields("__complete " + c.command + target + " " + c.rest)
 		_, out, _ := chronik(t, append(args, "")...)
-		if names := strings.TrimSuffix(out, ":4\n"); !strings.Contains(names, c.want) || c.want == "" && names != "" {
+		if names := strings.TrimSuffix(out, ":4\n"); !strings.Contains(names, c.want) || (c.want == "" && names != "") {
 			t.Errorf("%s %s: %q, want %q", c.command, c.rest, out, c.want)
 		}
 	}

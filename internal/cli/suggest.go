@@ -113,7 +113,7 @@ func unknownFlags(c *cobra.Command, args []string) (flags []string) {
 func similarFlags(c *cobra.Command, name string) string {
 	var all, related []string
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Name == "help" && len(name) == 1 {
+		if f.Hidden || (f.Name == "help" && len(name) == 1) {
 			return
 		}
 		all = append(all, f.Name)

@@ -27,7 +27,7 @@ type operator struct {
 // do so as long as ACLs have no effect.
 func (o *operator) Allows(c *acl.Client) error {
 	security := o.opt.Metadata.Image().Security()
-	if security.Superuser(c.Principal().Name) || c.User == "" && security.Mode != metadata.ACLOn {
+	if security.Superuser(c.Principal().Name) || (c.User == "" && security.Mode != metadata.ACLOn) {
 		return nil
 	}
 	if c.User == "" {
@@ -94,7 +94,7 @@ func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction
 // Promote begins the cutover of topics. The manager does the rest.
 func (o *operator) Promote(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	possible := func(c *metadata.Mirroring) bool {
-		return link.IsFetching(c) || c.State == metadata.Promoted && !c.Reverting() && c.Step() != metadata.Reverted
+		return link.IsFetching(c) || (c.State == metadata.Promoted && !c.Reverting() && c.Step() != metadata.Reverted)
 	}
 	names, err := o.Choose(ctx, name, req, "promote", possible)
 	if err != nil {
@@ -120,7 +120,7 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 		case req.KeepSource == nil:
 		case c.State == metadata.Promoting:
 			c.Promotion.KeepMs = req.KeepSource.Milliseconds()
-		case c.CopiesBack() || c.Step() == "" && *req.KeepSource > 0:
+		case c.CopiesBack() || (c.Step() == "" && *req.KeepSource > 0):
 			rollback.KeepUntil(c, o.opt.Wall().Add(*req.KeepSource))
 		}
 	}})
@@ -181,7 +181,7 @@ func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction
 	}
 	var created, warnings []string
 	switch {
-	case err != nil || !req.All && len(s.Skipped) > 0:
+	case err != nil || (!req.All && len(s.Skipped) > 0):
 	case req.DryRun:
 		warnings = o.WarnOfReplacing(ctx, s)
 		created = link.Filter(names, func(name string) bool { return !s.IsSkipped(name) })

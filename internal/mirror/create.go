@@ -171,7 +171,7 @@ func resolved(pairs []string) (map[string]string, error) {
 	for _, pair := range pairs {
 		name, to, _ := strings.Cut(pair, "=")
 		name, to = strings.ToLower(strings.TrimSpace(name)), strings.Trim(strings.TrimSpace(to), "[]")
-		if name == "" || to == "" || strings.Contains(to, ":") && net.ParseIP(to) == nil {
+		if name == "" || to == "" || (strings.Contains(to, ":") && net.ParseIP(to) == nil) {
 			return nil, api.Errorf(api.ErrInput,
 				"resolve %q: want NAME=HOST without ports, such as kafka1=10.0.0.5", pair)
 		}
@@ -192,7 +192,7 @@ func (o *operator) carryOut(
 	s := &survey.Survey{Opt: o.opt, Src: src, Mirror: m, Img: o.opt.Metadata.Image()}
 	if req.Replace {
 		s.Replaces = func(t *metadata.Topic) bool {
-			return t.Mirroring == nil || !t.Mirroring.Live() && t.Mirroring.Mirror != m.Name
+			return t.Mirroring == nil || (!t.Mirroring.Live() && t.Mirroring.Mirror != m.Name)
 		}
 	}
 	layout, err := src.LayoutWithPermissions(ctx, nil)

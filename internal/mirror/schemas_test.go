@@ -158,7 +158,7 @@ func (w *witness) work(n int) {
 	node := func() int { return 1 + rand.IntN(3) }
 	subject, text := fmt.Sprint("new", n), fixedSchema(n)
 	id, err := w.register(node(), subject, text)
-	if err != nil && strings.Contains(err.Error(), "chronik schema takeover") || !w.expectNoRefusal(err) {
+	if (err != nil && strings.Contains(err.Error(), "chronik schema takeover")) || !w.expectNoRefusal(err) {
 		return
 	}
 	w.answered(id, text, n%2 == 0)

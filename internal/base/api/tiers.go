@@ -27,7 +27,7 @@ type ReplicaTier struct {
 
 // IsQuiet reports whether there is nothing to report but the remote bytes. t may be nil.
 func (t *ReplicaTier) IsQuiet() bool {
-	return t == nil || t.Lost+t.Stalled == "" && t.Cloning == nil && !t.Waiting.Overdue()
+	return t == nil || (t.Lost+t.Stalled == "" && t.Cloning == nil && !t.Waiting.Overdue())
 }
 
 // Waiting describes the segments of a partition that are beyond the local retention and still on the disk.

@@ -21,7 +21,7 @@ func TestSizes(t *testing.T) {
 		{55 << 20, 55 << 20},
 	} {
 		for range 2 { // new, and again
-			if b := Get(tc.n); len(b) != tc.n || cap(b) != tc.size && tc.size <= maxSize {
+			if b := Get(tc.n); len(b) != tc.n || (cap(b) != tc.size && tc.size <= maxSize) {
 				t.Errorf("%d: length %d, capacity %d, want %d", tc.n, len(b), cap(b), tc.size)
 			} else {
 				Put(b)
@@ -36,7 +36,7 @@ func TestClasses(t *testing.T) {
 	sizes := map[int]int{}
 	for n := 1; n <= maxSize; n += 1 + n/1000 {
 		c, size := class(n)
-		if size < n || n > 1<<minBits && (size-n)*4 > n || c >= len(pools) {
+		if size < n || (n > 1<<minBits && (size-n)*4 > n) || c >= len(pools) {
 			t.Fatalf("%d: class %d of %d", n, c, size)
 		}
 		if known, ok := sizes[c]; ok && known != size {

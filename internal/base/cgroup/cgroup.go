@@ -16,7 +16,7 @@ func Dirs(read func(string) ([]byte, error), controller string) (dirs []string) 
 	own, _ := read("/proc/self/cgroup") // without it, only the root counts
 	for line := range strings.Lines("0::/\n" + string(own)) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(f) != 3 || f[1] != "" && !slices.Contains(strings.Split(f[1], ","), controller) {
+		if len(f) != 3 || (f[1] != "" && !slices.Contains(strings.Split(f[1], ","), controller)) {
 			continue
 		}
 

@@ -28,7 +28,7 @@ func TestCheckJSON(t *testing.T) {
 		"nothing":                       {"", true},
 	} {
 		err := CheckJSON([]byte(c.doc))
-		if (err == nil) != c.fits || err != nil && !errors.Is(err, ErrCrowded) {
+		if (err == nil) != c.fits || (err != nil && !errors.Is(err, ErrCrowded)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -54,7 +54,7 @@ func parseProtocols(text string) (Protocols, error) {
 		slices.Reverse(parts)
 	}
 	p := Protocols(strings.Join(parts, "+"))
-	if len(parts) > 2 || len(parts) == 2 && !(p.Plaintext() && p.TLS()) {
+	if len(parts) > 2 || (len(parts) == 2 && !(p.Plaintext() && p.TLS())) {
 		return "", fmt.Errorf("%q: only one protocol without TLS and one with TLS can share a port", text)
 	}
 	return p, nil

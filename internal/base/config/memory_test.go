@@ -19,7 +19,7 @@ func TestSharesFitTheBudget(t *testing.T) {
 		}
 
 		// Recompressions and inspections take at most half of the last quarter, unless one batch is more.
-		if n := int64(b.Decompressions()); n < 1 || n > 1 && 2*n*DecompressedBytes > b.Total/8 {
+		if n := int64(b.Decompressions()); n < 1 || (n > 1 && 2*n*DecompressedBytes > b.Total/8) {
 			t.Errorf("with %d bytes, %d batches are decompressed at a time", found, n)
 		}
 	}

@@ -14,7 +14,7 @@ func TestOtherIssuers(t *testing.T) {
 		"b=http://localhost/hunter2": false,
 	} {
 		c := &Config{OAuth: OAuth{Issuer: "a", Keys: "a.json", OtherIssuers: strings.Fields(entries)}}
-		if err := c.checkOtherIssuers(); (err == nil) != valid || err != nil && strings.Contains(err.Error(), "hunter2") {
+		if err := c.checkOtherIssuers(); (err == nil) != valid || (err != nil && strings.Contains(err.Error(), "hunter2")) {
 			t.Errorf("%s: %v", entries, err)
 		}
 		if c.OAuth.Issuer = ""; c.checkOtherIssuers() == nil {

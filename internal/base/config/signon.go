@@ -34,7 +34,7 @@ func adminURL(text string) error {
 	}
 	u, err := url.Parse(text)
 	switch {
-	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http":
+	case err != nil || u.Hostname() == "" || (u.Scheme != "https" && u.Scheme != "http"):
 		return errors.New("want a URL that begins with https:// or http://")
 	case u.User != nil || strings.ContainsAny(text, "?#"):
 		return errors.New("want a URL without a user, a query or a fragment")

@@ -66,7 +66,7 @@ func nearestVariable(name string) string {
 	var names []string
 	for i := range settings {
 		s := &settings[i]
-		if s.flag != "" && name == plain(s.flag) || strings.HasSuffix(s.envName(), "_"+name) {
+		if (s.flag != "" && name == plain(s.flag)) || strings.HasSuffix(s.envName(), "_"+name) {
 			return "; did you mean " + s.envName() + "?"
 		}
 		names = append(names, plain(s.name))

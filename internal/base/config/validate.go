@@ -131,7 +131,7 @@ func (c *Config) checkCluster() error {
 // checkJoiner checks the address of a node that is not among its peers. Such a node joins them, and they connect to its
 // raft.listen.
 func (c *Config) checkJoiner(host string) error {
-	if !isLoopback(host) && !isWildcard(host) ||
+	if (!isLoopback(host) && !isWildcard(host)) ||
 		slices.ContainsFunc(c.Cluster.Peers, func(p Peer) bool { return p.ID == c.Node.ID }) {
 		return nil
 	}

@@ -39,7 +39,7 @@ func Plain(text string) (string, error) {
 	switch {
 	case quotes[open] != "" && len(text) >= n+m && strings.ContainsRune(quotes[open], end):
 		return trimBlanks(text[n : len(text)-m]), nil
-	case quotes[open] != "" || strings.ContainsRune(`"”’»`, end) && m > 0:
+	case quotes[open] != "" || (strings.ContainsRune(`"”’»`, end) && m > 0):
 		// without the text, which may be a URL with a password
 		return "", errors.New("there is a quote at one end only")
 	}
@@ -49,7 +49,7 @@ func Plain(text string) (string, error) {
 // withoutComment refuses a value with a comment from an environment file. Docker takes the comment for a part of the
 // value.
 func withoutComment(s *setting, value string) error {
-	if s.kind != kindText && s.kind != kindList && s.kind != kindListeners || !strings.Contains(value, " #") {
+	if (s.kind != kindText && s.kind != kindList && s.kind != kindListeners) || !strings.Contains(value, " #") {
 		return nil
 	}
 	if _, err := os.Stat(value); err == nil {

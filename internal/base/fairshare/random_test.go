@@ -71,7 +71,7 @@ func TestRandomLoadsBelowCapacity(t *testing.T) {
 
 		r := observe(15, loads...)
 		waited := s.Report().Writes.Waited
-		if s.speed*(s.delay.Seconds()+0.4) < firstWindow && waited > 0 || waited > 4*s.delay+queueTime {
+		if (s.speed*(s.delay.Seconds()+0.4) < firstWindow && waited > 0) || waited > 4*s.delay+queueTime {
 			s.t.Errorf("writes have waited for %v", waited)
 		}
 		return r

@@ -41,7 +41,7 @@ func (w *Write) ask(f *Flow, bytes int) *waiter {
 	s.clients.charge(w.leaf, w.cost)
 	w.light = !s.clientsExempt && window.hasRoomForLight(w.leaf, w.cost) && s.clients.chargeLight(w.leaf, w.cost)
 
-	if w.light || s.clientsExempt || window.waiting == 0 && window.hasRoom(w.cost) {
+	if w.light || s.clientsExempt || (window.waiting == 0 && window.hasRoom(w.cost)) {
 		window.begin(w, now)
 		return nil
 	}

@@ -130,7 +130,7 @@ func frozen(r slog.Record) slog.Record {
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	for a := range r.Attrs {
 		a.Value = a.Value.Resolve()
-		if a.Value.Kind() == slog.KindGroup || a.Value.Kind() == slog.KindAny && !isScalar(a.Value.Any()) {
+		if a.Value.Kind() == slog.KindGroup || (a.Value.Kind() == slog.KindAny && !isScalar(a.Value.Any())) {
 			a.Value = slog.StringValue(fmt.Sprint(a.Value.Any()))
 		}
 		out.AddAttrs(a)

@@ -54,7 +54,7 @@ func FuzzPosition(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		defer testkit.Bound(t, len(text))()
 		p, err := ParsePosition(text, time.Unix(1e9, 0))
-		if err == nil && (p.Offset < 0 || p.Name != "" && p.Name != text) {
+		if err == nil && (p.Offset < 0 || (p.Name != "" && p.Name != text)) {
 			t.Fatalf("%q became %+v", text, p)
 		}
 		if at, ok := ParseTime(text, time.UTC); ok && p.Offset > 0 && at.UnixMilli() != p.Offset {
@@ -77,7 +77,7 @@ func FuzzConfigs(f *testing.F) {
 		defer testkit.Bound(t, len(text))()
 		configs, err := ParseConfigs([]string{text})
 		for name, value := range configs {
-			if err != nil || name == "" || name+"="+*value != text && !IsTime(name) && !IsSize(name) {
+			if err != nil || name == "" || (name+"="+*value != text && !IsTime(name) && !IsSize(name)) {
 				t.Fatalf("%q became %s=%s, %v", text, name, *value, err)
 			}
 		}

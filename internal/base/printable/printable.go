@@ -26,8 +26,8 @@ func escape(text string, keepLayout bool) string {
 		var r rune
 		r, size = utf8.DecodeRuneInString(text[i:])
 		invalid := r == utf8.RuneError && size == 1
-		isLayout := r == '\n' || r == '\t' || r == '\r' && strings.HasPrefix(text[i:], "\r\n")
-		if !invalid && !isControl(r) || keepLayout && isLayout {
+		isLayout := r == '\n' || r == '\t' || (r == '\r' && strings.HasPrefix(text[i:], "\r\n"))
+		if (!invalid && !isControl(r)) || (keepLayout && isLayout) {
 			continue
 		}
 
@@ -49,7 +49,7 @@ func escape(text string, keepLayout bool) string {
 }
 
 func isControl(r rune) bool {
-	return unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+	return unicode.IsControl(r) || (r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp))
 }
 
 // Message escapes text, which is the message of err. Only the line breaks that errors.Join has put there stay. Any

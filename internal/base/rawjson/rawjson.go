@@ -85,7 +85,7 @@ func EqualNumbers(a, b string) bool {
 	}
 	x, errA := strconv.ParseFloat(a, 64)
 	y, errB := strconv.ParseFloat(b, 64)
-	return a == b || errA == nil && errB == nil && x == y
+	return a == b || (errA == nil && errB == nil && x == y)
 }
 
 // Scanner reads JSON piece by piece. It is many times faster than package json, because it validates nothing.

@@ -167,7 +167,7 @@ func (r *Reader) next() (rune, error) {
 func Decode(data []byte) ([]byte, error) {
 	enc := Auto
 	switch {
-	case len(data) < 2 || data[0] == 0 && data[1] == 0:
+	case len(data) < 2 || (data[0] == 0 && data[1] == 0):
 	case data[1] == 0:
 		enc = UTF16LE
 	case data[0] == 0:

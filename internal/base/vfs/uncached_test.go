@@ -41,7 +41,7 @@ func TestUncached(t *testing.T) {
 		b := make([]byte, rand.IntN(uncachedStep+BlockBytes))
 		n, err := u.ReadAt(b, int64(at))
 		if left := len(want) - at; n != min(len(b), left) || (err != nil) != (len(b) > left) ||
-			err != nil && !errors.Is(err, io.EOF) {
+			(err != nil && !errors.Is(err, io.EOF)) {
 			t.Fatalf("%d bytes at %d: %d, %v", len(b), at, n, err)
 		}
 		if !bytes.Equal(b[:n], want[at:at+n]) {

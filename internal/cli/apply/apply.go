@@ -76,7 +76,7 @@ func withTarget(
 // userOf returns the name of the command's user, or "" if a certificate or a token has it.
 func userOf(ctx context.Context) string {
 	f := connect.ClientFileOf(ctx)
-	if f != nil && (f.Mechanism != "" || f.TLS != nil && len(f.TLS.Certificates) > 0) {
+	if f != nil && (f.Mechanism != "" || (f.TLS != nil && len(f.TLS.Certificates) > 0)) {
 		return f.User
 	}
 	return acl.UserName(acl.Anonymous)

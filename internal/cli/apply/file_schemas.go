@@ -174,7 +174,7 @@ func (r *fileReader) link(find *finder, s *subject) {
 		for i := range v.References {
 			ref := &v.References[i]
 			to := find.subjects[ref.Target(s.name).Subject]
-			if to == nil || len(to.versions) == 0 || !to.listed && ref.Version != schemaclient.Latest {
+			if to == nil || len(to.versions) == 0 || (!to.listed && ref.Version != schemaclient.Latest) {
 				continue
 			}
 			r.link(find, to)

@@ -35,7 +35,7 @@ func (r *fileReader) acl(n *yaml.Node) {
 	switch count := len(principals) * len(operations) * len(resources); {
 	case len(r.list) > before:
 		return
-	case count == 0 || f["allow"] != nil && f["deny"] != nil:
+	case count == 0 || (f["allow"] != nil && f["deny"] != nil):
 		r.add(n.Line, "an ACL needs a user, either allow or deny, and a topic, group, transactional_id or cluster")
 		return
 	case len(r.acls)+count > metadata.MaxACLs:

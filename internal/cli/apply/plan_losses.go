@@ -38,7 +38,7 @@ func (t *topicPlan) addAmounts(ctx context.Context, ofCluster []*change) {
 		}
 	}
 	for _, c := range ofCluster {
-		if len(counted) > 0 || rest.Uncounted && len(c.Warnings) > 0 {
+		if len(counted) > 0 || (rest.Uncounted && len(c.Warnings) > 0) {
 			c.Warnings = append(c.Warnings, rest.Text()+ui.Either(len(losing) > 0, ", in "+ui.SomeOf(losing), ""))
 		}
 		for _, name := range slices.Sorted(maps.Keys(jobWarnings)) {

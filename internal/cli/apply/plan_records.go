@@ -152,7 +152,7 @@ func (t *topic) encoded(ctx context.Context, s sample, encoder *schemaclient.Enc
 		value, doubts, err := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: *b})
 		if err != nil && utf8.Valid(*b) { // YAML writes a string without the quotes of JSON.
 			text, its, other := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: quoted(string(*b))})
-			if other == nil && !bytes.ContainsAny((*b)[:1], "{[") || !json.Valid(*b) {
+			if (other == nil && !bytes.ContainsAny((*b)[:1], "{[")) || !json.Valid(*b) {
 				value, doubts, err = text, its, other
 			}
 		}

@@ -30,7 +30,7 @@ func (s *subjectPlan) describe(ctx context.Context, c *change, v *version, numbe
 	if len(c.Fields) == count {
 		c.set("differs in", "the order, the layout or the references")
 	}
-	if s.level == now || s.level == "" && s.subjects[schemaclient.ContextOf(s.name)] == nil {
+	if s.level == now || (s.level == "" && s.subjects[schemaclient.ContextOf(s.name)] == nil) {
 		return nil // the file keeps the level, and the version fits it
 	}
 	reasons, err := s.conflicts(ctx, v, now, numbers, before)

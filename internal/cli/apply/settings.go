@@ -139,8 +139,8 @@ func withUnit(name, value string) string {
 // settings.
 func alwaysStored(name string, have, want map[string]string) bool {
 	s, value := topicconfig.Find(name), want[name]
-	return s == nil || s.Stores(&value, have, false) &&
-		(!topicconfig.IsTierSetting(name) || isTiered(have) || isTiered(want))
+	return s == nil || (s.Stores(&value, have, false) &&
+		(!topicconfig.IsTierSetting(name) || isTiered(have) || isTiered(want)))
 }
 
 func isTiered(settings map[string]string) bool { return settings[topicconfig.RemoteStorage] == "true" }

@@ -263,7 +263,7 @@ func oneOrMore(n *yaml.Node) []*yaml.Node {
 // text returns a scalar as it is written, and "" for nil. It refuses what a word processor or a web page adds.
 func (r *reader) text(n *yaml.Node, what string) string {
 	odd := func(c rune) bool {
-		return !unicode.IsPrint(c) && c != '\n' && c != '\t' || strings.ContainsRune("‘“„", c)
+		return (!unicode.IsPrint(c) && c != '\n' && c != '\t') || strings.ContainsRune("‘“„", c)
 	}
 	switch {
 	case n == nil:

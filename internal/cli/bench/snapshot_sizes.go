@@ -155,7 +155,7 @@ func (b *cluster) wipeFollower(ctx context.Context, leader int, topic string) (i
 // snapshotDone takes snapshots of a topic and waits until the leader of partition 0 has completed its own.
 func (b *cluster) snapshotDone(ctx context.Context, leader int, topic string) error {
 	before, err := b.replica(ctx, leader, topic)
-	if err != nil || before.CheckpointIndex >= before.AppliedIndex && before.CheckpointIndex > 0 {
+	if err != nil || (before.CheckpointIndex >= before.AppliedIndex && before.CheckpointIndex > 0) {
 		return err
 	}
 	if err := b.snapshot(ctx, topic); err != nil {

@@ -134,7 +134,7 @@ func TestPlot(t *testing.T) {
 		if n := strings.Count(svg, "<polyline"); n != 2 && len(s.Rows) > 0 {
 			t.Errorf("%s: %d curves", name, n)
 		}
-		if len(s.Rows) > 0 && !strings.Contains(svg, ">100,000<") || strings.Contains(svg, "NaN") {
+		if (len(s.Rows) > 0 && !strings.Contains(svg, ">100,000<")) || strings.Contains(svg, "NaN") {
 			t.Errorf("%s: %s", name, svg)
 		}
 	}

@@ -27,7 +27,7 @@ func printProgress(w io.Writer, h *api.Health, told map[string]bool) {
 	isProgress := func(p api.Problem) bool { return p.Kind == health.Returning || p.Kind == health.Backfilling }
 	returns := slices.ContainsFunc(h.Problems, isProgress)
 	for i, p := range h.Problems {
-		if isProgress(p) || p.Kind == health.OneCompleteCopy || i == 0 && (!returns || p.Level == api.LevelError) {
+		if isProgress(p) || p.Kind == health.OneCompleteCopy || (i == 0 && (!returns || p.Level == api.LevelError)) {
 			ui.Printf(w, "waiting: %s\n", p.Text)
 		}
 		if isProgress(p) && p.Advice != "" && !told[p.Advice] {

@@ -144,7 +144,7 @@ func (m *mayStop) askOwnNode(ctx context.Context) (check api.StopCheck, _ error)
 func (m *mayStop) isFinal(check api.StopCheck, err error) bool {
 	switch {
 	case err == nil:
-		return check.Safe || isFragile(check) && !m.stopping
+		return check.Safe || (isFragile(check) && !m.stopping)
 	case m.self || m.stopping:
 		return false
 	}

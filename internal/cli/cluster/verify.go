@@ -61,7 +61,7 @@ type VerifyRow struct {
 
 // equalText returns the cell in the column EQUAL.
 func (r VerifyRow) equalText() string {
-	return ui.Either(r.NotCompared || r.Equal && r.OnlyCopy, "-", strconv.FormatBool(r.Equal))
+	return ui.Either(r.NotCompared || (r.Equal && r.OnlyCopy), "-", strconv.FormatBool(r.Equal))
 }
 
 func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []string) error {
@@ -209,7 +209,7 @@ func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas i
 	for i, r := range rows {
 		sizes, tiered := v.tiered[replicaOf{r.Topic, r.Partition, r.Node}]
 		rows[i].RemoteBytes = sizes.remote
-		rows[i].OnlyCopy = replicas == 1 || tiered && sizes.local == 0
+		rows[i].OnlyCopy = replicas == 1 || (tiered && sizes.local == 0)
 		rows[i].NotCompared = len(rows) == 1 && replicas > 1
 		if r.SHA256 == common.SHA256 {
 			rows[i].Equal = votes[r.SHA256] > 1 || replicas == 1

@@ -47,12 +47,12 @@ func (t *Target) warnOfUnusedInput(c *cobra.Command, flags targetFlags) {
 	// A script with an unset variable passes an empty flag.
 	named := flags.bootstrap+flags.profile+flags.direct != ""
 	for _, name := range []string{"bootstrap", "client", "admin", "local"} {
-		replaced := !named || name == "client" && t.file != nil
+		replaced := !named || (name == "client" && t.file != nil)
 		if f := c.Flag(name); replaced && f != nil && f.Changed && f.Value.String() == "" {
 			t.warnOfFallback("--" + name + " is empty")
 		}
 	}
-	if named || flags.client != "" && t.file.Bootstrap != "" {
+	if named || (flags.client != "" && t.file.Bootstrap != "") {
 		return
 	}
 

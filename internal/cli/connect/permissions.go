@@ -22,7 +22,7 @@ func GrantHint(ctx context.Context, access string) string {
 	switch {
 	case f != nil && f.User != "":
 		user = f.User
-	case f != nil && (f.Mechanism != "" || f.TLS != nil && len(f.TLS.Certificates) > 0):
+	case f != nil && (f.Mechanism != "" || (f.TLS != nil && len(f.TLS.Certificates) > 0)):
 		user = "USER" // the certificate or the token names it
 	}
 	return fmt.Sprintf("an administrator can allow it: 'chronik acl create --user %s %s'", user, access)

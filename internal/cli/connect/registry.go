@@ -45,7 +45,7 @@ func NamedRegistry(c *cobra.Command) (RegistrySource, error) {
 
 	// Credentials go to other URLs only if the same command line asks for both.
 	named := func(origin, urls string) RegistrySource {
-		if t.Profile == "" || t.pinned || own.URLs != "" && containsURLs(own.URLs, urls) {
+		if t.Profile == "" || t.pinned || (own.URLs != "" && containsURLs(own.URLs, urls)) {
 			return RegistrySource{Origin: origin, URLs: urls, File: t.file, External: true}
 		}
 		return RegistrySource{Origin: origin, URLs: urls, External: true}

@@ -62,7 +62,7 @@ func (t *Temporary) Run(ctx context.Context, cmd *exec.Cmd, signals Signals) (in
 			next, stop, late = syscall.SIGTERM, nil, time.After(commandGrace)
 		case <-late:
 		}
-		if _, foreground := terminal(); !foreground || next != syscall.SIGINT && next != syscall.SIGQUIT {
+		if _, foreground := terminal(); !foreground || (next != syscall.SIGINT && next != syscall.SIGQUIT) {
 			_ = send(target, next) // an error means that it has just ended
 		}
 	}

@@ -40,7 +40,7 @@ func (n *Node) state() (devnode.State, error) {
 	if err == nil {
 		err = json.Unmarshal(text, &s)
 	}
-	if errors.Is(err, os.ErrNotExist) || err == nil && s.PID != n.PID {
+	if errors.Is(err, os.ErrNotExist) || (err == nil && s.PID != n.PID) {
 		return devnode.State{}, refusef("node %d takes no faults: it is just starting, or it was started with "+
 			"--faults=false, or not by this release's 'chronik dev'", n.ID)
 	}

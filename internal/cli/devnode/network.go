@@ -101,14 +101,14 @@ func (c *conn) TCP() *net.TCPConn { return c.TCPConn }
 // fault returns the present faults of this connection.
 func (c *conn) fault() (cut bool, delay time.Duration) {
 	f := c.network.faults.Load()
-	return f.CutOffClients || f.CutOff && c.toNode, f.delay()
+	return f.CutOffClients || (f.CutOff && c.toNode), f.delay()
 }
 
 func (c *conn) Read(b []byte) (int, error) {
 	if len(c.arrivals) == 0 {
 		n, err := c.TCPConn.Read(b) // a fault may begin during this call
 		cut, delay := c.fault()
-		if !cut && delay == 0 || errors.Is(err, os.ErrDeadlineExceeded) || len(b) == 0 {
+		if (!cut && delay == 0) || errors.Is(err, os.ErrDeadlineExceeded) || len(b) == 0 {
 			return n, err
 		}
 		c.hold(b[:n], err)

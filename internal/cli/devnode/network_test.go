@@ -82,7 +82,7 @@ func TestHeldBytes(t *testing.T) {
 				limit = time.Minute
 			}
 			testkit.NoErr(t, own.SetDeadline(time.Now().Add(limit)))
-			if err := try(); passes && err != nil || !passes && !errors.Is(err, os.ErrDeadlineExceeded) {
+			if err := try(); (passes && err != nil) || (!passes && !errors.Is(err, os.ErrDeadlineExceeded)) {
 				t.Errorf("%+v: %s: %v", c, what, err)
 			}
 		}

@@ -146,7 +146,7 @@ func noteEffects(ctx context.Context, w io.Writer, cl *operate.Cluster, group st
 	}
 	for _, change := range changes {
 		prefix, _, _ := strings.Cut(change.Name, ".")
-		switch used := prefix == g.Kind || g.Kind == adminapi.KindShare && prefix == "errors"; {
+		switch used := prefix == g.Kind || (g.Kind == adminapi.KindShare && prefix == "errors"); {
 		case change.Op != kadm.SetConfig:
 		case !used:
 			note("%s has no effect while %s is of the kind %s", change.Name, group, g.Kind)

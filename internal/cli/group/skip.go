@@ -48,7 +48,7 @@ func newSkip(b *connect.Bootstrap) *cobra.Command {
 			switch {
 			case f.Topic == "" || !c.Flags().Changed("partition"):
 				return ui.Usagef("--topic and --partition are needed")
-			case f.Partition < 0 || c.Flags().Changed("offset") && f.Offset < 0:
+			case f.Partition < 0 || (c.Flags().Changed("offset") && f.Offset < 0):
 				return ui.Usagef("--partition and --offset: want 0 or higher")
 			case !c.Flags().Changed("offset"):
 				f.Offset = -1

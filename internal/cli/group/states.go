@@ -26,7 +26,7 @@ func describeStates(w io.Writer, g *adminapi.GroupDetail) {
 		partitions := adminapi.Assignment{}
 		for i := range g.Partitions {
 			p := &g.Partitions[i]
-			isPlain := p.State == api.LagBehind && p.Committed >= 0 || p.RedriveState
+			isPlain := (p.State == api.LagBehind && p.Committed >= 0) || p.RedriveState
 			hasOwnLine := p.State == api.LagUnknown && g.Kind == adminapi.KindShare
 			if p.State == line.state && !isPlain && !hasOwnLine {
 				partitions[p.Topic] = append(partitions[p.Topic], p.Partition)

@@ -167,7 +167,7 @@ func (m *Mirror) cutOverTopics(
 		if err == nil {
 			topics, text = status.Topics, waitingFor(status.Topics)
 		}
-		if refusal, ok := errors.AsType[*adminapi.Error](err); text == "" || ok && refusal.Status < 500 {
+		if refusal, ok := errors.AsType[*adminapi.Error](err); text == "" || (ok && refusal.Status < 500) {
 			return topics, err
 		}
 		line.Show("waiting: " + text)

@@ -42,7 +42,7 @@ var userLimit = debug.SetMemoryLimit(-1)
 // usableMemory returns the memory of a process with these limits, or 0 if it is unknown. Go's limit is commonly set to
 // nine tenths of it.
 func usableMemory(system, goLimit int64) int64 {
-	if goLimit > math.MaxInt64/2 || system > 0 && system < goLimit/9*10 {
+	if goLimit > math.MaxInt64/2 || (system > 0 && system < goLimit/9*10) {
 		return system
 	}
 	return goLimit / 9 * 10

@@ -39,6 +39,6 @@ func isUnseen(ctx context.Context, b *connect.Bootstrap, q *api.Quota) bool {
 	// The list also has the client ids that only contain the text.
 	return !slices.ContainsFunc(list.Clients, func(c adminapi.KafkaClient) bool {
 		id := cmp.Or(request.ClientID, c.ClientID)
-		return c.ClientID == id || c.Pattern && c.ClientID == usage.Pattern(id)
+		return c.ClientID == id || (c.Pattern && c.ClientID == usage.Pattern(id))
 	})
 }

@@ -207,7 +207,7 @@ func translateStart(t *translation, spelling, text string) error {
 // translateTime applies kcat's s@MILLISECONDS and e@MILLISECONDS. rpk's forms with @ get a hint.
 func translateTime(t *translation, spelling, kind, millis string) error {
 	ms, err := strconv.ParseInt(millis, 10, 64)
-	if err != nil || ms < 0 || kind != "s" && kind != "e" {
+	if err != nil || ms < 0 || (kind != "s" && kind != "e") {
 		return hint.With(ui.Usagef("%s: %s", spelling, offsetForms),
 			"--from and --before take a time such as 2026-12-24T18:00:00Z, or an age such as 2h")
 	}

@@ -624,7 +624,7 @@ func (r *reading) dropUnavailable(ctx context.Context) error {
 	for p, s := range r.left {
 		start, ok := starts.Lookup(p.topic, p.partition)
 		cm, hasCommit := committed.Lookup(p.topic, p.partition)
-		if ok && start.Offset >= s.to || hasCommit && cm.At >= s.to {
+		if (ok && start.Offset >= s.to) || (hasCommit && cm.At >= s.to) {
 			delete(r.left, p)
 		} else {
 			r.left[p] = span{max(s.from, start.Offset, cm.At), s.to}

@@ -110,7 +110,7 @@ func producerOf(rec *kgo.Record) partitionProducer {
 // and the output has no place for a mark.
 func (f *consumeFlags) openUncommitted(ctx context.Context, topics []string, chosen bool, w *warnings,
 ) (u *uncommitted, closeClient func(), err error) {
-	if f.isolation == "read_committed" || chosen && !f.json {
+	if f.isolation == "read_committed" || (chosen && !f.json) {
 		return nil, func() {}, nil
 	}
 	u = &uncommitted{warnings: w, printed: map[partitionProducer]*records.Txn{}}

@@ -45,7 +45,7 @@ func (f *encodeFlags) register(c *cobra.Command) {
 // encoding checks the flags. hasKeys says that the input can have keys.
 func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (records.Encoding, error) {
 	e, err := records.EncodingOf(f.parts)
-	if err != nil || c.Flags().Changed("encode") && e == (records.Encoding{}) {
+	if err != nil || (c.Flags().Changed("encode") && e == (records.Encoding{})) {
 		return e, ui.Usagef("--encode %q: want value, key or key,value", f.parts)
 	}
 	for i, part := range encodedParts {

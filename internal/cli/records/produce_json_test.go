@@ -111,7 +111,7 @@ func TestObjectsAsSaved(t *testing.T) {
 		"nothing":           {"", nil},
 	} {
 		got, at, err := objects(c.in, 1000)
-		whole := len(got) == 0 || string(got[0].Key) == "ä" && string(got[1].Value) == "2"
+		whole := len(got) == 0 || (string(got[0].Key) == "ä" && string(got[1].Value) == "2")
 		if err != nil || !whole || !reflect.DeepEqual(at, c.want) {
 			t.Errorf("%s: %v, lines %v, %v", name, got, at, err)
 		}

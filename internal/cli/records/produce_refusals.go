@@ -134,7 +134,7 @@ func (c *watchedConn) response(frame []byte) {
 	}
 	for i := range resp.Topics[0].Partitions {
 		p := &resp.Topics[0].Partitions[i]
-		if upTo, failed := c.repeats[p.Partition]; p.ErrorCode == 0 || failed && id <= upTo {
+		if upTo, failed := c.repeats[p.Partition]; p.ErrorCode == 0 || (failed && id <= upTo) {
 			continue
 		}
 		c.repeats[p.Partition] = c.last

@@ -43,7 +43,7 @@ func (t *txnFlags) options(c *cobra.Command, f *produceFlags) ([]kgo.Opt, error)
 		return nil, ui.Usagef("--transaction-timeout needs --transactional-id")
 	case t.id == "":
 		return nil, nil
-	case f.acks != "all" && f.acks != "-1" || !f.idempotent:
+	case (f.acks != "all" && f.acks != "-1") || !f.idempotent:
 		return nil, ui.Usagef("--transactional-id needs --acks all and --idempotent")
 	case t.timeout < time.Second:
 		return nil, ui.Usagef("--transaction-timeout %v: want 1s or more", t.timeout)

@@ -78,7 +78,7 @@ func topicObstacle(ctx context.Context, cl *kgo.Client, topic string) error {
 // itself.
 func passes(err error) bool {
 	ke := (*kerr.Error)(nil)
-	return !errors.As(err, &ke) || ke.Retriable && !errors.Is(err, kerr.UnknownTopicOrPartition)
+	return !errors.As(err, &ke) || (ke.Retriable && !errors.Is(err, kerr.UnknownTopicOrPartition))
 }
 
 // maxWarnings limits the different warnings about the records of one command.

@@ -45,7 +45,7 @@ func TestReferenceFlag(t *testing.T) {
 		"M=:.eu:money": ":.eu:money version -1", "M=:.eu:money:2": ":.eu:money version 2",
 		"M=money:0": "", "M=money:": "", "M=:1": "", "=money": "", "M=money:99999999999": "",
 	} {
-		if ref, err := parseReference(text); (err != nil) != (want == "") || err == nil && ref.String() != want {
+		if ref, err := parseReference(text); (err != nil) != (want == "") || (err == nil && ref.String() != want) {
 			t.Errorf("%s: %v, %v", text, ref, err)
 		}
 	}

@@ -58,7 +58,7 @@ func OpenFor(c *cobra.Command, b *connect.Bootstrap, use Use) (*schemaclient.Cli
 // checkOwnRegistry refuses each registry that may belong to another cluster.
 func checkOwnRegistry(c *cobra.Command, b *connect.Bootstrap, registry *schemaclient.Client) error {
 	id, err := registry.ClusterID(c.Context())
-	if err != nil || id == "" && !c.Flag("bootstrap").Changed {
+	if err != nil || (id == "" && !c.Flag("bootstrap").Changed) {
 		return err
 	}
 	if own, err := clusterID(c, b); err != nil || own == id {

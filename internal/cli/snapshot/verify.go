@@ -41,7 +41,7 @@ func newVerify() *cobra.Command {
 		Use: "verify [GROUP]", Short: "check all bytes of backups in the object store", Args: cobra.MaximumNArgs(1),
 		Long: "Check all bytes of backups in the object store.\n\n`chronik backup verify` does this by topic.",
 		RunE: func(c *cobra.Command, args []string) error {
-			if all && index > 0 || index > 0 && len(args) == 0 {
+			if (all && index > 0) || (index > 0 && len(args) == 0) {
 				return ui.Usagef("--index wants a GROUP, and no --all")
 			}
 			rows, err := verifyBackups(c.Context(), &s, args, index, all)

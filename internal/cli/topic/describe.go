@@ -78,7 +78,7 @@ func describeTopic(
 	}
 	set, compacted := map[string]string{}, false
 	for _, one := range t.Configs {
-		compacted = compacted || one.Name == "cleanup.policy" && strings.Contains(one.Value, "compact")
+		compacted = compacted || (one.Name == "cleanup.policy" && strings.Contains(one.Value, "compact"))
 		if one.Source == "topic" || l.Wide() {
 			set[one.Name] = one.Value
 		}

@@ -29,7 +29,7 @@ func FuzzArguments(f *testing.F) {
 	f.Fuzz(func(t *testing.T, pair string) {
 		defer testkit.Bound(t, len(pair))()
 		now := time.Now()
-		if at, err := ParsePosition(pair, now); err == nil && (at.Offset < 0 || at.Name != "" && at.Name != pair) {
+		if at, err := ParsePosition(pair, now); err == nil && (at.Offset < 0 || (at.Name != "" && at.Name != pair)) {
 			t.Fatalf("%q became %+v", pair, at)
 		}
 		if kv, err := ParseConfigs([]string{pair}); err == nil {
@@ -135,7 +135,7 @@ func TestSizeVar(t *testing.T) {
 		var got int32
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		SizeVar(flags, &got, "bytes", 1, "")
-		if err := flags.Set("bytes", text); (err != nil) != (want == 0) || err == nil && got != want {
+		if err := flags.Set("bytes", text); (err != nil) != (want == 0) || (err == nil && got != want) {
 			t.Errorf("%s is %d, %v", text, got, err)
 		}
 	}

@@ -78,7 +78,7 @@ func chooseUsers(found *kraft.Credentials, only, exclude []string) error {
 		}
 	}
 	for name := range found.Users {
-		if len(only) > 0 && !slices.Contains(only, name) || slices.Contains(exclude, name) {
+		if (len(only) > 0 && !slices.Contains(only, name)) || slices.Contains(exclude, name) {
 			delete(found.Users, name)
 		}
 	}

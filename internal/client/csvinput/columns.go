@@ -105,7 +105,7 @@ func (r *Reader) bind() error {
 	b := newBinder(r.opt.Value)
 	for i, name := range r.header {
 		kinds, typed := types[i]
-		if name == "" || typed && kinds == Skip {
+		if name == "" || (typed && kinds == Skip) {
 			continue
 		}
 		if first := slices.Index(r.header, name); first < i {

@@ -119,7 +119,7 @@ func TestExports(t *testing.T) {
 		{text: "ms,us\n253402300799000,1798135200250000\n0,-5", opt: typed},
 	} {
 		values, warnings, problem := outcome(c.text, c.opt)
-		if c.values != "" && values != c.values || (warnings != "") != c.warns || (problem != "") != c.fails {
+		if (c.values != "" && values != c.values) || (warnings != "") != c.warns || (problem != "") != c.fails {
 			t.Errorf("%q:\nvalues %s\nwarnings %s\nerror %s", c.text, values, warnings, problem)
 		}
 		if c.warns || c.fails {

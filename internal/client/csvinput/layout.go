@@ -39,7 +39,7 @@ func (r *Reader) checkNotDrawn(cells []string) error {
 
 // headerIsConfirmed reports whether a schema or a flag names columns, so that a wrong header would be an error.
 func (r *Reader) headerIsConfirmed() bool {
-	return r.opt.Value != nil && len(r.opt.Value.Fields) > 0 || len(r.opt.Types)+len(r.opt.KeyColumns) > 0
+	return (r.opt.Value != nil && len(r.opt.Value.Fields) > 0) || len(r.opt.Types)+len(r.opt.KeyColumns) > 0
 }
 
 // checkHeader looks for signs that the first row is data. Wide tables do have years and numbers as names, but their

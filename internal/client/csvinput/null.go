@@ -68,7 +68,7 @@ func (r *Reader) checkExportedText(f *field) error {
 	}
 
 	tabs, marker := r.table.delimiter == '\t', r.isNull(`\N`)
-	if !tabs && !marker || !backslashEscape.MatchString(cell) {
+	if (!tabs && !marker) || !backslashEscape.MatchString(cell) {
 		return nil
 	}
 	const advice = "CSV has no escapes: export with COPY's FORMAT csv, or with MySQL's ESCAPED BY ''; " + asText

@@ -93,7 +93,7 @@ func (r *Reader) Next() (row Row, err error) {
 		return row, err
 	}
 	// A database writes a row of nulls like a spreadsheet's empty row. In a table of one column, it is a blank line.
-	if r.table.skippedCells || len(r.header) == 1 && r.table.line(0) > previous+1 {
+	if r.table.skippedCells || (len(r.header) == 1 && r.table.line(0) > previous+1) {
 		r.warnings = append(r.warnings, "an empty row before this one is left out; if it is a row of nulls, "+
 			"export a column that is never null")
 	}

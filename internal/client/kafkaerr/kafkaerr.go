@@ -58,7 +58,7 @@ func MissingParts(err error, movable bool) (missing, failed error) {
 	}
 	var errs []error
 	for _, e := range all.Errs {
-		if !movable || !errors.Is(e.Err, syscall.ECONNREFUSED) && !errors.Is(e.Err, refusedOnWindows) {
+		if !movable || (!errors.Is(e.Err, syscall.ECONNREFUSED) && !errors.Is(e.Err, refusedOnWindows)) {
 			errs = append(errs, fmt.Errorf("node %d: %w", e.Broker.NodeID, e.Err))
 		}
 	}

@@ -66,7 +66,7 @@ func delayedPartitions(
 	var unknown []*adminapi.Committed
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		if r.Topic != "" && p.Topic != r.Topic || r.Partition != nil && p.Partition != *r.Partition {
+		if (r.Topic != "" && p.Topic != r.Topic) || (r.Partition != nil && p.Partition != *r.Partition) {
 			continue
 		}
 		chosen++

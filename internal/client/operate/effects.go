@@ -25,7 +25,7 @@ func (c *Cluster) KeepsSettings(
 	}
 	for i, change := range changes {
 		value, isSet := layers[name].Own[change.Name]
-		if isSet != (change.Op == kadm.SetConfig) || isSet && value != would[i].After {
+		if isSet != (change.Op == kadm.SetConfig) || (isSet && value != would[i].After) {
 			return false
 		}
 	}

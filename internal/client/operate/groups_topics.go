@@ -38,7 +38,7 @@ func sumLag(kind string, rows []adminapi.Committed) (lag *int64, isPartial bool)
 	for i := range rows {
 		p := &rows[i]
 		sum += max(p.Lag, 0)
-		isPartial = isPartial || p.Lag < 0 && counts(kind, p)
+		isPartial = isPartial || (p.Lag < 0 && counts(kind, p))
 		knowsNone = knowsNone && p.State == api.LagUnknown
 	}
 

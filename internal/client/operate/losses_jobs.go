@@ -109,7 +109,7 @@ func (q *queueChange) hazards() (all []hazard) {
 	add(topic.lowersSize(), unfinishedJobs, fmt.Sprintf("retention deletes the oldest records of partitions that "+
 		"are larger than %v", config.Size(topic.After.RetentionBytes)))
 	compactsSooner := !topic.Before.Compact || topic.After.MinCompactionLagMs < topic.Before.MinCompactionLagMs
-	add(topic.After.Compact && (compactsSooner || defersJobs(&to) && !defersJobs(&from)), unfinishedJobs,
+	add(topic.After.Compact && (compactsSooner || (defersJobs(&to) && !defersJobs(&from))), unfinishedJobs,
 		"compaction deletes a waiting record if a later one has its key")
 
 	add(from.DeadLetterTopic != "" && to.DeadLetterTopic == "", unwrittenDeadLetters,
@@ -287,7 +287,7 @@ func (c *Cluster) GroupJobWarnings(
 ) map[string][]string {
 	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(changes)), func(group string) bool {
 		g := changes[group]
-		dependsOnTopic := g.After.Delay > g.Before.Delay || defersJobs(&g.After) && !defersJobs(&g.Before)
+		dependsOnTopic := g.After.Delay > g.Before.Delay || (defersJobs(&g.After) && !defersJobs(&g.Before))
 		return !dependsOnTopic && len((&queueChange{group: g}).hazards()) == 0
 	})
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)

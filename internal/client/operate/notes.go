@@ -35,7 +35,7 @@ func (c *Cluster) redriveState(ctx context.Context, group, topic string) (state 
 	if errors.Is(err, errOlderCoordinator) {
 		// A group without offsets has nothing handled, and any broker can tell that.
 		stored, storedErr := c.offsetsOf(ctx, classicKind, group+kafkaext.NotesSuffix)
-		if storedErr == nil && len(stored) == 0 || errors.Is(storedErr, kerr.GroupIDNotFound) {
+		if (storedErr == nil && len(stored) == 0) || errors.Is(storedErr, kerr.GroupIDNotFound) {
 			return kafkaext.RedriveState{}, nil
 		}
 	}

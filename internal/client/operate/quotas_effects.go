@@ -90,7 +90,7 @@ func precedenceWarnings(q *api.Quota, others []api.Quota) []string {
 		switch {
 		case both.User == exactName(loser.User) && both.ClientID == exactName(loser.ClientID):
 			total = append(total, text+advice)
-		case advice != "" || loser == q && q.User != "*" && q.ClientID != "*":
+		case advice != "" || (loser == q && q.User != "*" && q.ClientID != "*"):
 			partial = append(partial, text+" for "+QuotaClients(both)+advice)
 		}
 	}

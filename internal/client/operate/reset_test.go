@@ -27,7 +27,7 @@ func TestMove(t *testing.T) {
 		{Reset{Shift: new(int64(1<<63 - 1))}, 50, false},
 	} {
 		row := adminapi.ResetOffset{Before: 30, End: 50}
-		if err := c.r.move(&row, 10, 40); (err != nil) != c.wrong || err == nil && row.After != c.want {
+		if err := c.r.move(&row, 10, 40); (err != nil) != c.wrong || (err == nil && row.After != c.want) {
 			t.Errorf("%+v: %d, %v; want %d", c.r, row.After, err, c.want)
 		}
 	}

@@ -113,7 +113,7 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Input, part int, b *[]byte)
 	switch {
 	case origin.InHeader && given.hasJSON() && !choosesSchema(*c.Encoding[part]) && !choosesSchema(given.choice):
 		return c.compare(ctx, g, part) // the bytes stay, because an encoder writes no header
-	case given.hasJSON() || given.json != nil && hasID:
+	case given.hasJSON() || (given.json != nil && hasID):
 		edit.JSON, edit.MayBeRounded = given.json, true
 	case given.text != nil:
 	case *b == nil:

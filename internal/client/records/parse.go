@@ -241,7 +241,7 @@ func (d *inputSchema) take(name string, text json.RawMessage, inBase64 []byte, e
 	switch b, err = fieldBytes(name, text, inBase64); {
 	case err != nil:
 		return nil, err
-	case encode && (d.choice.Version < 0 || d.id != nil && *d.id < 1):
+	case encode && (d.choice.Version < 0 || (d.id != nil && *d.id < 1)):
 		return nil, fmt.Errorf("%[1]s_version and %[1]s_schema_id must be 1 or higher", name)
 	case encode:
 	case d.choice != schemaclient.Choice{}:

@@ -111,7 +111,7 @@ func (p *Printer) decode(ctx context.Context, rec *kgo.Record, part int) ([]byte
 		return nil, nil
 	}
 	e := partOf(rec, part)
-	if e.Data == nil || len(e.Data) == 0 && e.Header == nil { // a Protobuf message can be empty
+	if e.Data == nil || (len(e.Data) == 0 && e.Header == nil) { // a Protobuf message can be empty
 		return nil, nil
 	}
 	text, id, err := p.Decoder.Decode(ctx, part, e)

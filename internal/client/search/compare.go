@@ -144,8 +144,8 @@ type operand struct {
 func (o *operand) equality(path string) field {
 	f := newField(reading{path, o.text})
 	meansNull := string(o.text) == "null"
-	byMeaning := o.equalsByTime() || !o.quoted && o.isNumber && json.Valid(o.text)
-	if byMeaning || o.word != "" && o.word != string(o.text) {
+	byMeaning := o.equalsByTime() || (!o.quoted && o.isNumber && json.Valid(o.text))
+	if byMeaning || (o.word != "" && o.word != string(o.text)) {
 		f.needle = nil
 	}
 	f.accepts = func(text []byte, isString bool) bool {
@@ -155,7 +155,7 @@ func (o *operand) equality(path string) field {
 		if o.word != "" {
 			return !isString && string(text) == o.word
 		}
-		if !byMeaning || o.isNumber && hasLeadingZero(text) {
+		if !byMeaning || (o.isNumber && hasLeadingZero(text)) {
 			return false
 		}
 		order, ok := o.compare(text, isString)

@@ -40,7 +40,7 @@ func parseCondition(text, kind, example string, plainName func(string) string) (
 	if hasValue && strings.Trim(value, "= ") != "" {
 		likely.value = append([]byte{}, rawjson.Unquote(strings.TrimSpace(strings.TrimPrefix(value, "=")))...)
 	}
-	if likely.name == "" || likely.name == literal.name && bytes.Equal(likely.value, literal.value) {
+	if likely.name == "" || (likely.name == literal.name && bytes.Equal(likely.value, literal.value)) {
 		return []reading{literal}, nil
 	}
 	return []reading{literal, likely}, nil

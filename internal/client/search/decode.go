@@ -84,11 +84,11 @@ func (d *Decoder) textOf(ctx context.Context, part int, e schemaclient.Encoded, 
 ) ([]byte, *schemaclient.Loaded, obstacle) {
 	b := e.Data
 	// With JSON Schema and an id in a header, the bytes are the text.
-	isText := func() bool { return e.Header != nil && (len(b) == 0 || rawjson.LooksLikeJSON(b) && json.Valid(b)) }
+	isText := func() bool { return e.Header != nil && (len(b) == 0 || (rawjson.LooksLikeJSON(b) && json.Valid(b))) }
 	switch id, _, ok := schema.Split(b); {
 	case b == nil, e.Header == nil && (!ok || id < 0):
 		return b, nil, noObstacle
-	case d == nil && (isText() || e.Header == nil && id == 0 && len(b) == longBytes): // or a small integer
+	case d == nil && (isText() || (e.Header == nil && id == 0 && len(b) == longBytes)): // or a small integer
 		return b, nil, noObstacle
 	case d == nil:
 		return b, nil, noDecoder

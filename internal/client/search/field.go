@@ -44,7 +44,7 @@ func newField(r reading) field {
 	_, isNumber := parseDecimal(r.value)
 	isNumber = isNumber && json.Valid(r.value)
 	f.accepts = func(text []byte, isString bool) bool {
-		return bytes.Equal(text, r.value) || isNumber && !isString && rawjson.EqualNumbers(string(text), string(r.value))
+		return bytes.Equal(text, r.value) || (isNumber && !isString && rawjson.EqualNumbers(string(text), string(r.value)))
 	}
 	if c := rawjson.FirstByte(r.value); (c == '{' || c == '[') && json.Valid(r.value) {
 		f.nested = r.value

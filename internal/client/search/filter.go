@@ -338,7 +338,7 @@ func (c *headerCondition) holds(r *candidate) bool {
 				continue
 			}
 			c.named = true
-			if want.value == nil || got.Value != nil && bytes.Equal(got.Value, want.value) {
+			if want.value == nil || (got.Value != nil && bytes.Equal(got.Value, want.value)) {
 				c.met = true
 				return true
 			}

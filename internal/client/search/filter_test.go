@@ -191,7 +191,7 @@ func FuzzFilter(f *testing.F) {
 		got, err := filter.Matches(t.Context(), 0, &record.Record{Value: text}, nil)
 		// JSON may also match in its plain spelling.
 		want := regexp.MustCompile(condition).Match(text)
-		if err != nil || got != want && (want || !rawjson.LooksLikeJSON(text)) {
+		if err != nil || (got != want && (want || !rawjson.LooksLikeJSON(text))) {
 			t.Fatalf("%q in %q: %v, %v", condition, text, got, err)
 		}
 	})

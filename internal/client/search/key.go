@@ -56,7 +56,7 @@ func (k *key) is(c *candidate) (found bool, problem obstacle) {
 		}
 	}
 	id, _, ok := schema.Split(got)
-	if (!ok || id == 0 && len(got) == longBytes) && PartOf(c.Record, PartKey).Header == nil {
+	if (!ok || (id == 0 && len(got) == longBytes)) && PartOf(c.Record, PartKey).Header == nil {
 		return false, noObstacle
 	}
 	decoded := c.contentOf(PartKey, false)

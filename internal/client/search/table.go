@@ -178,7 +178,7 @@ func (c cell) needsMark() bool {
 	if n, isNumber := parseDecimal([]byte(c.text)); isNumber && len(n.whole) > exactDigits {
 		return true
 	}
-	return c.isText && (formula.MatchString(c.text) && !amount.MatchString(c.text) || converted.MatchString(c.text))
+	return c.isText && ((formula.MatchString(c.text) && !amount.MatchString(c.text)) || converted.MatchString(c.text))
 }
 
 // appendCSV appends a line as RFC 4180 defines it. Package csv would leave a cell with a semicolon or a tab without
@@ -191,7 +191,7 @@ func appendCSV(b []byte, cells []cell) []byte {
 		if c.needsMark() {
 			c.text = "'" + c.text
 		}
-		if strings.ContainsAny(c.text, "\",;\t\r\n") || c.text == "" && len(cells) == 1 {
+		if strings.ContainsAny(c.text, "\",;\t\r\n") || (c.text == "" && len(cells) == 1) {
 			c.text = `"` + strings.ReplaceAll(c.text, `"`, `""`) + `"`
 		}
 		b = append(b, c.text...)

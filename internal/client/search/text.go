@@ -21,7 +21,7 @@ const maxWords = 4
 // isWordByte reports whether all encoders of JSON write a character as it is.
 func isWordByte(r rune) bool {
 	isLetter := r|0x20 >= 'a' && r|0x20 <= 'z'
-	return isLetter || r >= '0' && r <= '9' || strings.ContainsRune("_-.", r)
+	return isLetter || (r >= '0' && r <= '9') || strings.ContainsRune("_-.", r)
 }
 
 // wordsOf returns the longest parts of a literal that each spelling has.
@@ -49,7 +49,7 @@ func appendPlain(out, text []byte, inString bool, colon string) []byte {
 		case c == '"':
 			out = append(out, c)
 			inString = !inString
-		case inString || c > ' ' && c != ':':
+		case inString || (c > ' ' && c != ':'):
 			out = append(out, c)
 		case c == ':':
 			out = append(out, colon...)

@@ -440,7 +440,7 @@ func (p *parser) name() (name string, ok bool) {
 	}
 	_, notNumber := strconv.ParseUint(name, 10, 31)
 	switch {
-	case bracket && (p.sign("]") == "" || !isQuoted && notNumber != nil):
+	case bracket && (p.sign("]") == "" || (!isQuoted && notNumber != nil)):
 		p.fail(from, p.at, pathExample, "want a position or a name in quotes between [ and ]")
 	case name == "":
 		p.at = from

@@ -112,7 +112,7 @@ func (cs *changes) advance(ctx context.Context, ch *change, p *metadata.Partitio
 
 // hasTurn reports whether a new replica may become a learner now. Otherwise it waits in the window.
 func (cs *changes) hasTurn(ch *change, p *metadata.Partition, fresh metadata.Replica) bool {
-	if t := ch.ticket; t != nil && (t.replica == fresh.ID || t.begun && p.Replica(t.replica) != nil) {
+	if t := ch.ticket; t != nil && (t.replica == fresh.ID || (t.begun && p.Replica(t.replica) != nil)) {
 		return t.begun // a group that has begun gets all its new replicas
 	}
 	cs.returnTicket(ch)

@@ -288,7 +288,7 @@ func (s situation) atOnce() int {
 // outdated reports whether the group moves for a reason that has ended: the node that it leaves does not drain any
 // more, or is back.
 func (s situation) outdated(p *metadata.Partition) bool {
-	if p.Move == nil || p.Move.Cancelled || p.Move.Reason != ReasonDrain && p.Move.Reason != ReasonAway {
+	if p.Move == nil || p.Move.Cancelled || (p.Move.Reason != ReasonDrain && p.Move.Reason != ReasonAway) {
 		return false
 	}
 	return !slices.ContainsFunc(p.ReplicaNodes(), func(n ident.NodeID) bool {
@@ -296,7 +296,7 @@ func (s situation) outdated(p *metadata.Partition) bool {
 			return false
 		}
 		b := s.Image.Broker(n)
-		return b == nil || b.Draining || p.Move.Reason == ReasonAway && !s.Alive(n)
+		return b == nil || b.Draining || (p.Move.Reason == ReasonAway && !s.Alive(n))
 	})
 }
 

@@ -150,7 +150,7 @@ func (m *model) carry() {
 		var voters []ident.ReplicaID
 		ready := true
 		for _, r := range p.Replicas {
-			if p.Move.Cancelled && r.Voter() || !p.Move.Cancelled && slices.Contains(p.Move.Nodes, r.Node) {
+			if (p.Move.Cancelled && r.Voter()) || (!p.Move.Cancelled && slices.Contains(p.Move.Nodes, r.Node)) {
 				voters = append(voters, r.ID)
 				ready = ready && (r.Voter() || m.Takes(r.Node))
 			}

@@ -480,7 +480,7 @@ func (c *Controller) handOverLeadership(
 	r *raftgroup.Replica, p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus,
 ) bool {
 	target := transferTarget(p, step, st, c.groups.Fitness)
-	if target == 0 || r.Group() == ident.MetaRaftGroup && slices.Contains(step.Remove, st.Leader) {
+	if target == 0 || (r.Group() == ident.MetaRaftGroup && slices.Contains(step.Remove, st.Leader)) {
 		return false
 	}
 	r.TransferLeadership(target)

@@ -150,11 +150,11 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 	var led []*raftgroup.Replica
 	renewing := l.renewing()
 	for _, r := range l.groups.Replicas() {
-		if !r.IsLeader() || !leave && renewing[r.Group()] {
+		if !r.IsLeader() || (!leave && renewing[r.Group()]) {
 			continue
 		}
 		p := img.Partition(r.Group())
-		if p != nil && (leave || p.Kind != ident.KindMetadata && l.hasBetterLeader(p)) {
+		if p != nil && (leave || (p.Kind != ident.KindMetadata && l.hasBetterLeader(p))) {
 			led = append(led, r)
 		}
 	}
@@ -224,7 +224,7 @@ func nextLeader(
 	}
 	for _, r := range voters {
 		switch {
-		case !r.Voter() || r.Node != node && (r.Incomplete || skipped(r.Node)):
+		case !r.Voter() || (r.Node != node && (r.Incomplete || skipped(r.Node))):
 			continue
 		case r.Node != node && !r.Lost && canLead(r.ID):
 			return r.ID

@@ -98,7 +98,7 @@ func TestSpreadOfRandomLayouts(t *testing.T) {
 			after := p.ReplicaNodes()
 			for _, n := range before[i] {
 				count := func(on []ident.NodeID) int { return availability.InZone(on, m.Image.RackOf, m.racks[n]) }
-				if !slices.Contains(after, n) && count(after) >= count(before[i]) || after[0] != before[i][0] {
+				if (!slices.Contains(after, n) && count(after) >= count(before[i])) || after[0] != before[i][0] {
 					rt.Fatalf("%s moved from %v to %v", p.Name(), before[i], after)
 				}
 			}

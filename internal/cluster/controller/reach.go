@@ -121,7 +121,7 @@ func (dead nodeSet) discountRestarts(away []ident.NodeID, theirs map[ident.NodeI
 			set[node] = set[node] && !wasDead[node]
 		}
 		dead[node] = !reached
-		othersReach = othersReach || reached && !wasDead[node]
+		othersReach = othersReach || (reached && !wasDead[node])
 	}
 	return othersReach
 }
@@ -157,7 +157,7 @@ func (v *view) Reached() []ident.NodeID {
 // Alive reports whether node answers. A node that is connected and silent is not alive: requests sent there would wait
 // for their time limit.
 func (v *view) Alive(node ident.NodeID) bool {
-	return node == v.node || v.connections.Connected(node) && !v.groups.Silent(node)
+	return node == v.node || (v.connections.Connected(node) && !v.groups.Silent(node))
 }
 
 // skipped reports whether others shall lead the groups of a node, in the order of their replicas. That is so if it is

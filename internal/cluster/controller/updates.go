@@ -176,7 +176,7 @@ func (u *updates) send(ctx context.Context, some *metadata.UpdateReplicas) []err
 		singles = append(singles, &some.Replacements[i])
 	}
 	errs := make([]error, len(singles))
-	if len(singles) > singlesMost || len(singles) > 1 && u.moreCome() {
+	if len(singles) > singlesMost || (len(singles) > 1 && u.moreCome()) {
 		refused, err := u.sendTogether(ctx, some)
 		if !errors.Is(err, metadata.ErrNotUpgraded) { // the leader may know of an older node that this one does not
 			for i := range errs {

@@ -121,7 +121,7 @@ func (c *comparison) diagnose() (excused finding) {
 		case f.cause == "":
 		case f.excuse == "":
 			return f
-		case excused.cause == "" || f.notable && !excused.notable:
+		case excused.cause == "" || (f.notable && !excused.notable):
 			excused = f
 		}
 	}
@@ -131,7 +131,7 @@ func (c *comparison) diagnose() (excused finding) {
 func (c *comparison) check(s *symptom) finding {
 	own := s.delay(c, c.self).Low
 	stall := s.fitness == raftgroup.Stalled
-	if own < slowFrom || stall && own < stallFrom {
+	if own < slowFrom || (stall && own < stallFrom) {
 		return finding{}
 	}
 	f := finding{cause: s.cause, fitness: s.fitness, text: fmt.Sprintf(s.text, timeText(own))}

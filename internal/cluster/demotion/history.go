@@ -66,7 +66,7 @@ func (h *history) add(f finding) {
 	// Trouble that has counted goes on while nodes are away or rejoin. A stall does so whatever happens to them.
 	same := f.cause == h.sick.cause && now.Sub(h.sickAt) < symptomLasts
 	goesOn := same && (f.fitness == raftgroup.Stalled || f.excuse == api.KeptWithoutComparison || f.byRejoin)
-	sick := f.cause != "" && f.excuse == "" || goesOn
+	sick := (f.cause != "" && f.excuse == "") || goesOn
 	h.last = f
 	countIf(&h.sickRun, sick)
 	countIf(&h.severeRun, sick && f.fitness > raftgroup.Slow)

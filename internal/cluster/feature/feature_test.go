@@ -27,7 +27,7 @@ func TestEachRowHasANameAndADowngrade(t *testing.T) {
 		if !strings.Contains(conditions, d.condition) {
 			t.Errorf("%s: no condition in downgrades.md says %q", f, d.condition)
 		}
-		if f.since > Latest || f.since <= OldestHold && f != Base {
+		if f.since > Latest || (f.since <= OldestHold && f != Base) {
 			t.Errorf("%s has the version %d, so it is never or always on", f, f.since)
 		}
 	}

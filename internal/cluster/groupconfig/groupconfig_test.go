@@ -109,7 +109,7 @@ func TestNormalize(t *testing.T) {
 	} {
 		for value, want := range cases {
 			got, err := Find(name).Normalize(value)
-			if got != want || (err != nil) != (want == refused) || err != nil && !strings.Contains(err.Error(), name) {
+			if got != want || (err != nil) != (want == refused) || (err != nil && !strings.Contains(err.Error(), name)) {
 				t.Errorf("%s=%q: got %q, %v, want %q", name, value, got, err, want)
 			}
 		}

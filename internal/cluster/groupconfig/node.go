@@ -146,7 +146,7 @@ func (n *Node) OutOfBounds(own map[string]string) (texts []string) {
 func (n *Node) CheckSession(changed string, own map[string]string) error {
 	kind, _, _ := strings.Cut(changed, ".")
 	session, heartbeat := kind+".session.timeout.ms", kind+".heartbeat.interval.ms"
-	if changed != session && changed != heartbeat || Find(changed) == nil {
+	if (changed != session && changed != heartbeat) || Find(changed) == nil {
 		return nil
 	}
 	sessionMs, _ := strconv.Atoi(n.Value(Find(session), own)) // only numbers are stored

@@ -66,7 +66,7 @@ func Decide(s Situation) Action {
 	if act, ok := decided(s); ok {
 		return act
 	}
-	if s.Me.JoinOnly || len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node) {
+	if s.Me.JoinOnly || (len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node)) {
 		return wait(others(s), "this data directory may only join: waiting for a member of the cluster (if no node is "+
 			"one any more, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost)")
 	}
@@ -97,7 +97,7 @@ func decidePrepared(s Situation) (Action, bool) {
 		}
 	}
 	if g.Proposer == s.Me.DirectoryID {
-		if founders(s)[0] != s.Node || len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node) {
+		if founders(s)[0] != s.Node || (len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node)) {
 			return Action{
 				Kind: ActUnprepare,
 				Why:  "proposing is no longer this node's: the list of peers has changed",
@@ -132,7 +132,7 @@ func decidePrepared(s Situation) (Action, bool) {
 func decideJoin(s Situation) (Action, bool) {
 	nodes := slices.DeleteFunc(sortedNodes(s.Live), func(n ident.NodeID) bool {
 		h := s.Live[n]
-		return h.State != Member || s.Me.Cluster != "" && s.Me.Cluster != h.Cluster
+		return h.State != Member || (s.Me.Cluster != "" && s.Me.Cluster != h.Cluster)
 	})
 	if len(nodes) == 0 {
 		return Action{}, false
@@ -184,7 +184,7 @@ func decideFounding(s Situation) Action {
 		if h.Genesis.Proposer != s.Me.DirectoryID {
 			return wait([]ident.NodeID{n}, "waiting for node %d to withdraw an older proposal", n)
 		}
-		late = late || s.Me.State == Prepared && !h.Genesis.Equal(s.Me.Genesis) && h.Genesis.Round >= s.Me.Genesis.Round
+		late = late || (s.Me.State == Prepared && !h.Genesis.Equal(s.Me.Genesis) && h.Genesis.Round >= s.Me.Genesis.Round)
 	}
 	if s.Me.State != Prepared {
 		return Action{Kind: ActPropose, Why: "proposing a cluster"}

@@ -95,12 +95,12 @@ func (g *Genesis) check(node ident.NodeID, dirID ident.DirectoryID) error {
 			return fmt.Errorf("genesis of %s: founder %d: node %d, store %s, replica %d", g.ClusterID, i, m.Node,
 				m.DirectoryID, m.MetaReplica)
 		}
-		if i > 0 && m.Node <= g.Members[i-1].Node || dirIDs[m.DirectoryID] {
+		if (i > 0 && m.Node <= g.Members[i-1].Node) || dirIDs[m.DirectoryID] {
 			return fmt.Errorf("genesis of %s: founder %d: node %d out of order or its store named twice", g.ClusterID,
 				i, m.Node)
 		}
 		dirIDs[m.DirectoryID] = true
-		named = named || m.Node == node && m.DirectoryID == dirID
+		named = named || (m.Node == node && m.DirectoryID == dirID)
 	}
 	switch {
 	case g.Members[0].Learner:

@@ -84,7 +84,7 @@ func (s *DataDir) findLog(c *content, now logPlace) error {
 	if err := checkNotMoved(s.fs, to); err != nil && from == to {
 		return err
 	}
-	if c.isNew() || was.Dir == "" && now.Dir == "" {
+	if c.isNew() || (was.Dir == "" && now.Dir == "") {
 		c.Raftlog = now
 		return nil
 	}
@@ -163,7 +163,7 @@ func (s *DataDir) checkOtherLogs(c *content, dir string) error {
 	var foreign error
 	ours := false
 	for _, o := range owners {
-		if o.Node != c.Node || !anyCluster && o.Cluster != c.Cluster && o.Cluster != "" {
+		if o.Node != c.Node || (!anyCluster && o.Cluster != c.Cluster && o.Cluster != "") {
 			foreign = foreignLog(dir, o)
 			continue
 		}
@@ -327,5 +327,5 @@ func isEmptyDir(fsys vfs.FS, dir string) bool {
 func isSameDir(fsys vfs.FS, a, b string) bool {
 	infoA, errA := fsys.Stat(a)
 	infoB, errB := fsys.Stat(b)
-	return a == b || errA == nil && errB == nil && os.SameFile(infoA, infoB)
+	return a == b || (errA == nil && errB == nil && os.SameFile(infoA, infoB))
 }

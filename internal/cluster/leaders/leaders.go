@@ -197,7 +197,7 @@ func (l *Table) Changed() <-chan struct{} { return l.changed.Wait() }
 // put adds one claim of node from and reports whether it changed the table. l.mu is held.
 func (l *Table) put(from ident.NodeID, c claim) bool {
 	cur := l.Get(c.group)
-	if c.term < cur.Term || c.term == cur.Term && cur.Node != from && cur.Node != 0 {
+	if c.term < cur.Term || (c.term == cur.Term && cur.Node != from && cur.Node != 0) {
 		return false
 	}
 	next := known{Leader: Leader{Term: c.term}}

@@ -175,7 +175,7 @@ func (w *work) markLost(
 	case r.Voter():
 		known := r.Lost
 		r.Lost = true
-		if known && p.Kind == ident.KindMetadata || p.Successor(id) != nil {
+		if (known && p.Kind == ident.KindMetadata) || p.Successor(id) != nil {
 			// A move or swap is under way, so its replica takes the place. If that one is lost too, markLost is called
 			// for it.
 			return !known

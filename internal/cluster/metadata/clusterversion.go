@@ -60,7 +60,7 @@ func (w *work) setClusterVersion(c *SetClusterVersion) *Error {
 	raises := c.Version > w.img.ClusterVersion.Version
 	unasked := slices.DeleteFunc(w.img.Nodes(), func(n ident.NodeID) bool { return slices.Contains(c.Nodes, n) })
 	switch {
-	case c.Version < feature.OldestHold || c.Version < feature.FirstStored && c.HeldSince == 0:
+	case c.Version < feature.OldestHold || (c.Version < feature.FirstStored && c.HeldSince == 0):
 		return ErrBadCommand.with("cluster version %d cannot be stored", c.Version)
 	case c.Automatic && (!raises || w.img.UpgradeHold() != nil):
 		return nil // an operator was faster

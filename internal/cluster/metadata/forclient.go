@@ -126,7 +126,7 @@ func forbidden(typ acl.Resource) *Error {
 func (c *AlterUsers) changesSuperusers(s *Security) bool {
 	for i := range c.Users {
 		u := &c.Users[i]
-		if u.Superuser != nil && *u.Superuser || s.Superuser(acl.User(u.Name)) {
+		if (u.Superuser != nil && *u.Superuser) || s.Superuser(acl.User(u.Name)) {
 			return true
 		}
 	}

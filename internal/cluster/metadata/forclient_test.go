@@ -175,7 +175,7 @@ func TestOnlySuperusersGiveRights(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if r := m.img().DryRun(cmd); (r.Err == nil) != (want == nil) || want != nil && !errors.Is(r.Err, want) {
+				if r := m.img().DryRun(cmd); (r.Err == nil) != (want == nil) || (want != nil && !errors.Is(r.Err, want)) {
 					t.Errorf("mode %q, %s by %s: %v", mode, c.Kind(), name, r.Err)
 				}
 			}
@@ -196,7 +196,7 @@ func TestOnlySuperusersGiveRights(t *testing.T) {
 		"a superuser's revocation": {UserChange{Name: "admin", Superuser: new(false)}, ErrClusterForbidden},
 	} {
 		r := m.do(forClient(t, "a", &AlterUsers{Users: []UserChange{tc.change}}))
-		if (r.Err == nil) != (tc.want == nil) || tc.want != nil && !errors.Is(r.Err, tc.want) {
+		if (r.Err == nil) != (tc.want == nil) || (tc.want != nil && !errors.Is(r.Err, tc.want)) {
 			t.Errorf("%s: %v", name, r.Err)
 		}
 	}

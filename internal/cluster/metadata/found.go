@@ -166,8 +166,8 @@ func (a *adding) groups(fs []Found, have, count int) ([]ident.RaftGroupID, strin
 		if out[k] == 0 && k > 0 { // behind the last one found
 			out[k] = out[k-1] + 1
 		}
-		taken := a.work.img.Partition(out[k]) != nil || !said[k] && a.known[out[k]]
-		if taken || out[k] < a.first || k > 0 && out[k] <= out[k-1] {
+		taken := a.work.img.Partition(out[k]) != nil || (!said[k] && a.known[out[k]])
+		if taken || out[k] < a.first || (k > 0 && out[k] <= out[k-1]) {
 			return nil, fmt.Sprintf("partition %d has no backup, and which Raft group it was is unknown", have+k)
 		}
 	}

@@ -88,7 +88,7 @@ func compareLocal(
 		w := Wanted{Partition: p, Replica: r, Founder: p.Founder(r.ID)}
 		l, made := have[r.ID]
 		switch {
-		case r.Lost || made && !l.Unopened:
+		case r.Lost || (made && !l.Unopened):
 		case made:
 			plan.Create = append(plan.Create, w)
 		case r.CreatedAt < createdUpTo || r.CreatedAt == 0: // the replicas of genesis are created elsewhere

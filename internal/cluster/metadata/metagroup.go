@@ -40,7 +40,7 @@ func (w *work) balanceMeta() {
 		if !r.Lost {
 			nodes[r.Node] = true
 		}
-		if r.Voter() || r.Joining && r.Replaces == 0 {
+		if r.Voter() || (r.Joining && r.Replaces == 0) {
 			seats++
 		}
 	}
@@ -155,7 +155,7 @@ func (w *work) swapMetaVoter(c *SwapMetaVoter) *Error {
 	switch {
 	case dead == nil || with == nil:
 		return ErrUnknownReplica.with("%s: replica %d or %d", MetaTopic, c.Dead, c.With)
-	case !with.Learner || dead.Learner || dead.Voter() && p.Successor(c.Dead) != nil:
+	case !with.Learner || dead.Learner || (dead.Voter() && p.Successor(c.Dead) != nil):
 		return ErrInvalidRequest.with("%s: replica %d cannot take the seat of %d", MetaTopic, c.With, c.Dead)
 	}
 	with.Learner, with.Joining, with.Replaces = false, true, c.Dead
@@ -180,7 +180,7 @@ func PlanMetaSwap(img *Image, away func(ident.NodeID) time.Duration) *SwapMetaVo
 	}
 	p := img.Meta
 	for _, r := range p.Replicas {
-		if r.Learner || r.Voter() && p.Successor(r.ID) != nil {
+		if r.Learner || (r.Voter() && p.Successor(r.ID) != nil) {
 			continue
 		}
 		if !r.Lost && away(r.Node) < MetaVoterDeadAfter {

@@ -44,7 +44,7 @@ func (p *Partition) hasMoved(voters []ident.ReplicaID) bool {
 	for i := range p.Replicas {
 		r := &p.Replicas[i]
 		votes := slices.Contains(voters, r.ID)
-		if p.arrives(r) && !votes || p.leaves(r) && votes {
+		if (p.arrives(r) && !votes) || (p.leaves(r) && votes) {
 			return false
 		}
 	}

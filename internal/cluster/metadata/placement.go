@@ -142,7 +142,7 @@ func (i *Image) DefaultReplication(n int) int {
 func checkAssignments(img *Image, assignments [][]ident.NodeID, replication int) ([][]*placeNode, *Error) {
 	all := make([][]*placeNode, len(assignments))
 	for i, nodes := range assignments {
-		if len(nodes) == 0 || replication != 0 && len(nodes) != replication {
+		if len(nodes) == 0 || (replication != 0 && len(nodes) != replication) {
 			return nil, ErrInvalidAssignment.with("assignment %d has %d replicas, not the others' number", i,
 				len(nodes))
 		}

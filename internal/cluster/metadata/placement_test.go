@@ -54,7 +54,7 @@ func TestPlacementIsBalanced(t *testing.T) {
 			m.topic(fmt.Sprint("t", i), rapid.Int32Range(1, 30).Draw(rt, "partitions"), int16(rf))
 		}
 		replicas, leaders := spread(m.img())
-		if width(leaders) > 1 || !mixed && width(replicas) > 2 {
+		if width(leaders) > 1 || (!mixed && width(replicas) > 2) {
 			rt.Fatalf("replicas %v leaders %v", replicas, leaders)
 		}
 		for tp := range m.img().Topics() {

@@ -110,7 +110,7 @@ func checkLimit(ip bool, name string, value float64) *Error {
 // checkEntity returns the entity in the form in which it is stored.
 func checkEntity(entity map[string]string) (map[string]string, *Error) {
 	_, ip := entity[QuotaIP]
-	if len(entity) == 0 || ip && len(entity) > 1 {
+	if len(entity) == 0 || (ip && len(entity) > 1) {
 		return nil, ErrInvalidRequest.with("a quota is for a user, a client id, both, or an IP address")
 	}
 	entity = maps.Clone(entity)

@@ -80,7 +80,7 @@ func (s *Security) InUse() bool { return s.Mode != ACLOff || len(s.Users) > 0 }
 // CheckCredentials returns acl.ErrCredentialsRevoked if an authenticated client could not authenticate again. A new
 // password does not count, because it leaves connections open.
 func (s *Security) CheckCredentials(c *acl.Client) error {
-	if c.Password && s.Users[c.User] == nil || s.Revoked[c.Certificate] {
+	if (c.Password && s.Users[c.User] == nil) || s.Revoked[c.Certificate] {
 		return acl.ErrCredentialsRevoked
 	}
 	return nil

@@ -143,7 +143,7 @@ func TestUsers(t *testing.T) {
 		"good":              {set("SCRAM-SHA-256", verifier(32)), nil},
 		"also good":         {set("SCRAM-SHA-512", verifier(64)), nil},
 	} {
-		if err := m.users(tc.change); (tc.want == nil) != (err == nil) || tc.want != nil && !errors.Is(err, tc.want) {
+		if err := m.users(tc.change); (tc.want == nil) != (err == nil) || (tc.want != nil && !errors.Is(err, tc.want)) {
 			t.Errorf("%s: %v, want %v", name, err, tc.want)
 		}
 	}

@@ -207,7 +207,7 @@ func (w *work) checkNewTopic(n *NewTopic, old *Topic) *Error {
 		return ErrInvalidTopic.with("the name %s collides with that of an existing topic: '.' and '_' count as equal",
 			n.Name)
 	}
-	if same := w.img.TopicByID(n.ID); n.ID.IsZero() || same != nil && same != old {
+	if same := w.img.TopicByID(n.ID); n.ID.IsZero() || (same != nil && same != old) {
 		return ErrBadCommand.with("topic %s: the id %s is not fresh", n.Name, n.ID)
 	}
 	count := int(n.Partitions)

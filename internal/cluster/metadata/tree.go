@@ -195,7 +195,7 @@ func DeletedTopics(old, cur *Image) []string {
 		return nil
 	}
 	for t := range old.Topics() {
-		if now := cur.TopicByID(t.ID); now == nil || now.CreatedAt != t.CreatedAt && !t.Mirroring.Live() {
+		if now := cur.TopicByID(t.ID); now == nil || (now.CreatedAt != t.CreatedAt && !t.Mirroring.Live()) {
 			names = append(names, t.Name)
 		}
 	}

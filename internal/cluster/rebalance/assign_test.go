@@ -67,7 +67,7 @@ func TestEvacuate(t *testing.T) {
 		for _, b := range blocked {
 			nodes := b.Partition.ReplicaNodes()
 			enough := len(nodes) <= len(l.available(gone...))
-			if s.hasQuorum(b.Partition) && enough || b.Reason == "" {
+			if (s.hasQuorum(b.Partition) && enough) || b.Reason == "" {
 				rt.Fatalf("%v cannot leave %v: %s", gone, nodes, b.Reason)
 			}
 		}
@@ -134,7 +134,7 @@ func TestReplication(t *testing.T) {
 			removed := slices.DeleteFunc(slices.Clone(before),
 				func(o ident.NodeID) bool { return slices.Contains(after, o) })
 			added := c.New()
-			if len(removed) > 0 && len(added) > 0 || slices.Contains(added, l.dead) || slices.Contains(added, l.drain) {
+			if (len(removed) > 0 && len(added) > 0) || slices.Contains(added, l.dead) || slices.Contains(added, l.drain) {
 				rt.Fatalf("from %v to %v with %d dead and %d draining", before, after, l.dead, l.drain)
 			}
 			if len(removed) > 0 && slices.Contains(after, l.dead) {
@@ -142,7 +142,7 @@ func TestReplication(t *testing.T) {
 			}
 		}
 		changed := len(plan) + len(blocked)
-		if same := len(groups[0].Replicas) == n; same && changed > 0 || !same && changed != len(groups) {
+		if same := len(groups[0].Replicas) == n; (same && changed > 0) || (!same && changed != len(groups)) {
 			rt.Fatalf("%d planned and %d blocked of %d partitions", len(plan), len(blocked), len(groups))
 		}
 		for _, b := range blocked {
@@ -164,7 +164,7 @@ func TestReplicationEvenly(t *testing.T) {
 		plan, blocked := l.state(t).Replication(l.state(t).Image.Topic("t0").Partitions, n)
 		l = l.after(plan)
 		replicas, leaders := l.counts()
-		uneven := n > 1 && !evenEnough(leaders) || n < 5 && slices.Max(replicas) > 50
+		uneven := (n > 1 && !evenEnough(leaders)) || (n < 5 && slices.Max(replicas) > 50)
 		if uneven || len(blocked) > 0 {
 			t.Errorf("%d replicas: on the nodes %v, leaders %v", n, replicas, leaders)
 		}
@@ -258,7 +258,7 @@ func TestEvacuateKeepsLeaders(t *testing.T) {
 	again := 0
 	for _, c := range changes {
 		if slices.Contains(c.New(), c.Nodes[0]) ||
-			c.Nodes[0] != c.Partition.ReplicaNodes()[0] && c.Partition.ReplicaNodes()[0] != 1 {
+			(c.Nodes[0] != c.Partition.ReplicaNodes()[0] && c.Partition.ReplicaNodes()[0] != 1) {
 			again++
 		}
 	}

@@ -28,7 +28,7 @@ func (s State) MayBegin(atOnce int) []ident.RaftGroupID {
 	for p := range s.Image.RaftGroups() {
 		switch to := arriving(p); {
 		case p.Kind == ident.KindMetadata: // it has small replicas, on all nodes
-		case len(to) > 0 || p.Move != nil && p.Move.Begun:
+		case len(to) > 0 || (p.Move != nil && p.Move.Begun):
 			if !slices.ContainsFunc(to, func(n ident.NodeID) bool { return !s.Takes(n) }) {
 				atOnce--
 				count(receives, to)

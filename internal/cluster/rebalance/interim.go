@@ -100,7 +100,7 @@ func (o *orders) evenInterimLeaders() bool {
 		again = false
 		for f := range h.nodes {
 			again = h.spread(f) || again
-			again = h.nodes[f].gets() && h.exchangeFrom(f) || again
+			again = (h.nodes[f].gets() && h.exchangeFrom(f)) || again
 		}
 		changed = changed || again
 	}
@@ -277,7 +277,7 @@ func (s State) LeaderImbalance() *LeaderImbalance {
 		for t := range h.nodes {
 			leads := h.total(f, t)
 			interimLeader := h.inherits(f, t) && h.nodes[t].gets()
-			if !interimLeader || leads <= h.tooMany(f) || worst != nil && leads*worst.Mean <= worst.Leads*best {
+			if !interimLeader || leads <= h.tooMany(f) || (worst != nil && leads*worst.Mean <= worst.Leads*best) {
 				continue
 			}
 			worst = &LeaderImbalance{Node: h.nodes[t].id, Leads: leads, Mean: best}

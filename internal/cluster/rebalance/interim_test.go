@@ -105,7 +105,7 @@ func testEvenAfterDeath(t *testing.T, name string, l layout) {
 	if most := next.mostAfterDeath(); most > 130 {
 		t.Errorf("%s: after a death a node leads %d %% of the mean, after the plan %d %%", name, before, most)
 	}
-	if replicas, leaders := next.counts(); !evenEnough(leaders) || l.racks[0] == "" && !evenEnough(replicas) {
+	if replicas, leaders := next.counts(); !evenEnough(leaders) || (l.racks[0] == "" && !evenEnough(replicas)) {
 		t.Errorf("%s: replicas %v, leaders %v", name, replicas, leaders)
 	}
 	if again := next.state(t).Even(); len(again) > 0 {

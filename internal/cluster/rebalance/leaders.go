@@ -94,7 +94,7 @@ func (o *orders) passOne(b bounds) bool {
 func (o *orders) helps(f, t int, b bounds) bool {
 	have, get := o.nodes[f].leads, o.nodes[t].leads
 	above := have > b.high && get < b.high
-	return above || o.nodes[f].drain || have > b.low && get < b.low
+	return above || o.nodes[f].drain || (have > b.low && get < b.low)
 }
 
 // passFrom passes a leadership of node f to the node with the fewest, directly or by the shortest way: each node on it
@@ -177,7 +177,7 @@ func (o *orders) evenLoads(b bounds) bool {
 		}
 		out, back := o.loads(f, t), o.loads(t, f)
 		have, get := o.nodes[f].leads, o.nodes[t].leads
-		if have > get || have > b.low && get < b.high {
+		if have > get || (have > b.low && get < b.high) {
 			back = append(back, item{group: -1})
 		}
 		give, take, ok := bestExchange(out, back, o.nodes[f].load-o.nodes[t].load, mean, loadLimits)

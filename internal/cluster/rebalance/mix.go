@@ -115,7 +115,7 @@ func (m *mixer) counterpart(out, t, y int) int {
 			}
 			smaller := best < 0 || gr.size < m.groups[best].size
 			alsoHelps := more > 0
-			better := alsoHelps && !helps || alsoHelps == helps && smaller
+			better := (alsoHelps && !helps) || (alsoHelps == helps && smaller)
 			if gain+more > 0 && better {
 				best, helps = g, alsoHelps
 			}

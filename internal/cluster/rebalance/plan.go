@@ -188,7 +188,7 @@ func (pl *plan) lead(g, f, t int) {
 // at least as even, and the group keeps a seat in its preferred rack.
 func (pl *plan) mayMove(g, f, t int) bool {
 	gr := &pl.groups[g]
-	if gr.fixed || slices.Contains(gr.seats, t) || pl.keep && slices.Contains(gr.was, f) {
+	if gr.fixed || slices.Contains(gr.seats, t) || (pl.keep && slices.Contains(gr.was, f)) {
 		return false
 	}
 	return stores(pl.nodes[t].condition) && pl.spreadGain(gr, f, t) >= 0 && !pl.losesRack(gr, f, t)

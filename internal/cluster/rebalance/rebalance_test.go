@@ -34,7 +34,7 @@ func TestEven(t *testing.T) {
 			}
 			added := c.New()
 			leaves := slices.Contains(before, l.dead) && !slices.Contains(c.Nodes, l.dead)
-			if leaves && l.dead != 0 || slices.Contains(added, l.dead) || slices.Contains(added, l.drain) {
+			if (leaves && l.dead != 0) || slices.Contains(added, l.dead) || slices.Contains(added, l.drain) {
 				rt.Fatalf("%s: from %v to %v with %d dead and %d draining", c.Partition.Name(), before, c.Nodes, l.dead,
 					l.drain)
 			}
@@ -132,7 +132,7 @@ func evenEnough(counts []int) bool {
 	}
 	mean := float64(sum) / float64(len(counts))
 	return slices.Max(counts)-slices.Min(counts) <= 1 ||
-		float64(slices.Max(counts)) <= mean*1.1 && float64(slices.Min(counts)) >= mean*0.9
+		(float64(slices.Max(counts)) <= mean*1.1 && float64(slices.Min(counts)) >= mean*0.9)
 }
 
 // With racks, replicas are as even as any assignment allows whose racks are as even as possible.
@@ -221,7 +221,7 @@ func TestLeaders(t *testing.T) {
 			if c.Nodes[0] == before[0] {
 				continue
 			}
-			if c.Nodes[0] == l.dead || c.Nodes[0] == l.drain || before[0] == l.dead && l.dead != l.drain {
+			if c.Nodes[0] == l.dead || c.Nodes[0] == l.drain || (before[0] == l.dead && l.dead != l.drain) {
 				rt.Fatalf("from %v to %v with %d dead and %d draining", before, c.Nodes, l.dead, l.drain)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 func (pl *plan) spreadRacks() bool {
 	moved := false
 	for g := range pl.groups {
-		moved = pl.racks && pl.spreadGroup(g, func(int) bool { return true }) || moved
+		moved = (pl.racks && pl.spreadGroup(g, func(int) bool { return true })) || moved
 	}
 	return moved
 }
@@ -35,7 +35,7 @@ func (pl *plan) betterRack(g int, allowed func(n int) bool) (f, t int, ok bool) 
 	gr := &pl.groups[g]
 	best, bestDiff := 0, 0
 	for k, from := range gr.seats {
-		if !pl.nodes[from].alive || k == 0 && gr.keepsLeader {
+		if !pl.nodes[from].alive || (k == 0 && gr.keepsLeader) {
 			continue
 		}
 		for to := range pl.nodes {
@@ -43,7 +43,7 @@ func (pl *plan) betterRack(g int, allowed func(n int) bool) (f, t int, ok bool) 
 				continue
 			}
 			gain, diff := pl.spreadGain(gr, from, to), pl.nodes[from].seats-pl.nodes[to].seats
-			if gain > best || ok && gain == best && diff > bestDiff {
+			if gain > best || (ok && gain == best && diff > bestDiff) {
 				f = from
 				t = to
 				ok = true
@@ -114,7 +114,7 @@ func (pl *plan) choose(f, t int) (group int, ok bool) {
 			topic -= len(from)
 		}
 		gain := len(from[topic]) - len(to[topic])
-		if len(from[topic]) == 0 || ok && gain <= best {
+		if len(from[topic]) == 0 || (ok && gain <= best) {
 			continue
 		}
 		k := slices.IndexFunc(from[topic], func(g int) bool {

@@ -342,7 +342,7 @@ var Table = []Setting{
 // says whether the cluster has feature.AllSettings. Without it, values are left out that have no effect and that an
 // older release would refuse.
 func (s *Setting) Stores(value *string, topic map[string]string, all bool) bool {
-	if _, set := topic[s.Name]; set || all && value != nil {
+	if _, set := topic[s.Name]; set || (all && value != nil) {
 		return true
 	}
 	switch {

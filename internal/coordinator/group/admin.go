@@ -109,7 +109,7 @@ func (c *adminRequests) Delete(_ context.Context, group string, reply func(code 
 		code := c.refuse()
 		switch {
 		case code != 0:
-		case g != nil && len(g.members) > 0 || c.live.nextGen[group] != nil:
+		case (g != nil && len(g.members) > 0) || c.live.nextGen[group] != nil:
 			code = errNonEmpty
 		case c.sm.group(group) == nil:
 			code = errGroupNotFound

@@ -239,7 +239,7 @@ func (s *state) readTransactions(r *reader, version byte) {
 		default:
 			r.Fail(at, "producer %d is %d", id, open)
 		}
-		if id <= last || p.epoch < 0 || p.open.IsZero() && p.ended.IsZero() {
+		if id <= last || p.epoch < 0 || (p.open.IsZero() && p.ended.IsZero()) {
 			r.Fail(at, "producer %d after %d: %+v", id, last, *p)
 		}
 		if r.Failed() {
@@ -280,7 +280,7 @@ func (s *state) readFollowed(r *reader, version byte) {
 	for i := range n {
 		at = r.Offset()
 		id := r.str("followed group")
-		if i > 0 && id <= last || !s.markFollowed(id) {
+		if (i > 0 && id <= last) || !s.markFollowed(id) {
 			r.Fail(at, "the followed group %q is out of order, has no offsets, or is in use", id)
 		}
 		last = id

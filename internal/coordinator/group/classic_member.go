@@ -87,8 +87,8 @@ func (g *nextGenGroup) sync(req *kmsg.SyncGroupRequest, answer func(syncResult))
 			if name != nil {
 				res.protocol = *name // that of the classic group, if it has joined before the change
 			}
-			if protocolType != nil && *protocolType != consumerProtocol ||
-				name != nil && !slices.ContainsFunc(a.Member.Classic.Protocols, known) {
+			if (protocolType != nil && *protocolType != consumerProtocol) ||
+				(name != nil && !slices.ContainsFunc(a.Member.Classic.Protocols, known)) {
 				res = syncResult{code: errInconsistentProtocol}
 			}
 			g.ask(r.Member, time.Time{})

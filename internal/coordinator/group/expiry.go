@@ -20,7 +20,7 @@ func (c *sweeper) held() func(topic string) bool {
 	img := c.live.cluster.Image()
 	return func(topic string) bool {
 		t := img.Topic(topic)
-		return img.ClusterID == "" || t != nil && t.Hold != nil
+		return img.ClusterID == "" || (t != nil && t.Hold != nil)
 	}
 }
 

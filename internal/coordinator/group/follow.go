@@ -64,7 +64,7 @@ func (c *following) Position(group string) (p Position, ok bool) {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 	g := c.sm.st.group(group)
-	p.Here = p.Members > 0 || g != nil && !g.followed
+	p.Here = p.Members > 0 || (g != nil && !g.followed)
 	p.Silent = !heard && g.hasMembers()
 	for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
 		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o})
@@ -107,7 +107,7 @@ func (c *following) Follow(ctx context.Context, group string, offsets []Partitio
 			done <- c.shard.Err()
 		case len(group) > maxString:
 			done <- raftgroup.ErrTooLarge
-		case g != nil && len(g.members) > 0 || c.live.nextGen[group] != nil:
+		case (g != nil && len(g.members) > 0) || c.live.nextGen[group] != nil:
 			done <- ErrGroupIsLocal
 		default:
 			c.propose(encodeFollow(c.nowMs(), group, cs, giveBack), func(err error) { done <- err })
@@ -127,7 +127,7 @@ func encodeFollow(nowMs int64, group string, cs []committed, giveBack bool) []by
 
 // follow applies an entry of kindFollow.
 func (s *state) follow(group string, cs []committed, giveBack bool) error {
-	if g := s.group(group); g != nil && (g.inUse() || !g.followed && !giveBack) {
+	if g := s.group(group); g != nil && (g.inUse() || (!g.followed && !giveBack)) {
 		return ErrGroupIsLocal
 	}
 	for i := range cs {

@@ -85,7 +85,7 @@ func (c *liveGroups) delete(id string, ifBare bool, done func(code int16)) {
 			if g := c.groups[id]; err == nil && g != nil && g.state == Empty && len(g.pending) == 0 {
 				c.forget(g)
 			}
-			if err == nil && (!ifBare || c.groups[id] == nil && c.nextGen[id] == nil) {
+			if err == nil && (!ifBare || (c.groups[id] == nil && c.nextGen[id] == nil)) {
 				c.events.Forget(id)
 			}
 		})
@@ -190,7 +190,7 @@ func (c *liveGroups) mayTxnCommit(req *kmsg.TxnOffsetCommitRequest) int16 {
 	switch {
 	case c.sm.group(req.Group).isShare():
 		return errGroupNotFound
-	case req.Generation < 0 && (empty || req.MemberID == "" && req.InstanceID == nil):
+	case req.Generation < 0 && (empty || (req.MemberID == "" && req.InstanceID == nil)):
 		return 0
 	case nextGen != nil:
 		return nextGen.mayCommit(req.MemberID, true)

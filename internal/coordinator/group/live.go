@@ -261,7 +261,7 @@ func (g *liveGroup) chooseProtocol() string {
 	}
 	best := ""
 	for name, n := range votes {
-		if best == "" || n > votes[best] || n == votes[best] && name < best {
+		if best == "" || n > votes[best] || (n == votes[best] && name < best) {
 			best = name
 		}
 	}

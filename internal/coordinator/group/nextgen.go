@@ -218,7 +218,7 @@ func (g *nextGenGroup) send(entry []byte) {
 func (g *nextGenGroup) applied(entry []byte, began time.Time, err error) {
 	c, now := g.onItsWay, g.c.sm.group(g.id)
 	switch conflict := errors.Is(err, nextgen.ErrConflict); {
-	case err == nil || conflict && now.version() == c.Version:
+	case err == nil || (conflict && now.version() == c.Version):
 		g.c.noteConfirmed(began)
 		g.converted = nil
 		g.updateSessions(c)
@@ -286,7 +286,7 @@ func (g *nextGenGroup) startPlan(base *nextgen.Group) {
 		return
 	}
 	img := g.c.cluster.Image()
-	if base.Epoch == base.AssignmentEpoch && img == g.seen || !g.c.cluster.Current() {
+	if (base.Epoch == base.AssignmentEpoch && img == g.seen) || !g.c.cluster.Current() {
 		return
 	}
 	if at := g.planAt(); time.Now().Before(at) {

@@ -79,8 +79,8 @@ func (c *liveGroups) groupFor(b *NextGenHeartbeat) (*nextGenGroup, HeartbeatAnsw
 		return nil, refusal(kerr.TypedErrorForCode(code), "")
 	}
 	g, classic, stored := c.nextGen[b.Group], c.groups[b.Group], c.sm.group(b.Group)
-	stillClassic := classic != nil && (b.Kind == nextgen.Share || b.Kind == nextgen.Streams && len(classic.members) > 0)
-	otherKind := g != nil && g.kind != b.Kind || stillClassic
+	stillClassic := classic != nil && (b.Kind == nextgen.Share || (b.Kind == nextgen.Streams && len(classic.members) > 0))
+	otherKind := (g != nil && g.kind != b.Kind) || stillClassic
 	switch {
 	case otherKind || !stored.admits(b.Kind):
 		return nil, refusal(kerr.GroupIDNotFound, idIsTaken(g, stored, b.Kind))
@@ -131,7 +131,7 @@ func (c *connections) isOlder(b *NextGenHeartbeat) bool {
 	if b.Connection < newest {
 		return true
 	}
-	if !ok && len(c.newest) >= maxConnections || c.newest == nil {
+	if (!ok && len(c.newest) >= maxConnections) || c.newest == nil {
 		c.newest, c.earlier = map[uint64]uint64{}, c.newest
 	}
 	c.newest[key] = b.Connection
@@ -157,7 +157,7 @@ func (c *liveGroups) nextGenOf(id string, stored *groupState) *nextgen.Group {
 	if g := c.nextGen[id]; g != nil && g.converted != nil {
 		return g.converted
 	}
-	if classic := c.groups[id]; stored == nil || classic != nil && len(classic.members) > 0 {
+	if classic := c.groups[id]; stored == nil || (classic != nil && len(classic.members) > 0) {
 		return nil
 	}
 	return stored.nextGen

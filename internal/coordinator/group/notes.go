@@ -32,7 +32,7 @@ func (s *state) isNote(cluster Cluster, k offsetKey) bool {
 		return false
 	}
 	present := img.GroupSettings(queue).DeadLetterTopic
-	return present == k.topic || present != "" && t.Configs[topicconfig.DeadLetters] == "true"
+	return present == k.topic || (present != "" && t.Configs[topicconfig.DeadLetters] == "true")
 }
 
 func (c *liveGroups) isNote(k offsetKey) bool {

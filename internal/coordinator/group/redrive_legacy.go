@@ -64,7 +64,7 @@ func (c *offsetRequests) answerProbe(req *kmsg.OffsetCommitRequest) int16 {
 // begin may also end, even if the cluster version has risen meanwhile.
 func (c *offsetRequests) acceptsPlainCommit(req *kmsg.OffsetCommitRequest) bool {
 	at, probed := c.legacy.probedAt[req.Group]
-	return req.Generation < 0 && (c.servesLegacyRedrives() || probed && time.Since(at) <= legacyRedriveLasts)
+	return req.Generation < 0 && (c.servesLegacyRedrives() || (probed && time.Since(at) <= legacyRedriveLasts))
 }
 
 // conditionPrefix begins the member id of a conditional commit. A hash of the offsets that it replaces follows.

@@ -164,7 +164,7 @@ func (c *shareStateRequests) DeleteShareState(ctx context.Context, id string, pa
 func (c *shareStateRequests) operate(ctx context.Context, id string, updates []sharestate.Update, creates bool) int16 {
 	return codeOf(c.store(ctx, func() (e shareStateEntry, err error) {
 		stored, classic := c.sm.group(id), c.live.groups[id]
-		switch joining := c.live.nextGen[id] != nil || classic != nil && len(classic.members) > 0; {
+		switch joining := c.live.nextGen[id] != nil || (classic != nil && len(classic.members) > 0); {
 		case id == "" || len(id) > maxString:
 			return e, kerr.InvalidGroupID
 		case len(updates) > 0 && len(updates) > raftgroup.MaxEntry/updates[0].Size():

@@ -219,7 +219,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	switch {
 	case g == nil:
 		return true
-	case s.hasWaitingLetters(id), g.hasMembers() || ifBare && (g.offsets+g.pending > 0 || s.hasShareState(id)):
+	case s.hasWaitingLetters(id), g.hasMembers() || (ifBare && (g.offsets+g.pending > 0 || s.hasShareState(id))):
 		return false
 	}
 	old := s.clone()

@@ -196,7 +196,7 @@ func (s *Shard) roleChanged() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	term, leading := s.role.current()
-	if s.phase == phaseClosed || leading && s.phase != phaseFollowing && s.term == term {
+	if s.phase == phaseClosed || (leading && s.phase != phaseFollowing && s.term == term) {
 		return
 	}
 	s.unload()

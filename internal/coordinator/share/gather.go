@@ -50,7 +50,7 @@ func (r *Reader) gather(p *plan, req *Request) (t Taken, err error) {
 	if t.Records > 0 || errors.Is(err, partition.ErrOffsetOutOfRange) {
 		err = nil // the next plan meets it again, or finds the new start of the log
 	}
-	t.Last = t.Last || g.full && t.Records == 0
+	t.Last = t.Last || (g.full && t.Records == 0)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(g.missing)+len(g.offsets) > 0 {

@@ -229,7 +229,7 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	lost, q.givenUp = q.givenUp, givenUp{}
 	lost.in, lost.deliveryLimit = q, q.settings.DeliveryLimit
 	lost.removed, q.removal.unlogged = q.removal.unlogged, 0
-	lettering := q.letters.writing || q.letters.reminded || leads && q.hasLetters()
+	lettering := q.letters.writing || q.letters.reminded || (leads && q.hasLetters())
 	q.dropped = readers == 0 && q.isStored() && !lettering && !q.releasing && !needed
 	if q.dropped {
 		q.wakeSchedule() // so that its goroutine ends
@@ -242,7 +242,7 @@ func (q *queue) check() (lost givenUp, unused bool) {
 // leadership: a node that has hung does not know of its successor. The caller holds Queues.mu and the lock.
 func (q *queue) releaseLocks() {
 	qs, now := q.all, q.all.now()
-	if q.releasing || qs.stopping || len(q.left) == 0 && !q.state.HasExpired(now) {
+	if q.releasing || qs.stopping || (len(q.left) == 0 && !q.state.HasExpired(now)) {
 		return
 	}
 	q.releasing = true

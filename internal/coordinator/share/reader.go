@@ -299,7 +299,7 @@ func (c Receipt) Wait(ctx context.Context) error {
 		return nil
 	}
 	confirmed, err := c.awaitStored(ctx)
-	if err != nil || confirmed && !c.renews {
+	if err != nil || (confirmed && !c.renews) {
 		return err
 	}
 

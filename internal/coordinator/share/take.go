@@ -153,7 +153,7 @@ func (r *Reader) plan(req *Request) (step, plan) {
 		Holder: r.holder, Records: req.Records, Exact: req.Exact, HasOthers: req.HasOthers, Limits: q.limits(),
 	}}
 	p.from, p.offsets = q.state.Next(&p.want, q.end())
-	if q.reading || p.offsets == 0 || req.HasOthers && q.batch.bytes > int64(req.Bytes) {
+	if q.reading || p.offsets == 0 || (req.HasOthers && q.batch.bytes > int64(req.Bytes)) {
 		q.joinLine(r)
 		return stepNone, plan{}
 	}

@@ -109,7 +109,7 @@ func (r *reader) txn(version int) Txn {
 // consistent reports whether apply can have made t.
 func (t *Txn) consistent() bool {
 	if waits := !t.next.number.IsZero(); waits != (len(t.next.participants) > 0) ||
-		waits && !t.next.number.After(t.Number) {
+		(waits && !t.next.number.After(t.Number)) {
 		return false
 	}
 	switch t.Phase {

@@ -641,7 +641,7 @@ func TestAdmin(t *testing.T) {
 			if len(left) == 0 {
 				all = nil
 			}
-			if err != nil || len(unsettled) != len(all) || len(all) > 0 && !reflect.DeepEqual(unsettled, all) {
+			if err != nil || len(unsettled) != len(all) || (len(all) > 0 && !reflect.DeepEqual(unsettled, all)) {
 				t.Errorf("unsettled: %+v, %v", unsettled, err)
 			}
 			return got

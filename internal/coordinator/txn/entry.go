@@ -141,7 +141,7 @@ func decodeEnd(r *reader) *endEntry {
 	}
 	at := r.Offset()
 	if e.spare = int64(r.U64("spare producer id")); e.spare < -1 ||
-		e.spare < 0 && e.bump && e.producer.Epoch >= lastEpoch {
+		(e.spare < 0 && e.bump && e.producer.Epoch >= lastEpoch) {
 		r.Fail(at, "spare producer id %d", e.spare)
 	}
 	return e

@@ -178,7 +178,7 @@ func (r *rules) ask(w *modelWorld, req modelRequest) error {
 	if req.kind == kindEnlist && c.phase != PhaseOpen && c.number == modelNumbers {
 		return kerr.ConcurrentTransactions // the model ends here
 	}
-	req.settled = c.isSettled() || c.phase.Decided() && r.begins
+	req.settled = c.isSettled() || (c.phase.Decided() && r.begins)
 	err := c.call(req)
 	if m := &w.markers[max(c.number, 1)-1]; c.phase.Decided() && m.outcome == undecided {
 		*m = modelMarker{participants: c.participants, epoch: c.marked, outcome: aborted}
@@ -243,7 +243,7 @@ type modelPart struct {
 }
 
 func (q *modelPart) mark(r *rules, number int8, m modelMarker) {
-	if number <= q.last && !(r.opensAgain && q.open == number) || r.ignoresEmpty && q.open != number {
+	if (number <= q.last && !(r.opensAgain && q.open == number)) || (r.ignoresEmpty && q.open != number) {
 		return
 	}
 	q.last = max(q.last, number)
@@ -263,7 +263,7 @@ func (q *modelPart) mark(r *rules, number int8, m modelMarker) {
 // append applies the batch of the client's transaction k. It reports whether the client gets a good answer.
 func (q *modelPart) append(r *rules, number int8, k int, epoch, sequence int8) bool {
 	late := number <= q.last && !r.opensAgain
-	if late || q.open != 0 && q.open != number || epoch < q.epoch {
+	if late || (q.open != 0 && q.open != number) || epoch < q.epoch {
 		return false
 	}
 	known := epoch == q.epoch && q.next >= 0
@@ -316,7 +316,7 @@ func (r *rules) requestSteps(w *modelWorld, k int, f visit) {
 			continue
 		}
 		for _, o := range []modelOutcome{committed, aborted} {
-			if o == committed && x.commits&bit == 0 || o == aborted && x.aborts&bit == 0 {
+			if (o == committed && x.commits&bit == 0) || (o == aborted && x.aborts&bit == 0) {
 				continue
 			}
 			n := *w

@@ -194,7 +194,7 @@ func (w *modelWorld) faultIn(p int) string {
 	}
 	known := c.phase != PhaseIdle && c.participants&only(p) != 0 && c.applied&only(p) == 0
 	switch {
-	case q.open == 0 || known && q.open == c.number:
+	case q.open == 0 || (known && q.open == c.number):
 	case q.open == c.number+1 && c.next&only(p) != 0:
 		if !w.ended(c.number) {
 			return fmt.Sprintf("transaction %d begins in partition %d before the last one has ended everywhere", q.open,

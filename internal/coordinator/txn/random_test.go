@@ -102,7 +102,7 @@ func repeat[T any](c *randomClient, request func(*Coordinator, func(T)), code fu
 		c.world.mu.Unlock()
 		request(leader, func(answer T) { answers <- answer })
 		answer := <-answers
-		if err := code(answer); !IsElsewhere(err) && !errors.Is(err, kerr.ConcurrentTransactions) ||
+		if err := code(answer); (!IsElsewhere(err) && !errors.Is(err, kerr.ConcurrentTransactions)) ||
 			time.Since(began) > time.Minute {
 			return answer, err
 		}

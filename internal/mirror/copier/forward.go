@@ -346,7 +346,7 @@ type seenBatch struct {
 func (f *fetchedPartition) noteWrites(a *source.Answer, at time.Time) {
 	now := time.Now()
 	forwards := f.copier.link.Settings().Forward || len(f.forwarded) > 0
-	if f.heardAt.IsZero() || a.High > f.end && !(forwards && f.caughtUp(at)) {
+	if f.heardAt.IsZero() || (a.High > f.end && !(forwards && f.caughtUp(at))) {
 		f.writtenAt = now
 	}
 	for h := range source.WholeBatches(a.Batches) {

@@ -261,7 +261,7 @@ func (f *fetchedPartition) ask() source.Ask {
 
 // plan adds the fetched partition's next requests to a round of its fetcher.
 func (f *fetchedPartition) plan(r *round, now time.Time) {
-	if f.busy || now.Before(f.notBefore) || f.unsure && f.pending > 0 {
+	if f.busy || now.Before(f.notBefore) || (f.unsure && f.pending > 0) {
 		return
 	}
 	if f.unsure {
@@ -283,7 +283,7 @@ func (f *fetchedPartition) plan(r *round, now time.Time) {
 		r.bounds.add(f)
 		r.wait = 0
 	}
-	if f.outOfRange || f.firstCopy() && now.Before(f.copier.resumeAt) {
+	if f.outOfRange || (f.firstCopy() && now.Before(f.copier.resumeAt)) {
 		return
 	}
 	if f.gap.due(now) && len(r.probe.of) < maxProbes {

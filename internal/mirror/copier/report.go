@@ -53,7 +53,7 @@ func (c *Copier) Describe(group ident.RaftGroupID) api.MirrorPartition {
 func (f *fetchedPartition) describe(now time.Time) api.MirrorPartition {
 	p := api.MirrorPartition{
 		Partition: f.key.Partition, Node: int32(f.copier.link.Opt.Node), SourceStart: f.start, SourceEnd: f.end,
-		HeardSeconds: -1, Writer: f.writer, CutOver: f.p.MirrorEnded() || !f.topic.Mirroring.Live() && !f.p.IsMirror(),
+		HeardSeconds: -1, Writer: f.writer, CutOver: f.p.MirrorEnded() || (!f.topic.Mirroring.Live() && !f.p.IsMirror()),
 	}
 	p.End = f.p.MirroredEnd(f.mp.FirstTerm) // after CutOver, so that it is final then
 	if !f.heardAt.IsZero() {
@@ -159,7 +159,7 @@ type forwardFailure struct {
 
 // recordResult takes the result of a forwarded write. The errors of a wrong batch concern only its client.
 func (f *forwardFailure) recordResult(err error) {
-	if source.Refused(err) && !source.Forbidden(err) || errors.Is(err, kerr.CorruptMessage) {
+	if (source.Refused(err) && !source.Forbidden(err)) || errors.Is(err, kerr.CorruptMessage) {
 		return
 	}
 	if time.Since(f.last) > time.Minute {
@@ -170,7 +170,7 @@ func (f *forwardFailure) recordResult(err error) {
 }
 
 func (f *forwardFailure) shown() bool {
-	serious := source.Forbidden(f.Err()) || f.Err() != nil && f.last.Sub(f.Since()) >= link.AlarmAfter
+	serious := source.Forbidden(f.Err()) || (f.Err() != nil && f.last.Sub(f.Since()) >= link.AlarmAfter)
 	return serious && time.Since(f.last) < forwardsShownFor
 }
 

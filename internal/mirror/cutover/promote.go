@@ -85,7 +85,7 @@ func (pr *Promoter) watchTopics(ctx context.Context) {
 	var err error
 	pr.manager.Poll(ctx, "record-mirror-progress", func() (bool, error) {
 		busy := len(pr.link.Topics(ending)) > 0
-		if busy || time.Since(looked) >= recordEvery && (err != nil || pr.dueToRecord()) {
+		if busy || (time.Since(looked) >= recordEvery && (err != nil || pr.dueToRecord())) {
 			looked = time.Now()
 			err = pr.record(ctx)
 		}
@@ -95,7 +95,7 @@ func (pr *Promoter) watchTopics(ctx context.Context) {
 
 // ending reports whether the leaders end their mirrors, and the metadata does not know yet that all have.
 func ending(c *metadata.Mirroring) bool {
-	return c.State == metadata.CuttingOver || c.State == metadata.FailedOver && len(c.Ends) == 0
+	return c.State == metadata.CuttingOver || (c.State == metadata.FailedOver && len(c.Ends) == 0)
 }
 
 // dueToRecord reports whether the metadata should learn that a topic is caught up.
@@ -110,7 +110,7 @@ func (pr *Promoter) staleCaughtUp(t *metadata.Topic) bool {
 	}
 	set := pr.link.Opt.TopicValues(t.Configs)
 	age := pr.link.Opt.Wall().Sub(time.UnixMilli(t.Mirroring.CaughtUpAt))
-	return !t.Mirroring.Complete || set.Compact && age > source.TombstoneTime(set.DeleteRetentionMs)/4
+	return !t.Mirroring.Complete || (set.Compact && age > source.TombstoneTime(set.DeleteRetentionMs)/4)
 }
 
 // decide commits CuttingOver for the topics that are ready, and Following for those whose time is over.

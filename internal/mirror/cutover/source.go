@@ -67,7 +67,7 @@ func (pr *Promoter) tryClosing(ctx context.Context, names []string) map[string]e
 	others, layout, err := l.Identify(ctx, names)
 	for _, name := range names {
 		errs[name] = cmp.Or(err, others[name])
-		if t := layout.Topics[name]; errs[name] == nil && (t == nil || t.Lagging && l.Src.LimitsFollowers()) {
+		if t := layout.Topics[name]; errs[name] == nil && (t == nil || (t.Lagging && l.Src.LimitsFollowers())) {
 			errs[name] = errLagging
 		}
 	}

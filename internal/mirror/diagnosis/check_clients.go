@@ -84,7 +84,7 @@ func (c *checker) judgeProducers(row *api.CheckedTopic, err error) {
 	for _, p := range row.Producers {
 		age := c.Opt.Wall().Sub(p.LastWrite)
 		writes := recent && age < writesWithin
-		if p.Forwarded || named >= namedProducers && !p.OpenTransaction {
+		if p.Forwarded || (named >= namedProducers && !p.OpenTransaction) {
 			continue
 		}
 		named++
@@ -171,7 +171,7 @@ func differ(was, is acl.Decision) bool {
 	if was.By == nil || is.Superuser {
 		return false
 	}
-	return was.Allowed != is.Allowed || was.By.IsForGroup() && is.By == nil
+	return was.Allowed != is.Allowed || (was.By.IsForGroup() && is.By == nil)
 }
 
 // checkClient compares the decisions of both clusters about a client and an operation. its are the ACLs that name the

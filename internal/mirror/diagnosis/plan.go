@@ -124,7 +124,7 @@ func (s planner) addRemoteBytes(ctx context.Context, topics []metadata.NewTopic,
 			start, hasStart := starts[key]
 			local, hasLocal := locals[key]
 			switch end := ends[key]; {
-			case !hasStart || !hasLocal || start < local && end <= local:
+			case !hasStart || !hasLocal || (start < local && end <= local):
 				partly = append(partly, t.Name)
 			case start < local && sizes[key] > 0:
 				sizes[key] = int64(float64(sizes[key]) / float64(end-local) * float64(end-start))

@@ -71,7 +71,7 @@ func (g *Tracker) MayJoin(ctx context.Context, id string, subscribed []string) b
 	var a *arrival
 	g.notes(id, func(n *groupNotes) {
 		a = &n.arrival
-		if !a.recent() || a.reason == "" && time.Since(a.last) > ArrivalPause {
+		if !a.recent() || (a.reason == "" && time.Since(a.last) > ArrivalPause) {
 			a.since = time.Now()
 		}
 		a.last = time.Now()
@@ -102,7 +102,7 @@ func (g *Tracker) arrive(ctx context.Context, id string, subscribed []string) st
 		g.saw(id, n, there)
 	})
 	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.link.MirroringOf(img, topic).Live() })
-	sourceRuns := live && !p.usedForOtherTopics || kerr.IsRetriable(there.Err) // a broker has sent that error
+	sourceRuns := (live && !p.usedForOtherTopics) || kerr.IsRetriable(there.Err) // a broker has sent that error
 	needsAnswer := sourceRuns && !p.Here && !overdue
 	switch {
 	case !ok || ctx.Err() != nil:

@@ -56,7 +56,7 @@ func (b *blindStart) compare(there map[source.Key]source.Committed) {
 // remove forgets the topics that meet a condition.
 func (b *blindStart) remove(cond func(topic string) bool) {
 	b.topics = slices.DeleteFunc(b.topics, cond)
-	if len(b.topics) == 0 || len(b.there) > 0 && b.missed() == "" {
+	if len(b.topics) == 0 || (len(b.there) > 0 && b.missed() == "") {
 		*b = blindStart{}
 	}
 }

@@ -302,7 +302,7 @@ func (g *Tracker) follow(id string, there remoteGroup, seen time.Time) (_ source
 			giveBack = p.Here && !g.usedHere(p) && seen.Sub(n.onlyThereSince) >= giveBackAfter
 		}
 	})
-	if there.Err != nil || p.Here && !giveBack {
+	if there.Err != nil || (p.Here && !giveBack) {
 		return sourceGroup{}, false
 	}
 	g.noteFollowed(img, id)
@@ -331,7 +331,7 @@ func (g *Tracker) storeFollowed(ctx context.Context) {
 		img := g.link.Opt.Metadata.Image()
 		p, ok := g.Position(img, s.id)
 		giveBack := s.giveBack && !g.usedHere(p)
-		if !ok || p.Here && !giveBack {
+		if !ok || (p.Here && !giveBack) {
 			continue
 		}
 		if changes := g.changes(img, p, s.there, ends); len(changes) > 0 || giveBack {

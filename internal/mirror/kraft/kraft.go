@@ -207,7 +207,7 @@ func (m *metadata) decodeSnapshot(in io.Reader) error {
 // hasControl reports whether a batch has a control record of a type. Its key is a version and the type.
 func hasControl(b record.Batch, kind uint16) (found bool) {
 	return b.IsControl() && b.ForEachPlain(func(r record.Record) error {
-		found = found || len(r.Key) == 4 && binary.BigEndian.Uint16(r.Key[2:]) == kind
+		found = found || (len(r.Key) == 4 && binary.BigEndian.Uint16(r.Key[2:]) == kind)
 		return nil
 	}) == nil && found
 }

@@ -160,7 +160,7 @@ func (c *Copy) run(ctx context.Context, term int32) {
 	for failures := 0; ctx.Err() == nil; {
 		before := w.Offset
 		pause, err := w.step(ctx, c.snapshot().topic)
-		if ctx.Err() != nil || err == nil && pause == 0 && w.Offset == before {
+		if ctx.Err() != nil || (err == nil && pause == 0 && w.Offset == before) {
 			continue // only a write shows that a failure is over
 		}
 		c.recordStep(w, err)
@@ -343,7 +343,7 @@ func (p *Pool) sourceTopic(ctx context.Context, name string) (*source.Topic, err
 		return nil, fmt.Errorf("the source does not name its leaders: %w", ctx.Err())
 	}
 	defer func() { <-p.asking }()
-	if time.Since(p.askedAt) >= leadersFreshFor || p.err == nil && p.layout.Topics[name] == nil {
+	if time.Since(p.askedAt) >= leadersFreshFor || (p.err == nil && p.layout.Topics[name] == nil) {
 		p.layout, p.err = p.link.Src.Layout(ctx, link.OrEmpty(p.link.Topics((*metadata.Mirroring).CopiesBack)))
 		p.askedAt = time.Now()
 	}

@@ -230,7 +230,7 @@ func (w *world) send(c *modelWriter, size int) {
 func (s search) arrive(w *world, c *modelWriter) {
 	r, base := c.sent, w.sourceEnd
 	c.sent, c.sure = request{}, c.sure && !r.awaited
-	if w.remembers && r.sequence != w.next && s.without != "M28" || w.sourceEnd > 4 {
+	if (w.remembers && r.sequence != w.next && s.without != "M28") || w.sourceEnd > 4 {
 		return
 	}
 	w.remembers, w.next = true, r.sequence
@@ -257,7 +257,7 @@ func (s search) run() (history string, worlds int, succeeded bool) {
 	for ; len(queue) > 0; queue = queue[1:] {
 		w := queue[0]
 		returned := w.step == reverted && w.there == 3
-		succeeded = succeeded || w.anchor.source == 3 && (!s.reverts || returned)
+		succeeded = succeeded || (w.anchor.source == 3 && (!s.reverts || returned))
 		if broken := w.violation(); broken != "" {
 			var names []string
 			for ; w != first; w = known[w].from {

@@ -209,7 +209,7 @@ func (s *Offsets) commitDue(ctx context.Context) (returned, error) {
 	waits := s.barrier.Waiting()
 	for _, o := range due {
 		last, c := s.of[o.groupPartition], img.Topic(o.key.Topic).Mirroring
-		needed := c.RefusesCommits() || c.Reverting() && last.revision != o.revision
+		needed := c.RefusesCommits() || (c.Reverting() && last.revision != o.revision)
 		if last.groupOffset != o && (needed || waits.Lasts(groups.HeldAlarmAfter-link.AlarmAfter)) {
 			r.Problems[o.key.Topic] = cmp.Or(waits.Err(), errNotCopied).Error()
 		}

@@ -68,7 +68,7 @@ func (rv *Reverter) Run(ctx context.Context) {
 	rv.manager.Poll(ctx, "advance-rollbacks", func() (bool, error) {
 		names := rv.link.Topics((*metadata.Mirroring).CopiesBack)
 		busy := len(rv.link.Topics((*metadata.Mirroring).Reverting)) > 0
-		if len(names) == 0 || !busy && time.Since(lookedAt) < groups.WriteBackEvery {
+		if len(names) == 0 || (!busy && time.Since(lookedAt) < groups.WriteBackEvery) {
 			return false, nil
 		}
 		began, img := time.Now(), rv.link.Opt.Metadata.Image()

@@ -91,7 +91,7 @@ func Summary(c *metadata.Mirroring, parts []api.MirrorPartition) *api.WayBack {
 		if p.Reason == link.StopLateWrite && i < len(c.Back.Accepted) && p.LateRecords <= c.Back.Accepted[i] {
 			continue // it goes on in a moment
 		}
-		if p.Problem != "" && (all.Problem == "" || all.Reason == "" && p.Reason != "") {
+		if p.Problem != "" && (all.Problem == "" || (all.Reason == "" && p.Reason != "")) {
 			all.Reason, all.Problem = p.Reason, fmt.Sprintf("partition %d: %s", parts[i].Partition, p.Problem)
 		}
 	}
@@ -159,7 +159,7 @@ func expire(t *metadata.Topic, c *metadata.Mirroring, leaders *link.Reports, now
 		late := false
 		for _, mp := range t.Partitions {
 			p := leaders.ByGroup[mp.RaftGroup]
-			if p == nil || p.WayBack == nil || p.Checked == 0 && p.WayBack.Problem == "" {
+			if p == nil || p.WayBack == nil || (p.Checked == 0 && p.WayBack.Problem == "") {
 				return false
 			}
 			late = late || p.WayBack.Reason == link.StopLateWrite
@@ -192,7 +192,7 @@ func LackingInSource(c *metadata.Mirroring, parts []api.MirrorPartition) string 
 			places = append(places, fmt.Sprintf("partition %d from %d", parts[i].Partition, p.CopiedTo))
 		}
 	}
-	if len(places) == 0 || back.Problem == "" && back.LagSeconds <= nearEnd.Seconds() {
+	if len(places) == 0 || (back.Problem == "" && back.LagSeconds <= nearEnd.Seconds()) {
 		return ""
 	}
 	return fmt.Sprintf("the source lacks the last %d offsets (%s) of the rollback copy", back.LagRecords,

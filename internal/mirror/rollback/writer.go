@@ -121,7 +121,7 @@ func (w *writer) step(ctx context.Context, t *metadata.Topic) (pause time.Durati
 // save commits the progress when that is due. A new producer is committed before its first write (rule M29).
 func (w *writer) save(ctx context.Context, saved partition.WayBack) error {
 	sameProducer := w.Producer == saved.Producer && w.Epoch == saved.Epoch
-	if w.Progress == saved.Progress || sameProducer && time.Since(w.savedAt) < saveEvery {
+	if w.Progress == saved.Progress || (sameProducer && time.Since(w.savedAt) < saveEvery) {
 		return nil
 	}
 	w.savedAt = time.Now()
@@ -226,7 +226,7 @@ func (w *writer) wroteAll(ctx context.Context, conn *source.Conn, n int64) bool 
 func (w *writer) accept(t *metadata.Topic) error {
 	accepted := t.Mirroring.Back.Accepted
 	switch {
-	case w.late == w.Late || int(w.key.Partition) < len(accepted) && w.late <= accepted[w.key.Partition]:
+	case w.late == w.Late || (int(w.key.Partition) < len(accepted) && w.late <= accepted[w.key.Partition]):
 		return nil
 	case w.seen.others == 0:
 		return stopFor(link.StopLateWrite,

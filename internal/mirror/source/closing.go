@@ -27,7 +27,7 @@ const (
 // WithoutClosing returns the settings of a source's topic without those that have closed it.
 func WithoutClosing(values map[string]Setting) map[string]Setting {
 	size := values[SizeSetting]
-	if !size.Own || size.Value != markerBytes && size.Value != HarmfulBytes {
+	if !size.Own || (size.Value != markerBytes && size.Value != HarmfulBytes) {
 		return values
 	}
 	values = maps.Clone(values)

@@ -115,7 +115,7 @@ func (c *Client) countClassic(ctx context.Context, ids []string, all map[string]
 		answered[d.Group] = true
 		switch {
 		case g == nil:
-		case d.ErrorCode == kerr.GroupIDNotFound.Code || d.ErrorCode == 0 && d.State == "Dead":
+		case d.ErrorCode == kerr.GroupIDNotFound.Code || (d.ErrorCode == 0 && d.State == "Dead"):
 			unknown = append(unknown, d.Group)
 		default:
 			g.Err = kerr.ErrorForCode(d.ErrorCode)

@@ -184,7 +184,7 @@ func configsFor(o *link.Options, from source.Settings) map[string]string {
 		if err != nil {
 			continue // Chronik does not know the value
 		}
-		if v.Own || !slices.Contains(onlyOwn, name) && o.TopicValues(map[string]string{name: value}) != usual {
+		if v.Own || (!slices.Contains(onlyOwn, name) && o.TopicValues(map[string]string{name: value}) != usual) {
 			all[name] = value
 		}
 	}

@@ -333,7 +333,7 @@ func (c *comparison) run(ctx context.Context, copied int64) error {
 // step takes the record with the lower offset, or both.
 func (c *comparison) step(here, there *recordDigest) {
 	switch {
-	case there == nil || here != nil && here.offset < there.offset:
+	case there == nil || (here != nil && here.offset < there.offset):
 		c.onlyOn(c.sides[0], c.sides[1])
 	case here == nil || there.offset < here.offset:
 		c.onlyOn(c.sides[1], c.sides[0])

@@ -87,7 +87,7 @@ func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, 
 	var rs []*raftgroup.Replica
 	for _, r := range b.opt.Host.Replicas() {
 		spec := r.Spec()
-		if topic == "" || spec.Topic == topic && (part < 0 || spec.Partition == part) {
+		if topic == "" || (spec.Topic == topic && (part < 0 || spec.Partition == part)) {
 			rs = append(rs, r)
 		}
 	}

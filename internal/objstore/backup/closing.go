@@ -71,7 +71,7 @@ func (c *closing) run(ctx context.Context) (err error) {
 			failures++
 		}
 		err = cmp.Or(failed, silent, unclosed)
-		if ctx.Err() != nil || failures == lastTries || err != nil && !task.Sleep(ctx, leaderPause) {
+		if ctx.Err() != nil || failures == lastTries || (err != nil && !task.Sleep(ctx, leaderPause)) {
 			return cmp.Or(err, context.Cause(ctx))
 		}
 	}

@@ -147,7 +147,7 @@ func topicsNamed(
 ) (map[string]*forgettable, error) {
 	byID := map[string]*forgettable{}
 	add := func(g ident.RaftGroupID, f api.Forgotten) {
-		if f.TopicID == "" || f.Topic != topic && f.TopicID != topic {
+		if f.TopicID == "" || (f.Topic != topic && f.TopicID != topic) {
 			return
 		}
 		if byID[f.TopicID] == nil {

@@ -30,7 +30,7 @@ func FindElsewhere(ctx context.Context, s *layout.Store, own *layout.Cluster, na
 			err = errors.Join(err, fmt.Errorf("cluster %s: %w", cluster, terr))
 		}
 		for _, t := range topics {
-			ids[t.ID] = ids[t.ID] || t.Name == name && hasParent(parents, cluster)
+			ids[t.ID] = ids[t.ID] || (t.Name == name && hasParent(parents, cluster))
 		}
 		all = append(all, Found{cluster, topics})
 	}

@@ -80,7 +80,7 @@ func (r *Removal) check(ctx context.Context, now time.Time) (folder *layout.Clus
 	}
 	related, err := r.checkOthers(ctx, folder, now)
 	// The rest of an unfinished removal is no backup.
-	finishes := begun.Whole || u.LastWrite.IsZero() || !r.Whole && len(r.Topics) == 0
+	finishes := begun.Whole || u.LastWrite.IsZero() || (!r.Whole && len(r.Topics) == 0)
 	if err != nil || related || finishes || r.LastBackup {
 		return folder, u, err
 	}
@@ -113,7 +113,7 @@ func (r *Removal) checkOthers(ctx context.Context, folder *layout.Cluster, now t
 			return false, err
 		}
 		parents, _ := other.Parents(ctx)
-		related = related || runs && (hasParent(parents, r.Cluster) || hasParent(ancestors, id))
+		related = related || (runs && (hasParent(parents, r.Cluster) || hasParent(ancestors, id)))
 	}
 	return related, nil
 }
@@ -129,7 +129,7 @@ func (r *Removal) checkReader(ctx context.Context, other *layout.Cluster, runs b
 	}
 	reads := slices.Contains(img.Tiers.Ancestors, r.Cluster)
 	for t := range img.Topics() {
-		reads = reads || t.Origin != nil && t.Origin.Cluster == r.Cluster
+		reads = reads || (t.Origin != nil && t.Origin.Cluster == r.Cluster)
 	}
 	if !reads {
 		return nil

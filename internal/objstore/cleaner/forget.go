@@ -61,7 +61,7 @@ func (p *pass) removeRest(ctx context.Context) error {
 		// No entry can name the folder of a segment that has left the log (rule S22).
 		digits, _, _ := strings.Cut(strings.TrimPrefix(folder, layout.SegmentsDir), "-")
 		base, err := strconv.ParseInt(digits, 10, 64)
-		return err == nil && base < p.state.FirstOffset || p.hasSettled(folder, objects)
+		return (err == nil && base < p.state.FirstOffset) || p.hasSettled(folder, objects)
 	}) {
 		if err := p.removeGarbage(ctx, name); err != nil {
 			return err

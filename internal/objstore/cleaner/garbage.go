@@ -102,7 +102,7 @@ func (p *pass) readKept(ctx context.Context) error {
 			return err
 		}
 		older := slices.ContainsFunc(p.due, func(l layout.GarbageList) bool { return !r.Modified.After(l.Modified) })
-		covered = covered || steady && !older
+		covered = covered || (steady && !older)
 	}
 	return nil
 }

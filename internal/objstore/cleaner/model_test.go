@@ -203,7 +203,7 @@ func (m *model) deleted(name string) {
 		if slices.Contains(n.objects, name) {
 			m.fail("snapshot %d has lost %s", n.index, name)
 		}
-		replaced = replaced || n.index > gone.index && time.Since(n.written) > layout.SpareTime
+		replaced = replaced || (n.index > gone.index && time.Since(n.written) > layout.SpareTime)
 	}
 	if isManifest && !replaced {
 		m.fail("snapshot %d has gone within a day of the next one", gone.index)

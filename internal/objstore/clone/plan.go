@@ -206,7 +206,7 @@ func (p *plan) checkRequest(req api.CloneRequest) error {
 	if err := p.mayRead(req.Source, live); err != nil {
 		return err
 	}
-	if isInternal(req.Source) || live != nil && live.Internal {
+	if isInternal(req.Source) || (live != nil && live.Internal) {
 		return internal(req.Source)
 	}
 	if req.As == "" {

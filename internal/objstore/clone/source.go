@@ -160,7 +160,7 @@ func (s *source) readRestorePoint(ctx context.Context, cv *layout.Cover, name st
 	if err == nil && m != nil {
 		s.img, err = imageOf(ctx, s.folder, m)
 	}
-	if layout.IsLoss(err) || err == nil && m == nil {
+	if layout.IsLoss(err) || (err == nil && m == nil) {
 		return []string{metadata.MetaTopic}, nil
 	}
 	if err != nil {

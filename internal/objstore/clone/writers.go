@@ -20,7 +20,7 @@ func (p *plan) nameWriters(ctx context.Context, req api.CloneRequest) {
 	since, lacks := p.at, !req.At.IsZero()
 	for i, m := range p.backups {
 		end := p.deletion.End(i)
-		if !req.Last || end != layout.UnknownEnd && end <= p.out.Partitions[i].NextOffset {
+		if !req.Last || (end != layout.UnknownEnd && end <= p.out.Partitions[i].NextOffset) {
 			continue
 		}
 		lacks = true

@@ -47,7 +47,7 @@ func (c *Cluster) UnfinishedRemovals(ctx context.Context) (u Unfinished, _ error
 // CheckWhole returns an error if a removal in the folder is unfinished. Nothing may be restored from it then (rule F5).
 func (c *Cluster) CheckWhole(ctx context.Context) error {
 	u, err := c.UnfinishedRemovals(ctx)
-	if err != nil || !u.Whole && len(u.Topics) == 0 {
+	if err != nil || (!u.Whole && len(u.Topics) == 0) {
 		return err
 	}
 	command := "chronik backup forget --cluster " + c.id
@@ -76,7 +76,7 @@ func (c *Cluster) Usage(ctx context.Context) (u Usage, _ error) {
 		}
 		_, isMark := parseNode(strings.TrimPrefix(o.Name, c.marksDir()))
 		_, isBackup := parseRef(o)
-		others, own = true, own || isMark || isBackup && strings.HasPrefix(o.Name, c.id+"/"+groupsDir)
+		others, own = true, own || isMark || (isBackup && strings.HasPrefix(o.Name, c.id+"/"+groupsDir))
 		u.Bytes += o.Size
 		if o.Modified.After(u.LastWrite) {
 			u.LastWrite = o.Modified

@@ -100,7 +100,7 @@ func (c *Cluster) lossesOf(ctx context.Context, g ident.RaftGroupID, covers []*C
 			}
 		}
 		fits := m != nil && (m.Index == index || !m.CreatedAt.After(cv.At)) // as in Cover.Backup
-		if !fits || closely && len(LostObjects(m, there)) > 0 {
+		if !fits || (closely && len(LostObjects(m, there)) > 0) {
 			lost = append(lost, i)
 		}
 	}

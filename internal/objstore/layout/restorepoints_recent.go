@@ -77,7 +77,7 @@ func (c *Cluster) RecentRestorePoints(ctx context.Context, complete int) ([]Rece
 		}
 	}
 	for i, m := range points {
-		if complete == 0 || m.Missing > 0 && i >= maxTries {
+		if complete == 0 || (m.Missing > 0 && i >= maxTries) {
 			continue
 		}
 		cv, err := c.ReadRestorePoint(ctx, m)

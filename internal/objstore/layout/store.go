@@ -306,7 +306,7 @@ func (c *Cluster) Check(ctx context.Context, m *Manifest) error {
 func (c *Cluster) checkListed(m *Manifest, there map[Sum]int64) (archived error) {
 	for _, o := range m.Objects {
 		size := there[o.Sum]
-		if size == int64(o.Size) || size < 0 && archived != nil {
+		if size == int64(o.Size) || (size < 0 && archived != nil) {
 			continue
 		}
 		err := fmt.Errorf("object store %s: %s of %d bytes: %w", c.b, c.ObjectName(m.RaftGroup, o.Sum), o.Size,

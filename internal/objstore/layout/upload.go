@@ -226,7 +226,7 @@ func (u *upload) readChunk(
 	h.Write(b[:p.n])
 	differs = p.n > 0 && !bytes.Equal(h.Sum(nil), p.hash)
 	h.Write(b[p.n:])
-	if differs || p.n < n && len(p.extents) >= maxPieces {
+	if differs || (p.n < n && len(p.extents) >= maxPieces) {
 		p = piece{}
 	}
 	if len(u.pack)+n-p.n > u.cl.Options.ObjectBytes {

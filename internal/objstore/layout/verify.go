@@ -56,7 +56,7 @@ func (v *Verifier) Verify(ctx context.Context, m *Manifest) (Findings, error) {
 	if err == nil && m.Kind == ident.KindPartition {
 		batches, found.Remote, err = filesOf(blob)
 	}
-	if errors.Is(err, codec.ErrNewer) || err != nil && !IsLoss(err) {
+	if errors.Is(err, codec.ErrNewer) || (err != nil && !IsLoss(err)) {
 		return found, err
 	}
 	if err != nil {

@@ -111,7 +111,7 @@ func (a *agreement) gaps() (all []gap) {
 // has reports whether a participant has the end of a producer's transaction, or will get its commit.
 func (a *agreement) has(g ident.RaftGroupID, producer int64, n txnmarker.Number) bool {
 	p := a.progress[g][producer]
-	return !n.After(p.Ended) || !n.After(p.Open.Number) && a.committed(p.Open)
+	return !n.After(p.Ended) || (!n.After(p.Open.Number) && a.committed(p.Open))
 }
 
 // gapsByProducer returns the transactions that may be split.

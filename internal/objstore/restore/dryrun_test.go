@@ -43,7 +43,7 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 			for _, o := range []restore.Options{{At: at}, {}} {
 				real := verdict(s.try(o))
 				o.DryRun = true
-				if dry := verdict(s.try(o)); dry != real || o.At.IsZero() && !strings.Contains(real, want) {
+				if dry := verdict(s.try(o)); dry != real || (o.At.IsZero() && !strings.Contains(real, want)) {
 					s.t.Errorf("%s, at %v: the dry run has\n%s\nand the real run\n%s", trouble, o.At, dry, real)
 				}
 			}

@@ -34,5 +34,5 @@ func (r *recoverer) limitOffsets(g *RaftGroup, l *salvage.Loaded) {
 // with the offsets of a mirror's source or of its origin.
 func limitsOffsets(img *metadata.Image, p *metadata.Partition, next int64) bool {
 	t := img.TopicByID(p.TopicID)
-	return t != nil && (next > 0 || !t.Mirroring.Live() && t.Origin.Backup(p.Partition) == nil)
+	return t != nil && (next > 0 || (!t.Mirroring.Live() && t.Origin.Backup(p.Partition) == nil))
 }

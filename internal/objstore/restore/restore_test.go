@@ -127,7 +127,7 @@ func serves(t *testing.T, disk vfs.FS, records, committed int64) {
 		t.Fatalf("the next record has offset %d, want %d", r[0].Record.Offset, records)
 	}
 	o, ok := must(kadm.NewClient(cl).FetchOffsets(ctx, "g")).Lookup("orders", 0)
-	if got := o.At; ok != (committed >= 0) || ok && got != committed {
+	if got := o.At; ok != (committed >= 0) || (ok && got != committed) {
 		t.Fatalf("committed offset %+v", o)
 	}
 	read := must(kgo.NewClient(kgo.SeedBrokers(kadmSeed(cl)), kgo.ConsumeTopics("orders"),
@@ -137,7 +137,7 @@ func serves(t *testing.T, disk vfs.FS, records, committed int64) {
 		fs := read.PollFetches(ctx)
 		noErr(t, fs.Err())
 		fs.EachRecord(func(r *kgo.Record) {
-			if r.Offset != n || n < records && !strings.HasPrefix(string(r.Value), fmt.Sprintf("%d ", n)) {
+			if r.Offset != n || (n < records && !strings.HasPrefix(string(r.Value), fmt.Sprintf("%d ", n))) {
 				t.Fatalf("record %d at %d is %.20q", n, r.Offset, r.Value)
 			}
 			n++

@@ -68,7 +68,7 @@ func (r *restorer) noteSchemas() {
 	case p != nil && r.chosen[p.RaftGroup] != nil && r.newest[p.RaftGroup] != nil:
 		r.rep.note("ids of schemas that were registered after %s, the newest backup of %s, will be given again: if "+
 			"there are any, %s", layout.RestorePointText(r.newest[p.RaftGroup].CreatedAt), p.Topic, schemaAdvice)
-	case p != nil || r.restorePoint != nil && r.restorePoint.newest.Topic(registry.Topic) != nil:
+	case p != nil || (r.restorePoint != nil && r.restorePoint.newest.Topic(registry.Topic) != nil):
 		r.rep.note("the schema registry starts empty, and gives all ids again: %s", schemaAdvice)
 	}
 }

@@ -39,7 +39,7 @@ func (s *Scheduler) auditGroups(ctx context.Context) {
 		if !layout.IsDamage(err) {
 			continue
 		}
-		for layout.IsDamage(err) || err == nil && objects > 0 {
+		for layout.IsDamage(err) || (err == nil && objects > 0) {
 			objects, err = s.auditNext(ctx, began)
 		}
 	}

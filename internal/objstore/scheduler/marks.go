@@ -99,7 +99,7 @@ func (k *marks) checkWritable(ctx context.Context) error {
 	last := k.state()
 	age := time.Since(last.At)
 	found := last.Err == nil && len(last.Absent) == 0
-	if found && age < marksValid || last.Refused() && age < refusalValid {
+	if (found && age < marksValid) || (last.Refused() && age < refusalValid) {
 		return last.Err
 	}
 	return k.check(ctx).Err

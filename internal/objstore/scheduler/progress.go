@@ -112,7 +112,7 @@ func (s *Scheduler) progressLocked(groups []*group, interval time.Duration) (p P
 		}
 		fails := cmp.Or(g.failure.lasting(), s.failure.lasting()) != nil || s.failsSinceStart(g, interval)
 		broken := g.lost != nil || errors.Is(g.failure.err, layout.ErrReplicaDamaged)
-		if broken || !g.due.IsZero() && (fails || time.Since(g.due) >= max(interval, leastDelay)) {
+		if broken || (!g.due.IsZero() && (fails || time.Since(g.due) >= max(interval, leastDelay))) {
 			p.Late = append(p.Late, g.led.Name)
 			p.Err = cmp.Or(p.Err, g.failure.err, s.failure.err, g.lost)
 		}

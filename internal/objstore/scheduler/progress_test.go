@@ -59,7 +59,7 @@ func TestBackupAtRisk(t *testing.T) {
 				s.Pass(70 * time.Second)
 				for range 20 {
 					p := m.Stats().Progress
-					if !p.AtRisk() || !errors.Is(p.Err, tc.want) || tc.records && !p.UpTo.Equal(last) {
+					if !p.AtRisk() || !errors.Is(p.Err, tc.want) || (tc.records && !p.UpTo.Equal(last)) {
 						t.Fatalf("%+v\n%s", p, s.Log.String())
 					}
 					s.Pass(time.Second)

@@ -142,7 +142,7 @@ func (s *Scheduler) readBack(ctx context.Context, g *group) (*reading, error) {
 	s.mu.Lock()
 	last, reported := g.repair.reading, g.repair.reported
 	s.mu.Unlock()
-	if reported.IsZero() || last != nil && !reported.After(last.began) {
+	if reported.IsZero() || (last != nil && !reported.After(last.began)) {
 		return last, nil
 	}
 	got := &reading{began: time.Now(), remote: map[string]bool{}}

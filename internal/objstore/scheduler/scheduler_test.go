@@ -240,7 +240,7 @@ func TestSlowUploadEnds(t *testing.T) {
 			s.Pass(2 * time.Minute)
 			s.WantStored(testGroup)
 			small := len(testkit.Must(s.Cluster.Backups(t.Context(), 8)))
-			if st := m.Stats(); st.BytesSent > 9*mib && !newLeaders || st.BytesSent > 13*mib || small < 2 {
+			if st := m.Stats(); (st.BytesSent > 9*mib && !newLeaders) || st.BytesSent > 13*mib || small < 2 {
 				t.Errorf("%d snapshots of the small group, %+v", small, st)
 			}
 		})

@@ -63,7 +63,7 @@ func openAzure(u *url.URL, opt Options) (*azureBucket, error) {
 		return nil, errors.New("want azure://account/container/prefix, with the names of both in lower case")
 	}
 	q, err := url.ParseQuery(u.RawQuery)
-	if err != nil || len(q) > 1 || len(q["endpoint"]) != len(q) || q.Has("endpoint") && q.Get("endpoint") == "" {
+	if err != nil || len(q) > 1 || len(q["endpoint"]) != len(q) || (q.Has("endpoint") && q.Get("endpoint") == "") {
 		return nil, errors.New("its only parameter is endpoint; a SAS belongs into AZURE_STORAGE_SAS_TOKEN")
 	}
 	a := &azureBucket{transport: newTransport(opt, azureBundle), container: container, url: u.String()}

@@ -168,7 +168,7 @@ func TestAzureTries(t *testing.T) {
 			})
 			fail = 100
 			reason, _ := stores.Explain(b.Put(t.Context(), "a", nil))
-			if reason != "the object store "+c.reason || c.status < 500 && 100-fail != c.passes+1 {
+			if reason != "the object store "+c.reason || (c.status < 500 && 100-fail != c.passes+1) {
 				t.Errorf("%s, after %d requests", reason, 100-fail)
 			}
 		})

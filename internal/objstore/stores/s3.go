@@ -251,7 +251,7 @@ func (o object) read(p []byte, off int64) (int, error) {
 	}
 	n, err := io.ReadFull(o.body, p)
 	ended := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
-	if err == nil || ended && int64(n) == o.info.Size {
+	if err == nil || (ended && int64(n) == o.info.Size) {
 		return n, nil
 	}
 	return n, fmt.Errorf("at byte %d: %w", off+int64(n), err)

@@ -100,7 +100,7 @@ func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segmen
 	defer cancel()
 	got := audited{at: time.Now()}
 	got.missing, got.archived, err = c.UnreadableSegments(ctx, g, remote)
-	if err != nil || got.failed() && errors.Is(a.store.check(ctx), ErrOtherStore) {
+	if err != nil || (got.failed() && errors.Is(a.store.check(ctx), ErrOtherStore)) {
 		return false, err
 	}
 	a.mu.Lock()

@@ -36,7 +36,7 @@ func (t *Tiers) needsStore(img *metadata.Image, g ident.RaftGroupID) bool {
 		return false
 	}
 	p := t.opt.Partitions.Get(g)
-	return topic.Tiered() || topic.Origin != nil || p != nil && p.LocalStartOffset() > p.LogStartOffset()
+	return topic.Tiered() || topic.Origin != nil || (p != nil && p.LocalStartOffset() > p.LogStartOffset())
 }
 
 // serveUsable answers methodUsable. It asks the store, because the last verdict may be older than a change that has hit

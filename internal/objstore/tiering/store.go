@@ -184,7 +184,7 @@ func (s *store) note(began time.Time, err error) {
 	defer s.mu.Unlock()
 	other, wasOther := errors.Is(err, ErrOtherStore), errors.Is(s.problem, ErrOtherStore)
 	answered := err == nil || other
-	if began.Before(s.checked) || !answered && (s.right || wasOther) {
+	if began.Before(s.checked) || (!answered && (s.right || wasOther)) {
 		return
 	}
 	switch {

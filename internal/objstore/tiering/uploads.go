@@ -148,7 +148,7 @@ func (l *line) take(segments []segment.Info) {
 // next returns the segment whose upload may begin now. After a failure, only one segment is tried at a time.
 func (l *line) next() (segment.Info, bool) {
 	alone := l.broken || l.pause > 0
-	if alone && l.started > 0 || time.Since(l.failedAt) < l.pause || l.ctx.Err() != nil {
+	if (alone && l.started > 0) || time.Since(l.failedAt) < l.pause || l.ctx.Err() != nil {
 		return segment.Info{}, false
 	}
 	for _, i := range l.segments {

@@ -21,7 +21,7 @@ const CopyName = FileName + ".copy"
 // IsCorrupt reports whether an error of a read means that the bytes of a checkpoint are wrong or unreadable. The
 // checkpoint of a newer release is intact, and no copy may replace it.
 func IsCorrupt(err error) bool {
-	return errors.Is(err, ErrCorrupt) && !errors.Is(err, codec.ErrNewer) || vfs.IsUnreadable(err)
+	return (errors.Is(err, ErrCorrupt) && !errors.Is(err, codec.ErrNewer)) || vfs.IsUnreadable(err)
 }
 
 // WriteCopy makes the copy of dir's checkpoint. Nothing else may write into dir meanwhile.

@@ -127,8 +127,8 @@ func CheckName(name string) error {
 	}
 	for i := range len(name) {
 		c := name[i]
-		letter := c >= 'a' && c <= 'z' || c >= '0' && c <= '9'
-		if !letter && (i == 0 || c != '.' && c != '-') {
+		letter := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
+		if !letter && (i == 0 || (c != '.' && c != '-')) {
 			return fmt.Errorf("file name %q: byte %d is not one of 0-9 a-z . - (first: 0-9 a-z)", name, i)
 		}
 	}

@@ -46,7 +46,7 @@ func TestCheckpointRoundTrip(t *testing.T) {
 				t.Fatalf("%s, %d bytes: got %+v and %d bytes", comp, len(blob), ck, len(got))
 			}
 			if info.RawBytes != int64(len(blob)) ||
-				comp != None && len(blob) > 1000 && info.StoredBytes > info.RawBytes/2 {
+				(comp != None && len(blob) > 1000 && info.StoredBytes > info.RawBytes/2) {
 				t.Fatalf("%s: %+v", comp, info)
 			}
 			st := testkit.Must(fs.Stat("/d/checkpoint"))

@@ -82,14 +82,14 @@ func Generations(fs vfs.FS, base string) ([]Generation, error) {
 // generation 1 may have none, because a new replica has no checkpoint.
 func RemoveOthers(fs vfs.FS, base string, keep uint64) error {
 	gs, err := Generations(fs, base)
-	if err != nil || len(gs) == 0 && keep == FirstGeneration {
+	if err != nil || (len(gs) == 0 && keep == FirstGeneration) {
 		return err
 	}
 	if err := checkKept(fs, base, gs, keep); err != nil {
 		return err
 	}
 	return remove(fs, base, keep, slices.DeleteFunc(gs, func(g Generation) bool {
-		return g.N == keep && !g.Staging || g.N > keep && g.Staging
+		return (g.N == keep && !g.Staging) || (g.N > keep && g.Staging)
 	}))
 }
 
@@ -101,7 +101,7 @@ func RemoveOlder(fs vfs.FS, base string, keep uint64) error {
 		return err
 	}
 	older := slices.DeleteFunc(slices.Clone(gs), func(g Generation) bool {
-		return g.N > keep || g.N == keep && !g.Staging
+		return g.N > keep || (g.N == keep && !g.Staging)
 	})
 	if len(older) == 0 {
 		return nil // keep itself may be gone, because a newer generation is live by now
@@ -140,7 +140,7 @@ func remove(fs vfs.FS, base string, keep uint64, gs []Generation) error {
 func checkKept(fs vfs.FS, base string, gs []Generation, keep uint64) error {
 	found := false
 	for _, g := range gs {
-		found = found || g.N == keep && !g.Staging
+		found = found || (g.N == keep && !g.Staging)
 	}
 	if !found {
 		return fmt.Errorf("%s: %w; %d others were left alone", GenDir(base, keep), ErrNoGeneration, len(gs))

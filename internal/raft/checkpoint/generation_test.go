@@ -167,7 +167,7 @@ func TestRemoveOthersCrash(t *testing.T) {
 			t.Fatalf("%q, %v", blob, err)
 		}
 		got := testkit.Must(vfs.List(c, "/b"))
-		if got[0] != "g3" || len(got) > 2 || len(got) == 2 && got[1] != "g4.staging" {
+		if got[0] != "g3" || len(got) > 2 || (len(got) == 2 && got[1] != "g4.staging") {
 			t.Fatalf("left %v", got)
 		}
 	}

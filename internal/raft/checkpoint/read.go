@@ -199,7 +199,7 @@ func Load(fs vfs.FS, dir string) (State, error) {
 
 	// If the header is intact, ReadHeader returns it. So an earlier copy must not be used then.
 	copied, copyErr := readFile(fs, path.Join(dir, CopyName))
-	if copyErr != nil || s.Group != 0 && s.Point.Index != copied.Point.Index {
+	if copyErr != nil || (s.Group != 0 && s.Point.Index != copied.Point.Index) {
 		return State{}, err
 	}
 	copied.Corruption = err

@@ -243,7 +243,7 @@ func (a *applySide) mustWait(index ident.Index, err error) bool {
 	}
 
 	a.misplaced = errors.Is(err, ErrMisplaced)
-	if a.misplaced || err == nil && a.missing == nil {
+	if a.misplaced || (err == nil && a.missing == nil) {
 		return a.misplaced
 	}
 	if !errors.As(err, &a.missing) {

@@ -161,7 +161,7 @@ func isImpaired(f Follower) bool { return !f.Flaws().HasAllRecords() }
 // tick, and neither leader is ever idle.
 func (t *handover) leaveIfImpaired() {
 	blocked := !t.serving.Load() && t.waitsForSpace.Load()
-	if t.role != raft.StateLeader || !blocked && !t.isIncomplete() {
+	if t.role != raft.StateLeader || (!blocked && !t.isIncomplete()) {
 		return
 	}
 	if tried := t.target != 0 && t.term == t.hs.Term; tried && time.Since(t.since) < leavePause {

@@ -64,7 +64,7 @@ func (r *campaign) peersChanged(o *raftwire.Outbox, events []liveness.Event) {
 	}
 	r.handleReady(o)
 	r.attempts = 0
-	if r.resting || lost && r.role != raft.StateCandidate {
+	if r.resting || (lost && r.role != raft.StateCandidate) {
 		r.cancel() // the candidate for which it waits may be gone
 	}
 	r.term = r.hs.Term
@@ -104,7 +104,7 @@ func (r *campaign) forgetUnreachableLeader(o *raftwire.Outbox) {
 	r.newLeader, r.term = false, r.hs.Term // its election is over
 	r.cancel()
 	node := r.roster.NodeOf(r.lead)
-	if node != 0 && !r.h.monitor.Reachable(node) || r.hs.Term <= r.endedTerm {
+	if (node != 0 && !r.h.monitor.Reachable(node)) || r.hs.Term <= r.endedTerm {
 		r.forgetLeader(o)
 	}
 }
@@ -258,7 +258,7 @@ func (r *campaign) rank() int {
 	rank, own, before := 0, r.h.monitor.OwnFitness(), true
 	for _, m := range r.handover.succession() {
 		before = before && m.Replica != r.spec.Replica
-		if f := r.h.monitor.Fitness(m.Node); (f < own || f == own && before) && r.roster.MayAnswer(uint64(m.Replica)) {
+		if f := r.h.monitor.Fitness(m.Node); (f < own || (f == own && before)) && r.roster.MayAnswer(uint64(m.Replica)) {
 			rank++
 		}
 	}

@@ -217,7 +217,7 @@ func (x *chaos) idleRound() {
 			return false
 		}
 		for _, nd := range c.nodes {
-			if nd.replica().Status().LeaderNode != l.id || nd != l && nd.replica().IsLeader() {
+			if nd.replica().Status().LeaderNode != l.id || (nd != l && nd.replica().IsLeader()) {
 				return false
 			}
 		}

@@ -83,7 +83,7 @@ func checkpointDue(p *Policy, entries uint64, bytes int64) string {
 func (a *applySide) checkpointIfDue() {
 	p := &a.h.opt.Policy
 	due := checkpointDue(p, uint64(a.index-a.ckpt.index), a.ckpt.bytes)
-	if due == "" || a.ckpt.busy || !a.ckpt.notBefore.IsZero() && time.Now().Before(a.ckpt.notBefore) {
+	if due == "" || a.ckpt.busy || (!a.ckpt.notBefore.IsZero() && time.Now().Before(a.ckpt.notBefore)) {
 		return
 	}
 	a.checkpointNow(due, nil)
@@ -105,7 +105,7 @@ func (a *applySide) checkpointNow(why string, done func(ident.Index, error)) {
 			done(0, ErrStopped)
 		}
 		return
-	case a.index == 0 || a.ckpt.has && a.index <= a.ckpt.index && !a.ckpt.renew:
+	case a.index == 0 || (a.ckpt.has && a.index <= a.ckpt.index && !a.ckpt.renew):
 		if done != nil {
 			done(a.ckpt.index, nil)
 		}

@@ -130,7 +130,7 @@ func (r *raftSide) handleCorruption() {
 		r.handOverToIntactVoter()
 		follows := r.role == raft.StateFollower && r.lead != raft.None
 		staysHeld := !r.released.Load() && r.waitsForRepair.Load() // it hears no leader
-		if !d.repairs.failed || d.repairs.cancel != nil || !follows && !staysHeld {
+		if !d.repairs.failed || d.repairs.cancel != nil || (!follows && !staysHeld) {
 			return
 		}
 	}

@@ -318,7 +318,7 @@ func (r *shared) postItem(it raftwire.Item) {
 	in := b.inboxLocked()
 	if it.EntryBytes > 0 {
 		inboxFull := in.itemBytes > 0 && in.itemBytes+it.EntryBytes > maxInboxBytes
-		if inboxFull || !r.spec.Priority && r.h.flow.RefusesEntries(it.Message.GetEntries()) {
+		if inboxFull || (!r.spec.Priority && r.h.flow.RefusesEntries(it.Message.GetEntries())) {
 			r.dropped.Add(1)
 			return
 		}

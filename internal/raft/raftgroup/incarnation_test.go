@@ -40,7 +40,7 @@ func (l *late) arrive(c *cluster, id ident.NodeID) (n int) {
 	l.mu.Unlock()
 	for _, f := range frames {
 		nd, sender := c.nodes[f.to], c.nodes[f.from.Node]
-		if nd == nil || sender == nil || f.to != id && f.from.Node != id {
+		if nd == nil || sender == nil || (f.to != id && f.from.Node != id) {
 			continue
 		}
 		n++

@@ -108,7 +108,7 @@ func (cut cutAt) run(t *testing.T) []string {
 		wasCut := func() bool { return clone() != nil }
 		back := c.boot(id, dirID, disk)
 		c.eventually("a cut at "+cut.point, func() bool {
-			return wasCut() || cut.times > 1 && back.replica().Status().SnapshotsInstalled > 0
+			return wasCut() || (cut.times > 1 && back.replica().Status().SnapshotsInstalled > 0)
 		})
 		invariant.SetPointHook(nil)
 		if !wasCut() {
@@ -155,7 +155,7 @@ func (c *cluster) oldOrNew(nd *node) {
 	gens, err := checkpoint.Generations(nd.fs, r.dir.Path())
 	must(c.t, err)
 	for _, g := range gens {
-		if g.N < r.dir.Live() || !g.Staging && g.N > r.dir.Live() {
+		if g.N < r.dir.Live() || (!g.Staging && g.N > r.dir.Live()) {
 			c.t.Fatalf("generation %d is live, and %s is there after the start", r.dir.Live(), g.Dir)
 		}
 	}

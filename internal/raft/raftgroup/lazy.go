@@ -66,7 +66,7 @@ func (r *raftDriver) canSkip(m *pb.Message, last ident.Index) bool {
 	if m.GetType() != pb.MsgApp || len(m.GetEntries()) > 0 || ident.Index(m.GetIndex()) != last {
 		return false
 	}
-	urgent := r.spec.Priority || r.urgentCommit > 0 && m.GetCommit() >= uint64(r.urgentCommit)
+	urgent := r.spec.Priority || (r.urgentCommit > 0 && m.GetCommit() >= uint64(r.urgentCommit))
 	if urgent || r.inPass.probe || r.role != raft.StateLeader {
 		return false
 	}
@@ -75,7 +75,7 @@ func (r *raftDriver) canSkip(m *pb.Message, last ident.Index) bool {
 	}
 	replicates := false
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		replicates = replicates || id == m.GetTo() && pr.State == tracker.StateReplicate && !pr.IsLearner
+		replicates = replicates || (id == m.GetTo() && pr.State == tracker.StateReplicate && !pr.IsLearner)
 	})
 	return replicates
 }

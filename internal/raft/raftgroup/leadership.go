@@ -26,7 +26,7 @@ func (r *raftCore) announceLeader() {
 		}
 		now = leadership{term: r.hs.Term} // lost it and won it again: not yet serving
 	}
-	if now.node == 0 && r.announced.node == 0 || now == r.announced {
+	if (now.node == 0 && r.announced.node == 0) || now == r.announced {
 		return
 	}
 	r.announced = now
@@ -66,7 +66,7 @@ func (t *handover) postpone(timeoutNow *pb.Message) {
 // because a leader whose disk hangs may commit nothing any more.
 func (t *handover) takeTimeoutNow() *pb.Message {
 	m := t.timeoutNow
-	if m == nil || t.proposals.AnyAbove(t.hs.Commit) && time.Since(t.postponed) < t.h.opt.ElectionTimeout/4 {
+	if m == nil || (t.proposals.AnyAbove(t.hs.Commit) && time.Since(t.postponed) < t.h.opt.ElectionTimeout/4) {
 		return nil
 	}
 	t.timeoutNow = nil
@@ -141,7 +141,7 @@ func (r *raftCore) nextTerm() {
 }
 
 func (t *handover) transfer(to ident.ReplicaID) {
-	if t.state != StateRunning && t.state != StateHalted || t.role != raft.StateLeader {
+	if (t.state != StateRunning && t.state != StateHalted) || t.role != raft.StateLeader {
 		return
 	}
 	switch {
@@ -211,7 +211,7 @@ func (t *handover) intactSuccessor() ident.ReplicaID {
 // isImpaired reports whether a follower is corrupt or incomplete.
 func (t *handover) isImpaired(id ident.ReplicaID) bool {
 	b := t.h.opt.Backfills
-	return t.health.IsCorrupt(id) || b != nil && slices.Contains(b.Marked(t.spec.Group), id)
+	return t.health.IsCorrupt(id) || (b != nil && slices.Contains(b.Marked(t.spec.Group), id))
 }
 
 // succession returns the voters in the order in which they shall lead.
@@ -297,7 +297,7 @@ func (t *handover) leaveDemotedNode() {
 	to := t.bestSuccessor()
 	tried := t.target != 0 && t.term == t.hs.Term
 	switch {
-	case (to == 0 || tried && time.Since(t.since) >= leaveEvery/2) && t.roster.MustNotLead():
+	case (to == 0 || (tried && time.Since(t.since) >= leaveEvery/2)) && t.roster.MustNotLead():
 		t.stepDown()
 	case tried && time.Since(t.since) < leavePause:
 	case own <= Full && t.membership().IsJoint() && t.commitIndex.Load() < t.lastIndex.Load():

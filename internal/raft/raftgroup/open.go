@@ -291,7 +291,7 @@ func (r *Replica) removeRemains(c raftlog.Creation) error {
 		return err
 	}
 	hasLive := slices.Contains(names, path.Base(r.apply.dir))
-	if hasLive && (len(names) == 1 || len(names) == 2 && r.keepsFirstGeneration(rs.gen)) {
+	if hasLive && (len(names) == 1 || (len(names) == 2 && r.keepsFirstGeneration(rs.gen))) {
 		return nil
 	}
 	// While the log is whole, the first generation need not be durable. A power loss may leave only the next one.

@@ -184,7 +184,7 @@ func TestRuleR8NewTermWaitsForCommits(t *testing.T) {
 		}
 
 		for i, w := range waiters {
-			if err := (<-w).err; errors.Is(err, ErrLeadershipLost) || err != nil && i == len(waiters)-1 {
+			if err := (<-w).err; errors.Is(err, ErrLeadershipLost) || (err != nil && i == len(waiters)-1) {
 				t.Errorf("proposal %d: %v", i, err)
 			}
 		}

@@ -176,7 +176,7 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	if !errors.Is(err, replicastate.ErrLostEntries) {
 		rp.logReports -= rp.logSearches
 	}
-	if err == nil && (rp.logReports > 0 || rp.logSearches > 0 && r.suspectsFiles.Load()) { // reported meanwhile
+	if err == nil && (rp.logReports > 0 || (rp.logSearches > 0 && r.suspectsFiles.Load())) { // reported meanwhile
 		rp.nextSearch = time.Time{}
 		return
 	}

@@ -88,7 +88,7 @@ func TestPartsStayOnTheirWorker(t *testing.T) {
 			typ := pkg.Scope().Lookup(name).Type()
 			for _, use := range info.Uses {
 				member, _, _ := types.LookupFieldOrMethod(typ, true, pkg, use.Name())
-				owned[use] = owned[use] || member == use && !slices.Contains(shared, use.Name())
+				owned[use] = owned[use] || (member == use && !slices.Contains(shared, use.Name()))
 			}
 		}
 
@@ -139,7 +139,7 @@ func ownedBySides(pkg *types.Package) (owned, sides map[types.Object]bool) {
 			return
 		}
 		st, ok := n.Underlying().(*types.Struct)
-		if !ok || st.NumFields() > 0 && owned[st.Field(0)] {
+		if !ok || (st.NumFields() > 0 && owned[st.Field(0)]) {
 			return
 		}
 		for m := range n.Methods() {

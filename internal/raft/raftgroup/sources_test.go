@@ -495,7 +495,7 @@ func TestPinYieldsToPressure(t *testing.T) {
 		c.fill("m", 0, 60)
 		time.Sleep(3 * time.Second)
 		// one is due every 20 entries
-		if st := r.Status(); st.FirstIndex != pin.Point.Index+1 && st.FirstIndex > pin.Point.Index ||
+		if st := r.Status(); (st.FirstIndex != pin.Point.Index+1 && st.FirstIndex > pin.Point.Index) ||
 			st.CheckpointIndex < 70 {
 			t.Fatalf("pin at %d: first index %d, snapshot %d", pin.Point.Index, st.FirstIndex, st.CheckpointIndex)
 		}

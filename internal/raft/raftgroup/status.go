@@ -103,7 +103,7 @@ func (r *raftCore) publishStatus() {
 		Leader: ident.ReplicaID(r.lead), Members: r.membership().Members(), Serving: r.serving.Load(),
 	}
 	s.ConfGeneration = r.membership().Generation()
-	s.Changing = r.membership().IsJoint() || r.role == raft.StateLeader && !s.Serving
+	s.Changing = r.membership().IsJoint() || (r.role == raft.StateLeader && !s.Serving)
 	if s.State == StateRunning && !r.released.Load() {
 		s.State = StateHeld
 	}

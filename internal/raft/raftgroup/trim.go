@@ -140,7 +140,7 @@ func (r *raftSide) onLogPressure(upTo ident.Index, urgent bool) {
 		return
 	}
 
-	if c := r.ckpt; urgent || upTo > 0 && (c == nil || c.index < upTo) {
+	if c := r.ckpt; urgent || (upTo > 0 && (c == nil || c.index < upTo)) {
 		r.onApplyWorker(func(a *applySide) { a.checkpointNow(forLogPressure, nil) })
 	}
 }

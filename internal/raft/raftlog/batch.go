@@ -57,7 +57,7 @@ func (b *batch) next() {
 		b.slack = 0
 	}
 	b.lead = len(tail)
-	if c := cap(b.buf); c > 2*maxBatchBytes || c > keepBuffer && b.slack >= slackBatches {
+	if c := cap(b.buf); c > 2*maxBatchBytes || (c > keepBuffer && b.slack >= slackBatches) {
 		b.buf, b.slack = append(vfs.Blocks(vfs.BlockBytes), tail...), 0
 		return
 	}

@@ -100,7 +100,7 @@ func (c *tailCache) shrink() {
 		c.dropTo(run.r, run.last)
 		run.r.mu.Unlock()
 	}
-	if c.head > 1024 && c.head > len(c.order)/2 || len(c.order)-c.head > max(1024, 2*c.left) {
+	if (c.head > 1024 && c.head > len(c.order)/2) || len(c.order)-c.head > max(1024, 2*c.left) {
 		c.sift()
 	}
 }

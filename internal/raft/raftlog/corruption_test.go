@@ -64,7 +64,7 @@ func TestBitFlips(t *testing.T) {
 				id = 0 // padding
 			}
 			found := len(q) == 1 && q[0].Replica == id && q[0].Group == ident.RaftGroupID(id+100)
-			if id == 0 && len(q) != 0 || id != 0 && !found {
+			if (id == 0 && len(q) != 0) || (id != 0 && !found) {
 				t.Fatalf("byte %d in frame %d: quarantined %+v", at, n, q)
 			}
 			if id == 0 {

@@ -186,7 +186,7 @@ func (w *fileWrite) writeBlocks() error {
 	}
 	for i := range w.ops {
 		o := &w.ops[i]
-		o.checked = o.checked || o.kind == opAppend && len(o.refs) == len(o.app.Entries)
+		o.checked = o.checked || (o.kind == opAppend && len(o.refs) == len(o.app.Entries))
 	}
 	return nil
 }

@@ -134,8 +134,8 @@ func (m modelReplica) shown(v *View, trimmed ident.Index) error {
 		return fmt.Errorf("hard state %+v, want %+v", hs, m.hs)
 	}
 	in := v.Install()
-	if (in == nil) != (m.install == nil) || in != nil &&
-		(in.Index != m.install.Index || in.Generation != m.install.Generation) {
+	if (in == nil) != (m.install == nil) || (in != nil &&
+		(in.Index != m.install.Index || in.Generation != m.install.Generation)) {
 		return fmt.Errorf("install %+v, want %+v", in, m.install)
 	}
 	if c := v.Creation(); c.Replica != m.creation.Replica || !bytes.Equal(c.Info, m.creation.Info) ||
@@ -191,7 +191,7 @@ func (d *driver) submit(l *Log) {
 	id := d.pick(m)
 	what := d.c.intn("op", 20)
 	switch {
-	case id == 0 || what == 0 && len(m.replicas) < 5:
+	case id == 0 || (what == 0 && len(m.replicas) < 5):
 		d.create(l, m)
 	case what == 1:
 		l.enqueue(op{kind: opRemove, replica: id, done: d.h.submit(m.without(id))})

@@ -40,7 +40,7 @@ func (l *Log) reportFlaws() {
 // UseParity, so that commands which only read the log of a stopped node do not rewrite it.
 func (l *Log) retire() {
 	w, parity := &l.w, l.wantsParity.Load()
-	if parity == nil || *parity == w.parity && !slices.ContainsFunc(w.files, w.mustRetire) {
+	if parity == nil || (*parity == w.parity && !slices.ContainsFunc(w.files, w.mustRetire)) {
 		return
 	}
 	if l.opts.Crowded() || w.savesSpace() {

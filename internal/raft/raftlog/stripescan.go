@@ -157,5 +157,5 @@ func (s *scanResult) hidesLastWrite(unreadable []int64) bool {
 		return k - i
 	}
 	at, end := s.lastStripe.at, s.lastStripe.end
-	return within(at, end) > 1 || within(end, end+blockSize) > 0 && within(end, end+maxBatchBytes) > 1
+	return within(at, end) > 1 || (within(end, end+blockSize) > 0 && within(end, end+maxBatchBytes) > 1)
 }

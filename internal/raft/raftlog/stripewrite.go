@@ -30,7 +30,7 @@ func (w *writer) position() int64 { return w.active.end + w.batch.frames() }
 // nextStripe returns the stripe that a frame of this size begins, or false if it joins the present one.
 func (w *writer) nextStripe(size int64) (s stripeHeader, begins bool) {
 	isOpen := w.batch.lead > 0
-	if w.stripes.fresh.at != 0 || isOpen && int64(len(w.batch.buf))+size <= blockSize {
+	if w.stripes.fresh.at != 0 || (isOpen && int64(len(w.batch.buf))+size <= blockSize) {
 		return s, false
 	}
 

@@ -136,7 +136,7 @@ func (s *selection) full() bool { return s.over || s.next >= s.hi }
 
 // wants reports whether the next entry, of so many bytes, belongs to the answer.
 func (s *selection) wants(bytes int64) bool {
-	s.over = s.over || bytes > s.left && len(s.entries) > 0
+	s.over = s.over || (bytes > s.left && len(s.entries) > 0)
 	return !s.full()
 }
 

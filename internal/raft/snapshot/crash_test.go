@@ -126,7 +126,7 @@ func (g *rig) missing(fs vfs.FS, local tree) int64 {
 			end := off + int64(n)
 			here := false
 			for _, b := range copies {
-				here = here || int64(len(b)) >= end && bytes.Equal(b[off:end], want[off:end])
+				here = here || (int64(len(b)) >= end && bytes.Equal(b[off:end], want[off:end]))
 			}
 			if !here {
 				sum += int64(n)

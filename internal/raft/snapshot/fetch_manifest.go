@@ -201,7 +201,7 @@ func (t *fetch) manifestPages(source int) (enc []byte, id ManifestID, err error)
 			return nil, id, err
 		}
 		left := p.total - int64(len(enc))
-		if len(enc) > 0 && p.id != id || int64(len(p.data)) > left || len(p.data) == 0 {
+		if (len(enc) > 0 && p.id != id) || int64(len(p.data)) > left || len(p.data) == 0 {
 			return nil, id, fmt.Errorf("%w: manifest page at byte %d: %d bytes of %d left", checkpoint.ErrCorrupt,
 				len(enc), len(p.data), left)
 		}

@@ -52,7 +52,7 @@ const settled = 5 * time.Second
 
 // Left returns an estimate of the time to completion, 0 if unknown.
 func (t Status) Left() time.Duration {
-	if t.Rate <= 0 || t.BytesDone >= t.BytesTotal || t.BytesDone < t.BytesTotal/10 && time.Since(t.Started) < settled {
+	if t.Rate <= 0 || t.BytesDone >= t.BytesTotal || (t.BytesDone < t.BytesTotal/10 && time.Since(t.Started) < settled) {
 		return 0
 	}
 	s := float64(t.BytesTotal-t.BytesDone) / t.Rate

@@ -108,7 +108,7 @@ func TestValues(t *testing.T) {
 	schematest.EachCase(t, "values.txt", func(c map[string]string) {
 		s, payload := tested.MustParse(t, c["schema"]), payloadOf(t, c)
 		out, err := s.Decode(payload)
-		if string(out) != c["json"] || err != nil && err.Error() != c["error"] {
+		if string(out) != c["json"] || (err != nil && err.Error() != c["error"]) {
 			t.Errorf("schema: %s\njson: %s\nerror: %v\nwant: %s%s", c["schema"], out, err, c["json"], c["error"])
 		}
 		checkSkipped(t, s, payload)

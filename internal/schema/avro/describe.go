@@ -28,7 +28,7 @@ type exampleWriter struct {
 // avoids reports whether the example leaves out a value of this type where it can.
 func (x *exampleWriter) avoids(t *node) bool {
 	return x.open[t] || x.values > walk.FullExample ||
-		t.kind == kindUnion && !slices.ContainsFunc(t.branches, func(b *node) bool { return !x.open[b] })
+		(t.kind == kindUnion && !slices.ContainsFunc(t.branches, func(b *node) bool { return !x.open[b] }))
 }
 
 func (x *exampleWriter) value(t *node) {

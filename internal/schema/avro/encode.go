@@ -145,7 +145,7 @@ func (e *encoder) value(t *node, v, old *jsontree.Value, at *jsontree.Path) erro
 
 // sameBytes reports whether two types of one kind are sure to have the same bytes for the same JSON.
 func (t *node) sameBytes(other *node) bool {
-	return t == other || !t.kind.named() && t.logical == other.logical && t.logical != "decimal"
+	return t == other || (!t.kind.named() && t.logical == other.logical && t.logical != "decimal")
 }
 
 // sameLeaf reports whether two values are equal. Only a duration has items.

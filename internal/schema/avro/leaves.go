@@ -23,11 +23,11 @@ func (t *node) form() string {
 	fits := false
 	switch t.logical {
 	case "decimal":
-		fits = t.scale <= maxDecimal && (t.kind == kindBytes || t.size > 0 && t.size <= maxDecimal)
+		fits = t.scale <= maxDecimal && (t.kind == kindBytes || (t.size > 0 && t.size <= maxDecimal))
 	case "big-decimal":
 		fits = t.kind == kindBytes
 	case "uuid":
-		fits = t.kind == kindString || t.kind == kindFixed && t.size == 16
+		fits = t.kind == kindString || (t.kind == kindFixed && t.size == 16)
 	case "duration":
 		fits = t.kind == kindFixed && t.size == 12
 	default:

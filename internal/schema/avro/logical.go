@@ -118,7 +118,7 @@ var plainDecimal = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?$`)
 // isDecimal reports whether a value is a number, with or without quotes.
 func isDecimal(v *jsontree.Value) bool {
 	return v.Is(jsontree.Number) ||
-		v.Is(jsontree.String) && len(v.Text) <= maxDecimal && plainDecimal.MatchString(v.Text)
+		(v.Is(jsontree.String) && len(v.Text) <= maxDecimal && plainDecimal.MatchString(v.Text))
 }
 
 // isOtherSpelling reports whether a logical type can take a value only in a form that Decode does not print.

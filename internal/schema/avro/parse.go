@@ -118,7 +118,7 @@ func (p *parser) union(v *jsontree.Value, space string, at *jsontree.Path) (*nod
 			return nil, err
 		case branch.kind == kindUnion:
 			return nil, at.Errorf("a union cannot contain a union")
-		case seen[branch] || !branch.kind.named() && seenKinds[branch.kind]:
+		case seen[branch] || (!branch.kind.named() && seenKinds[branch.kind]):
 			return nil, at.Errorf("the union contains %s twice", branch)
 		case branch.kind.named():
 			seen[branch] = true
@@ -337,7 +337,7 @@ func checkName(name string) error {
 	}
 	valid := name != ""
 	for i, c := range name {
-		allowed := c == '_' || unicode.IsLetter(c) || i > 0 && unicode.IsDigit(c)
+		allowed := c == '_' || unicode.IsLetter(c) || (i > 0 && unicode.IsDigit(c))
 		valid = valid && allowed
 	}
 	if !valid {

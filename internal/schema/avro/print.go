@@ -45,7 +45,7 @@ func (p *printer) known(t *node) bool {
 	if p.outline {
 		return len(p.out) > 0
 	}
-	return p.written[t] || t.imported && !p.expand
+	return p.written[t] || (t.imported && !p.expand)
 }
 
 func (p *printer) typ(t *node, space string) {
@@ -81,7 +81,7 @@ func (p *printer) typ(t *node, space string) {
 func (p *printer) reference(name fullName, space string) string {
 	if name.space == "" && space != "" {
 		// Without the dot, the name would mean the type of this namespace.
-		if other := p.names[fullName{space, name.short}]; p.outline || other != nil && p.known(other) {
+		if other := p.names[fullName{space, name.short}]; p.outline || (other != nil && p.known(other)) {
 			return "." + name.short
 		}
 	}

@@ -126,7 +126,7 @@ func (e *encoder) namedBranch(t *node, v *jsontree.Value) (i int, isFull bool) {
 		return i, true
 	}
 	return slices.IndexFunc(t.branches, func(b *node) bool {
-		return b.kind.named() && b.name.short == key || !b.kind.named() && b.kind.String() == key
+		return (b.kind.named() && b.name.short == key) || (!b.kind.named() && b.kind.String() == key)
 	}), false
 }
 

@@ -38,7 +38,7 @@ func (c *comparison) branches(choice *rule, claim claim, at *jsontree.Path) {
 		last = max(last, twins[i])
 	}
 	for i, w := range written.subs {
-		if !c.Spend(len(twins)/walk.StepsPerPair) || choice.name == "anyOf" && slices.Contains(twins, i) {
+		if !c.Spend(len(twins)/walk.StepsPerPair) || (choice.name == "anyOf" && slices.Contains(twins, i)) {
 			continue
 		}
 		for types := typeNull; types <= typeObject && c.Spend(0); types <<= 1 {

@@ -215,7 +215,7 @@ func (c *comparison) allOf(rule *rule, claim claim, at *jsontree.Path) {
 			likely = written[i]
 		}
 		proved := c.followsFromMember(member, w, claim.types)
-		if proved || len(written) > 0 && c.holds(member, w, claim.types, c.lenient) {
+		if proved || (len(written) > 0 && c.holds(member, w, claim.types, c.lenient)) {
 			continue
 		}
 		if len(written) > 1 {
@@ -275,7 +275,7 @@ func (c *comparison) followsFrom(limit *rule, w *node) bool {
 			return false
 		}
 		order := sign * c.number(w.rule(name)).Cmp(c.number(limit))
-		return order > 0 || order == 0 && (name == limit.name || strings.HasPrefix(name, "exclusive"))
+		return order > 0 || (order == 0 && (name == limit.name || strings.HasPrefix(name, "exclusive")))
 	})
 }
 

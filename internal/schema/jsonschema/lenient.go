@@ -19,7 +19,7 @@ func (c *comparison) undeclared(name string, w *node) bool {
 // claimRest is claim for properties that the reader does not declare by name. The lenient reader may close its object,
 // and may limit the properties of an open one.
 func (c *comparison) claimRest(r, w *node, at *jsontree.Path) {
-	if !c.lenient || r.resolved().types != 0 && !w.resolved().allowsAll() {
+	if !c.lenient || (r.resolved().types != 0 && !w.resolved().allowsAll()) {
 		c.claim(r, w, allTypes, at)
 	}
 }

@@ -211,7 +211,7 @@ func (p *parser) enter(n *node, scope *resource) (*resource, error) {
 			scope.anchors[name] = n
 		}
 	}
-	if recursive := n.value.Get("$recursiveAnchor"); isDynamic || recursive != nil && recursive.Text == "true" {
+	if recursive := n.value.Get("$recursiveAnchor"); isDynamic || (recursive != nil && recursive.Text == "true") {
 		p.dynamics[dynamic]++
 		p.dynamic = p.dynamic || p.dynamics[dynamic] > 1 // With one anchor, a dynamic reference is a plain one.
 		if p.forValidation && (isDynamic || n == scope.root) {

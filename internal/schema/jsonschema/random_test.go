@@ -102,9 +102,9 @@ func (d generator) keyword(family, depth int) string {
 		value = d.pick(`"^a" "b"`)
 	case name == "patternProperties":
 		value = named(`"^a" "b"`)
-	case form == shapeBool || d.draft == 4 && strings.HasPrefix(name, "exclusive"):
+	case form == shapeBool || (d.draft == 4 && strings.HasPrefix(name, "exclusive")):
 		value = d.pick("true false")
-	case form == shapeSchemas || name == "items" && d.draft < 2020 && d.IntN(2) == 0:
+	case form == shapeSchemas || (name == "items" && d.draft < 2020 && d.IntN(2) == 0):
 		value = "[" + d.some(1, 3, sub) + "]"
 	case form == shapeSchema:
 		value = sub(d)

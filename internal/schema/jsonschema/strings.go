@@ -152,7 +152,7 @@ func goEscape(escape string) string {
 func goRepetition(atom []byte, from, comma, to string) string {
 	least, _ := strconv.Atoi(from) // both have only a few digits
 	most, _ := strconv.Atoi(cmp.Or(to, from))
-	if most <= maxRepeat || most < least || comma == "" && to != "" {
+	if most <= maxRepeat || most < least || (comma == "" && to != "") {
 		return "{" + from + comma + to + "}"
 	}
 	var out []byte

@@ -78,7 +78,7 @@ func (c *validator) document(n *node, v *jsontree.Value, at *jsontree.Path) erro
 	if err != nil || c.noWarnings {
 		return err
 	}
-	if !v.Is(jsontree.Object) || !n.resolved().has("properties") && !slices.Contains(seen, true) {
+	if !v.Is(jsontree.Object) || (!n.resolved().has("properties") && !slices.Contains(seen, true)) {
 		return nil
 	}
 	for i, member := range v.Items {

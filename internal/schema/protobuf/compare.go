@@ -86,7 +86,7 @@ func (c *comparison) fields(reader, writer protoreflect.MessageDescriptor) {
 			continue
 		}
 		// Repeated numbers can be packed into one string of bytes, which a single number cannot read.
-		if !c.sameEncoding(r, w) || r.IsList() != w.IsList() && isNumber(r) {
+		if !c.sameEncoding(r, w) || (r.IsList() != w.IsList() && isNumber(r)) {
 			c.refuse(r.FullName(), "field %d is %s for the reader, and %s for the writer", r.Number(),
 				typeOf(r), typeOf(w))
 		}

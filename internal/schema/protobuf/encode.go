@@ -268,7 +268,7 @@ func (r *jsonReader) fields(m protoreflect.Message, members []*jsontree.Value, a
 
 // holdsNull reports whether null is a value of a field. For other fields it means that they are not set.
 func holdsNull(f protoreflect.FieldDescriptor) bool {
-	return !f.IsList() && (isNull(f) || f.Message() != nil && f.Message().FullName() == "google.protobuf.Value")
+	return !f.IsList() && (isNull(f) || (f.Message() != nil && f.Message().FullName() == "google.protobuf.Value"))
 }
 
 func isNull(f protoreflect.FieldDescriptor) bool {
@@ -371,7 +371,7 @@ func scalarOf(f protoreflect.FieldDescriptor, v *jsontree.Value) (_ protoreflect
 		}
 		n, err := strconv.ParseInt(whole, 10, 32)
 		known := !f.Enum().IsClosed() || f.Enum().Values().ByNumber(protoreflect.EnumNumber(n)) != nil
-		ok = err == nil && known || v.Is(jsontree.Null) && isNull(f)
+		ok = (err == nil && known) || (v.Is(jsontree.Null) && isNull(f))
 		return protoreflect.ValueOfEnum(protoreflect.EnumNumber(n)), ok
 	case kind == "uint32", kind == "fixed32":
 		n, err := strconv.ParseUint(whole, 10, 32)

@@ -192,7 +192,7 @@ func (p *printer) message(m protoreflect.MessageDescriptor) {
 
 // declares reports whether a field declares its own message.
 func (n *nestedMessages) declares(f protoreflect.FieldDescriptor) bool {
-	return isGroup(f) || f.IsMap() && !n.entries
+	return isGroup(f) || (f.IsMap() && !n.entries)
 }
 
 // fields prints the plain fields and then the oneofs. With groups, the order stays, because it is that of messages.
@@ -232,7 +232,7 @@ func (p *printer) members(n *nestedMessages, members []protoreflect.FieldDescrip
 	}
 	body := func() {
 		for _, f := range members {
-			if n.declares(f) && n.due() || isGroup(f) && f.Message().Index() != n.next {
+			if (n.declares(f) && n.due()) || (isGroup(f) && f.Message().Index() != n.next) {
 				p.err = fmt.Errorf("no .proto file has the group %s at its position", f.FullName())
 			}
 			if n.declares(f) {

@@ -117,7 +117,7 @@ func (c *call) versionsToCheck(s *snapshot) ([]*version, error) {
 		return versions, nil
 	}
 	number, err := c.versionNumber()
-	if err != nil || number == latest && len(versions) == 0 {
+	if err != nil || (number == latest && len(versions) == 0) {
 		return nil, err
 	}
 	v, err := pick(c.subject, versions, number)

@@ -91,7 +91,7 @@ func (c *call) checkDeletion(s *snapshot, gone []*version) error {
 	}
 	for _, v := range gone {
 		for _, importer := range c.view.importersOf(v.slot) {
-			if importer.deleted && !v.deleted || slices.Contains(gone, importer) {
+			if (importer.deleted && !v.deleted) || slices.Contains(gone, importer) {
 				continue
 			}
 			if !c.sees(importer.subject) {

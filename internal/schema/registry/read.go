@@ -198,7 +198,7 @@ func (c *call) listedSubjects() (all []subject, aliases map[string][]string) {
 			aliases[name] = append(aliases[name], s.name)
 		}
 	}
-	return c.view.list(func(name string) bool { return listed[name] || aliases[name] != nil && c.sees(name) }), aliases
+	return c.view.list(func(name string) bool { return listed[name] || (aliases[name] != nil && c.sees(name)) }), aliases
 }
 
 // withRuleType returns the versions that the parameter ruleType selects.

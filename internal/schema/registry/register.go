@@ -102,7 +102,7 @@ func (c *call) tryRegister(sent draft) (_ *version, err error) {
 	}
 	n.rehearsal = c.dry && d.id != 0
 	plan := c.planVersion
-	if n.after.effectiveMode() == modeImport || n.rehearsal && n.after.mode == nil {
+	if n.after.effectiveMode() == modeImport || (n.rehearsal && n.after.mode == nil) {
 		plan = c.planImport
 	}
 	existing, err := plan(d, n)
@@ -154,7 +154,7 @@ func (d *draft) candidates(s *snapshot) []*version {
 func (c *call) planVersion(d *draft, n *newVersion) (existing *version, err error) {
 	s := n.after
 	v, stored, err := c.match(d, s, d.candidates(s))
-	if err != nil || v != nil && (d.id == 0 || d.id == v.id) {
+	if err != nil || (v != nil && (d.id == 0 || d.id == v.id)) {
 		return v, err
 	}
 	if n.Version, err = nextNumber(s); err != nil {
@@ -226,7 +226,7 @@ func (c *call) planImport(d *draft, n *newVersion) (existing *version, err error
 	for _, v := range s.versions {
 		same := v.id == d.id && v.hash == d.hash()
 		switch {
-		case same && (v.number == d.version || d.version <= 0 && !v.deleted):
+		case same && (v.number == d.version || (d.version <= 0 && !v.deleted)):
 			return v, nil
 		case v.number == d.version:
 			return nil, NotPermitted.Errorf("%v exists, with another schema or id", v.slot)

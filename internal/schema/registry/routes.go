@@ -267,7 +267,7 @@ func (c *call) versionNumber() (int32, error) {
 		return latest, nil
 	}
 	n, err := strconv.ParseInt(c.number, 10, 32)
-	if err != nil || n < 1 && n != latest {
+	if err != nil || (n < 1 && n != latest) {
 		return 0, errInvalidVersion(c.number)
 	}
 	return int32(n), nil

@@ -180,7 +180,7 @@ func (w *view) clear(e *entry) {
 
 // covers reports whether scope is the subject, or its whole context.
 func covers(scope, subject string) bool {
-	return scope == subject || isContext(scope) && schema.ContextOf(scope) == schema.ContextOf(subject)
+	return scope == subject || (isContext(scope) && schema.ContextOf(scope) == schema.ContextOf(subject))
 }
 
 // replace puts a version into its place. With nil, it empties the place.

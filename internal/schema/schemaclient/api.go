@@ -195,7 +195,7 @@ func (c *Client) Find(ctx context.Context, s Schema) (int32, error) {
 // VersionOf returns the version that a schema has in its subject. id is the result of Register.
 func (c *Client) VersionOf(ctx context.Context, s Schema, id int32, normalize bool) (int32, error) {
 	found, err := post[Schema](ctx, c, subjectPath(s.Subject)+flag("normalize", normalize), s)
-	if found.ID == id || err != nil && !HasCode(err, CodeNoSchema) {
+	if found.ID == id || (err != nil && !HasCode(err, CodeNoSchema)) {
 		return found.Version, err
 	}
 	// The lookup fails if the registry has added a data contract to the schema.
@@ -264,7 +264,7 @@ func (c *Client) Delete(ctx context.Context, p Place, permanent bool) error {
 		path = subjectPath(p.Subject)
 	}
 	err := c.do(ctx, http.MethodDelete, path, nil, nil)
-	if !permanent || err != nil && !HasCode(err, CodeSubjectDeleted, CodeVersionDeleted) {
+	if !permanent || (err != nil && !HasCode(err, CodeSubjectDeleted, CodeVersionDeleted)) {
 		return err
 	}
 	return c.do(ctx, http.MethodDelete, path+flag("permanent", true), nil, nil)
@@ -312,7 +312,7 @@ func (c *Client) Own(ctx context.Context, s Setting, subject string) (string, er
 // InForce returns the value that counts for a subject: its own, that of its context, or the global one.
 func (c *Client) InForce(ctx context.Context, s Setting, subject string) (string, error) {
 	all, err := get[Settings](ctx, c, s.pathOf(subject)+flag("defaultToGlobal", subject != ""))
-	if value, ok := all[s.field].(string); ok || err != nil && StatusOf(err) != http.StatusNotFound {
+	if value, ok := all[s.field].(string); ok || (err != nil && StatusOf(err) != http.StatusNotFound) {
 		return Printable(value), err
 	}
 	return c.Own(ctx, s, "")
@@ -385,7 +385,7 @@ func (c *Client) SetWriter(ctx context.Context, writer string, highestID int32) 
 func (c *Client) state(ctx context.Context, method, path string, body any) (*State, error) {
 	s := &State{}
 	err := c.do(ctx, method, path, body, s)
-	if noRoute(err) || err == nil && s.Writer == "" {
+	if noRoute(err) || (err == nil && s.Writer == "") {
 		return nil, fmt.Errorf("%s: %w", c, ErrNotChronik)
 	}
 	if err != nil {

@@ -50,7 +50,7 @@ func StatusOf(err error) int {
 // noRoute reports whether the server does not know a kind of request.
 func noRoute(err error) bool {
 	return StatusOf(err) == http.StatusMethodNotAllowed ||
-		StatusOf(err) == http.StatusNotFound && HasCode(err, 0, http.StatusNotFound)
+		(StatusOf(err) == http.StatusNotFound && HasCode(err, 0, http.StatusNotFound))
 }
 
 // UnavailableError means that no server has carried out or refused a request.

@@ -42,4 +42,4 @@ func (f *Filter) selectsName(a *ACL) bool {
 }
 
 // sameHost compares addresses, which have more than one text in IPv6.
-func sameHost(a, b string) bool { return a == b || hostOf(a).IsValid() && hostOf(a) == hostOf(b) }
+func sameHost(a, b string) bool { return a == b || (hostOf(a).IsValid() && hostOf(a) == hostOf(b)) }

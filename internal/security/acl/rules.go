@@ -127,7 +127,7 @@ func (r *Rules) appliesTo(p Principal) func(*ACL) bool {
 	groups := slices.Collect(r.Reduce(p).Groups.All())
 	return func(a *ACL) bool {
 		if group, ok := strings.CutPrefix(a.Principal, GroupPrefix); ok {
-			return slices.Contains(groups, group) || p.Groups == UnknownGroups && a.Permission == Deny
+			return slices.Contains(groups, group) || (p.Groups == UnknownGroups && a.Permission == Deny)
 		}
 		return a.Principal == p.Name || a.Principal == Everybody
 	}

@@ -16,7 +16,7 @@ func FuzzParse(f *testing.F) {
 		const later = "\n[later]\nrole_arn = writer\n"
 		p, found := parse(string(b), []string{"default"})
 		longer, _ := parse(string(b)+later, []string{"default"})
-		if p["role_arn"] != longer["role_arn"] || !found && len(p) > 0 {
+		if p["role_arn"] != longer["role_arn"] || (!found && len(p) > 0) {
 			t.Fatalf("%q, and with a later section %q", p, longer)
 		}
 		for name, value := range p {

@@ -70,7 +70,7 @@ func ReadAuthority(cert, key []byte) (*Authority, error) {
 		return nil, fmt.Errorf("ca.crt: %w", err)
 	}
 	c := all[0]
-	if !c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0 {
+	if !c.IsCA || (c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0) {
 		return nil, fmt.Errorf("ca.crt: %s is not a CA", c.Subject)
 	}
 	k, err := parseKey(key)

@@ -288,7 +288,7 @@ func checkNames(c *x509.Certificate, f IdentityFiles) error {
 
 // checkUses returns an error if the certificate must not be used as the node needs it.
 func checkUses(c *x509.Certificate, f IdentityFiles) error {
-	if len(c.ExtKeyUsage) == 0 && len(c.UnknownExtKeyUsage) == 0 ||
+	if (len(c.ExtKeyUsage) == 0 && len(c.UnknownExtKeyUsage) == 0) ||
 		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny) {
 		return nil
 	}

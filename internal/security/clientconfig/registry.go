@@ -89,7 +89,7 @@ func sameHost(addr string, u *url.URL) bool {
 	addr = WithoutProtocols(addr)
 	loopback := func(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 	a, b := strings.ToLower((&url.URL{Host: addr}).Hostname()), strings.ToLower(u.Hostname())
-	return a == b || loopback(a) && loopback(b)
+	return a == b || (loopback(a) && loopback(b))
 }
 
 // registrySetting returns a setting that clients accept with and without the prefix, and its name.

@@ -18,7 +18,7 @@ func groupsIn(fields map[string]any, path string) (acl.Groups, error) {
 	case nil:
 		// These are the two ways in which a token says that the list was too long for it.
 		elsewhere, _ := fields["_claim_names"].(map[string]any)
-		if elsewhere[path] != nil || path == "groups" && fields["hasgroups"] != nil {
+		if elsewhere[path] != nil || (path == "groups" && fields["hasgroups"] != nil) {
 			return "", errors.New("the issuer has left it out, because the user has too many groups; let the issuer " +
 				"send only the groups that ACLs use")
 		}

@@ -102,7 +102,7 @@ func TestOutcomeOfAChange(t *testing.T) {
 		n := newAuditedNode(t)
 		n.drainErr = c.err
 		n.ask(c.ctx, http.MethodPost, "/v1/cluster/nodes/3/drain"+c.query)
-		if got := n.lines.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := n.lines.String(); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("after %v, the log has %q, want %q", c.err, got, c.want)
 		}
 	}
@@ -113,7 +113,7 @@ func TestStaleStateAuthorizesNoChange(t *testing.T) { // rule A29
 		n.confirm = func() error { return errors.New("no majority") }
 		status := n.ask(t.Context(), op.Method, op.Path)
 		served := n.lines.Len() > 0
-		if served != (op.Name == "SetLogLevel") || !served && status != http.StatusServiceUnavailable {
+		if served != (op.Name == "SetLogLevel") || (!served && status != http.StatusServiceUnavailable) {
 			t.Errorf("without a majority, the status is %d, and the log has %q", status, n.lines.String())
 		}
 

@@ -44,7 +44,7 @@ func listGroups(ctx context.Context, c kafka, r adminapi.ListGroups) (adminapi.G
 
 	// Describe on the cluster lists all groups, but does not show their topics.
 	all := c.permissions.SeesAll(userOf(ctx), acl.Describe, acl.Group) ||
-		r.Topic == "" && c.permissions.Sees(userOf(ctx), acl.Describe, acl.Cluster, acl.ClusterName)
+		(r.Topic == "" && c.permissions.Sees(userOf(ctx), acl.Describe, acl.Cluster, acl.ClusterName))
 	return adminapi.GroupList{Groups: list, Partial: gaps, Restricted: !all}, err
 }
 
@@ -54,7 +54,7 @@ func getGroup(ctx context.Context, c kafka, r adminapi.GetGroup) (*adminapi.Grou
 		return nil, err
 	}
 	g.Partitions = slices.DeleteFunc(g.Partitions, func(p adminapi.Committed) bool {
-		return r.Topic != "" && p.Topic != r.Topic || r.Partition != nil && p.Partition != *r.Partition
+		return (r.Topic != "" && p.Topic != r.Topic) || (r.Partition != nil && p.Partition != *r.Partition)
 	})
 	c.AddWaiting(ctx, g)
 	c.AddEvents(ctx, g)

@@ -79,7 +79,7 @@ func tableOf(r adminapi.SearchRecords) (*search.Table, error) {
 	switch {
 	case r.Export != "" && r.Export != "csv" && r.Export != "jsonl":
 		return nil, invalidf("export=%q: want csv or jsonl", r.Export)
-	case r.Export == "csv" || r.Export == "" && len(r.Columns) > 0:
+	case r.Export == "csv" || (r.Export == "" && len(r.Columns) > 0):
 		return search.NewTable(r.Columns)
 	}
 	return nil, nil

@@ -28,7 +28,7 @@ func FuzzQuery(f *testing.F) {
 		now := time.Unix(1e9, 0)
 		good := func(err error, right bool) {
 			t.Helper()
-			if err != nil && !errors.Is(err, api.ErrInput) || err == nil && !right {
+			if (err != nil && !errors.Is(err, api.ErrInput)) || (err == nil && !right) {
 				t.Fatalf("%q: %v", query, err)
 			}
 		}

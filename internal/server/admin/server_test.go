@@ -227,7 +227,7 @@ func TestRefusals(t *testing.T) {
 		if c.code != http.StatusOK {
 			testkit.Golden(t, c.path, w.Body.String())
 		}
-		if w.Code != c.code || c.code != http.StatusOK && !strings.HasSuffix(w.Body.String(), "\n") {
+		if w.Code != c.code || (c.code != http.StatusOK && !strings.HasSuffix(w.Body.String(), "\n")) {
 			t.Errorf("%s: %d %q", c.path, w.Code, w.Body.String())
 		}
 	}

@@ -126,8 +126,8 @@ func (f *findings) addDeniedPrincipals(rules *acl.Rules, sessions []api.Session)
 func coversAll(have, wanted []acl.ACL) bool {
 	for _, w := range wanted {
 		covers := func(h acl.ACL) bool {
-			names := h.Pattern == acl.Prefixed && strings.HasPrefix(w.Name, h.Name) ||
-				h.Pattern == acl.Literal && (h.Name == acl.Wildcard || w.Pattern == acl.Literal && h.Name == w.Name)
+			names := (h.Pattern == acl.Prefixed && strings.HasPrefix(w.Name, h.Name)) ||
+				(h.Pattern == acl.Literal && (h.Name == acl.Wildcard || (w.Pattern == acl.Literal && h.Name == w.Name)))
 			return names && h.Resource == w.Resource && (h.Host == acl.Wildcard || h.Host == w.Host) &&
 				(h.Operation == acl.All || h.Operation == w.Operation)
 		}

@@ -212,7 +212,7 @@ func (l *Logins) Password(ctx context.Context, c *acl.Client, password string) e
 
 // earliest returns the earlier of two times. The zero value is later than all others.
 func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

@@ -70,7 +70,7 @@ func (c *Clients) askOwner(ctx context.Context, key string, end bool) (session, 
 	prefix, secret, _ := strings.Cut(key, ".")
 	id, err := strconv.ParseInt(prefix, 10, 32)
 	owner := ident.NodeID(id)
-	if err != nil || owner != c.opt.Node && c.opt.Metadata.Image().Broker(owner) == nil {
+	if err != nil || (owner != c.opt.Node && c.opt.Metadata.Image().Broker(owner) == nil) {
 		return session{}, errSessionOver
 	}
 

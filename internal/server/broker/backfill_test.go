@@ -43,7 +43,7 @@ func TestWipedNodeVotesBeforeItsBackfill(t *testing.T) {
 				s.awaitComplete()
 				// The new records make segments remote, whose backfill then ends.
 				fetched := s.parts(3).receiver.Stats().BytesReceived - before
-				if fetched > missing || fetched < missing && !kind.isTiered() {
+				if fetched > missing || (fetched < missing && !kind.isTiered()) {
 					s.t.Errorf("%d bytes were fetched for %d missing ones", fetched, missing)
 				}
 				s.awaitEqual(1, 2, 3)

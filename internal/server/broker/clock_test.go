@@ -239,7 +239,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := cl.ProduceSync(t.Context(), kgo.StringRecord("of now")).FirstErr()
-		if leg.refuses != errors.Is(err, kerr.InvalidTimestamp) || !leg.refuses && err != nil {
+		if leg.refuses != errors.Is(err, kerr.InvalidTimestamp) || (!leg.refuses && err != nil) {
 			t.Fatalf("leg %d: a record of now: %v", k, err)
 		}
 		c.agree("t")

@@ -69,7 +69,7 @@ func TestRecordsAreSentFromTheirFile(t *testing.T) {
 			c, segment := withFiles(t)
 			want := testkit.Must(os.ReadFile(segment))
 			got := c.fetchAll(how.version, how.isolation).Topics[0].Partitions[0]
-			if len(got.RecordBatches) < 400_000 || how.version >= 4 && !bytes.Equal(got.RecordBatches, want) {
+			if len(got.RecordBatches) < 400_000 || (how.version >= 4 && !bytes.Equal(got.RecordBatches, want)) {
 				t.Fatalf("error %d, and %d bytes for %d", got.ErrorCode, len(got.RecordBatches), len(want))
 			}
 			f := testkit.Must(os.OpenFile(segment, os.O_WRONLY, 0))

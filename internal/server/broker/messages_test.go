@@ -134,7 +134,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 				answer = []byte("error: " + err.Error())
 				testkit.GoldenErr(t, m.method, err, testkit.MaskValue(from.DirectoryID.String(), "<own store>"))
 			}
-			if !strings.HasPrefix(string(answer), m.answer) || m.answer == "" && len(answer) > 0 {
+			if !strings.HasPrefix(string(answer), m.answer) || (m.answer == "" && len(answer) > 0) {
 				t.Errorf("%s: %q, want %q", m.method, answer, m.answer)
 			}
 		}

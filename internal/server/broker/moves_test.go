@@ -289,7 +289,7 @@ func (c *trio) tidy(i int) error {
 	s := c.parts(i)
 	want := map[string]bool{}
 	for p, r := range s.meta.Image().PartitionsOn(ident.NodeID(i)) {
-		if p.Move != nil || !p.Settled() && p.Kind != ident.KindMetadata {
+		if p.Move != nil || (!p.Settled() && p.Kind != ident.KindMetadata) {
 			return fmt.Errorf("%+v", p)
 		}
 		want[fmt.Sprintf("%s.%d", p.Key(), r.ID)] = true

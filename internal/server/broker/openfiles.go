@@ -92,7 +92,7 @@ func (b *fileBudget) evict(err error, failures int) (retry bool) {
 // await is evict for replicas and the raftlog, which an error would stop. Their calls wait until ctx ends.
 func (b *fileBudget) await(ctx context.Context, err error, failures int) (retry bool) {
 	return b.evict(err, failures) ||
-		b.mayWait.Load() && task.Sleep(ctx, task.BackoffAfter(failures, firstFileRetry, longestFileRetry))
+		(b.mayWait.Load() && task.Sleep(ctx, task.BackoffAfter(failures, firstFileRetry, longestFileRetry)))
 }
 
 // problem describes a shortage for 'chronik health'. It is empty if there is none.

@@ -78,7 +78,7 @@ func TestPipelinedRequests(t *testing.T) {
 		for _, s := range script {
 			covered[s.key] = true
 			failures := slices.DeleteFunc(slices.Clone(results[s]), func(err error) bool {
-				return err == nil || usualErrors[s.key] != nil && errors.Is(err, usualErrors[s.key])
+				return err == nil || (usualErrors[s.key] != nil && errors.Is(err, usualErrors[s.key]))
 			})
 			sent, failed = sent+len(results[s]), failed+len(failures)
 			if len(failures) == len(results[s]) {

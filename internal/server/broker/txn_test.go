@@ -38,7 +38,7 @@ func (l lossy) Frame(from transport.PeerInfo, class transport.Class, frame []byt
 	const questionMark = 2 // the kind of a question with markers
 	marker := len(frame) >= 10 && frame[0] == txnrpc.FrameQuestion && frame[9] == questionMark
 	answer := len(frame) > 0 && frame[0] == txnrpc.FrameAnswer
-	if marker && l.c.loseMarkers.Load() || answer && l.c.loseAnswersTo.Load() == l.node {
+	if (marker && l.c.loseMarkers.Load()) || (answer && l.c.loseAnswersTo.Load() == l.node) {
 		return
 	}
 	l.Handler.Frame(from, class, frame)

@@ -56,7 +56,7 @@ func (s *site) leaveIncomplete() {
 
 	s.c.Stop(3)
 	s.Eventually(time.Minute, "an incomplete replica leads", func() error {
-		if leader, err := s.c.Leader("orders", 0); err != nil || leader != 1 && leader != 2 {
+		if leader, err := s.c.Leader("orders", 0); err != nil || (leader != 1 && leader != 2) {
 			return errors.Join(err, fmt.Errorf("node %d leads", leader))
 		}
 		return nil

@@ -61,7 +61,7 @@ func (g *gate) set(shut bool) {
 func (g *gate) pass(name string, write func() error) error {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	if g.shut || g.noCopies && strings.Contains(name, "/segments/") {
+	if g.shut || (g.noCopies && strings.Contains(name, "/segments/")) {
 		return errors.New("the test has shut the store")
 	}
 	return write()

@@ -46,7 +46,7 @@ type backfillOf struct {
 
 func (b *backfillOf) add(p *api.Partition, copies int) {
 	all := voters(p)
-	b.uneven = b.uneven || len(b.groups) > 0 && (copies != b.copies || all != b.voters)
+	b.uneven = b.uneven || (len(b.groups) > 0 && (copies != b.copies || all != b.voters))
 	if len(b.groups) == 0 || copies < b.copies {
 		b.copies, b.voters = copies, all
 	}

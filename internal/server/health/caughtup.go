@@ -38,7 +38,7 @@ func (v *View) lacksRecords(node int32) error {
 				continue
 			}
 			f := v.flawsOf(r)
-			lacks := isIncomplete(r) || f.Votes() && f.Any(replicastate.Corrupt)
+			lacks := isIncomplete(r) || (f.Votes() && f.Any(replicastate.Corrupt))
 			if lacks && slices.ContainsFunc(p.Replicas, mayHelp) {
 				return fmt.Errorf("%s: node %d %s", p.RaftGroup, node, flawText(f))
 			}

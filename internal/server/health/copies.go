@@ -35,20 +35,20 @@ func (v *View) flawsOf(r api.PartitionReplica) replicastate.Flaws {
 	switch {
 	case slices.Contains(v.Missing, r.Node):
 		return f | replicastate.Unknown
-	case row == nil || row.State != stateRunning && row.State != stateReceiving:
+	case row == nil || (row.State != stateRunning && row.State != stateReceiving):
 		return f | replicastate.Closed
 	case row.Reason == reasonApplyWaits:
 		return f | replicastate.ApplyWaits
 	}
 
-	behind := row.State == stateReceiving || row.Role != "leader" && lags(v.progress[r.ReplicaID])
+	behind := row.State == stateReceiving || (row.Role != "leader" && lags(v.progress[r.ReplicaID]))
 	return f | replicastate.Corrupt.If(row.Reason != "") | replicastate.Behind.If(behind)
 }
 
 // lags reports whether a follower lacks many entries, or has lacked some for long. A disk that hangs under a small load
 // shows only in the second way.
 func lags(p api.Progress) bool {
-	return p.LagEntries >= behindEntries || p.Late && p.LagEntries > 0
+	return p.LagEntries >= behindEntries || (p.Late && p.LagEntries > 0)
 }
 
 func (v *View) servesOldRecords(r api.PartitionReplica) bool { return v.flawsOf(r).ServesOldRecords() }

@@ -55,7 +55,7 @@ func (c *stopCheck) acceptsFullDisks(p *api.Partition) bool {
 	voters, _, affected := c.votersOf(p, votes)
 	_, led := c.view.led[p.RaftGroup]
 	needsFull := c.after.HasQuorum(voters, availability.Full) && !c.after.HasQuorum(voters, availability.Behind)
-	if !affected || !led || !needsFull || p.Move != nil && p.Move.Begun || c.mayHaveLostVoter(p) {
+	if !affected || !led || !needsFull || (p.Move != nil && p.Move.Begun) || c.mayHaveLostVoter(p) {
 		return false
 	}
 

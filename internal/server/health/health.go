@@ -208,7 +208,7 @@ func errorText(err error) string {
 // isDown reports whether the node is out of reach for everyone. Node 0 is an unknown leader.
 func (v *View) isDown(node int32) bool {
 	n := v.Cluster.NodeByID(node)
-	return n == nil || !n.Alive && !v.links.reached[node] && slices.Contains(v.Missing, node)
+	return n == nil || (!n.Alive && !v.links.reached[node] && slices.Contains(v.Missing, node))
 }
 
 // ErrRefuses is the error in the Answer of a node that refuses the connections of the node that judges.
@@ -320,7 +320,7 @@ func adminNote(cl *api.Cluster) []api.Problem {
 	users := map[string][]int32{}
 	remote := false
 	for _, n := range cl.Nodes {
-		remote = remote || n.Raft != "" && !isLoopback(n.Raft)
+		remote = remote || (n.Raft != "" && !isLoopback(n.Raft))
 		if addr := api.Reachable(n.Admin, n.Kafka); addr != "" && !n.Outside {
 			users[addr] = append(users[addr], n.ID)
 		}
@@ -377,5 +377,5 @@ func nodesText(ids []int32) string {
 func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
+	return err == nil && (host == "localhost" || (ip != nil && ip.IsLoopback()))
 }

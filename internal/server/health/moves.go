@@ -78,7 +78,7 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 		if len(receiving) > 0 {
 			m.WaitsFor = fmt.Sprintf("%s receives %s", nodesText(receiving), p.RaftGroup)
 		}
-		if text, stuck := v.awaitedBackfill(p, m.To); stuck || text != "" && len(receiving) == 0 {
+		if text, stuck := v.awaitedBackfill(p, m.To); stuck || (text != "" && len(receiving) == 0) {
 			m.WaitsFor, m.Stalled = text, stuck
 		}
 	default:

@@ -260,7 +260,7 @@ func TestFewReplicas(t *testing.T) {
 			cl.NodeByID(node).Alive = false
 		}
 		got := (&View{Cluster: cl, Missing: tc.away}).fewReplicas()
-		if (len(got) > 0) != tc.noted || tc.noted && (len(got) != 1 || got[0].Level != api.LevelNote) {
+		if (len(got) > 0) != tc.noted || (tc.noted && (len(got) != 1 || got[0].Level != api.LevelNote)) {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 		golden(t, tc.name, got)

@@ -199,11 +199,11 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 	for _, p := range v.groups {
 		_, led := v.led[p.RaftGroup]
 		resigned := !led && !slices.Contains(v.Missing, p.Leader) // the last known leader says that it does not lead
-		if led && judgeIsCutOff || !resigned && !v.isDown(p.Leader) || v.lacksMajority(p.RaftGroup) {
+		if (led && judgeIsCutOff) || (!resigned && !v.isDown(p.Leader)) || v.lacksMajority(p.RaftGroup) {
 			continue
 		}
 		groups = append(groups, p.RaftGroup)
-		blocked = blocked || len(v.BrokenLinks) > 0 && !v.model.HasQuorum(v.appendVoters(nil, p), availability.Full)
+		blocked = blocked || (len(v.BrokenLinks) > 0 && !v.model.HasQuorum(v.appendVoters(nil, p), availability.Full))
 	}
 	if len(groups) == 0 {
 		return nil

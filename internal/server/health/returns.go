@@ -126,7 +126,7 @@ func backlogNotes(problems []api.Problem, answers []Answer) (notes []api.Problem
 			continue
 		}
 		node, b := a.State.Replicas.Node, a.State.Replicas.Backlog
-		if b.LateSeconds >= veryLateSeconds || b.LateSeconds >= lateSeconds && unhealthy {
+		if b.LateSeconds >= veryLateSeconds || (b.LateSeconds >= lateSeconds && unhealthy) {
 			notes = append(notes, api.Problem{
 				Kind: Overloaded, Level: api.LevelNote, Nodes: []int32{node},
 				Text:   fmt.Sprintf("node %d is short of CPU: its work is %.1f s late", node, b.LateSeconds),

@@ -144,7 +144,7 @@ func (c *stopCheck) harmToOldRecords(p *api.Partition) harm {
 func (c *stopCheck) harmTo(p *api.Partition, votes func(api.PartitionReplica) bool) harm {
 	voters, reasons, affected := c.votersOf(p, votes)
 	needsAll := availability.Majority(len(voters)) == len(voters)
-	if !affected || c.AllowFragile && needsAll && !c.Destroy {
+	if !affected || (c.AllowFragile && needsAll && !c.Destroy) {
 		return harm{}
 	}
 	inSync := min(c.MinInsync(p.RaftGroupID), len(voters))

@@ -60,7 +60,7 @@ func TestMayStop(t *testing.T) {
 		}
 		c.change()
 		got := Look(cl, answers).MayStop(s)
-		if got.Safe == c.unsafe || !got.Safe && got.Risks[0].Fragile != c.fragile {
+		if got.Safe == c.unsafe || (!got.Safe && got.Risks[0].Fragile != c.fragile) {
 			t.Errorf("case %d: %+v", i, got)
 		}
 		if !got.Safe {

@@ -43,7 +43,7 @@ func (s *shareSite) wantState(group, topic, state string, lag int64) adminapi.Co
 	var g adminapi.GroupDetail
 	testkit.NoErr(s.t, s.Get(s.Running()[0], "/v1/groups/describe?group="+group+"&topic="+topic, &g))
 	p, all := g.Partitions[0], s.series()
-	if p.State != state || p.Lag != lag || (p.LagSeconds == nil) != (lag < 0) || p.Stuck && lag <= 0 {
+	if p.State != state || p.Lag != lag || (p.LagSeconds == nil) != (lag < 0) || (p.Stuck && lag <= 0) {
 		s.t.Errorf("%s: %+v, want %s with a lag of %d", group, p, state, lag)
 	}
 

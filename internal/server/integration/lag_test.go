@@ -40,7 +40,7 @@ func (s *shareSite) lagsAfter(wait, want time.Duration) {
 			s.t.Fatalf("the %s has no lag, want %v", name, want)
 		}
 		lag := time.Duration(*got[i]) * time.Second
-		if lag < want-31*time.Second || lag > want+10*time.Second || want == 0 && lag != 0 {
+		if lag < want-31*time.Second || lag > want+10*time.Second || (want == 0 && lag != 0) {
 			s.t.Fatalf("the %s has a lag of %v, want %v", name, lag, want)
 		}
 	}
@@ -60,7 +60,7 @@ func (s *shareSite) wantHistory(all, due float64) {
 
 	var o api.Overview
 	testkit.NoErr(s.t, s.Get(s.Running()[0], "/v1/overview", &o))
-	if len(o.Lag) != min(1, int(due)) || due > 0 && (o.Lag[0].Lag != int64(all) || o.Lag[0].NotDue != int64(all-due)) {
+	if len(o.Lag) != min(1, int(due)) || (due > 0 && (o.Lag[0].Lag != int64(all) || o.Lag[0].NotDue != int64(all-due))) {
 		s.t.Errorf("the overview has %+v, want a lag of %v with %v due records", o.Lag, all, due)
 	}
 }

@@ -479,7 +479,7 @@ func (fp *fetchPart) marks() {
 // then has the end of the epoch, from which the client must read again.
 func (f *fetch) diverges(fp *fetchPart) bool {
 	last := fp.ask.lastEpoch
-	if last < 0 || last < partition.FirstEpoch && fp.mp.FirstTerm == 0 { // rule M3
+	if last < 0 || (last < partition.FirstEpoch && fp.mp.FirstTerm == 0) { // rule M3
 		return false
 	}
 	if f.isMirrored(fp) && last >= fp.p.LastEpoch() {

@@ -177,7 +177,7 @@ func findOffset(ctx context.Context, p Partition, timestamp int64, committed boo
 		found, err = p.OffsetForTimestamp(timestamp)
 	}
 	at := offsetAt{found.Offset, found.Timestamp, found.Epoch}
-	if at.offset < 0 || committed && at.offset >= p.LastStable() {
+	if at.offset < 0 || (committed && at.offset >= p.LastStable()) {
 		at = offsetAt{-1, -1, -1}
 	}
 	return at, err

@@ -87,7 +87,7 @@ func clusterMetadata(
 }
 
 func asksForAllTopics(req *kmsg.MetadataRequest) bool {
-	return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
+	return req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
 }
 
 // partitionsOf returns the partitions of the topics that exist.

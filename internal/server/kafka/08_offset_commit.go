@@ -85,7 +85,7 @@ func (h *groupRequests) isExemptFromLimit(c *acl.Client, id string) bool {
 // each client has each permission, so only superusers and local clients count.
 func (a *access) administersCluster(c *acl.Client) bool {
 	s := a.cluster.Image().Security()
-	return isSuperuser(s, c) || s.Mode != metadata.ACLOff && a.has(c, acl.Alter, acl.Cluster, acl.ClusterName)
+	return isSuperuser(s, c) || (s.Mode != metadata.ACLOff && a.has(c, acl.Alter, acl.Cluster, acl.ClusterName))
 }
 
 // auditReset records the offsets, with a line for each outcome. The coordinator's answer has the order of the request.

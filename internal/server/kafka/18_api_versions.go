@@ -50,7 +50,7 @@ func (h *connectionRequests) checkPeer(req *kmsg.ApiVersionsRequest) error {
 		return failf(kerr.InvalidRequest, "a cluster without a node, or a node without a cluster")
 	}
 	cluster := h.cluster.Image().ClusterID // empty before a new node knows its cluster
-	if req.ClusterID == nil || cluster == "" || *req.ClusterID == cluster && req.NodeID == int32(h.cluster.Self()) {
+	if req.ClusterID == nil || cluster == "" || (*req.ClusterID == cluster && req.NodeID == int32(h.cluster.Self())) {
 		return nil
 	}
 	return failf(kerr.RebootstrapRequired, "this is another cluster or node")

@@ -182,7 +182,7 @@ func (f *sharedFetch) wait(reading []*shareAnswer) {
 
 	for over := false; f.waiting.Err() == nil && f.applyQuota(); {
 		asking := f.take(reading)
-		if f.left.HasOthers || f.hasError() || over && !asking {
+		if f.left.HasOthers || f.hasError() || (over && !asking) {
 			return
 		}
 		if !asking && f.session.respondsEarly(reading) {

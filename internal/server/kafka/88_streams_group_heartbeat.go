@@ -62,7 +62,7 @@ func streamsGroupHeartbeat(
 					kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: s.Code, StatusDetail: s.Detail})
 			}
 		}
-		if req.ShutdownApplication || a.Group != nil && a.Group.Shutdown != "" {
+		if req.ShutdownApplication || (a.Group != nil && a.Group.Shutdown != "") {
 			h.streams.shuttingDown(req.Group)
 		}
 		if a.Group != nil {

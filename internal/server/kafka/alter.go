@@ -65,7 +65,7 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 			err = h.checkAlteredTiers(ctx, img, a, res)
 		}
 		a.err = err
-		if err != nil || res.typ == 0 || len(a.ops) == 0 && !a.replace {
+		if err != nil || res.typ == 0 || (len(a.ops) == 0 && !a.replace) {
 			continue
 		}
 		to := &others

@@ -37,7 +37,7 @@ func init() {
 	on(produceCall, func(t *testing.T, v int16, resp *kmsg.ProduceResponse) {
 		p := resp.Topics[0].Partitions[0]
 		wantCode(t, "produce", p.ErrorCode, nil)
-		if p.BaseOffset != 3 || v >= 2 && p.LogAppendTime != -1 {
+		if p.BaseOffset != 3 || (v >= 2 && p.LogAppendTime != -1) {
 			t.Errorf("%+v", p)
 		}
 		if v >= 5 && p.LogStartOffset != 0 {
@@ -55,7 +55,7 @@ func init() {
 	}, func(t *testing.T, v int16, resp *kmsg.FetchResponse) {
 		p := resp.Topics[0].Partitions[0]
 		wantCode(t, "fetch", p.ErrorCode, nil)
-		if p.HighWatermark != 3 || v >= 4 && p.LastStableOffset != 3 {
+		if p.HighWatermark != 3 || (v >= 4 && p.LastStableOffset != 3) {
 			t.Errorf("%+v", p)
 		}
 		if v >= 5 && p.LogStartOffset != 0 {
@@ -260,7 +260,7 @@ func init() {
 		}
 		p := orders.Partitions[1]
 		wantCode(t, "partition", p.ErrorCode, nil)
-		if p.Partition != 1 || p.Leader != 1 || v >= 7 && p.LeaderEpoch != 5 {
+		if p.Partition != 1 || p.Leader != 1 || (v >= 7 && p.LeaderEpoch != 5) {
 			t.Errorf("%+v", p)
 		}
 		if len(p.Replicas) != 3 || len(p.ISR) != 3 || len(p.OfflineReplicas) != 0 {
@@ -369,7 +369,7 @@ func init() {
 		if isr.Name != "min.insync.replicas" || *isr.Value != "2" || isr.IsDefault {
 			t.Errorf("%+v", isr)
 		}
-		if retention.Name != "retention.ms" || *retention.Value != "604800000" || v == 0 && !retention.IsDefault {
+		if retention.Name != "retention.ms" || *retention.Value != "604800000" || (v == 0 && !retention.IsDefault) {
 			t.Errorf("%+v", retention)
 		}
 		if v >= 1 && (isr.Source != kmsg.ConfigSourceStaticBrokerConfig || len(isr.ConfigSynonyms) != 2) {

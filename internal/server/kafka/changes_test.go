@@ -75,7 +75,7 @@ var effectiveRequests = map[kmsg.Key]func(*changeScene) kmsg.Request{
 func eachChange(t *testing.T, test func(*changeScene)) {
 	for _, a := range apis {
 		// A node has one directory, so AlterReplicaLogDirs never changes anything.
-		if a.key == kmsg.AlterReplicaLogDirs || !a.needs.administers() && a.key != kmsg.Metadata {
+		if a.key == kmsg.AlterReplicaLogDirs || (!a.needs.administers() && a.key != kmsg.Metadata) {
 			continue
 		}
 		t.Run(a.name, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestStaleStateAuthorizesNoChange(t *testing.T) { // rule A29
 					s.t.Errorf("the response has none of %v: %+v", c.errs, resp)
 				}
 				onDemand := s.req.Key() == kmsg.Metadata.Int16() // apply refuses it, in an entry of its own
-				changed := s.f.Image() != unchanged && !onDemand || s.f.Image().Topic("on-demand") != nil
+				changed := (s.f.Image() != unchanged && !onDemand) || s.f.Image().Topic("on-demand") != nil
 				if changed || s.f.writes.Load() != writes || strings.Contains(s.lines.String(), "outcome=done") {
 					s.t.Errorf("the request has changed something:\n%s", s.lines.String())
 				}

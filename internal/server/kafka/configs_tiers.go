@@ -55,7 +55,7 @@ func (h *topicRequests) checkNewTiers(nt *metadata.NewTopic) error {
 // checkAlteredTiers checks a valid alteration of a topic or of the whole cluster. It removes the operations on settings
 // for tiers if these are not stored.
 func (h *configRequests) checkAlteredTiers(ctx context.Context, img *metadata.Image, a *alteration, r *resource) error {
-	if r.node || r.typ != metadata.ResourceTopic && r.typ != metadata.ResourceBroker {
+	if r.node || (r.typ != metadata.ResourceTopic && r.typ != metadata.ResourceBroker) {
 		return nil
 	}
 	next := a.result(r.own)

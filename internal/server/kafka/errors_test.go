@@ -177,7 +177,7 @@ func TestErrorMessages(t *testing.T) {
 		{partition.ErrTimeout, partition.ErrTimeout.Error()},
 	} {
 		got := message(tc.err)
-		if (got == nil) != (tc.want == "") || got != nil && *got != tc.want {
+		if (got == nil) != (tc.want == "") || (got != nil && *got != tc.want) {
 			t.Errorf("%v: message %v, want %q", tc.err, got, tc.want)
 		}
 	}

@@ -229,7 +229,7 @@ func (p *fakePartition) read(offset int64, maxBytes int, end int64) (partition.R
 		if b.LastOffset() < offset {
 			continue
 		}
-		if b.NextOffset() > end || len(res.Data) > 0 && len(res.Data)+len(raw) > maxBytes {
+		if b.NextOffset() > end || (len(res.Data) > 0 && len(res.Data)+len(raw) > maxBytes) {
 			break
 		}
 		res.Data, res.Next = append(res.Data, raw...), b.NextOffset()

@@ -91,7 +91,7 @@ func (f *fetch) readFollower(ctx context.Context, fp *fetchPart) error {
 		return nil
 	}
 	fp.marks()
-	if fp.ask.offset < fp.low || fp.ask.offset > fp.high || f.req.Version >= 12 && f.diverges(fp) {
+	if fp.ask.offset < fp.low || fp.ask.offset > fp.high || (f.req.Version >= 12 && f.diverges(fp)) {
 		return kerr.NotLeaderForPartition
 	}
 	if fp.ask.offset >= end {
@@ -171,7 +171,7 @@ func (f *fetch) referToLeaders() {
 			continue
 		}
 		node, epoch, ok := f.h.cluster.Leader(fp.mp.RaftGroup)
-		if !ok || !f.canRefer(node) || fp.ask.epoch >= partition.FirstEpoch && fp.ask.epoch < epoch {
+		if !ok || !f.canRefer(node) || (fp.ask.epoch >= partition.FirstEpoch && fp.ask.epoch < epoch) {
 			f.h.counted(f.req.Key(), fp.code)
 			continue
 		}

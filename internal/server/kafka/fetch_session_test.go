@@ -461,7 +461,7 @@ func TestFetchSessionModel(t *testing.T) {
 			for _, s := range answered(plain.fetch(all)) {
 				p, what, _ := strings.Cut(s, " ")
 				marks, records := strings.CutSuffix(what, " records")
-				if known[p] != marks || records && !slices.Contains(got, s) {
+				if known[p] != marks || (records && !slices.Contains(got, s)) {
 					rt.Fatalf("%s: the session says %q, of these now %q, a full fetch %q", p, known[p], got, what)
 				}
 			}

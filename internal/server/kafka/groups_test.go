@@ -137,7 +137,7 @@ func init() {
 	}, func(t *testing.T, v int16, resp *kmsg.DescribeGroupsResponse) {
 		sums, none := resp.Groups[0], resp.Groups[1]
 		wantCode(t, "sums", sums.ErrorCode, nil)
-		if sums.State != "Empty" || v >= 3 && sums.AuthorizedOperations != groupOperations {
+		if sums.State != "Empty" || (v >= 3 && sums.AuthorizedOperations != groupOperations) {
 			t.Errorf("%+v", sums)
 		}
 		if v < 6 {
@@ -158,7 +158,7 @@ func init() {
 		if len(resp.Groups) != 1 || resp.Groups[0].Group != "sums" {
 			t.Fatalf("%+v", resp.Groups)
 		}
-		if g := resp.Groups[0]; v >= 4 && g.GroupState != "Empty" || v >= 5 && g.GroupType != "classic" {
+		if g := resp.Groups[0]; (v >= 4 && g.GroupState != "Empty") || (v >= 5 && g.GroupType != "classic") {
 			t.Errorf("%+v", g)
 		}
 	})

@@ -74,7 +74,7 @@ func hasPlaceForError(req kmsg.Request) bool {
 	case *kmsg.MetadataRequest:
 		return len(req.Topics) > 0
 	case *kmsg.FetchRequest: // one that continues a session has its partitions, unless it may be removing the last ones
-		return len(req.Topics) > 0 || req.SessionEpoch > 0 && len(req.ForgottenTopics) == 0
+		return len(req.Topics) > 0 || (req.SessionEpoch > 0 && len(req.ForgottenTopics) == 0)
 	}
 	return true
 }

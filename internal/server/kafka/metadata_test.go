@@ -112,7 +112,7 @@ func TestMetadataNamesLiveBrokersOnly(t *testing.T) {
 		if version == 0 {
 			replicas = 2
 		}
-		if len(led.Replicas) != replicas || version > 0 && !slices.Equal(led.OfflineReplicas, []int32{3}) {
+		if len(led.Replicas) != replicas || (version > 0 && !slices.Equal(led.OfflineReplicas, []int32{3})) {
 			t.Errorf("version %d: %+v", version, led)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // isMirrored reports whether a source still decides about the records of a partition.
 func isMirrored(t *metadata.Topic, p Partition) bool {
-	return p.IsMirror() || t.Mirroring.Live() && !p.MirrorEnded()
+	return p.IsMirror() || (t.Mirroring.Live() && !p.MirrorEnded())
 }
 
 // commitRefusal returns the error for offsets of a topic that returns to the source of its mirror, else nil. A commit

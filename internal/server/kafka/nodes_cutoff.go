@@ -71,7 +71,7 @@ func (n *nodes) sendAwayIfCutOff(conn *connState, r *wire.Request, leaderless bo
 	}
 	v.last = now
 	waited, idle := now.Sub(v.first), now.Sub(v.records) >= noLeaderTimeout
-	if idle && waited >= noLeaderTimeout || cutOff && waited >= busyNoLeaderTimeout {
+	if (idle && waited >= noLeaderTimeout) || (cutOff && waited >= busyNoLeaderTimeout) {
 		r.Conn.Drain()
 	}
 }

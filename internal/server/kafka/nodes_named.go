@@ -32,7 +32,7 @@ func (n *nodes) brokersFor(conn *connState, img *metadata.Image) []*metadata.Bro
 // named reports whether a node is offered, or has ended or stalled a moment ago. It leads no partitions in the second
 // case. An Unreachable node leaves the list at once, like a silent one, because requests would wait there.
 func (n *nodes) named(node ident.NodeID) bool {
-	return n.offered(node) || n.cluster.AliveLately(node) && n.cluster.Standing(node) != Unreachable
+	return n.offered(node) || (n.cluster.AliveLately(node) && n.cluster.Standing(node) != Unreachable)
 }
 
 // namedBrokers returns the brokers for which named is true, in order of id. If these are not a majority, it returns all

@@ -231,8 +231,8 @@ func TestProduceCompressesAnew(t *testing.T) {
 		if b.Codec() != tc.want || n != 3 || b.TimestampType() != tc.times {
 			t.Errorf("%s: stored with %s, %d records, timestamp type %d", tc.setting, b.Codec(), n, b.TimestampType())
 		}
-		if b.TimestampType() == record.CreateTime && b.MaxTimestamp() != times[2] ||
-			b.TimestampType() == record.LogAppendTime && b.MaxTimestamp() != resp.LogAppendTime {
+		if (b.TimestampType() == record.CreateTime && b.MaxTimestamp() != times[2]) ||
+			(b.TimestampType() == record.LogAppendTime && b.MaxTimestamp() != resp.LogAppendTime) {
 			t.Errorf("%s: the batch has the time %d", tc.setting, b.MaxTimestamp())
 		}
 	}

@@ -27,8 +27,8 @@ func TestRevokedCertificates(t *testing.T) {
 		{localClient, metadata.OpSet, "", kerr.InvalidConfig},
 	} {
 		resp := as[*kmsg.IncrementalAlterConfigsResponse](t, h, c.by, alterCluster(settingRevoked, c.op, c.value))
-		if got := resp.Resources[0]; got.ErrorCode != 0 && c.want == nil ||
-			c.want != nil && got.ErrorCode != c.want.Code {
+		if got := resp.Resources[0]; (got.ErrorCode != 0 && c.want == nil) ||
+			(c.want != nil && got.ErrorCode != c.want.Code) {
 			t.Errorf("%d: %q: %v, want %v", i, c.value, kerr.ErrorForCode(got.ErrorCode), c.want)
 		}
 	}

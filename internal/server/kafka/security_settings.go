@@ -76,7 +76,7 @@ func (h *configRequests) alterSecuritySetting(
 		modeOff: metadata.ACLOff, "audit": metadata.ACLAudit,
 		"on": metadata.ACLOn,
 	}[strings.ToLower(value)]
-	if !ok || op.Op != metadata.OpSet && op.Op != metadata.OpDelete {
+	if !ok || (op.Op != metadata.OpSet && op.Op != metadata.OpDelete) {
 		return failf(kerr.InvalidConfig, "%s must be set to off, audit or on", settingACLMode)
 	}
 	_, err := h.send(ctx, c, &metadata.SetACLMode{Mode: mode, At: h.wall().UnixMilli()}, validateOnly)

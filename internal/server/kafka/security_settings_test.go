@@ -54,8 +54,8 @@ func TestSecuritySettings(t *testing.T) {
 		{manager, settingACLMode, metadata.OpDelete, "", nil},
 	} {
 		resp := as[*kmsg.IncrementalAlterConfigsResponse](t, h, c.by, alterCluster(c.name, c.op, c.value))
-		if got := resp.Resources[0]; got.ErrorCode != 0 && c.want == nil ||
-			c.want != nil && got.ErrorCode != c.want.Code {
+		if got := resp.Resources[0]; (got.ErrorCode != 0 && c.want == nil) ||
+			(c.want != nil && got.ErrorCode != c.want.Code) {
 			t.Errorf("%d: %s to %q by %s: %v, want %v", i, c.name, c.value, c.by.Principal(),
 				kerr.ErrorForCode(got.ErrorCode), c.want)
 		}

@@ -192,7 +192,7 @@ func (ss *shareSessions) add(s *shareSession, named []shareNamed) bool {
 func (ss *shareSessions) prune(s *shareSession) {
 	before := len(s.parts)
 	s.parts = slices.DeleteFunc(s.parts, func(p *sharePart) bool {
-		if p.fetched || p.reader != nil && p.reader.Pause() && p.reader.Leads() {
+		if p.fetched || (p.reader != nil && p.reader.Pause() && p.reader.Leads()) {
 			return false
 		}
 		p.closeReader()

@@ -170,7 +170,7 @@ func (s *streamsProblems) find(g *nextgen.Group, layout topology.Layout) (all []
 	}
 	status, runs := layout.Status, len(g.Members) > 0
 	switch {
-	case status == nil || !runs && time.Since(known.notReadyAt) > problemMemory:
+	case status == nil || (!runs && time.Since(known.notReadyAt) > problemMemory):
 	case status.Code != topology.MissingInternalTopics:
 		note(baseapi.StreamsNotReady, cannotRun(status.Detail), remedies[status.Code])
 	case known.failure != "": // without a failure, the topics exist in a moment

@@ -68,7 +68,7 @@ type lastOverview struct {
 func (v *View) Overview(context.Context) adminapi.Overview {
 	img := v.opt.Metadata.Image()
 	if last := v.overview.Load(); last != nil && time.Now().Before(last.until) {
-		if !last.it.Healthy || last.index == img.Index && len(v.opt.Absent(img)) == 0 {
+		if !last.it.Healthy || (last.index == img.Index && len(v.opt.Absent(img)) == 0) {
 			return last.it
 		}
 	}

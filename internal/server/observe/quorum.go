@@ -146,7 +146,7 @@ func (v *View) ownShortfalls(at presence) (out []api.MissingQuorum, here []ident
 	var voters []raftgroup.Member
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
-		if n := len(here); st.State.Ended() || n > 0 && here[n-1] == st.Group {
+		if n := len(here); st.State.Ended() || (n > 0 && here[n-1] == st.Group) {
 			continue
 		}
 		if st.Flaws.Any(replicastate.ApplyWaits) && st.LeaderNode != 0 {

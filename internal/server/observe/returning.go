@@ -113,7 +113,7 @@ func (v *View) Rejoining() bool {
 // isAway reports whether this node starts, or has no contact with any other one.
 func (v *View) isAway() bool {
 	others := v.opt.Others()
-	return v.opt.Starting() != "" || len(others) > 0 && !slices.ContainsFunc(others, v.opt.Controller.Alive)
+	return v.opt.Starting() != "" || (len(others) > 0 && !slices.ContainsFunc(others, v.opt.Controller.Alive))
 }
 
 // noteAbsence begins a return, or prolongs c.
@@ -160,9 +160,9 @@ func (v *View) measureReturn(c *comeback) *api.Return {
 		}
 		g := c.groups[p.RaftGroup]
 		lost := p.Replicas[at].Lost || p.Replicas[at].DirectoryID != directory
-		mayJoin := arriving && (lost || p.RaftGroup < c.newGroups) || p.Replicas[at].Incomplete
+		mayJoin := (arriving && (lost || p.RaftGroup < c.newGroups)) || p.Replicas[at].Incomplete
 		now := replicaState{step: stepDone}
-		if mayJoin || g != nil && !g.done {
+		if mayJoin || (g != nil && !g.done) {
 			now = v.returnStep(p.RaftGroup, &p.Replicas[at], lost)
 		}
 		out.ReplicasTotal++
@@ -193,7 +193,7 @@ func (v *View) measureReturn(c *comeback) *api.Return {
 // returnStep returns how far the voter here has come, or its successor if it is lost.
 func (v *View) returnStep(group ident.RaftGroupID, voter *metadata.Replica, lost bool) replicaState {
 	r := v.opt.Host.Replica(group)
-	if r == nil || lost && r.ID() <= voter.ID {
+	if r == nil || (lost && r.ID() <= voter.ID) {
 		return replicaState{step: stepNone}
 	}
 	st := r.Status()
@@ -225,7 +225,7 @@ func (g *returningGroup) update(now replicaState, l *health.Leader, t snapshot.S
 	switch {
 	case g.done:
 		return g.size
-	case now.missing > 0 || g.backfills && now.step == stepFilled:
+	case now.missing > 0 || (g.backfills && now.step == stepFilled):
 		return g.size - now.missing
 	case t.BytesTotal > 0:
 		return t.BytesDone

@@ -243,7 +243,7 @@ func (v *View) eachRow(followers bool, use func(row *api.Replica, retired bool))
 		incomplete, marked := st.Flaws.Any(replicastate.Incomplete), isMarked(img, &st)
 		row.Incomplete, row.MissingBytes = incomplete || marked, missingBytes(r)
 		// Until the mark is committed, only this node knows that files are missing (rule V2).
-		row.ApplyWaits = st.Flaws.Any(replicastate.ApplyWaits) || incomplete && !marked
+		row.ApplyWaits = st.Flaws.Any(replicastate.ApplyWaits) || (incomplete && !marked)
 		var p *partition.Partition
 		if followers || st.Role == raftgroup.RoleLeader || st.LeaderNode == 0 {
 			p = v.shownPartition(r, st.State)

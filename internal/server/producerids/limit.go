@@ -163,7 +163,7 @@ func (l *Limit) decide(client usage.Client, topic string, p partition.NewProduce
 // judge returns the standing of a producer's client. A later flood of that client does not change a good one.
 func (l *Limit) judge(client usage.Client, topic string, id int64) usage.Standing {
 	j, ok := l.judged.Get(id)
-	if !ok || j.standing == usage.Flooding && time.Since(j.at) > judgeAgain {
+	if !ok || (j.standing == usage.Flooding && time.Since(j.at) > judgeAgain) {
 		j = judgement{l.clients.Judge(client, topic), time.Now()}
 		l.judged.Put(id, j)
 	}

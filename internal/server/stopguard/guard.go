@@ -163,7 +163,7 @@ func (g *Guard) decide(ctx context.Context, allowFragile bool) (api.StopCheck, e
 
 	// The first check only decides who goes first.
 	check, err := g.checkWith(ctx, allowFragile, replies, func(r peers.Reply[intent]) bool {
-		return r.Answer.Consent || r.Answer.Claim && r.Node < g.opt.Node
+		return r.Answer.Consent || (r.Answer.Claim && r.Node < g.opt.Node)
 	})
 	passed := err == nil && check.Safe
 	g.update(func(s *stop) { s.Claim = passed || s.Consent })

@@ -125,7 +125,7 @@ func (p *program) endWindow(k *Kind) {
 		maps.DeleteFunc(p.hosts, func(_ netip.Addr, h *host) bool { return h.windows == 0 })
 	}
 	rate := float64(p.recent) / window.Seconds()
-	if p.slowed || k.Rate > 0 && rate >= k.Rate {
+	if p.slowed || (k.Rate > 0 && rate >= k.Rate) {
 		p.busy++
 		p.rate = rate
 	} else {

@@ -42,7 +42,7 @@ func TestPattern(t *testing.T) {
 func TestGlobIsSafe(t *testing.T) {
 	for name, want := range map[string]string{"job-1": "job-*", "12-345": "??-???", "123": "", "a'b-1": "", "\x1b1": ""} {
 		got, ok := Holder{Name: Pattern(name), LastName: name}.Glob()
-		if ok != (want != "") || ok && got != want {
+		if ok != (want != "") || (ok && got != want) {
 			t.Errorf("%q gives %q, %v", name, got, ok)
 		}
 	}

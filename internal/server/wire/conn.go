@@ -266,7 +266,7 @@ func (c *Conn) take(batch []*pending) []*pending {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
-		if c.dead || c.draining && len(c.queue) == 0 {
+		if c.dead || (c.draining && len(c.queue) == 0) {
 			return batch
 		}
 		if len(c.queue) > 0 && c.queue[0].answered {

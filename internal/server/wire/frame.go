@@ -128,7 +128,7 @@ func (c *Conn) readFrame() (f frame, err error) {
 	}
 	// Only large requests and Produce wait for memory. Small requests pass, because others depend on them to release
 	// memory: fetches, heartbeats, and joins that complete a rebalance. So do those of a light producer.
-	if f.key == keyProduce && !c.standing.light || f.size > growthStep {
+	if (f.key == keyProduce && !c.standing.light) || f.size > growthStep {
 		if !c.srv.opt.Memory.acquireNudging(int64(f.size), c.ctx.Done(),
 			func() { c.srv.closeStalledSenders(time.Now()) }) {
 			return f, net.ErrClosed

@@ -83,7 +83,7 @@ func (s *Server) largestHolders(only netip.Addr) string {
 	var text strings.Builder
 	for i, h := range counter.Largest(3) {
 		isLarge := h.Held >= int64(len(all)/10)
-		if i == 0 || isLarge && !h.Mixed {
+		if i == 0 || (isLarge && !h.Mixed) {
 			fmt.Fprintf(&text, "; %s has %d", h, h.Held)
 		}
 	}

@@ -80,7 +80,7 @@ func (l *learner) structure(v reflect.Value) *layout {
 	out := &layout{flexible: l.flexible, tagged: l.flexible}
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
-		if name == "UnknownTags" || name == "Version" && v.Addr().Interface() == any(l.req) {
+		if name == "UnknownTags" || (name == "Version" && v.Addr().Interface() == any(l.req)) {
 			continue
 		}
 		o, ok := l.field(v.Field(i))

@@ -137,7 +137,7 @@ func (c *client) expectClosed() {
 	var b [1]byte
 	n, err := c.Read(b[:])
 	var ne net.Error
-	if n != 0 || err == nil || errors.As(err, &ne) && ne.Timeout() {
+	if n != 0 || err == nil || (errors.As(err, &ne) && ne.Timeout()) {
 		c.t.Fatalf("connection still open: %d bytes, %v", n, err)
 	}
 }

@@ -180,7 +180,7 @@ func TestRefusedWritesGiveWay(t *testing.T) {
 					lastSecond++
 				}
 			}
-			if c.slow && (lastSecond < 20 || lastSecond > 50) || !c.slow && lastSecond < 190 {
+			if (c.slow && (lastSecond < 20 || lastSecond > 50)) || (!c.slow && lastSecond < 190) {
 				t.Errorf("%s: %d requests in the last second", name, lastSecond)
 			}
 		})

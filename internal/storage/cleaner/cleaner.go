@@ -243,7 +243,7 @@ func milliseconds(ms int64) time.Duration {
 func (p *cleaning) shouldSeal(set topicconfig.Values, now time.Time, backoff time.Duration) bool {
 	d := p.dirty
 	switch {
-	case d.Active == 0 || !p.running.IsZero() || p.held && !p.asked:
+	case d.Active == 0 || !p.running.IsZero() || (p.held && !p.asked):
 		return false
 	case now.Sub(d.ActiveSince) > milliseconds(set.MaxCompactionLagMs):
 		return true

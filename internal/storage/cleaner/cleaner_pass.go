@@ -24,7 +24,7 @@ func (p *cleaning) due(now time.Time) bool {
 	case p.held:
 		return false
 	}
-	return d.Tombstones || d.Bytes > 0 && (p.overdue || d.Ratio() > p.minRatio)
+	return d.Tombstones || (d.Bytes > 0 && (p.overdue || d.Ratio() > p.minRatio))
 }
 
 // startDue starts passes until all threads are busy. mu is held.
@@ -74,7 +74,7 @@ func next(all []*cleaning, threads int, now time.Time) []*cleaning {
 	}
 	slices.SortFunc(due, byUrgency)
 	for _, p := range due {
-		if len(chosen) >= threads || p.dirty.First && first {
+		if len(chosen) >= threads || (p.dirty.First && first) {
 			continue
 		}
 		first = first || p.dirty.First

@@ -38,7 +38,7 @@ func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
 			}
 		}
 		group, known := groups[key]
-		if known && !img.Retired(group, id) || !known && id >= img.NextReplica {
+		if (known && !img.Retired(group, id)) || (!known && id >= img.NextReplica) {
 			continue
 		}
 		if known && u.awaitsRecords(img.Partition(group)) {

@@ -396,7 +396,7 @@ func (s *state) decodeSegments(r *blobReader, version int) error {
 		}
 		if version >= blobTiered {
 			i.Folder, i.Written = segment.Folder{Term: r.i64(), Count: r.i64()}, r.i64()
-			if min(i.Folder.Term, i.Folder.Count) < 0 || !i.IsRemote() && (i.Folder.Count != 0 || i.Written != 0) {
+			if min(i.Folder.Term, i.Folder.Count) < 0 || (!i.IsRemote() && (i.Folder.Count != 0 || i.Written != 0)) {
 				return fmt.Errorf("%w: blob: byte %d: folder of segment %+v", ErrCorrupt, r.at, i)
 			}
 		}

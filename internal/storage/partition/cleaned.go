@@ -165,5 +165,5 @@ func useless(file segment.Info, segments []segment.Info) bool {
 		return false // its inputs are younger than the checkpoint
 	}
 	at := segments[k]
-	return at.BaseOffset != file.BaseOffset || at.Term > file.Term || at.Term == file.Term && at.Count >= file.Count
+	return at.BaseOffset != file.BaseOffset || at.Term > file.Term || (at.Term == file.Term && at.Count >= file.Count)
 }

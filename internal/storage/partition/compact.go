@@ -236,7 +236,7 @@ func (c *pass) name(ctx context.Context, entry cleaned) error {
 // refused reports whether an entry was not appended or had no effect.
 func refused(err error) bool {
 	unknown := errors.Is(err, ErrLeadershipLost) || errors.Is(err, ErrTimeout)
-	return errors.Is(err, ErrSegmentsChanged) || errors.Is(err, ErrBusy) || errors.Is(err, ErrNotLeader) && !unknown
+	return errors.Is(err, ErrSegmentsChanged) || errors.Is(err, ErrBusy) || (errors.Is(err, ErrNotLeader) && !unknown)
 }
 
 func (c *pass) propose(ctx context.Context, entry cleaned) error {

@@ -88,7 +88,7 @@ type decision struct {
 
 // keep reports whether a record with a key stays.
 func (d *decision) keep(r record.Record) bool {
-	return r.Offset == d.last || !d.keys.supersedes(r.Key, r.Offset) && (r.Value != nil || r.Offset >= d.tombstones)
+	return r.Offset == d.last || (!d.keys.supersedes(r.Key, r.Offset) && (r.Value != nil || r.Offset >= d.tombstones))
 }
 
 var errFound = errors.New("found")

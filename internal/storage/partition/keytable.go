@@ -72,7 +72,7 @@ func newKeyTable(base, limit int64) *keyTable {
 func (p *keySlots) find(k keySlot) *keySlot {
 	for at := k.lo % partSlots; ; at = (at + 1) % partSlots {
 		s := &p[at]
-		if s.offset == 0 || s.lo == k.lo && s.mid == k.mid && s.hi == k.hi {
+		if s.offset == 0 || (s.lo == k.lo && s.mid == k.mid && s.hi == k.hi) {
 			return s
 		}
 	}
@@ -145,7 +145,7 @@ func (t *keyTable) take(bytes int64) bool {
 
 // split moves about half of the keys of p to a new part. hi is that of a key in p.
 func (t *keyTable) split(p *keyPart, hi uint32) bool {
-	if p.depth == t.depth && !t.double() || !t.take(partBytes) {
+	if (p.depth == t.depth && !t.double()) || !t.take(partBytes) {
 		return false
 	}
 	halves := [2]*keyPart{{slots: t.spare, depth: p.depth + 1}, {slots: new(keySlots), depth: p.depth + 1}}

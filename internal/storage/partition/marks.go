@@ -51,7 +51,7 @@ func (ms cleanMarks) add(m cleanMark, retention int64) cleanMarks {
 		next = append(next, old)
 	}
 	n = len(next)
-	if n > 1 && next[n-2].time != sweptTime && next[n-1].time-next[n-2].time < retention/markSteps || n == maxMarks {
+	if (n > 1 && next[n-2].time != sweptTime && next[n-1].time-next[n-2].time < retention/markSteps) || n == maxMarks {
 		next = next[:n-1] // the new mark also covers its offsets, with a later time
 	}
 	return append(next, m)

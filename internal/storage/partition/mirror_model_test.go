@@ -128,7 +128,7 @@ func (m *mirrorModel) fetch(t *rapid.T) {
 	}
 	var applied error
 	next, err := m.p.Mirror(f, func(err error) { applied = err })
-	if err != nil || applied != nil && (f.From == end || !errors.Is(applied, ErrMirrorEnd)) {
+	if err != nil || (applied != nil && (f.From == end || !errors.Is(applied, ErrMirrorEnd))) {
 		t.Fatalf("an answer from %d, the log ends at %d: %v, %v", f.From, end, err, applied)
 	}
 	m.next = m.p.HighWatermark()
@@ -148,7 +148,7 @@ func (m *mirrorModel) committed(limit int64) map[int64]string {
 	for o, b := range m.copied {
 		end, ended := m.source.endOf[o]
 		ended = ended && end < m.end
-		committed := !b.txn || ended && !m.source.aborted[o]
+		committed := !b.txn || (ended && !m.source.aborted[o])
 		if o >= m.p.LogStartOffset() && o < limit && committed {
 			want[o] = valueAt(o)
 		}

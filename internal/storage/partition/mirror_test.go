@@ -156,7 +156,7 @@ func consumed(t fataler, p *Partition, maxBytes int) map[int64]string {
 		for data := res.Data; len(data) > 0; {
 			b, size, err := record.ParseBatch(data)
 			firsts := aborted[b.ProducerID()]
-			skip := b.IsControl() || b.IsTransactional() && len(firsts) > 0 && firsts[0] <= b.LastOffset()
+			skip := b.IsControl() || (b.IsTransactional() && len(firsts) > 0 && firsts[0] <= b.LastOffset())
 			if m, ok := b.Marker(); ok && !m.Commit && len(firsts) > 0 {
 				aborted[b.ProducerID()] = firsts[1:]
 			}

@@ -311,7 +311,7 @@ func (h *life) readLog(log *raftlog.Log) []raftlog.Entry {
 	all := slices.Clone(h.entries[:v.FirstIndex()-2])
 	for _, e := range es {
 		sent := h.sent[[2]uint64{uint64(e.Index), uint64(e.Term)}]
-		if !bytes.Equal(e.Data, sent.Data) || e.Index <= h.acked && e.Term != h.entries[e.Index-2].Term {
+		if !bytes.Equal(e.Data, sent.Data) || (e.Index <= h.acked && e.Term != h.entries[e.Index-2].Term) {
 			h.fatalf("entry %d of term %d has changed", e.Index, e.Term)
 		}
 		all = append(all, sent)

@@ -112,7 +112,7 @@ func (t *producers) check(h record.Batch, of txnmarker.TxnRef, resumed bool, now
 	case p != nil && epoch < p.epoch:
 		return batchRef{}, fmt.Errorf("%w: producer %d has epoch %d, the batch %d", ErrInvalidProducerEpoch,
 			h.ProducerID(), p.epoch, epoch)
-	case p == nil || epoch == p.epoch && p.next == anySequence:
+	case p == nil || (epoch == p.epoch && p.next == anySequence):
 		if base != 0 && (base < 0 || !resumed) {
 			return batchRef{}, fmt.Errorf("%w: producer %d is unknown and starts at sequence %d", ErrOutOfOrderSequence,
 				h.ProducerID(), base)
@@ -124,7 +124,7 @@ func (t *producers) check(h record.Batch, of txnmarker.TxnRef, resumed bool, now
 		}
 	default:
 		for _, b := range p.batches[:p.n] {
-			same := of.IsZero() || txn.isOpen() && b.baseOffset >= txn.first // transaction
+			same := of.IsZero() || (txn.isOpen() && b.baseOffset >= txn.first) // transaction
 			if same && b.baseSeq == base && b.lastSeq == last {
 				return b, ErrDuplicateSequence
 			}

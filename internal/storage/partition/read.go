@@ -45,7 +45,7 @@ func (r *ReadResult) All() iter.Seq2[record.Batch, bool] {
 				until[later[0].ProducerID] = later[0].Marker
 			}
 			data = data[b.Size():]
-			if !yield(b, b.IsControl() || b.IsTransactional() && b.BaseOffset() < until[b.ProducerID()]) {
+			if !yield(b, b.IsControl() || (b.IsTransactional() && b.BaseOffset() < until[b.ProducerID()])) {
 				return
 			}
 		}

@@ -35,7 +35,7 @@ func history(t *rapid.T) []raftgroup.Entry {
 		}
 		var data []byte
 		switch kind := rapid.IntRange(0, 29).Draw(t, "kind"); {
-		case kind == 0 || k == 0 && kind%2 == 0: // often small segments from the beginning on
+		case kind == 0 || (k == 0 && kind%2 == 0): // often small segments from the beginning on
 			data = configEntry(now, Config{
 				SegmentBytes:     rapid.Int64Range(0, 3000).Draw(t, "segment bytes"),
 				SegmentMs:        rapid.Int64Range(0, 2000).Draw(t, "segment ms"),

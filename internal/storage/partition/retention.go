@@ -97,7 +97,7 @@ func beyond(
 		if isLocal {
 			weight = min(weight, segmentBytes)
 		}
-		if r.Ms >= 0 && (newest < 0 || isLocal && newest > now) {
+		if r.Ms >= 0 && (newest < 0 || (isLocal && newest > now)) {
 			newest = written(s)
 		}
 		old := r.Ms >= 0 && now-newest > r.Ms

@@ -65,7 +65,7 @@ func (p *Partition) Overdue(now time.Time, r Retention) []segment.Info {
 			r.Bytes = -1 // otherwise a limit of 0 would give each batch a segment
 		}
 		expired := beyond([]segment.Info{active}, r, now.UnixMilli(), written, v.cfg.SegmentBytes) > 0
-		seal = seal || expired && written(active) <= now.Add(-sealAfter).UnixMilli()
+		seal = seal || (expired && written(active) <= now.Add(-sealAfter).UnixMilli())
 	}
 	// Half of the possible segments are left for those that reach their size.
 	if seal && v.log.Tiers().Count() < segment.MaxSegments/2 {

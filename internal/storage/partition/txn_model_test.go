@@ -96,7 +96,7 @@ func (m *txnModel) apply(s step) (offset int64, err error) {
 		return -1, nil
 	}
 	first := m.repeated(s)
-	unknown := epoch < 0 || s.epoch == epoch && next < 0
+	unknown := epoch < 0 || (s.epoch == epoch && next < 0)
 	switch {
 	case s.txn == 0 && open > 0:
 		return -1, ErrInvalidTxnState

@@ -28,7 +28,7 @@ func FuzzParseDeliverAt(f *testing.F) {
 	f.Add([]byte("9999-12-31T23:59:59.9999-23:00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
-		if ms, err := ParseDeliverAt(b); ms > 2*maxDeliverAt || err != nil && ms != 0 {
+		if ms, err := ParseDeliverAt(b); ms > 2*maxDeliverAt || (err != nil && ms != 0) {
 			t.Fatalf("%q: %d, %v", b, ms, err)
 		}
 	})

@@ -66,7 +66,7 @@ func (b Batch) ForeignMarker() (m Marker, ok bool) {
 			return errNoMarker
 		}
 		outcome := be32(r.Key, 0) // with the version, which is 0
-		if outcome != 0 && outcome != 1 || be16(r.Value, 0) != 0 {
+		if (outcome != 0 && outcome != 1) || be16(r.Value, 0) != 0 {
 			return errNoMarker
 		}
 		m = Marker{

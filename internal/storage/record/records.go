@@ -111,7 +111,7 @@ func (b Batch) eachIn(body []byte, headers bool, fn func(Record) error) error {
 	for i := range b.NumRecords() {
 		at := d.at
 		rest, ok := d.deltas(&r)
-		if in := (decoder{b: rest}); !ok || !in.plain(&r) || headers && !in.headers(&r) {
+		if in := (decoder{b: rest}); !ok || !in.plain(&r) || (headers && !in.headers(&r)) {
 			return b.malformed(i, at)
 		}
 		b.locate(&r)
@@ -284,7 +284,7 @@ func (s *scanner) varlong() (int64, bool) {
 	var u uint64
 	for shift := 0; shift < 64; shift += 7 {
 		c, ok := s.byte()
-		if !ok || shift == 63 && c > 1 {
+		if !ok || (shift == 63 && c > 1) {
 			return 0, false
 		}
 		u |= uint64(c&0x7f) << shift
@@ -317,7 +317,7 @@ func (s *scanner) skip(n int64) bool {
 // field skips a length and its bytes, which must end at or before stop.
 func (s *scanner) field(stop int64, nullable bool) (null, ok bool) {
 	n, ok := s.varint()
-	if !ok || n > stop-s.read || n < 0 && !nullable {
+	if !ok || n > stop-s.read || (n < 0 && !nullable) {
 		return false, false
 	}
 	return n < 0, s.skip(n)
@@ -334,7 +334,7 @@ type scanned struct {
 func (s *scanner) record() (r scanned, ok bool) {
 	d := decoder{b: s.window[s.pos:s.end]}
 	whole, _ := d.bytes()
-	if len(whole) == 0 || s.r != nil && s.read+int64(d.at) > s.limit {
+	if len(whole) == 0 || (s.r != nil && s.read+int64(d.at) > s.limit) {
 		return s.recordInPieces()
 	}
 	s.next(d.at)

@@ -28,7 +28,7 @@ func wantSameWalks(t *testing.T, records []byte) {
 		for more := whole.fill(); more; {
 			got, ok := whole.record()
 			want, wantOK := pieces.recordInPieces()
-			if ok != wantOK || ok && (got != want || whole.read != pieces.read) {
+			if ok != wantOK || (ok && (got != want || whole.read != pieces.read)) {
 				t.Fatalf("%x, limit %d: got %+v, %v; want %+v, %v", records, limit, got, ok, want, wantOK)
 			}
 			more = ok

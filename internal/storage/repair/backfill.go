@@ -239,7 +239,7 @@ func (b *backfills) fillQueue(
 			delete(b.all, g)
 		case f.complete:
 			complete = append(complete, f.ref)
-		case r == nil || f.running || time.Now().Before(f.retryAt) || !f.votes && !r.IsIncomplete():
+		case r == nil || f.running || time.Now().Before(f.retryAt) || (!f.votes && !r.IsIncomplete()):
 		case r.Status().Role == raftgroup.RoleLeader: // it does not serve if its majority needs that snapshot
 			leading = append(leading, f)
 		case len(b.joining) == 0 || min(time.Since(f.since), time.Since(b.joinedAt)) >= votesFirst:

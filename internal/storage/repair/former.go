@@ -133,7 +133,7 @@ func (s *Service) findReplay(
 		}
 
 		mayChange, err := s.doubtOf(f, name, off)
-		if !f.queued && (has || f.redoAt.IsZero() || mayChange && time.Now().After(f.redoAt)) {
+		if !f.queued && (has || f.redoAt.IsZero() || (mayChange && time.Now().After(f.redoAt))) {
 			f.queued, all.queue = true, append(all.queue, f)
 		}
 		if doubt = cmp.Or(doubt, err); f.queued {

@@ -73,11 +73,11 @@ func (s *Service) replayInto(ctx context.Context, dir string, m *salvage.Remains
 // note takes the files of the state after an entry. known: the replica itself knew that the entry is committed.
 func (r *replayed) note(sm *partition.StateMachine, known bool, witnesses []replicaState) {
 	own := sm.History()
-	confirmed := known || own.Next == r.next && r.possible == nil // the entry has added no record
+	confirmed := known || (own.Next == r.next && r.possible == nil) // the entry has added no record
 	refuted := false
 	for _, w := range witnesses {
 		same, sure := w.History.Continues(own)
-		confirmed, refuted = confirmed || same, refuted || sure && !same
+		confirmed, refuted = confirmed || same, refuted || (sure && !same)
 	}
 
 	switch {

@@ -228,7 +228,7 @@ func (l *Log) beginSegment(base int64) *piece {
 // rollDue reports whether the batch starts a new segment. It depends only on
 // the log's own batches and limits, so every replica decides alike.
 func (l *Log) rollDue(f fill, g Growth) bool {
-	return f.size > 0 && (f.overflows(g) || l.limits.reached(f, g) && !l.hasMaxSegments())
+	return f.size > 0 && (f.overflows(g) || (l.limits.reached(f, g) && !l.hasMaxSegments()))
 }
 
 // fill is the part of a segment's state that decides when it ends.

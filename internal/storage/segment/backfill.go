@@ -45,7 +45,7 @@ func (l *Log) markMissing(list []listed, o *Options) error {
 	names, arrived := slices.Sorted(slices.Values(o.Missing)), false
 	for k, s := range list {
 		_, listed := slices.BinarySearch(names, s.name)
-		if !listed || s.isRemote() || k == len(list)-1 && !o.Sealed {
+		if !listed || s.isRemote() || (k == len(list)-1 && !o.Sealed) {
 			continue
 		}
 		switch _, err := l.fs.Stat(s.path); {

@@ -74,7 +74,7 @@ func (l *Log) HasDropped() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.drops)
-	return len(l.kept) > 0 || n > 0 && l.drops[n-1].dropSeq > l.publishes
+	return len(l.kept) > 0 || (n > 0 && l.drops[n-1].dropSeq > l.publishes)
 }
 
 // Pin is the log at one moment: its files stay, at least as long as they were

@@ -365,11 +365,11 @@ func (m *compacted) time(t *rapid.T) {
 		}
 	}
 	got, ok, err := m.log.OffsetForTimestamp(ts, limit)
-	if err != nil || ok != (offset >= 0) || ok && got.Offset != offset {
+	if err != nil || ok != (offset >= 0) || (ok && got.Offset != offset) {
 		t.Fatalf("time %d below offset %d: %+v, %v, %v, want %d", ts, limit, got, ok, err, offset)
 	}
 	got, ok, err = m.log.MaxTimestamp(limit)
-	if err != nil || ok != (top.offset >= 0) || ok && got != (RecordAt{top.offset, top.time}) {
+	if err != nil || ok != (top.offset >= 0) || (ok && got != (RecordAt{top.offset, top.time})) {
 		t.Fatalf("largest time below offset %d: %+v, %v, %v, want %+v", limit, got, ok, err, top)
 	}
 }

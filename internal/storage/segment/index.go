@@ -119,7 +119,7 @@ func encodeIndex(base int64, p *published) []byte {
 
 // decodeIndex is the inverse of encodeIndex.
 func decodeIndex(b []byte, base int64) (x savedIndex, err error) {
-	if len(b) < idxHeaderSize+idxCRCSize || string(b[:8]) != idxMagic && string(b[:8]) != idxMagic2 {
+	if len(b) < idxHeaderSize+idxCRCSize || (string(b[:8]) != idxMagic && string(b[:8]) != idxMagic2) {
 		return x, fmt.Errorf("%w: no header", errIndex)
 	}
 	body := b[:len(b)-idxCRCSize]

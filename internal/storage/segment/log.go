@@ -200,10 +200,10 @@ func checkInfos(o *Options) error {
 			return fmt.Errorf("%w: checkpoint: no segment for offset %d", ErrCorrupt, o.Segments[k-1].NextOffset)
 		}
 		active := k == len(o.Segments)-1 && !o.Sealed
-		if i.LastStable < 0 || i.LastStable > i.NextOffset || active && i.LastStable != 0 {
+		if i.LastStable < 0 || i.LastStable > i.NextOffset || (active && i.LastStable != 0) {
 			return fmt.Errorf("%w: checkpoint: last stable offset of segment %+v", ErrCorrupt, i)
 		}
-		if i.IsRemote() && (active || k > 0 && !o.Segments[k-1].IsRemote()) {
+		if i.IsRemote() && (active || (k > 0 && !o.Segments[k-1].IsRemote())) {
 			return fmt.Errorf("%w: checkpoint: segment %+v cannot be remote", ErrCorrupt, i)
 		}
 	}

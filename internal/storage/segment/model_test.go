@@ -233,11 +233,11 @@ func (m *model) time(t *rapid.T, l *Log, now int64) {
 		}
 	}
 	got, ok, err := l.OffsetForTimestamp(ts, limit)
-	if err != nil || ok != (first != nil) || ok && got != *first {
+	if err != nil || ok != (first != nil) || (ok && got != *first) {
 		t.Fatalf("timestamp %d: %+v %v %v, want %+v", ts, got, ok, err, first)
 	}
 	got, ok, err = l.MaxTimestamp(limit)
-	if err != nil || ok != (top != nil) || ok && got != *top {
+	if err != nil || ok != (top != nil) || (ok && got != *top) {
 		t.Fatalf("max timestamp: %+v %v %v, want %+v", got, ok, err, top)
 	}
 }

@@ -51,7 +51,7 @@ func Split(r io.Reader, i Info, put func(part int, b []byte) error) ([]byte, err
 		if buf, err = appendBatch(buf, r, i, x); err != nil {
 			return nil, err
 		}
-		for len(buf) >= PartBytes || len(buf) > 0 && x.size == i.Size {
+		for len(buf) >= PartBytes || (len(buf) > 0 && x.size == i.Size) {
 			n := min(len(buf), PartBytes)
 			if err := put(part, buf[:n]); err != nil {
 				return nil, err

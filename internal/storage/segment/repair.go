@@ -345,7 +345,7 @@ func (m *mender) headerOf(c Copy, at boundary) (record.Batch, bool) {
 func (m *mender) batchOf(c Copy, at boundary) (record.Batch, bool) {
 	h, ok := m.headerOf(c, at)
 	// The filler of another replica may cover batches to which the index of this one points.
-	if !ok || h.NumRecords() == 0 && h.Size() > record.HeaderSize && h.NextOffset() <= m.l.start.Load() {
+	if !ok || (h.NumRecords() == 0 && h.Size() > record.HeaderSize && h.NextOffset() <= m.l.start.Load()) {
 		return h, false
 	}
 	raw := make([]byte, h.Size())

@@ -134,7 +134,7 @@ func (l *Log) maxTimestamp(list []listed, limit int64) (top RecordAt, ok bool, e
 
 // above reports whether r has a larger timestamp than o, or the same and a lower offset.
 func (r RecordAt) above(o RecordAt) bool {
-	return r.Timestamp > o.Timestamp || r.Timestamp == o.Timestamp && r.Offset < o.Offset
+	return r.Timestamp > o.Timestamp || (r.Timestamp == o.Timestamp && r.Offset < o.Offset)
 }
 
 // latest lists the segments with offsets from the log's start to limit, those with the largest timestamps first. Most
@@ -167,7 +167,7 @@ func (l *Log) maxOf(s *segment, limit int64) (top RecordAt, ok bool, err error) 
 			})
 		}
 		end, _ := findOffset(x.entries, limit, p.size)
-		if err := scan(end); err != nil || ok && top.Timestamp > end.maxBefore {
+		if err := scan(end); err != nil || (ok && top.Timestamp > end.maxBefore) {
 			return err
 		}
 		top, ok, err = l.searchTimestamp(f, s, p, findTimestamp(x.entries, end.maxBefore), end.maxBefore, limit)

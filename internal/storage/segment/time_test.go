@@ -40,7 +40,7 @@ func TestOffsetForTimestamp(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if ok != (want >= 0) || ok && got != (RecordAt{want, times[want]}) {
+			if ok != (want >= 0) || (ok && got != (RecordAt{want, times[want]})) {
 				t.Fatalf("timestamp %d below %d: %+v (%v), want %d", ts, limit, got, ok, want)
 			}
 		}
@@ -124,7 +124,7 @@ func TestMaxTimestamp(t *testing.T) {
 				}
 			}
 			got, ok, err := l.MaxTimestamp(limit)
-			if err != nil || ok != (want >= 0) || ok && got != (RecordAt{want, at}) {
+			if err != nil || ok != (want >= 0) || (ok && got != (RecordAt{want, at})) {
 				t.Fatalf("in [%d,%d): %+v (%v), %v; want %d at %d", start, limit, got, ok, err, want, at)
 			}
 		}

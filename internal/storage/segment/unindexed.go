@@ -16,7 +16,7 @@ func (l *Log) openDamaged(s *segment, o *Options, damage error) error {
 
 	p := *s.pub.Load()
 	x, indexed := l.loadIndex(s, p.size)
-	if o.Transactional && indexed < p.size || p.size-indexed > maxUnindexed {
+	if (o.Transactional && indexed < p.size) || p.size-indexed > maxUnindexed {
 		if o.AwaitsRepair {
 			l.indexAtOpen = x
 			return nil

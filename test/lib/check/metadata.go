@@ -204,7 +204,7 @@ func (s topicState) write(c Call, a Answer) []topicState {
 func (s topicState) read(c Call, a Answer) []topicState {
 	var next []topicState
 	for i := s.seen[c.Node]; i < len(s.versions); i++ {
-		if v := s.versions[i]; a == OK && v == c.Version || a == Absent && v < 0 {
+		if v := s.versions[i]; (a == OK && v == c.Version) || (a == Absent && v < 0) {
 			next = append(next, s.at(c.Node, i))
 		}
 	}

@@ -86,7 +86,7 @@ type speed struct{ perSecond, perCPUSecond float64 }
 func speedOf(c *harness.Cluster, count func() int64) speed {
 	time.Sleep(readTurn / 4)
 	before, used, began := count(), processorTime(c), time.Now()
-	for time.Since(began) < readTurn || count() == before && !c.TB.Failed() {
+	for time.Since(began) < readTurn || (count() == before && !c.TB.Failed()) {
 		time.Sleep(readTurn / 10)
 	}
 	bytes := float64(count() - before)

@@ -130,7 +130,7 @@ func flip(t *testing.T, rng *rand.Rand, dir, kind string) string {
 	t.Helper()
 	var files []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		ofKind := strings.HasSuffix(path, kind) || strings.HasSuffix(kind, "/") && strings.Contains(path, "/"+kind)
+		ofKind := strings.HasSuffix(path, kind) || (strings.HasSuffix(kind, "/") && strings.Contains(path, "/"+kind))
 		if err == nil && d.Type().IsRegular() && ofKind {
 			if st, err := d.Info(); err == nil && st.Size() > 0 {
 				files = append(files, path)

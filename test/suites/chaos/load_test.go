@@ -474,7 +474,7 @@ func regular(c *harness.Cluster, mayBackfill bool) error {
 				return fmt.Errorf("node %d: %s has %d replicas: %+v", n.ID, g.Group, len(g.Replicas), g.Replicas)
 			}
 			for _, r := range g.Replicas {
-				if r.Joining || r.Lost || r.Learner || r.Incomplete && !mayBackfill {
+				if r.Joining || r.Lost || r.Learner || (r.Incomplete && !mayBackfill) {
 					return fmt.Errorf("node %d: %s is still being replaced: %+v", n.ID, g.Group, g.Replicas)
 				}
 			}

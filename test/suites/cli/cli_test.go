@@ -408,7 +408,7 @@ func listings(t *testing.T, c *harness.Cluster) {
 	} {
 		args := strings.Fields(line)
 		if out := must(t, c, "", append(args, "--json")...); !json.Valid([]byte(out)) ||
-			strings.Contains(out, "null,") && !strings.Contains(out, `"transfer": null`) {
+			(strings.Contains(out, "null,") && !strings.Contains(out, `"transfer": null`)) {
 			t.Errorf("chronik %s --json: %.200s", line, out)
 		}
 		if out, wide := must(t, c, "", args...), must(t, c, "", append(args, "-o", "wide")...); len(wide) <= len(out) &&

@@ -235,7 +235,7 @@ func (b demoBackfill) check(t *testing.T, sent int64, seconds float64) {
 	if b.Missing == 0 && sent > 50e6 { // a slow machine writes less, and that may arrive before the demo looks
 		t.Errorf("the node has voted only with all its %d bytes", sent)
 	}
-	if b.Killed != 1 && b.Killed != 2 || b.Acknowledged == 0 || b.LongestWait <= 0 {
+	if (b.Killed != 1 && b.Killed != 2) || b.Acknowledged == 0 || b.LongestWait <= 0 {
 		t.Errorf("the second kill: %+v", b)
 	}
 }

@@ -150,7 +150,7 @@ func (b *browser) event(m message) {
 		}
 	case "Network.requestWillBeSent":
 		if u, err := url.Parse(p.Request.URL); err != nil ||
-			u.Hostname() != "127.0.0.1" && u.Hostname() != "localhost" {
+			(u.Hostname() != "127.0.0.1" && u.Hostname() != "localhost") {
 			b.problem("request to " + p.Request.URL)
 		}
 	}

@@ -84,7 +84,7 @@ func lifeHolds(s shot) error {
 }
 
 func bucketHolds(s shot) error {
-	if s.cluster == "" || !strings.Contains(s.what, "bucket") && !strings.Contains(s.what, "archive") {
+	if s.cluster == "" || (!strings.Contains(s.what, "bucket") && !strings.Contains(s.what, "archive")) {
 		return nil
 	}
 	ctx := context.Background()

@@ -187,7 +187,7 @@ func (tr *trio) checkAck(i int, m raftmsg.Message) error {
 
 func (tr *trio) checkVote(i int, m raftmsg.Message) error {
 	_, hs := tr.durable(i)
-	if uint64(hs[0].Term) < m.Term || uint64(hs[0].Term) == m.Term && hs[0].Vote != m.To {
+	if uint64(hs[0].Term) < m.Term || (uint64(hs[0].Term) == m.Term && hs[0].Vote != m.To) {
 		return fmt.Errorf("node %d votes for %d in term %d, its disk has vote %d, term %d", i+1, m.To, m.Term,
 			hs[0].Vote, hs[0].Term)
 	}

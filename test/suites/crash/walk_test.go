@@ -193,7 +193,7 @@ func (w *walk) take(kind, what string) {
 	w.kinds[kind]++
 	n := w.kinds[kind]
 	w.mu.Unlock()
-	if w.ended || w.thin > 0 && n > w.thin && n%w.rare != 0 {
+	if w.ended || (w.thin > 0 && n > w.thin && n%w.rare != 0) {
 		return
 	}
 	first := rand.IntN(len(percents)) // which percentage keep sees first
@@ -304,7 +304,7 @@ func readableWith(store bucket.Bucket, s shot) error {
 	}
 	err := verdictWith(store, s.left, acks)
 	var l *loss
-	if !errors.As(err, &l) || s.member && !s.joining || l.records > 0 {
+	if !errors.As(err, &l) || (s.member && !s.joining) || l.records > 0 {
 		return err
 	}
 	for _, err := range l.replicas { // a node that is joining may not be a member of a cluster yet

@@ -155,7 +155,7 @@ func (d definition) extremeNumbers() (values []string) {
 	}
 
 	for _, n := range []int64{lowest, highest, 0, 1} {
-		if n == lowest || n == highest || n > lowest && n < highest && !d.ignored {
+		if n == lowest || n == highest || (n > lowest && n < highest && !d.ignored) {
 			values = append(values, strconv.FormatInt(n, 10))
 		}
 	}

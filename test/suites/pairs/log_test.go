@@ -132,7 +132,7 @@ func (l *jobLog) readJobs(partition int32, from int64, isolation int8) int64 {
 	start := l.listOffset(jobsTopic, partition, earliest, isolation)
 	for _, j := range l.jobs[partition] {
 		switch {
-		case j.offset < from || found[j] || isolation == readCommitted && !l.isVisible(j):
+		case j.offset < from || found[j] || (isolation == readCommitted && !l.isVisible(j)):
 		case j.offset < start && l.mayExpire(jobsTopic, j.timestamp):
 			j.removed, l.events[recordExpired] = true, true
 		case l.mayCompact(j):
@@ -173,7 +173,7 @@ func (c *cluster) mayExpire(topic scope, timestamp int64) bool {
 	if timestamp < 0 {
 		age = time.Hour.Milliseconds()
 	}
-	return c.hasPolicy(topic, "delete") && (ms >= 0 && age > ms || size >= 0 && size < 1<<20)
+	return c.hasPolicy(topic, "delete") && ((ms >= 0 && age > ms) || (size >= 0 && size < 1<<20))
 }
 
 func (c *cluster) compacts(topic scope) bool {
@@ -186,5 +186,5 @@ func (l *jobLog) mayCompact(j *job) bool {
 		return other.offset > j.offset && other.isCommitted() && bytes.Equal(other.key, j.key)
 	})
 	oldTombstone := j.value == nil && l.number(jobsTopic, "delete.retention.ms") < time.Hour.Milliseconds()
-	return l.compacts(jobsTopic) && (superseded || oldTombstone || j.txn != nil && j.txn.aborted)
+	return l.compacts(jobsTopic) && (superseded || oldTombstone || (j.txn != nil && j.txn.aborted))
 }

@@ -274,7 +274,7 @@ func (l *jobLog) produce(from *producer, partition int32, b batch) {
 
 // retryable returns err if a coordinator or the schema registry may still be starting, and otherwise nil.
 func (l *jobLog) retryable(from *producer, err error) error {
-	waits := l.schemaID != 0 || from != nil && from.txn != nil
+	waits := l.schemaID != 0 || (from != nil && from.txn != nil)
 	if waits && isOneOf(err, kerr.NotEnoughReplicas, kerr.ConcurrentTransactions) {
 		return err
 	}
@@ -372,12 +372,12 @@ func (l *jobLog) refusals(b batch, first *job, size int, now int64) (errs []erro
 	if b.deliverAt != nil && l.enabled(jobsTopic, topicconfig.DeliverAt) {
 		retention := l.number(jobsTopic, "retention.ms")
 		expires := l.hasPolicy(jobsTopic, "delete") && retention >= 0
-		refuseIf(first.deliverAt == 0 || expires && first.deliverAt-now > retention, kerr.InvalidRecord)
+		refuseIf(first.deliverAt == 0 || (expires && first.deliverAt-now > retention), kerr.InvalidRecord)
 	}
 
 	if l.text(jobsTopic, topicconfig.ValidationMode) == "refuse" {
 		badValue := b.flaw == valueWithoutSchema ||
-			b.flaw == valueAgainstSchema && l.enabled(jobsTopic, topicconfig.ValidateContent)
+			(b.flaw == valueAgainstSchema && l.enabled(jobsTopic, topicconfig.ValidateContent))
 		refuseIf(badValue && l.enabled(jobsTopic, topicconfig.ValidateValues), kerr.InvalidRecord)
 		refuseIf(b.flaw == keyWithoutSchema && l.enabled(jobsTopic, topicconfig.ValidateKeys), kerr.InvalidRecord)
 	}

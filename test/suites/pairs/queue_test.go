@@ -305,7 +305,7 @@ func (w *worker) answer(j *job) (typ int8, answers bool) {
 		w.noteFailure(j)
 		return ackReject, true
 
-	case j.plan == planExhaust || j.plan == planRelease && first:
+	case j.plan == planExhaust || (j.plan == planRelease && first):
 		if w.text(groupScope, "share.release.backoff.mode") != "off" {
 			j.pausedUntil = time.Now().Add(w.duration("release.backoff.ms"))
 		}

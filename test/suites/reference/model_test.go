@@ -202,7 +202,7 @@ func (m *model) addStruct(goName string, st *types.Struct) string {
 // reserve makes an empty object, and reports whether it is new.
 func (m *model) reserve(name, goName string) bool {
 	old := m.objects[name]
-	if _, isEnum := enums[name]; isEnum || old != nil && old.goName != goName {
+	if _, isEnum := enums[name]; isEnum || (old != nil && old.goName != goName) {
 		m.t.Fatalf("%s has the name of another type: add it to renamed", goName)
 	}
 	if old == nil {
@@ -227,7 +227,7 @@ func (m *model) fieldsOf(goName string, st *types.Struct) []field {
 		case v.Exported() && name != "-":
 			f := field{name: cmp.Or(name, v.Name()), shape: m.shapeOf(v.Type())}
 			_, isStruct := v.Type().Underlying().(*types.Struct)
-			f.optional = options == "omitzero" || options == "omitempty" && !isStruct
+			f.optional = options == "omitzero" || (options == "omitempty" && !isStruct)
 			f.shape.nullable = f.shape.nullable && !f.optional // nil is left out
 			if isPartialList(st) {
 				f.shape.nullable = false

@@ -122,7 +122,7 @@ func (w *words) route(m *model, tag, pattern string, r operation) mapping {
 	if checksItself := r.Needs == adminapi.NeedsACLs || !d.Security.IsZero(); checksItself != (r.permission != "") {
 		m.t.Errorf("%s: the comment must have \"Permission: \" exactly if the handler checks that", r.Name)
 	}
-	if r.HasBody() != (d.Body != "") || len(r.answers) == 0 && d.Responses.IsZero() {
+	if r.HasBody() != (d.Body != "") || (len(r.answers) == 0 && d.Responses.IsZero()) {
 		m.t.Errorf("%s: words.yaml must have its body, and its responses if they are no JSON", r.Name)
 	}
 	op := mapping{

@@ -109,7 +109,7 @@ func startsGoroutine(n ast.Node) bool {
 		return true
 	case *ast.CallExpr:
 		sel, ok := n.Fun.(*ast.SelectorExpr)
-		return ok && (sel.Sel.Name == "AfterFunc" || sel.Sel.Name == "Go" && len(n.Args) == 1)
+		return ok && (sel.Sel.Name == "AfterFunc" || (sel.Sel.Name == "Go" && len(n.Args) == 1))
 	}
 	return false
 }

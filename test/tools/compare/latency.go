@@ -47,7 +47,7 @@ func (b *bench) references() []peer {
 // ratesOf returns the references at whose rates p is measured: each for a build of Chronik, else only p itself.
 func (b *bench) ratesOf(p peer) []peer {
 	return slices.DeleteFunc(b.references(), func(other peer) bool {
-		return b.most[other.name()] == 0 || p != other && !isChronik(p)
+		return b.most[other.name()] == 0 || (p != other && !isChronik(p))
 	})
 }
 

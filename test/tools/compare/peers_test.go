@@ -304,8 +304,8 @@ func TestVerdicts(t *testing.T) {
 			writeTargets(&w, []*results{r})
 			found := false
 			for line := range strings.Lines(w.String()) {
-				found = found || strings.Contains(line, "| "+target.against+" |") &&
-					strings.Contains(line, "| "+c.want+" |")
+				found = found || (strings.Contains(line, "| "+target.against+" |") &&
+					strings.Contains(line, "| "+c.want+" |"))
 			}
 			if !found {
 				t.Errorf("%s against %s at %v: no %s in\n%s", target.title, target.against, c.ratio, c.want, w.String())

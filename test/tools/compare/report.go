@@ -32,7 +32,7 @@ func tables(kept string) (string, error) {
 	var w strings.Builder
 	writeTargets(&w, all)
 	for _, r := range all {
-		if r.Part != recoveryPart && r.Part != sickPart || len(r.Rows) == 0 { // its own table has all its values
+		if (r.Part != recoveryPart && r.Part != sickPart) || len(r.Rows) == 0 { // its own table has all its values
 			r.write(&w)
 		}
 	}
@@ -125,7 +125,7 @@ func find(all []*results, part, workload, metric string) *row {
 		}
 		for _, w := range r.Rows {
 			largest := found == nil || w.Session.Bytes > found.Session.Bytes
-			if w.Metric == metric && (w.Workload == workload || workload == "" && largest) {
+			if w.Metric == metric && (w.Workload == workload || (workload == "" && largest)) {
 				found = w
 			}
 		}
@@ -207,7 +207,7 @@ func (t *target) write(w *strings.Builder, found *row) {
 	}
 	v, own := median(values), found.median("chronik")
 	verdict := "**missed**"
-	if t.least == (v >= t.want) || v == t.want || t.enough > 0 && own >= t.enough {
+	if t.least == (v >= t.want) || v == t.want || (t.enough > 0 && own >= t.enough) {
 		verdict = "reached"
 	}
 	if why := found.Session.provisional(len(values)); why != "" {

@@ -105,7 +105,7 @@ func sickHosts(ctx context.Context, b *bench) (err error) {
 			continue
 		}
 		faults := slices.DeleteFunc(slices.Clone(hosts.Faults), func(f hosts.Fault) bool {
-			return !slices.Contains(b.sick.faults, f.Name) || f.Disk == hosts.Raftlog && !isChronik(p)
+			return !slices.Contains(b.sick.faults, f.Name) || (f.Disk == hosts.Raftlog && !isChronik(p))
 		})
 		if len(faults) > 0 {
 			err = errors.Join(err, b.withSickTrial(ctx, p, func(t *sickTrial) error {

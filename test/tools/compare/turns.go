@@ -411,7 +411,7 @@ func (c *contest) take(ctx context.Context, s *standing, w *workload, warming bo
 	}
 	failed := w.run(ctx, t)
 	err := first(failed, s.drop(ctx, func(purpose string, t *topic) bool {
-		return failed != nil || purpose != backlogTopic && t.bytes > keptBytes
+		return failed != nil || (purpose != backlogTopic && t.bytes > keptBytes)
 	}))
 	if err == nil && w.diskBound && !warming && isChronik(s.peer) {
 		err = t.compareWithDisk(ctx)

@@ -64,7 +64,7 @@ func gains(samples []sample, window time.Duration) (each map[string]float64, mea
 func (c *contest) mix() []*workload {
 	return slices.DeleteFunc(slices.Concat(workloads, heavyLoads), func(w *workload) bool {
 		return !slices.ContainsFunc(c.chosen, func(chosen *workload) bool {
-			return chosen.warmsWith == w.name || chosen == w && w.warmsWith == ""
+			return chosen.warmsWith == w.name || (chosen == w && w.warmsWith == "")
 		})
 	})
 }

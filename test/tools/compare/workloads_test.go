@@ -34,7 +34,7 @@ func TestGainIsThatOfTheLastWindowOverTheOneBefore(t *testing.T) {
 func TestWarmUpHasTheCodeOfEachChosenWorkload(t *testing.T) {
 	for _, w := range workloads {
 		mix := (&contest{chosen: []*workload{w}}).mix()
-		if len(mix) != 1 || mix[0].name != w.name && mix[0].name != w.warmsWith {
+		if len(mix) != 1 || (mix[0].name != w.name && mix[0].name != w.warmsWith) {
 			t.Errorf("%q warms up with %d workloads", w.name, len(mix))
 		}
 	}

@@ -363,7 +363,7 @@ func TestFull_GoTests(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", tt.after, err)
 		}
-		if r.verdict != tt.want || r.verdict.isCaught() && r.by != "chronik: TestOne" {
+		if r.verdict != tt.want || (r.verdict.isCaught() && r.by != "chronik: TestOne") {
 			t.Errorf("%q: %s by %q; want %s", tt.after, r.verdict, r.by, tt.want)
 		}
 	}

@@ -42,7 +42,7 @@ func (o *owners) of(t testing.TB, withEnded bool) parameters {
 	defer o.mu.Unlock()
 	names := []string{url.QueryEscape(own)}
 	for name, ended := range o.ended {
-		if ended && withEnded || strings.HasPrefix(name, own+"/") || strings.HasPrefix(own, name+"/") {
+		if (ended && withEnded) || strings.HasPrefix(name, own+"/") || strings.HasPrefix(own, name+"/") {
 			names = append(names, url.QueryEscape(name))
 		}
 	}

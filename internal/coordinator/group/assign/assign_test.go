@@ -92,7 +92,7 @@ func (g group) assign(t *testing.T, f assignor) ([][]Partition, map[Partition][]
 	owners := map[Partition][]int{}
 	for i, list := range result {
 		for j, p := range list {
-			if !slices.Contains(subscribers[p], i) || j > 0 && Compare(list[j-1], p) >= 0 {
+			if !slices.Contains(subscribers[p], i) || (j > 0 && Compare(list[j-1], p) >= 0) {
 				t.Fatalf("%v: %v: member %d must not have %v there", g, result, i, p)
 			}
 			owners[p] = append(owners[p], i)

@@ -71,7 +71,7 @@ func makePools(sizes []int32, members []Member, exclusive bool) []pool {
 			}
 			at := places[has.Topic]
 			holder, claims := &holders[at.pool][at.first+has.Number], pools[at.pool].claims
-			if *holder == 0 || !exclusive && *holder != m+1 {
+			if *holder == 0 || (!exclusive && *holder != m+1) {
 				*holder = m + 1
 				own := &claims[len(claims)-1]
 				own.had = append(own.had, at.first+has.Number)

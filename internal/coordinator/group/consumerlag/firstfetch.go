@@ -70,7 +70,7 @@ func (l *Lag) firstFetchOf(key groupPartition, in ident.RaftGroupID, isExpected 
 
 // addSearch adds a place whose first fetch is needed, and is known or can be found.
 func (s *sample) addSearch(p *place) {
-	if p.Offset >= 0 || p.share != nil || !p.hasConsumers && p.first.Offset < 0 {
+	if p.Offset >= 0 || p.share != nil || (!p.hasConsumers && p.first.Offset < 0) {
 		return
 	}
 	if !s.searchQuota.take(series{active: p.active}, maxFirstFetches) {
@@ -141,7 +141,7 @@ func bestOf(
 			best = best.Or(r.Answer.Found[i][j])
 		}
 		if r.Node == leader {
-			isComplete = answered && !r.Answer.Incomplete || errors.Is(r.Err, peers.ErrOldRelease)
+			isComplete = (answered && !r.Answer.Incomplete) || errors.Is(r.Err, peers.ErrOldRelease)
 		}
 	}
 	return best, isComplete
@@ -152,7 +152,7 @@ func (f *firstFetch) take(found fetchers.Found, isComplete bool) {
 	isInTime := found.Match&^fetchers.SameHost == fetchers.InTime
 	switch {
 	case f.Match != fetchers.None:
-		if found.Match > f.Match || found.Match == f.Match && isInTime {
+		if found.Match > f.Match || (found.Match == f.Match && isInTime) {
 			f.Offset, f.Match = min(f.Offset, found.Offset), found.Match
 		}
 	case found.Match != fetchers.None:

@@ -235,7 +235,7 @@ func (s *sample) add(p place, of span) {
 	// Once a lag was refused, a place without lag may belong to a group whose sum would be too low.
 	lagging := series{active: p.active, lag: 1}
 	complete := s.sumsQuota[lagging.rank()] < maxSampled
-	if _, has := s.sums[p.Group]; has || complete && s.sumsQuota.take(one, maxSampled) {
+	if _, has := s.sums[p.Group]; has || (complete && s.sumsQuota.take(one, maxSampled)) {
 		s.sums[p.Group] += one.lag
 	}
 	if p.Offset >= 0 && !p.IsNote && s.committedQuota.take(one, maxStandstills) {

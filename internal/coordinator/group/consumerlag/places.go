@@ -141,7 +141,7 @@ func (l *Lag) known(yield func(place, span) bool) {
 	shards := slices.DeleteFunc(l.shards(), func(s shard) bool { return l.summaries.awaitsAdoption(s.id) })
 	for p := range l.places(shards) {
 		of, ok := l.span(p.partition)
-		if !ok || p.lag(of) < 0 || p.Offset > of.end && l.wasBeyondEnd(&p) {
+		if !ok || p.lag(of) < 0 || (p.Offset > of.end && l.wasBeyondEnd(&p)) {
 			continue
 		}
 		if !yield(p, of) {

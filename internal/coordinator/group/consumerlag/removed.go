@@ -72,7 +72,7 @@ func (all *losses) add(p place, start int64, now time.Time) int64 {
 	}
 	l := all.of[key]
 	isNewGap := l == nil || l.counted[p.partition] == 0
-	if l == nil && len(all.of) >= maxLosses/share || isNewGap && all.gaps >= maxGaps/share {
+	if (l == nil && len(all.of) >= maxLosses/share) || (isNewGap && all.gaps >= maxGaps/share) {
 		all.refused++
 		return 0
 	}

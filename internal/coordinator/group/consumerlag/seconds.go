@@ -154,7 +154,7 @@ func (t *times) wanted(now instant, turn int) []wantedProbe {
 		if p != nil {
 			w.probe, p.used, from = p, true, p.offset
 		}
-		if p != nil && (p.final || p.wanted) || w.in.find(from) == len(w.in.marks) {
+		if (p != nil && (p.final || p.wanted)) || w.in.find(from) == len(w.in.marks) {
 			continue
 		}
 

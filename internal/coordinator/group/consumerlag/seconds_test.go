@@ -61,7 +61,7 @@ func TestAge(t *testing.T) {
 		"older, a future timestamp":    {5, record(5, 2*now), 1000},
 	} {
 		got, known := in.age(tc.from, tc.probe, now)
-		if known != (tc.want >= 0) || known && got != tc.want*time.Second {
+		if known != (tc.want >= 0) || (known && got != tc.want*time.Second) {
 			t.Errorf("%s: %v, %v, want %d s", name, got, known, tc.want)
 		}
 	}

@@ -172,7 +172,7 @@ func (r *summaryReader) firstFetch(into map[groupPartition]firstFetch) {
 	f.Offset, f.Match, f.misses = r.Varint("offset"), fetchers.Match(r.Varint("match")), uint8(r.Varint("misses"))
 
 	own := into[key]
-	isBetter := own.Match == fetchers.None || f.Match != fetchers.None && f.Offset < own.Offset
+	isBetter := own.Match == fetchers.None || (f.Match != fetchers.None && f.Offset < own.Offset)
 	if isBetter && !r.Failed() {
 		into[key] = f
 	}

@@ -40,7 +40,7 @@ type Found struct {
 
 // Or returns the better match. Of equal ones it returns the lower offset, which hides no lag.
 func (f Found) Or(o Found) Found {
-	if o.Match > f.Match || o.Match == f.Match && o.Offset < f.Offset {
+	if o.Match > f.Match || (o.Match == f.Match && o.Offset < f.Offset) {
 		return o
 	}
 	return f

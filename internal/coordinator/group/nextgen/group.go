@@ -255,7 +255,7 @@ func (g *Group) Subscribed() func(topic string) bool {
 		all[t.Name] = true
 	}
 	for _, m := range g.Members {
-		unresolved = unresolved || m.Expression != "" && g.Epoch > g.AssignmentEpoch
+		unresolved = unresolved || (m.Expression != "" && g.Epoch > g.AssignmentEpoch)
 		for _, name := range m.Topics {
 			all[name] = true
 		}
@@ -267,7 +267,7 @@ func (g *Group) Subscribed() func(topic string) bool {
 // overlap, so another member can have the partition only outside its own one. Several members may have the same standby
 // task.
 func (g *Group) isFree(p Partition) bool {
-	if g.Kind == Share || g.Kind == Streams && p.IsStandby() {
+	if g.Kind == Share || (g.Kind == Streams && p.IsStandby()) {
 		return true
 	}
 	g.once.Do(func() {

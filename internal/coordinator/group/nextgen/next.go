@@ -48,7 +48,7 @@ type Request struct {
 
 // owns reports whether the member may still read a partition that it was given.
 func (r *Request) owns(o Owned) bool {
-	return r.Op != Join && r.Owned == nil || contains(r.Owned, o.Partition)
+	return (r.Op != Join && r.Owned == nil) || contains(r.Owned, o.Partition)
 }
 
 // Answer is the result of a Request.
@@ -241,7 +241,7 @@ func (d *draft) identify(r *Request) (*Member, *kerr.Error) {
 
 // knowsEpoch reports whether a heartbeat has the member's epoch, or has only missed the answer with it (rule C8).
 func (r *Request) knowsEpoch(m *Member) bool {
-	if m.Away || r.Epoch != m.Epoch && r.Epoch != m.Previous {
+	if m.Away || (r.Epoch != m.Epoch && r.Epoch != m.Previous) {
 		return false
 	}
 	unassigned := func(p Partition) bool {
@@ -261,7 +261,7 @@ func (d *draft) join(r *Request) Answer {
 		// The classic protocol always lets the newer instance win.
 		gone := before.Away || before.ID == r.Replaces || before.Classic != nil || r.Classic != nil
 		switch {
-		case old != nil || r.Classic != nil && !r.Classic.New:
+		case old != nil || (r.Classic != nil && !r.Classic.New):
 			return Answer{Err: kerr.FencedInstanceID}
 		case !gone:
 			return Answer{Err: kerr.UnreleasedInstanceID}
@@ -390,7 +390,7 @@ func stillWanted(target []Partition, topics []Topic, was, now *Subscription) []P
 	for _, t := range topics {
 		_, named := slices.BinarySearch(now.Topics, t.Name)
 		_, wasNamed := slices.BinarySearch(was.Topics, t.Name)
-		wanted[t.ID] = named || !wasNamed && now.Expression == was.Expression
+		wanted[t.ID] = named || (!wasNamed && now.Expression == was.Expression)
 	}
 	return slices.DeleteFunc(slices.Clone(target), func(p Partition) bool { return !wanted[p.Topic] })
 }

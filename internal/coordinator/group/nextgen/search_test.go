@@ -257,7 +257,7 @@ func (c client) after(r reply, classic bool) client {
 		c.phase = joins
 	}
 	c.epoch = r.epoch
-	c.expired = c.expired && (r.old || classic && c.phase == syncs) // a classic one learns its partitions last
+	c.expired = c.expired && (r.old || (classic && c.phase == syncs)) // a classic one learns its partitions last
 	return c
 }
 
@@ -351,7 +351,7 @@ func (s *exhaustive) leaderSteps(w world, take step) {
 // fault returns the invariant that a world violates, or "".
 func (s *exhaustive) fault(w world) string {
 	g, holders := s.groups[w.applied], 0
-	excludes := func(r role) bool { return r == active || r == standby && s.processes[0] == s.processes[1] }
+	excludes := func(r role) bool { return r == active || (r == standby && s.processes[0] == s.processes[1]) }
 	for _, m := range g.Members {
 		if excludes(roleIn(m.Held())) { // an active task comes first
 			holders++

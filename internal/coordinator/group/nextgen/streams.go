@@ -46,7 +46,7 @@ func (s *StreamsMember) after(r *Request) *StreamsMember {
 	if r.Op == Join {
 		return &next
 	}
-	sameEndpoint := next.Endpoint == nil || s.Endpoint != nil && *s.Endpoint == *next.Endpoint
+	sameEndpoint := next.Endpoint == nil || (s.Endpoint != nil && *s.Endpoint == *next.Endpoint)
 	if next.Tags == nil {
 		next.Tags = s.Tags
 	}
@@ -58,7 +58,7 @@ func (s *StreamsMember) after(r *Request) *StreamsMember {
 
 // samePlace reports whether the assignor sees no difference between two members. Both are nil in other groups.
 func (s *StreamsMember) samePlace(o *StreamsMember) bool {
-	return s == o || s.Process == o.Process && s.TopologyEpoch == o.TopologyEpoch
+	return s == o || (s.Process == o.Process && s.TopologyEpoch == o.TopologyEpoch)
 }
 
 // IsStale reports whether a member has an older topology than its Streams group. It gets no tasks, because their ids

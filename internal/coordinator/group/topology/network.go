@@ -64,7 +64,7 @@ func (n *network) measure() bool {
 		for _, i := range from.edges {
 			e := n.edges[i]
 			to, cost := &n.nodes[e.to], from.cost+e.cost
-			if e.room == 0 || cost > to.cost || cost == to.cost && from.steps+1 >= to.steps {
+			if e.room == 0 || cost > to.cost || (cost == to.cost && from.steps+1 >= to.steps) {
 				continue
 			}
 			to.cost, to.steps = cost, from.steps+1

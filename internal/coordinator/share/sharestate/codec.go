@@ -43,7 +43,7 @@ func ReadState(r *codec.Reader) *State {
 	var runs runsBuilder
 	readEachRun(r, r.CountUvarint(3, "runs"), p.Start, runs.add)
 	p.Runs = runs.build()
-	if p.Number == 0 || counts && p.GivenUp == 0 || p.WaitingLetters() > p.GivenUp {
+	if p.Number == 0 || (counts && p.GivenUp == 0) || p.WaitingLetters() > p.GivenUp {
 		r.Fail(at, "a state with the number %d and %d failed records", p.Number, p.GivenUp)
 	}
 	if c := p.Runs.chunks; len(c) > 0 && c[0].first.First == p.Start && c[0].first.FailedDeliveries == Finished {
@@ -133,11 +133,11 @@ func ReadUpdates(r *codec.Reader, last Kind) []Update {
 			Partition: ident.RaftGroupID(r.Uvarint("partition")), Member: string(r.BytesUvarint(MaxName, "member")),
 			Number: r.Uvarint("number of the state"), Offset: r.Varint("offset"), Runs: readRuns(r, 0),
 		}
-		known := o.Kind >= Open && o.Kind <= last || o.Kind == Read
+		known := (o.Kind >= Open && o.Kind <= last) || o.Kind == Read
 		if o.GivesUp() {
 			known, o.Kind = o.Kind == writeGivenUp, Write
 		}
-		if !known || o.Offset < 0 && o.Kind != Open {
+		if !known || (o.Offset < 0 && o.Kind != Open) {
 			r.Fail(at, "a state update of kind %d with the offset %d", o.Kind, o.Offset)
 		}
 		if r.Failed() {

@@ -93,7 +93,7 @@ func (q *Queue) Delayed(query *DelayedQuery) []DelayedJob {
 	}
 	for _, j := range s.paused {
 		wait := ForBackoff
-		if j.failures() == 0 || j.key != noKey && j.offset < s.hold.Below && j.time() == s.hold.Until {
+		if j.failures() == 0 || (j.key != noKey && j.offset < s.hold.Below && j.time() == s.hold.Until) {
 			wait = ForHold
 		}
 		meet(j, query.Began+j.time(), wait)

@@ -220,7 +220,7 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 			}
 		}
 		for o, isRecord := range m.isRecord {
-			if isRecord && m.tries[o] != Finished || m.state.Start != modelOffsets {
+			if (isRecord && m.tries[o] != Finished) || m.state.Start != modelOffsets {
 				t.Fatalf("offset %d has %d tries; %+v", o, m.tries[o], m.state)
 			}
 		}

@@ -88,7 +88,7 @@ func (p *State) merge(floor int64, runs []Run) *State {
 	var old []Run
 	for i, c := range chunks {
 		runs = after(runs, m.at)
-		touched := m.at < floor || c.first.First == out.Start || len(runs) > 0 && runs[0].First <= c.end
+		touched := m.at < floor || c.first.First == out.Start || (len(runs) > 0 && runs[0].First <= c.end)
 		if touched || i == len(chunks)-1 || !m.share(c) {
 			old = c.decode(old[:0])
 			m.merge(old, runs, c.end)
@@ -124,7 +124,7 @@ func (m *merger) merge(a, b []Run, end int64) {
 		if triesA < letterOfRejected && r.isGivenUp() {
 			out.GivenUp += r.End - r.First
 		}
-		if r.FailedDeliveries == givenUp || at < floor && !r.AwaitsLetter() {
+		if r.FailedDeliveries == givenUp || (at < floor && !r.AwaitsLetter()) {
 			r.FailedDeliveries = Finished
 		}
 		if r.FailedDeliveries == Finished && at == out.Start {

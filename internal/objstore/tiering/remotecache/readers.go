@@ -194,5 +194,5 @@ func (c *Cache) isFair(r *reader, size int64, now time.Time) bool {
 	for _, o := range others {
 		free -= max(o.bytes(), max(share/PieceBytes, 2)*PieceBytes)
 	}
-	return r.bytes()+size <= share || r.bytes() < share && r.bytes()+size <= free
+	return r.bytes()+size <= share || (r.bytes() < share && r.bytes()+size <= free)
 }

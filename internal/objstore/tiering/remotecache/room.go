@@ -46,7 +46,7 @@ func (c *Cache) provide(r *reader, now time.Time) []*piece {
 	}
 	if from := r.lacksFrom(); from < r.end && !r.inLine {
 		free := c.lacking(r.stream, r.segment, from, r.end) == 0 // other readers have these pieces
-		if len(c.line) > 0 && !free || !c.grant(r, now) {
+		if (len(c.line) > 0 && !free) || !c.grant(r, now) {
 			c.takePieces(r)
 			r.inLine = true
 			c.line = append(c.line, r)

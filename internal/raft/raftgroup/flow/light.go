@@ -49,7 +49,7 @@ func (p *Pacer) takesExpress(m *pb.Message, w *window) bool {
 // stays free of records, so that a link which loses large packets is told from a dead node. windows.mu is held.
 func (w *window) renewExpress() {
 	w.busyFor = max(w.busyFor-1, 0)
-	if w.sent-w.sentAtTick >= busyBytes || w.sent > w.sentAtTick && w.isCongested() {
+	if w.sent-w.sentAtTick >= busyBytes || (w.sent > w.sentAtTick && w.isCongested()) {
 		w.busyFor = busyTicks
 	}
 	w.sentAtTick = w.sent

@@ -117,7 +117,7 @@ func (p *Pacer) NextReady() (rd raft.Ready, ok bool) {
 		p.inReady = false
 
 		// While entries wait to be applied, raft has one empty Ready after another. A new HardState is a message.
-		if !p.applyQueued && p.lost == 0 || rd.SoftState != nil || len(rd.Messages)+len(rd.ReadStates) > 0 {
+		if (!p.applyQueued && p.lost == 0) || rd.SoftState != nil || len(rd.Messages)+len(rd.ReadStates) > 0 {
 			return rd, true
 		}
 	}
@@ -234,7 +234,7 @@ func (p *Pacer) SendAppend(o *raftwire.Outbox, node ident.NodeID, m *pb.Message)
 	}
 
 	class := transport.Append
-	if express || bytes == 0 && p.mayOvertake(node, m) {
+	if express || (bytes == 0 && p.mayOvertake(node, m)) {
 		class = transport.Control
 	}
 	o.AddAppend(node, class, raftwire.Append{Group: p.group, Message: m, OnDrop: p, Meter: w, Bytes: bytes})

@@ -141,7 +141,7 @@ func (ws *windows) onGrant(from ident.NodeID, mark, credit int64) {
 
 	// A mark that does not fit is of an earlier connection.
 	w := ws.byNode[from]
-	if w == nil || mark > w.sent || mark < w.arrived && w.peerGrants {
+	if w == nil || mark > w.sent || (mark < w.arrived && w.peerGrants) {
 		return
 	}
 

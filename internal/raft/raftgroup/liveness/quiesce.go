@@ -140,7 +140,7 @@ func (a *Activity) noteMessage(st etcdraft.State, m *pb.Message) {
 	typ := m.GetType()
 	ofRead := len(m.GetContext()) > 0
 
-	isAnswer := typ == pb.MsgHeartbeatResp || typ == pb.MsgAppResp && !m.GetReject()
+	isAnswer := typ == pb.MsgHeartbeatResp || (typ == pb.MsgAppResp && !m.GetReject())
 	toThisLeader := st.IsLeader() && m.GetTerm() == uint64(st.Term)
 	if !ofRead && isAnswer && toThisLeader && !slices.Contains(a.answered, m.GetFrom()) {
 		a.answered = append(a.answered, m.GetFrom())
@@ -160,7 +160,7 @@ func (a *Activity) NoteEvent(st etcdraft.State, ev Event, readersAway bool) {
 	} else {
 		concerned = a.noteLeadersNode(st, ev)
 	}
-	a.wakeDue = a.wakeDue || concerned && a.idle
+	a.wakeDue = a.wakeDue || (concerned && a.idle)
 }
 
 func (a *Activity) concernsLeader(ev Event, readersAway bool) bool {

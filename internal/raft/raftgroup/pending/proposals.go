@@ -159,7 +159,7 @@ func (w *Proposals) NeedMoreThanMajority() bool {
 	defer w.mu.Unlock()
 	// Proposals of the same time have the same MinReplicas, unless the topic's setting has just changed.
 	q := w.unapplied
-	return len(w.underReplicated) > 0 || len(q) > 0 && max(q[0].MinReplicas, q[len(q)-1].MinReplicas) > w.majority
+	return len(w.underReplicated) > 0 || (len(q) > 0 && max(q[0].MinReplicas, q[len(q)-1].MinReplicas) > w.majority)
 }
 
 // Any reports whether any proposal waits.

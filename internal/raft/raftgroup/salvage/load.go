@@ -169,7 +169,7 @@ func (m *Remains) replay(l *Loaded, step func(*Loaded) error) error {
 		}
 
 		es, err := m.view.Entries(l.Index+1, to+1, readBytes)
-		if _, isLost := errors.AsType[*raftlog.LostError](err); err == nil || isLost && len(es) > 0 {
+		if _, isLost := errors.AsType[*raftlog.LostError](err); err == nil || (isLost && len(es) > 0) {
 			err = m.checkUnchanged(l) // the next read begins with a lost entry
 		}
 		if err != nil {
@@ -215,7 +215,7 @@ func (l *Loaded) apply(es []raftlog.Entry) error {
 // nextRun returns the number of entries that the state machine may get in one call; 0: a membership change is next.
 func (l *Loaded) nextRun(es []raftlog.Entry) int {
 	for n := range es {
-		if raftgroup.IsMembershipChange(&es[n]) || n > 0 && (l.alone(&es[n-1]) || l.alone(&es[n])) {
+		if raftgroup.IsMembershipChange(&es[n]) || (n > 0 && (l.alone(&es[n-1]) || l.alone(&es[n]))) {
 			return n
 		}
 	}

@@ -43,7 +43,7 @@ func (m *Remains) isFile(name string, f raftgroup.PreparedFile) bool {
 	buf := make([]byte, min(f.Size, snapshot.ChunkBytes))
 	for _, want := range f.Chunks {
 		n, err := io.ReadFull(file, buf)
-		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) || sha256.Sum256(buf[:n]) != want {
+		if (err != nil && !errors.Is(err, io.ErrUnexpectedEOF)) || sha256.Sum256(buf[:n]) != want {
 			return false
 		}
 	}

@@ -38,7 +38,7 @@ func (b *Background) Run(units int, job func()) {
 func (b *Background) loop() {
 	for {
 		b.mu.Lock()
-		for len(b.queue) == 0 && !b.closed || len(b.queue) > 0 && b.queue[0].units > b.freeUnits {
+		for (len(b.queue) == 0 && !b.closed) || (len(b.queue) > 0 && b.queue[0].units > b.freeUnits) {
 			b.cond.Wait()
 		}
 		if len(b.queue) == 0 {

@@ -71,7 +71,7 @@ func (c *SlotClaim) Take(u Urgency) bool {
 	defer s.mu.Unlock()
 
 	// A claim that waits keeps its place, unless its work has become more urgent.
-	if c.held || c.queued != nil && c.urgency <= u {
+	if c.held || (c.queued != nil && c.urgency <= u) {
 		return c.held
 	}
 	c.dequeueLocked()

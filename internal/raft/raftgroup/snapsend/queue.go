@@ -139,7 +139,7 @@ func (q *Queue) add(t *ticket, mayBatch, pinnable bool) {
 		q.byNode[t.node] = d
 	}
 
-	if !mayBatch || pinnable && d.offers < FewOffers && !d.sending {
+	if !mayBatch || (pinnable && d.offers < FewOffers && !d.sending) {
 		d.forSlot.push(t)
 		q.grantSlotsLocked(d)
 		return

@@ -229,7 +229,7 @@ func Compare(source, copied Log, lenient ...Leniency) error {
 				g.Key, g.Aborted = w.Key, true
 			}
 		}
-		if decided := offset < min(source.Stable, copied.Stable); !same(w, g) || decided && w.Aborted != g.Aborted {
+		if decided := offset < min(source.Stable, copied.Stable); !same(w, g) || (decided && w.Aborted != g.Aborted) {
 			return fmt.Errorf("offset %d differs: the source has %s, the copy has %s", offset, describe(w), describe(g))
 		}
 	}
@@ -241,7 +241,7 @@ func Compare(source, copied Log, lenient ...Leniency) error {
 		{"start", source.Start, copied.Start},
 		{"last stable offset", source.Stable, copied.Stable},
 	} {
-		if position.got > position.want || position.got < position.want && !prefix {
+		if position.got > position.want || (position.got < position.want && !prefix) {
 			return fmt.Errorf("the %s is %d in the source and %d in the copy",
 				position.name, position.want, position.got)
 		}
@@ -288,7 +288,7 @@ func same(a, b kafkamodel.Record) bool {
 	case a.Marker != b.Marker, !sameBytes(a.Key, b.Key):
 		return false
 	}
-	return a.Marker || sameBytes(a.Value, b.Value) && slices.EqualFunc(a.Headers, b.Headers, sameHeader)
+	return a.Marker || (sameBytes(a.Value, b.Value) && slices.EqualFunc(a.Headers, b.Headers, sameHeader))
 }
 
 func describe(r kafkamodel.Record) string {

@@ -41,7 +41,7 @@ func (p *Partition) Compact(how Cleaning) {
 		expiring := func(r Record) bool { return unusedMarker || r.Value == nil }
 		kept := slices.DeleteFunc(slices.Clone(b.records), func(r Record) bool {
 			superseded := !r.Marker && (r.Key == nil || newest[string(r.Key)] != r.Offset+1)
-			return superseded || how.Tombstones && expiring(r)
+			return superseded || (how.Tombstones && expiring(r))
 		})
 		keepEmpty := !how.EndGap && (i == len(dirty)-1 || p.producers[b.ProducerID].needs(b))
 		switch {

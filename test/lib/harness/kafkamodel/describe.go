@@ -56,7 +56,7 @@ func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) 
 	}
 	for _, asked := range req.Topics {
 		i := slices.IndexFunc(all.Topics, func(t kmsg.MetadataResponseTopic) bool {
-			return t.TopicID == asked.TopicID || asked.Topic != nil && *t.Topic == *asked.Topic
+			return t.TopicID == asked.TopicID || (asked.Topic != nil && *t.Topic == *asked.Topic)
 		})
 		create := asked.Topic != nil && (req.AllowAutoTopicCreation || req.Version < 4)
 		if create && !slices.Contains(c.autoAsked, *asked.Topic) {

@@ -221,7 +221,7 @@ func (p *Partition) read(a *fetched, asked kmsg.FetchRequestTopicPartition, isol
 	compared := asked.LastFetchedEpoch >= 0
 	diverged := compared && (epoch < asked.LastFetchedEpoch || epochEnd < offset)
 	unknownEpoch := compared && epochEnd < 0
-	if offset < p.start || unknownEpoch || offset > p.end && !diverged {
+	if offset < p.start || unknownEpoch || (offset > p.end && !diverged) {
 		a.ErrorCode = kerr.OffsetOutOfRange.Code
 		return
 	}
@@ -240,7 +240,7 @@ func (p *Partition) read(a *fetched, asked kmsg.FetchRequestTopicPartition, isol
 		if i == 0 && first {
 			room = max(room, len(b.bytes))
 		}
-		if b.next() > limit || room == 0 || i == 0 && len(b.bytes) > room {
+		if b.next() > limit || room == 0 || (i == 0 && len(b.bytes) > room) {
 			break
 		}
 		n := min(room, len(b.bytes))

@@ -267,7 +267,7 @@ func (c *conn) consumerMember(m Member) kmsg.ConsumerGroupDescribeResponseGroupM
 // offsetCommit accepts only commits from outside a group, and only while the group is empty.
 func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
 	g, groupCode := c.coordinated(req.Group)
-	if groupCode == 0 && (req.Generation >= 0 || g != nil && len(g.members) > 0) {
+	if groupCode == 0 && (req.Generation >= 0 || (g != nil && len(g.members) > 0)) {
 		groupCode = kerr.UnknownMemberID.Code
 	}
 	if !c.allows(OnGroup(kmsg.ACLOperationRead, req.Group)) {

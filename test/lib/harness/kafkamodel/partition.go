@@ -85,9 +85,9 @@ func (p *Partition) Records() (records []Record) {
 }
 
 func (p *Partition) isAborted(r Record) bool {
-	return r.Aborted || r.Transactional && slices.ContainsFunc(p.aborted, func(t transaction) bool {
+	return r.Aborted || (r.Transactional && slices.ContainsFunc(p.aborted, func(t transaction) bool {
 		return t.producer == r.Producer && t.first <= r.Offset && r.Offset <= t.marker
-	})
+	}))
 }
 
 // Producer is an idempotent producer. The partition chooses its next sequence number.

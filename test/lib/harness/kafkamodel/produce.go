@@ -33,7 +33,7 @@ func (c *conn) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) {
 					a.LogAppendTime = stored.MaxTimestamp
 				}
 			}
-			c.closing = c.closing || code != 0 && req.Acks == 0
+			c.closing = c.closing || (code != 0 && req.Acks == 0)
 			topic.Partitions = append(topic.Partitions, a)
 		}
 		resp.Topics = append(resp.Topics, topic)

@@ -153,7 +153,7 @@ func (t *Topic) replaceSettings(settings map[string]string, dryRun bool) int16 {
 	}
 	for name, value := range settings {
 		usual, known := defaults[t.c.opt.Flavour][name]
-		if value != t.settings[name] && (!known || isNumber(usual) && !isNumber(value)) {
+		if value != t.settings[name] && (!known || (isNumber(usual) && !isNumber(value))) {
 			return kerr.InvalidConfig.Code
 		}
 	}

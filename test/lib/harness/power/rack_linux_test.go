@@ -62,7 +62,7 @@ func TestFull_FilesAfterCuts(t *testing.T) {
 				t.Errorf("%s has lost a synced file in round %d", kind.Name, round)
 			}
 			lost[i] = lost[i] || bytes.Equal(read("cached"), old)
-			torn[i] = torn[i] || bytes.Contains(read("direct"), old[:1]) && bytes.Contains(read("direct"), fresh[:1])
+			torn[i] = torn[i] || (bytes.Contains(read("direct"), old[:1]) && bytes.Contains(read("direct"), fresh[:1]))
 		}
 	}
 	if both := [2]bool{true, true}; lost != both || torn != both {

@@ -187,7 +187,7 @@ func TestBadBatches(t *testing.T) {
 		{"random bytes", "t", 0, []byte(strings.Repeat("\x8f\x01\xaa", 200)), nil},
 	} {
 		err := produceRaw(t, cl, bad.topic, bad.partition, bad.records)
-		if bad.want == nil && err == nil || bad.want != nil && !errors.Is(err, bad.want) {
+		if (bad.want == nil && err == nil) || (bad.want != nil && !errors.Is(err, bad.want)) {
 			t.Errorf("%s: got %v, want %v", bad.name, err, bad.want)
 		}
 	}

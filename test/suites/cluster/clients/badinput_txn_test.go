@@ -161,7 +161,7 @@ func TestBadTransactions(t *testing.T) {
 	expect("the abort again", p.end(false), nil)
 	expect("a commit after the abort", p.end(true), kerr.InvalidTxnState)
 	offsets, err := kadm.NewClient(cl).FetchOffsets(t.Context(), "g")
-	if o, ok := offsets.Lookup("t", 0); err != nil || ok && o.At >= 0 {
+	if o, ok := offsets.Lookup("t", 0); err != nil || (ok && o.At >= 0) {
 		t.Errorf("the aborted offset is committed: %v, %v", o, err)
 	}
 }

@@ -95,7 +95,7 @@ func (n *limitedNode) await(what string, try func() error) {
 	n.t.Helper()
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		err := try()
-		if n.Ended() || err != nil && time.Since(began) > 40*time.Second {
+		if n.Ended() || (err != nil && time.Since(began) > 40*time.Second) {
 			n.t.Fatalf("%s: %v; the node has ended: %v\n%s", what, err, n.Ended(), n.Log())
 		}
 		if err == nil {

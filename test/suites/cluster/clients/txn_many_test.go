@@ -52,7 +52,7 @@ func retry(ctx context.Context, do func() (code int16, err error)) error {
 			err = kerr.ErrorForCode(code)
 		}
 		var k *kerr.Error
-		if err == nil || errors.As(err, &k) && !k.Retriable || ctx.Err() != nil {
+		if err == nil || (errors.As(err, &k) && !k.Retriable) || ctx.Err() != nil {
 			return err
 		}
 		select {

@@ -168,7 +168,7 @@ func exact(t *testing.T, c *harness.Cluster) error {
 		var runs []string
 		for _, r := range rs.Replicas {
 			runs = append(runs, fmt.Sprintf("%s.%d", r.RaftGroup, r.ReplicaID))
-			if r.State != "running" || r.Role == "learner" && r.RaftGroup != "__meta" { // its number of voters is odd
+			if r.State != "running" || (r.Role == "learner" && r.RaftGroup != "__meta") { // its number of voters is odd
 				return fmt.Errorf("node %d: %s is a %s, %s %s", n.ID, r.RaftGroup, r.Role, r.State, r.Reason)
 			}
 		}

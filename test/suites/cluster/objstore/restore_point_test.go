@@ -331,7 +331,7 @@ func (r *restored) check(t *testing.T, l *load, at time.Time) (whole, halves int
 		case committed && txn.committedAt.Before(at):
 			t.Errorf("transaction %s was committed %v earlier: of its %d records, %d are copied and %d are passed",
 				txn.name, at.Sub(txn.committedAt), len(txn.records), copies, passed)
-		case copies > 0 || committed && passed > 0:
+		case copies > 0 || (committed && passed > 0):
 			halves++
 		}
 	}

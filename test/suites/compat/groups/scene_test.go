@@ -331,7 +331,7 @@ func (s *scene) settle(what string) {
 					before := len(free)
 					maps.DeleteFunc(free, func(p string, _ int64) bool { return m.has[p] })
 					divided := r.mode == "alone" || r.mode == "share" ||
-						len(m.has)*len(r.members) == len(r.of(ends)) && before-len(free) == len(m.has)
+						(len(m.has)*len(r.members) == len(r.of(ends)) && before-len(free) == len(m.has))
 					if !divided || m.records == 0 {
 						err = errors.Join(err, fmt.Errorf("%s has %v and %d records", m.id, m.partitions(), m.records))
 					}

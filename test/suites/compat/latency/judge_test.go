@@ -156,7 +156,7 @@ func (v *verdict) isRightlyRefused(a *attempt) bool {
 	if v.rule == nil || a.code != v.rule.refusal.Code {
 		return false
 	}
-	return slices.ContainsFunc(a.numbers, v.isInvalid) || v.rule == tooLarge && a.bytes > maxBatchBytes
+	return slices.ContainsFunc(a.numbers, v.isInvalid) || (v.rule == tooLarge && a.bytes > maxBatchBytes)
 }
 
 // checkAttempts demands that a producer of valid records keeps its id and epoch. With new ones, no broker can

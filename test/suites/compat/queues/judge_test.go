@@ -165,7 +165,7 @@ func (j *judge) loseLeader(queues []*queue, fail func()) {
 // done returns an error unless all jobs have run. Those that were in work at a fault may lack the confirmation.
 func (q *queue) done() error {
 	for offset := range q.sent() {
-		if q.runs[offset] == 0 || !q.confirmed[offset] && offset >= q.old {
+		if q.runs[offset] == 0 || (!q.confirmed[offset] && offset >= q.old) {
 			return fmt.Errorf("job %d of %d has run %d times and is not confirmed", offset, q.sent(), q.runs[offset])
 		}
 	}

@@ -190,7 +190,7 @@ func (c *client) isStandard(written command) bool {
 
 func (c *client) readAll(writer *client, urls ...string) {
 	for _, w := range writer.written {
-		if !slices.Contains(c.formats, w.Format) || !writer.isStandard(w) && c != writer {
+		if !slices.Contains(c.formats, w.Format) || (!writer.isStandard(w) && c != writer) {
 			continue
 		}
 		a := c.do(command{Topic: w.Topic, Format: w.Format, Descriptors: w.Descriptors, Bytes: w.Bytes}, urls)

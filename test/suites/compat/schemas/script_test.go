@@ -105,7 +105,7 @@ func (known names) match(got, want any, exact bool) bool {
 		if strings.HasPrefix(want, "@") {
 			return known.learn(want, got)
 		}
-		return got == want || want == "*" || !exact && sameJSON(got, want)
+		return got == want || want == "*" || (!exact && sameJSON(got, want))
 	}
 	return got == want
 }

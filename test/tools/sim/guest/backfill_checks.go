@@ -146,7 +146,7 @@ func (n *node) complete() error {
 func (n *node) isLeftByBackfill(name string) bool {
 	return slices.ContainsFunc(n.replicas(), func(r *raftgroup.Replica) bool {
 		return strings.HasPrefix(name, checkpoint.BackfillDir(r.Dir())+"/") ||
-			strings.HasPrefix(name, r.Dir()+"/") && path.Base(name) == checkpoint.MissingName
+			(strings.HasPrefix(name, r.Dir()+"/") && path.Base(name) == checkpoint.MissingName)
 	})
 }
 

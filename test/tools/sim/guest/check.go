@@ -221,7 +221,7 @@ func (c *checker) replica(n *node, r *run, row api.Replica) {
 	if row.HighWatermark == 0 && was.run == r { // a halted replica has no offsets
 		stable = was.stable
 	}
-	if w.load.txns != nil && (row.LastStableOffset > row.HighWatermark || was.run == r && stable < was.stable) {
+	if w.load.txns != nil && (row.LastStableOffset > row.HighWatermark || (was.run == r && stable < was.stable)) {
 		w.fail("the last stable offset never goes back", "node %d: %d, then %+v", n.id, was.stable, row)
 	}
 	c.last[row.ReplicaID] = progress{r, row.CommitIndex, row.AppliedIndex, stable}

@@ -86,7 +86,7 @@ func (c *copyCount) count() []offline.Holding {
 			left[name] = append(left[name], n.disk.durable())
 		}
 		serials = append(serials, n.disk.number())
-		if n.disk.mayForget() || c.serials != nil && c.serials[i] != serials[i] {
+		if n.disk.mayForget() || (c.serials != nil && c.serials[i] != serials[i]) {
 			destroyed |= 1 << i
 		}
 	}

@@ -176,7 +176,7 @@ func (d *disk) isNewFor(groupKey string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	isOfGroup := func(name string) bool { return strings.HasPrefix(name, "data/replicas/"+groupKey+".") }
-	return d.serial > 1 || d.aged && !slices.ContainsFunc(d.agedFiles, isOfGroup)
+	return d.serial > 1 || (d.aged && !slices.ContainsFunc(d.agedFiles, isOfGroup))
 }
 
 // mayForget reports whether a fault has taken durable bytes from the disk.

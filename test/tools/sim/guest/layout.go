@@ -247,8 +247,8 @@ func (l *layoutRun) checkVerdict(n *node, h api.Health, halted map[string]error)
 	}
 	// A node on the minority's side cannot know more. Small entries may pass a stalled network.
 	uninformed := func(n api.NodeHealth) bool {
-		return n.State != api.NodeUp && l.w.nodes[n.Node-1].current() != nil ||
-			n.Sickness.Stalled() && n.Sickness.Cause == api.NetworkStalled
+		return (n.State != api.NodeUp && l.w.nodes[n.Node-1].current() != nil) ||
+			(n.Sickness.Stalled() && n.Sickness.Cause == api.NetworkStalled)
 	}
 	for _, p := range h.Problems {
 		if p.Kind != health.NoMajority || slices.ContainsFunc(h.Nodes, uninformed) {
@@ -293,7 +293,7 @@ func (n *node) allows(nodes []int32, zone string) string {
 		return fmt.Sprintf("node %d says that they may stop", n.id)
 	}
 	h, _ := n.verdict()
-	if s := h.Survival; s != nil && (s.AnyNode && len(nodes) == 1 || s.AnyZone && zone != "") {
+	if s := h.Survival; s != nil && ((s.AnyNode && len(nodes) == 1) || (s.AnyZone && zone != "")) {
 		return fmt.Sprintf("node %d says that %s", n.id, s.Text)
 	}
 	return ""

@@ -198,7 +198,7 @@ func (w *world) placed(c api.Cluster) error {
 		groups = append(groups, t.Partitions...)
 	}
 	for _, p := range groups {
-		if p.Move != nil || p.RaftGroup != metadata.MetaTopic && len(p.Replicas) != replicas {
+		if p.Move != nil || (p.RaftGroup != metadata.MetaTopic && len(p.Replicas) != replicas) {
 			return fmt.Errorf("%s moves, or has too few replicas: %+v %+v", p.RaftGroup, p.Replicas, p.Move)
 		}
 	}

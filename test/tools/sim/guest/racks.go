@@ -140,7 +140,7 @@ func (r *racks) step() {
 
 // waitsForStore reports whether the consumer's next record was offloaded to a store that answers no reads.
 func (r *racks) waitsForStore(p int32) bool {
-	if t := r.w.tiers; t == nil || !t.store.has("store-hangs") && !t.store.has("store-down") {
+	if t := r.w.tiers; t == nil || (!t.store.has("store-hangs") && !t.store.has("store-down")) {
 		return false
 	}
 	for _, n := range r.w.nodes {

@@ -267,10 +267,10 @@ func (s *sick) checkNamed() {
 	other := s.neighbour()
 	h, _ := other.verdict()
 	// A node accepts a restarted peer only after a write to its raftlog. Until then, that peer finds the link broken.
-	logHangs := s.kind == "hung-log" || s.kind == "hung-data" && s.node.cfg.Raftlog.Dir == ""
+	logHangs := s.kind == "hung-log" || (s.kind == "hung-data" && s.node.cfg.Raftlog.Dir == "")
 	refused := logHangs && (s.second == "roll" || s.second == "power") && slices.Contains(s.suspects, other)
 	names := func(p api.Problem) bool {
-		named := p.Kind == health.NodeSick || refused && (p.Kind == health.NodeDown || p.Kind == health.BrokenLink)
+		named := p.Kind == health.NodeSick || (refused && (p.Kind == health.NodeDown || p.Kind == health.BrokenLink))
 		return named && slices.Contains(p.Nodes, int32(s.node.id))
 	}
 	if !slices.ContainsFunc(h.Problems, names) {

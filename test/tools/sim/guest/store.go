@@ -67,7 +67,7 @@ func (s *store) checkName(name string, data []byte) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old := s.mem.Bytes(name); s.doomed[name] || old != nil && !bytes.Equal(old, data) {
+	if old := s.mem.Bytes(name); s.doomed[name] || (old != nil && !bytes.Equal(old, data)) {
 		s.w.fail("no name of an object is used twice", "%s", name)
 	}
 }

@@ -164,7 +164,7 @@ func (s *streams) settled() error {
 	stable := false
 	for _, sh := range s.w.shards() {
 		g, _ := sh.NextGenGroup(streamsGroup)
-		stable = stable || g != nil && g.State() == "Stable"
+		stable = stable || (g != nil && g.State() == "Stable")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

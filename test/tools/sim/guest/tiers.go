@@ -79,7 +79,7 @@ func (t *tiers) objects() bucket.Bucket {
 
 // configureTopic changes the settings of a new topic.
 func (t *tiers) configureTopic(name string, configs map[string]*string) {
-	if t == nil || name != topic && name != copies {
+	if t == nil || (name != topic && name != copies) {
 		return
 	}
 	configs["remote.storage.enable"], configs["local.retention.bytes"] = new("true"), new("1")

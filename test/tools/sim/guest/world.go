@@ -147,7 +147,7 @@ func newWorld(opt options) *world {
 	n := opt.nodes
 	if n == 0 {
 		n = 3
-		if w.rand("plan").IntN(3) == 0 && w.corruption == nil || w.backfill.moves() {
+		if (w.rand("plan").IntN(3) == 0 && w.corruption == nil) || w.backfill.moves() {
 			n = 4
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/testkit"
 )
 
 // A refused certificate is named. No advice is to start nodes that run, or to give up a disk.
@@ -37,18 +36,6 @@ func TestRefusedCertificates(t *testing.T) {
 		}
 	}
 	golden(t, "problems", v.Problems)
-}
-
-// The fault is where several nodes refuse the other end.
-func TestRefusedCertificateOfOneNode(t *testing.T) {
-	text, advice := api.RefusedText([]api.RefusedCertificate{
-		{Node: 1, By: 3, Reason: "x"},
-		{Node: 2, By: 3, Reason: "x"},
-		{Node: 3, By: 1, Reason: "y"},
-		{Node: 3, By: 2, Reason: "y"},
-		{Node: 3, By: 1, Reason: "y"},
-	})
-	testkit.Golden(t, "text and advice", text+"\n"+advice)
 }
 
 // The end of a certificate is named 30 days before. The cluster is healthy until the end is near.

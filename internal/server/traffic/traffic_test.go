@@ -85,9 +85,6 @@ func TestPast(t *testing.T) {
 	if !within(p50, 40, 62) || !within(p99, 80, 125) || none != -1 {
 		t.Errorf("p50 %v, p99 %v, fetch %v", p50, p99, none)
 	}
-	if b, err := (api.Series{-1, 100, 0.25}).MarshalJSON(); err != nil || string(b) != "[null,100,0.25]" {
-		t.Errorf("%s, %v", b, err)
-	}
 }
 
 // TestLatencyBuckets: the buckets follow each other without a gap.

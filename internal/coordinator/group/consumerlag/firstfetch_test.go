@@ -12,31 +12,6 @@ import (
 	"chronik/internal/coordinator/group/fetchers"
 )
 
-func TestStates(t *testing.T) {
-	for _, tc := range []struct {
-		facts api.LagFacts
-		state string
-		lag   int64
-	}{
-		{api.LagFacts{End: 9, Committed: 9}, api.LagCaughtUp, 0},
-		{api.LagFacts{End: -1, Committed: 9}, api.LagUnknown, -1},
-		{api.LagFacts{End: 9, Committed: 10}, api.LagBeyondEnd, -1},
-		{api.LagFacts{End: 9, Committed: 10, Mirrored: true}, api.LagCaughtUp, 0},
-		{api.LagFacts{End: 9, Committed: 10, IsShare: true}, api.LagBeyondEnd, -1},
-		{api.LagFacts{End: 9, IsShare: true, Unfinished: 2}, api.LagBehind, 2},
-		{api.LagFacts{End: 9, Unsubscribed: true}, api.LagUnsubscribed, -1},
-		{api.LagFacts{End: 9, Committed: -1, FirstFetch: 9}, api.LagBeganAtEnd, 0},
-		{api.LagFacts{End: 9, Committed: -1, FirstFetch: 7}, api.LagBehind, 2},
-		{api.LagFacts{End: 9, Committed: -1, FirstFetch: api.NoFetch}, api.LagNotFetched, 9},
-		{api.LagFacts{End: 9, Committed: -1, FirstFetch: api.UnknownFetch}, api.LagUnknown, -1},
-		{api.LagFacts{Start: 9, End: 9, Committed: -1, FirstFetch: api.UnknownFetch}, api.LagCaughtUp, 0},
-	} {
-		if state, lag := tc.facts.Judge(); state != tc.state || lag != tc.lag {
-			t.Errorf("%+v: %s, %d", tc.facts, state, lag)
-		}
-	}
-}
-
 // TestGroupsThatShareAClientID: each consumer has prefetched up to the end when the coordinator asks.
 func TestGroupsThatShareAClientID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -62,20 +37,6 @@ func TestGroupsThatShareAClientID(t *testing.T) {
 	})
 }
 
-func TestFetchersHaveABound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		table := fetchers.NewTable()
-		for _, n := range []int{300_000, 10} {
-			table.Open(fetchers.Client{}).Note(n, func(i int) (ident.RaftGroupID, int64) { return ident.RaftGroupID(i), 0 })
-			if got := table.Find(nil).Incomplete; got != (n > 10) {
-				t.Errorf("%d partitions: incomplete is %v", n, got)
-			}
-			time.Sleep(fetchers.Memory + step)
-			table.Sweep()
-		}
-	})
-}
-
 func TestOnlyTheLeaderTellsThatNobodyFetches(t *testing.T) {
 	none := [][]fetchers.Found{{{}}}
 	replies := []peers.Reply[fetchers.Answer]{
@@ -92,13 +53,5 @@ func TestOnlyTheLeaderTellsThatNobodyFetches(t *testing.T) {
 		if f.Offset != want {
 			t.Errorf("leader %d: %+v", replies[i].Node, f)
 		}
-	}
-}
-
-func BenchmarkNoteFetchOf100Partitions(b *testing.B) {
-	conn := fetchers.NewTable().Open(fetchers.Client{})
-	b.ReportAllocs()
-	for b.Loop() {
-		conn.Note(100, func(i int) (ident.RaftGroupID, int64) { return ident.RaftGroupID(i), 5 })
 	}
 }

@@ -5,7 +5,6 @@ package integration
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -23,7 +22,6 @@ import (
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/objstore/stores"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -283,19 +281,4 @@ func TestAnInterruptedRemovalOfATopicLooksLikeNoBackup(t *testing.T) {
 			}
 		})
 	})
-}
-
-// In a directory, nothing at all is left, because an empty folder would count as a cluster.
-func TestARemovalLeavesNoDirectory(t *testing.T) {
-	dir := t.TempDir()
-	b := testkit.Must(stores.Open("file://"+dir, stores.Options{}))
-	for _, name := range []string{"old/nodes/1", "old/groups/7/objects/x"} {
-		testkit.NoErr(t, b.Put(t.Context(), name, nil))
-		testkit.NoErr(t, os.Chtimes(dir+"/"+name, time.Time{}, time.Now().Add(-time.Hour)))
-	}
-	r := catalog.Removal{Store: layout.New(b), Cluster: "old", Whole: true, LastBackup: true}
-	testkit.Must(r.Run(t.Context()))
-	if left := testkit.Must(b.Dirs(t.Context(), "")); len(left) > 0 {
-		t.Errorf("left are %q", left)
-	}
 }

@@ -159,7 +159,8 @@ func StandardTime(text string) string {
 	if parts == nil {
 		return text
 	}
-	text = parts[1] + "T" + parts[2] + cmp.Or(parts[3], ":00")
+	seconds := strings.Replace(cmp.Or(parts[3], ":00"), ",", ".", 1) // RFC 3339 has no decimal comma
+	text = parts[1] + "T" + parts[2] + seconds
 	switch {
 	case parts[4] != "":
 		return text + "Z"

@@ -130,7 +130,7 @@ stress.balance = CHRONIK_FULL=1 $(STRESS) -parallel 1 ./test/suites/cluster/node
 stress.input = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/nodes -run '^TestRealInput$$'
 # Ten times the sustained load for a minute; 5,000 idle connections and 500 slow readers.
 stress.limits = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/clients -run '^TestFull_(Crowd|Overload)$$'
-# Random restore points of a cluster with transactions and faults; the records that are lost with all disks.
+# Random recovery points of a cluster with transactions and faults; the records that are lost with all disks.
 stress.past = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/objstore -run '^TestFull_(Past|AllDisksLost)$$'
 # A million records go through a share group of ten members while nodes and members die.
 stress.shares = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/clients -run '^TestFull_MillionRecords$$'
@@ -175,7 +175,7 @@ compat.kafka = $(KAFKA) -p 1 ./test/suites/compat/peers ./test/lib/harness/apach
 	$(KAFKA) ./test/suites/secure -run '^TestImportFromKafka$$'
 # The commands of docs/migrate/from-kafka.md against Apache Kafka.
 compat.migrating = $(KAFKA) -vet=off ./test/suites/cluster/mirror -run '^TestManual'
-# Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients, and the way back.
+# Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients, and their rollback.
 compat.mirror = test/suites/compat/run.sh --install java kafka-python confluent-kafka && \
 	CHRONIK_FULL=1 $(KAFKA) ./test/suites/cluster/mirror
 # Where another schema registry, which must be empty, answers differently.

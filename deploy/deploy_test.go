@@ -62,7 +62,7 @@ var (
 	inBraces   = regexp.MustCompile(`([a-z_]+)\s*(?:=~|!~|!=|=)\s*"`)
 )
 
-// wrongWith returns the mistakes in a panel's expression: unknown metrics, unknown labels, counters without rate.
+// wrongWith returns the errors in a panel's expression: unknown metrics, unknown labels, counters without rate.
 func wrongWith(expr string, all map[string]metric) []string {
 	var wrong []string
 	labels := []string{"instance", "job", "namespace"} // Prometheus's own

@@ -70,7 +70,7 @@ tests:
               summary: "Prometheus gets no metrics of Chronik: all nodes are down, or it does not scrape their admin addresses"
               action: "'chronik status' shows whether the nodes run, see docs/operate/monitoring.md#metrics-and-alerts"
 
-  - name: damage that was found at the start, before the first scrape, and damage that is found later
+  - name: corruption that was found at the start, before the first scrape, and corruption that is found later
     interval: 1m
     input_series:
       - {series: 'process_start_time_seconds{job="x",instance="new:1"}', values: 600x200}

@@ -29,7 +29,7 @@ func (o *operator) answering(answer, line string, wantCode int, masks ...testkit
 		o.cluster = testkit.Must((&connect.Bootstrap{Addrs: o.kafka}).ClusterID(o.t.Context()))
 		o.transcript.Mask(o.cluster, "<cluster>")
 	}
-	o.golden(line+" <<< "+answer, singleBlanks(out.String()), masks...)
+	o.golden(line+" <<< "+answer, singleSpaces(out.String()), masks...)
 }
 
 func TestFinalStepsAskAtATerminal(t *testing.T) {

@@ -49,7 +49,7 @@ func TestRetryKeepsNewerValues(t *testing.T) {
 	if got := o.waiting(); got != "0:0 0:1" {
 		t.Errorf("these wait: %s; the answer is %+v", got, done)
 	}
-	testkit.Golden(t, "the admin API", done.Letters[0].Error)
+	testkit.Golden(t, "the admin API", done.Records[0].Error)
 
 	// Compaction removes the job of ada, and may remove its tombstone later.
 	o.shows("topic alter prices --config min.compaction.lag.ms=0")

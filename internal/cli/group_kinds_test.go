@@ -149,7 +149,7 @@ func TestShareGroup(t *testing.T) {
 	if err := cl.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if g := o.group("jobs"); g.Kind != "share" || g.Members != 1 || g.Queue.Retried != 2 || g.Queue.GivenUp != 1 {
+	if g := o.group("jobs"); g.Kind != "share" || g.Members != 1 || g.Queue.Retried != 2 || g.Queue.Failed != 1 {
 		t.Errorf("after the acknowledgements: %+v", g)
 	}
 	o.shows("group describe jobs", "START END LAG MEMBERS WAITING", "orders 0 2 5 2 1 ")

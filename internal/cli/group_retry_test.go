@@ -66,20 +66,20 @@ func (o *operator) produce(records ...*kgo.Record) {
 	testkit.NoErr(o.t, cl.ProduceSync(o.t.Context(), records...).FirstErr())
 }
 
-// waiting returns the ids of the letters that wait.
+// waiting returns the ids of the dead-letter records that wait.
 func (o *operator) waiting() string {
 	o.t.Helper()
 	var list adminapi.DeadLetters
 	o.get("/v1/groups/dead-letters?group=jobs", &list)
 	var ids []string
-	for _, one := range list.Letters {
+	for _, one := range list.Records {
 		ids = append(ids, one.ID)
 	}
 	return strings.Join(ids, " ")
 }
 
-// madeLetter is a letter that no node has written.
-func madeLetter(group, topic string, offset int, value []byte) *kgo.Record {
+// madeDeadLetter is a dead-letter record that no node has written.
+func madeDeadLetter(group, topic string, offset int, value []byte) *kgo.Record {
 	r := &kgo.Record{Topic: "dlq.jobs", Value: value}
 	for name, text := range map[string]string{
 		"group": group, "topic": topic, "partition": "0", "offset": fmt.Sprint(offset),
@@ -137,7 +137,7 @@ func TestRetry(t *testing.T) {
 		t.Errorf("without letters: status %d", status)
 	}
 	o.post("/v1/groups/retry?group=jobs&all=true", &done)
-	if len(done.Letters) != 3 || done.Letters[2].NewOffset != 11 || o.waiting() != "" {
+	if len(done.Records) != 3 || done.Records[2].NewOffset != 11 || o.waiting() != "" {
 		t.Errorf("the rest: %+v", done)
 	}
 	o.says("group retry jobs --all")
@@ -149,7 +149,7 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-func TestCommandsNameBlockedLetters(t *testing.T) {
+func TestCommandsNameBlockedDeadLetters(t *testing.T) {
 	o := withDeadLetters(t)
 	const use = " --config errors.deadletterqueue.topic.name=dlq.plain"
 	o.says("group alter jobs" + use)
@@ -167,16 +167,16 @@ func TestCommandsNameBlockedLetters(t *testing.T) {
 	o.refuses("group reset jobs --topic orders")
 }
 
-func TestRetryOfUnusualLetters(t *testing.T) {
+func TestRetryOfUnusualDeadLetters(t *testing.T) {
 	o := withDeadLetters(t)
 	o.shows("topic create payments")
 	start := kadm.OffsetsList{{Topic: "orders", At: 2}}
 	_, err := kadm.NewClient(o.client()).DeleteRecords(t.Context(), start.Offsets())
 	testkit.NoErr(t, err)
-	twice := func() *kgo.Record { return madeLetter("jobs", "orders", 3, nil) }
-	o.produce(twice(), madeLetter("other", "orders", 4, nil), twice(),
-		&kgo.Record{Topic: "dlq.jobs"}, madeLetter("jobs", "orders", 0, []byte("copy")),
-		madeLetter("jobs", "orders", 1, nil), madeLetter("jobs", "payments", 0, []byte("pay me")))
+	twice := func() *kgo.Record { return madeDeadLetter("jobs", "orders", 3, nil) }
+	o.produce(twice(), madeDeadLetter("other", "orders", 4, nil), twice(),
+		&kgo.Record{Topic: "dlq.jobs"}, madeDeadLetter("jobs", "orders", 0, []byte("copy")),
+		madeDeadLetter("jobs", "orders", 1, nil), madeDeadLetter("jobs", "payments", 0, []byte("pay me")))
 	if got := o.waiting(); got != "0:0 0:4 0:5 0:6" {
 		t.Errorf("these wait: %s", got)
 	}
@@ -214,7 +214,7 @@ func TestRetryOfACopyKeepsSchemaIDs(t *testing.T) {
 // The permissions that the manual names are enough.
 func TestRightsOfARetry(t *testing.T) {
 	o := withDeadLetters(t)
-	o.produce(madeLetter("jobs", "orders", 0, nil))
+	o.produce(madeDeadLetter("jobs", "orders", 0, nil))
 	allow := o.withACLs()
 	allow("describe --group jobs")
 	allow("describe-configs --group jobs")
@@ -230,7 +230,7 @@ func TestRightsOfARetry(t *testing.T) {
 // The coordinator acts as the user who asks.
 func TestRetryNeedsReadOnTheNotes(t *testing.T) {
 	o := withDeadLetters(t)
-	o.produce(madeLetter("jobs", "orders", 0, nil))
+	o.produce(madeDeadLetter("jobs", "orders", 0, nil))
 	allow := o.withACLs()
 	allow("all --group jobs --topic orders")
 	allow("read --topic dlq.jobs")
@@ -243,7 +243,7 @@ func TestRetryNeedsReadOnTheNotes(t *testing.T) {
 	o.shows("group dead-letters jobs", "0:0 waiting")
 }
 
-// A new topic of the same name has another record at the letter's offset.
+// A new topic of the same name has another record at the dead-letter record's offset.
 func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
 	o := withDeadLetters(t)
 	o.work(5, kgo.AckReject)
@@ -258,23 +258,23 @@ func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
 }
 
 // The notes have a limited size. A request that would exceed it sends nothing.
-func TestRetryOfScatteredLetters(t *testing.T) {
+func TestRetryOfScatteredDeadLetters(t *testing.T) {
 	o := withDeadLetters(t)
-	var letters []*kgo.Record
+	var deadLetters []*kgo.Record
 	var odd []string
 	for i := range 12_000 { // more than two pages
-		letters = append(letters, madeLetter("jobs", "orders", i, []byte("copy")))
+		deadLetters = append(deadLetters, madeDeadLetter("jobs", "orders", i, []byte("copy")))
 		if i%2 == 1 {
 			odd = append(odd, fmt.Sprintf("0:%d", i))
 		}
 	}
-	o.produce(letters...)
+	o.produce(deadLetters...)
 	o.refuses("group retry jobs " + strings.Join(odd, " "))
 	o.saysOf("group retry jobs "+strings.Join(odd[5000:], " "), "^0:11999 ")
 	var list adminapi.DeadLetters
 	o.get("/v1/groups/dead-letters?group=jobs&limit=7", &list)
-	if len(list.Letters) != 7 || !list.More {
-		t.Errorf("with a limit: %d letters, more: %t", len(list.Letters), list.More)
+	if len(list.Records) != 7 || !list.More {
+		t.Errorf("with a limit: %d letters, more: %t", len(list.Records), list.More)
 	}
 	o.saysOf("group retry jobs --all", "^0:11998 ")
 	o.shows("group describe jobs.retried", "dlq.jobs 0 12000 12000 0")

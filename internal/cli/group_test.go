@@ -52,10 +52,10 @@ func (o *operator) args(line string) []string {
 func (o *operator) run(line, input string) (string, int) {
 	var out, errs strings.Builder
 	code := Run(o.t.Context(), o.args(line), strings.NewReader(input), &out, &errs)
-	return singleBlanks(out.String() + errs.String()), code
+	return singleSpaces(out.String() + errs.String()), code
 }
 
-func singleBlanks(out string) string {
+func singleSpaces(out string) string {
 	var text strings.Builder
 	for line := range strings.Lines(out) {
 		text.WriteString(strings.Join(strings.Fields(line), " ") + "\n")

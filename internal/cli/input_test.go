@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestInputAsPeopleWriteIt: a command understands the input, or names the mistake.
+// TestInputAsPeopleWriteIt: a command understands the input, or names the error.
 func TestInputAsPeopleWriteIt(t *testing.T) {
 	registry := ordersRegistry()
 	registry.answers["GET /subjects/money/versions/2"] = registry.answers["GET /subjects/money/versions/latest"]

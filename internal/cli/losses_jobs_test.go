@@ -102,7 +102,7 @@ func TestChangesThatHarmFailedJobsAsk(t *testing.T) {
 	o.work(1, kgo.AckReject)
 	o.await("the jobs have failed", func() bool {
 		q := o.group("jobs").Queue
-		return q.Retried == 5 && q.GivenUp == 1 && q.UnwrittenDeadLetters == 1
+		return q.Retried == 5 && q.Failed == 1 && q.UnwrittenDeadLetters == 1
 	})
 
 	for _, change := range []string{

@@ -24,7 +24,7 @@ func TestProduceNamesTheInvalidLine(t *testing.T) {
 	}
 }
 
-// TestInvalidJobs: dead letters are not validated. A retry is, and leaves only the invalid jobs behind.
+// TestInvalidJobs: dead-letter records are not validated. A retry is, and leaves only the invalid jobs behind.
 func TestInvalidJobs(t *testing.T) {
 	o := withDeadLetters(t)
 	o.produce(&kgo.Record{Topic: "orders", Key: []byte("text")})

@@ -75,8 +75,8 @@ func valueHint(f *pflag.Flag) string {
 }
 
 func unknownFlagHint(c *cobra.Command, args []string, unknown *pflag.NotExistError) string {
-	name, letters := unknown.GetSpecifiedName(), unknown.GetSpecifiedShortnames()
-	flag := ui.Either(letters == "", "--", "-") + name
+	name, shorthands := unknown.GetSpecifiedName(), unknown.GetSpecifiedShortnames()
+	flag := ui.Either(shorthands == "", "--", "-") + name
 
 	// Kafka's tools and kcat select the action with a flag, which need not be the first unknown one.
 	if c.HasSubCommands() {
@@ -92,7 +92,7 @@ func unknownFlagHint(c *cobra.Command, args []string, unknown *pflag.NotExistErr
 	}
 
 	// A long name with one dash.
-	if long, _, _ := strings.Cut(letters, "="); len(long) > 1 && c.Flag(long) != nil {
+	if long, _, _ := strings.Cut(shorthands, "="); len(long) > 1 && c.Flag(long) != nil {
 		return "did you mean --" + long + "?"
 	}
 	return cmp.Or(habitHint(c, flag), similarFlags(c, name))

@@ -9,7 +9,7 @@
 //	membership                 how a node joins, rejoins after it was wiped or restored, and leaves
 //	feature, upgrade           the features of each cluster version; raises and holds that version
 //	leaders, gossip            the leader of each Raft group; how the nodes tell each other
-//	demotion                   finds sick nodes, and decides which nodes should lead
+//	demotion                   finds degraded nodes, and decides which nodes should lead
 //	peers                      asks one node, a leader or all nodes
 //	clock                      the date on which a majority of the nodes agrees
 package cluster

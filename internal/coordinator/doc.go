@@ -5,9 +5,9 @@
 //	group   the members and committed offsets of consumer, share and Streams groups. Below it are the protocol of
 //	        KIP-848 (nextgen), the assignors (assign), the tasks of Streams (topology), the lag (consumerlag),
 //	        where consumers fetch (fetchers), the reasons of rebalances (events)
-//	        and the state of redrives (letternotes)
+//	        and the state of redrives (redrivenotes)
 //	share   hands out records to share groups. Below it are the locks and acknowledgements of the records
-//	        (sharestate), their way to the coordinator (sharerpc), the dead letters (deadletter), and what
+//	        (sharestate), their way to the coordinator (sharerpc), the dead-letter records (deadletter), and what
 //	        operators see of a queue (shareview)
 //	txn     the coordinator of transactions. Below it are its messages between nodes (txnrpc)
 package coordinator

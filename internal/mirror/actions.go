@@ -146,7 +146,7 @@ func (o *operator) Failover(ctx context.Context, name string, req api.MirrorActi
 	}
 	warnings := o.WarnOfFailover(ctx, name, names)
 	done, err := o.act(ctx, name, req, action{"fail over", possible, func(_ *metadata.Topic, c *metadata.Mirroring) {
-		c.Back = metadata.WayBack{}
+		c.Back = metadata.RollbackCopy{}
 		c.State, c.Promotion, c.Stopped = metadata.FailedOver, metadata.Promotion{}, metadata.Stop{}
 	}})
 	if err == nil {

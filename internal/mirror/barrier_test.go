@@ -76,8 +76,8 @@ func TestRevertWaitsForTheOutputOfItsGroups(t *testing.T) {
 		x.billHere()
 		x.commitHere(2)
 		x.do("revert", "topic=orders", "timeout_seconds=20")
-		if got := x.awaitStep("copying"); !strings.Contains(got.WayBack.Failure, "bills-0") {
-			x.t.Fatalf("the rollback is %+v", got.WayBack)
+		if got := x.awaitStep("copying"); !strings.Contains(got.RollbackCopy.Failure, "bills-0") {
+			x.t.Fatalf("the rollback is %+v", got.RollbackCopy)
 		}
 		x.expectWarnings(keepSource, "topic=bills", "keep_seconds=0")
 		time.Sleep(10 * time.Second)
@@ -187,7 +187,7 @@ func TestClusterThatReturnsSetsNoGroupBack(t *testing.T) {
 				x.Start(1)
 				time.Sleep(time.Minute)
 				x.expectOffsetThere(4)
-				x.bothExplain(api.MirrorWayBack)
+				x.bothExplain(api.MirrorRollbackCopy)
 				x.do("resume", "topic=orders")
 				x.revert()
 				x.expectOffsetThere(4)
@@ -206,7 +206,7 @@ func TestResetInTheSourceIsNotOverwritten(t *testing.T) {
 		time.Sleep(12 * time.Second)
 		x.commitThere(0)
 		x.commitHere(2)
-		x.bothExplain(api.MirrorWayBack)
+		x.bothExplain(api.MirrorRollbackCopy)
 		x.expectOffsetThere(0)
 		x.old.DeleteGroup("billing")
 		x.awaitHealth()
@@ -229,7 +229,7 @@ func TestClusterThatReturnsDoesNotCloseASourceInUse(t *testing.T) {
 		}
 		got, err := x.topic("orders")
 		must(x.t, err)
-		golden(x.t, "end of the rollback", got.Failure, got.WayBack.Failure)
+		golden(x.t, "end of the rollback", got.Failure, got.RollbackCopy.Failure)
 	})
 }
 
@@ -249,7 +249,7 @@ func TestEndOfARollbackNamesWhatTheSourceLacks(t *testing.T) {
 		x.await("orders", api.MirrorStatePromoted)
 		x.old.Forbid(true, kafkamodel.OnTopic(kmsg.ACLOperationWrite, "orders"))
 		x.writeHere("c", "d")
-		x.awaitStep(api.WayBackEnded)
+		x.awaitStep(api.RollbackCopyEnded)
 		x.expectRefusal("revert")
 	})
 }

@@ -92,7 +92,7 @@ func TestCheckNamesMissingPermissionsAndAnswers(t *testing.T) {
 		expectStep(x.t, got, api.StepConsumers, api.CheckReady)
 		expectStep(x.t, got, api.StepForward, api.CheckNotReady)
 		expectStep(x.t, got, api.StepCloseSource, api.CheckNotReady)
-		expectStep(x.t, got, api.StepWayBack, api.CheckNotReady)
+		expectStep(x.t, got, api.StepRollbackCopy, api.CheckNotReady)
 		if got.Result != api.CheckReady || x.check("step=way-back").Result != api.CheckNotReady {
 			x.t.Errorf("the wrong steps count: %+v", got)
 		}

@@ -109,12 +109,12 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 		var lag, backLag float64
 		stopped := map[string]int{
 			link.StopDiverged: 0, link.StopDeleted: 0, link.StopReplaced: 0, link.StopTooOld: 0,
-			link.StopRefused: 0, link.StopDamaged: 0, link.StopLateWrite: 0,
+			link.StopRefused: 0, link.StopCorrupt: 0, link.StopLateWrite: 0,
 		}
 		r := one.copier.Report()
 		one.diagnose(img, &r)
 		for _, p := range r.Partitions {
-			if back := p.WayBack; back != nil {
+			if back := p.RollbackCopy; back != nil {
 				backLag = max(backLag, back.LagSeconds)
 				stopped[back.Reason]++
 			}

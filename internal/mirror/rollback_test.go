@@ -43,18 +43,18 @@ func (x *takeover) revert() {
 
 func (x *takeover) awaitStep(step string) api.MirrorTopic {
 	x.t.Helper()
-	return x.awaitOrders("the step "+step, func(t api.MirrorTopic) bool { return t.WayBack.Step == step })
+	return x.awaitOrders("the step "+step, func(t api.MirrorTopic) bool { return t.RollbackCopy.Step == step })
 }
 
-func (x *takeover) awaitBackStop(reason string) api.WayBack {
+func (x *takeover) awaitBackStop(reason string) api.RollbackCopy {
 	x.t.Helper()
 	began := time.Now()
-	got := x.awaitOrders("the stop", func(t api.MirrorTopic) bool { return t.WayBack.Reason == reason })
-	x.healthExplains(api.MirrorWayBack)
+	got := x.awaitOrders("the stop", func(t api.MirrorTopic) bool { return t.RollbackCopy.Reason == reason })
+	x.healthExplains(api.MirrorRollbackCopy)
 	if took := time.Since(began); took > time.Minute {
 		x.t.Fatalf("the stop has shown after %v", took)
 	}
-	return *got.WayBack
+	return *got.RollbackCopy
 }
 
 func (x *takeover) expectRefusal(action string, params ...string) {
@@ -179,7 +179,7 @@ func TestRollbackKeepsAllPartsOfRecords(t *testing.T) {
 			}
 			x.switchOnSource()
 		}
-		x.awaitOrders("no lag", func(t api.MirrorTopic) bool { return t.WayBack.LagRecords == 0 })
+		x.awaitOrders("no lag", func(t api.MirrorTopic) bool { return t.RollbackCopy.LagRecords == 0 })
 		here, err := x.Read("orders", 0)
 		must(x.t, err)
 		there := x.orders.Partition(0).Records()
@@ -262,7 +262,7 @@ func TestWriteOfSomebodyElseStopsTheRollback(t *testing.T) {
 			x.revert()
 			x.expectOffsetThere(5)
 			got, err := x.topic("orders")
-			if err != nil || got.WayBack.LateRecords != 1 || got.Details[0].LateFrom > 3 {
+			if err != nil || got.RollbackCopy.LateRecords != 1 || got.Details[0].LateFrom > 3 {
 				x.t.Fatalf("after the revert, the topic is %+v, %v", got, err)
 			}
 		})
@@ -289,8 +289,8 @@ func TestStoppedRollbackShowsItsLastWrites(t *testing.T) {
 		if err != nil {
 			x.t.Fatal(err)
 		}
-		if p := got.Details[0]; p.WayBack.CopiedTo != 3 || p.WayBack.SourceEnd != 3 || p.LateFrom != 3 {
-			x.t.Errorf("the rollback is %+v, with late records from %d", p.WayBack, p.LateFrom)
+		if p := got.Details[0]; p.RollbackCopy.CopiedTo != 3 || p.RollbackCopy.SourceEnd != 3 || p.LateFrom != 3 {
+			x.t.Errorf("the rollback is %+v, with late records from %d", p.RollbackCopy, p.LateFrom)
 		}
 		x.do("resume", "topic=orders")
 		x.expectThere("c", "late", "d")
@@ -355,7 +355,7 @@ func TestFaultsOfTheSourceAreNamed(t *testing.T) {
 
 		x.switchOffSource()
 		x.expectRefusal("revert")
-		x.healthExplains(api.MirrorWayBack)
+		x.healthExplains(api.MirrorRollbackCopy)
 		x.switchOnSource()
 		x.awaitHealth()
 
@@ -368,7 +368,7 @@ func TestFaultsOfTheSourceAreNamed(t *testing.T) {
 			x.t.Fatalf("a new topic of the source has got %d records", end)
 		}
 		x.do(keepSource, "topic=orders", "keep_seconds=0")
-		x.awaitStep(api.WayBackEnded)
+		x.awaitStep(api.RollbackCopyEnded)
 		x.awaitHealth()
 		x.expectRefusal("revert")
 	})
@@ -417,7 +417,7 @@ func TestRevertWaitsForTransactionsAndCanBeCancelled(t *testing.T) {
 
 		x.do("revert", "topic=orders", "timeout_seconds=20")
 		x.awaitStep("draining")
-		golden(x.t, "failure", x.awaitStep("copying").WayBack.Failure)
+		golden(x.t, "failure", x.awaitStep("copying").RollbackCopy.Failure)
 		x.writeHere("e")
 
 		x.do("revert", "topic=orders")
@@ -441,7 +441,7 @@ func TestRevertWaitsForTheOffsetsOfGroups(t *testing.T) {
 		x.joinThere(kafkamodel.Classic)
 		x.commitHere(3)
 		x.do("revert", "topic=orders")
-		x.bothExplain(api.MirrorWayBack)
+		x.bothExplain(api.MirrorRollbackCopy)
 		x.writeHere("e") // nothing has stopped yet
 
 		cl := x.Client(kgo.TransactionalID("t"), kgo.TransactionTimeout(10*time.Minute))
@@ -481,7 +481,7 @@ func TestSourceIsClosedWhenTheRollbackEnds(t *testing.T) {
 		x.do(keepSource, "topic=orders", "keep_seconds=300")
 		time.Sleep(200 * time.Second)
 		x.awaitStep("copying")
-		x.awaitStep(api.WayBackEnded)
+		x.awaitStep(api.RollbackCopyEnded)
 		x.awaitClosed()
 		x.writeHere("stays here")
 		time.Sleep(time.Minute)
@@ -524,7 +524,7 @@ func TestSourceThatStaysClosedIsNamed(t *testing.T) {
 			return kafkamodel.Action{DropRequest: alters && !req.ValidateOnly}
 		})
 		x.do(keepSource, "topic=orders", "keep_seconds=86400")
-		x.bothExplain(api.MirrorWayBack)
+		x.bothExplain(api.MirrorRollbackCopy)
 		x.old.Hook(nil)
 		x.writeHere("c")
 		x.expectThere("c")
@@ -541,7 +541,7 @@ func TestRevertWithoutARollbackIsChecked(t *testing.T) {
 		_, err := kadm.NewClient(x.Client()).DeleteRecords(x.t.Context(), kadm.Offsets{"orders": {0: {At: 3}}})
 		must(x.t, err)
 		x.expectRefusal("revert")
-		expectStep(x.t, x.check(), api.StepWayBack, api.CheckNotReady)
+		expectStep(x.t, x.check(), api.StepRollbackCopy, api.CheckNotReady)
 	})
 }
 
@@ -583,7 +583,7 @@ func TestRandomRollback(t *testing.T) {
 				w.heal()
 				if got := x.awaitOrders("an end",
 					func(t api.MirrorTopic) bool { return t.State != "reverting" }); got.State != "reverted" {
-					x.t.Fatalf("the rollback is %+v", got.WayBack)
+					x.t.Fatalf("the rollback is %+v", got.RollbackCopy)
 				}
 				x.expectThere(w.want[2:]...)
 				x.expectOffsetThere(w.read)

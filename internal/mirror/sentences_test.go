@@ -86,8 +86,8 @@ func (s *site) statusExplains() {
 		all = status.Problems
 		for _, t := range status.Topics {
 			all = append(append(all, t.Problem), t.Obstacles...)
-			if t.WayBack != nil {
-				all = append(all, t.WayBack.Problem)
+			if t.RollbackCopy != nil {
+				all = append(all, t.RollbackCopy.Problem)
 			}
 		}
 		for _, g := range status.Groups {

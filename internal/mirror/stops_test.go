@@ -257,7 +257,7 @@ func TestUnreadableBatchStopsTheMirror(t *testing.T) {
 		"checksum": func(p *kafkamodel.Partition) {
 			p.AppendBatch(kafkamodel.Batch{
 				Records: kafkamodel.Parse("x"),
-				Damaged: true,
+				Corrupt: true,
 			})
 		},
 		"magic 1": func(p *kafkamodel.Partition) { p.AppendRaw(kafkamodel.OldMessage(kafkamodel.Parse("x")[0]), 1) },

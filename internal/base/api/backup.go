@@ -93,8 +93,8 @@ type BackupProgress struct {
 	OwnMark time.Time `json:"own_mark,omitzero"`
 }
 
-// DamageReport is the response to the report of a fault in the backup.
-type DamageReport struct {
+// CorruptionReport is the response to the report of a fault in the backup.
+type CorruptionReport struct {
 	// Suspect has the Raft groups whose backups wait for a repair.
 	Suspect []string `json:"suspect_groups"`
 }
@@ -142,17 +142,17 @@ func (d *Drills) Merge(other Drills) {
 	}
 }
 
-// RestorePoints has the times whose state can be restored from the object store.
-type RestorePoints struct {
-	RestorePoints []RestorePointRange `json:"moments"` // the oldest first
+// RecoveryPoints has the times whose state can be restored from the object store.
+type RecoveryPoints struct {
+	RecoveryPoints []RecoveryPointRange `json:"moments"` // the oldest first
 }
 
-// RestorePointRange is a series of restore points that can be restored, at equal distances.
-type RestorePointRange struct {
+// RecoveryPointRange is a series of recovery points that can be restored, at equal distances.
+type RecoveryPointRange struct {
 	From         time.Time `json:"from"`
 	To           time.Time `json:"to"`
-	EverySeconds float64   `json:"every_seconds"` // 0 if it is one restore point
-	// MissingRaftGroups is the highest number of Raft groups that one of the restore points lacks.
+	EverySeconds float64   `json:"every_seconds"` // 0 if it is one recovery point
+	// MissingRaftGroups is the highest number of Raft groups that one of the recovery points lacks.
 	MissingRaftGroups int `json:"missing_groups"`
 }
 

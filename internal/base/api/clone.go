@@ -8,7 +8,7 @@ type CloneRequest struct {
 	Source, Cluster string
 	// As is the name of the new topic; empty: that of the source.
 	As string
-	// At chooses a restore point of the past, and Last the newest backups in the object store. Without both, the source
+	// At chooses a recovery point of the past, and Last the newest backups in the object store. Without both, the source
 	// is uploaded now.
 	At   time.Time
 	Last bool
@@ -97,8 +97,8 @@ type LeftOutGroup struct {
 	Reason string `json:"reason"`
 }
 
-// LastRestorePoint is the value of the parameter at that stands for the newest backups of a topic.
-const LastRestorePoint = "last"
+// LastRecoveryPoint is the value of the parameter at that stands for the newest backups of a topic.
+const LastRecoveryPoint = "last"
 
 // CloneProgress is the progress of a partition whose remote segments are copied from another folder of the store.
 type CloneProgress struct {

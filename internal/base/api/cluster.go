@@ -50,8 +50,8 @@ type Node struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes, and it gets no new ones.
 	Draining bool `json:"draining,omitempty"`
-	// Sickness is nil unless its disk, its network or its process is degraded.
-	Sickness *Sickness `json:"sickness,omitempty"`
+	// Degradation is nil unless its disk, its network or its process is degraded.
+	Degradation *Degradation `json:"sickness,omitempty"`
 	// Cluster is the id of the cluster that a command expects at the node's addresses.
 	Cluster string `json:"-"`
 	// Outside is set if a command has given Admin the host of a further listener, through which it reaches the node.

@@ -111,12 +111,12 @@ type GroupProblem struct {
 // Kinds of a GroupProblem.
 const (
 	DeadLettersWait   = "dead_letters_wait"    // a share group cannot write to its dead-letter topic
-	DeadLettersNoCopy = "dead_letters_no_copy" // dead letters were written without the copy of their record
+	DeadLettersNoCopy = "dead_letters_no_copy" // dead-letter records were written without the copy of their record
 
 	JobsHeldBack = "jobs_held_back" // a leader cannot look for further jobs of a share group
 	JobsRemoved  = "jobs_removed"   // retention or compaction has removed unfinished jobs, or can remove delayed ones
 
-	DeadLettersCompacted = "dead_letters_compacted" // compaction removes letters from a dead-letter topic
+	DeadLettersCompacted = "dead_letters_compacted" // compaction removes dead-letter records from a dead-letter topic
 
 	StreamsNotReady        = "streams_not_ready"        // topics of a Streams group are missing or do not fit
 	StreamsTopologyDiffers = "streams_topology_differs" // a Streams group has refused a member with another topology
@@ -147,8 +147,8 @@ type NodeHealth struct {
 	Draining bool `json:"draining,omitempty"`
 	// Isolated: it runs, but reaches no other node.
 	Isolated bool `json:"isolated,omitempty"`
-	// Sickness is nil unless its disk, its network or its process is degraded.
-	Sickness *Sickness `json:"sickness,omitempty"`
+	// Degradation is nil unless its disk, its network or its process is degraded.
+	Degradation *Degradation `json:"sickness,omitempty"`
 	// Leaders is the number of partitions that the node leads, without internal ones. Replicas is the number of
 	// all its replicas.
 	Leaders  int `json:"leaders"`

@@ -165,8 +165,8 @@ type MirrorTopic struct {
 	Closing bool `json:"closing,omitempty"`
 	// LateRecords counts the source's offsets after the cutover.
 	LateRecords int64 `json:"late_records"`
-	// WayBack is set if new records go to the source, or have done so.
-	WayBack *WayBack `json:"way_back,omitempty"`
+	// RollbackCopy is set if new records go to the source, or have done so.
+	RollbackCopy *RollbackCopy `json:"way_back,omitempty"`
 	// Details has each partition, if the request asks for them.
 	Details []MirrorPartition `json:"details,omitempty"`
 }
@@ -194,15 +194,15 @@ type MirrorPartition struct {
 	Problem         string  `json:"problem,omitempty"`
 	// LateFrom is the source's offset from which on it has late records. Those of a rollback may lie between them.
 	LateFrom int64 `json:"late_from,omitempty"`
-	// WayBack is set while new records go to the source, and after a revert.
-	WayBack *WayBackPartition `json:"way_back,omitempty"`
+	// RollbackCopy is set while new records go to the source, and after a revert.
+	RollbackCopy *RollbackCopyPartition `json:"way_back,omitempty"`
 }
 
-// WayBackEnded is the Step of a rollback that copies nothing any more, although the topic has stayed here.
-const WayBackEnded = "ended"
+// RollbackCopyEnded is the Step of a rollback that copies nothing any more, although the topic has stayed here.
+const RollbackCopyEnded = "ended"
 
-// WayBack describes the copy of a promoted topic's new records to the source.
-type WayBack struct {
+// RollbackCopy describes the copy of a promoted topic's new records to the source.
+type RollbackCopy struct {
 	// Step is "copying", "ended", or one of a revert: "catching up", "draining", "moving groups" and "reverted".
 	Step string `json:"step"`
 	// Until is the time at which it ends, or has ended.
@@ -220,8 +220,8 @@ type WayBack struct {
 	Failure string `json:"failure,omitempty"`
 }
 
-// WayBackPartition is the rollback of a partition as its leader sees it.
-type WayBackPartition struct {
+// RollbackCopyPartition is the rollback of a partition as its leader sees it.
+type RollbackCopyPartition struct {
 	// End is that of the log here. The source has the committed records below CopiedTo, up to its offset SourceEnd.
 	End         int64   `json:"end"`
 	CopiedTo    int64   `json:"copied_to"`
@@ -273,11 +273,11 @@ type MirrorChanged struct {
 
 // Kinds of a MirrorProblem. They are kinds of a Problem, too.
 const (
-	MirrorForwards = "mirror_forwards" // forwarded writes that fail in the source
-	MirrorGroups   = "mirror_groups"   // consumer groups that may skip records, or get none
-	MirrorSource   = "mirror_source"   // permissions and settings in the source
-	MirrorLate     = "mirror_late"     // records that the source has got after the cutover
-	MirrorWayBack  = "mirror_way_back" // records or offsets that do not arrive in the source
+	MirrorForwards     = "mirror_forwards" // forwarded writes that fail in the source
+	MirrorGroups       = "mirror_groups"   // consumer groups that may skip records, or get none
+	MirrorSource       = "mirror_source"   // permissions and settings in the source
+	MirrorLate         = "mirror_late"     // records that the source has got after the cutover
+	MirrorRollbackCopy = "mirror_way_back" // records or offsets that do not arrive in the source
 )
 
 // MirrorProblem is a problem that stops no mirrored topic, as one node knows it.

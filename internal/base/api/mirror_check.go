@@ -4,16 +4,16 @@ import "time"
 
 // The steps of a migration.
 const (
-	StepCopy        = "copy"
-	StepConsumers   = "consumers"
-	StepForward     = "forward"
-	StepPromote     = "promote"
-	StepCloseSource = "close-source"
-	StepWayBack     = "way-back"
+	StepCopy         = "copy"
+	StepConsumers    = "consumers"
+	StepForward      = "forward"
+	StepPromote      = "promote"
+	StepCloseSource  = "close-source"
+	StepRollbackCopy = "way-back"
 )
 
 // MirrorSteps are the steps of a migration in their order.
-var MirrorSteps = []string{StepCopy, StepConsumers, StepForward, StepPromote, StepCloseSource, StepWayBack}
+var MirrorSteps = []string{StepCopy, StepConsumers, StepForward, StepPromote, StepCloseSource, StepRollbackCopy}
 
 // UsualSteps are the steps that every migration has.
 var UsualSteps = []string{StepCopy, StepConsumers, StepPromote}

@@ -16,12 +16,12 @@ const DetailTag = 10_000
 type Queue struct {
 	// Waiting is the number of records that are not finished or delayed, and that no member has.
 	Waiting int64 `json:"waiting"`
-	// InWork is the number of records in flight: members have acquired them.
-	InWork int64 `json:"in_work"`
+	// InFlight is the number of records in flight: members have acquired them.
+	InFlight int64 `json:"in_work"`
 	// Retried is the number of records, waiting, delayed or in flight, of which a delivery attempt has failed.
 	Retried int64 `json:"retried"`
-	// GivenUp is the number of failed records since the last reset: they were rejected or are out of delivery attempts.
-	GivenUp int64 `json:"given_up"`
+	// Failed is the number of failed records since the last reset: they were rejected or are out of delivery attempts.
+	Failed int64 `json:"given_up"`
 	// UnwrittenDeadLetters is the number of those that are not in the dead-letter topic yet.
 	UnwrittenDeadLetters int64 `json:"unwritten_dead_letters"`
 	// OldestSeconds is the age of the first record that waits, is in flight, or is due but behind a delayed record of
@@ -48,9 +48,9 @@ func (q *Queue) Add(other Queue) {
 	add(&q.Waiting, other.Waiting)
 	add(&q.Delayed, other.Delayed)
 	add(&q.DueBehindKey, other.DueBehindKey)
-	add(&q.InWork, other.InWork)
+	add(&q.InFlight, other.InFlight)
 	add(&q.Retried, other.Retried)
-	add(&q.GivenUp, other.GivenUp)
+	add(&q.Failed, other.Failed)
 	add(&q.UnwrittenDeadLetters, other.UnwrittenDeadLetters)
 	if min(q.OldestSeconds, other.OldestSeconds) < 0 {
 		q.OldestSeconds = -1
@@ -90,16 +90,16 @@ type Lock struct {
 
 // The headers of a dead-letter record, in their order. Their values are text. The first six are Kafka's.
 const (
-	LetterHeaderTopic         = "__dlq.errors.topic"
-	LetterHeaderPartition     = "__dlq.errors.partition"
-	LetterHeaderOffset        = "__dlq.errors.offset"
-	LetterHeaderGroup         = "__dlq.errors.group"
-	LetterHeaderDeliveryCount = "__dlq.errors.delivery.count"
-	LetterHeaderMessage       = "__dlq.errors.message"
-	// LetterHeaderOmitted is only there if the original's key and value should be copied, and are not. It has the
+	DeadLetterHeaderTopic         = "__dlq.errors.topic"
+	DeadLetterHeaderPartition     = "__dlq.errors.partition"
+	DeadLetterHeaderOffset        = "__dlq.errors.offset"
+	DeadLetterHeaderGroup         = "__dlq.errors.group"
+	DeadLetterHeaderDeliveryCount = "__dlq.errors.delivery.count"
+	DeadLetterHeaderMessage       = "__dlq.errors.message"
+	// DeadLetterHeaderOmitted is only there if the original's key and value should be copied, and are not. It has the
 	// reason.
-	LetterHeaderOmitted = "__chronik.omitted"
-	// LetterHeaderTopicID has the id of the original's topic in hexadecimal. A new topic of the same name has other
+	DeadLetterHeaderOmitted = "__chronik.omitted"
+	// DeadLetterHeaderTopicID has the id of the original's topic in hexadecimal. A new topic of the same name has other
 	// records.
-	LetterHeaderTopicID = "__chronik.topic.id"
+	DeadLetterHeaderTopicID = "__chronik.topic.id"
 )

@@ -10,16 +10,16 @@ type Replicas struct {
 	Retired  []Replica `json:"retired"`
 	// WithoutQuorum has the Raft groups without a majority, in the view of this node.
 	WithoutQuorum []MissingQuorum `json:"without_quorum"`
-	// Sickness is nil unless the answering node is degraded.
-	Sickness *Sickness `json:"sickness,omitempty"`
+	// Degradation is nil unless the answering node is degraded.
+	Degradation *Degradation `json:"sickness,omitempty"`
 	// Peers are the connections to the other nodes. They are absent up to release 0.7.0.
 	Peers []Peer `json:"peers,omitempty"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the responses of old releases.
 	Disk *Disk `json:"disk,omitempty"`
 	// OpenFiles describes a lack of file descriptors in the last seconds. It is empty if there was none.
 	OpenFiles string `json:"open_files,omitempty"`
-	// Damage describes corrupt data that the node found on its disk recently. It is empty if there was none.
-	Damage string `json:"damage,omitempty"`
+	// Corruption describes corrupt data that the node found on its disk recently. It is empty if there was none.
+	Corruption string `json:"damage,omitempty"`
 	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
 	// Tiers is nil while no partition needs the object store for remote segments.

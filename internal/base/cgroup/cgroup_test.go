@@ -19,7 +19,8 @@ func TestDirs(t *testing.T) {
 		},
 		{
 			"version 1 has a line for each hierarchy", "cpu",
-			"4:memory:/m\n3:cpuset:/s\n2:cpuacct,cpu:/c\n1:name=systemd:/d\n", []string{"", "/c", "/cpu", "/cpu/c"},
+			"4:memory:/m\n3:cpuset:/s\n2:cpuacct,cpu:/c\n1:name=systemd:/d\n",
+			[]string{"", "/c", "/cpu", "/cpu/c"},
 		},
 		{"a name with a colon", "cpu", "0::/a:b", []string{"", "/a:b", "/cpu", "/cpu/a:b"}},
 		{"a group outside of the namespace", "cpu", "0::/../..\n", []string{"", "/cpu"}},

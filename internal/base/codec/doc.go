@@ -14,7 +14,7 @@
 // The first field that does not fit stops the reader. Every later read returns zero, so a loop that follows ends soon,
 // and the error names the first bad field and its byte. The error wraps the decoder's own error value, here ErrCorrupt.
 //
-// A length or a count in damaged bytes can be any number. The reader compares both with the bytes that are
+// A length or a count in corrupt bytes can be any number. The reader compares both with the bytes that are
 // left before it returns them. So a decoder may allocate as much as they require.
 //
 // Numbers are big endian, or varints as in encoding/binary. That package also has the functions that write
@@ -22,6 +22,6 @@
 // and every entry of the log.
 //
 // A format that changes gets a new version. [CheckVersion] refuses a version that this release does not know.
-// [ErrNewer] separates bytes of a newer release from damage, because damage may be repaired by deleting, and
+// [ErrNewer] separates bytes of a newer release from corruption, because corruption may be repaired by deleting, and
 // the data of a newer release must not be deleted.
 package codec

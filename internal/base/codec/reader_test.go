@@ -109,7 +109,7 @@ func TestReaderNamesTheFirstFailure(t *testing.T) {
 	}
 }
 
-func TestNewerVersionIsNotOnlyDamage(t *testing.T) {
+func TestNewerVersionIsNotOnlyCorruption(t *testing.T) {
 	r := NewReader([]byte{3, 1}, errCorrupt)
 	r.Version(2)
 	if err := r.Err(); !errors.Is(err, ErrNewer) || !errors.Is(err, errCorrupt) {

@@ -141,14 +141,14 @@ type Registry struct {
 
 // Cluster is the section cluster.
 type Cluster struct {
-	Name              string
-	Peers             []Peer
-	ReplicationFactor int
-	MinInsyncReplicas int
-	BalanceLeaders    bool
-	BalanceRacks      bool
-	DemoteSickNodes   bool
-	ReplaceAfter      time.Duration // 0: never
+	Name                string
+	Peers               []Peer
+	ReplicationFactor   int
+	MinInsyncReplicas   int
+	BalanceLeaders      bool
+	BalanceRacks        bool
+	DemoteDegradedNodes bool
+	ReplaceAfter        time.Duration // 0: never
 }
 
 // Peer is one of the first nodes of a cluster.
@@ -180,7 +180,7 @@ type Snapshot struct {
 // ObjectStore is the section object_store.
 type ObjectStore struct {
 	URL string
-	// UploadInterval is the time between two restore points. 0: the number of partitions decides.
+	// UploadInterval is the time between two recovery points. 0: the number of partitions decides.
 	UploadInterval time.Duration
 	Keep           time.Duration
 	Grace          time.Duration

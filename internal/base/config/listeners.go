@@ -45,9 +45,9 @@ func (p Protocols) has(one string) bool { return slices.Contains(strings.Split(s
 func parseProtocols(text string) (Protocols, error) {
 	parts := strings.Split(strings.ToLower(text), "+")
 	for i, one := range parts {
-		parts[i] = trimBlanks(one)
+		parts[i] = trimWhitespace(one)
 		if !slices.Contains([]string{"plaintext", "ssl", "sasl_plaintext", "sasl_ssl"}, parts[i]) {
-			return "", fmt.Errorf("%q is none of plaintext, ssl, sasl_plaintext, sasl_ssl", trimBlanks(one))
+			return "", fmt.Errorf("%q is none of plaintext, ssl, sasl_plaintext, sasl_ssl", trimWhitespace(one))
 		}
 	}
 	if len(parts) == 2 && Protocols(parts[0]).TLS() {
@@ -103,7 +103,7 @@ func parseListener(text string) (l Listener, err error) {
 	if !ok || !found || strings.Contains(name, "://") {
 		return l, fmt.Errorf("%q: want name=protocol://host:port", text)
 	}
-	l.Name = strings.ToLower(trimBlanks(name))
+	l.Name = strings.ToLower(trimWhitespace(name))
 	if l.Name == "" || strings.Trim(l.Name, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" {
 		return l, fmt.Errorf("%q: the name may have letters, digits, hyphens, dots and underscores", text)
 	}

@@ -246,7 +246,7 @@ func (d *document) syntax(data []byte, err error) error {
 // expect.
 func syntaxAdvice(line string) string {
 	switch {
-	case strings.ContainsFunc(line, func(r rune) bool { return r > unicode.MaxASCII && trimBlanks(string(r)) == "" }):
+	case strings.ContainsFunc(line, func(r rune) bool { return r > unicode.MaxASCII && trimWhitespace(string(r)) == "" }):
 		return "the line has a non-ASCII space, as in text copied from a web page: type the spaces again"
 	case strings.ContainsAny(line, "“”„‘’«»"):
 		return `the line has typographic quotes: type " instead`

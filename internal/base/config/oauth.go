@@ -19,7 +19,7 @@ func (o OAuth) Issuers() []TokenIssuer {
 	all := []TokenIssuer{{o.Issuer, o.Keys}}
 	for _, entry := range o.OtherIssuers {
 		name, keys, _ := strings.Cut(entry, "=")
-		all = append(all, TokenIssuer{trimBlanks(name), trimBlanks(keys)})
+		all = append(all, TokenIssuer{trimWhitespace(name), trimWhitespace(keys)})
 	}
 	return all
 }

@@ -229,7 +229,7 @@ var settings = slices.Concat([]setting{
 	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node hands over its leaderships while it is "+
 		"degraded: while its disk, its network or its process is much worse than those of the others. If not, "+
 		"`chronik health` only reports it. The node then also counts no outages of a flapping peer.",
-		func(c *Config) *bool { return &c.Cluster.DemoteSickNodes }),
+		func(c *Config) *bool { return &c.Cluster.DemoteDegradedNodes }),
 	durationSetting("cluster.replace_after", "0s", 0, maxDuration, "The time after which the cluster gives the "+
 		"replicas of a node that is down to other nodes, for example `30m`. It is at least 10s, because a restart "+
 		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are down."+

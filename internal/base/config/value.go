@@ -14,14 +14,14 @@ import (
 func List(text string) []string {
 	parts := strings.Split(strings.NewReplacer(";", ",", "\n", ",").Replace(text), ",")
 	for i := range parts {
-		parts[i] = trimBlanks(parts[i])
+		parts[i] = trimWhitespace(parts[i])
 	}
 	return parts
 }
 
-// trimBlanks removes white space at both ends, also spaces without width and those that do not break, as texts from
+// trimWhitespace removes white space at both ends, also spaces without width and those that do not break, as texts from
 // web pages and word processors have.
-func trimBlanks(text string) string {
+func trimWhitespace(text string) string {
 	return strings.TrimFunc(text, func(r rune) bool {
 		return unicode.IsSpace(r) || strings.ContainsRune("\u200b\u2060\ufeff", r)
 	})
@@ -33,12 +33,12 @@ var quotes = map[rune]string{'"': `"`, '\'': "'", '“': "”", '„': "“”",
 // Plain removes blanks around a value and a pair of quotes. 'docker run --env-file' passes the quotes of the file on,
 // while a shell, systemd and compose remove them.
 func Plain(text string) (string, error) {
-	text = trimBlanks(text)
+	text = trimWhitespace(text)
 	open, n := utf8.DecodeRuneInString(text)
 	end, m := utf8.DecodeLastRuneInString(text)
 	switch {
 	case quotes[open] != "" && len(text) >= n+m && strings.ContainsRune(quotes[open], end):
-		return trimBlanks(text[n : len(text)-m]), nil
+		return trimWhitespace(text[n : len(text)-m]), nil
 	case quotes[open] != "" || (strings.ContainsRune(`"”’»`, end) && m > 0):
 		// without the text, which may be a URL with a password
 		return "", errors.New("there is a quote at one end only")

@@ -8,7 +8,7 @@ import (
 	"chronik/internal/base/hint"
 )
 
-// Warnings returns mistakes that do not prevent a start, because there are rare setups in which the values are right.
+// Warnings returns errors that do not prevent a start, because there are rare setups in which the values are right.
 // Each has advice.
 func (c *Config) Warnings() []*hint.Error {
 	all := slices.Concat(c.ignored, c.OAuth.SkippedChecks())

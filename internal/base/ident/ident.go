@@ -31,7 +31,7 @@ const MetaRaftGroup RaftGroupID = 1
 // the raftlog's creation records and in the manifests of archived snapshots.
 type RaftGroupKind uint8
 
-// Kinds of Raft groups. A replica whose creation record is damaged has kind 0.
+// Kinds of Raft groups. A replica whose creation record is corrupt has kind 0.
 const (
 	KindMetadata  RaftGroupKind = 1 // the metadata group
 	KindPartition RaftGroupKind = 2 // a partition of a topic

@@ -65,34 +65,34 @@ func (s OffsetSet) FirstMissing() int64 {
 	return s[0].End
 }
 
-// LetterID is the position of a record in a dead-letter topic.
-type LetterID struct {
+// DeadLetterID is the position of a record in a dead-letter topic.
+type DeadLetterID struct {
 	Partition int32
 	Offset    int64
 }
 
 // String returns the id as users write it, such as 0:17.
-func (id LetterID) String() string { return fmt.Sprintf("%d:%d", id.Partition, id.Offset) }
+func (id DeadLetterID) String() string { return fmt.Sprintf("%d:%d", id.Partition, id.Offset) }
 
-// LetterSet has offsets of a dead-letter topic, by partition.
-type LetterSet map[int32]OffsetSet
+// DeadLetterSet has offsets of a dead-letter topic, by partition.
+type DeadLetterSet map[int32]OffsetSet
 
 // Has reports whether a record is in the set.
-func (s LetterSet) Has(id LetterID) bool { return s[id.Partition].Has(id.Offset) }
+func (s DeadLetterSet) Has(id DeadLetterID) bool { return s[id.Partition].Has(id.Offset) }
 
 // Add adds a record.
-func (s LetterSet) Add(id LetterID) { s.AddRange(id.Partition, id.Offset, id.Offset+1) }
+func (s DeadLetterSet) Add(id DeadLetterID) { s.AddRange(id.Partition, id.Offset, id.Offset+1) }
 
 // AddRange adds the offsets from first to the one before end. It lists the partition even if the range is empty.
-func (s LetterSet) AddRange(partition int32, first, end int64) {
+func (s DeadLetterSet) AddRange(partition int32, first, end int64) {
 	offsets := s[partition]
 	offsets.Add(first, end)
 	s[partition] = offsets
 }
 
 // Clone returns a set that shares no memory with s.
-func (s LetterSet) Clone() LetterSet {
-	clone := LetterSet{}
+func (s DeadLetterSet) Clone() DeadLetterSet {
+	clone := DeadLetterSet{}
 	for partition, offsets := range s {
 		clone[partition] = slices.Clone(offsets)
 	}

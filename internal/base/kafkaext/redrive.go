@@ -79,7 +79,7 @@ func (r *RedriveResponse) fields(c *coder) {
 	c.flag(&r.More)
 }
 
-// RedriveResult says what has become of a dead-letter record. adminapi.RetriedLetter explains the fields.
+// RedriveResult says what has become of a dead-letter record. adminapi.RetriedDeadLetter explains the fields.
 type RedriveResult struct {
 	ID                   string
 	TimeMillis           int64

@@ -35,7 +35,7 @@ func TestReader(t *testing.T) {
 		{"UTF-32 or binary", Auto, "\xff\xfe\x00\x00a\x00\x00\x00", "\xff\xfe\x00\x00a\x00\x00\x00", false},
 		{"binary with the bytes of a mark", Auto, "\xff\xfe\x01\xdc\x02\xdc", "\xff\xfe\x01\xdc\x02\xdc", false},
 		{"binary with an odd length", Auto, "\xff\xfeabc", "\xff\xfeabc", false},
-		{"damaged later", Auto, "\xff\xfe" + utf16le(long) + "\x00\xdc", long, true},
+		{"corrupt later", Auto, "\xff\xfe" + utf16le(long) + "\x00\xdc", long, true},
 		{"cut", Auto, "\xff\xfe" + utf16le(long) + "x", long, true},
 		{"UTF-16 without a mark", UTF16LE, utf16le("ab"), "ab", false},
 		{"Windows-1252", Windows1252, "Z\xfcrich \x80 5", "Zürich € 5", false},

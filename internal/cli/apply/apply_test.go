@@ -285,7 +285,7 @@ func avro(fields string) string { return "{type: record, name: A, fields: [" + f
 
 const fieldA, fieldB = "{name: a, type: int}", "{name: b, type: int}"
 
-func TestAMistakeChangesNothing(t *testing.T) {
+func TestAnErrorChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, 1, nil)
 	s.apply("topics: {old: {partitions: 2}}\nschemas: {a: &a {schema: "+avro(fieldA)+"}, b: *a, c: *a}", "")

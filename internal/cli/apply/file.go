@@ -72,7 +72,7 @@ type fileReader struct {
 	seen map[string]int
 }
 
-// Read reads a file with its schemas and sample records. The path - is standard input. An error lists all mistakes.
+// Read reads a file with its schemas and sample records. The path - is standard input. An error lists all errors.
 func Read(path string) (*File, error) { return read(os.Stdin, path, true) }
 
 func read(in io.Reader, path string, samples bool) (*File, error) {
@@ -108,7 +108,7 @@ func readFile(in io.Reader, path string) ([]byte, error) {
 func parse(path string, data []byte, samples bool, open func(string) ([]byte, error)) (*File, error) {
 	f := &File{path: path, lines: map[string]int{}, settings: map[string]string{}}
 	r := &fileReader{File: f, open: open, samples: samples, seen: map[string]int{}}
-	r.mistakes.path = path
+	r.inputErrors.path = path
 	var tops []*yaml.Node
 	tops, f.closed = r.documents(data)
 	for _, top := range tops {
@@ -172,7 +172,7 @@ func (r *fileReader) named(part pair, read func(pair)) {
 	}
 }
 
-// once adds a mistake if the file has named a thing before.
+// once adds an error if the file has named a thing before.
 func (r *fileReader) once(line int, thing string) {
 	if first, ok := r.seen[thing]; ok {
 		r.add(line, "%s is there twice: first in line %d", thing, first)

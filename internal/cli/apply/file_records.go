@@ -91,7 +91,7 @@ func (r *fileReader) headers(n *yaml.Node) json.RawMessage {
 	return fmt.Appendf(nil, "[%s]", bytes.Join(all, []byte(",")))
 }
 
-// recordFile reads a file of JSON with records or only with their values, up to its first mistake.
+// recordFile reads a file of JSON with records or only with their values, up to its first error.
 func (r *fileReader) recordFile(line int, name string, onlyValues bool) (all []sample) {
 	data, err := r.open(name)
 	if !r.check(line, err) {

@@ -71,7 +71,7 @@ func (r *fileReader) subject(p pair) {
 	r.subjects = append(r.subjects, s)
 }
 
-// version reads one schema. After a mistake, it has no text.
+// version reads one schema. After an error, it has no text.
 func (r *fileReader) version(s *subject, line int, f map[string]*yaml.Node) *version {
 	v, before := &version{line: line}, len(r.list)
 	name, inline := r.text(f["file"], "file"), f["schema"]
@@ -97,7 +97,7 @@ func (r *fileReader) version(s *subject, line int, f map[string]*yaml.Node) *ver
 	for _, p := range r.pairs(f["references"], "references") {
 		place, err := schemacli.ParsePlace(r.text(p.value, "the reference "+p.name))
 		r.check(p.key.Line, err)
-		v.References = append(v.References, schemaclient.Reference{Name: p.name, Place: place})
+		v.References = append(v.References, schemaclient.Reference{Name: p.name, SubjectVersion: place})
 	}
 	if len(r.list) > before {
 		v.Text, v.References = "", nil
@@ -126,7 +126,7 @@ func newFinder(f *File, registry *schemaclient.Client) *finder {
 }
 
 // inFile returns the version of the file at a place, or nil.
-func (f *finder) inFile(p schemaclient.Place) *version {
+func (f *finder) inFile(p schemaclient.SubjectVersion) *version {
 	if p.Version > firstInFile {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (f *finder) inFile(p schemaclient.Place) *version {
 }
 
 // ByVersion implements schemaclient.VersionFinder.
-func (f *finder) ByVersion(ctx context.Context, p schemaclient.Place) (*schemaclient.Schema, error) {
+func (f *finder) ByVersion(ctx context.Context, p schemaclient.SubjectVersion) (*schemaclient.Schema, error) {
 	switch v := f.inFile(p); {
 	case v != nil && v.Text != "":
 		return &v.Schema, nil

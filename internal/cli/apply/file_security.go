@@ -139,7 +139,7 @@ func (r *fileReader) quota(n *yaml.Node) {
 	}
 }
 
-// doubtAbout says why an ACL may have no effect, or returns "". It is no mistake, because an export may have it.
+// doubtAbout says why an ACL may have no effect, or returns "". It is not an error, because an export may have it.
 func doubtAbout(a *acl.ACL) string {
 	switch {
 	case a.Operation != acl.All && !slices.Contains(acl.Operations(a.Resource), a.Operation):

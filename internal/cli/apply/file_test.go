@@ -53,7 +53,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestMistakesHaveLineAndCause(t *testing.T) {
+func TestErrorsHaveLineAndCause(t *testing.T) {
 	const setting, record = "topics:\n  a:\n    settings:\n      ", "topics:\n  a:\n    records:\n      - "
 	bomb := "x-0: &a0 [x, x]\n"
 	for i := range 60 {

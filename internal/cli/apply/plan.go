@@ -141,10 +141,10 @@ type target struct {
 // plan has the steps that make a cluster equal to a file.
 type plan struct {
 	*target
-	file     *File
-	mistakes mistakes
-	steps    []step
-	notes    []string
+	file        *File
+	inputErrors inputErrors
+	steps       []step
+	notes       []string
 	// extra has the things that the file lacks, by their kinds for --prune.
 	extra map[string][]string
 	// users are those of the new ACLs and quotas.
@@ -159,7 +159,7 @@ type plan struct {
 
 // newPlan compares a file with a cluster, and lets the cluster check all steps. It changes nothing.
 func newPlan(ctx context.Context, f *File, to *target) (*plan, error) {
-	p := &plan{target: to, file: f, mistakes: mistakes{path: f.path}, extra: map[string][]string{}}
+	p := &plan{target: to, file: f, inputErrors: inputErrors{path: f.path}, extra: map[string][]string{}}
 	for _, part := range []struct {
 		key  string
 		plan func(context.Context) error
@@ -183,11 +183,11 @@ func newPlan(ctx context.Context, f *File, to *target) (*plan, error) {
 			return nil, err
 		}
 		for _, c := range s.changes {
-			p.mistakes.check(c.line, refused[c.Name])
+			p.inputErrors.check(c.line, refused[c.Name])
 		}
 	}
 	p.explainExtra()
-	return p, p.mistakes.err()
+	return p, p.inputErrors.err()
 }
 
 // isRefusal reports whether the cluster has answered that it does not carry out a request.
@@ -200,10 +200,10 @@ func isRefusal(err error) bool {
 	return status >= http.StatusBadRequest && status < http.StatusInternalServerError
 }
 
-// refusal adds a refusal to the mistakes. It returns all other errors.
+// refusal adds a refusal to the errors. It returns all other errors.
 func (p *plan) refusal(line int, err error) error {
 	if isRefusal(err) {
-		p.mistakes.check(line, err)
+		p.inputErrors.check(line, err)
 		return nil
 	}
 	return err
@@ -228,7 +228,7 @@ func (p *plan) explainExtra() {
 		case !slices.Contains(p.prune, kind):
 			p.note("not in the file, and kept without --prune=%s: %s", kind, ui.SomeOf(things))
 		case !p.file.closed:
-			p.mistakes.add(0, "--prune would remove %s; to show that the file is not cut off, end it with a line of "+
+			p.inputErrors.add(0, "--prune would remove %s; to show that the file is not cut off, end it with a line of "+
 				"three dots: %s", ui.SomeOf(things), endMarker)
 		}
 	}

@@ -59,7 +59,7 @@ func (p *plan) planRecords(ctx context.Context) error {
 	return nil
 }
 
-// checkRecords adds a mistake for the first record that the topic or its consumers would not accept.
+// checkRecords adds an error for the first record that the topic or its consumers would not accept.
 func (p *plan) checkRecords(ctx context.Context, t *topic) error {
 	client, err := p.registryFor(ctx, t)
 	if err != nil {
@@ -77,7 +77,7 @@ func (p *plan) checkRecords(ctx context.Context, t *topic) error {
 		switch {
 		case errors.Is(err, api.ErrInput), errors.Is(err, api.ErrConflict):
 			problem = fmt.Sprintf("%v; with 'plain_records: true', the topic takes records without a schema", err)
-		case err != nil && len(p.mistakes.list) > 0: // one of them is about the schema
+		case err != nil && len(p.inputErrors.list) > 0: // one of them is about the schema
 			return nil
 		case err != nil:
 			return err
@@ -85,7 +85,7 @@ func (p *plan) checkRecords(ctx context.Context, t *topic) error {
 			problem = p.values[t.Name].refuses(record, t.Name)
 		}
 		if problem != "" {
-			p.mistakes.add(s.line, "%s%s", s.origin, problem)
+			p.inputErrors.add(s.line, "%s%s", s.origin, problem)
 			break
 		}
 	}
@@ -114,14 +114,14 @@ func (p *plan) registryFor(ctx context.Context, t *topic) (*schemaclient.Client,
 type plannedSchemas struct{ *finder }
 
 // ByVersion implements schemaclient.Finder.
-func (f plannedSchemas) ByVersion(ctx context.Context, p schemaclient.Place) (*schemaclient.Schema, error) {
+func (f plannedSchemas) ByVersion(ctx context.Context, p schemaclient.SubjectVersion) (*schemaclient.Schema, error) {
 	s := f.subjects[p.Subject]
 	if p.Version != schemaclient.Latest || s == nil || len(s.versions) == 0 {
 		return f.finder.ByVersion(ctx, p)
 	}
 	last := s.versions[len(s.versions)-1]
 	if last.number > 0 {
-		return f.registry.ByVersion(ctx, schemaclient.Place{Subject: p.Subject, Version: last.number})
+		return f.registry.ByVersion(ctx, schemaclient.SubjectVersion{Subject: p.Subject, Version: last.number})
 	}
 	planned := last.Schema // It has no id yet, so it only serves the check.
 	planned.Subject, planned.Version = p.Subject, 0

@@ -34,7 +34,7 @@ func (t *topicPlan) checkRoom(ctx context.Context) error {
 	}
 	const free = "cluster.free_replicas" // older releases have no limit
 	if now.Node[free] != "" && replicas > number(free) {
-		t.mistakes.add(t.file.lines["topics"], "the topics need %d more replicas, and the limits of the nodes "+
+		t.inputErrors.add(t.file.lines["topics"], "the topics need %d more replicas, and the limits of the nodes "+
 			"leave capacity for %d: delete topics, add nodes or memory, or set node.max_replicas",
 			replicas, number(free))
 	}

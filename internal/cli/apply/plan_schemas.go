@@ -18,10 +18,10 @@ import (
 type subjectPlan struct {
 	*subject
 	*finder
-	dry      *schemaclient.Client // nil if the registry has no dry runs
-	steps    []step
-	mistakes mistakes
-	notes    []string
+	dry         *schemaclient.Client // nil if the registry has no dry runs
+	steps       []step
+	inputErrors inputErrors
+	notes       []string
 }
 
 func (p *plan) planSchemas(ctx context.Context) error {
@@ -44,13 +44,13 @@ func (p *plan) planSchemas(ctx context.Context) error {
 			s := plans[i]
 			err := s.plan(ctx)
 			if isRefusal(err) {
-				s.mistakes.add(s.line, "%s: %v", s.newChange().title(), err)
+				s.inputErrors.add(s.line, "%s: %v", s.newChange().title(), err)
 				return nil
 			}
 			return err
 		})
 		for _, s := range plans {
-			p.steps, p.mistakes.list = append(p.steps, s.steps...), append(p.mistakes.list, s.mistakes.list...)
+			p.steps, p.inputErrors.list = append(p.steps, s.steps...), append(p.inputErrors.list, s.inputErrors.list...)
 			for _, text := range s.notes {
 				p.note("%s", text)
 			}
@@ -83,7 +83,7 @@ func (s *subjectPlan) plan(ctx context.Context) error {
 	}
 	wanted, history := cmp.Or(s.level, own), ""
 	if len(missing) > 0 {
-		if err := s.checkWritable(ctx); err != nil || len(s.mistakes.list) > 0 {
+		if err := s.checkWritable(ctx); err != nil || len(s.inputErrors.list) > 0 {
 			return err
 		}
 		if history, err = s.checkVersions(ctx, own, numbers, missing); err != nil {
@@ -95,7 +95,7 @@ func (s *subjectPlan) plan(ctx context.Context) error {
 	for i, v := range missing {
 		c := &change{Action: actionCreate, Kind: "schema", Name: s.name, line: v.line}
 		c.set("format", strings.ToLower(string(v.Type)))
-		if len(numbers) > 0 && len(s.mistakes.list) == 0 {
+		if len(numbers) > 0 && len(s.inputErrors.list) == 0 {
 			if err := s.describe(ctx, c, v, numbers, missing[:i]); err != nil {
 				return err
 			}
@@ -168,7 +168,7 @@ func (s *subjectPlan) levels(ctx context.Context, own string) (now, then string,
 	return now, cmp.Or(s.level, own, inherited, now), err
 }
 
-// checkVersions adds a mistake for each missing version that the registry would refuse. The listed versions of a new
+// checkVersions adds an error for each missing version that the registry would refuse. The listed versions of a new
 // subject are its history, which may have had another level. So it only returns the first conflict among them.
 func (s *subjectPlan) checkVersions(ctx context.Context, own string, numbers []int32, missing []*version) (
 	history string, err error,
@@ -195,18 +195,18 @@ func (s *subjectPlan) checkVersions(ctx context.Context, own string, numbers []i
 			history = cmp.Or(history,
 				fmt.Sprintf("the versions do not fit compatibility level %s: %s", level, reasons[0]))
 		default:
-			s.mistakes.add(v.line, "subject %s does not accept the schema at compatibility level %s: %s", s.name, level,
+			s.inputErrors.add(v.line, "subject %s does not accept the schema at compatibility level %s: %s", s.name, level,
 				schemaclient.Printable(strings.Join(reasons, "; ")))
 		}
 	}
 	return history, nil
 }
 
-// checkWritable adds a mistake if the mode or the user's permissions do not allow a new version.
+// checkWritable adds an error if the mode or the user's permissions do not allow a new version.
 func (s *subjectPlan) checkWritable(ctx context.Context) error {
 	mode, err := s.registry.InForce(ctx, schemaclient.Mode, s.name)
 	if err == nil && mode != "READWRITE" {
-		s.mistakes.add(s.line, "subject %s is in the mode %s; 'chronik schema mode' changes it", s.name, mode)
+		s.inputErrors.add(s.line, "subject %s is in the mode %s; 'chronik schema mode' changes it", s.name, mode)
 	}
 	if err != nil || s.dry == nil {
 		return err
@@ -225,13 +225,13 @@ func (s *subjectPlan) conflicts(ctx context.Context, v *version, level string, n
 ) {
 	for _, ref := range v.References {
 		if to := s.inFile(ref.Target(s.name)); to != nil && to.number == leftOut {
-			s.mistakes.add(v.line, "the reference %s names a version that its subject lacks, although it has a later "+
+			s.inputErrors.add(v.line, "the reference %s names a version that its subject lacks, although it has a later "+
 				"one", ref.Name)
 		}
 	}
 	parsed, err := schemaclient.Load(ctx, s.finder, &v.Schema)
 	if err != nil {
-		s.mistakes.add(v.line, "subject %s: %v", s.name, err)
+		s.inputErrors.add(v.line, "subject %s: %v", s.name, err)
 		return nil, nil
 	}
 	earlier := slices.Clone(numbers)
@@ -246,7 +246,7 @@ func (s *subjectPlan) conflicts(ctx context.Context, v *version, level string, n
 		earlier = earlier[max(0, len(earlier)-1):]
 	}
 	for _, number := range earlier {
-		other, err := s.ByVersion(ctx, schemaclient.Place{Subject: s.name, Version: number})
+		other, err := s.ByVersion(ctx, schemaclient.SubjectVersion{Subject: s.name, Version: number})
 		if err != nil {
 			return nil, err
 		}

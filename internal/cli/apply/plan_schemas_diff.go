@@ -16,7 +16,7 @@ import (
 // describe adds to a change how a new version differs from the one before it. before are the earlier new versions.
 func (s *subjectPlan) describe(ctx context.Context, c *change, v *version, numbers []int32, before []*version) error {
 	latest := numbers[len(numbers)-1]
-	old, err1 := s.ByVersion(ctx, schemaclient.Place{Subject: s.name, Version: latest})
+	old, err1 := s.ByVersion(ctx, schemaclient.SubjectVersion{Subject: s.name, Version: latest})
 	now, err2 := s.registry.InForce(ctx, schemaclient.Level, s.name)
 	if err := cmp.Or(err1, err2); err != nil {
 		return err

@@ -208,7 +208,7 @@ func (p *plan) deleteACLs(ctx context.Context, acls []acl.ACL, dryRun bool) (ope
 	return nil, err
 }
 
-// checkLockOut adds a mistake if the user of this command may lose the permission to read or change ACLs. The user's
+// checkLockOut adds an error if the user of this command may lose the permission to read or change ACLs. The user's
 // address is not known here, so each one that an ACL names counts. Without the user's name, each user and each
 // group counts.
 func (p *plan) checkLockOut(ctx context.Context, before, after []acl.ACL) error {
@@ -225,7 +225,7 @@ func (p *plan) checkLockOut(ctx context.Context, before, after []acl.ACL) error 
 			q := acl.Question{Principal: who, Host: host, Operation: op, Resource: acl.Cluster, Name: acl.ClusterName}
 			mine := p.user != "" || op == acl.Alter
 			if mine && a.Resource == acl.Cluster && now.Decide(q).Allowed && !then.Decide(q).Allowed {
-				p.mistakes.add(p.file.lines["acls"], "%s", lockOutText(p.user, q))
+				p.inputErrors.add(p.file.lines["acls"], "%s", lockOutText(p.user, q))
 				return nil
 			}
 		}

@@ -179,7 +179,7 @@ func (t *topicPlan) compareAll(ctx context.Context) error {
 	for i, want := range wanted {
 		if line, now := t.file.topics[i].line, layers[want.Name]; now == nil {
 			t.create(line, want)
-		} else if t.mistakes.check(line, now.Err) {
+		} else if t.inputErrors.check(line, now.Err) {
 			t.compareTopic(line, want, now)
 		}
 	}
@@ -242,7 +242,7 @@ func (t *topicPlan) create(line int, want operate.NewTopic) {
 	values := valuesOf(t.node, t.defaults, want.Settings)
 	t.values[want.Name] = limits{want.Partitions, values}
 	// The cluster checks the topic only against its present settings.
-	if t.defaults != nil && !t.mistakes.check(line, values.CheckTiers()) {
+	if t.defaults != nil && !t.inputErrors.check(line, values.CheckTiers()) {
 		return
 	}
 	t.created.add(c, want, max(want.Partitions, 1))
@@ -263,20 +263,20 @@ func (t *topicPlan) compareTopic(line int, want operate.NewTopic, now *operate.S
 	t.settings[want.Name] = operate.SettingsChange{Before: valuesOf(now.Node, now.Cluster, now.Own), After: after}
 	c.Warnings = t.settings[want.Name].Losses()
 	switch {
-	case len(a.Values) == 0 || !t.mistakes.check(line, after.CheckTiers()):
+	case len(a.Values) == 0 || !t.inputErrors.check(line, after.CheckTiers()):
 	case len(losses(after, valuesOf(now.Node, now.Cluster, next))) == 0:
 		t.early.add(c, a, 0)
 	default:
 		t.late.add(c, a, 0)
 	}
 	if want.Replicas != 0 && want.Replicas != have.ReplicationFactor {
-		t.mistakes.add(line, "topic %s has %s, and apply does not move data; 'chronik topic alter %s "+
+		t.inputErrors.add(line, "topic %s has %s, and apply does not move data; 'chronik topic alter %s "+
 			"--replication-factor %d' does", want.Name, ui.Counted(have.ReplicationFactor, "replica"), want.Name,
 			want.Replicas)
 	}
 	switch more := cmp.Or(want.Partitions, have.Partitions) - have.Partitions; {
 	case more < 0:
-		t.mistakes.add(line, "topic %s has %d partitions, and their number cannot be lowered to %d", want.Name,
+		t.inputErrors.add(line, "topic %s has %d partitions, and their number cannot be lowered to %d", want.Name,
 			have.Partitions, want.Partitions)
 	case more > 0:
 		t.grown.add(&change{
@@ -372,7 +372,7 @@ func (p *plan) planGroups(ctx context.Context) error {
 	settings := map[string]operate.GroupChange{}
 	for _, g := range groups {
 		c := &change{Action: actionChange, Kind: "group", Name: g.name, line: g.line}
-		if !p.mistakes.check(g.line, layers[g.name].Err) {
+		if !p.inputErrors.check(g.line, layers[g.name].Err) {
 			continue
 		}
 		if a, next := p.compareSettings(c, groupSettings, layers[g.name].Own, g.settings); len(a.Values) > 0 {

@@ -23,32 +23,32 @@ import (
 	"chronik/internal/client/kafkaerr"
 )
 
-// mistakes collects what is wrong with a file.
-type mistakes struct {
+// inputErrors collects what is wrong with a file.
+type inputErrors struct {
 	path string
-	list []mistake
+	list []inputError
 }
 
-type mistake struct {
+type inputError struct {
 	line int // 0: no line has the cause
 	text string
 }
 
-func (m *mistakes) add(line int, format string, args ...any) {
-	m.list = append(m.list, mistake{line, fmt.Sprintf(format, args...)})
+func (m *inputErrors) add(line int, format string, args ...any) {
+	m.list = append(m.list, inputError{line, fmt.Sprintf(format, args...)})
 }
 
 // check adds err with its advice, unless it is nil. It reports whether err is nil.
-func (m *mistakes) check(line int, err error) bool {
+func (m *inputErrors) check(line int, err error) bool {
 	if err != nil {
 		m.add(line, "%s", strings.TrimSuffix(kafkaerr.Text(err)+"; "+hint.Of(err), "; "))
 	}
 	return err == nil
 }
 
-// err returns an error that lists the mistakes by line, or nil.
-func (m *mistakes) err() error {
-	slices.SortStableFunc(m.list, func(a, b mistake) int { return a.line - b.line })
+// err returns an error that lists the errors by line, or nil.
+func (m *inputErrors) err() error {
+	slices.SortStableFunc(m.list, func(a, b inputError) int { return a.line - b.line })
 	var lines []string
 	for _, one := range slices.Compact(m.list) {
 		place := m.path + ui.Either(one.line > 0, ":"+strconv.Itoa(one.line), "")
@@ -61,10 +61,10 @@ func (m *mistakes) err() error {
 		ui.Counted(len(lines), "error"), strings.Join(lines, "\n")))
 }
 
-// reader reads the nodes of YAML. After a mistake, a method returns a zero value, so that the others are found, too.
+// reader reads the nodes of YAML. After an error, a method returns a zero value, so that the others are found, too.
 // It takes each scalar as it is written: YAML's types would make a number of the name 007.
 type reader struct {
-	mistakes
+	inputErrors
 	// room is what aliases may still expand to, in bytes.
 	room int
 }

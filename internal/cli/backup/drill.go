@@ -119,7 +119,7 @@ func (d *drillCommand) readFlags(c *cobra.Command) (err error) {
 	case c.Flags().Changed("at") && c.Flags().Changed("max-age"):
 		return ui.Usagef("--max-age is for the newest backup, and --at chooses another one")
 	case c.Flags().Changed("at"):
-		if d.opt.At, err = ui.RestorePointOfAt(d.at, time.Now()); err != nil {
+		if d.opt.At, err = ui.RecoveryPointOfAt(d.at, time.Now()); err != nil {
 			return err
 		}
 	}

@@ -138,7 +138,7 @@ func readContent(ctx context.Context, s *snapshot.StoreFlags, args []string) (*c
 	for _, t := range topics {
 		out.Topics = append(out.Topics, listedTopic{t.Name, t.ID, t.Partitions, t.Records(), t.Newest(), !exists(t)})
 	}
-	points, err := folder.RestorePoints(ctx)
+	points, err := folder.RecoveryPoints(ctx)
 	if err != nil {
 		return nil, err
 	}

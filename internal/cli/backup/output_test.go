@@ -26,7 +26,7 @@ func TestStatusFailsUnlessTheBackupIsCompleteAndItsLastDrillGood(t *testing.T) {
 		"no backup":      {api.BackupNone, api.Drills{}, false},
 		"at risk":        {api.BackupAtRisk, api.Drills{}, false},
 		"a good drill":   {api.BackupComplete, api.Drills{LastGood: now, LastFailed: early}, true},
-		"a failed drill": {api.BackupComplete, api.Drills{LastGood: early, LastFailed: now, Problem: "damage"}, false},
+		"a failed drill": {api.BackupComplete, api.Drills{LastGood: early, LastFailed: now, Problem: "corruption"}, false},
 	} {
 		s := status{BackupState: api.BackupState{State: c.state, CompleteUpTo: now, Drills: c.drills}}
 		if err := s.verdict(); (err == nil) != c.good {
@@ -41,7 +41,7 @@ func TestVerifySumsUpATopic(t *testing.T) {
 	orders, rest := verifiedTopic{Topic: "orders"}, verifiedTopic{}
 	orders.add([]snapshot.Verified{
 		{RaftGroupID: 5, Bytes: 1, RemoteBytes: 2},
-		{RaftGroupID: 5, Bytes: 100, Errors: []string{"damage"}},
+		{RaftGroupID: 5, Bytes: 100, Errors: []string{"corruption"}},
 		{RaftGroupID: 6, Bytes: 4},
 	})
 	if orders.Good || orders.Bytes != 7 || len(orders.Errors) != 1 {
@@ -58,7 +58,7 @@ func TestARestoreNamesLostPartitions(t *testing.T) {
 	var out strings.Builder
 	printRestoredTopics(&out, nil, &restore.Report{RaftGroups: []restore.RaftGroup{
 		{Topic: "orders", Outcome: restore.Kept, LogStart: 2, NextOffset: 9},
-		{Topic: "orders", Partition: 1, Outcome: restore.Damaged, Notes: []string{"damage"}},
+		{Topic: "orders", Partition: 1, Outcome: restore.Corrupt, Notes: []string{"corruption"}},
 	}})
 	testkit.Golden(t, "output", out.String())
 }

@@ -74,13 +74,13 @@ func (f *restoreFlags) request(c *cobra.Command, args []string) (adminapi.Reques
 		return nil, ui.Usagef("a topic excludes --from: the nodes restore it from their own object store, in which " +
 			"--cluster chooses another cluster")
 	}
-	at := api.LastRestorePoint
+	at := api.LastRecoveryPoint
 	if c.Flags().Changed("at") && f.at != at {
-		t, err := ui.RestorePointOfAt(f.at, time.Now())
+		t, err := ui.RecoveryPointOfAt(f.at, time.Now())
 		if err != nil {
 			return nil, err
 		}
-		at = layout.RestorePointText(t)
+		at = layout.RecoveryPointText(t)
 	}
 	return adminapi.RestoreTopicExactly{At: at, TopicRestore: adminapi.TopicRestore{
 		Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry,
@@ -173,7 +173,7 @@ func awaitRecords(ctx context.Context, cl *api.Cluster, got *api.Cloned, w io.Wr
 	return hint.With(ui.ErrInterrupted, "the nodes go on with the restore, and 'chronik status' shows the rest")
 }
 
-// lostSource returns an error if the restore cannot end, because its backup is damaged.
+// lostSource returns an error if the restore cannot end, because its backup is corrupt.
 func lostSource(s *api.TopicStorage, got *api.Cloned) error {
 	for _, p := range s.Partitions {
 		if p.Cloning != nil && p.Cloning.Lost {

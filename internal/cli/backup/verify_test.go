@@ -76,7 +76,7 @@ func (s *site) says(line string, code int, subject string) {
 	testkit.NoErr(s.T, err)
 	lines := regexp.MustCompile(`(?m)^.*(`+subject+`).*\n`).FindAllString(text, -1)
 	s.transcript.Golden(s.T, line, strings.Join(lines, ""), testkit.MaskValue(s.first.TopicID, "<topic id>"),
-		testkit.MaskPattern(`\d+\.seg.*`, "<damage in a segment>"), testkit.MaskTimes,
+		testkit.MaskPattern(`\d+\.seg.*`, "<corruption in a segment>"), testkit.MaskTimes,
 		testkit.MaskPattern(`\d\d:\d\d(:\d\d)?`, "<time>"), testkit.MaskPadding)
 }
 
@@ -100,7 +100,7 @@ func (s *site) notePoint() {
 	for _, g := range testkit.Must(s.folder.RaftGroups(ctx)) {
 		groups[g] = testkit.Must(s.folder.Backups(ctx, g))[0].Index
 	}
-	testkit.NoErr(s.T, s.folder.NoteRestorePoint(ctx, layout.Note{
+	testkit.NoErr(s.T, s.folder.NoteRecoveryPoint(ctx, layout.Note{
 		At: time.Now(), Node: 1, Every: time.Minute, Keep: time.Hour, Total: len(groups), RaftGroups: groups,
 	}))
 }
@@ -120,7 +120,7 @@ func (s *site) ReadPinned(ctx context.Context, file string, p []byte, off int64)
 	return err
 }
 
-// A leader of release 0.6.1 has uploaded a damaged batch, so all hashes are right.
+// A leader of release 0.6.1 has uploaded a corrupt batch, so all hashes are right.
 func TestVerifyHasABatchRepaired(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -137,8 +137,8 @@ func TestVerifyHasABatchRepaired(t *testing.T) {
 	s.want("backup verify --all", 0, "good")
 }
 
-// Rule D4: the risk lasts while the newest point in time has the damage.
-func TestDamagedPointInTime(t *testing.T) {
+// Rule D4: the risk lasts while the newest point in time has the corruption.
+func TestCorruptRecoveryPoint(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.notePoint()
@@ -190,12 +190,12 @@ func TestVerifyNamesWhatItHasNotRead(t *testing.T) {
 	s.says("backup verify --from "+s.store.String(), 1, "^chronik: ")
 }
 
-func TestIncompletePointsInTimeAreAWarning(t *testing.T) {
+func TestIncompleteRecoveryPointsAreAWarning(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.notePoint()
 	for i := range 2 {
-		testkit.NoErr(t, s.folder.NoteRestorePoint(t.Context(), layout.Note{
+		testkit.NoErr(t, s.folder.NoteRecoveryPoint(t.Context(), layout.Note{
 			At: time.Now().Add(time.Duration(i+1) * time.Second), Node: 1, Every: time.Minute, Keep: time.Hour,
 			Total: 3, RaftGroups: map[ident.RaftGroupID]ident.Index{s.first.RaftGroup: s.first.Index},
 		}))
@@ -205,7 +205,7 @@ func TestIncompletePointsInTimeAreAWarning(t *testing.T) {
 	}
 }
 
-func TestDamagedBackupOfADeletedTopic(t *testing.T) {
+func TestCorruptBackupOfADeletedTopic(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.want("topic delete orders", 0, "")

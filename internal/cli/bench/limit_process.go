@@ -77,11 +77,11 @@ type clock struct {
 	spent time.Duration
 }
 
-func startClock() clock { return clock{time.Now(), processorTime()} }
+func startClock() clock { return clock{time.Now(), cpuTime()} }
 
 func (c clock) read(bytes int64) measured {
 	return measured{
-		float64(bytes) / time.Since(c.began).Seconds(), (processorTime() - c.spent).Seconds() / (float64(bytes) / 1e9),
+		float64(bytes) / time.Since(c.began).Seconds(), (cpuTime() - c.spent).Seconds() / (float64(bytes) / 1e9),
 	}
 }
 

@@ -2,5 +2,5 @@ package bench
 
 import "time"
 
-// processorTime is never called, because the command refuses to run on Windows.
-func processorTime() time.Duration { return 0 }
+// cpuTime is never called, because the command refuses to run on Windows.
+func cpuTime() time.Duration { return 0 }

@@ -147,7 +147,7 @@ func (c *collector) addNode(ctx context.Context, n *node) {
 		c.addOf(n, f, text, err)
 	}
 	if c.Profile > 0 {
-		add(processorFile(c.Profile))
+		add(cpuProfileFile(c.Profile))
 	}
 	each(nodeFiles, filesAtOnce, add)
 }

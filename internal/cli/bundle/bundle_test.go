@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// troubled is a cluster. Node 1 has an older release, and hangs in all requests about the cluster. Node 2 is sound.
+// troubled is a cluster. Node 1 has an older release, and hangs in all requests about the cluster. Node 2 is healthy.
 // Node 3 is frozen. Only the other nodes reach node 4. All clocks are a minute ahead.
 func troubled() Options {
 	get := func(ctx context.Context, n api.Node, target string) ([]byte, error) {

@@ -17,7 +17,7 @@ type file struct {
 // programFile has the version of a node, and its clock in the field time.
 var programFile = file{name: "node.json", target: "/v1/debug/files/node.json", relayed: true}
 
-func processorFile(d time.Duration) file {
+func cpuProfileFile(d time.Duration) file {
 	return file{name: "cpu.pprof", target: fmt.Sprintf("/debug/pprof/profile?seconds=%d", d/time.Second), takes: d}
 }
 

@@ -24,7 +24,9 @@ func (t *target) tryAddresses(ctx context.Context, v *health.View) {
 		return
 	}
 	nodes = slices.DeleteFunc(nodes, func(n api.Node) bool {
-		isUp := func(h api.NodeHealth) bool { return h.Node == n.ID && h.State == api.NodeUp && !h.Sickness.Stalled() }
+		isUp := func(h api.NodeHealth) bool {
+			return h.Node == n.ID && h.State == api.NodeUp && !h.Degradation.Stalled()
+		}
 		return !slices.ContainsFunc(v.Nodes, isUp)
 	})
 	attempts := task.Map(nodes, func(n api.Node) health.Attempt {

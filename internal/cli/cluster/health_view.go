@@ -69,8 +69,8 @@ func nodeState(n api.NodeHealth) string {
 		return "not-joined"
 	case n.Isolated:
 		return "isolated"
-	case n.Sickness != nil && n.Sickness.Demoted:
-		return ui.Either(n.Sickness.RecoverySeconds > 0, "recovering", "demoted")
+	case n.Degradation != nil && n.Degradation.Demoted:
+		return ui.Either(n.Degradation.RecoverySeconds > 0, "recovering", "demoted")
 	case n.State != api.NodeUp:
 		return n.State
 	case n.Draining:

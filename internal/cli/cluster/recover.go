@@ -153,7 +153,7 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 	wide := []string{"TERM", "NEW-TERM", "REPLICA", "NEW", "OTHERS", "AT"}
 	at, atColumn := "", len(header)+len(wide)-1
 	if !rep.At.IsZero() {
-		at, atColumn = " as of "+ui.RestorePointText(rep.At), len(header)
+		at, atColumn = " as of "+ui.RecoveryPointText(rep.At), len(header)
 		header, wide = append(header, "AT"), wide[:len(wide)-1]
 	}
 	ui.Printf(w, "from %s: cluster %s%s, for node %d\n\n", rep.Source, rep.OldCluster, at, rep.Node)
@@ -170,7 +170,7 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 			fmt.Sprint(g.NewTerm), fmt.Sprint(g.Replica), fmt.Sprint(g.NewReplica),
 			ui.OrDash(ui.NodeList(others)),
 		}
-		rows = append(rows, slices.Insert(row, atColumn, ui.RestorePointText(g.At)))
+		rows = append(rows, slices.Insert(row, atColumn, ui.RecoveryPointText(g.At)))
 	}
 	// ui.Output remembers a failed write
 	_ = l.Table(w, header, wide, rows)
@@ -183,9 +183,9 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 	for _, n := range rep.Notes {
 		ui.Printf(w, "%s\n", n)
 	}
-	lost, damaged := rep.Count(restore.Lost), rep.Count(restore.Damaged)
-	ui.Printf(w, "%s kept, %d lost, %d corrupt", ui.Counted(rep.Count(restore.Kept), "Raft group"), lost, damaged)
-	if lost+damaged > 0 {
+	lost, corrupt := rep.Count(restore.Lost), rep.Count(restore.Corrupt)
+	ui.Printf(w, "%s kept, %d lost, %d corrupt", ui.Counted(rep.Count(restore.Kept), "Raft group"), lost, corrupt)
+	if lost+corrupt > 0 {
 		fmt.Fprint(w, "; the lost and corrupt ones start again, empty")
 	}
 	fmt.Fprintln(w)

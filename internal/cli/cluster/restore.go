@@ -93,7 +93,7 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 		return ui.Usagef("--node-id is needed: the node that is started on the directory")
 	}
 	if c.Flags().Changed("at") {
-		if o.At, err = ui.RestorePointOfAt(ui.FlagValue(c, "at"), time.Now()); err != nil {
+		if o.At, err = ui.RecoveryPointOfAt(ui.FlagValue(c, "at"), time.Now()); err != nil {
 			return err
 		}
 	} else if o.AllowOlder {

@@ -14,7 +14,7 @@ import (
 	"chronik/internal/server/health"
 )
 
-// The age of the newest snapshot does not hold for the groups that the newest restore point lacks.
+// The age of the newest snapshot does not hold for the groups that the newest recovery point lacks.
 func TestRestoreNamesGroupsThatAreBehind(t *testing.T) {
 	var out strings.Builder
 	now := time.Date(2026, 12, 22, 14, 29, 30, 0, time.Local)

@@ -48,14 +48,14 @@ type VerifyRow struct {
 	Records   int64  `json:"records"`
 	Batches   int64  `json:"batches"`
 	SHA256    string `json:"sha256"`
-	// Equal: another replica has the same bytes, and no other bytes are more common. It is also true for the sound
+	// Equal: another replica has the same bytes, and no other bytes are more common. It is also true for the intact
 	// replica of a partition that has only one.
 	Equal bool `json:"equal"`
 	// OnlyCopy: there is nothing to compare. The partition has one replica, or all its records are remote.
 	OnlyCopy bool `json:"only_copy,omitempty"`
 	// RemoteBytes are only in the object store, so all replicas read the same copy.
 	RemoteBytes int64 `json:"remote_bytes,omitempty"`
-	// NotCompared: all other replicas are damaged, away or behind.
+	// NotCompared: all other replicas are corrupt, away or behind.
 	NotCompared bool `json:"not_compared,omitempty"`
 }
 
@@ -95,8 +95,8 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 	if slices.ContainsFunc(v.rows, func(r VerifyRow) bool { return r.RemoteBytes > 0 }) {
 		ui.Warn(c.ErrOrStderr(), "records in the object store have one copy, so only their checksums were checked")
 	}
-	if len(v.damaged) > 1 { // the verdict has only their topics
-		for _, err := range v.damaged {
+	if len(v.corrupt) > 1 { // the verdict has only their topics
+		for _, err := range v.corrupt {
 			ui.Warn(c.ErrOrStderr(), err.Error())
 		}
 	}
@@ -118,10 +118,10 @@ type verification struct {
 	tiered     map[replicaOf]tierSizes
 	rows       []VerifyRow
 	differ     []error // replicas that differ
-	damaged    []error
+	corrupt    []error
 	missed     []error // other replicas that could not be compared
-	// damagedTopics has the topic of each error in damaged.
-	damagedTopics []string
+	// corruptTopics has the topic of each error in corrupt.
+	corruptTopics []string
 }
 
 type replicaOf struct {
@@ -139,8 +139,8 @@ func (v *verification) verdict() error {
 		found = append(found, fmt.Errorf("replicas differ: %w", kafkaerr.Join(v.differ)))
 		advice = append(advice, "keep the data directories: this must not happen")
 	}
-	if len(v.damaged) > 0 {
-		found = append(found, v.damage())
+	if len(v.corrupt) > 0 {
+		found = append(found, v.corruption())
 		advice = append(advice, "the nodes repair the records that have an intact copy, and 'chronik health' names "+
 			"the others; check the disk, and verify again")
 	}
@@ -154,13 +154,13 @@ func (v *verification) verdict() error {
 	return hint.With(kafkaerr.Join(found), advice[0])
 }
 
-// damage returns the error of the only damaged replica, or one that names all topics with damage.
-func (v *verification) damage() error {
-	if len(v.damaged) == 1 {
-		return v.damaged[0]
+// corruption returns the error of the only corrupt replica, or one that names all topics with corruption.
+func (v *verification) corruption() error {
+	if len(v.corrupt) == 1 {
+		return v.corrupt[0]
 	}
-	topics := slices.Compact(slices.Clone(v.damagedTopics))
-	return fmt.Errorf("%d replicas have corrupt records, in %s", len(v.damaged), strings.Join(topics, ", "))
+	topics := slices.Compact(slices.Clone(v.corruptTopics))
+	return fmt.Errorf("%d replicas have corrupt records, in %s", len(v.corrupt), strings.Join(topics, ", "))
 }
 
 // firstErrors joins the first errors, and counts the others.
@@ -326,9 +326,9 @@ func (v *verification) digests(
 		var answered []int32
 		for _, node := range nodes {
 			switch d, err := DigestOf(ctx, v.cl, topic, partition, node, from, end); {
-			case errors.Is(err, errDamaged):
-				v.damaged = append(v.damaged, err)
-				v.damagedTopics = append(v.damagedTopics, topic)
+			case errors.Is(err, errCorrupt):
+				v.corrupt = append(v.corrupt, err)
+				v.corruptTopics = append(v.corruptTopics, topic)
 			case err != nil:
 				v.missed = append(v.missed, err)
 			case d.To < end: // the replica was replaced a moment ago
@@ -362,8 +362,8 @@ func RowOf(partition, node int32, d *api.Digest) VerifyRow {
 	}
 }
 
-// errDamaged continues a sentence about a node.
-var errDamaged = errors.New("has corrupt records")
+// errCorrupt continues a sentence about a node.
+var errCorrupt = errors.New("has corrupt records")
 
 // DigestOf asks a node for the digest of its replica. If from is negative, the digest covers all records.
 func DigestOf(
@@ -381,8 +381,8 @@ func DigestOf(
 	defer cancel()
 	d, err := connect.Ask(ctx, *n, req)
 	if err != nil {
-		if adminapi.CodeOf(err) == adminapi.DamagedReplica {
-			return d, fmt.Errorf("%s-%d: node %d %w: %w", topic, partition, node, errDamaged, err)
+		if adminapi.CodeOf(err) == adminapi.CorruptReplica {
+			return d, fmt.Errorf("%s-%d: node %d %w: %w", topic, partition, node, errCorrupt, err)
 		}
 		return d, fmt.Errorf("%s-%d: node %d: %w", topic, partition, node, err)
 	}

@@ -40,7 +40,7 @@ func (f fakeReplica) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func TestVerifySaysWhatItHasCompared(t *testing.T) {
 	whole := fakeReplica{records: "abcd"}
-	damaged := fakeReplica{records: "abcd", failure: "replica state is corrupt: corrupt segment: 0.seg: byte 7"}
+	corrupt := fakeReplica{records: "abcd", failure: "replica state is corrupt: corrupt segment: 0.seg: byte 7"}
 	remote := fakeReplica{records: "abcd", failure: "the records cannot be read from the object store: corrupt segment"}
 	for name, c := range map[string]struct {
 		replicas []fakeReplica
@@ -56,9 +56,9 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 		"the first differs": {
 			[]fakeReplica{{records: "aXcd"}, whole, whole}, "1:0-4:false 2:0-4:true 3:0-4:true", false,
 		},
-		"damage":        {[]fakeReplica{whole, damaged}, "1:0-4:-", false},
-		"more damage":   {[]fakeReplica{whole, damaged, damaged}, "1:0-4:-", false},
-		"remote damage": {[]fakeReplica{remote}, "", false},
+		"corruption":        {[]fakeReplica{whole, corrupt}, "1:0-4:-", false},
+		"more corruption":   {[]fakeReplica{whole, corrupt, corrupt}, "1:0-4:-", false},
+		"remote corruption": {[]fakeReplica{remote}, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := verification{cl: &api.Cluster{}}

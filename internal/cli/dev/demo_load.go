@@ -251,7 +251,7 @@ type demoReading struct {
 	want  map[int64]uint64 // like demoLoad.sums
 	next  int64
 	found int
-	err   error // the first mistake
+	err   error // the first error
 }
 
 func (rd *demoReading) fail(format string, args ...any) {

@@ -24,7 +24,7 @@ const topicUsage = "the dead-letter topic, if it is not the group's current one"
 
 func newDeadLetters(b *connect.Bootstrap) *cobra.Command {
 	var l ui.Listing
-	var q operate.LetterQuery
+	var q operate.DeadLetterQuery
 	var where string
 	var decode bool
 	c := &cobra.Command{
@@ -45,7 +45,7 @@ list.`,
 			if err != nil {
 				return ui.Usagef("%w", err)
 			}
-			by := operate.LetterSearch{Filter: filter}
+			by := operate.DeadLetterSearch{Filter: filter}
 			if decode || c.Flags().Changed("registry") {
 				client, err := schema.OpenFor(c, b, schema.ConvertRecords)
 				if err != nil {
@@ -65,14 +65,14 @@ list.`,
 					found.Warnings = append(found.Warnings, "These are only the oldest dead-letter records.")
 				}
 				ui.Warn(c.ErrOrStderr(), found.Warnings...)
-				warnOfUndecoded(c.ErrOrStderr(), found.Letters)
-				if filter != nil && len(found.Letters) == 0 && !l.AsJSON() {
+				warnOfUndecoded(c.ErrOrStderr(), found.Records)
+				if filter != nil && len(found.Records) == 0 && !l.AsJSON() {
 					advice := ui.Either(by.Schemas == nil, "; values with a schema need --decode", "")
 					_, err := fmt.Fprintf(c.OutOrStdout(), "the search finds no dead-letter record in %s%s\n",
 						found.Topic, advice)
 					return err
 				}
-				return printLetters(c.OutOrStdout(), &l, found)
+				return printDeadLetters(c.OutOrStdout(), &l, found)
 			})
 		},
 	}
@@ -88,24 +88,24 @@ list.`,
 }
 
 // warnOfUndecoded names the first value that could not be decoded.
-func warnOfUndecoded(w io.Writer, letters []adminapi.DeadLetter) {
-	for i := range letters {
-		if d := letters[i].ValueDecoded; d != nil && d.Error != "" {
-			ui.Warn(w, fmt.Sprintf("the value of dead-letter record %s cannot be decoded: %s", letters[i].ID, d.Error))
+func warnOfUndecoded(w io.Writer, deadLetters []adminapi.DeadLetter) {
+	for i := range deadLetters {
+		if d := deadLetters[i].ValueDecoded; d != nil && d.Error != "" {
+			ui.Warn(w, fmt.Sprintf("the value of dead-letter record %s cannot be decoded: %s", deadLetters[i].ID, d.Error))
 			return
 		}
 	}
 }
 
-func printLetters(w io.Writer, l *ui.Listing, found *adminapi.DeadLetters) error {
-	if len(found.Letters) == 0 && !l.AsJSON() {
+func printDeadLetters(w io.Writer, l *ui.Listing, found *adminapi.DeadLetters) error {
+	if len(found.Records) == 0 && !l.AsJSON() {
 		_, err := io.WriteString(w, ui.Sprintf("no dead-letter records of %s wait in %s%s\n", found.Group, found.Topic,
 			ui.Either(found.Unwritten > 0, fmt.Sprintf(", but %d could not be written yet", found.Unwritten), "")))
 		return err
 	}
 	var rows [][]string
-	for i := range found.Letters {
-		one := &found.Letters[i]
+	for i := range found.Records {
+		one := &found.Records[i]
 		reason := ui.Either(one.Rejected, "rejected", "out of attempts")
 		if one.Transaction != adminapi.OutcomeCommitted {
 			reason += fmt.Sprintf(" (transaction %s)", one.Transaction)
@@ -210,7 +210,7 @@ func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 	}
 	defer cl.Close()
 	done, err := operate.New(cl, nil).Retry(c.Context(), &f.Retry)
-	if err != nil && (done == nil || len(done.Letters) == 0) {
+	if err != nil && (done == nil || len(done.Records) == 0) {
 		return err
 	}
 	if done.More {
@@ -218,7 +218,7 @@ func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 			"These are only the oldest dead-letter records. Repeat the command for the others.")
 	}
 	ui.Warn(c.ErrOrStderr(), done.Warnings...)
-	return cmp.Or(err, f.report(c.OutOrStdout(), done), failedLetters(done))
+	return cmp.Or(err, f.report(c.OutOrStdout(), done), failedDeadLetters(done))
 }
 
 func (f *retryFlags) report(w io.Writer, done *adminapi.Retried) error {
@@ -227,8 +227,8 @@ func (f *retryFlags) report(w io.Writer, done *adminapi.Retried) error {
 		did = "would be " + did
 	}
 	var rows [][]string
-	for i := range done.Letters {
-		one := &done.Letters[i]
+	for i := range done.Records {
+		one := &done.Records[i]
 		result := cmp.Or(one.Error, did)
 		if one.NewOffset >= 0 {
 			result += fmt.Sprintf(" as offset %d", one.NewOffset)
@@ -242,10 +242,10 @@ func (f *retryFlags) report(w io.Writer, done *adminapi.Retried) error {
 	return f.Print(w, done, []string{"ID", "TOPIC", "PARTITION", "OFFSET", "RESULT"}, rows)
 }
 
-func failedLetters(done *adminapi.Retried) error {
+func failedDeadLetters(done *adminapi.Retried) error {
 	failed := 0
-	for i := range done.Letters {
-		if done.Letters[i].Error != "" {
+	for i := range done.Records {
+		if done.Records[i].Error != "" {
 			failed++
 		}
 	}

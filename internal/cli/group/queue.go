@@ -51,10 +51,10 @@ func queueCells(q *api.Queue, unknown string) (cells []string) {
 	if q == nil {
 		return slices.Repeat([]string{"-"}, 7)
 	}
-	for _, n := range []int64{q.Waiting, q.InWork, q.Retried, q.GivenUp, q.UnwrittenDeadLetters} {
+	for _, n := range []int64{q.Waiting, q.InFlight, q.Retried, q.Failed, q.UnwrittenDeadLetters} {
 		cells = append(cells, ui.Either(n < 0, unknown, fmt.Sprint(n)))
 	}
-	oldest := ui.Either(q.Waiting == 0 && q.InWork == 0 && q.OldestSeconds == 0, "-", ui.ShortTime(q.OldestSeconds))
+	oldest := ui.Either(q.Waiting == 0 && q.InFlight == 0 && q.OldestSeconds == 0, "-", ui.ShortTime(q.OldestSeconds))
 	delayed := ui.Either(q.Delayed < 0, unknown, fmt.Sprint(q.Delayed))
 	return append(cells, ui.Either(q.OldestSeconds < 0, unknown, oldest), delayed)
 }

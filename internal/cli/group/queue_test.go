@@ -12,7 +12,7 @@ import (
 
 func TestQueueTellsWhatIsUnknownOrCut(t *testing.T) {
 	lost := api.UnknownQueue()
-	lost.GivenUp, lost.UnwrittenDeadLetters = 4, 0
+	lost.Failed, lost.UnwrittenDeadLetters = 4, 0
 	g := &adminapi.GroupDetail{Kind: adminapi.KindShare, Queue: &lost, UnlistedJobs: 100}
 	g.Partitions = []adminapi.Committed{
 		{Topic: "work", Committed: 7, End: -1, Lag: -1, Queue: &lost, QueueUnknown: "the partition has no leader"},

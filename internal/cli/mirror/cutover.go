@@ -53,7 +53,7 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 				action = promotionKeepingSource(options, keep)
 			}
 			if keep > 0 {
-				check.steps = append(check.steps, api.StepWayBack)
+				check.steps = append(check.steps, api.StepRollbackCopy)
 			}
 			if dry || consent.Needed(c) {
 				if _, err := check.show(c, m, chosen); err != nil {
@@ -191,7 +191,7 @@ func waitingFor(topics []api.MirrorTopic) string {
 	}
 	why := strings.Join(open[0].Obstacles, "; ")
 	if open[0].State == api.MirrorStateReverting {
-		why = open[0].WayBack.Step + ui.Either(open[0].Problem != "", "; "+open[0].Problem, "") +
+		why = open[0].RollbackCopy.Step + ui.Either(open[0].Problem != "", "; "+open[0].Problem, "") +
 			ui.Either(why != "", "; "+why, "")
 	}
 	return ui.Either(len(open) > 1, ui.Counted(len(open), "topic")+", such as ", "") + open[0].Topic + ": " +
@@ -207,7 +207,7 @@ func promotedText(topics []api.MirrorTopic, before []string, closeSource bool) s
 			names = append(names, topics[i].Topic)
 		}
 		closeSource = closeSource && !topics[i].Closing // promotionError names such a topic
-		if b := topics[i].WayBack; b != nil && b.Step != api.WayBackEnded {
+		if b := topics[i].RollbackCopy; b != nil && b.Step != api.RollbackCopyEnded {
 			back = ui.Either(time.Until(b.Until) > 0,
 				"\n'chronik mirror revert' can go back until "+localMinute(b.Until), "\nthe rollback copy ends now")
 		}

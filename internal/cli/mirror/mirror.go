@@ -205,7 +205,7 @@ func (m *Mirror) stoppedRollbacks(ctx context.Context, resumed api.MirrorChanged
 		status, err := m.status(ctx, resumed.Topics, false)
 		var stopped []string
 		for i := range status.Topics {
-			if t := &status.Topics[i]; t.WayBack != nil && t.WayBack.Reason != "" {
+			if t := &status.Topics[i]; t.RollbackCopy != nil && t.RollbackCopy.Reason != "" {
 				stopped = append(stopped, t.Topic)
 			}
 		}

@@ -84,8 +84,8 @@ func (a *topicsAction) revertedText(mirror string, topics []api.MirrorTopic) (te
 		case t.State == api.MirrorStateReverting:
 			errs = append(errs, errors.New("the revert of "+t.Topic+" has not ended yet: "+strings.Join(t.Obstacles,
 				"; ")))
-		case t.WayBack != nil:
-			errs = append(errs, errors.New(t.Topic+" is not reverted, and takes writes here: "+t.WayBack.Failure))
+		case t.RollbackCopy != nil:
+			errs = append(errs, errors.New(t.Topic+" is not reverted, and takes writes here: "+t.RollbackCopy.Failure))
 		}
 	}
 	if len(names) > 0 {
@@ -109,13 +109,13 @@ var rollbackAdvice = map[string]string{
 
 // rollbackNotes describes the rollback of a topic.
 func rollbackNotes(t *api.MirrorTopic) (notes []string) {
-	b := t.WayBack
+	b := t.RollbackCopy
 	if b == nil {
 		return nil
 	}
 	until := localMinute(b.Until)
 	switch {
-	case b.Step == api.WayBackEnded:
+	case b.Step == api.RollbackCopyEnded:
 		return []string{"no rollback: " + cmp.Or(b.Failure, "it has ended on "+until)}
 	case t.State == api.MirrorStateReverted:
 		notes = append(notes, "the source owns it, and 'mirror recopy' begins another migration")
@@ -143,7 +143,7 @@ func printRollback(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	var late []string
 	for i := range t.Details {
 		p := &t.Details[i]
-		b := cmp.Or(p.WayBack, &api.WayBackPartition{Problem: "it has no leader here"})
+		b := cmp.Or(p.RollbackCopy, &api.RollbackCopyPartition{Problem: "it has no leader here"})
 		rows = append(rows, []string{
 			fmt.Sprint(p.Partition), fmt.Sprint(p.End), fmt.Sprint(b.End), fmt.Sprint(b.CopiedTo),
 			fmt.Sprint(b.SourceEnd), fmt.Sprint(b.LateRecords), ui.OrDash(b.Problem),

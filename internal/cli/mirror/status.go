@@ -235,7 +235,7 @@ func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	note := topicNote(m, t)
 	fmt.Fprintf(w, "%s  %s%s\n\n", t.Topic, t.State, ui.Either(note != "", "  "+note, ""))
 	table := printCopy
-	if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded {
+	if t.RollbackCopy != nil && t.RollbackCopy.Step != api.RollbackCopyEnded {
 		table = printRollback
 	}
 	err := table(w, m, t)

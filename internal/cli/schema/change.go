@@ -29,7 +29,7 @@ func newDelete(f *registryFlags) *cobra.Command {
 		Use: "delete SUBJECT", Short: "delete a subject or one of its versions", Long: schemaDeleteLong,
 		Args: cobra.ExactArgs(1), PreRunE: checkSubject,
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			p := schemaclient.Place{Subject: args[0]}
+			p := schemaclient.SubjectVersion{Subject: args[0]}
 			if c.Flags().Changed("version") {
 				if p.Version, err = ParseVersion(version); err != nil {
 					return err
@@ -67,7 +67,7 @@ func newDelete(f *registryFlags) *cobra.Command {
 
 // doomedVersions returns the versions that a deletion removes. It replaces Latest in p by its number, because after the
 // first step of a permanent deletion another version is the latest.
-func doomedVersions(ctx context.Context, cl *schemaclient.Client, p *schemaclient.Place, permanent bool) (
+func doomedVersions(ctx context.Context, cl *schemaclient.Client, p *schemaclient.SubjectVersion, permanent bool) (
 	[]int32, error,
 ) {
 	if p.Version != 0 {

@@ -87,7 +87,7 @@ func FormatOf(name, text string) schema.Format {
 // onlyAvro reports whether a text can be a schema of Avro, and cannot be a JSON Schema.
 func onlyAvro(text string) bool {
 	var object struct{ Type string }
-	_ = json.Unmarshal([]byte(text), &object) // the registry names the mistake in a text that is not JSON
+	_ = json.Unmarshal([]byte(text), &object) // the registry names the error in a text that is not JSON
 	return slices.Contains([]string{"record", "error", "enum", "fixed"}, object.Type) ||
 		strings.IndexAny(strings.TrimSpace(text), `["`) == 0
 }
@@ -98,7 +98,7 @@ func warnOfWrongFile(errs io.Writer, name, text string) {
 	what := "has no keyword that constrains a document"
 	advice := "is it a document instead of its schema? --format json turns this warning off"
 	var fields map[string]json.RawMessage
-	_ = json.Unmarshal([]byte(text), &fields) // the registry names the mistake in a text that is not JSON
+	_ = json.Unmarshal([]byte(text), &fields) // the registry names the error in a text that is not JSON
 	if bytes.HasPrefix(fields["schema"], []byte(`"`)) {
 		what = `looks like a response of a registry, with the schema in its field "schema"`
 		advice = "'chronik schema describe SUBJECT --text' prints only the schema"
@@ -123,21 +123,21 @@ func acceptsAll(text string) bool {
 }
 
 // ParsePlace reads SUBJECT[:VERSION]. A subject may have colons, too: those of its context.
-func ParsePlace(text string) (schemaclient.Place, error) {
+func ParsePlace(text string) (schemaclient.SubjectVersion, error) {
 	if at := strings.LastIndexByte(text, ':'); at >= 0 {
 		if last := text[at+1:]; last == "latest" || strings.Trim(last, "-0123456789") == "" {
 			version, err := ParseVersion(last)
-			return schemaclient.Place{Subject: text[:at], Version: version}, err
+			return schemaclient.SubjectVersion{Subject: text[:at], Version: version}, err
 		}
 	}
-	return schemaclient.Place{Subject: text, Version: schemaclient.Latest}, nil
+	return schemaclient.SubjectVersion{Subject: text, Version: schemaclient.Latest}, nil
 }
 
 // parseReference reads NAME=SUBJECT[:VERSION].
 func parseReference(text string) (schemaclient.Reference, error) {
 	name, subject, _ := strings.Cut(text, "=")
 	place, err := ParsePlace(subject)
-	ref := schemaclient.Reference{Name: name, Place: place}
+	ref := schemaclient.Reference{Name: name, SubjectVersion: place}
 	if err != nil {
 		return ref, ui.Usagef("--reference %s: %w", text, err)
 	}

@@ -64,11 +64,11 @@ type shownSchema struct {
 	ID     int32         `json:"id"`
 	Format schema.Format `json:"format"`
 	// Versions has the version that was asked for, or all versions with the id.
-	Versions   []schemaclient.Place     `json:"versions"`
-	References []schemaclient.Reference `json:"references"`
-	Metadata   json.RawMessage          `json:"metadata,omitempty"`
-	RuleSet    json.RawMessage          `json:"rule_set,omitempty"`
-	Schema     string                   `json:"schema"`
+	Versions   []schemaclient.SubjectVersion `json:"versions"`
+	References []schemaclient.Reference      `json:"references"`
+	Metadata   json.RawMessage               `json:"metadata,omitempty"`
+	RuleSet    json.RawMessage               `json:"rule_set,omitempty"`
+	Schema     string                        `json:"schema"`
 }
 
 func newShow(f *registryFlags) *cobra.Command {
@@ -92,7 +92,7 @@ func newShow(f *registryFlags) *cobra.Command {
 				return ui.Usagef("--text and --json exclude each other")
 			}
 			return f.with(c, topicRight(args[0], "Describe"), func(ctx context.Context, cl *schemaclient.Client) error {
-				s, err := findSchema(ctx, cl, schemaclient.Place{Subject: args[0], Version: v},
+				s, err := findSchema(ctx, cl, schemaclient.SubjectVersion{Subject: args[0], Version: v},
 					c.Flags().Changed("version"))
 				if err != nil {
 					return err
@@ -115,11 +115,11 @@ func newShow(f *registryFlags) *cobra.Command {
 }
 
 // findSchema takes a subject that is a number for an id, unless isSubject is set.
-func findSchema(ctx context.Context, cl *schemaclient.Client, p schemaclient.Place, isSubject bool) (
+func findSchema(ctx context.Context, cl *schemaclient.Client, p schemaclient.SubjectVersion, isSubject bool) (
 	*shownSchema, error,
 ) {
 	var s *schemaclient.Schema
-	var places []schemaclient.Place
+	var places []schemaclient.SubjectVersion
 	id, err := strconv.ParseUint(p.Subject, 10, 31)
 	if err != nil || isSubject {
 		if s, err = cl.ByVersion(ctx, p); err != nil {
@@ -136,7 +136,7 @@ func findSchema(ctx context.Context, cl *schemaclient.Client, p schemaclient.Pla
 		}
 	}
 	return &shownSchema{
-		ID: s.ID, Format: s.Format(), Versions: append([]schemaclient.Place{}, places...),
+		ID: s.ID, Format: s.Format(), Versions: append([]schemaclient.SubjectVersion{}, places...),
 		References: append([]schemaclient.Reference{}, s.References...), Metadata: s.Metadata, RuleSet: s.RuleSet,
 		Schema: s.Text,
 	}, nil
@@ -151,7 +151,7 @@ func (s *shownSchema) header() string {
 		line("subject", p.String())
 	}
 	for _, ref := range s.References {
-		line("reference", ref.Name+" is "+ref.Place.String())
+		line("reference", ref.Name+" is "+ref.SubjectVersion.String())
 	}
 	if s.Metadata != nil {
 		line("metadata", string(s.Metadata))

@@ -76,7 +76,7 @@ type securityReport struct {
 	Unprotected []finding `json:"unprotected"`
 	// Ending has the certificates and CAs that end within 30 days.
 	Ending []finding `json:"ending_certificates"`
-	// Warnings has the mistakes that open no way to the data, and the risks that only the provider can rule out.
+	// Warnings has the errors that open no way to the data, and the risks that only the provider can rule out.
 	Warnings []finding      `json:"warnings,omitempty"`
 	Nodes    []api.Security `json:"nodes"`
 }

@@ -50,7 +50,7 @@ type listedSnapshot struct {
 func newList() *cobra.Command {
 	var s StoreFlags
 	var l ui.Listing
-	var onlyRestorePoints bool
+	var onlyRecoveryPoints bool
 	c := &cobra.Command{
 		Use:   "list [TOPIC]",
 		Short: "list the checkpoints on the nodes, the backups in the object store, and the recovery points",
@@ -58,12 +58,12 @@ func newList() *cobra.Command {
 			"`chronik backup list` shows clusters, topics and recovery points.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if onlyRestorePoints {
-				ms, err := listRestorePoints(c.Context(), &s)
+			if onlyRecoveryPoints {
+				ms, err := listRecoveryPoints(c.Context(), &s)
 				if err != nil {
 					return err
 				}
-				return l.Print(c.OutOrStdout(), ms, restorePointColumns, restorePointRows(ms))
+				return l.Print(c.OutOrStdout(), ms, recoveryPointColumns, recoveryPointRows(ms))
 			}
 			rows, err := listSnapshots(c, &s, args)
 			if err != nil {
@@ -76,16 +76,16 @@ func newList() *cobra.Command {
 			if ui.IsTerminal(c.OutOrStdout()) && !l.AsJSON() {
 				rows = newestOf(rows, c.ErrOrStderr())
 			}
-			ms, _ := listRestorePoints(c.Context(), &s) // older nodes have none, and the list has named a failed store
+			ms, _ := listRecoveryPoints(c.Context(), &s) // older nodes have none, and the list has named a failed store
 			if err := printSnapshots(c.OutOrStdout(), &l, rows, ms); err != nil || l.AsJSON() {
 				return err
 			}
-			return printRestorePointsAside(c.ErrOrStderr(), ms)
+			return printRecoveryPointsAside(c.ErrOrStderr(), ms)
 		},
 	}
 	s.Register(c)
 	l.Register(c)
-	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the recovery points, which is much faster")
+	c.Flags().BoolVar(&onlyRecoveryPoints, "moments", false, "list only the recovery points, which is much faster")
 	return c
 }
 
@@ -134,7 +134,7 @@ func topicOf(group string) string {
 	return group
 }
 
-func printSnapshots(w io.Writer, l *ui.Listing, rows []listedSnapshot, ms api.RestorePoints) error {
+func printSnapshots(w io.Writer, l *ui.Listing, rows []listedSnapshot, ms api.RecoveryPoints) error {
 	text := make([][]string, 0, len(rows))
 	for _, r := range rows {
 		modified, term := "-", "-"
@@ -150,7 +150,7 @@ func printSnapshots(w io.Writer, l *ui.Listing, rows []listedSnapshot, ms api.Re
 		rows = []listedSnapshot{}
 	}
 	return l.PrintWide(w,
-		map[string]any{"snapshots": rows, "moments": append([]api.RestorePointRange{}, ms.RestorePoints...)},
+		map[string]any{"snapshots": rows, "moments": append([]api.RecoveryPointRange{}, ms.RecoveryPoints...)},
 		[]string{"GROUP", "WHERE", "INDEX", "LEADER", "MODIFIED"}, []string{"ID", "TERM", "OBJECT"}, text)
 }
 
@@ -236,46 +236,46 @@ func listStore(ctx context.Context, s *StoreFlags) ([]listedSnapshot, error) {
 	return rows, nil
 }
 
-// listRestorePoints returns the recovery points in the object store of --from, or in that of the running cluster.
-func listRestorePoints(ctx context.Context, s *StoreFlags) (ms api.RestorePoints, _ error) {
+// listRecoveryPoints returns the recovery points in the object store of --from, or in that of the running cluster.
+func listRecoveryPoints(ctx context.Context, s *StoreFlags) (ms api.RecoveryPoints, _ error) {
 	if s.From != "" {
 		_, cl, err := s.Open(ctx)
 		if err != nil {
 			return ms, err
 		}
-		return backup.RestorePointsIn(ctx, cl)
+		return backup.RecoveryPointsIn(ctx, cl)
 	}
 	cl, err := s.Bootstrap.Cluster(ctx)
 	if err != nil {
 		return ms, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, restorePointsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, recoveryPointsTimeout)
 	defer cancel()
 	return connect.Ask(ctx, askStores(ctx, cl)[0].node, adminapi.ListRestorePoints{})
 }
 
-// restorePointsTimeout is a little longer than a node waits for the object store.
-const restorePointsTimeout = 25 * time.Second
+// recoveryPointsTimeout is a little longer than a node waits for the object store.
+const recoveryPointsTimeout = 25 * time.Second
 
-var restorePointColumns = []string{"FROM", "TO", "EVERY", "MISSING GROUPS"}
+var recoveryPointColumns = []string{"FROM", "TO", "EVERY", "MISSING GROUPS"}
 
-func restorePointRows(ms api.RestorePoints) (rows [][]string) {
-	for _, r := range ms.RestorePoints {
+func recoveryPointRows(ms api.RecoveryPoints) (rows [][]string) {
+	for _, r := range ms.RecoveryPoints {
 		every := time.Duration(r.EverySeconds * float64(time.Second))
 		rows = append(rows, []string{
-			layout.RestorePointText(r.From), layout.RestorePointText(r.To), ui.Either(every == 0, "-", every.String()),
+			layout.RecoveryPointText(r.From), layout.RecoveryPointText(r.To), ui.Either(every == 0, "-", every.String()),
 			ui.Either(r.MissingRaftGroups == 0, "-", fmt.Sprintf("up to %d", r.MissingRaftGroups)),
 		})
 	}
 	return rows
 }
 
-// printRestorePointsAside prints the recovery points after the list of backups. They go to w, the standard error,
+// printRecoveryPointsAside prints the recovery points after the list of backups. They go to w, the standard error,
 // because scripts expect only backups in the standard output.
-func printRestorePointsAside(w io.Writer, ms api.RestorePoints) error {
-	if len(ms.RestorePoints) == 0 {
+func printRecoveryPointsAside(w io.Writer, ms api.RecoveryPoints) error {
+	if len(ms.RecoveryPoints) == 0 {
 		return nil
 	}
 	fmt.Fprintln(w, "\nRecovery points for --at:")
-	return ui.Table(w, restorePointColumns, restorePointRows(ms))
+	return ui.Table(w, recoveryPointColumns, recoveryPointRows(ms))
 }

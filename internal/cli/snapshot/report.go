@@ -14,7 +14,7 @@ import (
 // maxReported limits the groups that a report names. With more, it is about all groups.
 const maxReported = 500
 
-// ReportFaults tells the nodes which of their groups have a damaged backup or none, and returns the advice.
+// ReportFaults tells the nodes which of their groups have a corrupt backup or none, and returns the advice.
 func ReportFaults(
 	ctx context.Context, warnings io.Writer, s *StoreFlags, rows []Verified, missing []uint64, cause error,
 ) string {

@@ -28,7 +28,7 @@ type Verified struct {
 	RemoteBytes int64    `json:"cold_bytes,omitempty"`
 	Good        bool     `json:"good"`
 	Errors      []string `json:"errors,omitempty"`
-	// lacksRemote: a remote segment is missing or damaged.
+	// lacksRemote: a remote segment is missing or corrupt.
 	lacksRemote bool
 }
 
@@ -162,8 +162,8 @@ func Verify(ctx context.Context, cl *layout.Cluster, ids []ident.RaftGroupID, c 
 	return rows, nil
 }
 
-// maxDamages limits the list of damaged files of a backup.
-const maxDamages = 10
+// maxCorruptions limits the list of corrupt files of a backup.
+const maxCorruptions = 10
 
 func verifyBackup(
 	ctx context.Context, cl *layout.Cluster, r layout.Ref, files *layout.Verifier, remote remoteVerdicts,
@@ -182,10 +182,10 @@ func verifyBackup(
 	if err != nil {
 		return row, err
 	}
-	for _, damage := range found.Damage[:min(len(found.Damage), maxDamages)] {
-		row.Errors = append(row.Errors, damage.Error())
+	for _, corruption := range found.Corruption[:min(len(found.Corruption), maxCorruptions)] {
+		row.Errors = append(row.Errors, corruption.Error())
 	}
-	if more := len(found.Damage) - maxDamages; more > 0 {
+	if more := len(found.Corruption) - maxCorruptions; more > 0 {
 		row.Errors = append(row.Errors, "and "+ui.Counted(more, "more file"))
 	}
 	err = remote.verify(ctx, cl, found.Remote, &row)
@@ -193,37 +193,38 @@ func verifyBackup(
 	return row, err
 }
 
-// remoteVerdicts has the damage of each remote segment of a group that was read, by its folder; nil if it is good. Many
-// backups name the same segments.
+// remoteVerdicts has the corruption of each remote segment of a group that was read, by its folder; nil if it is good.
+// Many backups name the same segments.
 type remoteVerdicts map[string]error
 
 // verify reads the remote segments of a partition's backup. It returns an error only if the store does not answer.
 func (known remoteVerdicts) verify(
 	ctx context.Context, cl *layout.Cluster, remote []segment.Info, row *Verified,
 ) error {
-	damaged := 0
+	corrupt := 0
 	for _, i := range remote {
-		damage, ok := known[i.FolderName()]
+		corruption, ok := known[i.FolderName()]
 		if !ok {
-			damage = cl.VerifySegment(ctx, ident.RaftGroupID(row.RaftGroupID), i)
-			if damage != nil && !errors.Is(damage, layout.ErrCorrupt) && !errors.Is(damage, layout.ErrIncomplete) {
-				return damage
+			corruption = cl.VerifySegment(ctx, ident.RaftGroupID(row.RaftGroupID), i)
+			if corruption != nil && !errors.Is(corruption, layout.ErrCorrupt) &&
+				!errors.Is(corruption, layout.ErrIncomplete) {
+				return corruption
 			}
-			known[i.FolderName()] = damage
+			known[i.FolderName()] = corruption
 		}
 		row.RemoteBytes += i.Size
-		if damage == nil {
+		if corruption == nil {
 			continue
 		}
-		damaged++
+		corrupt++
 		row.lacksRemote = true
-		if damaged <= maxDamages {
+		if corrupt <= maxCorruptions {
 			row.Errors = append(row.Errors,
-				fmt.Sprintf("the remote offsets %d to %d: %v", i.BaseOffset, i.NextOffset-1, damage))
+				fmt.Sprintf("the remote offsets %d to %d: %v", i.BaseOffset, i.NextOffset-1, corruption))
 		}
 	}
-	if damaged > maxDamages {
-		row.Errors = append(row.Errors, "and "+ui.Counted(damaged-maxDamages, "more remote segment"))
+	if corrupt > maxCorruptions {
+		row.Errors = append(row.Errors, "and "+ui.Counted(corrupt-maxCorruptions, "more remote segment"))
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func newRestore(b *connect.Bootstrap) *cobra.Command {
 			if !c.Flags().Changed("at") && !oldName {
 				return f.rewrite(c, b, args)
 			}
-			at, err := f.restorePoint(c, args)
+			at, err := f.recoveryPoint(c, args)
 			if err != nil {
 				return err
 			}
@@ -73,22 +73,22 @@ func newRestore(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
-// restorePoint checks the flags of a restore that the nodes carry out. It returns the parameter at of its route.
-func (f *topicRestore) restorePoint(c *cobra.Command, args []string) (string, error) {
+// recoveryPoint checks the flags of a restore that the nodes carry out. It returns the parameter at of its route.
+func (f *topicRestore) recoveryPoint(c *cobra.Command, args []string) (string, error) {
 	switch {
 	case len(args) == 0:
 		return "", ui.Usagef("--at needs a topic; 'chronik topic restore' without --at lists them")
 	case f.store.From != "":
 		return "", ui.Usagef("--from needs --as and excludes --at: the nodes restore offsets only from their own " +
 			"object store, in which --cluster chooses another cluster")
-	case !c.Flags().Changed("at") || f.at == api.LastRestorePoint:
-		return api.LastRestorePoint, nil
+	case !c.Flags().Changed("at") || f.at == api.LastRecoveryPoint:
+		return api.LastRecoveryPoint, nil
 	}
-	at, err := ui.RestorePointOfAt(f.at, time.Now())
+	at, err := ui.RecoveryPointOfAt(f.at, time.Now())
 	if err != nil {
 		return "", ui.Usagef("%w, or last", err)
 	}
-	return layout.RestorePointText(at), nil
+	return layout.RecoveryPointText(at), nil
 }
 
 // rewrite lists the topics in the object store, or writes the records of one into a new topic.
@@ -112,12 +112,12 @@ func (f *topicRestore) rewrite(c *cobra.Command, b *connect.Bootstrap, args []st
 	if err != nil {
 		return err
 	}
-	return f.writeAnew(c, b, cl, t, live[t.ID] && t.Name == f.as)
+	return f.writeToNewTopic(c, b, cl, t, live[t.ID] && t.Name == f.as)
 }
 
-// writeAnew writes the records of a topic's newest backups into a new topic. With itself, the new topic is the old
+// writeToNewTopic writes the records of a topic's newest backups into a new topic. With itself, the new topic is the old
 // one, which still exists.
-func (f *topicRestore) writeAnew(
+func (f *topicRestore) writeToNewTopic(
 	c *cobra.Command, b *connect.Bootstrap, from *layout.Cluster, t layout.StoredTopic, itself bool,
 ) error {
 	source, err := clone.DescribeLast(c.Context(), from, t)

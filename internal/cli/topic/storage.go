@@ -76,7 +76,7 @@ func printStorage(w io.Writer, s *api.TopicStorage) error {
 		n.Requests(), n.Get, n.Put, n.Copy, n.List, n.Delete, dollars(s.RequestDollars))
 	if o := s.Origin; o != nil {
 		source := cmp.Or(o.Topic, fmt.Sprintf("topic %s of cluster %s", o.TopicID, o.ClusterID))
-		fmt.Fprintf(w, "unfinished copy of %s as of %s: %s\n", source, ui.RestorePointText(o.At),
+		fmt.Fprintf(w, "unfinished copy of %s as of %s: %s\n", source, ui.RecoveryPointText(o.At),
 			ui.Either(s.CloneLeftBytes > 0, ui.Size(s.CloneLeftBytes)+" left", "its end is not confirmed yet"))
 	}
 	if len(s.Silent) > 0 {

@@ -145,9 +145,9 @@ func FlagError(err error) error {
 // ErrInterrupted means that the user stopped a command before it was done.
 var ErrInterrupted = errors.New("interrupted")
 
-// RestorePointOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is the last
+// RecoveryPointOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is the last
 // one before now, unless "yesterday" comes before it.
-func RestorePointOfAt(text string, now time.Time) (time.Time, error) {
+func RecoveryPointOfAt(text string, now time.Time) (time.Time, error) {
 	days := []time.Time{now, now.AddDate(0, 0, -1)}
 	clock, yesterday := strings.CutPrefix(text, "yesterday ")
 	if yesterday {

@@ -71,8 +71,8 @@ func NodeList[ID ~int32](nodes []ID) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ",")
 }
 
-// RestorePointText returns a time as --at reads it, and a dash for an unknown one.
-func RestorePointText(t time.Time) string { return Either(t.IsZero(), "-", param.TimeText(t)) }
+// RecoveryPointText returns a time as --at reads it, and a dash for an unknown one.
+func RecoveryPointText(t time.Time) string { return Either(t.IsZero(), "-", param.TimeText(t)) }
 
 // OffsetText returns an offset as text, and a dash for an unknown one.
 func OffsetText(o int64) string { return Either(o < 0, "-", strconv.FormatInt(o, 10)) }

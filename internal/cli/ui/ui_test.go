@@ -68,22 +68,22 @@ func TestPosition(t *testing.T) {
 	}
 }
 
-func TestRestorePointOfAt(t *testing.T) {
+func TestRecoveryPointOfAt(t *testing.T) {
 	now := time.Date(2026, 12, 22, 15, 0, 0, 0, time.FixedZone("", 3600))
 	want := time.Date(2026, 12, 22, 13, 29, 0, 0, time.UTC)
-	for _, text := range []string{"2026-12-22 14:29", "2026-12-22T14:29:00", RestorePointText(want), "31m", "14:29"} {
-		if got, err := RestorePointOfAt(text, now); err != nil || !got.Equal(want) {
+	for _, text := range []string{"2026-12-22 14:29", "2026-12-22T14:29:00", RecoveryPointText(want), "31m", "14:29"} {
+		if got, err := RecoveryPointOfAt(text, now); err != nil || !got.Equal(want) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
-	if got, err := RestorePointOfAt("15:01:30", now); err != nil || now.Sub(got) != 24*time.Hour-90*time.Second {
+	if got, err := RecoveryPointOfAt("15:01:30", now); err != nil || now.Sub(got) != 24*time.Hour-90*time.Second {
 		t.Errorf("a later time of day is that of yesterday: %v, %v", got, err)
 	}
-	if got, err := RestorePointOfAt("yesterday 14:29", now); err != nil || want.Sub(got) != 24*time.Hour {
+	if got, err := RecoveryPointOfAt("yesterday 14:29", now); err != nil || want.Sub(got) != 24*time.Hour {
 		t.Errorf("yesterday: %v, %v", got, err)
 	}
 	for _, text := range []string{"", "latest", "1429", "24:29", "-5m", "yesterday", "yesterday 10m"} {
-		if got, err := RestorePointOfAt(text, now); err == nil {
+		if got, err := RecoveryPointOfAt(text, now); err == nil {
 			t.Errorf("%q: %v", text, got)
 		}
 	}

@@ -24,9 +24,9 @@ type TakeCheckpoints struct {
 	Upload bool `query:"upload"`
 }
 
-// ListRestorePoints lists the restore points.
+// ListRestorePoints lists the recovery points.
 type ListRestorePoints struct {
-	Op[api.RestorePoints] `route:"GET /v1/snapshots/moments" needs:"describe"`
+	Op[api.RecoveryPoints] `route:"GET /v1/snapshots/moments" needs:"describe"`
 }
 
 // ForgetTopic removes the past of a topic from the object store.
@@ -52,7 +52,7 @@ type ReportDrill struct {
 // ReportDamage reports a fault in the backup to this node. The command `chronik backup verify` sends it to each node.
 // The backup is then at risk, until the leaders have read it back and have uploaded the corrupt bytes again.
 type ReportDamage struct {
-	Op[api.DamageReport] `route:"POST /v1/backup/damage" needs:"alter"`
+	Op[api.CorruptionReport] `route:"POST /v1/backup/damage" needs:"alter"`
 
 	// The fault that was found.
 	Problem string `query:"problem" required:""`
@@ -72,7 +72,7 @@ type CloneTopic struct {
 	Wait   bool   `query:"wait"`
 }
 
-// RestoreTopic makes a topic from a restore point. The path may also have the id of the topic. For a compacted topic,
+// RestoreTopic makes a topic from a recovery point. The path may also have the id of the topic. For a compacted topic,
 // use the command `chronik backup restore`.
 // Permission: The same as for a clone. A deleted topic, or one of another cluster, needs Alter on the cluster.
 type RestoreTopic struct {

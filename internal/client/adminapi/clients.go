@@ -34,7 +34,7 @@ type SetQuota struct {
 	IP          string `query:"ip"`          // The IP address.
 	Produce     string `query:"produce"`     // The bytes that producers may send a second, such as `10MB`.
 	Consume     string `query:"consume"`     // The bytes that consumers may receive a second.
-	Processor   string `query:"processor"`   // The working time for requests, in percent of one core.
+	CPU         string `query:"processor"`   // The working time for requests, in percent of one core.
 	Partitions  string `query:"partitions"`  // The partitions that clients may create and delete a second.
 	Connections string `query:"connections"` // The connections that the IP address may open a second.
 	DryRun      bool   `query:"dry_run"`

@@ -7,8 +7,8 @@ type DeadLetters struct {
 	Group string `json:"group"`
 	// Topic is the dead-letter topic. It is empty if the group has none.
 	Topic string `json:"topic"`
-	// Letters has the oldest record first.
-	Letters []DeadLetter `json:"letters"`
+	// Records has the oldest record first.
+	Records []DeadLetter `json:"letters"`
 	// More: the list has reached a limit, and later records are missing.
 	More bool `json:"more"`
 	// Unwritten counts the records that are not in the topic yet. A warning has the reason.
@@ -49,16 +49,16 @@ type DeadLetter struct {
 
 // Retried is the result of a Retry.
 type Retried struct {
-	Group   string          `json:"group"`
-	DryRun  bool            `json:"dry_run"`
-	Letters []RetriedLetter `json:"letters"`
+	Group   string              `json:"group"`
+	DryRun  bool                `json:"dry_run"`
+	Records []RetriedDeadLetter `json:"letters"`
 	// More: the request has reached a limit. It must be repeated for the records that are missing here.
 	More     bool     `json:"more"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// RetriedLetter says what has become of a dead-letter record.
-type RetriedLetter struct {
+// RetriedDeadLetter says what has become of a dead-letter record.
+type RetriedDeadLetter struct {
 	DeadLetter
 	// NewOffset is the offset of the redriven record in the same partition; -1 if nothing was sent.
 	NewOffset int64 `json:"new_offset"`

@@ -15,7 +15,7 @@
 //	repeatable  the change does no harm if it is carried out twice, so a client may send it to another node
 //
 // Without the tags audit and majority, the node authorizes a POST request with current users and ACLs, and writes it to
-// the audit log with its outcome.
+// the audit log with its outcome. The log and /v1/permissions have the struct's name, so a released one never changes.
 //
 // The other fields are parameters, or embedded structs of parameters. They have these tags:
 //

@@ -29,7 +29,7 @@ const (
 	TopicExists    Code = "topic-exists"
 	WrongNode      Code = "wrong-node"
 	Internal       Code = "internal"
-	DamagedReplica Code = "damaged-replica"
+	CorruptReplica Code = "damaged-replica"
 	Unavailable    Code = "unavailable"
 )
 
@@ -50,7 +50,7 @@ var Codes = []struct {
 	{409, TopicExists, "`POST /v1/topics` names a topic that exists."},
 	{421, WrongNode, "The request names another node or another cluster."},
 	{500, Internal, "The node has failed in another way."},
-	{500, DamagedReplica, "The files of the replica on this node are corrupt or cannot be read."},
+	{500, CorruptReplica, "The files of the replica on this node are corrupt or cannot be read."},
 	{503, Unavailable, "The node or the cluster cannot answer now. Try again later."},
 }
 

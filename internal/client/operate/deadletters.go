@@ -28,33 +28,33 @@ import (
 
 // Limits of one reading of a dead-letter topic.
 const (
-	// MaxLetters is the highest number of letters.
-	MaxLetters  = 100_000
-	lettersPage = 5000
-	// previewBytes is the length at which the key and the value of a listed letter are cut.
+	// MaxDeadLetters is the highest number of dead-letter records.
+	MaxDeadLetters  = 100_000
+	deadLettersPage = 5000
+	// previewBytes is the length at which the key and the value of a listed dead-letter record are cut.
 	previewBytes = 256
 	// markTime limits the search for the transactions of listed jobs.
 	markTime = 3 * time.Second
 )
 
-// letterTopicSetting is the setting of a group that names its dead-letter topic.
-const letterTopicSetting = "errors.deadletterqueue.topic.name"
+// deadLetterTopicSetting is the setting of a group that names its dead-letter topic.
+const deadLetterTopicSetting = "errors.deadletterqueue.topic.name"
 
-// LetterQuery selects the dead letters of a share group.
-type LetterQuery struct {
+// DeadLetterQuery selects the dead-letter records of a share group.
+type DeadLetterQuery struct {
 	Group string
 	// Topic is empty for the group's present dead-letter topic.
 	Topic string
-	// Handled: also the letters that were sent back or dismissed.
+	// Handled: also the dead-letter records that were sent back or dismissed.
 	Handled bool
-	// Limit is 0 for MaxLetters.
+	// Limit is 0 for MaxDeadLetters.
 	Limit int
 }
 
-// LetterSearch decodes the letters of a list, and selects them by their content. It is no part of LetterQuery, because
-// a retry must see all letters: it notes the offsets between them as handled.
-type LetterSearch struct {
-	// Filter is nil for all letters.
+// DeadLetterSearch decodes the dead-letter records of a list, and selects them by their content. It is no part of
+// DeadLetterQuery, because a retry must see all dead-letter records: it notes the offsets between them as handled.
+type DeadLetterSearch struct {
+	// Filter is nil for all dead-letter records.
 	Filter *search.Filter
 	// Schemas is nil if nothing is to be decoded.
 	Schemas schemaclient.Finder
@@ -62,22 +62,22 @@ type LetterSearch struct {
 	Pace *records.Pace
 }
 
-// Letter is a dead-letter record with the positions that a redrive needs.
-type Letter struct {
+// DeadLetter is a dead-letter record with the positions that a redrive needs.
+type DeadLetter struct {
 	adminapi.DeadLetter
 	// IDs has the record, and then its duplicates. They are written if a leader fails before it has noted the first.
-	IDs []kafkaext.LetterID
+	IDs []kafkaext.DeadLetterID
 	// topicID is the id of the original's topic, in hexadecimal.
 	topicID string
 }
 
 // Queue returns the partition of the original.
-func (one *Letter) Queue() kafkaext.TopicPartition {
+func (one *DeadLetter) Queue() kafkaext.TopicPartition {
 	return kafkaext.TopicPartition{Topic: one.Topic, Partition: one.Partition}
 }
 
 // ReadOriginal returns the record that has failed, and sets Transaction. It returns nil if the queue no longer has it.
-func (one *Letter) ReadOriginal(ctx context.Context, queue *records.Reader) (*record.Record, error) {
+func (one *DeadLetter) ReadOriginal(ctx context.Context, queue *records.Reader) (*record.Record, error) {
 	if id := queue.Detail().ID; one.topicID != "" && one.topicID != hex.EncodeToString(id[:]) {
 		return nil, nil
 	}
@@ -88,27 +88,27 @@ func (one *Letter) ReadOriginal(ctx context.Context, queue *records.Reader) (*re
 	return r, err
 }
 
-// ByQueue returns the letters of each partition of the queues, in the order of their originals.
-func ByQueue(letters []Letter) (all [][]*Letter) {
-	of := map[kafkaext.TopicPartition][]*Letter{}
-	for i := range letters {
-		of[letters[i].Queue()] = append(of[letters[i].Queue()], &letters[i])
+// ByQueue returns the dead-letter records of each partition of the queues, in the order of their originals.
+func ByQueue(deadLetters []DeadLetter) (all [][]*DeadLetter) {
+	of := map[kafkaext.TopicPartition][]*DeadLetter{}
+	for i := range deadLetters {
+		of[deadLetters[i].Queue()] = append(of[deadLetters[i].Queue()], &deadLetters[i])
 	}
 
 	for _, p := range slices.SortedFunc(maps.Keys(of), kafkaext.TopicPartition.Compare) {
-		slices.SortFunc(of[p], func(a, b *Letter) int { return cmp.Compare(a.Offset, b.Offset) })
+		slices.SortFunc(of[p], func(a, b *DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 		all = append(all, of[p])
 	}
 	return all
 }
 
-// LetterScan has what one pass over a dead-letter topic has found.
-type LetterScan struct {
-	// DeadLetters is the answer, still without its letters.
+// DeadLetterScan has what one pass over a dead-letter topic has found.
+type DeadLetterScan struct {
+	// DeadLetters is the answer, still without its dead-letter records.
 	adminapi.DeadLetters
-	Found []Letter
-	// Passed has the offsets that were handled before the scan, and those without a letter of the group.
-	Passed kafkaext.LetterSet
+	Found []DeadLetter
+	// Passed has the offsets that were handled before the scan, and those without a dead-letter record of the group.
+	Passed kafkaext.DeadLetterSet
 	// TopicID is that of the dead-letter topic, in hexadecimal.
 	TopicID string
 
@@ -119,14 +119,14 @@ type LetterScan struct {
 }
 
 // GroupReads reports whether the share group reads a partition.
-func (l *LetterScan) GroupReads(p kafkaext.TopicPartition) bool {
+func (l *DeadLetterScan) GroupReads(p kafkaext.TopicPartition) bool {
 	_, reads := l.queues[topicPartition{p.Topic, p.Partition}]
 	return reads
 }
 
-// DeadLetters lists the dead letters that a search finds.
-func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*adminapi.DeadLetters, error) {
-	l, err := c.ScanLetters(ctx, q, by)
+// DeadLetters lists the dead-letter records that a search finds.
+func (c *Cluster) DeadLetters(ctx context.Context, q DeadLetterQuery, by DeadLetterSearch) (*adminapi.DeadLetters, error) {
+	l, err := c.ScanDeadLetters(ctx, q, by)
 	if err != nil {
 		return nil, err
 	}
@@ -137,13 +137,13 @@ func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearc
 	l.WarnOfUnfinished()
 
 	for i := range l.Found {
-		l.Letters = append(l.Letters, l.Found[i].DeadLetter)
+		l.Records = append(l.Records, l.Found[i].DeadLetter)
 	}
 	return &l.DeadLetters, nil
 }
 
-// explain adds the reasons why a filter may have missed letters.
-func (l *LetterScan) explain(f *search.Filter) {
+// explain adds the reasons why a filter may have missed dead-letter records.
+func (l *DeadLetterScan) explain(f *search.Filter) {
 	for _, d := range f.Doubts() {
 		l.warn(d.String())
 	}
@@ -154,7 +154,7 @@ func (l *LetterScan) explain(f *search.Filter) {
 }
 
 // warn adds the warnings that the list does not have yet.
-func (l *LetterScan) warn(warnings ...string) {
+func (l *DeadLetterScan) warn(warnings ...string) {
 	for _, text := range warnings {
 		if !slices.Contains(l.Warnings, text) {
 			l.Warnings = append(l.Warnings, text)
@@ -162,12 +162,13 @@ func (l *LetterScan) warn(warnings ...string) {
 	}
 }
 
-// markUncommitted sets Transaction in the letters whose jobs can be read soon. A retry looks at each job itself.
-func (c *Cluster) markUncommitted(ctx context.Context, l *LetterScan) {
+// markUncommitted sets Transaction in the dead-letter records whose jobs can be read soon. A retry looks at each job
+// itself.
+func (c *Cluster) markUncommitted(ctx context.Context, l *DeadLetterScan) {
 	ctx, cancel := context.WithTimeout(ctx, markTime)
 	defer cancel()
-	for _, letters := range ByQueue(l.Found) {
-		p := letters[0].Queue()
+	for _, deadLetters := range ByQueue(l.Found) {
+		p := deadLetters[0].Queue()
 		if !l.GroupReads(p) {
 			continue
 		}
@@ -176,8 +177,8 @@ func (c *Cluster) markUncommitted(ctx context.Context, l *LetterScan) {
 			continue // a fetch would fill the log of refusals
 		}
 		queue, err := c.Records.Reader(ctx, p.Topic, p.Partition)
-		for i := 0; i < len(letters) && err == nil; i++ {
-			_, err = letters[i].ReadOriginal(ctx, queue)
+		for i := 0; i < len(deadLetters) && err == nil; i++ {
+			_, err = deadLetters[i].ReadOriginal(ctx, queue)
 		}
 	}
 }
@@ -188,10 +189,10 @@ func ErrNoDeadLetterTopic(group string) error {
 		"'chronik group dead-letters --help' shows how to give it one")
 }
 
-// ScanLetters reads the dead-letter records of a group, and asks its coordinator which of them are handled.
-func (c *Cluster) ScanLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*LetterScan, error) {
-	topic, err := c.letterTopic(ctx, q)
-	l := &LetterScan{DeadLetters: adminapi.DeadLetters{Group: q.Group, Topic: topic, Letters: []adminapi.DeadLetter{}}}
+// ScanDeadLetters reads the dead-letter records of a group, and asks its coordinator which of them are handled.
+func (c *Cluster) ScanDeadLetters(ctx context.Context, q DeadLetterQuery, by DeadLetterSearch) (*DeadLetterScan, error) {
+	topic, err := c.deadLetterTopic(ctx, q)
+	l := &DeadLetterScan{DeadLetters: adminapi.DeadLetters{Group: q.Group, Topic: topic, Records: []adminapi.DeadLetter{}}}
 	if err != nil || topic == "" {
 		return l, err
 	}
@@ -208,8 +209,9 @@ func (c *Cluster) ScanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 	c.warnOfRemoved(ctx, l)
 
 	page := &records.Query{
-		Topic: topic, Partition: -1, Next: param.Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
-		Filter: by.Filter, Pace: by.Pace,
+		Topic: topic, Partition: -1, Next: param.Offsets{}, Limit: deadLettersPage,
+		MaxBytes: max(previewBytes, len(q.Group)+1),
+		Filter:   by.Filter, Pace: by.Pace,
 	}
 	if by.Schemas != nil {
 		page.Decoder = search.NewDecoder(by.Schemas, topic)
@@ -220,7 +222,7 @@ func (c *Cluster) ScanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 		}
 	}
 
-	jobs, limit, late := map[job]int{}, cmp.Or(q.Limit, MaxLetters), AfterAThird(ctx)
+	jobs, limit, late := map[job]int{}, cmp.Or(q.Limit, MaxDeadLetters), AfterAThird(ctx)
 	for l.More = true; l.More && len(l.Found) < limit && !late(); {
 		found, err := c.Records.Search(ctx, page)
 		if err != nil {
@@ -244,10 +246,10 @@ func (c *Cluster) ScanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 	return l, err
 }
 
-func (l *LetterScan) setState(state kafkaext.RedriveState) {
+func (l *DeadLetterScan) setState(state kafkaext.RedriveState) {
 	l.unfinished = state.Unfinished
 	l.notes = map[int32]kafkaext.Note{}
-	l.Passed = kafkaext.LetterSet{}
+	l.Passed = kafkaext.DeadLetterSet{}
 	for _, note := range state.Notes {
 		l.notes[note.Partition] = note
 		l.Passed[note.Partition] = slices.Clone(note.Handled)
@@ -256,7 +258,7 @@ func (l *LetterScan) setState(state kafkaext.RedriveState) {
 
 // warnOfRemoved warns if the dead-letter topic has lost records that nobody has retried or dismissed. Otherwise the
 // list would look as if all were handled.
-func (c *Cluster) warnOfRemoved(ctx context.Context, l *LetterScan) {
+func (c *Cluster) warnOfRemoved(ctx context.Context, l *DeadLetterScan) {
 	sizes, err := c.Records.Sizes(ctx, l.Topic)
 	t, missing := c.Records.Topic(ctx, l.Topic)
 	if err != nil || missing != nil {
@@ -282,8 +284,8 @@ func AfterAThird(ctx context.Context) func() bool {
 	return func() bool { return ok && time.Now().After(until) }
 }
 
-// letterTopic returns the dead-letter topic of a query; "" if the group has none.
-func (c *Cluster) letterTopic(ctx context.Context, q LetterQuery) (string, error) {
+// deadLetterTopic returns the dead-letter topic of a query; "" if the group has none.
+func (c *Cluster) deadLetterTopic(ctx context.Context, q DeadLetterQuery) (string, error) {
 	kind, err := c.GroupKind(ctx, q.Group)
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound):
@@ -297,23 +299,23 @@ func (c *Cluster) letterTopic(ctx context.Context, q LetterQuery) (string, error
 	}
 	settings, err := c.GroupSettings(ctx, q.Group)
 	for _, s := range settings {
-		if s.Name == letterTopicSetting {
+		if s.Name == deadLetterTopicSetting {
 			return s.Value, nil
 		}
 	}
 	return "", err
 }
 
-// job identifies a record that was given up.
+// job identifies a record that has failed.
 type job struct {
 	topicID, topic string
 	partition      int32
 	offset         int64
 }
 
-// addPage adds the group's letters among the records that follow the offsets from. jobs has the index of each job's
-// letter. Handled letters are left out unless they are wanted.
-func (l *LetterScan) addPage(from param.Offsets, page *adminapi.Records, jobs map[job]int, handled bool) {
+// addPage adds the group's dead-letter records among the records that follow the offsets from. jobs has the index of
+// each job's dead-letter record. Handled dead-letter records are left out unless they are wanted.
+func (l *DeadLetterScan) addPage(from param.Offsets, page *adminapi.Records, jobs map[job]int, handled bool) {
 	passed := param.Offsets{}
 	pass := func(partition int32, end int64) {
 		l.Passed.AddRange(partition, max(from[partition], passed[partition]), end)
@@ -321,7 +323,7 @@ func (l *LetterScan) addPage(from param.Offsets, page *adminapi.Records, jobs ma
 	}
 	for i := range page.Records {
 		r := &page.Records[i]
-		one, ok := letterOf(r, l.Group)
+		one, ok := deadLetterOf(r, l.Group)
 		if !ok {
 			continue
 		}
@@ -343,8 +345,8 @@ func (l *LetterScan) addPage(from param.Offsets, page *adminapi.Records, jobs ma
 	}
 }
 
-// WarnOfUnfinished adds a warning if a redrive may have sent some of the letters without noting them.
-func (l *LetterScan) WarnOfUnfinished() {
+// WarnOfUnfinished adds a warning if a redrive may have sent some of the dead-letter records without noting them.
+func (l *DeadLetterScan) WarnOfUnfinished() {
 	for i := range l.Found {
 		if slices.Contains(l.unfinished, l.Found[i].Queue()) {
 			l.warn("A redrive has not finished, so some pending records may have been sent. " +
@@ -354,22 +356,22 @@ func (l *LetterScan) WarnOfUnfinished() {
 	}
 }
 
-// letterOf returns the letter in a record, if it is one of this group.
-func letterOf(r *adminapi.Record, group string) (Letter, bool) {
+// deadLetterOf returns the dead-letter record in a record, if it is one of this group.
+func deadLetterOf(r *adminapi.Record, group string) (DeadLetter, bool) {
 	h := map[string]string{}
 	for _, one := range r.Headers {
 		h[one.Key] = string(one.Value)
 	}
-	partition, partitionErr := strconv.ParseUint(h[api.LetterHeaderPartition], 10, 31)
-	offset, offsetErr := strconv.ParseUint(h[api.LetterHeaderOffset], 10, 62)
-	tries, _ := strconv.Atoi(h[api.LetterHeaderDeliveryCount]) // it is only shown
-	at := kafkaext.LetterID{Partition: r.Partition, Offset: r.Offset}
+	partition, partitionErr := strconv.ParseUint(h[api.DeadLetterHeaderPartition], 10, 31)
+	offset, offsetErr := strconv.ParseUint(h[api.DeadLetterHeaderOffset], 10, 62)
+	tries, _ := strconv.Atoi(h[api.DeadLetterHeaderDeliveryCount]) // it is only shown
+	at := kafkaext.DeadLetterID{Partition: r.Partition, Offset: r.Offset}
 	listed := adminapi.DeadLetter{
 		ID: at.String(), Time: r.Time, Key: r.Key, Value: r.Value,
 		KeyBytes: r.KeyBytes, ValueBytes: r.ValueBytes, KeyDecoded: r.KeyDecoded, ValueDecoded: r.ValueDecoded,
-		Topic: h[api.LetterHeaderTopic], Partition: int32(partition), Offset: int64(offset),
-		Tries: tries, Rejected: strings.Contains(h[api.LetterHeaderMessage], "rejected"),
+		Topic: h[api.DeadLetterHeaderTopic], Partition: int32(partition), Offset: int64(offset),
+		Tries: tries, Rejected: strings.Contains(h[api.DeadLetterHeaderMessage], "rejected"),
 	}
-	one := Letter{DeadLetter: listed, topicID: h[api.LetterHeaderTopicID], IDs: []kafkaext.LetterID{at}}
-	return one, h[api.LetterHeaderGroup] == group && partitionErr == nil && offsetErr == nil
+	one := DeadLetter{DeadLetter: listed, topicID: h[api.DeadLetterHeaderTopicID], IDs: []kafkaext.DeadLetterID{at}}
+	return one, h[api.DeadLetterHeaderGroup] == group && partitionErr == nil && offsetErr == nil
 }

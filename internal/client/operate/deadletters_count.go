@@ -17,33 +17,33 @@ import (
 	"chronik/internal/client/records"
 )
 
-// Limits of one count of all dead letters, which an open console repeats.
+// Limits of one count of all dead-letter records, which an open console repeats.
 const (
-	maxCounted = 1000 // letters of a group
+	maxCounted = 1000 // dead-letter records of a group
 	countPages = 4    // of each topic
 	countTime  = 4 * time.Second
 )
 
-// LetterAccess says which groups and dead-letter topics a count may ask about.
-type LetterAccess struct{ Group, Topic func(name string) bool }
+// DeadLetterAccess says which groups and dead-letter topics a count may ask about.
+type DeadLetterAccess struct{ Group, Topic func(name string) bool }
 
-// letterCount is the count of one group.
-type letterCount struct {
-	handled kafkaext.LetterSet
-	// jobs has the originals, because a letter can be written twice.
+// deadLetterCount is the count of one group.
+type deadLetterCount struct {
+	handled kafkaext.DeadLetterSet
+	// jobs has the originals, because a dead-letter record can be written twice.
 	jobs map[job]bool
 }
 
-// CountDeadLetters returns the share groups that have pending dead letters, or may have some, sorted by name. It reads
-// each dead-letter topic once for all its groups, and only if it has records that one of them has not handled.
-func (c *Cluster) CountDeadLetters(ctx context.Context, may LetterAccess) ([]adminapi.DeadLetterCount, error) {
+// CountDeadLetters returns the share groups that have pending dead-letter records, or may have some, sorted by name. It
+// reads each dead-letter topic once for all its groups, and only if it has records that one of them has not handled.
+func (c *Cluster) CountDeadLetters(ctx context.Context, may DeadLetterAccess) ([]adminapi.DeadLetterCount, error) {
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
 	groups, missing := c.Groups(ctx, false)
 	if groups == nil {
 		return nil, missing
 	}
-	users, err := c.letterTopics(ctx, groups, may)
+	users, err := c.deadLetterTopics(ctx, groups, may)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (c *Cluster) CountDeadLetters(ctx context.Context, may LetterAccess) ([]adm
 	}
 	sizes, _ := c.Records.Sizes(ctx, topics.Names()...) // without those of silent leaders
 	for _, t := range topics.Sorted() {
-		if t.Err == nil { // a topic that does not exist has no letters
+		if t.Err == nil { // a topic that does not exist has no dead-letter records
 			all = append(all, c.countIn(ctx, t.Topic, t.Partitions.Numbers(), sizes, users[t.Topic])...)
 		}
 	}
@@ -67,16 +67,16 @@ func (c *Cluster) CountDeadLetters(ctx context.Context, may LetterAccess) ([]adm
 	return all, missing
 }
 
-// letterTopics returns the share groups of each dead-letter topic.
-func (c *Cluster) letterTopics(
-	ctx context.Context, groups []adminapi.Group, may LetterAccess,
+// deadLetterTopics returns the share groups of each dead-letter topic.
+func (c *Cluster) deadLetterTopics(
+	ctx context.Context, groups []adminapi.Group, may DeadLetterAccess,
 ) (map[string][]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for i := range groups {
 		if g := &groups[i]; g.Kind == adminapi.KindShare && may.Group(g.Group) {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
 				ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.Group,
-				ConfigNames: []string{letterTopicSetting},
+				ConfigNames: []string{deadLetterTopicSetting},
 			})
 		}
 	}
@@ -94,7 +94,7 @@ func (c *Cluster) letterTopics(
 			return nil, groupError(r.ResourceName, err)
 		}
 		for _, setting := range r.Configs {
-			if topic := valueOf(setting.Value); setting.Name == letterTopicSetting && topic != "" && may.Topic(topic) {
+			if topic := valueOf(setting.Value); setting.Name == deadLetterTopicSetting && topic != "" && may.Topic(topic) {
 				users[topic] = append(users[topic], r.ResourceName)
 			}
 		}
@@ -102,35 +102,35 @@ func (c *Cluster) letterTopics(
 	return users, nil
 }
 
-// countIn counts the letters of groups in their topic.
+// countIn counts the dead-letter records of groups in their topic.
 func (c *Cluster) countIn(
 	ctx context.Context, topic string, partitions []int32, sizes api.PartitionSizes, groups []string,
 ) (all []adminapi.DeadLetterCount) {
 	// firstOpen returns the first offset of a partition that is not handled. ok is false if there is none.
-	firstOpen := func(handled kafkaext.LetterSet, partition int32) (offset int64, ok bool) {
+	firstOpen := func(handled kafkaext.DeadLetterSet, partition int32) (offset int64, ok bool) {
 		size, known := sizes.Of(topic, partition)
 		offset = max(size.Start, handled[partition].FirstMissing())
 		return offset, !known || offset < size.End
 	}
-	hasOpen := func(handled kafkaext.LetterSet) bool {
+	hasOpen := func(handled kafkaext.DeadLetterSet) bool {
 		return slices.ContainsFunc(partitions, func(p int32) bool { _, ok := firstOpen(handled, p); return ok })
 	}
 	if !hasOpen(nil) {
 		return nil
 	}
 
-	counts, from := map[string]*letterCount{}, param.Offsets{}
+	counts, from := map[string]*deadLetterCount{}, param.Offsets{}
 	for _, group := range groups {
 		state, err := c.redriveState(ctx, group, topic)
 		if err != nil {
 			all = append(all, adminapi.DeadLetterCount{Group: group, More: true})
 			continue
 		}
-		var scan LetterScan
+		var scan DeadLetterScan
 		if scan.setState(state); !hasOpen(scan.Passed) {
 			continue
 		}
-		counts[group] = &letterCount{handled: scan.Passed, jobs: map[job]bool{}}
+		counts[group] = &deadLetterCount{handled: scan.Passed, jobs: map[job]bool{}}
 		for _, p := range partitions {
 			if offset, _ := firstOpen(scan.Passed, p); len(counts) == 1 || offset < from[p] {
 				from[p] = offset
@@ -147,9 +147,13 @@ func (c *Cluster) countIn(
 	return all
 }
 
-// readCounts adds the letters behind some offsets to the counts. It reports whether it has read the whole topic.
-func (c *Cluster) readCounts(ctx context.Context, topic string, from param.Offsets, counts map[string]*letterCount) bool {
-	page := &records.Query{Topic: topic, Partition: -1, Next: from, Limit: lettersPage, MaxBytes: previewBytes}
+// readCounts adds the dead-letter records behind some offsets to the counts. It reports whether it has read the whole
+// topic.
+func (c *Cluster) readCounts(ctx context.Context, topic string, from param.Offsets, counts map[string]*deadLetterCount) bool {
+	page := &records.Query{
+		Topic: topic, Partition: -1, Next: from, Limit: deadLettersPage,
+		MaxBytes: previewBytes,
+	}
 	for group := range counts {
 		page.MaxBytes = max(page.MaxBytes, len(group)+1)
 	}
@@ -161,12 +165,12 @@ func (c *Cluster) readCounts(ctx context.Context, topic string, from param.Offse
 		}
 		for i := range found.Records {
 			r := &found.Records[i]
-			group := groupOfLetter(r)
+			group := groupOfDeadLetter(r)
 			n := counts[group]
 			if n == nil || len(n.jobs) > maxCounted || n.handled[r.Partition].Has(r.Offset) {
 				continue
 			}
-			if one, ok := letterOf(r, group); ok {
+			if one, ok := deadLetterOf(r, group); ok {
 				n.jobs[job{one.topicID, one.Topic, one.Partition, one.Offset}] = true
 			}
 			if len(n.jobs) > maxCounted {
@@ -181,9 +185,9 @@ func (c *Cluster) readCounts(ctx context.Context, topic string, from param.Offse
 	return false
 }
 
-func groupOfLetter(r *adminapi.Record) (group string) {
+func groupOfDeadLetter(r *adminapi.Record) (group string) {
 	for _, h := range r.Headers {
-		if h.Key == api.LetterHeaderGroup {
+		if h.Key == api.DeadLetterHeaderGroup {
 			group = string(h.Value)
 		}
 	}

@@ -24,7 +24,7 @@ const (
 )
 
 // EmptyGroups returns the groups without members whose whole name matches a pattern with * and ?. It also returns the
-// number of matching groups that have members. It leaves out the notes about dead letters.
+// number of matching groups that have members. It leaves out the notes about dead-letter records.
 func (c *Cluster) EmptyGroups(ctx context.Context, pattern string) (empty []adminapi.Group, inUse int, _ error) {
 	wildcards := strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".")
 	matcher, err := regexp.Compile("(?s)^" + wildcards.Replace(regexp.QuoteMeta(pattern)) + "$")

@@ -35,7 +35,7 @@ func (c *Cluster) DeleteOffsets(
 	}
 
 	at := offsets.value
-	maps.DeleteFunc(at, func(p topicPartition, _ place) bool { return p.topic != topic })
+	maps.DeleteFunc(at, func(p topicPartition, _ groupPosition) bool { return p.topic != topic })
 	switch {
 	case len(at) == 0:
 		return nil, hint.With(api.Errorf(api.ErrNotFound, "group %s has no offsets in %s", group, topic),

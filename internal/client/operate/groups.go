@@ -258,7 +258,7 @@ func addPartitions(
 
 // progressIn returns the offsets, the state and the lag of a group in a partition.
 func progressIn(
-	g *adminapi.GroupDetail, p topicPartition, at place, told api.TopicLag, sizes api.PartitionSizes,
+	g *adminapi.GroupDetail, p topicPartition, at groupPosition, told api.TopicLag, sizes api.PartitionSizes,
 ) adminapi.Committed {
 	row := adminapi.Committed{Topic: p.topic, Partition: p.number, Committed: at.offset, End: -1, RedriveState: at.note}
 	facts := api.LagFacts{

@@ -31,7 +31,7 @@ func detailOf(tags *kmsg.Tags) (detail []byte) {
 }
 
 // queue returns the jobs of a share group in a partition. It returns nil if the group has no start offset there.
-func (p place) queue() *api.PartitionQueue {
+func (p groupPosition) queue() *api.PartitionQueue {
 	unknown := &api.PartitionQueue{Queue: api.UnknownQueue()}
 	switch {
 	case p.err != nil:
@@ -51,22 +51,22 @@ func (p place) queue() *api.PartitionQueue {
 	return unknown
 }
 
-// unwritten counts the dead letters that are not in their topic yet, and explains why.
-func (at groupOffsets) unwritten() (letters int64, reasons []string) {
+// unwritten counts the dead-letter records that are not in their topic yet, and explains why.
+func (at groupOffsets) unwritten() (deadLetters int64, reasons []string) {
 	for _, p := range at {
 		if q := p.queue(); q != nil && q.UnwrittenDeadLetters > 0 {
-			letters += q.UnwrittenDeadLetters
+			deadLetters += q.UnwrittenDeadLetters
 			if q.Blocked != "" {
 				reasons = append(reasons, "Dead-letter records cannot be written: "+q.Blocked+".")
 			}
 		}
 	}
-	if letters > 0 && len(reasons) == 0 {
-		return letters, []string{"Dead-letter records are not written yet. If that lasts, 'chronik " +
+	if deadLetters > 0 && len(reasons) == 0 {
+		return deadLetters, []string{"Dead-letter records are not written yet. If that lasts, 'chronik " +
 			"status' has the reason."}
 	}
 	slices.Sort(reasons)
-	return letters, slices.Compact(reasons)
+	return deadLetters, slices.Compact(reasons)
 }
 
 // explainKept names the cause and the remedy if a group is not reset or deleted because it is not empty.
@@ -106,7 +106,7 @@ func addQueues(g *adminapi.GroupDetail, at groupOffsets) {
 		if q.Note != "" && !slices.Contains(g.Problems, q.Note) {
 			g.Problems = append(g.Problems, q.Note)
 		}
-		g.UnlistedJobs += max(q.InWork, 0)
+		g.UnlistedJobs += max(q.InFlight, 0)
 		for _, l := range q.Locks {
 			if m := members[l.Member]; m != nil {
 				l.ClientID, l.Host = m.ClientID, m.Host

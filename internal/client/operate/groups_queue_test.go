@@ -12,9 +12,9 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
-func withQueues(places ...place) *adminapi.GroupDetail {
+func withQueues(positions ...groupPosition) *adminapi.GroupDetail {
 	g, at := &adminapi.GroupDetail{Kind: adminapi.KindShare}, groupOffsets{}
-	for i, p := range places {
+	for i, p := range positions {
 		at[topicPartition{"work", int32(i)}] = p
 	}
 	addPartitions(g, at, nil, nil, nil)
@@ -23,8 +23,8 @@ func withQueues(places ...place) *adminapi.GroupDetail {
 }
 
 func TestUnknownQueueHasItsReason(t *testing.T) {
-	known := place{detail: testkit.Must(json.Marshal(api.Queue{Waiting: 3}))}
-	for reason, p := range map[string]place{
+	known := groupPosition{detail: testkit.Must(json.Marshal(api.Queue{Waiting: 3}))}
+	for reason, p := range map[string]groupPosition{
 		"older release":      {},
 		"malformed":          {detail: []byte(`{"waiting":0,"in_work":"x"}`)},
 		"LEADER_NOT_AVAILAB": {offset: -1, err: kerr.LeaderNotAvailable},
@@ -35,17 +35,17 @@ func TestUnknownQueueHasItsReason(t *testing.T) {
 			t.Errorf("%s: %+v, %+v", reason, g.Queue, row)
 		}
 	}
-	if g := withQueues(known, place{offset: -1}); g.Queue.Waiting != 3 || g.Partitions[1].Queue != nil {
+	if g := withQueues(known, groupPosition{offset: -1}); g.Queue.Waiting != 3 || g.Partitions[1].Queue != nil {
 		t.Errorf("a partition without a start offset: %+v", g)
 	}
 }
 
 func TestListOfLocksIsCut(t *testing.T) {
-	q := api.PartitionQueue{Queue: api.Queue{InWork: 2*maxLocks + 7}}
+	q := api.PartitionQueue{Queue: api.Queue{InFlight: 2*maxLocks + 7}}
 	for i := range int64(maxLocks) {
 		q.Locks = append(q.Locks, api.Lock{FirstOffset: 2 * i, LastOffset: 2*i + 1, HeldSeconds: float64(i)})
 	}
-	p := place{detail: testkit.Must(json.Marshal(q))}
+	p := groupPosition{detail: testkit.Must(json.Marshal(q))}
 	g := withQueues(p, p)
 	if len(g.Locks) != maxLocks || g.Locks[maxLocks-1].HeldSeconds != maxLocks/2 || g.UnlistedJobs != 2*maxLocks+14 {
 		t.Errorf("%d locks, %d unlisted jobs", len(g.Locks), g.UnlistedJobs)

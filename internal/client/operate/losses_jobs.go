@@ -142,13 +142,13 @@ func defersJobs(s *groupconfig.Settings) bool {
 // warnings returns a sentence for each hazard that concerns some of the jobs.
 func (q *queueChange) warnings(group, topic string, jobs api.Queue) (all []string) {
 	for _, h := range q.hazards() {
-		n, noun := jobs.Waiting+jobs.Delayed+jobs.InWork, "unfinished record"
+		n, noun := jobs.Waiting+jobs.Delayed+jobs.InFlight, "unfinished record"
 		switch {
 		case h.jobs == retriedJobs:
 			n, noun = jobs.Retried, "retried record"
 		case h.jobs == unwrittenDeadLetters:
 			n, noun = jobs.UnwrittenDeadLetters, "unwritten dead-letter record"
-		case min(jobs.Waiting, jobs.Delayed, jobs.InWork) < 0:
+		case min(jobs.Waiting, jobs.Delayed, jobs.InFlight) < 0:
 			n = -1
 		}
 		if n == 0 && h.jobs != futureJobs {

@@ -24,10 +24,10 @@ func (a topicPartition) compare(b topicPartition) int {
 }
 
 // groupOffsets has the committed offsets of a consumer group, or the start offsets of a share group.
-type groupOffsets map[topicPartition]place
+type groupOffsets map[topicPartition]groupPosition
 
-// place is where a group stands in a partition. -1 is an unknown number.
-type place struct {
+// groupPosition is where a group stands in a partition. -1 is an unknown number.
+type groupPosition struct {
 	offset int64
 	// lag is known for share groups only. Finished records after the start offset do not count.
 	lag int64
@@ -35,22 +35,22 @@ type place struct {
 	err error
 	// detail is the field api.DetailTag, if the coordinator has sent it.
 	detail []byte
-	// note: the offset is a note about dead letters.
+	// note: the offset is a note about dead-letter records.
 	note bool
 }
 
-func (at groupOffsets) in(p topicPartition) place {
+func (at groupOffsets) in(p topicPartition) groupPosition {
 	if found, ok := at[p]; ok {
 		return found
 	}
-	return place{offset: -1, lag: -1}
+	return groupPosition{offset: -1, lag: -1}
 }
 
 // topics returns the topics with an offset, sorted.
 func (at groupOffsets) topics() []string {
 	names := map[string]bool{}
-	for p, place := range at {
-		if place.offset >= 0 || place.err != nil {
+	for p, position := range at {
+		if position.offset >= 0 || position.err != nil {
 			names[p.topic] = true
 		}
 	}
@@ -83,7 +83,7 @@ func (c *Cluster) commits(ctx context.Context, groups []string) answers[groupOff
 					if kafkaext.HasTag(&p.UnknownTags, kafkaext.TicketTag) {
 						continue
 					}
-					at[topicPartition{t.Topic, p.Partition}] = place{
+					at[topicPartition{t.Topic, p.Partition}] = groupPosition{
 						offset: p.Offset, lag: -1, err: kerr.ErrorForCode(p.ErrorCode),
 						detail: detailOf(&p.UnknownTags), note: kafkaext.HasTag(&p.UnknownTags, kafkaext.NoteTag),
 					}
@@ -110,7 +110,7 @@ func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[gro
 			at := groupOffsets{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
-					at[topicPartition{t.Topic, p.Partition}] = place{
+					at[topicPartition{t.Topic, p.Partition}] = groupPosition{
 						offset: p.StartOffset, lag: p.Lag, err: kerr.ErrorForCode(p.ErrorCode),
 						detail: detailOf(&p.UnknownTags),
 					}

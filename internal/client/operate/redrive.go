@@ -19,14 +19,14 @@ import (
 
 // The headers of a redriven record: the group in which it has failed, its former offset, and its dead-letter record.
 const (
-	HeaderRetryGroup  = "__chronik.retry.group"
-	HeaderRetryOffset = "__chronik.retry.offset"
-	HeaderRetryLetter = "__chronik.retry.letter"
+	HeaderRetryGroup      = "__chronik.retry.group"
+	HeaderRetryOffset     = "__chronik.retry.offset"
+	HeaderRetryDeadLetter = "__chronik.retry.letter"
 )
 
 // IsRetryHeader reports whether a redrive has added a header.
 func IsRetryHeader(key string) bool {
-	return key == HeaderRetryGroup || key == HeaderRetryOffset || key == HeaderRetryLetter
+	return key == HeaderRetryGroup || key == HeaderRetryOffset || key == HeaderRetryDeadLetter
 }
 
 const (
@@ -40,8 +40,8 @@ const (
 
 // Retry redrives dead-letter records to their queues, or dismisses them.
 type Retry struct {
-	// LetterQuery.Handled allows to send a record once more. Its Limit does not count.
-	LetterQuery
+	// DeadLetterQuery.Handled allows to send a record once more. Its Limit does not count.
+	DeadLetterQuery
 	// IDs is empty for all pending records.
 	IDs     []string
 	Dismiss bool
@@ -63,7 +63,7 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*adminapi.Retried, error
 			Group: r.Group, Topic: r.Topic, IDs: r.IDs, Dismiss: r.Dismiss, DryRun: r.DryRun, Again: r.Handled,
 			Uncommitted: r.Uncommitted, Overwrite: r.Overwrite,
 		},
-		out: adminapi.Retried{Group: r.Group, DryRun: r.DryRun, Letters: []adminapi.RetriedLetter{}},
+		out: adminapi.Retried{Group: r.Group, DryRun: r.DryRun, Records: []adminapi.RetriedDeadLetter{}},
 	}
 
 	err := call.complete(ctx)
@@ -77,7 +77,7 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*adminapi.Retried, error
 		return nil, err
 	}
 
-	done := len(call.out.Letters)
+	done := len(call.out.Records)
 	err = fmt.Errorf("stopped after %d of %d dead-letter records: %w", done, max(call.selected, done), err)
 	return &call.out, hint.With(err, cmp.Or(hint.Of(err), "repeat the command: it sends no record twice"))
 }
@@ -91,7 +91,7 @@ type redriveCall struct {
 	out adminapi.Retried
 	// selected is the number of records in the first run that has named it; -1 before that.
 	selected int
-	// positions has the index in out.Letters of each id. A later run reports a pending record again.
+	// positions has the index in out.DeadLetters of each id. A later run reports a pending record again.
 	positions map[string]int
 }
 
@@ -185,13 +185,13 @@ func (call *redriveCall) add(resp *kafkaext.RedriveResponse) {
 	}
 
 	for i := range resp.Results {
-		one := retriedLetter(&resp.Results[i])
+		one := retriedDeadLetter(&resp.Results[i])
 		if at, known := call.positions[one.ID]; known {
-			call.out.Letters[at] = one
+			call.out.Records[at] = one
 			continue
 		}
-		call.positions[one.ID] = len(call.out.Letters)
-		call.out.Letters = append(call.out.Letters, one)
+		call.positions[one.ID] = len(call.out.Records)
+		call.out.Records = append(call.out.Records, one)
 	}
 }
 
@@ -201,8 +201,8 @@ func (call *redriveCall) warn(text string) {
 	}
 }
 
-func retriedLetter(r *kafkaext.RedriveResult) adminapi.RetriedLetter {
-	return adminapi.RetriedLetter{
+func retriedDeadLetter(r *kafkaext.RedriveResult) adminapi.RetriedDeadLetter {
+	return adminapi.RetriedDeadLetter{
 		DeadLetter: adminapi.DeadLetter{
 			ID: r.ID, Time: time.UnixMilli(r.TimeMillis).UTC(), Topic: r.Topic, Partition: r.Partition, Offset: r.Offset,
 			Tries: int(r.Tries), Rejected: r.Rejected, Handled: r.Handled, Outcome: r.Outcome,

@@ -224,7 +224,7 @@ func (r *Reset) move(row *adminapi.ResetOffset, start, since int64) error {
 			row.Partition, row.End), advice)
 	}
 
-	// Records may have timestamps in the future, so the time alone is no mistake.
+	// Records may have timestamps in the future, so the time alone is no error.
 	if r.To.InFuture(time.Now()) && row.After >= row.End && max(row.Before, start) < row.End {
 		return hint.With(api.Errorf(api.ErrInput, "nothing was reset: %s is in the future, so the group would skip all "+
 			"waiting records of %s-%d", param.TimeText(r.To.Time), row.Topic, row.Partition),

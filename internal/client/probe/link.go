@@ -27,7 +27,7 @@ const (
 var ErrOtherNode = errors.New("another node answers there")
 
 // Nodes returns all nodes with their addresses for the listener at which it asks. Kafka's Metadata would leave out
-// those that are down or sick.
+// those that are down or degraded.
 func Nodes(ctx context.Context, broker kmsg.Requestor) ([]api.Node, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true

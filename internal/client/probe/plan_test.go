@@ -26,8 +26,8 @@ func TestPlan(t *testing.T) {
 		{"fewer replicas on purpose", "aaa", [][]int32{{1, 2}, {2, 3}, {3, 1}}, "{map[] []}"},
 	} {
 		var nodes []api.Node
-		for i, letter := range c.nodes {
-			n := api.Node{ID: int32(i + 1), Rack: string(letter), Draining: letter == 'D', Alive: letter != 'X'}
+		for i, rack := range c.nodes {
+			n := api.Node{ID: int32(i + 1), Rack: string(rack), Draining: rack == 'D', Alive: rack != 'X'}
 			nodes = append(nodes, n)
 		}
 		if got := fmt.Sprint(planTopic(c.partitions, nodes)); got != c.want {

@@ -140,7 +140,7 @@ var errEnough = errors.New("enough records")
 // batches walks over the batches of a partition in a response. It leaves out a last one that the broker has cut.
 type batches struct {
 	rest []byte
-	// err is set after a damaged batch.
+	// err is set after a corrupt batch.
 	err error
 }
 

@@ -232,13 +232,13 @@ func (c *SchemaCheck) subjectLacks(ctx context.Context, part int, id int32) bool
 	ctx, cancel := context.WithTimeout(ctx, subjectTime)
 	defer cancel()
 	subject := c.topic + "-" + partNames[part]
-	newest, err := c.registry.ByVersion(ctx, schemaclient.Place{Subject: subject, Version: schemaclient.Latest})
+	newest, err := c.registry.ByVersion(ctx, schemaclient.SubjectVersion{Subject: subject, Version: schemaclient.Latest})
 	if err != nil || newest.ID == id {
 		c.noSubject[part] = err != nil
 		return false
 	}
 	places, err := c.registry.Places(ctx, id)
-	return err == nil && !slices.ContainsFunc(places, func(p schemaclient.Place) bool {
+	return err == nil && !slices.ContainsFunc(places, func(p schemaclient.SubjectVersion) bool {
 		_, name := schema.SplitSubject(p.Subject) // the URL of the registry may name a context
 		return name == subject
 	})

@@ -53,7 +53,7 @@ func (s *Stream) Poll(ctx context.Context) (kgo.Fetches, error) {
 // pollPause is the time between two polls that have only errors. The client makes no pause after errors that it keeps.
 const pollPause = 100 * time.Millisecond
 
-var errDamagedBatch = errors.New("the next batch is corrupt; 'chronik health' says if it cannot be repaired")
+var errCorruptBatch = errors.New("the next batch is corrupt; 'chronik health' says if it cannot be repaired")
 
 // onlyRetries reports whether a poll has nothing but errors of partitions that the client retries.
 func (s *Stream) onlyRetries(fetches kgo.Fetches) bool {
@@ -68,7 +68,7 @@ func (s *Stream) onlyRetries(fetches kgo.Fetches) bool {
 		case errors.Is(p.Err, kerr.KafkaStorageError):
 			s.report(p, kafkaerr.ExplainFetch(p.Err))
 		case errors.Is(p.Err, kerr.CorruptMessage):
-			s.report(p, errDamagedBatch)
+			s.report(p, errCorruptBatch)
 		}
 		only = only && p.Topic != "" && len(p.Records) == 0 && kerr.IsRetriable(p.Err)
 	})

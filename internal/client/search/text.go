@@ -20,8 +20,8 @@ const maxWords = 4
 
 // isWordByte reports whether all encoders of JSON write a character as it is.
 func isWordByte(r rune) bool {
-	isLetter := r|0x20 >= 'a' && r|0x20 <= 'z'
-	return isLetter || (r >= '0' && r <= '9') || strings.ContainsRune("_-.", r)
+	isAlpha := r|0x20 >= 'a' && r|0x20 <= 'z'
+	return isAlpha || (r >= '0' && r <= '9') || strings.ContainsRune("_-.", r)
 }
 
 // wordsOf returns the longest parts of a literal that each spelling has.

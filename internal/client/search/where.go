@@ -67,7 +67,7 @@ func (f *Filter) addWhere(text string, now time.Time) error {
 		return p.err
 	}
 	found := p.or(0)
-	p.blanks()
+	p.skipWhitespace()
 	if p.err == nil && p.at < len(text) {
 		p.unexpected()
 	}
@@ -141,7 +141,7 @@ func (p *parser) endOf(ends func(rune) bool) int {
 	return len(p.text)
 }
 
-func (p *parser) blanks() { p.at = p.endOf(func(r rune) bool { return !unicode.IsSpace(r) }) }
+func (p *parser) skipWhitespace() { p.at = p.endOf(func(r rune) bool { return !unicode.IsSpace(r) }) }
 
 func endsName(r rune) bool {
 	return unicode.IsSpace(r) || strings.ContainsRune(`=<>!~≤≥≠()[]."'&|,“”„`, r)
@@ -160,7 +160,7 @@ func (p *parser) sign(signs ...string) string {
 
 // keyword reads blanks, and then the word in any case or one of the signs.
 func (p *parser) keyword(word string, signs ...string) bool {
-	p.blanks()
+	p.skipWhitespace()
 	end := p.endOf(func(r rune) bool { return endsName(r) && r != '.' && r != '[' })
 	if !strings.EqualFold(p.text[p.at:end], word) {
 		return p.sign(signs...) != ""
@@ -197,7 +197,7 @@ func (p *parser) and(depth int) term {
 }
 
 func (p *parser) single(depth int) term {
-	p.blanks()
+	p.skipWhitespace()
 	from := p.at
 	switch {
 	case depth > maxWhereDepth:
@@ -208,7 +208,7 @@ func (p *parser) single(depth int) term {
 		return p.noted(from, func(c *candidate) bool { return !t.holds(c) })
 	case p.sign("(") != "":
 		t := p.or(depth + 1)
-		p.blanks()
+		p.skipWhitespace()
 		if p.at == len(p.text) {
 			p.fail(from, from+1, "(a = 1 or b = 2) and c = 3", "this bracket is not closed")
 		} else if p.sign(")") == "" {
@@ -237,7 +237,7 @@ func (p *parser) condition() term {
 		p.at = from
 	}
 	s := p.subject()
-	p.blanks()
+	p.skipWhitespace()
 	operatorAt := p.at
 	operator := p.operator()
 	switch {
@@ -297,7 +297,7 @@ func (p *parser) comparison(s *subject, operator string) func(*candidate) bool {
 	if operator == "exists" {
 		return func(c *candidate) bool { return c.bytesOf(int(s.kind)) != nil }
 	}
-	p.blanks()
+	p.skipWhitespace()
 	from := p.at
 	o, raw := p.operand(operator)
 	want := field{path: s.path, objects: true}

@@ -4,7 +4,7 @@
 // so no two controllers change the same thing:
 //
 //	replicas.go   which replicas exist on this node: it alone creates them, removes them, and
-//	              replaces damaged ones
+//	              replaces corrupt ones
 //	changes.go    the groups that this node leads and whose members must change; members.go takes the steps of one
 //	window.go     when a replacement may begin; pace.go leaves room for producers
 //	updates.go    reports of membership and requests for replacements, which share entries of the metadata

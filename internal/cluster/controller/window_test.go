@@ -134,14 +134,14 @@ func TestRequestsShareEntries(t *testing.T) {
 	}
 }
 
-// TestReplacementWaitsForACurrentImage: a replica that is found damaged at the start may be newer than the Image in
+// TestReplacementWaitsForACurrentImage: a replica that is found corrupt at the start may be newer than the Image in
 // this node's checkpoint.
 func TestReplacementWaitsForACurrentImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newModel(t, 1).view()
 		c := New(Options{Node: 1, Metadata: v.metadata, Features: v.features, Current: make(chan struct{})})
 		go runAfter(t.Context(), c.opt.Current, c.updates.run)
-		c.RequestReplacement(t.Context(), 999, 77, "damaged")
+		c.RequestReplacement(t.Context(), 999, 77, "corrupt")
 		time.Sleep(time.Minute)
 		if c.updates.waiting() != 1 {
 			t.Error("given up by an Image that is not known to be current")

@@ -178,7 +178,7 @@ func (c *cluster) set(node ident.NodeID, f fault) {
 func (c *cluster) seen() string {
 	var all []string
 	for n := range ident.NodeID(len(c.judges)) {
-		switch s := c.judges[1].Sickness(n + 1); {
+		switch s := c.judges[1].Degradation(n + 1); {
 		case s == nil:
 		case s.Cause == api.Flapping:
 			all = append(all, fmt.Sprint(n+1, " flaps"))

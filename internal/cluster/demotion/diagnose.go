@@ -13,13 +13,13 @@ import (
 const (
 	// stallFrom is the time without progress that is a stall. A busy node has twice as long.
 	stallFrom = 2 * time.Second
-	// slowFrom is the delay from which a node may be slow. One that is not sick is reported from notableFrom on.
+	// slowFrom is the delay from which a node may be slow. One that is not degraded is reported from notableFrom on.
 	slowFrom, notableFrom = 20 * time.Millisecond, 100 * time.Millisecond
 	// worseFactor is how much better a majority must be (rule U2).
 	worseFactor = 4
 	// A busy node does one and a half times the work of the others, and this much more in a second (rule U3).
-	busyBytes     = 8 << 20
-	busyProcessor = 250 * time.Millisecond
+	busyBytes = 8 << 20
+	busyCPU   = 250 * time.Millisecond
 	// rejoinSlowFrom takes the place of slowFrom while another node rejoins. A rejoin can take hours, so it must not
 	// hide every slow node.
 	rejoinSlowFrom = 500 * time.Millisecond
@@ -37,7 +37,7 @@ type comparison struct {
 type finding struct {
 	cause, text string
 	fitness     raftgroup.Fitness
-	// excuse says why the node is not sick all the same: a value of api.Sickness.KeptBecause.
+	// excuse says why the node is not degraded all the same: a value of api.Degradation.KeptBecause.
 	excuse  string
 	notable bool
 	// byRejoin: only a rejoin excuses it.
@@ -70,7 +70,7 @@ var symptoms = []symptom{
 	},
 	{
 		api.ProcessSlow, raftgroup.Slow, "its process waits %s for a CPU",
-		inReport(func(r *report) delay { return r.Process }), (*comparison).processorIsBusy,
+		inReport(func(r *report) delay { return r.Process }), (*comparison).cpuIsBusy,
 	},
 	{
 		api.DiskSlow, raftgroup.Slow, "its disk takes %s for a small write",
@@ -114,7 +114,7 @@ func lowerMedian[T ~int64](values []T) T {
 	return values[(len(values)-1)/2]
 }
 
-// diagnose returns the worst trouble that makes this node sick, or else the worst that has an excuse.
+// diagnose returns the worst trouble that makes this node degraded, or else the worst that has an excuse.
 func (c *comparison) diagnose() (excused finding) {
 	for i := range symptoms {
 		switch f := c.check(&symptoms[i]); {
@@ -188,13 +188,13 @@ func (c *comparison) worksMore(of func(Work) int64, margin int64) bool {
 	return of(c.reports[c.self].Load) > lowerMedian(others)*3/2+margin
 }
 
-func (c *comparison) processorIsBusy() bool {
-	return c.worksMore(func(w Work) int64 { return int64(w.Processor) }, int64(busyProcessor))
+func (c *comparison) cpuIsBusy() bool {
+	return c.worksMore(func(w Work) int64 { return int64(w.CPU) }, int64(busyCPU))
 }
 
 // isLateFromWork reports whether the node's own work makes its process late, and with it all that the process times.
 func (c *comparison) isLateFromWork() bool {
-	return c.reports[c.self].Process.High >= slowFrom/worseFactor && c.processorIsBusy()
+	return c.reports[c.self].Process.High >= slowFrom/worseFactor && c.cpuIsBusy()
 }
 
 func (c *comparison) diskIsBusy() bool {

@@ -8,10 +8,10 @@
 // itself, and its next report has the result. A node that cannot do even that is silent, and counts as dead.
 //
 //   - U1: No step needs a disk, a leader or the metadata's log. Nothing is stored, so a restart forgets all.
-//   - U2: A node is sick only if a majority of all nodes is much better. All nodes time the same small operations,
+//   - U2: A node is degraded only if a majority of all nodes is much better. All nodes time the same small operations,
 //     which wait in none of our queues.
-//   - U3: A node that works much more than the others is busy, and not sick. So is one that works for a rejoin.
-//   - U4: Fewer than half of the nodes are demoted, the sickest first. Each node applies this limit to all reports.
+//   - U3: A node that works much more than the others is busy, and not degraded. So is one that works for a rejoin.
+//   - U4: Fewer than half of the nodes are demoted, the most degraded first. Each node applies this limit to all reports.
 //   - U5: A node leads again after a time without trouble. That time doubles with each relapse.
 //   - U6: The judgement only chooses among the leaders that Raft allows. A wrong one cannot lose a record.
 //   - U7: A node with repeated outages gets its leaderships back only after the time of U5. Its peers judge that, in

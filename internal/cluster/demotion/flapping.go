@@ -114,12 +114,12 @@ func (j *Judge) publishFlapping(nodes []ident.NodeID) {
 // Flapping reports whether a node has had repeated outages, and gets no leaderships back yet. It takes no lock.
 func (j *Judge) Flapping(node ident.NodeID) bool { return slices.Contains(*j.flapping.Load(), node) }
 
-// sickness returns what operators are told, or nil.
-func (f flapping) sickness() *api.Sickness {
+// degradation returns what operators are told, or nil.
+func (f flapping) degradation() *api.Degradation {
 	if f.Left <= 0 {
 		return nil
 	}
-	return &api.Sickness{
+	return &api.Degradation{
 		Cause: api.Flapping, Text: fmt.Sprintf("it was unreachable %d times", f.Outages),
 		RecoverySeconds: int(math.Ceil(f.Left.Seconds())),
 	}

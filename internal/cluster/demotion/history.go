@@ -43,13 +43,14 @@ func (p *probation) left() time.Duration { return p.wait - time.Since(p.troubleA
 // history turns the findings of single moments into a steady judgement.
 type history struct {
 	probation
-	// These count the findings in a row that were sick, worse than slow, and notable.
-	sickRun, severeRun, notableRun int
-	last                           finding
+	// These count the findings in a row that were degraded, worse than slow, and notable.
+	degradedRun, severeRun, notableRun int
+	last                               finding
 
-	// sick is the last finding that has counted, and sickAt is its time. sick is zero after the node has recovered.
-	sick   finding
-	sickAt time.Time
+	// degraded is the last finding that has counted, and degradedAt is its time. degraded is zero after the node has
+	// recovered.
+	degraded   finding
+	degradedAt time.Time
 }
 
 func countIf(run *int, goesOn bool) {
@@ -62,60 +63,60 @@ func countIf(run *int, goesOn bool) {
 
 // add takes the present finding.
 func (h *history) add(f finding) {
-	now, wasSick := time.Now(), h.sick.cause != ""
+	now, wasDegraded := time.Now(), h.degraded.cause != ""
 	// Trouble that has counted goes on while nodes are away or rejoin. A stall does so whatever happens to them.
-	same := f.cause == h.sick.cause && now.Sub(h.sickAt) < symptomLasts
+	same := f.cause == h.degraded.cause && now.Sub(h.degradedAt) < symptomLasts
 	goesOn := same && (f.fitness == raftgroup.Stalled || f.excuse == api.KeptWithoutComparison || f.byRejoin)
-	sick := (f.cause != "" && f.excuse == "") || goesOn
+	degraded := (f.cause != "" && f.excuse == "") || goesOn
 	h.last = f
-	countIf(&h.sickRun, sick)
-	countIf(&h.severeRun, sick && f.fitness > raftgroup.Slow)
+	countIf(&h.degradedRun, degraded)
+	countIf(&h.severeRun, degraded && f.fitness > raftgroup.Slow)
 	countIf(&h.notableRun, f.notable)
 	// A node may still have its fault while it catches up and is busy, or while another one is away.
-	if sick || f.excuse == api.KeptBusy || f.excuse == api.KeptWithoutComparison {
+	if degraded || f.excuse == api.KeptBusy || f.excuse == api.KeptWithoutComparison {
 		h.troubleAt = now
 	}
-	switch confirmed := h.severeRun >= confirmStall || h.sickRun >= confirmSlow; {
-	case confirmed && !wasSick:
+	switch confirmed := h.severeRun >= confirmStall || h.degradedRun >= confirmSlow; {
+	case confirmed && !wasDegraded:
 		h.begin()
-		h.sick, h.sickAt = f, now
+		h.degraded, h.degradedAt = f, now
 	case confirmed && f.fitness >= h.claim():
-		h.sick, h.sickAt = f, now
-	case wasSick && h.left() <= 0:
+		h.degraded, h.degradedAt = f, now
+	case wasDegraded && h.left() <= 0:
 		h.endWait()
 	}
 }
 
-func (h *history) endWait() { h.sick, h.recoveredAt = finding{}, time.Now() }
+func (h *history) endWait() { h.degraded, h.recoveredAt = finding{}, time.Now() }
 
-// standStill takes the place of add while a sick node hears no other. It cannot know whether its trouble has ended.
+// standStill takes the place of add while a degraded node hears no other. It cannot know whether its trouble has ended.
 func (h *history) standStill() {
 	if h.claim() > raftgroup.Recovering {
-		h.sickAt = time.Now()
+		h.degradedAt = time.Now()
 	}
 	h.troubleAt = time.Now()
 }
 
 func (h *history) claim() raftgroup.Fitness {
 	switch {
-	case h.sick.cause == "":
+	case h.degraded.cause == "":
 		return raftgroup.Fit
-	case time.Since(h.sickAt) >= symptomLasts:
+	case time.Since(h.degradedAt) >= symptomLasts:
 		return raftgroup.Recovering
 	}
-	return h.sick.fitness
+	return h.degraded.fitness
 }
 
-// sickness returns what operators are told, or nil.
-func (h *history) sickness() *api.Sickness {
+// degradation returns what operators are told, or nil.
+func (h *history) degradation() *api.Degradation {
 	switch claim := h.claim(); {
 	case claim == raftgroup.Recovering:
 		left := math.Ceil(h.left().Seconds())
-		return &api.Sickness{Cause: h.sick.cause, Text: h.sick.text, RecoverySeconds: max(1, int(left))}
+		return &api.Degradation{Cause: h.degraded.cause, Text: h.degraded.text, RecoverySeconds: max(1, int(left))}
 	case claim != raftgroup.Fit:
-		return &api.Sickness{Cause: h.sick.cause, Text: h.sick.text}
+		return &api.Degradation{Cause: h.degraded.cause, Text: h.degraded.text}
 	case h.notableRun >= confirmExcused && h.last.excuse != "":
-		return &api.Sickness{Cause: h.last.cause, Text: h.last.text, KeptBecause: h.last.excuse}
+		return &api.Degradation{Cause: h.last.cause, Text: h.last.text, KeptBecause: h.last.excuse}
 	}
 	return nil
 }

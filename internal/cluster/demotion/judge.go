@@ -46,7 +46,7 @@ type Options struct {
 type Judge struct {
 	opt     Options
 	started int64
-	// demoted has the sick nodes after rule U4.
+	// demoted has the degraded nodes after rule U4.
 	demoted   atomic.Pointer[map[ident.NodeID]raftgroup.Fitness]
 	changed   task.Signal
 	demotions atomic.Int64
@@ -66,7 +66,7 @@ type Judge struct {
 	peers               map[ident.NodeID]*peer
 }
 
-// New returns a Judge for which no node is sick before Run.
+// New returns a Judge for which no node is degraded before Run.
 func New(opt Options) *Judge {
 	j := &Judge{opt: opt, started: time.Now().UnixNano(), own: &report{}, peers: map[ident.NodeID]*peer{}}
 	j.demoted.Store(new(map[ident.NodeID]raftgroup.Fitness))
@@ -83,7 +83,7 @@ func (j *Judge) AddMethods(m peers.Methods) {
 
 // Fitness is raftgroup.Options.Fitness. It takes no lock.
 func (j *Judge) Fitness(node ident.NodeID) raftgroup.Fitness {
-	if f, sick := (*j.demoted.Load())[node]; sick {
+	if f, degraded := (*j.demoted.Load())[node]; degraded {
 		return f
 	}
 	if b := j.opt.Metadata.Image().Broker(node); b != nil && !b.MayLead() {
@@ -95,23 +95,23 @@ func (j *Judge) Fitness(node ident.NodeID) raftgroup.Fitness {
 // Changed returns a channel that is closed when a node is demoted, or when the Fitness of such a node changes.
 func (j *Judge) Changed() <-chan struct{} { return j.changed.Wait() }
 
-// Sickness returns the trouble of a node, or nil.
-func (j *Judge) Sickness(node ident.NodeID) *api.Sickness {
+// Degradation returns the trouble of a node, or nil.
+func (j *Judge) Degradation(node ident.NodeID) *api.Degradation {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	reports := j.reports(claimLasts)
 	if reports[node] == nil {
 		return nil
 	}
-	return cmp.Or(j.reportedSickness(node, reports[node]), agreedFlapping(reports, node).sickness())
+	return cmp.Or(j.reportedDegradation(node, reports[node]), agreedFlapping(reports, node).degradation())
 }
 
-// reportedSickness returns the trouble that a node has found itself, or nil.
-func (j *Judge) reportedSickness(node ident.NodeID, r *report) *api.Sickness {
-	if r.Sickness == nil {
+// reportedDegradation returns the trouble that a node has found itself, or nil.
+func (j *Judge) reportedDegradation(node ident.NodeID, r *report) *api.Degradation {
+	if r.Degradation == nil {
 		return nil
 	}
-	s := *r.Sickness
+	s := *r.Degradation
 	s.Demoted = j.Fitness(node).Demoted()
 	switch {
 	case s.Demoted:
@@ -255,7 +255,7 @@ func (j *Judge) judge(late time.Duration) *report {
 	if j.history.claim() == raftgroup.Recovering && !j.Fitness(j.opt.Node).Demoted() {
 		j.history.endWait() // it leads already, so a later demotion would only move leaderships
 	}
-	j.own.Sickness = j.history.sickness()
+	j.own.Degradation = j.history.degradation()
 	if j.opt.Demote {
 		j.own.Claim = j.history.claim()
 		j.own.Flapping = j.countOutages(len(c.reports) > c.nodes/2)
@@ -280,11 +280,11 @@ func (j *Judge) reports(age time.Duration) map[ident.NodeID]*report {
 func (j *Judge) limit() {
 	claims := j.reports(claimLasts)
 	maps.DeleteFunc(claims, func(_ ident.NodeID, r *report) bool { return !r.Claim.Demoted() })
-	sickest := slices.SortedFunc(maps.Keys(claims), func(a, b ident.NodeID) int {
+	mostDegraded := slices.SortedFunc(maps.Keys(claims), func(a, b ident.NodeID) int {
 		return cmp.Or(cmp.Compare(claims[b].Claim, claims[a].Claim), cmp.Compare(a, b))
 	})
 	demoted := map[ident.NodeID]raftgroup.Fitness{}
-	for _, node := range sickest[:min(len(sickest), (len(j.opt.Nodes())-1)/2)] {
+	for _, node := range mostDegraded[:min(len(mostDegraded), (len(j.opt.Nodes())-1)/2)] {
 		demoted[node] = claims[node].Claim
 	}
 	if !maps.Equal(demoted, *j.demoted.Load()) {
@@ -299,14 +299,14 @@ func (j *Judge) logChange(demoted bool, own *report) {
 		return
 	}
 	j.demotions.Add(1)
-	j.opt.Log.Warn("this node is degraded and hands over its leaderships", "cause", own.Sickness.Cause, "evidence",
-		own.Sickness.Text)
+	j.opt.Log.Warn("this node is degraded and hands over its leaderships", "cause", own.Degradation.Cause, "evidence",
+		own.Degradation.Text)
 }
 
 // Collect writes the metrics of this node.
 func (j *Judge) Collect(ch chan<- prometheus.Metric) {
-	s := cmp.Or(j.Sickness(j.opt.Node), &api.Sickness{})
-	for _, cause := range api.SicknessCauses {
+	s := cmp.Or(j.Degradation(j.opt.Node), &api.Degradation{})
+	for _, cause := range api.DegradationCauses {
 		metric.Gauge(ch, "chronik_broker_sick{cause}",
 			"1 while this node is degraded for this cause, even if it still leads.",
 			metric.Bool(s.Cause == cause && s.RecoverySeconds == 0), cause)

@@ -15,7 +15,7 @@ const (
 	hangs = time.Hour
 )
 
-func TestSickNodeIsDemotedAndRecovers(t *testing.T) {
+func TestDegradedNodeIsDemotedAndRecovers(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault   fault
 		cause   string
@@ -128,7 +128,7 @@ func TestRejoinOfAnotherNodeHidesNoFault(t *testing.T) {
 	})
 }
 
-func TestPausesAndAbsencesAreNoSickness(t *testing.T) {
+func TestPausesAndAbsencesAreNoDegradation(t *testing.T) {
 	inCluster(t, 3, true, func(c *cluster) {
 		for _, step := range []struct {
 			fault fault
@@ -204,7 +204,7 @@ func TestSettingOnlyReports(t *testing.T) {
 }
 
 // Rule U4.
-func TestOnlyTheSickestMinorityIsDemoted(t *testing.T) {
+func TestOnlyTheMostDegradedMinorityIsDemoted(t *testing.T) {
 	inCluster(t, 5, true, func(c *cluster) {
 		c.set(2, fault{data: slow})
 		c.set(3, fault{data: slow})
@@ -250,7 +250,7 @@ func TestLateProcess(t *testing.T) {
 	late := delay{Low: slow, High: slow}
 	for used, excuse := range map[time.Duration]string{slow: "", time.Second: api.KeptBusy} {
 		c := comparison{self: 1, nodes: 3, reports: map[ident.NodeID]*report{
-			1: {Process: late, Data: device{Slow: late}, Load: Work{Processor: used}}, 2: {}, 3: {},
+			1: {Process: late, Data: device{Slow: late}, Load: Work{CPU: used}}, 2: {}, 3: {},
 		}}
 		if f := c.diagnose(); f.text != "its process waits 100 ms for a CPU" || f.excuse != excuse {
 			t.Errorf("with %v of processor time: %+v", used, f)

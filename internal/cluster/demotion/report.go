@@ -46,8 +46,8 @@ type report struct {
 	// Flapping has the peers that have to wait after repeated outages, as this node has seen them.
 	Flapping map[ident.NodeID]flapping `json:"flapping,omitempty"`
 	// Claim is the node's judgement of itself, before rule U4.
-	Claim    raftgroup.Fitness `json:"claim,omitempty"`
-	Sickness *api.Sickness     `json:"sickness,omitempty"`
+	Claim       raftgroup.Fitness `json:"claim,omitempty"`
+	Degradation *api.Degradation  `json:"sickness,omitempty"`
 }
 
 // device is the state of a disk or a connection.
@@ -58,7 +58,7 @@ type device struct {
 }
 
 // delay has two estimates of one delay. A node compares its low estimate with the high ones of the others. So trouble
-// that all nodes have, a moment apart, makes none of them sick.
+// that all nodes have, a moment apart, makes none of them degraded.
 type delay struct {
 	Low  time.Duration `json:"low,omitempty"`
 	High time.Duration `json:"high,omitempty"`
@@ -66,7 +66,7 @@ type delay struct {
 
 // Work is an amount of work of a node.
 type Work struct {
-	Processor    time.Duration `json:"processor,omitempty"`
+	CPU          time.Duration `json:"processor,omitempty"`
 	DiskBytes    int64         `json:"disk,omitempty"`
 	NetworkBytes int64         `json:"network,omitempty"`
 }

@@ -80,7 +80,7 @@ func (m *loadMeter) read(total func() Work) Work {
 	first := m.samples[0]
 	seconds := max(last.at.Sub(first.at).Seconds(), 1)
 	m.rate = Work{
-		Processor:    time.Duration(float64(last.Processor-first.Processor) / seconds),
+		CPU:          time.Duration(float64(last.CPU-first.CPU) / seconds),
 		DiskBytes:    int64(float64(last.DiskBytes-first.DiskBytes) / seconds),
 		NetworkBytes: int64(float64(last.NetworkBytes-first.NetworkBytes) / seconds),
 	}

@@ -38,7 +38,7 @@ type Settings struct {
 
 	// DeadLetterTopic gets the records that a share group gives up. "": the group has no such topic.
 	DeadLetterTopic string
-	// DeadLetterCopy: a dead letter has the key and the value of its record.
+	// DeadLetterCopy: a dead-letter record has the key and the value of its record.
 	DeadLetterCopy bool
 	// DeadLetterPrefix must begin the name of a dead-letter topic. It is a setting of the node.
 	DeadLetterPrefix string
@@ -74,17 +74,17 @@ func (l List) Members() []string {
 
 // Reset is the place at which a share group begins to read a partition.
 type Reset struct {
-	To Place
+	To ResetKind
 	// Ago belongs to ByDuration: the group begins with the first record that is not older.
 	Ago time.Duration
 }
 
-// Place is a kind of Reset.
-type Place int8
+// ResetKind is a kind of Reset.
+type ResetKind int8
 
 // The kinds of Reset.
 const (
-	Latest Place = iota
+	Latest ResetKind = iota
 	Earliest
 	ByDuration
 )

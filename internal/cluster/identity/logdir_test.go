@@ -153,9 +153,9 @@ func TestMoveTheLog(t *testing.T) {
 	}
 }
 
-// TestMistakesLoseNothing holds rules L1 and L3: after each mistake, the node starts as before.
-func TestMistakesLoseNothing(t *testing.T) {
-	for name, mistake := range map[string]func(m *machine){
+// TestOperatorErrorsLoseNothing holds rules L1 and L3: after each error, the node starts as before.
+func TestOperatorErrorsLoseNothing(t *testing.T) {
+	for name, operatorError := range map[string]func(m *machine){
 		"a typing error":         func(m *machine) { m.refused("/mnt/aa") },
 		"the setting is missing": func(m *machine) { m.refused("") },
 		"the data directory":     func(m *machine) { m.refused("/data") },
@@ -204,7 +204,7 @@ func TestMistakesLoseNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine(t, "/mnt/a")
-			mistake(m)
+			operatorError(m)
 			m.run("/mnt/a")
 		})
 	}

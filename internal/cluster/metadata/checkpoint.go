@@ -39,8 +39,8 @@ const (
 	firstStoredVersion = 12
 	// maintenanceVersion is the version of an Image with the settings of release 0.7, but without a cluster version.
 	maintenanceVersion = 11
-	// lettersVersion is the version of an Image with dead-letter topics, but without a maintenance and leader.racks.
-	lettersVersion = 10
+	// deadLettersVersion is the version of an Image with dead-letter topics, but without a maintenance and leader.racks.
+	deadLettersVersion = 10
 	// restoreVersion is the version of an Image with the restore of a single topic, but without dead-letter topics.
 	restoreVersion = 9
 	// holdVersion is the version of an Image with holds, but without the restore of a single topic.
@@ -178,10 +178,10 @@ func (i *Image) contentVersion() int {
 	}
 	for t := range i.Topics() {
 		if t.Configs[topicconfig.DeadLetters] != "" {
-			return lettersVersion
+			return deadLettersVersion
 		}
 	}
-	if i.usesRestores() || i.hasWayBack() {
+	if i.usesRestores() || i.hasRollbackCopy() {
 		return restoreVersion
 	}
 	if len(i.Held()) > 0 {

@@ -94,8 +94,8 @@ type Mirroring struct {
 	// Promotion has the wishes of the last 'mirror promote'.
 	Promotion Promotion `json:"promotion,omitzero"`
 	// Ends has, for each partition, the offset after the source's records. It is empty until all have cut over.
-	Ends []int64 `json:"ends,omitempty"`
-	Back WayBack `json:"way_back,omitzero"`
+	Ends []int64      `json:"ends,omitempty"`
+	Back RollbackCopy `json:"way_back,omitzero"`
 	// ChangedAt is the metadata index of the last change.
 	ChangedAt ident.Index `json:"changed_at,omitempty"`
 }
@@ -131,7 +131,7 @@ func (c *Mirroring) afterRescue() *Mirroring {
 	}
 	after := *c
 	if c.CopiesBack() {
-		after.Back = WayBack{Step: Ended, Failure: "the cluster was restored"}
+		after.Back = RollbackCopy{Step: Ended, Failure: "the cluster was restored"}
 	}
 	if c.Promotion.CloseSource {
 		after.Promotion.CloseSource = false

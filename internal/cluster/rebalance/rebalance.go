@@ -8,8 +8,8 @@
 // A stored move counts as done: its nodes are the nodes of the group. Therefore a second plan is empty, and a new one
 // may be made at any time. Only Evacuate, Replication and Repair plan again for a group that moves already.
 //
-// Preferred leaders are planned as if each living node could lead. The controller skips a node that is sick, full or in
-// maintenance, and the interim leaders share its groups. So no order changes for such a time.
+// Preferred leaders are planned as if each living node could lead. The controller skips a node that is degraded, full
+// or in maintenance, and the interim leaders share its groups. So no order changes for such a time.
 //
 // The nodes of new partitions are chosen elsewhere (metadata.Image.Place).
 package rebalance

@@ -29,7 +29,7 @@
 // accept them without a higher level. Until the first topic is tiered, the Kafka API leaves them out. So a
 // client that sends remote.storage.enable=false does not prevent a downgrade to the older release.
 //
-// # Dead letters
+// # Dead-letter records
 //
 // The same holds for DeadLetters. The Kafka API leaves out the value false, unless the topic has the setting already.
 //

@@ -13,8 +13,8 @@ import (
 // entry (partition.MaxBatch).
 const MaxMessageBytes = 48<<20 - 9
 
-// DeadLetters is the setting that lets share groups write dead letters to a topic. Releases before dead letters refuse
-// it in entries.
+// DeadLetters is the setting that lets share groups write dead-letter records to a topic. Releases before dead-letter
+// records refuse it in entries.
 const DeadLetters = "errors.deadletterqueue.group.enable"
 
 // Setting is one row of the table.

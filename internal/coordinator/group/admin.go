@@ -57,7 +57,7 @@ func (c *adminRequests) list(states, types []string) ([]kmsg.ListGroupsResponseG
 	return out, 0
 }
 
-// chooses reports whether a filter is empty, or has a name in capital or small letters.
+// chooses reports whether a filter is empty, or has a name in upper or lower case.
 func chooses(names []string, name string) bool {
 	return len(names) == 0 || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
 }

@@ -40,7 +40,7 @@ import (
 //	uvarint partitions with share-partition state of share groups
 //	each, by group and partition: group, partition, share-partition state
 //
-// A shard with Streams groups or given-up records has version 5, with the parts of version 4.
+// A shard with Streams groups or failed records has version 5, with the parts of version 4.
 const (
 	stateMagic   = "CHRKGRP" // the version follows as a digit
 	stateVersion = 5
@@ -73,7 +73,7 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 	})
 	version := byte('1')
 	switch {
-	case s.hasGivenUp(), slices.ContainsFunc(nextGen, func(g *nextgen.Group) bool { return g.Kind == nextgen.Streams }):
+	case s.hasFailedRecords(), slices.ContainsFunc(nextGen, func(g *nextgen.Group) bool { return g.Kind == nextgen.Streams }):
 		version = '5'
 	case len(nextGen) > 0:
 		version = '4'

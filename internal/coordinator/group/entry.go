@@ -29,8 +29,8 @@ const (
 	kindMemberCommit  entryKind = 11 // offsets of a member of a next-generation group
 	kindShareState    entryKind = 12 // share-partition state of share groups
 	kindStreamsChange entryKind = 13 // as kindChange, for a Streams group
-	kindGivenUp       entryKind = 14 // kindShareState with given-up records, which older releases do not know
-	lastKind                    = kindGivenUp
+	kindFailedRecords entryKind = 14 // kindShareState with failed records, which older releases do not know
+	lastKind                    = kindFailedRecords
 )
 
 // Offset is a committed offset.

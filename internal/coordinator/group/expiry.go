@@ -56,7 +56,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 //     expire the retention time after their commit.
 //   - A commit with an expiry of its own expires then.
 //   - None expires while an open transaction has an offset of the same partition.
-//   - Notes about dead letters do not expire.
+//   - Notes about dead-letter records do not expire.
 func (c *sweeper) expired() offsetFilter {
 	nowMs, keepMs := c.reached().UnixMilli(), c.retention.Milliseconds()
 	var last *groupState

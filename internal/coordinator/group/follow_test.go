@@ -164,6 +164,6 @@ func TestSubscribed(t *testing.T) {
 		t.Errorf("a worker of Kafka Connect: %q", got)
 	}
 	if got := Subscribed(subscribe(5, "", nil, []byte{0})); got != nil {
-		t.Errorf("damaged metadata: %q", got)
+		t.Errorf("corrupt metadata: %q", got)
 	}
 }

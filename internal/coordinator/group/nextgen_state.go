@@ -38,7 +38,7 @@ func (g *groupState) admits(kind nextgen.Kind) bool {
 }
 
 func encodeChange(nowMs int64, c *nextgen.Change) []byte {
-	if c.Kind == nextgen.Streams { // an older release sees that the entry is newer, and does not take it for damage
+	if c.Kind == nextgen.Streams { // an older release sees that the entry is newer, and does not take it for corruption
 		return c.Append(shard.NewEntry(kindStreamsChange, nowMs))
 	}
 	return c.Append(shard.NewEntry(kindChange, nowMs))

@@ -5,10 +5,10 @@ import (
 	"strings"
 
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 )
 
-// This file protects the notes about dead-letter records from ordinary requests. Package letternotes has the rules.
+// This file protects the notes about dead-letter records from ordinary requests. Package redrivenotes has the rules.
 
 // neverMs is the expiry that marks a note or an open ticket. Older releases keep such an offset, too.
 const neverMs = 1 << 60
@@ -19,7 +19,7 @@ func (g *groupState) hadMembers() bool { return g != nil && (g.meta != nil || g.
 // isNote reports whether a partition's offset is a note or a ticket, or would be one. Notes of release 0.6.1 and copied
 // ones have no mark, so they are known by their group and their topic.
 func (s *state) isNote(cluster Cluster, k offsetKey) bool {
-	queue, ok := strings.CutSuffix(k.group, letternotes.Suffix)
+	queue, ok := strings.CutSuffix(k.group, redrivenotes.Suffix)
 	if !ok || cluster == nil {
 		return false
 	}
@@ -46,7 +46,7 @@ func (c *liveGroups) hasNotes(group string) bool {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 	for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
-		if c.sm.st.isNote(c.cluster, k) && !letternotes.IsTicket(group, o.Metadata) {
+		if c.sm.st.isNote(c.cluster, k) && !redrivenotes.IsTicket(group, o.Metadata) {
 			return true
 		}
 	}
@@ -55,7 +55,7 @@ func (c *liveGroups) hasNotes(group string) bool {
 
 // changesNotes reports whether a commit would replace a note.
 func (c *liveGroups) changesNotes(group string, cs []committed) bool {
-	return strings.HasSuffix(group, letternotes.Suffix) && slices.ContainsFunc(cs, func(one committed) bool {
+	return strings.HasSuffix(group, redrivenotes.Suffix) && slices.ContainsFunc(cs, func(one committed) bool {
 		return c.isNote(offsetKey{group, one.topic, one.partition})
 	})
 }

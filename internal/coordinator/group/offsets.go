@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/kafkaext"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -177,7 +177,7 @@ func (c *offsetRequests) Fetch(
 			if c.sm.st.isNote(c.live.cluster, k) {
 				p.UnknownTags.Set(kafkaext.NoteTag, nil)
 			}
-			if letternotes.IsTicket(group, o.Metadata) {
+			if redrivenotes.IsTicket(group, o.Metadata) {
 				p.UnknownTags.Set(kafkaext.TicketTag, nil)
 			}
 			t.Partitions = append(t.Partitions, p)
@@ -265,7 +265,7 @@ type CommittedOffset struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64
-	// IsNote is set for a note about dead letters. It has a lag, but no consumer that could be stuck.
+	// IsNote is set for a note about dead-letter records. It has a lag, but no consumer that could be stuck.
 	IsNote bool
 }
 
@@ -276,7 +276,7 @@ func (p *Positions) Committed() iter.Seq[CommittedOffset] {
 		st := p.st
 		st.offsets.Scan(func(key string, o *Offset) bool {
 			k := decodeKey(key)
-			if letternotes.IsTicket(k.group, o.Metadata) {
+			if redrivenotes.IsTicket(k.group, o.Metadata) {
 				return true
 			}
 			return yield(CommittedOffset{

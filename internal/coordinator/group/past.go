@@ -74,7 +74,7 @@ func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.RaftGroupID]int
 // shareStateUntil returns the share-partition state without the offsets from end on.
 func shareStateUntil(p *sharestate.State, end int64) *sharestate.State {
 	runs := sharestate.RunsOf(p.Runs.Between(0, end)...)
-	return &sharestate.State{Number: p.Number, Start: min(p.Start, end), Runs: runs, GivenUp: p.GivenUp}
+	return &sharestate.State{Number: p.Number, Start: min(p.Start, end), Runs: runs, Failed: p.Failed}
 }
 
 // DropMembers ends all memberships. A consumer that has gone on since the backup must join again and read the committed

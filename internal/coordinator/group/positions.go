@@ -85,7 +85,7 @@ func (c *offsetRequests) StandsAt(o CommittedOffset) bool {
 }
 
 // position returns the committed offset, or -1 if that does not tell how far the group has read. A transaction or the
-// source of a mirror may have a newer offset, and notes about dead letters have no reader.
+// source of a mirror may have a newer offset, and notes about dead-letter records have no reader.
 func (c *liveGroups) position(k offsetKey) int64 {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()

@@ -11,11 +11,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/kafkaext"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/raft/raftgroup"
 )
 
-// This file has the typed methods that read and change the redrive state of a share group. Package letternotes has the
+// This file has the typed methods that read and change the redrive state of a share group. Package redrivenotes has the
 // rules. In each method, group is the consumer group of the notes.
 //
 // A change blocks until it is replicated, and returns the offsets that it has proposed. After an error, these may still
@@ -25,14 +25,14 @@ import (
 const closedTicketLasts = time.Minute
 
 // RedriveState returns the notes and the tickets, with all changes that were acknowledged before the call.
-func (c *offsetRequests) RedriveState(ctx context.Context, group string) (*letternotes.State, error) {
+func (c *offsetRequests) RedriveState(ctx context.Context, group string) (*redrivenotes.State, error) {
 	if err := c.shard.Confirm(ctx); err != nil {
 		return nil, notesError(ctx, err)
 	}
 	return c.storedNotes(group), nil
 }
 
-func (c *offsetRequests) storedNotes(group string) *letternotes.State {
+func (c *offsetRequests) storedNotes(group string) *redrivenotes.State {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 
@@ -42,7 +42,7 @@ func (c *offsetRequests) storedNotes(group string) *letternotes.State {
 			Topic: k.topic, Partition: k.partition, Offset: o.Offset, Metadata: o.Metadata,
 		})
 	}
-	return letternotes.NewState(group, offsets)
+	return redrivenotes.NewState(group, offsets)
 }
 
 // CheckNotesWritable returns an error if the coordinator does not serve, or an application uses the group.
@@ -52,7 +52,7 @@ func (c *offsetRequests) CheckNotesWritable(group string) (err error) {
 }
 
 func (c *offsetRequests) mayChangeNotes(group string) error {
-	if !strings.HasSuffix(group, letternotes.Suffix) {
+	if !strings.HasSuffix(group, redrivenotes.Suffix) {
 		return kerr.InvalidGroupID
 	}
 
@@ -65,18 +65,18 @@ func (c *offsetRequests) mayChangeNotes(group string) error {
 
 // ReplaceTicket stores a ticket and the records of its batch, unless another run has replaced the ticket first.
 func (c *offsetRequests) ReplaceTicket(
-	ctx context.Context, group string, change letternotes.TicketChange,
+	ctx context.Context, group string, change redrivenotes.TicketChange,
 ) ([]kafkaext.StoredOffset, error) {
-	return c.changeNotes(ctx, group, &change.Sent, func(s *letternotes.State) ([]kafkaext.StoredOffset, error) {
+	return c.changeNotes(ctx, group, &change.Sent, func(s *redrivenotes.State) ([]kafkaext.StoredOffset, error) {
 		return s.ReplaceTicket(change)
 	})
 }
 
-// DismissLetters notes dead-letter records as dismissed.
-func (c *offsetRequests) DismissLetters(
-	ctx context.Context, group string, marks letternotes.Marks,
+// DismissDeadLetters notes dead-letter records as dismissed.
+func (c *offsetRequests) DismissDeadLetters(
+	ctx context.Context, group string, marks redrivenotes.Marks,
 ) ([]kafkaext.StoredOffset, error) {
-	return c.changeNotes(ctx, group, &marks, func(s *letternotes.State) ([]kafkaext.StoredOffset, error) {
+	return c.changeNotes(ctx, group, &marks, func(s *redrivenotes.State) ([]kafkaext.StoredOffset, error) {
 		return s.Dismiss(marks)
 	})
 }
@@ -85,12 +85,12 @@ func (c *offsetRequests) DismissLetters(
 func (c *offsetRequests) CopyNotes(
 	ctx context.Context, group string, offsets []kafkaext.StoredOffset,
 ) ([]kafkaext.StoredOffset, error) {
-	return c.changeNotes(ctx, group, nil, func(*letternotes.State) ([]kafkaext.StoredOffset, error) {
+	return c.changeNotes(ctx, group, nil, func(*redrivenotes.State) ([]kafkaext.StoredOffset, error) {
 		// Notes never expire, and no limit of groups counts for them. So other offsets must not come in this way.
 		if !c.live.changesNotes(group, asCommitted(offsets)) {
 			return nil, api.Errorf(kerr.PolicyViolation, "these offsets of group %s are no redrive state", group)
 		}
-		return offsets, letternotes.CheckCopy(group, offsets)
+		return offsets, redrivenotes.CheckCopy(group, offsets)
 	})
 }
 
@@ -99,8 +99,8 @@ func (c *offsetRequests) CopyNotes(
 // A change of many records takes too long for the lock of the shard. So it is computed without the lock, and again if
 // the state has changed meanwhile (rule N2).
 func (c *offsetRequests) changeNotes(
-	ctx context.Context, group string, marks *letternotes.Marks,
-	change func(*letternotes.State) ([]kafkaext.StoredOffset, error),
+	ctx context.Context, group string, marks *redrivenotes.Marks,
+	change func(*redrivenotes.State) ([]kafkaext.StoredOffset, error),
 ) ([]kafkaext.StoredOffset, error) {
 	for ctx.Err() == nil {
 		before, err := c.RedriveState(ctx, group)
@@ -147,7 +147,7 @@ func (c *offsetRequests) changeNotes(
 
 // checkNoteOffsets returns the reason why the offsets cannot be stored as a whole.
 func (c *offsetRequests) checkNoteOffsets(
-	group string, marks *letternotes.Marks, offsets []kafkaext.StoredOffset,
+	group string, marks *redrivenotes.Marks, offsets []kafkaext.StoredOffset,
 ) error {
 	if err := c.mayChangeNotes(group); err != nil {
 		return err
@@ -185,7 +185,7 @@ func (c *offsetRequests) proposeNotes(group string, cs []committed, done func(er
 	// The mark of a note would keep the consumers of an application's group from committing.
 	ordinary := c.sm.group(group).hadMembers() && !c.live.hasNotes(group)
 	for i := range cs {
-		if o := &cs[i].offset; letternotes.IsClosedTicket(o.Metadata) {
+		if o := &cs[i].offset; redrivenotes.IsClosedTicket(o.Metadata) {
 			o.ExpireMs = c.nowMs() + closedTicketLasts.Milliseconds()
 		} else if !ordinary {
 			o.ExpireMs = neverMs

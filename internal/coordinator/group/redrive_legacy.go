@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/feature"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 )
 
 // This file serves the commands and consoles of releases 0.6.1 and 0.7, which change the notes with OffsetCommit:
@@ -39,7 +39,7 @@ func (c *offsetRequests) servesLegacyRedrives() bool {
 
 // IsNotesProbe reports whether a commit only asks whether notes could be changed. Commit stores nothing for it.
 func IsNotesProbe(req *kmsg.OffsetCommitRequest) bool {
-	return req.Generation < 0 && strings.HasSuffix(req.Group, letternotes.Suffix) && len(req.Topics) == 1 &&
+	return req.Generation < 0 && strings.HasSuffix(req.Group, redrivenotes.Suffix) && len(req.Topics) == 1 &&
 		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == -1
 }
 
@@ -72,7 +72,7 @@ const conditionPrefix = "chronik-if:"
 
 func isConditional(req *kmsg.OffsetCommitRequest) bool {
 	return req.Generation < 0 && strings.HasPrefix(req.MemberID, conditionPrefix) &&
-		strings.HasSuffix(req.Group, letternotes.Suffix)
+		strings.HasSuffix(req.Group, redrivenotes.Suffix)
 }
 
 // commitIfUnchanged stores all offsets of a conditional commit, or none (rule N2).

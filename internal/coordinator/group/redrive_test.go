@@ -14,7 +14,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 )
 
 // notesGroup has the notes of the share group g, whose queue is t.
@@ -28,17 +28,17 @@ func runNotesScene(t *testing.T, test func(s *scene)) {
 	})
 }
 
-func (s *scene) marks(offsets ...int64) letternotes.Marks {
-	marks := letternotes.Marks{Topic: "dlq.g", TopicID: hex.EncodeToString(s.cluster.Image().Topic("dlq.g").ID[:])}
+func (s *scene) marks(offsets ...int64) redrivenotes.Marks {
+	marks := redrivenotes.Marks{Topic: "dlq.g", TopicID: hex.EncodeToString(s.cluster.Image().Topic("dlq.g").ID[:])}
 	for _, offset := range offsets {
-		marks.Letters = append(marks.Letters, kafkaext.LetterID{Offset: offset})
+		marks.DeadLetters = append(marks.DeadLetters, kafkaext.DeadLetterID{Offset: offset})
 	}
 	return marks
 }
 
 func (s *scene) replaceTicket(before, producer, from int64, sent ...int64) error {
-	next := letternotes.Ticket{Queue: kafkaext.TopicPartition{Topic: "t"}, Producer: producer, From: from}
-	change := letternotes.TicketChange{Before: before, Next: next, Sent: s.marks(sent...)}
+	next := redrivenotes.Ticket{Queue: kafkaext.TopicPartition{Topic: "t"}, Producer: producer, From: from}
+	change := redrivenotes.TicketChange{Before: before, Next: next, Sent: s.marks(sent...)}
 	_, err := s.c.ReplaceTicket(s.t.Context(), notesGroup, change)
 	return err
 }
@@ -60,7 +60,7 @@ func (s *scene) expectStored(want string) {
 // Rules N3 and N5.
 func TestTicketsHaveTheStoredFormOfRelease07(t *testing.T) {
 	runNotesScene(t, func(s *scene) {
-		const none = letternotes.NoProducer
+		const none = redrivenotes.NoProducer
 		testkit.NoErr(s.t, s.replaceTicket(none, 7, 10))
 		testkit.NoErr(s.t, s.replaceTicket(none, 8, 11))
 		testkit.NoErr(s.t, s.replaceTicket(8, none, 12, 5))
@@ -82,7 +82,7 @@ func TestConcurrentChangesOfNotesAreAllKept(t *testing.T) {
 		errs := make(chan error, 2)
 		for _, offset := range []int64{0, 2} {
 			go func() {
-				_, err := s.c.DismissLetters(s.t.Context(), notesGroup, s.marks(offset))
+				_, err := s.c.DismissDeadLetters(s.t.Context(), notesGroup, s.marks(offset))
 				errs <- err
 			}()
 		}
@@ -100,11 +100,11 @@ func TestRefusedChangesOfNotes(t *testing.T) {
 		ctx := s.t.Context()
 		replaced := s.marks(0)
 		replaced.TopicID = "00"
-		_, err := s.c.DismissLetters(ctx, notesGroup, replaced)
+		_, err := s.c.DismissDeadLetters(ctx, notesGroup, replaced)
 		testkit.WantErr(s.t, err, api.ErrConflict)
-		_, err = s.c.DismissLetters(ctx, "g", s.marks(0))
+		_, err = s.c.DismissDeadLetters(ctx, "g", s.marks(0))
 		testkit.WantErr(s.t, err, kerr.InvalidGroupID)
-		_, err = s.nodes[1].c.DismissLetters(ctx, notesGroup, s.marks(0))
+		_, err = s.nodes[1].c.DismissDeadLetters(ctx, notesGroup, s.marks(0))
 		testkit.WantErr(s.t, err, kerr.NotCoordinator)
 
 		_, err = s.c.CopyNotes(ctx, "other.retried", []kafkaext.StoredOffset{{Topic: "dlq.g"}})
@@ -141,7 +141,7 @@ func TestOlderRedrivesBeforeVersion15(t *testing.T) {
 		s.wantCode(s.legacyCommit(ifOffsetIs(-1), 0, 9), kerr.InvalidUpdateVersion)
 		s.wantCode(s.legacyCommit(ifOffsetIs(1), 0, 2), nil)
 
-		testkit.Must(s.c.DismissLetters(s.t.Context(), notesGroup, s.marks(3)))
+		testkit.Must(s.c.DismissDeadLetters(s.t.Context(), notesGroup, s.marks(3)))
 		s.wantCode(s.legacyCommit(ifOffsetIs(2), 0, 9), kerr.InvalidUpdateVersion)
 		s.expectStored("[dlq.g 2 1+1;0;0;3+1]")
 	})

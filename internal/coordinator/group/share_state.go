@@ -59,16 +59,16 @@ func (s *state) hasShareState(group string) bool {
 	return false
 }
 
-// hasWaitingLetters reports whether records of a group await their dead letters (rule Q13).
-func (s *state) hasWaitingLetters(group string) bool {
+// hasWaitingDeadLetters reports whether records of a group await their dead-letter records (rule Q13).
+func (s *state) hasWaitingDeadLetters(group string) bool {
 	return slices.ContainsFunc(s.shareStateOf(group),
-		func(p PartitionShareState) bool { return p.WaitingLetters() > 0 })
+		func(p PartitionShareState) bool { return p.WaitingDeadLetters() > 0 })
 }
 
-// hasGivenUp reports whether any share-partition state counts given-up records, which older releases cannot read.
-func (s *state) hasGivenUp() bool {
+// hasFailedRecords reports whether any share-partition state counts failed records, which older releases cannot read.
+func (s *state) hasFailedRecords() bool {
 	for _, p := range s.shareStateFrom("") {
-		if p.GivenUp > 0 {
+		if p.Failed > 0 {
 			return true
 		}
 	}
@@ -101,7 +101,7 @@ func (s *state) refusal(o *sharestate.Update) sharestate.Code {
 	return sharestate.Same
 }
 
-// shareStateEntry is the content of an entry of kindShareState or kindGivenUp.
+// shareStateEntry is the content of an entry of kindShareState or kindFailedRecords.
 type shareStateEntry struct {
 	// version is not 0 if an operator has given the state updates. It is the version of a group that a reset creates.
 	version uint64
@@ -110,8 +110,8 @@ type shareStateEntry struct {
 
 func encodeShareState(nowMs int64, e shareStateEntry) []byte {
 	kind := kindShareState
-	if slices.ContainsFunc(e.updates, func(o sharestate.Update) bool { return o.GivesUp() }) {
-		kind = kindGivenUp
+	if slices.ContainsFunc(e.updates, func(o sharestate.Update) bool { return o.HasFailedRecords() }) {
+		kind = kindFailedRecords
 	}
 	return sharestate.AppendUpdates(binary.AppendUvarint(shard.NewEntry(kind, nowMs), e.version), e.updates)
 }
@@ -121,10 +121,10 @@ func decodeShareState(r *reader) shareStateEntry {
 }
 
 // update applies an entry of kindShareState. An operator's state updates need a share group without members, and
-// partitions without waiting letters (rule Q13).
+// partitions without waiting dead-letter records (rule Q13).
 func (s *state) update(e shareStateEntry, nowMs int64) (refused error) {
-	losesLetters := func(o sharestate.Update) bool { return s.shareStateFor(&o).WaitingLetters() > 0 }
-	if e.version != 0 && slices.ContainsFunc(e.updates, losesLetters) {
+	losesDeadLetters := func(o sharestate.Update) bool { return s.shareStateFor(&o).WaitingDeadLetters() > 0 }
+	if e.version != 0 && slices.ContainsFunc(e.updates, losesDeadLetters) {
 		return errKept
 	}
 	for i := range e.updates {

@@ -155,8 +155,8 @@ func TestShareStateGoesWithItsTopicOrGroupAndKeepsTheGroup(t *testing.T) {
 	})
 }
 
-// Rule Q14: release 0.6 must see that entries and checkpoints with given-up records are newer than it is.
-func TestGivenUpRecordsHaveNewFormats(t *testing.T) {
+// Rule Q14: release 0.6 must see that entries and checkpoints with failed records are newer than it is.
+func TestFailedRecordsHaveNewFormats(t *testing.T) {
 	st := newState()
 	testkit.NoErr(t, st.apply([]byte(keptShareStateEntry)))
 	const rejected = 0x80
@@ -171,7 +171,7 @@ func TestGivenUpRecordsHaveNewFormats(t *testing.T) {
 		t.Fatalf("the entry is %q, the checkpoint %q", entry, blob.Bytes())
 	}
 	restored := shareStateUntil(testkit.Must(readState(blob.Bytes())).shareStateOf("g")[0].State, 12)
-	if restored.GivenUp != 1 || restored.WaitingLetters() != 1 {
+	if restored.Failed != 1 || restored.WaitingDeadLetters() != 1 {
 		t.Fatalf("a restore has %+v", restored)
 	}
 }

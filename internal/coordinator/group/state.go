@@ -219,7 +219,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	switch {
 	case g == nil:
 		return true
-	case s.hasWaitingLetters(id), g.hasMembers() || (ifBare && (g.offsets+g.pending > 0 || s.hasShareState(id))):
+	case s.hasWaitingDeadLetters(id), g.hasMembers() || (ifBare && (g.offsets+g.pending > 0 || s.hasShareState(id))):
 		return false
 	}
 	old := s.clone()
@@ -321,7 +321,7 @@ func (s *state) apply(data []byte) error {
 		if err = r.End(); err == nil {
 			refused = s.follow(group, cs, giveBack)
 		}
-	case kindChange, kindStreamsChange, kindMemberCommit, kindShareState, kindGivenUp:
+	case kindChange, kindStreamsChange, kindMemberCommit, kindShareState, kindFailedRecords:
 		refused = s.applyNextGen(kind, &r, nowMs)
 		err = r.Err()
 	}
@@ -346,7 +346,7 @@ func (s *state) applyNextGen(kind entryKind, r *reader, nowMs int64) error {
 		if r.End() == nil {
 			return s.commitOfMember(e, nowMs)
 		}
-	case kindShareState, kindGivenUp:
+	case kindShareState, kindFailedRecords:
 		e := decodeShareState(r)
 		if r.End() == nil {
 			return s.update(e, nowMs)

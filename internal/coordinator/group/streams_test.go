@@ -206,6 +206,6 @@ func TestRestoredStreamsGroupHasItsTopologyAndNoMembers(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 	if b := stateBytes(t, m.st); !bytes.HasPrefix(b, []byte("CHRKGRP5")) || streamsEntry()[1] != 13 {
-		t.Errorf("an older release would take the group for damage: %q", b)
+		t.Errorf("an older release would take the group for corruption: %q", b)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 )
 
 // Uncommitted iterates over the partitions in which a consumer group has no offset, although it has one elsewhere in
@@ -38,7 +38,7 @@ func (s *state) topicsOf(id string, g *groupState) map[string]int32 {
 	names := map[string]int32{}
 	topic, next := "", int32(0)
 	for k, o := range ofGroup(s.offsets.Map, id) {
-		if letternotes.IsTicket(id, o.Metadata) {
+		if redrivenotes.IsTicket(id, o.Metadata) {
 			continue
 		}
 		if k.topic != topic {

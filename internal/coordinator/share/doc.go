@@ -7,7 +7,7 @@
 //	                  partition  partition
 //
 // A queue belongs to one leadership of its partition. It lives while it has Readers, changes that are not stored, or
-// dead letters that wait.
+// dead-letter records that wait.
 //
 // Each Reader first asks the shard whether its client is a member (rule Q5), and asks again while it is in use. The
 // answer also shows whether an operator has reset the share-partition state.
@@ -19,8 +19,8 @@
 // in line. Only the first one is woken, and it wakes the next one if records are left. A Reader whose records are on
 // their way from the object store waits at the front of the line.
 //
-// One goroutine at a time writes the dead letters of a queue, with package deadletter. It takes all that wait, so the
-// letters of many records share a read and a batch. After an error it tries again each second.
+// One goroutine at a time writes the dead-letter records of a queue, with package deadletter. It takes all that wait,
+// so the dead-letter records of many records share a read and a batch. After an error it tries again each second.
 //
 // A queue with pauses, delays or order has a schedule, and one goroutine for it. That reads the log ahead of the
 // Readers (scan.go), and wakes one when a job is due. Such a queue also lives while its coordinator looks at it.
@@ -32,5 +32,5 @@
 // # Crash argument
 //
 // The package writes no files. The next leader reads the share-partition state from the shard, and delivers the
-// unfinished records again, or writes their dead letters.
+// unfinished records again, or writes their dead-letter records.
 package share

@@ -34,17 +34,17 @@ type queue struct {
 	// answered is notified when a change is stored or refused.
 	answered task.Signal
 
-	mu       sync.Mutex
-	state    *sharestate.Queue // nil: the share-partition state is not known
-	settings groupconfig.Settings
-	waiting  []*Reader // in order of their arrival
-	reading  bool      // a Reader reads the log
-	changes  uint64    // counts the calls of partitionChanged
-	queued   bool      // the queue is in its outbox
-	batch    batchSize // of the last read
-	kept     *keptBatch
-	givenUp  givenUp // since the last check
-	letters  lettering
+	mu            sync.Mutex
+	state         *sharestate.Queue // nil: the share-partition state is not known
+	settings      groupconfig.Settings
+	waiting       []*Reader // in order of their arrival
+	reading       bool      // a Reader reads the log
+	changes       uint64    // counts the calls of partitionChanged
+	queued        bool      // the queue is in its outbox
+	batch         batchSize // of the last read
+	kept          *keptBatch
+	failedRecords failedRecords // since the last check
+	deadLetters   deadLetterState
 	// members has the member of each open Reader.
 	members map[sharestate.Holder]string
 	// absent has the Readers that get a wakeup when records wait for them (rule Q21).
@@ -61,8 +61,8 @@ type queue struct {
 	dropped    bool // check has found the queue unused
 }
 
-// givenUp has records that were rejected or tried too often, for the log.
-type givenUp struct {
+// failedRecords has records that were rejected or tried too often, for the log.
+type failedRecords struct {
 	in                  *queue
 	rejected, exhausted loggedRecords
 	deliveryLimit       int
@@ -70,7 +70,7 @@ type givenUp struct {
 }
 
 // log writes one warning for each cause, because their remedies differ.
-func (g *givenUp) log(log *slog.Logger) {
+func (g *failedRecords) log(log *slog.Logger) {
 	log = log.With("share_group", g.in.group, "group", g.in.of.Name())
 	if g.removed > 0 {
 		log.Warn("records were removed before a share group had finished them", "records", g.removed)
@@ -211,7 +211,7 @@ func (q *queue) replace(p *sharestate.State) {
 }
 
 // check ends the locks whose time is up. The caller holds Queues.mu, so an unused queue gets no Reader.
-func (q *queue) check() (lost givenUp, unused bool) {
+func (q *queue) check() (lost failedRecords, unused bool) {
 	leads, readers := q.leads(), q.readers.Load()
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -224,13 +224,13 @@ func (q *queue) check() (lost givenUp, unused bool) {
 		needed = q.checkSchedule(readers)
 		q.releaseLocks()
 		q.flush()
-		q.writeLetters()
+		q.writeDeadLetters()
 	}
-	lost, q.givenUp = q.givenUp, givenUp{}
+	lost, q.failedRecords = q.failedRecords, failedRecords{}
 	lost.in, lost.deliveryLimit = q, q.settings.DeliveryLimit
 	lost.removed, q.removal.unlogged = q.removal.unlogged, 0
-	lettering := q.letters.writing || q.letters.reminded || (leads && q.hasLetters())
-	q.dropped = readers == 0 && q.isStored() && !lettering && !q.releasing && !needed
+	deadLetterState := q.deadLetters.writing || q.deadLetters.reminded || (leads && q.hasDeadLetters())
+	q.dropped = readers == 0 && q.isStored() && !deadLetterState && !q.releasing && !needed
 	if q.dropped {
 		q.wakeSchedule() // so that its goroutine ends
 	}
@@ -298,7 +298,7 @@ func (q *queue) change() (it item, ok bool) {
 	if q.isStored() {
 		return it, false
 	}
-	q.state.Fate = q.all.opt.Letters.Fate(q.group)
+	q.state.Fate = q.all.opt.DeadLetters.Fate(q.group)
 	it = item{q: q, update: q.state.Change(), state: q.state, mark: q.state.Mark()}
 	it.update.Group, it.update.Partition = q.group, q.partition
 	q.confirmAcks() // so that the lease is renewed while the shard stores the changes
@@ -316,9 +316,9 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 			q.all.acknowledged[r.AckType].Add(r.End - r.First)
 			switch r.AckType {
 			case sharestate.Reject:
-				q.givenUp.rejected.add(r)
+				q.failedRecords.rejected.add(r)
 			case sharestate.Exhausted:
-				q.givenUp.exhausted.add(r)
+				q.failedRecords.exhausted.add(r)
 			default:
 			}
 		})
@@ -329,7 +329,7 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 		q.answered.Notify()
 		q.wakeSchedule()
 		q.wakeNext()
-		q.writeLetters()
+		q.writeDeadLetters()
 	case q.state == it.state:
 		q.replace(nil)
 	}

@@ -21,8 +21,8 @@ import (
 // Options of Queues. All are needed.
 type Options struct {
 	// Send sends state updates to the leader of a coordinator shard, once. It returns an answer for each, or an error.
-	Send    func(ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update) ([]sharestate.Answer, error)
-	Letters Letters
+	Send        func(ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update) ([]sharestate.Answer, error)
+	DeadLetters DeadLetters
 	// SendWakeup has the other nodes call Wake with a member, soon or never. It must not block.
 	SendWakeup func(MemberHash)
 	// Wall returns the date, for share.auto.offset.reset. Locks do not use it.
@@ -66,7 +66,7 @@ type Queues struct {
 	holders  sharestate.Holder
 	readers  map[MemberHash]map[*Reader]struct{} // the open ones
 	searches sync.WaitGroup                      // of Reader.openLater
-	writers  sync.WaitGroup                      // of queue.writeLetters, queue.releaseLocks and queue.confirmAcks
+	writers  sync.WaitGroup                      // of queue.writeDeadLetters, queue.releaseLocks and queue.confirmAcks
 	stopping bool
 
 	starting      sync.Mutex     // orders the start of a goroutine in schedules and the end of life
@@ -194,9 +194,9 @@ func (qs *Queues) list() []*queue {
 // checkEvery is how late a lock may end.
 const checkEvery = 500 * time.Millisecond
 
-// check ends the locks whose time is up, removes unused queues, and logs the records that were given up.
+// check ends the locks whose time is up, removes unused queues, and logs the records that have failed.
 func (qs *Queues) check() {
-	var logs []givenUp
+	var logs []failedRecords
 	qs.mu.Lock()
 	for key, q := range qs.queues {
 		lost, unused := q.check()
@@ -223,7 +223,7 @@ func (qs *Queues) check() {
 func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
 	var inFlight, blocked int64
 	for _, q := range qs.list() {
-		n, _ := q.blockedLetters()
+		n, _ := q.blockedDeadLetters()
 		inFlight, blocked = inFlight+q.inFlight(), blocked+n
 	}
 	metric.Gauge(ch, "chronik_share_blocked_dead_letters",

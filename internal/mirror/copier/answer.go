@@ -203,7 +203,7 @@ func (p *proposal) propose() {
 	case err == nil && p.From > f.next:
 		f.trouble = trouble{}
 	case err != nil && !errors.Is(err, partition.ErrNotLeader):
-		f.suspect(link.StopDamaged, fmt.Sprintf("partition %d cannot be copied: %v", f.key.Partition, err))
+		f.suspect(link.StopCorrupt, fmt.Sprintf("partition %d cannot be copied: %v", f.key.Partition, err))
 	}
 	f.advance(p.From)
 	f.settle(nil)

@@ -245,7 +245,7 @@ func (f *fetchedPartition) fail(err error) {
 	case source.Forbidden(err):
 		f.suspect(link.StopRefused, fmt.Sprintf("the source refuses the mirror's user: %v", err))
 	case errors.Is(err, kerr.CorruptMessage):
-		f.suspect(link.StopDamaged, fmt.Sprintf("the source cannot read partition %d at offset %d: %v",
+		f.suspect(link.StopCorrupt, fmt.Sprintf("the source cannot read partition %d at offset %d: %v",
 			f.key.Partition, f.next, err))
 	default:
 		f.wait(fmt.Errorf("the source answers: %w", err))

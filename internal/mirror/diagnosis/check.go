@@ -150,11 +150,11 @@ func (c *checker) checkRollbacks(names []string) {
 		t, advice := c.states[name], "'chronik mirror status "+c.Name+"' shows the next commands"
 		switch impossible := judgeRollback(c.img.Topic(name), &c.status.reports); {
 		case len(impossible) > 0:
-			c.addAll(api.StepWayBack, impossible)
-		case t.WayBack != nil && t.WayBack.Problem+t.Problem != "":
-			c.add(api.StepWayBack, notReady(cmp.Or(t.WayBack.Problem, t.Problem), advice), name)
+			c.addAll(api.StepRollbackCopy, impossible)
+		case t.RollbackCopy != nil && t.RollbackCopy.Problem+t.Problem != "":
+			c.add(api.StepRollbackCopy, notReady(cmp.Or(t.RollbackCopy.Problem, t.Problem), advice), name)
 		case t.LateRecords > 0:
-			c.add(api.StepWayBack, notReady("the source has late records, which stop a rollback copy", advice), name)
+			c.add(api.StepRollbackCopy, notReady("the source has late records, which stop a rollback copy", advice), name)
 		}
 	}
 }
@@ -163,7 +163,7 @@ func (c *checker) checkRollbacks(names []string) {
 func (c *checker) stepResult(step string, names []string) api.CheckedStep {
 	s := api.CheckedStep{Step: step, Result: api.CheckDone}
 	ahead := names
-	if step != api.StepCloseSource && step != api.StepWayBack {
+	if step != api.StepCloseSource && step != api.StepRollbackCopy {
 		ahead = link.Filter(names, c.isLive)
 	}
 	for _, name := range names {
@@ -277,7 +277,7 @@ func (c *checker) findTopics(ctx context.Context, names []string) bool {
 		}
 		for _, step := range api.MirrorSteps {
 			closes := step == api.StepCloseSource && !errors.Is(err, link.ErrDeleted)
-			if c.isLive(name) || step == api.StepWayBack || closes {
+			if c.isLive(name) || step == api.StepRollbackCopy || closes {
 				c.add(step, f, name)
 			}
 		}
@@ -302,12 +302,12 @@ func (c *checker) checkPermissions(ctx context.Context) {
 	c.addAll(api.StepCopy, c.user.judgeTopics(c.layout, acl.Read, c.live))
 	c.addAll(api.StepCopy, c.user.judgeTopics(c.layout, acl.DescribeConfigs, c.live))
 	c.addAll(api.StepForward, c.user.judgeTopics(c.layout, acl.Write, c.live))
-	c.addAll(api.StepWayBack, c.user.judgeTopics(c.layout, acl.Write, c.same))
+	c.addAll(api.StepRollbackCopy, c.user.judgeTopics(c.layout, acl.Write, c.same))
 	if !c.Src.Serves(kmsg.ListTransactions) { // it came with Kafka 3.0
 		f := unknown("Kafka before 3.0 also needs the permission IdempotentWrite, which is not checked", grantAdvice,
 			c.user.clusterGrant("IdempotentWrite"))
 		c.add(api.StepForward, f)
-		c.add(api.StepWayBack, f)
+		c.add(api.StepRollbackCopy, f)
 	}
 	c.addAll(api.StepCloseSource, c.user.judgeClosing(ctx, c.Link, c.same))
 }

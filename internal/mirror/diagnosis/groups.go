@@ -147,7 +147,7 @@ func (c *checker) checkGroups(ctx context.Context) {
 	found := surveyGroups(ctx, c.Src, m)
 	for _, f := range found.judge(c.user, c.Name) {
 		c.add(api.StepPromote, f)
-		c.add(api.StepWayBack, f)
+		c.add(api.StepRollbackCopy, f)
 		if len(found.denied()) > 0 {
 			f.Result = api.CheckNotReady
 		}
@@ -189,7 +189,7 @@ func (c *checker) checkGroups(ctx context.Context) {
 		}
 	}
 	commits, _ := c.user.judgeCommits(ctx, c.Src, c.layout, permissions)
-	c.addAll(api.StepWayBack, commits)
+	c.addAll(api.StepRollbackCopy, commits)
 }
 
 // among returns those of the topics that are in a sorted list.

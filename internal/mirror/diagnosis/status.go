@@ -108,7 +108,7 @@ func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *link
 	row := api.MirrorTopic{
 		Topic: t.Name, Partitions: len(parts), Reason: c.Stopped.Reason, Problem: c.Stopped.Text, Percent: 100,
 		Failure: c.Promotion.Failure, CutOver: len(c.Ends) > 0, Details: parts,
-		Closing: c.ClosesSource(), WayBack: rollback.Summary(c, parts),
+		Closing: c.ClosesSource(), RollbackCopy: rollback.Summary(c, parts),
 	}
 	if !c.Live() {
 		row.Problem = cmp.Or(row.Problem, manager.Notes[t.Name])

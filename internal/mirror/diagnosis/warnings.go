@@ -230,9 +230,9 @@ func (in *Inspector) WarnOfDeletion(ctx context.Context, name string, live []str
 		}
 		if t.State == api.MirrorStateReverted {
 			reverted = append(reverted, t.Topic)
-		} else if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded {
+		} else if t.RollbackCopy != nil && t.RollbackCopy.Step != api.RollbackCopyEnded {
 			back = append(back, t.Topic)
-			lacking += t.WayBack.LagRecords
+			lacking += t.RollbackCopy.LagRecords
 		}
 		if t.Closing {
 			open = append(open, t.Topic)

@@ -193,8 +193,8 @@ func (d toSource) ends(ctx context.Context, partitions []*metadata.Partition) ma
 		case p == nil:
 		case !p.CutOver:
 			ends[mp.RaftGroup] = 0 // all its records are from the source
-		case p.WayBack != nil:
-			ends[mp.RaftGroup] = p.WayBack.End
+		case p.RollbackCopy != nil:
+			ends[mp.RaftGroup] = p.RollbackCopy.End
 		}
 	}
 	return ends
@@ -205,7 +205,7 @@ func (toSource) has(p *link.PartitionReport, end int64) bool {
 	if !p.CutOver {
 		return end == 0
 	}
-	return p.WayBack != nil && p.Checked != 0 && p.WayBack.Reason == "" && p.WayBack.CopiedTo >= end
+	return p.RollbackCopy != nil && p.Checked != 0 && p.RollbackCopy.Reason == "" && p.RollbackCopy.CopiedTo >= end
 }
 
 func (toSource) describe(mp *metadata.Partition, p *link.PartitionReport) string {
@@ -217,7 +217,7 @@ func delayOf(p *link.PartitionReport) string {
 	switch {
 	case p == nil:
 		return ", which has no leader here"
-	case p.WayBack != nil && p.WayBack.Reason != "":
+	case p.RollbackCopy != nil && p.RollbackCopy.Reason != "":
 		return ", which has stopped"
 	case p.OpenTransaction:
 		return ", which has an open transaction"

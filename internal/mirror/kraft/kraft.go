@@ -9,7 +9,7 @@
 // only while the log has no metadata: otherwise a deleted user would return. Newer releases of Kafka keep them in a
 // snapshot with the offset 0.
 //
-// A part that is missing or damaged may have a new password or a deletion. So it is an error, and Read then returns no
+// A part that is missing or corrupt may have a new password or a deletion. So it is an error, and Read then returns no
 // users. The files do not say which records are committed, and Read takes them all.
 package kraft
 

@@ -150,7 +150,7 @@ func TestBadDirectories(t *testing.T) {
 }
 
 // A snapshot that is cut anywhere is refused. One with a wrong bit is refused, or has the same users.
-func TestDamagedSnapshots(t *testing.T) {
+func TestCorruptSnapshots(t *testing.T) {
 	whole := snapshot(set("a", 1, "x"), set("b", 2, "y"))
 	read := func(data []byte) (*Credentials, error) {
 		m := newMetadata()
@@ -164,9 +164,9 @@ func TestDamagedSnapshots(t *testing.T) {
 		if _, err := read(whole[:i]); err == nil {
 			t.Errorf("the first %d bytes are accepted", i)
 		}
-		damaged := slices.Clone(whole)
-		damaged[i] ^= 0x80
-		if c, err := read(damaged); err == nil && describe(c, nil) != want {
+		corrupt := slices.Clone(whole)
+		corrupt[i] ^= 0x80
+		if c, err := read(corrupt); err == nil && describe(c, nil) != want {
 			t.Errorf("byte %d: %s", i, describe(c, nil))
 		}
 	}

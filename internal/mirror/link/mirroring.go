@@ -31,7 +31,7 @@ const (
 	StopReplaced = "replaced"
 	StopTooOld   = "too old"
 	StopRefused  = "refused"
-	StopDamaged  = "damaged"
+	StopCorrupt  = "damaged"
 	// StopLateWrite stops only a rollback: the source has records of others.
 	StopLateWrite = "late records"
 )

@@ -46,13 +46,13 @@ func FollowsMetadata(t *metadata.Topic, p *partition.Partition) bool {
 
 // Steer begins, closes, opens or ends the rollback of a partition. It needs neither the source nor a link.
 func Steer(ctx context.Context, o *link.Options, p *partition.Partition, group ident.RaftGroupID, term int32) error {
-	return p.Back().Change(ctx, term, func(w *partition.WayBack) error {
+	return p.Back().Change(ctx, term, func(w *partition.RollbackCopy) error {
 		if err := o.ReadMetadata(ctx); err != nil { // after the state, which this change replaces (rule M33)
 			return err
 		}
 		t, mp := o.Metadata.Image().TopicOf(group)
 		if !isWanted(t, p) {
-			*w = partition.WayBack{}
+			*w = partition.RollbackCopy{}
 			return nil
 		}
 		if w.Version == 1 {
@@ -229,7 +229,7 @@ func (c *Copy) recordStep(w *writer, err error) {
 
 // describe returns the state for operators, and the revision of the topic at which the source has all records for good;
 // 0 if there is none. s is a snapshot from before the call.
-func (c *Copy) describe(s *copyStatus, now time.Time) (_ *api.WayBackPartition, drained ident.Index) {
+func (c *Copy) describe(s *copyStatus, now time.Time) (_ *api.RollbackCopyPartition, drained ident.Index) {
 	p, saved := c.p, c.p.Back().State()
 	at := saved.Anchor
 	if s.at.Offset > at.Offset {
@@ -241,7 +241,7 @@ func (c *Copy) describe(s *copyStatus, now time.Time) (_ *api.WayBackPartition, 
 	}
 
 	end := p.HighWatermark() // after the state, so that it is final if that is closed and no transaction is open
-	row := &api.WayBackPartition{
+	row := &api.RollbackCopyPartition{
 		End: end, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: max(s.late, at.Late), Reason: s.stopped,
 	}
 	if saved.Version == 0 { // it has not begun yet
@@ -269,17 +269,17 @@ func DescribePartition(r *link.PartitionReport, led link.LedPartition, c *Copy) 
 	var status copyStatus
 	if c != nil {
 		status = c.snapshot()
-		r.WayBack, r.Drained = c.describe(&status, time.Now())
+		r.RollbackCopy, r.Drained = c.describe(&status, time.Now())
 		r.Checked = status.checked
 	} else if led.Topic.Mirroring.Step() == metadata.Reverted {
 		at := back.State()
-		r.WayBack = &api.WayBackPartition{
+		r.RollbackCopy = &api.RollbackCopyPartition{
 			End: at.Offset, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: at.Late,
 		}
 	}
 
 	switch {
-	case r.WayBack == nil || r.WayBack.LateRecords == 0:
+	case r.RollbackCopy == nil || r.RollbackCopy.LateRecords == 0:
 	case status.stopped == link.StopLateWrite && status.stop.lateFrom > 0:
 		r.LateFrom = status.stop.lateFrom
 	default:
@@ -307,7 +307,7 @@ func (c *Copy) Diagnose(r *link.Report) {
 	default:
 		return
 	}
-	r.Add(link.Finding{Text: "the rollback copy of " + c.mp.Name() + text, Kind: api.MirrorWayBack, Alarm: true})
+	r.Add(link.Finding{Text: "the rollback copy of " + c.mp.Name() + text, Kind: api.MirrorRollbackCopy, Alarm: true})
 }
 
 // Unreached returns the broker that the copy has not reached for some time, if there is one.

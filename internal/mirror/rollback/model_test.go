@@ -18,8 +18,9 @@ const (
 	compactedRecord
 )
 
-// place is an anchor. No late record is accepted in the model, so source is also the next sequence.
-type place struct{ offset, source int8 }
+// modelAnchor pairs an offset here with one in the source. No late record is accepted in the model, so source is also
+// the next sequence.
+type modelAnchor struct{ offset, source int8 }
 
 // request is a batch on its way to the source. It has the records below to, from the sender's place on.
 type request struct {
@@ -31,7 +32,7 @@ type request struct {
 
 type modelWriter struct {
 	runs, sure bool
-	at         place
+	at         modelAnchor
 	sent       request
 }
 
@@ -53,7 +54,7 @@ type world struct {
 	// the partition
 	log    [3]slot
 	end    int8
-	anchor place
+	anchor modelAnchor
 	closed bool
 	seen   int8
 	// the source: the offset here of each record, from 1 on, or -1 for that of somebody else
@@ -158,7 +159,7 @@ func (s search) revertEvents(w world, add func(bool, string, func(*world))) {
 		if w.log[w.anchor.offset] == aRecord {
 			w.store(w.anchor.offset+1, 0)
 		}
-		w.anchor = place{w.anchor.offset + 1, w.sourceEnd}
+		w.anchor = modelAnchor{w.anchor.offset + 1, w.sourceEnd}
 	})
 	step := func(to int8) func(*world) { return func(w *world) { w.step, w.revision = to, w.revision+1 } }
 	add(w.step == copying, "revert", step(draining))
@@ -241,7 +242,7 @@ func (s search) arrive(w *world, c *modelWriter) {
 		}
 	}
 	if r.awaited && base == c.at.source {
-		c.at, c.sure = place{r.to, w.sourceEnd}, true
+		c.at, c.sure = modelAnchor{r.to, w.sourceEnd}, true
 	}
 }
 

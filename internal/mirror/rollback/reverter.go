@@ -1,9 +1,9 @@
 // Package rollback keeps the source of promoted topics up to date, so that a revert can give them back. A Copy writes
 // the records of one partition, Offsets commits the offsets of consumer groups, and the Reverter takes the steps.
-// Package mirror has the rules, such as M28. Stored data and the admin API call a rollback WayBack.
+// Package mirror has the rules, such as M28. Stored data and the admin API call a rollback RollbackCopy.
 //
-// The metadata has its step (metadata.WayBack), and each partition's state has its anchors (ADR 45). A leader writes a
-// batch to the source, gets the answer, and commits an anchor within a second. A revert has these steps:
+// The metadata has its step (metadata.RollbackCopy), and each partition's state has its anchors (ADR 45). A leader
+// writes a batch to the source, gets the answer, and commits an anchor within a second. A revert has these steps:
 //
 //  1. CatchingUp is committed. Each leader checks the source's log and is near the end, and the source takes the
 //     offsets of all consumer groups. Clients notice nothing.
@@ -56,7 +56,7 @@ type Reverter struct {
 func NewReverter(l *link.Link, m *link.Manager) *Reverter { return &Reverter{link: l, manager: m} }
 
 // nextStep has the order of a revert.
-var nextStep = map[metadata.WayBackStep]metadata.WayBackStep{
+var nextStep = map[metadata.RollbackCopyStep]metadata.RollbackCopyStep{
 	metadata.CatchingUp: metadata.Draining, metadata.Draining: metadata.MovingGroups,
 	metadata.MovingGroups: metadata.Reverted,
 }
@@ -266,7 +266,7 @@ func (rv *Reverter) Diagnose(img *metadata.Image, r *link.Report) {
 		}
 		if text := failures.problem(t, link.AlarmAfter); text != "" {
 			text = "the rollback copy of " + t.Name + ": " + text
-			r.Add(link.Finding{Text: text, Kind: api.MirrorWayBack, Alarm: true})
+			r.Add(link.Finding{Text: text, Kind: api.MirrorRollbackCopy, Alarm: true})
 		}
 		if err := failures.moved[t.Name].Err(); err != nil && t.Mirroring.Step() == metadata.Reverted {
 			r.Manager.Notes[t.Name] = err.Error()

@@ -54,7 +54,7 @@ func Resume(topic string, named bool, c *metadata.Mirroring, parts []api.MirrorP
 	accepted := make([]int64, len(parts))
 	copy(accepted, c.Back.Accepted)
 	for i := range parts {
-		if back := parts[i].WayBack; back != nil && named {
+		if back := parts[i].RollbackCopy; back != nil && named {
 			accepted[i] = max(accepted[i], back.LateRecords)
 		}
 	}
@@ -75,13 +75,13 @@ func Resume(topic string, named bool, c *metadata.Mirroring, parts []api.MirrorP
 }
 
 // Summary sums up the partitions of a topic. It returns nil if the topic has never had a rollback.
-func Summary(c *metadata.Mirroring, parts []api.MirrorPartition) *api.WayBack {
+func Summary(c *metadata.Mirroring, parts []api.MirrorPartition) *api.RollbackCopy {
 	if c.Step() == "" {
 		return nil
 	}
-	all := &api.WayBack{Step: string(c.Step()), Until: time.UnixMilli(c.Back.Until).UTC(), Failure: c.Back.Failure}
+	all := &api.RollbackCopy{Step: string(c.Step()), Until: time.UnixMilli(c.Back.Until).UTC(), Failure: c.Back.Failure}
 	for i := range parts {
-		p := parts[i].WayBack
+		p := parts[i].RollbackCopy
 		if p == nil {
 			continue
 		}
@@ -105,7 +105,8 @@ func RevertObstacles(t *metadata.Topic, leaders *link.Reports) (all []string) {
 		p, number := leaders.ByGroup[mp.RaftGroup], fmt.Sprint(mp.Partition)
 		switch {
 		case t.Mirroring.Step() == metadata.MovingGroups:
-		case p == nil || p.WayBack == nil || p.WayBack.Problem != "" || p.WayBack.LagSeconds > nearEnd.Seconds():
+		case p == nil || p.RollbackCopy == nil || p.RollbackCopy.Problem != "" ||
+			p.RollbackCopy.LagSeconds > nearEnd.Seconds():
 			behind = append(behind, number)
 		case t.Mirroring.Step() == metadata.CatchingUp && p.Checked == t.Revision(), p.Drained == t.Revision():
 		case p.OpenTransaction && t.Mirroring.Step() == metadata.Draining:
@@ -159,17 +160,17 @@ func expire(t *metadata.Topic, c *metadata.Mirroring, leaders *link.Reports, now
 		late := false
 		for _, mp := range t.Partitions {
 			p := leaders.ByGroup[mp.RaftGroup]
-			if p == nil || p.WayBack == nil || (p.Checked == 0 && p.WayBack.Problem == "") {
+			if p == nil || p.RollbackCopy == nil || (p.Checked == 0 && p.RollbackCopy.Problem == "") {
 				return false
 			}
-			late = late || p.WayBack.Reason == link.StopLateWrite
+			late = late || p.RollbackCopy.Reason == link.StopLateWrite
 		}
 		if late && c.Promotion.CloseSource {
 			c.Promotion.CloseSource = false
 			notes = append(notes, "the source stays open, because somebody else has written there")
 		}
 	}
-	c.Back = metadata.WayBack{Step: metadata.Ended, Until: now}
+	c.Back = metadata.RollbackCopy{Step: metadata.Ended, Until: now}
 	if len(notes) > 0 {
 		c.Back.Failure = strings.Join(slices.Insert(notes, 0, endedText(now)), "; ")
 	}
@@ -188,7 +189,7 @@ func LackingInSource(c *metadata.Mirroring, parts []api.MirrorPartition) string 
 	}
 	var places []string
 	for i := range parts {
-		if p := parts[i].WayBack; p != nil && p.CopiedTo < p.End {
+		if p := parts[i].RollbackCopy; p != nil && p.CopiedTo < p.End {
 			places = append(places, fmt.Sprintf("partition %d from %d", parts[i].Partition, p.CopiedTo))
 		}
 	}

@@ -119,13 +119,13 @@ func (w *writer) step(ctx context.Context, t *metadata.Topic) (pause time.Durati
 }
 
 // save commits the progress when that is due. A new producer is committed before its first write (rule M29).
-func (w *writer) save(ctx context.Context, saved partition.WayBack) error {
+func (w *writer) save(ctx context.Context, saved partition.RollbackCopy) error {
 	sameProducer := w.Producer == saved.Producer && w.Epoch == saved.Epoch
 	if w.Progress == saved.Progress || (sameProducer && time.Since(w.savedAt) < saveEvery) {
 		return nil
 	}
 	w.savedAt = time.Now()
-	return w.p.Back().Change(ctx, w.term, func(next *partition.WayBack) error {
+	return w.p.Back().Change(ctx, w.term, func(next *partition.RollbackCopy) error {
 		if next.Version == 1 {
 			return errors.New("the rollback copy has ended")
 		}

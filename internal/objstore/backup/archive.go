@@ -194,8 +194,8 @@ type capture struct {
 	// file has the checkpoint after Open.
 	file []byte
 	// segments checks the data files, which only partitions have. open is the last one read, and name its name.
-	segments *partition.SoundFiles
-	open     *segment.SoundFile
+	segments *partition.CheckedFiles
+	open     *segment.CheckedFile
 	name     string
 }
 
@@ -224,7 +224,7 @@ func (c *capture) Open(at time.Time) (layout.Info, []checkpoint.DataFile, error)
 		info.LogStartOffset, info.NextOffset, err = partition.Offsets(blob.Bytes())
 	}
 	if err == nil && spec.Kind == ident.KindPartition {
-		c.segments, err = partition.NewSoundFiles(blob.Bytes(), c.b.opt.Partitions.OfReplica(spec.Group, c.r.ID()))
+		c.segments, err = partition.NewCheckedFiles(blob.Bytes(), c.b.opt.Partitions.OfReplica(spec.Group, c.r.ID()))
 	}
 	if err != nil {
 		return info, nil, fromCaptured(err)
@@ -255,7 +255,7 @@ func (c *capture) readSegment(name string, p []byte, off int64) error {
 	err := c.open.Fill(p, off)
 	if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrUnreadable) {
 		c.r.ReportCorruption(fmt.Errorf("%w: %w", raftgroup.ErrCorrupt, err))
-		return fmt.Errorf("%w: %w", layout.ErrReplicaDamaged, err)
+		return fmt.Errorf("%w: %w", layout.ErrReplicaCorrupt, err)
 	}
 	return err
 }

@@ -12,7 +12,7 @@
 //	deleted.go      removes deleted topics from the object store, and the past of a topic on request
 //	drills.go       keeps the last results of drills
 //	reports.go      has backups repaired after a failed drill or verification
-//	past.go         lists the restore points
+//	past.go         lists the recovery points
 package backup
 
 import (

@@ -38,15 +38,15 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	metric.Counter(ch, "chronik_archive_removed_segments_total", "Remote segments removed from the object store.",
 		st.SegmentsRemoved)
 	metric.Gauge(ch, "chronik_archive_interval_seconds",
-		"Time between two restore points at which all groups are captured.",
+		"Time between two recovery points at which all groups are captured.",
 		st.Interval.Seconds())
 	metric.Gauge(ch, "chronik_archive_last_moment_timestamp_seconds",
-		"The last restore point whose uploads this node has finished, as Unix time; 0 if there was none.",
-		st.LastRestorePoint)
+		"The last recovery point whose uploads this node has finished, as Unix time; 0 if there was none.",
+		st.LastRecoveryPoint)
 	metric.Gauge(ch, "chronik_archive_capture_spread_seconds",
-		"Time from the last restore point to the last capture of a group for it.", st.Spread.Seconds())
+		"Time from the last recovery point to the last capture of a group for it.", st.Spread.Seconds())
 	metric.Counter(ch, "chronik_archive_missed_captures_total",
-		"Captures of a restore point that did not reach the object store. Their Raft groups cannot be restored to it.",
+		"Captures of a recovery point that did not reach the object store. Their Raft groups cannot be restored to it.",
 		st.Missed)
 	metric.Gauge(ch, "chronik_archive_clock_ahead_seconds", "The clock of this node minus that of the object store.",
 		st.ClockAhead.Seconds())

@@ -128,8 +128,8 @@ func progressView(p scheduler.Progress) *api.BackupProgress {
 		out.Problem = "the uploads hang, or take longer than the interval between two recovery points"
 		out.Advice = "check the object store; if it is only slow, raise snapshot.max_concurrent, " +
 			"snapshot.max_bytes_per_second or object_store.upload_interval"
-	case errors.Is(p.Err, layout.ErrReplicaDamaged):
-		out.Problem = layout.ErrReplicaDamaged.Error()
+	case errors.Is(p.Err, layout.ErrReplicaCorrupt):
+		out.Problem = layout.ErrReplicaCorrupt.Error()
 		out.Advice = "the uploads go on when the replica is repaired, another one leads, or these records are deleted"
 	case errors.Is(p.Err, partition.ErrMissing):
 		out.Problem = "the leader's replica is incomplete, and uploads nothing until it has backfilled its old records"

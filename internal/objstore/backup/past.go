@@ -8,24 +8,24 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// RestorePoints implements admin.Backups.
-func (b *Service) RestorePoints(ctx context.Context) (api.RestorePoints, error) {
+// RecoveryPoints implements admin.Backups.
+func (b *Service) RecoveryPoints(ctx context.Context) (api.RecoveryPoints, error) {
 	m := b.manager.Load()
 	if m == nil {
-		return api.RestorePoints{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+		return api.RecoveryPoints{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
 	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
 	defer cancel()
-	return RestorePointsIn(ctx, m.Cluster())
+	return RecoveryPointsIn(ctx, m.Cluster())
 }
 
-// RestorePointsIn returns the restore points that can be restored from a cluster's folder.
-func RestorePointsIn(ctx context.Context, c *layout.Cluster) (api.RestorePoints, error) {
-	ms, err := c.RestorePoints(ctx)
-	out := api.RestorePoints{RestorePoints: []api.RestorePointRange{}}
+// RecoveryPointsIn returns the recovery points that can be restored from a cluster's folder.
+func RecoveryPointsIn(ctx context.Context, c *layout.Cluster) (api.RecoveryPoints, error) {
+	ms, err := c.RecoveryPoints(ctx)
+	out := api.RecoveryPoints{RecoveryPoints: []api.RecoveryPointRange{}}
 	for _, r := range ms.Ranges() {
-		out.RestorePoints = append(out.RestorePoints,
-			api.RestorePointRange{
+		out.RecoveryPoints = append(out.RecoveryPoints,
+			api.RecoveryPointRange{
 				From: r.From, To: r.To, EverySeconds: r.Every.Seconds(), MissingRaftGroups: r.Missing,
 			})
 	}

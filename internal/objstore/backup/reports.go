@@ -42,13 +42,13 @@ type report struct {
 	at time.Time
 }
 
-// NoteDamage implements admin.Backups. The report is durable before it is shown.
-func (b *Service) NoteDamage(groups []ident.RaftGroupID, problem string) (api.DamageReport, error) {
+// NoteCorruption implements admin.Backups. The report is durable before it is shown.
+func (b *Service) NoteCorruption(groups []ident.RaftGroupID, problem string) (api.CorruptionReport, error) {
 	kept, err := b.changeResults(func(r *results) {
 		b.addReports(r, groups, false)
 		r.Cause = fmt.Sprintf("a check has failed: %.500s", problem)
 	})
-	return api.DamageReport{Suspect: b.suspectNames(&kept)}, err
+	return api.CorruptionReport{Suspect: b.suspectNames(&kept)}, err
 }
 
 // addReports adds a report about each of the groups that exists. No groups stand for all.

@@ -131,10 +131,10 @@ func Metadata(ctx context.Context, folder *layout.Cluster) (*metadata.Image, err
 	return metadata.ReadImage(bytes.NewReader(blob))
 }
 
-// newestBackup returns the last restore point of a cluster. Without restore points, it returns the date of the newest
+// newestBackup returns the last recovery point of a cluster. Without recovery points, it returns the date of the newest
 // backup.
 func newestBackup(ctx context.Context, c *layout.Cluster) (newest time.Time, _ error) {
-	points, err := c.RestorePoints(ctx)
+	points, err := c.RecoveryPoints(ctx)
 	if err != nil {
 		return newest, err
 	}

@@ -78,7 +78,7 @@ func Clean(ctx context.Context, cl *layout.Claim, opt Options) (Result, error) {
 	p := &pass{Options: opt, cl: cl, waiting: names{}, current: names{}, needed: names{}}
 	for _, step := range []func(context.Context) error{
 		p.list, p.confirm, p.readLists, p.readDrafts, p.thin, p.readKept, p.writeList, p.removeBackups, p.removeDue,
-		p.removeDamageMarks, p.removeClaims,
+		p.removeCorruptionMarks, p.removeClaims,
 	} {
 		if err := step(ctx); err != nil {
 			return p.out, fmt.Errorf("clean the folder of group %d: %w", cl.RaftGroup, err)
@@ -141,9 +141,9 @@ func (p *pass) removeBackups(ctx context.Context) error {
 	return nil
 }
 
-// removeDamageMarks removes the marks of objects that are gone.
-func (p *pass) removeDamageMarks(ctx context.Context) error {
-	for _, name := range p.DamageMarks {
+// removeCorruptionMarks removes the marks of objects that are gone.
+func (p *pass) removeCorruptionMarks(ctx context.Context) error {
+	for _, name := range p.CorruptionMarks {
 		if sum, _ := layout.ParseSum(path.Base(name)); p.Objects[sum] != 0 {
 			continue
 		}

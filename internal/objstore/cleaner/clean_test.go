@@ -32,7 +32,7 @@ const (
 // dueAfter is the time after which a garbage list is worked off, if keep is an hour.
 const dueAfter = time.Hour + day + time.Hour + time.Second
 
-// Rules P2 and W3: a backup stays if it has the state of a restore point that was offered a day ago. Few others stay.
+// Rules P2 and W3: a backup stays if it has the state of a recovery point that was offered a day ago. Few others stay.
 func TestThinning(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		const keep, step = 30 * time.Hour, 5 * time.Minute
@@ -62,7 +62,7 @@ func TestThinning(t *testing.T) {
 			}
 			needed++
 		}
-		// 25 hours of restore points, 23 of quarters, 6 full hours; the ends of each range count a little longer.
+		// 25 hours of recovery points, 23 of quarters, 6 full hours; the ends of each range count a little longer.
 		if needed != 300+92+6 || len(stay) > needed-300/7+8 {
 			t.Errorf("%d snapshots stay for %d moments", len(stay), needed)
 		}
@@ -318,7 +318,7 @@ func TestIncompleteBackupsDoNotCount(t *testing.T) {
 	})
 }
 
-// A damaged garbage list is replaced. One of a newer release ends the pass.
+// A corrupt garbage list is replaced. One of a newer release ends the pass.
 func TestBadGarbageLists(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		s.Put()

@@ -30,7 +30,7 @@ func (n names) addFolders(folders []string) {
 	}
 }
 
-// readLists reads the garbage lists. A damaged one counts as empty, so its names get on the next list.
+// readLists reads the garbage lists. A corrupt one counts as empty, so its names get on the next list.
 func (p *pass) readLists(ctx context.Context) error {
 	for _, o := range p.GarbageLists {
 		l, err := p.cl.Cluster.ReadGarbageList(ctx, o)
@@ -48,7 +48,7 @@ func (p *pass) readLists(ctx context.Context) error {
 	return nil
 }
 
-// need records the names that a backup needs, if a list is due. m is nil for a damaged manifest.
+// need records the names that a backup needs, if a list is due. m is nil for a corrupt manifest.
 func (p *pass) need(ctx context.Context, m *layout.Manifest) error {
 	p.unsure = p.unsure || m == nil
 	if m == nil || len(p.due) == 0 {
@@ -59,7 +59,7 @@ func (p *pass) need(ctx context.Context, m *layout.Manifest) error {
 		return nil
 	}
 	blob, err := p.cl.Cluster.State(ctx, m)
-	if err != nil && !layout.IsDamage(err) {
+	if err != nil && !layout.IsCorruption(err) {
 		return err
 	}
 	var folders []string

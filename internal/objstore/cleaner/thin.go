@@ -15,7 +15,7 @@ const clockSlack = time.Minute
 // thin sorts the backups into those that stay and those that go. It reads the newest ones and the old ones.
 func (p *pass) thin(ctx context.Context) error {
 	whole, last := 0, layout.Ref{}
-	times := map[string]time.Time{} // of the manifests that were read; zero for damaged ones
+	times := map[string]time.Time{} // of the manifests that were read; zero for corrupt ones
 	next := -1                      // the oldest backup with a higher index
 	for i, r := range p.Backups {
 		if i > 0 && p.Backups[i-1].Index > r.Index {
@@ -32,7 +32,7 @@ func (p *pass) thin(ctx context.Context) error {
 		}
 		stays := isNewest
 		if m == nil {
-			// A damaged manifest goes in the end, because it keeps all garbage lists from being worked off.
+			// A corrupt manifest goes in the end, because it keeps all garbage lists from being worked off.
 			stays = whole == 0 || p.age(last.Modified) <= p.Keep+layout.SpareTime
 		} else if !isNewest {
 			if stays, err = p.isRetained(ctx, r, next, times); err != nil {
@@ -64,11 +64,11 @@ func (p *pass) thin(ctx context.Context) error {
 	return nil
 }
 
-// read returns a manifest, nil if it is damaged. It records the time of the backup.
+// read returns a manifest, nil if it is corrupt. It records the time of the backup.
 func (p *pass) read(ctx context.Context, r layout.Ref, times map[string]time.Time) (*layout.Manifest, error) {
 	m, err := p.cl.Cluster.Manifest(ctx, r)
 	switch {
-	case layout.IsDamage(err):
+	case layout.IsCorruption(err):
 		times[r.Object] = time.Time{}
 		return nil, nil
 	case err == nil:
@@ -77,8 +77,8 @@ func (p *pass) read(ctx context.Context, r layout.Ref, times map[string]time.Tim
 	return m, err
 }
 
-// isRetained reports whether a backup is the state of a restore point that was offered a day ago (rules P2 and W3).
-// It is the state of all restore points up to the backup at position next, so it has the age of that one (rule P6).
+// isRetained reports whether a backup is the state of a recovery point that was offered a day ago (rules P2 and W3).
+// It is the state of all recovery points up to the backup at position next, so it has the age of that one (rule P6).
 func (p *pass) isRetained(ctx context.Context, r layout.Ref, next int, times map[string]time.Time) (bool, error) {
 	if next < 0 {
 		return true, nil
@@ -97,7 +97,7 @@ func (p *pass) isRetained(ctx context.Context, r layout.Ref, next int, times map
 	if successor.LeaderTerm != r.LeaderTerm {
 		until = until.Add(clockSlack)
 	}
-	// If any restore point of the range is offered at this age, then its first one on the grid is.
+	// If any recovery point of the range is offered at this age, then its first one on the grid is.
 	first := layout.NextMultiple(from.Add(-time.Millisecond), layout.GridStep(age))
 	return (first.Before(until) || first.Equal(from)) && layout.IsRetained(first, first.Add(age), p.Keep), nil
 }

@@ -85,7 +85,7 @@ func (s *source) ages(partitions []int) (lines []string) {
 		return s.backups[a].CreatedAt.Compare(s.backups[b].CreatedAt)
 	})
 	for n, i := range partitions {
-		at := layout.RestorePointText(s.backups[i].CreatedAt)
+		at := layout.RecoveryPointText(s.backups[i].CreatedAt)
 		if left := len(partitions) - n; n == shown && left > 1 {
 			return append(lines, fmt.Sprintf("the backups of %d more partitions may lack records after %s", left, at))
 		}

@@ -16,7 +16,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// This file finds the last state of a topic. It needs no notes of restore points, because deleted topics stay longer
+// This file finds the last state of a topic. It needs no notes of recovery points, because deleted topics stay longer
 // than these. The partitions come from their newest backups. The offsets went with the topic, so they come from the
 // note of its deletion. Without one, they come from the last backups before the deletion.
 
@@ -75,7 +75,7 @@ func lastOf(ctx context.Context, folder *layout.Cluster, stored layout.StoredTop
 	return s, s.readDeletion(ctx, end)
 }
 
-// readDeletion reads the note of the deletion, and the offsets. A damaged note is like a missing one.
+// readDeletion reads the note of the deletion, and the offsets. A corrupt note is like a missing one.
 func (s *source) readDeletion(ctx context.Context, end ending) (err error) {
 	if first := s.topic.Partitions[0].RaftGroup; first != noGroup {
 		if s.deletion, err = s.folder.ReadDeletion(ctx, first); err != nil && !layout.IsLoss(err) {

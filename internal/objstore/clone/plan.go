@@ -163,7 +163,7 @@ func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 	case req.At.IsZero():
 		p.source, err = p.opt.present(ctx, folder, req.Source)
 	default:
-		p.source, err = atRestorePoint(ctx, folder, req.Source, req.At)
+		p.source, err = atRecoveryPoint(ctx, folder, req.Source, req.At)
 	}
 	return err
 }

@@ -130,20 +130,20 @@ func (o *Options) present(ctx context.Context, folder *layout.Cluster, name stri
 	return s, err
 }
 
-// atRestorePoint finds a topic at the restore point that belongs to a time.
-func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at time.Time) (*source, error) {
-	// ChooseRestorePoint succeeds only right after a call that finds nothing missing, so s is that of the chosen
-	// restore point.
+// atRecoveryPoint finds a topic at the recovery point that belongs to a time.
+func atRecoveryPoint(ctx context.Context, folder *layout.Cluster, name string, at time.Time) (*source, error) {
+	// ChooseRecoveryPoint succeeds only right after a call that finds nothing missing, so s is that of the chosen
+	// recovery point.
 	s := &source{folder: folder}
-	_, err := folder.ChooseRestorePoint(ctx, at, func(ctx context.Context, cv *layout.Cover) ([]string, error) {
-		return s.readRestorePoint(ctx, cv, name)
+	_, err := folder.ChooseRecoveryPoint(ctx, at, func(ctx context.Context, cv *layout.Cover) ([]string, error) {
+		return s.readRecoveryPoint(ctx, cv, name)
 	})
 	e, uncovered := errors.AsType[*layout.UncoveredError](err)
 	switch {
 	case uncovered && slices.Equal(e.Missing, []string{noTopic}):
 		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s did not exist at %s", name,
-			layout.RestorePointText(e.Cover.At)), "--at last takes the newest backups of a deleted topic")
-	case uncovered || errors.Is(err, layout.ErrNoRestorePoints):
+			layout.RecoveryPointText(e.Cover.At)), "--at last takes the newest backups of a deleted topic")
+	case uncovered || errors.Is(err, layout.ErrNoRecoveryPoints):
 		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
 			cmp.Or(folder.EarlierFolder(ctx, at),
 				"'chronik backup list' shows the recovery points; --at last takes the newest backups of the topic"))
@@ -151,11 +151,11 @@ func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at
 	return s, err
 }
 
-// noTopic is the missing part of a restore point at which the topic did not exist. No group has this name.
+// noTopic is the missing part of a recovery point at which the topic did not exist. No group has this name.
 const noTopic = ""
 
-// readRestorePoint fills s from a restore point. It returns the names of the groups that the restore point lacks.
-func (s *source) readRestorePoint(ctx context.Context, cv *layout.Cover, name string) (missing []string, err error) {
+// readRecoveryPoint fills s from a recovery point. It returns the names of the groups that the recovery point lacks.
+func (s *source) readRecoveryPoint(ctx context.Context, cv *layout.Cover, name string) (missing []string, err error) {
 	m, err := cv.Backup(ctx, ident.MetaRaftGroup)
 	if err == nil && m != nil {
 		s.img, err = imageOf(ctx, s.folder, m)

@@ -205,7 +205,7 @@ func (p *plan) auditCreation(err error) {
 	change := audit.Change{
 		Operation: "CreateTopics", Resource: audit.Topic, Name: p.wanted.Name,
 		Text: fmt.Sprintf("create topic %s from topic %s (%s) of cluster %s at %s",
-			p.wanted.Name, p.out.Source, p.out.SourceID, p.out.Cluster, layout.RestorePointText(p.at)),
+			p.wanted.Name, p.out.Source, p.out.SourceID, p.out.Cluster, layout.RecoveryPointText(p.at)),
 	}
 	if err != nil {
 		change.Outcome, change.Reason = audit.Unknown, err.Error()

@@ -38,7 +38,7 @@ func (p *plan) nameWriters(ctx context.Context, req api.CloneRequest) {
 	if len(groups) > 0 {
 		p.out.Gaps = append(p.out.Gaps, fmt.Sprintf("%s is of %s, and these groups have advanced since then: %s; if "+
 			"their applications write to it, their offsets are ahead of their output: 'chronik group "+
-			"reset' sets them back", p.topic.Name, layout.RestorePointText(since), strings.Join(groups, ", ")))
+			"reset' sets them back", p.topic.Name, layout.RecoveryPointText(since), strings.Join(groups, ", ")))
 	}
 }
 

@@ -205,7 +205,7 @@ func TestNodesDieBeforeTheTopicExists(t *testing.T) {
 		s.create("orders", 1)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 3)
-		at := s.restorePoint()
+		at := s.recoveryPoint()
 		leader := int(testnode.Broker(s.Cluster, 1).Source().Cluster().Internal[0].Leader)
 		asked, source := leader%3+1, s.folder("orders", 0)
 		// The request reads the source before step 2. From then on, it cannot reach the leader.
@@ -237,7 +237,7 @@ func TestChangesDuringTheCopy(t *testing.T) {
 		failSegmentWrites(s.store)
 		s.copy("orders/clone?as=test")
 		s.refuses("test/clone?as=second", http.StatusConflict)
-		s.refuses("test/restore?as=second&at="+s.restorePoint(), http.StatusConflict)
+		s.refuses("test/restore?as=second&at="+s.recoveryPoint(), http.StatusConflict)
 		_, err := s.admin.CreatePartitions(ctx, 1, "test")
 		testkit.NoErr(t, err)
 		s.write("test", 1, 1)

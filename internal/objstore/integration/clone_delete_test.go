@@ -65,7 +65,7 @@ func TestDeletionSavesTheLastState(t *testing.T) {
 		s.create("orders", 2)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 1, 0)
-		s.restorePoint()
+		s.recoveryPoint()
 		s.write("orders", 0, 3)
 		s.write("orders", 1, 2)
 		s.commit("billing", "orders", 7, 1)
@@ -96,7 +96,7 @@ func TestDeletionUnderAProducer(t *testing.T) {
 		s.create("orders", 2)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 4)
-		s.restorePoint()
+		s.recoveryPoint()
 		payer := s.Client(kgo.TransactionalID("payer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		testkit.NoErr(s.t, payer.BeginTransaction())
 		testkit.NoErr(s.t, payer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr())
@@ -127,7 +127,7 @@ func TestDeletionWithADeadStore(t *testing.T) {
 			withShop(t, 1, func(s *shop) {
 				s.create("orders", 1)
 				s.write("orders", 0, 5)
-				s.restorePoint()
+				s.recoveryPoint()
 				s.write("orders", 0, 3)
 				s.commit("billing", "orders", 4)
 				s.store.Fault(func(buckettest.Op, string) error { return fault })
@@ -156,7 +156,7 @@ func TestMirrorSavesTheTopicThatItReplaces(t *testing.T) {
 		old := s.r.Kafka("old", kafkamodel.Options{Brokers: 1})
 		old.CreateTopic("orders", 1).Partition(0).Append("a")
 		s.create("orders", 1)
-		s.restorePoint()
+		s.recoveryPoint()
 		s.write("orders", 0, 3)
 		s.commit("billing", "orders", 2)
 		want := s.log("orders", 0)
@@ -174,7 +174,7 @@ func TestMirrorSavesTheTopicThatItReplaces(t *testing.T) {
 func TestUploadOfATopicHasItsGroups(t *testing.T) {
 	withShop(t, 1, func(s *shop) {
 		s.create("orders", 1)
-		s.restorePoint()
+		s.recoveryPoint()
 		s.write("orders", 0, 3)
 		s.commit("billing", "orders", 2)
 		start := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "jobs", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{

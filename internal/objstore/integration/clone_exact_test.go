@@ -74,7 +74,7 @@ func TestRestoredClusterRestoresTopics(t *testing.T) {
 		s.restore("orders", "")
 		s.awaitCopied("orders")
 		old := s.restoreCluster()
-		s.restorePoint()
+		s.recoveryPoint()
 		s.restore("orders", "as=earlier&cluster="+old)
 		if got := s.read("earlier"); len(got.Records) != 3 {
 			s.t.Fatalf("the topic has %+v", got)
@@ -238,7 +238,7 @@ func TestExactRestoreOfATieredTopic(t *testing.T) {
 	withShop(t, 1, func(s *shop) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 2)
-		want, at := s.log("orders", 0), s.restorePoint()
+		want, at := s.log("orders", 0), s.recoveryPoint()
 		s.refusesRestore("orders", "at="+at)
 		s.refusesRestore("orders", "as=x&at=1999-01-01T00:00:00Z")
 		if got := s.restore("orders", "wait=true&as=earlier&at="+at); got.DiskBytes > 0 || len(got.Changes) > 0 {

@@ -27,18 +27,18 @@ import (
 	"chronik/test/lib/harness/testnode"
 )
 
-// TestRestoreAtARestorePoint has rules P5 and K6, and the refusals of times and names.
-func TestRestoreAtARestorePoint(t *testing.T) {
+// TestRestoreAtARecoveryPoint has rules P5 and K6, and the refusals of times and names.
+func TestRestoreAtARecoveryPoint(t *testing.T) {
 	withShop(t, 1, func(s *shop) {
 		s.create("orders", 2, "retention.ms=600000")
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 3, 9) // the second one is beyond the end
-		want, at, source := s.log("orders", 0), s.restorePoint(), s.folder("orders", 0)
+		want, at, source := s.log("orders", 0), s.recoveryPoint(), s.folder("orders", 0)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 10, 0)
 		s.commit("later", "orders", 8)
 		s.create("newer", 1)
-		s.restorePoint()
+		s.recoveryPoint()
 
 		s.refuses("orders/restore?at="+at, http.StatusConflict)
 		s.refuses("orders/restore?as=newer&at="+at, http.StatusConflict)
@@ -78,13 +78,13 @@ func TestRestoreTheLastState(t *testing.T) {
 		s.create("orders", 2, "max.message.bytes=900000")
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 1)
-		s.restorePoint()
+		s.recoveryPoint()
 		s.commit("billing", "orders", 4)
 		want, folder := s.log("orders", 0), s.folder("orders", 0)
-		s.restorePoint()
+		s.recoveryPoint()
 		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute - 100*time.Millisecond)))
 		s.delete("orders")
-		s.restorePoint()
+		s.recoveryPoint()
 		s.expectOffsets("billing", "orders")
 		s.lose(folder + "deletion") // as if an older release had deleted the topic
 
@@ -93,7 +93,7 @@ func TestRestoreTheLastState(t *testing.T) {
 		s.expectOffsets("billing", "orders", 4)
 		s.expectSettings("orders", "max.message.bytes=900000")
 		s.write("orders", 0, 1)
-		s.restorePoint()
+		s.recoveryPoint()
 		s.delete("orders")
 		s.refuses("orders/restore?at=last", http.StatusConflict, first.SourceID)
 		s.refuses("other/restore?at=last", http.StatusConflict)
@@ -111,7 +111,7 @@ func TestTwoRequestsForOneName(t *testing.T) {
 		for i := range int64(4) {
 			s.write("orders", 0, 1)
 			s.commit("billing", "orders", i+1)
-			points = append(points, s.restorePoint())
+			points = append(points, s.recoveryPoint())
 		}
 		var asking sync.WaitGroup
 		errs := make([]error, len(points))
@@ -143,7 +143,7 @@ func TestTopicOfAnotherCluster(t *testing.T) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 2)
 		s.commit("billing", "orders", 1)
-		want, at, id := s.log("orders", 0), s.restorePoint(), testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID
+		want, at, id := s.log("orders", 0), s.recoveryPoint(), testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID
 		s.client.Close()
 		s.Stop(1)
 		before := s.store.Names(id)
@@ -162,7 +162,7 @@ func TestTopicOfAnotherCluster(t *testing.T) {
 // restoreCluster replaces the cluster of one node by one that is restored from the object store. It returns the old id.
 func (s *shop) restoreCluster() string {
 	s.t.Helper()
-	s.restorePoint()
+	s.recoveryPoint()
 	old := testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID
 	s.client.Close()
 	s.Stop(1)
@@ -222,7 +222,7 @@ func TestRights(t *testing.T) {
 		}
 		s.commit("billing", "orders", 1)
 		s.commit("secret", "orders", 2)
-		s.restorePoint()
+		s.recoveryPoint()
 		s.delete("deleted")
 		s.create("deleted", 1) // the permission for the new topic is none for the old one
 		root := testkit.Must(node.Kafka(&acl.Client{User: "root"}))

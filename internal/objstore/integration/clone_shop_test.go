@@ -168,8 +168,8 @@ func golden(t *testing.T, step, text string, masks ...testkit.Mask) {
 	testkit.GoldenStep(t, step, text, append([]testkit.Mask{testkit.MaskIDs, testkit.MaskTimes}, masks...)...)
 }
 
-// restorePoint lets the next full minute pass, and returns it as the parameter at reads it.
-func (s *shop) restorePoint() string {
+// recoveryPoint lets the next full minute pass, and returns it as the parameter at reads it.
+func (s *shop) recoveryPoint() string {
 	at := time.Now().Truncate(time.Minute).Add(time.Minute)
 	time.Sleep(time.Until(at) + 5*time.Second)
 	return at.UTC().Format(time.RFC3339)

@@ -19,7 +19,7 @@ func TestOffsetsOfAStreamsGroup(t *testing.T) {
 		s.create("orders", 1)
 		s.write("orders", 0, 10)
 		s.commit("app", "orders", 7)
-		at := s.restorePoint()
+		at := s.recoveryPoint()
 		heartbeat := func(req *kmsg.StreamsGroupHeartbeatRequest) {
 			req.Group, req.MemberID = "app", "a"
 			resp, err := s.Request(1, req)

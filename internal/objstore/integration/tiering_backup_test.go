@@ -24,7 +24,7 @@ import (
 	"chronik/test/lib/harness/testnode"
 )
 
-// TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no restore point comes and no
+// TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no recovery point comes and no
 // segment is overdue.
 func TestBackupAtRisk(t *testing.T) {
 	withTieringSite(t, "local.retention.bytes", "1000000", func(s *tieringSite) {

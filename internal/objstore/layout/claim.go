@@ -137,7 +137,7 @@ func (cl *Claim) findBase(ctx context.Context, refs []Ref, there map[Sum]int64) 
 			break
 		}
 		m, err := cl.Cluster.Manifest(ctx, r)
-		if IsDamage(err) {
+		if IsCorruption(err) {
 			continue
 		}
 		if err != nil {

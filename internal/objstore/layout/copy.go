@@ -15,9 +15,9 @@ import (
 
 // This file has the calls with which a topic is copied. Package clone has the rules.
 
-// IsLoss reports whether an error means that objects are missing or damaged, and not that the store does not answer.
+// IsLoss reports whether an error means that objects are missing or corrupt, and not that the store does not answer.
 func IsLoss(err error) bool {
-	return IsDamage(err) || errors.Is(err, ErrNoBackup) || errors.Is(err, bucket.ErrNotFound) ||
+	return IsCorruption(err) || errors.Is(err, ErrNoBackup) || errors.Is(err, bucket.ErrNotFound) ||
 		errors.Is(err, segment.ErrCorrupt)
 }
 
@@ -46,7 +46,7 @@ func (c *Cluster) BackupOf(ctx context.Context, g ident.RaftGroupID, index ident
 		if r.Index != index {
 			continue
 		}
-		if m, err := c.Manifest(ctx, r); !IsDamage(err) {
+		if m, err := c.Manifest(ctx, r); !IsCorruption(err) {
 			return m, err
 		}
 	}

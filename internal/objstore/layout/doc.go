@@ -11,7 +11,7 @@
 //	topics/<topic id>                                        the name and settings of a topic
 //	nodes/<node id>                                          the mark of a node
 //	store                                                    the id of the store (storeid.go)
-//	moments/<moment>-<node>-…                                a node's note of a restore point (restorepoints_note.go)
+//	moments/<moment>-<node>-…                                a node's note of a recovery point (recoverypoints_note.go)
 //	requested/<time>                                         the note of the last backup on request
 //	removing/…                                               unfinished removals by an operator (removal.go)
 //	deleted/…                                                the dates of deleted groups (deleted.go)
@@ -21,7 +21,7 @@
 //	groups/<group id>/terms/<leader term>                    the claim of a leader
 //	groups/<group id>/drafts/<leader term>                   the progress of an interrupted upload
 //	groups/<group id>/deletion                               the end of a deleted topic (deletion.go)
-//	groups/<group id>/damaged/<SHA-256>                      the damage mark of an object (restorepoints_losses.go)
+//	groups/<group id>/damaged/<SHA-256>                      the corruption mark of an object (recoverypoints_losses.go)
 //	groups/<group id>/waste/<hash>                           a waste list
 //
 // A manifest lists the files of the backup as the manifest of package snapshot does, with a SHA-256 for every 1 MiB
@@ -65,5 +65,5 @@
 // # Non-goals
 //
 // An object stays whole as long as a part of it is needed; nothing is repacked. The state machine gives the blob of a
-// checkpoint its meaning. No node waits for another one at a restore point, and no transaction is paused.
+// checkpoint its meaning. No node waits for another one at a recovery point, and no transaction is paused.
 package layout

@@ -107,7 +107,7 @@ func (c *Cluster) stage(ctx context.Context, m *Manifest, fs vfs.FS, dir string)
 	}
 	if err := checkStaged(m, fs, staging); err != nil {
 		// Every byte had the right hash. If the operating system fails to read it back, the backup is not
-		// damaged, even if the reader returns ErrCorrupt.
+		// corrupt, even if the reader returns ErrCorrupt.
 		if errno, ok := errors.AsType[syscall.Errno](err); ok {
 			return fmt.Errorf("read back what was written: %w: %s", errno, err.Error())
 		}
@@ -179,7 +179,7 @@ func checkStaged(m *Manifest, fs vfs.FS, dir string) error {
 }
 
 // DownloadNewest downloads the newest complete backup of a group. skipped, if set, receives newer ones that
-// are damaged, with the reason.
+// are corrupt, with the reason.
 func (c *Cluster) DownloadNewest(
 	ctx context.Context, g ident.RaftGroupID, fs vfs.FS, dir string, skipped func(Ref, error),
 ) (m *Manifest, err error) {

@@ -70,7 +70,7 @@ func (cl *Claim) adoptDraft(ctx context.Context, terms claims, there map[Sum]int
 	return cl.storeDraft(ctx, m)
 }
 
-// ReadDraft returns nil for a draft that is damaged or gone.
+// ReadDraft returns nil for a draft that is corrupt or gone.
 func (c *Cluster) ReadDraft(ctx context.Context, o bucket.Object) (*Manifest, error) {
 	b, err := c.readListed(ctx, o)
 	if err != nil {

@@ -72,7 +72,7 @@ func (cl *Claim) PutGarbageList(ctx context.Context, index ident.Index, now time
 	return cl.Cluster.b.Put(ctx, name, b)
 }
 
-// ReadGarbageList reads a list of a Listing. One that is damaged or gone has no names.
+// ReadGarbageList reads a list of a Listing. One that is corrupt or gone has no names.
 func (c *Cluster) ReadGarbageList(ctx context.Context, o bucket.Object) (GarbageList, error) {
 	b, err := c.readListed(ctx, o)
 	if err != nil {

@@ -21,7 +21,7 @@ type Listing struct {
 	Segments             map[string][]bucket.Object
 	Drafts, GarbageLists []bucket.Object
 	// OldClaims has the names of the claims of earlier leaders.
-	OldClaims, DamageMarks []string
+	OldClaims, CorruptionMarks []string
 
 	terms claims
 }
@@ -63,8 +63,8 @@ func (l *Listing) add(cl *Claim, o bucket.Object) error {
 		if folder, _, ok := strings.Cut(name, "/"); ok {
 			l.Segments[SegmentsDir+folder] = append(l.Segments[SegmentsDir+folder], o)
 		}
-	case damagedDir:
-		l.DamageMarks = append(l.DamageMarks, o.Name)
+	case corruptDir:
+		l.CorruptionMarks = append(l.CorruptionMarks, o.Name)
 	case draftsDir:
 		l.Drafts = append(l.Drafts, o)
 	case GarbageDir:

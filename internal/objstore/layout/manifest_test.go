@@ -180,7 +180,7 @@ func TestDump(t *testing.T) {
 	testkit.WantErr(t, err, ErrCorrupt)
 }
 
-// TestNewerVersionIsReported: a manifest of a newer version is not only damage.
+// TestNewerVersionIsReported: a manifest of a newer version is not only corruption.
 func TestNewerVersionIsReported(t *testing.T) {
 	_, err := DecodeManifest(append([]byte(manMagic), manVersion+1, 0, 0, 0, 0, 0, 0, 0))
 	if !errors.Is(err, codec.ErrNewer) || !errors.Is(err, ErrCorrupt) {

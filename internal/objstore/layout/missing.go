@@ -16,7 +16,7 @@ import (
 const (
 	Missing  = "missing in the object store"
 	Archived = "in an archive class"
-	Damaged  = "damaged"
+	Corrupt  = "damaged"
 )
 
 // Unreadable is a remote segment that cannot be read. The zero value stands for none.
@@ -41,7 +41,7 @@ func (u Unreadable) Advice() string {
 	switch u.State {
 	case Archived:
 		return bucket.ThawAdvice
-	case Damaged:
+	case Corrupt:
 		return "put its objects back from a copy or an earlier version. 'chronik backup verify' finds all such " +
 			"segments"
 	}

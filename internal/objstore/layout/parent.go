@@ -22,7 +22,7 @@ type Parent struct {
 const (
 	parentObject   = "parent"
 	maxParentBytes = 4096
-	// maxParents bounds a chain of parents, which damage could turn into a circle.
+	// maxParents bounds a chain of parents, which corruption could turn into a circle.
 	maxParents = 100
 )
 
@@ -67,7 +67,7 @@ func (c *Cluster) Parents(ctx context.Context) (all []Parent, _ error) {
 	return all, nil
 }
 
-// EarlierFolder returns the advice for a restore of a time before the cluster was restored or recovered. The restore
+// EarlierFolder returns the advice for a restore of a time before the cluster was restored or recovered. The recovery
 // points of that time are in the folder of a parent. It returns "" for a later time, or if no parent is known.
 func (c *Cluster) EarlierFolder(ctx context.Context, t time.Time) (advice string) {
 	parents, _ := c.Parents(ctx) // the caller has a more important error

@@ -42,7 +42,7 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 	buf = buf[:n]
 	extents := f.chunkExtents(i)
 	var err error
-	for range 2 { // wrong bytes may come from the network once; damage would cost the whole backup
+	for range 2 { // wrong bytes may come from the network once; corruption would cost the whole backup
 		if err = c.readExtents(ctx, m, extents, buf); err != nil && !errors.Is(err, ErrCorrupt) {
 			break
 		}
@@ -50,7 +50,7 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 			return buf, nil
 		}
 	}
-	if c.unchecked && f.Name != checkpoint.FileName && (err == nil || IsDamage(err)) {
+	if c.unchecked && f.Name != checkpoint.FileName && (err == nil || IsCorruption(err)) {
 		return c.readRemains(ctx, m, extents, buf)
 	}
 	if err == nil {
@@ -59,7 +59,7 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 	return nil, fmt.Errorf("file %s, chunk %d: %w", f.Name, i, err)
 }
 
-// blame finds the damaged object of a bad chunk: its SHA-256 is not its name. The error names the chunk's
+// blame finds the corrupt object of a bad chunk: its SHA-256 is not its name. The error names the chunk's
 // part of the object, because there is no finer hash.
 func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) error {
 	for _, e := range extents {
@@ -89,13 +89,13 @@ func (c *Cluster) Source(ctx context.Context, g ident.RaftGroupID) (snapshot.Chu
 	s := &source{c: c}
 	for _, r := range refs {
 		m, err := c.Manifest(ctx, r)
-		if IsDamage(err) {
+		if IsCorruption(err) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		// The second newest helps if the newest is damaged.
+		// The second newest helps if the newest is corrupt.
 		if s.manifests = append(s.manifests, m); len(s.manifests) == 2 {
 			break
 		}
@@ -136,7 +136,7 @@ func (s *source) ReadChunk(ctx context.Context, f *snapshot.ManifestFile, i int,
 			return b, nil
 		}
 		errs = append(errs, err)
-		if !IsDamage(err) {
+		if !IsCorruption(err) {
 			break
 		}
 	}

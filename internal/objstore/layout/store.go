@@ -161,7 +161,7 @@ func parseRef(o bucket.Object) (Ref, bool) {
 }
 
 // Manifest reads the manifest of a backup. It checks the hash, and that cluster, group, index and term
-// match the name. It reads a manifest that looks damaged a second time.
+// match the name. It reads a manifest that looks corrupt a second time.
 func (c *Cluster) Manifest(ctx context.Context, r Ref) (*Manifest, error) {
 	m, err := c.readManifest(ctx, r)
 	if errors.Is(err, ErrCorrupt) {
@@ -220,8 +220,8 @@ func (c *Cluster) NewestComplete(ctx context.Context, g ident.RaftGroupID) (m *M
 	return m, err
 }
 
-// TryNewest calls use for the backups of a group, newest first, until one is not damaged. skipped, if set,
-// receives the damaged ones. It returns ErrNoBackup if all are damaged. A running cluster may replace the
+// TryNewest calls use for the backups of a group, newest first, until one is not corrupt. skipped, if set,
+// receives the corrupt ones. It returns ErrNoBackup if all are corrupt. A running cluster may replace the
 // listed backups meanwhile. Then TryNewest lists them again.
 func (c *Cluster) TryNewest(
 	ctx context.Context, g ident.RaftGroupID, use func(Ref) error, skipped func(Ref, error),
@@ -239,7 +239,7 @@ func (c *Cluster) TryNewest(
 			}
 			tried[r.Object] = true
 			err := use(r)
-			if err == nil || !IsDamage(err) {
+			if err == nil || !IsCorruption(err) {
 				return err
 			}
 			again = again || errors.Is(err, ErrIncomplete)
@@ -252,8 +252,8 @@ func (c *Cluster) TryNewest(
 		len(tried))
 }
 
-// IsDamage reports whether err means a damaged backup, and not a store that does not answer.
-func IsDamage(err error) bool {
+// IsCorruption reports whether err means a corrupt backup, and not a store that does not answer.
+func IsCorruption(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrIncomplete)
 }
 

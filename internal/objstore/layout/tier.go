@@ -36,7 +36,7 @@ func (c *Cluster) indexName(g ident.RaftGroupID, i segment.Info) string {
 }
 
 // PutSegment writes the segment that r has to the folder of i: its parts, and then its index. So a folder with an index
-// is complete. If a batch is damaged, the error wraps segment.ErrCorrupt.
+// is complete. If a batch is corrupt, the error wraps segment.ErrCorrupt.
 func (c *Cluster) PutSegment(ctx context.Context, g ident.RaftGroupID, i segment.Info, r io.Reader) error {
 	index, err := segment.Split(r, i, func(part int, b []byte) error {
 		return c.b.Put(ctx, c.partName(g, i, part), b)
@@ -124,7 +124,7 @@ func (r *segmentReader) Read(p []byte) (int, error) {
 }
 
 // VerifySegment reads every batch of a remote segment, and compares its index with them. The error wraps ErrIncomplete
-// if an object is missing or in an archive class, and ErrCorrupt if one is damaged. Other errors mean that the store
+// if an object is missing or in an archive class, and ErrCorrupt if one is corrupt. Other errors mean that the store
 // does not answer.
 func (c *Cluster) VerifySegment(ctx context.Context, g ident.RaftGroupID, i segment.Info) error {
 	want, err := segment.Split(c.OpenSegment(ctx, g, i), i, func(int, []byte) error { return nil })

@@ -54,7 +54,7 @@ func TestRemoteSegmentObjects(t *testing.T) {
 	if err != nil || !bytes.Equal(p, b[segment.PartBytes-100:][:200]) {
 		t.Errorf("a read of both parts: %v", err)
 	}
-	for _, damage := range []struct {
+	for _, corruption := range []struct {
 		do     func(name string)
 		object string
 		want   error
@@ -65,13 +65,13 @@ func TestRemoteSegmentObjects(t *testing.T) {
 		{func(name string) { mem.Flip(name, 999) }, "0", ErrCorrupt},
 		{func(name string) { mem.Flip(name, 50) }, "index", ErrCorrupt},
 	} {
-		name := folder + damage.object
-		sound := bytes.Clone(mem.Bytes(name))
-		damage.do(name)
-		if err := c.VerifySegment(ctx, 5, i); !errors.Is(err, damage.want) || !strings.Contains(err.Error(), folder) {
-			t.Errorf("%s: %v, want %v", name, err, damage.want)
+		name := folder + corruption.object
+		intact := bytes.Clone(mem.Bytes(name))
+		corruption.do(name)
+		if err := c.VerifySegment(ctx, 5, i); !errors.Is(err, corruption.want) || !strings.Contains(err.Error(), folder) {
+			t.Errorf("%s: %v, want %v", name, err, corruption.want)
 		}
-		if err := mem.Put(ctx, name, sound); err != nil {
+		if err := mem.Put(ctx, name, intact); err != nil {
 			t.Fatal(err)
 		}
 	}

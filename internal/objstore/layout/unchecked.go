@@ -26,7 +26,7 @@ func (c *Cluster) readRemains(ctx context.Context, m *Manifest, extents []Extent
 }
 
 // ReadUnchecked reads bytes of a file of a backup, for a caller that checks each batch. The hash of a chunk would also
-// reject the sound batches beside a damaged one. It reads from one object, so it may return fewer bytes than len(p).
+// reject the intact batches beside a corrupt one. It reads from one object, so it may return fewer bytes than len(p).
 // It returns none if the backup does not have them.
 func (c *Cluster) ReadUnchecked(ctx context.Context, m *Manifest, name string, p []byte, off int64) (int, error) {
 	f := m.file(name)
@@ -36,7 +36,7 @@ func (c *Cluster) ReadUnchecked(ctx context.Context, m *Manifest, name string, p
 	all := cursor{extents: f.Extents}
 	first := all.take(nil, off, int(min(int64(len(p)), f.Size-off)))[:1]
 	switch err := c.readExtents(ctx, m, first, p); {
-	case IsDamage(err):
+	case IsCorruption(err):
 		return 0, nil
 	case err != nil:
 		return 0, err

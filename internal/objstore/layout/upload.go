@@ -23,15 +23,15 @@ const (
 	// saltBytes is the length of the random end of an object (rule W7).
 	saltBytes = 16
 	// compareChunks is the number of an earlier leader's chunks that an upload compares with the local files. So a
-	// backup loses the damage that an older release has uploaded, and no upload reads a whole partition.
+	// backup loses the corruption that an older release has uploaded, and no upload reads a whole partition.
 	compareChunks = 8
 )
 
 var (
 	// ErrReleased reports that a capture has ended (rule P8).
 	ErrReleased = errors.New("the capture has ended")
-	// ErrReplicaDamaged ends an upload that has met a damaged batch on the disk (rule D1).
-	ErrReplicaDamaged = errors.New("the leader's replica is corrupt, and corrupt records are not uploaded")
+	// ErrReplicaCorrupt ends an upload that has met a corrupt batch on the disk (rule D1).
+	ErrReplicaCorrupt = errors.New("the leader's replica is corrupt, and corrupt records are not uploaded")
 	// ErrSlow ends an upload that takes too long.
 	ErrSlow = errors.New("upload took longer than half the grace time")
 	// ErrLocal marks the errors of this node and its replica. The store may be well.
@@ -40,7 +40,7 @@ var (
 
 // Pinned is a state whose files stay during the upload.
 type Pinned interface {
-	// ReadPinned fills p with the bytes of a file from off. It returns ErrReplicaDamaged in place of damaged bytes.
+	// ReadPinned fills p with the bytes of a file from off. It returns ErrReplicaCorrupt in place of corrupt bytes.
 	ReadPinned(ctx context.Context, file string, p []byte, off int64) error
 }
 
@@ -303,8 +303,8 @@ func (u *upload) writeManifest(ctx context.Context) error {
 	}
 	err := u.cl.Cluster.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
 	if errors.Is(err, bucket.ErrExists) {
-		// Its name has its hash, so the same manifest exists already. It is replaced only if it is damaged.
-		if _, err = u.cl.Cluster.Manifest(ctx, u.out.Ref); IsDamage(err) {
+		// Its name has its hash, so the same manifest exists already. It is replaced only if it is corrupt.
+		if _, err = u.cl.Cluster.Manifest(ctx, u.out.Ref); IsCorruption(err) {
 			err = u.cl.Cluster.b.Put(ctx, u.out.Ref.Object, b)
 		}
 	}

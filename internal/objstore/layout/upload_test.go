@@ -204,8 +204,8 @@ func TestUploaderDies(t *testing.T) {
 	})
 }
 
-// TestDamagedManifestIsWrittenAgain: an upload of the same checkpoint replaces a damaged manifest.
-func TestDamagedManifestIsWrittenAgain(t *testing.T) {
+// TestCorruptManifestIsWrittenAgain: an upload of the same checkpoint replaces a corrupt manifest.
+func TestCorruptManifestIsWrittenAgain(t *testing.T) {
 	r := newRig(t)
 	r.append("0.log", testkit.Noise(1, 5000))
 	up := r.put(10)
@@ -325,7 +325,7 @@ func TestDownloadStops(t *testing.T) {
 	}
 }
 
-// A new leader reads little at first. Over time it replaces bytes that a damaged replica has uploaded.
+// A new leader reads little at first. Over time it replaces bytes that a corrupt replica has uploaded.
 func TestNewLeaderComparesGradually(t *testing.T) {
 	const chunks = compareChunks + 4
 	r := newRig(t)

@@ -18,9 +18,9 @@ import (
 
 // Findings are the faults of a backup.
 type Findings struct {
-	// Damage has the first fault of each damaged file.
-	Damage []error
-	// Remote has the remote segments of the backup, which were not read. It is empty if the checkpoint is damaged.
+	// Corruption has the first fault of each corrupt file.
+	Corruption []error
+	// Remote has the remote segments of the backup, which were not read. It is empty if the checkpoint is corrupt.
 	Remote []segment.Info
 	// Unverified has the objects with bytes that have not passed the checks.
 	Unverified map[Sum]bool
@@ -28,7 +28,7 @@ type Findings struct {
 
 // add records that a file has passed the checks only up to the byte at from.
 func (f *Findings) add(m *Manifest, file *File, from int64, err error) {
-	f.Damage = append(f.Damage, err)
+	f.Corruption = append(f.Corruption, err)
 	var end int64
 	for _, e := range file.Extents {
 		end += int64(e.Len)
@@ -39,19 +39,19 @@ func (f *Findings) add(m *Manifest, file *File, from int64, err error) {
 }
 
 // Verifier reads the backups of one group. It checks the hashes, and also the batches, because a hash only proves that
-// the store has what a leader has sent. A sound file that several backups share is read once.
+// the store has what a leader has sent. An intact file that several backups share is read once.
 type Verifier struct {
-	c     *Cluster
-	sound map[Sum]bool
+	c      *Cluster
+	intact map[Sum]bool
 }
 
 // NewVerifier returns a Verifier for a group of the cluster.
-func NewVerifier(c *Cluster) *Verifier { return &Verifier{c: c, sound: map[Sum]bool{}} }
+func NewVerifier(c *Cluster) *Verifier { return &Verifier{c: c, intact: map[Sum]bool{}} }
 
 // Verify reads a backup. It returns an error if the store does not answer, or if a newer release has written the state.
 func (v *Verifier) Verify(ctx context.Context, m *Manifest) (Findings, error) {
 	found := Findings{Unverified: map[Sum]bool{}}
-	var batches *partition.SoundFiles
+	var batches *partition.CheckedFiles
 	blob, err := v.c.State(ctx, m)
 	if err == nil && m.Kind == ident.KindPartition {
 		batches, found.Remote, err = filesOf(blob)
@@ -65,12 +65,12 @@ func (v *Verifier) Verify(ctx context.Context, m *Manifest) (Findings, error) {
 	for i := 1; i < len(m.Files); i++ {
 		f := &m.Files[i]
 		key := fileKey(m, f)
-		if v.sound[key] {
+		if v.intact[key] {
 			continue
 		}
 		switch good, err := v.readFile(ctx, m, f, batches); {
 		case err == nil:
-			v.sound[key] = batches != nil
+			v.intact[key] = batches != nil
 		case IsLoss(err):
 			found.add(m, f, good, err)
 		default:
@@ -81,12 +81,12 @@ func (v *Verifier) Verify(ctx context.Context, m *Manifest) (Findings, error) {
 }
 
 // filesOf returns the files and the remote segments in the blob of a partition.
-func filesOf(blob []byte) (*partition.SoundFiles, []segment.Info, error) {
+func filesOf(blob []byte) (*partition.CheckedFiles, []segment.Info, error) {
 	st, err := partition.ReadState(blob)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	files, err := partition.NewSoundFiles(blob, nil)
+	files, err := partition.NewCheckedFiles(blob, nil)
 	return files, RemoteOf(st.Segments), err
 }
 
@@ -100,18 +100,18 @@ func fileKey(m *Manifest, f *File) Sum {
 }
 
 // readFile returns the number of bytes that have passed the checks. Without batches, it checks only the hashes.
-func (v *Verifier) readFile(ctx context.Context, m *Manifest, f *File, batches *partition.SoundFiles) (int64, error) {
+func (v *Verifier) readFile(ctx context.Context, m *Manifest, f *File, batches *partition.CheckedFiles) (int64, error) {
 	r := v.c.readAhead(ctx, m, f)
 	fill := func(p []byte, off int64) error {
 		_, err := r.ReadAt(p, off)
 		return err
 	}
 	if batches != nil {
-		sound, err := batches.Open(f.Name, r)
+		intact, err := batches.Open(f.Name, r)
 		if err != nil {
 			return 0, err
 		}
-		fill = sound.Fill
+		fill = intact.Fill
 	}
 	buf := make([]byte, min(f.Size, snapshot.ChunkBytes))
 	for i := range f.Chunks() {
@@ -166,7 +166,7 @@ func (c *Cluster) Audit(ctx context.Context, n OwnBackup) (objects int, _ error)
 	if err == nil {
 		_, err = c.b.ReadAt(ctx, n.Object, make([]byte, 1), 0)
 	}
-	if isUnreadable(err) && !IsDamage(err) {
+	if isUnreadable(err) && !IsCorruption(err) {
 		err = fmt.Errorf("%w: %w", ErrIncomplete, err)
 	}
 	return len(there), err
@@ -188,7 +188,7 @@ func (c *Cluster) VerifyRemote(ctx context.Context, ref Ref, passed map[string]b
 	}
 	for _, i := range slices.DeleteFunc(remote, func(i segment.Info) bool { return passed[i.FolderName()] }) {
 		err := c.VerifySegment(ctx, m.RaftGroup, i)
-		if IsDamage(err) {
+		if IsCorruption(err) {
 			return fmt.Errorf("the remote offsets %d to %d cannot be read, and no node has them; put their objects "+
 				"back", i.BaseOffset, i.NextOffset-1)
 		}

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// This file finds the backups of a restore, and older ones in the place of damaged ones.
+// This file finds the backups of a restore, and older ones in the place of corrupt ones.
 
 // choose finds the cluster in the store.
 func (r *restorer) choose(ctx context.Context) (err error) {
@@ -41,7 +41,7 @@ func (r *restorer) list(ctx context.Context) error {
 		}
 		err := r.from.TryNewest(ctx, g, func(ref layout.Ref) error {
 			m, err := r.from.Manifest(ctx, ref)
-			if errors.Is(err, codec.ErrNewer) { // no damage, for which an older one would do
+			if errors.Is(err, codec.ErrNewer) { // no corruption, for which an older one would do
 				return fmt.Errorf("the backup of Raft group %d at index %d: %w", ref.RaftGroup, ref.Index,
 					codec.ErrNewer)
 			}
@@ -97,7 +97,7 @@ func (r *restorer) raiseTerms() {
 	}
 }
 
-// tryFrom calls use for a backup and those before it, and returns the first that is not damaged.
+// tryFrom calls use for a backup and those before it, and returns the first that is not corrupt.
 func (r *restorer) tryFrom(
 	ctx context.Context, first *layout.Manifest, use func(*layout.Manifest) error,
 ) (*layout.Manifest, error) {
@@ -113,7 +113,7 @@ func (r *restorer) tryFrom(
 		if err == nil {
 			err = use(m)
 		}
-		if !isDamage(err) {
+		if !isCorruption(err) {
 			return m, err
 		}
 		r.skipped(ref, err)
@@ -121,9 +121,9 @@ func (r *restorer) tryFrom(
 	return nil, fmt.Errorf("%w up to index %d can be used", layout.ErrNoBackup, first.Index)
 }
 
-// isDamage reports whether err means a backup that is damaged or gone, and not a store that does not answer.
+// isCorruption reports whether err means a backup that is corrupt or gone, and not a store that does not answer.
 // A backup in an archive class is neither. It is whole again after a thaw, so no older one may take its place.
-func isDamage(err error) bool {
+func isCorruption(err error) bool {
 	if errors.Is(err, codec.ErrNewer) || errors.Is(err, bucket.ErrArchived) {
 		return false
 	}

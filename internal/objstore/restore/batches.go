@@ -10,9 +10,9 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// badBatches describes the damage in the records of a state that can be opened.
+// badBatches describes the corruption in the records of a state that can be opened.
 type badBatches struct {
-	// cause is the first error. It is nil if all batches are sound.
+	// cause is the first error. It is nil if all batches are intact.
 	cause error
 	// lost has the offsets that readers cannot get.
 	lost []segment.Offsets
@@ -38,8 +38,8 @@ func findBadBatches(ctx context.Context, l *salvage.Loaded) (badBatches, error) 
 	return bad, err
 }
 
-// keepDamage reports the damage of a state that is kept.
-func (b *builder) keepDamage(g *RaftGroup, bad badBatches) {
+// keepCorruption reports the corruption of a state that is kept.
+func (b *builder) keepCorruption(g *RaftGroup, bad badBatches) {
 	if bad.cause != nil {
 		g.note("kept with corruption: %v", bad.cause)
 	}

@@ -37,7 +37,7 @@ func (s *site) readsAt(topic string, offset int64) {
 	}
 }
 
-func TestSoundBatchesOfADamagedObjectComeBack(t *testing.T) {
+func TestIntactBatchesOfACorruptObjectComeBack(t *testing.T) {
 	const batch = 100_072 // bytes
 	for name, c := range map[string]struct {
 		// The partition has two segments with three batches each. It has backups with one, three and all of them.
@@ -46,13 +46,13 @@ func TestSoundBatchesOfADamagedObjectComeBack(t *testing.T) {
 		start        int64
 		from, next   int64 // the lost offsets
 	}{
-		"in all backups":           {pos: 500, from: 0, next: 1},
-		"a sound backup has fewer": {pos: batch + 500, from: 1, next: 2},
-		"the last batch":           {segment: 1, pos: 2*batch + 500, from: 5, next: 6},
-		"a header":                 {pos: batch + 3, from: 0, next: 3},
-		"the last header":          {segment: 1, pos: 2*batch + 3, from: 5, next: 6},
-		"a missing object":         {missing: true, from: 0, next: 3},
-		"a deleted record":         {pos: 500, start: 1},
+		"in all backups":             {pos: 500, from: 0, next: 1},
+		"an intact backup has fewer": {pos: batch + 500, from: 1, next: 2},
+		"the last batch":             {segment: 1, pos: 2*batch + 500, from: 5, next: 6},
+		"a header":                   {pos: batch + 3, from: 0, next: 3},
+		"the last header":            {segment: 1, pos: 2*batch + 3, from: 5, next: 6},
+		"a missing object":           {missing: true, from: 0, next: 3},
+		"a deleted record":           {pos: 500, start: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSite(t, func(s *site) {

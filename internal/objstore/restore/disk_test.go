@@ -116,7 +116,7 @@ func TestRestoreOnAFailingDisk(t *testing.T) {
 }
 
 // TestRestoreAndAnErrorOfTheDisk fails each operation on the new replicas' files in turn, reads too. Such an error does
-// not mean that a backup is damaged. The command fails, and does not start a partition empty.
+// not mean that a backup is corrupt. The command fails, and does not start a partition empty.
 func TestRestoreAndAnErrorOfTheDisk(t *testing.T) {
 	t.Parallel()
 	old, records := survivor(t, true)

@@ -34,34 +34,34 @@
 // # No offset is ahead of its output
 //
 // That is rule P12. Without a time, the shards of offsets and of transactions get their states of the newest complete
-// restore point (recent.go). So does each partition with later transactions. Other partitions and the metadata get
+// recovery point (recent.go). So does each partition with later transactions. Other partitions and the metadata get
 // their newest backups, because later records put no offset ahead. Consumer groups lose their members, which could
 // commit their later positions.
 //
-// Damage, a flag or a survivor's disk can break the rule. So each run compares the states that it has really taken
+// Corruption, a flag or a survivor's disk can break the rule. So each run compares the states that it has really taken
 // (agreement.go), and reports the groups, the split transactions and the losses (losses.go).
 //
 // # A restore can be repeated
 //
-// Only an answer of the store is damage. A temporary error is waited out, and any other one ends the run. The replicas
-// that are built by then stay. The next run trusts none of their files: it keeps the chunks with the right hashes,
-// syncs each file, and takes all later steps again.
+// Only an answer of the store is corruption. A temporary error is waited out, and any other one ends the run. The
+// replicas that are built by then stay. The next run trusts none of their files: it keeps the chunks with the right
+// hashes, syncs each file, and takes all later steps again.
 //
 // A restore makes replicas.recovered as soon as it has found its cluster in the store, and no failure removes that
 // directory. A node refuses to start beside it without a store.id, because it would found an empty cluster.
 //
-// # Damage costs few records
+// # Corruption costs few records
 //
 // A backup of a partition with wrong or missing bytes is read in spite of its hashes, because each batch has a
-// checksum. It is kept with its damage if it has more readable records than the last sound backup (load.go).
+// checksum. It is kept with its corruption if it has more readable records than the last intact backup (load.go).
 //
 // An incomplete replica on a survivor keeps the records after its last missing segment (incomplete.go). The new
 // cluster has no other copy to backfill from, so its log starts there.
 //
 // # A restore of the past
 //
-// With a time, the restore takes the backups that the notes of one restore point name (restorepoint.go). It refuses a
-// restore point that lacks a group of its metadata, unless the operator allows older backups. It adds no later groups
+// With a time, the restore takes the backups that the notes of one recovery point name (recoverypoint.go). It refuses a
+// recovery point that lacks a group of its metadata, unless the operator allows older backups. It adds no later groups
 // (rule P3), and takes access and the counters for ids from the newest metadata (rule P4). The schema registry keeps
 // the ids of later schemas reserved (schemas.go).
 //

@@ -68,7 +68,7 @@ func (discardingFile) WriteAt(p []byte, _ int64) (int, error) { return len(p), n
 type backupFS struct {
 	vfs.FS // has an empty file for each of files
 	files  map[string]backupFile
-	// err is the first error of the object store. It does not mean that the backup is damaged.
+	// err is the first error of the object store. It does not mean that the backup is corrupt.
 	err error
 }
 

@@ -56,7 +56,7 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 		last := extents[len(extents)-1]
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[0].RaftGroup, ms[0].Objects[last.Object].Sum)
 		s.store.Flip(object, int(last.Off))
-		compare("damaged records", " 0 1 1\n")
+		compare("corrupt records", " 0 1 1\n")
 		s.store.Flip(object, int(last.Off))
 
 		s.store.Fault(func(op buckettest.Op, name string) error {

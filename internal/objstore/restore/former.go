@@ -69,7 +69,7 @@ func (r *recoverer) formerRemains(own []*salvage.Remains) (former []*salvage.Rem
 
 	for _, m := range files {
 		if unreadable != nil && hasTopicID(m.Spec.Key) && hasDir[m.Spec.Replica] && !hasState[m.Spec.Group] {
-			m.Damage = unreadable
+			m.Corruption = unreadable
 			former = append(former, m)
 		}
 	}

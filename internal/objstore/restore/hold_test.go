@@ -52,7 +52,7 @@ func (s *site) problem(kind string) (healthy bool, _ api.Problem) {
 	return h.Healthy, api.Problem{}
 }
 
-// rescues are the ways in which a site that has been down comes back. at is its last restore point.
+// rescues are the ways in which a site that has been down comes back. at is its last recovery point.
 var rescues = map[string]func(s *site, at time.Time){
 	"restore":      func(s *site, _ time.Time) { s.replace(restore.Options{}) },
 	"restore --at": func(s *site, at time.Time) { s.replace(restore.Options{At: at}) },

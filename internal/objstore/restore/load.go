@@ -18,7 +18,7 @@ import (
 	"chronik/internal/storage/partition"
 )
 
-// This file loads the chosen backup of a group, or another one in the place of a damaged one.
+// This file loads the chosen backup of a group, or another one in the place of a corrupt one.
 
 // loaded is the open state of a backup.
 type loaded struct {
@@ -27,7 +27,7 @@ type loaded struct {
 	bad badBatches
 }
 
-// breakEven returns the end that an earlier, sound backup needs to be as good as this damaged one.
+// breakEven returns the end that an earlier, intact backup needs to be as good as this corrupt one.
 func (l *loaded) breakEven() int64 {
 	start, next := l.offsets()
 	if l.m.Topic == registry.Topic { // the registry cannot skip a batch
@@ -50,7 +50,7 @@ type opener func(*layout.Cluster, *layout.Manifest) (*loaded, error)
 func (r *restorer) firstChoice(g ident.RaftGroupID) *layout.Manifest {
 	m := r.chosen[g]
 	reachesBase := m != nil && r.base != nil && m.Index >= r.base.RaftGroups[g]
-	if reachesBase || r.heldBack[g] || r.restorePoint != nil {
+	if reachesBase || r.heldBack[g] || r.recoveryPoint != nil {
 		return m
 	}
 	return cmp.Or(r.incomplete[g], m)
@@ -71,7 +71,7 @@ func (r *restorer) candidates(ctx context.Context, chosen *layout.Manifest) (all
 			same = append(same, ref)
 		case ref.Index < index && !r.exact():
 			earlier = append(earlier, ref)
-		case latest == nil && r.restorePoint == nil:
+		case latest == nil && r.recoveryPoint == nil:
 			latest = append(latest, ref)
 		}
 	}
@@ -81,7 +81,7 @@ func (r *restorer) candidates(ctx context.Context, chosen *layout.Manifest) (all
 	return slices.Concat(same, earlier, latest), len(same), err
 }
 
-// loadBest returns the first sound candidate. It returns the first whose only fault is in its batches instead, if that
+// loadBest returns the first intact candidate. It returns the first whose only fault is in its batches instead, if that
 // has more records that can be read. The error is layout.ErrNoBackup if there is neither.
 func (r *restorer) loadBest(ctx context.Context, chosen *layout.Manifest, open opener) (*loaded, error) {
 	if chosen == nil {
@@ -91,7 +91,7 @@ func (r *restorer) loadBest(ctx context.Context, chosen *layout.Manifest, open o
 	if err != nil {
 		return nil, err
 	}
-	t := &trial{restorer: r, open: open, damage: layout.ErrNoBackup}
+	t := &trial{restorer: r, open: open, corruption: layout.ErrNoBackup}
 	for i, ref := range refs {
 		if t.spoiled != nil && i >= older {
 			return t.bisect(ctx, refs[i:])
@@ -104,35 +104,35 @@ func (r *restorer) loadBest(ctx context.Context, chosen *layout.Manifest, open o
 	case t.spoiled != nil:
 		return t.openSpoiled()
 	case r.exact():
-		return nil, damagedRestorePoint(t.damage)
+		return nil, corruptRecoveryPoint(t.corruption)
 	}
 	return nil, fmt.Errorf("%w of it can be used, of %d", layout.ErrNoBackup, len(refs))
 }
 
-// trial is the search for a sound backup of one group.
+// trial is the search for an intact backup of one group.
 type trial struct {
 	*restorer
 	open opener
-	// spoiled is the first backup with a damaged batch. damage is the fault of the last backup that was tried.
-	spoiled *layout.Manifest
-	damage  error
+	// spoiled is the first backup with a corrupt batch. corruption is the fault of the last backup that was tried.
+	spoiled    *layout.Manifest
+	corruption error
 	// breakEven is that of spoiled.
 	breakEven int64
 }
 
-// try returns nil for a backup that is not sound.
+// try returns nil for a backup that is not intact.
 func (t *trial) try(ctx context.Context, ref layout.Ref) (l *loaded, err error) {
 	m, err := t.from.Manifest(ctx, ref)
 	if err == nil {
 		l, err = t.open(t.from, m)
-		if isDamage(err) && m.Kind == ident.KindPartition && t.spoiled == nil && !t.exact() {
+		if isCorruption(err) && m.Kind == ident.KindPartition && t.spoiled == nil && !t.exact() {
 			t.skipped(ref, err)
 			l, err = t.open(t.from.Unchecked(), m)
 		}
 	}
 	switch {
-	case isDamage(err):
-		t.damage = err
+	case isCorruption(err):
+		t.corruption = err
 		t.skipped(ref, err)
 		return nil, nil
 	case err != nil || l.bad.cause == nil:
@@ -146,7 +146,7 @@ func (t *trial) try(ctx context.Context, ref layout.Ref) (l *loaded, err error) 
 	return nil, l.Close()
 }
 
-// openSpoiled takes the damaged backup after all.
+// openSpoiled takes the corrupt backup after all.
 func (t *trial) openSpoiled() (*loaded, error) {
 	m := t.spoiled
 	for i, note := range t.notes[m.RaftGroup] {
@@ -157,7 +157,7 @@ func (t *trial) openSpoiled() (*loaded, error) {
 	return t.open(t.from.Unchecked(), m)
 }
 
-// bisect finds the last backup from before a batch was damaged. Hundreds of backups may share that batch.
+// bisect finds the last backup from before a batch was corrupt. Hundreds of backups may share that batch.
 func (t *trial) bisect(ctx context.Context, refs []layout.Ref) (*loaded, error) {
 	var best *layout.Manifest
 	for len(refs) > 0 {
@@ -202,7 +202,7 @@ func (r *restorer) openReplica(
 	return &loaded{Loaded: l, m: m, bad: bad}, nil
 }
 
-// otherCause returns the reason for which a downloaded backup cannot be read although it may be sound, or nil.
+// otherCause returns the reason for which a downloaded backup cannot be read although it may be intact, or nil.
 func (r *restorer) otherCause(ctx context.Context, err error) error {
 	if err == nil || errors.Is(err, codec.ErrNewer) {
 		return err

@@ -44,7 +44,7 @@ func (l Loss) String() string {
 type Ahead struct {
 	Groups     []string `json:"groups"`
 	Partitions []string `json:"partitions"`
-	// Momentary: the only doubt is about the moment in which one restore point was captured.
+	// Momentary: the only doubt is about the moment in which one recovery point was captured.
 	Momentary bool `json:"momentary,omitempty"`
 }
 
@@ -92,7 +92,7 @@ func (r *restorer) findLosses() {
 		g.DueIndex = uint64(due)
 		isPartition := r.img.Partition(g.id).Kind == ident.KindPartition
 		if isPartition {
-			if _, damaged := r.agreement.reach[g.id]; !damaged {
+			if _, corrupt := r.agreement.reach[g.id]; !corrupt {
 				r.agreement.reach[g.id] = cmp.Or(g.At, r.reach(g.id, nil))
 			}
 			loss.FromOffset = g.BackupEnd
@@ -104,14 +104,14 @@ func (r *restorer) findLosses() {
 		switch {
 		case g.Outcome == Lost:
 			loss.Cause = "the store has no backup of it"
-		case g.Outcome == Damaged:
+		case g.Outcome == Corrupt:
 			loss.Cause = "no backup of it can be used"
 		case lacks && !g.HeldBack:
 			loss.Cause = "its later backups are corrupt or missing"
 		case lacks && isPartition:
 			loss.Cause = "their transactions are newer than the recovery point; --newest restores them"
 		case slices.Contains(r.rep.Behind, g.RaftGroup) && isPartition,
-			r.restorePoint != nil && !r.restorePoint.Covers(g.id):
+			r.recoveryPoint != nil && !r.recoveryPoint.Covers(g.id):
 			loss.Cause = "it has missed a recovery point"
 		default:
 			continue

@@ -41,7 +41,7 @@ func (s *site) pipeline() func(value string, open ...func()) {
 	}
 }
 
-// upload makes backups between the restore points, as a new leader does.
+// upload makes backups between the recovery points, as a new leader does.
 func (s *site) upload(topics ...string) {
 	for _, topic := range topics {
 		testkit.NoErr(s.t, s.Post(1, "/v1/snapshots?upload=true&topic="+topic, nil))
@@ -64,7 +64,7 @@ func (s *site) loseNotesOfRequests() {
 	}
 }
 
-func TestOffsetsAfterTheLastRestorePoint(t *testing.T) {
+func TestOffsetsAfterTheLastRecoveryPoint(t *testing.T) {
 	withSite(t, func(s *site) {
 		step := s.pipeline()
 		step("a")
@@ -88,7 +88,7 @@ func TestOffsetsAfterTheLastRestorePoint(t *testing.T) {
 	})
 }
 
-func TestTransactionsAfterTheLastRestorePoint(t *testing.T) {
+func TestTransactionsAfterTheLastRecoveryPoint(t *testing.T) {
 	withSite(t, func(s *site) {
 		step := s.pipeline()
 		step("a")
@@ -118,8 +118,8 @@ func TestBackupOnRequestComesBack(t *testing.T) {
 	}
 }
 
-// The offsets of the restore point belong to the earlier topic of that name.
-func TestTopicCreatedAgainAfterTheLastRestorePoint(t *testing.T) {
+// The offsets of the recovery point belong to the earlier topic of that name.
+func TestTopicCreatedAgainAfterTheLastRecoveryPoint(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.create("in")
 		s.produce(s.cl, "in", "old")
@@ -138,7 +138,7 @@ func TestTopicCreatedAgainAfterTheLastRestorePoint(t *testing.T) {
 }
 
 // The output is captured while a transaction is open, and the other groups after the next one.
-func TestRestorePointThatSplitsATransaction(t *testing.T) {
+func TestRecoveryPointThatSplitsATransaction(t *testing.T) {
 	withSite(t, func(s *site) {
 		step := s.pipeline()
 		step("a")
@@ -147,8 +147,8 @@ func TestRestorePointThatSplitsATransaction(t *testing.T) {
 		step("c")
 		at := s.minute()
 		s.lose()
-		points := testkit.Must(s.old.RestorePoints(s.ctx))
-		groups := testkit.Must(s.old.ReadRestorePoint(s.ctx, points[len(points)-1])).RaftGroups
+		points := testkit.Must(s.old.RecoveryPoints(s.ctx))
+		groups := testkit.Must(s.old.ReadRecoveryPoint(s.ctx, points[len(points)-1])).RaftGroups
 		s.loseAfter("out-0", early)
 		refs, _ := s.backups("out-0")
 		groups[refs[0].RaftGroup] = refs[0].Index
@@ -161,12 +161,12 @@ func TestRestorePointThatSplitsATransaction(t *testing.T) {
 	})
 }
 
-// renote replaces the notes of a restore point.
+// renote replaces the notes of a recovery point.
 func (s *site) renote(at time.Time, groups map[ident.RaftGroupID]ident.Index) {
 	for _, name := range s.store.Names(fmt.Sprintf("%s/moments/%d", s.old.ID(), at.UnixMilli())) {
 		s.store.Lose(name)
 	}
-	testkit.NoErr(s.t, s.old.NoteRestorePoint(s.ctx, layout.Note{
+	testkit.NoErr(s.t, s.old.NoteRecoveryPoint(s.ctx, layout.Note{
 		At: at, Node: 1, Every: time.Minute, Keep: day, Total: len(groups), RaftGroups: groups,
 	}))
 }
@@ -186,7 +186,7 @@ func TestOlderBackupNamesTheLossAndTheGroups(t *testing.T) {
 			ms[0].Objects[last.Object].Sum), int(last.Off))
 		for _, o := range []restore.Options{{}, {DryRun: true}, {At: second, AllowOlder: true}} {
 			s.mentions(asJSON(testkit.Must(s.try(o))), `"group":"out-0","from_offset":2,"next_offset":4`,
-				`"groups":["copier"],"partitions":["out-0"]`, `"backup_at":"`+layout.RestorePointText(first))
+				`"groups":["copier"],"partitions":["out-0"]`, `"backup_at":"`+layout.RecoveryPointText(first))
 		}
 	})
 }
@@ -202,7 +202,7 @@ func TestRecoveryNamesTheGroups(t *testing.T) {
 	})
 }
 
-func TestRestorePointOutlastsAForgottenTopic(t *testing.T) {
+func TestRecoveryPointOutlastsAForgottenTopic(t *testing.T) {
 	withSite(t, func(s *site) {
 		for _, topic := range []string{"orders", "secret", "deleted"} {
 			s.create(topic)

@@ -22,19 +22,19 @@ import (
 // This file chooses the backups of a restore without a time, and dates backups.
 
 const (
-	// pointsTried is the number of complete restore points among which a restore looks for one whose offsets fit.
+	// pointsTried is the number of complete recovery points among which a restore looks for one whose offsets fit.
 	pointsTried = 3
 	// statesAtOnce is the number of groups whose states are read at the same time.
 	statesAtOnce = 8
 )
 
-// readRecent reads the last restore points. It runs before the backups are listed, so the listing has all that the
+// readRecent reads the last recovery points. It runs before the backups are listed, so the listing has all that the
 // notes name, also while the old cluster runs.
 func (r *restorer) readRecent(ctx context.Context) (err error) {
 	if !r.o.At.IsZero() {
 		return nil
 	}
-	r.recent, err = r.from.RecentRestorePoints(ctx, pointsTried)
+	r.recent, err = r.from.RecentRecoveryPoints(ctx, pointsTried)
 	if err == nil || ctx.Err() != nil || stores.IsTemporary(err) {
 		return err
 	}
@@ -43,8 +43,8 @@ func (r *restorer) readRecent(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseRecent takes the newest complete restore point whose offsets fit, or else the newest complete one. It never
-// goes back beyond a backup on request. Without a complete restore point, each group keeps its newest backup.
+// chooseRecent takes the newest complete recovery point whose offsets fit, or else the newest complete one. It never
+// goes back beyond a backup on request. Without a complete recovery point, each group keeps its newest backup.
 func (r *restorer) chooseRecent(ctx context.Context) error {
 	var first, best *selection
 	for _, point := range r.recent {
@@ -71,7 +71,7 @@ func (r *restorer) chooseRecent(ctx context.Context) error {
 	}
 	if best != first {
 		r.rep.note("the recovery point %s is skipped, because its offsets may not fit its records",
-			layout.RestorePointText(first.point.At))
+			layout.RecoveryPointText(first.point.At))
 	}
 	r.base, r.heldBack = best.point, best.heldBack
 	r.rep.OffsetsAt = best.point.At
@@ -79,7 +79,7 @@ func (r *restorer) chooseRecent(ctx context.Context) error {
 	return r.noteYoungGroups(ctx, best.agreement)
 }
 
-// noteYoungGroups names the groups that have offsets only in the backups after the chosen restore point.
+// noteYoungGroups names the groups that have offsets only in the backups after the chosen recovery point.
 func (r *restorer) noteYoungGroups(ctx context.Context, chosen *agreement) error {
 	var young []string
 	for _, p := range r.img.Coordinators {
@@ -87,7 +87,7 @@ func (r *restorer) noteYoungGroups(ctx context.Context, chosen *agreement) error
 			continue
 		}
 		blob, err := r.from.State(ctx, r.newest[p.RaftGroup])
-		if err != nil && !isDamage(err) {
+		if err != nil && !isCorruption(err) {
 			return err
 		}
 		later, _ := group.ReadLastCommits(blob) // the restore does not need this backup
@@ -104,7 +104,7 @@ func (r *restorer) noteYoungGroups(ctx context.Context, chosen *agreement) error
 	return nil
 }
 
-// isComplete reports whether a restore point lacks only groups that were created after it. These have higher ids.
+// isComplete reports whether a recovery point lacks only groups that were created after it. These have higher ids.
 func (r *restorer) isComplete(point layout.Recent) bool {
 	if !point.Complete {
 		return false
@@ -118,13 +118,13 @@ func (r *restorer) isComplete(point layout.Recent) bool {
 	return true
 }
 
-// selection is the choice that belongs to a restore point.
+// selection is the choice that belongs to a recovery point.
 type selection struct {
 	point *layout.Cover
 
 	mu sync.Mutex
-	// heldBack has the groups that get the state of the restore point although they have a later backup. backups has
-	// that state, unless it is damaged; nil for an empty group.
+	// heldBack has the groups that get the state of the recovery point although they have a later backup. backups has
+	// that state, unless it is corrupt; nil for an empty group.
 	heldBack  map[ident.RaftGroupID]bool
 	backups   map[ident.RaftGroupID]*layout.Manifest
 	agreement *agreement
@@ -144,14 +144,14 @@ func (r *restorer) selectAt(ctx context.Context, point *layout.Cover) (*selectio
 		default:
 			err = r.selectShard(ctx, s, p)
 		}
-		if isDamage(err) || errors.Is(err, partition.ErrCorrupt) { // the download finds it again, and reports it
+		if isCorruption(err) || errors.Is(err, partition.ErrCorrupt) { // the download finds it again, and reports it
 			return nil
 		}
 		return err
 	})
 }
 
-// backupAt returns the backup of a group at a complete restore point. It is nil if the group had no state then.
+// backupAt returns the backup of a group at a complete recovery point. It is nil if the group had no state then.
 func (r *restorer) backupAt(ctx context.Context, point *layout.Cover, g ident.RaftGroupID) (*layout.Manifest, error) {
 	switch point.RaftGroups[g] {
 	case 0:
@@ -162,7 +162,7 @@ func (r *restorer) backupAt(ctx context.Context, point *layout.Cover, g ident.Ra
 	return r.from.BackupOf(ctx, g, point.RaftGroups[g])
 }
 
-// selectShard gives a shard of offsets or of transactions its state of the restore point.
+// selectShard gives a shard of offsets or of transactions its state of the recovery point.
 func (r *restorer) selectShard(ctx context.Context, s *selection, p *metadata.Partition) error {
 	g := p.RaftGroup
 	m, err := r.backupAt(ctx, s.point, g)
@@ -187,7 +187,7 @@ func (r *restorer) selectShard(ctx context.Context, s *selection, p *metadata.Pa
 	return nil
 }
 
-// selectPartition leaves a partition its newest backup, unless that has transactions from after the restore point.
+// selectPartition leaves a partition its newest backup, unless that has transactions from after the recovery point.
 func (r *restorer) selectPartition(ctx context.Context, s *selection, p *metadata.Partition) error {
 	g := p.RaftGroup
 	m := r.newest[g]
@@ -195,7 +195,7 @@ func (r *restorer) selectPartition(ctx context.Context, s *selection, p *metadat
 	if err != nil {
 		return err
 	}
-	// A clone or a mirrored topic that is younger than the restore point has records that are older.
+	// A clone or a mirrored topic that is younger than the recovery point has records that are older.
 	isYoungCopy := !s.point.Covers(g) && p.FirstTerm > 0
 	if len(progress) > 0 && m.Index != s.point.RaftGroups[g] && !isYoungCopy {
 		earlier, err := r.backupAt(ctx, s.point, g)
@@ -232,7 +232,7 @@ func (r *restorer) transactionsIn(ctx context.Context, m *layout.Manifest) (map[
 }
 
 // reach returns the time up to which a backup has all changes of its group. That of an idle group is older, and has
-// the state of later restore points. m is nil for an empty state. The time is zero if it is unknown.
+// the state of later recovery points. m is nil for an empty state. The time is zero if it is unknown.
 func (r *restorer) reach(g ident.RaftGroupID, m *layout.Manifest) time.Time {
 	var info layout.Info
 	if m != nil {

@@ -266,7 +266,7 @@ func (r *recoverer) survey(logs []*raftlog.Log) error {
 				continue
 			}
 			if len(logs) > 0 { // without a log, the report has this note for all groups
-				m.Damage = errors.New("it is gone, and what came after the checkpoint is lost")
+				m.Corruption = errors.New("it is gone, and what came after the checkpoint is lost")
 			}
 			all = append(all, m)
 		}
@@ -371,13 +371,13 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 			if err != nil {
 				r.rep.harm(g, "it has corrupt records, whose offsets are unknown: "+err.Error())
 			}
-			r.keepDamage(g, bad)
+			r.keepCorruption(g, bad)
 			return r.save(spec, g, l)
 		}
 		if vfs.IsNoSpace(err) {
 			return err
 		}
-		g.Outcome = Damaged
+		g.Outcome = Corrupt
 		g.note("replica %d: %v", m.Spec.Replica, err)
 		if err := r.target.clean(spec); err != nil {
 			return err
@@ -396,9 +396,9 @@ func (g *RaftGroup) found(m *salvage.Remains, l *salvage.Loaded) {
 		g.Beyond = uint64(l.Index - m.Commit)
 	}
 	g.Term = uint64(max(m.Term, l.Term))
-	g.cut = m.Damage != nil || l.Cut != nil || l.Index < m.Commit
-	if m.Damage != nil {
-		g.note("raftlog: %v", m.Damage)
+	g.cut = m.Corruption != nil || l.Cut != nil || l.Index < m.Commit
+	if m.Corruption != nil {
+		g.note("raftlog: %v", m.Corruption)
 	}
 	if l.Cut != nil {
 		g.note("entries behind %d are lost: %v", l.Index, l.Cut)

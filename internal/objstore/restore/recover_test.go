@@ -207,8 +207,8 @@ func TestRecover(t *testing.T) {
 // it was this data directory's.
 func TestRecoverAfterARenewal(t *testing.T) {
 	for what, c := range map[string]struct {
-		damage func(fsys vfs.FS) error
-		lost   bool // the log, and so the entries behind the checkpoints
+		corruption func(fsys vfs.FS) error
+		lost       bool // the log, and so the entries behind the checkpoints
 	}{
 		"gone": {func(fsys vfs.FS) error { return fsys.RemoveAll(testDir + "/raftlog") }, true},
 		"foreign": {func(fsys vfs.FS) error {
@@ -235,7 +235,7 @@ func TestRecoverAfterARenewal(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			disk, records := survivor(t, c.lost)
 			old := identityOf(t, disk)
-			noErr(t, c.damage(disk))
+			noErr(t, c.corruption(disk))
 			renew(t, disk)
 			if id := identityOf(t, disk); id.DirectoryID == old.DirectoryID || id.State != identity.Blank {
 				t.Fatalf("not renewed: %+v", id)

@@ -49,7 +49,7 @@ func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *Ra
 	if err == nil {
 		st, err = partition.ReadState(blob)
 	}
-	if isDamage(err) || (errors.Is(err, partition.ErrCorrupt) && !errors.Is(err, codec.ErrNewer)) {
+	if isCorruption(err) || (errors.Is(err, partition.ErrCorrupt) && !errors.Is(err, codec.ErrNewer)) {
 		g.note("the backup at index %d cannot be used: %v", m.Index, err)
 		return nil
 	}

@@ -19,8 +19,8 @@ const (
 	Kept Outcome = "kept"
 	// Lost: nothing of the group was found. It starts empty.
 	Lost Outcome = "lost"
-	// Damaged: something was found and cannot be read. The group starts empty.
-	Damaged Outcome = "damaged"
+	// Corrupt: something was found and cannot be read. The group starts empty.
+	Corrupt Outcome = "damaged"
 )
 
 // RaftGroup is one group's row of a Report.
@@ -48,7 +48,7 @@ type RaftGroup struct {
 	BackupEnd int64 `json:"-"`
 	// DueIndex is the index of the last backup that the group is known to have had.
 	DueIndex uint64 `json:"-"`
-	// HeldBack: it has the state of the restore point on purpose, although it has a later backup.
+	// HeldBack: it has the state of the recovery point on purpose, although it has a later backup.
 	HeldBack bool `json:"-"`
 	// RemoteSegments are only in the object store. MissingSegments counts those that a restore does not find there.
 	RemoteSegments  int `json:"cold_segments,omitempty"`
@@ -59,22 +59,22 @@ type RaftGroup struct {
 	At time.Time `json:"at,omitzero"`
 	// Others are the replicas elsewhere, as the group last knew.
 	Others []Other `json:"others"`
-	// Notes list damage and anything unusual.
+	// Notes list corruption and anything unusual.
 	Notes []string `json:"notes,omitempty"`
 
 	id   ident.RaftGroupID
 	conf uint64 // the highest generation of an applied membership change
 	kept salvage.Kept
 	cut  bool // a recovery lacks the end of its log
-	// remarks are those of Notes that report no damage.
+	// remarks are those of Notes that report no corruption.
 	remarks []string
 }
 
 // ID returns the id of the Raft group. It is the same in the old and the new cluster.
 func (g *RaftGroup) ID() ident.RaftGroupID { return g.id }
 
-// Damage returns the notes of a restore about backups and objects that are damaged or missing.
-func (g *RaftGroup) Damage() []string {
+// Corruption returns the notes of a restore about backups and objects that are corrupt or missing.
+func (g *RaftGroup) Corruption() []string {
 	return slices.DeleteFunc(slices.Clone(g.Notes), func(n string) bool { return slices.Contains(g.remarks, n) })
 }
 
@@ -92,7 +92,7 @@ func (g *RaftGroup) note(format string, args ...any) {
 	g.Notes = append(g.Notes, fmt.Sprintf(format, args...))
 }
 
-// remark adds a note that reports no damage.
+// remark adds a note that reports no corruption.
 func (g *RaftGroup) remark(format string, args ...any) {
 	g.note(format, args...)
 	g.remarks = append(g.remarks, g.Notes[len(g.Notes)-1])
@@ -105,9 +105,9 @@ type Report struct {
 	Source string `json:"source"`
 	Node   int32  `json:"node"`
 	DryRun bool   `json:"dry_run"`
-	// At is the restore point of a restore of the past.
+	// At is the recovery point of a restore of the past.
 	At time.Time `json:"at,omitzero"`
-	// OffsetsAt is the restore point whose offsets and transactions a restore without a time has taken.
+	// OffsetsAt is the recovery point whose offsets and transactions a restore without a time has taken.
 	OffsetsAt time.Time `json:"offsets_at,omitzero"`
 	// Losses, Ahead and Split are the known harm.
 	Losses []Loss  `json:"losses,omitempty"`
@@ -115,7 +115,7 @@ type Report struct {
 	Split  []Split `json:"split_transactions,omitempty"`
 	// BackupAt is the date of the state that a restore brings back: the oldest date of its groups.
 	BackupAt time.Time `json:"backup_at,omitzero"`
-	// Behind are the groups that the newest restore point lacks, and whose backups are older. They may lack records.
+	// Behind are the groups that the newest recovery point lacks, and whose backups are older. They may lack records.
 	Behind []string `json:"behind_groups,omitempty"`
 	// Resumed: an interrupted run of the command was finished; RaftGroups is empty.
 	Resumed        bool        `json:"resumed,omitempty"`

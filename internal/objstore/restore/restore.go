@@ -37,14 +37,14 @@ type Options struct {
 	DryRun bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
-	// At is the time whose state comes back; zero: the newest complete restore point, and later records that
+	// At is the time whose state comes back; zero: the newest complete recovery point, and later records that
 	// belong to no transaction.
 	At time.Time
 	// Newest takes the newest backup of each group, so offsets may be ahead of their output. It excludes At.
 	Newest bool
 	// Waiting gets the temporary errors of the store that the restore waits out, from any goroutine. It may be nil.
 	Waiting func(error)
-	// AllowOlder takes an older backup of a group that the restore point of At lacks. Without it, such a restore point
+	// AllowOlder takes an older backup of a group that the recovery point of At lacks. Without it, such a recovery point
 	// is refused.
 	AllowOlder bool
 	// Planned gets the size of the chosen backups before they are downloaded.
@@ -183,20 +183,20 @@ type restorer struct {
 	newest, chosen map[ident.RaftGroupID]*layout.Manifest
 	// incomplete has the last backup of each partition, if objects of it are missing.
 	incomplete map[ident.RaftGroupID]*layout.Manifest
-	// last describes the backup that a group would get if nothing were damaged or held back. Its NextOffset is -1 if
+	// last describes the backup that a group would get if nothing were corrupt or held back. Its NextOffset is -1 if
 	// the manifest cannot be read.
 	last map[ident.RaftGroupID]layout.Info
-	// recent has the last restore points, the newest first. With Options.At, it has only that one.
+	// recent has the last recovery points, the newest first. With Options.At, it has only that one.
 	recent []layout.Recent
-	// base is the restore point that a restore without a time has chosen, or nil. heldBack has the groups that get its
+	// base is the recovery point that a restore without a time has chosen, or nil. heldBack has the groups that get its
 	// state although they have later backups.
 	base     *layout.Cover
 	heldBack map[ident.RaftGroupID]bool
 	// downloading: this run has begun to change the downloads.
 	downloading bool
-	// restorePoint is nil without Options.At.
-	restorePoint *restorePoint
-	notes        map[ident.RaftGroupID][]string
+	// recoveryPoint is nil without Options.At.
+	recoveryPoint *recoveryPoint
+	notes         map[ident.RaftGroupID][]string
 	// archived is the first error of a backup that was passed over because it is in an archive class.
 	archived error
 	// terms are the highest that leaders have had there. New terms lie above them,
@@ -250,7 +250,7 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	r.findBehind()
 	r.findLosses()
 	r.noteJoint()
-	r.noteRestorePoint()
+	r.noteRecoveryPoint()
 	r.completeReport()
 	if r.o.DryRun {
 		return r.rep, r.checkRoom()
@@ -325,7 +325,7 @@ func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 		return l, nil
 	}
 	_ = l.Close() // it holds no files
-	if err := r.chooseRestorePoint(ctx, img); err != nil {
+	if err := r.chooseRecoveryPoint(ctx, img); err != nil {
 		return nil, err
 	}
 	l, past, err := r.loadMeta(ctx)
@@ -376,7 +376,7 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 			}
 			if _, asked := r.described[f.TopicID]; !asked && g >= img.NextRaftGroup && !f.TopicID.IsZero() {
 				d, err := r.from.Description(ctx, m.TopicID)
-				if err != nil && !isDamage(err) {
+				if err != nil && !isCorruption(err) {
 					return nil, err
 				}
 				r.described[f.TopicID] = d
@@ -443,8 +443,8 @@ func (r *restorer) term(m *layout.Manifest) ident.Term {
 func (r *restorer) describeBackup(g *RaftGroup, m *layout.Manifest) {
 	g.Outcome, g.At = Kept, r.reach(g.id, m)
 	g.HeldBack = r.heldBack[g.id] && m.Index == r.base.RaftGroups[g.id]
-	if r.restorePoint != nil {
-		r.describeAtRestorePoint(g, m)
+	if r.recoveryPoint != nil {
+		r.describeAtRecoveryPoint(g, m)
 	}
 	g.FromIndex = uint64(m.Index)
 	g.ToIndex = uint64(m.Index)
@@ -453,18 +453,18 @@ func (r *restorer) describeBackup(g *RaftGroup, m *layout.Manifest) {
 	g.LogStart, g.NextOffset, g.BackupEnd = m.LogStartOffset, m.NextOffset, m.NextOffset
 }
 
-// restoreGroup makes the group's replica of its chosen backup, or of an older one if that is damaged.
+// restoreGroup makes the group's replica of its chosen backup, or of an older one if that is corrupt.
 func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *RaftGroup) error {
 	spec := r.spec(p)
 	m := r.firstChoice(p.RaftGroup)
 	switch {
-	case m == nil && r.restorePoint.wasEmpty(p.RaftGroup):
-		g.Outcome, g.At = Kept, r.restorePoint.At
+	case m == nil && r.recoveryPoint.wasEmpty(p.RaftGroup):
+		g.Outcome, g.At = Kept, r.recoveryPoint.At
 	case m == nil && r.heldBack[p.RaftGroup]:
 		g.Outcome, g.At = Kept, r.base.At
 		g.HeldBack = true
 	case m == nil && len(r.notes[p.RaftGroup]) > 0:
-		g.Outcome = Damaged
+		g.Outcome = Corrupt
 		g.note("no backup of it can be used")
 	case m == nil:
 		g.remark("no backup of it: its data is lost")
@@ -478,7 +478,7 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 	})
 	g.Notes = slices.Concat(r.notes[p.RaftGroup], g.Notes[known:])
 	if errors.Is(err, layout.ErrNoBackup) && !r.exact() {
-		g.Outcome = Damaged
+		g.Outcome = Corrupt
 		g.note("%v", err)
 		return r.startEmpty(p, g, r.terms[p.RaftGroup])
 	}
@@ -487,7 +487,7 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 	}
 	m = l.m
 	r.target.needed += m.Bytes()
-	r.keepDamage(g, l.bad)
+	r.keepCorruption(g, l.bad)
 	r.describeBackup(g, m)
 	if err := r.adapt(ctx, p, m, l.Loaded); err != nil {
 		return errors.Join(err, l.Close())

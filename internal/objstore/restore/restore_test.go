@@ -239,7 +239,7 @@ func TestRestoreOfOlderMetadata(t *testing.T) {
 	serves(t, disk, records, 150)
 }
 
-// TestRestoreFallsBack: a damaged newest backup is passed over for the one before, and named.
+// TestRestoreFallsBack: a corrupt newest backup is passed over for the one before, and named.
 func TestRestoreFallsBack(t *testing.T) {
 	old, _ := survivor(t, true)
 	b := buckettest.NewMem()
@@ -286,7 +286,7 @@ func TestRestoreFallsBack(t *testing.T) {
 	}
 }
 
-// TestRestoreOfANewerRelease: a backup that a newer release wrote is not damaged, and no older one stands for it.
+// TestRestoreOfANewerRelease: a backup that a newer release wrote is not corrupt, and no older one stands for it.
 func TestRestoreOfANewerRelease(t *testing.T) {
 	old, _ := survivor(t, true)
 	b := buckettest.NewMem()
@@ -343,7 +343,7 @@ func TestRestoreGoesOnAboveEveryTerm(t *testing.T) {
 			b.Flip(name, 3)
 		}
 	}
-	check(Damaged)
+	check(Corrupt)
 }
 
 // TestRestoreCrash cuts the power at every point. Then the directory is empty, or waits to be finished, or is complete.
@@ -436,13 +436,13 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 }
 
-func TestRestoreOfAStoreWithoutRestorePoints(t *testing.T) {
+func TestRestoreOfAStoreWithoutRecoveryPoints(t *testing.T) {
 	old, _ := survivor(t, true)
 	b := buckettest.NewMem()
 	upload(t, old, b, everything)
 	_, err := Restore(t.Context(),
 		Options{FS: vfs.NewCrashableMem(), Archive: layout.New(b), Dir: testDir, Node: 1, At: time.Now()})
-	if !errors.Is(err, layout.ErrNoRestorePoints) {
+	if !errors.Is(err, layout.ErrNoRecoveryPoints) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -22,7 +22,7 @@ func (r *restorer) reserveSchemaIDs(
 	ctx context.Context, p *metadata.Partition, m *layout.Manifest, l *salvage.Loaded,
 ) error {
 	newest := r.newest[p.RaftGroup]
-	if r.restorePoint == nil || newest == nil || newest.Index <= m.Index ||
+	if r.recoveryPoint == nil || newest == nil || newest.Index <= m.Index ||
 		r.img.TopicByID(p.TopicID).Mirroring.Live() {
 		return nil
 	}
@@ -31,7 +31,7 @@ func (r *restorer) reserveSchemaIDs(
 	if err == nil {
 		later, err = r.schemaIDs(ctx, newest)
 	}
-	if isDamage(err) {
+	if isCorruption(err) {
 		r.rep.note("ids of later schemas may be given again: %s; %v", schemaAdvice, err)
 		return nil
 	}
@@ -67,8 +67,8 @@ func (r *restorer) noteSchemas() {
 	switch {
 	case p != nil && r.chosen[p.RaftGroup] != nil && r.newest[p.RaftGroup] != nil:
 		r.rep.note("ids of schemas that were registered after %s, the newest backup of %s, will be given again: if "+
-			"there are any, %s", layout.RestorePointText(r.newest[p.RaftGroup].CreatedAt), p.Topic, schemaAdvice)
-	case p != nil || (r.restorePoint != nil && r.restorePoint.newest.Topic(registry.Topic) != nil):
+			"there are any, %s", layout.RecoveryPointText(r.newest[p.RaftGroup].CreatedAt), p.Topic, schemaAdvice)
+	case p != nil || (r.recoveryPoint != nil && r.recoveryPoint.newest.Topic(registry.Topic) != nil):
 		r.rep.note("the schema registry starts empty, and gives all ids again: %s", schemaAdvice)
 	}
 }

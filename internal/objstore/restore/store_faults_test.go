@@ -103,12 +103,12 @@ func (s *site) spoilBatch(name string, backups int) {
 	}
 }
 
-func TestSoundBackupIsPreferredToDamagedBatches(t *testing.T) {
+func TestIntactBackupIsPreferredToCorruptBatches(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.create("orders")
 		s.create("broken")
 		s.produce(s.cl, "broken", "0", "1")
-		// The damaged batch has as many records as the sound backup lacks.
+		// The corrupt batch has as many records as the intact backup lacks.
 		first := []string{"0", "0", "0", "0"}
 		batcher := s.Client(kgo.ManualFlushing())
 		for _, value := range first {
@@ -135,11 +135,11 @@ func TestSoundBackupIsPreferredToDamagedBatches(t *testing.T) {
 }
 
 // The restore of a topic cannot go back to an earlier backup, because the topic is in use by then.
-func TestTopicRestoreNamesDamagedBatches(t *testing.T) {
+func TestTopicRestoreNamesCorruptBatches(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.create("orders")
 		s.produce(s.cl, "orders", "0")
-		at := layout.RestorePointText(s.minute())
+		at := layout.RecoveryPointText(s.minute())
 		s.spoilBatch("orders-0", 1)
 		testkit.NoErr(s.t, s.Post(1, "/v1/backup/topics/orders/restore?as=copy&at="+at, nil))
 		time.Sleep(10 * time.Second)
@@ -148,7 +148,7 @@ func TestTopicRestoreNamesDamagedBatches(t *testing.T) {
 		s.mentions(storage, `"lost"`)
 		// The same request joins the unfinished restore.
 		testkit.NoErr(s.t, s.Post(1, "/v1/backup/topics/orders/restore?as=copy&at="+at, nil))
-		s.produce(s.cl, "orders", "1") // the next backup is sound
+		s.produce(s.cl, "orders", "1") // the next backup is intact
 		time.Sleep(5 * time.Minute)
 		s.reads("copy", "0")
 	})
@@ -175,7 +175,7 @@ func TestTopicRestoreNamesTheGroupsThatMayHaveWritten(t *testing.T) {
 		step := s.pipeline()
 		step("a")
 		s.commit("idle", "in", 1)
-		at := layout.RestorePointText(s.minute())
+		at := layout.RecoveryPointText(s.minute())
 		step("b")
 		testkit.Must(s.adm.DeleteTopic(s.ctx, "out"))
 		var answer struct{ Gaps []string }

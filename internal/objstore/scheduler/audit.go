@@ -36,10 +36,10 @@ func (s *Scheduler) auditGroups(ctx context.Context) {
 		began := time.Now()
 		objects, err := s.auditNext(ctx, began.Add(-auditRest))
 		pause = AuditPause(objects)
-		if !layout.IsDamage(err) {
+		if !layout.IsCorruption(err) {
 			continue
 		}
-		for layout.IsDamage(err) || (err == nil && objects > 0) {
+		for layout.IsCorruption(err) || (err == nil && objects > 0) {
 			objects, err = s.auditNext(ctx, began)
 		}
 	}
@@ -58,7 +58,7 @@ func (s *Scheduler) auditNext(ctx context.Context, before time.Time) (objects in
 	objects, err := s.opt.Cluster.Audit(ctx, newest)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !layout.IsDamage(err) {
+	if !layout.IsCorruption(err) {
 		s.auditFailure.note(began, err)
 		return objects, err
 	}
@@ -97,7 +97,7 @@ func (s *Scheduler) recordLossLocked(g *group, err error) {
 	if errors.Is(err, bucket.ErrArchived) {
 		g.lost = bucket.ErrArchived
 	} else if err != nil && !errors.Is(err, layout.ErrIncomplete) {
-		g.lost = ErrDamaged
+		g.lost = ErrCorrupt
 	}
 	s.loss, s.lossAt = g.lost, time.Now()
 }

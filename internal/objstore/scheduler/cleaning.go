@@ -23,8 +23,8 @@ const (
 	dueEvery = 10 * time.Second
 	// leastKeep is how far back the metadata and the consumer groups reach at least (rule P10).
 	leastKeep = 7 * 24 * time.Hour
-	// restorePointsEvery is the interval at which the leader of the metadata removes the notes of old restore points.
-	restorePointsEvery = time.Hour
+	// recoveryPointsEvery is the interval at which the leader of the metadata removes the notes of old recovery points.
+	recoveryPointsEvery = time.Hour
 )
 
 // Leader is the cleaner's view of one group that this node leads.
@@ -124,21 +124,21 @@ func (s *Scheduler) cleanGroup(ctx context.Context, g *group) {
 	}
 }
 
-// removeOldRestorePoints removes the notes of old restore points while this node leads the metadata, until ctx ends.
-func (s *Scheduler) removeOldRestorePoints(ctx context.Context) {
+// removeOldRecoveryPoints removes the notes of old recovery points while this node leads the metadata, until ctx ends.
+func (s *Scheduler) removeOldRecoveryPoints(ctx context.Context) {
 	s.opt.Jobs.Run(ctx, jobs.Job{
-		Name: "remove-restore-points", Every: restorePointsEvery, MaxRetry: backoffMax,
-		Delay: restorePointsEvery / 4, // a node that restarts often must get to it, too
+		Name: "remove-restore-points", Every: recoveryPointsEvery, MaxRetry: backoffMax,
+		Delay: recoveryPointsEvery / 4, // a node that restarts often must get to it, too
 		While: func() bool {
 			_, leads := s.opt.RaftGroups.LedMetadata()
 			return leads && !s.marks.state().Refused()
 		},
-		Failure: "could not remove old restore points from the object store",
+		Failure: "could not remove old recovery points from the object store",
 		Needs:   jobs.ObjectStore, Severity: jobs.Minor, Kind: api.BackupUncleaned,
 		Do: func(ctx context.Context) error {
-			limited, cancel := context.WithTimeout(ctx, restorePointsEvery)
+			limited, cancel := context.WithTimeout(ctx, recoveryPointsEvery)
 			defer cancel()
-			err := s.opt.Cluster.RemoveOldRestorePoints(limited, s.opt.Keep)
+			err := s.opt.Cluster.RemoveOldRecoveryPoints(limited, s.opt.Keep)
 			if err != nil && ctx.Err() == nil {
 				s.stats.failures.Add(1)
 			}

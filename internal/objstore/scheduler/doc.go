@@ -15,25 +15,25 @@
 // its store in its data directory and refuses such a directory. It makes the top directory only at its first
 // use of any store.
 //
-// # Restore points
+// # Recovery points
 //
 // At each multiple of the interval, a node captures the groups that it leads and that have changed. It uploads them,
-// and then writes a note with the groups whose state of that restore point is in the store (rounds.go). Some uploads do
-// not wait for a restore point (isUrgent): those of the metadata, of a new leader, of a partition's first record, and
+// and then writes a note with the groups whose state of that recovery point is in the store (rounds.go). Some uploads do
+// not wait for a recovery point (isUrgent): those of the metadata, of a new leader, of a partition's first record, and
 // those that make up for a failure. They have their real time, like uploads on request.
 //
-//   - P1. All nodes capture at the same restore points, before any upload begins. Otherwise each transaction of the
+//   - P1. All nodes capture at the same recovery points, before any upload begins. Otherwise each transaction of the
 //     seconds between two captures would be restored in only one of its partitions. A capture that comes late covers no
-//     restore point.
-//   - P2. All groups keep the same restore points, and a restore takes only these (layout.IsRetained).
-//   - P3. A restore to a restore point adds no groups that the metadata of that restore point does not know.
+//     recovery point.
+//   - P2. All groups keep the same recovery points, and a restore takes only these (layout.IsRetained).
+//   - P3. A restore to a recovery point adds no groups that the metadata of that recovery point does not know.
 //   - P4. Access and the counters for ids come from the newest metadata. Otherwise a restore would bring back a removed
 //     password, or give out ids twice.
 //   - P5. A restored offset is never beyond the end of its partition. Otherwise its consumer would skip a record.
 //   - P6. The age of a backup is that of the next one. Otherwise a quiet topic would lose its only backup.
 //   - P7. A restored partition forgets its producers, except those with an open transaction. Otherwise it would refuse
 //     the next batch of a producer that still runs.
-//   - P8. A capture ends when its upload has failed four times, when the next restore point comes, or after some
+//   - P8. A capture ends when its upload has failed four times, when the next recovery point comes, or after some
 //     seconds of a nearly full disk or a failing store. Otherwise a store that hangs would keep removed segments on the
 //     disk.
 //   - P9. The interval follows from the number of groups and nodes in the metadata. So all nodes choose the same, and
@@ -59,23 +59,23 @@
 //     After a start, one failed upload is enough if none has succeeded and the backup is older than H1 allows.
 //   - H3. A node audits one of its groups every 15 s (audit.go). A group with a loss is late until it is repaired.
 //   - H4. A new leader does not know how far the backup of its group reaches. Until its first upload, the newest
-//     restore point that lacks no group counts.
+//     recovery point that lacks no group counts.
 //   - H5. A node writes its mark at its start and every 5 minutes, and reports the dates of all marks. If
 //     another node still sees an older date of that mark 75 s later, the two use different stores. Package health
 //     compares the reports. Only dates of stores are compared, so the clocks of the nodes do not matter.
 //
-// # Damage and deletions
+// # Corruption and deletions
 //
 //   - D1. An upload gets a byte of a segment only after its whole batch has passed the checks of CRC, offset and epoch.
-//     Otherwise the upload fails, and the replica counts as damaged. So a chunk that differs from that of the store
-//     replaces it only if it is sound.
+//     Otherwise the upload fails, and the replica counts as corrupt. So a chunk that differs from that of the store
+//     replaces it only if it is intact.
 //   - D2. A failed drill or verification is a report to each node, which keeps it on its disk. The backup is at risk
 //     while a node has a report. The node asks the present leader until that has settled it, so the repair outlives
 //     restarts and elections. Leaders keep their part only in memory.
 //   - D3. After a report, the leader reads the newest backup back (repair.go). No later upload refers to an object that
 //     has not passed. An upload on request waits for that, except the one before a deletion.
 //   - D4. A report is settled only by a reading that has begun after it. All remote segments must have passed, and the
-//     newest complete restore point must name a sound backup, because a restore takes that one.
+//     newest complete recovery point must name an intact backup, because a restore takes that one.
 //   - D5. A topic is closed before its last upload. Otherwise it acknowledges records that the backup lacks. Its
 //     deletion is refused while a large upload makes progress. A store that fails does not prevent it.
 //

@@ -25,7 +25,7 @@ func (hs *holds) has(h *hold) bool {
 // hold is a capture that was asked for. It may end before it has arrived.
 type hold struct {
 	began time.Time
-	// requested: a caller waits for the upload, so the next restore point does not end the capture.
+	// requested: a caller waits for the upload, so the next recovery point does not end the capture.
 	requested bool
 	// ready is closed when capture, err and at are set. at is the date of the capture.
 	ready   chan struct{}

@@ -16,7 +16,7 @@ import (
 // job is an upload of a group.
 type job struct {
 	g *group
-	// round is nil for an upload between the restore points. Such a job gets its hold when it begins.
+	// round is nil for an upload between the recovery points. Such a job gets its hold when it begins.
 	round *round
 	hold  *hold
 	// began is the time of its last attempt, and at the date of its backup.
@@ -50,12 +50,12 @@ func (s *Scheduler) work(ctx context.Context, metadata bool) {
 	}
 }
 
-// roundTries is the number of failures in a row up to which an upload of a restore point is repeated with the same
+// roundTries is the number of failures in a row up to which an upload of a recovery point is repeated with the same
 // capture.
 const roundTries = 3
 
-// requeue gives the upload of a restore point another try, so that a short failure of the store does not lose the
-// restore point.
+// requeue gives the upload of a recovery point another try, so that a short failure of the store does not lose the
+// recovery point.
 func (s *Scheduler) requeue(j *job) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

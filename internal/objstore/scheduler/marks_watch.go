@@ -29,7 +29,7 @@ func (s *Scheduler) watchMarks(ctx context.Context) {
 		st := s.marks.check(cctx)
 		if st.Err == nil {
 			began := time.Now()
-			err := s.clock.measure(cctx, s.marks) // with distant restore points, it is the only write
+			err := s.clock.measure(cctx, s.marks) // with distant recovery points, it is the only write
 			s.mu.Lock()
 			s.markFailure.note(began, err)
 			s.mu.Unlock()

@@ -20,7 +20,7 @@ const (
 	leastDelay = 45 * time.Second
 	// lossShown is the time for which a repaired loss is reported.
 	lossShown = 24 * time.Hour
-	// inheritEvery is the least time between two listings of the restore points for new leaderships.
+	// inheritEvery is the least time between two listings of the recovery points for new leaderships.
 	inheritEvery = 2 * time.Second
 )
 
@@ -111,7 +111,7 @@ func (s *Scheduler) progressLocked(groups []*group, interval time.Duration) (p P
 			p.UpTo = g.upTo
 		}
 		fails := cmp.Or(g.failure.lasting(), s.failure.lasting()) != nil || s.failsSinceStart(g, interval)
-		broken := g.lost != nil || errors.Is(g.failure.err, layout.ErrReplicaDamaged)
+		broken := g.lost != nil || errors.Is(g.failure.err, layout.ErrReplicaCorrupt)
 		if broken || (!g.due.IsZero() && (fails || time.Since(g.due) >= max(interval, leastDelay))) {
 			p.Late = append(p.Late, g.led.Name)
 			p.Err = cmp.Or(p.Err, g.failure.err, s.failure.err, g.lost)
@@ -152,7 +152,7 @@ func (s *Scheduler) WriteFailure() error {
 	return nil
 }
 
-// inherit gives the groups of a new leader the newest restore point that lacks no group, until ctx ends (rule H4).
+// inherit gives the groups of a new leader the newest recovery point that lacks no group, until ctx ends (rule H4).
 func (s *Scheduler) inherit(ctx context.Context) {
 	for range task.Every(ctx, inheritEvery) {
 		var heirs []*group
@@ -167,7 +167,7 @@ func (s *Scheduler) inherit(ctx context.Context) {
 		if len(heirs) == 0 {
 			continue
 		}
-		at := s.newestWholeRestorePoint(ctx)
+		at := s.newestWholeRecoveryPoint(ctx)
 		s.mu.Lock()
 		for _, g := range heirs {
 			if g.upTo.IsZero() && g.lost == nil {
@@ -178,11 +178,11 @@ func (s *Scheduler) inherit(ctx context.Context) {
 	}
 }
 
-// newestWholeRestorePoint returns zero if there is none, or if the store fails. The first upload then sets the date.
-func (s *Scheduler) newestWholeRestorePoint(ctx context.Context) time.Time {
+// newestWholeRecoveryPoint returns zero if there is none, or if the store fails. The first upload then sets the date.
+func (s *Scheduler) newestWholeRecoveryPoint(ctx context.Context) time.Time {
 	ctx, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
-	all, _, _ := s.opt.Cluster.ListRestorePoints(ctx)
+	all, _, _ := s.opt.Cluster.ListRecoveryPoints(ctx)
 	for _, point := range slices.Backward(all) {
 		if point.Missing == 0 {
 			return point.At

@@ -27,7 +27,7 @@ func failing(kind buckettest.Op, text string, err error) func(buckettest.Op, str
 	}
 }
 
-// Rules H1 and H2: each of these faults is reported a minute after the next restore point, until the store is mended.
+// Rules H1 and H2: each of these faults is reported a minute after the next recovery point, until the store is mended.
 func TestBackupAtRisk(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault   func(s *fakeleader.Site)
@@ -162,9 +162,9 @@ func TestArchivedObjectsAreUploadedAgain(t *testing.T) {
 	}
 }
 
-// A store that fails for five seconds, from the restore point or from the end of its uploads on, does not lose the
-// restore point.
-func TestShortFailureKeepsTheRestorePoint(t *testing.T) {
+// A store that fails for five seconds, from the recovery point or from the end of its uploads on, does not lose the
+// recovery point.
+func TestShortFailureKeepsTheRecoveryPoint(t *testing.T) {
 	for _, text := range []string{"", "moments/"} {
 		fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 			for g := range ident.RaftGroupID(19) {

@@ -14,10 +14,10 @@ import (
 
 // This file repairs a backup about which somebody has reported a fault (rules D2 to D4):
 //
-//	read it back → upload the bytes that have not passed → read the remote segments → wait for a restore point
+//	read it back → upload the bytes that have not passed → read the remote segments → wait for a recovery point
 
-// ErrDamaged is the cause of a repair whose objects exist, and have wrong bytes.
-var ErrDamaged = errors.New("objects of the newest backups are corrupt in the object store")
+// ErrCorrupt is the cause of a repair whose objects exist, and have wrong bytes.
+var ErrCorrupt = errors.New("objects of the newest backups are corrupt in the object store")
 
 // repair is a leader's work on the reports about its group. Scheduler.mu guards it.
 type repair struct {
@@ -34,8 +34,8 @@ type repair struct {
 // reading is the result of reading a backup back. Only repairGroups changes it.
 type reading struct {
 	began time.Time
-	// sound is the index of the backup, or 0 if it was damaged. All backups from the index repaired on are sound.
-	sound, repaired ident.Index
+	// intact is the index of the backup, or 0 if it was corrupt. All backups from the index repaired on are intact.
+	intact, repaired ident.Index
 	// remote has the folders of the remote segments that have passed. ended is set when all have.
 	remote map[string]bool
 	ended  bool
@@ -94,7 +94,8 @@ func (s *Scheduler) dueRepairs() (due []*group) {
 	return due
 }
 
-// recordRepair settles the reports about a group if a restore of the newest restore point gets a sound backup (rule D4).
+// recordRepair settles the reports about a group if a restore of the newest recovery point gets an intact backup (rule
+// D4).
 func (s *Scheduler) recordRepair(g *group, got *reading, point *layout.Cover, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +106,7 @@ func (s *Scheduler) recordRepair(g *group, got *reading, point *layout.Cover, er
 		return
 	}
 	r.pause = pause{}
-	if index := point.RaftGroups[g.led.RaftGroup]; index == 0 || index == got.sound || index >= got.repaired {
+	if index := point.RaftGroups[g.led.RaftGroup]; index == 0 || index == got.intact || index >= got.repaired {
 		r.settled = got.began
 	}
 }
@@ -131,7 +132,7 @@ func (s *Scheduler) repairGroup(ctx context.Context, g *group) (*reading, error)
 }
 
 // readBack reads the newest backup of a group, unless that was done after the last report. Afterwards no upload refers
-// to its damaged objects. The result is nil if there never was a report.
+// to its corrupt objects. The result is nil if there never was a report.
 func (s *Scheduler) readBack(ctx context.Context, g *group) (*reading, error) {
 	select {
 	case g.readTurn <- struct{}{}:
@@ -152,16 +153,16 @@ func (s *Scheduler) readBack(ctx context.Context, g *group) (*reading, error) {
 		skipped = append(skipped, err)
 	})
 	if err == nil {
-		got.sound = man.Index
+		got.intact = man.Index
 		found, err = layout.NewVerifier(s.opt.Cluster).Verify(ctx, man)
 	}
 	if err != nil && !errors.Is(err, layout.ErrNoBackup) {
 		return nil, err
 	}
-	found.Damage = append(found.Damage, skipped...)
-	if len(found.Damage) > 0 {
-		got.sound = 0
-		s.replaceDamaged(ctx, g, found)
+	found.Corruption = append(found.Corruption, skipped...)
+	if len(found.Corruption) > 0 {
+		got.intact = 0
+		s.replaceCorrupt(ctx, g, found)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,13 +170,13 @@ func (s *Scheduler) readBack(ctx context.Context, g *group) (*reading, error) {
 	return got, nil
 }
 
-// replaceDamaged has the bytes uploaded again that have not passed the checks.
-func (s *Scheduler) replaceDamaged(ctx context.Context, g *group, found layout.Findings) {
+// replaceCorrupt has the bytes uploaded again that have not passed the checks.
+func (s *Scheduler) replaceCorrupt(ctx context.Context, g *group, found layout.Findings) {
 	s.opt.Logger.Warn("a part of the newest snapshot is corrupt or missing, and is uploaded again", "group", g.led.Name,
-		"err", found.Damage[0])
+		"err", found.Corruption[0])
 	err := s.marks.checkWritable(ctx)
 	if err == nil {
-		err = s.opt.Cluster.MarkDamaged(ctx, g.led.RaftGroup, found.Damage)
+		err = s.opt.Cluster.MarkCorrupt(ctx, g.led.RaftGroup, found.Corruption)
 	}
 	if err != nil {
 		s.opt.Logger.Warn("earlier recovery points with this corruption are still listed as complete",
@@ -189,5 +190,5 @@ func (s *Scheduler) replaceDamaged(ctx context.Context, g *group, found layout.F
 	maps.Copy(all, g.repair.unverified)
 	maps.Copy(all, found.Unverified)
 	g.repair.unverified = all
-	s.recordLossLocked(g, found.Damage[0])
+	s.recordLossLocked(g, found.Corruption[0])
 }

@@ -11,7 +11,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// A round is this node's work for one restore point: the captures, their uploads, and the note.
+// A round is this node's work for one recovery point: the captures, their uploads, and the note.
 
 // round is the state of a round.
 type round struct {
@@ -19,18 +19,18 @@ type round struct {
 
 	mu   sync.Mutex
 	note layout.Note
-	// spread is the time from the restore point to its last capture.
+	// spread is the time from the recovery point to its last capture.
 	spread time.Duration
 }
 
-// cover adds a group whose state of the restore point is in the store.
+// cover adds a group whose state of the recovery point is in the store.
 func (r *round) cover(g ident.RaftGroupID, index ident.Index) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.note.RaftGroups[g] = index
 }
 
-// accepts reports whether a capture of that date shows the restore point. A process may have stood still, or its clock
+// accepts reports whether a capture of that date shows the recovery point. A process may have stood still, or its clock
 // may have stepped.
 func (r *round) accepts(at time.Time) bool {
 	late := at.Sub(r.note.At).Abs()
@@ -40,7 +40,7 @@ func (r *round) accepts(at time.Time) bool {
 	return late < min(layout.MaxLate, r.note.Every)
 }
 
-// interval returns the distance of the restore points. It depends only on the metadata, so all nodes agree (rule P9).
+// interval returns the distance of the recovery points. It depends only on the metadata, so all nodes agree (rule P9).
 func (s *Scheduler) interval() time.Duration {
 	groups, nodes := s.opt.RaftGroups.Count()
 	switch each := groups / max(nodes, 1); {
@@ -56,8 +56,8 @@ func (s *Scheduler) interval() time.Duration {
 	return time.Minute
 }
 
-// keepRestorePoints begins a round at each multiple of the interval (rule P1), until ctx ends.
-func (s *Scheduler) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup) {
+// keepRecoveryPoints begins a round at each multiple of the interval (rule P1), until ctx ends.
+func (s *Scheduler) keepRecoveryPoints(ctx context.Context, notes *sync.WaitGroup) {
 	var last time.Time
 	for {
 		every, now := s.interval(), s.opt.Wall()
@@ -79,7 +79,7 @@ func (s *Scheduler) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup
 	}
 }
 
-// unchanged is a group whose newest backup has its state of a restore point.
+// unchanged is a group whose newest backup has its state of a recovery point.
 type unchanged struct {
 	led   Led
 	index ident.Index
@@ -141,7 +141,7 @@ func (s *Scheduler) replaceQueue(jobs []*job) []*job {
 }
 
 // endRound writes the note when the uploads have ended. It names only groups whose leadership was confirmed after the
-// restore point (rule P11).
+// recovery point (rule P11).
 func (s *Scheduler) endRound(ctx context.Context, r *round, same []unchanged) {
 	for _, u := range same {
 		if s.opt.RaftGroups.Confirm(ctx, u.led) == nil {
@@ -159,7 +159,7 @@ func (s *Scheduler) endRound(ctx context.Context, r *round, same []unchanged) {
 	}
 }
 
-// advance moves the date of the unchanged groups that the round covers to its restore point.
+// advance moves the date of the unchanged groups that the round covers to its recovery point.
 func (s *Scheduler) advance(r *round, same []unchanged) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +172,7 @@ func (s *Scheduler) advance(r *round, same []unchanged) {
 	}
 }
 
-// writeNote tries to store a note until the next restore point, and at least for a minute. So notes do not pile up
+// writeNote tries to store a note until the next recovery point, and at least for a minute. So notes do not pile up
 // while the store fails.
 func (s *Scheduler) writeNote(life context.Context, note layout.Note) {
 	ctx, cancel := context.WithTimeout(life, max(note.Every, time.Minute))
@@ -188,8 +188,8 @@ func (s *Scheduler) writeNote(life context.Context, note layout.Note) {
 		}
 		if life.Err() == nil {
 			s.stats.failures.Add(1)
-			s.opt.Logger.Warn("a restore point is missing in the object store", "moment",
-				layout.RestorePointText(note.At), "err", err)
+			s.opt.Logger.Warn("a recovery point is missing in the object store", "moment",
+				layout.RecoveryPointText(note.At), "err", err)
 		}
 		return
 	}
@@ -199,7 +199,7 @@ func (s *Scheduler) tryNote(ctx context.Context, note layout.Note) error {
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
-	err := s.opt.Cluster.NoteRestorePoint(limited, note)
+	err := s.opt.Cluster.NoteRecoveryPoint(limited, note)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil || began.After(s.noted) { // otherwise a later attempt has succeeded meanwhile
@@ -207,7 +207,7 @@ func (s *Scheduler) tryNote(ctx context.Context, note layout.Note) error {
 	}
 	if err == nil {
 		s.noted = time.Now()
-		s.stats.restorePoint.Store(max(s.stats.restorePoint.Load(), note.At.Unix()))
+		s.stats.recoveryPoint.Store(max(s.stats.recoveryPoint.Load(), note.At.Unix()))
 		s.stats.ok.Store(time.Now().Unix())
 	}
 	return err

@@ -74,9 +74,9 @@ type Options struct {
 	// Keep is how far back a restore reaches [1 day]. Count backups of a group stay at any age [3].
 	Keep  time.Duration
 	Count int
-	// Interval is the distance of the restore points [by rule P9].
+	// Interval is the distance of the recovery points [by rule P9].
 	Interval time.Duration
-	// MaxConcurrent uploads of a restore point run at a time, and as many on request and as many cleaning passes [2].
+	// MaxConcurrent uploads of a recovery point run at a time, and as many on request and as many cleaning passes [2].
 	MaxConcurrent int
 	// Memory is needed for a store whose disk may not be mounted [none].
 	Memory Memory
@@ -89,7 +89,7 @@ type Options struct {
 }
 
 const (
-	// lookEvery is the interval at which the Scheduler looks for groups that cannot wait for the next restore point.
+	// lookEvery is the interval at which the Scheduler looks for groups that cannot wait for the next recovery point.
 	lookEvery = time.Second
 	// lookEach is the least time between two looks at all groups, for each of them. The metadata does not wait for it.
 	lookEach = time.Millisecond
@@ -198,8 +198,8 @@ func (s *Scheduler) Cluster() *layout.Cluster { return s.opt.Cluster }
 func (s *Scheduler) Run(ctx context.Context) {
 	var notes sync.WaitGroup
 	all := []func(context.Context){
-		s.watchMarks, s.watchGroups, s.removeOldRestorePoints, s.auditGroups, s.inherit, s.repairGroups,
-		func(ctx context.Context) { s.keepRestorePoints(ctx, &notes) },
+		s.watchMarks, s.watchGroups, s.removeOldRecoveryPoints, s.auditGroups, s.inherit, s.repairGroups,
+		func(ctx context.Context) { s.keepRecoveryPoints(ctx, &notes) },
 		// The metadata has a worker of its own, so it never waits for large partitions.
 		func(ctx context.Context) { s.work(ctx, true) },
 	}
@@ -211,7 +211,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	notes.Wait()
 }
 
-// watchGroups queues the uploads that cannot wait for the next restore point, and ends captures early (rule P8).
+// watchGroups queues the uploads that cannot wait for the next recovery point, and ends captures early (rule P8).
 func (s *Scheduler) watchGroups(ctx context.Context) {
 	var nextLook time.Time
 	for range task.Every(ctx, lookEvery) {
@@ -263,7 +263,7 @@ func (s *Scheduler) queueIfUrgent(g *group, l Led) {
 	}
 }
 
-// isUrgent reports whether the group needs an upload before the next restore point. Scheduler.mu is held.
+// isUrgent reports whether the group needs an upload before the next recovery point. Scheduler.mu is held.
 func (g *group) isUrgent(l Led) bool {
 	since := time.Since(g.tried)
 	switch {

@@ -35,7 +35,7 @@ func minute() time.Time { return time.Now().Truncate(time.Minute) }
 
 // Rule P1: all changed groups are captured at the full minute, however long their uploads wait. The note also names
 // the idle groups, which are not captured.
-func TestRestorePoints(t *testing.T) {
+func TestRecoveryPoints(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		busy := []ident.RaftGroupID{testGroup, 8, 9, 10, 11}
 		for _, g := range append(busy[1:], 12) {
@@ -65,7 +65,7 @@ func TestRestorePoints(t *testing.T) {
 				t.Errorf("group %d: %+v", g, man.Info)
 			}
 		}
-		if st := m.Stats(); st.LastRestorePoint != minute().Unix() || st.Missed+st.Failures != 0 || st.Behind != 0 {
+		if st := m.Stats(); st.LastRecoveryPoint != minute().Unix() || st.Missed+st.Failures != 0 || st.Behind != 0 {
 			t.Errorf("%+v", st)
 		}
 	})
@@ -101,7 +101,7 @@ func TestRequestsOfABusyMinute(t *testing.T) {
 	})
 }
 
-// Rule P9: more partitions get fewer restore points, unless the interval is set.
+// Rule P9: more partitions get fewer recovery points, unless the interval is set.
 func TestIntervalFollowsThePartitions(t *testing.T) {
 	s := fakeleader.NewSite(t)
 	s.NodeIDs = []ident.NodeID{1, 2, 3}
@@ -117,8 +117,8 @@ func TestIntervalFollowsThePartitions(t *testing.T) {
 	}
 }
 
-// The metadata, a new leader and a partition's first record do not wait for a distant restore point. Other changes do.
-func TestUploadsBetweenRestorePoints(t *testing.T) {
+// The metadata, a new leader and a partition's first record do not wait for a distant recovery point. Other changes do.
+func TestUploadsBetweenRecoveryPoints(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		s.Lead(ident.MetaRaftGroup, ident.KindMetadata, 5)
 		s.Lead(8, ident.KindPartition, 5)
@@ -162,7 +162,7 @@ func TestDeposedLeaderVouchesForNothing(t *testing.T) {
 	})
 }
 
-// A capture that comes late is uploaded with its real time, and does not cover the restore point.
+// A capture that comes late is uploaded with its real time, and does not cover the recovery point.
 func TestLateCapture(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		m := s.Schedule(scheduler.Options{})
@@ -180,7 +180,7 @@ func TestLateCapture(t *testing.T) {
 	})
 }
 
-// Rule P8: while the store hangs, no capture outlasts the next restore point, or some seconds of a nearly full disk.
+// Rule P8: while the store hangs, no capture outlasts the next recovery point, or some seconds of a nearly full disk.
 func TestCapturesEnd(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		for g := range ident.RaftGroupID(5) {
@@ -247,7 +247,7 @@ func TestSlowUploadEnds(t *testing.T) {
 	}
 }
 
-// The store fails in several ways. Each try is one line in the log, the pauses grow, and no restore point is noted.
+// The store fails in several ways. Each try is one line in the log, the pauses grow, and no recovery point is noted.
 // After the store works again, so does the Scheduler.
 func TestSchedulerAndBadStores(t *testing.T) {
 	for name, err := range map[string]error{
@@ -360,7 +360,7 @@ func TestCleaningHappens(t *testing.T) {
 	})
 }
 
-// An upload on request has its real time, and does not displace the capture of a restore point that still waits.
+// An upload on request has its real time, and does not displace the capture of a recovery point that still waits.
 func TestUploadOnRequest(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		s.Lead(6, ident.KindPartition, 5)
@@ -368,7 +368,7 @@ func TestUploadOnRequest(t *testing.T) {
 		s.Slow(10 * time.Second)
 		m := s.Schedule(scheduler.Options{MaxConcurrent: 1})
 		s.Pass(time.Minute + time.Second)
-		atRestorePoint := s.State(testGroup).Applied
+		atRecoveryPoint := s.State(testGroup).Applied
 		s.Write(testGroup, 100)
 		asked := time.Now()
 		ref := testkit.Must(m.Upload(t.Context(), s.State(testGroup).Led))
@@ -376,7 +376,7 @@ func TestUploadOnRequest(t *testing.T) {
 		s.WantStored(testGroup)
 		s.WantComplete(2)
 		times := s.Times()
-		if ref.Index != atRestorePoint+1 || !times[1].Equal(asked) || s.Noted(minute())[testGroup] != atRestorePoint {
+		if ref.Index != atRecoveryPoint+1 || !times[1].Equal(asked) || s.Noted(minute())[testGroup] != atRecoveryPoint {
 			t.Fatalf("%+v, times %v, note %v", ref, times, s.Noted(minute()))
 		}
 		s.Bucket.Fault(func(buckettest.Op, string) error { return buckettest.ErrHang })

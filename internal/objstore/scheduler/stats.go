@@ -14,12 +14,12 @@ type Stats struct {
 	BytesSent, BytesReused, ObjectsSent int64
 	BackupsRemoved, ObjectsRemoved      int64
 	SegmentsRemoved, BytesFreed         int64
-	// Missed counts the captures of restore points that have not reached the store.
+	// Missed counts the captures of recovery points that have not reached the store.
 	Missed int64
-	// Interval is the distance of the restore points. Spread is the time from the last one to its last capture.
+	// Interval is the distance of the recovery points. Spread is the time from the last one to its last capture.
 	Interval, Spread time.Duration
-	// LastRestorePoint is the last restore point with a note of this node, in Unix seconds; 0: none.
-	LastRestorePoint int64
+	// LastRecoveryPoint is the last recovery point with a note of this node, in Unix seconds; 0: none.
+	LastRecoveryPoint int64
 	// ClockAhead is the node's clock minus the store's; 0 if it is unknown.
 	ClockAhead time.Duration
 	// LastSuccess is Unix seconds; 0: never.
@@ -35,7 +35,7 @@ type Stats struct {
 type stats struct {
 	uploads, failures, bytesSent, bytesReused, objectsSent atomic.Int64
 	backupsRemoved, objectsRemoved, bytesFreed, ok         atomic.Int64
-	segmentsRemoved, missed, spread, restorePoint          atomic.Int64
+	segmentsRemoved, missed, spread, recoveryPoint         atomic.Int64
 }
 
 func (s *stats) sent(u layout.Uploaded) {
@@ -54,23 +54,23 @@ func (s *stats) cleaned(c cleaner.Result) {
 // Stats returns a copy.
 func (s *Scheduler) Stats() Stats {
 	out := Stats{
-		Uploads:          s.stats.uploads.Load(),
-		Failures:         s.stats.failures.Load(),
-		BytesSent:        s.stats.bytesSent.Load(),
-		BytesReused:      s.stats.bytesReused.Load(),
-		ObjectsSent:      s.stats.objectsSent.Load(),
-		BackupsRemoved:   s.stats.backupsRemoved.Load(),
-		ObjectsRemoved:   s.stats.objectsRemoved.Load(),
-		BytesFreed:       s.stats.bytesFreed.Load(),
-		SegmentsRemoved:  s.stats.segmentsRemoved.Load(),
-		Missed:           s.stats.missed.Load(),
-		Interval:         s.interval(),
-		Spread:           time.Duration(s.stats.spread.Load()),
-		LastRestorePoint: s.stats.restorePoint.Load(),
-		ClockAhead:       s.clock.ahead(s.opt.Wall()),
-		LastSuccess:      s.stats.ok.Load(),
-		StoreCheck:       s.marks.state(),
-		Marks:            s.marks.dates.report(s.opt.Node),
+		Uploads:           s.stats.uploads.Load(),
+		Failures:          s.stats.failures.Load(),
+		BytesSent:         s.stats.bytesSent.Load(),
+		BytesReused:       s.stats.bytesReused.Load(),
+		ObjectsSent:       s.stats.objectsSent.Load(),
+		BackupsRemoved:    s.stats.backupsRemoved.Load(),
+		ObjectsRemoved:    s.stats.objectsRemoved.Load(),
+		BytesFreed:        s.stats.bytesFreed.Load(),
+		SegmentsRemoved:   s.stats.segmentsRemoved.Load(),
+		Missed:            s.stats.missed.Load(),
+		Interval:          s.interval(),
+		Spread:            time.Duration(s.stats.spread.Load()),
+		LastRecoveryPoint: s.stats.recoveryPoint.Load(),
+		ClockAhead:        s.clock.ahead(s.opt.Wall()),
+		LastSuccess:       s.stats.ok.Load(),
+		StoreCheck:        s.marks.state(),
+		Marks:             s.marks.dates.report(s.opt.Node),
 	}
 	led := s.opt.RaftGroups.Led()
 	s.mu.Lock()

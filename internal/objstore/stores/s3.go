@@ -173,7 +173,7 @@ func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
 	}
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == minio.NoSuchKey && r.XMLName.Local == "":
-		// minio guesses this code; a snapshot would count as damaged
+		// minio guesses this code; a snapshot would count as corrupt
 		err = errors.New("404 from something that does not speak S3: it is not known whether the object is there")
 	case r.Code == minio.NoSuchKey:
 		err = fmt.Errorf("%w: %w", bucket.ErrNotFound, err)

@@ -194,8 +194,8 @@ func (f slowFile) Sync() error {
 	return f.File.Sync()
 }
 
-// TestGivenUpIsNotWritten: a write that returned an error does not create its object later.
-func TestGivenUpIsNotWritten(t *testing.T) {
+// TestFailedRecordIsNotWritten: a write that returned an error does not create its object later.
+func TestFailedRecordIsNotWritten(t *testing.T) {
 	s := slow{vfs.NewCrashableMem(), make(chan struct{}), make(chan struct{})}
 	if err := vfs.MkdirAllSync(s.FS, "/s"); err != nil {
 		t.Fatal(err)

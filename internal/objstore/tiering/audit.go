@@ -51,12 +51,12 @@ func (a *audits) run(ctx context.Context) {
 	})
 }
 
-// auditNext takes the sound partition that has waited longest. Failed partitions follow in the same order, as long as
+// auditNext takes the intact partition that has waited longest. Failed partitions follow in the same order, as long as
 // they are found mended. So their reports end soon after the objects are back.
 func (a *audits) auditNext(ctx context.Context) (objects int, first error) {
 	remote := a.remote()
-	sound, failed := a.inOrder(remote)
-	for _, groups := range [][]ident.RaftGroupID{sound[:min(len(sound), 1)], failed} {
+	intact, failed := a.inOrder(remote)
+	for _, groups := range [][]ident.RaftGroupID{intact[:min(len(intact), 1)], failed} {
 		for _, g := range groups {
 			for _, i := range remote[g] {
 				objects += i.Parts() + 1
@@ -71,7 +71,7 @@ func (a *audits) auditNext(ctx context.Context) (objects int, first error) {
 }
 
 // inOrder returns the partitions by the time of their last audit. It forgets the results of all others.
-func (a *audits) inOrder(remote map[ident.RaftGroupID][]segment.Info) (sound, failed []ident.RaftGroupID) {
+func (a *audits) inOrder(remote map[ident.RaftGroupID][]segment.Info) (intact, failed []ident.RaftGroupID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	found := make(map[ident.RaftGroupID]audited, len(remote))
@@ -79,19 +79,19 @@ func (a *audits) inOrder(remote map[ident.RaftGroupID][]segment.Info) (sound, fa
 		if found[g] = a.found[g]; found[g].failed() {
 			failed = append(failed, g)
 		} else {
-			sound = append(sound, g)
+			intact = append(intact, g)
 		}
 	}
 	a.found = found
 	byTime := func(g, h ident.RaftGroupID) int { return found[g].at.Compare(found[h].at) }
-	slices.SortFunc(sound, byTime)
+	slices.SortFunc(intact, byTime)
 	slices.SortFunc(failed, byTime)
-	return sound, failed
+	return intact, failed
 }
 
 // audit lists the folder of a partition, and reports whether it has all these segments. A store that fails changes no
 // result. Neither does another store, which lacks the segments without having lost them (rule S30).
-func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segment.Info) (sound bool, _ error) {
+func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segment.Info) (intact bool, _ error) {
 	c, err := a.store.folder(a.store.opt.Metadata.Image().ClusterID)
 	if err != nil || a.store.usable() != nil {
 		return false, nil // Tiers.Report has the reason

@@ -56,7 +56,7 @@
 // # Memory
 //
 // A blob is streamed when it is written. Reading one allocates in proportion to the bytes that were really decoded,
-// because a damaged file may declare any length.
+// because a corrupt file may declare any length.
 //
 // # Non-goals
 //

@@ -11,7 +11,7 @@ import (
 )
 
 // Dump writes the header, file list and blob lengths of a checkpoint file to w in readable form, and checks
-// the blob. For a damaged file it writes all readable parts and returns the error.
+// the blob. For a corrupt file it writes all readable parts and returns the error.
 func Dump(fs vfs.FS, name string, w io.Writer) (err error) {
 	f, err := OpenFile(fs, name)
 	if err != nil {

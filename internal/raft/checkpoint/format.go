@@ -127,8 +127,8 @@ func CheckName(name string) error {
 	}
 	for i := range len(name) {
 		c := name[i]
-		letter := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
-		if !letter && (i == 0 || (c != '.' && c != '-')) {
+		isAlphanumeric := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
+		if !isAlphanumeric && (i == 0 || (c != '.' && c != '-')) {
 			return fmt.Errorf("file name %q: byte %d is not one of 0-9 a-z . - (first: 0-9 a-z)", name, i)
 		}
 	}
@@ -200,7 +200,7 @@ func appendHeader(dst []byte, c *Checkpoint, comp Compression) []byte {
 func headerLength(b []byte) (int, error) {
 	r := codec.NewReader(b, ErrCorrupt)
 	r.Magic(headMagic)
-	r.U8("version") // decodeHeader checks it after the CRC, so that a damaged version is not taken for a newer one
+	r.U8("version") // decodeHeader checks it after the CRC, so that a corrupt version is not taken for a newer one
 	r.U8("codec")
 	r.U16("padding")
 	n := r.U32("header length")

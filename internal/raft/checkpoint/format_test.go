@@ -79,7 +79,7 @@ func TestCheckpointGolden(t *testing.T) {
 }
 
 // Each flipped bit and each cut of the file is found, and the error names the file and a byte.
-func TestCheckpointDamage(t *testing.T) {
+func TestCheckpointCorruption(t *testing.T) {
 	for _, comp := range []Compression{None, Gzip, Zstd} {
 		fs := vfs.NewCrashableMem()
 		testkit.NoErr(t, vfs.MkdirAllSync(fs, "/d"))
@@ -298,7 +298,7 @@ func TestWriteDurableAtReturn(t *testing.T) {
 	}
 }
 
-// A replica of a newer release is kept, a damaged one replaced. So a flipped bit in the version must not look newer.
+// A replica of a newer release is kept, a corrupt one replaced. So a flipped bit in the version must not look newer.
 func TestNewerVersionIsReported(t *testing.T) {
 	c := sample()
 	b := appendHeader(nil, &c, None)
@@ -306,7 +306,7 @@ func TestNewerVersionIsReported(t *testing.T) {
 	_, _, err := decodeHeader(b)
 	testkit.WantErr(t, err, ErrCorrupt)
 	if errors.Is(err, codec.ErrNewer) {
-		t.Errorf("a damaged header is taken for a newer one: %v", err)
+		t.Errorf("a corrupt header is taken for a newer one: %v", err)
 	}
 	binary.BigEndian.PutUint32(b[len(b)-4:], crc.Sum(b[:len(b)-4]))
 	_, _, err = decodeHeader(b)

@@ -216,14 +216,14 @@ func TestBatchBringsOnlyMissingBytes(t *testing.T) {
 	})
 }
 
-func TestDamageInABatchIsRefused(t *testing.T) {
+func TestCorruptionInABatchIsRefused(t *testing.T) {
 	inCrowd(t, 4, 100, nil, func(c *crowd) {
 		must(t, vfs.WriteFileSync(c.nodes[1].fs, c.file(1, 0), []byte("!"+c.data[0][1:])))
 		c.addLearners(0, 4)
 		c.await(1, 4)
-		c.eventually("the damage is reported", func() bool { return c.logged(snaprecv.ErrSenderCorrupt.Error()) > 1 })
+		c.eventually("the corruption is reported", func() bool { return c.logged(snaprecv.ErrSenderCorrupt.Error()) > 1 })
 		if c.at(2, 0).Status().SnapshotsInstalled > 0 {
-			t.Error("the damaged snapshot was installed")
+			t.Error("the corrupt snapshot was installed")
 		}
 	})
 }

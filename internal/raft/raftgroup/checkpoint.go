@@ -347,7 +347,7 @@ func (r *shared) renewCheckpoint(why error) {
 		if a.ckpt.has {
 			a.log.Warn("checkpoint is written again", "err", why)
 			a.ckpt.renew = true
-			a.checkpointNow("damage", nil)
+			a.checkpointNow("corruption", nil)
 		}
 	})
 }

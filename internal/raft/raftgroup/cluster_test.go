@@ -106,7 +106,7 @@ type recorder struct {
 	quarantined map[ident.ReplicaID]error
 	told        int // calls of Quarantined
 	replace     map[ident.ReplicaID]string
-	damage      []CorruptionKind
+	corruption  []CorruptionKind
 	leaders     []leadership
 	members     []Member
 	saw         map[ident.NodeID]uint64
@@ -139,19 +139,19 @@ func (e *recorder) ReplacementNeeded(_ ident.RaftGroupID, r ident.ReplicaID, why
 	e.replace[r] = why
 }
 
-func (e *recorder) damaged(d Corruption) {
+func (e *recorder) corrupt(d Corruption) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.damage = append(e.damage, d.Kind)
+	e.corruption = append(e.corruption, d.Kind)
 }
 
-// wantDamage checks the kinds of all damage that was reported.
-func (e *recorder) wantDamage(t *testing.T, want ...CorruptionKind) {
+// wantCorruption checks the kinds of all corruption that was reported.
+func (e *recorder) wantCorruption(t *testing.T, want ...CorruptionKind) {
 	t.Helper()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !slices.Equal(e.damage, want) {
-		t.Errorf("reported damage of the kinds %v, want %v", e.damage, want)
+	if !slices.Equal(e.corruption, want) {
+		t.Errorf("reported corruption of the kinds %v, want %v", e.corruption, want)
 	}
 }
 
@@ -242,7 +242,7 @@ func (c *cluster) boot(id ident.NodeID, dirID ident.DirectoryID, fs *vfs.MemFS) 
 		Server:            nd.srv,
 		Receiver:          nd.rcv,
 		Events:            nd.ev,
-		OnCorruption:      nd.ev.damaged,
+		OnCorruption:      nd.ev.corrupt,
 		Logger:            log,
 		ElectionTimeout:   time.Second,
 		HeartbeatInterval: 100 * time.Millisecond,

@@ -26,9 +26,9 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// TestDamagedReplicaIsReplaced: it hands its leadership over, asks to be replaced, and goes on voting, because the
+// TestCorruptReplicaIsReplaced: it hands its leadership over, asks to be replaced, and goes on voting, because the
 // group may need its vote.
-func TestDamagedReplicaIsReplaced(t *testing.T) {
+func TestCorruptReplicaIsReplaced(t *testing.T) {
 	inCluster(t, 3, nil, func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 10)
@@ -40,7 +40,7 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 			t.Errorf("asked for a replacement because of %q", why)
 		}
 		hurt.ev.mu.Unlock()
-		hurt.ev.wantDamage(t, CorruptRead)
+		hurt.ev.wantCorruption(t, CorruptRead)
 		for _, nd := range c.nodes {
 			if nd != hurt && nd != c.leads() {
 				nd.kill(0)
@@ -48,7 +48,7 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 			}
 		}
 		c.leader()
-		c.fill("k", 10, 20) // a majority needs the damaged replica
+		c.fill("k", 10, 20) // a majority needs the corrupt replica
 		if st := hurt.replica().Status(); st.State != StateRunning || st.Reason == "" {
 			t.Errorf("status: %+v", st)
 		}
@@ -76,15 +76,15 @@ func TestLostCheckpointLeavesTheFiles(t *testing.T) {
 		before := opened.Load()
 		nd = c.boot(nd.id, nd.dirID, disk)
 		isErr(c.t, nd.ev.quarantine(id), ErrCorrupt)
-		nd.ev.wantDamage(t, CorruptCheckpoint)
+		nd.ev.wantCorruption(t, CorruptCheckpoint)
 		if n := opened.Load() - before; n != 0 {
 			t.Errorf("opened %d times", n)
 		}
 	})
 }
 
-// TestDamagedSoleVoterStays: no other replica could take its place.
-func TestDamagedSoleVoterStays(t *testing.T) {
+// TestCorruptSoleVoterStays: no other replica could take its place.
+func TestCorruptSoleVoterStays(t *testing.T) {
 	inCluster(t, 1, nil, func(c *cluster) {
 		c.create(1)
 		nd := c.leader()
@@ -99,7 +99,7 @@ func TestDamagedSoleVoterStays(t *testing.T) {
 	})
 }
 
-// rotten finds its state damaged on one disk.
+// rotten finds its state corrupt on one disk.
 type rotten struct {
 	StateMachine
 	fs  vfs.FS
@@ -113,11 +113,11 @@ func (s rotten) Verify(context.Context) error {
 	return nil
 }
 
-// TestDamagedSnapshotIsNotInstalled: a receiver refuses damaged files, and the sender then checks its own files and
+// TestCorruptSnapshotIsNotInstalled: a receiver refuses corrupt files, and the sender then checks its own files and
 // asks to be replaced.
-func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
-	var bad atomic.Pointer[vfs.FS] // the disk whose files are damaged, and so are their copies
-	var served atomic.Bool         // by another node than the damaged one
+func TestCorruptSnapshotIsNotInstalled(t *testing.T) {
+	var bad atomic.Pointer[vfs.FS] // the disk whose files are corrupt, and so are their copies
+	var served atomic.Bool         // by another node than the corrupt one
 	inCluster(t, 3, func(c *cluster) {
 		smallSteps(c)
 		tune := c.tune
@@ -146,7 +146,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 		fs := vfs.FS(hurt.fs)
 		bad.Store(&fs)
 		back := c.boot(away.id, away.dirID, disk)
-		c.eventually("the damaged one stands back", func() bool {
+		c.eventually("the corrupt one stands back", func() bool {
 			l := c.leads()
 			return hurt.replica().Status().Reason != "" && l != nil && l != hurt
 		})
@@ -155,8 +155,8 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 			st := back.replica().Status()
 			return st.AppliedIndex >= hurt.replica().Status().CommitIndex
 		})
-		hurt.ev.wantDamage(t, CorruptTransfer)
-		back.ev.wantDamage(t)
+		hurt.ev.wantCorruption(t, CorruptTransfer)
+		back.ev.wantCorruption(t)
 	})
 }
 
@@ -315,9 +315,9 @@ func TestLeaderThatCannotSendIsReplaced(t *testing.T) {
 	}
 }
 
-// TestDamagedCheckpointIsWrittenAgain: only receivers read a leader's checkpoint. Its index is that of the last
+// TestCorruptCheckpointIsWrittenAgain: only receivers read a leader's checkpoint. Its index is that of the last
 // entry, so that no new checkpoint is due.
-func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
+func TestCorruptCheckpointIsWrittenAgain(t *testing.T) {
 	for what, spoil := range map[string]func(b []byte) []byte{
 		"blob":   func(b []byte) []byte { b[len(b)-34] ^= 1; return b },
 		"header": func(b []byte) []byte { b[30] ^= 1; return b },
@@ -341,7 +341,7 @@ func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
 				if l != c.leader() {
 					t.Error("another node leads")
 				}
-				l.ev.wantDamage(t, CorruptTransfer)
+				l.ev.wantCorruption(t, CorruptTransfer)
 				if s, err := checkpoint.Load(l.fs, path.Dir(name)); err != nil || s.Corruption != nil {
 					t.Error(err, s.Corruption)
 				}
@@ -350,9 +350,9 @@ func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
 	}
 }
 
-// TestDamageOnTheWay: a follower receives an entry that the network has changed. Its replica neither stores nor applies
-// it, and asks to be replaced.
-func TestDamageOnTheWay(t *testing.T) {
+// TestCorruptionOnTheWay: a follower receives an entry that the network has changed. Its replica neither stores nor
+// applies it, and asks to be replaced.
+func TestCorruptionOnTheWay(t *testing.T) {
 	intact, changed := []byte("intact"), []byte("INTACT")
 	inCluster(t, 3, func(c *cluster) {
 		c.tune = func(o *Options) {
@@ -374,15 +374,15 @@ func TestDamageOnTheWay(t *testing.T) {
 		r := hurt.replica()
 		c.eventually("quarantined", func() bool { return errors.Is(hurt.ev.quarantine(r.ID()), ErrCorrupt) })
 		if last := hurt.log.Replica(r.ID()).LastIndex(); last >= c.leader().replica().Status().LastIndex {
-			t.Errorf("the damaged entry is in the log, which ends at %d", last)
+			t.Errorf("the corrupt entry is in the log, which ends at %d", last)
 		}
-		hurt.ev.wantDamage(t, CorruptLog)
+		hurt.ev.wantCorruption(t, CorruptLog)
 		c.fill("l", 0, 5) // the others go on
 	})
 }
 
 // TestSourceWithoutCheckpoint: a follower is asked for the bytes of a snapshot before it has written its first
-// checkpoint. It gives none, and does not take the missing file for damage.
+// checkpoint. It gives none, and does not take the missing file for corruption.
 func TestSourceWithoutCheckpoint(t *testing.T) {
 	inCluster(t, 1, nil, func(c *cluster) {
 		c.create(1)
@@ -395,25 +395,25 @@ func TestSourceWithoutCheckpoint(t *testing.T) {
 		if err == nil {
 			t.Error("it has a checkpoint")
 		}
-		nd.ev.wantDamage(t)
+		nd.ev.wantCorruption(t)
 	})
 }
 
-// TestShortageIsNoDamage: a replica that stops for lack of room, descriptors or memory does not blame its disk.
-func TestShortageIsNoDamage(t *testing.T) {
+// TestShortageIsNoCorruption: a replica that stops for lack of room, descriptors or memory does not blame its disk.
+func TestShortageIsNoCorruption(t *testing.T) {
 	var ev recorder
-	r := &shared{h: &engine{opt: Options{OnCorruption: ev.damaged}}}
+	r := &shared{h: &engine{opt: Options{OnCorruption: ev.corrupt}}}
 	for _, err := range []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
 		r.notifyCorruption(CorruptFiles, fmt.Errorf("open 0.log: %w", err))
 	}
-	ev.wantDamage(t)
+	ev.wantCorruption(t)
 	r.notifyCorruption(CorruptFiles, fmt.Errorf("sync 0.log: %w", syscall.EIO))
-	ev.wantDamage(t, CorruptFiles)
+	ev.wantCorruption(t, CorruptFiles)
 }
 
 // The raftlog relocates a quiet group's entries and cannot read the last one: the replica, whose
 // raft has acknowledged it, is quarantined before raft sees a log that has become shorter.
-func TestDamageFoundByTheRaftlog(t *testing.T) {
+func TestCorruptionFoundByTheRaftlog(t *testing.T) {
 	for _, leader := range []bool{true, false} {
 		inCluster(t, 3, func(c *cluster) {
 			c.tune = func(o *Options) { o.Policy = Policy{ThresholdEntries: 600, KeepEntries: 60} }
@@ -421,7 +421,7 @@ func TestDamageFoundByTheRaftlog(t *testing.T) {
 		}, func(c *cluster) {
 			c.create(3)
 			c.fill("k", 0, 10)
-			c.put("k", "damaged")
+			c.put("k", "corrupt")
 			c.converge(11)
 			hurt := c.follower()
 			if leader {
@@ -446,7 +446,7 @@ func TestDamageFoundByTheRaftlog(t *testing.T) {
 				w := make(waiter, 1)
 				other.Propose([]byte("b="+strings.Repeat("y", 5<<10)), ProposeOptions{}, w)
 				must(t, (<-w).err)
-				// Its log must be trimmed in time. Otherwise the raftlog asks all groups for room, and the damaged
+				// Its log must be trimmed in time. Otherwise the raftlog asks all groups for room, and the corrupt
 				// entry is trimmed and not relocated.
 				synctest.Wait()
 			}
@@ -456,10 +456,10 @@ func TestDamageFoundByTheRaftlog(t *testing.T) {
 			must(t, err)
 			f, err := hurt.fs.OpenReadWrite(file)
 			must(t, err)
-			_, err = f.WriteAt([]byte("D"), int64(bytes.LastIndex(b, []byte("damaged"))))
+			_, err = f.WriteAt([]byte("D"), int64(bytes.LastIndex(b, []byte("corrupt"))))
 			must(t, err)
 			must(t, f.Close())
-			for n := 0; hurt.log.Damage(r.ID()) == nil; n++ {
+			for n := 0; hurt.log.Corruption(r.ID()) == nil; n++ {
 				write()
 				if n > 2000 {
 					t.Fatal("the entry was not relocated")
@@ -541,7 +541,7 @@ func TestReplicaWithNewerEntryIsKept(t *testing.T) {
 					if why := nd.ev.replace[r]; why != "" {
 						t.Errorf("node %d asks for a replacement: %s", id, why)
 					}
-					nd.ev.wantDamage(t)
+					nd.ev.wantCorruption(t)
 				}
 			})
 		})

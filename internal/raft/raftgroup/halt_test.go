@@ -92,7 +92,7 @@ func TestHaltedReplicaVotes(t *testing.T) {
 					t.Errorf("events: %v, %v", hurt.ev.quarantined, hurt.ev.replace)
 				}
 				hurt.ev.mu.Unlock()
-				hurt.ev.wantDamage(t, CorruptFiles)
+				hurt.ev.wantCorruption(t, CorruptFiles)
 
 				asked := atomic.Int64{} // requests for votes by the halted replica
 				from := hurt.replica().ID()

@@ -53,7 +53,7 @@ const slowInterval = liveness.ReportInterval
 
 // logCorruption returns the corruption that the raftlog found in a replica's log, nil if there is none.
 func (h *engine) logCorruption(id ident.ReplicaID) error {
-	if err := h.opt.Log.Damage(id); err != nil {
+	if err := h.opt.Log.Corruption(id); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return nil

@@ -149,7 +149,7 @@ func (h *Host) onLogCorruption(id ident.ReplicaID, err error) {
 // onCorruptFile handles a local file that was found corrupt while it was sent. A checkpoint is written again.
 // Other files cannot be rebuilt here, so the replica is corrupt: as a leader it would keep out the followers that
 // need the file.
-func (h *Host) onCorruptFile(s snapshot.DamagedFile) {
+func (h *Host) onCorruptFile(s snapshot.CorruptFile) {
 	r := h.byID(s.Replica)
 	switch {
 	case r == nil || r.dying.Load() || s.Dir != r.dir.LivePath(): // it is being removed

@@ -319,7 +319,7 @@ func TestMissingFileThatWasReplaced(t *testing.T) {
 			nd.setRefuse(nil)
 		}
 		c.eventually("the late one halts", func() bool { return late.replica().Status().State == StateHalted })
-		late.ev.wantDamage(t)
+		late.ev.wantCorruption(t)
 	})
 }
 
@@ -366,7 +366,7 @@ func TestPreparedFilesAreHashedAfterARestart(t *testing.T) {
 		late = c.boot(late.id, late.dirID, disk)
 		c.eventually("the file is used everywhere", func() bool { return c.used(sum) })
 		if got := late.rcv.Stats().BytesReceived; got != 1<<20 {
-			t.Fatalf("fetched %d bytes, want the damaged chunk alone", got)
+			t.Fatalf("fetched %d bytes, want the corrupt chunk alone", got)
 		}
 	})
 }

@@ -228,7 +228,7 @@ func (r *raftSide) clearCorruption() {
 	r.reason = nil
 	r.corruptOrHalted.Store(false)
 	// The last checkpoint may still name records that were deleted to get rid of their corruption.
-	r.onApplyWorker(func(a *applySide) { a.checkpointNow("damage", nil) })
+	r.onApplyWorker(func(a *applySide) { a.checkpointNow("corruption", nil) })
 }
 
 // ReplicasOf yields the replicas of a group here: the newest, and then those that wait for it to replace them.

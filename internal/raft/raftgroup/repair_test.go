@@ -28,8 +28,8 @@ func (nd *node) wantsReplacement() bool {
 	return len(nd.ev.replace) > 0
 }
 
-// Rule 35: the sound voter gets the leadership at the first attempt, and keeps it. When it is damaged too, it stays.
-func TestDamagedVoterIsNoSuccessor(t *testing.T) {
+// Rule 35: the intact voter gets the leadership at the first attempt, and keeps it. When it is corrupt too, it stays.
+func TestCorruptVoterIsNoSuccessor(t *testing.T) {
 	inCluster(t, 3, repairsEndWith(replicastate.ErrNoIntactCopy), func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 10)
@@ -39,10 +39,10 @@ func TestDamagedVoterIsNoSuccessor(t *testing.T) {
 		time.Sleep(2 * slowInterval)
 		first.replica().ReportCorruption(errFlipped)
 		time.Sleep(3 * requestInterval)
-		sound := c.leader()
-		sound.replica().ReportCorruption(errFlipped)
+		intact := c.leader()
+		intact.replica().ReportCorruption(errFlipped)
 		time.Sleep(3 * requestInterval)
-		if st := sound.replica().Status(); sound == first || sound == next || !st.Serving || st.Term != term+1 {
+		if st := intact.replica().Status(); intact == first || intact == next || !st.Serving || st.Term != term+1 {
 			t.Errorf("node %d leads, %d terms later", c.leader().id, st.Term-term)
 		}
 		c.fill("k", 10, 20)
@@ -80,7 +80,7 @@ func TestFailedRepair(t *testing.T) {
 	})
 }
 
-// Damage that no repair finds does not start repairs for ever.
+// Corruption that no repair finds does not start repairs for ever.
 func TestRepairsThatFindNothing(t *testing.T) {
 	inCluster(t, 3, repairsEndWith(nil), func(c *cluster) {
 		c.create(3)

@@ -484,14 +484,14 @@ func TestUnreadableCheckpointQuarantines(t *testing.T) {
 	})
 }
 
-// A replica whose creation record is damaged is quarantined, asks for replacement, and can be removed.
-func TestDamagedCreationQuarantines(t *testing.T) {
+// A replica whose creation record is corrupt is quarantined, asks for replacement, and can be removed.
+func TestCorruptCreationQuarantines(t *testing.T) {
 	inCluster(t, 1, nil, func(c *cluster) {
 		c.create(1)
 		c.fill("k", 0, 5)
 		nd := c.leader()
 		disk := nd.kill(100)
-		damage(t, disk, "/data/raftlog", "orders-0")
+		corruption(t, disk, "/data/raftlog", "orders-0")
 		nd = c.boot(1, dirIDOf(1, 0), disk)
 		if st := nd.replica().Status(); st.State != StateQuarantined ||
 			!strings.Contains(st.Reason, "frame checksum") || nd.ev.replace[11] == "" {
@@ -504,8 +504,8 @@ func TestDamagedCreationQuarantines(t *testing.T) {
 	})
 }
 
-// damage flips a bit of the first place in dir's files that has text.
-func damage(t *testing.T, fs vfs.FS, dir, text string) {
+// corruption flips a bit of the first place in dir's files that has text.
+func corruption(t *testing.T, fs vfs.FS, dir, text string) {
 	t.Helper()
 	names, err := vfs.List(fs, dir)
 	must(t, err)

@@ -270,7 +270,7 @@ func TestPeersFor(t *testing.T) {
 }
 
 // A follower whose checkpoint is older than the offered one takes a new one when it is
-// asked for bytes. A damaged replica gives none.
+// asked for bytes. A corrupt replica gives none.
 func TestFindCheckpoint(t *testing.T) {
 	inCluster(t, 1, nil, func(c *cluster) {
 		c.create(1)
@@ -292,7 +292,7 @@ func TestFindCheckpoint(t *testing.T) {
 		}
 		r.corruptOrHalted.Store(true)
 		if _, _, err := find(); !errors.Is(err, errNotServing) {
-			t.Fatalf("a damaged replica: %v", err)
+			t.Fatalf("a corrupt replica: %v", err)
 		}
 		r.corruptOrHalted.Store(false)
 		r.shutdown(ErrStopped)

@@ -54,10 +54,10 @@ func NewHost(opt Options) (*Host, error) {
 	h.loops.Go(h.watchLog)
 
 	opt.Log.OnPressure(h.onLogPressure)
-	opt.Log.OnDamage(h.onLogCorruption)
+	opt.Log.OnCorruption(h.onLogCorruption)
 	opt.Server.SetFinder(h.findCheckpoint)
 	opt.Server.SetPreparer(h.prepareFile, h.releaseFile)
-	opt.Server.OnDamage(h.onCorruptFile)
+	opt.Server.OnCorruption(h.onCorruptFile)
 	return h, nil
 }
 

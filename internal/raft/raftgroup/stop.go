@@ -21,7 +21,7 @@ func (h *Host) Stop(ctx context.Context) error {
 	h.mu.Unlock()
 	h.opt.Server.SetFinder(nil)
 	h.opt.Server.SetPreparer(nil, nil)
-	h.opt.Server.OnDamage(nil)
+	h.opt.Server.OnCorruption(nil)
 	h.handOver(ctx)
 	h.lastCheckpoints(ctx)
 	all := h.Replicas()

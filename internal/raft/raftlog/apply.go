@@ -2,12 +2,12 @@ package raftlog
 
 import "chronik/internal/base/ident"
 
-// damageError is a replica's damage as recorded. It is an ErrCorrupt.
-type damageError string
+// storedCorruption is a replica's corruption as recorded. It is an ErrCorrupt.
+type storedCorruption string
 
-func (e damageError) Error() string { return string(e) }
+func (e storedCorruption) Error() string { return string(e) }
 
-func (e damageError) Is(target error) bool { return target == ErrCorrupt }
+func (e storedCorruption) Is(target error) bool { return target == ErrCorrupt }
 
 // addReplica makes an empty replica known to the sync loop.
 func (l *Log) addReplica(id ident.ReplicaID, group ident.RaftGroupID) *replica {
@@ -27,7 +27,7 @@ func (l *Log) apply(f *logFile, fr *frame) {
 		l.repMu.Lock()
 		l.node = fr.blob
 		l.repMu.Unlock()
-		l.w.nodeDamage = nil
+		l.w.nodeCorruption = nil
 		l.pinNode(f)
 		return
 	}
@@ -69,9 +69,9 @@ func (l *Log) apply(f *logFile, fr *frame) {
 		r.hs = fr.hs
 		r.pin(itemHardState, f, 24)
 	}
-	if fr.flags&hasDamage != 0 {
-		r.damage = damageError(fr.damage)
-		r.pin(itemDamage, f, 4+int64(len(fr.damage)))
+	if fr.flags&hasCorruption != 0 {
+		r.corruption = storedCorruption(fr.corruption)
+		r.pin(itemCorruption, f, 4+int64(len(fr.corruption)))
 	}
 	if fr.n > 0 {
 		l.applyEntries(r, f, fr)

@@ -25,8 +25,8 @@ func setDurable(b []byte, lsn uint64) {
 	binary.BigEndian.PutUint32(b[76:], crc.Sum(whole))
 }
 
-// damagedLog is an unsealed file with appends of two replicas in separate batches.
-func damagedLog(t *testing.T) (file []byte, offs []int64) {
+// corruptLog is an unsealed file with appends of two replicas in separate batches.
+func corruptLog(t *testing.T) (file []byte, offs []int64) {
 	mem := vfs.NewCrashableMem()
 	l := open(t, mem)
 	check(t, l.Create([]Creation{voter(5), voter(6)}))
@@ -41,7 +41,7 @@ func damagedLog(t *testing.T) (file []byte, offs []int64) {
 // Rule 6: a flipped bit below D is corruption; above D it is a torn end.
 func TestBitFlips(t *testing.T) {
 	testkit.SkipRacing(t)
-	file, offs := damagedLog(t)
+	file, offs := corruptLog(t)
 	frames := len(offs) - 1 // 0, 1: creations; then 5, 6, 5, 6, 5, 6
 	for bit := int64(0); bit < offs[frames]*8; bit += 37 {
 		at := bit / 8
@@ -107,9 +107,9 @@ func wantCorrupt(t *testing.T, at int64, err error, off int64) {
 	}
 }
 
-// A quarantine is remembered when the damaged file is long gone, and ends with Remove.
+// A quarantine is remembered when the corrupt file is long gone, and ends with Remove.
 func TestQuarantineOutlivesItsFile(t *testing.T) {
-	file, offs := damagedLog(t)
+	file, offs := corruptLog(t)
 	file[offs[2]+100] ^= 1 // first append of replica 5
 	fs := disk(t, map[string][]byte{logPath(1): file})
 	o := testOptions(fs)
@@ -117,7 +117,7 @@ func TestQuarantineOutlivesItsFile(t *testing.T) {
 	l := openWith(t, o)
 	fill(t, l, 6, 6)
 	if _, err := fs.Stat(logPath(1)); err == nil {
-		t.Fatal("the damaged file must have been freed")
+		t.Fatal("the corrupt file must have been freed")
 	}
 	fs = crash(fs, 0, 1)
 	o.FS = fs
@@ -133,7 +133,7 @@ func TestQuarantineOutlivesItsFile(t *testing.T) {
 	}
 }
 
-func TestDamageToSealedFiles(t *testing.T) {
+func TestCorruptionToSealedFiles(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	l := open(t, mem)
 	check(t, l.Create([]Creation{voter(5)}))
@@ -148,7 +148,7 @@ func TestDamageToSealedFiles(t *testing.T) {
 	if !ok {
 		t.Fatal("file 1 is not sealed")
 	}
-	damage := func(number uint64, at int64) *vfs.MemFS {
+	corruption := func(number uint64, at int64) *vfs.MemFS {
 		files := make(map[string][]byte)
 		for i := uint64(1); ; i++ {
 			if _, err := mem.Stat(logPath(i)); err != nil {
@@ -164,7 +164,7 @@ func TestDamageToSealedFiles(t *testing.T) {
 		return disk(t, files)
 	}
 	for _, at := range []int64{s.footerOff + 20, sealOffset + 20} { // footer, seal: scanned instead
-		l := open(t, damage(1, at))
+		l := open(t, corruption(1, at))
 		if l.Recovery().Scanned != 1 {
 			t.Fatalf("byte %d: scanned %d", at, l.Recovery().Scanned)
 		}
@@ -172,7 +172,7 @@ func TestDamageToSealedFiles(t *testing.T) {
 	}
 	// A payload: found when read, with file and byte; the entries of other files are fine.
 	off := frameOffsets(t, readFile(t, mem, logPath(1)))[4]
-	l = open(t, damage(1, off+500))
+	l = open(t, corruption(1, off+500))
 	var ce *CorruptError
 	if _, err := l.Replica(5).Entries(2, 10, 1<<20); !errors.As(err, &ce) || ce.File != logPath(1) || ce.Offset != off {
 		t.Fatalf("%v, want %s at %d", err, logPath(1), off)
@@ -181,11 +181,11 @@ func TestDamageToSealedFiles(t *testing.T) {
 	check(t, err)
 	check(t, sameEntries(es, want[53:]))
 	// Headers and whole files.
-	_, err = Open(testOptions(damage(2, 5)))
+	_, err = Open(testOptions(corruption(2, 5)))
 	if !errors.As(err, &ce) || ce.File != logPath(2) || ce.Offset != 0 {
 		t.Fatal(err)
 	}
-	_, err = Open(testOptions(damage(2, -1)))
+	_, err = Open(testOptions(corruption(2, -1)))
 	testkit.WantErr(t, err, ErrCorrupt)
 	testkit.GoldenErr(t, "missing file", err)
 }
@@ -264,15 +264,15 @@ func TestImpossibleStatesAreQuarantined(t *testing.T) {
 	}
 }
 
-// A damaged node record matters only if it is the latest.
-func TestDamagedNodeRecord(t *testing.T) {
+// A corrupt node record matters only if it is the latest.
+func TestCorruptNodeRecord(t *testing.T) {
 	node := func(s string) frame { return frame{kind: kindNode, flags: hasBlob, blob: []byte(s)} }
-	for damaged := range 2 {
+	for corrupt := range 2 {
 		fs := handmade(t, []frame{node("a"), node("b"), {kind: kindRemove, replica: 9}})
 		file := readFile(t, fs, logPath(1))
-		file[frameOffsets(t, file)[damaged]+84] ^= 1
+		file[frameOffsets(t, file)[corrupt]+84] ^= 1
 		l, err := Open(testOptions(disk(t, map[string][]byte{logPath(1): file})))
-		if damaged == 1 {
+		if corrupt == 1 {
 			if !errors.Is(err, ErrCorrupt) {
 				t.Fatal(err)
 			}
@@ -286,8 +286,8 @@ func TestDamagedNodeRecord(t *testing.T) {
 	}
 }
 
-// A damaged remove record still removes the replica, which the frame's header or the footer names.
-func TestDamagedRemoveRecord(t *testing.T) {
+// A corrupt remove record still removes the replica, which the frame's header or the footer names.
+func TestCorruptRemoveRecord(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
 		mem := vfs.NewCrashableMem()
 		l := open(t, mem)

@@ -46,11 +46,11 @@
 //   - Done(nil) runs after write and fdatasync of the frame, and a batch starts only when the one before it is durable.
 //     So each frame can record up to which LSN the log was durable when it was written (durable_upto). D, the highest
 //     of these in any valid frame, separates the two kinds of bad frames. One at or below D was durable once, so the
-//     disk damaged it (corruption). One above D may never have been finished (torn). It was not acknowledged, so it and
-//     all frames behind it are dropped (rule 6).
+//     disk has changed it (corruption). One above D may never have been finished (torn). It was not acknowledged, so it
+//     and all frames behind it are dropped (rule 6).
 //   - After a recovery the old file is never written again. The next file's header names the last LSN of the log before
 //     it, so dropped frames stay dropped.
-//   - A file's header is durable before the file has its name, so a named file without a valid header is damaged, not
+//   - A file's header is durable before the file has its name, so a named file without a valid header is corrupt, not
 //     unfinished.
 //   - A reused file gets a new random epoch, which every frame repeats inside its checksum. So remains of an earlier
 //     use are not taken for frames.
@@ -128,7 +128,7 @@
 //   - O10: An entry counts whole in all limits. Otherwise 512 MiB of log could refer to 25 GB that a restart applies.
 //   - O11: Entries leave the log only whole, because Raft sends the entries that it reads to followers.
 //   - O12: A reader that finds wrong blocks or no file asks the index again. The entry may have been made whole or
-//     trimmed meanwhile. Only the same frame twice means damage.
+//     trimmed meanwhile. Only the same frame twice means corruption.
 //   - O13: A transfer hashes local files only when no blocks are on their way to them. A replica gives no places while
 //     it receives a snapshot, or while its node has another replica of the group: the two may share a linked file.
 //   - O14: While the disk is short of space, no follower and no pin holds entries that keep a dropped file. Otherwise

@@ -127,8 +127,8 @@ func (p *printer) frame(fr *frame, dropped bool) {
 	if fr.flags&hasBlob != 0 {
 		p.f(" blob %d bytes", len(fr.blob))
 	}
-	if fr.flags&hasDamage != 0 {
-		p.f(" corruption %q", fr.damage)
+	if fr.flags&hasCorruption != 0 {
+		p.f(" corruption %q", fr.corruption)
 	}
 	if fr.n > 0 {
 		p.f(" entries %d-%d terms", fr.first, uint64(fr.first)+uint64(fr.n)-1)

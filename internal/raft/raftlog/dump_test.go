@@ -51,8 +51,8 @@ sealed last-lsn 6 footer 34 bytes at 8888
 	}
 }
 
-func TestDumpOfDamage(t *testing.T) {
-	file, offs := damagedLog(t)
+func TestDumpOfCorruption(t *testing.T) {
+	file, offs := corruptLog(t)
 	n := len(offs) - 1
 	file[offs[3]+90] ^= 1 // durable
 	file[offs[n-1]+90] ^= 1

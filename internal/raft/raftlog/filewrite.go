@@ -150,7 +150,7 @@ func (w *fileWrite) begin(file string) bool {
 	if w.last.Index == 0 {
 		w.last.File = file
 	}
-	return r.damage == nil && w.last.File == file
+	return r.corruption == nil && w.last.File == file
 }
 
 // writeStep is the size from which a part of a run is written. So many bytes stay in the processor's cache.

@@ -55,9 +55,9 @@ const (
 	hasCreation
 	hasBase
 	hasBlob
-	hasDamage // the entries counted in the header are lost: the body has none
+	hasCorruption // the entries counted in the header are lost: the body has none
 	hasReferences
-	knownFlags = hasHardState | hasInstall | hasCreation | hasBase | hasBlob | hasDamage | hasReferences
+	knownFlags = hasHardState | hasInstall | hasCreation | hasBase | hasBlob | hasCorruption | hasReferences
 )
 
 var errFormat = errors.New("malformed")
@@ -147,7 +147,7 @@ func (s *seal) encode() []byte {
 }
 
 // decodeSeal returns false for anything that is not a seal of a file with this
-// header: zeros, remains of an earlier use, damage.
+// header: zeros, remains of an earlier use, corruption.
 func decodeSeal(b []byte, h *fileHeader) (seal, bool) {
 	var s seal
 	const sum = sealBytes - 4
@@ -186,15 +186,15 @@ type frame struct {
 	n           uint32      // number of entries
 	lastTerm    ident.Term  // of the last entry; 0 if none
 
-	hs       HardState
-	install  *Install
-	creation *Creation
-	base     ident.Index
-	baseTerm ident.Term
-	blob     []byte
-	damage   string
-	spans    []span
-	entries  []Entry // only where the caller asked for them
+	hs         HardState
+	install    *Install
+	creation   *Creation
+	base       ident.Index
+	baseTerm   ident.Term
+	blob       []byte
+	corruption string
+	spans      []span
+	entries    []Entry // only where the caller asked for them
 	// refs are those of the entries, ordered by index. stored: the Data of such an entry lacks its blocks.
 	refs   []reference
 	stored bool
@@ -259,8 +259,8 @@ func (f *frame) bodyBytes() int64 {
 	if f.flags&hasBlob != 0 {
 		n += 4 + int64(len(f.blob))
 	}
-	if f.flags&hasDamage != 0 {
-		n += 4 + int64(len(f.damage))
+	if f.flags&hasCorruption != 0 {
+		n += 4 + int64(len(f.corruption))
 	}
 	if f.flags&hasReferences != 0 {
 		n += 4
@@ -352,8 +352,8 @@ func appendSections(dst []byte, f *frame) []byte {
 	if f.flags&hasBlob != 0 {
 		dst = appendBytes(dst, f.blob)
 	}
-	if f.flags&hasDamage != 0 {
-		dst = append(be.AppendUint32(dst, uint32(len(f.damage))), f.damage...)
+	if f.flags&hasCorruption != 0 {
+		dst = append(be.AppendUint32(dst, uint32(len(f.corruption))), f.corruption...)
 	}
 	if f.flags&hasReferences != 0 {
 		dst = appendReferences(dst, f.refs)
@@ -366,7 +366,7 @@ func appendBytes(dst, b []byte) []byte {
 }
 
 // decodeFrameHeader reads the fixed part. The header has its own checksum,
-// so the length and owner of a frame with a damaged body are known.
+// so the length and owner of a frame with a corrupt body are known.
 func decodeFrameHeader(b []byte, epoch uint64) (f frame, body int64, err error) {
 	be := binary.BigEndian
 	if len(b) < frameHeaderBytes || be.Uint32(b) != frameMagic || be.Uint64(b[32:]) != epoch {
@@ -444,8 +444,8 @@ func (f *frame) decodeBody(r *codec.Reader, entries bool) error {
 	if f.flags&hasBlob != 0 {
 		f.blob = bytes.Clone(r.Bytes32(maxFrameBytes, "blob"))
 	}
-	if f.flags&hasDamage != 0 {
-		f.damage = string(r.Bytes32(maxFrameBytes, "damage"))
+	if f.flags&hasCorruption != 0 {
+		f.corruption = string(r.Bytes32(maxFrameBytes, "corruption"))
 	} else {
 		f.decodeEntries(r, entries)
 	}
@@ -518,7 +518,7 @@ func (f *frame) checkKind() error {
 	case kindTrim:
 		must = hasBase
 	case kindRelocate:
-		may = hasHardState | hasInstall | hasCreation | hasBase | hasDamage | hasReferences
+		may = hasHardState | hasInstall | hasCreation | hasBase | hasCorruption | hasReferences
 	case kindNode:
 		must = hasBlob
 	}

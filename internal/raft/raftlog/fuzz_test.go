@@ -36,7 +36,7 @@ func allKinds() []frame {
 			kind: kindRelocate, flags: hasHardState | hasInstall | hasCreation | hasBase, hs: hs, install: in,
 			creation: c, base: 6, baseTerm: 3, entries: es,
 		},
-		{kind: kindRelocate, flags: hasDamage, damage: "lost", first: 7, n: 3},
+		{kind: kindRelocate, flags: hasCorruption, corruption: "lost", first: 7, n: 3},
 		{kind: kindNode, flags: hasBlob, blob: []byte("node")},
 		{
 			kind: kindAppend, flags: hasHardState | hasReferences, hs: hs, entries: es, stored: true,
@@ -290,7 +290,7 @@ func FuzzOpenFile(f *testing.F) {
 		}
 		for _, c := range l.Creations() {
 			v := l.Replica(c.Replica)
-			if v == nil { // its creation is damaged
+			if v == nil { // its creation is corrupt
 				check(t, l.Remove(c.Replica))
 				continue
 			}

@@ -42,16 +42,16 @@ type Log struct {
 	stopped  chan struct{} // closed when the sync loop has ended
 
 	// mu guards the queues of the two loops. It is held for moments only.
-	mu       sync.Mutex
-	cond     sync.Cond
-	waiting  []op
-	trims    []*replica
-	wake     bool
-	closing  bool
-	readOnly bool  // it never changes
-	err      error // set once
-	pressure func([]Holder, bool)
-	damage   func(ident.ReplicaID, error)
+	mu         sync.Mutex
+	cond       sync.Cond
+	waiting    []op
+	trims      []*replica
+	wake       bool
+	closing    bool
+	readOnly   bool  // it never changes
+	err        error // set once
+	pressure   func([]Holder, bool)
+	corruption func(ident.ReplicaID, error)
 
 	// repMu guards the map and node; the sync loop, their only writer, reads them without.
 	repMu    sync.RWMutex
@@ -246,7 +246,7 @@ func (l *Log) all() []*replica {
 }
 
 // Creations returns the live replicas, by id. Quarantined ones are among them; one whose creation
-// record is damaged has only its ids. Info must not be changed.
+// record is corrupt has only its ids. Info must not be changed.
 func (l *Log) Creations() []Creation {
 	var cs []Creation
 	for _, r := range l.all() {
@@ -255,7 +255,7 @@ func (l *Log) Creations() []Creation {
 		case r.removed:
 		case r.creation != nil:
 			cs = append(cs, *r.creation)
-		case r.damage != nil: // else it is not durable yet
+		case r.corruption != nil: // else it is not durable yet
 			cs = append(cs, Creation{Replica: r.id, Group: r.group})
 		}
 		r.mu.Unlock()
@@ -330,24 +330,24 @@ func (l *Log) OnPressure(fn func(holders []Holder, urgent bool)) {
 	l.mu.Unlock()
 }
 
-// OnDamage sets the function that is called when durable records of a replica turn out to be
+// OnCorruption sets the function that is called when durable records of a replica turn out to be
 // unreadable while the log is open. Unless err is a LostError, the replica accepts no append any more.
-// It runs on the sync loop and must not block. Damage returns damage that was found earlier.
-func (l *Log) OnDamage(fn func(replica ident.ReplicaID, err error)) {
+// It runs on the sync loop and must not block. Corruption returns corruption that was found earlier.
+func (l *Log) OnCorruption(fn func(replica ident.ReplicaID, err error)) {
 	l.mu.Lock()
-	l.damage = fn
+	l.corruption = fn
 	l.mu.Unlock()
 }
 
-// Damage returns why a replica is quarantined, nil if it is not.
-func (l *Log) Damage(id ident.ReplicaID) error {
+// Corruption returns why a replica is quarantined, nil if it is not.
+func (l *Log) Corruption(id ident.ReplicaID) error {
 	r := l.lookup(id)
 	if r == nil {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.damage
+	return r.corruption
 }
 
 // DurableLSN returns the highest LSN known durable.

@@ -531,13 +531,13 @@ func summed(id ident.ReplicaID, first ident.Index, n, size int) []Entry {
 	return es
 }
 
-// TestDamagedEntryIsRefused: an entry that changed in memory or on its way to this node is never stored.
-func TestDamagedEntryIsRefused(t *testing.T) {
+// TestCorruptEntryIsRefused: an entry that changed in memory or on its way to this node is never stored.
+func TestCorruptEntryIsRefused(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	l := open(t, fs)
 	check(t, l.Create([]Creation{voter(6), voter(7)}))
 	var told error
-	l.OnDamage(func(id ident.ReplicaID, err error) {
+	l.OnCorruption(func(id ident.ReplicaID, err error) {
 		if id == 6 {
 			told = err
 		}
@@ -552,7 +552,7 @@ func TestDamagedEntryIsRefused(t *testing.T) {
 		t.Fatalf("a changed entry: %v", err)
 	}
 	if told == nil {
-		t.Error("the damage was not reported")
+		t.Error("the corruption was not reported")
 	}
 	if err := add(l, 6, HardState{1, 0, 1}, summed(6, 45, 1, 9)); !errors.Is(err, ErrQuarantined) {
 		t.Errorf("the next append: %v", err)

@@ -62,14 +62,14 @@ func (l *Log) moveUnreadable(f *frame, r *replica, e *entryRef, base ident.Index
 	switch lost, isCorrupt := errors.AsType[*LostError](e.lost(f.first, e.last(), cause)); {
 	case !slices.ContainsFunc(f.entries, isLost):
 	case isCorrupt && w.parity:
-		l.reportDamage(r, lost)
+		l.reportCorruption(r, lost)
 	case isCorrupt && w.move.mayWait:
-		l.reportDamage(r, lost)
+		l.reportCorruption(r, lost)
 		w.move, w.moved, w.retiresAfter = nil, 0, time.Now().Add(retirePause)
 		return lost
 	default:
-		l.foundDamage(r, e.first, cause)
-		f.flags, f.damage, f.entries = hasDamage, cause.Error(), nil
+		l.foundCorruption(r, e.first, cause)
+		f.flags, f.corruption, f.entries = hasCorruption, cause.Error(), nil
 		f.first, f.n, f.lastTerm = e.first, e.n, 0
 	}
 	return nil

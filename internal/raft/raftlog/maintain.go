@@ -350,19 +350,19 @@ func (l *Log) moveReplica(r *replica, f *logFile, step *moveStep) (done bool, er
 	return true, nil
 }
 
-// foundDamage quarantines r, whose entries from first on cannot be read or written. If they were in the log, the record
-// of the damage follows.
-func (l *Log) foundDamage(r *replica, first ident.Index, err error) {
+// foundCorruption quarantines r, whose entries from first on cannot be read or written. If they were in the log, the
+// record of the corruption follows.
+func (l *Log) foundCorruption(r *replica, first ident.Index, err error) {
 	l.log.Error("raftlog entries corrupt, replica quarantined", "replica", r.id, "index", first, "err", err)
 	r.mu.Lock()
-	r.damage, r.top = damageError(err.Error()), r.last()
+	r.corruption, r.top = storedCorruption(err.Error()), r.last()
 	r.mu.Unlock()
-	l.reportDamage(r, damageError(err.Error()))
+	l.reportCorruption(r, storedCorruption(err.Error()))
 }
 
-func (l *Log) reportDamage(r *replica, err error) {
+func (l *Log) reportCorruption(r *replica, err error) {
 	l.mu.Lock()
-	fn := l.damage
+	fn := l.corruption
 	l.mu.Unlock()
 	if fn != nil {
 		fn(r.id, err)
@@ -389,9 +389,9 @@ func (r *replica) record() *frame {
 		f.flags |= hasInstall
 		f.install = r.install
 	}
-	if r.at[itemDamage] != nil {
-		f.flags |= hasDamage
-		f.damage = r.damage.Error() // not wrapped: it must not grow with each relocation
+	if r.at[itemCorruption] != nil {
+		f.flags |= hasCorruption
+		f.corruption = r.corruption.Error() // not wrapped: it must not grow with each relocation
 	}
 	return f
 }

@@ -165,16 +165,16 @@ func TestRestartsDoNotPileUpFiles(t *testing.T) {
 	}
 }
 
-// Damage found in an open log is reported at once, and does not lower the last index,
+// Corruption found in an open log is reported at once, and does not lower the last index,
 // because raft has acknowledged the entries up to it.
-func TestDamageFoundKeepsTheLastIndex(t *testing.T) {
+func TestCorruptionFoundKeepsTheLastIndex(t *testing.T) {
 	for _, entry := range []int{1, 2, 5} { // the first one of five, one between, the last
 		mem := vfs.NewCrashableMem()
 		o := testOptions(mem)
 		o.MaxBytes = 4 * testFile
 		l := openWith(t, o)
 		told := make(chan ident.ReplicaID, 10)
-		l.OnDamage(func(id ident.ReplicaID, _ error) { told <- id })
+		l.OnCorruption(func(id ident.ReplicaID, _ error) { told <- id })
 		check(t, l.Create([]Creation{voter(5), voter(6)}))
 		for i := range ident.Index(5) {
 			check(t, add(l, 6, HardState{1, 0, 1}, run(6, 2+i, 1, 1, 2*vfs.BlockBytes)))
@@ -182,8 +182,8 @@ func TestDamageFoundKeepsTheLastIndex(t *testing.T) {
 		check(t, add(l, 5, HardState{1, 0, 1}, run(5, 2, 1, 1, vfs.BlockBytes)))
 		flip(t, mem, logPath(1), frameOffsets(t, readFile(t, mem, logPath(1)))[1+entry]+150)
 		fill(t, l, 5, 8)
-		if id := <-told; id != 6 || len(told) > 0 || !errors.Is(l.Damage(6), ErrCorrupt) || l.Damage(5) != nil {
-			t.Fatalf("told of %d, damage %v", id, l.Damage(6))
+		if id := <-told; id != 6 || len(told) > 0 || !errors.Is(l.Corruption(6), ErrCorrupt) || l.Corruption(5) != nil {
+			t.Fatalf("told of %d, corruption %v", id, l.Corruption(6))
 		}
 		v := l.Replica(6)
 		if got := v.LastIndex(); got != 6 {

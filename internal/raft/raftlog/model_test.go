@@ -93,7 +93,7 @@ func (h *history) state() (models []model, trimmed map[ident.ReplicaID]ident.Ind
 func matches(l *Log, models []model, trimmed map[ident.ReplicaID]ident.Index) (int, error) {
 	var all error
 	if q := l.Recovery().Quarantined; len(q) > 0 {
-		return 0, fmt.Errorf("quarantined without damage: %+v", q)
+		return 0, fmt.Errorf("quarantined without corruption: %+v", q)
 	}
 	for k, m := range models {
 		err := shows(l, m, trimmed)

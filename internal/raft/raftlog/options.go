@@ -34,7 +34,7 @@ var (
 	ErrUnknownReplica = errors.New("raftlog: unknown replica")
 	// ErrExists: the replica was created before.
 	ErrExists = errors.New("raftlog: replica exists")
-	// ErrQuarantined: records of the replica are damaged; it can only be removed.
+	// ErrQuarantined: records of the replica are corrupt; it can only be removed.
 	ErrQuarantined = errors.New("raftlog: replica quarantined")
 	// ErrTooLarge: the record does not fit in a frame, or its Info or blob is over its limit.
 	ErrTooLarge = errors.New("raftlog: record too large")
@@ -168,14 +168,14 @@ type Recovery struct {
 	TornFile   string
 	TornAt     int64
 	TornFrames int
-	// Quarantined are the replicas with damaged records, by id.
-	Quarantined []Damage
+	// Quarantined are the replicas with corrupt records, by id.
+	Quarantined []Corruption
 	Took        time.Duration
 }
 
-// Damage is a replica that cannot be trusted any more: a record of it that was
+// Corruption is a replica that cannot be trusted any more: a record of it that was
 // durable is unreadable. Group is 0 if unknown.
-type Damage struct {
+type Corruption struct {
 	Replica ident.ReplicaID
 	Group   ident.RaftGroupID
 	Err     error

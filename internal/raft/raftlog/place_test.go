@@ -330,23 +330,23 @@ func TestRuleO12ReaderAsksAgain(t *testing.T) {
 	})
 }
 
-// TestDamagedBlocks: the error names the file and the cause.
-func TestDamagedBlocks(t *testing.T) {
-	for want, damage := range map[string]func(p *placer){
+// TestCorruptBlocks: the error names the file and the cause.
+func TestCorruptBlocks(t *testing.T) {
+	for want, corruption := range map[string]func(p *placer){
 		"wrong checksum":      func(p *placer) { p.overwrite(1, 2) },
 		"the file is missing": func(p *placer) { check(p.t, p.mem.Remove(fileOf(1))) },
 		"the file ends":       func(p *placer) { testkit.Must(p.mem.Create(fileOf(1))) },
 	} {
 		withPlacer(t, nil, func(p *placer) {
 			p.place(1)
-			damage(p)
+			corruption(p)
 			_, err := p.Replica(1).Entries(2, 3, 1)
 			if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), fileOf(1)+" at byte 4096") ||
 				!strings.Contains(err.Error(), want) {
 				p.t.Errorf("%s: %v", want, err)
 			}
 			testkit.WantErr(p.t, p.makeWhole(1, 2), ErrCorrupt)
-			check(p.t, p.Damage(1)) // a peer may have the entry
+			check(p.t, p.Corruption(1)) // a peer may have the entry
 		})
 	}
 }

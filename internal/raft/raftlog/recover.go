@@ -14,7 +14,7 @@ import (
 )
 
 // Open opens the log in opts.Dir, or makes it if opts.Create is set and there is none. ErrMissing: there is none.
-// ErrForeign: it belongs to another data directory. ErrCorrupt: the damage is not limited to replicas that can be
+// ErrForeign: it belongs to another data directory. ErrCorrupt: the corruption is not limited to replicas that can be
 // quarantined. The files are not changed by a failed Open, except that leftovers of the making of files are removed.
 func Open(opts Options) (*Log, error) {
 	start := time.Now()
@@ -190,7 +190,7 @@ func (l *Log) recover(numbers []uint64) error {
 		return fmt.Errorf("raftlog: sync %s: %w", w.files[len(w.files)-1].path, err)
 	}
 	l.checkReplicas()
-	return w.nodeDamage
+	return w.nodeCorruption
 }
 
 func checkChain(a, b *logFile) error {
@@ -290,7 +290,7 @@ func (l *Log) replayFooter(f *logFile, s *seal) error {
 			// no body: a remove record. It needs no data, and the footer names the replica
 			l.apply(f, &frame{kind: kindRemove, replica: fr.replica, group: fr.group})
 		default:
-			l.applyDamage(f, fr.group, fr.replica, err)
+			l.applyCorruption(f, fr.group, fr.replica, err)
 		}
 	}
 	f.end = s.footerOff
@@ -304,7 +304,7 @@ func (l *Log) noteLSN(lsn uint64) {
 	l.durable.Store(max(l.durable.Load(), lsn))
 }
 
-// replayScan reads f frame by frame. Bad frames up to durable are damage. In a closed file, an
+// replayScan reads f frame by frame. Bad frames up to durable are corruption. In a closed file, an
 // earlier recovery dropped all frames behind durable. In the last file the first
 // bad frame behind it is the torn end.
 func (l *Log) replayScan(f *logFile, durable uint64, closed, sealed bool) error {
@@ -327,7 +327,7 @@ func (l *Log) replayScan(f *logFile, durable uint64, closed, sealed bool) error 
 	for i := range res.frames {
 		fr := &res.frames[i]
 		for ; len(bad) > 0 && bad[0].lsn < fr.lsn && bad[0].lsn <= durable; bad = bad[1:] {
-			if err := l.damageAt(f, &bad[0]); err != nil {
+			if err := l.corruptionAt(f, &bad[0]); err != nil {
 				return err
 			}
 			kept = bad[0].lsn
@@ -339,7 +339,7 @@ func (l *Log) replayScan(f *logFile, durable uint64, closed, sealed bool) error 
 		kept, f.end = fr.lsn, fr.end()
 	}
 	for ; len(bad) > 0 && bad[0].lsn <= durable; bad = bad[1:] {
-		if err := l.damageAt(f, &bad[0]); err != nil {
+		if err := l.corruptionAt(f, &bad[0]); err != nil {
 			return err
 		}
 		kept = max(kept, bad[0].lsn)
@@ -392,9 +392,9 @@ func (f *logFile) readAll() (data []byte, unreadable []int64, err error) {
 	return data, unreadable, err
 }
 
-// damageAt handles a bad frame that was durable once. If the frame's header is intact, its replica is
+// corruptionAt handles a bad frame that was durable once. If the frame's header is intact, its replica is
 // quarantined; otherwise any replica may be affected, and the log cannot be opened.
-func (l *Log) damageAt(f *logFile, spot *badSpot) error {
+func (l *Log) corruptionAt(f *logFile, spot *badSpot) error {
 	err := f.corrupt(spot.off, spot.what)
 	if !spot.headerOK {
 		return err
@@ -407,54 +407,54 @@ func (l *Log) damageAt(f *logFile, spot *badSpot) error {
 		l.apply(f, &frame{kind: kindRemove, replica: spot.replica, group: spot.group})
 		return nil
 	}
-	l.applyDamage(f, spot.group, spot.replica, err)
+	l.applyCorruption(f, spot.group, spot.replica, err)
 	return nil
 }
 
-// applyDamage marks a replica as damaged, from the place in the log on where the damage is.
-func (l *Log) applyDamage(f *logFile, group ident.RaftGroupID, id ident.ReplicaID, err error) {
+// applyCorruption marks a replica as corrupt, from the place in the log on where the corruption is.
+func (l *Log) applyCorruption(f *logFile, group ident.RaftGroupID, id ident.ReplicaID, err error) {
 	if id == 0 { // a node record: a later one makes good for it
-		l.w.nodeDamage = err
+		l.w.nodeCorruption = err
 		return
 	}
-	l.apply(f, &frame{kind: kindRelocate, flags: hasDamage, replica: id, group: group, damage: err.Error()})
+	l.apply(f, &frame{kind: kindRelocate, flags: hasCorruption, replica: id, group: group, corruption: err.Error()})
 }
 
 // checkReplicas checks each replica as a whole, once all files are replayed.
 func (l *Log) checkReplicas() {
 	for _, r := range l.all() {
 		r.encLast = r.last()
-		err := r.damage
+		err := r.corruption
 		if err == nil {
 			if err = r.check(); err != nil {
 				// A record is missing and stays missing: there is no file to pin.
-				r.damage = err
+				r.corruption = err
 			}
 		}
 		if err != nil {
-			l.recovery.Quarantined = append(l.recovery.Quarantined, Damage{Replica: r.id, Group: r.group, Err: err})
+			l.recovery.Quarantined = append(l.recovery.Quarantined, Corruption{Replica: r.id, Group: r.group, Err: err})
 			l.log.Error("raftlog replica quarantined", "replica", r.id, "group", r.group, "err", err)
 		}
 	}
-	slices.SortFunc(l.recovery.Quarantined, func(a, b Damage) int { return cmp.Compare(a.Replica, b.Replica) })
+	slices.SortFunc(l.recovery.Quarantined, func(a, b Corruption) int { return cmp.Compare(a.Replica, b.Replica) })
 }
 
-// check verifies an undamaged replica after recovery.
+// check verifies an intact replica after recovery.
 func (r *replica) check() error {
 	if r.creation == nil {
-		return damageError(fmt.Sprintf("raftlog: corrupt: replica %d: no creation record", r.id))
+		return storedCorruption(fmt.Sprintf("raftlog: corrupt: replica %d: no creation record", r.id))
 	}
 	next := r.loggedBase + 1
 	for i := range r.refs {
 		e := &r.refs[i]
 		if e.first > next {
-			return damageError(fmt.Sprintf("raftlog: corrupt: replica %d: entries %d to %d are missing", r.id, next,
+			return storedCorruption(fmt.Sprintf("raftlog: corrupt: replica %d: entries %d to %d are missing", r.id, next,
 				e.first-1))
 		}
 		next = e.last() + 1
 	}
 	if r.hs.Commit > r.last() {
-		return damageError(fmt.Sprintf("raftlog: corrupt: replica %d: commit %d, last index %d", r.id, r.hs.Commit,
+		return storedCorruption(fmt.Sprintf("raftlog: corrupt: replica %d: commit %d, last index %d", r.id, r.hs.Commit,
 			r.last()))
 	}
 	return nil

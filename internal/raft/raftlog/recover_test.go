@@ -144,7 +144,7 @@ func TestOpenDoesNotScanSealedFiles(t *testing.T) {
 
 // A frame in a place where its LSN does not belong is none, however valid its bytes.
 func TestFrameOutOfOrderIsNone(t *testing.T) {
-	file, offs := damagedLog(t)
+	file, offs := corruptLog(t)
 	h, err := decodeFileHeader(file)
 	check(t, err)
 	n := len(offs) - 1
@@ -155,9 +155,9 @@ func TestFrameOutOfOrderIsNone(t *testing.T) {
 	}
 }
 
-// TestNewerFileIsNoDamage: a log of a newer release is refused as such. It is neither
+// TestNewerFileIsNoCorruption: a log of a newer release is refused as such. It is neither
 // corrupt nor lost, and stays unchanged.
-func TestNewerFileIsNoDamage(t *testing.T) {
+func TestNewerFileIsNoCorruption(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	closeLog(t, open(t, fs))
 	o := testOptions(fs)

@@ -16,7 +16,7 @@ const (
 	itemBase
 	itemHardState
 	itemInstall
-	itemDamage
+	itemCorruption
 	items
 )
 
@@ -58,9 +58,9 @@ type replica struct {
 	removed bool
 	// trimQueued: the replica waits in Log.trims.
 	trimQueued bool
-	creation   *Creation // nil while replaying, or if its record is damaged
-	damage     error     // non-nil: quarantined
-	// top is the last index at the time when damage was found in the open log. Lost entries must not
+	creation   *Creation // nil while replaying, or if its record is corrupt
+	corruption error     // non-nil: quarantined
+	// top is the last index at the time when corruption was found in the open log. Lost entries must not
 	// lower the last index while the replica is in use. After a restart it is as replayed.
 	top ident.Index
 

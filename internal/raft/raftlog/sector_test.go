@@ -201,7 +201,7 @@ func TestLostWriteKeepsItsVoteAndIsRestored(t *testing.T) {
 			v := s.Replica(5)
 			_, err := entries(v, 1<<20)
 			lost, ok := errors.AsType[*LostError](err)
-			if !ok || lost.First != 3 || lost.Term != 3 || v.HardState() != want.hs || s.Damage(5) != nil {
+			if !ok || lost.First != 3 || lost.Term != 3 || v.HardState() != want.hs || s.Corruption(5) != nil {
 				s.t.Fatalf("%s: %v, with %+v", when, err, v.HardState())
 			}
 			wantEntries(s.t, s.Log, 6, s.want.replicas[6].log)
@@ -243,7 +243,7 @@ func TestLostTrimAndRelocationQuarantineNothing(t *testing.T) {
 			clear(bad[s.blockOf(5):][:2*block])
 			l := testkit.Must(OpenReadOnly(stripedOptions(disk(s.t, map[string][]byte{logPath(2): bad}))))
 			defer closeLog(s.t, l)
-			check(s.t, l.Damage(5))
+			check(s.t, l.Corruption(5))
 			v := l.Replica(5)
 			if v.FirstIndex() != 3 || v.LastIndex() != 6 || v.HardState() != s.want.replicas[5].hs {
 				s.t.Fatalf("the entries %d to %d, with %+v", v.FirstIndex(), v.LastIndex(), v.HardState())
@@ -273,7 +273,7 @@ func TestHoleIsKnownOrRefused(t *testing.T) {
 				continue
 			}
 			check(s.t, err)
-			if v := l.Replica(5); v.HardState() != s.want.replicas[5].hs || v.LastIndex() != 9 || l.Damage(5) != nil {
+			if v := l.Replica(5); v.HardState() != s.want.replicas[5].hs || v.LastIndex() != 9 || l.Corruption(5) != nil {
 				s.t.Errorf("a hole of %d bytes leaves %+v and the last index %d", size, v.HardState(), v.LastIndex())
 			}
 			closeLog(s.t, l)
@@ -307,7 +307,7 @@ func TestOlderFileIsRetiredAfterTheRepair(t *testing.T) {
 		old := s.w.files[0]
 		check(s.t, s.Scrub(s.t.Context(), func(context.Context, int) error { return nil }))
 		time.Sleep(retirePause)
-		check(s.t, s.Damage(5))
+		check(s.t, s.Corruption(5))
 
 		check(s.t, s.Replica(5).Restore(s.want.replicas[5].log[:1]))
 		synctest.Wait()

@@ -184,7 +184,7 @@ func TestWhatRecoveryReadIsSynced(t *testing.T) {
 
 // A file that was about to be freed and is back under both names after a crash is the log's.
 func TestFreedFileUnderBothNames(t *testing.T) {
-	file, _ := damagedLog(t)
+	file, _ := corruptLog(t)
 	fs := disk(t, map[string][]byte{logPath(1): file, testDir + "/00000001.free": file, testDir + "/00000007.new": nil})
 	l := open(t, fs)
 	if q := l.Recovery().Quarantined; len(q) > 0 || l.Replica(5).LastIndex() != 4 {

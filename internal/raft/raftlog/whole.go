@@ -39,9 +39,9 @@ func (l *Log) encodeWhole(id ident.ReplicaID, from ident.Index) error {
 		}
 		es, err := r.view.Entries(ps[0].Index, ps[n-1].Index+1, l.opts.frameBytes())
 		if _, lost := errors.AsType[*LostError](err); lost {
-			l.reportDamage(r, err)
+			l.reportCorruption(r, err)
 		} else if errors.Is(err, ErrCorrupt) {
-			l.foundDamage(r, ps[0].Index, err)
+			l.foundCorruption(r, ps[0].Index, err)
 		}
 		if err != nil {
 			return err

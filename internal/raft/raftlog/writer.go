@@ -18,9 +18,9 @@ type writer struct {
 	spare    []string   // paths of files to reuse
 	nodeAt   *logFile   // holds the latest node record, of nodeCost bytes
 	nodeCost int64
-	// nodeDamage: while replaying, the latest node record is unreadable.
-	nodeDamage error
-	err        error // as Log.err
+	// nodeCorruption: while replaying, the latest node record is unreadable.
+	nodeCorruption error
+	err            error // as Log.err
 
 	// parity: the active file and all new ones have stripes.
 	parity  bool
@@ -143,12 +143,12 @@ func (l *Log) encodeAppend(o *op) error {
 	switch {
 	case r == nil || r.gone:
 		return fmt.Errorf("append to replica %d: %w", a.Replica, ErrUnknownReplica)
-	case r.damage != nil:
-		return fmt.Errorf("append to replica %d: %w: %w", a.Replica, ErrQuarantined, r.damage)
+	case r.corruption != nil:
+		return fmt.Errorf("append to replica %d: %w: %w", a.Replica, ErrQuarantined, r.corruption)
 	}
 	if !o.checked {
 		if err := checkSums(a.Entries); err != nil {
-			l.foundDamage(r, a.Entries[0].Index, err)
+			l.foundCorruption(r, a.Entries[0].Index, err)
 			return err
 		}
 	}
@@ -281,7 +281,7 @@ func (l *Log) put(f *frame) error {
 	f.off = w.position()
 	w.active.outside += outside
 	start := len(w.spans)
-	if f.flags&hasDamage == 0 {
+	if f.flags&hasCorruption == 0 {
 		for e, ref := range f.each {
 			w.spans = addSpan(w.spans, start, e, f.wholeBytes(e, ref))
 		}

@@ -15,7 +15,7 @@
 //	server.Sent(method, reply)                         // optional: the reply is written
 //	server.Live(group)                                 // the log after these indexes must stay
 //	server.Unpin(pin.ID)                               // the transfer is over, well or not
-//	server.OnDamage(report)                            // receives damaged files of pinned checkpoints
+//	server.OnCorruption(report)                            // receives corrupt files of pinned checkpoints
 //	server.SetFinder(find)                             // finds the checkpoint when this node is a peer
 //
 // The follower fetches it on a goroutine of its own:
@@ -119,7 +119,7 @@
 //
 // A crash may leave an incomplete file under its own name in staging. A later Fetch hashes it like any other.
 //
-// A batch has no retries and reports no damage. A snapshot that it did not bring is offered and fetched, whatever the
+// A batch has no retries and reports no corruption. A snapshot that it did not bring is offered and fetched, whatever the
 // reason was. That is also the way to a node of an older release.
 //
 // One syncfs would cost less processor time. But it waits for all dirty pages of the file system, also those of other
@@ -165,6 +165,6 @@
 // # Non-goals
 //
 // Package raftgroup decides when to offer a snapshot, and owns votes, membership and the install record. The state
-// machine gives a blob its meaning. Bytes that are damaged at the source are sent as they are. Readers of the state
+// machine gives a blob its meaning. Bytes that are corrupt at the source are sent as they are. Readers of the state
 // check the records.
 package snapshot

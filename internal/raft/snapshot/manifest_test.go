@@ -186,7 +186,7 @@ func FuzzDecodeProtocol(f *testing.F) {
 	})
 }
 
-// TestNewerVersionIsReported: a manifest, request or offer of a newer version is not only damage.
+// TestNewerVersionIsReported: a manifest, request or offer of a newer version is not only corruption.
 func TestNewerVersionIsReported(t *testing.T) {
 	offer := Offer{}.Append(nil)
 	offer[0]++

@@ -288,26 +288,26 @@ func TestOmitFails(t *testing.T) {
 	g.idle()
 }
 
-// Rule V4: a missing file cannot be sent, but it is no damage. Another absent file is.
-func TestMissingFileIsNoDamage(t *testing.T) {
+// Rule V4: a missing file cannot be sent, but it is no corruption. Another absent file is.
+func TestMissingFileIsNoCorruption(t *testing.T) {
 	g := newOmitRig(t)
 	dir := testkit.Must(g.fetch()).Dir
 	s := NewServer(ServerOptions{FS: g.fs})
 	defer func() { testkit.NoErr(t, s.Close()) }()
-	var damaged []string
-	s.OnDamage(func(f DamagedFile) { damaged = append(damaged, f.Name) })
+	var corrupt []string
+	s.OnCorruption(func(f CorruptFile) { corrupt = append(corrupt, f.Name) })
 
 	_, err := s.Pin(testGroup, testReplica, dir, sourceNode)
 	testkit.WantErr(t, err, os.ErrNotExist)
 	testkit.WantErr(t, s.ReadOwn(testReplica, dir, "2.log", make([]byte, 1), 0), os.ErrNotExist)
-	if len(damaged) > 0 {
-		t.Fatalf("reported are %v", damaged)
+	if len(corrupt) > 0 {
+		t.Fatalf("reported are %v", corrupt)
 	}
 
 	tree{"0.log": g.files["0.log"]}.Write(t, g.fs, dir)
 	testkit.NoErr(t, g.fs.Remove(dir+"/1.log"))
-	if _, err := s.Pin(testGroup, testReplica, dir, sourceNode); err == nil || fmt.Sprint(damaged) != "[1.log]" {
-		t.Errorf("reported are %v: %v", damaged, err)
+	if _, err := s.Pin(testGroup, testReplica, dir, sourceNode); err == nil || fmt.Sprint(corrupt) != "[1.log]" {
+		t.Errorf("reported are %v: %v", corrupt, err)
 	}
 }
 

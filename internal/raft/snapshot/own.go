@@ -12,7 +12,7 @@ import (
 )
 
 // ReadOwn fills b with the bytes of a replica's data file from off, for an upload to the object store. The caller keeps
-// the file from being deleted. A file that cannot be read is reported as damaged.
+// the file from being deleted. A file that cannot be read is reported as corrupt.
 func (s *Server) ReadOwn(replica ident.ReplicaID, dir, name string, b []byte, off int64) error {
 	f, err := s.opt.FS.Open(path.Join(dir, name))
 	if err == nil {
@@ -22,8 +22,8 @@ func (s *Server) ReadOwn(replica ident.ReplicaID, dir, name string, b []byte, of
 		return nil
 	}
 	err = fmt.Errorf("read %s: %w", path.Join(dir, name), err)
-	if isDamage(err) {
-		s.reportDamage(replica, dir, name, err)
+	if isCorruption(err) {
+		s.reportCorruption(replica, dir, name, err)
 	}
 	return err
 }

@@ -115,8 +115,8 @@ func (s *Server) pin(
 	}
 	if err != nil {
 		err = fmt.Errorf("pin Raft group %d in %s: %w", group, dir, err)
-		if isDamage(err) {
-			s.reportDamage(replica, dir, at, err)
+		if isCorruption(err) {
+			s.reportCorruption(replica, dir, at, err)
 		}
 		return nil, err
 	}

@@ -188,7 +188,7 @@ func (t *fetch) keptBytes(dir, name string) int64 {
 }
 
 // prefixLengths returns the lengths at which the common part of chunk and the local files may end, ascending.
-// They are the ends of the files, and then halves of the longest one, so that damage near the end does not
+// They are the ends of the files, and then halves of the longest one, so that corruption near the end does not
 // cost the whole prefix.
 func prefixLengths(mf *ManifestFile, chunk int, locals []localFile) []int {
 	var lengths []int

@@ -217,9 +217,9 @@ func TestPrefixHangs(t *testing.T) {
 	})
 }
 
-// The rest of a chunk arrives damaged. Then the whole chunk is fetched once, and its prefix does not count as
+// The rest of a chunk arrives corrupt. Then the whole chunk is fetched once, and its prefix does not count as
 // reused.
-func TestPrefixThenDamage(t *testing.T) {
+func TestPrefixThenCorruption(t *testing.T) {
 	g := newRig(t, tree{"0.log": testkit.Noise(1, 10000)}, "0.log")
 	tree{"0.log": g.files["0.log"][:5000]}.Write(t, g.fs, checkpoint.GenDir(sinkDir, 1))
 	var asked []int64

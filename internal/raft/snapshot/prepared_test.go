@@ -82,7 +82,7 @@ func (g *namedRig) check() {
 }
 
 func TestFetchFile(t *testing.T) {
-	damaged := testkit.Flip(newNamedRig(t).bytes, mib+9)
+	corrupt := testkit.Flip(newNamedRig(t).bytes, mib+9)
 	prepared := checkpoint.PreparedDir(sinkDir)
 	for _, c := range []struct {
 		name  string
@@ -95,7 +95,7 @@ func TestFetchFile(t *testing.T) {
 			"in the live generation",
 			func(g *namedRig) { tree{output: g.bytes}.Write(t, g.fs, checkpoint.GenDir(sinkDir, 1)) }, 0,
 		},
-		{"complete but damaged", func(g *namedRig) { tree{output: damaged}.Write(t, g.fs, prepared) }, mib},
+		{"complete but corrupt", func(g *namedRig) { tree{output: corrupt}.Write(t, g.fs, prepared) }, mib},
 		{
 			"a part from before",
 			func(g *namedRig) { tree{output + ".part": g.bytes[:2*mib+5]}.Write(t, g.fs, prepared) }, mib + 77,

@@ -542,9 +542,9 @@ func TestFetchUnreadableLocalBytesAreFetched(t *testing.T) {
 // A chunk that is wrong on the disk is found before the file gets its final name.
 func TestFetchReadsBack(t *testing.T) {
 	g := newRig(t, tree{"0.log": testkit.Noise(1, 1000)}, "0.log")
-	damage := false
+	corruption := false
 	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
-		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
+		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && corruption {
 			f := testkit.Must(g.fs.OpenReadWrite(op.Path))
 			testkit.Must(f.WriteAt([]byte{1, 2, 3, 4}, 500))
 			testkit.Must(0, f.Close())
@@ -552,13 +552,13 @@ func TestFetchReadsBack(t *testing.T) {
 		return nil
 	})
 	g.recv = NewReceiver(ReceiverOptions{FS: fs})
-	damage = true
+	corruption = true
 	_, err := g.fetch()
 	testkit.WantErr(t, err, checkpoint.ErrCorrupt)
 	if !strings.Contains(err.Error(), "0.log") {
 		t.Fatalf("%v names no file", err)
 	}
-	damage = false
+	corruption = false
 	g.check(g.fs, testkit.Must(g.fetch()).Dir)
 }
 
@@ -577,9 +577,9 @@ func TestFetchHashesWhatAnEarlierOneWrote(t *testing.T) {
 	_, err := g.recv.Fetch(ctx, g.offer(), g.opt, g.wire)
 	testkit.WantErr(t, err, context.Canceled)
 	g.wire.hook = nil
-	damage := true
+	corruption := true
 	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
-		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
+		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && corruption {
 			f := testkit.Must(g.fs.OpenReadWrite(op.Path))
 			testkit.Must(f.WriteAt([]byte{1, 2, 3, 4}, 500)) // in the chunk that was kept
 			testkit.Must(0, f.Close())
@@ -589,7 +589,7 @@ func TestFetchHashesWhatAnEarlierOneWrote(t *testing.T) {
 	g.recv = NewReceiver(ReceiverOptions{FS: fs})
 	_, err = g.fetch()
 	testkit.WantErr(t, err, checkpoint.ErrCorrupt)
-	damage = false
+	corruption = false
 	got := testkit.Must(g.fetch())
 	g.check(g.fs, got.Dir)
 	if got.BytesReused < 3*mib {

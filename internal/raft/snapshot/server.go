@@ -85,10 +85,10 @@ type Server struct {
 	// preparer and releaser answer for prepared files. They may be nil.
 	preparer Preparer
 	releaser Releaser
-	// onDamage receives files that cannot be sent. It may be nil.
-	onDamage func(DamagedFile)
-	timer    *time.Timer // runs expire at the earliest deadline; nil without pins
-	closed   bool
+	// onCorruption receives files that cannot be sent. It may be nil.
+	onCorruption func(CorruptFile)
+	timer        *time.Timer // runs expire at the earliest deadline; nil without pins
+	closed       bool
 }
 
 // NewServer returns a Server; Close it.

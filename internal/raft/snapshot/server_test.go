@@ -458,9 +458,9 @@ func TestUnpinUnused(t *testing.T) {
 	}
 }
 
-// TestDamagedFilesAreReported: the Server reports a damaged file when a pin, a request for bytes or hashes, or an
+// TestCorruptFilesAreReported: the Server reports a corrupt file when a pin, a request for bytes or hashes, or an
 // upload finds it. It does not report errors that have another reason.
-func TestDamagedFilesAreReported(t *testing.T) {
+func TestCorruptFilesAreReported(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		op   string
@@ -485,8 +485,8 @@ func TestDamagedFilesAreReported(t *testing.T) {
 			})})
 			defer func() { testkit.NoErr(t, s.Close()) }()
 			asks := map[string]func(){"pin": func() {}}
-			var told []DamagedFile
-			s.OnDamage(func(sp DamagedFile) { told = append(told, sp) })
+			var told []CorruptFile
+			s.OnCorruption(func(sp CorruptFile) { told = append(told, sp) })
 			pin, err := s.Pin(testGroup, testReplica, srcDir, sinkNode)
 			if err == nil {
 				asks = map[string]func(){

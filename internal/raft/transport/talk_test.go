@@ -125,7 +125,7 @@ func testCallEnds(t *testing.T) {
 }
 
 // A caller that gives up can use its memory again, although the answer still comes.
-func TestGivenUpMemory(t *testing.T) {
+func TestMemoryOfFailedRecords(t *testing.T) {
 	var open openCalls
 	buf := make([]byte, 100)
 	id, call := open.add(buf)
@@ -184,7 +184,7 @@ func otherServer(t *testing.T, reads bool) string {
 }
 
 // TestAddressOfAnotherServer: node 1 gives its peer a wrong address, at which another server listens. The peer names
-// the likely mistake, and node 1 knows that the connection exists in one direction only.
+// the likely error, and node 1 knows that the connection exists in one direction only.
 func TestAddressOfAnotherServer(t *testing.T) {
 	t.Run("reads", func(t *testing.T) { testAddressOfAnotherServer(t, true) })
 	t.Run("closes at once", func(t *testing.T) { testAddressOfAnotherServer(t, false) })

@@ -61,7 +61,7 @@ func (s *scanner) want(thing string) error {
 	return &PlaceError{fmt.Sprintf("line %d, column %d: want %s, found %s", line, column, thing, found)}
 }
 
-// PlaceError is a mistake at a place of the text. Detail names both.
+// PlaceError is an error at a place of the text. Detail names both.
 type PlaceError struct{ Detail string }
 
 func (e *PlaceError) Error() string { return "invalid JSON in " + e.Detail }

@@ -61,7 +61,7 @@ func AppendKey(b []byte, key string) []byte {
 
 // AppendString escapes the same characters as Java's JSON library. Invalid UTF-8 becomes U+FFFD.
 func AppendString(b []byte, s string) []byte {
-	const special, letters, digits = "\"\\\b\t\n\f\r", `"\btnfr`, "0123456789ABCDEF"
+	const special, escapes, digits = "\"\\\b\t\n\f\r", `"\btnfr`, "0123456789ABCDEF"
 	if !utf8.ValidString(s) {
 		s = strings.ToValidUTF8(s, "\ufffd")
 	}
@@ -75,7 +75,7 @@ func AppendString(b []byte, s string) []byte {
 		b = append(b, s[done:i]...)
 		done = i + 1
 		if n := strings.IndexByte(special, c); n >= 0 {
-			b = append(b, '\\', letters[n])
+			b = append(b, '\\', escapes[n])
 		} else {
 			b = append(b, '\\', 'u', '0', '0', digits[c>>4], digits[c&15])
 		}

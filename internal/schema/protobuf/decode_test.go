@@ -181,7 +181,7 @@ func FuzzDecodeProto(f *testing.F) {
 func TestEncodeReadsWhatDecodePrints(t *testing.T) {
 	s := mustParse(t, valuesSchema)
 	for _, c := range valueCases {
-		// Other programs refuse a value without a required field, one whose Any is damaged, and one out of range.
+		// Other programs refuse a value without a required field, one whose Any is corrupt, and one out of range.
 		if !strings.HasPrefix(c.value, "G ") && !strings.Contains(c.value, `"x/V"`) &&
 			!strings.Contains(c.want, `"seconds"`) {
 			schematest.WantRoundTrip(t, s, []byte(c.want), nil)

@@ -33,7 +33,7 @@ func (r *jsonReader) checkRange(m protoreflect.Message, at *jsontree.Path) error
 	return walk.Mismatchf(at, "the fields are outside the range of a %s: want %s", name, forms[name])
 }
 
-// outOfRange returns the values of a payload that checkRange would refuse. A damaged payload has none.
+// outOfRange returns the values of a payload that checkRange would refuse. A corrupt payload has none.
 func (s *parsedSchema) outOfRange(desc protoreflect.MessageDescriptor, payload []byte) map[string]bool {
 	found := map[string]bool{}
 	text, _ := s.Decode(payload)
@@ -42,7 +42,7 @@ func (s *parsedSchema) outOfRange(desc protoreflect.MessageDescriptor, payload [
 			found[value] = true
 			return true
 		}}
-		_ = r.message(dynamicpb.NewMessage(desc), v, nil) // the values before a mistake still count
+		_ = r.message(dynamicpb.NewMessage(desc), v, nil) // the values before an error still count
 	}
 	return found
 }

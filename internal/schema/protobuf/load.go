@@ -243,7 +243,7 @@ func (l *loader) link(parsed parser.Result) (linker.File, error) {
 	return linked, nil
 }
 
-// checkPacked reports a mistake on which the compiler panics if the field has no label.
+// checkPacked reports an error on which the compiler panics if the field has no label.
 func checkPacked(d protoreflect.Descriptor) error {
 	f, ok := d.(protoreflect.FieldDescriptor)
 	if ok && f.Cardinality() != protoreflect.Repeated && f.Options().(*descriptorpb.FieldOptions).GetPacked() {

@@ -250,12 +250,12 @@ func formatFloat(v float64, bits int) string {
 
 // quote returns a string literal. Bytes that are not printable UTF-8 become octal escapes.
 func quote(s string) string {
-	const special, letters = "\a\b\f\n\r\t\v\\'\"", `abfnrtv\'"`
+	const special, escapes = "\a\b\f\n\r\t\v\\'\"", `abfnrtv\'"`
 	out := []byte{'"'}
 	for len(s) > 0 {
 		r, size := utf8.DecodeRuneInString(s)
 		if i := strings.IndexByte(special, s[0]); i >= 0 {
-			out = append(out, '\\', letters[i])
+			out = append(out, '\\', escapes[i])
 		} else if r != utf8.RuneError && unicode.IsGraphic(r) {
 			out = append(out, s[:size]...)
 		} else {

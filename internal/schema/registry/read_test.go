@@ -46,7 +46,7 @@ func TestRecordThatRetentionHasRemoved(t *testing.T) {
 	})
 }
 
-func TestDamagedTopicIsRead(t *testing.T) { // rule G5
+func TestCorruptTopicIsRead(t *testing.T) { // rule G5
 	runScene(t, func(s *scene) {
 		old := recordText("no-name")
 		s.copied(

@@ -38,21 +38,23 @@ type Schema struct {
 func (s *Schema) Format() schema.Format { return cmp.Or(s.Type, schema.Avro) }
 
 // Place returns the subject and the version of the schema.
-func (s *Schema) Place() Place { return Place{s.Subject, s.Version} }
+func (s *Schema) Place() SubjectVersion { return SubjectVersion{s.Subject, s.Version} }
 
-// Place names a version of a subject.
-type Place struct {
+// SubjectVersion names a version of a subject.
+type SubjectVersion struct {
 	Subject string `json:"subject"`
 	Version int32  `json:"version"`
 }
 
-// String returns the place as messages name it.
-func (p Place) String() string { return fmt.Sprintf("%s version %d", Printable(p.Subject), p.Version) }
+// String returns the version as messages name it.
+func (p SubjectVersion) String() string {
+	return fmt.Sprintf("%s version %d", Printable(p.Subject), p.Version)
+}
 
 // Reference is a version that a schema imports by a name.
 type Reference struct {
 	Name string `json:"name"`
-	Place
+	SubjectVersion
 }
 
 // ContextOf returns the prefix :.CONTEXT: of a subject. It is empty for the default context.
@@ -60,8 +62,8 @@ func ContextOf(subject string) string { return schema.Qualify(schema.ContextOf(s
 
 // Target returns the version that a reference of a schema in this subject means. A name without a context belongs to
 // the context of the subject.
-func (r Reference) Target(subject string) Place {
-	return Place{schema.Qualify(schema.ContextOf(subject), r.Subject), r.Version}
+func (r Reference) Target(subject string) SubjectVersion {
+	return SubjectVersion{schema.Qualify(schema.ContextOf(subject), r.Subject), r.Version}
 }
 
 // segment returns a subject as a part of a path. Servers would take the names . and .. for directories.
@@ -74,7 +76,7 @@ func segment(subject string) string {
 
 func subjectPath(subject string) string { return "/subjects/" + segment(subject) }
 
-func (p Place) path() string {
+func (p SubjectVersion) path() string {
 	if p.Version == Latest {
 		return subjectPath(p.Subject) + "/versions/latest"
 	}
@@ -131,7 +133,7 @@ func (c *Client) Versions(ctx context.Context, subject string, deleted bool) ([]
 }
 
 // ByVersion returns a version of a subject. A number also finds a soft-deleted version, and Latest does not.
-func (c *Client) ByVersion(ctx context.Context, p Place) (*Schema, error) {
+func (c *Client) ByVersion(ctx context.Context, p SubjectVersion) (*Schema, error) {
 	s, err := c.getSchema(ctx, p.path()+flag("deleted", p.Version != Latest))
 	if err == nil {
 		s.Subject = p.Subject // a URL with a context makes the server use another name
@@ -169,12 +171,12 @@ func (c *Client) getSchema(ctx context.Context, path string) (*Schema, error) {
 }
 
 // Places returns the versions that have the schema with this id.
-func (c *Client) Places(ctx context.Context, id int32) ([]Place, error) {
-	places, err := get[[]Place](ctx, c, fmt.Sprintf("/schemas/ids/%d/versions", id))
+func (c *Client) Places(ctx context.Context, id int32) ([]SubjectVersion, error) {
+	versions, err := get[[]SubjectVersion](ctx, c, fmt.Sprintf("/schemas/ids/%d/versions", id))
 	if StatusOf(err) == http.StatusNotFound { // all of them are soft-deleted, or the registry is old
 		return nil, nil
 	}
-	return places, err
+	return versions, err
 }
 
 // Register adds a schema to its subject unless it is there, and returns its id. ID and Version need the mode IMPORT.
@@ -204,7 +206,7 @@ func (c *Client) VersionOf(ctx context.Context, s Schema, id int32, normalize bo
 		return 0, err
 	}
 	for _, number := range slices.Backward(versions) {
-		v, err := c.ByVersion(ctx, Place{s.Subject, number})
+		v, err := c.ByVersion(ctx, SubjectVersion{s.Subject, number})
 		if err != nil || v.ID == id {
 			return number, err
 		}
@@ -258,7 +260,7 @@ func (c *Client) Check(ctx context.Context, s Schema, normalize bool) ([]string,
 }
 
 // Delete deletes a version, or with version 0 the whole subject. With permanent, it takes both steps of a deletion.
-func (c *Client) Delete(ctx context.Context, p Place, permanent bool) error {
+func (c *Client) Delete(ctx context.Context, p SubjectVersion, permanent bool) error {
 	path := p.path()
 	if p.Version == 0 {
 		path = subjectPath(p.Subject)

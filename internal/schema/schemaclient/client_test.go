@@ -39,7 +39,7 @@ func TestNextServer(t *testing.T) {
 	}
 
 	answers.Store(0)
-	err := clientOf(t, dead, failing, good).Delete(t.Context(), Place{"s", 1}, false)
+	err := clientOf(t, dead, failing, good).Delete(t.Context(), SubjectVersion{"s", 1}, false)
 	if !HasCode(err, 50004) || !strings.Contains(err.Error(), dead) || answers.Load() > 0 {
 		t.Errorf("a deletion that may have succeeded: %v, %d repetitions", err, answers.Load())
 	}

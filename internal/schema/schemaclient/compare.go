@@ -15,7 +15,7 @@ import (
 // Compare returns one sentence for each difference between two registries. The layout of a text does not count.
 func Compare(ctx context.Context, a, b *Contents) []string {
 	differences := missing(ctx, a, b)
-	for _, p := range b.places() {
+	for _, p := range b.subjectVersions() {
 		if a.versions[p] == nil {
 			differences = append(differences, fmt.Sprintf("%s is missing at %s", p, a.url))
 		}
@@ -33,7 +33,7 @@ func Compare(ctx context.Context, a, b *Contents) []string {
 // missing describes each version and setting of a that b lacks or has in another form.
 func missing(ctx context.Context, a, b *Contents) []string {
 	differences := []string{}
-	for _, p := range a.places() {
+	for _, p := range a.subjectVersions() {
 		text := fmt.Sprintf("%s is missing at %s", p, b.url)
 		if b.versions[p] != nil {
 			text = cmp.Or(versionDifference(ctx, a, b, p), deletionDifference(a, b, p), deletionDifference(b, a, p))
@@ -51,7 +51,7 @@ func missing(ctx context.Context, a, b *Contents) []string {
 }
 
 // versionDifference describes how a version that both registries have differs. It is empty if the version is the same.
-func versionDifference(ctx context.Context, a, b *Contents, p Place) string {
+func versionDifference(ctx context.Context, a, b *Contents, p SubjectVersion) string {
 	x, y := a.versions[p], b.versions[p]
 	if x.ID != y.ID {
 		return fmt.Sprintf("%s has the id %d at %s, and %d at %s", p, x.ID, a.url, y.ID, b.url)
@@ -62,7 +62,7 @@ func versionDifference(ctx context.Context, a, b *Contents, p Place) string {
 	return ""
 }
 
-func deletionDifference(a, b *Contents, p Place) string {
+func deletionDifference(a, b *Contents, p SubjectVersion) string {
 	if a.versions[p].deleted && !b.versions[p].deleted {
 		return fmt.Sprintf("%s is soft-deleted at %s, and not at %s", p, a.url, b.url)
 	}
@@ -97,8 +97,8 @@ func sameText(x, y schema.Schema) bool {
 }
 
 // targets returns the references of a schema by name.
-func targets(s *Schema) map[string]Place {
-	all := map[string]Place{}
+func targets(s *Schema) map[string]SubjectVersion {
+	all := map[string]SubjectVersion{}
 	for _, ref := range s.References {
 		all[ref.Name] = ref.Target(s.Subject)
 	}

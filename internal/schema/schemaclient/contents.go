@@ -64,7 +64,7 @@ func (c *Client) describe(ctx context.Context, name string, deleted bool) (Subje
 	if err != nil || len(all) == 0 {
 		return Subject{}, err
 	}
-	newest, err := c.ByVersion(ctx, Place{name, all[len(all)-1]})
+	newest, err := c.ByVersion(ctx, SubjectVersion{name, all[len(all)-1]})
 	if err != nil {
 		return Subject{}, err
 	}
@@ -91,7 +91,7 @@ func (c *Client) versionsByState(ctx context.Context, name string, deleted bool)
 type Contents struct {
 	client   *Client
 	url      string
-	versions map[Place]*version
+	versions map[SubjectVersion]*version
 	// settings has the global settings at "", those of each context, and the own ones of subjects.
 	settings map[string]Settings
 }
@@ -103,7 +103,7 @@ type version struct {
 
 // Contents reads all versions and levels.
 func (c *Client) Contents(ctx context.Context) (*Contents, error) {
-	all := &Contents{client: c, versions: map[Place]*version{}, settings: map[string]Settings{}}
+	all := &Contents{client: c, versions: map[SubjectVersion]*version{}, settings: map[string]Settings{}}
 	names, err := c.Subjects(ctx, true)
 	if err == nil {
 		err = all.readVersions(ctx, c, names)
@@ -125,14 +125,14 @@ func (all *Contents) readVersions(ctx context.Context, c *Client, names []string
 		mu.Lock()
 		defer mu.Unlock()
 		for i, v := range slices.Concat(gone, live) {
-			all.versions[Place{name, v}] = &version{deleted: i < len(gone)}
+			all.versions[SubjectVersion{name, v}] = &version{deleted: i < len(gone)}
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return each(ctx, all.places(), func(ctx context.Context, _ int, p Place) error {
+	return each(ctx, all.subjectVersions(), func(ctx context.Context, _ int, p SubjectVersion) error {
 		s, err := c.ByVersion(ctx, p)
 		if err != nil {
 			return fmt.Errorf("%s: %w", p, err)
@@ -182,7 +182,7 @@ func (all *Contents) Len() int { return len(all.versions) }
 
 // Live returns the versions that are not deleted, by subject and number.
 func (all *Contents) Live() (live []*Schema) {
-	for _, p := range all.places() {
+	for _, p := range all.subjectVersions() {
 		if v := all.versions[p]; !v.deleted {
 			live = append(live, v.Schema)
 		}
@@ -201,15 +201,15 @@ func (all *Contents) Levels() map[string]string {
 	return levels
 }
 
-// places returns all versions by subject and number.
-func (all *Contents) places() []Place {
-	return slices.SortedFunc(maps.Keys(all.versions), func(a, b Place) int {
+// subjectVersions returns all versions by subject and number.
+func (all *Contents) subjectVersions() []SubjectVersion {
+	return slices.SortedFunc(maps.Keys(all.versions), func(a, b SubjectVersion) int {
 		return cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
 	})
 }
 
 // ByVersion implements VersionFinder.
-func (all *Contents) ByVersion(_ context.Context, p Place) (*Schema, error) {
+func (all *Contents) ByVersion(_ context.Context, p SubjectVersion) (*Schema, error) {
 	if v := all.versions[p]; v != nil {
 		return v.Schema, nil
 	}

@@ -27,7 +27,7 @@ const (
 // VersionFinder finds the schemas that references name.
 type VersionFinder interface {
 	// ByVersion returns a version of a subject, also a soft-deleted one.
-	ByVersion(ctx context.Context, p Place) (*Schema, error)
+	ByVersion(ctx context.Context, p SubjectVersion) (*Schema, error)
 }
 
 // Finder finds the schemas of records. Client is one.
@@ -42,7 +42,7 @@ type Finder interface {
 // loader collects one schema with all that it imports.
 type loader struct {
 	finder VersionFinder
-	seen   map[Place]*schema.Source // nil while the imports of that version are loaded
+	seen   map[SubjectVersion]*schema.Source // nil while the imports of that version are loaded
 	bytes  int
 }
 
@@ -69,7 +69,7 @@ func Warnings(ctx context.Context, finder VersionFinder, s *Schema) []string {
 }
 
 func (l *loader) load(ctx context.Context, s *Schema) (schema.Schema, error) {
-	l.seen = map[Place]*schema.Source{}
+	l.seen = map[SubjectVersion]*schema.Source{}
 	src, err := l.source(ctx, s)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (l *loader) source(ctx context.Context, s *Schema) (*schema.Source, error) 
 }
 
 // imported loads each version once, because the number of ways to it can grow exponentially.
-func (l *loader) imported(ctx context.Context, p Place) (*schema.Source, error) {
+func (l *loader) imported(ctx context.Context, p SubjectVersion) (*schema.Source, error) {
 	switch src, seen := l.seen[p]; {
 	case src != nil:
 		return src, nil

@@ -16,13 +16,13 @@ import (
 // memory is a Finder that counts its calls.
 type memory struct {
 	byID    map[int32]*Schema
-	byPlace map[Place]*Schema
+	byPlace map[SubjectVersion]*Schema
 	err     error
 	calls   int
 }
 
 func memoryOf(schemas ...*Schema) *memory {
-	m := &memory{byID: map[int32]*Schema{}, byPlace: map[Place]*Schema{}}
+	m := &memory{byID: map[int32]*Schema{}, byPlace: map[SubjectVersion]*Schema{}}
 	for _, s := range schemas {
 		m.byID[s.ID], m.byPlace[s.Place()] = s, s
 	}
@@ -42,7 +42,7 @@ func (m *memory) ByGUID(ctx context.Context, guid string) (*Schema, error) {
 	return m.answer(ctx, nil)
 }
 
-func (m *memory) ByVersion(ctx context.Context, p Place) (*Schema, error) {
+func (m *memory) ByVersion(ctx context.Context, p SubjectVersion) (*Schema, error) {
 	return m.answer(ctx, m.byPlace[p])
 }
 

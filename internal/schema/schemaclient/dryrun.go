@@ -9,7 +9,7 @@ import (
 )
 
 // dryRunPath is the prefix under which Chronik's registry decides a request, and changes nothing. Other registries do
-// not know the path, so they cannot carry out the request by mistake.
+// not know the path, so they cannot carry out the request by accident.
 const dryRunPath = "/chronik/dry-run"
 
 // DryRuns returns a client whose requests are dry runs, or nil if the registry has none. It needs no Close.
@@ -32,7 +32,7 @@ func (c *Client) DryRuns(ctx context.Context) (*Client, error) {
 // writer has the requests with which an import changes its target. Client is one.
 type writer interface {
 	Register(ctx context.Context, s Schema, normalize bool) (int32, error)
-	Delete(ctx context.Context, p Place, permanent bool) error
+	Delete(ctx context.Context, p SubjectVersion, permanent bool) error
 	putSettings(ctx context.Context, s Setting, subject string, all Settings) error
 }
 
@@ -41,14 +41,14 @@ type writer interface {
 type rehearsal struct {
 	dry *Client // nil if the registry has no dry runs
 	// versions are those that the target would have by now.
-	versions map[Place]*version
+	versions map[SubjectVersion]*version
 	// importers has the versions that refer to a version.
-	importers map[Place][]Place
+	importers map[SubjectVersion][]SubjectVersion
 }
 
 func newRehearsal(dry *Client, target *Contents) *rehearsal {
-	r := &rehearsal{dry: dry, versions: maps.Clone(target.versions), importers: map[Place][]Place{}}
-	for _, p := range target.places() {
+	r := &rehearsal{dry: dry, versions: maps.Clone(target.versions), importers: map[SubjectVersion][]SubjectVersion{}}
+	for _, p := range target.subjectVersions() {
 		r.add(target.versions[p])
 	}
 	return r
@@ -80,7 +80,7 @@ func (r *rehearsal) Register(ctx context.Context, s Schema, normalize bool) (int
 	return s.ID, nil
 }
 
-func (r *rehearsal) Delete(ctx context.Context, p Place, permanent bool) error {
+func (r *rehearsal) Delete(ctx context.Context, p SubjectVersion, permanent bool) error {
 	if r.dry != nil {
 		err := r.dry.Delete(ctx, p, false)
 		if err != nil && !HasCode(err, CodeNoSubject, CodeNoVersion, CodeSubjectDeleted, codeReferenced) {

@@ -34,7 +34,7 @@ func (c Choice) String() string {
 	case c.ID != 0:
 		return fmt.Sprintf("schema %d", c.ID)
 	case c.Version > 0:
-		return Place{c.Subject, c.Version}.String()
+		return SubjectVersion{c.Subject, c.Version}.String()
 	}
 	return "subject " + Printable(c.Subject)
 }
@@ -74,7 +74,7 @@ func (e *Encoder) find(ctx context.Context, c Choice) (*chosen, error) {
 	if c.ID != 0 {
 		found.Schema, err = e.finder.ByID(ctx, c.ID, c.Subject)
 	} else {
-		found.Schema, err = e.finder.ByVersion(ctx, Place{c.Subject, cmp.Or(c.Version, Latest)})
+		found.Schema, err = e.finder.ByVersion(ctx, SubjectVersion{c.Subject, cmp.Or(c.Version, Latest)})
 	}
 	if err == nil {
 		found.parsed, err = l.load(ctx, found.Schema)
@@ -306,7 +306,7 @@ func (e *Encoder) original(ctx context.Context, subject string, value []byte) (o
 		return original{}, fmt.Errorf("the original: %w", err)
 	}
 	old := original{chosen: s, payload: payload}
-	if old.json, err = s.parsed.Decode(payload); err == nil { // An edit may replace a damaged value.
+	if old.json, err = s.parsed.Decode(payload); err == nil { // An edit may replace a corrupt value.
 		old.message, _ = s.message("", payload)
 	}
 	return old, nil

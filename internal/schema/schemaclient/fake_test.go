@@ -32,7 +32,7 @@ func clientOf(t *testing.T, urls ...string) *Client {
 // fake is a registry with the rules that matter for an import.
 type fake struct {
 	mu        sync.Mutex
-	versions  map[Place]*version
+	versions  map[SubjectVersion]*version
 	settings  map[string]Settings
 	highest   map[string]int32 // by context
 	importing map[string]bool  // the contexts with the mode IMPORT
@@ -51,7 +51,7 @@ type fake struct {
 func newFake(t *testing.T, versions ...version) (*fake, *Client) {
 	t.Helper()
 	f := &fake{
-		versions: map[Place]*version{}, highest: map[string]int32{}, importing: map[string]bool{},
+		versions: map[SubjectVersion]*version{}, highest: map[string]int32{}, importing: map[string]bool{},
 		settings: map[string]Settings{"": {"compatibilityLevel": "BACKWARD"}},
 	}
 	for _, v := range versions {
@@ -114,9 +114,9 @@ func (f *fake) add(v version) {
 	f.highest[ContextOf(v.Subject)] = max(f.highest[ContextOf(v.Subject)], v.ID)
 }
 
-func placeOf(r *http.Request) Place {
+func versionOf(r *http.Request) SubjectVersion {
 	n, _ := strconv.Atoi(r.PathValue("v"))
-	return Place{r.PathValue("s"), int32(n)}
+	return SubjectVersion{r.PathValue("s"), int32(n)}
 }
 
 func (v *version) visible(r *http.Request) bool {
@@ -157,7 +157,7 @@ func (f *fake) numbers(r *http.Request) any {
 }
 
 func (f *fake) version(r *http.Request) any {
-	if v := f.versions[placeOf(r)]; v.visible(r) {
+	if v := f.versions[versionOf(r)]; v.visible(r) {
 		return v.Schema
 	}
 	return refusal(CodeNoVersion)
@@ -184,7 +184,7 @@ func (f *fake) register(r *http.Request) any {
 }
 
 func (f *fake) remove(r *http.Request) any {
-	p := placeOf(r)
+	p := versionOf(r)
 	p.Version = max(p.Version, 1) // only the placeholder is deleted as a subject
 	for _, v := range f.versions {
 		if !v.deleted && slices.Contains(slices.Collect(maps.Values(targets(v.Schema))), p) {

@@ -78,7 +78,7 @@ func PlanImport(ctx context.Context, source *Contents, to *Client) (im *Import, 
 // its move.
 func (im *Import) findDropped(ctx context.Context) error {
 	owners := []string{""}
-	for _, p := range im.source.places() {
+	for _, p := range im.source.subjectVersions() {
 		owners = append(owners, p.Subject, ContextOf(p.Subject))
 	}
 	slices.Sort(owners)
@@ -128,10 +128,10 @@ func (im *Import) findConflicts(ctx context.Context) {
 		id      int32
 	}
 	taken := map[contextID]*Schema{}
-	for _, p := range im.target.places() {
+	for _, p := range im.target.subjectVersions() {
 		taken[contextID{ContextOf(p.Subject), im.target.versions[p].ID}] = im.target.versions[p].Schema
 	}
-	for _, p := range im.source.places() {
+	for _, p := range im.source.subjectVersions() {
 		s, text := im.source.versions[p].Schema, ""
 		switch other := taken[contextID{ContextOf(p.Subject), s.ID}]; {
 		case im.target.versions[p] != nil:
@@ -152,8 +152,8 @@ func (im *Import) findConflicts(ctx context.Context) {
 // their order. It uses no recursion, because the source decides how long a chain of references is.
 func (all *Contents) referencesFirst() []*version {
 	var order []*version
-	entered, done := map[Place]bool{}, map[Place]bool{}
-	stack := all.places()
+	entered, done := map[SubjectVersion]bool{}, map[SubjectVersion]bool{}
+	stack := all.subjectVersions()
 	slices.Reverse(stack)
 	for len(stack) > 0 {
 		p := stack[len(stack)-1]
@@ -249,7 +249,7 @@ func (im *Import) planHighestIDs(ctx context.Context) error {
 	for _, prefix := range slices.Sorted(maps.Keys(sources)) {
 		placeholder := Schema{Subject: prefix + placeholderSubject, Version: 1}
 		remove := func(ctx context.Context) error {
-			return im.writer.Delete(ctx, Place{placeholder.Subject, 0}, true)
+			return im.writer.Delete(ctx, SubjectVersion{placeholder.Subject, 0}, true)
 		}
 		if im.target.versions[placeholder.Place()] != nil { // an earlier import has stopped between the two requests
 			im.add(nil, "delete "+placeholder.Subject, remove)
@@ -280,7 +280,7 @@ func (im *Import) planHighestIDs(ctx context.Context) error {
 // highestByContext returns the schema with the highest id of each context.
 func (all *Contents) highestByContext() map[string]*Schema {
 	highest := map[string]*Schema{}
-	for _, p := range all.places() {
+	for _, p := range all.subjectVersions() {
 		if s := highest[ContextOf(p.Subject)]; s == nil || all.versions[p].ID > s.ID {
 			highest[ContextOf(p.Subject)] = all.versions[p].Schema
 		}

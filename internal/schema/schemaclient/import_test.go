@@ -16,7 +16,7 @@ func stored(subject string, number, id int32, imports ...string) version {
 	s := &Schema{Subject: subject, Version: number, ID: id}
 	s.Text = fmt.Sprintf(`{"type":"fixed","name":"F%d","size":1}`, id)
 	for _, name := range imports {
-		s.References = append(s.References, Reference{name, Place{name, 1}})
+		s.References = append(s.References, Reference{name, SubjectVersion{name, 1}})
 	}
 	return version{Schema: s}
 }
@@ -76,7 +76,7 @@ func TestImport(t *testing.T) {
 		t.Errorf("the second run: %v, %+v, %d writes", err, im, target.writes-before)
 	}
 	source.add(stored("orders-value", 6, 32))
-	source.versions[Place{"orders-value", 5}].deleted = true
+	source.versions[SubjectVersion{"orders-value", 5}].deleted = true
 	testkit.NoErr(t, plan(t, from, to).Run(t.Context()))
 	wantCopy(t, source, target)
 	if source.writes > 0 {
@@ -196,7 +196,7 @@ func TestImportNamesDroppedModes(t *testing.T) {
 }
 
 func TestReferencesFirst(t *testing.T) {
-	all := &Contents{versions: map[Place]*version{}}
+	all := &Contents{versions: map[SubjectVersion]*version{}}
 	for _, v := range []version{
 		stored("a", 1, 1, "b", "c"), stored("b", 1, 2, "d"), stored("c", 1, 3, "b", "missing"), stored("d", 1, 4),
 		stored("x", 1, 5, "y"), stored("y", 1, 6, "x"),

@@ -55,7 +55,7 @@ func ParseMapping(text string) (*Mapping, error) {
 	return m, nil
 }
 
-func newRule(pattern, replacement, letters string) (r rule, err error) {
+func newRule(pattern, replacement, caseFlag string) (r rule, err error) {
 	if strings.Contains(pattern, "&&") {
 		return r, fmt.Errorf("pattern %q: && is not supported", pattern) // Go would read it as two letters
 	}
@@ -63,7 +63,7 @@ func newRule(pattern, replacement, letters string) (r rule, err error) {
 		return r, fmt.Errorf("pattern %q: %w", pattern, err)
 	}
 	r.whole = regexp.MustCompile(`\A(?:` + pattern + `)\z`)
-	r.change = map[string]func(string) string{"L": strings.ToLower, "U": strings.ToUpper}[letters]
+	r.change = map[string]func(string) string{"L": strings.ToLower, "U": strings.ToUpper}[caseFlag]
 	r.replacement, err = parseReplacement(replacement, r.pattern.NumSubexp())
 	return r, err
 }

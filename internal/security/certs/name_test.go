@@ -71,9 +71,9 @@ func TestName(t *testing.T) {
 			t.Errorf("%q, %v; want %q", got, err, want)
 		}
 	}
-	for _, damaged := range []string{"", "\x30\x05\x31", "\x30\x02\x31\x05"} {
-		if got, err := Name(&x509.Certificate{RawSubject: []byte(damaged)}); err == nil {
-			t.Errorf("%x: %q, want an error", damaged, got)
+	for _, corrupt := range []string{"", "\x30\x05\x31", "\x30\x02\x31\x05"} {
+		if got, err := Name(&x509.Certificate{RawSubject: []byte(corrupt)}); err == nil {
+			t.Errorf("%x: %q, want an error", corrupt, got)
 		}
 	}
 }

@@ -139,13 +139,13 @@ func TestUnusableFiles(t *testing.T) {
 		return file
 	}
 	locked := write("locked", pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("x")}))
-	damaged := write("damaged", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("secret")}))
+	corrupt := write("corrupt", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("secret")}))
 	for _, tc := range []struct{ cert, key string }{
 		{cert, filepath.Join(dir, "none")},
 		{key, key},
 		{cert, cert},
 		{cert, locked},
-		{cert, damaged},
+		{cert, corrupt},
 		{write("empty", nil), key},
 		{write("text", []byte("hello")), key},
 		{write("jks", []byte("\xfe\xed\xfe\xed\x00\x00")), key},

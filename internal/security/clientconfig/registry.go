@@ -40,7 +40,7 @@ func (f *File) RegistryURL() (string, error) {
 }
 
 // Registry returns the settings for the registry at u. brokers are the addresses of the cluster that the file is for.
-// Read does not check these settings, because a mistake in them must not stop a command that needs no registry.
+// Read does not check these settings, because an error in them must not stop a command that needs no registry.
 //
 // The file's settings for a registry count for the servers in its schema.registry.url, and without that setting for
 // every server. The login for Kafka is sent only if the file asks for it, or over TLS to the host of a broker.

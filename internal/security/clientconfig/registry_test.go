@@ -59,8 +59,8 @@ func TestRegistryLogin(t *testing.T) {
 	}
 }
 
-// TestRegistryMistakes checks that Read accepts a file with wrong settings for a registry, and Registry does not.
-func TestRegistryMistakes(t *testing.T) {
+// TestInvalidRegistrySettings checks that Read accepts a file with wrong settings for a registry, and Registry does not.
+func TestInvalidRegistrySettings(t *testing.T) {
 	for _, text := range []string{
 		"basic.auth.user.info=secret",
 		"basic.auth.credentials.source=USER_INFO",

@@ -1,7 +1,7 @@
 package clientconfig
 
 // This file finds what the author of a file has meant, and the reader has not understood. Unknown names alone are no
-// mistake, because the file may also serve an application.
+// error, because the file may also serve an application.
 
 import (
 	"fmt"
@@ -68,7 +68,7 @@ func (all properties) lookalike(s subject) (_ property, meant string) {
 			continue
 		}
 		resembles := func(name string) bool {
-			return strings.HasSuffix(letters(key), letters(name)) || config.Resembles(key, name)
+			return strings.HasSuffix(withoutSeparators(key), withoutSeparators(name)) || config.Resembles(key, name)
 		}
 		if i := slices.IndexFunc(s.names, resembles); i >= 0 || slices.ContainsFunc(s.foreign, resembles) {
 			return all[key], s.names[max(i, 0)]
@@ -77,8 +77,8 @@ func (all properties) lookalike(s subject) (_ property, meant string) {
 	return property{}, ""
 }
 
-// letters returns what a name has in common with its spellings in Spring, JSON and environment variables.
-func letters(name string) string {
+// withoutSeparators returns what a name has in common with its spellings in Spring, JSON and environment variables.
+func withoutSeparators(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r < 'a' || r > 'z' {
 			return -1

@@ -24,8 +24,8 @@ func writeError(w http.ResponseWriter, err error) {
 	case errors.Is(err, api.ErrNoObjectStore):
 		code = adminapi.NoObjectStore
 		w.Header().Set(adminapi.OlderErrorHeader, string(code))
-	case code == adminapi.Internal && segment.IsDamage(err):
-		code = adminapi.DamagedReplica
+	case code == adminapi.Internal && segment.IsCorruption(err):
+		code = adminapi.CorruptReplica
 	}
 	text := err.Error()
 	if advice := hint.Of(err); advice != "" {

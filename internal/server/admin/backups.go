@@ -19,14 +19,14 @@ type Backups interface {
 	ObjectStore() *api.ObjectStore
 	// Backups lists the cluster's backups in the object store.
 	Backups(ctx context.Context) api.BackupList
-	// RestorePoints lists the restore points that can be restored from the object store.
-	RestorePoints(ctx context.Context) (api.RestorePoints, error)
+	// RecoveryPoints lists the recovery points that can be restored from the object store.
+	RecoveryPoints(ctx context.Context) (api.RecoveryPoints, error)
 	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
 	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
 	// NoteDrill keeps the result of a drill on this node. The drill has failed if there is a problem.
 	NoteDrill(restore time.Duration, problem string) (api.Drills, error)
-	// NoteDamage keeps the report of a fault in the backups of these groups on this node. No groups stand for all.
-	NoteDamage(groups []ident.RaftGroupID, problem string) (api.DamageReport, error)
+	// NoteCorruption keeps the report of a fault in the backups of these groups on this node. No groups stand for all.
+	NoteCorruption(groups []ident.RaftGroupID, problem string) (api.CorruptionReport, error)
 	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or of all Raft groups (""), here, and
 	// waits until they are durable. With upload it also uploads those of the Raft groups that this node leads to the
 	// object store. The row of a checkpoint has its error.
@@ -41,10 +41,10 @@ func BackupRoutes(backups Backups) []Route {
 	return []Route{
 		handle(with, listCheckpoints),
 		handle(with, takeCheckpoints),
-		handle(with, listRestorePoints),
+		handle(with, listRecoveryPoints),
 		handle(with, forgetTopic),
 		handle(with, reportDrill),
-		handle(with, reportDamage),
+		handle(with, reportCorruption),
 	}
 }
 
@@ -84,8 +84,8 @@ func takeCheckpoints(ctx context.Context, b Backups, r adminapi.TakeCheckpoints)
 	return adminapi.NewCheckpoints{}, invalidf("nodes=%q: want all, or nothing for the answering node", r.Nodes)
 }
 
-func listRestorePoints(ctx context.Context, b Backups, _ adminapi.ListRestorePoints) (api.RestorePoints, error) {
-	return b.RestorePoints(ctx)
+func listRecoveryPoints(ctx context.Context, b Backups, _ adminapi.ListRestorePoints) (api.RecoveryPoints, error) {
+	return b.RecoveryPoints(ctx)
 }
 
 func forgetTopic(ctx context.Context, b Backups, r adminapi.ForgetTopic) (api.Forgotten, error) {
@@ -99,19 +99,19 @@ func reportDrill(_ context.Context, b Backups, r adminapi.ReportDrill) (api.Dril
 	return b.NoteDrill(time.Duration(*r.RestoreMs)*time.Millisecond, r.Problem)
 }
 
-func reportDamage(_ context.Context, b Backups, r adminapi.ReportDamage) (api.DamageReport, error) {
+func reportCorruption(_ context.Context, b Backups, r adminapi.ReportDamage) (api.CorruptionReport, error) {
 	var groups []ident.RaftGroupID
 	for _, text := range r.GroupIDs {
 		id, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
-			return api.DamageReport{}, invalidf("group_id=%.40q: want the id of a Raft group", text)
+			return api.CorruptionReport{}, invalidf("group_id=%.40q: want the id of a Raft group", text)
 		}
 		groups = append(groups, ident.RaftGroupID(id))
 	}
 	if r.Problem == "" {
-		return api.DamageReport{}, invalidf("problem is missing: want the fault that was found")
+		return api.CorruptionReport{}, invalidf("problem is missing: want the fault that was found")
 	}
-	return b.NoteDamage(groups, r.Problem)
+	return b.NoteCorruption(groups, r.Problem)
 }
 
 func cloneTopic(ctx context.Context, clone CloneFunc, r adminapi.CloneTopic) (api.Cloned, error) {
@@ -122,13 +122,13 @@ func restoreTopic(ctx context.Context, clone CloneFunc, r adminapi.RestoreTopic)
 	req, ok := restoreAt(r.TopicRestore, r.At)
 	if !ok {
 		return api.Cloned{}, invalidf("at=%.40q: want a time such as 2026-12-24T18:00:00Z, or %s", r.At,
-			api.LastRestorePoint)
+			api.LastRecoveryPoint)
 	}
 	return clone(ctx, userOf(ctx), req)
 }
 
 func restoreTopicExactly(ctx context.Context, clone CloneFunc, r adminapi.RestoreTopicExactly) (api.Cloned, error) {
-	req, ok := restoreAt(r.TopicRestore, cmp.Or(r.At, api.LastRestorePoint))
+	req, ok := restoreAt(r.TopicRestore, cmp.Or(r.At, api.LastRecoveryPoint))
 	if !ok {
 		return api.Cloned{}, invalidf("at=%.40q: want a time such as 2026-12-24T18:00:00Z", r.At)
 	}
@@ -136,10 +136,10 @@ func restoreTopicExactly(ctx context.Context, clone CloneFunc, r adminapi.Restor
 	return clone(ctx, userOf(ctx), req)
 }
 
-// restoreAt returns the request for a restore, and whether at names a restore point.
+// restoreAt returns the request for a restore, and whether at names a recovery point.
 func restoreAt(r adminapi.TopicRestore, at string) (api.CloneRequest, bool) {
 	req := api.CloneRequest{Source: r.Topic, Cluster: r.Cluster, As: r.As, DryRun: r.DryRun, Wait: r.Wait}
-	req.Last = at == api.LastRestorePoint
+	req.Last = at == api.LastRecoveryPoint
 	req.At, _ = time.Parse(time.RFC3339, at) // it is zero after an error
 	return req, req.Last || !req.At.IsZero()
 }

@@ -46,7 +46,7 @@ func setQuota(ctx context.Context, c kafka, r adminapi.SetQuota) (none adminapi.
 	for _, l := range []struct{ name, parameter, text string }{
 		{quota.ProducerBytes, "produce", r.Produce},
 		{quota.ConsumerBytes, "consume", r.Consume},
-		{quota.Requests, "processor", r.Processor},
+		{quota.Requests, "processor", r.CPU},
 		{quota.Mutations, "partitions", r.Partitions},
 		{quota.Connections, "connections", r.Connections},
 	} {

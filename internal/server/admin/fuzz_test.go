@@ -124,8 +124,8 @@ func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bo
 	return nil, nil
 }
 
-func (f *fake) RestorePoints(context.Context) (api.RestorePoints, error) {
-	return api.RestorePoints{}, nil
+func (f *fake) RecoveryPoints(context.Context) (api.RecoveryPoints, error) {
+	return api.RecoveryPoints{}, nil
 }
 
 func (f *fake) Forget(_ context.Context, topic string, _ bool) (api.Forgotten, error) {
@@ -139,8 +139,8 @@ func (f *fake) Complain(_ context.Context, node int32, c api.Complaint) (api.Com
 	return api.ComplaintReceipt{}, nil
 }
 
-func (*fake) NoteDamage([]ident.RaftGroupID, string) (api.DamageReport, error) {
-	return api.DamageReport{}, nil
+func (*fake) NoteCorruption([]ident.RaftGroupID, string) (api.CorruptionReport, error) {
+	return api.CorruptionReport{}, nil
 }
 
 func (f *fake) NoteDrill(restore time.Duration, problem string) (api.Drills, error) {

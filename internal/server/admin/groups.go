@@ -107,11 +107,11 @@ func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (
 	if err != nil {
 		return nil, err
 	}
-	by := operate.LetterSearch{Filter: filter, Pace: c.server.pace}
+	by := operate.DeadLetterSearch{Filter: filter, Pace: c.server.pace}
 	if r.Decode || filter != nil {
 		by.Schemas = c.registryOf(&acl.Client{Local: true}) // as in searchRecords
 	}
-	q := operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled, Limit: *r.Limit}
+	q := operate.DeadLetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled, Limit: *r.Limit}
 	return c.DeadLetters(ctx, q, by)
 }
 
@@ -120,8 +120,8 @@ func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters)
 		return nil, invalidf("either id or all is needed")
 	}
 	return c.Retry(ctx, &operate.Retry{
-		LetterQuery: operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled},
-		IDs:         r.IDs, Dismiss: r.Dismiss, DryRun: r.DryRun, Uncommitted: r.Uncommitted, Overwrite: r.Overwrite,
+		DeadLetterQuery: operate.DeadLetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled},
+		IDs:             r.IDs, Dismiss: r.Dismiss, DryRun: r.DryRun, Uncommitted: r.Uncommitted, Overwrite: r.Overwrite,
 	})
 }
 

@@ -46,8 +46,8 @@ func refuseUnknown(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerF
 		known = "The parameters are " + strings.Join(all, ", ") + "."
 	}
 	return func(w http.ResponseWriter, req *http.Request) {
-		if mistake := a.mistake(w, req); mistake != "" {
-			writeError(w, invalidf("Nothing was changed. %s %s", mistake, known))
+		if inputError := a.inputError(w, req); inputError != "" {
+			writeError(w, invalidf("Nothing was changed. %s %s", inputError, known))
 			return
 		}
 		serve(w, req)
@@ -102,8 +102,8 @@ func refuseUnclear(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerF
 
 const unreadableParam = "A parameter cannot be read: write % as %25, and ; as %3B."
 
-// mistake returns a sentence about a part of the request that would have no effect, or "".
-func (a *accepted) mistake(w http.ResponseWriter, r *http.Request) string {
+// inputError returns a sentence about a part of the request that would have no effect, or "".
+func (a *accepted) inputError(w http.ResponseWriter, r *http.Request) string {
 	hasDryRun := slices.Contains(a.single, adminapi.DryRunParam)
 	for part := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		name, value, hasValue := strings.Cut(part, "=")

@@ -39,7 +39,7 @@ func TestAllChangesRefuseUnknownParameters(t *testing.T) {
 	}
 }
 
-func TestMistakesInParameters(t *testing.T) {
+func TestInvalidParameters(t *testing.T) {
 	var usual struct {
 		adminapi.Op[bool] `route:"POST /a" needs:"acls"`
 
@@ -51,7 +51,7 @@ func TestMistakesInParameters(t *testing.T) {
 	for _, tc := range []struct {
 		request     adminapi.AnyRequest
 		query, body string
-		mistake     string // names the section of the golden file
+		problem     string // names the section of the golden file
 	}{
 		{usual, "partitions=&id=1&id=2&dry_run=true&dry_run=true&", "{ }\n", ""},
 		{usual, "partition=1", "", "singular"},
@@ -71,11 +71,11 @@ func TestMistakesInParameters(t *testing.T) {
 		served, w := false, httptest.NewRecorder()
 		serve := func(http.ResponseWriter, *http.Request) { served = true }
 		refuseUnknown(adminapi.OperationOf(tc.request), serve)(w, post("/?"+tc.query, tc.body))
-		if served != (tc.mistake == "") {
+		if served != (tc.problem == "") {
 			t.Errorf("%q: served is %v, with %q", tc.query, served, w.Body)
 		}
 		if !served {
-			testkit.Golden(t, tc.mistake, w.Body.String())
+			testkit.Golden(t, tc.problem, w.Body.String())
 		}
 	}
 }

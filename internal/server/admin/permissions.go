@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/client/adminapi"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 )
@@ -44,9 +44,9 @@ func kafkaSteps(r adminapi.GetPermissions) map[string][]kafkaStep {
 	clone := []kafkaStep{topic(kmsg.Fetch), {kmsg.CreateTopics, acl.Topic, ""}}
 	retry := []kafkaStep{group(kmsg.OffsetCommit)}
 	if r.Group != "" {
-		retry[0].name += letternotes.Suffix
+		retry[0].name += redrivenotes.Suffix
 	}
-	if r.Topic != "" { // otherwise the letters are only dismissed
+	if r.Topic != "" { // otherwise the dead-letter records are only dismissed
 		retry = append(retry, topic(kmsg.Fetch), topic(kmsg.Produce))
 	}
 	return map[string][]kafkaStep{

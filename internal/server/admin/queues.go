@@ -25,11 +25,11 @@ func listDelayedRecords(ctx context.Context, c kafka, r adminapi.ListDelayedReco
 	return c.DelayedRecords(ctx, r, c.gateway.Delayed, schemas)
 }
 
-// countDeadLetters asks only about the groups whose letters the user may list. The console repeats this request, and
-// would otherwise fill the log of refusals.
+// countDeadLetters asks only about the groups whose dead-letter records the user may list. The console repeats this
+// request, and would otherwise fill the log of refusals.
 func countDeadLetters(ctx context.Context, c kafka, _ adminapi.CountDeadLetters) (adminapi.DeadLetterCounts, error) {
 	user := userOf(ctx)
-	counts, err := c.CountDeadLetters(ctx, operate.LetterAccess{
+	counts, err := c.CountDeadLetters(ctx, operate.DeadLetterAccess{
 		Group: func(name string) bool {
 			return c.permissions.Sees(user, acl.DescribeConfigs, acl.Group, name) &&
 				c.permissions.Sees(user, acl.Describe, acl.Group, name+kafkaext.NotesSuffix)

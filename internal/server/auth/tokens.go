@@ -16,7 +16,7 @@ import (
 	"chronik/internal/security/sasl"
 )
 
-// tokens admits the users of access tokens and of single sign-on, and remembers what their groups reveal about mistakes.
+// tokens admits the users of access tokens and of single sign-on, and remembers what their groups reveal about errors.
 type tokens struct {
 	cfg    config.OAuth
 	access *sasl.Tokens

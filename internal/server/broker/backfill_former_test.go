@@ -260,13 +260,13 @@ func TestRepairFromTheLogOfARestoredDisk(t *testing.T) {
 		s.Stop(2)
 		s.parts(1).host.Replica(s.g).Suspect()
 		s.parts(3).host.Replica(s.g).Suspect()
-		s.wantNoDeletion(health.DamagedRecords)
+		s.wantNoDeletion(health.CorruptRecords)
 
 		fails := s.failChanges(2, older, isReplay)
 		fails.Store(true)
 		s.Node(2).Disk = older
 		s.Start(2)
-		p := s.wantNoDeletion(health.DamagedRecords)
+		p := s.wantNoDeletion(health.CorruptRecords)
 		if !errors.Is(replicastate.ParseReason(p.Text), replicastate.ErrPossibleCopy) {
 			s.t.Errorf("health does not point to the copy: %s", p.Text)
 		}

@@ -348,7 +348,7 @@ func (s *backfillSite) awaitEqual(nodes ...int) {
 func (s *backfillSite) wantNoCorruption() {
 	s.t.Helper()
 	for id, b := range s.brokers() {
-		for kind, n := range damageOf(s.t, b) {
+		for kind, n := range corruptionOf(s.t, b) {
 			if n > 0 {
 				s.t.Errorf("node %d has found corruption of the kind %s", id, kind)
 			}

@@ -181,9 +181,9 @@ func TestRestartKeepsEverything(t *testing.T) {
 	})
 }
 
-// TestTopicMadeAnewBeginsWithoutOffsets deletes a topic and creates it again. The offsets that groups had committed
+// TestRecreatedTopicBeginsWithoutOffsets deletes a topic and creates it again. The offsets that groups had committed
 // for it are gone, also if no pass ran in between.
-func TestTopicMadeAnewBeginsWithoutOffsets(t *testing.T) {
+func TestRecreatedTopicBeginsWithoutOffsets(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, nil)
 	standalone(t, cfg, vfs.NewCrashableMem())

@@ -41,13 +41,13 @@ func withSmallCoordinators(t *testing.T, test func(*testing.T, *trio, *kgo.Clien
 // floodUntilRefused creates job-0, job-1 and so on, until all shards refuse them.
 func floodUntilRefused(t *testing.T, create func(name string) error) {
 	t.Helper()
-	for i, inARow := 0, 0; inARow < 40; i++ {
+	for i, consecutive := 0, 0; consecutive < 40; i++ {
 		if i == 2000 {
 			t.Fatal("the flood is not refused")
 		}
-		inARow++
+		consecutive++
 		if !errors.Is(create(fmt.Sprint("job-", i)), kerr.PolicyViolation) {
-			inARow = 0
+			consecutive = 0
 		}
 	}
 }

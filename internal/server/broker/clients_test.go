@@ -46,9 +46,9 @@ func produceAs(t *testing.T, cl *kgo.Client, topic string, id int64, seq int32) 
 	return got.BaseOffset, kerr.ErrorForCode(got.ErrorCode)
 }
 
-// TestTopicMadeAnewKeepsItsProducers: a producer continues when its topic is deleted and created again. The client
+// TestRecreatedTopicKeepsItsProducers: a producer continues when its topic is deleted and created again. The client
 // does not notice that, and librdkafka's producer fails permanently if the next record is refused.
-func TestTopicMadeAnewKeepsItsProducers(t *testing.T) {
+func TestRecreatedTopicKeepsItsProducers(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, nil)
 	standalone(t, cfg, vfs.NewCrashableMem())

@@ -27,7 +27,7 @@ func addDemotion(
 ) *demotionService {
 	status := newLate[*observe.View](n, "the progress of a rejoin")
 	judge := demotion.New(demotion.Options{
-		Self: cl.self, Demote: n.cfg.Cluster.DemoteSickNodes, FS: limits.fs, DataDir: n.cfg.Node.DataDir,
+		Self: cl.self, Demote: n.cfg.Cluster.DemoteDegradedNodes, FS: limits.fs, DataDir: n.cfg.Node.DataDir,
 		LogDir: n.cfg.Raftlog.Dir, LogWriting: store.raftlog.Writing, Unreachable: probes.box.Unreachable,
 		Work:      func() demotion.Work { return workDone(n.process, nw.transport) },
 		Rejoining: func() bool { return status.get().Rejoining() },
@@ -49,8 +49,8 @@ func addDemotion(
 		if n.stopRequested { // a node that keeps ending with an error is flapping
 			judge.AnnounceStop()
 		}
-		if sick := judge.Sickness(n.id); sick != nil && sick.Cause == api.DiskStalled && sick.RecoverySeconds == 0 {
-			n.log.Warn("this node cannot stop before its disk answers", "evidence", sick.Text,
+		if d := judge.Degradation(n.id); d != nil && d.Cause == api.DiskStalled && d.RecoverySeconds == 0 {
+			n.log.Warn("this node cannot stop before its disk answers", "evidence", d.Text,
 				"hint", "it is safe to kill the process, or to switch the machine off")
 		}
 	})
@@ -60,7 +60,7 @@ func addDemotion(
 // workDone returns what the node has done since its start.
 func workDone(p *process, tr *transport.Transport) (w demotion.Work) {
 	if !p.simulated() {
-		w.Processor, w.DiskBytes = processUsage()
+		w.CPU, w.DiskBytes = processUsage()
 	}
 
 	w.NetworkBytes = p.traffic.Bytes()

@@ -77,7 +77,7 @@ func TestRecordsAreSentFromTheirFile(t *testing.T) {
 			now := time.Now() // the kernel's own clock for files may be some milliseconds behind
 			testkit.NoErr(t, errors.Join(err, f.Close(), os.Chtimes(segment, now, now)))
 			got = c.fetchAll(how.version, how.isolation).Topics[0].Partitions[0]
-			// The answer ends before the damaged batch, and is an error if that is the first.
+			// The answer ends before the corrupt batch, and is an error if that is the first.
 			if n := int64(len(got.RecordBatches)); n > how.at || (n == 0) != (got.ErrorCode != 0) {
 				t.Errorf("error %d, and %d bytes", got.ErrorCode, len(got.RecordBatches))
 			}
@@ -85,8 +85,8 @@ func TestRecordsAreSentFromTheirFile(t *testing.T) {
 	}
 }
 
-// Damage that shows while a slow client takes a response is reported, although nobody asks again.
-func TestLongDamageDuringAResponse(t *testing.T) {
+// Corruption that shows while a slow client takes a response is reported, although nobody asks again.
+func TestLongCorruptionDuringAResponse(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	c, segment := withFiles(t)

@@ -17,7 +17,7 @@ import (
 type metrics struct {
 	kafka       *kafka.Metrics
 	quarantines prometheus.Counter
-	damage      *cleaner.Damage
+	corruption  *cleaner.Corruption
 	txns        *txn.Stats
 	loginCounts *prometheus.CounterVec
 }
@@ -25,7 +25,7 @@ type metrics struct {
 // newMetrics registers the metrics that outlive a node, and a collector for the others.
 func newMetrics(reg *prometheus.Registry, b *Broker) metrics {
 	m := metrics{
-		txns: &txn.Stats{}, damage: cleaner.NewDamage(reg, b.opt.Config.Node.DataDir, b.opt.Wall),
+		txns: &txn.Stats{}, corruption: cleaner.NewCorruption(reg, b.opt.Config.Node.DataDir, b.opt.Wall),
 		loginCounts: auth.NewLoginCounts(reg), quarantines: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "chronik_raftgroup_quarantines_total", Help: "Replicas that were quarantined.",
 		}),

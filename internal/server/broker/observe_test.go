@@ -72,7 +72,7 @@ func TestOverview(t *testing.T) {
 }
 
 // TestHealth: a node gives a verdict about the whole cluster. It asks the others over the connections between the
-// nodes. A node whose raft.listen is not the address in cluster.peers names that mistake, and does not advise to
+// nodes. A node whose raft.listen is not the address in cluster.peers names that error, and does not advise to
 // recover.
 func TestHealth(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {

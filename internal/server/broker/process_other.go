@@ -8,4 +8,4 @@ import "time"
 func openFiles() int { return 0 }
 
 // processUsage returns zeros, because this system does not tell.
-func processUsage() (processor time.Duration, diskBytes int64) { return 0, 0 }
+func processUsage() (cpu time.Duration, diskBytes int64) { return 0, 0 }

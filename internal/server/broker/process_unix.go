@@ -19,7 +19,7 @@ func openFiles() int {
 }
 
 // processUsage returns the processor time of the process, and the bytes that it has read from disks or written.
-func processUsage() (processor time.Duration, diskBytes int64) {
+func processUsage() (cpu time.Duration, diskBytes int64) {
 	const blockBytes = 512
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // fails only for wrong arguments

@@ -57,7 +57,7 @@ func addRaft(
 	opt := raftgroup.Options{
 		Node: n.id, DirectoryID: store.dataDir.ID(), FS: limits.waitingFS, Dir: store.replicasDir(), Log: store.raftlog,
 		Sender: n.process.opt.Net.send(nw.transport), Server: snapshots.server, Receiver: snapshots.receiver,
-		Events: r.events, OnCorruption: n.process.metrics.damage.Add, Logger: n.log, Lateness: &nw.lateness,
+		Events: r.events, OnCorruption: n.process.metrics.corruption.Add, Logger: n.log, Lateness: &nw.lateness,
 		ElectionTimeout: cfg.Raft.ElectionTimeout, HeartbeatInterval: cfg.Raft.HeartbeatInterval,
 		Workers: runtime.GOMAXPROCS(0), MaxInflightBytes: int64(cfg.Raft.MaxInflightBytes),
 		NeverQuiesce: !cfg.Raft.Quiesce, Compression: compression, Checksum: checksum, Verify: verifyStaged,
@@ -101,7 +101,8 @@ func addRaft(
 	return r, nil
 }
 
-// fitness is the verdict on a node. The Host's timers run before there is a judge, for which no node would be sick yet.
+// fitness is the verdict on a node. The Host's timers run before there is a judge, for which no node would be degraded
+// yet.
 func (r *raftGroups) fitness(node ident.NodeID) raftgroup.Fitness {
 	if judge, bound := r.judge.lookup(); bound {
 		return judge.Fitness(node)

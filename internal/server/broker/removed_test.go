@@ -19,15 +19,15 @@ func TestRemovedRecordsOfAStoppedGroup(t *testing.T) {
 		c := &quartet{trio: nodes}
 		c.begin("stopped")
 		marker := kadm.OffsetsList{{Topic: "t", Partition: 1, At: removedTo - 1, LeaderEpoch: -1}}
-		testkit.NoErr(t, c.adm.CommitAllOffsets(t.Context(), "sound", marker.Offsets()))
+		testkit.NoErr(t, c.adm.CommitAllOffsets(t.Context(), "steady", marker.Offsets()))
 		eventually(t, "the removed records", func() error {
 			c.lags()
 			c.lags()
-			var stopped, sound adminapi.GroupDetail
+			var stopped, intact adminapi.GroupDetail
 			c.must(2, "GET", "/v1/groups/describe?group=stopped", &stopped)
-			c.must(2, "GET", "/v1/groups/describe?group=sound", &sound)
-			if sound.Events == nil || len(sound.Events.Removed) > 0 {
-				return fmt.Errorf("the sound group has %+v", sound.Events)
+			c.must(2, "GET", "/v1/groups/describe?group=steady", &intact)
+			if intact.Events == nil || len(intact.Events.Removed) > 0 {
+				return fmt.Errorf("the steady group has %+v", intact.Events)
 			}
 			const want = lagPartitions / 2 * (removedTo - committedAt)
 			if e := stopped.Events; e == nil || len(e.Removed) != 1 || e.Removed[0].Records != want {

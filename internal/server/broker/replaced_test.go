@@ -203,10 +203,10 @@ func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
 	})
 }
 
-// TestDamagedMetadataReplicaIsReplaced flips a byte in node 3's metadata checkpoint. The replica is quarantined, and
+// TestCorruptMetadataReplicaIsReplaced flips a byte in node 3's metadata checkpoint. The replica is quarantined, and
 // a new one replaces it although the node receives no Image before that.
-func TestDamagedMetadataReplicaIsReplaced(t *testing.T) {
-	for what, damage := range map[string]func(t *testing.T, fs vfs.FS, id ident.ReplicaID){
+func TestCorruptMetadataReplicaIsReplaced(t *testing.T) {
+	for what, corruption := range map[string]func(t *testing.T, fs vfs.FS, id ident.ReplicaID){
 		"checkpoint": flipMetadata,
 		"creation": func(t *testing.T, fs vfs.FS, _ ident.ReplicaID) {
 			const name = "/data/raftlog/00000002.log"
@@ -218,12 +218,12 @@ func TestDamagedMetadataReplicaIsReplaced(t *testing.T) {
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			inVirtualTime(t, 3, func(t *testing.T, c *trio) { damagedMetadataReplica(t, c, damage) })
+			inVirtualTime(t, 3, func(t *testing.T, c *trio) { corruptMetadataReplica(t, c, corruption) })
 		})
 	}
 }
 
-func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs vfs.FS, id ident.ReplicaID)) {
+func corruptMetadataReplica(t *testing.T, c *trio, corruption func(t *testing.T, fs vfs.FS, id ident.ReplicaID)) {
 	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
 	c.produce(0, 3)
@@ -232,7 +232,7 @@ func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs 
 	old := before.host.Replica(ident.MetaRaftGroup).ID()
 	topic := before.host.Replica(before.meta.Image().TopicPartition("t", 0).RaftGroup).ID()
 	c.Stop(3)
-	damage(t, c.Disk(3), old)
+	corruption(t, c.Disk(3), old)
 	c.produce(3, 3)
 	c.Start(3)
 	eventually(t, "node 3's metadata replica is another and votes", func() error {
@@ -264,7 +264,7 @@ func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs 
 	}
 }
 
-// TestLostAnswerAboutAMetadataLearner damages a metadata learner whose successor was named in a lost answer. The
+// TestLostAnswerAboutAMetadataLearner corrupts a metadata learner whose successor was named in a lost answer. The
 // metadata does not know the learner any more, and the node still creates the successor.
 func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 	inVirtualTime(t, 2, func(t *testing.T, c *trio) {
@@ -278,7 +278,7 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 		c.Stop(2)
 		flipMetadata(t, c.Disk(2), old)
 		if _, err := c.parts(1).controller.Submit(t.Context(),
-			&metadata.ReplaceReplica{RaftGroup: ident.MetaRaftGroup, Replica: old, Reason: "damaged"}); err != nil {
+			&metadata.ReplaceReplica{RaftGroup: ident.MetaRaftGroup, Replica: old, Reason: "corrupt"}); err != nil {
 			t.Fatal(err)
 		}
 		c.Start(2)
@@ -309,8 +309,8 @@ func flip(t *testing.T, fs vfs.FS, name string) {
 	}
 }
 
-// TestScrubFindsDamage: a flipped bit in a record that no client reads is repaired.
-func TestScrubFindsDamage(t *testing.T) {
+// TestScrubFindsCorruption: a flipped bit in a record that no client reads is repaired.
+func TestScrubFindsCorruption(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		for i := 1; i <= 3; i++ {
 			c.config(i).Node.ScrubInterval = time.Second
@@ -332,20 +332,20 @@ func TestScrubFindsDamage(t *testing.T) {
 		if _, err := s.served.partitions.Get(group).Digest(-1, -1); err != nil {
 			t.Error(err)
 		}
-		if found := damageOf(t, c.broker(2)); found["scrub"] != 1 || len(found) != 6 || found["read"] != 0 {
-			t.Errorf("counted damage: %v", found)
+		if found := corruptionOf(t, c.broker(2)); found["scrub"] != 1 || len(found) != 6 || found["read"] != 0 {
+			t.Errorf("counted corruption: %v", found)
 		}
-		testkit.Golden(t, "damage", c.broker(2).Source().Replicas().Damage, testkit.MaskTimes,
+		testkit.Golden(t, "corruption", c.broker(2).Source().Replicas().Corruption, testkit.MaskTimes,
 			testkit.MaskPattern(`(t-0: ).*`, "${1}<cause>"))
-		if found := damageOf(t, c.broker(1)); len(found) != 6 || found["scrub"] != 0 ||
-			c.broker(1).Source().Replicas().Damage != "" {
-			t.Errorf("another node counted damage: %v", found)
+		if found := corruptionOf(t, c.broker(1)); len(found) != 6 || found["scrub"] != 0 ||
+			c.broker(1).Source().Replicas().Corruption != "" {
+			t.Errorf("another node counted corruption: %v", found)
 		}
 	})
 }
 
-// damageOf returns the metric chronik_broker_damage_total of a node by kind.
-func damageOf(t *testing.T, b *Broker) map[string]float64 {
+// corruptionOf returns the metric chronik_broker_damage_total of a node by kind.
+func corruptionOf(t *testing.T, b *Broker) map[string]float64 {
 	t.Helper()
 	families, err := b.reg.Gather()
 	if err != nil {

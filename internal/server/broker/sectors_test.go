@@ -227,7 +227,7 @@ func TestCorruptCheckpointsOnAllNodes(t *testing.T) {
 		s.Start(1, 2, 3)
 		s.wantHealed(0)
 		for node, names := range files {
-			if n := damageOf(s.t, s.broker(node))["checkpoint"]; n != 2 {
+			if n := corruptionOf(s.t, s.broker(node))["checkpoint"]; n != 2 {
 				s.t.Errorf("node %d has counted %v corrupt checkpoints", node, n)
 			}
 			testkit.NoErr(s.t, testkit.Must(checkpoint.Load(s.Disk(node), path.Dir(names[0]))).Corruption)
@@ -369,7 +369,7 @@ func TestEntryWithoutACopyStopsOnlyItsPartition(t *testing.T) {
 			s.t.Error("the partition takes writes")
 		}
 		all := s.problems()
-		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.DamagedMajority })
+		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.CorruptMajority })
 		if at < 0 || !slices.Equal(all[at].RaftGroups, []string{"t-0"}) {
 			s.t.Fatalf("health has %+v", all)
 		}
@@ -455,7 +455,7 @@ func TestLostEntryThatALaggingPeerHasTrimmed(t *testing.T) {
 			s.loseRecord(2, 3)
 			s.Start(1, 2, 3)
 			time.Sleep(30 * time.Second)
-			isStopped := func(p api.Problem) bool { return p.Kind == health.DamagedMajority }
+			isStopped := func(p api.Problem) bool { return p.Kind == health.CorruptMajority }
 			if all := s.problems(); !slices.ContainsFunc(all, isStopped) {
 				s.t.Errorf("health has %+v", all)
 			}
@@ -517,7 +517,7 @@ func TestLogBeyondRepairIsKeptAndTheNodeRejoins(t *testing.T) {
 		if len(filesBelow(s.Disk(3), identity.LostLogDir(inproc.DataDir, old))) == 0 {
 			s.t.Error("the corrupt log is gone")
 		}
-		if damageOf(s.t, s.broker(3))["log"] != 1 {
+		if corruptionOf(s.t, s.broker(3))["log"] != 1 {
 			s.t.Error("the corruption is not counted")
 		}
 	})
@@ -611,8 +611,8 @@ func TestScrubRewritesWhatAStartNeeds(t *testing.T) {
 		}
 
 		time.Sleep(2 * time.Minute)
-		if found := damageOf(s.t, s.broker(2)); found["log"] != 1 || found["checkpoint"] != 1 || found["files"] != 1 {
-			s.t.Errorf("counted damage: %v", found)
+		if found := corruptionOf(s.t, s.broker(2)); found["log"] != 1 || found["checkpoint"] != 1 || found["files"] != 1 {
+			s.t.Errorf("counted corruption: %v", found)
 		}
 		s.Crash(1, 2, 3)
 		s.Start(1, 2, 3)

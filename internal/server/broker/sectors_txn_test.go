@@ -91,7 +91,7 @@ func TestCorruptMarkerWaitsForItsCopy(t *testing.T) {
 		time.Sleep(20 * time.Second)
 
 		all := s.problems()
-		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.DamagedMajority })
+		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.CorruptMajority })
 		if at < 0 {
 			s.t.Fatalf("health has %+v", all)
 		}

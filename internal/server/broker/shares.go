@@ -29,9 +29,9 @@ func addShares(n *node, cl *cluster, served *replicaSet) *shareService {
 		Remind: func(of share.Source) { s.queues.Remind(of) },
 		Wake:   func(members []share.MemberHash) bool { return s.queues.Wake(members) },
 	})
-	letters := deadletter.New(deadletter.Options{Self: cl.selfWithClusterTime(), Topics: lateTopics{s.topics}})
+	deadLetters := deadletter.New(deadletter.Options{Self: cl.selfWithClusterTime(), Topics: lateTopics{s.topics}})
 	s.queues = share.New(share.Options{
-		Send: s.link.Send, SendWakeup: s.link.SendWakeup, Letters: letters,
+		Send: s.link.Send, SendWakeup: s.link.SendWakeup, DeadLetters: deadLetters,
 		Wall: cl.clock.Now, Reached: cl.clock.Reached,
 		Image: self.Metadata.Image, TopicSettings: self.TopicSettings, Log: n.log,
 	})
@@ -43,9 +43,9 @@ func addShares(n *node, cl *cluster, served *replicaSet) *shareService {
 
 	s.link.AddMethods(n.methods)
 	s.viewer.AddMethods(n.methods)
-	letters.AddMethods(n.methods)
-	n.addMetrics(s.queues.Collect, s.viewer.Collect, letters.Collect)
-	n.health.AddCheck(s.queues.Problems, letters.Problems, s.viewer.Problems)
+	deadLetters.AddMethods(n.methods)
+	n.addMetrics(s.queues.Collect, s.viewer.Collect, deadLetters.Collect)
+	n.health.AddCheck(s.queues.Problems, deadLetters.Problems, s.viewer.Problems)
 
 	n.Go(s.link.Run)
 	n.Go(s.viewer.Run)

@@ -26,7 +26,7 @@ func addStatus(
 		Self: cl.self, Version: n.process.opt.Version, ClusterName: n.cfg.Cluster.Name, Checks: &n.health,
 		Starting: n.starting, DataDir: store.dataDir, Raftlog: store.raftlog, Disk: store.disk, Lags: meta.lags,
 		Host: raft.host, Partitions: &served.partitions, Transport: nw.transport, Server: snapshots.server,
-		Receiver: snapshots.receiver, Controller: cl.controller, Member: cl.member, Sickness: verdicts.judge.Sickness,
+		Receiver: snapshots.receiver, Controller: cl.controller, Member: cl.member, Degradation: verdicts.judge.Degradation,
 		Backup: backups, Cleaner: upkeep.upkeep.Cleaner, Lag: groups.lag, Mirrors: mirrors.mirrors,
 		Tiers: tiers.tiers, Cloning: tiers.clones.Progress, Requests: objects.requests, Remote: tiers.remote,
 		Scheduler: n.process.scheduler.Scheduler, CPUTime: n.process.cpuTime(),

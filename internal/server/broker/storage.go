@@ -48,7 +48,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 	n.OnClose(s.closeDataDir)
 	if err := s.dataDir.Corruption(); err != nil {
 		n.log.Error("restored store.id from its copy", "err", err)
-		n.process.metrics.damage.AddIdentity(err)
+		n.process.metrics.corruption.AddIdentity(err)
 	}
 	n.admin.ClusterID = s.dataDir.ClusterID
 
@@ -57,7 +57,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		raftlog.FileBytes(maxLog, int64(n.cfg.Raftlog.FileBytes)), n.log)
 	s.disk.WriteFailed = func() bool { return limits.noSpace.Swap(false) }
 
-	if s.raftlog, err = s.openLog(meta, limits, maxLog, n.process.metrics.damage.AddLog); err != nil {
+	if s.raftlog, err = s.openLog(meta, limits, maxLog, n.process.metrics.corruption.AddLog); err != nil {
 		return nil, err
 	}
 	n.OnClose(func() error {
@@ -121,11 +121,11 @@ func (s *storage) closeDataDir() error {
 	return errors.Join(err, s.dataDir.Close())
 }
 
-func (s *storage) scrubIdentity(damage *cleaner.Damage) error {
+func (s *storage) scrubIdentity(corruption *cleaner.Corruption) error {
 	found, err := s.dataDir.Scrub()
 	if found != nil {
 		s.log.Error("store.id or its copy is corrupt: the node writes both again", "err", found)
-		damage.AddIdentity(found)
+		corruption.AddIdentity(found)
 	}
 	return err
 }

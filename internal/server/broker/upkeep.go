@@ -30,17 +30,17 @@ func addUpkeep(
 	space.AddMethods(n.methods.Methods)
 	n.GoEarly(space.Run) // the join may need the room
 
-	damage := n.process.metrics.damage
+	corruption := n.process.metrics.corruption
 	upkeep := cleaner.New(cleaner.Options{
 		Self: self, Config: n.cfg, FS: limits.fs, ReplicasDir: store.replicasDir(), Raftlog: store.raftlog,
-		Partitions: &served.partitions, Damage: damage, DiskTight: store.disk.Tight, Host: raft.host,
+		Partitions: &served.partitions, Corruption: corruption, DiskTight: store.disk.Tight, Host: raft.host,
 		SourceStart: mirrors.mirrors.SourceStart, DropOffsets: served.dropOffsets, HeldOffsets: served.heldOffsets,
 		Compaction: n.process.scheduler.compaction, Scrub: n.process.scheduler.scrub,
-		ScrubIdentity: func() error { return store.scrubIdentity(damage) },
+		ScrubIdentity: func() error { return store.scrubIdentity(corruption) },
 	})
 	upkeep.AddMethods(n.methods)
 	n.addMetrics(upkeep.Collect)
-	n.health.AddFacts(func(r *api.Replicas) { r.Damage = damage.Recent() })
+	n.health.AddFacts(func(r *api.Replicas) { r.Corruption = corruption.Recent() })
 	n.Go(upkeep.Run)
 
 	compact := func(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error) {

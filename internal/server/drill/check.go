@@ -31,7 +31,7 @@ type check struct {
 	// running has the partitions of the running cluster at the start, and offsets its groups.
 	running map[ident.RaftGroupID]runningPartition
 	offsets map[string]groupOffsets
-	// points has the last restore point of each Raft group. The groups up to existing are older than the newest one.
+	// points has the last recovery point of each Raft group. The groups up to existing are older than the newest one.
 	points   map[ident.RaftGroupID]*layout.Cover
 	existing ident.RaftGroupID
 	// topics has the rows by the ids of the topics, because a name may have been used again.
@@ -74,11 +74,11 @@ func (c *check) askCluster(ctx context.Context) (err error) {
 	return err
 }
 
-// lastPoints is the number of restore points that step 2 reads. One lacks the groups of a node that was starting.
+// lastPoints is the number of recovery points that step 2 reads. One lacks the groups of a node that was starting.
 const lastPoints = 10
 
-// readRestorePoints does step 2. The restore of a point in time checks that one itself.
-func (c *check) readRestorePoints(ctx context.Context) error {
+// readRecoveryPoints does step 2. The restore of a point in time checks that one itself.
+func (c *check) readRecoveryPoints(ctx context.Context) error {
 	from, err := layout.New(c.overlay).Patient(stores.IsTemporary, nil).Cluster(c.opt.Cluster)
 	if err != nil || !c.opt.At.IsZero() {
 		return err
@@ -86,10 +86,10 @@ func (c *check) readRestorePoints(ctx context.Context) error {
 	if c.report.Stale, err = restore.StaleWarning(ctx, from); err != nil {
 		return err
 	}
-	all, err := from.RestorePoints(ctx)
+	all, err := from.RecoveryPoints(ctx)
 	c.points = map[ident.RaftGroupID]*layout.Cover{}
 	for i := max(0, len(all)-lastPoints); i < len(all); i++ {
-		cover, err := from.ReadRestorePoint(ctx, all[i])
+		cover, err := from.ReadRecoveryPoint(ctx, all[i])
 		if err != nil {
 			return err
 		}
@@ -142,17 +142,17 @@ func (c *check) run(ctx context.Context, restored *restore.Report) error {
 	return c.compareGroups(ctx)
 }
 
-// judgeBackup reports the faults in the backup of a Raft group. It moves the date of an idle group to the last restore
+// judgeBackup reports the faults in the backup of a Raft group. It moves the date of an idle group to the last recovery
 // point with that state.
 func (c *check) judgeBackup(g *restore.RaftGroup) {
-	point, damage := c.points[g.ID()], g.Damage()
+	point, corruption := c.points[g.ID()], g.Corruption()
 	p, compared := c.running[g.ID()]
 	switch {
-	case len(damage) > 0:
-		c.problem("%s: %s", g.RaftGroup, strings.Join(damage, "; "))
+	case len(corruption) > 0:
+		c.problem("%s: %s", g.RaftGroup, strings.Join(corruption, "; "))
 	case g.HeldBack:
 	case point != nil && uint64(point.RaftGroups[g.ID()]) > g.ToIndex:
-		c.problem("%s: the store lacks its backup of %s", g.RaftGroup, layout.RestorePointText(point.At))
+		c.problem("%s: the store lacks its backup of %s", g.RaftGroup, layout.RecoveryPointText(point.At))
 	case g.Outcome == restore.Kept && g.ToIndex < g.DueIndex:
 		c.problem("%s: the store lacks its newest backup", g.RaftGroup)
 	case point != nil && point.At.After(g.At):

@@ -4,7 +4,7 @@
 // # Steps
 //
 //  1. Note the ends of the running cluster's partitions and the offsets of its groups. They say what would be lost.
-//  2. Read the last restore points. They say which backups the store must have, and how recent these are.
+//  2. Read the last recovery points. They say which backups the store must have, and how recent these are.
 //  3. Restore, and start the node. This is the time that the report names.
 //  4. Read the records and the offsets of the groups, and compare them.
 //

@@ -84,7 +84,7 @@ func (d *Drill) Run(ctx context.Context) (*Report, error) {
 	if err := c.askCluster(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCluster, err)
 	}
-	if err := c.readRestorePoints(ctx); err != nil {
+	if err := c.readRecoveryPoints(ctx); err != nil {
 		return nil, err
 	}
 	began := time.Now()

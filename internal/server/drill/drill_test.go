@@ -180,16 +180,16 @@ func TestBackupDiffers(t *testing.T) {
 	s.fails("the twin, which has no store", flags, 1)
 }
 
-// TestRestorePoints: they date an idle topic, and show that a newest backup is gone.
-func TestRestorePoints(t *testing.T) {
+// TestRecoveryPoints: they date an idle topic, and show that a newest backup is gone.
+func TestRecoveryPoints(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, map[string]string{"object_store.upload_interval": "1s"})
 	point := func() (at time.Time) {
 		after := time.Now()
-		s.Eventually(time.Minute, "a restore point", func() error {
-			var got api.RestorePoints
+		s.Eventually(time.Minute, "a recovery point", func() error {
+			var got api.RecoveryPoints
 			err := s.c.Get(1, "/v1/snapshots/moments", &got)
-			for _, r := range got.RestorePoints {
+			for _, r := range got.RecoveryPoints {
 				at = r.To
 				if r.MissingRaftGroups == 0 && at.After(after) {
 					return nil

@@ -72,8 +72,8 @@ func TestRestoreWithTheFlagNewest(t *testing.T) {
 	testkit.Golden(t, "with --at", errs)
 }
 
-// The restore keeps the sound batches of this backup.
-func TestDamagedBatchFailsTheDrill(t *testing.T) {
+// The restore keeps the intact batches of this backup.
+func TestCorruptBatchFailsTheDrill(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, nil)
 	s.do("", "topic create -p 1 orders")

@@ -326,7 +326,7 @@ func (s *site) objects(topic, pattern string) []string {
 	return names
 }
 
-// spoil damages or removes files until the returned function is called.
+// spoil corrupts or removes files until the returned function is called.
 func (s *site) spoil(names []string, remove bool) (repair func()) {
 	s.T.Helper()
 	good := map[string][]byte{}

@@ -183,11 +183,11 @@ func WaitingConsumers(node int32, partitions []string) []api.GroupProblem {
 func (v *View) redundancy() *api.Redundancy {
 	r := &api.Redundancy{IncompletePartitions: len(v.incomplete)}
 	r.AllVote = len(v.groups) > 0 && !slices.ContainsFunc(v.Problems, func(p api.Problem) bool {
-		return p.Kind == NoMajority || p.Kind == NoLeader || p.Kind == DamagedMajority
+		return p.Kind == NoMajority || p.Kind == NoLeader || p.Kind == CorruptMajority
 	})
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		r.AllVote = r.AllVote && votesEverywhere(v.Problems, n) && !n.Sickness.Stalled()
+		r.AllVote = r.AllVote && votesEverywhere(v.Problems, n) && !n.Degradation.Stalled()
 		if n.Backfill != nil {
 			r.MissingBytes += n.Backfill.MissingBytes
 		}

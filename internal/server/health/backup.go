@@ -253,7 +253,7 @@ func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupS
 		out.State = api.BackupNone
 	case has(ObjectStore, Backup, RemoteLost):
 		out.State = api.BackupAtRisk
-	case out.CompleteUpTo.IsZero() && has(Damaged, DamagedRecords, DamagedMajority): // the uploads may never come
+	case out.CompleteUpTo.IsZero() && has(Corrupt, CorruptRecords, CorruptMajority): // the uploads may never come
 		out.State = api.BackupAtRisk
 	case unknown || len(reports) == 0:
 		out.State = api.BackupUnknown

@@ -17,7 +17,7 @@ func (v *View) CaughtUp(node int32) error {
 
 func caughtUp(problems []api.Problem, node int32) error {
 	for _, p := range problems {
-		if slices.Contains([]string{Damaged, TooFewReplicas, Receiving, Behind}, p.Kind) &&
+		if slices.Contains([]string{Corrupt, TooFewReplicas, Receiving, Behind}, p.Kind) &&
 			slices.Contains(p.Nodes, node) {
 			return errors.New(p.Text)
 		}

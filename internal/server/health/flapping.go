@@ -12,7 +12,7 @@ const NodeFlapping = "node_flapping"
 // flappingNotes reports the nodes that get their leaderships back late. Clients are served, so these are notes.
 func (v *View) flappingNotes() (notes []api.Problem) {
 	for _, n := range v.Cluster.Nodes {
-		s := n.Sickness
+		s := n.Degradation
 		if s == nil || s.Cause != api.Flapping {
 			continue
 		}

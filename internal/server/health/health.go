@@ -23,11 +23,11 @@ const (
 	NotJoined          = "not_joined"          // nodes that have not joined a restored or recovered cluster
 	NodeStarting       = "node_starting"       // a node that does not serve clients yet
 	NodeUnknown        = "node_unknown"        // a node that runs and does not report its state
-	NodeSick           = "node_sick"           // a node whose disk, network or process is in trouble
+	NodeDegraded       = "node_sick"           // a node whose disk, network or process is in trouble
 	DiskFull           = "disk_full"           // a node that refuses records
 	DiskNearlyFull     = "disk_nearly_full"    // a node that will soon refuse records
-	Damaged            = "damaged"             // halted or quarantined replicas
-	DiskDamage         = "disk_damage"         // nodes that found damaged data recently
+	Corrupt            = "damaged"             // halted or quarantined replicas
+	DiskCorruption     = "disk_damage"         // nodes that found corrupt data recently
 	Receiving          = "receiving"           // replicas that receive a snapshot
 	Behind             = "behind"              // replicas that lack many entries
 	TooFewReplicas     = "too_few_replicas"    // replicas on nodes that are away, or that are being replaced
@@ -46,7 +46,7 @@ const (
 	MirrorStopped      = "mirror_stopped"      // mirrored topics that need an operator
 	MirrorWaits        = "mirror_waits"        // partitions that get nothing from their source
 	WrongStore         = "wrong_store"         // nodes that lack the object store with the remote segments
-	RemoteLost         = "cold_lost"           // partitions whose remote segments are missing or damaged
+	RemoteLost         = "cold_lost"           // partitions whose remote segments are missing or corrupt
 	Overdue            = "overdue"             // partitions whose old segments do not become remote
 	Cloning            = "copying"             // partitions whose remote segments are copied from their source
 	Clock              = "clock"               // nodes whose clock differs from the other nodes or the object store
@@ -79,7 +79,7 @@ func judge(v *View, answers []Answer) {
 	add(v.txnProblems()...)
 	add(notJoined(h.Nodes)...)
 	add(v.sharedAddresses()...)
-	add(v.sickNodes()...)
+	add(v.degradedNodes()...)
 	add(v.linkProblems()...)
 	add(nodeProblems(h.Nodes, answers)...)
 	add(ofReplicas...)
@@ -103,7 +103,7 @@ func judge(v *View, answers []Answer) {
 	add(v.retentionNotes()...)
 	add(wrongClocks(answers)...)
 	add(v.clockProblems(answers)...)
-	add(damageNotes(answers)...)
+	add(corruptionNotes(answers)...)
 	add(limitNotes(answers)...)
 	add(openFileProblems(answers)...)
 	add(clientProblems(answers)...)
@@ -113,7 +113,7 @@ func judge(v *View, answers []Answer) {
 	add(adminNote(v.Cluster)...)
 	add(complaintProblems(answers)...)
 	add(variableNotes(answers)...)
-	h.Problems = blameSickNodes(v.blameLinks(h.Problems), h.Nodes)
+	h.Problems = blameDegradedNodes(v.blameLinks(h.Problems), h.Nodes)
 	h.Problems = v.withHold(sumUpMinISR(h.Problems))
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	nameTopics(h.Problems)
@@ -179,7 +179,7 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 	out, awaited := []api.NodeHealth{}, v.Cluster.NotJoined()
 	for i, n := range v.Cluster.Nodes {
 		h := api.NodeHealth{Node: n.ID, State: api.NodeUp, Leaders: led[n.ID], Draining: n.Draining}
-		h.Sickness = n.Sickness
+		h.Degradation = n.Degradation
 		switch st := answers[i].State; {
 		case st != nil:
 			h.Version, h.Disk, h.Replicas = st.Replicas.Version, st.Replicas.Disk, len(answers[i].Figures.Rows)

@@ -180,14 +180,14 @@ func TestVerdict(t *testing.T) {
 		}, kinds: []string{Receiving}},
 		{name: "a node lacks descriptors", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "open 0.log: too many open files"
-		}, kinds: []string{Damaged}},
+		}, kinds: []string{Corrupt}},
 		{name: "a quarantined replica", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "quarantined", "a checksum is wrong"
-		}, kinds: []string{Damaged}},
+		}, kinds: []string{Corrupt}},
 		{
 			name: "a replica of a newer release", change: func(s state) {
 				row(s, 1).State, row(s, 1).Reason = "quarantined", "checkpoint: "+codec.CheckVersion(2, 1).Error()
-			}, kinds: []string{Damaged},
+			}, kinds: []string{Corrupt},
 		},
 		{name: "a replica lags", change: func(s state) {
 			row(s, 1).AppliedIndex = 1

@@ -83,10 +83,10 @@ func TestCauses(t *testing.T) {
 			n.cut(1, 3)
 			n.answers[2] = Answer{Err: errors.New("not connected")}
 		}, []string{BrokenLink}},
-		{"a node that the judge does not reach reports its own sickness", func(n network) {
+		{"a node that the judge does not reach reports its own degradation", func(n network) {
 			n.cut(1, 3)
-			n.of(3).Sickness = &api.Sickness{Cause: api.DiskStalled, Text: "its disk hangs", Demoted: true}
-		}, []string{BrokenLink, NodeSick}},
+			n.of(3).Degradation = &api.Degradation{Cause: api.DiskStalled, Text: "its disk hangs", Demoted: true}
+		}, []string{BrokenLink, NodeDegraded}},
 		{"a dead node has no links", func(n network) { n.kill(3) }, []string{NodeDown, TooFewReplicas}},
 		{"a node that starts has not dialed yet", func(n network) {
 			n.cut(2, 3)

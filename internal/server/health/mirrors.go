@@ -52,7 +52,7 @@ var mirrorAdvice = map[string]string{
 		"'chronik mirror alter --groups' leaves groups out",
 	api.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
 		"This warning ends ten minutes after the last one",
-	api.MirrorWayBack: "a revert may fail until this is solved; 'chronik mirror status' shows the next commands, and " +
+	api.MirrorRollbackCopy: "a revert may fail until this is solved; 'chronik mirror status' shows the next commands, and " +
 		"'chronik mirror promote --keep-source 0' ends the rollback copy. If the clients have moved back to the " +
 		"source, follow docs/migrate/from-kafka.md#if-chronik-comes-back",
 	api.MirrorSource: "docs/reference/permissions.md#mirrors lists the permissions in the source; 'chronik mirror alter' leaves topics " +

@@ -26,7 +26,7 @@ func (v *View) buildModel() {
 // conditionOf returns the condition of a node, and the words that follow its name in a reason. A rejoin does not
 // change it, because some replicas of such a node may be in sync.
 func conditionOf(n api.NodeHealth) (availability.Condition, string) {
-	s := n.Sickness
+	s := n.Degradation
 	switch {
 	case n.State == api.NodeUnreachable:
 		return availability.Down, "does not answer"

@@ -65,7 +65,7 @@ func TestMoves(t *testing.T) {
 			s.cl.Nodes[3].Alive, s.answers[3].State = false, nil
 		}, state: api.MoveUnderWay, stalled: true},
 		{name: "the new node has stalled", change: func(s state) {
-			s.cl.Nodes[3].Sickness = &api.Sickness{Cause: api.DiskStalled}
+			s.cl.Nodes[3].Degradation = &api.Degradation{Cause: api.DiskStalled}
 		}, state: api.MoveUnderWay, done: 300, stalled: true},
 		{
 			name:   "it is cancelled",

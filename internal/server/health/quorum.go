@@ -214,8 +214,8 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 	switch {
 	case blocked:
 		advice = "repair the network, which can prevent an election: " + linksText(v.BrokenLinks)
-	case slices.ContainsFunc(causes, func(p api.Problem) bool { return p.Kind == DamagedMajority }):
-		advice = "a partition that corruption has stopped elects no leader: " + seeDamage
+	case slices.ContainsFunc(causes, func(p api.Problem) bool { return p.Kind == CorruptMajority }):
+		advice = "a partition that corruption has stopped elects no leader: " + seeCorruption
 	case slices.ContainsFunc(answers, waits):
 		advice = "wait; the elections are queued, and partitions with clients come first"
 	}

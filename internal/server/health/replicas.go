@@ -29,12 +29,12 @@ func (a *affected) add(group string, node int32, reason string) {
 
 // replicaProblems reports partitions that serve, but not with all their replicas.
 func (v *View) replicaProblems(answers []Answer) []api.Problem {
-	found := map[string]*affected{Damaged: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
+	found := map[string]*affected{Corrupt: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
 	if slices.ContainsFunc(answers, func(a Answer) bool { return a.Newer }) {
 		found[Behind].add(metaGroup, v.Cluster.Node, "")
 	}
 	var rows []*Row
-	var damage damageProblems
+	var corruption corruptionProblems
 	for _, p := range v.groups {
 		if v.lacksMajority(p.RaftGroup) {
 			continue
@@ -43,7 +43,7 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 		for _, r := range p.Replicas {
 			rows = append(rows, v.rows[r.ReplicaID])
 		}
-		stopped := damage.add(p, rows)
+		stopped := corruption.add(p, rows)
 		for i, r := range p.Replicas {
 			if r.MayReplaceVoter {
 				found[Receiving].add(p.RaftGroup, r.Node, "")
@@ -61,8 +61,8 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 			}
 		}
 	}
-	out := damage.problems()
-	for _, kind := range []string{Damaged, TooFewReplicas, Receiving, Behind} {
+	out := corruption.problems()
+	for _, kind := range []string{Corrupt, TooFewReplicas, Receiving, Behind} {
 		if a := found[kind]; len(a.groups) > 0 {
 			out = append(out, v.replicaProblem(kind, a, answers))
 		}
@@ -85,7 +85,7 @@ func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
 	case row.State == stateReceiving || row.because(replicastate.ErrMissedCompaction): // it halts to get a snapshot
 		return Receiving
 	case f.Any(replicastate.Closed):
-		return Damaged
+		return Corrupt
 	}
 	return Behind
 }
@@ -94,9 +94,9 @@ func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Pr
 	p := api.Problem{Kind: kind, Level: api.LevelWarning, RaftGroups: a.groups, Nodes: a.nodes}
 	partitions, on := count(len(a.groups), "partition"), nodesText(a.nodes)
 	switch kind {
-	case Damaged:
+	case Corrupt:
 		p.Text = fmt.Sprintf("%s with a corrupt replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
-		p.Advice = damagedAdvice(replicastate.ParseReason(a.reason))
+		p.Advice = corruptAdvice(replicastate.ParseReason(a.reason))
 	case TooFewReplicas:
 		p.Text = fmt.Sprintf("%s under-replicated, with a replica missing on %s: %s", partitions, on, names(a.groups))
 		p.Advice = "stop no other node until they are complete"

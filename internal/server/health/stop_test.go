@@ -17,7 +17,7 @@ func TestMayStop(t *testing.T) {
 	var p *api.Partition
 	var s Stop
 	third := func() *api.Replicas { return &answers[2].State.Replicas }
-	slow := &api.Sickness{Cause: api.DiskSlow, Demoted: true}
+	slow := &api.Degradation{Cause: api.DiskSlow, Demoted: true}
 	all := func(uint64) int { return 5 }
 	for i, c := range []struct {
 		change  func()
@@ -35,11 +35,11 @@ func TestMayStop(t *testing.T) {
 		{change: func() { p.Replicas[2].Lost = true }, unsafe: true},
 		{change: func() { p.Replicas[2].Lost, third().Return = true, &api.Return{} }, unsafe: true},
 		{change: func() { s.Lags = func(_ uint64, n int32) bool { return n == 3 } }, unsafe: true},
-		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled} }, unsafe: true},
-		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled, RecoverySeconds: 9} }},
-		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskSlow} }},
-		{change: func() { cl.Nodes[2].Sickness = slow }, unsafe: true},
-		{change: func() { cl.Nodes[1].Sickness, cl.Nodes[2].Sickness = slow, slow }},
+		{change: func() { cl.Nodes[2].Degradation = &api.Degradation{Cause: api.DiskStalled} }, unsafe: true},
+		{change: func() { cl.Nodes[2].Degradation = &api.Degradation{Cause: api.DiskStalled, RecoverySeconds: 9} }},
+		{change: func() { cl.Nodes[2].Degradation = &api.Degradation{Cause: api.DiskSlow} }},
+		{change: func() { cl.Nodes[2].Degradation = slow }, unsafe: true},
+		{change: func() { cl.Nodes[1].Degradation, cl.Nodes[2].Degradation = slow, slow }},
 		{change: func() { third().Peers = []api.Peer{{Node: 1}} }, unsafe: true},
 		{change: func() { third().Peers = []api.Peer{{Node: 1, Connected: true, Silent: true}} }, unsafe: true},
 		{change: func() { third().Peers = []api.Peer{{Node: 2}} }},

@@ -140,7 +140,7 @@ func (v *View) tierProblems() (all []caused) {
 const lostSourceAdvice = "put the objects of the source back; or find an intact recovery point with 'chronik backup " +
 	"verify --all', and restore it with --at, and with --as under another name"
 
-// lostSource returns the problem of a partition that is copied from a damaged or missing backup of a topic, or "".
+// lostSource returns the problem of a partition that is copied from a corrupt or missing backup of a topic, or "".
 func (v *View) lostSource(group string) string {
 	l := v.leaders[group]
 	if l == nil || l.Tier == nil || len(v.Cluster.Ancestors) > 0 {

@@ -73,7 +73,7 @@ func TestTierProblems(t *testing.T) {
 	}
 }
 
-func TestRestoreFromADamagedBackup(t *testing.T) {
+func TestRestoreFromACorruptBackup(t *testing.T) {
 	cl, answers := healthy()
 	answers[0].State.Replicas.Replicas[0].Tier = &api.ReplicaTier{
 		Lost: "segment 7 is missing", Cloning: &api.CloneProgress{LeftBytes: 1, Lost: true, Problem: "it is corrupt"},

@@ -22,25 +22,25 @@ var symptoms = []struct {
 	text  string
 	kinds []string
 }{
-	{"partitions are unavailable", []string{NoMajority, NoLeader, DamagedMajority}},
+	{"partitions are unavailable", []string{NoMajority, NoLeader, CorruptMajority}},
 	{"writes are refused", []string{WritesRefused}},
 	{"writes with acks=all fail", []string{UnderMinISR}},
 	{"a node with a full disk refuses writes", []string{DiskFull}},
-	{"a node has stalled", []string{NodeSick}},
+	{"a node has stalled", []string{NodeDegraded}},
 	{"some leaders cannot be reached", []string{BrokenLink, SharedAddress, KafkaAddress}},
 	{"new connections fail", []string{CertificateExpires, CertificateRefused, api.NoOAuthKeys}},
 	{"consumers with read_committed are blocked", []string{HangingTransaction}},
 	{
 		"some records cannot be read",
-		[]string{NoCompleteCopy, ConsumersWait, DamagedRecords, RemoteLost, RemoteStalled, WrongStore},
+		[]string{NoCompleteCopy, ConsumersWait, CorruptRecords, RemoteLost, RemoteStalled, WrongStore},
 	},
 }
 
 // unnoticedWarnings are known to cost only redundancy or headroom. If they cost more, there is an error beside them.
 // Any other warning, such as one of a later release, leaves the impact unknown.
 var unnoticedWarnings = []string{
-	NodeDown, NotJoined, NodeStarting, NodeSick, Maintenance, DiskNearlyFull, TooFewReplicas, Receiving, Behind, Damaged,
-	DamagedRecords, Backfilling, OneCompleteCopy, Stalled, ObjectStore, Backup, Overdue, CompactionFails,
+	NodeDown, NotJoined, NodeStarting, NodeDegraded, Maintenance, DiskNearlyFull, TooFewReplicas, Receiving, Behind, Corrupt,
+	CorruptRecords, Backfilling, OneCompleteCopy, Stalled, ObjectStore, Backup, Overdue, CompactionFails,
 	CertificateFile, CertificateExpires, api.ClientLimit,
 }
 
@@ -91,7 +91,7 @@ func doubtAboutNodes(h *api.Health) string {
 		case n.Leaders == 0:
 		case n.State == api.NodeStarting:
 			return fmt.Sprintf("node %d leads partitions, but does not serve clients", n.Node)
-		case n.Sickness != nil && n.Sickness.RecoverySeconds == 0 && n.Sickness.Cause != api.Flapping:
+		case n.Degradation != nil && n.Degradation.RecoverySeconds == 0 && n.Degradation.Cause != api.Flapping:
 			return fmt.Sprintf("node %d is degraded, and leads partitions", n.Node)
 		case !h.Healthy && lacksReplicas && !reportsMinISR(n.Version):
 			return fmt.Sprintf("the release of node %d does not report partitions below min.insync.replicas", n.Node)
@@ -128,7 +128,7 @@ var faults = []struct {
 	{NodeDown, ofAbsence},
 	{NodeIsolated, append([]string{NodeStarting}, ofAbsence...)},
 	{BrokenLink, append([]string{NodeStarting}, ofAbsence...)},
-	{NodeSick, append([]string{NodeUnknown}, ofAbsence...)},
+	{NodeDegraded, append([]string{NodeUnknown}, ofAbsence...)},
 	{DiskFull, []string{UnderMinISR, Receiving, Behind, Returning}},
 	{NodeStarting, ofAbsence},
 	{Returning, []string{UnderMinISR, TooFewReplicas, Receiving, Behind}},
@@ -150,7 +150,7 @@ func causesOf(problems []api.Problem) (all []adminapi.Cause) {
 	for _, f := range faults {
 		// A degradation that is only a note is over, or too slight to explain anything.
 		roots := take(func(p api.Problem) bool {
-			return p.Kind == f.kind && (p.Kind != NodeSick || p.Level != api.LevelNote)
+			return p.Kind == f.kind && (p.Kind != NodeDegraded || p.Level != api.LevelNote)
 		})
 		if len(roots) == 0 {
 			continue

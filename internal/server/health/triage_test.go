@@ -73,7 +73,7 @@ func TestTriage(t *testing.T) {
 		{"a node does not report", unknown, "node_unknown[]", func(b *backfilling) { b.answers[1] = Answer{} }},
 		{"the leader starts", unknown, "node_starting[]", func(b *backfilling) { b.node(1).Starting = "it waits" }},
 		{"a degraded leader", unknown, "node_sick[]", func(b *backfilling) {
-			b.cl.Nodes[0].Sickness = &api.Sickness{Cause: api.DiskSlow, Demoted: true}
+			b.cl.Nodes[0].Degradation = &api.Degradation{Cause: api.DiskSlow, Demoted: true}
 		}},
 		{"a warning of a later release", unknown, "new[]", func(b *backfilling) {
 			b.node(1).GroupProblems = []api.GroupProblem{

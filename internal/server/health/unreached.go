@@ -16,7 +16,7 @@ const (
 	SharedAddress  = "shared_address"  // an address that several nodes advertise
 )
 
-var addressAdvice = sicknessAdvice[api.ClientsCutOff]
+var addressAdvice = degradationAdvice[api.ClientsCutOff]
 
 // sharedAddresses reports running nodes that advertise one address. Clients then send requests to the wrong node, even
 // if a load balancer is there.
@@ -57,7 +57,7 @@ func complaintProblems(answers []Answer) (all []api.Problem) {
 		node := a.State.Replicas.Node
 		for _, u := range a.State.Replicas.Unreached {
 			if u.Doubt == "" {
-				continue // the node is sick, which is a problem of its own
+				continue // the node is degraded, which is a problem of its own
 			}
 			all = append(all, api.Problem{
 				Kind: ProbeComplains, Level: api.LevelNote, Nodes: []int32{node}, Advice: addressAdvice,

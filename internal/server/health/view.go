@@ -61,7 +61,7 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 			continue
 		}
 		if n := &cl.Nodes[i]; !n.Alive { // the source of the metadata hears nothing from it
-			n.Sickness = cmp.Or(a.State.Replicas.Sickness, n.Sickness)
+			n.Degradation = cmp.Or(a.State.Replicas.Degradation, n.Degradation)
 		}
 		rows += len(a.State.Replicas.Replicas)
 		if a.Figures == nil {

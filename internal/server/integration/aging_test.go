@@ -187,7 +187,7 @@ func (s *agingSite) footprint() map[string]int64 {
 	// A search of the object store follows each start. The first one notes the deleted topics, and this one removes them.
 	s.years.Add(1)
 	s.restart()
-	time.Sleep(15 * time.Minute) // the old restore points follow
+	time.Sleep(15 * time.Minute) // the old recovery points follow
 	f["objects"] = int64(len(s.store.Names("")))
 	return f
 }

@@ -28,7 +28,7 @@ import (
 	"chronik/test/lib/harness/testnode"
 )
 
-// queue is a cluster whose share group workers reads the two partitions of jobs. Its dead letters go to dlq.jobs.
+// queue is a cluster whose share group workers reads the two partitions of jobs. Its dead-letter records go to dlq.jobs.
 type queue struct {
 	*inproc.Cluster
 	r        *inproc.Env
@@ -40,7 +40,7 @@ type queue struct {
 
 const notes = "workers.retried"
 
-var workers = operate.LetterQuery{Group: "workers"}
+var workers = operate.DeadLetterQuery{Group: "workers"}
 
 func withQueue(t *testing.T, nodes int, test func(t *testing.T, q *queue)) {
 	t.Helper()
@@ -96,7 +96,7 @@ func (q *queue) command(before func(kmsg.Key) error) *operate.Cluster {
 	return operate.New(q.client(before), nil)
 }
 
-// fail writes jobs to both partitions in turn, and a letter for each.
+// fail writes jobs to both partitions in turn, and a dead-letter record for each.
 func (q *queue) fail(n int) {
 	var jobs []*kgo.Record
 	for i := range n {
@@ -108,7 +108,7 @@ func (q *queue) fail(n int) {
 }
 
 func (q *queue) giveUp(jobs ...*kgo.Record) {
-	var letters []*kgo.Record
+	var deadLetters []*kgo.Record
 	for _, job := range jobs {
 		r := &kgo.Record{Topic: "dlq.jobs", Value: job.Value}
 		for name, value := range map[string]any{
@@ -116,13 +116,13 @@ func (q *queue) giveUp(jobs ...*kgo.Record) {
 		} {
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: fmt.Append(nil, value)})
 		}
-		letters = append(letters, r)
+		deadLetters = append(deadLetters, r)
 	}
-	testkit.NoErr(q.r.T, q.producer.ProduceSync(q.r.T.Context(), letters...).FirstErr())
+	testkit.NoErr(q.r.T, q.producer.ProduceSync(q.r.T.Context(), deadLetters...).FirstErr())
 }
 
 func (q *queue) retry(before func(kmsg.Key) error, ids ...string) error {
-	_, err := q.command(before).Retry(q.r.T.Context(), &operate.Retry{LetterQuery: workers, IDs: ids})
+	_, err := q.command(before).Retry(q.r.T.Context(), &operate.Retry{DeadLetterQuery: workers, IDs: ids})
 	return err
 }
 
@@ -139,14 +139,15 @@ func (q *queue) expectEachOnce() {
 			t.Fatalf("job %d was sent back %d times", job, n)
 		}
 	}
-	left := testkit.Must(c.DeadLetters(t.Context(), workers, operate.LetterSearch{})).Letters
+	left := testkit.Must(c.DeadLetters(t.Context(), workers, operate.DeadLetterSearch{})).Records
 	if len(left) > 0 {
 		t.Fatalf("%d letters wait", len(left))
 	}
 }
 
-// atEachStep runs a redrive of four new letters for each of its steps: first for each write within a run, and then for
-// each request of a command. fault is called before that step. If it returns an error, no further step follows.
+// atEachStep runs a redrive of four new dead-letter records for each of its steps: first for each write within a run,
+// and then for each request of a command. fault is called before that step. If it returns an error, no further step
+// follows.
 func (q *queue) atEachStep(fault func() error, ended func(error)) {
 	q.createNotes()
 	q.atEach([]kmsg.Key{kmsg.Produce, kmsg.OffsetCommit}, q.watchedRun, fault, ended)
@@ -245,7 +246,7 @@ func TestCommandsFollowTheCoordinator(t *testing.T) {
 	})
 }
 
-// A note has no room for each second letter of so many.
+// A note has no room for each second dead-letter record of so many.
 func TestRetryOfInterleavedPartitions(t *testing.T) {
 	withQueue(t, 1, func(t *testing.T, q *queue) {
 		q.fail(3000)
@@ -293,16 +294,16 @@ func TestRetryOfAnAbortedJob(t *testing.T) {
 		time.Sleep(time.Second)
 		const retry = "/v1/groups/retry?group=workers&all=true"
 		var got struct {
-			Letters []struct{ ID, Transaction, Outcome string }
+			DeadLetters []struct{ ID, Transaction, Outcome string } `json:"letters"`
 		}
 		testkit.NoErr(t, q.Post(1, retry, nil))
 		testkit.NoErr(t, q.Get(1, "/v1/groups/dead-letters?group=workers", &got))
-		if fmt.Sprint(got.Letters) != "[{0:1 aborted }]" {
-			t.Fatalf("these wait: %v", got.Letters)
+		if fmt.Sprint(got.DeadLetters) != "[{0:1 aborted }]" {
+			t.Fatalf("these wait: %v", got.DeadLetters)
 		}
 		testkit.NoErr(t, q.Post(1, retry+"&uncommitted=true", &got))
-		if fmt.Sprint(got.Letters) != "[{0:1 aborted retried}]" {
-			t.Errorf("with uncommitted: %v", got.Letters)
+		if fmt.Sprint(got.DeadLetters) != "[{0:1 aborted retried}]" {
+			t.Errorf("with uncommitted: %v", got.DeadLetters)
 		}
 	})
 }
@@ -332,7 +333,7 @@ func TestNotesSurviveAdministration(t *testing.T) {
 				q.administerNotes()
 				time.Sleep(10 * time.Minute)
 				q.createGroup()
-				left := testkit.Must(c.DeadLetters(ctx, workers, operate.LetterSearch{})).Letters
+				left := testkit.Must(c.DeadLetters(ctx, workers, operate.DeadLetterSearch{})).Records
 				if len(left) != 2 || left[1].ID != "0:2" {
 					t.Errorf("%d letters wait", len(left))
 				}

@@ -21,7 +21,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/coordinator/group"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/mirror/source"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/clientconfig"
@@ -29,7 +29,7 @@ import (
 	"chronik/test/lib/harness/testnode"
 )
 
-// createNotes redrives one letter, so that watchedStore can find the shard of the notes.
+// createNotes redrives one dead-letter record, so that watchedStore can find the shard of the notes.
 func (q *queue) createNotes() {
 	q.fail(1)
 	testkit.NoErr(q.r.T, q.retry(nil))
@@ -57,13 +57,13 @@ func (w watchedStore) leader() *group.Coordinator {
 	panic("the notes have no coordinator")
 }
 
-func (w watchedStore) State(ctx context.Context) (*letternotes.State, error) {
+func (w watchedStore) State(ctx context.Context) (*redrivenotes.State, error) {
 	return w.leader().RedriveState(ctx, notes)
 }
 
 func (w watchedStore) CheckWritable(string) error { return w.leader().CheckNotesWritable(notes) }
 
-func (w watchedStore) ReplaceTicket(ctx context.Context, change letternotes.TicketChange) error {
+func (w watchedStore) ReplaceTicket(ctx context.Context, change redrivenotes.TicketChange) error {
 	if err := w.before(kmsg.OffsetCommit); err != nil {
 		return err
 	}
@@ -71,7 +71,9 @@ func (w watchedStore) ReplaceTicket(ctx context.Context, change letternotes.Tick
 	return err
 }
 
-func (w watchedStore) Dismiss(context.Context, letternotes.Marks) error { return errors.ErrUnsupported }
+func (w watchedStore) Dismiss(context.Context, redrivenotes.Marks) error {
+	return errors.ErrUnsupported
+}
 
 // service returns a Service beside the nodes, whose requests the test can watch.
 func (q *queue) service(before func(kmsg.Key) error) *redrive.Service {
@@ -79,7 +81,7 @@ func (q *queue) service(before func(kmsg.Key) error) *redrive.Service {
 	return redrive.New(connect, slog.New(slog.DiscardHandler))
 }
 
-// watchedRun redrives all letters. It calls before for each of the run's own requests and changes.
+// watchedRun redrives all dead-letter records. It calls before for each of the run's own requests and changes.
 func (q *queue) watchedRun(before func(kmsg.Key) error) error {
 	ctx, service, user := q.r.T.Context(), q.service(before), &acl.Client{}
 	defer service.Wait()
@@ -96,7 +98,7 @@ func (q *queue) watchedRun(before func(kmsg.Key) error) error {
 }
 
 func (q *queue) pending() int {
-	return len(testkit.Must(q.command(nil).DeadLetters(q.r.T.Context(), workers, operate.LetterSearch{})).Letters)
+	return len(testkit.Must(q.command(nil).DeadLetters(q.r.T.Context(), workers, operate.DeadLetterSearch{})).Records)
 }
 
 func TestRunsAreBoundedAndPrivate(t *testing.T) {
@@ -148,13 +150,13 @@ func TestRetryOfIDsWhileTheCoordinatorDies(t *testing.T) {
 				return nil
 			})
 
-			query := operate.LetterQuery{Group: "workers", Handled: again}
-			done, err := c.Retry(t.Context(), &operate.Retry{LetterQuery: query, IDs: []string{"0:0", "0:1"}})
+			query := operate.DeadLetterQuery{Group: "workers", Handled: again}
+			done, err := c.Retry(t.Context(), &operate.Retry{DeadLetterQuery: query, IDs: []string{"0:0", "0:1"}})
 			if again {
 				testkit.GoldenErr(t, "retry", err, testkit.MaskPattern(`: .*`, ": <cause>"))
 				return
 			}
-			if err != nil || len(done.Letters) != 2 {
+			if err != nil || len(done.Records) != 2 {
 				t.Fatalf("%+v, %v", done, err)
 			}
 			q.Start(victim)

@@ -116,7 +116,7 @@ func (s *producerSite) explainsProblems() {
 
 func TestFloodIsNamedSlowedAndForgotten(t *testing.T) {
 	withProducerSite(t, 10_000, func(t *testing.T, s *producerSite) {
-		first := testkit.Must(s.write(s.client("sound"), 1, 0))
+		first := testkit.Must(s.write(s.client("steady"), 1, 0))
 		testkit.NoErr(t, s.flood(1300))
 		s.explainsProblems()
 		began := time.Now()
@@ -135,7 +135,7 @@ func TestFloodIsNamedSlowedAndForgotten(t *testing.T) {
 		s.awaitUsed(time.Minute, 1312, 1312)
 		s.awaitUsed(2*partition.ShortExpiration, 1002, 1150)
 		s.settle()
-		if again := testkit.Must(s.write(s.client("sound"), 1, 0)); again != first {
+		if again := testkit.Must(s.write(s.client("steady"), 1, 0)); again != first {
 			t.Errorf("the batch at %d is stored again at %d", first, again)
 		}
 	})

@@ -112,7 +112,7 @@ func (s *repairSite) term() uint64 {
 	return all.Replicas[slices.IndexFunc(all.Replicas, func(r api.Replica) bool { return r.RaftGroup == "t-0" })].Term
 }
 
-// awaitRepair waits until a consumer gets all records from an offset on, and all replicas are sound.
+// awaitRepair waits until a consumer gets all records from an offset on, and all replicas are intact.
 func (s *repairSite) awaitRepair(from int) {
 	s.env.T.Helper()
 	s.env.Eventually(90*time.Second, "the partition is repaired", func() error {
@@ -145,7 +145,7 @@ func (s *repairSite) awaitError(kind string) {
 		for _, p := range h.Problems {
 			if p.Level == api.LevelError && p.Kind == kind {
 				testkit.Golden(s.env.T, "error", p.Text+"\n"+p.Advice, testkit.MaskPattern(`/data/\S+`, "<file>"),
-					testkit.MaskPattern(`(on|:) nodes? \d(, \d)*`, "${1} <nodes>")) // they find the damage in any order
+					testkit.MaskPattern(`(on|:) nodes? \d(, \d)*`, "${1} <nodes>")) // they find the corruption in any order
 				return nil
 			}
 		}
@@ -193,14 +193,14 @@ func (s *repairSite) replaceDisk(node int) {
 	})
 }
 
-// Both sources of a snapshot are damaged in the same chunk. A node remembers the hashes of whole chunks: in the first
-// round those of the damaged bytes, and in the second those of the sound ones.
-func TestSnapshotFromDamagedSources(t *testing.T) { replaceBesideDamage(t, false) }
+// Both sources of a snapshot are corrupt in the same chunk. A node remembers the hashes of whole chunks: in the first
+// round those of the corrupt bytes, and in the second those of the intact ones.
+func TestSnapshotFromCorruptSources(t *testing.T) { replaceBesideCorruption(t, false) }
 
-// Both sources of a backfill are damaged in the same segment.
-func TestBackfillFromDamagedSources(t *testing.T) { replaceBesideDamage(t, true) }
+// Both sources of a backfill are corrupt in the same segment.
+func TestBackfillFromCorruptSources(t *testing.T) { replaceBesideCorruption(t, true) }
 
-func replaceBesideDamage(t *testing.T, backfill bool) {
+func replaceBesideCorruption(t *testing.T, backfill bool) {
 	withRepairSite(t, 3, nil, func(t *testing.T, s *repairSite) {
 		s.Configure(func(cfg *config.Config) { cfg.Snapshot.Backfill = backfill }) // for the node with the new disk
 		cl := s.Client(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DefaultProduceTopic("t"))
@@ -219,9 +219,9 @@ func replaceBesideDamage(t *testing.T, backfill bool) {
 	})
 }
 
-// Rule 34: one sound copy of each batch is enough. All damage lies in one chunk of one segment.
-func TestOneSoundCopyIsEnough(t *testing.T) {
-	for name, damaged := range map[string][][]int{ // by replica, the leader first
+// Rule 34: one intact copy of each batch is enough. All corruption lies in one chunk of one segment.
+func TestOneIntactCopyIsEnough(t *testing.T) {
+	for name, corrupt := range map[string][][]int{ // by replica, the leader first
 		"two replicas":           {{5}, {20}},
 		"the other two":          {{5}, {}, {20}},
 		"all replicas":           {{5}, {6}, {20}},
@@ -230,7 +230,7 @@ func TestOneSoundCopyIsEnough(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withRepairSite(t, 3, nil, func(t *testing.T, s *repairSite) {
 				leader, term := testkit.Must(s.Leader("t", 0)), s.term()
-				for i, offsets := range damaged {
+				for i, offsets := range corrupt {
 					for _, offset := range offsets {
 						s.flip((leader-1+i)%3+1, offset)
 					}
@@ -259,16 +259,16 @@ func TestRepairFromTheBackup(t *testing.T) {
 }
 
 // At its start, a node reads the last batch of each replica, and the headers before it.
-func TestDamageAtTheStart(t *testing.T) {
-	for name, damage := range map[string]func(s *repairSite, node int){
+func TestCorruptionAtTheStart(t *testing.T) {
+	for name, corruption := range map[string]func(s *repairSite, node int){
 		"the last batch": func(s *repairSite, node int) { s.flip(node, repairRecords-1) },
 		"a header":       func(s *repairSite, node int) { s.flipBefore(node, 10*node, lengthBeforeValue) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRepairSite(t, 3, nil, func(_ *testing.T, s *repairSite) {
 				s.Stop(1, 2, 3)
-				damage(s, 1)
-				damage(s, 2)
+				corruption(s, 1)
+				corruption(s, 2)
 				s.Start(1, 2, 3)
 				s.AwaitReady()
 				s.write(10)
@@ -285,7 +285,7 @@ func TestRepairContinuesAfterARestart(t *testing.T) {
 		s.flip(1, 5)
 		s.flip(2, 5)
 		if s.readReplicas() == nil {
-			t.Fatal("no node has found damage")
+			t.Fatal("no node has found corruption")
 		}
 		time.Sleep(5 * time.Second)
 
@@ -302,22 +302,22 @@ func TestRepairContinuesAfterARestart(t *testing.T) {
 	})
 }
 
-func TestSoundCopyIsAway(t *testing.T) {
+func TestIntactCopyIsAway(t *testing.T) {
 	withRepairSite(t, 3, nil, func(t *testing.T, s *repairSite) {
 		s.Stop(3)
 		s.flip(1, 5)
 		s.flip(2, 5)
 		if s.readReplicas() == nil {
-			t.Fatal("no node has found damage")
+			t.Fatal("no node has found corruption")
 		}
-		s.awaitError(health.DamagedRecords)
+		s.awaitError(health.CorruptRecords)
 		s.write(1)
 		s.Start(3)
 		s.awaitRepair(0)
 	})
 }
 
-func TestNoSoundCopy(t *testing.T) {
+func TestNoIntactCopy(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			withRepairSite(t, nodes, nil, func(t *testing.T, s *repairSite) {
@@ -326,17 +326,17 @@ func TestNoSoundCopy(t *testing.T) {
 					s.flip(node, 6)
 				}
 				term := s.term()
-				for range 60 { // a consumer stands at the damage
+				for range 60 { // a consumer stands at the corruption
 					_, _ = s.Read("t", 0)
 					time.Sleep(time.Second)
 				}
-				s.awaitError(health.DamagedRecords)
+				s.awaitError(health.CorruptRecords)
 				if elections := s.term() - term; elections > 3 {
 					t.Errorf("%d elections", elections)
 				}
 				s.write(1)
 				if before, after := s.fetch(0), s.fetch(7); before != 5 || after != s.written-7 {
-					t.Errorf("%d records before the damage, and %d after it", before, after)
+					t.Errorf("%d records before the corruption, and %d after it", before, after)
 				}
 				s.deleteBefore(7)
 				s.awaitRepair(7)
@@ -349,7 +349,7 @@ func TestNoSoundCopy(t *testing.T) {
 	}
 }
 
-// A replica with a damaged checkpoint cannot be opened, and no other one can take its place.
+// A replica with a corrupt checkpoint cannot be opened, and no other one can take its place.
 func TestOnlyReplicaIsQuarantined(t *testing.T) {
 	withRepairSite(t, 1, nil, func(t *testing.T, s *repairSite) {
 		s.Stop(1)
@@ -360,6 +360,6 @@ func TestOnlyReplicaIsQuarantined(t *testing.T) {
 			}
 		}
 		s.Start(1)
-		s.awaitError(health.DamagedMajority)
+		s.awaitError(health.CorruptMajority)
 	})
 }

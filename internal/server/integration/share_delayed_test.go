@@ -83,12 +83,12 @@ func TestDelayedRecordsAreListed(t *testing.T) {
 	})
 }
 
-// Two groups share the topic of their letters.
+// Two groups share the topic of their dead-letter records.
 func TestPendingDeadLettersAreCounted(t *testing.T) {
 	withQueue(t, 1, func(t *testing.T, q *queue) {
 		ctx, c := t.Context(), q.command(nil)
 		testkit.Must(c.Reset(ctx, &operate.Reset{Group: "others", Topic: "jobs", Create: true, Share: true}))
-		testkit.Must(c.AlterGroup(ctx, "others", []kadm.AlterConfig{{Name: letterTopic, Value: new("dlq.jobs")}}, false))
+		testkit.Must(c.AlterGroup(ctx, "others", []kadm.AlterConfig{{Name: deadLetterTopic, Value: new("dlq.jobs")}}, false))
 		expect := func(want string) {
 			t.Helper()
 			var got adminapi.DeadLetterCounts
@@ -99,7 +99,7 @@ func TestPendingDeadLettersAreCounted(t *testing.T) {
 		}
 		expect("[]")
 		q.fail(3)
-		q.giveUp(&kgo.Record{Topic: "jobs", Partition: 0, Offset: 0}) // a letter that is written twice
+		q.giveUp(&kgo.Record{Topic: "jobs", Partition: 0, Offset: 0}) // a dead-letter record that is written twice
 		expect("[{workers 3 false}]")
 		testkit.NoErr(t, q.retry(nil, "0:1"))
 		expect("[{workers 2 false}]")

@@ -21,8 +21,8 @@ import (
 // The nodes name a dead node to clients for some seconds. Each command has a new client, which may choose that node.
 func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 	withShareSite(t, 3, func(s *shareSite) {
-		s.create(nil, letterTopic, "dlq.work")
-		s.createForLetters("dlq.work")
+		s.create(nil, deadLetterTopic, "dlq.work")
+		s.createForDeadLetters("dlq.work")
 		s.produce(s.client, 0, "a")
 		s.reject(0)
 		s.expectStart(1, 0)
@@ -37,13 +37,13 @@ func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 			if i%2 == 1 { // as the console does
 				cl = testkit.Must(testnode.Broker(s.Cluster, alive).Source().Kafka(&acl.Client{User: "anna"}))
 			}
-			letters := operate.New(cl, nil)
-			again := operate.LetterQuery{Group: "jobs", Handled: true}
-			done, err := letters.Retry(ctx, &operate.Retry{LetterQuery: again, IDs: []string{"0:0"}})
-			if err != nil || done.Letters[0].NewOffset != int64(i+1) {
+			deadLetters := operate.New(cl, nil)
+			again := operate.DeadLetterQuery{Group: "jobs", Handled: true}
+			done, err := deadLetters.Retry(ctx, &operate.Retry{DeadLetterQuery: again, IDs: []string{"0:0"}})
+			if err != nil || done.Records[0].NewOffset != int64(i+1) {
 				s.t.Fatalf("command %d: %+v, %v", i, done, err)
 			}
-			testkit.Must(letters.Group(ctx, "jobs"))
+			testkit.Must(deadLetters.Group(ctx, "jobs"))
 			cl.Close()
 		}
 	})
@@ -63,8 +63,8 @@ func (f onRedrive) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ ti
 
 func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
 	withShareSite(t, 1, func(s *shareSite) {
-		s.create(nil, letterTopic, "dlq.work")
-		s.createForLetters("dlq.work")
+		s.create(nil, deadLetterTopic, "dlq.work")
+		s.createForDeadLetters("dlq.work")
 		large := strings.Repeat("k", 300_000) // two fill a request
 		s.produce(s.Client(kgo.ProducerBatchCompression(kgo.GzipCompression())), 0, large, large, large)
 		s.reject(2)
@@ -72,16 +72,16 @@ func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
 		ctx, interrupt := context.WithCancel(s.t.Context())
 		defer interrupt()
 		var requests atomic.Int32
-		letters := operate.New(s.Client(kgo.MaxVersions(kafkaext.Versions()), kgo.WithHooks(onRedrive(func() {
+		deadLetters := operate.New(s.Client(kgo.MaxVersions(kafkaext.Versions()), kgo.WithHooks(onRedrive(func() {
 			if requests.Add(1) == 2 { // the first one only starts the run
 				interrupt()
 				time.Sleep(time.Millisecond) // the interruption comes before the answer
 			}
 		}))), nil)
-		all := &operate.Retry{LetterQuery: operate.LetterQuery{Group: "jobs"}}
-		_, err := letters.Retry(ctx, all)
+		all := &operate.Retry{DeadLetterQuery: operate.DeadLetterQuery{Group: "jobs"}}
+		_, err := deadLetters.Retry(ctx, all)
 		testkit.GoldenErr(s.t, "interrupted", err)
-		if rest := testkit.Must(letters.Retry(s.t.Context(), all)).Letters; len(rest) != 1 || rest[0].NewOffset != 5 {
+		if rest := testkit.Must(deadLetters.Retry(s.t.Context(), all)).Records; len(rest) != 1 || rest[0].NewOffset != 5 {
 			s.t.Errorf("the second command handles %d letters", len(rest))
 		}
 	})

@@ -142,7 +142,7 @@ func TestRetentionOfJobsWithoutAScheduleIsReported(t *testing.T) {
 		s.expectRemoved(2)
 
 		s.join("b").gets("2-2x1")
-		removeBelow(3) // while the job is in work
+		removeBelow(3) // while the job is in flight
 		s.expectRemoved(3)
 
 		s.set("work", "retention.ms", "60000")

@@ -179,7 +179,7 @@ func TestSettingsChangeWhileJobsWait(t *testing.T) {
 }
 
 // Rules Q15 and Q17.
-func TestKeyHasOneJobInWork(t *testing.T) {
+func TestKeyHasOneRecordInFlight(t *testing.T) {
 	withShareSite(t, 3, func(s *shareSite) {
 		s.create(nil, "share.delivery.order", "key", "share.delivery.count.limit", "10")
 		s.heartbeat("b", 0)

@@ -29,7 +29,7 @@ func (s *shareSite) sees(want string) {
 	if q.OldestSeconds > 0 {
 		q.OldestSeconds = float64(int(q.OldestSeconds / 3600))
 	}
-	got := fmt.Sprintf("{%d %d %d %d %d %v}", q.Waiting, q.InWork, q.Retried, q.GivenUp, q.UnwrittenDeadLetters,
+	got := fmt.Sprintf("{%d %d %d %d %d %v}", q.Waiting, q.InFlight, q.Retried, q.Failed, q.UnwrittenDeadLetters,
 		q.OldestSeconds)
 	for _, l := range g.Locks {
 		got += fmt.Sprintf(" %d-%dx%d %s %.0fs+%.0fs", l.FirstOffset, l.LastOffset, l.Try, l.Member, l.HeldSeconds,
@@ -76,7 +76,7 @@ func (s *shareSite) produceAged(cl *kgo.Client, partition int32, hours ...time.D
 
 func TestOperatorSeesTheQueue(t *testing.T) {
 	withShareSite(t, 3, func(s *shareSite) {
-		s.create(nil, letterTopic, "dlq.absent")
+		s.create(nil, deadLetterTopic, "dlq.absent")
 		s.produceAged(s.client, 0, 9, 8, 7, 6)
 		s.produceAged(s.client, 0, 5)
 		s.produceAged(s.client, 0, 4, 3)

@@ -32,7 +32,7 @@ import (
 // The response has only brokers that answer this node, or did so a short time ago (nodes_named.go), not those that
 // are connected and silent. The ISR has only replicas that are copies (isr.go). The controller is this node, because
 // every broker forwards admin requests. A node that is cut off answers, and then closes the connection
-// (nodes_cutoff.go). nodes_sick.go has the exceptions for sick nodes.
+// (nodes_cutoff.go). nodes_degraded.go has the exceptions for degraded nodes.
 
 // autoCreateWait limits how long a Metadata request waits for leaders of the
 // topics it created. After that, LEADER_NOT_AVAILABLE makes the client ask again.

@@ -11,7 +11,7 @@ import (
 
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
@@ -73,7 +73,7 @@ const commandLineID = "chronik-cli"
 // isExemptFromLimit reports whether a commit may create a group beyond the limits of groups.
 func (h *groupRequests) isExemptFromLimit(c *acl.Client, id string) bool {
 	// A command of release 0.6.1 commits its notes after it has sent the records, so a refusal would double these.
-	queue, isNotes := strings.CutSuffix(id, letternotes.Suffix)
+	queue, isNotes := strings.CutSuffix(id, redrivenotes.Suffix)
 	if isNotes && h.cluster.Image().GroupSettings(queue).DeadLetterTopic != "" {
 		return true
 	}

@@ -26,11 +26,11 @@ func saslHandshake(
 	switch {
 	case err == nil:
 	case errors.Is(err, wire.ErrNoLogins):
-		if r.Mistake("SASL at an address without authentication") {
+		if r.NoteClientError("SASL at an address without authentication") {
 			h.log.Warn("refused a client that wants to authenticate with SASL: its security.protocol must "+
 				"be PLAINTEXT or SSL", "client", clientHost(r), "client_id", id)
 		}
-	case r.Mistake("wrong sasl.mechanism"):
+	case r.NoteClientError("wrong sasl.mechanism"):
 		h.log.Warn("refused a client that wants to authenticate", "client", clientHost(r), "client_id", id,
 			"mechanism", usage.Shortened(req.Mechanism), "offered", offered, "err", err)
 	}

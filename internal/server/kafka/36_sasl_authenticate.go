@@ -22,7 +22,7 @@ func saslAuthenticate(
 	resp.SASLAuthBytes = []byte{}
 	answer, rest, err := conn.wire.NextToken(req.SASLAuthBytes)
 	if err = loginError(err); err != nil {
-		r.Mistake("failed authentication") // the audit log has the line
+		r.NoteClientError("failed authentication") // the audit log has the line
 		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
 		return resp
 	}

@@ -90,7 +90,7 @@ func init() {
 		answer(deleteShareGroupOffsets, 0, needs{group: acl.Delete, topic: acl.Read}),
 		answer(streamsGroupTopologyDescriptionUpdate, 0, needs{group: acl.Read}),
 		answer(describeRedriveState, 0, needs{group: acl.Describe, topic: acl.Describe}),
-		answer(redriveLetters, 0, needs{group: acl.Read, topic: acl.Read}),
+		answer(redriveDeadLetters, 0, needs{group: acl.Read, topic: acl.Read}),
 		answer(copyRedriveState, 0, needs{group: acl.Read, topic: acl.Read}),
 	})
 	for i := range apis {

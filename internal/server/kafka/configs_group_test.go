@@ -201,7 +201,7 @@ func TestNodeBoundsTheSettingsOfGroups(t *testing.T) {
 	}
 }
 
-// TestOnlyDeadLetterTopicsStoreTheirSetting: a tool that sends all defaults keeps the way back to release 0.6 open.
+// TestOnlyDeadLetterTopicsStoreTheirSetting: a tool that sends all defaults keeps a downgrade to release 0.6 possible.
 func TestOnlyDeadLetterTopicsStoreTheirSetting(t *testing.T) {
 	h, f := newHandler(t)
 	serve(t, h, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{

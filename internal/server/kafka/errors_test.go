@@ -23,11 +23,11 @@ import (
 
 // unmapped are the errors that no request gets, with the reason.
 var unmapped = map[string]string{
-	"metadata.ErrCorruptImage":       "a damaged checkpoint; the replica is quarantined",
-	"partition.ErrCorrupt":           "a damaged entry or checkpoint; the replica is quarantined",
+	"metadata.ErrCorruptImage":       "a corrupt checkpoint; the replica is quarantined",
+	"partition.ErrCorrupt":           "a corrupt entry or checkpoint; the replica is quarantined",
 	"partition.ErrCompacting":        "only passes of compaction return it",
 	"partition.ErrSegmentsChanged":   "only passes of compaction return it",
-	"group.ErrCorrupt":               "a damaged entry or checkpoint; the replica is quarantined",
+	"group.ErrCorrupt":               "a corrupt entry or checkpoint; the replica is quarantined",
 	"raftgroup.ErrCorrupt":           "the replica is quarantined, and requests get ErrQuarantined",
 	"raftgroup.ErrExists":            "the broker creates replicas, not a request",
 	"raftgroup.ErrStaleGeneration":   "the broker changes memberships, not a request",

@@ -54,7 +54,7 @@ func (f *fakeCluster) Shares() *share.Queues {
 	s.once.Do(func() {
 		log := slog.New(slog.NewTextHandler(s, nil))
 		s.queues = share.New(share.Options{
-			Send: f.update, Letters: noLetters{}, Wall: time.Now, Reached: time.Now, Image: f.Image, Log: log,
+			Send: f.update, DeadLetters: noDeadLetters{}, Wall: time.Now, Reached: time.Now, Image: f.Image, Log: log,
 			SendWakeup: func(share.MemberHash) {},
 		})
 		f.t.Cleanup(s.queues.Close)
@@ -315,10 +315,10 @@ func checkLockedBatches(t *testing.T, p *kmsg.ShareFetchResponseTopicPartition) 
 	}
 }
 
-// noLetters is for groups without a dead-letter topic.
-type noLetters struct{ share.Letters }
+// noDeadLetters is for groups without a dead-letter topic.
+type noDeadLetters struct{ share.DeadLetters }
 
-func (noLetters) Fate(string) sharestate.Fate { return sharestate.Count }
+func (noDeadLetters) Fate(string) sharestate.Fate { return sharestate.Count }
 
 func (f *fakeCluster) Standstill(group.CommittedOffset) baseapi.Standstill {
 	return baseapi.Standstill{}
@@ -334,4 +334,4 @@ func (f *fakeCluster) Topics(context.Context, string, bool) map[string]baseapi.T
 
 func (f *fakeCluster) GroupEvents(string) baseapi.GroupEvents { return baseapi.GroupEvents{} }
 
-func (noLetters) Check(string, string) *baseapi.Problem { return nil }
+func (noDeadLetters) Check(string, string) *baseapi.Problem { return nil }

@@ -512,7 +512,7 @@ func TestFetchUnknown(t *testing.T) {
 	}
 }
 
-func TestFetchOfADamagedBatch(t *testing.T) {
+func TestFetchOfACorruptBatch(t *testing.T) {
 	if _, _, err := forVersion(3, make([]byte, 80), 1<<20); err == nil {
 		t.Error("bytes that are no batch were converted")
 	}

@@ -7,7 +7,7 @@ import (
 	"chronik/internal/storage/record"
 )
 
-func TestLettersOfANodeWithAWrongDateAreTaken(t *testing.T) {
+func TestDeadLettersOfANodeWithAWrongDateAreTaken(t *testing.T) {
 	const day = 86400_000
 	h, f := newHandler(t)
 	p := f.topic("dlq.work", 1, map[string]string{"message.timestamp.before.max.ms": "1000"})[0]

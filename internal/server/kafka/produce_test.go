@@ -197,8 +197,8 @@ func TestProduceHonoursTopicSettings(t *testing.T) {
 	}
 }
 
-// TestProduceCompressesAnew: a batch is stored with the topic's compression.type. Its time and its records stay.
-func TestProduceCompressesAnew(t *testing.T) {
+// TestProduceRecompresses: a batch is stored with the topic's compression.type. Its time and its records stay.
+func TestProduceRecompresses(t *testing.T) {
 	h, f := newHandler(t)
 	for _, tc := range []struct {
 		setting    string
@@ -238,8 +238,8 @@ func TestProduceCompressesAnew(t *testing.T) {
 	}
 }
 
-// TestProduceCompressedAnewIsTooLarge: max.message.bytes also holds for the batch that is stored.
-func TestProduceCompressedAnewIsTooLarge(t *testing.T) {
+// TestProduceRecompressedIsTooLarge: max.message.bytes also holds for the batch that is stored.
+func TestProduceRecompressedIsTooLarge(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("plain", 1, map[string]string{"compression.type": "uncompressed", "max.message.bytes": "1000"})
 	b := record.Builder{Codec: record.Gzip}
@@ -315,12 +315,12 @@ func TestProduceErrorsHaveTheLogStart(t *testing.T) {
 	h, f := newHandler(t)
 	p := f.topic("orders", 1, nil)[0]
 	p.start = 4
-	damaged := batchOf(t, record.None, now())
-	damaged[len(damaged)-1] ^= 1
-	got := roundTrip[*kmsg.ProduceResponse](t, h, produceOf("orders", -1, damaged)).Topics[0].Partitions[0]
-	wantCode(t, "a damaged batch", got.ErrorCode, kerr.CorruptMessage)
+	corrupt := batchOf(t, record.None, now())
+	corrupt[len(corrupt)-1] ^= 1
+	got := roundTrip[*kmsg.ProduceResponse](t, h, produceOf("orders", -1, corrupt)).Topics[0].Partitions[0]
+	wantCode(t, "a corrupt batch", got.ErrorCode, kerr.CorruptMessage)
 	if got.LogStartOffset != 4 {
-		t.Errorf("a damaged batch: log start %d", got.LogStartOffset)
+		t.Errorf("a corrupt batch: log start %d", got.LogStartOffset)
 	}
 	p.appendResult = &partition.AppendResult{
 		BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: 5, Err: partition.ErrOutOfOrderSequence,

@@ -11,7 +11,7 @@ import (
 
 	baseapi "chronik/internal/base/api"
 	"chronik/internal/base/kafkaext"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
@@ -24,17 +24,17 @@ import (
 
 // Redrives has the runs of this node. Package redrive documents the methods.
 type Redrives interface {
-	Start(ctx context.Context, user *acl.Client, clientID string, store letternotes.Store,
+	Start(ctx context.Context, user *acl.Client, clientID string, store redrivenotes.Store,
 		req *kafkaext.RedriveRequest) (runID int64, _ error)
 	Continue(ctx context.Context, user *acl.Client, req *kafkaext.RedriveRequest) (*kafkaext.RedriveResponse, error)
 }
 
 // RedriveStates has the methods of *group.Coordinator for the notes about dead-letter records.
 type RedriveStates interface {
-	RedriveState(ctx context.Context, group string) (*letternotes.State, error)
+	RedriveState(ctx context.Context, group string) (*redrivenotes.State, error)
 	CheckNotesWritable(group string) error
-	ReplaceTicket(ctx context.Context, group string, change letternotes.TicketChange) ([]kafkaext.StoredOffset, error)
-	DismissLetters(ctx context.Context, group string, marks letternotes.Marks) ([]kafkaext.StoredOffset, error)
+	ReplaceTicket(ctx context.Context, group string, change redrivenotes.TicketChange) ([]kafkaext.StoredOffset, error)
+	DismissDeadLetters(ctx context.Context, group string, marks redrivenotes.Marks) ([]kafkaext.StoredOffset, error)
 	CopyNotes(ctx context.Context, group string, offsets []kafkaext.StoredOffset) ([]kafkaext.StoredOffset, error)
 }
 
@@ -78,7 +78,7 @@ func (h *redriveRequests) visibleRedriveState(
 	return visible, err
 }
 
-func redriveLetters(
+func redriveDeadLetters(
 	h *redriveRequests, ctx context.Context, r *wire.Request, req *kafkaext.RedriveRequest,
 ) kmsg.Response {
 	defer waits(ctx)() // the requests of the run count for the quotas themselves
@@ -98,7 +98,7 @@ const needsReadOnNotes = "marking dead-letter records as handled needs the opera
 func (h *redriveRequests) advanceRedrive(
 	ctx context.Context, r *wire.Request, req *kafkaext.RedriveRequest,
 ) (*kafkaext.RedriveResponse, error) {
-	if err := h.authorizeNotes(r, req.Group+letternotes.Suffix, needsReadOnNotes); err != nil {
+	if err := h.authorizeNotes(r, req.Group+redrivenotes.Suffix, needsReadOnNotes); err != nil {
 		return nil, err
 	}
 	if h.runs == nil {
@@ -110,7 +110,7 @@ func (h *redriveRequests) advanceRedrive(
 		return h.runs.Continue(ctx, r.Client(), req)
 	}
 
-	store, err := h.localNotes(r, req.Group+letternotes.Suffix)
+	store, err := h.localNotes(r, req.Group+redrivenotes.Suffix)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func (h *redriveRequests) authorizeNotes(r *wire.Request, notes, needs string) e
 
 // notesOf returns the notes of a share group, if the client has the permission and their shard is here.
 func (h *redriveRequests) notesOf(r *wire.Request, shareGroup, needs string) (*userNotes, error) {
-	notes := shareGroup + letternotes.Suffix
+	notes := shareGroup + redrivenotes.Suffix
 	if err := h.authorizeNotes(r, notes, needs); err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (h *redriveRequests) localNotes(r *wire.Request, notes string) (*userNotes,
 	return &userNotes{h, c, r.Client(), notes}, nil
 }
 
-// userNotes implements letternotes.Store. A change needs the permissions of an OffsetCommit of the same offsets, and
+// userNotes implements redrivenotes.Store. A change needs the permissions of an OffsetCommit of the same offsets, and
 // has its audit line.
 type userNotes struct {
 	requests    *redriveRequests
@@ -177,13 +177,13 @@ type userNotes struct {
 	group       string
 }
 
-// State implements letternotes.Store.
-func (n *userNotes) State(ctx context.Context) (*letternotes.State, error) {
+// State implements redrivenotes.Store.
+func (n *userNotes) State(ctx context.Context) (*redrivenotes.State, error) {
 	state, err := n.coordinator.RedriveState(ctx, n.group)
 	return state, n.withGroup(err)
 }
 
-// CheckWritable implements letternotes.Store.
+// CheckWritable implements redrivenotes.Store.
 func (n *userNotes) CheckWritable(topic string) error {
 	if err := n.authorize(topic); err != nil {
 		return err
@@ -191,20 +191,20 @@ func (n *userNotes) CheckWritable(topic string) error {
 	return n.withGroup(n.coordinator.CheckNotesWritable(n.group))
 }
 
-// ReplaceTicket implements letternotes.Store.
-func (n *userNotes) ReplaceTicket(ctx context.Context, change letternotes.TicketChange) error {
+// ReplaceTicket implements redrivenotes.Store.
+func (n *userNotes) ReplaceTicket(ctx context.Context, change redrivenotes.TicketChange) error {
 	if err := n.authorize(change.Next.Queue.Topic, change.Sent.Topic); err != nil {
 		return err
 	}
 	return n.recordChange(n.coordinator.ReplaceTicket(ctx, n.group, change))
 }
 
-// Dismiss implements letternotes.Store.
-func (n *userNotes) Dismiss(ctx context.Context, marks letternotes.Marks) error {
+// Dismiss implements redrivenotes.Store.
+func (n *userNotes) Dismiss(ctx context.Context, marks redrivenotes.Marks) error {
 	if err := n.authorize(marks.Topic); err != nil {
 		return err
 	}
-	return n.recordChange(n.coordinator.DismissLetters(ctx, n.group, marks))
+	return n.recordChange(n.coordinator.DismissDeadLetters(ctx, n.group, marks))
 }
 
 func (n *userNotes) copy(ctx context.Context, offsets []kafkaext.StoredOffset) error {

@@ -28,17 +28,17 @@ func TestLongWorstRequests(t *testing.T) {
 			versions = []int16{0, a.newest}
 		}
 		for _, v := range versions {
-			for _, sound := range []bool{false, true} {
+			for _, intact := range []bool{false, true} {
 				for _, path := range arraysOf(reflect.TypeOf(kafkaext.RequestForKey(a.key.Int16())).Elem(), nil) {
 					req := kafkaext.RequestForKey(a.key.Int16())
-					if sound {
+					if intact {
 						req = calls[a.key].req(v)
 					}
 					req.SetVersion(v)
 					if !crowd(req, path) {
 						continue // not in this version
 					}
-					t.Run(fmt.Sprintf("%s/v%d/%v/sound=%v", a.name, v, path, sound), func(t *testing.T) {
+					t.Run(fmt.Sprintf("%s/v%d/%v/intact=%v", a.name, v, path, intact), func(t *testing.T) {
 						serveWorst(t, req)
 					})
 				}

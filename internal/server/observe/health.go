@@ -156,7 +156,7 @@ func (v *View) knownCluster() api.Cluster {
 }
 
 // CaughtUp implements admin.Readiness. The replicas have caught up when they are in sync and 'chronik health' finds
-// none of them missing, damaged or behind. Only these count:
+// none of them missing, corrupt or behind. Only these count:
 //
 //   - Replicas of this node. Another node whose replicas lag for long does not keep this one from being ready.
 //   - Voters. A partition is complete without replicas that are on their way to a node. So a node that is new, or has

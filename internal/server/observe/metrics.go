@@ -86,7 +86,7 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 	count := map[key]int{}
 	total := sums{lag: map[ident.NodeID]api.Progress{}}
 	var copies copyCounts
-	var resting, damaged int
+	var resting, corrupt int
 	var installs, received, reused uint64
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
@@ -98,7 +98,7 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 			copies.add(st.Followers, st.Flaws)
 		}
 		if st.Reason != "" && !st.State.Ended() {
-			damaged++
+			corrupt++
 		}
 		installs += st.SnapshotsInstalled
 		received += st.SnapshotBytesReceived
@@ -109,7 +109,7 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 	copies.collect(ch)
 	metric.Gauge(ch, "chronik_raftgroup_resting_replicas", "Replicas of idle Raft groups on this node.", resting)
 	metric.Gauge(ch, "chronik_raftgroup_damaged_replicas",
-		"Replicas on this node that run with corrupt records, which are not repaired yet.", damaged)
+		"Replicas on this node that run with corrupt records, which are not repaired yet.", corrupt)
 	for k, n := range count {
 		metric.Gauge(ch, "chronik_raftgroup_replicas{role,state}", "Replicas on this node by role and state.", n,
 			k.role, k.state)

@@ -74,8 +74,8 @@ type Options struct {
 	Member     *membership.Member
 	// Lags reports whether the replica of a group on a node is not in sync.
 	Lags func(ident.RaftGroupID, ident.NodeID) bool
-	// Sickness returns the trouble of a node, or nil.
-	Sickness func(ident.NodeID) *api.Sickness
+	// Degradation returns the trouble of a node, or nil.
+	Degradation func(ident.NodeID) *api.Degradation
 
 	// Scheduler knows whether clients wait.
 	Scheduler *fairshare.Scheduler

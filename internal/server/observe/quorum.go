@@ -42,7 +42,7 @@ func presenceOf(nodes map[ident.NodeID]presentNode) presence {
 }
 
 func (v *View) presence() presence {
-	stalled := func(node ident.NodeID) bool { return v.opt.Sickness(node).Stalled() }
+	stalled := func(node ident.NodeID) bool { return v.opt.Degradation(node).Stalled() }
 	nodes := map[ident.NodeID]presentNode{v.opt.Node: {v.opt.DataDir.ID(), stalled(v.opt.Node)}}
 	for _, p := range v.opt.Transport.Peers() {
 		if p.Up {

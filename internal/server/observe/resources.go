@@ -48,7 +48,7 @@ func (v *View) resourceUse() *resourceUse {
 		loggedBytes: log.Bytes + log.PlacedBytes, pendingBytes: entries.Proposed + entries.Received + entries.Applying,
 		heldFollowers: entries.HeldFollowers,
 	}
-	if s := v.opt.Sickness(v.opt.Node); s != nil && s.RecoverySeconds == 0 {
+	if s := v.opt.Degradation(v.opt.Node); s != nil && s.RecoverySeconds == 0 {
 		u.symptom = s.Cause
 	}
 

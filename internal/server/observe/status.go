@@ -30,7 +30,7 @@ func (v *View) Node() int32 { return int32(v.opt.Node) }
 func (v *View) Ready() error { return v.readiness.paced(v.ready) }
 
 func (v *View) ready() error {
-	// Other sick nodes stay ready. Without clients from its load balancer, an unreachable one could never recover.
+	// Other degraded nodes stay ready. Without clients from its load balancer, an unreachable one could never recover.
 	if v.opt.Host.Fitness(v.opt.Node) == raftgroup.Stalled {
 		return errors.New("this node is stalled and sends its clients away: 'chronik health' names the cause")
 	}
@@ -122,7 +122,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 			Maintenance: v.maintenanceOf(b),
 			Alive:       v.opt.Controller.Alive(b.Node),
 			Draining:    b.Draining,
-			Sickness:    v.opt.Sickness(b.Node),
+			Degradation: v.opt.Degradation(b.Node),
 		})
 	}
 	if img.Meta != nil {
@@ -204,7 +204,7 @@ func (v *View) replicasHead() api.Replicas {
 		Replicas:            []api.Replica{},
 		Retired:             []api.Replica{},
 		WithoutQuorum:       v.missingQuorums(),
-		Sickness:            v.opt.Sickness(v.opt.Node),
+		Degradation:         v.opt.Degradation(v.opt.Node),
 		Peers:               v.peers(),
 		Disk:                v.opt.Disk.Report(),
 		GroupSettings:       img.GroupNode().Set,

@@ -68,7 +68,7 @@ type Limit struct {
 	// judged lets a producer count once, however many partitions it writes to.
 	judged recent.Map[int64, judgement]
 	// refused has the first batch of refused producers (rule 6).
-	refused  recent.Map[place, position]
+	refused  recent.Map[producerKey, position]
 	nextTurn time.Time
 	others   map[ident.NodeID]report
 }
@@ -78,7 +78,7 @@ type judgement struct {
 	at       time.Time
 }
 
-type place struct {
+type producerKey struct {
 	group    ident.RaftGroupID
 	producer int64
 }
@@ -133,7 +133,7 @@ func (l *Limit) isUpgraded() bool { return l.opt.Self.Features.Supports(feature.
 func (l *Limit) decide(client usage.Client, topic string, p partition.NewProducer, percent int64) Decision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at := place{p.RaftGroup, p.ID}
+	at := producerKey{p.RaftGroup, p.ID}
 	if first, ok := l.refused.Get(at); ok && first.epoch == p.Epoch && record.SequenceBefore(first.sequence, p.Sequence) {
 		return Decision{Err: errOvertakes}
 	}

@@ -32,8 +32,8 @@ func TestFloodThatDoesNotWaitIsRefused(t *testing.T) {
 		if want := floodBurst + int(maxPause/l.interval) + 1; admitted != want {
 			t.Errorf("%d admitted, want %d", admitted, want)
 		}
-		if d := ask(l, "sound", partition.NewProducer{ID: 1e6}, 200); d != (Decision{}) {
-			t.Errorf("a sound client on a full node: %+v", d)
+		if d := ask(l, "steady", partition.NewProducer{ID: 1e6}, 200); d != (Decision{}) {
+			t.Errorf("a steady client on a full node: %+v", d)
 		}
 		time.Sleep(time.Second)
 		if ask(l, "careless", partition.NewProducer{ID: 2e6, Others: maxFloodTable}, 0).Err == nil {
@@ -72,7 +72,7 @@ func TestNoOvertakingWhereSequencesWrap(t *testing.T) {
 	})
 }
 
-func TestSoundProgramsAreLeftAlone(t *testing.T) {
+func TestWellBehavedClientsAreLeftAlone(t *testing.T) {
 	withLimit(t, func(t *testing.T, l *Limit) {
 		for g := range ident.RaftGroupID(5000) {
 			if d := ask(l, "wide", partition.NewProducer{ID: 1e6, RaftGroup: g}, 0); d != (Decision{}) {

@@ -33,8 +33,8 @@ type batch struct {
 }
 
 type unsentRecord struct {
-	letter *operate.Letter
-	record record.Record
+	deadLetter *operate.DeadLetter
+	record     record.Record
 	// fromCopy means that the queue no longer has the original, so the record is made from its dead-letter record.
 	fromCopy bool
 }
@@ -56,7 +56,7 @@ func buildBatch(unsent []unsentRecord) *record.Builder {
 }
 
 // withRetryHeaders returns the new record for an original. Those headers of an earlier redrive are replaced.
-func (s *sender) withRetryHeaders(one *operate.Letter, r record.Record) record.Record {
+func (s *sender) withRetryHeaders(one *operate.DeadLetter, r record.Record) record.Record {
 	r.Timestamp = time.Now().UnixMilli()
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h record.HeaderField) bool {
 		return operate.IsRetryHeader(h.Key)
@@ -64,7 +64,7 @@ func (s *sender) withRetryHeaders(one *operate.Letter, r record.Record) record.R
 	r.Headers = append(r.Headers,
 		record.HeaderField{Key: operate.HeaderRetryGroup, Value: []byte(s.req.Group)},
 		record.HeaderField{Key: operate.HeaderRetryOffset, Value: strconv.AppendInt(nil, one.Offset, 10)},
-		record.HeaderField{Key: operate.HeaderRetryLetter, Value: letterHeader(s.scan.TopicID, one.IDs)})
+		record.HeaderField{Key: operate.HeaderRetryDeadLetter, Value: deadLetterHeader(s.scan.TopicID, one.IDs)})
 	return r
 }
 
@@ -95,7 +95,7 @@ func (s *sender) sendSplitting(ctx context.Context, b *batch, unsent []unsentRec
 		return err
 	}
 	if len(unsent) == 1 {
-		s.reportRefused(unsent[0].letter, err.Error())
+		s.reportRefused(unsent[0].deadLetter, err.Error())
 		return nil
 	}
 
@@ -124,7 +124,7 @@ func (s *sender) sendBatch(ctx context.Context, b *batch, unsent []unsentRecord)
 	}
 	s.run.warn(sent.Warnings...)
 	for i := range unsent {
-		s.reportHandled(unsent[i].letter, -1)
+		s.reportHandled(unsent[i].deadLetter, -1)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (s *sender) withoutSuperseded(
 	}
 
 	return slices.DeleteFunc(unsent, func(one unsentRecord) bool {
-		harm := keys.Harm(one.letter.Offset)
+		harm := keys.Harm(one.deadLetter.Offset)
 		remedy := "'chronik group redrive --overwrite' sends it anyway"
 		switch {
 		case one.record.Key == nil:
@@ -162,7 +162,7 @@ func (s *sender) withoutSuperseded(
 		case harm == "":
 			return false
 		}
-		s.reportRefused(one.letter, fmt.Sprintf("the topic is compacted, and %s; %s", harm, remedy))
+		s.reportRefused(one.deadLetter, fmt.Sprintf("the topic is compacted, and %s; %s", harm, remedy))
 		return true
 	}), nil
 }

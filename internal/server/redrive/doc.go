@@ -12,11 +12,11 @@
 //  2. It produces the batch with that id and the sequence 0.
 //  3. It reads the batch that the partition has taken. One entry notes its records and closes the ticket.
 //
-// Package letternotes has the rules N1 to N5, by which these steps send each record exactly once.
+// Package redrivenotes has the rules N1 to N5, by which these steps send each record exactly once.
 //
 // # Invariants
 //
-//   - A run has no permission of its own. Its Kafka client and its letternotes.Store act as the user who has started
+//   - A run has no permission of its own. Its Kafka client and its redrivenotes.Store act as the user who has started
 //     it, and check the present ACLs at each step. Only that user can continue it.
 //   - Anybody who may write to a dead-letter topic can make up a record in it. So a run writes only to partitions that
 //     the share group reads, and that the user may read and write.
@@ -24,7 +24,7 @@
 //   - A run is only in memory, and may be lost at any moment. The notes and the tickets have all that the next run
 //     needs, also one of release 0.7. Runs may overlap, even on two nodes, because they meet only in these.
 //   - A request takes at most turnTimeout, and returns at most maxResults. A node has at most maxRuns, each with at
-//     most operate.MaxLetters records and one batch. It drops a run after idleTimeout without a request.
+//     most operate.MaxDeadLetters records and one batch. It drops a run after idleTimeout without a request.
 //
 // # Not here
 //

@@ -17,7 +17,7 @@ import (
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/storage/record"
 )
 
@@ -30,27 +30,27 @@ type sender struct {
 	life    context.Context
 	client  *kgo.Client
 	cluster *operate.Cluster
-	store   letternotes.Store
+	store   redrivenotes.Store
 	req     *kafkaext.RedriveRequest
 	run     *run
 
-	scan *operate.LetterScan
+	scan *operate.DeadLetterScan
 	// late reports whether the run has to end, because of its time limit.
 	late func() bool
 	// unreported has the selected records without a result, by their first id.
-	unreported map[kafkaext.LetterID]*operate.Letter
+	unreported map[kafkaext.DeadLetterID]*operate.DeadLetter
 	// handled is the scan's Passed, with the records that have a result without an error.
-	handled kafkaext.LetterSet
+	handled kafkaext.DeadLetterSet
 	// trackers has nil for a partition whose records are sent without a look at later ones.
 	trackers map[kafkaext.TopicPartition]*operate.KeyTracker
 }
 
 func newSender(
-	life context.Context, client *kgo.Client, store letternotes.Store, req *kafkaext.RedriveRequest, r *run,
+	life context.Context, client *kgo.Client, store redrivenotes.Store, req *kafkaext.RedriveRequest, r *run,
 ) *sender {
 	return &sender{
 		life: life, client: client, cluster: operate.New(client, nil), store: leaderStore{store}, req: req, run: r,
-		unreported: map[kafkaext.LetterID]*operate.Letter{},
+		unreported: map[kafkaext.DeadLetterID]*operate.DeadLetter{},
 		trackers:   map[kafkaext.TopicPartition]*operate.KeyTracker{},
 	}
 }
@@ -64,7 +64,7 @@ func (s *sender) execute(ctx context.Context) error {
 }
 
 func (s *sender) selectAndHandle(ctx context.Context) error {
-	selected, err := s.selectLetters(ctx)
+	selected, err := s.selectDeadLetters(ctx)
 	if err != nil {
 		return err
 	}
@@ -100,12 +100,12 @@ func (s *sender) selectAndHandle(ctx context.Context) error {
 }
 
 // marks returns the Marks for records of the scan.
-func (s *sender) marks(ids []kafkaext.LetterID) letternotes.Marks {
-	return letternotes.Marks{Topic: s.scan.Topic, TopicID: s.scan.TopicID, Passed: s.scan.Passed, Letters: ids}
+func (s *sender) marks(ids []kafkaext.DeadLetterID) redrivenotes.Marks {
+	return redrivenotes.Marks{Topic: s.scan.Topic, TopicID: s.scan.TopicID, Passed: s.scan.Passed, DeadLetters: ids}
 }
 
 // dismiss notes records as dismissed. Without records, it moves the notes past those of other groups.
-func (s *sender) dismiss(ctx context.Context, selected []operate.Letter, marks letternotes.Marks) error {
+func (s *sender) dismiss(ctx context.Context, selected []operate.DeadLetter, marks redrivenotes.Marks) error {
 	if !s.req.DryRun {
 		if err := s.run.awaitTurn(ctx); err != nil {
 			return err
@@ -122,7 +122,7 @@ func (s *sender) dismiss(ctx context.Context, selected []operate.Letter, marks l
 }
 
 // reportHandled gives a record its result. newOffset is -1 if nothing was sent.
-func (s *sender) reportHandled(one *operate.Letter, newOffset int64) {
+func (s *sender) reportHandled(one *operate.DeadLetter, newOffset int64) {
 	result := resultOf(one)
 	result.NewOffset = newOffset
 	if !s.req.DryRun {
@@ -140,18 +140,18 @@ func (s *sender) reportHandled(one *operate.Letter, newOffset int64) {
 }
 
 // reportRefused gives a record the reason why it stays pending.
-func (s *sender) reportRefused(one *operate.Letter, reason string) {
+func (s *sender) reportRefused(one *operate.DeadLetter, reason string) {
 	result := resultOf(one)
 	result.Error = reason
 	s.report(one, result)
 }
 
-func (s *sender) report(one *operate.Letter, result kafkaext.RedriveResult) {
+func (s *sender) report(one *operate.DeadLetter, result kafkaext.RedriveResult) {
 	delete(s.unreported, one.IDs[0])
 	s.run.update(func(progress *kafkaext.RedriveResponse) { progress.Results = append(progress.Results, result) })
 }
 
-func resultOf(one *operate.Letter) kafkaext.RedriveResult {
+func resultOf(one *operate.DeadLetter) kafkaext.RedriveResult {
 	return kafkaext.RedriveResult{
 		ID: one.ID, TimeMillis: one.Time.UnixMilli(), Topic: one.Topic, Partition: one.Partition, Offset: one.Offset,
 		Tries: int64(one.Tries), Rejected: one.Rejected, Handled: one.Handled, Outcome: one.Outcome,
@@ -162,18 +162,18 @@ func resultOf(one *operate.Letter) kafkaext.RedriveResult {
 
 // sendAll sends the records partition by partition. Those of several partitions may alternate in the dead-letter topic,
 // and a note has no space for thousands of gaps. So it works in rounds, the oldest records first.
-func (s *sender) sendAll(ctx context.Context, selected []operate.Letter) error {
+func (s *sender) sendAll(ctx context.Context, selected []operate.DeadLetter) error {
 	for i := range selected {
 		s.unreported[selected[i].IDs[0]] = &selected[i]
 	}
 
 	for n := len(selected); len(selected) > 0; n = min(2*n, len(selected)) {
-		for n > 1 && !letternotes.FitsInOrder(s.handled, idsInSendOrder(selected[:n])) {
+		for n > 1 && !redrivenotes.FitsInOrder(s.handled, idsInSendOrder(selected[:n])) {
 			n /= 2
 		}
 
-		for _, letters := range operate.ByQueue(selected[:n]) {
-			err := s.cluster.RepeatWhileAway(ctx, func() error { return s.sendPartition(ctx, letters) })
+		for _, deadLetters := range operate.ByQueue(selected[:n]) {
+			err := s.cluster.RepeatWhileAway(ctx, func() error { return s.sendPartition(ctx, deadLetters) })
 			if errors.Is(err, errTimeLimit) {
 				s.run.update(func(progress *kafkaext.RedriveResponse) { progress.More = true })
 				return nil
@@ -206,14 +206,14 @@ func (s *sender) partitionRefusal(ctx context.Context, p kafkaext.TopicPartition
 
 // sendPartition sends the records of one partition. It takes each from the queue, where it has its headers, or else
 // from the copy in its dead-letter record. It can be repeated.
-func (s *sender) sendPartition(ctx context.Context, letters []*operate.Letter) error {
-	p := letters[0].Queue()
+func (s *sender) sendPartition(ctx context.Context, deadLetters []*operate.DeadLetter) error {
+	p := deadLetters[0].Queue()
 	reason, err := s.partitionRefusal(ctx, p)
 	if err != nil {
 		return err
 	}
 	if reason != "" {
-		for _, one := range letters {
+		for _, one := range deadLetters {
 			s.reportRefused(one, reason)
 		}
 		return nil
@@ -229,7 +229,7 @@ func (s *sender) sendPartition(ctx context.Context, letters []*operate.Letter) e
 	}
 	b := &batch{queue: p, topic: queue.Detail()}
 	var copies *records.Reader
-	for _, one := range letters {
+	for _, one := range deadLetters {
 		if s.unreported[one.IDs[0]] == nil {
 			continue
 		}
@@ -264,7 +264,7 @@ func (s *sender) sendPartition(ctx context.Context, letters []*operate.Letter) e
 // readCopy returns the key and the value of a dead-letter record, with the headers that have their schema ids. It keeps
 // the reader of its partition for the next one.
 func (s *sender) readCopy(
-	ctx context.Context, reader **records.Reader, id kafkaext.LetterID,
+	ctx context.Context, reader **records.Reader, id kafkaext.DeadLetterID,
 ) (_ *record.Record, err error) {
 	if *reader == nil || (*reader).Partition != id.Partition {
 		if *reader, err = s.cluster.Records.Reader(ctx, s.scan.Topic, id.Partition); err != nil {

@@ -16,7 +16,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/kafkaext"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/security/acl"
 )
 
@@ -69,7 +69,7 @@ func (s *Service) Wait() { s.workers.Wait() }
 
 // Start creates a run for the first request of a user, and returns its id.
 func (s *Service) Start(
-	ctx context.Context, user *acl.Client, clientID string, store letternotes.Store, req *kafkaext.RedriveRequest,
+	ctx context.Context, user *acl.Client, clientID string, store redrivenotes.Store, req *kafkaext.RedriveRequest,
 ) (runID int64, _ error) {
 	if err := checkIDs(req.IDs); err != nil {
 		return 0, err
@@ -109,7 +109,7 @@ func (s *Service) Start(
 }
 
 func (s *Service) execute(
-	r *run, user *acl.Client, clientID string, store letternotes.Store, req *kafkaext.RedriveRequest,
+	r *run, user *acl.Client, clientID string, store redrivenotes.Store, req *kafkaext.RedriveRequest,
 ) (err error) {
 	// A run reads what any producer has written. Like a request, it must not stop the node.
 	defer func() {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 )
 
 // errNotLeading ends a run at once. The sender would wait for the node after one of Kafka's errors, but the local
@@ -14,26 +14,26 @@ import (
 var errNotLeading = errors.New("this node no longer coordinates the group")
 
 // leaderStore is a Store that returns errNotLeading if its coordinator does not serve.
-type leaderStore struct{ store letternotes.Store }
+type leaderStore struct{ store redrivenotes.Store }
 
-// State implements letternotes.Store.
-func (s leaderStore) State(ctx context.Context) (*letternotes.State, error) {
+// State implements redrivenotes.Store.
+func (s leaderStore) State(ctx context.Context) (*redrivenotes.State, error) {
 	state, err := s.store.State(ctx)
 	return state, leaderError(err)
 }
 
-// CheckWritable implements letternotes.Store.
+// CheckWritable implements redrivenotes.Store.
 func (s leaderStore) CheckWritable(topic string) error {
 	return leaderError(s.store.CheckWritable(topic))
 }
 
-// ReplaceTicket implements letternotes.Store.
-func (s leaderStore) ReplaceTicket(ctx context.Context, change letternotes.TicketChange) error {
+// ReplaceTicket implements redrivenotes.Store.
+func (s leaderStore) ReplaceTicket(ctx context.Context, change redrivenotes.TicketChange) error {
 	return leaderError(s.store.ReplaceTicket(ctx, change))
 }
 
-// Dismiss implements letternotes.Store.
-func (s leaderStore) Dismiss(ctx context.Context, marks letternotes.Marks) error {
+// Dismiss implements redrivenotes.Store.
+func (s leaderStore) Dismiss(ctx context.Context, marks redrivenotes.Marks) error {
 	return leaderError(s.store.Dismiss(ctx, marks))
 }
 

@@ -18,11 +18,11 @@ import (
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/storage/record"
 )
 
-// This file sends a batch exactly once, by the rules N3 to N5 of package letternotes.
+// This file sends a batch exactly once, by the rules N3 to N5 of package redrivenotes.
 
 // maxConflicts limits the attempts at one batch while other runs come first.
 const maxConflicts = 100
@@ -59,15 +59,15 @@ func (s *sender) sendOnce(ctx context.Context, queue kafkaext.TopicPartition, un
 }
 
 // stillPending returns the records that nobody has handled since the scan, if the notes have space for them.
-func (s *sender) stillPending(state *letternotes.State, unsent []unsentRecord) (pending []unsentRecord, _ error) {
+func (s *sender) stillPending(state *redrivenotes.State, unsent []unsentRecord) (pending []unsentRecord, _ error) {
 	handled, err := state.Handled(s.scan.Topic)
 	if err != nil {
 		return nil, err
 	}
 
-	var ids []kafkaext.LetterID
+	var ids []kafkaext.DeadLetterID
 	for i := range unsent {
-		switch one := unsent[i].letter; {
+		switch one := unsent[i].deadLetter; {
 		case s.unreported[one.IDs[0]] == nil:
 		case !one.Handled && handled.Has(one.IDs[0]):
 			delete(s.unreported, one.IDs[0])
@@ -95,15 +95,15 @@ func (s *sender) openTicket(ctx context.Context, queue kafkaext.TopicPartition) 
 		return err
 	}
 
-	return s.store.ReplaceTicket(ctx, letternotes.TicketChange{
-		Before: letternotes.NoProducer,
-		Next:   letternotes.Ticket{Queue: queue, Producer: resp.ProducerID, From: end},
+	return s.store.ReplaceTicket(ctx, redrivenotes.TicketChange{
+		Before: redrivenotes.NoProducer,
+		Next:   redrivenotes.Ticket{Queue: queue, Producer: resp.ProducerID, From: end},
 		Sent:   s.marks(nil),
 	})
 }
 
 // useTicket offers a batch to the partition, and notes the one that it has taken. That may be another run's.
-func (s *sender) useTicket(ctx context.Context, t letternotes.Ticket, unsent []unsentRecord) error {
+func (s *sender) useTicket(ctx context.Context, t redrivenotes.Ticket, unsent []unsentRecord) error {
 	return s.cluster.RepeatWhileAway(ctx, func() error {
 		topic, err := s.cluster.Records.Topic(ctx, t.Queue.Topic)
 		if err != nil {
@@ -144,7 +144,7 @@ func (s *sender) settleEarlier(ctx context.Context, queue kafkaext.TopicPartitio
 
 // settle looks for the batch of a ticket, notes its records, and closes the ticket (rule N5). Without a batch, it
 // stores how far it has looked. used means that the partition has taken a batch.
-func (s *sender) settle(ctx context.Context, t letternotes.Ticket, used bool) error {
+func (s *sender) settle(ctx context.Context, t redrivenotes.Ticket, used bool) error {
 	start, end, err := s.cluster.Bounds(ctx, t.Queue)
 	if err != nil {
 		return err
@@ -167,10 +167,10 @@ func (s *sender) settle(ctx context.Context, t letternotes.Ticket, used bool) er
 	}
 	found := sent.topicID != ""
 	if found || used {
-		next.Producer = letternotes.NoProducer
+		next.Producer = redrivenotes.NoProducer
 	}
 
-	for i, id := range sent.letters {
+	for i, id := range sent.deadLetters {
 		if one := s.unreported[id]; one != nil && sent.topicID == s.scan.TopicID {
 			s.reportHandled(one, sent.offsets[i])
 		}
@@ -180,7 +180,7 @@ func (s *sender) settle(ctx context.Context, t letternotes.Ticket, used bool) er
 	if err != nil {
 		return err
 	}
-	switch err := s.store.ReplaceTicket(ctx, letternotes.TicketChange{Before: t.Producer, Next: next, Sent: marks}); {
+	switch err := s.store.ReplaceTicket(ctx, redrivenotes.TicketChange{Before: t.Producer, Next: next, Sent: marks}); {
 	case err != nil || found:
 		return err
 	case used:
@@ -195,9 +195,9 @@ func (s *sender) settle(ctx context.Context, t letternotes.Ticket, used bool) er
 
 // marksOfBatch returns the Marks for the records of a batch, which may be from another dead-letter topic than this
 // run's. A topic that is deleted needs no notes.
-func (s *sender) marksOfBatch(ctx context.Context, sent sentBatch) (letternotes.Marks, error) {
+func (s *sender) marksOfBatch(ctx context.Context, sent sentBatch) (redrivenotes.Marks, error) {
 	if sent.topicID == "" || sent.topicID == s.scan.TopicID {
-		return s.marks(sent.letters), nil
+		return s.marks(sent.deadLetters), nil
 	}
 
 	all, err := kadm.NewClient(s.client).ListTopics(kadm.WithAuthorizedOps(ctx))
@@ -206,10 +206,10 @@ func (s *sender) marksOfBatch(ctx context.Context, sent sentBatch) (letternotes.
 			continue
 		}
 		if !slices.Contains(t.AuthorizedOperations, kadm.OpRead) {
-			return letternotes.Marks{}, api.Errorf(kerr.TopicAuthorizationFailed,
+			return redrivenotes.Marks{}, api.Errorf(kerr.TopicAuthorizationFailed,
 				"finishing an earlier redrive needs the operation Read on the topic %q", name)
 		}
-		return letternotes.Marks{Topic: name, TopicID: sent.topicID, Letters: sent.letters}, nil
+		return redrivenotes.Marks{Topic: name, TopicID: sent.topicID, DeadLetters: sent.deadLetters}, nil
 	}
 	return s.marks(nil), err
 }
@@ -223,13 +223,13 @@ func errUnknownRecords(sent string, queue kafkaext.TopicPartition) error {
 
 // sentBatch has the dead-letter records that a batch in a queue stands for. The zero value is no batch.
 type sentBatch struct {
-	topicID string // of the dead-letter topic
-	letters []kafkaext.LetterID
-	offsets []int64 // of the new record for each of letters
+	topicID     string // of the dead-letter topic
+	deadLetters []kafkaext.DeadLetterID
+	offsets     []int64 // of the new record for each of deadLetters
 }
 
-// letterHeader returns the value of operate.HeaderRetryLetter.
-func letterHeader(topicID string, ids []kafkaext.LetterID) []byte {
+// deadLetterHeader returns the value of operate.HeaderRetryDeadLetter.
+func deadLetterHeader(topicID string, ids []kafkaext.DeadLetterID) []byte {
 	b := []byte(topicID)
 	for _, id := range ids {
 		b = fmt.Appendf(b, " %v", id)
@@ -239,15 +239,15 @@ func letterHeader(topicID string, ids []kafkaext.LetterID) []byte {
 
 func (b *sentBatch) add(r record.Record) error {
 	for _, h := range r.Headers {
-		if h.Key != operate.HeaderRetryLetter {
+		if h.Key != operate.HeaderRetryDeadLetter {
 			continue
 		}
 
 		topicID, ids, _ := strings.Cut(string(h.Value), " ")
 		b.topicID = topicID
 		for text := range strings.FieldsSeq(ids) {
-			if id, ok := letterIDOf(text); ok {
-				b.letters = append(b.letters, id)
+			if id, ok := deadLetterIDOf(text); ok {
+				b.deadLetters = append(b.deadLetters, id)
 				b.offsets = append(b.offsets, r.Offset)
 			}
 		}

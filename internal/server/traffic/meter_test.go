@@ -239,13 +239,13 @@ func TestLoginsAndSilentConnections(t *testing.T) {
 
 func TestFloodIsOneRow(t *testing.T) {
 	const flood = 2 * maxClients
-	letters := func(r rune) rune { return r - '0' + 'g' }
+	digitToAlpha := func(r rune) rune { return r - '0' + 'g' }
 	for pattern, id := range map[string]func(int) string{
 		"producer-*": func(i int) string { return fmt.Sprint("producer-", i) },
-		"*":          func(i int) string { return strings.Map(letters, fmt.Sprint(i)) },
+		"*":          func(i int) string { return strings.Map(digitToAlpha, fmt.Sprint(i)) },
 	} {
 		withRig(t, func(t *testing.T, r *rig) {
-			r.connect(1, "sound").commit("g", 2)
+			r.connect(1, "steady").commit("g", 2)
 			r.connect(2, "left").commit("g", 1).close()
 			for i := range flood {
 				r.connect(1, id(i)).commit(id(i), 1).close()
@@ -253,15 +253,15 @@ func TestFloodIsOneRow(t *testing.T) {
 			equal(t, "connections", r.all()[0].Opened.Total, flood)
 			equal(t, "more groups", r.all()[0].MoreGroups, true)
 			r.connect(1, id(flood)).commit("g", 2*busyRequests)
-			equal(t, "rows", r.ids(adminapi.ListClients{Limit: 9}), pattern+" "+id(flood)+" sound left")
+			equal(t, "rows", r.ids(adminapi.ListClients{Limit: 9}), pattern+" "+id(flood)+" steady left")
 		})
 	}
 }
 
 func TestFullTable(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		r.connect(0, "sound").commit("g", 1).close()
-		r.connect(0, "sound").commit("g", 1)
+		r.connect(0, "steady").commit("g", 1).close()
+		r.connect(0, "steady").commit("g", 1)
 		for host := range maxClients + 100 {
 			r.connect(host, "short").commit("g", 1).close()
 		}
@@ -270,7 +270,7 @@ func TestFullTable(t *testing.T) {
 			r.connect(host, "leak").commit("g", 1)
 		}
 		equal(t, "connected clients", len(r.m.clients()), maxClients+1)
-		equal(t, "first rows", r.ids(adminapi.ListClients{Limit: 2}), "* sound")
+		equal(t, "first rows", r.ids(adminapi.ListClients{Limit: 2}), "* steady")
 	})
 }
 

@@ -66,11 +66,11 @@ func fixedPart(word string) string {
 	if len(word) >= 4 && strings.Trim(word, digits+"abcdefABCDEF") == "" {
 		return ""
 	}
-	letters := strings.TrimRight(word, digits)
-	if strings.ContainsAny(letters, digits) {
+	stem := strings.TrimRight(word, digits)
+	if strings.ContainsAny(stem, digits) {
 		return ""
 	}
-	return letters
+	return stem
 }
 
 // anything stands for all names. It differs from the pattern of a bare UUID, which is a program of its own.

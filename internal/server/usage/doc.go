@@ -4,8 +4,8 @@
 //
 // # Programs
 //
-// A careless program often varies its client id, and runs on many hosts. A sound one may have the same user and host.
-// So a program is a user, the Pattern of its client ids, and the Pattern of the names that it creates.
+// A careless program often varies its client id, and runs on many hosts. A well-behaved one may have the same user and
+// host. So a program is a user, the Pattern of its client ids, and the Pattern of the names that it creates.
 //
 // Random letters have no pattern, so each request looks like a new program. Therefore the first few requests of a
 // program also count for wider ones: with any name, with any client id, and with both. A program with a pattern adds

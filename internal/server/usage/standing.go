@@ -73,7 +73,7 @@ func (c *Tracker) Record(client Client, name string, o Outcome) {
 	if o == Refused {
 		c.refusals++
 	} else {
-		c.hold(programs[:1], 1) // in wider programs, the units of sound clients would add up
+		c.hold(programs[:1], 1) // in wider programs, the units of well-behaved clients would add up
 	}
 	if o == Slowed {
 		c.slowed++

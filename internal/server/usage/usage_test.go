@@ -14,8 +14,8 @@ import (
 
 func hostOf(n int) netip.Addr { return netip.AddrFrom4([4]byte{127, 0, byte(n >> 8), byte(n)}) }
 
-// letters returns a different word without a pattern for each number.
-func letters(n int) string {
+// alphaName returns a different word without a pattern for each number.
+func alphaName(n int) string {
 	return strings.Map(func(c rune) rune { return c - '0' + 'k' }, fmt.Sprint(n))
 }
 
@@ -56,8 +56,8 @@ func TestFloodIsSlowedAndNamed(t *testing.T) {
 		`client "rdkafka" of user "app" at 127.0.0.1 `: func(i int) (Client, string) {
 			return Client{"app", hostOf(1), "rdkafka"}, fmt.Sprint(i)
 		},
-		`client "cron" `: func(i int) (Client, string) { return Client{"app", hostOf(1), "cron"}, letters(i) },
-		`at 127.0.0.2 `:  func(i int) (Client, string) { return Client{"app", hostOf(2), letters(i)}, letters(i) },
+		`client "cron" `: func(i int) (Client, string) { return Client{"app", hostOf(1), "cron"}, alphaName(i) },
+		`at 127.0.0.2 `:  func(i int) (Client, string) { return Client{"app", hostOf(2), alphaName(i)}, alphaName(i) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var used int64

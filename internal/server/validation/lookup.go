@@ -70,7 +70,7 @@ func (v *Validator) fillCache(ctx context.Context, questions []question, blank a
 		case old != nil && old.checker != nil && old.GUID == a.GUID:
 			a.parsed = old.parsed
 		default:
-			if a.parsed, err = v.load(ctx, schemaclient.Place{Subject: a.Subject, Version: a.Version}); err != nil {
+			if a.parsed, err = v.load(ctx, schemaclient.SubjectVersion{Subject: a.Subject, Version: a.Version}); err != nil {
 				return err
 			}
 		}
@@ -116,7 +116,7 @@ func (v *Validator) request(ctx context.Context, req *registry.Request, into any
 }
 
 // load gets a version with its references, and parses it. An error means that the registry is away.
-func (v *Validator) load(ctx context.Context, place schemaclient.Place) (parsed, error) {
+func (v *Validator) load(ctx context.Context, place schemaclient.SubjectVersion) (parsed, error) {
 	texts := &textFinder{v: v}
 	var s schema.Schema
 	root, err := texts.ByVersion(ctx, place)
@@ -139,7 +139,7 @@ type textFinder struct {
 }
 
 // ByVersion implements schemaclient.VersionFinder.
-func (f *textFinder) ByVersion(ctx context.Context, p schemaclient.Place) (*schemaclient.Schema, error) {
+func (f *textFinder) ByVersion(ctx context.Context, p schemaclient.SubjectVersion) (*schemaclient.Schema, error) {
 	var s schemaclient.Schema
 	path := fmt.Sprintf("/subjects/%s/versions/%d", url.PathEscape(p.Subject), p.Version)
 	err := f.v.request(ctx, &registry.Request{Method: http.MethodGet, Path: path, Query: "deleted=true"}, &s)

@@ -8,9 +8,9 @@ import (
 	"chronik/internal/server/usage"
 )
 
-// clientLog bounds the log lines about the mistakes of clients, and finds the client that keeps making one.
+// clientLog bounds the log lines about the errors of clients, and finds the client that keeps making one.
 type clientLog struct {
-	mistakes *usage.Tracker
+	clientErrors *usage.Tracker
 
 	mu sync.Mutex
 	// written has the address and the reason of each line since began. It has at most maxExplained.
@@ -20,7 +20,7 @@ type clientLog struct {
 }
 
 func newClientLog() *clientLog {
-	return &clientLog{written: map[string]bool{}, mistakes: usage.NewTracker(usage.Kind{
+	return &clientLog{written: map[string]bool{}, clientErrors: usage.NewTracker(usage.Kind{
 		Name: "log_lines", Noun: "errors", Named: "of the kind", Harmless: true, Rate: 1, Burst: math.Inf(1),
 		Advice: func(usage.Holder) string {
 			return "correct its settings; the node's log has the reason, once a minute; see " +
@@ -45,13 +45,13 @@ func (l *clientLog) allows(key string) bool {
 	return true
 }
 
-// Mistake counts a mistake of the client, and reports whether to log it. kind is a fixed text for operators.
-func (r *Request) Mistake(kind string) (log bool) {
+// NoteClientError counts an error of the client, and reports whether to log it. kind is a fixed text for operators.
+func (r *Request) NoteClientError(kind string) (log bool) {
 	if r.Conn == nil {
 		return true
 	}
 	l := r.Conn.srv.clientLog
-	l.mistakes.Add(r.Sender(), kind, 1)
+	l.clientErrors.Add(r.Sender(), kind, 1)
 	return l.allows(r.Client().Addr.String() + " " + kind)
 }
 
@@ -60,15 +60,15 @@ func (s *Server) logRefusal(c *Conn, reason string) {
 	s.mu.Lock()
 	client := c.sender()
 	s.mu.Unlock()
-	s.clientLog.mistakes.Add(client, "wrong security.protocol, TLS or request", 1)
+	s.clientLog.clientErrors.Add(client, "wrong security.protocol, TLS or request", 1)
 	if s.clientLog.allows(client.Host.String() + " " + reason) {
 		s.log.Warn("closed connection", "peer", c.remote, "reason", reason, "client_id", client.ID)
 	}
 }
 
-// LogUsage reports the clients that keep making a mistake, and the lines that were left out.
+// LogUsage reports the clients that keep making an error, and the lines that were left out.
 func (s *Server) LogUsage() usage.Report {
-	r := s.clientLog.mistakes.Report()
+	r := s.clientLog.clientErrors.Report()
 	s.clientLog.mu.Lock()
 	defer s.clientLog.mu.Unlock()
 	r.Refused = s.clientLog.omitted

@@ -24,7 +24,7 @@ const scrubLook = time.Minute
 const scrubStartFiles = 6 * time.Hour
 
 // scrub reads the records of each topic partition on this node once in node.scrub_interval and checks them. So it finds
-// damage in records that no client reads, while other replicas still have them. The engine then repairs the replica.
+// corruption in records that no client reads, while other replicas still have them. The engine then repairs the replica.
 //
 // Each replica has its own time within the interval, which follows from its id. So the work is spread evenly, the
 // replicas of a partition are read at different times, and nothing has to be stored. A node that is down at that time
@@ -35,7 +35,7 @@ func (u *Upkeep) scrub(ctx context.Context) {
 		return
 	}
 	limit := func(ctx context.Context, n int) error {
-		u.opt.Damage.read.Add(float64(n))
+		u.opt.Corruption.read.Add(float64(n))
 		return u.opt.Scrub.Wait(ctx, n)
 	}
 	look := max(min(scrubLook, every), time.Second)
@@ -87,9 +87,9 @@ func (u *Upkeep) scrubForStart(
 
 func (u *Upkeep) scrubReplica(ctx context.Context, p replicas.Entry[*partition.Partition], limit segment.Limit) error {
 	log, began := u.opt.Log.With("replica", uint64(p.Replica)), time.Now()
-	u.opt.Damage.scrubs(p.Replica)
+	u.opt.Corruption.scrubs(p.Replica)
 	err := p.Serves.Scrub(ctx, limit)
-	u.opt.Damage.scrubs(0)
+	u.opt.Corruption.scrubs(0)
 	switch {
 	case err == nil:
 		log.Debug("checked the records of a replica", "bytes", p.Serves.Size(), "took", time.Since(began))

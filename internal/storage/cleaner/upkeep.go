@@ -5,7 +5,7 @@
 //	hold.go       the pause of retention and compaction after a restore or recovery; release.go ends it
 //	offsets.go    committed offsets of deleted topics
 //	retired.go    directories of replicas that were replaced
-//	scrub.go      damage in records that no client reads; damage.go counts it
+//	scrub.go      corruption in records that no client reads; corruption.go counts it
 //
 // Retention and compaction are work of the node that leads a partition, the rest is work of every node.
 package cleaner
@@ -36,7 +36,7 @@ type Options struct {
 	Raftlog     *raftlog.Log
 	Host        *raftgroup.Host
 	Partitions  *replicas.Partitions
-	Damage      *Damage
+	Corruption  *Corruption
 	// ScrubIdentity checks store.id, and repairs it.
 	ScrubIdentity func() error
 	// DropOffsets removes the offsets that consumer groups have committed for some topics.

@@ -46,7 +46,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		origin        origin
 		begun         bool
 		closed        ident.Index
-		back          wayBack
+		back          rollbackCopy
 	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun, s.closed, s.back}
 	if len(entries) > 1 && slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }) {
 		invariant.Check(false, "partition in %s: an entry that replaces segments came with others", s.dir)
@@ -171,8 +171,8 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 		return s.applyClosed(d.payload)
 	case KindForgotten:
 		return s.applyForgotten(d.payload)
-	case KindWayBack:
-		return s.applyWayBack(d.payload, o)
+	case KindRollbackCopy:
+		return s.applyRollbackCopy(d.payload, o)
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}
@@ -191,7 +191,7 @@ func (s *StateMachine) applyLogStart(offset int64, o *outcome, start *int64) {
 
 // applyBatch appends a batch, unless its producer's transaction or sequence forbids it. The
 // leader checked the batch before the proposal, and the raftlog its checksum (Checksum). If the bytes are not a valid
-// batch now, they are damaged, and a replica must not skip a damaged entry by itself.
+// batch now, they are corrupt, and a replica must not skip a corrupt entry by itself.
 func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome) error {
 	h, err := record.Header(b.bytes)
 	if err == nil && h.Size() != len(b.bytes) {

@@ -158,7 +158,7 @@ func TestReadsOfAnIncompleteReplica(t *testing.T) {
 		t.Errorf("a pass has begun: %v", err)
 	}
 	p.must(p.Scrub(t.Context(), nil))
-	p.must(p.r.damage)
+	p.must(p.r.corruption)
 
 	p.backfill(source)
 	if got, want := p.answers(active.NextOffset), source.answers(active.NextOffset); got != want {

@@ -23,7 +23,7 @@ const (
 	blobMirror        = 4
 	blobTiered        = 5
 	blobClosed        = 6
-	blobWayBack       = 7
+	blobRollbackCopy  = 7
 	blobShortLived    = 8
 )
 
@@ -38,7 +38,7 @@ const (
 	flagFormerMirror // from version 5 on
 	flagBegun        // from version 5 on
 	flagClosed       // from version 6 on
-	flagWayBack      // from version 8 on. Version 7 has a rollback copy without it
+	flagRollbackCopy // from version 8 on. Version 7 has a rollback copy without it
 )
 
 const (
@@ -76,7 +76,7 @@ type state struct {
 	origin origin
 	begun  bool
 	closed ident.Index
-	back   wayBack
+	back   rollbackCopy
 }
 
 // version returns the lowest version of a blob that can hold the state.
@@ -86,7 +86,7 @@ func (s *state) version() byte {
 	case s.hasShortLived():
 		return blobShortLived
 	case s.back.Version != 0:
-		return blobWayBack
+		return blobRollbackCopy
 	case s.closed != 0:
 		return blobClosed
 	case s.begun || slices.ContainsFunc(s.segments, segment.Info.IsRemote):
@@ -183,7 +183,7 @@ func (s *state) writeTo(w io.Writer) (int64, error) {
 		return err == nil
 	})
 	if s.back.Version != 0 {
-		b = appendFixed(b, s.back.WayBack)
+		b = appendFixed(b, s.back.RollbackCopy)
 		u32(len(s.back.anchors))
 		b = appendFixed(b, s.back.anchors)
 	}
@@ -229,7 +229,7 @@ func (s *state) appendMarks(b []byte, version byte) []byte {
 		flags |= flagBegun
 	}
 	if s.back.Version != 0 && version >= blobShortLived {
-		flags |= flagWayBack
+		flags |= flagRollbackCopy
 	}
 	if s.closed != 0 {
 		b = binary.BigEndian.AppendUint64(append(b, flags|flagClosed), uint64(s.closed))
@@ -258,9 +258,9 @@ func (s *state) decodeMarks(r *blobReader, version int) error {
 		known |= flagClosed
 	}
 	if version >= blobShortLived {
-		known |= flagWayBack
+		known |= flagRollbackCopy
 	}
-	r.hasWayBack = version == blobWayBack || flags&flagWayBack != 0
+	r.hasRollbackCopy = version == blobRollbackCopy || flags&flagRollbackCopy != 0
 	if version == blobMirror || flags&flagFormerMirror != 0 {
 		s.origin = formerMirror
 	}
@@ -291,8 +291,8 @@ type blobReader struct {
 	b   []byte
 	at  int
 	bad bool
-	// hasWayBack: the blob ends with a rollback copy.
-	hasWayBack bool
+	// hasRollbackCopy: the blob ends with a rollback copy.
+	hasRollbackCopy bool
 }
 
 func (r *blobReader) take(n int) []byte {
@@ -359,8 +359,8 @@ func decodeState(b []byte) (*state, error) {
 	if err := s.decodeProducers(r); err != nil {
 		return nil, err
 	}
-	if r.hasWayBack && !r.bad {
-		if err := s.decodeWayBack(r); err != nil {
+	if r.hasRollbackCopy && !r.bad {
+		if err := s.decodeRollbackCopy(r); err != nil {
 			return nil, err
 		}
 	}

@@ -61,7 +61,7 @@
 // and whether it still is mirrored. As long as it is, clients can neither add records nor remove them.
 //
 // After the cutover, a rollback may copy the new records to the source. The state says how far it has come, translates
-// offsets, and closes the partition for a revert (wayback.go).
+// offsets, and closes the partition for a revert (rollbackcopy.go).
 //
 // # Tiers and clones
 //
@@ -87,7 +87,7 @@
 // A checkpoint is the blob of this package and the segment files, which package segment has synced before. After a
 // crash both are at the same entry, and the later entries are applied again. An Apply that fails because the disk is
 // full makes nothing visible and undoes its changes, so it can be repeated with the same entries. If an entry does not
-// contain a valid batch, it is damaged: Apply fails and the replica halts. It must not leave out a batch that other
+// contain a valid batch, it is corrupt: Apply fails and the replica halts. It must not leave out a batch that other
 // replicas have.
 //
 // # Guarantees for clients
@@ -147,7 +147,7 @@
 //   - S25: The fetch of a piece continues after its request. It may take longer than any request waits.
 //   - S26: Room in the cache is given piece by piece, in the order of the requests. A piece stays until its reader has
 //     passed it, or has not asked for 5 s. Otherwise two readers could remove each other's pieces for ever.
-//   - S27: A failed object store never makes an offset out of range, and never counts as damage of a replica. Clients
+//   - S27: A failed object store never makes an offset out of range, and never counts as corruption of a replica. Clients
 //     get empty answers, and after 30 s an error that they retry. "Out of range" would send them to the end of the log.
 //   - S28: A reader whose file was offloaded looks again, as in rule S13.
 //   - S29: On a full disk, a committed entry frees its file ahead of its turn, as a log start does. The replica needs

@@ -19,24 +19,24 @@ type Kind uint8
 
 // The kinds of entries.
 const (
-	KindBatch     Kind = 1  // one record batch v2, base offset 0 and leader epoch -1
-	KindConfig    Kind = 2  // a Config as JSON
-	KindLogStart  Kind = 3  // the new log start offset, 8 bytes
-	KindResumed   Kind = 4  // like KindBatch; an unknown producer may begin at any sequence
-	KindTxnBatch  Kind = 5  // flags, a TxnRef, and one record batch of its transaction
-	KindMarkers   Kind = 6  // a date and markers
-	KindCleaned   Kind = 7  // a pass of compaction has replaced segments, or found nothing to remove
-	KindSealed    Kind = 8  // the active segment takes no more batches
-	KindSwept     Kind = 9  // an offset, 8 bytes: a pass has removed the tombstones below it
-	KindMirrored  Kind = 10 // batches of the source, and its log start
-	KindMirror    Kind = 11 // the partition becomes a mirror, or an ordinary one
-	KindOffloaded Kind = 12 // a sealed segment is in the object store, and needs no file any more
-	KindBegun     Kind = 13 // a date, and the state of another partition, with which this one begins
-	KindLoaded    Kind = 14 // a remote segment has a file again
-	KindWayBack   Kind = 15 // the next state of the rollback
-	KindClosed    Kind = 16 // the partition is closed for records, or open again
-	KindFlagged   Kind = 17 // flags, and one record batch without a transaction
-	KindForgotten Kind = 18 // silent producers leave the table
+	KindBatch        Kind = 1  // one record batch v2, base offset 0 and leader epoch -1
+	KindConfig       Kind = 2  // a Config as JSON
+	KindLogStart     Kind = 3  // the new log start offset, 8 bytes
+	KindResumed      Kind = 4  // like KindBatch; an unknown producer may begin at any sequence
+	KindTxnBatch     Kind = 5  // flags, a TxnRef, and one record batch of its transaction
+	KindMarkers      Kind = 6  // a date and markers
+	KindCleaned      Kind = 7  // a pass of compaction has replaced segments, or found nothing to remove
+	KindSealed       Kind = 8  // the active segment takes no more batches
+	KindSwept        Kind = 9  // an offset, 8 bytes: a pass has removed the tombstones below it
+	KindMirrored     Kind = 10 // batches of the source, and its log start
+	KindMirror       Kind = 11 // the partition becomes a mirror, or an ordinary one
+	KindOffloaded    Kind = 12 // a sealed segment is in the object store, and needs no file any more
+	KindBegun        Kind = 13 // a date, and the state of another partition, with which this one begins
+	KindLoaded       Kind = 14 // a remote segment has a file again
+	KindRollbackCopy Kind = 15 // the next state of the rollback
+	KindClosed       Kind = 16 // the partition is closed for records, or open again
+	KindFlagged      Kind = 17 // flags, and one record batch without a transaction
+	KindForgotten    Kind = 18 // silent producers leave the table
 )
 
 // entryHeader is the size of the kind and the leader's time before each payload.
@@ -171,7 +171,7 @@ func Checksum(data []byte) (size, sum uint32) {
 	return uint32(h.Covered()), h.CRC()
 }
 
-// lastBatch returns the batch at the end of an entry. ok is false if it has none, or a damaged one.
+// lastBatch returns the batch at the end of an entry. ok is false if it has none, or a corrupt one.
 func lastBatch(data []byte) (h record.Batch, ok bool) {
 	e, err := decodeEntry(data)
 	if err != nil || !e.kind.hasBatch() {

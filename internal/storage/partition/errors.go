@@ -53,7 +53,7 @@ var (
 	ErrNotEnoughReplicasAfterAppend = errors.New("appended, but to fewer in-sync replicas than required")
 	// ErrStorage: the replica's files cannot be read or written.
 	ErrStorage = errors.New("storage error")
-	// ErrCorrupt: an entry, a checkpoint's blob or a file is damaged.
+	// ErrCorrupt: an entry, a checkpoint's blob or a file is corrupt.
 	// The replica must be quarantined.
 	ErrCorrupt = errors.New("corrupt partition state")
 )

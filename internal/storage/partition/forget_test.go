@@ -165,7 +165,7 @@ func TestProducersAreCountedAndLeaveInSteps(t *testing.T) {
 		apply(id+1, encodeEntry(KindBatch, 1, build(t, 1, 1, 1, id, 0, 0)))
 	}
 	everyone := encodeEntry(KindForgotten, 2, appendFixed(nil, forgetting{Last: math.MaxInt64, Before: 2}))
-	apply(3*forgetStep, everyone, everyone[:20]) // the damaged entry undoes the first
+	apply(3*forgetStep, everyone, everyone[:20]) // the corrupt entry undoes the first
 	apply(2*forgetStep, configEntry(100, Config{ProducerMaxAgeMs: 10}))
 	apply(forgetStep, startEntry(100, 0))
 	testkit.NoErr(t, sm.Close())

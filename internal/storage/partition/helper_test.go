@@ -99,18 +99,18 @@ func takeCheckpoint(t fataler, sm *StateMachine) (blob []byte, files []raftgroup
 type fakeReplica struct {
 	sm *StateMachine
 
-	mu      sync.Mutex
-	index   ident.Index
-	term    ident.Term
-	leading bool
-	alive   int
-	refuse  error // answer of Propose and ReadIndex
-	after   error // the error that comes with the result of an applied proposal
-	hold    bool
-	held    []func()
-	opts    []raftgroup.ProposeOptions
-	silent  bool // ReadIndex is never answered
-	damage  error
+	mu         sync.Mutex
+	index      ident.Index
+	term       ident.Term
+	leading    bool
+	alive      int
+	refuse     error // answer of Propose and ReadIndex
+	after      error // the error that comes with the result of an applied proposal
+	hold       bool
+	held       []func()
+	opts       []raftgroup.ProposeOptions
+	silent     bool // ReadIndex is never answered
+	corruption error
 
 	prepare  func(raftgroup.PreparedFile) error // nil: it succeeds
 	released []string
@@ -140,7 +140,7 @@ func (r *fakeReplica) Alive() int { return r.alive }
 func (r *fakeReplica) ReportCorruption(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.damage = err
+	r.corruption = err
 }
 
 func (r *fakeReplica) Propose(data []byte, opt raftgroup.ProposeOptions, w raftgroup.Waiter) {

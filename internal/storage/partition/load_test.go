@@ -53,8 +53,8 @@ func TestLoadedReadsLikeRemote(t *testing.T) {
 	}
 }
 
-// TestDamagedSegmentIsNotLoaded: the checksum of a batch covers neither its offset nor its epoch.
-func TestDamagedSegmentIsNotLoaded(t *testing.T) {
+// TestCorruptSegmentIsNotLoaded: the checksum of a batch covers neither its offset nor its epoch.
+func TestCorruptSegmentIsNotLoaded(t *testing.T) {
 	p := newTiered(t, newMemStore()).fill(9).offload(1)
 	i := p.remote()[0]
 	good := p.store.bytes[i.FolderName()]

@@ -259,7 +259,7 @@ func (p *Partition) Size() int64 {
 func (p *Partition) Traffic() uint64 { return p.traffic.Load() }
 
 // Scrub reads every batch and checks its CRC and order. With a limit it reads the device instead of the page cache, not
-// faster than limit permits. If it finds damage, the engine repairs the replica.
+// faster than limit permits. If it finds corruption, the engine repairs the replica.
 func (p *Partition) Scrub(ctx context.Context, limit segment.Limit) error {
 	return p.report(p.sm.verify(ctx, limit))
 }
@@ -272,10 +272,10 @@ func (p *Partition) Watch(w *Watcher) { p.sm.watchers.add(w) }
 // Unwatch ends Watch. w may be notified once more while Unwatch runs.
 func (p *Partition) Unwatch(w *Watcher) { p.sm.watchers.remove(w) }
 
-// read calls fn with the current view. If fn finds damaged data, the engine repairs the replica.
+// read calls fn with the current view. If fn finds corrupt data, the engine repairs the replica.
 func (p *Partition) read(fn func(*view) error) error { return p.report(p.sm.read(fn)) }
 
-// report returns err. If data is damaged, or the device cannot read it any more, the engine repairs the replica.
+// report returns err. If data is corrupt, or the device cannot read it any more, the engine repairs the replica.
 func (p *Partition) report(err error) error {
 	if errors.Is(err, raftgroup.ErrCorrupt) || errors.Is(err, segment.ErrUnreadable) {
 		p.replica.ReportCorruption(err)

@@ -453,7 +453,7 @@ func TestDigest(t *testing.T) {
 }
 
 // TestLookUpInUnreadableRecords: the records of a stored batch decompress to more than is allowed,
-// because an older node accepted it. The replica is then not treated as damaged.
+// because an older node accepted it. The replica is then not treated as corrupt.
 func TestLookUpInUnreadableRecords(t *testing.T) {
 	testkit.SkipRacing(t)
 	p, r := newPartition(t)
@@ -469,8 +469,8 @@ func TestLookUpInUnreadableRecords(t *testing.T) {
 			t.Errorf("%+v: %v", r, err)
 		}
 	}
-	if r.damage != nil {
-		t.Errorf("damaged: %v", r.damage)
+	if r.corruption != nil {
+		t.Errorf("corrupt: %v", r.corruption)
 	}
 }
 

@@ -1,5 +1,3 @@
-//go:build integration
-
 package partition
 
 import (
@@ -305,7 +303,7 @@ func (h *life) restart(percent int) {
 // that was acknowledged may be missing.
 func (h *life) readLog(log *raftlog.Log) []raftlog.Entry {
 	v := log.Replica(1)
-	h.must(log.Damage(1))
+	h.must(log.Corruption(1))
 	es, err := v.Entries(v.FirstIndex(), v.LastIndex()+1, math.MaxInt64)
 	h.must(err)
 	all := slices.Clone(h.entries[:v.FirstIndex()-2])

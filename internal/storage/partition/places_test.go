@@ -199,7 +199,7 @@ func TestRuleO14FullDiskHoldsNoLog(t *testing.T) {
 	})
 }
 
-// TestFullDiskAfterTheForecast: the blocks find no room, and then apply finds none. The replica is not damaged.
+// TestFullDiskAfterTheForecast: the blocks find no room, and then apply finds none. The replica is not corrupt.
 func TestFullDiskAfterTheForecast(t *testing.T) {
 	inTrio(t, func(g *trio) {
 		g.write(10)

@@ -127,7 +127,7 @@ func growthOf(e *raftlog.Entry, start int64) (g segment.Growth, batch int, ok bo
 		return growthOfMirrored(d.payload, start)
 	}
 	if err != nil || d.kind != KindMarkers {
-		return g, 0, err == nil && (d.kind == KindOffloaded || d.kind == KindWayBack || d.kind == KindForgotten)
+		return g, 0, err == nil && (d.kind == KindOffloaded || d.kind == KindRollbackCopy || d.kind == KindForgotten)
 	}
 	date, ms, err := decodeMarkers(d.payload)
 	n := int64(len(ms))

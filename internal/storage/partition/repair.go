@@ -7,7 +7,7 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// Repair overwrites damaged batches with sound copies. It sets the Check of o.
+// Repair overwrites corrupt batches with intact copies. It sets the Check of o.
 func (s *StateMachine) Repair(ctx context.Context, o segment.RepairOptions) (done segment.Repaired, err error) {
 	o.Check = func(b record.Batch) error {
 		v := s.view.Load()
@@ -34,4 +34,6 @@ func (s *StateMachine) EncodeIndex(name string) ([]byte, error) {
 }
 
 // CorruptionAtOpen implements raftgroup.CorruptionReporter.
-func (s *StateMachine) CorruptionAtOpen() error { return fromSegment(s.view.Load().log.DamageAtOpen()) }
+func (s *StateMachine) CorruptionAtOpen() error {
+	return fromSegment(s.view.Load().log.CorruptionAtOpen())
+}

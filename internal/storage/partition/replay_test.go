@@ -310,8 +310,8 @@ func (p *peer) install(t *rapid.T, entries []raftgroup.Entry, at int) {
 	p.durable = at
 }
 
-// TestOpenDamaged: a blob or a list of files that do not fit is ErrCorrupt.
-func TestOpenDamaged(t *testing.T) {
+// TestOpenCorruptFiles: a blob or a list of files that do not fit is ErrCorrupt.
+func TestOpenCorruptFiles(t *testing.T) {
 	p := newPeer(t)
 	for k := range 5 {
 		if _, err := p.sm.Apply([]raftgroup.Entry{{
@@ -340,8 +340,8 @@ func TestOpenDamaged(t *testing.T) {
 	}
 }
 
-// TestApplyDamaged: invalid entries stop the replica and change nothing.
-func TestApplyDamaged(t *testing.T) {
+// TestApplyCorrupt: invalid entries stop the replica and change nothing.
+func TestApplyCorrupt(t *testing.T) {
 	good := encodeEntry(KindBatch, 7, plain(t, 1, 1))
 	for name, bad := range map[string][]byte{
 		"short":        good[:5],

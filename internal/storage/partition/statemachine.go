@@ -174,7 +174,7 @@ type StateMachine struct {
 	origin        origin
 	begun         bool        // with the state of another partition
 	closed        ident.Index // see Closed
-	back          wayBack
+	back          rollbackCopy
 
 	arrivals arrivals
 	txnRefs  txnRefs
@@ -206,7 +206,7 @@ type view struct {
 	origin          origin
 	begun           bool
 	closed          ident.Index
-	back            wayBack
+	back            rollbackCopy
 	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
 	end   segment.End
 	index ident.Index
@@ -428,7 +428,7 @@ func (s *StateMachine) verify(ctx context.Context, limit segment.Limit) error {
 	})
 }
 
-// VerifyStaged reads every batch of a received snapshot. The error for a damaged batch
+// VerifyStaged reads every batch of a received snapshot. The error for a corrupt batch
 // wraps raftgroup.ErrCorrupt.
 func VerifyStaged(ctx context.Context, fs vfs.FS, dir string, blob []byte, files []raftgroup.CaptureFile) error {
 	sm, err := Opener{LazyDir: true}.Open(fs, dir, blob, files)

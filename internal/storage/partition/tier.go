@@ -23,7 +23,7 @@ import (
 var (
 	// ErrFetching means that remote records are on their way. The Watchers are notified when a read should be repeated.
 	ErrFetching = segment.ErrFetching
-	// ErrRemoteStore means that the object store cannot deliver remote records now. The replica is sound.
+	// ErrRemoteStore means that the object store cannot deliver remote records now. The replica is intact.
 	ErrRemoteStore = segment.ErrStore
 	// ErrRemote means that a partition cannot be compacted, because it has remote segments.
 	ErrRemote = errors.New("the partition has segments that are only in the object store")

@@ -27,7 +27,7 @@ import (
 type memStore struct {
 	bytes, indexes map[string][]byte
 	err            error // the answer to every read
-	damaged        int
+	corrupt        int
 }
 
 func newMemStore() *memStore {
@@ -57,7 +57,7 @@ func (m *memStore) ReadAt(i segment.Info, p []byte, off int64, _ bool) error {
 
 func (*memStore) Lend(segment.Info, int64, int64) (*segment.Loan, error) { return nil, nil }
 
-func (m *memStore) Damaged(segment.Info, error) { m.damaged++ }
+func (m *memStore) ReportCorruption(segment.Info, error) { m.corrupt++ }
 
 // tiered is a partition with a store. Each of its segments has about three batches.
 type tiered struct {
@@ -206,8 +206,8 @@ func TestFileStaysUntilItsCopyIsNamed(t *testing.T) {
 	p := newTiered(t, newMemStore()).fill(9)
 	first, files := p.sealed()[0], p.files()
 	err := p.Offload(background(), first, func(context.Context, segment.Info, io.Reader) error { return syscall.EIO })
-	if !errors.Is(err, syscall.EIO) || p.LocalStartOffset() != 0 || p.r.damage != nil {
-		t.Fatalf("after a failed upload: %v, local start %d, damage %v", err, p.LocalStartOffset(), p.r.damage)
+	if !errors.Is(err, syscall.EIO) || p.LocalStartOffset() != 0 || p.r.corruption != nil {
+		t.Fatalf("after a failed upload: %v, local start %d, corruption %v", err, p.LocalStartOffset(), p.r.corruption)
 	}
 	p.offload(1)
 	if p.LocalStartOffset() != first.NextOffset || !slices.Equal(p.files(), files) || !p.sm.HasRemoved() {
@@ -304,13 +304,13 @@ func TestRetentionOfRemoteSegments(t *testing.T) {
 	}
 }
 
-// TestFailedStoreIsNoDamage: rule S27. The replica is not replaced, and no offset is out of range.
-func TestFailedStoreIsNoDamage(t *testing.T) {
+// TestFailedStoreIsNoCorruption: rule S27. The replica is not replaced, and no offset is out of range.
+func TestFailedStoreIsNoCorruption(t *testing.T) {
 	flip := func(at int) func(*memStore, string) { return func(m *memStore, name string) { m.bytes[name][at] ^= 1 } }
 	for name, c := range map[string]struct {
 		fault   func(m *memStore, folder string)
 		want    error
-		damaged bool
+		corrupt bool
 	}{
 		"slow":          {func(m *memStore, _ string) { m.err = ErrFetching }, ErrFetching, false},
 		"lost sector":   {func(m *memStore, _ string) { m.err = syscall.EIO }, ErrRemoteStore, false},
@@ -325,12 +325,12 @@ func TestFailedStoreIsNoDamage(t *testing.T) {
 		res, err := p.Read(0, 1000)
 		_, errOfDigest := p.Digest(-1, -1)
 		for _, err := range []error{err, errOfDigest} {
-			if !errors.Is(err, c.want) || errors.Is(err, ErrOffsetOutOfRange) || p.r.damage != nil {
-				t.Errorf("%s: %v, damage of the replica: %v", name, err, p.r.damage)
+			if !errors.Is(err, c.want) || errors.Is(err, ErrOffsetOutOfRange) || p.r.corruption != nil {
+				t.Errorf("%s: %v, corruption of the replica: %v", name, err, p.r.corruption)
 			}
 		}
-		if res.HighWatermark != 18 || len(res.Data) > 0 || p.store.damaged > 0 != c.damaged {
-			t.Errorf("%s: %+v, %d reports to the store", name, res, p.store.damaged)
+		if res.HighWatermark != 18 || len(res.Data) > 0 || p.store.corrupt > 0 != c.corrupt {
+			t.Errorf("%s: %+v, %d reports to the store", name, res, p.store.corrupt)
 		}
 		if res, err := p.Read(p.LocalStartOffset(), 1000); err != nil || len(res.Data) == 0 {
 			t.Errorf("%s: local records: %v", name, err)
@@ -338,8 +338,8 @@ func TestFailedStoreIsNoDamage(t *testing.T) {
 	}
 }
 
-// TestDamagedFileIsNotOffloaded: the other replicas would drop their sound files.
-func TestDamagedFileIsNotOffloaded(t *testing.T) {
+// TestCorruptFileIsNotOffloaded: the other replicas would drop their intact files.
+func TestCorruptFileIsNotOffloaded(t *testing.T) {
 	for _, at := range []int64{7, 15, 70} { // offset, epoch, records
 		p := newTiered(t, newMemStore()).fill(9)
 		first := p.sealed()[0]
@@ -348,8 +348,8 @@ func TestDamagedFileIsNotOffloaded(t *testing.T) {
 		_, err = f.WriteAt([]byte{0x55}, at)
 		p.must(errors.Join(err, f.Close()))
 		err = p.Offload(background(), first, p.store.put)
-		if !errors.Is(err, raftgroup.ErrCorrupt) || p.r.damage == nil || p.LocalStartOffset() != 0 {
-			t.Errorf("byte %d: %v, damage %v, local start %d", at, err, p.r.damage, p.LocalStartOffset())
+		if !errors.Is(err, raftgroup.ErrCorrupt) || p.r.corruption == nil || p.LocalStartOffset() != 0 {
+			t.Errorf("byte %d: %v, corruption %v, local start %d", at, err, p.r.corruption, p.LocalStartOffset())
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (f *inflater) lz4Source(src []byte, old bool) (io.Reader, error) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	if src[n] != byte(xxh32(src[:n])>>8) {
-		return &f.src, nil // another mistake: the decoder refuses it
+		return &f.src, nil // another error: the decoder refuses it
 	}
 	copy(f.patch[:], src[:n])
 	f.patch[n] = byte(xxh32(src[4:n]) >> 8)

@@ -324,7 +324,7 @@ func (s *Service) backfillReplica(ctx context.Context, id ident.ReplicaID) error
 			return ctx.Err()
 		}
 	})
-	if segment.IsDamage(err) {
+	if segment.IsCorruption(err) {
 		r.ReportCorruption(err)
 	}
 	if err != nil {

@@ -4,7 +4,7 @@
 //
 // All replicas of a partition and its backups have the same bytes at the same place of the same file. So a repair asks
 // for bytes by file and position: first the other nodes, then the object store. They answer without a check, also if
-// they are damaged themselves, because their damage may lie in other batches.
+// they are corrupt themselves, because their corruption may lie in other batches.
 //
 // Package raftgroup decides when a repair runs, and who leads meanwhile. Package segment checks the copies and writes
 // them.
@@ -58,7 +58,7 @@ type Options struct {
 	KeyBytes int64
 }
 
-// maxRepairs is how many replicas of a node are repaired at a time. A failing disk may damage thousands.
+// maxRepairs is how many replicas of a node are repaired at a time. A failing disk may corrupt thousands.
 const maxRepairs = 4
 
 // Service repairs the replicas of one node, and gives bytes to the repairs of other nodes.

@@ -60,7 +60,7 @@ func (s *Service) serveDoubt(_ context.Context, req readRequest) (string, error)
 	switch n, err := s.ReadApplied(req.Group, req.File, make([]byte, 1), req.At); {
 	case n > 0:
 		return "it has just got them", nil
-	case err != nil && !segment.IsDamage(err):
+	case err != nil && !segment.IsCorruption(err):
 		return err.Error(), nil
 	}
 	return "", nil
@@ -112,7 +112,7 @@ func runningState(r *raftgroup.Replica) *partition.StateMachine {
 func readRunning(r *raftgroup.Replica, sm *partition.StateMachine, name string, buf []byte, off int64) (int, error) {
 	st := r.Status() // before the read, because Apply goes on
 	n, err := sm.ReadFile(name, buf, off)
-	if n == 0 && segment.IsDamage(err) {
+	if n == 0 && segment.IsCorruption(err) {
 		r.ReportCorruption(err)
 	}
 	if n > 0 || err != nil {

@@ -76,7 +76,7 @@ func logOf(t testing.TB, o Options, batches []txnBatch, most int) *Log {
 }
 
 // TestAbortedTransactions looks them up for all ranges below the last stable offset. The result is the same after a
-// start, with any damage of the index files, and however many batches were applied at once.
+// start, with any corruption of the index files, and however many batches were applied at once.
 func TestAbortedTransactions(t *testing.T) {
 	batches, aborted, end := transactions(t, 600, 1)
 	stable := batches[len(batches)-1].stable
@@ -107,16 +107,16 @@ func TestAbortedTransactions(t *testing.T) {
 	o = checkpoint(t, l, o)
 	check(t, l)
 	closeLog(t, l)
-	for name, damage := range map[string]func(path string) error{
+	for name, corruption := range map[string]func(path string) error{
 		"after a start": func(string) error { return nil },
 		"received":      o.FS.Remove, // a snapshot has no index files
-		"damaged": func(path string) error {
+		"corrupt": func(path string) error {
 			return vfs.WriteFileSync(o.FS, path, []byte(idxMagic2+" but no index"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, s := range o.Segments[:len(o.Segments)-1] {
-				if err := damage(o.FS.PathJoin(o.Dir, idxName(s.Name()))); err != nil {
+				if err := corruption(o.FS.PathJoin(o.Dir, idxName(s.Name()))); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -150,7 +150,7 @@ func (l *lacking) wantMissing() {
 
 func wantOnlyMissing(t *testing.T, what string, err error) {
 	t.Helper()
-	if !errors.Is(err, ErrMissing) || errors.Is(err, ErrOutOfRange) || IsDamage(err) {
+	if !errors.Is(err, ErrMissing) || errors.Is(err, ErrOutOfRange) || IsCorruption(err) {
 		t.Fatalf("%s: %v, want ErrMissing", what, err)
 	}
 }
@@ -306,7 +306,7 @@ func TestBackfillFromImperfectSources(t *testing.T) {
 				t.Errorf("the sources were read from %v and %v", first.opened, second.opened)
 			}
 			testkit.WantErr(t, first.failures[0], ErrCorrupt)
-			if err := lagging.failures[0]; !errors.Is(err, errSourceGone) || IsDamage(err) {
+			if err := lagging.failures[0]; !errors.Is(err, errSourceGone) || IsCorruption(err) {
 				t.Errorf("the source that lags: %v", err)
 			}
 		})
@@ -328,7 +328,7 @@ func TestBackfillRefusesAnotherSegment(t *testing.T) {
 		"too few offsets":  build(t, 1, pad, 1),
 	} {
 		src := &fileSource{data: stamped(b, 0, 1)}
-		if err := l.fetch(t.Context(), src); !errors.Is(err, ErrNoSource) || !IsDamage(src.failures[0]) {
+		if err := l.fetch(t.Context(), src); !errors.Is(err, ErrNoSource) || !IsCorruption(src.failures[0]) {
 			t.Errorf("%s: %v, %v", name, err, src.failures)
 		}
 	}
@@ -346,7 +346,7 @@ func TestBackfillContinues(t *testing.T) {
 			l := newLacking(t, o, 1)
 			stop, _ := batchAround(l.want, 20_000)
 			err := l.fetch(t.Context(), &fileSource{data: testkit.Flip(l.want, 20_000)})
-			if !errors.Is(err, ErrNoSource) || IsDamage(err) { // this replica is not corrupt
+			if !errors.Is(err, ErrNoSource) || IsCorruption(err) { // this replica is not corrupt
 				t.Fatal(err)
 			}
 			l.wantMissing()
@@ -506,7 +506,7 @@ func TestBackfillOnAFailingDisk(t *testing.T) {
 
 			l.fail(c.fails, c.err)
 			src := &fileSource{data: l.want}
-			if err := l.fetch(t.Context(), src); !errors.Is(err, c.err) || IsDamage(err) || len(src.failures) > 0 {
+			if err := l.fetch(t.Context(), src); !errors.Is(err, c.err) || IsCorruption(err) || len(src.failures) > 0 {
 				t.Fatalf("%v, and the source is blamed for %v", err, src.failures)
 			}
 			l.wantMissing()

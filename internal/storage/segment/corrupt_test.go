@@ -79,9 +79,9 @@ func content(t testing.TB, o Options, name string) []byte {
 // TestOpenCorrupt: Open names the file and the byte, and removes nothing.
 func TestOpenCorrupt(t *testing.T) {
 	tests := []struct {
-		name   string
-		damage func(t *testing.T, o *Options)
-		file   int // which segment is named; -1 the checkpoint
+		name       string
+		corruption func(t *testing.T, o *Options)
+		file       int // which segment is named; -1 the checkpoint
 	}{
 		{"short sealed file", func(t *testing.T, o *Options) {
 			n := o.Segments[0].Name()
@@ -124,7 +124,7 @@ func TestOpenCorrupt(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			o := filled(t)
 			o.Segments = append([]Info(nil), o.Segments...)
-			tt.damage(t, &o)
+			tt.corruption(t, &o)
 			before, _ := vfs.List(o.FS, o.Dir)
 			_, err := Open(o)
 			testkit.WantErr(t, err, ErrCorrupt)
@@ -306,7 +306,7 @@ func TestVerifyWithLimit(t *testing.T) {
 	}
 }
 
-// TestIndexRebuilt: with any damage of index files, every read gives the same result,
+// TestIndexRebuilt: with any corruption of index files, every read gives the same result,
 // and the index of a sealed segment is repaired.
 func TestIndexRebuilt(t *testing.T) {
 	good := filled(t)

@@ -52,17 +52,17 @@
 //
 // # Repairs
 //
-// Log.Repair overwrites a damaged batch with the same batch of another replica or of a backup (correctness rule 34):
+// Log.Repair overwrites a corrupt batch with the same batch of another replica or of a backup (correctness rule 34):
 //
 //  1. The copy is checked in memory: its offset, its length, its CRC and its leader epoch.
-//  2. An index file that was built from the damaged header is removed, and the directory is synced.
+//  2. An index file that was built from the corrupt header is removed, and the directory is synced.
 //  3. The batch is written to its place. No other byte of the file changes.
 //  4. The directory and the file are synced, and the batch is read back from the device.
 //
-// After a power cut, each byte of the batch is the old one or the right one. So the batch is sound, or it is still
-// damaged and is found again. Nothing else records a repair.
+// After a power cut, each byte of the batch is the old one or the right one. So the batch is intact, or it is still
+// corrupt and is found again. Nothing else records a repair.
 //
-// A damaged batch without a sound copy stays. When the start of the log has passed it, an empty batch of the same size
+// A corrupt batch without an intact copy stays. When the start of the log has passed it, an empty batch of the same size
 // takes its place, so that snapshots and uploads accept the file again.
 //
 // # Missing segments

@@ -77,7 +77,7 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 	}
 	e := &Extent{l: l, h: h, check: q.Check}
 	begin := first.pos + indexInterval // the first batch begins here at the latest
-	if q.From > first.offset {         // openDamaged leaves larger distances between entries
+	if q.From > first.offset {         // openCorrupt leaves larger distances between entries
 		begin = max(begin, nextPos)
 	}
 	// This comes before the first read, after which the kernel may have read the other pages again, too.
@@ -88,7 +88,7 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 		}
 	}
 	e.Release()
-	if errors.Is(err, errEmptyBatch) || IsDamage(err) { // a copy has the batches before the damage
+	if errors.Is(err, errEmptyBatch) || IsCorruption(err) { // a copy has the batches before the corruption
 		return nil, nil
 	}
 	return nil, err

@@ -49,8 +49,8 @@ func (l *fileLog) inFile(from int64, maxBytes int) (Batches, error) {
 	return l.Read(Query{From: from, MaxBytes: maxBytes, Limit: math.MaxInt64, InFile: true, Check: l.count})
 }
 
-// wantDamageAt checks that a read has ended before the batch at an offset, and that the next one fails.
-func (l *fileLog) wantDamageAt(offset int64, read Batches) {
+// wantCorruptionAt checks that a read has ended before the batch at an offset, and that the next one fails.
+func (l *fileLog) wantCorruptionAt(offset int64, read Batches) {
 	l.t.Helper()
 	defer read.Release()
 	if read.Next != offset {
@@ -186,9 +186,9 @@ func TestBytesAreCheckedOnce(t *testing.T) {
 }
 
 // A flipped bit is found in each way in which the bytes of a file can change after they were written or checked.
-func TestExtentFindsDamage(t *testing.T) {
+func TestExtentFindsCorruption(t *testing.T) {
 	long := time.Now().Add(-time.Hour) // a disk does not change the time of a file
-	for name, damage := range map[string]func(l *fileLog, at int64){
+	for name, corruption := range map[string]func(l *fileLog, at int64){
 		"before a start":     func(l *fileLog, at int64) { l.reopen(); l.flip(at, long) },
 		"by another program": func(l *fileLog, at int64) { l.flip(at, time.Now()) },
 		"between two appends": func(l *fileLog, at int64) {
@@ -208,9 +208,9 @@ func TestExtentFindsDamage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newFileLog(t, 50)
 			l.checks(0, 50)
-			damage(l, l.Size()/2+500)
+			corruption(l, l.Size()/2+500)
 			for range 2 {
-				l.wantDamageAt(250, testkit.Must(l.inFile(200, 100_000)))
+				l.wantCorruptionAt(250, testkit.Must(l.inFile(200, 100_000)))
 			}
 		})
 	}
@@ -232,7 +232,7 @@ func TestExtentFindsDamage(t *testing.T) {
 		testkit.Must(l.StagePlaced(b, 1, 0, Placed{Blocks: placed}))
 		testkit.NoErr(t, l.Flush())
 		testkit.Must(os.ReadFile(l.active().path))
-		l.wantDamageAt(100, testkit.Must(l.inFile(0, 1<<20)))
+		l.wantCorruptionAt(100, testkit.Must(l.inFile(0, 1<<20)))
 	})
 	t.Run("during the check", func(t *testing.T) {
 		l := newFileLog(t, 50)

@@ -41,7 +41,7 @@ func (f remoteFile) borrow(s *segment, p *published, index []entry, q Query) (Ba
 		}
 	}
 	loan.Release()
-	if errors.Is(err, errEmptyBatch) || IsDamage(err) { // a copy has the batches before the damage
+	if errors.Is(err, errEmptyBatch) || IsCorruption(err) { // a copy has the batches before the corruption
 		err = nil
 	}
 	return Batches{}, err

@@ -69,10 +69,10 @@ type Options struct {
 	Store Store
 	// Peers has the missing segments; nil: reading them fails.
 	Peers Store
-	// Repairs: the caller repairs the log if Log.DamageAtOpen is set. Open then accepts a last batch with a wrong CRC.
-	// Unless the log is Transactional, it also accepts damaged headers. They could hide an aborted transaction.
+	// Repairs: the caller repairs the log if Log.CorruptionAtOpen is set. Open then accepts a last batch with a wrong
+	// CRC. Unless the log is Transactional, it also accepts corrupt headers. They could hide an aborted transaction.
 	Repairs, Transactional bool
-	// AwaitsRepair: the caller calls Log.Reindex before it stages. Open then accepts all damaged headers.
+	// AwaitsRepair: the caller calls Log.Reindex before it stages. Open then accepts all corrupt headers.
 	AwaitsRepair bool
 	// Missing has the names of sealed segments whose files may be absent, until Log.Backfill has fetched them.
 	Missing []string
@@ -102,8 +102,8 @@ type Log struct {
 	// incomplete is false if no segment is missing.
 	incomplete atomic.Bool
 
-	damageAtOpen error
-	unrepaired   []stretch // Repair's
+	corruptionAtOpen error
+	unrepaired       []stretch // Repair's
 	// repairEnded: a Repair has ended since Reindex has read the active segment.
 	repairEnded atomic.Bool
 	indexAtOpen *indexer // Reindex continues it
@@ -272,15 +272,15 @@ func (l *Log) openActive(s *segment, o *Options) error {
 		x, indexed = newIndexer(s.base), 0
 		last, err = extendIndex(f, s, x, p, false)
 	}
-	if o.Repairs && IsDamage(err) {
-		return l.openDamaged(s, o, err)
+	if o.Repairs && IsCorruption(err) {
+		return l.openCorrupt(s, o, err)
 	}
 	if err != nil {
 		return err
 	}
 	err = verifyBatch(f, s.path, last, p.size)
-	if o.Repairs && IsDamage(err) {
-		l.damageAtOpen = err
+	if o.Repairs && IsCorruption(err) {
+		l.corruptionAtOpen = err
 		s.suspect.Store(true)
 	} else if err != nil {
 		return err

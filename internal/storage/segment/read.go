@@ -66,7 +66,7 @@ func (b *Batches) Release() {
 }
 
 // Read returns checked batches, or none if there is none before q.Limit. Errors: ErrOutOfRange, ErrCorrupt, ErrMissing,
-// ErrClosed. The batches end before a damaged one, so only a read that begins there fails.
+// ErrClosed. The batches end before a corrupt one, so only a read that begins there fails.
 // Read never waits for a remote segment: it returns ErrFetching or ErrStore.
 func (l *Log) Read(q Query) (b Batches, err error) {
 	err = l.withList(func(list []listed) error {
@@ -122,7 +122,7 @@ func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 			return err
 		})
 		if err != nil {
-			if IsDamage(err) {
+			if IsCorruption(err) {
 				s.suspect.Store(true)
 			}
 			return Batches{}, err
@@ -146,7 +146,7 @@ func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Q
 		}
 	}
 	b, err := readBatches(f, s, p, index, q)
-	if IsDamage(err) && q.MaxBytes > 1 { // the lost sector, or the end of a cut file, may lie behind the first batch
+	if IsCorruption(err) && q.MaxBytes > 1 { // the lost sector, or the end of a cut file, may lie behind the first batch
 		q.MaxBytes = 1
 		return readBatches(f, s, p, index, q)
 	}
@@ -228,7 +228,7 @@ func (l *Log) open(s *segment) (*handle, error) {
 }
 
 // sealedIndex loads the index of a sealed segment, or builds it from the batches
-// and writes it again. A rebuild checks all batches, so that a damaged header does not spoil a sound index.
+// and writes it again. A rebuild checks all batches, so that a corrupt header does not spoil an intact index.
 func (l *Log) sealedIndex(h *handle, p *published, rebuild bool) (index, error) {
 	s := h.seg
 	if !rebuild {
@@ -312,7 +312,7 @@ type span struct {
 
 // findSpan finds the batches to return in buf, which holds those from e on: from the one of
 // offset from, as many as fit. The end is beyond buf if the first does not lie in it. The CRC of a
-// hidden one must be right nevertheless: damage could hide records.
+// hidden one must be right nevertheless: corruption could hide records.
 func findSpan(
 	s *segment, p *published, e entry, buf []byte, from int64, maxBytes int, limit int64,
 ) (span, error) {
@@ -349,7 +349,7 @@ func findSpan(
 }
 
 // checked verifies each batch in b, which lies at pos, by its CRC and by check. It returns the batches that have
-// records, moved together in b. With an error, it returns those before the damaged one.
+// records, moved together in b. With an error, it returns those before the corrupt one.
 func checked(s *segment, pos int64, b []byte, check func(record.Batch) error) ([]byte, error) {
 	kept := 0
 	for at := 0; at < len(b); {

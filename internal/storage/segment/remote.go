@@ -16,7 +16,7 @@ var (
 	// ErrFetching means that the bytes of a remote segment are on their way from the Store.
 	ErrFetching = errors.New("the records are being fetched from the object store")
 	// ErrStore means that the Store cannot deliver a remote segment. It never wraps ErrCorrupt or ErrUnreadable,
-	// because the replica's own files are sound.
+	// because the replica's own files are intact.
 	ErrStore = errors.New("the records cannot be read from the object store")
 )
 
@@ -31,8 +31,8 @@ type Store interface {
 	ReadAt(i Info, p []byte, off int64, wait bool) error
 	// Lend is ReadAt of n bytes without a copy, and without wait. It returns nil if the bytes must be copied.
 	Lend(i Info, off, n int64) (*Loan, error)
-	// Damaged reports that bytes of a segment were wrong. The Store must not deliver them from its memory again.
-	Damaged(i Info, err error)
+	// ReportCorruption reports that bytes of a segment were wrong. The Store must not deliver them from its memory again.
+	ReportCorruption(i Info, err error)
 }
 
 // Tiers has the methods of a Log that distinguish its remote segments from its local ones.
@@ -89,7 +89,7 @@ func withStoreIndex(store Store, s *segment, wait bool, fn func(source, *publish
 	}
 	err = fn(f, p, x.index)
 	if errors.Is(err, ErrCorrupt) {
-		store.Damaged(f.info, err)
+		store.ReportCorruption(f.info, err)
 		return storeError(err)
 	}
 	return err
@@ -102,7 +102,7 @@ func (t Tiers) Blame(offset int64, err error) error {
 	if !s.isRemote() || t.l.store == nil {
 		return err
 	}
-	t.l.store.Damaged(s.info(s.pub.Load()), err)
+	t.l.store.ReportCorruption(s.info(s.pub.Load()), err)
 	return storeError(err)
 }
 

@@ -25,7 +25,7 @@ func (s *oneSegment) Lend(_ Info, off, n int64) (*Loan, error) {
 }
 
 func (s *oneSegment) Index(i Info, _ bool) (*Index, error) { return DecodeIndex(s.index, i) }
-func (s *oneSegment) Damaged(Info, error)                  {}
+func (s *oneSegment) ReportCorruption(Info, error)         {}
 
 func (s *oneSegment) ReadAt(_ Info, p []byte, off int64, _ bool) error {
 	copy(p, s.bytes[off:])
@@ -79,7 +79,7 @@ func TestParts(t *testing.T) {
 	}
 }
 
-// TestLoans: a large read of a remote segment is no copy. Its batches are checked once in 10 s, and damage is found.
+// TestLoans: a large read of a remote segment is no copy. Its batches are checked once in 10 s, and corruption is found.
 func TestLoans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, store := memOptions(), &oneSegment{}

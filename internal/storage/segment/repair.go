@@ -12,18 +12,18 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// Copy fills p with the bytes from off on of a segment file of another replica, or of a backup. They may be damaged.
+// Copy fills p with the bytes from off on of a segment file of another replica, or of a backup. They may be corrupt.
 type Copy func(name string, p []byte, off int64) error
 
 // RepairOptions are the arguments of Log.Repair.
 type RepairOptions struct {
-	// Copies are asked in their order for each damaged batch, until one has it whole.
+	// Copies are asked in their order for each corrupt batch, until one has it whole.
 	Copies iter.Seq[Copy]
 	// Check is that of a Query. It is required.
 	Check func(record.Batch) error
 	// Limit limits the rate of the reads; nil: no limit.
 	Limit Limit
-	// OnlyKnown looks only at the batches of which the last Repair has found no sound copy.
+	// OnlyKnown looks only at the batches of which the last Repair has found no intact copy.
 	OnlyKnown bool
 	// DryRun only finds the unreadable offsets. It needs no Copies, and changes no segment.
 	DryRun bool
@@ -36,7 +36,7 @@ type Offsets struct{ From, To int64 }
 type Repaired struct {
 	// Batches is the number of those that were written anew.
 	Batches int
-	// Unreadable are the offsets that stay damaged, in ascending order.
+	// Unreadable are the offsets that stay corrupt, in ascending order.
 	Unreadable []Offsets
 }
 
@@ -46,11 +46,11 @@ type stretch struct {
 	from, to boundary
 }
 
-// IsDamage reports whether an error means that bytes of a file are wrong or cannot be read.
-func IsDamage(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrUnreadable) }
+// IsCorruption reports whether an error means that bytes of a file are wrong or cannot be read.
+func IsCorruption(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrUnreadable) }
 
-// DamageAtOpen returns the damage that Open has accepted because of Options.Repairs, nil if there was none.
-func (l *Log) DamageAtOpen() error { return l.damageAtOpen }
+// CorruptionAtOpen returns the corruption that Open has accepted because of Options.Repairs, nil if there was none.
+func (l *Log) CorruptionAtOpen() error { return l.corruptionAtOpen }
 
 // ReadFile reads bytes of the segment file with this name for the repair of another replica. It does not check them.
 // It returns fewer than len(p) at the end of the segment, and none if the log has no such file.
@@ -88,7 +88,7 @@ func (l *Log) HeldFiles() iter.Seq2[string, int64] {
 	}
 }
 
-// Repair checks all batches in the files, and overwrites each damaged one with a sound copy (correctness rule 34). The
+// Repair checks all batches in the files, and overwrites each corrupt one with an intact copy (correctness rule 34). The
 // package comment has the order of the steps. Only one call may run at a time.
 func (l *Log) Repair(ctx context.Context, o RepairOptions) (Repaired, error) {
 	if err := l.syncFailure(); err != nil {
@@ -120,10 +120,10 @@ type repair struct {
 	RepairOptions
 	l       *Log
 	written int
-	left    []stretch // without a sound copy, as of the last pass
+	left    []stretch // without an intact copy, as of the last pass
 }
 
-// everything begins with the segments at which readers stand. Damage may be only on the device, or only in the page
+// everything begins with the segments at which readers stand. Corruption may be only on the device, or only in the page
 // cache. A read of all files through that cache would push other records out, so it is the last resort.
 func (r *repair) everything(ctx context.Context) error {
 	var all, suspects []stretch
@@ -164,18 +164,18 @@ func (r *repair) pass(ctx context.Context, all []stretch, fromDevice bool) error
 	return nil
 }
 
-// mend repairs a stretch, and reads the new bytes back. It returns the parts that stay damaged.
+// mend repairs a stretch, and reads the new bytes back. It returns the parts that stay corrupt.
 func (r *repair) mend(ctx context.Context, st stretch, fromDevice bool) ([]stretch, error) {
 	first := mender{repair: r, stretch: st}
 	if err := first.run(ctx, fromDevice); err != nil || first.changed.s == nil {
-		return first.damaged, err
+		return first.corrupt, err
 	}
 	second := mender{repair: r, stretch: first.changed}
 	err := second.run(ctx, true)
-	if err == nil && (second.changed.s != nil || !within(second.damaged, first.damaged)) {
+	if err == nil && (second.changed.s != nil || !within(second.corrupt, first.corrupt)) {
 		err = corrupt(st.s.path, first.changed.from.pos, errors.New("the disk does not keep the repaired batches"))
 	}
-	return first.damaged, err
+	return first.corrupt, err
 }
 
 // within reports whether each of the parts lies in one of the stretches.
@@ -188,9 +188,9 @@ func within(parts, all []stretch) bool {
 	return true
 }
 
-// unreadable returns the offsets that readers cannot get because of the damaged stretches.
-func (l *Log) unreadable(damaged []stretch) (all []Offsets) {
-	for _, st := range damaged {
+// unreadable returns the offsets that readers cannot get because of the corrupt stretches.
+func (l *Log) unreadable(corrupt []stretch) (all []Offsets) {
+	for _, st := range corrupt {
 		o := Offsets{st.from.offset, st.to.offset}
 		if _, ok := l.indexOf(st.s); !ok {
 			o = Offsets{st.s.base, st.s.pub.Load().next}
@@ -204,7 +204,7 @@ func (l *Log) unreadable(damaged []stretch) (all []Offsets) {
 	return all
 }
 
-// indexOf returns the index of a segment. There is none if it must be built from batches with a damaged header.
+// indexOf returns the index of a segment. There is none if it must be built from batches with a corrupt header.
 func (l *Log) indexOf(s *segment) (found index, ok bool) {
 	err := l.withIndex(s, false, func(_ source, _ *published, x index) error {
 		found = x
@@ -218,10 +218,10 @@ type mender struct {
 	*repair
 	stretch
 	file vfs.File
-	// changed reaches from the first batch that was written to the last. damaged are the batches without a sound copy.
+	// changed reaches from the first batch that was written to the last. corrupt are the batches without an intact copy.
 	changed stretch
-	damaged []stretch
-	// wrongIndex: the index was built from a damaged header.
+	corrupt []stretch
+	// wrongIndex: the index was built from a corrupt header.
 	wrongIndex bool
 }
 
@@ -264,7 +264,7 @@ func (m *mender) walk(ctx context.Context, from io.ReaderAt) error {
 		}
 		at := boundary{sc.pos, sc.want}
 		err := m.checkNext(sc)
-		if IsDamage(err) {
+		if IsCorruption(err) {
 			at, err = m.replace(ctx, at)
 			sc.pos = at.pos
 			sc.want = at.offset
@@ -287,9 +287,9 @@ func (m *mender) checkNext(sc *scanner) error {
 	return m.Check(sc.h)
 }
 
-// replace overwrites a damaged batch if it can, and returns the boundary at which the walk goes on.
+// replace overwrites a corrupt batch if it can, and returns the boundary at which the walk goes on.
 func (m *mender) replace(ctx context.Context, at boundary) (boundary, error) {
-	if b, ok := m.soundCopy(at); ok {
+	if b, ok := m.intactCopy(at); ok {
 		next := boundary{at.pos + int64(b.Size()), b.NextOffset()}
 		if err := m.checkIndex(at, b); err != nil {
 			return at, err
@@ -305,16 +305,16 @@ func (m *mender) replace(ctx context.Context, at boundary) (boundary, error) {
 			return next, m.write(filler, at, next)
 		}
 	}
-	if n := len(m.damaged); n > 0 && m.damaged[n-1].to == at {
-		m.damaged[n-1].to = next
+	if n := len(m.corrupt); n > 0 && m.corrupt[n-1].to == at {
+		m.corrupt[n-1].to = next
 	} else {
-		m.damaged = append(m.damaged, stretch{m.s, at, next})
+		m.corrupt = append(m.corrupt, stretch{m.s, at, next})
 	}
 	return next, nil
 }
 
-// soundCopy returns the batch at a boundary. The page cache comes first: it may have what the device has lost.
-func (m *mender) soundCopy(at boundary) (record.Batch, bool) {
+// intactCopy returns the batch at a boundary. The page cache comes first: it may have what the device has lost.
+func (m *mender) intactCopy(at boundary) (record.Batch, bool) {
 	if m.DryRun {
 		return record.Batch{}, false
 	}
@@ -341,7 +341,7 @@ func (m *mender) headerOf(c Copy, at boundary) (record.Batch, bool) {
 	return h, err == nil && h.NextOffset() <= m.to.offset
 }
 
-// batchOf returns the batch that a copy has at a boundary, if it is sound.
+// batchOf returns the batch that a copy has at a boundary, if it is intact.
 func (m *mender) batchOf(c Copy, at boundary) (record.Batch, bool) {
 	h, ok := m.headerOf(c, at)
 	// The filler of another replica may cover batches to which the index of this one points.
@@ -357,7 +357,7 @@ func (m *mender) batchOf(c Copy, at boundary) (record.Batch, bool) {
 	return b, err == nil && m.Check(b) == nil
 }
 
-// boundaryAfter returns the first boundary after a damaged batch that readers can find. The header of that batch counts
+// boundaryAfter returns the first boundary after a corrupt batch that readers can find. The header of that batch counts
 // only if the next header confirms it.
 func (m *mender) boundaryAfter(at boundary) boundary {
 	if h, ok := m.headerOf(m.readOwn, at); ok {
@@ -365,7 +365,7 @@ func (m *mender) boundaryAfter(at boundary) boundary {
 		if _, ok := m.headerOf(m.readOwn, next); ok || next == m.to {
 			return next
 		}
-		if _, ok := m.soundCopy(next); ok {
+		if _, ok := m.intactCopy(next); ok {
 			return next
 		}
 	}
@@ -376,7 +376,7 @@ func (m *mender) boundaryAfter(at boundary) boundary {
 	return m.to
 }
 
-// checkIndex removes an index that was built from the damaged header of b. It must not outlast the repair, because
+// checkIndex removes an index that was built from the corrupt header of b. It must not outlast the repair, because
 // nothing would show then that it lacks an aborted transaction. An index in memory belongs to the applier.
 func (m *mender) checkIndex(at boundary, b record.Batch) error {
 	if _, readable := m.headerOf(m.readOwn, at); !readable || m.wrongIndex {

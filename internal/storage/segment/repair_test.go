@@ -58,7 +58,7 @@ func TestRepairEachByte(t *testing.T) {
 		if got, err := l.Read(Query{
 			From: s.BaseOffset, Limit: math.MaxInt64, MaxBytes: 1 << 20, Check: withCopies().Check,
 		}); err != nil || !bytes.Equal(got.Data, want[:from.pos]) || got.Next != from.offset {
-			t.Fatalf("byte %d: a read has %d of the %d bytes before the damage: %v", at, got.Len(), from.pos, err)
+			t.Fatalf("byte %d: a read has %d of the %d bytes before the corruption: %v", at, got.Len(), from.pos, err)
 		}
 		done, err := l.Repair(t.Context(), withCopies(content(t, o, s.Name()), nil, want))
 		if err != nil || done.Batches != 1 || !bytes.Equal(content(t, o, s.Name()), want) {
@@ -81,7 +81,7 @@ func TestRepairMissingFile(t *testing.T) {
 	}
 }
 
-// Without a sound copy, a repair names exactly the offsets that readers cannot get, and goes on behind them.
+// Without an intact copy, a repair names exactly the offsets that readers cannot get, and goes on behind them.
 func TestRepairWithoutACopy(t *testing.T) {
 	for name, field := range map[string]int64{"a record": 70, "the length": 11, "the offset": 7} {
 		t.Run(name, func(t *testing.T) {
@@ -120,25 +120,25 @@ func TestRepairWithoutACopy(t *testing.T) {
 	}
 }
 
-// TestRepairPowerCut cuts the power before each step of a repair, and after the last. The damage spans several blocks,
-// and has also spoiled the index: that was built from a timestamp which is too low.
+// TestRepairPowerCut cuts the power before each step of a repair, and after the last. The corruption spans several
+// blocks, and has also spoiled the index: that was built from a timestamp which is too low.
 func TestRepairPowerCut(t *testing.T) {
 	o := filled(t)
 	disk, s := o.FS.(*vfs.MemFS), o.Segments[1]
 	want := content(t, o, s.Name())
 	entries := testkit.Must(readIndexFile(disk, disk.PathJoin(o.Dir, idxName(s.Name())), s.BaseOffset)).entries
 	early, _ := batchAround(want, entries[1].pos-1)
-	damaged := bytes.Clone(want)
+	corrupt := bytes.Clone(want)
 	const maxTimestampField = 35
-	clear(damaged[early.pos+maxTimestampField:][:8])
-	replace(t, o, s.Name(), damaged)
+	clear(corrupt[early.pos+maxTimestampField:][:8])
+	replace(t, o, s.Name(), corrupt)
 	testkit.NoErr(t, disk.Remove(disk.PathJoin(o.Dir, idxName(s.Name()))))
 	l := mustOpen(t, o)
 	testkit.Must(l.readBytes(s.BaseOffset, 1, math.MaxInt64))
 	closeLog(t, l)
 	replace(t, o, idxName(s.Name()), content(t, o, idxName(s.Name())))
-	clear(damaged[20_000:21_000])
-	replace(t, o, s.Name(), damaged)
+	clear(corrupt[20_000:21_000])
+	replace(t, o, s.Name(), corrupt)
 
 	var cuts []*vfs.MemFS
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -157,7 +157,7 @@ func TestRepairPowerCut(t *testing.T) {
 	for i, cut := range cuts {
 		o.FS = cut
 		for at, b := range content(t, o, s.Name()) {
-			if b != want[at] && (b != damaged[at] || i == len(cuts)-1) {
+			if b != want[at] && (b != corrupt[at] || i == len(cuts)-1) {
 				t.Fatalf("cut %d of %d: byte %d is wrong", i+1, len(cuts), at)
 			}
 		}
@@ -193,8 +193,8 @@ func TestRepairWithAFailedSync(t *testing.T) {
 	}
 }
 
-// A damaged header in the active segment may be that of a marker. Without it, aborted records would count.
-func TestOpenWithADamagedHeader(t *testing.T) {
+// A corrupt header in the active segment may be that of a marker. Without it, aborted records would count.
+func TestOpenWithACorruptHeader(t *testing.T) {
 	o := filled(t)
 	s := o.Segments[len(o.Segments)-1]
 	want := content(t, o, s.Name())
@@ -207,7 +207,7 @@ func TestOpenWithADamagedHeader(t *testing.T) {
 	o.Transactional = false
 	l := mustOpen(t, o)
 	defer closeLog(t, l)
-	testkit.WantErr(t, l.DamageAtOpen(), ErrCorrupt)
+	testkit.WantErr(t, l.CorruptionAtOpen(), ErrCorrupt)
 	mustAppend(t, l, build(t, 1, 50, 1), 1)
 	testkit.Must(l.Repair(t.Context(), withCopies(want)))
 	for offset := s.BaseOffset; offset < l.NextOffset(); offset++ {

@@ -37,9 +37,9 @@ type segment struct {
 	started int64
 
 	// rebuilt: the index was built again because it contradicted the batches. Once
-	// is enough: if they still differ, the file is damaged.
+	// is enough: if they still differ, the file is corrupt.
 	rebuilt atomic.Bool
-	// suspect: a reader has met damage since the last repair began.
+	// suspect: a reader has met corruption since the last repair began.
 	suspect atomic.Bool
 
 	checked checkedRuns

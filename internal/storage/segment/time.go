@@ -62,7 +62,7 @@ func (l *Log) searchTimestamp(
 }
 
 // scanTimestamps steps through the batches from e on, and calls fn with each record of those that match, from the log's
-// start to limit, until fn has enough. It checks the CRC also of batches that do not match, because damage could hide
+// start to limit, until fn has enough. It checks the CRC also of batches that do not match, because corruption could hide
 // their records.
 func (l *Log) scanTimestamps(
 	f source, s *segment, p *published, e entry, limit int64, match func(record.Batch) bool,
@@ -89,7 +89,7 @@ func (l *Log) scanTimestamps(
 
 // eachTimestamp calls fn with each record of the batch from start to limit, until fn has
 // enough. The batch's CRC is right, so a record that cannot be read (it may decompress to more than is allowed) was
-// written like that and is no damage. Then fn gets the values of the whole batch from its header.
+// written like that and is no corruption. Then fn gets the values of the whole batch from its header.
 func eachTimestamp(b record.Batch, start, limit int64, fn func(RecordAt) (enough bool)) (enough bool) {
 	tell := func(offset, timestamp int64) bool {
 		return offset >= start && offset < limit && fn(RecordAt{offset, timestamp})

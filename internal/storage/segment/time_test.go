@@ -65,7 +65,7 @@ func TestTimestampOfLogAppendTime(t *testing.T) {
 }
 
 // TestTimestampsOfUnreadableRecords: the records of a batch may decompress to more than is allowed. Such a batch is no
-// damage, and counts with the timestamps of its header in both kinds of search.
+// corruption, and counts with the timestamps of its header in both kinds of search.
 func TestTimestampsOfUnreadableRecords(t *testing.T) {
 	testkit.SkipRacing(t)
 	big := record.Builder{Codec: record.Zstd}

@@ -4,14 +4,14 @@ import "math"
 
 // This file has an active segment whose headers cannot be followed to its end when the log opens.
 
-// maxUnindexed bounds the bytes that openDamaged leaves without an entry. A read among them may have to read them all.
+// maxUnindexed bounds the bytes that openCorrupt leaves without an entry. A read among them may have to read them all.
 const maxUnindexed = 16 << 20
 
-// openDamaged gives the batches behind the saved index no entries, so the index stays right when they are repaired.
+// openCorrupt gives the batches behind the saved index no entries, so the index stays right when they are repaired.
 // If they are too many, or may hide an aborted transaction, the segment has no index in memory until Reindex. Readers
 // then treat it like a sealed one, and fail until its repair.
-func (l *Log) openDamaged(s *segment, o *Options, damage error) error {
-	l.damageAtOpen = damage
+func (l *Log) openCorrupt(s *segment, o *Options, corruption error) error {
+	l.corruptionAtOpen = corruption
 	s.suspect.Store(true)
 
 	p := *s.pub.Load()
@@ -21,7 +21,7 @@ func (l *Log) openDamaged(s *segment, o *Options, damage error) error {
 			l.indexAtOpen = x
 			return nil
 		}
-		return damage
+		return corruption
 	}
 
 	p.index = x.index
@@ -34,7 +34,7 @@ func (l *Log) openDamaged(s *segment, o *Options, damage error) error {
 	return nil
 }
 
-// Reindex gives the active segment the index that Open could not build. It fails until Repair has removed the damage,
+// Reindex gives the active segment the index that Open could not build. It fails until Repair has removed the corruption,
 // and nothing may be staged until then. The applier calls it.
 func (l *Log) Reindex() error {
 	s := l.active()
@@ -43,7 +43,7 @@ func (l *Log) Reindex() error {
 		return nil
 	}
 	if !l.repairEnded.Swap(false) {
-		return l.damageAtOpen
+		return l.corruptionAtOpen
 	}
 
 	h, err := l.open(s)

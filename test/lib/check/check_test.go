@@ -50,7 +50,7 @@ func TestPartition(t *testing.T) {
 		p    Partition
 		want []Kind
 	}{
-		{"sound", Partition{Sent: 4, Idempotent: true, AllKnown: true, Acks: all, Reads: reads(0, 1, 2, 3)}, nil},
+		{"intact", Partition{Sent: 4, Idempotent: true, AllKnown: true, Acks: all, Reads: reads(0, 1, 2, 3)}, nil},
 		{"the last is lost", Partition{Sent: 4, Idempotent: true, Acks: all, Reads: reads(0, 1, 2)}, []Kind{Lost}},
 		{
 			"one in the middle is lost, the others moved up",
@@ -202,9 +202,9 @@ func history(t *testing.T, lines ...string) []Call {
 
 func TestMetadata(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		calls []string
-		sound bool
+		name   string
+		calls  []string
+		intact bool
 	}{
 		{
 			"one after the other", []string{
@@ -277,7 +277,7 @@ func TestMetadata(t *testing.T) {
 			if !decided {
 				t.Fatal("not decided")
 			}
-			if c.sound {
+			if c.intact {
 				same(t, found)
 			} else {
 				same(t, found, Unexplained)
@@ -298,7 +298,7 @@ func copies(txns ...string) (cs []Copy) {
 
 func TestTransactions(t *testing.T) {
 	all := []string{"a", "b", "c", "d"}
-	sound := copies("ab", "cd")
+	intact := copies("ab", "cd")
 	ended := map[string]bool{"ab": true, "cd": true}
 	for _, c := range []struct {
 		name      string
@@ -306,25 +306,25 @@ func TestTransactions(t *testing.T) {
 		one, two  []Copy // the records of two readers
 		want      []Kind
 	}{
-		{"sound", ended, sound, sound, nil},
-		{"nobody knows how one ended", map[string]bool{"ab": true}, sound, sound, nil},
-		{"another one was aborted", map[string]bool{"ab": true, "cd": true, "dc": false}, sound, sound, nil},
-		{"aborted", map[string]bool{"ab": true, "cd": false}, sound, sound, []Kind{AbortedRead}},
-		{"torn", ended, sound[:3], sound[:3], []Kind{Torn, Missing}},
+		{"intact", ended, intact, intact, nil},
+		{"nobody knows how one ended", map[string]bool{"ab": true}, intact, intact, nil},
+		{"another one was aborted", map[string]bool{"ab": true, "cd": true, "dc": false}, intact, intact, nil},
+		{"aborted", map[string]bool{"ab": true, "cd": false}, intact, intact, []Kind{AbortedRead}},
+		{"torn", ended, intact[:3], intact[:3], []Kind{Torn, Missing}},
 		{
 			"torn, nobody knows how it ended", nil, append(copies("ab", "cd")[:3], copies("d")...),
 			append(copies("ab", "cd")[:3], copies("d")...),
 			[]Kind{Torn},
 		},
 		{
-			"a record twice", ended, append(copies("ab", "cd"), sound[3]), append(copies("ab", "cd"), sound[3]),
+			"a record twice", ended, append(copies("ab", "cd"), intact[3]), append(copies("ab", "cd"), intact[3]),
 			[]Kind{Twice},
 		},
 		{"an input twice", ended, copies("ab", "cd", "a"), copies("ab", "cd", "a"), []Kind{Twice}},
-		{"a transaction is missing", map[string]bool{"ab": true, "cd": true, "x": true}, sound, sound, []Kind{Missing}},
-		{"an input is missing", nil, sound[:2], sound[:2], []Kind{Missing}},
-		{"one reader saw less", nil, sound, copies("ab", "c", "d"), []Kind{Unstable}},
-		{"one reader saw more", ended, sound, copies("ab", "cd", "e"), []Kind{Unstable}},
+		{"a transaction is missing", map[string]bool{"ab": true, "cd": true, "x": true}, intact, intact, []Kind{Missing}},
+		{"an input is missing", nil, intact[:2], intact[:2], []Kind{Missing}},
+		{"one reader saw less", nil, intact, copies("ab", "c", "d"), []Kind{Unstable}},
+		{"one reader saw more", ended, intact, copies("ab", "cd", "e"), []Kind{Unstable}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := Transactions{Name: "copies", Committed: c.committed, Inputs: all, Readers: map[string]map[int32][]Copy{

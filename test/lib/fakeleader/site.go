@@ -146,13 +146,13 @@ func (s *Site) WantStored(g ident.RaftGroupID) {
 	}
 }
 
-// Noted returns the groups that the notes of a restore point name.
+// Noted returns the groups that the notes of a recovery point name.
 func (s *Site) Noted(at time.Time) map[ident.RaftGroupID]ident.Index {
-	all, _, err := s.Cluster.ListRestorePoints(s.T.Context())
+	all, _, err := s.Cluster.ListRecoveryPoints(s.T.Context())
 	testkit.NoErr(s.T, err)
 	for _, m := range all {
 		if m.At.Equal(at) {
-			return testkit.Must(s.Cluster.ReadRestorePoint(s.T.Context(), m)).RaftGroups
+			return testkit.Must(s.Cluster.ReadRecoveryPoint(s.T.Context(), m)).RaftGroups
 		}
 	}
 	return nil

@@ -16,13 +16,13 @@ import (
 
 // The topics and groups of the application.
 const (
-	orders   = "orders"
-	invoices = "invoices"
-	jobs     = "jobs"
-	letters  = "dlq.jobs"
-	billing  = "billing"
-	workers  = "workers"
-	notes    = workers + ".retried"
+	orders      = "orders"
+	invoices    = "invoices"
+	jobs        = "jobs"
+	deadLetters = "dlq.jobs"
+	billing     = "billing"
+	workers     = "workers"
+	notes       = workers + ".retried"
 	// reminders is a topic and a share group.
 	reminders = "reminders"
 )
@@ -156,7 +156,7 @@ func (a *application) produce(ctx context.Context, topic string, partitions int3
 				if err := send(ctx, cl, r); err != nil {
 					return err
 				}
-				a.ledger.acknowledge(name, placeOf(r), time.Now())
+				a.ledger.acknowledge(name, positionOf(r), time.Now())
 				return nil
 			})
 		}
@@ -164,7 +164,9 @@ func (a *application) produce(ctx context.Context, topic string, partitions int3
 	})
 }
 
-func placeOf(r *kgo.Record) place { return place{partition{r.Topic, r.Partition}, r.Offset} }
+func positionOf(r *kgo.Record) recordPosition {
+	return recordPosition{partition{r.Topic, r.Partition}, r.Offset}
+}
 
 // abortJob writes a failing job in a transaction, and aborts that. The worker gets the job nevertheless.
 func (a *application) abortJob(ctx context.Context) error {
@@ -241,8 +243,8 @@ func (a *application) serve(ctx context.Context, group, topic string, do func(*k
 
 func (a *application) do(job *kgo.Record) kgo.AckStatus {
 	a.ledger.handle(string(job.Key), time.Now())
-	letter := letterOf(job)
-	if letter != "" {
+	deadLetter := deadLetterOf(job)
+	if deadLetter != "" {
 		select {
 		case a.sentBack <- struct{}{}:
 		default:
@@ -250,17 +252,17 @@ func (a *application) do(job *kgo.Record) kgo.AckStatus {
 	} else if string(job.Value) == failingValue {
 		return kgo.AckReject
 	}
-	a.ledger.run(string(job.Key), job.Offset, letter)
+	a.ledger.run(string(job.Key), job.Offset, deadLetter)
 	return kgo.AckAccept
 }
 
-// letterOf returns a name for the letter whose job was sent back, or "" for a new job. After the failure of a leader, a
-// job can have two letters.
-func letterOf(job *kgo.Record) (letter string) {
+// deadLetterOf returns a name for the dead-letter record whose job was sent back, or "" for a new job. After the
+// failure of a leader, a job can have two dead-letter records.
+func deadLetterOf(job *kgo.Record) (deadLetter string) {
 	for _, h := range job.Headers {
 		if h.Key == "__chronik.retry.offset" || h.Key == "__chronik.retry.letter" {
-			letter += " " + string(h.Value)
+			deadLetter += " " + string(h.Value)
 		}
 	}
-	return letter
+	return deadLetter
 }

@@ -26,7 +26,7 @@ type Machines interface {
 	Kill(node int)
 	// Wipe empties the disk of a node that does not run.
 	Wipe(node int)
-	// Disk returns the data directory of a node, for a fault that damages it.
+	// Disk returns the data directory of a node, for a fault that corrupts it.
 	Disk(node int) (fs vfs.FS, dir string)
 }
 
@@ -54,10 +54,10 @@ type Commands interface {
 	RestoreTopic(ctx context.Context, id string, dryRun bool) (api.Cloned, error)
 	// Clone is 'topic clone'.
 	Clone(ctx context.Context, topic, as string) error
-	// Retry is 'group retry --all'. It also returns the letters if it fails for some.
-	Retry(ctx context.Context, group string) ([]adminapi.RetriedLetter, error)
+	// Retry is 'group retry --all'. It also returns the dead-letter records if it fails for some.
+	Retry(ctx context.Context, group string) ([]adminapi.RetriedDeadLetter, error)
 	// Dismiss is 'group dismiss'.
-	Dismiss(ctx context.Context, group, letter string) error
+	Dismiss(ctx context.Context, group, deadLetter string) error
 	// Drain is 'cluster drain'.
 	Drain(ctx context.Context, node int, cancel bool) error
 	// RemoveNode is 'cluster remove-node'.

@@ -25,7 +25,7 @@
 //   - An acknowledged input is in its topic once. It may be missing only if a command has named its loss.
 //   - Each order has exactly one invoice. A restore or recovery may repeat the work after the date of its offsets,
 //     once. It may skip that work only if the command names the group and its output.
-//   - No dead letter is sent back twice, and no job of an aborted transaction is sent back.
+//   - No dead-letter record is sent back twice, and no job of an aborted transaction is sent back.
 //   - At the end, each job has run, unless a command has named the group of the queue in the same way.
 //   - No reminder comes early, without its pause or out of order (package waiting). At the end, each one is done.
 package operator

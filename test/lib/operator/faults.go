@@ -19,8 +19,8 @@ import (
 
 // fault has one of its two functions.
 type fault struct {
-	// damage is called before the procedure.
-	damage func(*operator) error
+	// corruption is called before the procedure.
+	corruption func(*operator) error
 	// disturb makes its random choices, and returns a function that runs beside each part of the procedure. The context
 	// ends with that part.
 	disturb func(*operator) func(context.Context)
@@ -36,16 +36,16 @@ var faults = map[string]fault{
 	"kill":             {disturb: func(o *operator) func(context.Context) { return o.kill(o.anyNode()) }},
 	"kill-coordinator": {disturb: (*operator).killCoordinator},
 	"overload":         {disturb: (*operator).overload},
-	flipOne:            {damage: func(o *operator) error { return o.flipReplicas(1) }},
-	flipTwo:            {damage: func(o *operator) error { return o.flipReplicas(2) }},
-	flipStore:          {damage: (*operator).flipObjects},
+	flipOne:            {corruption: func(o *operator) error { return o.flipReplicas(1) }},
+	flipTwo:            {corruption: func(o *operator) error { return o.flipReplicas(2) }},
+	flipStore:          {corruption: (*operator).flipObjects},
 }
 
-// damage flips the bits of the round.
-func (o *operator) damage() error {
+// corruption flips the bits of the round.
+func (o *operator) corruption() error {
 	for _, name := range o.round.Faults {
-		if f := faults[name]; f.damage != nil {
-			if err := f.damage(o); err != nil {
+		if f := faults[name]; f.corruption != nil {
+			if err := f.corruption(o); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
@@ -53,9 +53,9 @@ func (o *operator) damage() error {
 	return nil
 }
 
-// repair lets the cluster find the damage of the round, and waits for its repair. Later rounds rely on that.
+// repair lets the cluster find the corruption of the round, and waits for its repair. Later rounds rely on that.
 func (o *operator) repair() error {
-	if !slices.ContainsFunc(o.round.Faults, func(name string) bool { return faults[name].damage != nil }) {
+	if !slices.ContainsFunc(o.round.Faults, func(name string) bool { return faults[name].corruption != nil }) {
 		return nil
 	}
 	return inOrder(o.step("verify", o.Commands.Verify), o.step("backup verify", o.Commands.VerifyBackup))
@@ -114,8 +114,8 @@ func (o *operator) kill(id int) func(context.Context) {
 }
 
 // killCoordinator kills the coordinator of the pipeline's group. In a retry, it kills that of the notes about dead
-// letters in the middle of the command, at the latest when the first job has come back. The command must end without
-// that node.
+// dead-letter records in the middle of the command, at the latest when the first job has come back. The command must
+// end without that node.
 func (o *operator) killCoordinator() func(context.Context) {
 	if o.round.Procedure != "retry" {
 		return o.kill(o.coordinator(billing))
@@ -166,7 +166,7 @@ func (o *operator) anyPartition() partition {
 	return all[o.Rand.IntN(len(all))]
 }
 
-// victim chooses an input of a partition that was never damaged.
+// victim chooses an input of a partition that was never corrupt.
 func (o *operator) victim(p partition) (name string, err error) {
 	where := o.Rand.Float64()
 	err = o.repeat("choose an input", func(context.Context) error {
@@ -181,7 +181,7 @@ func (o *operator) victim(p partition) (name string, err error) {
 	return name, err
 }
 
-// flipReplicas damages so many replicas of one partition, each in another batch. The nodes keep running.
+// flipReplicas corrupts so many replicas of one partition, each in another batch. The nodes keep running.
 func (o *operator) flipReplicas(n int) error {
 	m, err := o.describe()
 	if err != nil {
@@ -242,7 +242,7 @@ func flipIn(fs vfs.FS, file, text string) (done bool, _ error) {
 	return true, errors.Join(err, f.Sync(), f.Close())
 }
 
-// flipObjects damages an input in the backups. It spares those of deleted topics, which have no other copy.
+// flipObjects corrupts an input in the backups. It spares those of deleted topics, which have no other copy.
 func (o *operator) flipObjects() error {
 	name, err := o.victim(o.anyPartition())
 	if err != nil {

@@ -27,17 +27,17 @@ type partition struct {
 	number int32
 }
 
-type place struct {
+type recordPosition struct {
 	partition
 	offset int64
 }
 
 // input is an order or a job.
 type input struct {
-	place
+	recordPosition
 	// serial is the number of earlier inputs.
 	serial int
-	// acked is zero if the producer got no answer. Only the topic of the place is known then.
+	// acked is zero if the producer got no answer. Only the topic of the position is known then.
 	acked   time.Time
 	aborted bool
 	// lost is set once the input is missing, and a command has said so.
@@ -70,8 +70,8 @@ type loss struct {
 type result struct {
 	// inputs and invoices count records by the names of inputs. Jobs that were sent back are left out.
 	inputs, invoices map[string]int
-	// markers has the places of the markers of transactions.
-	markers map[place]bool
+	// markers has the positions of the markers of transactions.
+	markers map[recordPosition]bool
 	// reminders has their numbers, in the order of the log.
 	reminders []int
 }
@@ -82,8 +82,8 @@ type ledger struct {
 	inputs map[string]*input
 	// named is the loss since the last verdict.
 	named loss
-	// copies has the offset at which the job of each letter has come back. It has only offsets from firstCopy on,
-	// because a restored cluster may repeat what the old one has done.
+	// copies has the offset at which the job of each dead-letter record has come back. It has only offsets from
+	// firstCopy on, because a restored cluster may repeat what the old one has done.
 	copies    map[string]int64
 	firstCopy int64
 	sentTwice map[string]bool
@@ -98,14 +98,16 @@ func (l *ledger) add(topic string, aborted bool) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := fmt.Sprintf("%s#%07d", topic, len(l.inputs))
-	l.inputs[name] = &input{place: place{partition: partition{topic: topic}}, serial: len(l.inputs), aborted: aborted}
+	l.inputs[name] = &input{
+		recordPosition: recordPosition{partition: partition{topic: topic}}, serial: len(l.inputs), aborted: aborted,
+	}
 	return name
 }
 
-func (l *ledger) acknowledge(name string, at place, now time.Time) {
+func (l *ledger) acknowledge(name string, at recordPosition, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.inputs[name].place = at
+	l.inputs[name].recordPosition = at
 	l.inputs[name].acked = now
 }
 
@@ -131,20 +133,20 @@ func (l *ledger) handle(name string, now time.Time) {
 	}
 }
 
-// run notes that the worker has done the job at an offset. letter is empty unless the job was sent back.
-func (l *ledger) run(name string, offset int64, letter string) {
+// run notes that the worker has done the job at an offset. dead-letter record is empty unless the job was sent back.
+func (l *ledger) run(name string, offset int64, deadLetter string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if in := l.inputs[name]; in != nil {
 		in.ran = true
 	}
-	if letter == "" || offset < l.firstCopy {
+	if deadLetter == "" || offset < l.firstCopy {
 		return
 	}
-	if other, ok := l.copies[letter]; ok && other != offset {
+	if other, ok := l.copies[deadLetter]; ok && other != offset {
 		l.sentTwice[name] = true
 	}
-	l.copies[letter] = offset
+	l.copies[deadLetter] = offset
 }
 
 // announce notes a loss. It counts for the next verdict, and for the inputs that exist now.
@@ -160,7 +162,8 @@ func (l *ledger) announce(named loss) {
 		if !in.handled.Before(named.asOf.Add(-named.offsetsEarlier)) {
 			in.repeats++
 		}
-		// Output from before the date of the data is safe. The letter of a job may be written at any later time.
+		// Output from before the date of the data is safe. The dead-letter record of a job may be written at any later
+		// time.
 		if named.ahead[in.topic] && (in.topic == jobs || !in.handled.Before(named.asOf)) {
 			in.doubted = true
 		}
@@ -172,9 +175,9 @@ func (l *ledger) announce(named loss) {
 }
 
 // covers reports whether an input is a part of the loss, both by its offset and by its date.
-func (named *loss) covers(in *input, markers map[place]bool) bool {
+func (named *loss) covers(in *input, markers map[recordPosition]bool) bool {
 	end, ok := named.ends[in.partition]
-	for markers[place{in.partition, end - 1}] { // a restore puts markers where the first lost records were
+	for markers[recordPosition{in.partition, end - 1}] { // a restore puts markers where the first lost records were
 		end--
 	}
 	return ok && in.serial < named.before && in.offset >= end && !in.acked.Before(named.asOf)

@@ -24,7 +24,7 @@ var (
 )
 
 func newHistory() *history {
-	h := &history{l: newLedger(), r: result{map[string]int{}, map[string]int{}, map[place]bool{}, nil}}
+	h := &history{l: newLedger(), r: result{map[string]int{}, map[string]int{}, map[recordPosition]bool{}, nil}}
 	h.order = h.write(firstOrders, 5)
 	h.r.invoices[h.order] = 1
 	h.job = h.write(queue, 5)
@@ -34,7 +34,7 @@ func newHistory() *history {
 
 func (h *history) write(p partition, offset int64) string {
 	name := h.l.add(p.topic, false)
-	h.l.acknowledge(name, place{p, offset}, noon)
+	h.l.acknowledge(name, recordPosition{p, offset}, noon)
 	h.l.handle(name, noon)
 	h.r.inputs[name] = 1
 	return name
@@ -65,7 +65,7 @@ var histories = []struct {
 	{"the named date is too late", errLost, func(h *history) { h.loseOrder(firstOrders, 5, noon.Add(time.Second)) }},
 	{"the named end counts a marker", nil, func(h *history) {
 		h.loseOrder(firstOrders, 6, noon)
-		h.r.markers[place{firstOrders, 5}] = true
+		h.r.markers[recordPosition{firstOrders, 5}] = true
 	}},
 	{"an order after the command is lost", errLost, func(h *history) {
 		h.loseOrder(firstOrders, 5, noon)

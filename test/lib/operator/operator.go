@@ -49,7 +49,7 @@ type operator struct {
 	*application
 	round Round
 	nodes [Spare + 1]node
-	// flipped has the inputs that were damaged somewhere. None is damaged twice, so each keeps a good copy.
+	// flipped has the inputs that were corrupt somewhere. None is corrupt twice, so each keeps a good copy.
 	flipped map[string]bool
 	// answered tells a waiting fault that a command has ended.
 	answered chan struct{}
@@ -86,7 +86,7 @@ func Run(opt Options, rounds iter.Seq[Round]) error {
 		o.Logf("round %s", o.round)
 		time.Sleep(time.Second + o.upTo(time.Second))
 		procedure := func() error { return procedures[o.round.Procedure].run(o) }
-		if err := inOrder(o.damage, procedure, o.audit, o.repair, o.awaitHealth); err != nil {
+		if err := inOrder(o.corruption, procedure, o.audit, o.repair, o.awaitHealth); err != nil {
 			return fmt.Errorf("round %s: %w", o.round, err)
 		}
 	}
@@ -141,14 +141,14 @@ func (o *operator) step(what string, command func(context.Context) error) func()
 // prepare creates the topics and the queues.
 func (o *operator) prepare(ctx context.Context) error {
 	return o.withClient(ctx, func(cl *kgo.Client) error {
-		for _, topic := range []string{orders, invoices, jobs, letters, reminders} {
+		for _, topic := range []string{orders, invoices, jobs, deadLetters, reminders} {
 			n, settings := int32(1), map[string]*string{"segment.bytes": new("16384")}
 			switch topic {
 			case orders, invoices:
 				n = partitions
 			case reminders:
 				settings[waiting.TopicSetting] = new("true")
-			case letters:
+			case deadLetters:
 				settings["errors.deadletterqueue.group.enable"] = new("true")
 			}
 			_, err := kadm.NewClient(cl).CreateTopic(ctx, n, Nodes, settings, topic)
@@ -159,7 +159,7 @@ func (o *operator) prepare(ctx context.Context) error {
 		return errors.Join(alterGroup(ctx, cl, reminders, waiting.GroupSettings()), alterGroup(ctx, cl, workers, [][2]string{
 			{"share.auto.offset.reset", "earliest"},
 			{"share.record.lock.duration.ms", "15000"},
-			{"errors.deadletterqueue.topic.name", letters},
+			{"errors.deadletterqueue.topic.name", deadLetters},
 			{"errors.deadletterqueue.copy.record.enable", "true"},
 		}))
 	})
@@ -208,7 +208,7 @@ func (o *operator) awaitHealth() error {
 func (o *operator) awaitBackup() error {
 	now := time.Now()
 	return o.withBackups("wait for the backup", func(ctx context.Context, _ kadm.Metadata, c *layout.Cluster) error {
-		points, err := c.RestorePoints(ctx)
+		points, err := c.RecoveryPoints(ctx)
 		for _, point := range points {
 			if point.Missing == 0 && point.At.After(now) {
 				return nil

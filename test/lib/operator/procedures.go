@@ -15,7 +15,7 @@ import (
 // procedure is one of the manual.
 type procedure struct {
 	run func(*operator) error
-	// without are the faults that would damage the last copy of a batch.
+	// without are the faults that would corrupt the last copy of a batch.
 	without []string
 }
 
@@ -37,7 +37,7 @@ var procedures = map[string]procedure{
 func (o *operator) backUp() error {
 	topic := orders // the pipeline's offsets belong to this backup, so its output must not stay behind
 	if o.Rand.IntN(3) == 0 {
-		others := []string{"", "", invoices, jobs, letters}
+		others := []string{"", "", invoices, jobs, deadLetters}
 		topic = others[o.Rand.IntN(len(others))]
 	}
 	return o.disturbed(o.step("backup now "+topic, func(ctx context.Context) error {
@@ -75,7 +75,7 @@ func (o *operator) restoreCluster() error {
 	if err != nil {
 		return err
 	}
-	// The store is sound and has a complete point in time. So to name the groups is not enough.
+	// The store is intact and has a complete point in time. So to name the groups is not enough.
 	if rep.Ahead != nil && !rep.Ahead.Momentary && len(rep.Split) == 0 {
 		return fmt.Errorf("the restore of a complete backup warns: %v", rep.Ahead)
 	}
@@ -134,7 +134,7 @@ func (o *operator) rebuild(what string, first int, command func(context.Context)
 	}
 	named := loss{ends: map[partition]int64{}, asOf: rep.BackupAt, ahead: map[string]bool{
 		orders: isAhead(rep, billing, invoices),
-		jobs:   isAhead(rep, workers, letters) || isAhead(rep, notes, jobs),
+		jobs:   isAhead(rep, workers, deadLetters) || isAhead(rep, notes, jobs),
 	}}
 	for _, request := range o.requests {
 		if !rep.OffsetsAt.Before(request.from) && !rep.OffsetsAt.After(request.to) {

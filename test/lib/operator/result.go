@@ -53,7 +53,7 @@ func (a *application) caughtUp(ctx context.Context) error {
 
 // read reads the committed records of topics, from the first to the last.
 func (a *application) read(ctx context.Context, topics ...string) (result, error) {
-	found := result{inputs: map[string]int{}, invoices: map[string]int{}, markers: map[place]bool{}}
+	found := result{inputs: map[string]int{}, invoices: map[string]int{}, markers: map[recordPosition]bool{}}
 	ends, err := a.ends(ctx, topics...)
 	if err != nil {
 		return found, err
@@ -66,7 +66,7 @@ func (a *application) read(ctx context.Context, topics ...string) (result, error
 			}
 			for _, r := range fetches.Records() {
 				found.add(r)
-				if p := placeOf(r).partition; r.Offset+1 >= ends[p] {
+				if p := positionOf(r).partition; r.Offset+1 >= ends[p] {
 					delete(ends, p)
 				}
 			}
@@ -79,12 +79,12 @@ func (a *application) read(ctx context.Context, topics ...string) (result, error
 func (found *result) add(r *kgo.Record) {
 	switch {
 	case r.Attrs.IsControl():
-		found.markers[placeOf(r)] = true
+		found.markers[positionOf(r)] = true
 	case r.Topic == reminders:
 		found.reminders = append(found.reminders, waiting.Number(r))
 	case r.Topic == invoices:
 		found.invoices[string(r.Key)]++
-	case letterOf(r) == "":
+	case deadLetterOf(r) == "":
 		found.inputs[string(r.Key)]++
 	}
 }

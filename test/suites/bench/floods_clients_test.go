@@ -146,7 +146,7 @@ func (s *floodSender) count(errorCode int16) {
 
 // newProducers gives each batch a producer id of its own. It makes the ids up, which is faster than InitProducerId.
 func (s *floodSender) newProducers() error {
-	const firstID = 1 << 30 // far from that of the sound client
+	const firstID = 1 << 30 // far from that of the quiet client
 	if len(s.led[s.node.ID]) == 0 {
 		return errors.New("the node leads no partition")
 	}

@@ -47,7 +47,7 @@ func TestFloods(t *testing.T) {
 func measureFlood(t *testing.T, kind floodKind) (row string) {
 	c := harness.Start(t, harness.Options{Exe: *exe, Set: []string{fmt.Sprintf("node.memory=%dMiB", *floodMemory)}})
 	c.CreateTopic(floodTopic, *floodPartitions)
-	sound := c.Client(kgo.ClientID("sound"), kgo.DefaultProduceTopic(floodTopic), kgo.ProducerLinger(0),
+	quiet := c.Client(kgo.ClientID("quiet"), kgo.DefaultProduceTopic(floodTopic), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	f := newFlood(c, kind)
 	calm := func(d time.Duration) float64 {
@@ -56,7 +56,7 @@ func measureFlood(t *testing.T, kind floodKind) (row string) {
 		var asking sync.WaitGroup
 		defer asking.Wait()
 		asking.Go(func() { awaitNamed(ctx, c) }) // as during the flood
-		return p99(soundLatencies(ctx, t, sound))
+		return p99(quietLatencies(ctx, t, quiet))
 	}
 	calm(time.Second)
 	without := calm(20 * time.Second)
@@ -66,7 +66,7 @@ func measureFlood(t *testing.T, kind floodKind) (row string) {
 	var beside []time.Duration
 	var running sync.WaitGroup
 	running.Go(func() { f.run(ctx) })
-	running.Go(func() { beside = soundLatencies(ctx, t, sound) })
+	running.Go(func() { beside = quietLatencies(ctx, t, quiet) })
 	named := "never"
 	if awaitNamed(ctx, c) {
 		named = fmt.Sprintf("%.0f s", time.Since(began).Seconds())
@@ -86,9 +86,9 @@ func measureFlood(t *testing.T, kind floodKind) (row string) {
 		late/without, named)
 }
 
-// soundLatencies writes 200 records a second to six partitions until ctx ends. It does not wait for the answers, so a
+// quietLatencies writes 200 records a second to six partitions until ctx ends. It does not wait for the answers, so a
 // stall counts for each record that it delays.
-func soundLatencies(ctx context.Context, t *testing.T, cl *kgo.Client) []time.Duration {
+func quietLatencies(ctx context.Context, t *testing.T, cl *kgo.Client) []time.Duration {
 	var mu sync.Mutex
 	var all []time.Duration
 	var waiting sync.WaitGroup
@@ -104,7 +104,7 @@ func soundLatencies(ctx context.Context, t *testing.T, cl *kgo.Client) []time.Du
 			defer mu.Unlock()
 			all = append(all, time.Since(due))
 			if err != nil {
-				t.Errorf("the sound client: %v", err)
+				t.Errorf("the quiet client: %v", err)
 			}
 		})
 	}

@@ -13,7 +13,7 @@
 //	lag      the cost of the lag of 1,000 groups on 100 partitions
 //	tier     tiered storage: remote reads, local disks, a new replica, a clone
 //	scale    the cost of idle partitions
-//	floods   careless clients: the memory of the nodes, the latency of a sound client, the time until health names them
+//	floods   careless clients: the memory of the nodes, the latency of a quiet client, the time until health names them
 //	fixture  the start and the memory of a cluster for tests, and twenty such clusters at once. fixture.sh runs
 //	         before it, and measures the packages of four languages
 //	validation  the cost of schema validation

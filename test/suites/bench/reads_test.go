@@ -85,16 +85,16 @@ type speed struct{ perSecond, perCPUSecond float64 }
 // speedOf measures the growth of a count. The time before the turn fills the buffers.
 func speedOf(c *harness.Cluster, count func() int64) speed {
 	time.Sleep(readTurn / 4)
-	before, used, began := count(), processorTime(c), time.Now()
+	before, used, began := count(), cpuTime(c), time.Now()
 	for time.Since(began) < readTurn || (count() == before && !c.TB.Failed()) {
 		time.Sleep(readTurn / 10)
 	}
 	bytes := float64(count() - before)
-	return speed{bytes / time.Since(began).Seconds(), bytes / (processorTime(c) - used).Seconds()}
+	return speed{bytes / time.Since(began).Seconds(), bytes / (cpuTime(c) - used).Seconds()}
 }
 
-// processorTime is that of the nodes and of this process. Their clocks are far finer than the counters in /proc.
-func processorTime(c *harness.Cluster) (all time.Duration) {
+// cpuTime is that of the nodes and of this process. Their clocks are far finer than the counters in /proc.
+func cpuTime(c *harness.Cluster) (all time.Duration) {
 	clocks := []int32{unix.CLOCK_PROCESS_CPUTIME_ID}
 	for _, n := range c.Nodes() {
 		clocks = append(clocks, ^int32(n.PID)<<3|2) // as clock_getcpuclockid does

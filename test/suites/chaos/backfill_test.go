@@ -86,7 +86,7 @@ func (st *storm) disturbBackfill(e *env) string {
 	copies := newCensus(st.l, st.history)
 	count := func(after string) {
 		e.c.Eventually(40*time.Second, "all replicas vote after "+after, func() error { return voting(e.c) })
-		if !st.damaged { // a flipped bit takes a copy away, too
+		if !st.corrupt { // a flipped bit takes a copy away, too
 			st.ta.CopiesCounted += copies.take(e, after, 3-len(b.wiped))
 		}
 	}
@@ -128,7 +128,7 @@ func (b *backfilling) wipe(id int) string {
 
 // wipeOther keeps one node with all records. If that one may be corrupt, or is the last, the new disk is lost again.
 func (b *backfilling) wipeOther() string {
-	if b.damaged || len(b.wiped) > 1 {
+	if b.corrupt || len(b.wiped) > 1 {
 		return b.wipe(b.id)
 	}
 	other, _ := b.others(b.id)

@@ -2,7 +2,7 @@
 
 // Package chaos breaks real clusters under load and checks that the guarantees
 // hold: kill -9 of one node, of all nodes and in quick
-// succession, stopped processes, wiped and restored disks, damaged files,
+// succession, stopped processes, wiped and restored disks, corrupt files,
 // transfers that lose either end, topics and consumer groups that are created and deleted.
 //
 // The load knows every record: record i of a partition must be at offset i with
@@ -12,7 +12,7 @@
 // the records in transactions (txn_test.go): each record must be in the output exactly once. A storm also has a
 // tiered topic, a clone of it, and faults of the object store (tiers_test.go). A restored copy of the cluster runs
 // beside it. Health must report long faults, and must be good after the storm (health_test.go).
-// Hosts get hanging or slow disks, bad networks and too little time, and clients must go on meanwhile (sick_test.go).
+// Hosts get hanging or slow disks, bad networks and too little time, and clients must go on meanwhile (degraded_test.go).
 // A wiped node backfills, and further faults hit it meanwhile (backfill_test.go). After each of them, the copies of the
 // acknowledged records are counted on the disks (census_test.go).
 // In another kind of storm, an operator follows the manual while an application runs (operator_test.go).

@@ -102,11 +102,11 @@ func TestWholeClusterRestored(t *testing.T) {
 	c.Eventually(20*time.Second, "the cluster is as it was", func() error {
 		return errors.Join(whole(c), c.DigestsEqual("orders", 0, 150))
 	})
-	fill(t, c.Client(kgo.ProducerLinger(0)), 150, damagedRecords)
+	fill(t, c.Client(kgo.ProducerLinger(0)), 150, corruptRecords)
 	if err := readsAll(c); err != nil {
 		t.Error(err)
 	}
 	c.Eventually(10*time.Second, "digests are equal", func() error {
-		return c.DigestsEqual("orders", 0, damagedRecords)
+		return c.DigestsEqual("orders", 0, corruptRecords)
 	})
 }

@@ -230,7 +230,7 @@ func restoreRunning(e *env) string {
 	return fmt.Sprintf("node %d, %v old%s", id, d, e.wipeIfRefused(id))
 }
 
-// wipeIfRefused waits until node id, whose disk was damaged, is ready, and wipes it if it refused to start.
+// wipeIfRefused waits until node id, whose disk was corrupt, is ready, and wipes it if it refused to start.
 func (e *env) wipeIfRefused(id int) string {
 	e.t.Helper()
 	if e.apart != [2]int{} && e.apart[0] != id && e.apart[1] != id {

@@ -172,14 +172,14 @@ func (s *site) Clone(ctx context.Context, topic, as string) error {
 	return s.run(ctx, nil, "topic", "clone", topic, as)
 }
 
-func (s *site) Retry(ctx context.Context, group string) ([]adminapi.RetriedLetter, error) {
+func (s *site) Retry(ctx context.Context, group string) ([]adminapi.RetriedDeadLetter, error) {
 	var done adminapi.Retried
 	err := s.run(ctx, &done, "group", "retry", group, "--all", "--json")
-	return done.Letters, err
+	return done.Records, err
 }
 
-func (s *site) Dismiss(ctx context.Context, group, letter string) error {
-	return s.run(ctx, nil, "group", "dismiss", group, letter)
+func (s *site) Dismiss(ctx context.Context, group, deadLetter string) error {
+	return s.run(ctx, nil, "group", "dismiss", group, deadLetter)
 }
 
 func (s *site) Drain(ctx context.Context, node int, cancel bool) error {

@@ -121,8 +121,8 @@ type storm struct {
 	ta    *tally
 	deck  *deck
 	limit time.Duration // no nemesis starts later
-	// damaged: files were damaged, so log lines about damage are expected.
-	damaged bool
+	// corrupt: files were corrupted, so log lines about corruption are expected.
+	corrupt bool
 	tiered  *tiered
 	// history is the load whose backfill is throttled.
 	history *load
@@ -130,7 +130,7 @@ type storm struct {
 
 func (st *storm) nemeses() []nemesis {
 	if st.c.Hosts != nil {
-		return append(sickNemeses(hosts.Faults), nemesis{"kill all", killAll})
+		return append(degradedNemeses(hosts.Faults), nemesis{"kill all", killAll})
 	}
 	all := slices.Concat(nemeses, moveNemeses, []nemesis{
 		{"kill and serve", st.killAndServe},
@@ -211,7 +211,7 @@ func (st *storm) run(kind string) {
 	found = slices.Concat(found, group.found, st.tiered.judge())
 	st.ta.violated(found...)
 	st.ta.Backfills += strings.Count(st.c.Logs(), "backfilled replica")
-	if !st.damaged {
+	if !st.corrupt {
 		st.quiet(append(slices.Clone(errorsOfRestored), "disk full: records are refused", "disk tight",
 			"no space left on device", noMajority)...)
 	}
@@ -246,12 +246,12 @@ var measuring = []string{"kill and serve", "only clients reach a node", "the sto
 func (st *storm) round(i int, n nemesis) {
 	st.l.worstGap()
 	on := ""
-	// A sick host and a cut between the two others would leave no majority.
+	// A degraded host and a cut between the two others would leave no majority.
 	if st.c.Hosts == nil &&
 		!slices.ContainsFunc(slices.Concat(cutNemeses, linkNemeses), func(m nemesis) bool { return m.name == n.name }) &&
 		!slices.Contains(measuring, n.name) && st.rng.IntN(3) == 0 {
 		on = st.disturb()
-		st.ta.Nemeses["on top of a sick network"]++
+		st.ta.Nemeses["on top of a degraded network"]++
 	}
 	fault, mend := st.tiered.disturb()
 	what := n.run(st.env) + fault
@@ -296,9 +296,9 @@ func (e *env) leaderOf(group string) (id int) {
 	return id
 }
 
-// flipBits damages a file of a killed node.
+// flipBits corrupts a file of a killed node.
 func (st *storm) flipBits(e *env) string {
-	st.damaged = true
+	st.corrupt = true
 	kind := []string{".seg", "checkpoint", "raftlog/"}[e.rng.IntN(3)]
 	id := e.anyNode()
 	e.kill(id)

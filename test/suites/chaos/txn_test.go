@@ -262,12 +262,12 @@ func (c *copying) settled(adm *kadm.Client) (end [copyPartitions]int64, took tim
 // active.
 func watchStable(ctx context.Context, e *env, all []*copying, calm *atomic.Bool) {
 	adm := kadm.NewClient(e.c.Client(kgo.RequestTimeoutOverhead(2 * time.Second)))
-	type place struct {
+	type copiedPartition struct {
 		c *copying
 		p int
 	}
-	at := map[place]int64{}
-	stood := map[place]time.Duration{}
+	at := map[copiedPartition]int64{}
+	stood := map[copiedPartition]time.Duration{}
 	var worst time.Duration
 	for before := time.Now(); ctx.Err() == nil; {
 		select {
@@ -280,7 +280,7 @@ func watchStable(ctx context.Context, e *env, all []*copying, calm *atomic.Bool)
 				continue
 			}
 			for p := range copyPartitions {
-				w := place{c, p}
+				w := copiedPartition{c, p}
 				switch {
 				case stable[p] != at[w] || stable[p] == end[p]:
 					at[w], stood[w] = stable[p], 0

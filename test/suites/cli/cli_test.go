@@ -105,7 +105,7 @@ func TestCommands(t *testing.T) {
 		{"Results", results},
 		{"Completion", completion},
 		{"Metrics", metrics},
-		{"Damage", damage},
+		{"Corruption", corruption},
 		{"NodeDies", nodeDies},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.f(t, c) })
@@ -453,7 +453,7 @@ func completion(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// flipOne damages the last occurrence of a text in a node's segments, and returns the file's name.
+// flipOne corrupts the last occurrence of a text in a node's segments, and returns the file's name.
 func flipOne(dir, text string) (string, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "replicas", "*", "g*", "*.seg"))
 	if err != nil {
@@ -472,9 +472,9 @@ func flipOne(dir, text string) (string, error) {
 	return "", fmt.Errorf("none of %v has it", files)
 }
 
-// damage changes a byte in a file of a replica. 'chronik verify' must find it and name the file, and the cluster must
+// corruption changes a byte in a file of a replica. 'chronik verify' must find it and name the file, and the cluster must
 // repair the replica.
-func damage(t *testing.T, c *harness.Cluster) {
+func corruption(t *testing.T, c *harness.Cluster) {
 	must(t, c, "", "topic", "create", "hurt", "--partitions", "1")
 	must(t, c, strings.Repeat("precious\n", 1000), "produce", "hurt")
 	must(t, c, "", "verify", "hurt")
@@ -490,7 +490,7 @@ func damage(t *testing.T, c *harness.Cluster) {
 	if r.code != 1 {
 		t.Errorf("verify: %+v", r)
 	}
-	golden(t, "verify hurt", r.errs, testkit.MaskPattern(`(hurt-0: [^:]*): .*`, "$1: <damage>"))
+	golden(t, "verify hurt", r.errs, testkit.MaskPattern(`(hurt-0: [^:]*): .*`, "$1: <corruption>"))
 	c.Eventually(20*time.Second, "the replica is repaired", func() error {
 		if r := runCLI(t, c, nil, "verify", "hurt"); r.code != 0 || strings.Contains(r.out, "false") {
 			return fmt.Errorf("%s%s", r.out, r.errs)
@@ -499,9 +499,9 @@ func damage(t *testing.T, c *harness.Cluster) {
 	})
 	if !regexp.MustCompile(`(?m)^chronik_broker_damage_total\{dir="[^"]+",kind="read"\} 1$`).MatchString(scrape(t, c,
 		3)) {
-		t.Error("the metrics of node 3 have no damage")
+		t.Error("the metrics of node 3 have no corruption")
 	}
-	wantProblem(t, c, health.DiskDamage, testkit.MaskTimes, testkit.MaskPattern(`(hurt-0): .*`, "$1: <damage>"))
+	wantProblem(t, c, health.DiskCorruption, testkit.MaskTimes, testkit.MaskPattern(`(hurt-0): .*`, "$1: <corruption>"))
 	if !strings.Contains(c.NodeLog(3), hurt+": byte ") {
 		t.Errorf("the log of node 3 does not name %s", hurt)
 	}

@@ -92,15 +92,15 @@ func failedRestart(t *testing.T, c *harness.Cluster) {
 	if err := os.Rename(id, id+".away"); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(id, []byte("damaged"), 0o600); err != nil {
+	if err := os.WriteFile(id, []byte("corrupt"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	testkit.NoErr(t, os.Remove(id+".copy"))
 	r := runCLI(t, c, nil, "dev", "restart", "2", "--data-dir", c.Dir)
 	if r.code != 1 {
-		t.Errorf("restart of a node with a damaged directory: %+v", r)
+		t.Errorf("restart of a node with a corrupt directory: %+v", r)
 	}
-	golden(t, "restart with a damaged directory", linesOf(t, r.errs, "^chronik: "), testkit.MaskValue(c.Dir, "<cluster>"))
+	golden(t, "restart with a corrupt directory", linesOf(t, r.errs, "^chronik: "), testkit.MaskValue(c.Dir, "<cluster>"))
 	if err := os.Rename(id+".away", id); err != nil {
 		t.Fatal(err)
 	}

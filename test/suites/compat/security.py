@@ -1,4 +1,4 @@
-"""Logins, TLS and ACLs as clients see them: each protocol and mechanism, and for each mistake the message of the client.
+"""Logins, TLS and ACLs as clients see them: each protocol and mechanism, and for each error the message of the client.
 
 usage: security.py DIRECTORY ADDRESS NAME COMMAND...
 
@@ -9,7 +9,7 @@ import re
 import subprocess
 import sys
 
-# What clients print for each mistake.
+# What clients print for each error.
 WRONG_PASSWORD = r"authentication failed: the user name or the password is wrong"
 WRONG_CA = r"certificate verify failed|unable to verify the first certificate|PKIX path|CERTIFICATE_VERIFY_FAILED|signed by unknown authority"
 WRONG_NAME = r"hostname mismatch|IP address mismatch|does not match certificate|Hostname/IP does not match|No subject alternative|certificate is valid for"

@@ -395,11 +395,11 @@ func (p *page) key(name string) {
 }
 
 // shortcut presses a letter together with the key Ctrl.
-func (p *page) shortcut(letter string) {
+func (p *page) shortcut(key string) {
 	p.tb.Helper()
 	const ctrl = 2
 	for _, kind := range []string{"keyDown", "keyUp"} {
-		p.do("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": letter, "modifiers": ctrl})
+		p.do("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": key, "modifiers": ctrl})
 	}
 }
 

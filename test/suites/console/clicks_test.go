@@ -82,7 +82,7 @@ func TestTenTasks(t *testing.T) {
 	} {
 		d.count(task.name, "", task.clicks, task.do)
 	}
-	d.makeMistakes()
+	d.sendInvalidInput()
 	noProblems(t, d.browser)
 }
 
@@ -298,12 +298,12 @@ func (d developer) lookAtQueue() {
 	testkit.NoErr(d.tb, d.c.Client(kgo.ProducerLinger(time.Second)).ProduceSync(d.within(), jobs...).FirstErr())
 	member := d.c.Client(kgo.ConsumeTopics("emails"), kgo.ShareGroup("mailer"), kgo.ClientID("mailer-1"),
 		kgo.FetchMaxWait(100*time.Millisecond))
-	letters := d.c.Client(kgo.ConsumeTopics("dlq.emails"), kgo.FetchMaxWait(100*time.Millisecond))
+	deadLetters := d.c.Client(kgo.ConsumeTopics("dlq.emails"), kgo.FetchMaxWait(100*time.Millisecond))
 	fetches := member.PollFetches(d.within())
 	testkit.NoErr(d.tb, fetches.Err())
 	member.MarkAcks(kgo.AckReject, fetches.Records()[0])
 	testkit.NoErr(d.tb, member.FlushAcks(d.within()))
-	testkit.NoErr(d.tb, letters.PollFetches(d.within()).Err())
+	testkit.NoErr(d.tb, deadLetters.PollFetches(d.within()).Err())
 
 	d.openFrom("Groups", "mailer")
 	d.waitFor("emails-0, offset 0", "rejected", "1–3")

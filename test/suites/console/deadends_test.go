@@ -33,8 +33,8 @@ func (p *page) showAllNotes() {
 	p.run(button + ".click()")
 }
 
-// TestQueueLeadsToItsRecords follows the mark of a queue to its dead letters, and the number of its delayed records to
-// one that blocks a key. Then a user who may not read the topics sees neither keys nor the mark.
+// TestQueueLeadsToItsRecords follows the mark of a queue to its dead-letter records, and the number of its delayed
+// records to one that blocks a key. Then a user who may not read the topics sees neither keys nor the mark.
 func TestQueueLeadsToItsRecords(t *testing.T) {
 	t.Parallel()
 	b := start(t)
@@ -105,7 +105,8 @@ func TestQueueLeadsToItsRecords(t *testing.T) {
 	noProblems(t, b, "401")
 }
 
-// failAndDelay gives the group mailers a dead letter, and 62 delayed records. Two of them wait for the key of the first.
+// failAndDelay gives the group mailers a dead-letter record, and 62 delayed records. Two of them wait for the key of
+// the first.
 func failAndDelay(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

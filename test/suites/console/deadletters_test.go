@@ -18,8 +18,8 @@ import (
 	"chronik/test/lib/harness"
 )
 
-// TestDeadLetters turns dead letters on with the commands of the page. It then sends one back, and dismisses another.
-// The list of groups explains the redrive state, and marks a group whose dead-letter topic is missing.
+// TestDeadLetters turns dead-letter records on with the commands of the page. It then sends one back, and dismisses
+// another. The list of groups explains the redrive state, and marks a group whose dead-letter topic is missing.
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	b := start(t)
@@ -79,7 +79,7 @@ func TestDeadLetters(t *testing.T) {
 		strings.Count(out, "first") != 1 {
 		t.Errorf("the queue has:\n%s", out)
 	}
-	testkit.NoErr(t, lettersWait(c, 1))
+	testkit.NoErr(t, deadLettersWait(c, 1))
 
 	c.Must("group", "reset", "own.retried", "--topic", "orders", "--create")
 	c.Must("group", "reset", "typo", "--topic", "orders", "--create", "--share")
@@ -98,20 +98,20 @@ func TestDeadLetters(t *testing.T) {
 	noProblems(t, b, "404.*group=typo")
 }
 
-// lettersWait returns an error unless the group jobs has so many pending dead-letter records.
-func lettersWait(c *harness.Cluster, want int) error {
+// deadLettersWait returns an error unless the group jobs has so many pending dead-letter records.
+func deadLettersWait(c *harness.Cluster, want int) error {
 	c.TB.Helper()
 	var got adminapi.DeadLetters
 	c.MustJSON(&got, "group", "dead-letters", "jobs")
-	if len(got.Letters) != want || slices.ContainsFunc(got.Letters, func(l adminapi.DeadLetter) bool {
+	if len(got.Records) != want || slices.ContainsFunc(got.Records, func(l adminapi.DeadLetter) bool {
 		return l.Handled
 	}) {
-		return fmt.Errorf("the group has %+v, want %d pending letters", got.Letters, want)
+		return fmt.Errorf("the group has %+v, want %d pending letters", got.Records, want)
 	}
 	return nil
 }
 
-// TestSearchDeadLetters finds letters by a field of their Avro, and sends only these back.
+// TestSearchDeadLetters finds dead-letter records by a field of their Avro, and sends only these back.
 func TestSearchDeadLetters(t *testing.T) {
 	t.Parallel()
 	b := start(t)
@@ -134,7 +134,7 @@ func TestSearchDeadLetters(t *testing.T) {
 		testkit.NoErr(t, cl.FlushAcks(ctx))
 	}
 	cl.Close()
-	c.Eventually(time.Minute, "the letters are written", func() error { return lettersWait(c, 12) })
+	c.Eventually(time.Minute, "the letters are written", func() error { return deadLettersWait(c, 12) })
 	p := b.open("http://" + c.Node(1).Admin + "/#/groups/jobs")
 	p.waitFor("order-0", "total", "Show all 12")
 	p.checkPage("groups/jobs", "decoded")
@@ -146,6 +146,6 @@ func TestSearchDeadLetters(t *testing.T) {
 	p.ask("Redrive the matches", "chronik group redrive jobs 0:", "offset 10", "offset 11")
 	p.agree("Redrive the matches")
 	p.says(".letters > p.quiet")
-	testkit.NoErr(t, lettersWait(c, 10))
+	testkit.NoErr(t, deadLettersWait(c, 10))
 	noProblems(t, b)
 }

@@ -56,12 +56,12 @@ func TestFull_ThousandsOfPartitions(t *testing.T) {
 // busy returns the processor time that node 1 needs while d passes.
 func busy(t *testing.T, c *harness.Cluster, d time.Duration) time.Duration {
 	t.Helper()
-	before := processorTime(t, c)
+	before := cpuTime(t, c)
 	time.Sleep(d)
-	return processorTime(t, c) - before
+	return cpuTime(t, c) - before
 }
 
-func processorTime(t *testing.T, c *harness.Cluster) time.Duration {
+func cpuTime(t *testing.T, c *harness.Cluster) time.Duration {
 	t.Helper()
 	text, err := c.GetText(1, "/metrics")
 	if err != nil {
@@ -160,8 +160,8 @@ func (p *page) timeKeys(what, text string) {
 		times = append(times, time.Duration(ms)*time.Millisecond)
 	}
 	const name = "shop-49-orders-4999"
-	for _, letter := range name {
-		press(string(letter))
+	for _, char := range name {
+		press(string(char))
 	}
 	if !strings.Contains(p.text(), text) {
 		p.tb.Errorf("%s: the page does not show %q after the last key", what, text)

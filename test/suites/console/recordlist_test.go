@@ -74,7 +74,7 @@ func recordsFirst(p *page) {
 	p.enter("Close")
 }
 
-// completions writes a search with the keyboard, and makes a mistake.
+// completions writes a search with the keyboard, and makes an error.
 func completions(p *page) {
 	offered := func(texts string) {
 		p.tb.Helper()

@@ -91,7 +91,7 @@ func (c *cluster) allHold(acks []acked) error {
 	for i, mem := range c.power.cut(c.disks, 0) {
 		h := read(ident.NodeID(i+1), mem, nil)
 		for _, a := range acks {
-			if h.Records[offline.Place{Partition: a.partition, Offset: a.offset}] != a.value {
+			if h.Records[offline.Position{Partition: a.partition, Offset: a.offset}] != a.value {
 				lacks := fmt.Errorf("node %d lacks offset %d of partition %d", i+1, a.offset, a.partition)
 				return errors.Join(lacks, errors.Join(h.Lost...))
 			}

@@ -100,7 +100,7 @@ type disk struct {
 	late    sync.WaitGroup
 	// unlinked are the removed names that a power loss may bring back.
 	unlinked unlinked
-	places   places
+	places   seenSites
 	writes   atomic.Int64
 	// refuse returns the error of a write, by the path of its file; it may be nil.
 	refuse atomic.Pointer[func(name string) error]
@@ -431,14 +431,14 @@ func (u *unlinked) strike(mem *vfs.MemFS, percent int, rng *rand.Rand) {
 	}
 }
 
-// places remembers the places in the code from which a disk was synced.
-type places struct {
+// seenSites remembers the places in the code from which a disk was synced.
+type seenSites struct {
 	mu   sync.Mutex
 	seen map[string]bool
 }
 
 // here returns the lines in internal/ that lead to the current sync, the innermost first.
-func (p *places) here() (lines []string) {
+func (p *seenSites) here() (lines []string) {
 	var pcs [64]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
 	for {
@@ -455,7 +455,7 @@ func (p *places) here() (lines []string) {
 	return lines
 }
 
-func (p *places) add(lines []string) {
+func (p *seenSites) add(lines []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.seen == nil {
@@ -466,7 +466,7 @@ func (p *places) add(lines []string) {
 	}
 }
 
-func (p *places) all() []string {
+func (p *seenSites) all() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Sorted(maps.Keys(p.seen))

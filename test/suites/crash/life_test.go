@@ -102,8 +102,8 @@ func bucketHolds(s shot) error {
 		if err = errors.Join(err, skipped); err == nil {
 			var found layout.Findings
 			found, err = layout.NewVerifier(cl).Verify(ctx, m)
-			for _, damage := range found.Damage {
-				skipped = damage
+			for _, corruption := range found.Corruption {
+				skipped = corruption
 			}
 		}
 		if err = errors.Join(err, skipped); err != nil {
@@ -261,10 +261,10 @@ func again(t *testing.T, s shot, tune func(*cluster)) {
 	c.startAll()
 	c.createTopic(true)
 	got, begins := c.readFrom(s.begins)
-	at := map[place]string{}
+	at := map[recordPosition]string{}
 	for p, vs := range got {
 		for i, v := range vs {
-			at[place{int32(p), begins[p] + int64(i)}] = v
+			at[recordPosition{int32(p), begins[p] + int64(i)}] = v
 		}
 		if begins[p] > s.begins[p] {
 			t.Errorf("%v: partition %d begins at %d, nobody deleted from %d on", s, p, begins[p], s.begins[p])

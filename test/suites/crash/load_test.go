@@ -21,15 +21,15 @@ import (
 	"chronik/test/lib/check/offline"
 )
 
-// place is the place at which a record was acknowledged.
-type place struct {
+// recordPosition is the partition and offset at which a record was acknowledged.
+type recordPosition struct {
 	partition int32
 	offset    int64
 }
 
 // acked is an acknowledged record.
 type acked struct {
-	place
+	recordPosition
 	value string
 }
 
@@ -45,7 +45,7 @@ type load struct {
 
 	mu    sync.Mutex
 	acks  []acked
-	at    map[place]string
+	at    map[recordPosition]string
 	moved *sync.Cond
 	// later: another load with its own idempotent producers ran before.
 	later bool
@@ -57,7 +57,7 @@ const window = 4 // records a client has outstanding in a partition
 var producers = [2]string{"idempotent", "plain"}
 
 func newLoad(c *cluster, onAck func(n int)) *load {
-	l := &load{t: c.t, at: map[place]string{}, onAck: onAck}
+	l := &load{t: c.t, at: map[recordPosition]string{}, onAck: onAck}
 	l.moved = sync.NewCond(&l.mu)
 	opts := []kgo.Opt{
 		kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
@@ -116,17 +116,17 @@ func (l *load) produce(ctx context.Context, k int, p int32) {
 					}
 					return
 				}
-				l.ack(acked{place{r.Partition, r.Offset}, v})
+				l.ack(acked{recordPosition{r.Partition, r.Offset}, v})
 			})
 	}
 }
 
 func (l *load) ack(a acked) {
 	l.mu.Lock()
-	if was, ok := l.at[a.place]; ok {
+	if was, ok := l.at[a.recordPosition]; ok {
 		l.t.Errorf("offset %d of partition %d was given to %.40s and to %.40s", a.offset, a.partition, was, a.value)
 	}
-	l.at[a.place] = a.value
+	l.at[a.recordPosition] = a.value
 	l.acks = append(l.acks, a)
 	n := len(l.acks)
 	l.moved.Broadcast()
@@ -223,8 +223,8 @@ func checkOrder(p int32, got []string) error {
 }
 
 // missing lists the acknowledged records that got does not have at their offset.
-func missing(acks []acked, got map[place]string) []acked {
-	return slices.DeleteFunc(slices.Clone(acks), func(a acked) bool { return got[a.place] == a.value })
+func missing(acks []acked, got map[recordPosition]string) []acked {
+	return slices.DeleteFunc(slices.Clone(acks), func(a acked) bool { return got[a.recordPosition] == a.value })
 }
 
 // read reads a node's disk in the same way as a starting node, but without a node. It changes
@@ -236,13 +236,13 @@ func read(node ident.NodeID, mem *vfs.MemFS, store bucket.Bucket) offline.Holdin
 	})
 }
 
-// verdictOf returns the damage to the disks of a cluster after these records were
+// verdictOf returns the harm to the disks of a cluster after these records were
 // acknowledged: each must be on a majority of them, at its offset.
 func verdictOf(left []*vfs.MemFS, acks []acked) error { return verdictWith(nil, left, acks) }
 
 // verdictWith is verdictOf for a tiered topic. A disk also holds the records of the remote segments that it names.
 func verdictWith(store bucket.Bucket, left []*vfs.MemFS, acks []acked) error {
-	var held []map[offline.Place]string
+	var held []map[offline.Position]string
 	var lost []error
 	for i, mem := range left {
 		h := read(ident.NodeID(i+1), mem, store)
@@ -254,7 +254,7 @@ func verdictWith(store bucket.Bucket, left []*vfs.MemFS, acks []acked) error {
 	for _, a := range acks {
 		n := 0
 		for _, h := range held {
-			if h[offline.Place{Partition: a.partition, Offset: a.offset}] == a.value {
+			if h[offline.Position{Partition: a.partition, Offset: a.offset}] == a.value {
 				n++
 			}
 		}
@@ -271,7 +271,7 @@ func verdictWith(store bucket.Bucket, left []*vfs.MemFS, acks []acked) error {
 	return &loss{records: wrong, of: len(acks), first: first, replicas: lost}
 }
 
-// loss is the damage after a power cut.
+// loss is the harm of a power cut.
 type loss struct {
 	records, of int // acknowledged records that are not on a majority of the disks
 	first       acked

@@ -61,7 +61,7 @@ func placedStory(t *testing.T, tune func(*disk)) *walk {
 			return f.w
 		default:
 		}
-		f.w.countAnew()
+		f.w.resetCounts()
 		phase.run()
 		f.w.take(endOfPhase+phase.name, endOfPhase+phase.name)
 	}

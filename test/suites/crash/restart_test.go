@@ -207,10 +207,10 @@ func (c *cluster) restartFrom(t *testing.T, m moment) {
 	c.replace(m.left)
 	c.startAll()
 	got, ends := c.readBack()
-	at := map[place]string{}
+	at := map[recordPosition]string{}
 	for p, vs := range got {
 		for o, v := range vs {
-			at[place{int32(p), int64(o)}] = v
+			at[recordPosition{int32(p), int64(o)}] = v
 		}
 		if err := checkOrder(int32(p), vs); err != nil {
 			t.Errorf("%s, %d %%: %v", m.what, m.percent, err)

@@ -33,7 +33,7 @@ var notWalked = map[string]string{
 		"wait for",
 	"cluster/identity/recover.go":                  "objstore/restore: TestLongRecoverCrash",
 	"cluster/identity/logdir.go":                   "cluster/identity: TestLogDirPowerCut",
-	"raft/raftgroup/life.go quarantinePermanently": "unmarked damage is found again",
+	"raft/raftgroup/life.go quarantinePermanently": "unmarked corruption is found again",
 	"raft/raftgroup/places.go awaitLog":            "it syncs no file, and only waits for the raftlog's loops",
 	"raft/raftgroup/repair.go storeRepairMark":     "server/integration: TestRepairContinuesAfterARestart",
 	"raft/raftgroup/salvage":                       "objstore/restore: TestLongRecoverCrash",

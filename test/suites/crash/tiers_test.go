@@ -89,7 +89,7 @@ func tiersStory(t *testing.T, tune func(*disk)) *walk {
 			})
 		}},
 	} {
-		f.w.countAnew()
+		f.w.resetCounts()
 		phase.run()
 		f.w.take(endOfPhase+phase.name, endOfPhase+phase.name)
 	}
@@ -130,7 +130,7 @@ func (c *cluster) writeClone() (acks []acked) {
 	for p := range int32(partitions) {
 		r, err := cl.ProduceSync(ctx, &kgo.Record{Partition: p, Value: []byte(ownValue)}).First()
 		must(c.t, err)
-		acks = append(acks, acked{place{p, r.Offset}, ownValue})
+		acks = append(acks, acked{recordPosition{p, r.Offset}, ownValue})
 	}
 	return acks
 }
@@ -161,13 +161,13 @@ func cloneHolds(t *testing.T, s shot) {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), settle)
 	defer cancel()
-	got := map[place]string{}
+	got := map[recordPosition]string{}
 	for len(missing(last, got)) > 0 {
-		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got[place{r.Partition, r.Offset}] = string(r.Value) })
+		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got[recordPosition{r.Partition, r.Offset}] = string(r.Value) })
 		must(t, ctx.Err())
 	}
 	if lost := missing(s.cloned, got); len(lost) > 0 {
-		t.Errorf("%v: the clone lacks %d records, the first at %+v", s, len(lost), lost[0].place)
+		t.Errorf("%v: the clone lacks %d records, the first at %+v", s, len(lost), lost[0].recordPosition)
 	}
 }
 

@@ -45,7 +45,7 @@ type walk struct {
 	ended bool
 	found chan struct{} // closed at the first error
 
-	places places // the places in the code that synced
+	places seenSites // the places in the code that synced
 
 	mu       sync.Mutex
 	checkers map[string]bool // numbers of the goroutines that read the disks of a cut
@@ -211,8 +211,8 @@ func (w *walk) take(kind, what string) {
 	}
 }
 
-// countAnew lets the walk cut at the next moments of each kind, and keep them, as if they were the first.
-func (w *walk) countAnew() {
+// resetCounts lets the walk cut at the next moments of each kind, and keep them, as if they were the first.
+func (w *walk) resetCounts() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for kind := range w.kinds {

@@ -56,7 +56,7 @@ type largeBatch struct {
 
 func newLargeWriter(c *cluster, onAck func(n int)) *largeWriter {
 	c.t.Helper()
-	w := &largeWriter{c: c, ledger: &load{t: c.t, at: map[place]string{}, onAck: onAck}}
+	w := &largeWriter{c: c, ledger: &load{t: c.t, at: map[recordPosition]string{}, onAck: onAck}}
 	w.ledger.moved = sync.NewCond(&w.ledger.mu)
 	for p := range w.last {
 		w.last[p].offset = -1
@@ -81,7 +81,7 @@ func (w *largeWriter) next(p int32) largeBatch {
 	b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(v.String())})
 	bytes, err := b.Build()
 	must(w.c.t, err)
-	w.last[p] = largeBatch{acked: acked{place{p, n}, v.String()}, bytes: bytes}
+	w.last[p] = largeBatch{acked: acked{recordPosition{p, n}, v.String()}, bytes: bytes}
 	return w.last[p]
 }
 

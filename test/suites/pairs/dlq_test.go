@@ -110,7 +110,7 @@ func (d *dlqReader) checkCounts() {
 	failed := slices.DeleteFunc(slices.Concat(d.jobs[:]...), func(j *job) bool { return !j.failed })
 	var group struct{ Queue api.Queue }
 	testkit.NoErr(d.t, d.Get(1, "/v1/groups/describe?group="+shareGroup, &group))
-	if q := group.Queue; q.GivenUp != int64(len(failed)) || q.UnwrittenDeadLetters != int64(d.missing()) {
+	if q := group.Queue; q.Failed != int64(len(failed)) || q.UnwrittenDeadLetters != int64(d.missing()) {
 		d.t.Fatalf("%d jobs have failed, and %d lack a dead-letter record, but the group has %+v",
 			len(failed), d.missing(), q)
 	}
@@ -143,20 +143,20 @@ func (d *dlqReader) checkRecord(r kafkamodel.Record) {
 	}
 	jobs := slices.Concat(d.jobs[:]...)
 	at := slices.IndexFunc(jobs, func(j *job) bool {
-		return headers[api.LetterHeaderPartition] == fmt.Sprint(j.partition) &&
-			headers[api.LetterHeaderOffset] == fmt.Sprint(j.offset)
+		return headers[api.DeadLetterHeaderPartition] == fmt.Sprint(j.partition) &&
+			headers[api.DeadLetterHeaderOffset] == fmt.Sprint(j.offset)
 	})
 	if at < 0 || !jobs[at].needsDLQ || jobs[at].inDLQ {
 		d.t.Fatalf("a dead-letter record is a duplicate, or its job has not failed: %v", headers)
 	}
 	j := jobs[at]
 	j.inDLQ = true
-	if headers[api.LetterHeaderDeliveryCount] != fmt.Sprint(j.deliveries) {
+	if headers[api.DeadLetterHeaderDeliveryCount] != fmt.Sprint(j.deliveries) {
 		d.t.Fatalf("%v had %d deliveries, but its dead-letter record has %v", j, j.deliveries, headers)
 	}
 
 	var key, value []byte
-	if headers[api.LetterHeaderOmitted] != "" {
+	if headers[api.DeadLetterHeaderOmitted] != "" {
 		d.events[dlqWithoutCopy] = true
 		if d.audit(); !j.removed {
 			d.t.Fatalf("%v is in the log, but its dead-letter record has %v", j, headers)

@@ -56,12 +56,18 @@ func newModel(t *testing.T) *model {
 	return &model{t, readSource(t), map[string]*object{}}
 }
 
-// renamed has the types whose Go name is that of another type, or says too little without its package.
+// renamed has the types whose name in the OpenAPI file differs from their name in Go.
 var renamed = map[string]string{
+	// The Go name is that of another type, or says too little without its package.
 	"schema.Field": "SchemaField", "schema.Shape": "SchemaShape",
 	"api.Topic": "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
 	"api.Transaction": "HangingTransaction", "api.OpenTransaction": "OldestTransaction",
 	"adminapi.Record": "StoredRecord", "records.givenRecord": "NewRecord", "records.givenHeader": "NewHeader",
+
+	// These names are released, and generated clients have them.
+	"api.CorruptionReport": "DamageReport", "api.Degradation": "Sickness", "adminapi.RetriedDeadLetter": "RetriedLetter",
+	"api.RollbackCopy": "WayBack", "api.RollbackCopyPartition": "WayBackPartition",
+	"api.RecoveryPointRange": "RestorePointRange", "api.RecoveryPoints": "RestorePoints",
 }
 
 // enum is a set of values, and the fields that have one of them.

@@ -61,8 +61,8 @@ var validTag = regexp.MustCompile(`^(route:"(GET|POST) /\S*" needs:"\S+"` +
 	`( audit:"(true|none|summed)"| majority:"optional"| repeatable:"true")*|body:"true"|` +
 	`(path|query):"\w+"( (min|max|default|required|subpath):"[^"]*")*)`)
 
-// tagMistake says what is wrong with the tag of a field. It returns "" for a valid one.
-func tagMistake(tag string) string {
+// tagError says what is wrong with the tag of a field. It returns "" for a valid one.
+func tagError(tag string) string {
 	rest := strings.TrimPrefix(tag, validTag.FindString(tag))
 	switch {
 	case rest == tag:
@@ -75,14 +75,14 @@ func tagMistake(tag string) string {
 	return ""
 }
 
-func TestTagMistakes(t *testing.T) {
+func TestInvalidTags(t *testing.T) {
 	for tag, want := range map[string]string{
 		``:                          "must begin",
 		`qeury:"n"`:                 "must begin",
 		`query:"n" min:"1" mx:"9"`:  `from here on: mx:"9"`,
 		`query:"n" required:"true"`: "error message",
 	} {
-		if got := tagMistake(tag); !strings.Contains(got, want) {
+		if got := tagError(tag); !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q", tag, got, want)
 		}
 	}
@@ -94,8 +94,8 @@ func checkTags(t *testing.T, name string, fields *types.Struct) {
 	for i := range fields.NumFields() {
 		if field := fields.Field(i); field.Embedded() && fields.Tag(i) == "" {
 			checkTags(t, field.Name(), embedded(field))
-		} else if mistake := tagMistake(fields.Tag(i)); mistake != "" {
-			t.Errorf("adminapi.%s.%s: %s (see adminapi/doc.go)", name, field.Name(), mistake)
+		} else if problem := tagError(fields.Tag(i)); problem != "" {
+			t.Errorf("adminapi.%s.%s: %s (see adminapi/doc.go)", name, field.Name(), problem)
 		}
 	}
 }

@@ -1,5 +1,3 @@
-//go:build integration
-
 // Package repo checks the repository as a whole: the order of the areas, the size of files and functions, the links in
 // the documentation, and that decoders and goroutines have their tests.
 package repo

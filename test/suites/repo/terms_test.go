@@ -1,8 +1,8 @@
-//go:build integration
-
 package repo
 
 import (
+	"go/scanner"
+	"go/token"
 	"io/fs"
 	"maps"
 	"path/filepath"
@@ -12,25 +12,53 @@ import (
 	"testing"
 )
 
-// standardTerms has words that users must not read, with the terms that they know from Kafka, etcd and Kubernetes. A
-// word with a second, legitimate meaning does not belong here.
-var standardTerms = map[string][]string{
-	"degraded":                      {"sick", "sickness"},
-	"corrupt, corruption or intact": {"damage", "damaged", "undamaged", "no sound"},
-	"unreachable":                   {"out of reach"},
-	"again":                         {"anew"},
-	"CPU":                           {"processor", "processors"},
-	"client properties file":        {"client file", "client files"},
-	"authenticate":                  {"to log in", "must log in", "not log in", "log in again", "logs in with"},
-	"authentication or credentials": {"a login", "the login", "no login", "logins"},
-	"error":                         {"mistake", "mistakes"},
-	"whitespace":                    {"blanks"},
-	"consecutive":                   {"in a row"},
-	"dead-letter record":            {"dead letter", "dead letters"},
-	"recovery points":               {"points in time"},
-	"rollback copy":                 {"way back"},
-	"cutover, migration or import":  {"takeover"},
-	"no free space, or no capacity": {"no room"},
+// scope is a set of kinds of text.
+type scope int
+
+const (
+	userTexts scope = 1 << iota // messages, the console and the manual
+	comments
+	names // of identifiers and files in Go
+
+	everywhere = userTexts | comments | names
+)
+
+// standardTerms has the retired words, with the terms that readers know from Kafka, etcd and Kubernetes. A word does not
+// count in a scope in which it has a second, legitimate meaning. The glossary lists the older words that names keep.
+var standardTerms = []struct {
+	write   string
+	in      scope
+	retired []string
+}{
+	{"degraded or degradation", everywhere, []string{"sick", "sickness", "sicknesses", "sicken", "sickest"}},
+	{"corrupt or corruption", everywhere, []string{"damage", "damages", "damaged"}},
+	{"intact", everywhere, []string{"undamaged", "no sound"}},
+	{"intact", names, []string{"sound"}},
+	{"error", everywhere, []string{"mistake", "mistakes", "mistaken"}},
+	{"rollback copy", everywhere, []string{"way back", "wayback"}},
+	{"recovery point", everywhere, []string{"restore point", "restore points", "restorepoint", "restorepoints"}},
+	{"recovery points", userTexts | names, []string{"points in time"}},
+	{"dead-letter record", userTexts | comments, []string{"dead letter", "dead letters"}},
+	{"DeadLetter", names, []string{"letter", "letters", "lettering"}},
+	{"in flight", everywhere, []string{"in work"}},
+	{"failed", names, []string{"given up"}},
+	{"unreachable", userTexts | names, []string{"out of reach"}},
+	{"again", userTexts | names, []string{"anew"}},
+	{"CPU", userTexts | names, []string{"processor", "processors"}},
+	{"whitespace", userTexts | names, []string{"blanks"}},
+	{"consecutive", userTexts | names, []string{"in a row"}},
+	{"client properties file", userTexts, []string{"client file", "client files"}},
+	{"authenticate", userTexts, []string{"to log in", "must log in", "not log in", "log in again", "logs in with"}},
+	{"authentication or credentials", userTexts, []string{"a login", "the login", "no login", "logins"}},
+	{"cutover, migration or import", userTexts, []string{"takeover"}},
+	{"no free space, or no capacity", userTexts, []string{"no room"}},
+}
+
+// keptNames are identifiers that keep a retired word, with the reason.
+var keptNames = map[string]string{
+	"ReportDamage":      "the audit log and /v1/permissions name an operation by its type",
+	"ListRestorePoints": "the audit log and /v1/permissions name an operation by its type",
+	"IsLetter":          "it belongs to package unicode",
 }
 
 // releasedTexts keep an older word, by the reason.
@@ -44,6 +72,11 @@ var releasedTexts = map[string][]string{
 }
 
 var (
+	// wordOfName matches the words of readID, HTTPServer or hold_test.
+	wordOfName = regexp.MustCompile(`[A-Z][a-z]+|[a-z]+|[A-Z]`)
+	// qualified joins the word that is standard only together with the one before it.
+	qualified = strings.NewReplacer("dead letter", "deadletter")
+
 	endOfWord = regexp.MustCompile(`^([.:]? |[.]?[,;)\]"'<?*])`)
 
 	markdownCode = regexp.MustCompile("(?s)```.*?```|<!--.*?-->|`[^`]*`|\\]\\([^)]*\\)")
@@ -56,43 +89,97 @@ var (
 	scriptValues = regexp.MustCompile(`\$\{[^{}]*\}|^"[a-z_]+"$`)
 )
 
-// TestStandardTerms searches the texts that users read: messages, the console and the manual.
+// TestStandardTerms searches the texts that users read, and the names and comments of all Go code.
 func TestStandardTerms(t *testing.T) {
 	t.Chdir(root)
 	released := slices.Concat(slices.Collect(maps.Values(releasedTexts))...)
+	check := func(path string, in scope, text string) {
+		text = " " + strings.Join(strings.Fields(strings.ToLower(text)), " ") + " "
+		for _, part := range released {
+			text = strings.ReplaceAll(text, part, "")
+		}
+		checkTerms(t, path, in, text)
+	}
 
-	for _, top := range []string{"README.md", "docs", "cmd", "internal", "console/src"} {
-		err := filepath.WalkDir(top, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil {
-				return err
+	for _, path := range filesBelow(t, "README.md", "docs", "cmd", "internal", "console/src") {
+		for _, text := range proseOf(t, path) {
+			check(path, userTexts, text)
+		}
+	}
+
+	// A name is reported for its first file only, so each one is checked once.
+	seen := map[string]bool{}
+	for _, path := range filesBelow(t, "cmd", "deploy", "internal", "test") {
+		if filepath.Ext(path) != ".go" {
+			continue
+		}
+		identifiers, commentText := scanCode(read(t, path))
+		check(path, comments, codeSpan.ReplaceAllString(commentText, "_"))
+		for _, name := range append(identifiers, path) {
+			if !seen[name] && keptNames[name] == "" {
+				words := strings.ToLower(strings.Join(wordOfName.FindAllString(name, -1), " "))
+				check(path+": the name "+name, names, qualified.Replace(words))
 			}
-			for _, text := range proseOf(t, filepath.ToSlash(path)) {
-				text = " " + strings.Join(strings.Fields(strings.ToLower(text)), " ") + " "
-				for _, part := range released {
-					text = strings.ReplaceAll(text, part, "")
-				}
-				checkTerms(t, path, text)
+			seen[name] = true
+		}
+	}
+	for name := range keptNames {
+		if !seen[name] {
+			t.Errorf("keptNames has %s, which no code has", name)
+		}
+	}
+}
+
+func filesBelow(t *testing.T, tops ...string) (paths []string) {
+	t.Helper()
+	for _, top := range tops {
+		err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
+			if err == nil && !d.IsDir() {
+				paths = append(paths, filepath.ToSlash(path))
 			}
-			return nil
+			return err
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+	return paths
 }
 
-// checkTerms reports the words to avoid in a text that has lower case, single spaces, and a space at both ends.
-func checkTerms(t *testing.T, path, text string) {
+// scanCode returns the identifiers of a Go file, and the text of all its comments.
+func scanCode(src string) (identifiers []string, commentText string) {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(src)), []byte(src), nil, scanner.ScanComments)
+
+	var text strings.Builder
+	for {
+		switch _, kind, literal := s.Scan(); kind {
+		case token.EOF:
+			return identifiers, text.String()
+		case token.IDENT:
+			identifiers = append(identifiers, literal)
+		case token.COMMENT:
+			text.WriteString(strings.TrimPrefix(literal, "//") + " ")
+		default:
+		}
+	}
+}
+
+// checkTerms reports the retired words in a text that has lower case, single spaces, and a space at both ends.
+func checkTerms(t *testing.T, where string, in scope, text string) {
 	t.Helper()
-	for standard, avoided := range standardTerms {
-		for _, word := range avoided {
+	for _, term := range standardTerms {
+		if term.in&in == 0 {
+			continue
+		}
+		for _, word := range term.retired {
 			parts := strings.Split(text, word)
 			for i, after := range parts[1:] {
 				// A part of a name, a path or a flag is no word.
 				before := parts[i]
 				if strings.TrimRight(before, ` (["'>*`) != before && endOfWord.MatchString(after) {
-					t.Errorf("%s has %q in %q: write %s", path, word,
-						before[max(0, len(before)-40):]+word+after[:min(len(after), 40)], standard)
+					t.Errorf("%s has %q in %q: write %s", where, word,
+						before[max(0, len(before)-40):]+word+after[:min(len(after), 40)], term.write)
 				}
 			}
 		}

@@ -180,12 +180,12 @@ func plantRecords(t *testing.T, c *harness.Cluster) {
 	// The nodes refuse these.
 	_, _ = c.GetText(1, "/v1/topics/orders/records?regex=("+planted)
 	_, _ = kadm.NewClient(cl).AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "ssl.key.password", Value: new(planted)}})
-	damaged := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 1000, Topics: []kmsg.ProduceRequestTopic{{
+	corrupt := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 1000, Topics: []kmsg.ProduceRequestTopic{{
 		Topic: "orders", TopicID: testkit.Must(kadm.NewClient(cl).ListTopics(ctx))["orders"].ID,
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Records: bytes.Repeat([]byte(planted), 20)}},
 	}}}
 	for _, n := range c.Nodes() {
-		_, _ = cl.Broker(n.ID).Request(ctx, damaged)
+		_, _ = cl.Broker(n.ID).Request(ctx, corrupt)
 	}
 }
 

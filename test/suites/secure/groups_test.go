@@ -282,14 +282,14 @@ func (c company) redrive() {
 	c.Must("group", "alter", "shop-workers", "--config", "errors.deadletterqueue.topic.name=dlq.shop")
 	producer, job := c.Client(), &kgo.Record{Topic: "shop-cards", Value: []byte("failed")}
 	testkit.NoErr(c.t, producer.ProduceSync(c.t.Context(), job).FirstErr())
-	letter := &kgo.Record{Topic: "dlq.shop", Value: job.Value}
+	deadLetter := &kgo.Record{Topic: "dlq.shop", Value: job.Value}
 	for key, value := range map[string]any{
-		api.LetterHeaderGroup: "shop-workers", api.LetterHeaderTopic: job.Topic,
-		api.LetterHeaderPartition: job.Partition, api.LetterHeaderOffset: job.Offset,
+		api.DeadLetterHeaderGroup: "shop-workers", api.DeadLetterHeaderTopic: job.Topic,
+		api.DeadLetterHeaderPartition: job.Partition, api.DeadLetterHeaderOffset: job.Offset,
 	} {
-		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: key, Value: fmt.Append(nil, value)})
+		deadLetter.Headers = append(deadLetter.Headers, kgo.RecordHeader{Key: key, Value: fmt.Append(nil, value)})
 	}
-	testkit.NoErr(c.t, producer.ProduceSync(c.t.Context(), letter).FirstErr())
+	testkit.NoErr(c.t, producer.ProduceSync(c.t.Context(), deadLetter).FirstErr())
 
 	const path = "/v1/groups/retry?group=shop-workers&topic=dlq.shop&all=true"
 	client, addr := c.http(), c.Node(1).Admin

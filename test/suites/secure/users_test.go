@@ -125,7 +125,7 @@ func TestUser(t *testing.T) {
 	testkit.Golden(t, "a deleted user", failure(t, c, billing, "topic", "list"))
 }
 
-// TestWrongClients checks that each usual mistake gives a message with its cause.
+// TestWrongClients checks that each usual misuse gives a message with its cause.
 func TestWrongClients(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Secure: true, Nodes: 1})
@@ -137,14 +137,14 @@ func TestWrongClients(t *testing.T) {
 	changed := func(old, with string) string {
 		return save(t, "client.properties", strings.ReplaceAll(string(good), old, with))
 	}
-	for _, mistake := range []struct{ name, file string }{
+	for _, problem := range []struct{ name, file string }{
 		{"no TLS", ""},
 		{"another CA", changed(filepath.Join(c.Dir, "secure", "ca.crt"), foreign)},
 		{"a wrong password", changed(`password="`, `password="x`)},
 		{"an unknown user", changed(`username="admin"`, `username="root"`)},
 		{"another mechanism", changed("SCRAM-SHA-512", "PLAIN")},
 	} {
-		testkit.Golden(t, mistake.name, failure(t, c, mistake.file, "topic", "list"), closedBy)
+		testkit.Golden(t, problem.name, failure(t, c, problem.file, "topic", "list"), closedBy)
 	}
 
 	must(t, c, c.ClientFile(), "", "status")

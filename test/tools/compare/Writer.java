@@ -6,7 +6,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** A producer with all defaults. sick_clients.go describes its input and its output. */
+/** A producer with all defaults. degraded_clients.go describes its input and its output. */
 public class Writer {
     public static void main(String[] args) throws Exception {
         String topic = args[0];

@@ -52,10 +52,10 @@ func getJSON(ctx context.Context, url string, v any) error {
 	return json.NewDecoder(body).Decode(v)
 }
 
-var noLettersOrDigits = regexp.MustCompile("[^a-zA-Z0-9]")
+var notAlphanumeric = regexp.MustCompile("[^a-zA-Z0-9]")
 
 // fileName keeps letters and digits.
-func fileName(s string) string { return strings.Trim(noLettersOrDigits.ReplaceAllString(s, "-"), "-") }
+func fileName(s string) string { return strings.Trim(notAlphanumeric.ReplaceAllString(s, "-"), "-") }
 
 func first(errs ...error) error {
 	for _, err := range errs {

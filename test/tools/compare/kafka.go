@@ -150,7 +150,7 @@ func (p *apacheKafka) format(ctx context.Context, n *node, nodes int) error {
 	if kept := p.formatted[of]; kept != "" {
 		return os.CopyFS(n.dir, os.DirFS(kept))
 	}
-	if err := p.formatAnew(ctx, n); err != nil {
+	if err := p.reformat(ctx, n); err != nil {
 		return err
 	}
 	kept := filepath.Join(p.dir, fmt.Sprintf("%s-formatted-%d-%d", p.name(), n.id, nodes))
@@ -164,8 +164,8 @@ func (p *apacheKafka) format(ctx context.Context, n *node, nodes int) error {
 	return nil
 }
 
-// formatAnew makes a directory with a new id, as an operator does on a new disk.
-func (p *apacheKafka) formatAnew(ctx context.Context, n *node) error {
+// reformat makes a directory with a new id, as an operator does on a new disk.
+func (p *apacheKafka) reformat(ctx context.Context, n *node) error {
 	cmd := exec.CommandContext(ctx, p.java, "-cp", filepath.Join(p.libs(), "*"), "kafka.tools.StorageTool", "format",
 		"-t", clusterID, "-c", n.argv[len(n.argv)-1])
 	if out, err := cmd.CombinedOutput(); err != nil {

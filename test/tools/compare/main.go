@@ -83,7 +83,7 @@ type bench struct {
 	longRun         time.Duration // of the part retention
 	quietID         string        // the client id of the quiet client
 	recovery        recoveryOptions
-	sick            sickOptions
+	degraded        degradedOptions
 }
 
 // part is a group of workloads that is measured together.
@@ -154,7 +154,7 @@ func command(ctx context.Context) (err error) {
 	flag.StringVar(&b.builds[0].program, "program", "", "measure this file as chronik, and not a build of the tree")
 	flag.StringVar(&b.quietID, "quiet-id", loadgen.ClientID, "fairness: the client id of the quiet client")
 	b.recovery.addFlags()
-	b.sick.addFlags()
+	b.degraded.addFlags()
 	flag.Parse()
 	if *which == recoveryPart {
 		b.rounds = cmp.Or(b.rounds, 1)
@@ -212,7 +212,7 @@ func (b *bench) run(ctx context.Context, which, who, data, kept string) (err err
 	if err != nil {
 		return err
 	}
-	if !onlyBuilds(which, who) && !slices.Contains([]string{recoveryPart, sickPart, fairnessPart}, which) {
+	if !onlyBuilds(which, who) && !slices.Contains([]string{recoveryPart, degradedPart, fairnessPart}, which) {
 		if b.disk, err = b.bareLoop(ctx); err != nil {
 			return err
 		}

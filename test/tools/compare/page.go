@@ -33,7 +33,7 @@ func publish(kept, docs string) error {
 		err = errors.Join(publishTable(docs, workloadsPart, s.table()), publishChart(kept, docs, chartFile, s.chart()))
 	}
 	return errors.Join(err, publishPart(kept, "", retentionPart, overTime), // the page has no such table
-		publishRecovery(kept, docs), publishPart(kept, docs, sickPart, sickTables),
+		publishRecovery(kept, docs), publishPart(kept, docs, degradedPart, degradedTables),
 		publishFairness(kept, docs), publishStages(kept, docs))
 }
 

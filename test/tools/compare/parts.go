@@ -15,7 +15,7 @@ import (
 // parts in the order of a whole run and of the document.
 var parts = []*part{
 	{name: recoveryPart, title: "failover and rejoin, by the number of partitions", whole: recovery},
-	{name: sickPart, title: "one of three hosts has a fault", whole: sickHosts},
+	{name: degradedPart, title: "one of three hosts has a fault", whole: degradedHosts},
 	{
 		name:  workloadsPart,
 		title: "readers, default clients, many producers and rented disks, on clusters that take turns",

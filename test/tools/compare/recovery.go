@@ -330,7 +330,7 @@ func (t *trial) lose(ctx context.Context) (n *node, old string, err error) {
 		return nil, "", err
 	}
 	if k, ok := t.peer.(*apacheKafka); ok {
-		if err := k.formatAnew(ctx, n); err != nil {
+		if err := k.reformat(ctx, n); err != nil {
 			return nil, "", err
 		}
 	}

@@ -32,7 +32,7 @@ func tables(kept string) (string, error) {
 	var w strings.Builder
 	writeTargets(&w, all)
 	for _, r := range all {
-		if (r.Part != recoveryPart && r.Part != sickPart) || len(r.Rows) == 0 { // its own table has all its values
+		if (r.Part != recoveryPart && r.Part != degradedPart) || len(r.Rows) == 0 { // its own table has all its values
 			r.write(&w)
 		}
 	}

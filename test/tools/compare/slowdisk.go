@@ -54,10 +54,10 @@ func (b *bench) withSlowDisk(ctx context.Context, c *cluster) (err error) {
 		c.stop()
 		err = errors.Join(err, d.Close())
 	}()
-	sick := c.nodes[1]
-	at := slices.Index(sick.argv, sick.dir)
-	sick.dir = filepath.Join(d.Dir(), "data")
-	sick.argv[at] = sick.dir
+	degraded := c.nodes[1]
+	at := slices.Index(degraded.argv, degraded.dir)
+	degraded.dir = filepath.Join(d.Dir(), "data")
+	degraded.argv[at] = degraded.dir
 	for _, n := range c.nodes { // a release without this setting ignores the variable
 		n.argv = append([]string{"env", fmt.Sprint("CHRONIK_NODE_MEMORY=", slowBudget)}, n.argv...)
 	}

@@ -1,4 +1,4 @@
-"""A producer of librdkafka with all defaults. sick_clients.go describes its input and its output."""
+"""A producer of librdkafka with all defaults. degraded_clients.go describes its input and its output."""
 
 import sys
 import threading

@@ -1,5 +1,3 @@
-//go:build integration
-
 package main
 
 import (
@@ -150,7 +148,7 @@ func TestFull_CrashIsReduced(t *testing.T) {
 }
 
 // TestReducer checks that all unnecessary faults are skipped, whatever their order, and that another
-// violation is not mistaken for the original one.
+// violation is not taken for the original one.
 func TestReducer(t *testing.T) {
 	for _, needed := range [][]int{{}, {0}, {19}, {3, 4}, {0, 10, 19}, {1, 2, 3, 5, 8, 13}} {
 		run := func(_ context.Context, a machine.Args) (machine.Result, error) {

@@ -36,8 +36,8 @@ func classify(sizes []int32, members []Member) []int32 {
 // makePools returns the pools. If exclusive is set and several members have a partition, it counts for the first.
 func makePools(sizes []int32, members []Member, exclusive bool) []pool {
 	var pools []pool
-	type place struct{ pool, first, subscriber int32 } // first: the index of partition 0 in the pool
-	places, byClass := make([]place, len(sizes)), map[int32]int32{}
+	type topicInPool struct{ pool, first, subscriber int32 } // first: the index of partition 0 in the pool
+	inPool, byClass := make([]topicInPool, len(sizes)), map[int32]int32{}
 	for t, class := range classify(sizes, members) {
 		if class == 0 {
 			continue
@@ -47,7 +47,7 @@ func makePools(sizes []int32, members []Member, exclusive bool) []pool {
 			pools = append(pools, pool{})
 		}
 		p := &pools[byClass[class]]
-		places[t] = place{pool: byClass[class], first: int32(len(p.partitions))}
+		inPool[t] = topicInPool{pool: byClass[class], first: int32(len(p.partitions))}
 		for n := range sizes[t] {
 			p.partitions = append(p.partitions, Partition{int32(t), n})
 		}
@@ -59,17 +59,17 @@ func makePools(sizes []int32, members []Member, exclusive bool) []pool {
 	for i := range members {
 		m := int32(i)
 		for t := range members[i].subscribed(sizes) {
-			places[t].subscriber = m + 1
-			if places[t].first == 0 { // the first topic of its pool
-				p := &pools[places[t].pool]
-				p.claims = append(p.claims, claim{member: m, pool: places[t].pool})
+			inPool[t].subscriber = m + 1
+			if inPool[t].first == 0 { // the first topic of its pool
+				p := &pools[inPool[t].pool]
+				p.claims = append(p.claims, claim{member: m, pool: inPool[t].pool})
 			}
 		}
 		for _, has := range members[i].Has {
-			if !exists(sizes, has) || places[has.Topic].subscriber != m+1 {
+			if !exists(sizes, has) || inPool[has.Topic].subscriber != m+1 {
 				continue
 			}
-			at := places[has.Topic]
+			at := inPool[has.Topic]
 			holder, claims := &holders[at.pool][at.first+has.Number], pools[at.pool].claims
 			if *holder == 0 || (!exclusive && *holder != m+1) {
 				*holder = m + 1

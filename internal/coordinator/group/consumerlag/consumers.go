@@ -8,7 +8,7 @@ import (
 
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/fetchers"
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/coordinator/group/redrivenotes"
 )
 
 const (
@@ -39,7 +39,7 @@ type consumers struct {
 // NoteConsumer notes a client that may consume for a group. starts: it has just learned that an offset is missing.
 func (l *Lag) NoteConsumer(name string, client fetchers.Client, starts bool) {
 	// A client that lists dead-letter records reads them and their redrive state, but consumes nothing.
-	if !strings.HasSuffix(name, letternotes.Suffix) {
+	if !strings.HasSuffix(name, redrivenotes.Suffix) {
 		l.consumers.note(fetchers.Hash(name), client, starts, l.now())
 	}
 }

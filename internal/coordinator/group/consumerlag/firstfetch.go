@@ -35,9 +35,9 @@ type firstFetch struct {
 
 // search has partitions of a group without a committed offset.
 type search struct {
-	group   string
-	members group.Subscribers
-	places  []searched
+	group     string
+	members   group.Subscribers
+	positions []searched
 }
 
 type searched struct {
@@ -68,8 +68,8 @@ func (l *Lag) firstFetchOf(key groupPartition, in ident.RaftGroupID, isExpected 
 	return f
 }
 
-// addSearch adds a place whose first fetch is needed, and is known or can be found.
-func (s *sample) addSearch(p *place) {
+// addSearch adds a position whose first fetch is needed, and is known or can be found.
+func (s *sample) addSearch(p *groupPosition) {
 	if p.Offset >= 0 || p.share != nil || (!p.hasConsumers && p.first.Offset < 0) {
 		return
 	}
@@ -81,7 +81,7 @@ func (s *sample) addSearch(p *place) {
 		s.searches = append(s.searches, &search{group: p.Group, members: p.members})
 	}
 	last := s.searches[len(s.searches)-1]
-	last.places = append(last.places, searched{p.key(), p.first})
+	last.positions = append(last.positions, searched{p.key(), p.first})
 }
 
 // findFirstFetches completes and keeps those of a sample, and forgets all others. It reports whether one has changed.
@@ -89,7 +89,7 @@ func (l *Lag) findFirstFetches(ctx context.Context, searches []*search) (changed
 	changed = l.askFetchers(ctx, searches)
 	all := make(map[groupPartition]firstFetch, len(*l.firstFetches.Load()))
 	for _, s := range searches {
-		for _, p := range s.places {
+		for _, p := range s.positions {
 			all[p.groupPartition] = p.first
 		}
 	}
@@ -97,7 +97,7 @@ func (l *Lag) findFirstFetches(ctx context.Context, searches []*search) (changed
 	return changed
 }
 
-// askFetchers updates the places of searches. It asks about a known first fetch only after a consumer has started.
+// askFetchers updates the positions of searches. It asks about a known first fetch only after a consumer has started.
 func (l *Lag) askFetchers(ctx context.Context, searches []*search) (changed bool) {
 	var questions []fetchers.Question
 	var asked [][]*firstFetch
@@ -105,8 +105,8 @@ func (l *Lag) askFetchers(ctx context.Context, searches []*search) (changed bool
 		var q fetchers.Question
 		var open []*firstFetch
 		_, starts := l.consumers.has(s.group)
-		for i := range s.places {
-			if f := &s.places[i].first; f.Offset < 0 || starts {
+		for i := range s.positions {
+			if f := &s.positions[i].first; f.Offset < 0 || starts {
 				q.Partitions, open = append(q.Partitions, f.in), append(open, f)
 			}
 		}

@@ -139,8 +139,8 @@ func (l *Lag) adoptSummaries(led []shard) {
 
 type shardPartition struct{ shard, partition ident.RaftGroupID }
 
-// addReader notes which part of a timeline a place needs.
-func (s *sample) addReader(p *place, in *timeline) {
+// addReader notes which part of a timeline a position needs.
+func (s *sample) addReader(p *groupPosition, in *timeline) {
 	key, next := shardPartition{p.shard.id, p.partition}, p.facts(in.span).Next()
 	if lowest, ok := s.lowest[key]; !ok || next < lowest {
 		s.lowest[key] = next
@@ -161,12 +161,12 @@ func (l *Lag) summarize(led []shard, s *sample, waits []wait) {
 
 	for _, search := range s.searches {
 		w := writer(shardOf(img, search.group))
-		for _, p := range search.places {
+		for _, p := range search.positions {
 			w.firstFetch(p.groupPartition, p.first)
 		}
 	}
 	for _, key := range s.beyondEnd {
-		writer(shardOf(img, key.group)).place(recordBeyondEnd, key)
+		writer(shardOf(img, key.group)).keyed(recordBeyondEnd, key)
 	}
 
 	// The timelines get about half of the room.

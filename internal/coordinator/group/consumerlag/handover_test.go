@@ -13,7 +13,7 @@ import (
 func exampleSummary(room int) *summaryWriter {
 	w, key := &summaryWriter{now: time.Hour, room: room}, groupPartition{"g", "t", 2}
 	w.firstFetch(key, firstFetch{Found: fetchers.Found{Offset: 40, Match: fetchers.InTime}, in: 7})
-	w.place(recordBeyondEnd, key)
+	w.keyed(recordBeyondEnd, key)
 	w.timeline(&timeline{partition: 7, seen: time.Hour}, []mark{{50, never, 0}, {60, step, 2 * step}})
 	w.probe(7, 40, &probe{offset: 41, written: -time.Hour})
 	w.standstill(key, standstill{40, time.Minute, step, true})

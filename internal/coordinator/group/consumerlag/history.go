@@ -56,9 +56,9 @@ func subtract(lags, delayed []int64) {
 // unknownDelayed is more than each lag, so the rest of that lag is unknown.
 const unknownDelayed = math.MaxInt64
 
-// sampleDelayed adds the delayed records of a place to a sample. The leader's numbers are some seconds old. So it takes
-// the due records from them, or each new delayed record would count as lag for that time.
-func (l *Lag) sampleDelayed(s *sample, p *place, of span) {
+// sampleDelayed adds the delayed records of a position to a sample. The leader's numbers are some seconds old. So it
+// takes the due records from them, or each new delayed record would count as lag for that time.
+func (l *Lag) sampleDelayed(s *sample, p *groupPosition, of span) {
 	if _, sampled := s.sums[p.Group]; p.share == nil || !sampled || s.delayed[p.Group] == unknownDelayed {
 		return
 	}

@@ -168,7 +168,7 @@ func (l *Lag) pass(ctx context.Context, shards []shard) (s *sample, added []iden
 	s = newSample()
 	s.times, s.committed = newTimes(l.times.Load()), make([]committedLag, 0, l.offsets)
 	n := 0
-	for p := range l.places(shards) {
+	for p := range l.positions(shards) {
 		in := l.timelines[p.partition]
 		if in == nil {
 			in = &timeline{partition: p.partition}
@@ -205,7 +205,7 @@ const (
 	maxStandstills = 25_000
 )
 
-// sample is the result of one pass over the places.
+// sample is the result of one pass over the positions.
 type sample struct {
 	series    *selection
 	times     *times
@@ -229,10 +229,10 @@ func newSample() *sample {
 	}
 }
 
-func (s *sample) add(p place, of span) {
+func (s *sample) add(p groupPosition, of span) {
 	one := p.series(of)
 	s.series.add(one)
-	// Once a lag was refused, a place without lag may belong to a group whose sum would be too low.
+	// Once a lag was refused, a position without lag may belong to a group whose sum would be too low.
 	lagging := series{active: p.active, lag: 1}
 	complete := s.sumsQuota[lagging.rank()] < maxSampled
 	if _, has := s.sums[p.Group]; has || (complete && s.sumsQuota.take(one, maxSampled)) {

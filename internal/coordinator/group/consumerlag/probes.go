@@ -67,7 +67,7 @@ func (l *Lag) servePeek(ctx context.Context, questions []peekQuestion) ([]peekAn
 		}
 		a := peekAnswer{Offset: -1}
 		if p := l.opt.Partitions.Get(q.Partition); p != nil {
-			// After an error the lag is unknown. Readers and the scrubber report damage.
+			// After an error the lag is unknown. Readers and the scrubber report corruption.
 			if first, final, err := p.Peek(q.From); err == nil {
 				a = peekAnswer{first.Offset, first.Timestamp, first.Found, final}
 			}

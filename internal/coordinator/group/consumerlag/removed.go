@@ -55,7 +55,7 @@ type losses struct {
 }
 
 // unread returns the number of offsets from first to end that the group has not committed or finished.
-func (p *place) unread(first, end int64) int64 {
+func (p *groupPosition) unread(first, end int64) int64 {
 	if p.Offset < 0 {
 		return 0
 	}
@@ -63,7 +63,7 @@ func (p *place) unread(first, end int64) int64 {
 }
 
 // add counts the offsets before start that a group has not read, and returns the number of the new ones.
-func (all *losses) add(p place, start int64, now time.Time) int64 {
+func (all *losses) add(p groupPosition, start int64, now time.Time) int64 {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	key, share := groupTopic{p.Group, p.Topic}, 2
@@ -93,7 +93,7 @@ func (all *losses) add(p place, start int64, now time.Time) int64 {
 	return n
 }
 
-func (all *losses) markPresent(p place) {
+func (all *losses) markPresent(p groupPosition) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if l := all.of[groupTopic{p.Group, p.Topic}]; l != nil {
@@ -129,13 +129,13 @@ func (all *losses) list() (list []loss, dropped int) {
 	return list, dropped
 }
 
-// sampleRemoved looks for a gap before a place.
-func (l *Lag) sampleRemoved(p place, of span) {
+// sampleRemoved looks for a gap before a position.
+func (l *Lag) sampleRemoved(p groupPosition, of span) {
 	l.losses.markPresent(p)
 	if p.unread(0, of.start) < minGap {
 		return
 	}
-	// The place is older than the span. Kafka Streams removes records right after it has committed them.
+	// The position is older than the span. Kafka Streams removes records right after it has committed them.
 	if p.share != nil || p.shard.coordinator.StandsAt(p.CommittedOffset) {
 		l.countRemoved(p, of.start)
 	}
@@ -147,13 +147,13 @@ func (l *Lag) BeforeCommit(o group.CommittedOffset) {
 	if partition == nil {
 		return
 	}
-	p := place{CommittedOffset: o, partition: partition.RaftGroup, active: true}
+	p := groupPosition{CommittedOffset: o, partition: partition.RaftGroup, active: true}
 	if of, ok := l.span(p.partition); ok && p.unread(0, of.start) >= minGap {
 		l.countRemoved(p, of.start)
 	}
 }
 
-func (l *Lag) countRemoved(p place, start int64) {
+func (l *Lag) countRemoved(p groupPosition, start int64) {
 	if n := l.losses.add(p, start, l.opt.Wall()); n > 0 {
 		l.opt.Log.Info("records were removed before a group read them", "group", metric.Name(p.Group), "topic", p.Topic,
 			"partition", p.Partition, "committed", p.Offset, "log_start", start, "records", n)

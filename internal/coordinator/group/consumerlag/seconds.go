@@ -66,8 +66,8 @@ func newTimes(last *times) *times {
 	return t
 }
 
-// topic returns the entry of a place, or nil if there is no room. The earlier places of a new entry had no lag.
-func (t *times) topic(p *place, lags bool) *topicLag {
+// topic returns the entry of a position, or nil if there is no room. The earlier positions of a new entry had no lag.
+func (t *times) topic(p *groupPosition, lags bool) *topicLag {
 	key := groupTopic{p.Group, p.Topic}
 	if n := len(t.all); n > 0 && t.all[n-1].groupTopic == key {
 		return t.all[n-1]
@@ -76,7 +76,7 @@ func (t *times) topic(p *place, lags bool) *topicLag {
 		return found
 	}
 
-	// Once a lag was refused, a place without lag may belong to a topic whose maximum would be too low.
+	// Once a lag was refused, a position without lag may belong to a topic whose maximum would be too low.
 	cost, rank := max(p.partitions, minTimed), series{active: p.active, lag: 1}.rank()
 	if t.room[rank]+cost > maxTimed {
 		if lags {
@@ -101,8 +101,8 @@ func (t *times) topic(p *place, lags bool) *topicLag {
 	return added
 }
 
-// add adds a place in a partition. backlog is Options.Backlog.
-func (t *times) add(p *place, in *timeline, state string, backlog Backlog) {
+// add adds a position in a partition. backlog is Options.Backlog.
+func (t *times) add(p *groupPosition, in *timeline, state string, backlog Backlog) {
 	lags := state != api.LagCaughtUp && state != api.LagBeganAtEnd && state != api.LagUnsubscribed
 	topic := t.topic(p, lags)
 	n := int(p.Partition)

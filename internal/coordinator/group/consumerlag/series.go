@@ -23,7 +23,7 @@ type series struct {
 	lag    int64
 }
 
-func (p *place) series(of span) series {
+func (p *groupPosition) series(of span) series {
 	return series{p.key(), p.active, p.lag(of)}
 }
 

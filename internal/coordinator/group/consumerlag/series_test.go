@@ -8,8 +8,8 @@ import (
 	"chronik/internal/coordinator/group"
 )
 
-func at(id string, offset int64, active bool) place {
-	return place{CommittedOffset: group.CommittedOffset{Group: id, Topic: "t", Offset: offset}, active: active}
+func at(id string, offset int64, active bool) groupPosition {
+	return groupPosition{CommittedOffset: group.CommittedOffset{Group: id, Topic: "t", Offset: offset}, active: active}
 }
 
 func TestAbandonedGroupsDisplaceNoLag(t *testing.T) {

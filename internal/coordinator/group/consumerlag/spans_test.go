@@ -19,7 +19,7 @@ func TestSpan(t *testing.T) {
 		{0, 100, 100, 0},
 		{0, 100, 107, 0}, // the leader's answer is older than the commit
 	} {
-		p := place{CommittedOffset: group.CommittedOffset{Offset: tc.committed}}
+		p := groupPosition{CommittedOffset: group.CommittedOffset{Offset: tc.committed}}
 		if got := p.lag(span{tc.start, tc.end}); got != tc.want {
 			t.Errorf("%+v: %d", tc, got)
 		}

@@ -29,7 +29,7 @@ type topicState struct {
 // states counts the partitions of a sample.
 type states struct {
 	partitions map[topicState]int
-	// topics has the keys of partitions by state, in the order of the places.
+	// topics has the keys of partitions by state, in the order of the positions.
 	topics  map[string][]groupTopic
 	dropped int
 	refused topicState // the last one
@@ -49,10 +49,10 @@ func (s *states) add(key topicState) {
 	}
 }
 
-func (l *Lag) wasBeyondEnd(p *place) bool { return (*l.beyondEnd.Load())[p.key()] }
+func (l *Lag) wasBeyondEnd(p *groupPosition) bool { return (*l.beyondEnd.Load())[p.key()] }
 
-// sampleState judges a place, and adds its state to a sample.
-func (l *Lag) sampleState(s *sample, p *place, in *timeline) (state string, lag int64) {
+// sampleState judges a position, and adds its state to a sample.
+func (l *Lag) sampleState(s *sample, p *groupPosition, in *timeline) (state string, lag int64) {
 	of := in.span
 	if !in.hasSpan {
 		of.end = unknown
@@ -165,7 +165,7 @@ func (l *Lag) Topics(ctx context.Context, name string, mayAsk bool) map[string]a
 				lag.FirstFetches = append(lag.FirstFetches, first.Offset)
 				if first.Offset == api.UnknownFetch && !c.HasOffset(name, topic, p.Partition) {
 					first.misses = maxMisses // a description feeds no alert, so it shows the present
-					missing.places = append(missing.places, searched{key, first})
+					missing.positions = append(missing.positions, searched{key, first})
 				}
 			}
 		}
@@ -176,7 +176,7 @@ func (l *Lag) Topics(ctx context.Context, name string, mayAsk bool) map[string]a
 		ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 		defer cancel()
 		l.askFetchers(ctx, []*search{missing})
-		for _, p := range missing.places {
+		for _, p := range missing.positions {
 			all[p.topic].FirstFetches[p.partition] = p.first.Offset
 		}
 	}

@@ -73,7 +73,7 @@ func (w *summaryWriter) ago(at instant) int64 {
 	return max(0, (w.now - at).Milliseconds())
 }
 
-func (w *summaryWriter) place(kind byte, key groupPartition, numbers ...int64) {
+func (w *summaryWriter) keyed(kind byte, key groupPartition, numbers ...int64) {
 	if topic := (groupTopic{key.group, key.topic}); topic != w.topic {
 		if !w.record(recordTopic) {
 			return
@@ -86,7 +86,7 @@ func (w *summaryWriter) place(kind byte, key groupPartition, numbers ...int64) {
 }
 
 func (w *summaryWriter) firstFetch(key groupPartition, f firstFetch) {
-	w.place(recordFirstFetch, key, int64(f.in), f.Offset, int64(f.Match), int64(f.misses))
+	w.keyed(recordFirstFetch, key, int64(f.in), f.Offset, int64(f.Match), int64(f.misses))
 }
 
 func (w *summaryWriter) standstill(key groupPartition, s standstill) {
@@ -94,7 +94,7 @@ func (w *summaryWriter) standstill(key groupPartition, s standstill) {
 	if s.lags {
 		lags = 1
 	}
-	w.place(recordStandstill, key, s.offset, s.still.Milliseconds(), s.pause.Milliseconds(), lags)
+	w.keyed(recordStandstill, key, s.offset, s.still.Milliseconds(), s.pause.Milliseconds(), lags)
 }
 
 func (w *summaryWriter) timeline(t *timeline, marks []mark) {
@@ -125,7 +125,7 @@ func (r *summaryReader) raftGroup() ident.RaftGroupID {
 	return ident.RaftGroupID(r.Varint("Raft group"))
 }
 
-func (r *summaryReader) place() groupPartition {
+func (r *summaryReader) key() groupPartition {
 	return groupPartition{r.topic.group, r.topic.topic, int32(r.Varint("partition"))}
 }
 
@@ -148,7 +148,7 @@ func (l *Lag) adopt(data []byte, made instant) error {
 		case recordFirstFetch:
 			r.firstFetch(firstFetches)
 		case recordBeyondEnd:
-			if key := r.place(); !r.Failed() {
+			if key := r.key(); !r.Failed() {
 				beyondEnd[key] = true
 			}
 		case recordStandstill:
@@ -168,7 +168,7 @@ func (l *Lag) adopt(data []byte, made instant) error {
 }
 
 func (r *summaryReader) firstFetch(into map[groupPartition]firstFetch) {
-	key, f := r.place(), firstFetch{in: r.raftGroup()}
+	key, f := r.key(), firstFetch{in: r.raftGroup()}
 	f.Offset, f.Match, f.misses = r.Varint("offset"), fetchers.Match(r.Varint("match")), uint8(r.Varint("misses"))
 
 	own := into[key]
@@ -179,7 +179,7 @@ func (r *summaryReader) firstFetch(into map[groupPartition]firstFetch) {
 }
 
 func (r *summaryReader) standstill(into *standstills) {
-	key := r.place()
+	key := r.key()
 	s := standstill{r.Varint("offset"), millis(r.Varint("still")), millis(r.Varint("pause")), r.Varint("lags") == 1}
 	if !r.Failed() {
 		into.adopt(key, s)

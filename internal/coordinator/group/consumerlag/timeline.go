@@ -43,7 +43,7 @@ const (
 // timeline is the past of a partition that groups here read. Only Update uses it.
 type timeline struct {
 	partition ident.RaftGroupID
-	// span is that of the sample in progress, if hasSpan. isRead: this sample has a place here.
+	// span is that of the sample in progress, if hasSpan. isRead: this sample has a position here.
 	span            span
 	hasSpan, isRead bool
 	// isCurrent: the span is from the leader. lowerEnds counts its answers in a row with an end below the last mark.

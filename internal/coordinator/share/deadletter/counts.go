@@ -15,13 +15,13 @@ import (
 	"chronik/internal/coordinator/share/sharestate"
 )
 
-// noteFor is the time for which Problems reports a letter without its copy.
+// noteFor is the time for which Problems reports a dead-letter record without its copy.
 const noteFor = time.Hour
 
-// counts has what became of the letters of a node.
+// counts has what became of the dead-letter records of a node.
 type counts struct {
 	mu sync.Mutex
-	// written counts letters by their value of api.LetterHeaderOmitted, which is "" for complete ones.
+	// written counts dead-letter records by their value of api.DeadLetterHeaderOmitted, which is "" for complete ones.
 	written   map[string]int64
 	discarded int64
 	omissions map[omission]time.Time // the last one of each
@@ -29,11 +29,11 @@ type counts struct {
 
 type omission struct{ group, topic, reason string }
 
-func (c *counts) sent(group, topic string, letters []letter) {
+func (c *counts) sent(group, topic string, deadLetters []deadLetter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetOld()
-	for _, l := range letters {
+	for _, l := range deadLetters {
 		c.written[l.omitted]++
 		if l.omitted != "" {
 			c.omissions[omission{group, topic, l.omitted}] = time.Now()
@@ -46,15 +46,15 @@ func (c *counts) forgetOld() {
 }
 
 func (w *Writer) discard(job *Job) {
-	n := (&sharestate.State{Runs: sharestate.RunsOf(job.Letters...)}).WaitingLetters()
+	n := (&sharestate.State{Runs: sharestate.RunsOf(job.DeadLetters...)}).WaitingDeadLetters()
 	w.opt.Log.Warn("dead-letter records are discarded, because their share group has no dead-letter topic any more",
-		"share_group", job.Group, "group", job.Of.Name(), "records", n, "first_offset", job.Letters[0].First)
+		"share_group", job.Group, "group", job.Of.Name(), "records", n, "first_offset", job.DeadLetters[0].First)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.discarded += n
 }
 
-// withoutCopies reports the groups whose letters have lacked their copies in the last hour, in a fixed order.
+// withoutCopies reports the groups whose dead-letter records have lacked their copies in the last hour, in a fixed order.
 func (c *counts) withoutCopies() (all []api.GroupProblem) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,14 +69,14 @@ func (c *counts) withoutCopies() (all []api.GroupProblem) {
 			Text: fmt.Sprintf("dead-letter records in %s have no key and value, because their originals %s",
 				o.topic, cause),
 			Advice: fmt.Sprintf("%s. These records have the header %s. This note ends after an hour", advice,
-				api.LetterHeaderOmitted),
+				api.DeadLetterHeaderOmitted),
 		}})
 	}
 	slices.SortFunc(all, func(a, b api.GroupProblem) int { return cmp.Compare(a.Group+a.Text, b.Group+b.Text) })
 	return all
 }
 
-// Collect writes the metrics of the letters.
+// Collect writes the metrics of the dead-letter records.
 func (c *counts) Collect(ch chan<- prometheus.Metric) {
 	c.mu.Lock()
 	written, discarded := maps.Clone(c.written), c.discarded

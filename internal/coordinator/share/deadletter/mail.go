@@ -25,13 +25,13 @@ import (
 // cannot be decoded without them, so they are a part of it. They follow the other headers.
 var schemaIDHeaders = [...]string{"__key_schema_id", "__value_schema_id"}
 
-// The values of api.LetterHeaderOmitted.
+// The values of api.DeadLetterHeaderOmitted.
 const (
 	tooLarge = "too large" // for the dead-letter topic
 	removed  = "removed"   // by retention or compaction
 )
 
-// messages has Kafka's values of api.LetterHeaderMessage.
+// messages has Kafka's values of api.DeadLetterHeaderMessage.
 var messages = map[sharestate.AckType]string{
 	sharestate.Reject:    "Offset rejected by client.",
 	sharestate.Exhausted: "Offset delivery count exceeded the threshold.",
@@ -39,13 +39,14 @@ var messages = map[sharestate.AckType]string{
 
 const (
 	readBytes = 256 << 10
-	// sendBytes is the size from which letters are sent, and headerBytes about that of their headers without the names.
+	// sendBytes is the size from which dead-letter records are sent, and headerBytes about that of their headers
+	// without the names.
 	sendBytes, headerBytes = 512 << 10, 256
 	// maxBatch is the size of the largest batch, which fits into a message between nodes.
 	maxBatch = 32 << 20
 )
 
-// mail makes the letters of one job, and sends them in the order of their offsets.
+// mail makes the dead-letter records of one job, and sends them in the order of their offsets.
 type mail struct {
 	w      *Writer
 	job    *Job
@@ -53,21 +54,21 @@ type mail struct {
 	target *metadata.Partition
 	rules  topicconfig.Values // of the target
 
-	rest   []sharestate.Run // the records that have no letter yet
-	unsent []letter
+	rest   []sharestate.Run // the records that have no dead-letter record yet
+	unsent []deadLetter
 	size   int // of unsent
 }
 
-type letter struct {
+type deadLetter struct {
 	of         sharestate.Run // First is the offset
 	key, value []byte
 	schemaIDs  []record.HeaderField
 	omitted    string
 }
 
-// copyOf returns the content of a letter with the copy of a record. It keeps no memory of r.
-func copyOf(r record.Record) letter {
-	l := letter{key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)}
+// copyOf returns the content of a dead-letter record with the copy of a record. It keeps no memory of r.
+func copyOf(r record.Record) deadLetter {
+	l := deadLetter{key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)}
 	for _, h := range r.Headers {
 		if i := slices.Index(schemaIDHeaders[:], h.Key); i >= 0 {
 			l.schemaIDs = append(l.schemaIDs, record.HeaderField{Key: schemaIDHeaders[i], Value: bytes.Clone(h.Value)})
@@ -76,9 +77,9 @@ func copyOf(r record.Record) letter {
 	return l
 }
 
-func (l *letter) hasCopy() bool { return l.key != nil || l.value != nil || l.schemaIDs != nil }
+func (l *deadLetter) hasCopy() bool { return l.key != nil || l.value != nil || l.schemaIDs != nil }
 
-func (l *letter) copySize() int {
+func (l *deadLetter) copySize() int {
 	size := len(l.key) + len(l.value)
 	for _, h := range l.schemaIDs {
 		size += len(h.Key) + len(h.Value)
@@ -87,21 +88,21 @@ func (l *letter) copySize() int {
 }
 
 func (m *mail) write(ctx context.Context, copies bool) error {
-	m.rest = slices.Clone(m.job.Letters)
+	m.rest = slices.Clone(m.job.DeadLetters)
 	for copies && len(m.rest) > 0 {
 		if err := m.copySome(ctx); err != nil {
 			return err
 		}
 	}
-	if err := m.addBelow(ctx, math.MaxInt64, letter{}); err != nil {
+	if err := m.addBelow(ctx, math.MaxInt64, deadLetter{}); err != nil {
 		return err
 	}
 	return m.flush(ctx)
 }
 
-// copySome reads the log once, and adds the letters of all records that it has passed.
+// copySome reads the log once, and adds the dead-letter records of all records that it has passed.
 func (m *mail) copySome(ctx context.Context) error {
-	from, gone := m.rest[0].First, letter{omitted: removed}
+	from, gone := m.rest[0].First, deadLetter{omitted: removed}
 	if from >= m.job.Replica.HighWatermark() { // this node is not the leader, or a recovery has lost the record
 		if err := m.job.Replica.ReadIndex(ctx); err != nil {
 			return err
@@ -147,8 +148,8 @@ func (m *mail) copySome(ctx context.Context) error {
 	return nil
 }
 
-// addBelow adds a letter with this content for each record below end that has none yet.
-func (m *mail) addBelow(ctx context.Context, end int64, content letter) error {
+// addBelow adds a dead-letter record with this content for each record below end that has none yet.
+func (m *mail) addBelow(ctx context.Context, end int64, content deadLetter) error {
 	for len(m.rest) > 0 && m.rest[0].First < end {
 		next := &m.rest[0]
 		content.of = *next
@@ -169,52 +170,54 @@ func (m *mail) addBelow(ctx context.Context, end int64, content letter) error {
 }
 
 func (m *mail) flush(ctx context.Context) error {
-	letters := m.unsent
+	deadLetters := m.unsent
 	m.unsent, m.size = nil, 0
-	if len(letters) == 0 {
+	if len(deadLetters) == 0 {
 		return nil
 	}
-	return m.send(ctx, letters)
+	return m.send(ctx, deadLetters)
 }
 
-// send writes letters in batches that fit into the topic. A letter that is too large loses its copy.
-func (m *mail) send(ctx context.Context, letters []letter) error {
-	batch, fits, err := m.encode(letters)
-	first, half := &letters[0], len(letters)/2
+// send writes dead-letter records in batches that fit into the topic. A dead-letter record that is too large loses its
+// copy.
+func (m *mail) send(ctx context.Context, deadLetters []deadLetter) error {
+	batch, fits, err := m.encode(deadLetters)
+	first, half := &deadLetters[0], len(deadLetters)/2
 	switch {
 	case err != nil:
 		return err
 	case fits:
 	case half > 0:
-		if err := m.send(ctx, letters[:half]); err != nil {
+		if err := m.send(ctx, deadLetters[:half]); err != nil {
 			return err
 		}
-		return m.send(ctx, letters[half:])
+		return m.send(ctx, deadLetters[half:])
 	case first.hasCopy():
-		*first = letter{of: first.of, omitted: tooLarge}
-		return m.send(ctx, letters)
+		*first = deadLetter{of: first.of, omitted: tooLarge}
+		return m.send(ctx, deadLetters)
 	}
 	reply := methodAppend.AskLeader(ctx, m.w.opt.Self, m.target.RaftGroup, appendRequest{m.target.RaftGroup, batch})
 	if reply.Err != nil {
 		return hint.With(fmt.Errorf("%s does not take them: %w", m.target.Name(), reply.Err),
 			"repair this topic, or set another errors.deadletterqueue.topic.name for the group")
 	}
-	m.w.sent(m.job.Group, m.target.Topic, letters)
-	return m.job.Done(letters[len(letters)-1].of.First + 1)
+	m.w.sent(m.job.Group, m.target.Topic, deadLetters)
+	return m.job.Done(deadLetters[len(deadLetters)-1].of.First + 1)
 }
 
-// encode returns letters as a batch that the topic's leader stores with this size. fits is false if it is too large.
-func (m *mail) encode(letters []letter) (batch []byte, fits bool, err error) {
+// encode returns dead-letter records as a batch that the topic's leader stores with this size. fits is false if it is
+// too large.
+func (m *mail) encode(deadLetters []deadLetter) (batch []byte, fits bool, err error) {
 	codecs := []record.Codec{record.None}
 	if codec, ok := record.CodecOf(m.rules.Compression); ok {
 		codecs[0] = codec // the leader would recompress any other
-	} else if len(letters) == 1 {
+	} else if len(deadLetters) == 1 {
 		// The job may have fitted into its own topic only with compression. All clients read gzip, so it is first.
 		codecs = append(codecs, record.Gzip, record.Zstd)
 	}
 
 	for _, codec := range codecs {
-		b := m.builderOf(letters, codec)
+		b := m.builderOf(deadLetters, codec)
 		if batch, err = b.Build(); err != nil {
 			return nil, false, err
 		}
@@ -225,25 +228,25 @@ func (m *mail) encode(letters []letter) (batch []byte, fits bool, err error) {
 	return batch, false, nil
 }
 
-func (m *mail) builderOf(letters []letter, codec record.Codec) *record.Builder {
+func (m *mail) builderOf(deadLetters []deadLetter, codec record.Codec) *record.Builder {
 	b := &record.Builder{Codec: codec}
 	r := record.Record{Timestamp: m.w.opt.Wall().UnixMilli()}
 	add := func(key, value string) {
 		r.Headers = append(r.Headers, record.HeaderField{Key: key, Value: []byte(value)})
 	}
-	for _, l := range letters {
-		reason, deliveries := l.of.Letter()
+	for _, l := range deadLetters {
+		reason, deliveries := l.of.DeadLetter()
 		r.Key, r.Value, r.Headers = l.key, l.value, r.Headers[:0]
-		add(api.LetterHeaderTopic, m.job.Of.Topic)
-		add(api.LetterHeaderPartition, strconv.Itoa(int(m.job.Of.Partition)))
-		add(api.LetterHeaderOffset, strconv.FormatInt(l.of.First, 10))
-		add(api.LetterHeaderGroup, m.job.Group)
-		add(api.LetterHeaderDeliveryCount, strconv.Itoa(int(deliveries)))
-		add(api.LetterHeaderMessage, messages[reason])
+		add(api.DeadLetterHeaderTopic, m.job.Of.Topic)
+		add(api.DeadLetterHeaderPartition, strconv.Itoa(int(m.job.Of.Partition)))
+		add(api.DeadLetterHeaderOffset, strconv.FormatInt(l.of.First, 10))
+		add(api.DeadLetterHeaderGroup, m.job.Group)
+		add(api.DeadLetterHeaderDeliveryCount, strconv.Itoa(int(deliveries)))
+		add(api.DeadLetterHeaderMessage, messages[reason])
 		if l.omitted != "" {
-			add(api.LetterHeaderOmitted, l.omitted)
+			add(api.DeadLetterHeaderOmitted, l.omitted)
 		}
-		add(api.LetterHeaderTopicID, hex.EncodeToString(m.source[:]))
+		add(api.DeadLetterHeaderTopicID, hex.EncodeToString(m.source[:]))
 		r.Headers = append(r.Headers, l.schemaIDs...)
 		b.Append(r)
 	}

@@ -1,13 +1,15 @@
-// Package deadletter writes the dead letters of share groups (KIP-1191). Package sharestate has the order of the steps.
+// Package deadletter writes the dead-letter records of share groups (KIP-1191). Package sharestate has the order of the
+// steps.
 //
-// A letter is a record in the group's dead-letter topic. Its headers name the record that was given up. With
+// A dead-letter record is a record in the group's dead-letter topic. Its headers name the record that was given up. With
 // errors.deadletterqueue.copy.record.enable it also has that record's key and value, and the headers with their schema
-// ids. The letters of partition N go to partition N modulo the number of the topic's partitions.
+// ids. The dead-letter records of partition N go to partition N modulo the number of the topic's partitions.
 //
-// Kafka drops a letter that it cannot write. Here Write returns an error with a remedy, and the letter waits.
+// Kafka drops a dead-letter record that it cannot write. Here Write returns an error with a remedy, and the dead-letter
+// record waits.
 //
-// No ACL is checked, as in Kafka. A group gets letters only for records that a member was allowed to read. It can write
-// them only to a topic that has the nodes' prefix and errors.deadletterqueue.group.enable.
+// No ACL is checked, as in Kafka. A group gets dead-letter records only for records that a member was allowed to read.
+// It can write them only to a topic that has the nodes' prefix and errors.deadletterqueue.group.enable.
 package deadletter
 
 import (
@@ -43,7 +45,7 @@ type Topics interface {
 	CreateOnDemand(ctx context.Context, name string, settings map[string]string) error
 }
 
-// Writer writes the dead letters of a node. All methods may be called from any goroutine.
+// Writer writes the dead-letter records of a node. All methods may be called from any goroutine.
 type Writer struct {
 	opt Options
 	// turns limits the jobs that run at the same time, and so the memory for their records.
@@ -65,7 +67,7 @@ func New(opt Options) *Writer {
 	}
 }
 
-// methodAppend gives a batch of letters to the leader of their partition.
+// methodAppend gives a batch of dead-letter records to the leader of their partition.
 var methodAppend = peers.Method[appendRequest, struct{}]{Name: "share.letters", Timeout: writeTimeout}
 
 type appendRequest struct {
@@ -90,7 +92,8 @@ func (w *Writer) Fate(group string) sharestate.Fate {
 	return sharestate.Count
 }
 
-// Check returns a note if the settings allow no letters of a group about a topic, or nil. source may be empty.
+// Check returns a note if the settings allow no dead-letter records of a group about a topic, or nil. source may be
+// empty.
 func (w *Writer) Check(group, source string) *api.Problem {
 	img := w.opt.Metadata.Image()
 	settings := img.GroupSettings(group)
@@ -104,8 +107,8 @@ func (w *Writer) Check(group, source string) *api.Problem {
 	}
 }
 
-// Problems reports the groups with an unfit dead-letter topic, also before they have a member, and the letters that
-// lack their copies. The order is fixed.
+// Problems reports the groups with an unfit dead-letter topic, also before they have a member, and the dead-letter
+// records that lack their copies. The order is fixed.
 func (w *Writer) Problems() (all []api.GroupProblem) {
 	img := w.opt.Metadata.Image()
 	for group := range img.ConfiguredGroups() {
@@ -127,7 +130,7 @@ func (w *Writer) Problems() (all []api.GroupProblem) {
 	return append(all, w.withoutCopies()...)
 }
 
-// check returns the reason why the settings allow no letters about a topic, with a remedy, or nil.
+// check returns the reason why the settings allow no dead-letter records about a topic, with a remedy, or nil.
 func (w *Writer) check(img *metadata.Image, s *groupconfig.Settings, source string) error {
 	const other = "set another errors.deadletterqueue.topic.name for the group"
 	name := s.DeadLetterTopic
@@ -158,20 +161,20 @@ type Replica interface {
 	ReadIndex(ctx context.Context) error
 }
 
-// Job is the waiting letters of a group in a partition that this node leads.
+// Job is the waiting dead-letter records of a group in a partition that this node leads.
 type Job struct {
-	Group   string
-	Of      *metadata.Partition
-	Replica Replica
-	Letters []sharestate.Run // in order, at least one
-	// Done is called when the letters below an offset need no more work. Its error ends the job.
+	Group       string
+	Of          *metadata.Partition
+	Replica     Replica
+	DeadLetters []sharestate.Run // in order, at least one
+	// Done is called when the dead-letter records below an offset need no more work. Its error ends the job.
 	Done func(end int64) error
 }
 
 var errDeleted = errors.New("a topic has just been deleted")
 
-// Write writes the letters of a job. If the group has no dead-letter topic any more, it discards them. After an error,
-// the letters that Done has not heard of may be written or not.
+// Write writes the dead-letter records of a job. If the group has no dead-letter topic any more, it discards them.
+// After an error, the dead-letter records that Done has not heard of may be written or not.
 func (w *Writer) Write(ctx context.Context, job *Job) error {
 	select {
 	case w.turns <- struct{}{}:

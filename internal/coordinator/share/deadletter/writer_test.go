@@ -160,7 +160,7 @@ func (n *node) write(ranges ...[2]int64) error {
 		return nil
 	}}
 	for _, r := range ranges {
-		job.Letters = append(job.Letters, sharestate.Run{First: r[0], End: r[1], FailedDeliveries: thirdReject})
+		job.DeadLetters = append(job.DeadLetters, sharestate.Run{First: r[0], End: r[1], FailedDeliveries: thirdReject})
 	}
 	return n.w.Write(n.t.Context(), job)
 }
@@ -174,8 +174,8 @@ func (n *node) wantWritten(want ...string) {
 		for _, h := range r.Headers {
 			headers[h.Key] = string(h.Value)
 		}
-		got = append(got, fmt.Sprintf("%s:%.1s%s", headers[api.LetterHeaderOffset], r.Value,
-			headers[api.LetterHeaderOmitted]))
+		got = append(got, fmt.Sprintf("%s:%.1s%s", headers[api.DeadLetterHeaderOffset], r.Value,
+			headers[api.DeadLetterHeaderOmitted]))
 	}
 	if !slices.Equal(got, want) {
 		n.t.Errorf("written are %q, want %q", got, want)

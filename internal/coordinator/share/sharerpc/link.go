@@ -1,6 +1,6 @@
 // Package sharerpc carries the share-partition state of share groups from the leaders of partitions (package share) to
 // the leaders of coordinator shards (package group). It also deletes the share-partition state of partitions that are
-// gone, reminds leaders of dead letters that wait, and carries wakeups between leaders.
+// gone, reminds leaders of dead-letter records that wait, and carries wakeups between leaders.
 package sharerpc
 
 import (

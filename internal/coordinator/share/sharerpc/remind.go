@@ -11,10 +11,10 @@ import (
 	"chronik/internal/coordinator/share"
 )
 
-// remindEvery is the longest time for which dead letters wait for a new leader that no member asks for records.
+// remindEvery is the longest time for which dead-letter records wait for a new leader that no member asks for records.
 const remindEvery = 5 * time.Second
 
-// methodRemind tells a node that dead letters wait in partitions that it leads (rule Q12).
+// methodRemind tells a node that dead-letter records wait in partitions that it leads (rule Q12).
 var methodRemind = peers.Method[[]reminder, struct{}]{Name: "share.remind", Timeout: 2 * time.Second}
 
 type reminder struct {
@@ -23,12 +23,13 @@ type reminder struct {
 	Partition ident.RaftGroupID `json:"partition"`
 }
 
-// remind reminds the leaders of the letters that wait in the shards of this node. After an error, the next call does.
+// remind reminds the leaders of the dead-letter records that wait in the shards of this node. After an error, the next
+// call does.
 func (l *Link) remind(ctx context.Context) {
 	waiting := map[ident.RaftGroupID][]reminder{}
 	for shard, c := range l.opt.Coordinators.All() {
 		for group, p := range c.AllShareState() {
-			if p.WaitingLetters() > 0 {
+			if p.WaitingDeadLetters() > 0 {
 				waiting[p.Partition] = append(waiting[p.Partition], reminder{[]byte(group), shard, p.Partition})
 			}
 		}

@@ -16,8 +16,8 @@ const MaxName = math.MaxInt16
 
 // Append appends the encoding of p.
 func (p *State) Append(b []byte) []byte {
-	if p.GivenUp > 0 { // older releases refuse the number 0 (rule Q14)
-		b = binary.AppendUvarint(append(b, 0), uint64(p.GivenUp))
+	if p.Failed > 0 { // older releases refuse the number 0 (rule Q14)
+		b = binary.AppendUvarint(append(b, 0), uint64(p.Failed))
 	}
 	b = binary.AppendUvarint(b, p.Number)
 	b = binary.AppendUvarint(b, uint64(p.Start))
@@ -36,15 +36,15 @@ func ReadState(r *codec.Reader) *State {
 	p := &State{Number: r.Uvarint("number of the state")}
 	counts := p.Number == 0
 	if counts {
-		p.GivenUp = readOffset(r, 0, "given-up records")
+		p.Failed = readOffset(r, 0, "given-up records")
 		p.Number = r.Uvarint("number of the state")
 	}
 	p.Start = readOffset(r, 0, "start offset")
 	var runs runsBuilder
 	readEachRun(r, r.CountUvarint(3, "runs"), p.Start, runs.add)
 	p.Runs = runs.build()
-	if p.Number == 0 || (counts && p.GivenUp == 0) || p.WaitingLetters() > p.GivenUp {
-		r.Fail(at, "a state with the number %d and %d failed records", p.Number, p.GivenUp)
+	if p.Number == 0 || (counts && p.Failed == 0) || p.WaitingDeadLetters() > p.Failed {
+		r.Fail(at, "a state with the number %d and %d failed records", p.Number, p.Failed)
 	}
 	if c := p.Runs.chunks; len(c) > 0 && c[0].first.First == p.Start && c[0].first.FailedDeliveries == Finished {
 		r.Fail(at, "the start offset %d is finished", p.Start)
@@ -112,8 +112,8 @@ func AppendUpdates(b []byte, updates []Update) []byte {
 	for i := range updates {
 		o := &updates[i]
 		kind := o.Kind
-		if kind == Write && o.GivesUp() {
-			kind = writeGivenUp
+		if kind == Write && o.HasFailedRecords() {
+			kind = writeFailedRecords
 		}
 		b = codec.AppendBytes(append(b, byte(kind)), o.Group)
 		b = codec.AppendBytes(binary.AppendUvarint(b, uint64(o.Partition)), o.Member)
@@ -134,8 +134,8 @@ func ReadUpdates(r *codec.Reader, last Kind) []Update {
 			Number: r.Uvarint("number of the state"), Offset: r.Varint("offset"), Runs: readRuns(r, 0),
 		}
 		known := (o.Kind >= Open && o.Kind <= last) || o.Kind == Read
-		if o.GivesUp() {
-			known, o.Kind = o.Kind == writeGivenUp, Write
+		if o.HasFailedRecords() {
+			known, o.Kind = o.Kind == writeFailedRecords, Write
 		}
 		if !known || (o.Offset < 0 && o.Kind != Open) {
 			r.Fail(at, "a state update of kind %d with the offset %d", o.Kind, o.Offset)

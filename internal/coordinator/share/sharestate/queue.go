@@ -48,7 +48,7 @@ const (
 	available phase = iota
 	locked
 	storing   // the acknowledgement is on its way to the shard (rule Q2)
-	archiving // the record is given up, and its dead letter is not written yet (rule Q11)
+	archiving // the record has failed, and its dead-letter record is not written yet (rule Q11)
 )
 
 // span is neighbouring offsets that are not finished and have the same state.
@@ -75,7 +75,7 @@ type Queue struct {
 	floor        int64 // all offsets below it are deleted from the log
 	// changed rises with each change that must be stored. The changes up to stored are.
 	changed, stored uint64
-	// Fate is that of the given-up records in the next Change. It must stay the same until Stored has the answer.
+	// Fate is that of the failed records in the next Change. It must stay the same until Stored has the answer.
 	Fate Fate
 
 	// CountGapsFrom is the offset from which each gap in the log counts as removed records. Below it, only those count
@@ -89,15 +89,15 @@ func NewQueue(p *State) *Queue {
 	q := &Queue{number: p.Number, next: p.Start}
 	if p.Runs.Len() > maxPlainRuns {
 		q.schedule, q.next = newSchedule(Policy{}, p, Time{}), p.End()
-		for _, r := range p.Runs.letters() {
-			q.spans = appendSpan(q.spans, r.letterSpan())
+		for _, r := range p.Runs.deadLetters() {
+			q.spans = appendSpan(q.spans, r.deadLetterSpan())
 		}
 		return q
 	}
 	for r := range p.Runs.From(0) {
 		q.spans = appendSpan(q.spans, span{first: q.next, end: r.First})
-		if r.AwaitsLetter() {
-			q.spans = appendSpan(q.spans, r.letterSpan())
+		if r.AwaitsDeadLetter() {
+			q.spans = appendSpan(q.spans, r.deadLetterSpan())
 		} else if r.FailedDeliveries != Finished {
 			q.spans = appendSpan(q.spans, span{first: r.First, end: r.End, failures: r.FailedDeliveries})
 		}
@@ -259,15 +259,15 @@ func (q *Queue) release(l Limits, ends func(*span) bool) (records int64) {
 	return records
 }
 
-// SkipTo finishes all offsets below the start of the log (rule Q7). Letters stay, and so do the changes that
+// SkipTo finishes all offsets below the start of the log (rule Q7). Dead-letter records stay, and so do the changes that
 // may begin or end one (rule Q11).
 func (q *Queue) SkipTo(logStart int64) {
 	if logStart <= q.Start() {
 		return
 	}
-	// Locked records count, too: they can have no further delivery and no dead letter.
+	// Locked records count, too: they can have no further delivery and no dead-letter record.
 	v := q.View(q.Start(), logStart)
-	q.removed += v.Waiting + v.Delayed + v.InWork
+	q.removed += v.Waiting + v.Delayed + v.InFlight
 
 	if q.schedule != nil {
 		q.schedule.removeBelow(logStart)
@@ -296,11 +296,11 @@ func (s *span) run(f Fate) Run {
 		r.FailedDeliveries = s.failures + 1
 	case s.ackType < Reject, f == Forget:
 	case f == Count:
-		r.FailedDeliveries = givenUp
+		r.FailedDeliveries = failed
 	case s.ackType == Reject:
-		r.FailedDeliveries = letterOfRejected + s.failures
+		r.FailedDeliveries = deadLetterOfRejected + s.failures
 	default:
-		r.FailedDeliveries = letterOfExhausted + s.failures
+		r.FailedDeliveries = deadLetterOfExhausted + s.failures
 	}
 	return r
 }
@@ -332,8 +332,8 @@ func (q *Queue) Stored(mark uint64, each func(Range)) {
 		if s.phase == storing && s.mark <= mark {
 			each(Range{s.first, s.end, s.ackType})
 			switch r := s.run(q.Fate); {
-			case r.AwaitsLetter():
-				s = r.letterSpan()
+			case r.AwaitsDeadLetter():
+				s = r.deadLetterSpan()
 			case s.ackType == Release:
 				s = span{first: s.first, end: s.end, failures: r.FailedDeliveries}
 			default:

@@ -17,14 +17,14 @@ const minChunk, fullChunk = 32, 128
 type chunk struct {
 	first Run
 	end   int64
-	// runs is their number. finished and letters count offsets.
-	runs, finished, letters int64
+	// runs is their number. finished and dead-letter records count offsets.
+	runs, finished, deadLetters int64
 	// data has the runs after the first one, as encodeRuns writes them.
 	data []byte
 }
 
 func newChunk(runs []Run) *chunk {
-	c := &chunk{first: runs[0], end: runs[len(runs)-1].End, runs: int64(len(runs)), letters: lettersIn(runs)}
+	c := &chunk{first: runs[0], end: runs[len(runs)-1].End, runs: int64(len(runs)), deadLetters: deadLettersIn(runs)}
 	c.finished = finishedIn(runs, 0, c.end)
 	c.data = encodeRuns(make([]byte, 0, 3*len(runs)), c.first.End, runs[1:])
 	return c
@@ -98,11 +98,11 @@ func (l Runs) Between(start, end int64) (runs []Run) {
 	return runs
 }
 
-// letters returns the runs that await their dead letters.
-func (l Runs) letters() (runs []Run) {
+// deadLetters returns the runs that await their dead-letter records.
+func (l Runs) deadLetters() (runs []Run) {
 	for _, c := range l.chunks {
-		if c.letters > 0 {
-			runs = append(runs, slices.DeleteFunc(c.decode(nil), func(r Run) bool { return !r.AwaitsLetter() })...)
+		if c.deadLetters > 0 {
+			runs = append(runs, slices.DeleteFunc(c.decode(nil), func(r Run) bool { return !r.AwaitsDeadLetter() })...)
 		}
 	}
 	return runs

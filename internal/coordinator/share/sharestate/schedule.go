@@ -12,7 +12,7 @@ type Time struct {
 
 // schedule has the unfinished records of a Queue that are not in flight. Each takes the way of rule Q15:
 //
-//	the log ──▶ keys ──▶ delayed ──▶ paused ──▶ ready ──▶ in flight ──▶ finished or given up
+//	the log ──▶ keys ──▶ delayed ──▶ paused ──▶ ready ──▶ in flight ──▶ finished or failed
 //	                                    ▲──── released ─────┘
 type schedule struct {
 	Policy

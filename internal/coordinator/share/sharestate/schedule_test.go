@@ -114,7 +114,7 @@ func (m *scheduleModel) takeAll() {
 			unfinished++
 		}
 	}
-	if v := m.q.View(m.start, int64(len(m.log))); v.Waiting+v.Delayed+v.InWork != unfinished {
+	if v := m.q.View(m.start, int64(len(m.log))); v.Waiting+v.Delayed+v.InFlight != unfinished {
 		m.t.Fatalf("the view is %+v, with %d unfinished jobs", v, unfinished)
 	}
 	m.checkDelayed()
@@ -189,7 +189,7 @@ func (m *scheduleModel) wait() {
 	m.q.Tick(m.now)
 }
 
-func (m *scheduleModel) archive() { m.q.Archived(m.q.Letters(), math.MaxInt64) }
+func (m *scheduleModel) archive() { m.q.Archived(m.q.DeadLetters(), math.MaxInt64) }
 
 // Rules Q15 and Q16, and the hold of rule Q17.
 func TestScheduleAgreesWithAModel(t *testing.T) {

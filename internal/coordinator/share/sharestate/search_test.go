@@ -1,5 +1,3 @@
-//go:build integration
-
 package sharestate
 
 import (
@@ -22,7 +20,7 @@ type world struct {
 	// has failed.
 	done   []uint64
 	resets int
-	// deleted: retention has removed the record. archived: its dead letter is committed.
+	// deleted: retention has removed the record. archived: its dead-letter record is committed.
 	deleted, archived bool
 }
 
@@ -83,16 +81,17 @@ func (w *world) send(leader int) {
 type bounds struct {
 	serving      int // so many of the newest leaders serve members
 	checksNumber bool
-	// letters: one member rejects the record, the group has a dead-letter topic, and retention takes the reset's place.
-	letters bool
+	// deadLetters: one member rejects the record, the group has a dead-letter topic, and retention takes the reset's
+	// place.
+	deadLetters bool
 }
 
 // steps calls try with each step that can follow.
 func (w *world) steps(b bounds, try func(step func(*world))) {
-	if w.resets == 0 && !b.letters {
+	if w.resets == 0 && !b.deadLetters {
 		try(func(w *world) { w.state, w.resets = w.state.Apply(2, &Update{Kind: Reset}), 1 })
 	}
-	if len(w.leaders) < 3 && (!b.letters || len(w.leaders) < 2) {
+	if len(w.leaders) < 3 && (!b.deadLetters || len(w.leaders) < 2) {
 		try(func(w *world) {
 			w.leaders = append(w.leaders, nil)
 			clear(w.leaders[:max(0, len(w.leaders)-b.serving)])
@@ -100,8 +99,8 @@ func (w *world) steps(b bounds, try func(step func(*world))) {
 	}
 	for i := max(0, len(w.leaders)-b.serving); i < len(w.leaders); i++ {
 		switch {
-		case b.letters:
-			w.letterSteps(i, try)
+		case b.deadLetters:
+			w.deadLetterSteps(i, try)
 		case w.leaders[i] == nil:
 			try(func(w *world) { w.leaders[i] = NewQueue(w.state) })
 		default:
@@ -145,7 +144,7 @@ func memberSteps(leader int, try func(step func(*world))) {
 	})
 }
 
-func (w *world) letterSteps(leader int, try func(step func(*world))) {
+func (w *world) deadLetterSteps(leader int, try func(step func(*world))) {
 	try(func(w *world) { w.remind(leader) })
 	if w.leaders[leader] == nil {
 		return
@@ -157,7 +156,7 @@ func (w *world) letterSteps(leader int, try func(step func(*world))) {
 		func(_ *world, q *Queue) { _ = q.Acknowledge(1, []Range{{0, 1, Reject}}, searchLimits) },
 		func(_ *world, q *Queue) { q.Expire(0, searchLimits) },
 		func(w *world, q *Queue) { w.deleted = true; q.SkipTo(1) },
-		(*world).writeLetters,
+		(*world).writeDeadLetters,
 	} {
 		try(func(w *world) {
 			step(w, w.leaders[leader])
@@ -175,36 +174,37 @@ func (w *world) remind(leader int) {
 	}
 }
 
-func (w *world) writeLetters(q *Queue) {
-	if letters := q.Letters(); letters != nil {
+func (w *world) writeDeadLetters(q *Queue) {
+	if deadLetters := q.DeadLetters(); deadLetters != nil {
 		w.archived = true
-		q.Archived(letters, 1)
+		q.Archived(deadLetters, 1)
 	}
 }
 
-// letterStays reports whether a letter still waits after the newest leader has had its reminders, without any member.
-func (w *world) letterStays() bool {
+// deadLetterStays reports whether a dead-letter record still waits after the newest leader has had its reminders,
+// without any member.
+func (w *world) deadLetterStays() bool {
 	w = w.clone()
 	leader := len(w.leaders) - 1
 	for range 3 {
 		w.remind(leader)
 		q := w.leaders[leader]
 		q.Expire(0, searchLimits)
-		w.writeLetters(q)
+		w.writeDeadLetters(q)
 		w.state = w.state.Apply(9, new(q.Change()))
 		q.Stored(q.Mark(), func(Range) {})
 	}
-	return w.state.WaitingLetters() > 0
+	return w.state.WaitingDeadLetters() > 0
 }
 
-// letterViolation checks a step from w to next for rules Q11 and Q12.
-func (w *world) letterViolation(next *world) string {
-	switch mustHave := w.state.GivenUp > 0 || !next.deleted; {
+// deadLetterViolation checks a step from w to next for rules Q11 and Q12.
+func (w *world) deadLetterViolation(next *world) string {
+	switch mustHave := w.state.Failed > 0 || !next.deleted; {
 	case next.state.Start > 0 && mustHave && !next.archived:
 		return "the letter is lost"
-	case next.state.GivenUp > 1:
+	case next.state.Failed > 1:
 		return "the record is counted twice"
-	case next.state.WaitingLetters() > 0 && next.letterStays():
+	case next.state.WaitingDeadLetters() > 0 && next.deadLetterStays():
 		return "nobody writes the letter"
 	}
 	return ""
@@ -234,8 +234,8 @@ func search(b bounds) (states int, violation string) {
 		open[0].steps(b, func(step func(*world)) {
 			next := open[0].clone()
 			step(next)
-			if b.letters {
-				violation = cmp.Or(violation, open[0].letterViolation(next))
+			if b.deadLetters {
+				violation = cmp.Or(violation, open[0].deadLetterViolation(next))
 			} else {
 				violation = cmp.Or(violation, open[0].violation(next))
 			}
@@ -251,8 +251,8 @@ func search(b bounds) (states int, violation string) {
 // TestNoHistoryLosesARecord tries all histories of the world, for rules Q1 to Q3.
 func TestNoHistoryLosesARecord(t *testing.T) { expectNoViolation(t, bounds{1, true, false}) }
 
-// TestNoHistoryLosesALetter has a deposed leader that goes on serving.
-func TestNoHistoryLosesALetter(t *testing.T) { expectNoViolation(t, bounds{2, true, true}) }
+// TestNoHistoryLosesADeadLetter has a deposed leader that goes on serving.
+func TestNoHistoryLosesADeadLetter(t *testing.T) { expectNoViolation(t, bounds{2, true, true}) }
 
 // TestFull_NoHistoryLosesARecord has deposed leaders that go on serving.
 func TestFull_NoHistoryLosesARecord(t *testing.T) {

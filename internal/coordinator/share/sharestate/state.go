@@ -9,10 +9,10 @@ import (
 // These values stand in place of the number of failed deliveries for a record that is not delivered again. They are
 // higher than all such numbers, so two states of a record are merged by their maximum (rule Q1).
 const (
-	// A record that awaits its dead letter has one of these, plus the failed deliveries before the last delivery.
-	letterOfRejected, letterOfExhausted = 0x80, 0xc0
-	// givenUp is only in updates. It finishes a record without a letter, and counts it in State.GivenUp.
-	givenUp = Finished - 1
+	// A record that awaits its dead-letter record has one of these, plus the failed deliveries before the last delivery.
+	deadLetterOfRejected, deadLetterOfExhausted = 0x80, 0xc0
+	// failed is only in updates. It finishes a record without a dead-letter record, and counts it in State.Failed.
+	failed = Finished - 1
 	// Finished is the last state of each record.
 	Finished = math.MaxUint8
 )
@@ -20,13 +20,13 @@ const (
 // Run is the offsets from First to End, exclusive, which have the same state.
 type Run struct {
 	First, End int64
-	// FailedDeliveries is the number of deliveries that have failed, unless it is Finished or AwaitsLetter is true.
+	// FailedDeliveries is the number of deliveries that have failed, unless it is Finished or AwaitsDeadLetter is true.
 	// It is not 0.
 	FailedDeliveries uint8
 }
 
 // isOver reports whether the records are not delivered again.
-func (r Run) isOver() bool { return r.FailedDeliveries >= letterOfRejected }
+func (r Run) isOver() bool { return r.FailedDeliveries >= deadLetterOfRejected }
 
 func (r Run) joins(next Run) bool {
 	return r.End == next.First && r.FailedDeliveries == next.FailedDeliveries
@@ -41,8 +41,8 @@ type State struct {
 	Start int64
 	// Runs are in order, from Start on. No delivery of the other offsets has failed.
 	Runs Runs
-	// GivenUp counts the records that were rejected or delivered too often since the State began.
-	GivenUp int64
+	// Failed counts the records that were rejected or delivered too often since the State began.
+	Failed int64
 }
 
 // Begin returns a State that begins at an offset, by the entry with this index. It takes the place of p, which may be
@@ -78,9 +78,10 @@ func (p *State) Lag(start, end int64) int64 {
 	return lag
 }
 
-// merge returns the State with these runs, and with all offsets below floor finished that await no letter (rule Q11).
+// merge returns the State with these runs, and with all offsets below floor finished that await no dead-letter record
+// (rule Q11).
 func (p *State) merge(floor int64, runs []Run) *State {
-	out := &State{Number: p.Number, Start: p.Start, GivenUp: p.GivenUp}
+	out := &State{Number: p.Number, Start: p.Start, Failed: p.Failed}
 	chunks := p.Runs.chunks
 	m := merger{out: out, floor: floor, at: p.Start}
 	m.chunks = make([]*chunk, 0, len(chunks)+1)
@@ -121,10 +122,10 @@ func (m *merger) merge(a, b []Run, end int64) {
 		if at < floor {
 			r.End = min(r.End, floor)
 		}
-		if triesA < letterOfRejected && r.isGivenUp() {
-			out.GivenUp += r.End - r.First
+		if triesA < deadLetterOfRejected && r.isFailed() {
+			out.Failed += r.End - r.First
 		}
-		if r.FailedDeliveries == givenUp || (at < floor && !r.AwaitsLetter()) {
+		if r.FailedDeliveries == failed || (at < floor && !r.AwaitsDeadLetter()) {
 			r.FailedDeliveries = Finished
 		}
 		if r.FailedDeliveries == Finished && at == out.Start {

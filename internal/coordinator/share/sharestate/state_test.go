@@ -99,7 +99,7 @@ func FuzzUpdates(f *testing.F) {
 	f.Add(AppendUpdates(nil, []Update{
 		{Kind: Open, Group: "g", Partition: 9, Member: "m", Offset: -1},
 		{Kind: Write, Group: "g", Number: 3, Offset: 2, Runs: []Run{{3, 5, Finished}, {9, math.MaxInt64, 2}}},
-		{Kind: Write, Number: 3, Offset: 20, Runs: []Run{{10, 12, letterOfRejected}, {12, 14, givenUp}}},
+		{Kind: Write, Number: 3, Offset: 20, Runs: []Run{{10, 12, deadLetterOfRejected}, {12, 14, failed}}},
 		{Kind: Read, Group: "g"},
 	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -132,7 +132,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add(AppendAnswers(nil, []Answer{
 		{Other, &State{4, 10, RunsOf(Run{10, 12, 1}, Run{12, 13, Finished}), 0}}, {NoMember, nil},
 	}))
-	f.Add(AppendAnswers(nil, []Answer{{Other, &State{4, 10, RunsOf(Run{10, 12, letterOfExhausted + 4}), 7}}, {}}))
+	f.Add(AppendAnswers(nil, []Answer{{Other, &State{4, 10, RunsOf(Run{10, 12, deadLetterOfExhausted + 4}), 7}}, {}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := codec.NewReader(b, errTest)
 		answers := ReadAnswers(&r, 2)

@@ -19,8 +19,8 @@ const (
 	Delete Kind = 5
 	// Read asks for the State, without a member (rule Q12). It has the number 0.
 	Read Kind = 6
-	// writeGivenUp is the encoding of a Write with given-up records (rule Q14).
-	writeGivenUp Kind = 7
+	// writeFailedRecords is the encoding of a Write with failed records (rule Q14).
+	writeFailedRecords Kind = 7
 )
 
 // Update is a request to a shard about the share-partition state of one share group in one partition. Leaders of
@@ -54,7 +54,7 @@ func (p *State) Allows(o *Update) bool {
 	switch o.Kind {
 	case Open:
 		return p == nil && o.Offset >= 0
-	case Restart, Write, writeGivenUp:
+	case Restart, Write, writeFailedRecords:
 		return p != nil && p.Number == o.Number
 	case Delete:
 		return p != nil

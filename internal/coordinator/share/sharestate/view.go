@@ -3,12 +3,12 @@ package sharestate
 // View counts the records of a Queue for operators. A record whose acknowledgement is on its way to the shard counts as
 // if that were stored.
 type View struct {
-	// Waiting records have no lock, and InWork records have one. Delayed ones wait for a time, or for an earlier record
+	// Waiting records have no lock, and InFlight records have one. Delayed ones wait for a time, or for an earlier record
 	// of their key that does. Retried are those of all three with a failed delivery.
-	Waiting, Delayed, InWork, Retried int64
+	Waiting, Delayed, InFlight, Retried int64
 	// Overdue are the delayed records whose own time has come, so that only their key holds them back.
 	Overdue int64
-	// First is the offset of the first record that waits, is in work or is overdue.
+	// First is the offset of the first record that waits, is in flight or is overdue.
 	First int64
 	Locks []Lock
 }
@@ -35,7 +35,7 @@ func (q *Queue) View(start, end int64) View {
 		case first >= next:
 			continue
 		case s.phase == locked:
-			v.InWork += next - first
+			v.InFlight += next - first
 			v.Locks = append(v.Locks, Lock{Delivery{first, next, s.failures + 1}, s.holder, s.since, s.until})
 		case s.phase == available, released:
 			v.Waiting += next - first

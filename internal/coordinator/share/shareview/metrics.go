@@ -19,20 +19,20 @@ import (
 // series is a group in a topic.
 type series struct{ group, topic string }
 
-// maxPlaces bounds the questions of a sample, and so the series: groups are named by clients.
-const maxPlaces = 5000
+// maxSharePartitions bounds the share-partitions in a sample, and so the series, because clients name the groups.
+const maxSharePartitions = 5000
 
 // Run samples the queues of the groups that this node coordinates, as often as the lag, until ctx ends.
 func (v *Viewer) Run(ctx context.Context) {
 	for range task.Every(ctx, api.HistoryStep) {
-		places, of, dropped := v.places()
+		all, of, dropped := v.sharePartitions()
 		v.dropped.Store(int64(dropped))
 		sums := map[series]api.Queue{}
 		due := &backlogs{at: time.Now(), of: map[groupPartition]sharestate.Backlog{}, sizes: map[groupPartition]int64{}}
-		for i, q := range v.ask(ctx, places, 0) {
+		for i, q := range v.ask(ctx, all, 0) {
 			if q.Backlog != nil {
-				key := groupPartition{places[i].group, places[i].Partition}
-				due.of[key], due.sizes[key] = q.Backlog, q.Waiting+q.InWork+q.DueBehindKey
+				key := groupPartition{all[i].group, all[i].Partition}
+				due.of[key], due.sizes[key] = q.Backlog, q.Waiting+q.InFlight+q.DueBehindKey
 			}
 			sum := sums[of[i]]
 			sum.Add(q.Queue)
@@ -86,9 +86,10 @@ func (v *Viewer) Backlog(id string, g ident.RaftGroupID) (_ sharestate.Backlog, 
 	return last.of[groupPartition{id, g}], time.Since(last.at), true
 }
 
-// places returns the places of the groups here in a fixed order, and the series of each. Groups with members come
-// first. A group has all its places or none, so that no sum lacks a part. dropped counts the groups with none.
-func (v *Viewer) places() (places []place, of []series, dropped int) {
+// sharePartitions returns the partitions of the groups here in a fixed order, and the series of each. Groups with
+// members come first. A group has all its partitions or none, so that no sum lacks a part. dropped counts the groups
+// with none.
+func (v *Viewer) sharePartitions() (all []sharePartition, of []series, dropped int) {
 	img, shards := v.opt.Metadata.Image(), v.opt.Coordinators.All()
 	taken := map[string]bool{}
 	for _, withMembers := range []bool{true, false} {
@@ -101,9 +102,9 @@ func (v *Viewer) places() (places []place, of []series, dropped int) {
 				}
 				switch p := img.Partition(state.Partition); {
 				case !wanted || p == nil:
-				case len(places) < maxPlaces || taken[id]:
+				case len(all) < maxSharePartitions || taken[id]:
 					taken[id] = true
-					places, of = append(places, place{id, state}), append(of, series{id, p.Topic})
+					all, of = append(all, sharePartition{id, state}), append(of, series{id, p.Topic})
 				case !withMembers:
 					dropped++
 					wanted = false
@@ -111,7 +112,7 @@ func (v *Viewer) places() (places []place, of []series, dropped int) {
 			}
 		}
 	}
-	return places, of, dropped
+	return all, of, dropped
 }
 
 // Problems returns a note if the last sample has left out groups.
@@ -136,7 +137,7 @@ func (v *Viewer) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	sums := maps.Clone(*sampled)
-	_, present, _ := v.places()
+	_, present, _ := v.sharePartitions()
 	for _, s := range present {
 		q, ok := sums[s]
 		delete(sums, s)
@@ -152,12 +153,12 @@ func (v *Viewer) Collect(ch chan<- prometheus.Metric) {
 			"Records of a share group that are not due yet, in backoff, or behind such a record of their key. They do "+
 				"not count as waiting.", float64(q.Delayed))
 		gauge("chronik_share_jobs_in_work{group,topic}", "Records that members of a share group have.",
-			float64(q.InWork))
+			float64(q.InFlight))
 		gauge("chronik_share_retried_jobs{group,topic}",
 			"Unfinished records of a share group of which a delivery has failed.", float64(q.Retried))
 		gauge("chronik_share_given_up_jobs{group,topic}",
 			"Failed records of a share group since its last reset: they were rejected or have used up their "+
-				"delivery attempts.", float64(q.GivenUp))
+				"delivery attempts.", float64(q.Failed))
 		gauge("chronik_share_unwritten_dead_letters{group,topic}",
 			"Failed records of a share group that are not in its dead-letter topic yet.",
 			float64(q.UnwrittenDeadLetters))

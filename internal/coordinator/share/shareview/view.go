@@ -1,7 +1,7 @@
 // Package shareview shows the queues of share groups to operators.
 //
 //	DescribeShareGroupOffsets ──▶ coordinator ──"share.view", with the State──▶ leader of the partition
-//	metrics, every 10 s           given up, unwritten letters                   waiting, in work, locks, oldest job
+//	metrics, every 10 s           failed, unwritten dead-letter records         waiting, in flight, locks, oldest job
 //
 // The question carries the State, because a leader loads it only for a member. So a look changes nothing, and it is
 // right also for a group without members and for a new leader. Only for a group with pauses, delays or order does a
@@ -75,41 +75,41 @@ var errMessage = errors.New("malformed message about queues")
 // maxLocks bounds the locks in the description of a group. Its partitions get equal shares, of at least one.
 const maxLocks = 10_000
 
-// place is a group in a partition.
-type place struct {
+// sharePartition is a share group's state in one partition.
+type sharePartition struct {
 	group string
 	group.PartitionShareState
 }
 
 // Describe asks the leaders now. It returns the queue of a group in each of the partitions, with its locks.
 func (v *Viewer) Describe(ctx context.Context, id string, in []group.PartitionShareState) []api.PartitionQueue {
-	places := make([]place, len(in))
+	asked := make([]sharePartition, len(in))
 	for i, p := range in {
-		places[i] = place{id, p}
+		asked[i] = sharePartition{id, p}
 	}
 	queues := make([]api.PartitionQueue, len(in))
-	for i, a := range v.ask(ctx, places, uint16(max(1, maxLocks/max(1, len(in))))) {
+	for i, a := range v.ask(ctx, asked, uint16(max(1, maxLocks/max(1, len(in))))) {
 		queues[i] = a.PartitionQueue
 	}
 	return queues
 }
 
-// ask asks all leaders at the same time. It returns a queue for each place.
-func (v *Viewer) ask(ctx context.Context, places []place, locks uint16) []answer {
+// ask asks all leaders at the same time. It returns a queue for each share-partition.
+func (v *Viewer) ask(ctx context.Context, asked []sharePartition, locks uint16) []answer {
 	var leaders []ident.NodeID
 	led := map[ident.NodeID][]int{}
-	for i, p := range places {
+	for i, p := range asked {
 		leader := v.opt.Leaders.Get(p.Partition).Node
 		if led[leader] == nil {
 			leaders = append(leaders, leader)
 		}
 		led[leader] = append(led[leader], i)
 	}
-	all := make([]answer, len(places))
+	all := make([]answer, len(asked))
 	task.Map(leaders, func(leader ident.NodeID) error {
 		var questions []question
 		for _, i := range led[leader] {
-			p := places[i]
+			p := asked[i]
 			if p.Number == 0 { // no member has fetched the partition yet, and the encoding needs a number
 				p.State = &sharestate.State{Number: 1}
 			}
@@ -122,7 +122,7 @@ func (v *Viewer) ask(ctx context.Context, places []place, locks uint16) []answer
 			} else {
 				all[i] = answers[n]
 			}
-			all[i].GivenUp, all[i].UnwrittenDeadLetters = places[i].GivenUp, places[i].WaitingLetters()
+			all[i].Failed, all[i].UnwrittenDeadLetters = asked[i].Failed, asked[i].WaitingDeadLetters()
 		}
 		return err
 	})
@@ -178,16 +178,16 @@ func (v *Viewer) answer(q question, stored *sharestate.State) answer {
 		a.Unknown = fmt.Sprintf("node %d does not lead the partition now", v.opt.Node)
 		return a
 	}
-	a.Waiting, a.InWork, a.Retried = view.Waiting, view.InWork, view.Retried
+	a.Waiting, a.InFlight, a.Retried = view.Waiting, view.InFlight, view.Retried
 	a.Delayed, a.DueBehindKey, a.OldestSeconds = view.Delayed, view.Overdue, 0
 	policy := v.opt.Queues.Policy(id, of)
 	if q.MaxLocks == 0 && policy.Defers() {
 		a.Backlog = v.opt.Queues.Backlog(id, q.Partition, replica, stored)
 	}
-	if stored.WaitingLetters() > 0 {
+	if stored.WaitingDeadLetters() > 0 {
 		a.Blocked = v.opt.Queues.Blocked(id, q.Partition, replica)
 	}
-	if view.Waiting+view.InWork+view.Overdue == 0 {
+	if view.Waiting+view.InFlight+view.Overdue == 0 {
 		return a
 	}
 	first := job{q.Partition, view.First, img.GroupSettings(id).ReadCommitted, policy}

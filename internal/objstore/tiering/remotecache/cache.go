@@ -68,16 +68,16 @@ type Cache struct {
 	indexBytes int64
 	holders    []*reader // the readers with pieces, in the order in which they got them
 	line       []*reader // the readers that wait for room
-	indexes    map[place]*index
-	failures   map[place]*failure
+	indexes    map[pieceKey]*index
+	failures   map[pieceKey]*failure
 	errors     [causes]int64
 	outage     outage
 	ticks      *time.Timer // nil while the Cache is empty
 	toWake     []*Stream   // by unlock
 }
 
-// place names a piece or the index of a segment.
-type place struct {
+// pieceKey names a piece or the index of a segment.
+type pieceKey struct {
 	stream *Stream
 	name   segmentName
 	piece  int64 // its position divided by PieceBytes, or theIndex
@@ -98,7 +98,7 @@ func New(opt Options) *Cache {
 	life, end := context.WithCancel(context.Background())
 	return &Cache{
 		opt: opt, life: life, end: end, indexSlots: make(chan struct{}, maxIndexFetches),
-		indexes: map[place]*index{}, failures: map[place]*failure{},
+		indexes: map[pieceKey]*index{}, failures: map[pieceKey]*failure{},
 		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "chronik_tier_read_seconds",
 			Help:    "Time in which the object store delivers a piece of up to 4 MiB or an index.",
@@ -165,7 +165,7 @@ func (c *Cache) tick() {
 		}
 	}
 	c.removeIndexes(now.Add(-keptFor), func() bool { return false })
-	maps.DeleteFunc(c.failures, func(_ place, f *failure) bool { return now.Sub(f.asked) >= keptFor })
+	maps.DeleteFunc(c.failures, func(_ pieceKey, f *failure) bool { return now.Sub(f.asked) >= keptFor })
 	for at, f := range c.failures {
 		if now.Sub(f.asked) < idleTimeout {
 			c.wakeSoon(at.stream)

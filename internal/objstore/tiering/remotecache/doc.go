@@ -7,7 +7,7 @@
 //	readers.go   finds the reader of a call, and reads ahead for it
 //	room.go      decides which readers have pieces in the cache
 //	fetch.go     fetches pieces and indexes
-//	failures.go  pauses after failed fetches; lost and damaged objects
+//	failures.go  pauses after failed fetches; lost and corrupt objects
 //
 // # Readers and pieces
 //
@@ -43,7 +43,7 @@
 // # Failures (rule S27)
 //
 // A failed piece frees its room. The next call after a pause fetches it again, and the pauses grow. Calls get
-// segment.ErrFetching for the first 30 s, and the error after that. For a lost or damaged object they get it at once.
+// segment.ErrFetching for the first 30 s, and the error after that. For a lost or corrupt object they get it at once.
 //
 // # Locks
 //

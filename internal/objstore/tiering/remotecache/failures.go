@@ -14,9 +14,9 @@ import (
 // All functions of this file need the lock of the Cache.
 
 const (
-	// hiddenFor is how long the calls for a place do not get the errors of the store (rule S27).
+	// hiddenFor is how long the calls for a key do not get the errors of the store (rule S27).
 	hiddenFor = 30 * time.Second
-	// The pauses between the requests for a place double from firstPause to maxPause.
+	// The pauses between the requests for a key double from firstPause to maxPause.
 	firstPause, maxPause = 100 * time.Millisecond, 5 * time.Second
 	// maxCopyPause is maxPause for a segment that is being copied. Its reader expects it soon.
 	maxCopyPause = 500 * time.Millisecond
@@ -35,12 +35,12 @@ type cause int
 const (
 	unavailable cause = iota
 	lost
-	damaged
+	corrupt
 	copying // not an error
 	causes
 )
 
-var causeNames = [...]string{unavailable: "store", lost: "lost", damaged: "damaged"}
+var causeNames = [...]string{unavailable: "store", lost: "lost", corrupt: "damaged"}
 
 func causeOf(err error) cause {
 	switch {
@@ -49,7 +49,7 @@ func causeOf(err error) cause {
 	case errors.Is(err, bucket.ErrNotFound), errors.Is(err, bucket.ErrArchived):
 		return lost
 	case errors.Is(err, layout.ErrCorrupt):
-		return damaged
+		return corrupt
 	}
 	return unavailable
 }
@@ -57,15 +57,15 @@ func causeOf(err error) cause {
 // stateOf describes a segment whose fetch has failed, although the store answers.
 func stateOf(c cause, err error) string {
 	switch {
-	case c == damaged:
-		return layout.Damaged
+	case c == corrupt:
+		return layout.Corrupt
 	case errors.Is(err, bucket.ErrArchived):
 		return layout.Archived
 	}
 	return layout.Missing
 }
 
-// failure has the failed fetches of a place since its last successful one.
+// failure has the failed fetches of a key since its last successful one.
 type failure struct {
 	segment segment.Info
 	err     error
@@ -88,9 +88,9 @@ type outage struct {
 	logged bool // the log has the failure, and not its end
 }
 
-// pause reports whether a place must not be fetched now. It also returns the error for a call that lacks the place, or
+// pause reports whether a key must not be fetched now. It also returns the error for a call that lacks its bytes, or
 // nil if the call shall just wait.
-func (c *Cache) pause(at place, now time.Time) (paused bool, err error) {
+func (c *Cache) pause(at pieceKey, now time.Time) (paused bool, err error) {
 	f := c.failures[at]
 	if f == nil {
 		return false, nil
@@ -103,7 +103,7 @@ func (c *Cache) pause(at place, now time.Time) (paused bool, err error) {
 }
 
 // refusal returns the error with which a call with wait fails without a request, if any.
-func (c *Cache) refusal(at place, now time.Time) error {
+func (c *Cache) refusal(at pieceKey, now time.Time) error {
 	if c.life.Err() != nil {
 		return errClosed
 	}
@@ -117,7 +117,7 @@ func (c *Cache) refusal(at place, now time.Time) error {
 }
 
 // ended takes the result of a request.
-func (c *Cache) ended(at place, i segment.Info, began time.Time, err error) {
+func (c *Cache) ended(at pieceKey, i segment.Info, began time.Time, err error) {
 	if c.life.Err() != nil {
 		return
 	}
@@ -169,7 +169,7 @@ func (c *Cache) storeWorks() {
 	c.outage.err, c.outage.logged = nil, false
 }
 
-// report names a lost or damaged segment in the log, once.
+// report names a lost or corrupt segment in the log, once.
 func (s *Stream) report(i segment.Info, cause cause, err error) {
 	if s.named[nameOf(i)] {
 		return

@@ -142,21 +142,21 @@ func TestStalledReader(t *testing.T) {
 	})
 }
 
-func TestDamagedBytesAreFetchedAgainAfterAPause(t *testing.T) {
+func TestCorruptBytesAreFetchedAgainAfterAPause(t *testing.T) {
 	withCache(t, Options{Bytes: 16 * mib}, func(r *rig) {
 		p := r.partition()
 		i := p.segment(0, 5*mib)
 		errCRC := errors.New("wrong CRC")
 		p.mustRead(i, 4*mib, 10)
 		p.mustRead(i, 0, 10)
-		p.Damaged(i, errCRC)
+		p.ReportCorruption(i, errCRC)
 		testkit.WantErr(r.t, p.try(i, 0, 10), errCRC)
 		testkit.NoErr(r.t, p.try(i, 4*mib, 10))
 		if d := took(func() { p.untilSuccess(func() error { return p.try(i, 0, 10) }) }); d < maxPause {
 			r.t.Errorf("the bytes are back after %v", d)
 		}
-		p.Damaged(i, errCRC)
-		if r.store.Calls(buckettest.OpRead) != 3 || r.log.count("cause=damaged") != 1 || r.errorsOf(damaged) != 2 {
+		p.ReportCorruption(i, errCRC)
+		if r.store.Calls(buckettest.OpRead) != 3 || r.log.count("cause=damaged") != 1 || r.errorsOf(corrupt) != 2 {
 			r.t.Errorf("%d requests, log:\n%s", r.store.Calls(buckettest.OpRead), r.log.text.String())
 		}
 		other := p.indexed(1)

@@ -35,7 +35,7 @@ type index struct {
 // index returns the index of a segment, and begins to fetch a missing one. It returns nil during a pause. The error is
 // that of pause. The lock is held.
 func (c *Cache) index(s *Stream, i segment.Info, now time.Time) (*index, error) {
-	at := s.placeOf(i, theIndex)
+	at := s.keyOf(i, theIndex)
 	paused, err := c.pause(at, now)
 	x := c.indexes[at]
 	switch {
@@ -54,7 +54,7 @@ func (c *Cache) index(s *Stream, i segment.Info, now time.Time) (*index, error) 
 	return x, err
 }
 
-func (c *Cache) fetchIndex(at place, i segment.Info, x *index, timeout time.Duration) {
+func (c *Cache) fetchIndex(at pieceKey, i segment.Info, x *index, timeout time.Duration) {
 	began := time.Now()
 	c.indexSlots <- struct{}{}
 	ctx, cancel := limited(c.life, timeout)
@@ -100,7 +100,7 @@ func (c *Cache) fetchPiece(p *piece) {
 	if wanted.Err() != nil {
 		return // Close may be waiting
 	}
-	timeout := c.timeout(p.place)
+	timeout := c.timeout(p.pieceKey)
 	p.users++
 	c.fetches.Go(func() {
 		if c.opt.Yield != nil {
@@ -121,7 +121,7 @@ func (c *Cache) fetched(p *piece, data []byte, began time.Time, err error) {
 	c.mu.Lock()
 	defer c.unlock()
 	if p.readers > 0 {
-		c.ended(p.place, p.segment, began, err)
+		c.ended(p.pieceKey, p.segment, began, err)
 	}
 	for _, r := range p.stream.readers {
 		if !r.answered && !r.inLine {
@@ -138,8 +138,8 @@ func (c *Cache) fetched(p *piece, data []byte, began time.Time, err error) {
 	c.admit(time.Now())
 }
 
-// timeout returns the time for the next request for a place. The lock is held.
-func (c *Cache) timeout(at place) time.Duration {
+// timeout returns the time for the next request for a key. The lock is held.
+func (c *Cache) timeout(at pieceKey) time.Duration {
 	if f := c.failures[at]; f != nil {
 		return firstTimeout * time.Duration(1+min(f.timeouts, 3))
 	}

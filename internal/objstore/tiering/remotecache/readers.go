@@ -28,7 +28,7 @@ type reader struct {
 	pieces []*piece
 	inLine bool
 	// entered is the piece in which the last answer ended, and since the time of the first such answer.
-	entered place
+	entered pieceKey
 	since   time.Time
 	ahead   int // the number of pieces to read ahead
 
@@ -97,7 +97,7 @@ func (s *Stream) hasRoomForReader(now time.Time) bool {
 // answer notes that the last call gets its bytes.
 func (r *reader) answer(now time.Time) {
 	r.answered = true
-	at := r.stream.placeOf(r.segment, (r.end-1)/PieceBytes)
+	at := r.stream.keyOf(r.segment, (r.end-1)/PieceBytes)
 	if at == r.entered {
 		return
 	}
@@ -140,7 +140,7 @@ func followersOf(i segment.Info, all []segment.Info) (next []segment.Info) {
 	return next
 }
 
-// behind returns the place that follows a piece of the reader. ok is false if none is known.
+// behind returns the key that follows a piece of the reader. ok is false if none is known.
 func (r *reader) behind(p *piece) (i segment.Info, from int64, ok bool) {
 	if p.to < p.segment.Size {
 		return p.segment, p.to, true
@@ -156,7 +156,7 @@ func (r *reader) behind(p *piece) (i segment.Info, from int64, ok bool) {
 func (c *Cache) readAhead(r *reader, now time.Time) {
 	for len(c.line) == 0 && len(r.pieces) > 0 && len(r.pieces)-len(r.own()) < r.ahead {
 		i, from, ok := r.behind(r.pieces[len(r.pieces)-1])
-		if !ok || c.failures[r.stream.placeOf(i, from/PieceBytes)] != nil {
+		if !ok || c.failures[r.stream.keyOf(i, from/PieceBytes)] != nil {
 			return
 		}
 		size := pieceEnd(i, from) - from

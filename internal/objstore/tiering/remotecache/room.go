@@ -16,7 +16,7 @@ const idleTimeout = 5 * time.Second
 
 // piece is the bytes of a segment between two positions.
 type piece struct {
-	place
+	pieceKey
 	segment  segment.Info
 	from, to int64
 	// data is nil until the fetch has succeeded. It never changes afterwards.
@@ -143,7 +143,7 @@ func (c *Cache) give(r *reader, i segment.Info, from int64) {
 	s := r.stream
 	p := s.find(i, from)
 	if p == nil {
-		p = &piece{place: s.placeOf(i, from/PieceBytes), segment: i, from: from, to: pieceEnd(i, from)}
+		p = &piece{pieceKey: s.keyOf(i, from/PieceBytes), segment: i, from: from, to: pieceEnd(i, from)}
 		s.pieces = append(s.pieces, p)
 		c.pieceBytes += p.to - p.from
 		c.fetchPiece(p)

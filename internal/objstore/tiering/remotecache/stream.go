@@ -33,7 +33,7 @@ type Stream struct {
 	pieces  []*piece // that have a reader
 	last    *reader  // the one that got the last answer
 	due     bool     // it is in Cache.toWake
-	// named has the segments whose loss or damage is in the log.
+	// named has the segments whose loss or corruption is in the log.
 	named map[segmentName]bool
 }
 
@@ -43,7 +43,7 @@ func (c *Cache) Stream(g ident.RaftGroupID, name string, wake func()) *Stream {
 	return &Stream{c: c, group: g, name: name, wake: wake}
 }
 
-func (s *Stream) placeOf(i segment.Info, piece int64) place { return place{s, nameOf(i), piece} }
+func (s *Stream) keyOf(i segment.Info, piece int64) pieceKey { return pieceKey{s, nameOf(i), piece} }
 
 // Index implements segment.Store.
 func (s *Stream) Index(i segment.Info, wait bool) (*segment.Index, error) {
@@ -55,7 +55,7 @@ func (s *Stream) Index(i segment.Info, wait bool) (*segment.Index, error) {
 		ready = x.ready
 	}
 	if wait && ready == nil {
-		err = c.refusal(s.placeOf(i, theIndex), now)
+		err = c.refusal(s.keyOf(i, theIndex), now)
 	}
 	c.unlock()
 	if ready != nil {
@@ -111,7 +111,7 @@ func (s *Stream) pin(i segment.Info, off, end int64) (*reader, []*piece, error) 
 	}
 	waitErr := segment.ErrFetching
 	for n := off / PieceBytes; n*PieceBytes < end; n++ {
-		paused, err := c.pause(s.placeOf(i, n), now)
+		paused, err := c.pause(s.keyOf(i, n), now)
 		if paused {
 			return nil, nil, cmp.Or(err, waitErr)
 		}
@@ -158,9 +158,9 @@ func (s *Stream) unpin(r *reader, pieces []*piece) {
 
 // readPastCache reads bytes with a request of their own.
 func (s *Stream) readPastCache(i segment.Info, p []byte, off int64) error {
-	c, at, began := s.c, s.placeOf(i, off/PieceBytes), time.Now()
+	c, at, began := s.c, s.keyOf(i, off/PieceBytes), time.Now()
 	c.mu.Lock()
-	s.last = nil // if these bytes are damaged, no piece is to blame
+	s.last = nil // if these bytes are corrupt, no piece is to blame
 	err := c.refusal(at, began)
 	c.unlock()
 	if err != nil {
@@ -177,22 +177,23 @@ func (s *Stream) readPastCache(i segment.Info, p []byte, off int64) error {
 	return err
 }
 
-// Damaged implements segment.Store. The call does not name the bytes. They are taken to be those of the last answer, so
-// that other readers of the segment go on. If another answer came in between, the next report hits the right ones.
-func (s *Stream) Damaged(i segment.Info, err error) {
+// ReportCorruption implements segment.Store. The call does not name the bytes. They are taken to be those of the last
+// answer, so that other readers of the segment go on. If another answer came in between, the next report hits the right
+// ones.
+func (s *Stream) ReportCorruption(i segment.Info, err error) {
 	c, now := s.c, time.Now()
 	c.mu.Lock()
 	defer c.unlock()
-	c.errors[damaged]++
-	s.report(i, damaged, err)
+	c.errors[corrupt]++
+	s.report(i, corrupt, err)
 	r := s.last
 	if r == nil || nameOf(r.segment) != nameOf(i) {
 		return
 	}
 	for _, p := range slices.Clone(r.pieces) {
 		if p.name == nameOf(i) && p.from < r.end {
-			c.failures[p.place] = &failure{
-				segment: i, err: err, cause: damaged, shown: true, asked: now, retry: now.Add(maxPause),
+			c.failures[p.pieceKey] = &failure{
+				segment: i, err: err, cause: corrupt, shown: true, asked: now, retry: now.Add(maxPause),
 			}
 			c.discard(p)
 		}

@@ -1,7 +1,7 @@
 // Package liveness answers who is there, so that groups need not ask.
 //
 // Nodes watch each other with one heartbeat for all their groups. A group without work then becomes idle: its replicas
-// are not ticked and send nothing. And a busy group does not mistake a late message for a dead leader.
+// are not ticked and send nothing. And a busy group does not take a late message for a dead leader.
 //
 //	Monitor    one for a node, for any goroutine: contact with each peer, and its Fitness
 //	Roster     one for a replica: on which nodes its members live, and which of them are there

@@ -33,7 +33,7 @@ func (w *fileWords) Apply(es []raftgroup.Entry) ([]raftgroup.Result, error) {
 			continue
 		}
 		if len(es) > 1 {
-			return nil, errDamaged
+			return nil, errCorrupt
 		}
 		if _, err := w.fs.Stat(path.Join(checkpoint.PreparedDir(path.Dir(w.dir)), fileName)); err != nil {
 			return nil, &raftgroup.MissingFile{
@@ -46,7 +46,7 @@ func (w *fileWords) Apply(es []raftgroup.Entry) ([]raftgroup.Result, error) {
 	return w.words.Apply(es)
 }
 
-// TestSalvageSkipsAMissingFile: an entry has no effect if its file is not on the disk, or is damaged (rule S17).
+// TestSalvageSkipsAMissingFile: an entry has no effect if its file is not on the disk, or is corrupt (rule S17).
 func TestSalvageSkipsAMissingFile(t *testing.T) {
 	for _, c := range []struct {
 		name, file string
@@ -55,7 +55,7 @@ func TestSalvageSkipsAMissingFile(t *testing.T) {
 	}{
 		{"complete", fileName, fileBytes, []string{"a", "use", "b"}},
 		{"not checked since a start", fileName + ".part", fileBytes, []string{"a", "use", "b"}},
-		{"damaged", fileName, []byte("The compacted segment"), []string{"a", "b"}},
+		{"corrupt", fileName, []byte("The compacted segment"), []string{"a", "b"}},
 		{"longer", fileName, append(slices.Clone(fileBytes), 0), []string{"a", "b"}},
 		{"absent", "other", fileBytes, []string{"a", "b"}},
 	} {

@@ -20,9 +20,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-var errDamaged = errors.New("this entry is damaged")
+var errCorrupt = errors.New("this entry is corrupt")
 
-// words is a state machine that keeps the entries. It refuses "damaged".
+// words is a state machine that keeps the entries. It refuses "corrupt".
 type words struct{ all []string }
 
 func openWords(_ vfs.FS, _ string, blob []byte, _ []raftgroup.CaptureFile) (raftgroup.StateMachine, error) {
@@ -30,8 +30,8 @@ func openWords(_ vfs.FS, _ string, blob []byte, _ []raftgroup.CaptureFile) (raft
 }
 
 func (w *words) Apply(es []raftgroup.Entry) ([]raftgroup.Result, error) {
-	if slices.ContainsFunc(es, func(e raftgroup.Entry) bool { return string(e.Data) == "damaged" }) {
-		return nil, errDamaged
+	if slices.ContainsFunc(es, func(e raftgroup.Entry) bool { return string(e.Data) == "corrupt" }) {
+		return nil, errCorrupt
 	}
 	for _, e := range es {
 		w.all = append(w.all, string(e.Data))
@@ -54,8 +54,8 @@ func (c capture) Files() []raftgroup.CaptureFile { return nil }
 func (c capture) Published()                     {}
 func (c capture) Release()                       {}
 
-// TestSalvageStopsAtDamage: the entries before one that cannot be applied are kept, and Cut names it.
-func TestSalvageStopsAtDamage(t *testing.T) {
+// TestSalvageStopsAtCorruption: the entries before one that cannot be applied are kept, and Cut names it.
+func TestSalvageStopsAtCorruption(t *testing.T) {
 	fs, dirID := vfs.NewCrashableMem(), ident.DirectoryID{1}
 	must(t, vfs.MkdirAllSync(fs, "/data/replicas"))
 	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true})
@@ -71,7 +71,7 @@ func TestSalvageStopsAtDamage(t *testing.T) {
 	app := raftlog.Append{
 		Replica: 11, HardState: raftlog.HardState{Term: 3, Commit: 5}, Done: func(err error) { done <- err },
 	}
-	for i, data := range []string{"", "a", "b", "damaged", "c"} {
+	for i, data := range []string{"", "a", "b", "corrupt", "c"} {
 		app.Entries = append(app.Entries, raftlog.Entry{Index: ident.Index(2 + i), Term: 3, Data: []byte(data)})
 	}
 	log.Append(&app)
@@ -89,7 +89,7 @@ func TestSalvageStopsAtDamage(t *testing.T) {
 	o := LoadOptions{FS: fs, Dir: raftgroup.ReplicaDir("/new/replicas", to), Open: openWords}
 	l, err := all[0].Load(o)
 	must(t, err)
-	if l.Index != 4 || !errors.Is(l.Cut, errDamaged) {
+	if l.Index != 4 || !errors.Is(l.Cut, errCorrupt) {
 		t.Fatalf("kept up to %d: %v", l.Index, l.Cut)
 	}
 	if got := l.SM.(*words).all; !slices.Equal(got, []string{"a", "b"}) {

@@ -20,8 +20,8 @@ type Remains struct {
 	Spec raftgroup.Spec
 	// Err is why Load cannot use it; nil if Load can.
 	Err error
-	// Damage is the damage that the raftlog's recovery found. Everything before it can be read.
-	Damage error
+	// Corruption is the corruption that the raftlog's recovery found. Everything before it can be read.
+	Corruption error
 	// From is the index of the checkpoint, or where the log began if there is none.
 	From ident.Index
 	// First and Last are the entries in the log. Last is From at least.
@@ -61,7 +61,7 @@ func SurveyReplica(fs vfs.FS, dir string, log *raftlog.Log, c raftlog.Creation) 
 	m := &Remains{fs: fs, view: log.Replica(c.Replica)}
 	for _, d := range log.Recovery().Quarantined {
 		if d.Replica == c.Replica {
-			m.Damage = d.Err
+			m.Corruption = d.Err
 		}
 	}
 	m.Err = m.survey(dir, c)

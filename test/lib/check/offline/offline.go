@@ -30,15 +30,15 @@ import (
 // ErrNotMember reports that the disk belongs to no cluster: store.id is lost, or was never written.
 var ErrNotMember = errors.New("not a member of a cluster")
 
-// Place is the place of a record.
-type Place struct {
+// Position is the partition and offset of a record.
+type Position struct {
 	Partition int32
 	Offset    int64
 }
 
 // Holding is the durable part of a topic on a node's disk.
 type Holding struct {
-	Records map[Place]string
+	Records map[Position]string
 	// Lost holds the reasons why a replica or the whole disk counts as empty.
 	Lost []error
 }
@@ -58,7 +58,7 @@ type Options struct {
 
 // Read reads a disk. It changes mem, which must be a clone for it alone.
 func Read(mem *vfs.MemFS, opt Options) (h Holding) {
-	h.Records = map[Place]string{}
+	h.Records = map[Position]string{}
 	fail := func(err error) Holding { h.Lost = append(h.Lost, fmt.Errorf("node %d: %w", opt.Node, err)); return h }
 	st, err := identity.OpenDataDir(mem, opt.Dir, opt.LogDir, opt.Node)
 	if err != nil {
@@ -87,7 +87,7 @@ func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 	}
 	for _, c := range log.Creations() {
 		if c.Info == nil {
-			continue // the record is damaged, and its identity is unknown
+			continue // the record is corrupt, and its identity is unknown
 		}
 		var spec raftgroup.Spec
 		if err := json.Unmarshal(c.Info, &spec); err != nil {
@@ -113,7 +113,7 @@ type replica struct {
 	spec    raftgroup.Spec
 	cluster string
 	store   bucket.Bucket
-	into    map[Place]string
+	into    map[Position]string
 }
 
 // read adds the records in the checkpoint's segments, and those in the entries of the log after the checkpoint.
@@ -266,7 +266,7 @@ func (r *replica) readRemote(capt raftgroup.Capture) error {
 
 func (r *replica) add(batches []byte) error {
 	return record.ForEach(batches, func(rec record.Record) error {
-		r.into[Place{r.spec.Partition, rec.Offset}] = string(rec.Value)
+		r.into[Position{r.spec.Partition, rec.Offset}] = string(rec.Value)
 		return nil
 	})
 }

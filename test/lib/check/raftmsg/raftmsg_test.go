@@ -32,7 +32,7 @@ func message(kind pb.MessageType, m *pb.Message, want Message) item {
 func items() []item {
 	entries := []*pb.Entry{
 		{Term: new(uint64(500)), Index: new(uint64(601)), Data: []byte("small")},
-		{Term: new(uint64(500)), Index: new(uint64(602)), Data: testkit.Noise(1, raftwire.InlinePayload+1)},
+		{Term: new(uint64(500)), Index: new(uint64(602)), Data: testkit.Noise(1, 1024)}, // too large to be inlined
 	}
 	return []item{
 		message(pb.MsgApp,

@@ -21,7 +21,7 @@ import (
 
 const (
 	smallDisk = 32 << 20
-	// victimDir makes the test binary a process with a sick host in that directory.
+	// victimDir makes the test binary a process with a degraded host in that directory.
 	victimDir = "CHRONIK_TEST_SICK_HOST"
 )
 
@@ -73,7 +73,7 @@ func hangs(t *testing.T, done <-chan error) {
 	t.Helper()
 	select {
 	case err := <-done:
-		t.Fatal("a write has ended on a sick disk:", err)
+		t.Fatal("a write has ended on a degraded disk:", err)
 	case <-time.After(200 * time.Millisecond):
 	}
 }
@@ -93,11 +93,11 @@ func TestFaultHitsOnlyItsDisk(t *testing.T) {
 	keep(t, h, err)
 	for _, f := range []Fault{frozen(Data), stalled(Raftlog)} {
 		testkit.NoErr(t, h.Begin(f, 1))
-		sick := write(h.Disk(1, f.Disk).Dir())
+		degraded := write(h.Disk(1, f.Disk).Dir())
 		ends(t, write(h.Disk(1, 1-f.Disk).Dir()))
-		hangs(t, sick)
+		hangs(t, degraded)
 		testkit.NoErr(t, h.Heal())
-		ends(t, sick)
+		ends(t, degraded)
 	}
 }
 
@@ -130,10 +130,10 @@ func TestKilledProcessLeavesNothing(t *testing.T) {
 	if !out.Scan() {
 		t.Fatal("the process has made no host")
 	}
-	sick := write(filepath.Join(dir, "data-1"))
-	hangs(t, sick)
+	degraded := write(filepath.Join(dir, "data-1"))
+	hangs(t, degraded)
 	testkit.NoErr(t, syscall.Kill(-victim.Process.Pid, syscall.SIGKILL))
-	ends(t, sick)
+	ends(t, degraded)
 	exists := func(name string) bool {
 		return strings.Contains(testkit.Must(run("cat", "/proc/mounts", "/proc/net/dev")), name)
 	}

@@ -83,7 +83,7 @@ func TestNetCutsOneWay(t *testing.T) {
 			t.Errorf("%s: 1 to 2 %v, 2 to 1 %v, want %v, %v", what, a, b, there, back)
 		}
 	}
-	look("sound", true, true)
+	look("healthy", true, true)
 	testkit.NoErr(t, nt.CutOneWay(1, 2))
 	look("cut one way", false, true)
 	testkit.NoErr(t, nt.CutOneWay(2, 1))

@@ -104,16 +104,16 @@ func (b *batch) seal() (err error) {
 	return b.unpack()
 }
 
-var errDamaged = errors.New("the batch is damaged")
+var errCorrupt = errors.New("the batch is corrupt")
 
 // readBatch reads exactly one batch of format 2.
 func readBatch(raw []byte) (*batch, error) {
 	b := &batch{bytes: raw}
 	if b.ReadFrom(raw) != nil || b.Magic != 2 || int(b.Length) != len(raw)-lengthEnd {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	if uint32(b.CRC) != crc32.Checksum(raw[crcEnd:], castagnoli) {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	return b, b.unpack()
 }
@@ -128,7 +128,7 @@ func (b *batch) unpack() error {
 		var r kmsg.Record
 		size, n := kbin.Varint(plain)
 		if n <= 0 || size < 0 || n+int(size) > len(plain) || r.ReadFrom(plain[:n+int(size)]) != nil {
-			return errDamaged
+			return errCorrupt
 		}
 		plain = plain[n+int(size):]
 		when := b.FirstTimestamp + r.TimestampDelta64

@@ -167,7 +167,7 @@ func TestDescriptionsAndFaults(t *testing.T) {
 		read(2, "timeout")
 		k.Hang(2, false)
 		read(2, "<nil>")
-		p.AppendBatch(kafkamodel.Batch{Records: kafkamodel.Parse("4"), Damaged: true})
+		p.AppendBatch(kafkamodel.Batch{Records: kafkamodel.Parse("4"), Corrupt: true})
 		read(2, "damaged")
 		p.MoveStart(p.AppendRaw(kafkamodel.OldMessage(kafkamodel.Record{Value: []byte("5")}), 1))
 		read(2, "fetch at offset 4")

@@ -102,7 +102,7 @@ type Batch struct {
 	Records  []Record
 	Producer *Producer
 	Codec    record.Codec
-	Damaged  bool // the checksum is wrong
+	Corrupt  bool // the checksum is wrong
 }
 
 // Append appends one plain batch with records in the form of Parse. Like all appends, it returns the first offset.
@@ -123,7 +123,7 @@ func (p *Partition) AppendBatch(spec Batch) int64 {
 		b.FirstSequence = p.producers[pr.ID].nextSequence(pr.Epoch)
 	}
 	p.append(b)
-	if spec.Damaged {
+	if spec.Corrupt {
 		b.bytes[crcEnd-1]++
 		b.opaque = true
 	}

@@ -224,7 +224,7 @@ func TestResumeFailsIfARollbackStaysStopped(t *testing.T) {
 	west.run("promote", "pay", "--keep-source", "1h")
 	testkit.NoErr(t, errors.Join(east.write("pay", "late-", 1), west.write("pay", "own-", 1)))
 	eventually(t, "the rollback copy has stopped", func() error {
-		return onlyIf(west.topics()[0].WayBack.Reason == "", "it has not")
+		return onlyIf(west.topics()[0].RollbackCopy.Reason == "", "it has not")
 	})
 	out, err := west.try("resume", "--all")
 	if err == nil {

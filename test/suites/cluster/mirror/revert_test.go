@@ -161,9 +161,9 @@ func (s *scene) translate(here, there logs) {
 	}
 }
 
-// TestFull_SpeedOfTheWayBack compares the speed of 'chronik bench produce' with that at which Apache Kafka gets the
+// TestFull_SpeedOfTheRollbackCopy compares the speed of 'chronik bench produce' with that at which Apache Kafka gets the
 // same records. The source is out of reach during the load, so each of the two has the machine to itself.
-func TestFull_SpeedOfTheWayBack(t *testing.T) {
+func TestFull_SpeedOfTheRollbackCopy(t *testing.T) {
 	testkit.Full(t)
 	needKafka(t)
 	k := startKafka(t, apache.Options{Nodes: 1})

@@ -389,7 +389,7 @@ func TestEveryDiskLost(t *testing.T) {
 	t.Parallel()
 	url := "file://" + filepath.Join(t.TempDir(), "store")
 	c := harness.Start(t, harness.Options{Threshold: 50, Set: []string{
-		"object_store.url=" + url, "object_store.upload_interval=365d", // no restore point adds a snapshot
+		"object_store.url=" + url, "object_store.upload_interval=365d", // no recovery point adds a snapshot
 	}})
 	c.CreateTopic("orders", 2)
 	cl := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))

@@ -144,7 +144,7 @@ func peersOf(argv []string) string {
 	return ""
 }
 
-// spoiled is a way to damage a checkpoint file, with the messages about it in the output of the dump tool and in the
+// spoiled is a way to corrupt a checkpoint file, with the messages about it in the output of the dump tool and in the
 // log.
 type spoiled struct {
 	name  string
@@ -170,11 +170,11 @@ var spoils = []spoiled{
 	{"another group's", func(_, other []byte) []byte { return other }, "", " is of group "},
 }
 
-// TestSpoiledCheckpoints damages checkpoints. The node names the file and the byte,
+// TestSpoiledCheckpoints corrupts checkpoints. The node names the file and the byte,
 // and the replica is replaced by a new one. The other replicas of the node stay.
 func TestSpoiledCheckpoints(t *testing.T) {
 	c := harness.Start(t, harness.Options{Threshold: 20})
-	parts := len(spoils) + 1 // the last one stays undamaged
+	parts := len(spoils) + 1 // the last one stays intact
 	c.CreateTopic("orders", parts)
 	cl := c.Client(kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	const each = 30

@@ -214,7 +214,7 @@ func TestNewNodeTakesBytesFromTheStore(t *testing.T) {
 // TestNewNodeWithoutTheStore has an object store that cannot be read, is gone, or has lost every second
 // object, which the node notices during the transfer. It gets the missing bytes from the other nodes.
 func TestNewNodeWithoutTheStore(t *testing.T) {
-	for name, damage := range map[string]func(t *testing.T, dir string){
+	for name, corruption := range map[string]func(t *testing.T, dir string){
 		"unreadable": func(t *testing.T, dir string) {
 			if err := os.Rename(dir, dir+".away"); err != nil {
 				t.Fatal(err)
@@ -243,7 +243,7 @@ func TestNewNodeWithoutTheStore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, dir := stored(t)
-			damage(t, dir)
+			corruption(t, dir)
 			c.Join()
 			mine := rebalanced(t, c)
 			store, nodes := received(t, c, 4)
@@ -323,10 +323,10 @@ func interrupted(t *testing.T, c *harness.Cluster) {
 
 var (
 	spreadPartitions = flag.Int("spread.partitions", 3000, "the partitions of TestFull_ManyCaptures")
-	spreadInterval   = flag.Duration("spread.interval", time.Minute, "the distance of its restore points")
+	spreadInterval   = flag.Duration("spread.interval", time.Minute, "the distance of its recovery points")
 )
 
-// TestFull_ManyCaptures measures a restore point on a node that leads many busy partitions: the time until the last
+// TestFull_ManyCaptures measures a recovery point on a node that leads many busy partitions: the time until the last
 // capture, and the latency of producers, without and with an object store. The goals are 10 ms, and a p99 that is at
 // most 5 % higher. The figures are in its log (go test -v).
 func TestFull_ManyCaptures(t *testing.T) {

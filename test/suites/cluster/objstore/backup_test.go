@@ -26,8 +26,8 @@ import (
 	"chronik/test/lib/harness"
 )
 
-// noRestorePoints is the setting of tests that count snapshots: no restore point adds one while they run.
-const noRestorePoints = "object_store.upload_interval=365d"
+// noRecoveryPoints is the setting of tests that count snapshots: no recovery point adds one while they run.
+const noRecoveryPoints = "object_store.upload_interval=365d"
 
 // records returns lines from..to.
 func records(from, to int) string {
@@ -100,7 +100,7 @@ func TestObjectStore(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "store")
 	url := "file://" + dir
-	c := harness.Start(t, harness.Options{Threshold: 1000, Set: []string{"object_store.url=" + url, noRestorePoints}})
+	c := harness.Start(t, harness.Options{Threshold: 1000, Set: []string{"object_store.url=" + url, noRecoveryPoints}})
 	c.CreateTopic("orders", 1)
 	out, err := c.CLIInput(records(1, 500), "produce", "orders")
 	must(t, out, err)
@@ -177,7 +177,7 @@ func wantOffsets(c *harness.Cluster, start, next int64, args ...string) {
 	}
 }
 
-// TestWrongUse checks that the error for each mistake names the solution.
+// TestWrongUse checks that the error for each wrong use names the solution.
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	exe := harness.Binary(t)
@@ -396,12 +396,12 @@ func TestForget(t *testing.T) {
 		}
 		return err
 	})
-	awaitRestorePoint(t, c)
+	awaitRecoveryPoint(t, c)
 	o := operator{c, t}
-	var points api.RestorePoints
+	var points api.RecoveryPoints
 	o.decode("snapshot list --moments --from file://"+dir, &points)
-	if len(points.RestorePoints) == 0 {
-		t.Error("the store lists no restore point")
+	if len(points.RecoveryPoints) == 0 {
+		t.Error("the store lists no recovery point")
 	}
 	deleteSecrets(t, c, cl)
 	cli("snapshot", "create", "--upload")

@@ -93,11 +93,11 @@ func (o operator) produce(args, lines string) {
 	}
 }
 
-// restorePoint waits until the object store has a restore point from after the call, and returns it.
-func (o operator) restorePoint() string {
+// recoveryPoint waits until the object store has a recovery point from after the call, and returns it.
+func (o operator) recoveryPoint() string {
 	o.t.Helper()
 	began, at := time.Now(), ""
-	o.Eventually(time.Minute, "a restore point", func() error {
+	o.Eventually(time.Minute, "a recovery point", func() error {
 		last := time.Now().Truncate(time.Second).Add(-time.Second)
 		at = last.UTC().Format(time.RFC3339)
 		if last.Before(began) {
@@ -136,7 +136,7 @@ func TestCloneCommands(t *testing.T) {
 	})
 	o.produce("prices --key-separator =", "a=1\nb=2\n")
 	o.prints("group reset billing --topic orders --to 3 --create")
-	at := o.restorePoint()
+	at := o.recoveryPoint()
 	o.produce("prices --key-separator =", "c=3\n")
 
 	o.says("topic clone orders test --dry-run")

@@ -48,7 +48,7 @@ func TestManualDrill(t *testing.T) {
 	must(t, out, err)
 	c.Must("consume", "orders", "--group", "billing", "--from-beginning", "--max", "40")
 	defer writeTransactions(t, c, "load")()
-	awaitRestorePoint(t, c)
+	awaitRecoveryPoint(t, c)
 	state := func() string {
 		folders, err := os.ReadDir(store)
 		folders = slices.DeleteFunc(folders, func(f os.DirEntry) bool { return f.Name() == ".tmp" })
@@ -121,7 +121,7 @@ func TestDrillOfUnreadableStore(t *testing.T) {
 	c := harness.Start(t, harness.Options{
 		Set: []string{"object_store.url=file://" + disk + "/store", "object_store.upload_interval=1s"},
 	})
-	awaitRestorePoint(t, c)
+	awaitRecoveryPoint(t, c)
 	// A link to itself makes every path in the store an error, also for root.
 	if err := errors.Join(os.Symlink(disk, disk+".link"), os.Rename(disk, disk+".old"),
 		os.Rename(disk+".link", disk)); err != nil {

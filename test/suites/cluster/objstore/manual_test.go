@@ -56,17 +56,17 @@ func isPointInTime(line string) bool {
 	return strings.Contains(line, " prices") || strings.HasPrefix(line, "dev run ") || strings.HasPrefix(line, "sleep ")
 }
 
-// awaitRestorePoint returns a complete restore point that is later than the call.
-func awaitRestorePoint(t *testing.T, c *harness.Cluster) (at time.Time) {
+// awaitRecoveryPoint returns a complete recovery point that is later than the call.
+func awaitRecoveryPoint(t *testing.T, c *harness.Cluster) (at time.Time) {
 	t.Helper()
 	after := time.Now()
-	c.Eventually(time.Minute, "a complete restore point", func() error {
-		var ms api.RestorePoints
+	c.Eventually(time.Minute, "a complete recovery point", func() error {
+		var ms api.RecoveryPoints
 		out, err := c.CLI("snapshot", "list", "--moments", "--json")
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &ms)); err != nil {
 			return err
 		}
-		for _, r := range ms.RestorePoints {
+		for _, r := range ms.RecoveryPoints {
 			if r.MissingRaftGroups == 0 && r.To.After(after) {
 				at = r.To
 				return nil
@@ -222,7 +222,7 @@ func TestManual(t *testing.T) {
 	var cl api.Cluster
 	testkit.NoErr(t, c.Get(1, "/v1/cluster", &cl))
 	m.first = cl.ClusterID
-	at := layout.RestorePointText(awaitRestorePoint(t, c))
+	at := layout.RecoveryPointText(awaitRecoveryPoint(t, c))
 	m.actual = strings.NewReplacer("14:45", at,
 		"file:///mnt/backups/chronik", url, "kafka-1.example.com:9292", c.Node(1).Admin,
 		"/var/lib/chronik", c.Node(1).Dir, "Y3WDi-i6wKumcbLpvu18Eg", m.first)
@@ -267,7 +267,7 @@ func TestManualPointInTime(t *testing.T) {
 
 	// A loaded machine can take longer than the exercise sleeps, so wait for the recovery point instead.
 	m.take("sleep")
-	m.actual = strings.NewReplacer("14:45", awaitRestorePoint(t, c).Local().Format(time.TimeOnly))
+	m.actual = strings.NewReplacer("14:45", awaitRecoveryPoint(t, c).Local().Format(time.TimeOnly))
 	m.shell(m.take("echo bad"))
 
 	m.says(m.take("--as prices-before"))

@@ -178,7 +178,7 @@ func TestS3Cluster(t *testing.T) {
 	must(c.CLI("snapshot", "download", "orders-0", "--from", url, "--to", to))
 	must(c.CLI("debug", "snapshot", filepath.Join(to, "checkpoint")))
 
-	// The objects that only the second snapshot names are damaged directly on the server's disk.
+	// The objects that only the second snapshot names are corrupt directly on the server's disk.
 	after, _ := filepath.Glob(filepath.Join(dir, "east", "*", "groups", "*", "objects", "*"))
 	for _, name := range after {
 		if strings.Contains(strings.Join(before, " "), name) {
@@ -193,7 +193,7 @@ func TestS3Cluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// With --from, the nodes do not learn of the damage, and do not repair it.
+	// With --from, the nodes do not learn of the corruption, and do not repair it.
 	if out, err := c.CLI("snapshot", "verify", "orders-0", "--from", url); err == nil ||
 		!strings.Contains(err.Error(), "/objects/") {
 		t.Fatalf("verify: %v %s", err, out)
@@ -247,11 +247,11 @@ func (s *onServer) check(topic string, n int) {
 	})
 }
 
-// restorePoint waits until the store has a restore point that is later than now, and returns it.
-func (s *onServer) restorePoint() string {
+// recoveryPoint waits until the store has a recovery point that is later than now, and returns it.
+func (s *onServer) recoveryPoint() string {
 	s.t.Helper()
 	at := time.Now().Truncate(minute).Add(minute).UTC().Format(time.RFC3339)
-	s.Eventually(30*time.Second, "the store has the restore point "+at, func() error {
+	s.Eventually(30*time.Second, "the store has the recovery point "+at, func() error {
 		out, err := s.CLI("restore", "--from", s.url, "--at", at, "--node-id", "1", "--data-dir", s.t.TempDir(),
 			"--dry-run")
 		if err == nil && !strings.Contains(out, at[len("2006-01-02T"):len(at)-1]) {
@@ -294,7 +294,7 @@ func TestS3TiersAndThePast(t *testing.T) {
 }
 
 // tiersAndThePast offloads segments and reads them, makes a clone, restores a topic and the whole cluster as of
-// an earlier restore point, and forgets a deleted topic.
+// an earlier recovery point, and forgets a deleted topic.
 func tiersAndThePast(t *testing.T, url string) {
 	t.Setenv("TZ", "UTC")
 	s := &onServer{t: t, url: url, store: testkit.Must(stores.Open(url, stores.Options{}))}
@@ -306,7 +306,7 @@ func tiersAndThePast(t *testing.T, url string) {
 	s.produce("orders", 0, firstRecords)
 	s.awaitIndexes(2)
 	s.check("orders", firstRecords)
-	at := s.restorePoint()
+	at := s.recoveryPoint()
 	s.produce("orders", firstRecords, firstRecords+laterRecords)
 
 	s.Must("topic", "clone", "orders", "staging")
@@ -342,7 +342,7 @@ func (s *onServer) awaitCopied(topic string) {
 	})
 }
 
-// restore replaces the cluster by that of a restore point. When that has copied the remote segments, the old folder can
+// restore replaces the cluster by that of a recovery point. When that has copied the remote segments, the old folder can
 // go.
 func (s *onServer) restore(at string) {
 	s.t.Helper()

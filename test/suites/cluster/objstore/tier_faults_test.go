@@ -62,7 +62,7 @@ func TestFailingStore(t *testing.T) {
 	s.Must("snapshot", "verify", group)
 }
 
-// TestFlippedBitInARemoteSegment: large fetches get the batches before the damage, and then an error.
+// TestFlippedBitInARemoteSegment: large fetches get the batches before the corruption, and then an error.
 func TestFlippedBitInARemoteSegment(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, harness.Options{})
@@ -73,7 +73,7 @@ func TestFlippedBitInARemoteSegment(t *testing.T) {
 		n, err := s.fetch(0)
 		for offset := 1; n > 0; offset++ {
 			if n > segmentBytes/2 {
-				t.Fatalf("the answer has %d bytes, so it has passed the damage", n)
+				t.Fatalf("the answer has %d bytes, so it has passed the corruption", n)
 			}
 			n, err = s.fetch(offset)
 		}
@@ -174,7 +174,7 @@ func TestFull_LostObject(t *testing.T) {
 	s.Must("snapshot", "create", topic, "--upload")
 	s.Must("snapshot", "verify", group)
 	if strings.Contains(s.Logs(), "halted replica") || strings.Contains(s.Logs(), "quarantined replica") {
-		t.Error("a node takes the loss for damage of its own disk")
+		t.Error("a node takes the loss for corruption of its own disk")
 	}
 }
 

@@ -92,7 +92,7 @@ func (o operator) awaitUpgrade(good func(api.Upgrade) bool) api.Upgrade {
 
 func isLatest(u api.Upgrade) bool { return u.ClusterVersion == int(feature.Latest) && u.Hold == nil }
 
-// awaitOutcome waits until a group has a dead letter that was handled in this way.
+// awaitOutcome waits until a group has a dead-letter record that was handled in this way.
 func (o operator) awaitOutcome(group, outcome string) {
 	o.t.Helper()
 	o.await(`"outcome": "`+outcome+`"`, "group dead-letters --handled --json "+group)
@@ -223,7 +223,7 @@ func (o operator) useFeatures(round string, source *process) {
 	o.await("", "topic clone "+savedTopic+" cloned-"+round)
 }
 
-// useQueue rejects the first of two jobs, and sends it back from its dead letter.
+// useQueue rejects the first of two jobs, and sends it back from its dead-letter record.
 func (o operator) useQueue(name string) {
 	o.fill(name)
 	o.do("group alter --config errors.deadletterqueue.topic.name=dlq.jobs --config share.auto.offset.reset=earliest " +

@@ -73,7 +73,7 @@ func TestNewerIsRefused(t *testing.T) {
 			}
 			testkit.Golden(t, "", strings.Join(said, "\n"), testkit.MaskValue(filepath.Base(file), "<file>"))
 			if strings.Contains(string(out), "remove the data directory") || strings.Contains(string(out), "corrupt") {
-				t.Errorf("takes it for damage:\n%s", out)
+				t.Errorf("takes it for corruption:\n%s", out)
 			}
 			if after, err := os.ReadFile(file); err != nil || !bytes.Equal(after, b) {
 				t.Errorf("%s was changed: %v", file, err)

@@ -16,8 +16,8 @@ import (
 )
 
 // TestFixtureOfOperations writes a site with the program of a release, or checks all that are kept. The node has a disk
-// for its Raft log, dead letters with notes, a Streams group, a way back, and a restored topic that is held. The store
-// has a deleted topic, a forgotten one, and the result of a drill.
+// for its Raft log, dead-letter records with notes, a Streams group, a rollback copy, and a restored topic that is
+// held. The store has a deleted topic, a forgotten one, and the result of a drill.
 func TestFixtureOfOperations(t *testing.T) {
 	if *write != "" {
 		s := site(t.TempDir())

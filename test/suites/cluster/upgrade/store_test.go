@@ -238,7 +238,7 @@ func writeTiers(t *testing.T, s site) {
 	p.awaitRemote(t, savedRecords*3/4)
 	p.do(t, "topic", "clone", savedTopic, "cloned")
 	p.checkRecords(t, "cloned", savedRecords, savedValue)
-	time.Sleep(5 * time.Second) // for the notes of two restore points
+	time.Sleep(5 * time.Second) // for the notes of two recovery points
 	p.Kill()
 }
 

@@ -38,8 +38,8 @@ type sharer struct {
 }
 
 // sharer returns a member whose id is like that of a real client, which Kafka needs for sessions.
-func (s *story) sharer(letter string) *sharer {
-	return &sharer{s: s, conn: dial(s.t, s.addr), id: letter + strings.Repeat("A", 21)}
+func (s *story) sharer(initial string) *sharer {
+	return &sharer{s: s, conn: dial(s.t, s.addr), id: initial + strings.Repeat("A", 21)}
 }
 
 func (m *sharer) heartbeat(changes ...func(*shareHeartbeat)) *kmsg.ShareGroupHeartbeatResponse {

@@ -123,7 +123,7 @@ func (j *judge) apply(words []string) error {
 	return nil
 }
 
-// begins permits a second run only for a job that was in work when its leader failed.
+// begins permits a second run only for a job that was in flight when its leader failed.
 func (w *worker) begins(offset int64, sum string, count int) error {
 	if offset >= w.sent() || sum != w.checksums[offset] {
 		return errors.New("this is not the job that was written")
@@ -162,7 +162,7 @@ func (j *judge) loseLeader(queues []*queue, fail func()) {
 	})
 }
 
-// done returns an error unless all jobs have run. Those that were in work at a fault may lack the confirmation.
+// done returns an error unless all jobs have run. Those that were in flight at a fault may lack the confirmation.
 func (q *queue) done() error {
 	for offset := range q.sent() {
 		if q.runs[offset] == 0 || (!q.confirmed[offset] && offset >= q.old) {

@@ -5,7 +5,7 @@
 //
 //   - no poll exceeds the limit,
 //   - a long job whose lock is renewed runs once, as long as its leader lives,
-//   - no job is lost, and only those that were in work at the fault run twice.
+//   - no job is lost, and only those that were in flight at the fault run twice.
 //
 // The tests print how long each queue paused. They do not judge that, because it depends on the machine.
 //
@@ -141,7 +141,7 @@ func play(t *testing.T, p plan) {
 	stop()
 
 	for time.Now().Before(end) && s.judge.failure() == nil {
-		time.Sleep(100 * time.Millisecond) // the long jobs are in work
+		time.Sleep(100 * time.Millisecond) // the long jobs are in flight
 	}
 	for _, q := range steady {
 		programs[q.library]("finish " + q.name)

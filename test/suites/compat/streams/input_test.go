@@ -12,15 +12,15 @@ import (
 	"chronik/test/lib/harness/apache"
 )
 
-// mistaken is the name of the only instance that may fail.
-const mistaken = "mistaken"
+// invalidInstance is the name of the only instance that may fail.
+const invalidInstance = "invalid"
 
 // noQueries takes the address for queries from an instance. Kafka 4.4.0 answers UNKNOWN_SERVER_ERROR if a member has
 // such an address, and its topics are missing or do not fit.
 const noQueries = "application.server="
 
-// mistakes are made with both servers. Each returns the instance that must fail.
-var mistakes = []struct {
+// invalidInputs are made with both servers. Each returns the instance that must fail.
+var invalidInputs = []struct {
 	id   string
 	make func(*scene, *process) *instance
 	// client must match the failure on both servers, and status the output of 'chronik status'.
@@ -29,27 +29,27 @@ var mistakes = []struct {
 	{"differs", func(s *scene, p *process) *instance {
 		s.create(partitions, topics...)
 		s.settle(0, p.start("first"))
-		return p.start(mistaken, "joins=false")
-	}, "InvalidRequestException", `"differs": the client "mistaken.* its topology differs`},
+		return p.start(invalidInstance, "joins=false")
+	}, "InvalidRequestException", `"differs": the client "invalid.* its topology differs`},
 	{"missing", func(s *scene, p *process) *instance {
 		s.create(partitions, "lines", "orders", "counted", "joined")
-		return p.start(mistaken, noQueries)
+		return p.start(invalidInstance, noQueries)
 	}, "MissingSourceTopicException.*missing-payments", `"missing": .* cannot run: .*missing-payments`},
 	{"internal", func(s *scene, p *process) *instance {
 		s.create(partitions, topics...)
 		s.create(partitions+1, "counts-changelog")
-		return p.start(mistaken, noQueries)
+		return p.start(invalidInstance, noQueries)
 	}, "TopologyException.*changelog.*expected 3, found 4", `"internal": .* cannot run: .*expected 3, found 4`},
 	{"unequal", func(s *scene, p *process) *instance {
 		s.create(partitions, "lines", "orders", "counted", "joined")
 		s.create(partitions+1, "payments")
-		return p.start(mistaken, noQueries)
+		return p.start(invalidInstance, noQueries)
 	}, "TopologyException.*unequal-payments=4", `"unequal": .* cannot run: .*unequal-payments=4`},
 }
 
-// makeMistakes calls after with the expression for the status, while the other instances still run.
-func makeMistakes(t *testing.T, c cluster, after func(s *scene, status string)) {
-	for _, m := range mistakes {
+// sendInvalidInput calls after with the expression for the status, while the other instances still run.
+func sendInvalidInput(t *testing.T, c cluster, after func(s *scene, status string)) {
+	for _, m := range invalidInputs {
 		t.Run(m.id, func(t *testing.T) {
 			s := newScene(t, c, m.id)
 			in := m.make(s, s.newProcess())
@@ -73,7 +73,7 @@ func makeMistakes(t *testing.T, c cluster, after func(s *scene, status string)) 
 func TestBadInput(t *testing.T) {
 	long(t)
 	c := harness.Start(t, harness.Options{})
-	makeMistakes(t, c, func(s *scene, want string) {
+	sendInvalidInput(t, c, func(s *scene, want string) {
 		var status string
 		s.await("the status names the problem", func() (err error) {
 			status, err = c.CLI("status")
@@ -88,5 +88,5 @@ func TestBadInput(t *testing.T) {
 
 func TestBadInputOnKafka(t *testing.T) {
 	long(t)
-	makeMistakes(t, apache.Start(t, apache.Options{Nodes: 1}), func(*scene, string) {})
+	sendInvalidInput(t, apache.Start(t, apache.Options{Nodes: 1}), func(*scene, string) {})
 }

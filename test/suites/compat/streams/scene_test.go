@@ -106,7 +106,7 @@ func (s *scene) fault() error {
 	defer s.mu.Unlock()
 	all := s.judge.faults
 	for _, in := range s.instances {
-		if in.failure != "" && in.name != mistaken {
+		if in.failure != "" && in.name != invalidInstance {
 			all = errors.Join(all, fmt.Errorf("%s has failed: %s", in.name, in.failure))
 		}
 	}

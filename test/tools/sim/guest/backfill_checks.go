@@ -168,7 +168,7 @@ func (w *world) leaderLacks(p int32, offset int64) bool {
 
 // step checks all replicas of partitions.
 func (b *backfills) step() {
-	if b.w.overload != nil || b.w.layout != nil || b.w.sick != nil {
+	if b.w.overload != nil || b.w.layout != nil || b.w.degraded != nil {
 		return // no replica with records is lost
 	}
 	for _, n := range b.w.nodes {

@@ -32,7 +32,7 @@ type checker struct {
 	copies *copyCount
 
 	mu     sync.Mutex
-	seen   map[place]string // records that consumers have read
+	seen   map[recordPosition]string // records that consumers have read
 	leads  map[string]uint64
 	images map[uint64]string
 	homes  map[uint64]string
@@ -62,7 +62,7 @@ func newChecker(w *world) *checker {
 	c := &checker{
 		w:      w,
 		copies: newCopyCount(w),
-		seen:   map[place]string{},
+		seen:   map[recordPosition]string{},
 		leads:  map[string]uint64{},
 		images: map[uint64]string{},
 		homes:  map[uint64]string{},
@@ -79,24 +79,24 @@ func newChecker(w *world) *checker {
 const every = 50
 
 // ack checks that the nth acknowledged record would be on a majority's disks after a power loss now.
-func (c *checker) ack(n int, at place, v string) {
+func (c *checker) ack(n int, at recordPosition, v string) {
 	if n%every != 0 || c.w.failed() {
 		return
 	}
 	c.w.count("acks looked for on disks", 1)
-	held, damaged := 0, 0
+	held, corrupt := 0, 0
 	var lost []error
 	for i, h := range c.copies.count() {
 		switch {
-		case h.Records[offline.Place{Partition: at.partition, Offset: at.offset}] == v:
+		case h.Records[offline.Position{Partition: at.partition, Offset: at.offset}] == v:
 			held++
 		case c.w.nodes[i].disk.isFlipped() &&
 			slices.ContainsFunc(h.Lost, func(err error) bool { return concerns(err, at.partition) }):
-			damaged++ // the record may be behind a flipped bit that no read has found yet
+			corrupt++ // the record may be behind a flipped bit that no read has found yet
 		}
 		lost = append(lost, h.Lost...)
 	}
-	if held+damaged < int(c.quorum.Load()) && at.offset >= c.w.load.deletedTo(at.partition) {
+	if held+corrupt < int(c.quorum.Load()) && at.offset >= c.w.load.deletedTo(at.partition) {
 		c.w.fail("acknowledged is durable on a majority", "%v %.40s is on %d disks (%v)", at, v, held, lost)
 	}
 }
@@ -108,7 +108,7 @@ func concerns(lost error, partition int32) bool {
 }
 
 // read checks one record that a consumer has read: the record at an offset never changes.
-func (c *checker) read(at place, v string) {
+func (c *checker) read(at recordPosition, v string) {
 	c.w.count("read", 1)
 	if strings.HasPrefix(v, strayName) {
 		c.w.fail("a wrong sequence is refused", "%v is %.40s", at, v)
@@ -125,7 +125,7 @@ func (c *checker) read(at place, v string) {
 }
 
 // valueAt returns the value that consumers have read at a place.
-func (c *checker) valueAt(at place) (v string, known bool) {
+func (c *checker) valueAt(at recordPosition) (v string, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v, known = c.seen[at]
@@ -185,10 +185,10 @@ func (c *checker) replica(n *node, r *run, row api.Replica) {
 		}
 	}
 	if strings.Contains(row.Reason, segment.ErrCorrupt.Error()) {
-		w.count("replicas seen damaged", 1)
+		w.count("replicas seen corrupt", 1)
 		isCause := func(f *fault) bool { return f.kind == "flip" || f.kind == "bad-disk" }
 		if w.corruption == nil && !slices.ContainsFunc(w.plan, isCause) {
-			w.fail("no damage without a cause", "node %d: %+v", n.id, row)
+			w.fail("no corruption without a cause", "node %d: %+v", n.id, row)
 		}
 	}
 	if row.State == "quarantined" && row.Role == "leader" {
@@ -289,7 +289,7 @@ func (c *checker) image(n *node, cl api.Cluster) {
 	cl.Node, cl.ObjectStore = 0, nil
 	cl.Starting = ""
 	for i := range cl.Nodes {
-		cl.Nodes[i].Alive, cl.Nodes[i].Sickness = false, nil
+		cl.Nodes[i].Alive, cl.Nodes[i].Degradation = false, nil
 		if m := cl.Nodes[i].Maintenance; m != nil {
 			m.Seconds = 0
 		}
@@ -464,7 +464,7 @@ func (c *checker) states() {
 	}
 }
 
-// endsOf asks until it gets an answer or ctx ends. Connections that a fault has damaged end
+// endsOf asks until it gets an answer or ctx ends. Connections that a fault has broken end
 // up to three seconds after the fault, and a leader may step down because of that.
 func endsOf(ctx context.Context, adm *kadm.Client, topic string) (ends kadm.ListedOffsets, err error) {
 	for {
@@ -483,10 +483,10 @@ func endsOf(ctx context.Context, adm *kadm.Client, topic string) (ends kadm.List
 }
 
 // readAll reads both partitions of the load to their ends.
-func (c *checker) readAll() map[place]string {
-	final := map[place]string{}
+func (c *checker) readAll() map[recordPosition]string {
+	final := map[recordPosition]string{}
 	for _, r := range c.readTopic(topic) {
-		at := place{r.Partition, r.Offset}
+		at := recordPosition{r.Partition, r.Offset}
 		final[at] = string(r.Value)
 		c.read(at, string(r.Value))
 	}
@@ -520,7 +520,7 @@ func (c *checker) readTopic(topic string) (all []*kgo.Record) {
 }
 
 // order checks that the records of an idempotent producer appear once, in order.
-func (c *checker) order(final map[place]string, producer string) {
+func (c *checker) order(final map[recordPosition]string, producer string) {
 	for p := range int32(partitions) {
 		next := map[string]int{}
 		seen := map[string]int64{}
@@ -531,7 +531,7 @@ func (c *checker) order(final map[place]string, producer string) {
 			}
 		}
 		for off := c.w.load.deleted[p]; off < end; off++ {
-			v, ok := final[place{p, off}]
+			v, ok := final[recordPosition{p, off}]
 			if !ok {
 				continue // deleted, or in the same batch as the last deleted record
 			}
@@ -554,7 +554,7 @@ func (c *checker) order(final map[place]string, producer string) {
 	}
 }
 
-// digests compares the contents of the replicas. It also finds damage that no read has found until now;
+// digests compares the contents of the replicas. It also finds corruption that no read has found until now;
 // then the replica is replaced, and there are three to compare again.
 func (c *checker) digests() {
 	for p := range int32(partitions) {

@@ -31,7 +31,7 @@ type clone struct {
 	// least has the ends of the source before the first request, and begins its highest possible starts after the last.
 	least, begins [partitions]int64
 	// acked are the records that were written to the clone.
-	acked map[place]string
+	acked map[recordPosition]string
 }
 
 func (c *clone) run(ctx context.Context) {
@@ -57,7 +57,7 @@ func (c *clone) run(ctx context.Context) {
 			c.w.fail("a clone takes records", "%s: %v", r.Value, err)
 			return
 		}
-		c.acked[place{r.Partition, r.Offset}] = string(r.Value)
+		c.acked[recordPosition{r.Partition, r.Offset}] = string(r.Value)
 		time.Sleep(4 * step)
 	}
 }
@@ -82,18 +82,18 @@ func (c *clone) create(n *node) bool {
 
 // read reads the clone from its start until ctx ends, or up to the ends. Each record that it has of its source must be
 // the one at the same offset there.
-func (c *clone) read(ctx context.Context, ends map[int32]int64) map[place]string {
+func (c *clone) read(ctx context.Context, ends map[int32]int64) map[recordPosition]string {
 	cl := c.w.client(kgo.ConsumeTopics(cloned), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchMaxWait(time.Second))
 	defer cl.Close()
-	got, next := map[place]string{}, map[int32]int64{}
+	got, next := map[recordPosition]string{}, map[int32]int64{}
 	for ctx.Err() == nil && (ends == nil || !reached(next, ends)) {
 		fetches := cl.PollFetches(ctx)
 		if errors.Is(fetches.Err(), kerr.OffsetOutOfRange) {
 			c.w.fail("an old offset is never out of range", "%s: the reader is at %v", cloned, next)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			at, v := place{r.Partition, r.Offset}, string(r.Value)
+			at, v := recordPosition{r.Partition, r.Offset}, string(r.Value)
 			if r.Offset > max(next[r.Partition], c.begins[r.Partition]) {
 				c.w.fail("consumers see no gap", "%s: %v follows %d", cloned, at, next[r.Partition]-1)
 			}

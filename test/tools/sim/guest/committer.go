@@ -56,7 +56,7 @@ func (c *committer) consume(ctx context.Context, cl *kgo.Client) {
 		at := map[int32]int64{}
 		fs.EachRecord(func(r *kgo.Record) {
 			at[r.Partition] = r.Offset + 1
-			c.w.check.read(place{r.Partition, r.Offset}, string(r.Value))
+			c.w.check.read(recordPosition{r.Partition, r.Offset}, string(r.Value))
 		})
 		if len(at) == 0 {
 			continue

@@ -47,7 +47,7 @@ func (c *compaction) hold(n *node, src *broker.Source) {
 	d, err := src.Digest(keys, 0, -1, -1)
 	after, ok := replicaOf(src)
 	if err != nil || !ok {
-		return // the replica is damaged
+		return // the replica is corrupt
 	}
 	same := before.ReplicaID == after.ReplicaID && before.AppliedIndex == after.AppliedIndex
 	if !same || d.To != after.HighWatermark {

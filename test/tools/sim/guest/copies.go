@@ -36,15 +36,16 @@ type copyCount struct {
 
 	mu sync.Mutex
 	// holders, by topic, and serials are those of the last count.
-	holders map[string]map[place]nodeSet
+	holders map[string]map[recordPosition]nodeSet
 	serials []int
 	// lasting has the acknowledged records that never go, for other topics than the load's.
-	lasting map[string]map[place]string
+	lasting map[string]map[recordPosition]string
 }
 
 func newCopyCount(w *world) *copyCount {
 	return &copyCount{
-		w: w, holders: map[string]map[place]nodeSet{}, lasting: map[string]map[place]string{copies: {}, keys: {}},
+		w: w, holders: map[string]map[recordPosition]nodeSet{},
+		lasting: map[string]map[recordPosition]string{copies: {}, keys: {}},
 	}
 }
 
@@ -56,7 +57,7 @@ func (c *copyCount) follow(r *kgo.Record) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lasting[r.Topic][place{r.Partition, r.Offset}] = string(r.Value)
+	c.lasting[r.Topic][recordPosition{r.Partition, r.Offset}] = string(r.Value)
 	c.w.count("records of "+r.Topic+" whose copies are counted", 1)
 }
 
@@ -114,7 +115,7 @@ func (c *copyCount) read(name string, disks []*vfs.MemFS) (all []offline.Holding
 }
 
 // compare judges the copies of a topic's records that have gone since the last count. Those of destroyed disks may.
-func (c *copyCount) compare(name string, now map[place]nodeSet, all []offline.Holding, destroyed nodeSet) {
+func (c *copyCount) compare(name string, now map[recordPosition]nodeSet, all []offline.Holding, destroyed nodeSet) {
 	before := c.holders[name]
 
 	// ends has the offset after the last acknowledged record of each disk.
@@ -160,21 +161,21 @@ func hasPartition(h offline.Holding, partition int32) bool {
 }
 
 // holdersIn returns the disks that have each acknowledged record that was not deleted.
-func (l *load) holdersIn(all []offline.Holding) map[place]nodeSet {
+func (l *load) holdersIn(all []offline.Holding) map[recordPosition]nodeSet {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	holders := holdersOf(l.acked, all)
-	maps.DeleteFunc(holders, func(at place, _ nodeSet) bool { return at.offset < l.deleted[at.partition] })
+	maps.DeleteFunc(holders, func(at recordPosition, _ nodeSet) bool { return at.offset < l.deleted[at.partition] })
 	return holders
 }
 
 // holdersOf returns the disks that have each record.
-func holdersOf(records map[place]string, all []offline.Holding) map[place]nodeSet {
-	holders := map[place]nodeSet{}
+func holdersOf(records map[recordPosition]string, all []offline.Holding) map[recordPosition]nodeSet {
+	holders := map[recordPosition]nodeSet{}
 	for at, v := range records {
 		holders[at] = 0
 		for i, h := range all {
-			if h.Records[offline.Place{Partition: at.partition, Offset: at.offset}] == v {
+			if h.Records[offline.Position{Partition: at.partition, Offset: at.offset}] == v {
 				holders[at] |= 1 << i
 			}
 		}

@@ -33,7 +33,7 @@ const (
 // moments are those at which the power fails.
 var moments = []string{"load", "rejoin", "rejoin", "backfill", "backfill", "stale-leader", "stale-leader", "no-copy"}
 
-// hasCorruption reports whether a run has the part corruption. The parts overload, layout and sick go first.
+// hasCorruption reports whether a run has the part corruption. The parts overload, layout and degraded go first.
 func (o *options) hasCorruption() bool {
 	if o.always[0] == "" && o.plan == nil {
 		return o.seed%corruptionEvery == 2
@@ -381,7 +381,7 @@ func (c *corruption) checkOnlyOneWaits() {
 		}
 		h, _ := w.nodes[0].verdict()
 		for _, p := range h.Problems {
-			if p.Kind == health.DamagedMajority && slices.Equal(p.RaftGroups, []string{c.disks[0][c.group].spec.Name}) {
+			if p.Kind == health.CorruptMajority && slices.Equal(p.RaftGroups, []string{c.disks[0][c.group].spec.Name}) {
 				return nil
 			}
 		}

@@ -57,7 +57,7 @@ func takeInventory(mem, clean *vfs.MemFS) inventory {
 
 	for _, c := range log.Creations() {
 		r := &storedReplica{payloads: map[entryID][]byte{}, batches: map[extent]bool{}}
-		isOwn := func(d raftlog.Damage) bool { return d.Replica == c.Replica }
+		isOwn := func(d raftlog.Corruption) bool { return d.Replica == c.Replica }
 		if slices.ContainsFunc(log.Recovery().Quarantined, isOwn) || json.Unmarshal(c.Info, &r.spec) != nil {
 			continue
 		}

@@ -58,16 +58,16 @@ func (w *world) healthy() error {
 			return fmt.Errorf("node %d: %+v", n.id, h.Problems)
 		}
 		for _, p := range h.Problems {
-			if p.Kind == health.DiskDamage && w.corruption == nil && !slices.ContainsFunc(w.plan, (*fault).damages) {
-				w.fail("no sound disk is blamed", "node %d: %s", n.id, p.Text)
+			if p.Kind == health.DiskCorruption && w.corruption == nil && !slices.ContainsFunc(w.plan, (*fault).corrupts) {
+				w.fail("no intact disk is blamed", "node %d: %s", n.id, p.Text)
 			}
 		}
 	}
 	return nil
 }
 
-// damages reports whether the fault may leave damaged data on a disk.
-func (f *fault) damages() bool {
+// corrupts reports whether the fault may leave corrupt data on a disk.
+func (f *fault) corrupts() bool {
 	return slices.Contains([]string{"flip", "lost-write", "sectors", "bad-disk", "restore"}, f.kind)
 }
 

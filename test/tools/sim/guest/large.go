@@ -25,8 +25,8 @@ type large struct {
 	switches bool
 	// deletes: records of the first partition are deleted all the time.
 	deletes bool
-	// letters are random, so that blocks at a wrong place never equal the right ones.
-	letters string
+	// deadLetters are random, so that blocks at a wrong place never equal the right ones.
+	deadLetters string
 }
 
 // A large batch has at least one whole block behind its header, wherever it begins.
@@ -37,9 +37,9 @@ func newLarge(w *world) *large {
 	if rng.IntN(3) == 0 {
 		return nil
 	}
-	letters := make([]byte, 2*maxLarge)
-	for i := range letters {
-		letters[i] = 'a' + byte(rng.IntN(26))
+	deadLetters := make([]byte, 2*maxLarge)
+	for i := range deadLetters {
+		deadLetters[i] = 'a' + byte(rng.IntN(26))
 	}
 	return &large{
 		w:            w,
@@ -47,14 +47,14 @@ func newLarge(w *world) *large {
 		from:         []config.Size{4 << 10, 8 << 10, 24 << 10}[rng.IntN(3)],
 		switches:     rng.IntN(3) == 0 && w.corruption == nil, // that part needs the parity
 		deletes:      rng.IntN(2) == 0,
-		letters:      string(letters),
+		deadLetters:  string(deadLetters),
 	}
 }
 
 // filler returns the bytes that make a record large. Small sizes are more frequent, because bytes cost time.
 func (l *large) filler(rng *rand.Rand) string {
 	at := rng.IntN(maxLarge)
-	return l.letters[at : at+minLarge+rng.IntN(1+rng.IntN(maxLarge-minLarge))]
+	return l.deadLetters[at : at+minLarge+rng.IntN(1+rng.IntN(maxLarge-minLarge))]
 }
 
 // sometimes returns a filler in one of n calls, and otherwise nothing.

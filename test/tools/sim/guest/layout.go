@@ -33,7 +33,7 @@ const (
 	stopsHalted  = "refused stops that halted writes"
 )
 
-// hasLayout reports whether a run has the part layout. Like sick, it yields to the parts that are asked for.
+// hasLayout reports whether a run has the part layout. Like degraded, it yields to the parts that are asked for.
 func (o *options) hasLayout() bool {
 	if o.always[0] == "" && o.plan == nil {
 		return o.seed%layoutEvery == 0
@@ -248,7 +248,7 @@ func (l *layoutRun) checkVerdict(n *node, h api.Health, halted map[string]error)
 	// A node on the minority's side cannot know more. Small entries may pass a stalled network.
 	uninformed := func(n api.NodeHealth) bool {
 		return (n.State != api.NodeUp && l.w.nodes[n.Node-1].current() != nil) ||
-			(n.Sickness.Stalled() && n.Sickness.Cause == api.NetworkStalled)
+			(n.Degradation.Stalled() && n.Degradation.Cause == api.NetworkStalled)
 	}
 	for _, p := range h.Problems {
 		if p.Kind != health.NoMajority || slices.ContainsFunc(h.Nodes, uninformed) {

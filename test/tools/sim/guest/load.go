@@ -22,8 +22,8 @@ const (
 	groupName  = "readers"
 )
 
-// place is the place of a record.
-type place struct {
+// recordPosition is the partition and offset of a record.
+type recordPosition struct {
 	partition int32
 	offset    int64
 }
@@ -47,7 +47,7 @@ type load struct {
 	wg     sync.WaitGroup
 
 	mu    sync.Mutex
-	acked map[place]string
+	acked map[recordPosition]string
 	// deleted is the offset up to which each partition's records were deleted.
 	deleted [partitions]int64
 	// ends are the offsets after the last acknowledged records.
@@ -73,7 +73,7 @@ func newLoad(w *world) *load {
 
 // newPlainLoad returns a load without the optional clients.
 func newPlainLoad(w *world) *load {
-	l := &load{w: w, acked: map[place]string{}, since: map[string]int{}}
+	l := &load{w: w, acked: map[recordPosition]string{}, since: map[string]int{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -93,7 +93,7 @@ func (w *world) options() []kgo.Opt {
 		seeds = append(seeds, kafkaAddr(n.id))
 	}
 	timeout := time.Second
-	if w.sick != nil && w.sick.kind == "all-slow" {
+	if w.degraded != nil && w.degraded.kind == "all-slow" {
 		timeout = 10 * time.Second // otherwise no request with several syncs would ever be answered in time
 	}
 	return []kgo.Opt{
@@ -238,7 +238,7 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 		cl.Produce(context.Background(), &kgo.Record{Partition: p, Value: []byte(v)}, func(r *kgo.Record, err error) {
 			defer func() { <-free }()
 			if err == nil {
-				l.ack(producers[i].name, place{r.Partition, r.Offset}, v)
+				l.ack(producers[i].name, recordPosition{r.Partition, r.Offset}, v)
 				return
 			}
 			l.w.count("not acknowledged", 1)
@@ -252,7 +252,7 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 	}
 }
 
-func (l *load) ack(producer string, at place, v string) {
+func (l *load) ack(producer string, at recordPosition, v string) {
 	w := l.w
 	w.trace.acked(int(at.partition), at.offset)
 	w.count("acked", 1)
@@ -387,7 +387,7 @@ func (l *load) poll(ctx context.Context, cl *kgo.Client) {
 			}
 			marks[tp.Partition] = max(marks[tp.Partition], tp.HighWatermark)
 			for _, r := range tp.Records {
-				l.w.check.read(place{r.Partition, r.Offset}, string(r.Value))
+				l.w.check.read(recordPosition{r.Partition, r.Offset}, string(r.Value))
 				if n, ok := next[r.Partition]; ok && r.Offset != n && n >= l.deletedTo(r.Partition) {
 					l.w.fail("consumers see no gap", "partition %d: offset %d after %d", r.Partition, r.Offset, n-1)
 				}
@@ -410,7 +410,7 @@ func (l *load) readOld(ctx context.Context) {
 		for life.Err() == nil {
 			fetches := cl.PollFetches(life)
 			fetches.EachRecord(func(r *kgo.Record) {
-				l.w.check.read(place{p, r.Offset}, string(r.Value))
+				l.w.check.read(recordPosition{p, r.Offset}, string(r.Value))
 				if r.Offset != next {
 					l.w.fail("consumers see no gap", "partition %d: offset %d in the place of %d", p, r.Offset, next)
 				}

@@ -27,14 +27,14 @@ func main() {
 	always := flag.String("always", "",
 		"optional parts that every seed has, with commas between: racks, outage, consumers, classic, shares, tiers, "+
 			"no-letters, streams, clone, cleaning, growth, risk, store-risk, drill, old-peers, "+
-			"budgets, crowded, memory, operator, overload, sick, full-load, layout, backfill, compaction, transactions, "+
+			"budgets, crowded, memory, operator, overload, degraded, full-load, layout, backfill, compaction, transactions, "+
 			"signals, corruption")
 	flag.Func("plan", "rounds of the operator, such as retry+kill,restore+flip", func(text string) (err error) {
 		opt.plan, err = operator.ParsePlan(text)
 		return err
 	})
 	opt.overload.addFlags()
-	opt.sick.addFlags()
+	opt.degraded.addFlags()
 	opt.signals.addFlags()
 	flag.Func("during", "faults during the backfill, such as lag-follower,wipe-leader; none: no fault", opt.setDuring)
 	flag.Parse()

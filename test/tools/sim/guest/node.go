@@ -28,7 +28,7 @@ type node struct {
 	id   int
 	cfg  *config.Config
 	disk *disk
-	cpu  *processor
+	cpu  *cpu
 
 	mu   sync.Mutex
 	run  *run // nil: it does not run
@@ -47,7 +47,7 @@ type run struct {
 	b      *broker.Broker // set under mu; readers that got the run from its node need no lock
 	frames *frames
 	disk   *mount
-	cpu    *processor
+	cpu    *cpu
 	// counted is the raftlog whose stats the world has counted. Only the checks after a step use them.
 	counted *raftlog.Log
 	stats   raftlog.Stats
@@ -119,13 +119,13 @@ func newNode(w *world, id, of int) *node {
 	cfg.Raftlog.FileBytes, cfg.Raftlog.MaxBytes = logFileBytes, 1<<20
 	cfg.Group.Partitions, cfg.Txn.Partitions = 1, 1
 	cfg.Topic.AutoCreate = false
-	cfg.Cluster.DemoteSickNodes = w.opt.sick.demote
+	cfg.Cluster.DemoteDegradedNodes = w.opt.degraded.demote
 	if w.access != nil {
 		cfg.Kafka.Listeners = append(cfg.Kafka.Listeners, userListener(id))
 	}
 	w.tiers.configure(cfg)
 	w.backfills.configure(cfg)
-	n := &node{w: w, id: id, cfg: cfg, cpu: &processor{w: w}}
+	n := &node{w: w, id: id, cfg: cfg, cpu: &cpu{w: w}}
 	n.disk = &disk{w: w, node: id}
 	n.disk.wipe()
 	return n
@@ -336,7 +336,7 @@ func (n *node) replicas() []*raftgroup.Replica {
 	return nil
 }
 
-// readBack reads everything that the node has of the topic. Damage that no read finds is never repaired,
+// readBack reads everything that the node has of the topic. Corruption that no read finds is never repaired,
 // so the next fault may come only after this one is found and repaired.
 func (n *node) readBack() {
 	src := n.source()
@@ -345,7 +345,7 @@ func (n *node) readBack() {
 	}
 	for _, row := range src.Replicas().Replicas {
 		if row.Topic == topic || row.Topic == keys {
-			// the replica remembers the damage
+			// the replica remembers the corruption
 			_, _ = src.Digest(row.Topic, row.Partition, row.LogStartOffset, row.HighWatermark)
 		}
 	}

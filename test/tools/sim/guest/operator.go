@@ -40,7 +40,7 @@ func newSite(w *world) *site {
 	w.tiers = &tiers{w: w, store: newStore(w)}
 	for id := 1; id <= operator.Spare; id++ {
 		n := newNode(w, id, operator.Nodes)
-		n.cfg.Node.ScrubInterval = 0 // damage stays until a procedure meets it
+		n.cfg.Node.ScrubInterval = 0 // corruption stays until a procedure meets it
 		n.cfg.Group.Partitions = 2
 		n.cfg.Group.Numbers["group.share.min.record.lock.duration.ms"] = 1000
 		n.cfg.Snapshot.ThresholdEntries = 200

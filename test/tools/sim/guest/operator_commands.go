@@ -100,7 +100,7 @@ func (s *site) BackupNow(ctx context.Context, topic string) error {
 
 func (s *site) VerifyBackup(ctx context.Context) error { return s.Drill(ctx) }
 
-// Drill restores the cluster on a disk that no node uses, and reports damage to a node.
+// Drill restores the cluster on a disk that no node uses, and reports corruption to a node.
 func (s *site) Drill(ctx context.Context) error {
 	return s.tell(func(src *broker.Source) error {
 		rep, err := restore.Restore(ctx, restore.Options{
@@ -110,10 +110,10 @@ func (s *site) Drill(ctx context.Context) error {
 			return err
 		}
 		for i := range rep.RaftGroups {
-			if g := &rep.RaftGroups[i]; len(g.Damage()) > 0 {
-				damage := fmt.Errorf("%s: %q", g.RaftGroup, g.Damage())
-				_, unreported := src.Backups.NoteDamage([]ident.RaftGroupID{g.ID()}, damage.Error())
-				err = errors.Join(err, damage, unreported)
+			if g := &rep.RaftGroups[i]; len(g.Corruption()) > 0 {
+				corruption := fmt.Errorf("%s: %q", g.RaftGroup, g.Corruption())
+				_, unreported := src.Backups.NoteCorruption([]ident.RaftGroupID{g.ID()}, corruption.Error())
+				err = errors.Join(err, corruption, unreported)
 			}
 		}
 		return err
@@ -156,16 +156,16 @@ func (s *site) Clone(ctx context.Context, topic, as string) error {
 	return err
 }
 
-func (s *site) Retry(ctx context.Context, group string) ([]adminapi.RetriedLetter, error) {
-	return s.handleLetters(ctx, group, &operate.Retry{})
+func (s *site) Retry(ctx context.Context, group string) ([]adminapi.RetriedDeadLetter, error) {
+	return s.handleDeadLetters(ctx, group, &operate.Retry{})
 }
 
-func (s *site) Dismiss(ctx context.Context, group, letter string) error {
-	_, err := s.handleLetters(ctx, group, &operate.Retry{IDs: []string{letter}, Dismiss: true})
+func (s *site) Dismiss(ctx context.Context, group, deadLetter string) error {
+	_, err := s.handleDeadLetters(ctx, group, &operate.Retry{IDs: []string{deadLetter}, Dismiss: true})
 	return err
 }
 
-func (s *site) handleLetters(ctx context.Context, group string, r *operate.Retry) ([]adminapi.RetriedLetter, error) {
+func (s *site) handleDeadLetters(ctx context.Context, group string, r *operate.Retry) ([]adminapi.RetriedDeadLetter, error) {
 	cl := s.client()
 	defer cl.Close()
 	r.Group = group
@@ -173,12 +173,12 @@ func (s *site) handleLetters(ctx context.Context, group string, r *operate.Retry
 	if done == nil {
 		return nil, err
 	}
-	for i := range done.Letters {
-		if one := &done.Letters[i]; one.Error != "" {
+	for i := range done.Records {
+		if one := &done.Records[i]; one.Error != "" {
 			err = errors.Join(err, fmt.Errorf("letter %s: %s", one.ID, one.Error))
 		}
 	}
-	return done.Letters, err
+	return done.Records, err
 }
 
 // Drain fails until the node has no replica of a topic.

@@ -94,7 +94,7 @@ type overload struct {
 	used       time.Duration
 
 	mu    sync.Mutex
-	acked map[place]string
+	acked map[recordPosition]string
 	// longestWait is the longest time that a record of the probe took since the last line with counts.
 	longestWait time.Duration
 }
@@ -102,7 +102,7 @@ type overload struct {
 // newOverload gives the world three nodes with the default timeouts and sizes.
 func newOverload(w *world) *overload {
 	o := &overload{
-		overloadOptions: w.opt.overload, w: w, terms: map[ident.RaftGroupID]ident.Term{}, acked: map[place]string{},
+		overloadOptions: w.opt.overload, w: w, terms: map[ident.RaftGroupID]ident.Term{}, acked: map[recordPosition]string{},
 	}
 	if o.trigger == "" {
 		o.trigger = triggers[(w.opt.seed-1)%uint64(len(triggers))]
@@ -243,7 +243,7 @@ func (o *overload) produce(ctx context.Context, cl *kgo.Client, partition int32,
 	o.w.count("acked", 1)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	at := place{partition, r.Offset}
+	at := recordPosition{partition, r.Offset}
 	if was, twice := o.acked[at]; twice {
 		o.w.fail("an offset is one record's", "%v was given to %s and to %s", at, was, v)
 	}

@@ -234,7 +234,7 @@ func (f *fault) injectMore(n *node) {
 	case "lost-write":
 		f.lose(n, func() { n.disk.loseWrite(w.rand("sectors")) })
 	default:
-		f.injectSickness(n)
+		f.injectDegradation(n)
 	}
 }
 
@@ -327,7 +327,7 @@ func (w *world) others(id int) []int {
 var losing sync.Mutex
 
 // lose removes bytes from a node's disk once the cluster has recovered, and waits until it has recovered again.
-func (f *fault) lose(n *node, damage func()) {
+func (f *fault) lose(n *node, corruption func()) {
 	for !losing.TryLock() {
 		if !f.rest() {
 			return
@@ -340,8 +340,8 @@ func (f *fault) lose(n *node, damage func()) {
 	}
 	n.hold()
 	n.kill(f.percent)
-	damage()
-	f.w.say("disk damaged")
+	corruption()
+	f.w.say("disk corrupt")
 	if f.n%3 > 0 {
 		f.last()
 	}

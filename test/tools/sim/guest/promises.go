@@ -87,7 +87,7 @@ func (p *promises) see(r *raftgroup.Replica) time.Duration {
 }
 
 // sameMoment is more virtual time than one pass of a raft worker takes, unless its node is starved. Messages that
-// a replica created before the pass found the damage leave at the end of the pass.
+// a replica created before the pass found the corruption leave at the end of the pass.
 const sameMoment = time.Millisecond
 
 // given checks an outgoing vote or acknowledgement. A halted replica may send both (docs/internals/decisions/0028).
@@ -136,7 +136,7 @@ func (p *promises) acked(log *raftlog.Log, frame []byte, m raftmsg.Message) {
 	}
 	left, err := raftlog.Open(opt)
 	if err != nil {
-		p.w.count("acks not looked for: damaged raftlog", 1) // a fault caused it, and it is detected later
+		p.w.count("acks not looked for: corrupt raftlog", 1) // a fault caused it, and it is detected later
 		return
 	}
 	p.w.count("acked indexes looked for on disks", 1)

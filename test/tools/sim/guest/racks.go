@@ -96,7 +96,7 @@ func (r *racks) got(tp kgo.FetchTopicPartition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, rec := range tp.Records {
-		r.w.check.read(place{p, rec.Offset}, string(rec.Value))
+		r.w.check.read(recordPosition{p, rec.Offset}, string(rec.Value))
 		if rec.Offset < r.next[p] || rec.Offset > max(r.next[p], r.w.load.deletedTo(p)) {
 			r.w.fail("a consumer with a rack gets each record once", "partition %d: offset %d after %d, from node %d",
 				p, rec.Offset, r.next[p]-1, r.from[p])

@@ -171,7 +171,7 @@ func (p *rawProducer) answered(b *rawBatch, a kmsg.ProduceResponseTopicPartition
 	case b.offset < 0:
 		b.offset, p.known = a.BaseOffset, true
 		p.w.count("large batches acked", 1)
-		p.w.load.ack(rawName, place{p.partition, b.offset}, b.value)
+		p.w.load.ack(rawName, recordPosition{p.partition, b.offset}, b.value)
 	case b.offset == a.BaseOffset:
 		p.w.count("large batches acked again", 1)
 	default:

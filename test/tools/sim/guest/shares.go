@@ -27,30 +27,31 @@ const (
 	unseenTries   = 3
 	// poisonEvery: members always release one of so many records.
 	poisonEvery = 50
-	// badInARow: they always reject so many records before it, so that neighbours await their letters together.
-	badInARow = 4
+	// consecutiveBad: they always reject so many records before it, so that neighbours await their dead-letter records
+	// together.
+	consecutiveBad = 4
 	// catchUp is the time for the records that are left at the end. Members are slow, and a long fault leaves many.
 	catchUp = 3 * convergence
 )
 
 // delivery is one try of a record.
 type delivery struct {
-	place
+	recordPosition
 	try int
 }
 
 // shares is a share group whose members come and go. They accept most records, and release or reject some.
 type shares struct {
 	*crew
-	letters *letters // nil: the group has no dead-letter topic
+	deadLetters *deadLetters // nil: the group has no dead-letter topic
 
 	mu sync.Mutex
 	// decided are the records that a member has accepted or rejected. stored are those for which it got no error.
-	decided, stored map[place]bool
-	accepted        map[place]bool
+	decided, stored map[recordPosition]bool
+	accepted        map[recordPosition]bool
 	rejected        map[delivery]bool
 	// tries is the highest number of a try that was seen.
-	tries map[place]int
+	tries map[recordPosition]int
 	// checked is the offset below which the records are finished for a good reason.
 	checked [partitions]int64
 	// term is the newest one of the shard, and latest the progress that its leader had last.
@@ -64,8 +65,9 @@ func newShares(w *world) *shares {
 		return nil
 	}
 	return &shares{
-		crew: newCrew(w), letters: newLetters(w), decided: map[place]bool{}, stored: map[place]bool{},
-		accepted: map[place]bool{}, rejected: map[delivery]bool{}, tries: map[place]int{},
+		crew: newCrew(w), deadLetters: newDeadLetters(w),
+		decided: map[recordPosition]bool{}, stored: map[recordPosition]bool{},
+		accepted: map[recordPosition]bool{}, rejected: map[delivery]bool{}, tries: map[recordPosition]int{},
 	}
 }
 
@@ -75,7 +77,7 @@ func (s *shares) prepare() bool {
 		{Name: "share.auto.offset.reset", Value: new("earliest")},
 		{Name: "share.record.lock.duration.ms", Value: new("15000")},
 		{Name: "share.delivery.count.limit", Value: new(strconv.Itoa(deliveryLimit))},
-	}) && (s.letters == nil || s.letters.prepare())
+	}) && (s.deadLetters == nil || s.deadLetters.prepare())
 }
 
 func (s *shares) start() {
@@ -102,11 +104,11 @@ func (s *shares) work(ctx context.Context, p *program, rng *rand.Rand) {
 		}
 		time.Sleep(time.Duration(rng.IntN(150)) * time.Millisecond)
 		refused.Store(false)
-		var decided []place
+		var decided []recordPosition
 		for _, r := range records {
 			how := s.decide(r, rng)
 			if how != kgo.AckRelease {
-				decided = append(decided, place{r.Partition, r.Offset})
+				decided = append(decided, recordPosition{r.Partition, r.Offset})
 			}
 			r.Ack(how)
 		}
@@ -120,7 +122,7 @@ func (s *shares) work(ctx context.Context, p *program, rng *rand.Rand) {
 
 // decide checks a delivered record, and chooses its acknowledgement.
 func (s *shares) decide(r *kgo.Record, rng *rand.Rand) kgo.AckStatus {
-	at, try := place{r.Partition, r.Offset}, int(r.DeliveryCount())
+	at, try := recordPosition{r.Partition, r.Offset}, int(r.DeliveryCount())
 	s.w.check.read(at, string(r.Value))
 	if try < 1 || try > deliveryLimit {
 		s.w.fail("a record has a limited number of tries", "%v comes with number %d", at, try)
@@ -133,7 +135,7 @@ func (s *shares) decide(r *kgo.Record, rng *rand.Rand) kgo.AckStatus {
 		return kgo.AckRelease
 	}
 	s.decided[at] = true
-	if n == 2 || r.Offset%poisonEvery >= poisonEvery-1-badInARow {
+	if n == 2 || r.Offset%poisonEvery >= poisonEvery-1-consecutiveBad {
 		s.rejected[delivery{at, try}] = true
 		return kgo.AckReject
 	}
@@ -142,7 +144,7 @@ func (s *shares) decide(r *kgo.Record, rng *rand.Rand) kgo.AckStatus {
 }
 
 // confirm notes acknowledgements that were answered without an error. The shard must have them now (rule Q2).
-func (s *shares) confirm(all []place) {
+func (s *shares) confirm(all []recordPosition) {
 	s.w.count("share acknowledgements", int64(len(all)))
 	s.mu.Lock()
 	for _, at := range all {
@@ -193,23 +195,23 @@ func (w *world) partitionOf(g ident.RaftGroupID) (int32, bool) {
 }
 
 // checkFinished checks that each finished record was accepted, rejected, tried too often or deleted. It notes the
-// records that need a letter.
+// records that need a dead-letter record.
 func (s *shares) checkFinished(p int32, progress *sharestate.State) {
 	deleted := s.w.load.deletedTo(p)
 	runs := append([]sharestate.Run{{First: s.checked[p], End: progress.Start, FailedDeliveries: sharestate.Finished}},
 		slices.Collect(progress.Runs.From(0))...)
 	for _, run := range runs {
 		for offset := run.First; offset < run.End; offset++ {
-			switch at := (place{p, offset}); {
-			case run.AwaitsLetter():
-				s.letters.owe(at)
+			switch at := (recordPosition{p, offset}); {
+			case run.AwaitsDeadLetter():
+				s.deadLetters.owe(at)
 			case run.FailedDeliveries != sharestate.Finished:
 				s.tries[at] = max(s.tries[at], int(run.FailedDeliveries))
 			case offset < deleted:
 			case !s.decided[at] && s.tries[at] < deliveryLimit-unseenTries:
 				s.w.fail("no record is finished without a reason", "%v after %d tries: %+v", at, s.tries[at], progress)
 			default:
-				s.letters.owe(at)
+				s.deadLetters.owe(at)
 			}
 		}
 	}
@@ -227,17 +229,17 @@ func (s *shares) checkStored(sh shard, p int32, progress *sharestate.State) {
 		case at.partition != p:
 		case at.offset < progress.Start:
 			delete(s.stored, at)
-		case progress.Lag(at.offset, at.offset+1) > 0 && !awaitsLetter(progress, at.offset):
+		case progress.Lag(at.offset, at.offset+1) > 0 && !awaitsDeadLetter(progress, at.offset):
 			s.w.fail("an answered acknowledgement is stored", "node %d lacks %v: %+v", sh.node, at, progress)
 		}
 	}
 }
 
-func awaitsLetter(progress *sharestate.State, offset int64) bool {
-	return slices.ContainsFunc(progress.Runs.Between(offset, offset+1), sharestate.Run.AwaitsLetter)
+func awaitsDeadLetter(progress *sharestate.State, offset int64) bool {
+	return slices.ContainsFunc(progress.Runs.Between(offset, offset+1), sharestate.Run.AwaitsDeadLetter)
 }
 
-// end waits until the group has finished all acknowledged records, and checks their letters.
+// end waits until the group has finished all acknowledged records, and checks their dead-letter records.
 func (s *shares) end() {
 	s.w.await("the share group has finished all records", catchUp, func() error {
 		s.mu.Lock()
@@ -250,16 +252,16 @@ func (s *shares) end() {
 		return nil
 	})
 	s.finish()
-	if s.letters != nil && s.w.await("no dead letter waits", convergence, s.lettersWritten) {
-		s.checkLetters()
+	if s.deadLetters != nil && s.w.await("no dead-letter record waits", convergence, s.deadLettersWritten) {
+		s.checkDeadLetters()
 	}
 }
 
-func (s *shares) lettersWritten() error {
+func (s *shares) deadLettersWritten() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for p, progress := range s.latest {
-		if progress.WaitingLetters() > 0 {
+		if progress.WaitingDeadLetters() > 0 {
 			return fmt.Errorf("partition %d: %+v", p, progress)
 		}
 	}

@@ -29,7 +29,7 @@ const (
 // recordID is the place of a record in any topic.
 type recordID struct {
 	topic string
-	place
+	recordPosition
 }
 
 func (r recordID) String() string {
@@ -242,7 +242,7 @@ func (s *signalsRun) read(wanted holdings, limit time.Duration) {
 
 	for len(wanted) > 0 && ctx.Err() == nil {
 		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-			if id := (recordID{r.Topic, place{r.Partition, r.Offset}}); s.w.acknowledged(id) == string(r.Value) {
+			if id := (recordID{r.Topic, recordPosition{r.Partition, r.Offset}}); s.w.acknowledged(id) == string(r.Value) {
 				delete(wanted, id)
 				s.w.count("read", 1)
 			}
@@ -312,7 +312,7 @@ func (w *world) acknowledged(id recordID) string {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	return values[id.place]
+	return values[id.recordPosition]
 }
 
 // movesEnded returns nil if no group moves or changes its voters, and a drained node has no partition left.

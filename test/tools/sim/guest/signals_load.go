@@ -79,7 +79,7 @@ func (l *lightLoad) write(limit time.Duration, records ...*kgo.Record) error {
 		switch r := res.Record; {
 		case res.Err != nil:
 		case r.Topic == topic:
-			l.w.load.ack("light", place{r.Partition, r.Offset}, string(r.Value))
+			l.w.load.ack("light", recordPosition{r.Partition, r.Offset}, string(r.Value))
 		case strings.HasPrefix(string(r.Key), onceKey):
 			l.w.check.copies.follow(r)
 		}

@@ -48,7 +48,7 @@ func newTiers(w *world) *tiers {
 	}
 	t := &tiers{w: w, store: newStore(w), found: map[remoteSegment]int{}}
 	if w.has("clone", 2) || w.opt.seed%8 == 0 { // so one of the fixed seeds has a clone
-		t.clone = &clone{w: w, acked: map[place]string{}}
+		t.clone = &clone{w: w, acked: map[recordPosition]string{}}
 	}
 	return t
 }
@@ -168,7 +168,7 @@ func (t *tiers) look(n *node, g ident.RaftGroupID, name string, partition int32,
 	next := i.BaseOffset
 	err = record.ForEach(b, func(r record.Record) error {
 		if name == topic {
-			t.w.check.read(place{partition, r.Offset}, string(r.Value))
+			t.w.check.read(recordPosition{partition, r.Offset}, string(r.Value))
 		}
 		next = r.Offset + 1
 		return nil

@@ -33,7 +33,7 @@ type transactions struct {
 
 	mu        sync.Mutex
 	committed map[string]bool // the transactions whose end was answered
-	seen      map[place]string
+	seen      map[recordPosition]string
 	instances int
 }
 
@@ -44,7 +44,7 @@ func newTransactions(w *world) *transactions {
 	if !w.has("transactions", transactionsEvery) {
 		return nil
 	}
-	return &transactions{w: w, committed: map[string]bool{}, seen: map[place]string{}}
+	return &transactions{w: w, committed: map[string]bool{}, seen: map[recordPosition]string{}}
 }
 
 func (t *transactions) start(ctx context.Context) {
@@ -188,7 +188,7 @@ func (t *transactions) read(ctx context.Context) {
 		for life.Err() == nil {
 			cl.PollFetches(life).EachRecord(func(r *kgo.Record) {
 				t.mu.Lock()
-				t.seen[place{r.Partition, r.Offset}] = string(r.Value)
+				t.seen[recordPosition{r.Partition, r.Offset}] = string(r.Value)
 				t.mu.Unlock()
 			})
 		}
@@ -240,7 +240,7 @@ func (t *transactions) end() {
 	defer cancel()
 	cl := t.reader(kgo.KeepControlRecords()) // the last record of a partition may be a marker
 	defer cl.Close()
-	final := map[place]string{}
+	final := map[recordPosition]string{}
 	history := map[int32][]check.Copy{}
 	next := map[int32]int64{}
 	for !reached(next, ends) {
@@ -252,7 +252,7 @@ func (t *transactions) end() {
 		fs.EachRecord(func(r *kgo.Record) {
 			next[r.Partition] = r.Offset + 1
 			if !r.Attrs.IsControl() {
-				final[place{r.Partition, r.Offset}] = string(r.Value)
+				final[recordPosition{r.Partition, r.Offset}] = string(r.Value)
 				history[r.Partition] = append(history[r.Partition], parse(r))
 			}
 		})

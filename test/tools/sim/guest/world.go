@@ -33,7 +33,7 @@ type options struct {
 	// plan has the rounds of the operator; nil: the seed decides.
 	plan     []operator.Round
 	overload overloadOptions
-	sick     sickOptions
+	degraded degradedOptions
 	signals  signalOptions
 	// during names the faults during the backfill; nil: the seed decides.
 	during []string
@@ -62,8 +62,8 @@ type world struct {
 	site *site
 	// overload has the many partitions; nil: the run has few.
 	overload *overload
-	// sick has the long fault of one node; nil: the run has none.
-	sick *sick
+	// degraded has the long fault of one node; nil: the run has none.
+	degraded *degraded
 	// layout has the random zones and links; nil: the run has none.
 	layout *layoutRun
 	// signals has the operator who trusts one signal; nil: the run has none.
@@ -108,7 +108,7 @@ func newWorld(opt options) *world {
 		trace:   newTrace(),
 		streams: map[string]*rand.Rand{},
 		counts: map[string]int64{
-			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, lettersRead: 0,
+			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, deadLettersRead: 0,
 			roundsDone: 0, nodesCured: 0, stopsAllowed: 0, stopsHalted: 0,
 			backfillsSeen: 0, secondHits: 0, thirdHits: 0, turnsAllowed: 0, turnsDelayed: 0, payloadsLost: 0,
 		},
@@ -128,8 +128,8 @@ func newWorld(opt options) *world {
 		w.layout = newLayout(w)
 		return w
 	}
-	if opt.hasSick() {
-		w.sick = newSick(w)
+	if opt.hasDegraded() {
+		w.degraded = newDegraded(w)
 		return w
 	}
 	if opt.hasBackfill() {
@@ -255,8 +255,8 @@ func (w *world) run() {
 		return
 	}
 	w.load.start()
-	if w.sick != nil {
-		w.sick.run()
+	if w.degraded != nil {
+		w.degraded.run()
 		return
 	}
 	switch {
@@ -442,8 +442,8 @@ func (w *world) faults() []string {
 	if w.overload != nil {
 		out = append(out, w.overload.trigger)
 	}
-	if w.sick != nil {
-		out = append(out, w.sick.kind, w.sick.second)
+	if w.degraded != nil {
+		out = append(out, w.degraded.kind, w.degraded.second)
 	}
 	if w.layout != nil {
 		out = append(out, slices.Repeat([]string{"round"}, layoutRounds)...)

@@ -170,7 +170,7 @@ public class Tools {
         if (run(0, configs, "--describe", "--entity-type", "brokers", "--entity-name", "2").contains(rate)) throw new AssertionError(rate + " is still there");
     }
 
-    /** Later releases of the tool print assignments with the data directories, for the way back. */
+    /** Later releases of the tool print assignments with the data directories, for the downgrade. */
     static void directories() throws Exception {
         String[] dirs = new String[3];
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {

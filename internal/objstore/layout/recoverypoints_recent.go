@@ -1,0 +1,95 @@
+package layout
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strconv"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/bucket"
+)
+
+// A backup on request leaves a note with the name <cluster id>/requested/<Unix milliseconds>. It names all groups. It
+// is no offered recovery point, because only the newest such note stays.
+const requestedDir = "/requested/"
+
+// NoteRequested stores the note of a backup on request, and removes the earlier ones. The shards of the offsets must
+// have been captured before the time at, and all other groups after it (rule P12).
+func (c *Cluster) NoteRequested(ctx context.Context, at time.Time, groups map[ident.RaftGroupID]ident.Index) error {
+	earlier, err := c.requestedNotes(ctx)
+	if err != nil {
+		return err
+	}
+	name := c.id + requestedDir + strconv.FormatInt(at.UnixMilli(), 10)
+	if err := c.b.Put(ctx, name, encodeNote(groups)); err != nil {
+		return err
+	}
+	for _, n := range earlier {
+		if n.At.UnixMilli() < at.UnixMilli() {
+			_ = c.b.Delete(ctx, n.Name) // an old note does no harm, and the next call tries again
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) requestedNotes(ctx context.Context) (notes []listedNote, err error) {
+	err = c.b.List(ctx, c.id+requestedDir, func(o bucket.Object) error {
+		if ms, err := strconv.ParseInt(path.Base(o.Name), 10, 64); err == nil {
+			notes = append(notes, listedNote{Note: Note{At: time.UnixMilli(ms).UTC()}, Object: o})
+		}
+		return nil
+	})
+	return notes, err
+}
+
+// Recent is one of the last recovery points, or the last backup on request.
+type Recent struct {
+	*Cover
+	// Complete: the notes name as many groups as the cluster had.
+	Complete, Requested bool
+}
+
+// RecentRecoveryPoints reads the newest recovery points, until it has that many complete ones, and the last backup on
+// request. The newest comes first. Of a long series of incomplete ones, it reads only the end.
+func (c *Cluster) RecentRecoveryPoints(ctx context.Context, complete int) ([]Recent, error) {
+	points, err := c.RecoveryPoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	requested, err := c.requestedNotes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	slices.Reverse(points)
+	var all []Recent
+	for _, n := range requested {
+		if len(points) > 0 && points[0].At.Sub(n.At) > SpareTime { // cleaning may have removed its backups
+			continue
+		}
+		cv, err := c.ReadRecoveryPoint(ctx, RecoveryPoint{At: n.At, notes: []listedNote{n}})
+		if err != nil {
+			return nil, err
+		}
+		if len(cv.RaftGroups) > 0 {
+			all = append(all, Recent{Cover: cv, Complete: true, Requested: true})
+		}
+	}
+	for i, m := range points {
+		if complete == 0 || (m.Missing > 0 && i >= maxTries) {
+			continue
+		}
+		cv, err := c.ReadRecoveryPoint(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		lacks := slices.ContainsFunc(m.notes, func(n listedNote) bool { return len(cv.RaftGroups) < max(n.Total, 1) })
+		all = append(all, Recent{Cover: cv, Complete: !lacks})
+		if !lacks {
+			complete--
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Recent) int { return b.At.Compare(a.At) })
+	return all, nil
+}

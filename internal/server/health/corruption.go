@@ -1,0 +1,192 @@
+package health
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/codec"
+	"chronik/internal/base/replicastate"
+)
+
+// Kinds of problems with corruption that no replacement removes.
+const (
+	CorruptRecords  = "damaged_records"  // replicas that run, and cannot read some of their records
+	CorruptMajority = "damaged_majority" // Raft groups with too many halted or quarantined replicas
+	WritesRefused   = "writes_refused"   // partitions whose majority needs a halted replica with a full Raft log
+)
+
+const seeCorruption = "see docs/operate/runbooks.md#records-are-corrupt"
+
+// corruptionProblems collects the partitions whose replicas have corrupt records, or have stopped because of corruption.
+type corruptionProblems struct {
+	stopped, noCopy, failed, leads, follows affected
+	// These have lost entries of their Raft logs, and have a leader or none.
+	lostEntries, awaitEntries affected
+	// awaitRecords have no leader that can apply entries.
+	awaitRecords affected
+	// offsets has a text for each partition in noCopy.
+	offsets []string
+	// copyPossible: a source of one of them has not said that it lacks the records.
+	copyPossible bool
+}
+
+// add looks at one partition, and reports whether corruption has stopped it. rows[i] is that of p.Replicas[i], or nil.
+func (d *corruptionProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
+	stopped = stoppedByCorruption(p, rows)
+	hasLeader := slices.ContainsFunc(rows, func(r *Row) bool { return r != nil && r.Role == "leader" })
+	isServed := slices.ContainsFunc(rows, func(r *Row) bool {
+		return r != nil && r.Role == "leader" && !r.because(replicastate.ErrAwaitsRepair)
+	})
+	for i, r := range p.Replicas {
+		row := rows[i]
+		switch {
+		case row == nil || row.Reason == "":
+		case stopped:
+			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
+		case row.State != stateRunning:
+		case row.because(replicastate.ErrLostEntries) && !hasLeader &&
+			(row.because(replicastate.ErrNoIntactCopy) || row.because(replicastate.ErrRepairFailed)):
+			d.awaitEntries.add(p.RaftGroup, r.Node, row.Reason)
+		case row.because(replicastate.ErrLostEntries):
+			d.lostEntries.add(p.RaftGroup, r.Node, row.Reason)
+		case row.because(replicastate.ErrAwaitsRepair) && !isServed:
+			d.awaitRecords.add(p.RaftGroup, r.Node, row.Reason)
+		case row.because(replicastate.ErrNoIntactCopy) && !row.because(replicastate.ErrAwaitsRepair):
+			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
+			d.copyPossible = d.copyPossible || row.because(replicastate.ErrSilentSource) ||
+				row.because(replicastate.ErrPossibleCopy)
+			if len(d.offsets) < len(d.noCopy.groups) {
+				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))
+			}
+		case row.Role == "leader" && row.because(replicastate.ErrRepairFailed):
+			d.failed.add(p.RaftGroup, r.Node, row.Reason)
+		case row.Role == "leader":
+			d.leads.add(p.RaftGroup, r.Node, row.Reason)
+		case !r.Lost:
+			d.follows.add(p.RaftGroup, r.Node, row.Reason)
+		}
+	}
+	return stopped
+}
+
+// because reports whether err is the reason of the replica's condition.
+func (r *Row) because(err error) bool { return errors.Is(replicastate.ParseReason(r.Reason), err) }
+
+// stoppedByCorruption reports whether no voter of a partition can lead, or too few can vote. A halted replica still
+// votes.
+func stoppedByCorruption(p *api.Partition, rows []*Row) bool {
+	var voters, halted, quarantined int
+	for i, r := range p.Replicas {
+		if r.Joining || r.Learner {
+			continue
+		}
+		voters++
+		switch row := rows[i]; {
+		case row == nil || row.State == stateRunning || row.because(codec.ErrNewer):
+		case row.State == replicastate.Halted:
+			halted++
+		case row.State == replicastate.Quarantined:
+			quarantined++
+		}
+	}
+	return voters > 0 && (halted+quarantined == voters || voters-quarantined <= voters/2)
+}
+
+func (d *corruptionProblems) problems() (out []api.Problem) {
+	add := func(a affected, kind, level, what, details, advice string) {
+		if len(a.groups) == 0 {
+			return
+		}
+		details = cmp.Or(details, names(a.groups)+": "+a.reason)
+		out = append(out, api.Problem{
+			Kind: kind, Level: level, RaftGroups: a.groups, Nodes: a.nodes, Advice: advice,
+			Text: fmt.Sprintf("%s %s on %s: %s", count(len(a.groups), "partition"), what, nodesText(a.nodes), details),
+		})
+	}
+	const stand = "whose consumers are blocked by corrupt records"
+	add(d.stopped, CorruptMajority, api.LevelError, "stopped by corrupt replicas", "",
+		"the cluster cannot replace so many replicas; keep the data directories, and "+seeCorruption)
+	const findCopy = "start each node that is down, because it may have a copy; keep the data directories, and "
+	add(d.awaitEntries, CorruptMajority, api.LevelError, "stopped by a corrupt Raft log", "", findCopy+seeCorruption)
+	add(d.awaitRecords, CorruptMajority, api.LevelError, "stopped by corrupt records", "", findCopy+seeCorruption)
+	add(d.noCopy, CorruptRecords, api.LevelError, stand, names(d.offsets), d.noCopyAdvice())
+	add(d.failed, CorruptRecords, api.LevelError, stand, "",
+		"no intact replica can take over; check the disk, start the nodes that are down, and "+seeCorruption)
+	add(d.leads, CorruptRecords, api.LevelError, stand, "",
+		"the node repairs them from other replicas or the backup; check the disk")
+	add(d.lostEntries, CorruptRecords, api.LevelWarning, "with a corrupt Raft log", "",
+		"the node repairs it from other replicas; stop no other node until then, and check the disk")
+	add(d.follows, CorruptRecords, api.LevelWarning, "with corrupt records", "",
+		"another replica serves while this one is repaired; stop no other node until then, and check the disk")
+	return out
+}
+
+// noCopyAdvice names a deletion only if no source may still have the records.
+func (d *corruptionProblems) noCopyAdvice() string {
+	const meanwhile = "; until then, the partition gets no new replica, so empty no disk; " + seeCorruption
+	if d.copyPossible {
+		return "a copy may still exist: bring back each node or store that has not answered, and remove the cause " +
+			"that a node names" + meanwhile
+	}
+	return "no copy is left: move the groups past these offsets with 'chronik group reset', and later delete them " +
+		"with 'chronik topic delete-records', which also deletes all earlier records, so copy those first" + meanwhile
+}
+
+// refusedWrites reports the partitions whose leaders refuse writes because of a halted replica.
+func (v *View) refusedWrites() []api.Problem {
+	var groups []string
+	for group, r := range v.leaders {
+		if r.RefusesWrites {
+			groups = append(groups, group)
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	slices.Sort(groups)
+	return []api.Problem{{
+		Kind: WritesRefused, Level: api.LevelError, RaftGroups: groups,
+		Text: fmt.Sprintf("writes to %s are refused, because the majority needs a halted replica whose Raft log is "+
+			"full: %s", count(len(groups), "partition"), names(groups)),
+		Advice: "start the node that is down, or repair the disk of the halted replica and restart its " +
+			"node; empty no disk",
+	}}
+}
+
+// corruptAdvice returns the advice about a replica that has stopped for this reason.
+func corruptAdvice(reason error) string {
+	const replaced = "the cluster replaces it by itself; "
+	switch {
+	case errors.Is(reason, codec.ErrNewer):
+		return "its data is intact: " + codec.ErrNewer.Error()
+	case errors.Is(reason, syscall.EMFILE):
+		return replaced + "raise the node's limit of open files"
+	case errors.Is(reason, syscall.ENOMEM):
+		return replaced + "give the node more memory"
+	case errors.Is(reason, syscall.ENOSPC):
+		return replaced + "free space on the node's disk"
+	}
+	return replaced + "check the disk"
+}
+
+// corruptionNotes names the nodes that found corrupt data recently. The replicas are repaired, but the disk may fail
+// soon.
+func corruptionNotes(answers []Answer) []api.Problem {
+	var out []api.Problem
+	for _, a := range answers {
+		if a.State == nil || a.State.Replicas.Corruption == "" {
+			continue
+		}
+		node := a.State.Replicas.Node
+		out = append(out, api.Problem{
+			Kind: DiskCorruption, Level: api.LevelNote, Nodes: []int32{node},
+			Text:   fmt.Sprintf("node %d found corrupt data on its disk, %s", node, a.State.Replicas.Corruption),
+			Advice: "check the disk; 'chronik verify' compares the replicas",
+		})
+	}
+	return out
+}

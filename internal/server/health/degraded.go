@@ -1,0 +1,115 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"chronik/internal/base/api"
+)
+
+// Stopping is what a node that stops reports in the place of a step of its start.
+const Stopping = "stopping"
+
+var degradationAdvice = map[string]string{
+	api.DiskStalled:    "check its volume and the kernel's log; replace the disk if it does not come back",
+	api.DiskSlow:       "check its volume's limits and what else uses it; replace the disk if it stays slow",
+	api.NetworkStalled: "check its network for a wrong MTU, and for many lost packets",
+	api.NetworkSlow:    "check its network for lost packets and for limits of bandwidth",
+	api.ProcessSlow:    "check its CPU limit, swapping, and what else runs on its host",
+	api.ClientsCutOff:  "check its advertised address, and the firewalls and load balancers before it",
+}
+
+var keptTexts = map[string]string{
+	api.KeptLikeOthers:        "the other nodes are not much better",
+	api.KeptBusy:              "it works for a rejoin, or much more than the other nodes",
+	api.KeptWithoutComparison: "too few other nodes can be compared with it",
+	api.KeptByLimit:           "more than half of the nodes must keep leading",
+	api.KeptBySetting:         "cluster.demote_sick_nodes is off",
+}
+
+// degradedNodes reports the nodes whose disk, network or process is in trouble.
+func (v *View) degradedNodes() (all []api.Problem) {
+	for _, n := range v.Cluster.Nodes {
+		s := n.Degradation
+		if s == nil || s.Cause == api.Flapping {
+			continue
+		}
+		p := api.Problem{
+			Kind: NodeDegraded, Level: api.LevelWarning, Nodes: []int32{n.ID}, Advice: degradationAdvice[s.Cause],
+		}
+		switch {
+		case s.RecoverySeconds > 0:
+			p.Level = api.LevelNote
+			p.Text = fmt.Sprintf("node %d was degraded, and leads again after %s without symptoms; its "+
+				"last report was: %s", n.ID, roughly(float64(s.RecoverySeconds)), s.Text)
+			p.Advice = "wait; if it happens again, " + p.Advice
+		case s.Demoted:
+			p.Text = fmt.Sprintf("node %d: %s; %s", n.ID, s.Text, v.stillLeads(n.ID))
+			p.Advice += "; stop no other node meanwhile"
+		default:
+			p.Level = levelIfKept(s)
+			p.Text = fmt.Sprintf("node %d: %s; no leadership moves, because %s", n.ID, s.Text, keptTexts[s.KeptBecause])
+			if s.KeptBecause == api.KeptBusy {
+				p.Advice = "wait until that work has ended; if the delay stays, " + p.Advice
+			}
+		}
+		if s.Stalled() && n.ID == v.Cluster.Node {
+			p.Advice += "; this answer comes from that node, and may lack new topics"
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// levelIfKept returns the level for a node that goes on leading. A cluster that is only slow everywhere, under heavy
+// load, or uneven by the operator's choice, is still healthy.
+func levelIfKept(s *api.Degradation) string {
+	switch {
+	case s.Stalled():
+		return api.LevelError
+	case s.KeptBecause == api.KeptByLimit || s.Cause == api.ClientsCutOff:
+		return api.LevelWarning
+	}
+	return api.LevelNote
+}
+
+func (v *View) stillLeads(node int32) string {
+	var led []string
+	for _, p := range v.groups {
+		if p.Leader == node {
+			led = append(led, p.RaftGroup)
+		}
+	}
+	if len(led) == 0 {
+		return "it leads nothing now"
+	}
+	return fmt.Sprintf("it still leads %s that no other node has taken over: %s", count(len(led), "partition"),
+		names(led))
+}
+
+// blameDegradedNodes corrects the problems that only degraded nodes have. To wait does not help there.
+func blameDegradedNodes(problems []api.Problem, nodes []api.NodeHealth) (kept []api.Problem) {
+	isDegraded := func(n api.NodeHealth) bool { return n.Degradation != nil && n.Degradation.RecoverySeconds == 0 }
+	// Such a node has stopped its replicas and its timers, and waits for its disk.
+	cannotStop := func(n api.NodeHealth) bool {
+		return isDegraded(n) && n.Degradation.Cause == api.DiskStalled && n.Reason == Stopping
+	}
+	kept = problems[:0]
+	for _, p := range problems {
+		all := func(is func(api.NodeHealth) bool) bool {
+			differs := func(n api.NodeHealth) bool { return slices.Contains(p.Nodes, n.Node) && !is(n) }
+			return len(p.Nodes) > 0 && !slices.ContainsFunc(nodes, differs)
+		}
+		switch {
+		case (p.Kind == Corrupt || p.Kind == Overloaded) && all(cannotStop):
+			continue
+		case p.Kind == NodeStarting && all(cannotStop):
+			p.Text = nodesText(p.Nodes) + " is stopping, and waits for its disk"
+			p.Advice = "it is safe to kill the process, or to switch the machine off"
+		case (p.Kind == Behind || p.Kind == NodeUnknown) && all(isDegraded):
+			p.Advice = "this follows from the degradation of " + nodesText(p.Nodes)
+		}
+		kept = append(kept, p)
+	}
+	return kept
+}

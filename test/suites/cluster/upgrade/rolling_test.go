@@ -234,6 +234,7 @@ var releases = []release{
 	{"0.6.1", "5c5091a4", 13},
 	{"0.7.0", "0c0394ee", 14},
 	{"0.8.0", "ab369ff8", 15},
+	{"0.9.0", "a0e43720", 16},
 }
 
 // programOf returns the program of a release, and this build for any other version.

@@ -88,13 +88,23 @@ func (c *keptCluster) keep(name string) {
 // awaitWhole waits until all three replicas of savedTopic have the same n records.
 func (c *keptCluster) awaitWhole(n int) {
 	c.t.Helper()
-	o := c.operator()
-	o.awaitHealthy()
+	c.operator().awaitHealthy()
+	c.awaitEqual(savedTopic, n, []int{1, 2, 3})
+
+	for id, p := range c.nodes {
+		if log := p.Log(); strings.Contains(log, "level=ERROR") || strings.Contains(log, "quarantined") {
+			c.t.Errorf("node %d has logged an error", id)
+		}
+	}
+}
+
+// awaitEqual waits until these nodes have the same n records in the first partition of a topic.
+func (c *keptCluster) awaitEqual(topic string, n int, ids []int) {
+	c.t.Helper()
 	eventually(c.t, "the replicas are equal", func() error {
-		var digests [3]api.Digest
-		for i := range digests {
-			err := getJSON(c.nodes[i+1].Admin, "/v1/digest?partition=0&topic="+savedTopic, &digests[i])
-			if err != nil {
+		digests := make([]api.Digest, len(ids))
+		for i, id := range ids {
+			if err := getJSON(c.nodes[id].Admin, "/v1/digest?partition=0&topic="+topic, &digests[i]); err != nil {
 				return err
 			}
 			if digests[i].To != int64(n) || digests[i] != digests[0] {
@@ -103,12 +113,6 @@ func (c *keptCluster) awaitWhole(n int) {
 		}
 		return nil
 	})
-
-	for id, p := range c.nodes {
-		if log := p.Log(); strings.Contains(log, "level=ERROR") || strings.Contains(log, "quarantined") {
-			c.t.Errorf("node %d has logged an error", id)
-		}
-	}
 }
 
 // clusterRecords are in the kept clusters. Node 3 has the first half.

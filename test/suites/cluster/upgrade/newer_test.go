@@ -22,13 +22,12 @@ import (
 	"chronik/test/lib/harness"
 )
 
+// lastFixture returns the kept data directory of the last release. In a sorted listing, 0.10 would come before 0.9.
+func lastFixture() string { return filepath.Join("testdata", lastRelease().version+".tar.gz") }
+
 // TestNewerIsRefused starts a node on a data directory of a newer release. The process ends with one line
 // that names the solution, and does not change the directory.
 func TestNewerIsRefused(t *testing.T) {
-	kept, err := filepath.Glob("testdata/*.tar.gz")
-	if err != nil || len(kept) == 0 {
-		t.Fatalf("no fixtures: %v", err)
-	}
 	for name, c := range map[string]struct {
 		file string
 		bump func(b []byte)
@@ -41,7 +40,7 @@ func TestNewerIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
-			if err := unpack(kept[len(kept)-1], dir); err != nil {
+			if err := unpack(lastFixture(), dir); err != nil {
 				t.Fatal(err)
 			}
 			files, err := filepath.Glob(filepath.Join(dir, filepath.FromSlash(c.file)))
@@ -85,12 +84,8 @@ func TestNewerIsRefused(t *testing.T) {
 // TestNewerCheckpointIsKept checks that a replica with a checkpoint of a newer release takes no part, and names the
 // solution. Its files stay, so that the newer release can use them again.
 func TestNewerCheckpointIsKept(t *testing.T) {
-	kept, err := filepath.Glob("testdata/*.tar.gz")
-	if err != nil || len(kept) == 0 {
-		t.Fatalf("no fixtures: %v", err)
-	}
 	dir := filepath.Join(t.TempDir(), "data")
-	if err := unpack(kept[len(kept)-1], dir); err != nil {
+	if err := unpack(lastFixture(), dir); err != nil {
 		t.Fatal(err)
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "replicas", "*-?.*", "g1", "checkpoint"))

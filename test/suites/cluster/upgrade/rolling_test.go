@@ -33,7 +33,7 @@ import (
 // TestRollingUpgrade restarts three nodes of the last release, one after another, as this build, back, and again as
 // this build, under load. No record is lost, duplicated or reordered, and no committed offset of a consumer group goes
 // back.
-func TestRollingUpgrade(t *testing.T) { rollingUpgrade(t, releases[len(releases)-1]) }
+func TestRollingUpgrade(t *testing.T) { rollingUpgrade(t, lastRelease()) }
 
 // TestRollingUpgradeOfOlderReleases does the same with the other releases that can be peers of this build.
 func TestRollingUpgradeOfOlderReleases(t *testing.T) {
@@ -227,6 +227,7 @@ type release struct {
 // isPeer reports whether the release runs in one cluster with this build.
 func (r release) isPeer() bool { return r.clusterVersion >= feature.OldestPeer }
 
+// releases has the oldest one first. One without a new format has the cluster version of the one before it.
 var releases = []release{
 	{"0.4.0", "cbd0f86", 0},
 	{"0.5.0", "1b9de09e", 0},
@@ -236,6 +237,8 @@ var releases = []release{
 	{"0.8.0", "ab369ff8", 15},
 	{"0.9.0", "a0e43720", 16},
 }
+
+func lastRelease() release { return releases[len(releases)-1] }
 
 // programOf returns the program of a release, and this build for any other version.
 func programOf(t *testing.T, version string) string {

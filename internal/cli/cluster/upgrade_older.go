@@ -2,13 +2,13 @@ package cluster
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/semver"
 	"chronik/internal/cli/connect"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
@@ -16,8 +16,8 @@ import (
 	"chronik/internal/cluster/upgrade"
 )
 
-// withoutUpgradeRoutes matches the versions up to 0.6.1. Release 0.4.0 sends none.
-var withoutUpgradeRoutes = regexp.MustCompile(`^(0\.[0-6]\.|$)`)
+// hasUpgradeRoutes reports whether a node of this version answers the requests about upgrades.
+func hasUpgradeRoutes(version string) bool { return !semver.Before(version, "0.7") }
 
 // ask sends a request to a node. If all nodes are too old for it, the command makes the decision itself.
 func (u *upgradeCommand) ask(
@@ -27,11 +27,11 @@ func (u *upgradeCommand) ask(
 	if err != nil {
 		return got, err
 	}
-	if !withoutUpgradeRoutes.MatchString(cl.Version) {
+	if hasUpgradeRoutes(cl.Version) {
 		return connect.AskAny(c.Context(), cl, req)
 	}
 	state := upgrade.State{Now: time.Now(), Nodes: releasesOf(c.Context(), cl)}
-	isNewer := func(n api.NodeRelease) bool { return !withoutUpgradeRoutes.MatchString(n.Version) }
+	isNewer := func(n api.NodeRelease) bool { return hasUpgradeRoutes(n.Version) }
 	if slices.ContainsFunc(state.Nodes, isNewer) {
 		return connect.AskAny(c.Context(), cl, req)
 	}

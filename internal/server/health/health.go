@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/replicastate"
+	"chronik/internal/base/semver"
 )
 
 // Kinds of problems.
@@ -300,7 +301,7 @@ func versionNote(nodes []api.NodeHealth, held bool) []api.Problem {
 	if len(versions) < 2 {
 		return nil
 	}
-	slices.Sort(versions)
+	slices.SortStableFunc(versions, semver.Compare)
 	var text []string
 	for _, version := range versions {
 		text = append(text, fmt.Sprintf("%s on %s", version, names(by[version])))

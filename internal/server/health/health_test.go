@@ -282,6 +282,13 @@ func TestVerdict(t *testing.T) {
 			healthy: true,
 		},
 		{
+			name: "versions in the order of their numbers", change: func(s state) {
+				for i, version := range []string{"0.10.0", "0.9.0", "0.8.0"} {
+					s.answers[i].State.Replicas.Version = version
+				}
+			}, kinds: []string{DifferentVersions}, healthy: true,
+		},
+		{
 			name: "loopback addresses", change: func(s state) {
 				s.cl.Nodes[0].Admin, s.cl.Nodes[1].Admin = "127.0.0.1:9292", "127.0.0.1:9292"
 				s.cl.Nodes[2].Admin = "localhost:9292"

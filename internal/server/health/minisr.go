@@ -2,10 +2,10 @@ package health
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/semver"
 )
 
 // UnderMinISR is the kind of the problem of partitions that have a majority, but too few replicas for acks=all.
@@ -45,7 +45,5 @@ func sumUpMinISR(problems []api.Problem) []api.Problem {
 	return problems
 }
 
-var releasesWithoutMinISR = regexp.MustCompile(`^(0\.[0-8]\.|$)`)
-
 // reportsMinISR reports whether a node of this version would report UnderMinISR.
-func reportsMinISR(version string) bool { return !releasesWithoutMinISR.MatchString(version) }
+func reportsMinISR(version string) bool { return !semver.Before(version, "0.9") }

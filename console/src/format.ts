@@ -15,6 +15,9 @@ export function sum(known: number | undefined, isPartial?: boolean, format: (n: 
 /** Begins a text of a node with a capital letter, unless its first word is a name such as that of a setting. */
 export const capitalized = (text: string): string => text.replace(/^[a-z](?=[a-z]* )/, (c) => c.toUpperCase());
 
+/** The key that sorts the version of a release by its numbers. As text, 0.10 would come before 0.9. */
+export const versionOrder = (version: string): string => version.replace(/\d+/g, (digits) => digits.padStart(10, "0"));
+
 function scaled(n: number, units: string[], step: number): string {
   let unit = 0;
   while (Math.abs(n) >= step && unit < units.length - 1) {

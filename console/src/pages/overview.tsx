@@ -2,7 +2,7 @@ import { useMemo } from "preact/hooks";
 import { filterBy, groupLink, useQuery } from "../address";
 import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
-import { ago, brief, bytes, capitalized, count, counted, dateAndClock, duration, milliseconds, rate, sum, visible } from "../format";
+import { ago, brief, bytes, capitalized, count, counted, dateAndClock, duration, milliseconds, rate, sum, versionOrder, visible } from "../format";
 import { useHistory } from "../history";
 import { Icon } from "../icon";
 import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
@@ -79,7 +79,7 @@ function Verdict({ overview }: { overview: Overview }) {
 
 const nodeColumns: Column<NodeOverview>[] = [
   ...firstNodeColumns,
-  { title: "Version", cell: (n) => n.version || "–", order: (n) => n.version ?? "" },
+  { title: "Version", cell: (n) => n.version || "–", order: (n) => versionOrder(n.version ?? "") },
   { title: "Disk", cell: (n) => <DiskUse node={n} /> },
   { title: "Kafka address", cell: (n) => n.kafka, width: "name" },
 ];

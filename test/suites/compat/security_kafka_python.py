@@ -26,7 +26,7 @@ for line in sys.stdin:
         conf |= {"sasl_mechanism": mechanism, "sasl_plain_username": user, "sasl_plain_password": password}
     if protocol.endswith("SSL"):
         conf["ssl_cafile"] = ca
-    if kafka.__version__ >= "3":
+    if int(kafka.__version__.split(".")[0]) >= 3:
         conf["bootstrap_timeout_ms"] = 3000
     outcome, p = "ok", None
     try:

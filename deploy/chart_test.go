@@ -177,6 +177,7 @@ func TestChartHookFitsTheImage(t *testing.T) {
 	k := newTools(t)
 	for tag, want := range map[string]string{
 		"": "--stopping", "0.9.1": "--stopping", "0.10.0": "--stopping", "0.8.0": "--self", "v0.7-ours": "--self",
+		"0.10": "--stopping", "v0.10-ours": "--stopping", "0.1": "--self",
 	} {
 		pod := k.render("--set-string=image.tag=" + tag)["StatefulSet chronik"].Spec.Template.Spec
 		if got := pod.Containers[0].Lifecycle.PreStop.Exec.Command; !slices.Contains(got, want) {
@@ -317,4 +318,7 @@ func TestChartRefuses(t *testing.T) {
 	}
 	twice := k.file("twice.yaml", "outside: {addresses: [{host: a, port: 1}, {host: b, port: 2}, {host: c, port: 1}]}")
 	k.refused("template", "chronik", chart, "--set="+secure, "--values="+twice)
+
+	// Without quotes, YAML reads this tag as the number 0.1.
+	k.refused("template", "chronik", chart, "--values="+k.file("number.yaml", "image: {tag: 0.10}"))
 }

@@ -2,6 +2,7 @@ package feature
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -18,6 +19,9 @@ type Hold struct {
 // releases has the first release of each version at which a cluster can be held.
 var releases = map[Version]string{V061: "0.6.1", V07: "0.7", V08: "0.8", V09: "0.9"}
 
+// laterReleases has the releases without a new format, each behind the version that it shares with an earlier one.
+var laterReleases = map[Version][]string{V09: {"0.10"}}
+
 // Release returns the first release with this version.
 func (v Version) Release() string {
 	if name, ok := releases[v]; ok {
@@ -26,11 +30,20 @@ func (v Version) Release() string {
 	return "a later release"
 }
 
+// Releases returns the releases whose highest version is v, the oldest first.
+func (v Version) Releases() []string {
+	first, ok := releases[v]
+	if !ok {
+		return nil
+	}
+	return append([]string{first}, laterReleases[v]...)
+}
+
 // OfRelease returns the version of a release such as 0.7 or 0.7.0, if a cluster can be held at it.
 func OfRelease(release string) (Version, bool) {
 	release = strings.TrimSuffix(strings.TrimPrefix(release, "v"), ".0")
-	for v, name := range releases {
-		if name == release {
+	for v := range releases {
+		if slices.Contains(v.Releases(), release) {
 			return v, true
 		}
 	}

@@ -14,6 +14,18 @@ func TestEachVersionHasARelease(t *testing.T) {
 	}
 }
 
+// TestOfRelease: 0.10 is not 0.1, as it would be as a number or by its prefix.
+func TestOfRelease(t *testing.T) {
+	for release, want := range map[string]Version{
+		"0.9": V09, "0.9.0": V09, "0.10": V09, "0.10.0": V09, "v0.10.0": V09,
+		"0.1": 0, "0.1.0": 0, "0.100": 0, "0.6": 0, "": 0,
+	} {
+		if got, ok := OfRelease(release); got != want || ok != (want != 0) {
+			t.Errorf("release %q has the version %d (%t), want %d", release, got, ok, want)
+		}
+	}
+}
+
 // TestStoredForm: these limits are a format, so they never change.
 func TestStoredForm(t *testing.T) {
 	hold := Hold{Version: 13, Since: time.Unix(1000, 0).UTC(), Late: true}

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -67,11 +68,12 @@ func HoldAt(release string) Decision {
 	}
 }
 
-func holdableReleases() (list string) {
-	for v := feature.OldestHold; v < feature.Latest; v++ {
-		list += v.Release() + ", "
+func holdableReleases() string {
+	var all []string
+	for v := feature.OldestHold; v <= feature.Latest; v++ {
+		all = append(all, v.Releases()...)
 	}
-	return list + feature.Latest.Release()
+	return strings.Join(all, ", ")
 }
 
 // hold sets s.Hold to at most limit, unless the present one promises as much.

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/checkpoint"
 	"chronik/test/lib/harness"
@@ -63,7 +64,9 @@ func TestFixtureOfVersion16(t *testing.T) {
 func writeVersion16(t *testing.T, exe string) {
 	c := newKeptCluster(t, site(t.TempDir()))
 	testkit.NoErr(t, os.Mkdir(c.logDisk(), 0o700))
-	c.startWithLogDisk(exe, "--set", "object_store.upload_interval=1h")
+	for id := 1; id <= 3; id++ {
+		c.startOf16(exe, id, "--set", "object_store.upload_interval=1h")
+	}
 	o, p := c.operator(), c.nodes[1]
 	o.exe = exe
 	o.awaitHealthy()
@@ -192,9 +195,23 @@ func repairVersion16(c *keptCluster) {
 func (c *keptCluster) checkVersion16() {
 	t, o := c.t, c.operator()
 	pair, marks := c.nodesWith(loggedRecord), c.repairMarks()
-	c.startWithLogDisk(o.exe)
 
-	// No client has read the corrupt record yet, so only the marks can start these repairs.
+	// Without a leader, no client and no upload reads the corrupt record. So only the mark can tell the node.
+	c.startOf16(o.exe, 1)
+	p := c.nodes[1]
+	eventually(t, "node 1 knows that its replica is corrupt", func() error {
+		var all api.Replicas
+		if err := getJSON(p.Admin, "/v1/replicas", &all); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(all.Replicas, isUnderRepair) {
+			return fmt.Errorf("its replicas are %+v", all.Replicas)
+		}
+		return nil
+	})
+
+	c.startOf16(o.exe, 2)
+	c.startOf16(o.exe, 3)
 	eventually(t, "the repairs have ended", func() error {
 		for _, mark := range marks {
 			if _, err := os.Stat(mark); err == nil || !c.hasRecord(filepath.Dir(mark), corruptRecord) {
@@ -205,7 +222,6 @@ func (c *keptCluster) checkVersion16() {
 	})
 	o.awaitHealthy()
 
-	p := c.nodes[1]
 	p.checkOffsetsAndSetting(t)
 	p.save(t, savedTopic, tripleRecords, tripleRecords+1)
 	p.save(t, pairTopic, pairRecords, pairRecords+1)
@@ -220,6 +236,10 @@ func (c *keptCluster) checkVersion16() {
 			t.Errorf("node %d has quarantined a replica", id)
 		}
 	}
+}
+
+func isUnderRepair(r api.Replica) bool {
+	return r.Topic == savedTopic && r.State == replicastate.Running && r.Reason != ""
 }
 
 // keptOffsets has the committed offset of each topic.
@@ -240,12 +260,13 @@ func (p *process) checkOffsetsAndSetting(t *testing.T) {
 // logDisk is the raftlog.dir of node 3.
 func (c *keptCluster) logDisk() string { return filepath.Join(string(c.site), "log-3") }
 
-// startWithLogDisk starts all nodes, and does not wait.
-func (c *keptCluster) startWithLogDisk(exe string, more ...string) {
+// startOf16 starts a node with the settings of this fixture, and does not wait.
+func (c *keptCluster) startOf16(exe string, id int, more ...string) {
 	all := slices.Concat(c.settings(), more)
-	c.start(exe, 1, all...)
-	c.start(exe, 2, all...)
-	c.start(exe, 3, append(all, "--set", "raftlog.dir="+c.logDisk())...)
+	if id == 3 {
+		all = append(all, "--set", "raftlog.dir="+c.logDisk())
+	}
+	c.start(exe, id, all...)
 }
 
 // find returns the files below dir that match a pattern. There must be one.

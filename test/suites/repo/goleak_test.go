@@ -12,8 +12,6 @@ import (
 var noLeakTest = map[string]string{
 	"internal/objstore/bucket/buckettest":   "internal/objstore/stores",
 	"internal/base/fairshare/fairsharetest": "internal/server/wire",
-	"internal/mirror/source":                "internal/mirror",
-	"internal/mirror/copier":                "internal/mirror",
 	"test/lib/fakeleader":                   "internal/objstore/scheduler",
 	"cmd/chronik":                           "none: a program, which ends",
 	"test/tools/sim/guest":                  "none: a program, which ends",

@@ -1,4 +1,4 @@
-package base_test
+package semver_test
 
 import (
 	"cmp"

@@ -174,9 +174,6 @@ func TestBadSectorsOnAllNodes(t *testing.T) {
 		"a single node":   {1, stripeValue, func(s *sectorSite, node int) { s.zero(node, ".log", s.values[2], 512) }},
 		"store.id":        {3, smallValue, func(s *sectorSite, node int) { s.zero(node, "store.id", nil, 512) }},
 		"large batches":   {3, placedValue, func(s *sectorSite, node int) { s.zero(node, ".seg", s.values[node+1], 512) }},
-		"the frames of large batches": {3, placedValue, func(s *sectorSite, node int) {
-			s.zero(node, ".log", s.values[node+1][placedValue-32:], 3*vfs.BlockBytes)
-		}},
 		"a missing store.id": {3, smallValue, func(s *sectorSite, node int) {
 			testkit.NoErr(s.t, s.Disk(node).Remove(path.Join(inproc.DataDir, "store.id")))
 		}},
@@ -197,6 +194,20 @@ func TestBadSectorsOnAllNodes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each hole exceeds the parity, so it must not reach the last write. That would look torn, and the guarantees exclude
+// its loss on two nodes.
+func TestHolesInTheFramesOfLargeBatches(t *testing.T) {
+	withSectorSite(t, 3, placedValue, func(s *sectorSite) {
+		s.add(3, placedValue)
+		s.Crash(1, 2, 3)
+		for node := 1; node <= 3; node++ {
+			s.zero(node, ".log", s.values[node+1][placedValue-32:], 3*vfs.BlockBytes)
+		}
+		s.Start(1, 2, 3)
+		s.wantHealed(0)
+	})
 }
 
 // A script for an older release does not know the copy.

@@ -2294,13 +2294,13 @@ export interface RestoreInfo {
   held_topics: string[] | null;
 }
 
-/** RestorePointRange is a series of restore points that can be restored, at equal distances. */
+/** RestorePointRange is a series of recovery points that can be restored, at equal distances. */
 export interface RestorePointRange {
   from: string;
   to: string;
-  /** 0 if it is one restore point */
+  /** 0 if it is one recovery point */
   every_seconds: number;
-  /** `missing_groups` is the highest number of Raft groups that one of the restore points lacks. */
+  /** `missing_groups` is the highest number of Raft groups that one of the recovery points lacks. */
   missing_groups: number;
 }
 

@@ -17,16 +17,16 @@ const Job = ({ of }: { of: DeadLetter }) => (
   </a>
 );
 
-/** Opens the whole letter, with its headers. */
+/** Opens the whole dead-letter record, with its headers. */
 function Open({ topic, id }: { topic: string; id: string }) {
   const [partition = 0, offset = 0] = id.split(":").map(Number);
   return <a href={recordLink(topic, partition, offset)} aria-label={`Open the dead-letter record ${id}`} children="Open" />;
 }
 
-/** The pending dead letters of all share groups. A count reads their topics, so it is rarer than the list of groups. */
+/** The pending dead-letter records of all share groups. A count reads their topics, so it is rarer than the list of groups. */
 export const useDeadLetterCounts = () => useLoaded<DeadLetterCounts>("/v1/groups/dead-letters/counts", 30).data;
 
-/** Marks a group with pending dead letters, and leads to them. */
+/** Marks a group with pending dead-letter records, and leads to them. */
 export function DeadLetterBadge({ group, counts }: { group: string; counts?: DeadLetterCounts }) {
   const n = items(counts?.groups).find((one) => one.group === group);
   if (!n) return null;
@@ -38,11 +38,11 @@ export function DeadLetterBadge({ group, counts }: { group: string; counts?: Dea
 }
 
 /** The problems of the groups that cannot write to their dead-letter topic, for users who may see the cluster's health. */
-export const useBlockedLetters = (): ShortProblem[] => items(useContext(Cluster)?.problems).filter((p) => p.kind === "dead_letters_wait");
+export const useBlockedDeadLetters = (): ShortProblem[] => items(useContext(Cluster)?.problems).filter((p) => p.kind === "dead_letters_wait");
 
 /** Marks a group that cannot write to its dead-letter topic. It is only a note until a record waits for that. */
-export function BlockedLettersBadge({ group }: { group: string }) {
-  const problem = useBlockedLetters().find((p) => p.consumer_group === group);
+export function BlockedDeadLettersBadge({ group }: { group: string }) {
+  const problem = useBlockedDeadLetters().find((p) => p.consumer_group === group);
   if (!problem) return null;
   return (
     <a class="stuck" href={groupLink(group)} title={visible(problem.text)}>
@@ -52,8 +52,8 @@ export function BlockedLettersBadge({ group }: { group: string }) {
 }
 
 /** The cause and the remedy. The description of a group has them only while records wait. */
-export function BlockedLettersNotice({ group }: { group: string }) {
-  const problem = useBlockedLetters().find((p) => p.consumer_group === group);
+export function BlockedDeadLettersNotice({ group }: { group: string }) {
+  const problem = useBlockedDeadLetters().find((p) => p.consumer_group === group);
   if (!problem) return null;
   return (
     <p class="notice warning">
@@ -79,7 +79,7 @@ export const DeadLettersPage = ({ group }: { group: string }) => (
   </>
 );
 
-/** The dead letters of a share group, with the same search as the records of a topic. */
+/** The dead-letter records of a share group, with the same search as the records of a topic. */
 export function DeadLetterList(props: { group: string; alone?: boolean; onDone?: () => void }) {
   const { group } = props;
   const where = useQuery("where");
@@ -96,23 +96,23 @@ export function DeadLetterList(props: { group: string; alone?: boolean; onDone?:
       <SearchField text={text} set={setText} fields={fields} fault={fault && faultID} onSearch={(next) => (next === where ? reload() : filterBy("where", next))} />
       {fault ? <SearchFault id={faultID} text={where} fault={fault} /> : <Failure error={error} />}
       {!data && !error && <Pending />}
-      {data && <Letters data={data} searched={!!where} alone={props.alone} onDone={() => (reload(), props.onDone?.())} />}
+      {data && <DeadLetterTable data={data} searched={!!where} alone={props.alone} onDone={() => (reload(), props.onDone?.())} />}
     </Section>
   );
 }
 
-/** The letters that are shown at first. More would push the rest of the page out of sight. */
-const firstLetters = 10;
+/** The dead-letter records that are shown at first. More would push the rest of the page out of sight. */
+const firstRecords = 10;
 
-/** The letters, with the actions on those that the user chooses. */
-function Letters({ data, searched, alone, onDone }: { data: DeadLetters; searched: boolean; alone?: boolean; onDone: () => void }) {
+/** The dead-letter records, with the actions on those that the user chooses. */
+function DeadLetterTable({ data, searched, alone, onDone }: { data: DeadLetters; searched: boolean; alone?: boolean; onDone: () => void }) {
   const { group } = data;
   const [marked, setMarked] = useState<string[]>([]);
   const [all, setAll] = useState(false);
   const command = useCommand();
-  const letters = items(data.letters);
-  const cut = !all && !alone && letters.length > firstLetters;
-  const chosen = letters.map((one) => one.id).filter((id) => marked.includes(id));
+  const records = items(data.letters);
+  const cut = !all && !alone && records.length > firstRecords;
+  const chosen = records.map((one) => one.id).filter((id) => marked.includes(id));
   const mark = (id: string, on: boolean) => setMarked((old) => (on ? [...old, id] : old.filter((other) => other !== id)));
   const columns: Column<DeadLetter>[] = [
     {
@@ -131,12 +131,12 @@ function Letters({ data, searched, alone, onDone }: { data: DeadLetters; searche
     { title: "Value", cell: (one) => (one.value === null ? "–" : <OneLine content={one.value} length={one.value_bytes} decoded={one.value_decoded} view="automatic" />), width: "rest" },
     { title: "Record", cell: (one) => <Open topic={data.topic} id={one.id} /> },
   ];
-  const queueOf = (ids?: string[]) => letters.find((one) => !ids || one.id === ids[0])?.topic;
+  const queueOf = (ids?: string[]) => records.find((one) => !ids || one.id === ids[0])?.topic;
   const action = (label: string, verb: "redrive" | "dismiss", ids?: string[]) => (
     <Action<Retried>
       needs={{ operation: "RetryDeadLetters", group, topic: verb === "redrive" ? queueOf(ids) : undefined }}
       label={label}
-      disabled={(ids ?? letters).length === 0}
+      disabled={(ids ?? records).length === 0}
       title={`${verb === "redrive" ? "Redrive" : "Dismiss"} ${ids ? counted(ids.length, "dead-letter record") : "all dead-letter records"}?`}
       text={verb === "redrive" ? "Each one becomes a new record in its original partition. Each group that reads the topic gets it again." : "The records leave this list, and are not redriven."}
       path={withQuery<"RetryDeadLetters">("/v1/groups/retry", { group, id: ids, all: ids ? undefined : true, dismiss: verb === "dismiss" || undefined })}
@@ -150,12 +150,12 @@ function Letters({ data, searched, alone, onDone }: { data: DeadLetters; searche
   return (
     <div class="letters">
       <Notes of={data} more={searched ? "The search has stopped at its limit, so later records may be missing." : "These are only the oldest records."} />
-      <Table label="Dead-letter records" columns={cut ? columns.map((c) => ({ ...c, order: undefined })) : columns} rows={cut ? letters.slice(0, firstLetters) : letters} rowKey={(one) => one.id} empty={searched ? "The search finds no dead-letter record." : "No dead-letter records are pending."} />
+      <Table label="Dead-letter records" columns={cut ? columns.map((c) => ({ ...c, order: undefined })) : columns} rows={cut ? records.slice(0, firstRecords) : records} rowKey={(one) => one.id} empty={searched ? "The search finds no dead-letter record." : "No dead-letter records are pending."} />
       <div class="fields">
-        {cut && <button onClick={() => setAll(true)}>Show all {count(letters.length)}</button>}
+        {cut && <button onClick={() => setAll(true)}>Show all {count(records.length)}</button>}
         {action("Redrive", "redrive", chosen)}
         {action("Dismiss", "dismiss", chosen)}
-        {searched ? action("Redrive the matches", "redrive", letters.map((one) => one.id)) : action("Redrive all", "redrive")}
+        {searched ? action("Redrive the matches", "redrive", records.map((one) => one.id)) : action("Redrive all", "redrive")}
       </div>
     </div>
   );

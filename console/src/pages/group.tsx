@@ -7,7 +7,7 @@ import { LagChart, lagColumn, timeLag, timeLagColumn } from "../lag";
 import { Badge, type Column, Failure, PageHeading, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
 import { Guarded } from "../permissions";
 import type { Committed, GroupDetail, GroupKind, GroupState, GroupTopic, Member } from "../types";
-import { BlockedLettersNotice, DeadLetterList, RedriveStateNotice } from "./dead-letters";
+import { BlockedDeadLettersNotice, DeadLetterList, RedriveStateNotice } from "./dead-letters";
 import { DeleteGroupDialog, ResetDialog, offset, resetPartition } from "./group-actions";
 import { Rebalances, RemovedNotice } from "./group-events";
 import { DeleteOffsets, PartitionLag, StateNotices, groupLag } from "./group-states";
@@ -173,7 +173,7 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
           {visible(problem)}
         </p>
       ))}
-      {shared && !data.queue?.unwritten_dead_letters && <BlockedLettersNotice group={data.group} />}
+      {shared && !data.queue?.unwritten_dead_letters && <BlockedDeadLettersNotice group={data.group} />}
       <StateNotices group={data} />
       <StuckNotice group={data} />
       {partitions.some((p) => p.redrive_state) && <RedriveStateNotice group={data.group} />}

@@ -7,7 +7,7 @@ import { Trend, growth, lagColumn, timeLagColumn, useLagHistory, valuesOf } from
 import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import { Hidden } from "../permissions";
 import type { DeadLetterCounts, Group, GroupKind, GroupList, LagHistory } from "../types";
-import { BlockedLettersBadge, DeadLetterBadge, useBlockedLetters, useDeadLetterCounts } from "./dead-letters";
+import { BlockedDeadLettersBadge, DeadLetterBadge, useBlockedDeadLetters, useDeadLetterCounts } from "./dead-letters";
 import { State } from "./group";
 import { StuckBadge } from "./group-stuck";
 import { AffectedBadge } from "./problems";
@@ -22,12 +22,12 @@ const kindOf = (g: Group) => (g.redrive_state ? "Redrive state" : (kinds[g.kind]
 /** A group without members stands still, too, but that may be intended. */
 const toneOf = (g: Group) => (g.stuck && g.state !== "Empty" ? "bad" : undefined);
 
-const Name = ({ group: g, letters }: { group: Group; letters?: DeadLetterCounts }) => (
+const Name = ({ group: g, deadLetters }: { group: Group; deadLetters?: DeadLetterCounts }) => (
   <>
     <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>{" "}
     <StuckBadge group={g} />
     {!!g.beyond_end && <Badge tone="bad">beyond the end</Badge>}
-    <BlockedLettersBadge group={g.group} /> <DeadLetterBadge group={g.group} counts={letters} />
+    <BlockedDeadLettersBadge group={g.group} /> <DeadLetterBadge group={g.group} counts={deadLetters} />
   </>
 );
 
@@ -49,8 +49,8 @@ function Topics({ group: g }: { group: Group }) {
   );
 }
 
-const columnsOf = (history?: LagHistory, letters?: DeadLetterCounts): Column<Group>[] => [
-  { title: "Group", cell: (g) => <Name group={g} letters={letters} />, order: (g) => g.group, width: "name" },
+const columnsOf = (history?: LagHistory, deadLetters?: DeadLetterCounts): Column<Group>[] => [
+  { title: "Group", cell: (g) => <Name group={g} deadLetters={deadLetters} />, order: (g) => g.group, width: "name" },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
   lagColumn<Group>(),
   timeLagColumn<Group>(),
@@ -74,15 +74,15 @@ export function GroupsPage() {
   const { data, error } = useLoaded<GroupList>("/v1/groups?lag=true", 15);
   const gap = useListGap("__consumer_offsets", data?.error);
   const history = useLagHistory().data;
-  const letters = useDeadLetterCounts();
-  const blocked = useBlockedLetters().map((p) => p.consumer_group);
-  const columns = useMemo(() => columnsOf(history, letters), [history, letters]);
+  const deadLetters = useDeadLetterCounts();
+  const blocked = useBlockedDeadLetters().map((p) => p.consumer_group);
+  const columns = useMemo(() => columnsOf(history, deadLetters), [history, deadLetters]);
   const rows = useMemo(() => {
     // The list shows its first rows only, so the marked groups come first.
-    const marked = new Set(items(letters?.groups).flatMap((n) => (n.pending > 0 ? [n.group] : [])));
+    const marked = new Set(items(deadLetters?.groups).flatMap((n) => (n.pending > 0 ? [n.group] : [])));
     const rank = (g: Group) => (toneOf(g) || blocked.includes(g.group) ? 0 : marked.has(g.group) ? 1 : 2);
     return data && [...data.groups].sort((a, b) => rank(a) - rank(b));
-  }, [data, letters, JSON.stringify(blocked)]);
+  }, [data, deadLetters, JSON.stringify(blocked)]);
   return (
     <>
       <PageHeading title="Consumer groups" count={rows?.length} noun="group" />

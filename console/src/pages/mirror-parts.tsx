@@ -84,10 +84,10 @@ export function notesOf(t: MirrorTopic): string[] {
   if (t.failure) notes.push(sentence("The last promotion failed", t.failure));
   if (t.late_records > 0) notes.push(`${counted(t.late_records, "late record")} only in the source.`);
   const waits = t.state === "reverting" ? "The revert waits" : "The promotion waits";
-  return [...notes, ...wayBackNotes(t), ...(t.obstacles ?? []).map((text) => sentence(waits, text))];
+  return [...notes, ...rollbackNotes(t), ...(t.obstacles ?? []).map((text) => sentence(waits, text))];
 }
 
-function wayBackNotes({ way_back: back, state }: MirrorTopic): string[] {
+function rollbackNotes({ way_back: back, state }: MirrorTopic): string[] {
   if (!back) return [];
   if (state === "reverted") return ["The source owns the topic again."];
   if (back.step === "ended") return [sentence("There is no rollback copy", back.failure ?? "its time is over")];

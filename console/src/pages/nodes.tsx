@@ -30,13 +30,13 @@ function NodeBadge({ node }: { node: NodeOverview }) {
     <>
       <Badge tone={tone}>{name}</Badge> {node.draining && <Badge tone="warning">draining</Badge>}{" "}
       {node.backfill && <Badge tone="warning">{node.state === "up" ? "backfilling" : "incomplete"}</Badge>}{" "}
-      {node.maintenance && <Badge tone="info">in maintenance</Badge>} <SicknessBadge node={node} />
+      {node.maintenance && <Badge tone="info">in maintenance</Badge>} <DegradationBadge node={node} />
       {node.reason && <div class="quiet">{visible(node.reason)}</div>}
     </>
   );
 }
 
-function SicknessBadge({ node: { sickness } }: { node: NodeOverview }) {
+function DegradationBadge({ node: { sickness } }: { node: NodeOverview }) {
   if (!sickness) return null;
   if (sickness.recovery_seconds) return <Badge tone="info">recovering</Badge>;
   return (

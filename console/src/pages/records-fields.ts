@@ -65,7 +65,7 @@ class Names extends Map<string, Known> {
 /** The names of a record itself. */
 const ownNames = { key: "the whole key", value: "the whole value", time: "of the record", partition: "of the record", offset: "of the record" };
 
-/** The parts of a record or a dead letter that have fields. */
+/** The parts of a record or a dead-letter record that have fields. */
 type Sample = Pick<StoredRecord, "key" | "key_bytes" | "key_decoded" | "value" | "value_bytes" | "value_decoded"> & Partial<Pick<StoredRecord, "headers">>;
 
 /** Returns the names in the schemas of a topic, and in the records that the page has shown. */

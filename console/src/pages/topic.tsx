@@ -115,13 +115,13 @@ function Partitions({ topic, onDone }: { topic: TopicDetail; onDone: () => void 
   );
 }
 
-const groupColumns = (letters?: DeadLetterCounts): Column<Group>[] => [
+const groupColumns = (deadLetters?: DeadLetterCounts): Column<Group>[] => [
   {
     title: "Group",
     cell: (g) => (
       <span>
         <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a> <StuckBadge group={g} />
-        <DeadLetterBadge group={g.group} counts={letters} />
+        <DeadLetterBadge group={g.group} counts={deadLetters} />
       </span>
     ),
     order: (g) => g.group,
@@ -134,7 +134,7 @@ const groupColumns = (letters?: DeadLetterCounts): Column<Group>[] => [
 
 function Groups({ topic }: { topic: string }) {
   const { data, error } = useLoaded<GroupList>(withQuery<"ListGroups">("/v1/groups", { topic }), 15);
-  const letters = useDeadLetterCounts();
+  const deadLetters = useDeadLetterCounts();
   const command = useCommand();
   const gap = useListGap("__consumer_offsets", data?.error);
   if (!data) return <Pending error={error} />;
@@ -147,7 +147,7 @@ function Groups({ topic }: { topic: string }) {
     <Section title="Groups that read this topic">
       <Failure error={error} />
       {gap && <p class="failure">{visible(gap)}</p>}
-      <Table label="Groups" columns={groupColumns(letters)} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty={gap ? null : empty} />
+      <Table label="Groups" columns={groupColumns(deadLetters)} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty={gap ? null : empty} />
       <Command line={command(["group", "list"], [], ["--topic", topic])} />
     </Section>
   );

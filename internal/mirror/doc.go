@@ -8,7 +8,8 @@
 // # Packages
 //
 // This package puts the parts of each mirror together, and carries out the requests of operators. Its tests start whole
-// clusters, and cover all parts. A package imports only those below it in this list:
+// clusters, and cover all parts. Those of the parts need no node, and get their metadata from mirrortest. A package
+// imports only those below it in this list:
 //
 //	diagnosis  judges a mirror: plans, checks, warnings and the status
 //	verify     compares the records of both sides

@@ -51,15 +51,15 @@ func describeJSON(t *testing.T, name string) (d description) {
 
 func TestCreateWarnsIfItsFileNamesAnotherCluster(t *testing.T) {
 	isolate(t)
-	testkit.NoErr(t, os.WriteFile("c.properties", []byte("bootstrap.servers=a.invalid:1,b.invalid:1"), 0o600))
+	testkit.NoErr(t, os.WriteFile("c.properties", []byte("bootstrap.servers=127.0.0.1:1,127.0.0.1:2"), 0o600))
 
-	if _, warning := succeed(t, "create same --client c.properties --bootstrap b.invalid:1"); warning != "" {
+	if _, warning := succeed(t, "create same --client c.properties --bootstrap 127.0.0.1:2"); warning != "" {
 		t.Errorf("a broker of the file causes a warning: %s", warning)
 	}
-	_, warning := succeed(t, "create other --client c.properties --bootstrap c.invalid:1")
+	_, warning := succeed(t, "create other --client c.properties --bootstrap 127.0.0.1:3")
 
 	d := describeJSON(t, "other")
-	if d.Bootstrap != "c.invalid:1" || !filepath.IsAbs(d.Client) {
+	if d.Bootstrap != "127.0.0.1:3" || !filepath.IsAbs(d.Client) {
 		t.Errorf("the profile is %+v, want the address of the flag and an absolute path", d.row)
 	}
 	testkit.Golden(t, "warning", warning, testkit.MaskValue(d.Client, "<file>"))
@@ -67,15 +67,15 @@ func TestCreateWarnsIfItsFileNamesAnotherCluster(t *testing.T) {
 
 func TestOtherCommandsLeaveTheCurrentProfile(t *testing.T) {
 	isolate(t)
-	succeed(t, "create prod --bootstrap prod.invalid:1")
+	succeed(t, "create prod --bootstrap 127.0.0.1:4")
 	succeed(t, "use prod")
 
 	for _, c := range []struct {
 		line  string
 		fails bool
 	}{
-		{"create test --bootstrap test.invalid:1", false},
-		{"create prod --bootstrap test.invalid:1", true},
+		{"create test --bootstrap 127.0.0.1:5", false},
+		{"create prod --bootstrap 127.0.0.1:5", true},
 		{"use test --none", true},
 		{"use absent", true},
 		{"delete test", false},
@@ -85,7 +85,7 @@ func TestOtherCommandsLeaveTheCurrentProfile(t *testing.T) {
 		}
 
 		all := testkit.Must(connect.ReadProfiles())
-		if all.Current != "prod" || all.ByName["prod"].Bootstrap != "prod.invalid:1" {
+		if all.Current != "prod" || all.ByName["prod"].Bootstrap != "127.0.0.1:4" {
 			t.Fatalf("after %s, the profiles are %+v", c.line, all)
 		}
 	}
@@ -93,8 +93,8 @@ func TestOtherCommandsLeaveTheCurrentProfile(t *testing.T) {
 
 func TestEnvironmentOverridesTheCurrentProfile(t *testing.T) {
 	isolate(t)
-	succeed(t, "create prod --bootstrap prod.invalid:1")
-	succeed(t, "create test --bootstrap test.invalid:1")
+	succeed(t, "create prod --bootstrap 127.0.0.1:4")
+	succeed(t, "create test --bootstrap 127.0.0.1:5")
 	t.Setenv("CHRONIK_PROFILE", "prod")
 
 	if _, warning := succeed(t, "use prod"); warning != "" {
@@ -109,8 +109,8 @@ func TestEnvironmentOverridesTheCurrentProfile(t *testing.T) {
 }
 
 func TestListHidesTheValuesOfAnInvalidProfile(t *testing.T) {
-	const text = "[profiles.edited]\nbootstrap = 'a.invalid:1'\nregistry = 'http://anna:hunter2@a.invalid'\n" +
-		"[profiles.valid]\nbootstrap = 'b.invalid:1'\n"
+	const text = "[profiles.edited]\nbootstrap = '127.0.0.1:1'\nregistry = 'http://anna:hunter2@127.0.0.1'\n" +
+		"[profiles.valid]\nbootstrap = '127.0.0.1:2'\n"
 	testkit.NoErr(t, os.WriteFile(isolate(t), []byte(text), 0o600))
 
 	out, warning := succeed(t, "list")

@@ -11,13 +11,14 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/link"
+	"chronik/internal/mirror/mirrortest"
 	"chronik/internal/mirror/source"
 	"chronik/internal/security/acl"
 )
 
 func TestCheckHasTheWorstResultOfItsNeededSteps(t *testing.T) {
 	const no, unsure, ready, done = api.CheckNotReady, api.CheckUnknown, api.CheckReady, api.CheckDone
-	img := newCache(map[string]metadata.Mirroring{
+	img := mirrortest.NewCache(map[string]metadata.Mirroring{
 		"a": {State: metadata.Following}, "b": {State: metadata.Following}, "promoted": {State: metadata.Promoted},
 	}).Image()
 	names := []string{"a", "b", "promoted"}
@@ -87,7 +88,7 @@ func TestJudgePermissionToWrite(t *testing.T) {
 		"hidden":   {Err: kerr.TopicAuthorizationFailed},
 		"silent":   {},
 	}}
-	user := account{"source.invalid:1", "User:mirror"}
+	user := account{"127.0.0.1:1", "User:mirror"}
 
 	if got := user.judgeTopics(layout, acl.Write, []string{"writable"}); len(got) > 0 {
 		t.Errorf("a granted permission has the findings %+v", got)
@@ -108,7 +109,7 @@ func TestJudgePermissionToWrite(t *testing.T) {
 // Any client of the source can choose the name of a group, and an operator pastes these commands into a shell.
 func TestGrantsQuoteNames(t *testing.T) {
 	groups := []string{"plain-1", "*", "it's $HOME", "two\nlines"}
-	commands := account{"source.invalid:1", "User:mirror"}.grants("--operation Read", "--group", groups)
+	commands := account{"127.0.0.1:1", "User:mirror"}.grants("--operation Read", "--group", groups)
 	testkit.Golden(t, "commands", strings.Join(commands, "\n"))
 }
 

@@ -14,12 +14,13 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/mirror/link"
+	"chronik/internal/mirror/mirrortest"
 	"chronik/internal/mirror/source"
 )
 
 // newLink returns the link of a single node, without a source.
 func newLink(t *testing.T, topics map[string]metadata.Mirroring) (*link.Link, *metadata.Image) {
-	cache := newCache(topics)
+	cache := mirrortest.NewCache(topics)
 	self := peers.Self{Node: 1, Log: slog.New(slog.DiscardHandler), Metadata: cache, Methods: peers.NewMethods()}
 	return link.New(t.Context(), &link.Options{Self: self}, cache.Image().Mirror("old"), nil), cache.Image()
 }

@@ -14,13 +14,14 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/mirror/link"
+	"chronik/internal/mirror/mirrortest"
 	"chronik/internal/mirror/source"
 )
 
 // newSurvey returns a survey without a source. Its mirrored topics have the id 1 there.
 func newSurvey() *Survey {
 	id := metadata.TopicID{1}
-	cache := newCache(map[string]metadata.Mirroring{
+	cache := mirrortest.NewCache(map[string]metadata.Mirroring{
 		"following": {State: metadata.Following, SourceID: id},
 		"paused":    {State: metadata.Paused, SourceID: id},
 		"cutting":   {State: metadata.CuttingOver, SourceID: id},
@@ -33,7 +34,7 @@ func newSurvey() *Survey {
 func topicThere(name string, id byte, epochs ...int32) *source.Topic {
 	t := &source.Topic{Name: name, ID: [16]byte{id}}
 	for _, epoch := range epochs {
-		t.Leaders = append(t.Leaders, source.Leader{Addr: "source.invalid:1", Epoch: epoch})
+		t.Leaders = append(t.Leaders, source.Leader{Addr: "127.0.0.1:1", Epoch: epoch})
 	}
 	return t
 }

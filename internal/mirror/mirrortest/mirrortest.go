@@ -1,4 +1,5 @@
-package groups
+// Package mirrortest makes the metadata of a mirror, for tests without a node.
+package mirrortest
 
 import (
 	"chronik/internal/base/ident"
@@ -7,8 +8,8 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-// newCache returns the metadata of a node with the mirror "old". The topics belong to it, and have two partitions.
-func newCache(topics map[string]metadata.Mirroring) *metadata.Cache {
+// NewCache returns the metadata of a node with the mirror "old". The topics belong to it, and have two partitions.
+func NewCache(topics map[string]metadata.Mirroring) *metadata.Cache {
 	create := &metadata.CreateTopics{}
 	for name, c := range topics {
 		c.Mirror, c.Via = "old", []string{"source"}
@@ -24,10 +25,10 @@ func newCache(topics map[string]metadata.Mirroring) *metadata.Cache {
 	for _, cmd := range []metadata.Command{
 		&metadata.Genesis{ClusterID: "here", Coordinators: 1, Members: []metadata.GenesisMember{founder}},
 		&metadata.RegisterBroker{
-			Node: 1, DirectoryID: disk, Previous: disk, KafkaHost: "here.invalid", KafkaPort: 1, RaftAddr: "r",
+			Node: 1, DirectoryID: disk, Previous: disk, KafkaHost: "127.0.0.1", KafkaPort: 1, RaftAddr: "r",
 		},
 		&metadata.PutMirror{Mirror: metadata.Mirror{
-			Name: "old", From: []string{"source.invalid:1"}, Cluster: "source", Topics: []string{"*"},
+			Name: "old", From: []string{"127.0.0.1:1"}, Cluster: "source", Topics: []string{"*"},
 		}},
 		create,
 	} {

@@ -3,8 +3,6 @@
 cd "$(dirname "$0")/.." || exit
 . test/tools/steps.sh verify
 
-# with PATTERN lists the packages of this module whose tests have such a line.
-with() { grep -rl --include='*_test.go' --exclude-dir=compare "$1" ./deploy ./internal ./test | xargs -n 1 dirname | sort -u; }
 # Real processes mostly wait, for elections and timeouts. So three packages run at a time.
 real=(env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration,long -p 3 -timeout 30m)
 
@@ -30,8 +28,9 @@ unpack_promtool() (
 
 step programs programs
 step promtool unpack_promtool
-step integration go test -vet=off -tags integration $(with '^//go:build integration')
-step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(with '^func TestLong[A-Z]')
+# In .ci/run, these skip the tests that need the programs above.
+step integration go test -vet=off -tags integration ./deploy ./test/lib/harness/hosts
+step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(packages_with '^func TestLong[A-Z]')
 step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'
 step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{objstore,nodes,clients,mirror,transfer}
 step commands "${real[@]}" ./test/suites/{console,secure,cli}

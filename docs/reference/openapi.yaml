@@ -2029,7 +2029,7 @@ paths:
     get:
       tags: [Backups]
       operationId: getSnapshotsMoments
-      summary: Lists the restore points
+      summary: Lists the recovery points
       description: 'Permission: Describe on the cluster.'
       responses:
         "200":
@@ -2165,7 +2165,7 @@ paths:
     post:
       tags: [Backups]
       operationId: postTopicsTopicRestore
-      summary: Makes a topic from a restore point
+      summary: Makes a topic from a recovery point
       description: |-
         The path may also have the id of the topic. For a compacted topic, use the command `chronik backup restore`.
 
@@ -6985,17 +6985,17 @@ components:
           type: [array, "null"]
           items: {type: string}
     RestorePointRange:
-      description: RestorePointRange is a series of restore points that can be restored, at equal distances.
+      description: RestorePointRange is a series of recovery points that can be restored, at equal distances.
       type: object
       required: [from, to, every_seconds, missing_groups]
       properties:
         from: {type: string, format: date-time}
         to: {type: string, format: date-time}
         every_seconds:
-          description: 0 if it is one restore point
+          description: 0 if it is one recovery point
           type: number
         missing_groups:
-          description: '`missing_groups` is the highest number of Raft groups that one of the restore points lacks.'
+          description: '`missing_groups` is the highest number of Raft groups that one of the recovery points lacks.'
           type: integer
           format: int64
     RestorePoints:

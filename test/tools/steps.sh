@@ -19,6 +19,10 @@ mkdir -p "$results"
 only_failed=${FAILED:-} only=${ONLY:-}
 unset FAILED ONLY MAKEFLAGS # 'make fuzz' has an ONLY of its own, and MAKEFLAGS would pass ours on
 
+packages_with() { # packages_with PATTERN lists the packages of this module whose tests have such a line
+  grep -rl --include='*_test.go' --exclude-dir=compare "$1" ./deploy ./internal ./test | xargs -n 1 dirname | sort -u
+}
+
 step() { # step NAME COMMAND...
   local name=$1 log=$results/$1.log mark=$results/$1.passed began=$SECONDS
   shift

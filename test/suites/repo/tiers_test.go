@@ -18,6 +18,95 @@ const nodePackage = "internal/server/broker"
 func TestQuickTestsLinkNoNode(t *testing.T) {
 	t.Chdir(root)
 	files := builtFiles(t)
+	linksNode := nodeLinkers(t, files)
+
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		if !isTest(file) {
+			continue
+		}
+
+		if linksNode(file) {
+			t.Errorf("%s links a whole node: give it the build tag integration", file)
+		}
+		if strings.Contains(readFile(t, file), "harness"+".Binary(") && path.Dir(file) != "test/suites/cluster" {
+			t.Errorf("%s builds the program: give it the build tag integration or long", file)
+		}
+	}
+}
+
+// withoutQuickTests has the reasons for the packages that have no quick test, although they link no node.
+var withoutQuickTests = map[string]string{
+	"internal/base/proxyproto":          "the tests of the listeners cover its few lines",
+	"internal/cli/devcluster/guardwait": "it only runs in a process of its own",
+	"internal/mirror":                   "it puts the parts together, so its tests need whole nodes",
+}
+
+// TestPackagesHaveQuickTests keeps 'go test' in a package from printing "no test files", which looks like a pass.
+// A package that links a whole node cannot have quick tests.
+func TestPackagesHaveQuickTests(t *testing.T) {
+	t.Chdir(root)
+	files := builtFiles(t)
+	linksNode := nodeLinkers(t, files)
+	tested, needsTests := map[string]bool{}, map[string]bool{}
+	for file := range files {
+		dir := path.Dir(file)
+		switch isHelper := strings.HasSuffix(dir, "test"); {
+		case isTest(file):
+			tested[dir] = true
+		case strings.HasPrefix(dir, "internal/") && !isHelper && !linksNode(file):
+			needsTests[dir] = true
+		}
+	}
+
+	for _, dir := range slices.Sorted(maps.Keys(needsTests)) {
+		switch isExempt := withoutQuickTests[dir] != ""; {
+		case !tested[dir] && !isExempt:
+			t.Errorf("%s has no test without a build tag", dir)
+		case tested[dir] && isExempt:
+			t.Errorf("%s is in withoutQuickTests, and has quick tests", dir)
+		}
+	}
+}
+
+// taggedWithoutNode has the reasons for the build tag integration in the folders whose tests link no node.
+var taggedWithoutNode = map[string]string{
+	"deploy":                             "they start processes",
+	"internal/coordinator/group/nextgen": "the search is slow",
+	"internal/storage/partition":         "the model is slow",
+	"test/lib/harness/apache":            "they start processes",
+	"test/lib/harness/hosts":             "they start processes",
+	"test/suites/reference":              "they start a process",
+	"test/suites/repo":                   "it starts processes",
+	"test/tools/mutation":                "it starts a process",
+}
+
+// TestTagsHaveAReason checks that a build tag hides only tests that link a whole node, start a process or are slow.
+func TestTagsHaveAReason(t *testing.T) {
+	t.Chdir(root)
+	quick, all := builtFiles(t), builtFiles(t, "integration")
+	linksNode := nodeLinkers(t, all)
+	hasNode := map[string]bool{} // of the folders with the tag
+	for file := range all {
+		if _, isQuick := quick[file]; !isQuick {
+			hasNode[path.Dir(file)] = hasNode[path.Dir(file)] || linksNode(file)
+		}
+	}
+
+	for dir, links := range hasNode {
+		if !links && taggedWithoutNode[dir] == "" {
+			t.Errorf("the tests of %s link no node: remove the build tag, or give its reason in taggedWithoutNode", dir)
+		}
+	}
+	for dir := range taggedWithoutNode {
+		if links, isTagged := hasNode[dir]; links || !isTagged {
+			t.Errorf("%s is in taggedWithoutNode, and does not need it", dir)
+		}
+	}
+}
+
+// nodeLinkers returns a function that reports whether a file or the package of its folder links a whole node.
+func nodeLinkers(t *testing.T, files map[string][]string) func(file string) bool {
+	t.Helper()
 	imports := map[string][]string{} // without tests, by folder
 	for file, imported := range files {
 		if dir := path.Dir(file); !isTest(file) {
@@ -28,19 +117,9 @@ func TestQuickTestsLinkNoNode(t *testing.T) {
 		t.Fatalf("the program does not import %s", nodePackage)
 	}
 
-	for _, file := range slices.Sorted(maps.Keys(files)) {
-		if !isTest(file) {
-			continue
-		}
-
-		// A test binary has the package of its folder, too.
+	return func(file string) bool {
 		imports[file] = append(files[file], path.Dir(file))
-		if slices.Contains(dependencies(imports, file), nodePackage) {
-			t.Errorf("%s links a whole node: give it the build tag integration", file)
-		}
-		if strings.Contains(readFile(t, file), "harness"+".Binary(") && path.Dir(file) != "test/suites/cluster" {
-			t.Errorf("%s builds the program: give it the build tag integration or long", file)
-		}
+		return slices.Contains(dependencies(imports, file), nodePackage)
 	}
 }
 

@@ -168,7 +168,7 @@ func TestDescriptionsAndFaults(t *testing.T) {
 		k.Hang(2, false)
 		read(2, "<nil>")
 		p.AppendBatch(kafkamodel.Batch{Records: kafkamodel.Parse("4"), Corrupt: true})
-		read(2, "damaged")
+		read(2, "corrupt")
 		p.MoveStart(p.AppendRaw(kafkamodel.OldMessage(kafkamodel.Record{Value: []byte("5")}), 1))
 		read(2, "fetch at offset 4")
 		k.Deny("t", true)

@@ -134,7 +134,7 @@ func TestRetry(t *testing.T) {
 	o.says("group retry jobs 0:1 --again")
 	var done adminapi.Retried
 	if status := o.post("/v1/groups/retry?group=jobs", nil); status != http.StatusBadRequest {
-		t.Errorf("without letters: status %d", status)
+		t.Errorf("without dead-letter records: status %d", status)
 	}
 	o.post("/v1/groups/retry?group=jobs&all=true", &done)
 	if len(done.Records) != 3 || done.Records[2].NewOffset != 11 || o.waiting() != "" {
@@ -274,7 +274,7 @@ func TestRetryOfScatteredDeadLetters(t *testing.T) {
 	var list adminapi.DeadLetters
 	o.get("/v1/groups/dead-letters?group=jobs&limit=7", &list)
 	if len(list.Records) != 7 || !list.More {
-		t.Errorf("with a limit: %d letters, more: %t", len(list.Records), list.More)
+		t.Errorf("with a limit: %d dead-letter records, more: %t", len(list.Records), list.More)
 	}
 	o.saysOf("group retry jobs --all", "^0:11998 ")
 	o.shows("group describe jobs.retried", "dlq.jobs 0 12000 12000 0")

@@ -58,6 +58,9 @@ func linesWith(text, subject string) (lines string) {
 
 // TestUsage checks that a wrong command line gives one error, one hint and exit code 2, before any request is sent.
 func TestUsage(t *testing.T) {
+	// A command that is not refused must not reach a developer's cluster at the default address.
+	t.Setenv("CHRONIK_BOOTSTRAP", testkit.Addr(t))
+
 	for _, line := range []string{
 		"foo",
 		"topci",
@@ -128,10 +131,13 @@ func TestUsage(t *testing.T) {
 		"bench snapshot --rounds 0",
 		"bench limit --parts disk",
 	} {
-		out, errs := golden(t, line, 2, strings.Fields(line)...)
-		if out != "" || !errorAndHint.MatchString(errs) {
-			t.Errorf("chronik %s: stdout %q, stderr %q; want one error and one hint", line, out, errs)
+		var out, errs strings.Builder
+		code := Run(t.Context(), strings.Fields(line), strings.NewReader(""), &out, &errs)
+		if code != 2 || out.Len() > 0 || !errorAndHint.MatchString(errs.String()) {
+			t.Errorf("chronik %s: exit code %d, stdout %q, stderr %q; want 2, one error and one hint",
+				line, code, &out, &errs)
 		}
+		new(testkit.Transcript).Golden(t, line, errs.String())
 	}
 }
 

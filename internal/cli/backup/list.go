@@ -109,7 +109,7 @@ type listedTopic struct {
 	Deleted    bool      `json:"deleted"`
 }
 
-// pointRange is a series of points in time at equal distances.
+// pointRange is a series of recovery points at equal distances.
 type pointRange struct {
 	From         time.Time `json:"from"`
 	To           time.Time `json:"to"`

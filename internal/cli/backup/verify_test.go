@@ -23,7 +23,7 @@ import (
 	"chronik/test/lib/harness/testnode"
 )
 
-// site is a node with a backup of the topic orders. It makes no points in time by itself.
+// site is a node with a backup of the topic orders. It makes no recovery points by itself.
 type site struct {
 	*inproc.Env
 	c      *inproc.Cluster
@@ -94,7 +94,7 @@ func (s *site) write() {
 	s.want("backup now", 0, "")
 }
 
-// notePoint makes the newest backups a point in time.
+// notePoint makes the newest backups a recovery point.
 func (s *site) notePoint() {
 	ctx, groups := s.T.Context(), map[ident.RaftGroupID]ident.Index{}
 	for _, g := range testkit.Must(s.folder.RaftGroups(ctx)) {
@@ -137,7 +137,7 @@ func TestVerifyHasABatchRepaired(t *testing.T) {
 	s.want("backup verify --all", 0, "good")
 }
 
-// Rule D4: the risk lasts while the newest point in time has the corruption.
+// Rule D4: the risk lasts while the newest recovery point has the corrupt batch.
 func TestCorruptRecoveryPoint(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

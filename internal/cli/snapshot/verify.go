@@ -124,7 +124,7 @@ type Choice struct {
 	// Index chooses another one, and All all of them.
 	Index uint64
 	All   bool
-	// Point adds the backup at this index, which a point in time names.
+	// Point adds the backup at this index, which a recovery point names.
 	Point map[ident.RaftGroupID]ident.Index
 }
 
@@ -193,7 +193,7 @@ func verifyBackup(
 	return row, err
 }
 
-// remoteVerdicts has the corruption of each remote segment of a group that was read, by its folder; nil if it is good.
+// remoteVerdicts has the error of each remote segment of a group that was read, by its folder. It is nil if intact.
 // Many backups name the same segments.
 type remoteVerdicts map[string]error
 

@@ -30,6 +30,7 @@ func execute(t *testing.T, line string) error {
 func TestWrongCommandLines(t *testing.T) {
 	for _, line := range []string{
 		"create orders --partitions 0",
+		"create orders --replication-factor 0",
 		"create orders --replication-factor -2",
 		"create orders --config retention.ms",
 		"alter orders",
@@ -50,6 +51,16 @@ func TestWrongCommandLines(t *testing.T) {
 		}
 
 		testkit.GoldenErr(t, line, err)
+	}
+}
+
+// -1 stands for the cluster's default, as in Kafka.
+func TestCreateAcceptsTheLeastNumbers(t *testing.T) {
+	for _, n := range []string{"1", "-1"} {
+		err := execute(t, "create orders --partitions "+n+" --replication-factor "+n)
+		if _, refused := errors.AsType[*ui.UsageError](err); refused {
+			t.Errorf("%s is refused: %v", n, err)
+		}
 	}
 }
 

@@ -1,6 +1,6 @@
 // Package rollback keeps the source of promoted topics up to date, so that a revert can give them back. A Copy writes
 // the records of one partition, Offsets commits the offsets of consumer groups, and the Reverter takes the steps.
-// Package mirror has the rules, such as M28. Stored data and the admin API call a rollback RollbackCopy.
+// Package mirror has the rules, such as M28. Stored data and the admin API call the rollback copy way_back.
 //
 // The metadata has its step (metadata.RollbackCopy), and each partition's state has its anchors (ADR 45). A leader
 // writes a batch to the source, gets the answer, and commits an anchor within a second. A revert has these steps:

@@ -145,7 +145,7 @@ func TestCorruptLeaderKeepsTheBackup(t *testing.T) {
 	})
 }
 
-// Rule D1: no part of a batch reaches the store with corruption, and the status names the cause.
+// Rule D1: no part of a corrupt batch reaches the store, and the status names the cause.
 func TestCorruptionBlocksTheUpload(t *testing.T) {
 	for name, at := range map[string]int64{"offset": 7, "epoch": 15, "record across two chunks": 1<<20 + 9} {
 		t.Run(name, func(t *testing.T) {

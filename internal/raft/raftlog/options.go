@@ -173,7 +173,7 @@ type Recovery struct {
 	Took        time.Duration
 }
 
-// Corruption is a replica that cannot be trusted any more: a record of it that was
+// Corruption names a replica that cannot be trusted any more: a record of it that was
 // durable is unreadable. Group is 0 if unknown.
 type Corruption struct {
 	Replica ident.ReplicaID

@@ -77,7 +77,7 @@ func (c *check) askCluster(ctx context.Context) (err error) {
 // lastPoints is the number of recovery points that step 2 reads. One lacks the groups of a node that was starting.
 const lastPoints = 10
 
-// readRecoveryPoints does step 2. The restore of a point in time checks that one itself.
+// readRecoveryPoints does step 2. The restore of a recovery point checks that one itself.
 func (c *check) readRecoveryPoints(ctx context.Context) error {
 	from, err := layout.New(c.overlay).Patient(stores.IsTemporary, nil).Cluster(c.opt.Cluster)
 	if err != nil || !c.opt.At.IsZero() {

@@ -33,7 +33,7 @@ type Options struct {
 	// Store has the backup, as that of the cluster with the id Cluster.
 	Store   reader
 	Cluster string
-	// At is the point in time. Zero means the newest backup, which may be as old as MaxAge, unless that is 0.
+	// At is the recovery point. Zero means the newest backup, which may be as old as MaxAge, unless that is 0.
 	At     time.Time
 	MaxAge time.Duration
 	// AllowOlder is that of restore.Options.

@@ -17,7 +17,7 @@ type Report struct {
 	// Ahead and Split are the offsets and the transactions that may not fit the restored records.
 	Ahead *restore.Ahead  `json:"offsets_ahead,omitempty"`
 	Split []restore.Split `json:"split_transactions,omitempty"`
-	// Stale is the warning that the last points in time are incomplete.
+	// Stale is the warning that the last recovery points are incomplete.
 	Stale string `json:"incomplete_points_in_time,omitempty"`
 	// Compared is false without a running cluster. The losses are then unknown, and shown as 0.
 	Compared bool `json:"compared"`

@@ -141,7 +141,7 @@ func (q *queue) expectEachOnce() {
 	}
 	left := testkit.Must(c.DeadLetters(t.Context(), workers, operate.DeadLetterSearch{})).Records
 	if len(left) > 0 {
-		t.Fatalf("%d letters wait", len(left))
+		t.Fatalf("%d dead-letter records wait", len(left))
 	}
 }
 
@@ -328,19 +328,19 @@ func TestNotesSurviveAdministration(t *testing.T) {
 				var metrics string
 				testkit.NoErr(t, q.Get(1, "/metrics", &metrics))
 				if !strings.Contains(metrics, `lag_records{group="workers.retried",partition="0",topic="dlq.jobs"} 3`) {
-					t.Error("the metrics lack the lag of the notes, by which alerts see letters that wait")
+					t.Error("the metrics lack the lag of the notes, by which alerts see dead-letter records that wait")
 				}
 				q.administerNotes()
 				time.Sleep(10 * time.Minute)
 				q.createGroup()
 				left := testkit.Must(c.DeadLetters(ctx, workers, operate.DeadLetterSearch{})).Records
 				if len(left) != 2 || left[1].ID != "0:2" {
-					t.Errorf("%d letters wait", len(left))
+					t.Errorf("%d dead-letter records wait", len(left))
 				}
 				testkit.Must(q.adm.DeleteTopic(ctx, "dlq.jobs"))
 				time.Sleep(time.Minute)
 				if slices.Contains(testkit.Must(q.adm.ListGroups(ctx)).Groups(), notes) {
-					t.Error("the notes have outlived their letters")
+					t.Error("the notes have outlived their dead-letter records")
 				}
 			})
 		})

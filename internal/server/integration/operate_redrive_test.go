@@ -122,13 +122,13 @@ func TestRunsAreBoundedAndPrivate(t *testing.T) {
 		_, err = service.Continue(ctx, &acl.Client{User: "bert"}, next)
 		testkit.WantErr(t, err, kerr.NotCoordinator)
 		if n := q.pending(); n != 4 {
-			t.Fatalf("without a turn, %d letters are left", n)
+			t.Fatalf("without a turn, %d dead-letter records are left", n)
 		}
 
 		testkit.Must(service.Continue(ctx, anna, next))
 		time.Sleep(time.Minute)
 		if n := q.pending(); n != 2 {
-			t.Errorf("after one turn, %d letters are left", n)
+			t.Errorf("after one turn, %d dead-letter records are left", n)
 		}
 		_, err = service.Continue(ctx, anna, next)
 		testkit.WantErr(t, err, kerr.NotCoordinator)
@@ -189,7 +189,7 @@ func TestMirrorWritesNotesBack(t *testing.T) {
 		note := map[source.Key]source.Committed{{Topic: "dlq.jobs"}: {Offset: 1, Metadata: "1+1"}}
 		testkit.NoErr(t, mirror.Commit(t.Context(), notes, note))
 		if n := q.pending(); n != 1 {
-			t.Errorf("%d letters are left", n)
+			t.Errorf("%d dead-letter records are left", n)
 		}
 	})
 }

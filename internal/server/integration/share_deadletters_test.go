@@ -85,7 +85,7 @@ func (s *shareSite) expectDeadLetters(topic, want string) {
 		words = append(words, word)
 	}
 	if got := strings.Join(words, " "); got != want {
-		s.t.Fatalf("the letters are %q, want %q", got, want)
+		s.t.Fatalf("the dead-letter records are %q, want %q", got, want)
 	}
 }
 
@@ -179,7 +179,7 @@ func TestDeadLettersHaveTheHeadersOfKafka(t *testing.T) {
 		want := "= true " + fmt.Sprintf(form, 1, "Offset rejected by client.", s.topic) +
 			"c=v false " + fmt.Sprintf(form, 2, "Offset delivery count exceeded the threshold.", s.topic)
 		if got != want {
-			s.t.Errorf("the letters are\n%swant\n%s", got, want)
+			s.t.Errorf("the dead-letter records are\n%swant\n%s", got, want)
 		}
 	})
 }
@@ -302,7 +302,7 @@ func TestWaitingDeadLettersKeepTheirGroup(t *testing.T) {
 		s.expectStart(1, 0)
 		testkit.NoErr(s.t, remove())
 		if !strings.Contains(s.r.Logs(), "dead-letter records are discarded") {
-			s.t.Error("the log does not name the discarded letters")
+			s.t.Error("the log does not name the discarded dead-letter records")
 		}
 	})
 }
@@ -390,7 +390,7 @@ func TestDeadLetterHasTheCopyOfARecordThatFitsOnlyWithCompression(t *testing.T) 
 			got = append(got, r.Value)
 		}
 		if !slices.EqualFunc(got, values, bytes.Equal) {
-			s.t.Errorf("the %d letters do not have the values of the jobs. %s", len(got), s.problems())
+			s.t.Errorf("the %d dead-letter records do not have the values of the jobs. %s", len(got), s.problems())
 		}
 	})
 }

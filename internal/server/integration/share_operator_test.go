@@ -82,7 +82,7 @@ func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
 		_, err := deadLetters.Retry(ctx, all)
 		testkit.GoldenErr(s.t, "interrupted", err)
 		if rest := testkit.Must(deadLetters.Retry(s.t.Context(), all)).Records; len(rest) != 1 || rest[0].NewOffset != 5 {
-			s.t.Errorf("the second command handles %d letters", len(rest))
+			s.t.Errorf("the second command handles %d dead-letter records", len(rest))
 		}
 	})
 }

@@ -16,7 +16,7 @@ func TestDeadLettersOfANodeWithAWrongDateAreTaken(t *testing.T) {
 		testkit.NoErr(t, h.AppendBatch(t.Context(), g, batchOf(t, record.None, at)))
 	}
 	if n := p.HighWatermark(); n != 2 {
-		t.Errorf("the topic has %d letters", n)
+		t.Errorf("the topic has %d dead-letter records", n)
 	}
 }
 

@@ -29,7 +29,7 @@ const (
 	clock = "15:04:05.000"
 )
 
-// Options describe the cluster of a run. Its nodes must make a point in time every few seconds, and must not create
+// Options describe the cluster of a run. Its nodes must make a recovery point every few seconds, and must not create
 // topics on demand. They must allow locks of waiting.Lock.
 type Options struct {
 	Machines Machines
@@ -204,7 +204,7 @@ func (o *operator) awaitHealth() error {
 	})
 }
 
-// awaitBackup waits until the store has a complete point in time with all that the cluster has now.
+// awaitBackup waits until the store has a complete recovery point with all that the cluster has now.
 func (o *operator) awaitBackup() error {
 	now := time.Now()
 	return o.withBackups("wait for the backup", func(ctx context.Context, _ kadm.Metadata, c *layout.Cluster) error {

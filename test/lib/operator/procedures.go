@@ -75,7 +75,7 @@ func (o *operator) restoreCluster() error {
 	if err != nil {
 		return err
 	}
-	// The store is intact and has a complete point in time. So to name the groups is not enough.
+	// The store is intact and has a complete recovery point. So to name the groups is not enough.
 	if rep.Ahead != nil && !rep.Ahead.Momentary && len(rep.Split) == 0 {
 		return fmt.Errorf("the restore of a complete backup warns: %v", rep.Ahead)
 	}

@@ -127,7 +127,7 @@ func failAndDelay(t *testing.T, c *harness.Cluster) {
 	cl.MarkAcks(kgo.AckReject, cl.PollFetches(ctx).Records()...)
 	testkit.NoErr(t, cl.FlushAcks(ctx))
 	cl.Close()
-	c.Eventually(time.Minute, "the letter is written", func() error {
+	c.Eventually(time.Minute, "the dead-letter record is written", func() error {
 		if out := c.Must("group", "dead-letters", "mailers"); !strings.Contains(out, "welcome") {
 			return errors.New(out)
 		}

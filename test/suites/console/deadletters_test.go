@@ -46,7 +46,7 @@ func TestDeadLetters(t *testing.T) {
 		testkit.NoErr(t, cl.FlushAcks(ctx))
 	}
 	cl.Close()
-	c.Eventually(time.Minute, "the letters are written", func() error {
+	c.Eventually(time.Minute, "the dead-letter records are written", func() error {
 		if out := c.Must("group", "dead-letters", "jobs"); !strings.Contains(out, "third") {
 			return errors.New(out)
 		}
@@ -68,7 +68,7 @@ func TestDeadLetters(t *testing.T) {
 		p.click("Close")
 	}
 	handle("0:2", "Redrive", "chronik group redrive jobs 0:2")
-	c.Eventually(time.Minute, "the letter leaves the page", func() error {
+	c.Eventually(time.Minute, "the dead-letter record leaves the page", func() error {
 		if text := p.text(); strings.Contains(text, "third") {
 			return errors.New(text)
 		}
@@ -106,7 +106,7 @@ func deadLettersWait(c *harness.Cluster, want int) error {
 	if len(got.Records) != want || slices.ContainsFunc(got.Records, func(l adminapi.DeadLetter) bool {
 		return l.Handled
 	}) {
-		return fmt.Errorf("the group has %+v, want %d pending letters", got.Records, want)
+		return fmt.Errorf("the group has %+v, want %d pending dead-letter records", got.Records, want)
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func TestSearchDeadLetters(t *testing.T) {
 		testkit.NoErr(t, cl.FlushAcks(ctx))
 	}
 	cl.Close()
-	c.Eventually(time.Minute, "the letters are written", func() error { return deadLettersWait(c, 12) })
+	c.Eventually(time.Minute, "the dead-letter records are written", func() error { return deadLettersWait(c, 12) })
 	p := b.open("http://" + c.Node(1).Admin + "/#/groups/jobs")
 	p.waitFor("order-0", "total", "Show all 12")
 	p.checkPage("groups/jobs", "decoded")

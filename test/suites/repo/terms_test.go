@@ -37,7 +37,7 @@ var standardTerms = []struct {
 	{"error", everywhere, []string{"mistake", "mistakes", "mistaken"}},
 	{"rollback copy", everywhere, []string{"way back", "wayback"}},
 	{"recovery point", everywhere, []string{"restore point", "restore points", "restorepoint", "restorepoints"}},
-	{"recovery points", userTexts | names, []string{"points in time"}},
+	{"recovery points", everywhere, []string{"points in time"}},
 	{"dead-letter record", userTexts | comments, []string{"dead letter", "dead letters"}},
 	{"DeadLetter", names, []string{"letter", "letters", "lettering"}},
 	{"in flight", everywhere, []string{"in work"}},

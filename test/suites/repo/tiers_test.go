@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"go/ast"
 	"go/build"
 	"maps"
 	"os"
@@ -39,6 +40,12 @@ var withoutQuickTests = map[string]string{
 	"internal/base/proxyproto":          "the tests of the listeners cover its few lines",
 	"internal/cli/devcluster/guardwait": "it only runs in a process of its own",
 	"internal/mirror":                   "it puts the parts together, so its tests need whole nodes",
+
+	"internal/base/fairshare/fairsharetest": "only tests use it",
+	"internal/mirror/mirrortest":            "only tests use it",
+	"internal/objstore/bucket/buckettest":   "only tests use it",
+	"internal/security/certs/certstest":     "only tests use it",
+	"internal/security/oidc/oidctest":       "only tests use it",
 }
 
 // TestPackagesHaveQuickTests keeps 'go test' in a package from printing "no test files", which looks like a pass.
@@ -49,11 +56,10 @@ func TestPackagesHaveQuickTests(t *testing.T) {
 	linksNode := nodeLinkers(t, files)
 	tested, needsTests := map[string]bool{}, map[string]bool{}
 	for file := range files {
-		dir := path.Dir(file)
-		switch isHelper := strings.HasSuffix(dir, "test"); {
+		switch dir := path.Dir(file); {
 		case isTest(file):
 			tested[dir] = true
-		case strings.HasPrefix(dir, "internal/") && !isHelper && !linksNode(file):
+		case strings.HasPrefix(dir, "internal/") && hasFunctions(t, file) && !linksNode(file):
 			needsTests[dir] = true
 		}
 	}
@@ -61,11 +67,23 @@ func TestPackagesHaveQuickTests(t *testing.T) {
 	for _, dir := range slices.Sorted(maps.Keys(needsTests)) {
 		switch isExempt := withoutQuickTests[dir] != ""; {
 		case !tested[dir] && !isExempt:
-			t.Errorf("%s has no test without a build tag", dir)
+			t.Errorf("%s needs a quick test, which has no build tag, or its reason in withoutQuickTests", dir)
 		case tested[dir] && isExempt:
 			t.Errorf("%s is in withoutQuickTests, and has quick tests", dir)
 		}
 	}
+}
+
+func hasFunctions(t *testing.T, file string) bool {
+	t.Helper()
+	f, err := parseSource(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(f.Decls, func(d ast.Decl) bool {
+		_, isFunction := d.(*ast.FuncDecl)
+		return isFunction
+	})
 }
 
 // taggedWithoutNode has the reasons for the build tag integration in the folders whose tests link no node.
@@ -150,6 +168,11 @@ func builtFiles(t *testing.T, tags ...string) map[string][]string {
 	t.Helper()
 	files := map[string][]string{}
 	for _, dir := range []string{"cmd", "deploy", "internal", "test"} {
+		for _, file := range filesBelow(t, dir) {
+			if path.Ext(file) == ".go" {
+				files[file] = nil // it may have no imports
+			}
+		}
 		eachImport(t, dir, func(file, imported string) {
 			files[file] = append(files[file], strings.TrimPrefix(imported, "chronik/"))
 		})

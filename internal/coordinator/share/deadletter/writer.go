@@ -1,7 +1,7 @@
 // Package deadletter writes the dead-letter records of share groups (KIP-1191). Package sharestate has the order of the
 // steps.
 //
-// A dead-letter record is a record in the group's dead-letter topic. Its headers name the record that was given up. With
+// A dead-letter record is a record in the group's dead-letter topic. Its headers name the record that has failed. With
 // errors.deadletterqueue.copy.record.enable it also has that record's key and value, and the headers with their schema
 // ids. The dead-letter records of partition N go to partition N modulo the number of the topic's partitions.
 //

@@ -36,7 +36,7 @@ func ReadState(r *codec.Reader) *State {
 	p := &State{Number: r.Uvarint("number of the state")}
 	counts := p.Number == 0
 	if counts {
-		p.Failed = readOffset(r, 0, "given-up records")
+		p.Failed = readOffset(r, 0, "failed records")
 		p.Number = r.Uvarint("number of the state")
 	}
 	p.Start = readOffset(r, 0, "start offset")

@@ -33,7 +33,7 @@ func (r Run) deadLetterSpan() span {
 	return span{first: r.First, end: r.End, phase: archiving, failures: deliveries - 1, ackType: reason}
 }
 
-// HasFailedRecords reports whether the update has failed records. Older releases do not know them (rule Q14).
+// HasFailedRecords reports whether the update contains failed records. Older releases do not know them (rule Q14).
 func (o *Update) HasFailedRecords() bool { return slices.ContainsFunc(o.Runs, Run.isFailed) }
 
 // WaitingDeadLetters returns the number of records that await their dead-letter records. p may be nil.

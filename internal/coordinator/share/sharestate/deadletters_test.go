@@ -44,10 +44,10 @@ func TestDeadLettersStayInFlightUntilTheyAreWritten(t *testing.T) {
 		deadLetters := r.DeadLetters()
 		want := []Run{{1, 3, deadLetterOfRejected}, {4, 5, deadLetterOfExhausted + 1}}
 		if !reflect.DeepEqual(deadLetters, want) {
-			t.Fatalf("the letters are %v", deadLetters)
+			t.Fatalf("the dead-letter records are %v", deadLetters)
 		}
 		if lag := r.state.Lag(0, 6); lag != 4 || r.WaitingDeadLetters() != 3 {
-			t.Fatalf("the lag is %d, and %d letters wait", lag, r.WaitingDeadLetters())
+			t.Fatalf("the lag is %d, and %d dead-letter records wait", lag, r.WaitingDeadLetters())
 		}
 		expect(t, r.take(1, 1))
 		r.Archived(deadLetters, 2)

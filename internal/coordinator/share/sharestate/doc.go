@@ -12,7 +12,7 @@
 //
 // # Dead-letter records
 //
-// A record that is rejected or delivered too often is given up. If its group has a dead-letter topic (KIP-1191), three
+// A record that is rejected or delivered too often has failed. If its group has a dead-letter topic (KIP-1191), three
 // durable steps follow each other:
 //
 //  1. The shard stores that the record awaits its dead-letter record, with the reason and the number of deliveries.

@@ -201,11 +201,11 @@ func (w *world) deadLetterStays() bool {
 func (w *world) deadLetterViolation(next *world) string {
 	switch mustHave := w.state.Failed > 0 || !next.deleted; {
 	case next.state.Start > 0 && mustHave && !next.archived:
-		return "the letter is lost"
+		return "the dead-letter record is lost"
 	case next.state.Failed > 1:
 		return "the record is counted twice"
 	case next.state.WaitingDeadLetters() > 0 && next.deadLetterStays():
-		return "nobody writes the letter"
+		return "nobody writes the dead-letter record"
 	}
 	return ""
 }

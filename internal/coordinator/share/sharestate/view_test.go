@@ -23,7 +23,7 @@ func TestView(t *testing.T) {
 	r.ack(t, 1, Range{0, 1, Reject}, Range{1, 3, Release}, Range{3, 4, Accept})
 	sees("before the shard answers", r.View(0, 12), View{6, 0, 4, 2, 0, 1, []Lock{second}})
 	r.store()
-	sees("while a letter waits", r.View(0, 12), View{6, 0, 4, 2, 0, 1, []Lock{second}})
+	sees("while a dead-letter record waits", r.View(0, 12), View{6, 0, 4, 2, 0, 1, []Lock{second}})
 	r.take(3, 2)
 	sees("at the second try", r.View(0, 12), View{4, 0, 6, 2, 0, 1, []Lock{{Delivery{1, 3, 2}, 3, 0, 3}, second}})
 	sees("at the next leader", NewQueue(r.state).View(0, 12), View{10, 0, 0, 2, 0, 1, nil})

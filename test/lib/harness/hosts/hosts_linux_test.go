@@ -22,7 +22,7 @@ import (
 const (
 	smallDisk = 32 << 20
 	// victimDir makes the test binary a process with a degraded host in that directory.
-	victimDir = "CHRONIK_TEST_SICK_HOST"
+	victimDir = "CHRONIK_TEST_DEGRADED_HOST"
 )
 
 func TestMain(m *testing.M) {

@@ -108,13 +108,13 @@ func (q *queue) checkDeadLetters() {
 		switch l, want := deadLetters[at], reasons[giveUpSome(binary.BigEndian.Uint32(r.Value), 0)]; {
 		case l == nil && want == "":
 		case l == nil:
-			q.t.Fatalf("the record %s has no letter", at)
+			q.t.Fatalf("the record %s has no dead-letter record", at)
 		case header(l, api.DeadLetterHeaderMessage) != want || !bytes.Equal(l.Value, r.Value):
-			q.t.Fatalf("the record %s has the letter %s with the value %x, want %q", at, l.Headers, l.Value, want)
+			q.t.Fatalf("the record %s has the dead-letter record %s with the value %x, want %q", at, l.Headers, l.Value, want)
 		}
 	}
 	if len(deadLetters) != q.produced/2 {
-		q.t.Errorf("%d of %d records have letters", len(deadLetters), q.produced)
+		q.t.Errorf("%d of %d records have dead-letter records", len(deadLetters), q.produced)
 	}
-	q.t.Logf("%d records have %d letters", len(deadLetters), len(all))
+	q.t.Logf("%d records have %d dead-letter records", len(deadLetters), len(all))
 }

@@ -27,7 +27,7 @@ const (
 	watched = partitions - 1
 )
 
-// hasBackfill reports whether a run has the part backfill. The parts overload, layout and degraded go first.
+// hasBackfill reports whether a run has the part backfill. The parts overload, layout and 'degraded' go first.
 func (o *options) hasBackfill() bool {
 	if o.always[0] == "" && o.plan == nil && o.during == nil {
 		return o.seed%backfillEvery == backfillEvery/2

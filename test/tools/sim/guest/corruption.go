@@ -33,7 +33,7 @@ const (
 // moments are those at which the power fails.
 var moments = []string{"load", "rejoin", "rejoin", "backfill", "backfill", "stale-leader", "stale-leader", "no-copy"}
 
-// hasCorruption reports whether a run has the part corruption. The parts overload, layout and degraded go first.
+// hasCorruption reports whether a run has the part corruption. The parts overload, layout and 'degraded' go first.
 func (o *options) hasCorruption() bool {
 	if o.always[0] == "" && o.plan == nil {
 		return o.seed%corruptionEvery == 2

@@ -37,10 +37,10 @@ type deadLetters struct {
 
 // newDeadLetters returns nil if the share group has no dead-letter topic.
 func newDeadLetters(w *world) *deadLetters {
-	if w.has("no-letters", noDeadLettersEvery) {
+	if w.has("no-dead-letters", noDeadLettersEvery) {
 		return nil
 	}
-	rng := w.rand("letters")
+	rng := w.rand("dead-letters")
 	return &deadLetters{
 		w: w, partitions: 1 + rng.Int32N(partitions), maxBytes: []int{smallDeadLetters, 1 << 20}[rng.IntN(2)],
 		owed: map[recordPosition]bool{},
@@ -72,7 +72,7 @@ func (s *shares) checkDeadLetters() {
 	}
 	for at := range missing {
 		if !s.accepted[at] {
-			s.w.fail("a record that is given up has a letter", "%v after %d tries", at, s.tries[at])
+			s.w.fail("a failed record has a dead-letter record", "%v after %d tries", at, s.tries[at])
 		}
 	}
 }
@@ -93,7 +93,7 @@ func (s *shares) checkDeadLetter(r *kgo.Record) recordPosition {
 	at := recordPosition{int32(number(api.DeadLetterHeaderPartition)), int64(number(api.DeadLetterHeaderOffset))}
 	if h[api.DeadLetterHeaderTopic] != topic || h[api.DeadLetterHeaderGroup] != shareGroup || at.offset < 0 ||
 		at.partition%s.deadLetters.partitions != r.Partition {
-		s.w.fail("a letter names its record", "partition %d: %v", r.Partition, h)
+		s.w.fail("a dead-letter record names its record", "partition %d: %v", r.Partition, h)
 		return at
 	}
 	try, hasReason := number(api.DeadLetterHeaderDeliveryCount), false
@@ -104,10 +104,10 @@ func (s *shares) checkDeadLetter(r *kgo.Record) recordPosition {
 		hasReason = try == deliveryLimit && s.tries[at] >= deliveryLimit-unseenTries
 	}
 	if !hasReason {
-		s.w.fail("no letter without a reason", "%v after %d tries: %v", at, s.tries[at], h)
+		s.w.fail("no dead-letter record without a reason", "%v after %d tries: %v", at, s.tries[at], h)
 	}
 	if !s.deadLetters.isCopy(at, r.Value, h[api.DeadLetterHeaderOmitted]) {
-		s.w.fail("a letter has the value of its record", "%v: %.40q, %v", at, r.Value, h)
+		s.w.fail("a dead-letter record has the value of its record", "%v: %.40q, %v", at, r.Value, h)
 	}
 	return at
 }

@@ -33,7 +33,7 @@ const (
 	stopsHalted  = "refused stops that halted writes"
 )
 
-// hasLayout reports whether a run has the part layout. Like degraded, it yields to the parts that are asked for.
+// hasLayout reports whether a run has the part layout. Like overload, it yields to the parts that are asked for.
 func (o *options) hasLayout() bool {
 	if o.always[0] == "" && o.plan == nil {
 		return o.seed%layoutEvery == 0

@@ -26,7 +26,7 @@ func main() {
 	skip := flag.String("skip", "", "numbers of faults to leave out, with commas between")
 	always := flag.String("always", "",
 		"optional parts that every seed has, with commas between: racks, outage, consumers, classic, shares, tiers, "+
-			"no-letters, streams, clone, cleaning, growth, risk, store-risk, drill, old-peers, "+
+			"no-dead-letters, streams, clone, cleaning, growth, risk, store-risk, drill, old-peers, "+
 			"budgets, crowded, memory, operator, overload, degraded, full-load, layout, backfill, compaction, transactions, "+
 			"signals, corruption")
 	flag.Func("plan", "rounds of the operator, such as retry+kill,restore+flip", func(text string) (err error) {

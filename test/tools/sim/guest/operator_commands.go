@@ -175,7 +175,7 @@ func (s *site) handleDeadLetters(ctx context.Context, group string, r *operate.R
 	}
 	for i := range done.Records {
 		if one := &done.Records[i]; one.Error != "" {
-			err = errors.Join(err, fmt.Errorf("letter %s: %s", one.ID, one.Error))
+			err = errors.Join(err, fmt.Errorf("dead-letter record %s: %s", one.ID, one.Error))
 		}
 	}
 	return done.Records, err

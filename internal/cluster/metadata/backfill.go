@@ -14,12 +14,12 @@ type ReplicaRef struct {
 	Replica   ident.ReplicaID   `json:"replica"`
 }
 
-// MarkIncomplete records that a joining replica may become a voter without its old records (decision 58). Its node
-// submits it before the replica omits any. Result: nil.
+// MarkIncomplete records that a replica may vote without some of its records (decision 58). Its node submits it before
+// the replica omits any. Result: nil.
 type MarkIncomplete struct {
 	ReplicaRef
-	// Again: the replica is a voter without the mark, and an older copy of its files has brought back missing ones.
-	Again bool `json:"again,omitempty"`
+	// Voter: the replica votes already. It has missed records, or an older copy of its files lacks some.
+	Voter bool `json:"again,omitempty"`
 }
 
 // Kind implements Command.
@@ -44,6 +44,13 @@ func (p *Partition) MayBackfill(id ident.ReplicaID) bool {
 	return old != nil && old.Lost && old.Node == r.Node && old.DirectoryID != r.DirectoryID
 }
 
+// MayBackfillAsVoter reports whether a voter may omit the records that it has missed. During a move it may not: a leader
+// whose Image has the move but not the mark would count it as a copy (rule V3).
+func (p *Partition) MayBackfillAsVoter(id ident.ReplicaID) bool {
+	r := p.Replica(id)
+	return p.Kind == ident.KindPartition && r != nil && r.Voter() && !r.Lost && p.begun() == nil
+}
+
 // Flaws returns those that the metadata records.
 func (r Replica) Flaws() replicastate.Flaws {
 	return replicastate.NoVote.If(!r.Voter()) | replicastate.Lost.If(r.Lost) | replicastate.Incomplete.If(r.Incomplete)
@@ -66,9 +73,9 @@ func (w *work) markIncomplete(c *MarkIncomplete) *Error {
 		return ErrUnknownRaftGroup.with("group %d", c.RaftGroup)
 	case !w.img.ClusterVersion.Version.Supports(feature.Backfill): // it was lowered after the proposal
 		return ErrInvalidRequest.with("the cluster version allows no backfill")
-	case c.Again && (p.Kind != ident.KindPartition || p.Replica(c.Replica) == nil || !p.Replica(c.Replica).Voter()):
+	case c.Voter && (p.Kind != ident.KindPartition || p.Replica(c.Replica) == nil || !p.Replica(c.Replica).Voter()):
 		return ErrInvalidRequest.with("replica %d of %s is no voter of a partition", c.Replica, p.Name())
-	case !c.Again && !p.MayBackfill(c.Replica):
+	case !c.Voter && !p.MayBackfill(c.Replica):
 		return ErrInvalidRequest.with("replica %d of %s does not join in the place of a lost disk", c.Replica, p.Name())
 	}
 

@@ -108,13 +108,13 @@ func TestRuleV2OnlyAVoterLosesTheMark(t *testing.T) {
 func TestRuleV2AVoterGetsTheMarkAgain(t *testing.T) {
 	m, ref := wiped(t)
 	for _, other := range []ReplicaRef{ref, m.refOn(ident.MetaRaftGroup, 1), {RaftGroup: ref.RaftGroup, Replica: 999}} {
-		if r := m.do(&MarkIncomplete{ReplicaRef: other, Again: true}); r.Err == nil {
+		if r := m.do(&MarkIncomplete{ReplicaRef: other, Voter: true}); r.Err == nil {
 			t.Errorf("%+v is no voter of a partition, and gets the mark", other)
 		}
 	}
 
 	m.promote(ref.RaftGroup)
-	m.must(&MarkIncomplete{ReplicaRef: ref, Again: true})
+	m.must(&MarkIncomplete{ReplicaRef: ref, Voter: true})
 	m.wantMarks(ref.RaftGroup, ref.Replica)
 }
 

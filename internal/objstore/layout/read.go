@@ -118,6 +118,18 @@ func (s *source) Name() string { return "object store" }
 // Close implements snapshot.ChunkSource.
 func (s *source) Close() {}
 
+var _ snapshot.RangeSource = (*source)(nil)
+
+// ReadRange implements snapshot.RangeSource.
+func (s *source) ReadRange(ctx context.Context, name string, p []byte, off int64) (n int, err error) {
+	for _, m := range s.manifests {
+		if n, err = s.c.ReadUnchecked(ctx, m, name, p, off); n > 0 || err != nil {
+			break
+		}
+	}
+	return n, err
+}
+
 // ReadChunk implements snapshot.ChunkSource. Data files only grow, so a chunk can only be at the same place
 // of the same file.
 func (s *source) ReadChunk(ctx context.Context, f *snapshot.ManifestFile, i int, buf []byte) ([]byte, error) {

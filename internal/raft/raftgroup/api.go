@@ -272,7 +272,16 @@ type Verifier interface {
 
 // VerifyFunc reads a staged snapshot as the group's state machine would. It returns an error that wraps ErrCorrupt if
 // the data has changed since it was written. It ends soon after ctx.
-type VerifyFunc func(ctx context.Context, fs vfs.FS, spec Spec, dir string, blob []byte, files []CaptureFile) error
+type VerifyFunc func(ctx context.Context, fs vfs.FS, spec Spec, staged Staged) error
+
+// Staged is the state of a snapshot, and the directory of its files.
+type Staged struct {
+	Dir   string
+	Blob  []byte
+	Files []CaptureFile
+	// Matched has the names of the files that this disk had already, with the sender's hashes. They need no check.
+	Matched map[string]bool
+}
 
 // Member binds a replica to the node and data directory it lives on.
 type Member = etcdraft.Member

@@ -9,23 +9,25 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 )
 
-// A replica that replaces one on a lost disk may omit old files from its first snapshot. It is then incomplete: it
-// votes and stores new entries like any other one, while a backfill fetches these files (decision 58).
+// A replica that has missed much, or replaces one on a lost disk, may omit files from its snapshot. It is then
+// incomplete: it votes and stores new entries like any other one, while a backfill fetches these files (decision 58).
 
 // Backfills is what the host needs to know about incomplete replicas. The cluster records them with a mark.
 type Backfills interface {
-	// Allows reports whether an empty replica may omit files from a snapshot of this size. It must not block.
+	// Allows reports whether a replica that lacks so many bytes may omit files. It must not block.
 	Allows(spec Spec, bytes int64) bool
 	// Mark returns nil when the mark of the replica is committed.
 	Mark(ctx context.Context, spec Spec) error
 	// Marked returns the replicas of a group that have the mark. Raft workers call it often.
 	Marked(group ident.RaftGroupID) []ident.ReplicaID
-	// Omissible returns the names of the files of a state that never change, and that Apply does not read.
-	Omissible(blob []byte) ([]string, error)
+	// Seal proposes to end the growing file of a group that this node leads, if that is worth it. It calls done only
+	// when that is applied. Neither may block.
+	Seal(group ident.RaftGroupID, done func())
 }
 
 // Backfilled is an optional interface of state machines that open without the files of checkpoint.ReadMissing. Any
@@ -97,43 +99,58 @@ func (r *shared) stopBackfill(why error) {
 	}
 }
 
-// mayOmitFirst reports whether this replica is new, on a disk without any bytes of its group, and may omit files from a
-// snapshot of this size (rule V1).
-func (r *shared) mayOmitFirst(bytes int64) bool {
-	b := r.h.opt.Backfills
-	return b != nil && r.applied.Load() == 0 && len(r.earlier) == 0 && b.Allows(r.spec, bytes)
-}
-
-// omission returns which files a fetch may omit from a snapshot of this size, or nil for none. The installer has
-// stopped the backfill before.
-func (r *shared) omission(ctx context.Context, bytes int64) (snapshot.OmitFunc, error) {
+// awaitBackfill returns when the work of Backfill has ended. The installer has stopped it before.
+func (r *shared) awaitBackfill(ctx context.Context) error {
 	if run := r.backfill.Load(); run != nil {
 		select {
 		case <-run.done:
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 	}
+	return nil
+}
 
-	// A later snapshot omits only files that are missing already (rule V5).
-	if r.isIncomplete() {
-		missing := r.sm.(Backfilled).MissingFiles()
-		return func([]byte) ([]string, error) { return missing, nil }, nil
+// mayOmit reports whether this replica may omit files from a snapshot of which it lacks so many bytes (rule V1).
+func (r *shared) mayOmit(bytes int64) bool {
+	b := r.h.opt.Backfills
+	return b != nil && b.Allows(r.spec, bytes)
+}
+
+// mayOmitFirst is mayOmit for a new replica on a disk without any bytes of its group.
+func (r *shared) mayOmitFirst(bytes int64) bool {
+	return r.applied.Load() == 0 && len(r.earlier) == 0 && r.mayOmit(bytes)
+}
+
+// sealPatience is how long a replica waits for the offer after a seal, before it fetches the one that it has.
+const sealPatience = 250 * time.Millisecond
+
+// voteFirst omits the sealed files that a replica lacks, if it may. An error means that ctx has ended.
+func (r *shared) voteFirst(ctx context.Context, c Continuation, offer snapshot.Offer) error {
+	needs, st := c.Needs(), r.status.Load()
+	if !r.mayOmit(needs.Sealed+needs.Active) || (st.Role == RoleLearner && len(r.donors()) > 0) {
+		return nil
 	}
 
-	if !r.mayOmitFirst(bytes) {
-		return nil, nil
+	// The sender and its peers vote, have all files, and keep up.
+	voters := slices.DeleteFunc(slices.Clone(st.Members), func(m Member) bool { return m.Learner })
+	othersSuffice := 1+len(offer.Peers) > len(voters)/2
+	if live := r.dir.Live(); othersSuffice && r.mayOmit(needs.Active) && r.askedSealIn.Swap(live) != live {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.sendStatus(o, raftwire.SealWanted, offer.Index) })
+		task.Sleep(ctx, sealPatience)
 	}
-	if donors, err := r.dir.Donors(); err != nil || len(donors) > 0 {
-		return nil, nil //nolint:nilerr // the fetch logs it
+	if needs.Sealed == 0 || ctx.Err() != nil {
+		return ctx.Err()
 	}
+
 	if err := r.h.opt.Backfills.Mark(ctx, r.spec); err != nil { // rule V2
 		if ctx.Err() == nil {
 			r.log.Warn("replica fetches all files before it votes, because it is not marked as incomplete", "err", err)
 		}
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
-	return r.h.opt.Backfills.Omissible, nil
+	c.OmitSealed(othersSuffice)
+	return nil
 }
 
 // withMarks returns the followers of a group with the present value of Incomplete. It does not change fs.

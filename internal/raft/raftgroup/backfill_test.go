@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -89,6 +90,49 @@ func (c sealedCapture) Files() (files []CaptureFile) {
 	return files
 }
 
+// Continue implements Continuer. A file that this replica has is written again, because its content is known.
+func (m *sealedMachine) Continue(from Capture, to Staged) (Continuation, error) {
+	c := &sealedContinuation{fs: m.fs, to: to, omitted: m.MissingFiles()}
+	for _, f := range to.Files {
+		if !slices.Contains(from.Files(), f) {
+			c.lacked = append(c.lacked, f.Name)
+		}
+	}
+	return c, nil
+}
+
+type sealedContinuation struct {
+	fs              vfs.FS
+	to              Staged
+	lacked, omitted []string
+}
+
+func (c *sealedContinuation) Needs() Needs {
+	return Needs{Sealed: int64(len(strings.Join(c.lacked, ""))), Omits: len(c.omitted) > 0}
+}
+
+// OmitSealed takes the files that begin with "compacted" for ones that replace others.
+func (c *sealedContinuation) OmitSealed(alsoReplacing bool) {
+	c.lacked = slices.DeleteFunc(c.lacked, func(name string) bool {
+		if !alsoReplacing && strings.HasPrefix(name, "compacted") {
+			return false
+		}
+		c.omitted = append(c.omitted, name)
+		return true
+	})
+}
+
+func (c *sealedContinuation) Build(context.Context, func() []snapshot.FileSource) (omitted []checkpoint.DataFile, _ error) {
+	for _, f := range c.to.Files {
+		if slices.Contains(c.omitted, f.Name) {
+			omitted = append(omitted, checkpoint.DataFile(f))
+		} else if err := vfs.WriteFileSync(c.fs, path.Join(c.to.Dir, f.Name), []byte(f.Name)); err != nil {
+			return nil, err
+		}
+	}
+	return omitted, nil
+}
+
 func (nd *node) sealed() *sealedMachine { return nd.replica().StateMachine().(*sealedMachine) }
 
 // newcomerID is the replica that may backfill.
@@ -98,12 +142,16 @@ const newcomerID = ident.ReplicaID(99)
 type marks struct {
 	// commit, if set, gives the result of Mark.
 	commit func() error
+	// voters: they may backfill, too.
+	voters bool
 
 	mu     sync.Mutex
 	marked []ident.ReplicaID
 }
 
-func (*marks) Allows(spec Spec, _ int64) bool { return spec.Replica == newcomerID }
+func (m *marks) Allows(spec Spec, bytes int64) bool {
+	return bytes > 0 && (m.voters || spec.Replica == newcomerID)
+}
 
 func (m *marks) Mark(_ context.Context, spec Spec) error {
 	if m.commit != nil {
@@ -127,11 +175,7 @@ func (m *marks) Marked(ident.RaftGroupID) []ident.ReplicaID {
 	return m.marked
 }
 
-func (*marks) Omissible(blob []byte) ([]string, error) {
-	var m MemoryStateMachine
-	err := m.load(blob)
-	return sealedFiles(&m), err
-}
+func (*marks) Seal(ident.RaftGroupID, func()) {}
 
 // inBackfillCluster runs a test with three voters that have the files a.seg and b.seg, and a trimmed log.
 func inBackfillCluster(t *testing.T, m *marks, test func(c *cluster)) {
@@ -219,7 +263,7 @@ func TestRuleV2NothingIsOmittedWithoutTheMark(t *testing.T) {
 	}
 }
 
-func TestRuleV5LaterSnapshotOmitsOnlyWhatIsMissing(t *testing.T) {
+func TestRuleV5LaterSnapshotOmitsOnlyWhatIsLacking(t *testing.T) {
 	inBackfillCluster(t, &marks{}, func(c *cluster) {
 		nd := c.rejoin(false)
 		nd.wantMissing(1, "a.seg", "b.seg")
@@ -245,9 +289,32 @@ func TestRuleV5LaterSnapshotOmitsOnlyWhatIsMissing(t *testing.T) {
 		c.outrun()
 		c.net.HealAll()
 
-		nd.wantMissing(2, "a.seg")
+		nd.wantMissing(2, "a.seg", "c.seg")
 		isErr(t, <-ended, ErrInstalling)
 	})
+}
+
+// Rule V5: the inputs of a compaction go with the install. So its output is omitted only if a majority has it.
+func TestRestartedVoterOmitsWhatItMissed(t *testing.T) {
+	for otherIsUp, missing := range map[bool][]string{true: {"c.seg", "compacted.seg"}, false: {"c.seg"}} {
+		m := &marks{voters: true}
+		inBackfillCluster(t, m, func(c *cluster) {
+			away := c.follower()
+			disk := away.kill(0)
+			c.put("c.seg", "")
+			c.put("compacted.seg", "")
+			c.outrun()
+			if !otherIsUp {
+				c.follower().kill(0)
+			}
+
+			back := c.boot(away.id, away.dirID, disk)
+			back.wantMissing(1, missing...)
+			if marked := m.Marked(testGroup); !slices.Equal(marked, []ident.ReplicaID{back.replica().ID()}) {
+				t.Errorf("the replicas %v have the mark", marked)
+			}
+		})
+	}
 }
 
 func TestRuleV6IncompleteLeaderHandsOverToACompleteVoter(t *testing.T) {

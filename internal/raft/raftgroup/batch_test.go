@@ -43,8 +43,8 @@ func inCrowd(t *testing.T, n, size int, before func(ident.NodeID, testkit.Op) er
 				o.FS = testkit.Watch(o.FS, func(op testkit.Op) error { return before(o.Node, op) })
 				o.Receiver = snapshot.NewReceiver(snapshot.ReceiverOptions{FS: o.FS})
 			}
-			o.Verify = func(_ context.Context, fs vfs.FS, _ Spec, dir string, _ []byte, _ []CaptureFile) error {
-				if b, err := vfs.ReadFile(fs, path.Join(dir, machineFile), 1<<30); err != nil || b[0] == '!' {
+			o.Verify = func(_ context.Context, fs vfs.FS, _ Spec, staged Staged) error {
+				if b, err := vfs.ReadFile(fs, path.Join(staged.Dir, machineFile), 1<<30); err != nil || b[0] == '!' {
 					return ErrCorrupt
 				}
 				return nil

@@ -125,7 +125,7 @@ func TestCorruptSnapshotIsNotInstalled(t *testing.T) {
 			if tune != nil {
 				tune(o)
 			}
-			o.Verify = func(context.Context, vfs.FS, Spec, string, []byte, []CaptureFile) error {
+			o.Verify = func(context.Context, vfs.FS, Spec, Staged) error {
 				if bad.Load() != nil && !served.Load() {
 					return ErrCorrupt
 				}

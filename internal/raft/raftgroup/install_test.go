@@ -314,7 +314,7 @@ func slowToProve(c *cluster, d time.Duration, begun, ended *atomic.Int64) {
 	tune := c.tune
 	c.tune = func(o *Options) {
 		tune(o)
-		o.Verify = func(ctx context.Context, _ vfs.FS, _ Spec, _ string, _ []byte, _ []CaptureFile) error {
+		o.Verify = func(ctx context.Context, _ vfs.FS, _ Spec, _ Staged) error {
 			begun.Add(1)
 			select {
 			case <-time.After(d):

@@ -6,6 +6,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftlog"
 )
 
 // This file connects a state machine that is a Placer with the raftlog. The doc.go of package raftlog has the rules.
@@ -53,17 +54,29 @@ func (r *raftCore) removeKeptFiles() {
 
 // awaitLog returns when the earlier appends and trims of the replica are durable, or have failed.
 func (r *shared) awaitLog(ctx context.Context) error {
-	done := make(chan struct{})
-	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { // behind an append that it is planning now
+	return r.withLog(ctx, func(view *raftlog.View, done func(error)) { view.Sync(func(error) { done(nil) }) })
+}
+
+// vacatePlaces returns nil when the log refers to no blocks behind the applied entries (rule J3).
+func (r *shared) vacatePlaces(ctx context.Context) error {
+	return r.withLog(ctx, func(view *raftlog.View, done func(error)) {
+		view.MakeWhole(ident.Index(r.applied.Load())+1, done)
+	})
+}
+
+// withLog begins an operation of the log, behind an append that the raft worker is planning now, and waits for it.
+func (r *shared) withLog(ctx context.Context, begin func(view *raftlog.View, done func(error))) error {
+	result := make(chan error, 1)
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.view == nil {
-			close(done)
+			result <- nil
 			return
 		}
-		r.view.Sync(func(error) { close(done) })
+		begin(r.view, func(err error) { result <- err })
 	})
 	select {
-	case <-done:
-		return nil
+	case err := <-result:
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -96,6 +96,13 @@ func (p senderPort) TakeCheckpoint(need ident.Index, done func(ident.Index, erro
 	p.r.toApply.post(applyItem{ahead: true, fn: func(a *applySide) { a.checkpointFor(need, done) }})
 }
 
+func (p senderPort) Seal(done func(ident.Index)) {
+	r := p.r.shared
+	if b := r.h.opt.Backfills; b != nil {
+		b.Seal(r.spec.Group, func() { done(ident.Index(r.applied.Load())) })
+	}
+}
+
 // batchCapture implements snapsend.Capture. Only the goroutine of its batch uses it.
 type batchCapture struct{ *Captured }
 
@@ -150,8 +157,8 @@ type filesPort struct{ r *shared }
 
 func (p filesPort) Donors() []string { return p.r.donors() }
 
-func (p filesPort) Omission(ctx context.Context, bytes int64) (snapshot.OmitFunc, error) {
-	return p.r.omission(ctx, bytes)
+func (p filesPort) Planner(ctx context.Context, offer snapshot.Offer) (snapshot.PlanFunc, error) {
+	return p.r.planner(ctx, offer)
 }
 
 // AwaitLogs waits for this replica and the earlier ones. They give no places during a transfer, but blocks may be on
@@ -165,12 +172,14 @@ func (p filesPort) AwaitLogs(ctx context.Context) error {
 	return nil
 }
 
-func (p filesPort) Verify(ctx context.Context, dir string, blob []byte, ck checkpoint.Checkpoint) error {
+func (p filesPort) Verify(ctx context.Context, staged *snapshot.Staged, blob []byte) error {
 	opt := &p.r.h.opt
 	if opt.Verify == nil {
 		return nil
 	}
-	return opt.Verify(ctx, opt.FS, p.r.spec, dir, blob, CheckpointFiles(ck))
+	return opt.Verify(ctx, opt.FS, p.r.spec, Staged{
+		Dir: staged.Dir, Blob: blob, Files: CheckpointFiles(staged.Checkpoint), Matched: staged.Matched,
+	})
 }
 
 func (p filesPort) Dying() bool { return p.r.dying.Load() }

@@ -47,6 +47,8 @@ type shared struct {
 	dir *checkpoint.ReplicaDir
 	// sharesFiles: the node has another replica of the group. A transfer may have linked a file of one for the other.
 	sharesFiles atomic.Bool
+	// askedSealIn is the generation in which this replica has last sent SealWanted.
+	askedSealIn atomic.Uint64
 	// earlier are the replicas of the group that the node had when it opened this one.
 	earlier []*shared
 

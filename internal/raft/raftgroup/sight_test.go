@@ -72,7 +72,7 @@ func TestSnapshotsAreLogged(t *testing.T) {
 		tune := c.tune
 		c.tune = func(o *Options) {
 			tune(o)
-			o.Verify = func(context.Context, vfs.FS, Spec, string, []byte, []CaptureFile) error {
+			o.Verify = func(context.Context, vfs.FS, Spec, Staged) error {
 				if refuse.Load() {
 					return errors.New("refused once")
 				}

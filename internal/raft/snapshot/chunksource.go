@@ -18,5 +18,11 @@ type ChunkSource interface {
 	Close()
 }
 
+// RangeSource is an optional interface of a ChunkSource. It gives bytes without their hashes, for a Plan.
+type RangeSource interface {
+	// ReadRange is a ReadFunc.
+	ReadRange(ctx context.Context, name string, p []byte, off int64) (int, error)
+}
+
 // ErrNoChunk reports that a ChunkSource does not have the chunk.
 var ErrNoChunk = errors.New("chunk is not there")

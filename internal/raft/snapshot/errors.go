@@ -18,8 +18,10 @@ var (
 	ErrSource = errors.New("source refused")
 	// ErrMismatch reports that the source's checkpoint is not the offered one.
 	ErrMismatch = errors.New("not the offered snapshot")
-	// ErrWrongHash reports that the source of an offer has sent other bytes than those that it has hashed.
-	ErrWrongHash = errors.New("hash differs from the manifest's")
+	// ErrWrongBytes reports that a source has sent bytes that fail their hash or their check.
+	ErrWrongBytes = errors.New("the source has sent wrong bytes")
+	// ErrMustCopy reports that a Plan cannot use the local files as they are. The next Fetch hashes and copies them.
+	ErrMustCopy = errors.New("local files cannot be continued")
 	// ErrBusy reports that another Fetch into the same directory is running.
 	ErrBusy = errors.New("a fetch into this directory is running")
 	// ErrClosed reports that the Server is closed.

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -37,10 +38,10 @@ type fetch struct {
 	src     Source
 	staging string
 	started time.Time
-	// named is the method with which a FetchFile or a Stream reads. Their sources have no pin.
+	// named is the method with which a FetchFile or a Stream reads from sources without a pin.
 	named string
-	// checked: the transfer has no hashes, and each reply has a checksum instead (checked.go).
-	checked bool
+	// whole is the Fetch for which a Stream reads, or nil. It counts the bytes, and has reserved their space.
+	whole *fetch
 
 	attempts int
 	shares   int   // that it holds of Receiver.slots
@@ -63,9 +64,10 @@ type fetch struct {
 	hashing     sync.WaitGroup
 	unnamed     atomic.Int64 // bytes of complete files whose names may not be durable
 	// Only the planner uses these.
-	open  []*stagedFile
-	space map[string]int64            // disk space reserved for each file of the manifest
-	kept  map[string]map[string]int64 // by directory and name: file lengths in its checkpoint
+	open    []*stagedFile
+	space   map[string]int64            // disk space reserved for each file of the manifest
+	matched map[string]bool             // Staged.Matched
+	kept    map[string]map[string]int64 // by directory and name: file lengths in its checkpoint
 
 	mu                            sync.Mutex
 	state                         string
@@ -97,6 +99,7 @@ func newFetch(ctx context.Context, r *Receiver, offer Offer, opt FetchOptions, s
 		sources: make([]sourceState, len(offer.Sources)),
 		jobs:    make(chan job),
 		kept:    make(map[string]map[string]int64),
+		matched: make(map[string]bool),
 		state:   StateQueued,
 		total:   offer.Bytes,
 	}
@@ -118,6 +121,8 @@ func newFetch(ctx context.Context, r *Receiver, offer Offer, opt FetchOptions, s
 }
 
 func (t *fetch) run() (*Staged, error) {
+	defer t.hashing.Wait()
+	defer t.cancel(nil) // ends the fetch of hashes
 	if err := vfs.MkdirAllSync(t.r.opt.FS, t.opt.Base); err != nil {
 		return nil, t.explain(err)
 	}
@@ -129,35 +134,11 @@ func (t *fetch) run() (*Staged, error) {
 	if err := t.r.reserve(t, 0); err != nil {
 		return nil, err
 	}
-	expected := t.offer.Bytes
-	if t.opt.Omit != nil {
-		expected = 0 // the listing will tell
-	}
 	defer func() { t.r.slots.release(t.shares) }()
-	if err := t.awaitSlot(expected); err != nil {
-		return nil, err
-	}
+	t.watch()
+	defer t.watchdog.Stop()
 
-	stop := t.watch()
-	defer stop()
-
-	t.setState(StateManifest)
-	defer t.hashing.Wait()
-	defer t.cancel(nil) // ends the fetch of hashes
-	l, err := t.fetchListing()
-	if err != nil {
-		return nil, t.explain(err)
-	}
-	if sharesOf(t.wantedBytes()) > t.shares {
-		stop()
-		if err := t.awaitSlot(t.wantedBytes()); err != nil {
-			return nil, err
-		}
-		t.progress()
-	}
-
-	t.startHashes(l)
-	ck, err := t.fetchFiles(l)
+	staged, err := t.stage()
 	if err != nil {
 		return nil, t.explain(err)
 	}
@@ -165,21 +146,56 @@ func (t *fetch) run() (*Staged, error) {
 	if err := t.publish(); err != nil {
 		return nil, t.explain(err)
 	}
+
 	s := t.status()
-	return &Staged{
-		Dir:           checkpoint.GenDir(t.opt.Base, t.opt.Next),
-		Generation:    t.opt.Next,
-		Checkpoint:    *ck,
-		Files:         len(l.man.Files),
-		BytesReceived: s.BytesReceived,
-		From:          s.From,
-		BytesReused:   s.BytesReused,
-		Took:          time.Since(t.started),
-	}, nil
+	staged.Dir, staged.Generation = checkpoint.GenDir(t.opt.Base, t.opt.Next), t.opt.Next
+	staged.Files = len(t.listing.man.Files)
+	staged.BytesReceived, staged.BytesReused, staged.From = s.BytesReceived, s.BytesReused, s.From
+	staged.Took = time.Since(t.started)
+	return staged, nil
 }
 
-// awaitSlot waits for the shares of so many bytes. It holds none meanwhile, or two Fetches could wait for each other.
+// stage brings all files into the staging directory, by the caller's plan if it has one.
+func (t *fetch) stage() (*Staged, error) {
+	if t.r.isUnsynced(checkpoint.GenDir(t.opt.Base, t.opt.Live)) {
+		t.opt.Plan = nil
+	}
+	expected := t.offer.Bytes
+	if t.opt.Plan != nil {
+		expected = 0 // the plan will tell
+	}
+	if err := t.awaitSlot(expected); err != nil {
+		return nil, err
+	}
+
+	t.setState(StateManifest)
+	l, err := t.fetchListing()
+	if err != nil {
+		return nil, err
+	}
+	if err := t.makeStaging(); err != nil {
+		return nil, err
+	}
+	if t.opt.Plan != nil {
+		if staged, err := t.stagePlanned(&l.man); staged != nil || err != nil {
+			return staged, err
+		}
+	}
+
+	if err := t.awaitSlot(t.offer.Bytes); err != nil {
+		return nil, err
+	}
+	return t.stageByHashes(l)
+}
+
+// awaitSlot waits for the shares of so many bytes, unless it has them. It holds none meanwhile, or two Fetches could
+// wait for each other.
 func (t *fetch) awaitSlot(bytes int64) error {
+	if t.shares >= sharesOf(bytes) {
+		return nil
+	}
+	t.watchdog.Stop()
+	defer t.progress()
 	t.r.slots.release(t.shares)
 	t.shares = 0
 	t.setState(StateQueued)
@@ -380,10 +396,6 @@ func (t *fetch) retry(try func(source int) error) error {
 func (t *fetch) fetchChunk(
 	f *ManifestFile, i int, buf []byte, reply *replyBuf, prefix int,
 ) (chunk []byte, reused int, err error) {
-	if t.checked {
-		chunk, err = t.fetchChecked(f, i, buf, reply)
-		return chunk, 0, err
-	}
 	if prefix == 0 {
 		if chunk = t.fromOthers(f, i, buf, reply[:], (*other).preferred); chunk != nil {
 			return chunk, 0, nil
@@ -424,7 +436,7 @@ func (t *fetch) fromOffer(
 		if !slices.Equal(sum[:], f.Hash(i)) {
 			off, n := f.Range(i)
 			return fmt.Errorf("file %s bytes %d to %d from %s: %w: %w",
-				f.Name, off, off+int64(n), t.sources[source].name, checkpoint.ErrCorrupt, ErrWrongHash)
+				f.Name, off, off+int64(n), t.sources[source].name, checkpoint.ErrCorrupt, ErrWrongBytes)
 		}
 		chunk, reused = b, prefix
 		return nil
@@ -435,25 +447,13 @@ func (t *fetch) fromOffer(
 // readChunk fetches chunk i of f from a source. The first got bytes are in buf already. If a call fails,
 // readChunk returns the bytes before it with the error.
 func (t *fetch) readChunk(source int, f *ManifestFile, i int, buf []byte, reply *replyBuf, got int) ([]byte, error) {
-	method := MethodChunk
-	switch {
-	case t.named != "":
-		method = t.named
-	case t.checked:
-		method = MethodCheckedChunk
-	}
+	method := cmp.Or(t.named, MethodChunk)
 	off, n := f.Range(i)
 	for got < n {
 		b, err := t.timedCall(source, method, request{offset: off + int64(got), length: n - got, name: f.Name},
 			reply[:])
 		if err != nil {
 			return buf[:got], err
-		}
-		if t.checked {
-			b, err = cutChecksum(b)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("file %s byte %d from %s: %w", f.Name, off+int64(got), t.sources[source].name, err)
 		}
 		if len(b) == 0 || len(b) > n-got {
 			return nil, fmt.Errorf("file %s byte %d from %s: %w: reply of %d bytes, asked for %d",
@@ -470,6 +470,10 @@ func (t *fetch) readChunk(source int, f *ManifestFile, i int, buf []byte, reply 
 
 // addReceived adds n bytes that came over the network.
 func (t *fetch) addReceived(n int, source string) {
+	if t.whole != nil {
+		t.whole.addReceived(n, source)
+		return
+	}
 	t.r.received(source, int64(n))
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -16,9 +16,6 @@ import (
 // earlier ones.
 type listing struct {
 	man Manifest
-	// all are the files that the source has listed. man lacks the omitted ones.
-	all     []ManifestFile
-	omitted []checkpoint.DataFile
 	// source is the source of the offer that listed the files. The hashes may come from another one if it
 	// lists the same files.
 	source int
@@ -46,8 +43,8 @@ func (t *fetch) fetchListing() (*listing, error) {
 	err := t.retry(func(source int) (err error) {
 		l.source = source
 		l.man.Files, err = t.askFiles(source)
-		// For a whole manifest, the source would hash the files that are to be omitted.
-		if err != nil && t.ctx.Err() == nil && !errors.Is(err, ErrPinGone) && t.opt.Omit == nil {
+		// For a whole manifest, the source would hash all files.
+		if err != nil && t.ctx.Err() == nil && !errors.Is(err, ErrPinGone) && t.opt.Plan == nil {
 			var man *Manifest
 			if man, err = t.askManifest(source); err == nil {
 				l.man = *man
@@ -55,24 +52,11 @@ func (t *fetch) fetchListing() (*listing, error) {
 		}
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	l.all = l.man.Files
-	if t.opt.Omit != nil {
-		if err := t.omitFiles(l); err != nil {
-			return nil, err
-		}
-	}
-	return l, nil
+	return l, err
 }
 
-// startHashes starts to fetch the hashes of a listing, if they are needed.
+// startHashes starts to fetch the hashes of a listing.
 func (t *fetch) startHashes(l *listing) {
-	if !t.needsHashes(l) {
-		t.checked = true
-		return
-	}
 	l.known = make(map[*ManifestFile]*atomic.Int64)
 	l.arrived = make(chan struct{}, 1)
 	for i := range l.man.Files {
@@ -89,15 +73,6 @@ func (t *fetch) startHashes(l *listing) {
 			}
 		}
 	})
-}
-
-// wantedBytes returns the size of the snapshot without the omitted files.
-func (t *fetch) wantedBytes() int64 {
-	n := t.offer.Bytes
-	for _, f := range t.listing.omitted {
-		n -= f.Size
-	}
-	return n
 }
 
 // askFiles fetches the list of files, without hashes.
@@ -170,7 +145,7 @@ func (t *fetch) sameListing(l *listing, source int) error {
 		return err
 	}
 	same := func(a, b ManifestFile) bool { return a.Name == b.Name && a.Size == b.Size }
-	if !slices.EqualFunc(files, l.all, same) {
+	if !slices.EqualFunc(files, l.man.Files, same) {
 		return fmt.Errorf("files of %s: %w", t.sources[source].name, ErrMismatch)
 	}
 	l.source = source

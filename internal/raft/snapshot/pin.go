@@ -62,9 +62,11 @@ type servedPin struct {
 	meter    meter
 	man      *pinManifest // nil until asked for
 
-	// omitted marks the files that the receiver does not fetch; nil: none. wanted is the size of the others.
+	// wanted is the number of bytes that the receiver fetches. givesVote: it backfills the others afterwards.
+	wanted    int64
+	givesVote bool
+	// omitted marks the files that are not hashed; nil: none.
 	omitted []bool
-	wanted  int64
 }
 
 type pinnedFile struct {

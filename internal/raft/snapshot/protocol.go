@@ -16,7 +16,7 @@ const (
 	MethodFiles        = "snapshot.files"    // names and sizes of the pin's files
 	MethodHashes       = "snapshot.hashes"   // hashes of a file's chunks, as far as they are known
 	MethodChunk        = "snapshot.chunk"    // a range of a file
-	MethodCheckedChunk = "snapshot.checked"  // the same with a checksum, for a transfer without hashes
+	MethodCheckedChunk = "snapshot.checked"  // the same with a checksum, for receivers of release 0.9 or older
 	MethodPrefixHash   = "snapshot.prefix"   // hashes of a chunk's beginning
 	MethodOpen         = "snapshot.open"     // a pin for the receiver on a peer
 	MethodRenew        = "snapshot.renew"    // the receiver is alive: it waits, or works on its own disk
@@ -24,7 +24,8 @@ const (
 	MethodPrepare      = "snapshot.prepare"  // have a file on disk that no checkpoint names yet
 	MethodRelease      = "snapshot.release"  // remove such a file
 	MethodNamedChunk   = "snapshot.named"    // a range of a file of a group, without a pin
-	MethodOmit         = "snapshot.omit"     // the files of the pin that the receiver does not fetch
+	MethodOmit         = "snapshot.omit"     // the files of the pin that such a receiver does not fetch
+	MethodLacks        = "snapshot.lacks"    // how many bytes of the pin's files the receiver fetches
 	MethodApplied      = "snapshot.applied"  // a range of a file that a replica has applied, without a pin
 	MethodHave         = "snapshot.have"     // to the receiver of a batch: hashes of the bytes that it has
 	MethodBatch        = "snapshot.batch"    // to the receiver: many small snapshots

@@ -58,9 +58,8 @@ type ReceiverOptions struct {
 	// SameRack reports whether a node is in the rack of this one. It may be nil.
 	SameRack func(ident.NodeID) bool
 	Logger   *slog.Logger
-	// syncEvery is partSyncEvery. checkedFrom is largeBytes, the size from which a snapshot may come without hashes.
-	// Tests set less, and need no large files.
-	syncEvery, checkedFrom int64
+	// syncEvery is partSyncEvery. Tests set less, and need no large files.
+	syncEvery int64
 }
 
 // FetchOptions are the options of one Fetch.
@@ -80,11 +79,11 @@ type FetchOptions struct {
 	// More are the first sources of chunks, in this order, before the peers and the sources of the offer.
 	// They must return soon after their context ends. The caller closes them.
 	More []ChunkSource
-	// Omit, if set, chooses files that are not fetched. The generation lists them (checkpoint.ReadMissing).
-	Omit OmitFunc
+	// Plan, if set, may build the data files without hashes.
+	Plan PlanFunc
 }
 
-// Staged is a complete generation: every file was checked, synced and read back, and the directory is durable.
+// Staged is a complete generation: every file is checked and synced, and the directory is durable.
 type Staged struct {
 	Dir        string
 	Generation uint64
@@ -92,6 +91,10 @@ type Staged struct {
 	// Inline has the bytes of the checkpoint file, if Dir does not have it.
 	Inline []byte
 	Files  int
+	// Planned: a Plan has built and checked the data files. Otherwise Matched has the names of those that are links to
+	// local files with the source's hashes.
+	Planned bool
+	Matched map[string]bool
 	// BytesReceived came over the network in this Fetch. BytesReused were on this node already, also in the
 	// staging directory of an earlier Fetch.
 	BytesReceived, BytesReused int64
@@ -103,7 +106,7 @@ type Staged struct {
 // Uncache takes a large snapshot out of the page cache, after its install. Otherwise the next snapshots would
 // displace the pages that consumers read.
 func (s *Staged) Uncache(fs vfs.FS) {
-	if s.BytesReceived < largeBytes {
+	if s.BytesReceived < largeBytes || s.Planned {
 		return
 	}
 	for _, file := range s.Checkpoint.Files {
@@ -144,7 +147,6 @@ func NewReceiver(opt ReceiverOptions) *Receiver {
 	}
 	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
 	opt.syncEvery = cmp.Or(opt.syncEvery, partSyncEvery)
-	opt.checkedFrom = cmp.Or(opt.checkedFrom, largeBytes)
 	return &Receiver{
 		opt:      opt,
 		slots:    slots{free: shares * opt.MaxConcurrent},

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"chronik/internal/base/crc"
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
@@ -228,9 +230,11 @@ func (s *Server) Handle(ctx context.Context, method string, req []byte) ([]byte,
 	case MethodCheckedChunk:
 		reply := s.chunkReply(ctx, r)
 		if status(reply[0]) == statusOK {
-			reply = appendChecksum(reply)
+			reply = binary.BigEndian.AppendUint32(reply, crc.Sum(reply[1:]))
 		}
 		return reply, nil
+	case MethodLacks:
+		return s.lacksReply(r), nil
 	case MethodNamedChunk:
 		return s.namedReply(ctx, r), nil
 	case MethodApplied:
@@ -326,6 +330,9 @@ func (s *Server) chunkReply(ctx context.Context, r request) []byte {
 	return b
 }
 
+// checksumBytes is the size of the CRC-32C at the end of a reply to MethodCheckedChunk.
+const checksumBytes = 4
+
 // chunkReplyBuf is a reply to MethodChunk: the status, the bytes, and room for a checksum.
 type chunkReplyBuf [1 + ChunkBytes + checksumBytes]byte
 
@@ -346,7 +353,7 @@ func (s *Server) Sent(method string, reply []byte) {
 func (s *Server) workFor(p *servedPin, f *pinnedFile) *fairshare.Work {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f == &p.files[0] || p.omitted != nil || p.Bytes <= SmallBytes { // the first file is the checkpoint
+	if f == &p.files[0] || p.givesVote || p.wanted <= SmallBytes { // the first file is the checkpoint
 		return nil
 	}
 	return s.opt.Work

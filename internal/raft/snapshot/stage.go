@@ -36,10 +36,11 @@ type stagedFile struct {
 	locals []localFile
 }
 
-// fetchFiles brings every file of the manifest into the staging directory. The checkpoint is the first,
+// stageByHashes brings every file of the manifest into the staging directory. The checkpoint is the first,
 // because it shows whether this is the offered snapshot.
-func (t *fetch) fetchFiles(l *listing) (*checkpoint.Checkpoint, error) {
+func (t *fetch) stageByHashes(l *listing) (*Staged, error) {
 	man := &l.man
+	t.startHashes(l)
 	t.setState(StateTransferring)
 	t.mu.Lock()
 	t.total = man.Bytes()
@@ -52,7 +53,10 @@ func (t *fetch) fetchFiles(l *listing) (*checkpoint.Checkpoint, error) {
 		ck, err = t.plan(l)
 		return err
 	})
-	return ck, err
+	if err != nil {
+		return nil, err
+	}
+	return &Staged{Checkpoint: *ck, Matched: t.matched}, t.removeOthers(false)
 }
 
 // withWorkers runs plan while workers fetch the chunks that it sends as jobs. It returns when all are done.
@@ -94,33 +98,8 @@ func largestChunk(man *Manifest) int {
 	return n
 }
 
-// prepare makes the staging directory, if there is none, and reserves disk space for the bytes that are
-// certainly missing.
+// prepare reserves disk space for the bytes that are certainly missing.
 func (t *fetch) prepare(man *Manifest) error {
-	fs, base := t.r.opt.FS, t.opt.Base
-	if err := t.removeUnsynced(); err != nil {
-		return err
-	}
-	gs, err := checkpoint.Generations(fs, base)
-	if err != nil {
-		return err
-	}
-	for _, g := range gs {
-		switch {
-		case g.N == t.opt.Next && !g.Staging: // complete, but never became live
-			err = checkpoint.Unstage(fs, base, g.N)
-		case g.N != t.opt.Next && g.N > t.opt.Live:
-			err = fs.RemoveAll(g.Dir)
-		}
-		if err != nil {
-			return fmt.Errorf("prepare %s: %w", t.staging, err)
-		}
-	}
-	// The names need not be durable before publish. Only a long transfer needs them earlier, so that a power
-	// loss does not cost all of it: keepNames does that.
-	if err := fs.MkdirAll(t.staging, 0o755); err != nil {
-		return err
-	}
 	live, err := t.liveFiles()
 	if err != nil {
 		return err
@@ -134,6 +113,9 @@ func (t *fetch) prepare(man *Manifest) error {
 		if live[f.Name] == f.Size {
 			delete(live, f.Name) // it stays
 		}
+	}
+	if err := t.removeOthers(true); err != nil {
+		return err
 	}
 	t.frees = missing < sum(live)
 	return t.r.reserve(t, missing)
@@ -188,28 +170,16 @@ func (t *fetch) plan(l *listing) (*checkpoint.Checkpoint, error) {
 				return nil, context.Cause(t.ctx)
 			}
 		}
-		if ck, err = t.checkOffered(&Manifest{Files: l.all}); err != nil {
+		header, err := checkpoint.ReadHeader(t.r.opt.FS, t.staging)
+		if err != nil {
 			return nil, err
 		}
+		if err := t.checkOffered(&header, man); err != nil {
+			return nil, err
+		}
+		ck = &header
 	}
 	return ck, nil
-}
-
-// checkOffered compares the staged checkpoint with the offer and the manifest.
-func (t *fetch) checkOffered(man *Manifest) (*checkpoint.Checkpoint, error) {
-	ck, err := checkpoint.ReadHeader(t.r.opt.FS, t.staging)
-	if err != nil {
-		return nil, err
-	}
-	o := t.offer
-	if ck.Group != o.Group || ck.Point.Index != o.Index || ck.Point.Term != o.Term {
-		return nil, fmt.Errorf("%w: checkpoint of group %d at index %d, term %d; offered group %d at index %d, term %d",
-			ErrMismatch, ck.Group, ck.Point.Index, ck.Point.Term, o.Group, o.Index, o.Term)
-	}
-	if !slices.Equal(ck.Files, man.dataFiles()) {
-		return nil, fmt.Errorf("%w: the manifest's files are not the checkpoint's", ErrMismatch)
-	}
-	return &ck, nil
 }
 
 // stageFile puts the bytes of a file that are on this node into the staging directory, and sends the missing
@@ -217,9 +187,6 @@ func (t *fetch) checkOffered(man *Manifest) (*checkpoint.Checkpoint, error) {
 func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 	final := path.Join(t.staging, mf.Name)
 	none := make([]bool, mf.Chunks())
-	if t.checked {
-		return t.buildPart(&filePlan{mf: mf, final: final, have: none, missing: mf.Size}, buf)
-	}
 	// A complete file of an earlier Fetch may be a hard link. So it is kept or copied, but never written.
 	old, err := t.hashCandidate(final, mf, none, buf)
 	if err != nil {
@@ -246,6 +213,7 @@ func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 			return nil, err
 		}
 		if c.whole && t.link(name, final) {
+			t.matched[mf.Name] = true
 			return nil, t.keepComplete(final, mf)
 		}
 		plan.add(name, c.match)
@@ -655,44 +623,4 @@ func (sf *stagedFile) holdsChunk(i int, b []byte) bool {
 	}
 	sum := sha256.Sum256(b)
 	return slices.Equal(sum[:], sf.mf.Hash(i))
-}
-
-// publish turns the complete staging directory into the generation directory.
-func (t *fetch) publish() error {
-	fs := t.r.opt.FS
-	names, err := vfs.List(fs, t.staging)
-	if err != nil {
-		return err
-	}
-	found := 0
-	for _, name := range names {
-		if _, ok := t.space[name]; ok {
-			found++
-			continue
-		}
-		if err := fs.RemoveAll(path.Join(t.staging, name)); err != nil { // a file of an earlier snapshot
-			return err
-		}
-	}
-	invariant.Check(found == len(t.space), "staging %s has %d of %d files", t.staging, found, len(t.space))
-	if omitted := t.listing.omitted; len(omitted) > 0 {
-		if err := checkpoint.WriteMissing(fs, t.staging, omitted); err != nil {
-			t.r.MarkUnsynced(t.staging)
-			return err
-		}
-	}
-	invariant.Point("snapshot.stage.dir-sync")
-	if err := t.syncStagingDirs(t.staging); err != nil {
-		return err
-	}
-	invariant.Point("snapshot.generation.rename")
-	if err := fs.Rename(t.staging, checkpoint.GenDir(t.opt.Base, t.opt.Next)); err != nil {
-		return err
-	}
-	invariant.Point("snapshot.generation.renamed")
-	if err := t.syncStagingDirs(t.opt.Base); err != nil {
-		return err
-	}
-	invariant.Point("snapshot.generation.durable")
-	return nil
 }

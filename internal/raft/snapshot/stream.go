@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,7 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// A Stream brings one file that a snapshot has omitted. It needs no pin and no hashes: any replica that has applied the
+// A Stream brings one file, for a backfill or a Plan. It needs no pin and no hashes: any replica that has applied the
 // bytes may send them, and the reader checks them. It shares the rates, the throttles and the counters of snapshots.
 
 // appliedReads limits the replies to MethodApplied in memory.
@@ -100,23 +101,36 @@ type piece struct {
 	done       chan struct{}
 	data       []byte
 	err        error
+	// read is the number of bytes that the reader has taken.
+	read int64
 }
 
 // OpenStream begins to fetch. It fails with ErrNoSpace if the bytes do not fit. Reads fail with ErrNoFile if the source
 // lacks the next bytes. The caller must close the Stream.
 func (r *Receiver) OpenStream(ctx context.Context, o StreamOptions, src Source) (*Stream, error) {
-	offer := Offer{Group: o.Group, Bytes: o.Size, Files: 1, Sources: []OfferSource{{o.Node, uint64(o.Group)}}}
-	t := newFetch(ctx, r, offer, FetchOptions{Base: o.Base, Reserve: o.Reserve}, src)
-	t.named = MethodApplied
+	t := r.newStreamFetch(ctx, o, src)
 	if err := r.reserve(t, o.Size-o.From); err != nil {
 		t.cancel(nil)
 		return nil, err
 	}
+	return t.stream(o), nil
+}
 
+func (r *Receiver) newStreamFetch(ctx context.Context, o StreamOptions, src Source) *fetch {
+	offer := Offer{Group: o.Group, Bytes: o.Size, Files: 1, Sources: []OfferSource{{o.Node, uint64(o.Group)}}}
+	t := newFetch(ctx, r, offer, FetchOptions{Base: o.Base, Reserve: o.Reserve}, src)
+	t.named = MethodApplied
+	return t
+}
+
+func (t *fetch) stream(o StreamOptions) *Stream {
+	if t.whole != nil {
+		t.ask.Store(t.whole.ask.Load())
+	}
 	t.watch()
 	s := &Stream{t: t, file: ManifestFile{Name: o.Name, Size: o.Size}, backup: o.Backup, asked: o.From}
 	s.askAhead()
-	return s, nil
+	return s
 }
 
 func (s *Stream) askAhead() {
@@ -152,7 +166,7 @@ func (s *Stream) fetch(p *piece, chunk, from int) (data []byte, err error) {
 		if len(more) > len(data) {
 			data = more
 		}
-		if errors.Is(err, ErrPinGone) {
+		if errors.Is(err, ErrPinGone) && t.named == MethodApplied {
 			return nil // no other try would get further
 		}
 		return err
@@ -202,6 +216,7 @@ func (s *Stream) Read(b []byte) (int, error) {
 		if len(p.data) > 0 {
 			n := copy(b, p.data)
 			p.data = p.data[n:]
+			p.read += int64(n)
 			return n, nil
 		}
 		if p.err != nil {
@@ -210,7 +225,7 @@ func (s *Stream) Read(b []byte) (int, error) {
 
 		p.release()
 		s.pieces = s.pieces[1:]
-		s.t.r.unreserve(s.t, ChunkBytes)
+		s.count(p)
 		s.t.progress()
 		s.askAhead()
 	}
@@ -225,9 +240,20 @@ func (s *Stream) Close() error {
 	s.t.r.unreserve(s.t, math.MaxInt64)
 	for _, p := range s.pieces {
 		p.release()
+		s.count(p)
 	}
 	s.pieces = nil
+	if whole := s.t.whole; whole != nil {
+		whole.ask.Store(s.t.ask.Load())
+	}
 	return nil
+}
+
+// count notes that the reader has written the bytes of a piece.
+func (s *Stream) count(p *piece) {
+	t := cmp.Or(s.t.whole, s.t)
+	t.r.unreserve(t, p.read)
+	t.addPlaced(p.read, false)
 }
 
 func (p *piece) release() {

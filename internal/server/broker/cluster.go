@@ -55,7 +55,7 @@ func addCluster(
 		Coordinators: int32(cfg.Group.Partitions), Replication: cfg.Cluster.ReplicationFactor,
 		BalanceLeaders: cfg.Cluster.BalanceLeaders, BalanceRacks: cfg.Cluster.BalanceRacks,
 		ReplaceAfter: cfg.Cluster.ReplaceAfter, Snapshots: n.process.scheduler.snapshots,
-		BeforeBackfill: func(g ident.RaftGroupID) { raft.backfills.seal(served.partitions.Get(g)) },
+		BeforeBackfill: func(g ident.RaftGroupID) { raft.backfills.Seal(g, func() {}) },
 
 		// The controller calls none of these before it runs, and the member exists by then.
 		Release:      func(g ident.RaftGroupID) { c.member.Release(g) },

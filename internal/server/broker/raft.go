@@ -52,7 +52,7 @@ func addRaft(
 		repairs: newLate[*repair.Service](n, "the repair of batches"),
 	}
 
-	r.backfills = backfillPolicy{n, meta, r.repairs}
+	r.backfills = backfillPolicy{n, meta, served, r.repairs}
 	cfg, budget, disk := n.cfg, n.cfg.Budget(), store.disk
 	opt := raftgroup.Options{
 		Node: n.id, DirectoryID: store.dataDir.ID(), FS: limits.waitingFS, Dir: store.replicasDir(), Log: store.raftlog,
@@ -123,13 +123,11 @@ func checkpointPolicy(cfg *config.Config) raftgroup.Policy {
 
 // verifyStaged checks a received snapshot of a group that has its state in files. The state of other groups is all in
 // the checkpoint, which has a checksum.
-func verifyStaged(
-	ctx context.Context, fs vfs.FS, spec raftgroup.Spec, dir string, blob []byte, files []raftgroup.CaptureFile,
-) error {
+func verifyStaged(ctx context.Context, fs vfs.FS, spec raftgroup.Spec, staged raftgroup.Staged) error {
 	if spec.Kind != ident.KindPartition {
 		return nil
 	}
-	return partition.VerifyStaged(ctx, fs, dir, blob, files)
+	return partition.VerifyStaged(ctx, fs, staged)
 }
 
 // checksum is raftgroup.Options.Checksum: the entries of partitions contain batches, which have checksums.

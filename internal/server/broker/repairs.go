@@ -9,7 +9,6 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/storage/partition"
 	"chronik/internal/storage/repair"
 )
 
@@ -35,10 +34,11 @@ func addRepairs(
 type backfillPolicy struct {
 	n       *node
 	meta    *metadataState
+	served  *replicaSet
 	repairs *late[*repair.Service]
 }
 
-// threshold returns the size above which a new replica omits old segments, and whether any may.
+// threshold returns the size of what a replica lacks above which it omits segments, and whether any may.
 func (b backfillPolicy) threshold() (bytes int64, on bool) {
 	cfg := &b.n.cfg.Snapshot
 	return int64(cfg.BackfillAboveBytes), cfg.Backfill && b.meta.features.Supports(feature.Backfill)
@@ -48,7 +48,7 @@ func (b backfillPolicy) threshold() (bytes int64, on bool) {
 func (b backfillPolicy) Allows(spec raftgroup.Spec, bytes int64) bool {
 	above, on := b.threshold()
 	p := b.meta.Image().Partition(spec.Group)
-	return on && bytes > above && p != nil && p.MayBackfill(spec.Replica)
+	return on && bytes > above && p != nil && (p.MayBackfill(spec.Replica) || p.MayBackfillAsVoter(spec.Replica))
 }
 
 // Mark implements raftgroup.Backfills.
@@ -61,12 +61,10 @@ func (b backfillPolicy) Marked(g ident.RaftGroupID) []ident.ReplicaID {
 	return repair.Marked(b.meta.Image(), g)
 }
 
-// Omissible implements raftgroup.Backfills.
-func (backfillPolicy) Omissible(blob []byte) ([]string, error) { return partition.SealedFiles(blob) }
-
-// seal seals the active segment of a partition that this node leads, so that a new replica can omit it.
-func (b backfillPolicy) seal(p *partition.Partition) {
+// Seal implements raftgroup.Backfills.
+func (b backfillPolicy) Seal(g ident.RaftGroupID, done func()) {
+	p := b.served.partitions.Get(g)
 	if above, on := b.threshold(); on && p != nil {
-		p.SealForBackfill(above)
+		p.SealForBackfill(above, done)
 	}
 }

@@ -11,25 +11,12 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// A replica on a new disk may install a snapshot without its sealed segments (decision 58). They are missing until the
+// A replica may install a snapshot without the sealed segments that it lacks (decision 58). They are missing until the
 // backfill has fetched them. That is a fact of this replica: the replicated state lists them as always.
 
 // ErrMissing means that a read needs records which this replica has not backfilled yet. Readers get it together with
 // ErrStorage, which clients retry.
 var ErrMissing = segment.ErrMissing
-
-// SealedFiles returns the names of the files of the state in blob that take no more batches. Apply never reads them.
-func SealedFiles(blob []byte) ([]string, error) {
-	st, err := decodeState(blob)
-	if err != nil {
-		return nil, err
-	}
-	sealed := withFiles(st.segments)
-	if !st.sealed && len(sealed) > 0 {
-		sealed = sealed[:len(sealed)-1]
-	}
-	return namesOf(sealed), nil
-}
 
 func namesOf(segments []segment.Info) (names []string) {
 	for _, i := range segments {
@@ -72,33 +59,29 @@ func (s *StateMachine) Backfill(ctx context.Context, i segment.Info, sources []s
 	defer s.watchers.notify() // reads wait for the segment
 
 	v := s.view.Load()
-	return v.log.Backfill(ctx, i, segment.BackfillOptions{
-		Dir: s.backfillDir(v), Sources: sources, Check: v.epochs.checkBatch,
-	})
+	return v.log.Backfill(ctx, i, segment.BackfillOptions{Sources: sources, Check: v.epochs.checkBatch})
 }
 
 // RemoveParts removes the bytes that Backfill has fetched of segments which are no longer missing.
-func (s *StateMachine) RemoveParts() error {
-	v := s.view.Load()
-	return v.log.RemoveParts(s.backfillDir(v))
-}
-
-func (s *StateMachine) backfillDir(v *view) string {
-	return checkpoint.BackfillDir(s.fs.PathDir(v.dir))
-}
+func (s *StateMachine) RemoveParts() error { return s.view.Load().log.RemoveParts() }
 
 // sealedShare is the part of the size in SealForBackfill from which an active segment is worth a seal.
 const sealedShare = 16
 
-// SealForBackfill proposes to seal the active segment if the log has more than above bytes, so that a new replica can
-// omit it. It does not wait: entries that the same goroutine proposes afterwards follow the seal.
-func (p *Partition) SealForBackfill(above int64) {
+// SealForBackfill proposes to seal the active segment if the log has more than above bytes, so that another replica can
+// omit it. It does not wait: entries that the same goroutine proposes afterwards follow the seal. done is called only
+// when the seal is applied, and must not block.
+func (p *Partition) SealForBackfill(above int64, done func()) {
 	log := p.sm.view.Load().log
 	local, sealed := log.Tiers().LocalSegments()
 	if sealed || len(local) == 0 || log.Size() <= above || local[len(local)-1].Size <= above/sealedShare {
 		return
 	}
 	if log.Tiers().Count() < segment.MaxSegments/2 { // as in Overdue
-		p.propose(context.Background(), KindSealed, nil, func(raftgroup.Result, error) {})
+		p.propose(context.Background(), KindSealed, nil, func(_ raftgroup.Result, err error) {
+			if err == nil {
+				done()
+			}
+		})
 	}
 }

@@ -37,7 +37,9 @@ func (replicaSource) Failed(error) {}
 func stage(source *tiered, fs vfs.FS, dir string, omitted ...string) ([]byte, []raftgroup.CaptureFile) {
 	blob, files := takeCheckpoint(source.t, source.sm)
 	if omitted == nil {
-		omitted = testkit.Must(SealedFiles(blob))
+		pin := source.sm.log.Capture()
+		defer pin.Release()
+		omitted = namesOf(withFiles(pin.SealedFiles()))
 	}
 	var missing []checkpoint.DataFile
 	kept := testkit.Tree{}
@@ -76,33 +78,15 @@ func (p *tiered) hasList() bool {
 	return err == nil
 }
 
-func TestSealedFiles(t *testing.T) {
-	p := newTiered(t, newMemStore())
-	want := func(when string, from, to int) {
-		t.Helper()
-		blob, _ := takeCheckpoint(t, p.sm)
-		if got := testkit.Must(SealedFiles(blob)); !slices.Equal(got, namesOf(p.Segments()[from:to])) {
-			t.Errorf("%s: %v of %+v", when, got, p.Segments())
-		}
-	}
-	want("without records", 0, 0)
-	n := len(p.fill(10).Segments())
-	want("with an active segment", 0, n-1)
-	p.must(p.Seal(background()))
-	want("after a seal", 0, n)
-	p.offload(1)
-	want("with a remote segment", 1, n)
-
-	_, err := SealedFiles([]byte("no state"))
-	testkit.WantErr(t, err, ErrCorrupt)
-}
-
 func TestSealForBackfill(t *testing.T) {
 	p, r := newPartition(t)
 	seals := func(above int64) bool {
-		before := r.index
-		p.SealForBackfill(above)
-		return r.index > before
+		before, done := r.index, false
+		p.SealForBackfill(above, func() { done = true })
+		if done != (r.index > before) {
+			t.Errorf("done: %v, after %d entries", done, r.index-before)
+		}
+		return done
 	}
 	if seals(0) {
 		t.Error("an empty log is sealed")
@@ -188,9 +172,9 @@ func TestOpenWithMissingFiles(t *testing.T) {
 	} {
 		fs := vfs.NewCrashableMem()
 		blob, files := stage(source, fs, "p")
-		must(t, VerifyStaged(t.Context(), fs, "p", blob, files))
+		must(t, VerifyStaged(t.Context(), fs, raftgroup.Staged{Dir: "p", Blob: blob, Files: files}))
 		must(t, list(fs))
-		if err := VerifyStaged(t.Context(), fs, "p", blob, files); !errors.Is(err, raftgroup.ErrCorrupt) {
+		if err := VerifyStaged(t.Context(), fs, raftgroup.Staged{Dir: "p", Blob: blob, Files: files}); !errors.Is(err, raftgroup.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

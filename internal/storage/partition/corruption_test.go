@@ -116,7 +116,7 @@ func TestVerifyStaged(t *testing.T) {
 	for _, at := range append([]int{-1, int(files[0].Size) - 1}, someBytes...) {
 		dir := fmt.Sprintf("staged%d", at)
 		corruption(t, r.sm.fs, "p", fs, dir, files, at)
-		err := VerifyStaged(t.Context(), fs, dir, blob, files)
+		err := VerifyStaged(t.Context(), fs, raftgroup.Staged{Dir: dir, Blob: blob, Files: files})
 		if at < 0 && err != nil {
 			t.Errorf("intact: %v", err)
 		}

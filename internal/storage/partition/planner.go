@@ -61,6 +61,7 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 	}
 	v := s.view.Load() // after applied, so it has at least these entries
 	forecast, ahead := p.forecast(v, max(applied, v.index))
+	v.log.ForgetAhead()
 	var places []raftlog.Place
 	for i := range entries {
 		e := &entries[i]

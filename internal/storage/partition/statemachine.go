@@ -240,7 +240,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 		FS: s.fs, Dir: dir, Segments: st.segments, StartOffset: st.start, NextOffset: st.next,
 		SegmentBytes: st.cfg.SegmentBytes, SegmentMs: st.cfg.SegmentMs, Sealed: st.sealed, Handles: s.handles,
 		Referred: s.isReferred, Store: s.store, Repairs: s.repairs, Transactional: st.transactional, Missing: omitted,
-		Peers: s.peers, LazyDir: s.lazyDir, AwaitsRepair: s.awaitsRepair,
+		Parts: checkpoint.BackfillDir(s.fs.PathDir(dir)), Peers: s.peers, LazyDir: s.lazyDir, AwaitsRepair: s.awaitsRepair,
 	})
 	if err != nil {
 		return err
@@ -428,12 +428,12 @@ func (s *StateMachine) verify(ctx context.Context, limit segment.Limit) error {
 	})
 }
 
-// VerifyStaged reads every batch of a received snapshot. The error for a corrupt batch
-// wraps raftgroup.ErrCorrupt.
-func VerifyStaged(ctx context.Context, fs vfs.FS, dir string, blob []byte, files []raftgroup.CaptureFile) error {
-	sm, err := Opener{LazyDir: true}.Open(fs, dir, blob, files)
+// VerifyStaged reads the batches of a received snapshot. The error for a corrupt batch wraps raftgroup.ErrCorrupt.
+func VerifyStaged(ctx context.Context, fs vfs.FS, staged raftgroup.Staged) error {
+	opened, err := Opener{LazyDir: true}.Open(fs, staged.Dir, staged.Blob, staged.Files)
 	if err != nil {
 		return fromSegment(err)
 	}
-	return errors.Join(sm.(*StateMachine).Verify(ctx), sm.Close())
+	v := opened.(*StateMachine).view.Load()
+	return errors.Join(fromSegment(v.log.VerifyExcept(ctx, staged.Matched, v.epochs.checkBatch)), opened.Close())
 }

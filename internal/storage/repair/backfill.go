@@ -54,6 +54,8 @@ type backfills struct {
 	mu    sync.Mutex
 	all   map[ident.RaftGroupID]*backfill
 	queue []*backfill
+	// unsureUntil is the time until which a failed request to remove marks may still take effect.
+	unsureUntil time.Time
 }
 
 // backfill is the work on one replica. backfills.mu guards the fields after since.
@@ -69,6 +71,10 @@ type backfill struct {
 	running bool
 	// complete: all its files and a checkpoint are durable, so the mark can be removed.
 	complete bool
+	// outdated: a snapshot has begun to omit files since the attempt has begun.
+	outdated bool
+	// unmarking is closed when the request to remove the mark has ended; nil: there is none.
+	unmarking chan struct{}
 	// err is that of the last attempt. The next one begins at retryAt.
 	err     error
 	pause   time.Duration
@@ -107,16 +113,7 @@ func (s *Service) plan(ctx context.Context) error {
 	s.backfills.noticeReturnedCopy(s.missingBytes)
 	complete, failure := s.backfills.fillQueue(s.opt.Metadata.Image(), s.hosted)
 	failure = cmp.Or(s.markAgain(ctx), failure)
-	if len(complete) == 0 {
-		return failure
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	if _, err := s.opt.Submit(ctx, &metadata.MarkComplete{Replicas: complete}); err != nil {
-		return fmt.Errorf("record that %d replicas are complete: %w", len(complete), err)
-	}
-	return failure
+	return cmp.Or(s.unmark(ctx, complete), failure)
 }
 
 // learn compares the list with the groups that have changed in the Image.
@@ -240,6 +237,7 @@ func (b *backfills) fillQueue(
 		case f.complete:
 			complete = append(complete, f.ref)
 		case r == nil || f.running || time.Now().Before(f.retryAt) || (!f.votes && !r.IsIncomplete()):
+		case r.Status().State == raftgroup.StateReceiving:
 		case r.Status().Role == raftgroup.RoleLeader: // it does not serve if its majority needs that snapshot
 			leading = append(leading, f)
 		case len(b.joining) == 0 || min(time.Since(f.since), time.Since(b.joinedAt)) >= votesFirst:
@@ -277,7 +275,7 @@ func (b *backfills) next() (f *backfill, votes bool) {
 		return nil, false
 	}
 	f, b.queue = b.queue[0], b.queue[1:]
-	f.running = true
+	f.running, f.outdated = true, false
 	return f, f.votes
 }
 
@@ -289,7 +287,7 @@ func (b *backfills) ended(f *backfill, voted bool, err error) {
 	f.running = false
 	switch {
 	case err == nil:
-		f.err, f.pause, f.complete = nil, 0, voted
+		f.err, f.pause, f.complete = nil, 0, voted && !f.outdated
 	case errors.Is(err, raftgroup.ErrInstalling) || errors.Is(err, raftgroup.ErrStopped):
 		f.err, f.retryAt = nil, time.Now().Add(firstPause)
 	default:
@@ -359,25 +357,4 @@ func (s *Service) fetchMissing(ctx context.Context, r *raftgroup.Replica, sm *pa
 	s.opt.Log.Info("backfilled replica", "topic", r.Spec().Topic, "partition", r.Spec().Partition, "bytes", bytes,
 		"segments", len(missing), "took", time.Since(began))
 	return nil
-}
-
-// Marked returns the replicas of a group that are marked as incomplete.
-func Marked(img *metadata.Image, g ident.RaftGroupID) []ident.ReplicaID {
-	if p := img.Partition(g); p != nil {
-		return p.Incomplete()
-	}
-	return nil
-}
-
-// Mark marks a replica of this node as incomplete.
-func (s *Service) Mark(ctx context.Context, spec raftgroup.Spec) error {
-	if slices.Contains(Marked(s.opt.Metadata.Image(), spec.Group), spec.Replica) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	_, err := s.opt.Submit(ctx, &metadata.MarkIncomplete{
-		ReplicaRef: metadata.ReplicaRef{RaftGroup: spec.Group, Replica: spec.Replica},
-	})
-	return err
 }

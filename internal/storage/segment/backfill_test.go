@@ -86,7 +86,7 @@ func (l *lacking) openOn(mem *vfs.MemFS) *lacking {
 	l.t.Helper()
 	n := &lacking{t: l.t, whole: l.whole, gap: l.gap, want: l.want, mem: mem}
 	o := l.whole
-	o.Missing = []string{l.gap.Name()}
+	o.Missing, o.Parts = []string{l.gap.Name()}, partsDir
 	o.FS = testkit.Watch(mem, func(op testkit.Op) error {
 		if n.before == nil {
 			return nil
@@ -111,7 +111,7 @@ func (l *lacking) fail(chosen func(testkit.Op) bool, err error) {
 func (l *lacking) afterPowerCut() *lacking { return l.openOn(l.mem.CrashClone(vfs.CrashCloneCfg{})) }
 
 func (l *lacking) fetch(ctx context.Context, sources ...Source) error {
-	return l.Backfill(ctx, l.gap, BackfillOptions{Dir: partsDir, Sources: sources, Check: withCopies().Check})
+	return l.Backfill(ctx, l.gap, BackfillOptions{Sources: sources, Check: withCopies().Check})
 }
 
 // finish backfills the rest from an intact source, and returns the position from which it was needed.
@@ -416,7 +416,7 @@ func TestBackfillPowerCut(t *testing.T) {
 	}
 	testkit.WantErr(t, l.fetch(t.Context(), &fileSource{data: l.want[:20_000]}), ErrNoSource)
 	testkit.NoErr(t, l.fetch(t.Context(), &fileSource{data: l.want}))
-	testkit.NoErr(t, l.RemoveParts(partsDir))
+	testkit.NoErr(t, l.RemoveParts())
 	if _, err := l.mem.CrashClone(vfs.CrashCloneCfg{}).Stat(partsDir); err == nil {
 		t.Error("the removed parts come back")
 	}
@@ -565,7 +565,7 @@ func TestSegmentGoesDuringItsBackfill(t *testing.T) {
 			if l.before != nil {
 				goes()
 			}
-			testkit.NoErr(t, l.RemoveParts(partsDir))
+			testkit.NoErr(t, l.RemoveParts())
 
 			names := testkit.Must(vfs.List(l.mem, l.dir))
 			_, err := l.mem.Stat(partsDir)
@@ -582,7 +582,7 @@ func TestRemovePartsKeepsThoseOfMissingSegments(t *testing.T) {
 	l := newLacking(t, filled(t), 1)
 	testkit.WantErr(t, l.fetch(t.Context(), &fileSource{data: l.want[:20_000]}), ErrNoSource)
 	testkit.Tree{FileName(0) + partSuffix: {1}}.Write(t, l.mem, partsDir)
-	testkit.NoErr(t, l.RemoveParts(partsDir))
+	testkit.NoErr(t, l.RemoveParts())
 	if names := testkit.Must(vfs.List(l.mem, partsDir)); !slices.Equal(names, []string{l.gap.Name() + partSuffix}) {
 		t.Errorf("the parts are %v", names)
 	}

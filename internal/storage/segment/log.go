@@ -76,6 +76,8 @@ type Options struct {
 	AwaitsRepair bool
 	// Missing has the names of sealed segments whose files may be absent, until Log.Backfill has fetched them.
 	Missing []string
+	// Parts is the directory that has what this disk has of them. It lies on the file system of Dir.
+	Parts string
 }
 
 // Log is one partition's applied batches. Stage, StageStart, StageJump, Flush, Discard,
@@ -85,6 +87,7 @@ type Options struct {
 type Log struct {
 	fs       vfs.FS
 	dir      string
+	parts    string
 	handles  *Handles
 	referred func(path string) bool
 	store    Store
@@ -101,6 +104,7 @@ type Log struct {
 
 	// incomplete is false if no segment is missing.
 	incomplete atomic.Bool
+	ahead      atomic.Pointer[ahead]
 
 	corruptionAtOpen error
 	unrepaired       []stretch // Repair's
@@ -148,6 +152,7 @@ func Open(o Options) (*Log, error) {
 		peers:       o.Peers,
 		fs:          o.FS,
 		dir:         o.Dir,
+		parts:       o.Parts,
 		handles:     o.Handles,
 		pins:        make(map[*Pin]struct{}),
 		maxSegments: MaxSegments,
@@ -265,7 +270,7 @@ func (l *Log) openActive(s *segment, o *Options) error {
 	}
 	defer func() { _ = f.Close() }() // read only
 	p := s.pub.Load()
-	x, indexed := l.loadIndex(s, p.size)
+	x, indexed := loadIndex(l.fs, l.idxPath(s), s.base, p.size)
 	last, err := extendIndex(f, s, x, p, false)
 	if err != nil && indexed > 0 {
 		// The index may be wrong, not the file: only the batches decide.
@@ -290,10 +295,10 @@ func (l *Log) openActive(s *segment, o *Options) error {
 	return nil
 }
 
-// loadIndex returns the part of the index file that covers the segment's first size bytes.
-func (l *Log) loadIndex(s *segment, size int64) (x *indexer, indexed int64) {
-	x = newIndexer(s.base)
-	saved, err := readIndexFile(l.fs, l.idxPath(s), s.base)
+// loadIndex returns the part of an index file that covers its segment's first size bytes.
+func loadIndex(fs vfs.FS, idxPath string, base, size int64) (x *indexer, indexed int64) {
+	x = newIndexer(base)
+	saved, err := readIndexFile(fs, idxPath, base)
 	if err != nil {
 		return x, 0
 	}
@@ -311,20 +316,32 @@ func newIndexer(base int64) *indexer {
 	return &indexer{published: published{next: base, firstTime: math.MinInt64, maxTime: math.MinInt64}}
 }
 
-// extendIndex walks from the last entry of x to the end of p, adds the
-// missing entries to x and returns the position of the last batch. With checkAll, it checks the CRC of each batch.
+// extendIndex makes x the index of p, and returns the position of the last batch. With checkAll, it checks the CRC of
+// each batch that x lacks.
 func extendIndex(f vfs.File, s *segment, x *indexer, p *published, checkAll bool) (last int64, err error) {
+	if last, err = x.walk(f, s.path, s.base, p.size, checkAll); err != nil {
+		return 0, err
+	}
+	if x.next != p.next {
+		return 0, corrupt(s.path, last, fmt.Errorf("ends at offset %d, the checkpoint says %d", x.next, p.next))
+	}
+	x.firstTime = p.firstTime
+	x.maxTime = p.maxTime
+	x.stable = p.stable
+	return last, nil
+}
+
+// walk reads the batches from the last entry of x up to the byte size, adds those that x lacks, and returns the
+// position of the last one.
+func (x *indexer) walk(f vfs.File, path string, base, size int64, checkAll bool) (last int64, err error) {
 	covered := x.size
-	from := entry{offset: s.base}
+	from := entry{offset: base, maxBefore: math.MinInt64}
 	if n := len(x.index.entries); n > 0 {
 		from = x.index.entries[n-1]
 	}
-	sc := newScanner(f, s.path, from.pos, p.size, from.offset, 64<<10)
+	sc := newScanner(f, path, from.pos, size, from.offset, 64<<10)
 	maxTime := from.maxBefore
-	if len(x.index.entries) == 0 {
-		maxTime = math.MinInt64
-	}
-	for sc.pos < p.size {
+	for sc.pos < size {
 		if err := sc.next(); err != nil {
 			return 0, err
 		}
@@ -340,14 +357,7 @@ func extendIndex(f vfs.File, s *segment, x *indexer, p *published, checkAll bool
 		}
 		maxTime = max(maxTime, sc.h.MaxTimestamp())
 	}
-	if sc.want != p.next {
-		return 0, corrupt(s.path, last, fmt.Errorf("ends at offset %d, the checkpoint says %d", sc.want, p.next))
-	}
-	x.size = p.size
-	x.next = p.next
-	x.firstTime = p.firstTime
-	x.maxTime = p.maxTime
-	x.stable = p.stable
+	x.size, x.next, x.maxTime = size, sc.want, maxTime
 	return last, nil
 }
 

@@ -57,7 +57,7 @@ func (l *Log) CorruptionAtOpen() error { return l.corruptionAtOpen }
 func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
 	s := l.fileNamed(name)
 	if s == nil {
-		return 0, nil
+		return l.readHead(name, p, off)
 	}
 	size := s.pub.Load().size
 	if off >= size {

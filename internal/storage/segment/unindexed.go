@@ -15,7 +15,7 @@ func (l *Log) openCorrupt(s *segment, o *Options, corruption error) error {
 	s.suspect.Store(true)
 
 	p := *s.pub.Load()
-	x, indexed := l.loadIndex(s, p.size)
+	x, indexed := loadIndex(l.fs, l.idxPath(s), s.base, p.size)
 	if (o.Transactional && indexed < p.size) || p.size-indexed > maxUnindexed {
 		if o.AwaitsRepair {
 			l.indexAtOpen = x

@@ -18,10 +18,19 @@ import (
 // A limit is for regular checks: it limits the rate of the reads, and the bytes come from the device instead of the
 // page cache.
 func (l *Log) Verify(ctx context.Context, limit Limit, each func(record.Batch) error) error {
+	return l.verify(ctx, limit, nil, each)
+}
+
+// VerifyExcept is Verify without a limit, and without the files that have these names.
+func (l *Log) VerifyExcept(ctx context.Context, names map[string]bool, each func(record.Batch) error) error {
+	return l.verify(ctx, nil, names, each)
+}
+
+func (l *Log) verify(ctx context.Context, limit Limit, except map[string]bool, each func(record.Batch) error) error {
 	var from int64 // all segments before it are verified
 	return l.withList(func(list []listed) error {
 		for _, s := range list[find(list, from):] {
-			if s.pub.Load().size == 0 || !s.hasFile() {
+			if s.pub.Load().size == 0 || !s.hasFile() || except[s.name] {
 				continue
 			}
 			if err := l.verifySegment(ctx, s.segment, limit, each); err != nil &&

@@ -45,6 +45,8 @@ const (
 	TransferFailed  Code = 1
 	TransferDone    Code = 2
 	TransferCorrupt Code = 3 // it has failed, because the leader's own files are corrupt
+	// SealWanted asks for a snapshot whose last file is sealed, so that it can be omitted. The transfer goes on.
+	SealWanted Code = 15
 )
 
 // Replicas of a group send each other these.

@@ -143,7 +143,7 @@ func (in *Installer) reportFailedFetch(o *raftwire.Outbox, offer snapshot.Offer,
 		"err", err)
 
 	code := raftwire.TransferFailed
-	if errors.Is(err, ErrSenderCorrupt) || errors.Is(err, snapshot.ErrWrongHash) {
+	if errors.Is(err, ErrSenderCorrupt) || errors.Is(err, snapshot.ErrWrongBytes) {
 		code = raftwire.TransferCorrupt
 	}
 	in.replica.SendStatus(o, code, offer.Index)

@@ -67,10 +67,10 @@ type Files interface {
 	AwaitLogs(ctx context.Context) error
 	// Donors returns the generations of the group's other replicas on this disk.
 	Donors() []string
-	// Omission returns what may be omitted from a snapshot of this size, or nil for nothing.
-	Omission(ctx context.Context, bytes int64) (snapshot.OmitFunc, error)
+	// Planner returns nil if the files of an offered snapshot must come by their hashes.
+	Planner(ctx context.Context, offer snapshot.Offer) (snapshot.PlanFunc, error)
 	// Verify reads a staged state. Its error wraps etcdraft.ErrCorrupt if the data has changed since it was written.
-	Verify(ctx context.Context, dir string, blob []byte, ck checkpoint.Checkpoint) error
+	Verify(ctx context.Context, staged *snapshot.Staged, blob []byte) error
 	// Dying reports whether the replica has failed or stops. Its generations stay then.
 	Dying() bool
 }
@@ -154,21 +154,10 @@ func (s *Stager) fetch(
 		return nil, err
 	}
 
-	omit, err := t.Files.Omission(ctx, offer.Bytes)
-	if err != nil {
-		return nil, err
-	}
-	var more []snapshot.ChunkSource
-	if omit != nil {
-		offer.Peers = nil // the rest is small, and a peer would hash all its files
-	} else if src := s.openBackup(ctx, t, offer.Bytes); src != nil {
-		defer src.Close()
-		more = append(more, src)
-	}
-	staged, err := s.opt.Receiver.Fetch(ctx, offer, snapshot.FetchOptions{
+	staged, err := s.stage(ctx, t, offer, snapshot.FetchOptions{
 		Base: t.Dir.Path(), Live: live, Next: live + 1, Donors: t.Files.Donors(), Reserve: s.opt.DiskReserve,
-		Priority: p, Node: s.opt.Node, More: more, Omit: omit,
-	}, s.opt.Caller)
+		Priority: p, Node: s.opt.Node,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +173,43 @@ func (s *Stager) fetch(
 	return snap, nil
 }
 
-// verifyStaged reads a staged snapshot and all its files. On a slow disk that takes long; ctx ends it.
+// stage fetches a snapshot, with the replica's plan and the group's backup.
+func (s *Stager) stage(
+	ctx context.Context, t *Target, offer snapshot.Offer, opt snapshot.FetchOptions,
+) (*snapshot.Staged, error) {
+	planner, err := t.Files.Planner(ctx, offer)
+	if err != nil {
+		return nil, err
+	}
+	var backup snapshot.ChunkSource
+	defer func() {
+		if backup != nil {
+			backup.Close()
+		}
+	}()
+
+	if planner == nil {
+		if backup = s.openBackup(ctx, t, offer.Bytes); backup != nil {
+			opt.More = append(opt.More, backup)
+		}
+		return s.opt.Receiver.Fetch(ctx, offer, opt, s.opt.Caller)
+	}
+
+	opt.Plan = func(ctx context.Context, dir string, ck checkpoint.Checkpoint, blob []byte) (*snapshot.Plan, error) {
+		plan, err := planner(ctx, dir, ck, blob)
+		if plan == nil || plan.GivesVote {
+			return plan, err
+		}
+		backup = s.openBackup(ctx, t, plan.Lacks)
+		if ranges, ok := backup.(snapshot.RangeSource); ok {
+			plan.Backup = ranges.ReadRange
+		}
+		return plan, nil
+	}
+	return s.opt.Receiver.Fetch(ctx, offer, opt, s.opt.Caller)
+}
+
+// verifyStaged reads a staged snapshot, and the files that are not checked yet. On a slow disk that takes long; ctx ends it.
 func (s *Stager) verifyStaged(ctx context.Context, t *Target, staged *snapshot.Staged) (*Snapshot, error) {
 	var (
 		ck   checkpoint.Checkpoint
@@ -206,8 +231,10 @@ func (s *Stager) verifyStaged(ctx context.Context, t *Target, staged *snapshot.S
 		return nil, fmt.Errorf("%w: snapshot of group %d for group %d", etcdraft.ErrCorrupt, ck.Group, t.Group)
 	}
 
-	// The hashes only prove that the files equal the sender's.
-	err = t.Files.Verify(ctx, staged.Dir, blob, ck)
+	// Hashes only prove that the files equal the sender's.
+	if !staged.Planned {
+		err = t.Files.Verify(ctx, staged, blob)
+	}
 	if errors.Is(err, etcdraft.ErrCorrupt) {
 		return nil, fmt.Errorf("%w: %w", ErrSenderCorrupt, err)
 	}

@@ -221,10 +221,10 @@ func TestRule16OrderOfAnInstall(t *testing.T) {
 
 func TestLeaderLearnsWhyAFetchHasFailed(t *testing.T) {
 	for err, want := range map[error][]string{
-		io.ErrUnexpectedEOF:   {fmt.Sprint("status ", raftwire.TransferFailed)},
-		ErrSenderCorrupt:      {fmt.Sprint("status ", raftwire.TransferCorrupt)},
-		snapshot.ErrWrongHash: {fmt.Sprint("status ", raftwire.TransferCorrupt)},
-		context.Canceled:      nil,
+		io.ErrUnexpectedEOF:    {fmt.Sprint("status ", raftwire.TransferFailed)},
+		ErrSenderCorrupt:       {fmt.Sprint("status ", raftwire.TransferCorrupt)},
+		snapshot.ErrWrongBytes: {fmt.Sprint("status ", raftwire.TransferCorrupt)},
+		context.Canceled:       nil,
 	} {
 		r := newFetchingReplica(t)
 		r.installer.FetchEnded(nil, nil, err)

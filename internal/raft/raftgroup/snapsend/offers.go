@@ -45,6 +45,8 @@ type Leader interface {
 	Checkpoint() CheckpointState
 	// TakeCheckpoint calls done, on any goroutine, when a checkpoint at or above need is durable.
 	TakeCheckpoint(need ident.Index, done func(ident.Index, error))
+	// Seal ends the file that grows. If it has, it calls done, on any goroutine, with an index from then on.
+	Seal(done func(ident.Index))
 }
 
 // CheckpointState is what a leader can offer.
@@ -92,6 +94,9 @@ type offering struct {
 	// alone: it does not travel in a batch, because it is too large or a batch did not bring it.
 	alone bool
 	pin   *snapshot.Pin // nil: none
+	// sealed: the follower has asked for a seal. former is the pin from before it, which the follower may still read.
+	sealed bool
+	former *snapshot.Pin
 	// index of the pinned checkpoint, or raft's placeholder before.
 	index ident.Index
 	// heardAt is when the transfer was last known to be alive. It is zero while the next step is this node's.
@@ -235,7 +240,7 @@ func (s *Offers) offerPin(o *raftwire.Outbox, a attempt, p *snapshot.Pin, err er
 		s.cfg.Logger.Warn("snapshot not offered", "replica", of.to, "err", err)
 		s.Fail(of.to)
 	default:
-		of.pin = p
+		of.pin, of.former = p, of.pin
 		of.index = p.Point.Index
 		s.expectReports(of)
 		server.Attempt(p.ID, of.attempts)
@@ -286,6 +291,8 @@ func (s *Offers) HandleReport(from ident.ReplicaID, code raftwire.Code) bool {
 		if !of.heardAt.IsZero() {
 			s.expectReports(of)
 		}
+	case raftwire.SealWanted:
+		s.offerSealed(of)
 	case raftwire.TransferFailed, raftwire.TransferCorrupt:
 		s.Fail(from)
 	case raftwire.TransferDone:
@@ -295,6 +302,18 @@ func (s *Offers) HandleReport(from ident.ReplicaID, code raftwire.Code) bool {
 	default: // it is not about a transfer
 	}
 	return true
+}
+
+// offerSealed replaces an offer by one after a seal. Without a majority there is no seal, and the first offer stays.
+func (s *Offers) offerSealed(of *offering) {
+	if of.pin == nil || of.sealed {
+		return
+	}
+	of.sealed = true
+	a := s.attemptOf(of)
+	s.leader.Seal(func(index ident.Index) {
+		a.continueWith(func(s *Offers, _ *offering) { s.checkpointAndPin(a, index) })
+	})
 }
 
 // Fail reports a failure to raft, which probes the follower and sends another snapshot if it must.
@@ -364,10 +383,12 @@ func (s *Offers) repeatOrFail(f liveness.Follower, of *offering) {
 
 // endAttempt frees the pin and the ticket of an offering. Steps that are under way become void.
 func (s *Offers) endAttempt(of *offering) {
-	if of.pin != nil {
-		s.queue.opt.Server.Unpin(of.pin.ID)
-		of.pin = nil
+	for _, pin := range []*snapshot.Pin{of.pin, of.former} {
+		if pin != nil {
+			s.queue.opt.Server.Unpin(pin.ID)
+		}
 	}
+	of.pin, of.former = nil, nil
 	if of.ticket != nil {
 		s.queue.remove(of.ticket)
 		of.ticket = nil

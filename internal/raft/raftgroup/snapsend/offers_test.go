@@ -31,6 +31,7 @@ const testTimeout = 5 * time.Second
 
 // testLeader is a leader with all that is around it. Its followers are on node 2, and wait for a snapshot.
 type testLeader struct {
+	seals []func(ident.Index)
 	transport.Sender
 	offers *Offers
 	outbox *raftwire.Outbox
@@ -108,6 +109,8 @@ func (l *testLeader) TakeCheckpoint(need ident.Index, done func(ident.Index, err
 	l.checkpoint.Usable = true
 	done(need, nil)
 }
+
+func (l *testLeader) Seal(done func(ident.Index)) { l.seals = append(l.seals, done) }
 
 func (l *testLeader) Pin(g ident.RaftGroupID, _ ident.ReplicaID, _ string, to ident.NodeID) (*snapshot.Pin, error) {
 	l.pins.Add(1)

@@ -167,7 +167,7 @@ type Snapshot struct {
 	Compression       string
 	MaxConcurrent     int
 	MaxBytesPerSecond Size // 0: unlimited
-	// Backfill lets a replica of more than BackfillAboveBytes on a new disk vote before it has its old segments.
+	// Backfill lets a replica that lacks more than BackfillAboveBytes vote before it has its sealed segments.
 	Backfill           bool
 	BackfillAboveBytes Size
 	// YieldBytesPerSecond is the rate down to which snapshots and compaction yield to producers.

@@ -263,12 +263,12 @@ var settings = slices.Concat([]setting{
 	sizeSetting("snapshot.max_bytes_per_second", "0", 0, 1<<50,
 		"The highest rate at which a node sends snapshots. 0 means no limit.",
 		func(c *Config) *Size { return &c.Snapshot.MaxBytesPerSecond }),
-	boolSetting("snapshot.backfill", "true", "Whether the replicas on a replaced disk vote first, and backfill their "+
-		"old segments afterwards. If not, each one votes only when it has all its records. A backfill that has begun "+
-		"is always finished."+sameOnEveryNode,
+	boolSetting("snapshot.backfill", "true", "Whether replicas that were away, or are on a replaced disk, vote first, "+
+		"and backfill the segments that they lack afterwards. If not, each one votes only when it has all its records. "+
+		"A backfill that has begun is always finished."+sameOnEveryNode,
 		func(c *Config) *bool { return &c.Snapshot.Backfill }),
-	sizeSetting("snapshot.backfill_above_bytes", "1MiB", 1<<10, 1<<50, "The size up to which a replica on a replaced "+
-		"disk fetches all its records before it votes."+sameOnEveryNode,
+	sizeSetting("snapshot.backfill_above_bytes", "1MiB", 1<<10, 1<<50, "A replica that lacks at most this much "+
+		"fetches all its records before it votes."+sameOnEveryNode,
 		func(c *Config) *Size { return &c.Snapshot.BackfillAboveBytes }),
 	sizeSetting("snapshot.yield_bytes_per_second", "16MiB", 0, 1<<50, "While producers wait longer than usual, a "+
 		"node sends snapshots, compacts and reads remote segments more slowly, but not below this rate. For "+

@@ -56,7 +56,8 @@
 // checksum. It is kept with its corruption if it has more readable records than the last intact backup (load.go).
 //
 // An incomplete replica on a survivor keeps the records after its last missing segment (incomplete.go). The new
-// cluster has no other copy to backfill from, so its log starts there.
+// cluster has no other copy to backfill from, so its log starts there. If it has more records from before its absence,
+// it keeps those instead, and its log ends there.
 //
 // # A restore of the past
 //

@@ -17,10 +17,29 @@ type Offsets struct {
 	NextOffset int64 `json:"next_offset"`
 }
 
+// withStatesBeforeGaps puts the earlier state of an incomplete replica before it, if that keeps more records.
+func withStatesBeforeGaps(remains []*salvage.Remains) (all []*salvage.Remains) {
+	for _, m := range remains {
+		if former := m.BeforeGap(); former != nil {
+			all = append(all, former)
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
 // dropMissing makes an incomplete replica complete: its log then starts after its last missing segment. It reports the
-// loss.
-func (r *recoverer) dropMissing(g *RaftGroup, l *salvage.Loaded) {
+// loss, also that of a state before a gap.
+func (r *recoverer) dropMissing(g *RaftGroup, m *salvage.Remains, l *salvage.Loaded) {
 	sm, ok := l.SM.(*partition.StateMachine)
+	if ok && m.IsBeforeGap() {
+		_, next := sm.Offsets()
+		r.rep.Losses = append(r.rep.Losses, Loss{
+			RaftGroup: g.RaftGroup, FromOffset: next, NextOffset: -1,
+			Cause: "this disk had not backfilled what it had missed, and has more records before that gap than " +
+				"after it; " + copiesOf(g) + " may have them",
+		})
+	}
 	if !ok || !sm.IsIncomplete() {
 		return
 	}

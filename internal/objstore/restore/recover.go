@@ -351,7 +351,7 @@ func (r *recoverer) openMeta() (*salvage.Loaded, error) {
 func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 	spec := r.spec(p)
 	term := ident.Term(0)
-	for _, m := range r.remains[p.RaftGroup] {
+	for _, m := range withStatesBeforeGaps(r.remains[p.RaftGroup]) {
 		term = max(term, m.Term)
 		if m.Empty() {
 			g.note("replica %d here had received nothing yet", m.Spec.Replica)
@@ -364,7 +364,7 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 			if r.img.Retired(p.RaftGroup, m.Spec.Replica) {
 				g.note("replica %d had left the group: its state may be old", m.Spec.Replica)
 			}
-			r.dropMissing(g, l)
+			r.dropMissing(g, m, l)
 			r.agreement.add(p, l.SM)
 			r.limitOffsets(g, l)
 			bad, err := findBadBatches(context.Background(), l)

@@ -49,7 +49,8 @@
 //
 // Installing a snapshot replaces many files. In place, every step would add a state in which a crash may leave the
 // disk. With a complete directory beside the old one, there are two states, and one record in the raftlog, in the same
-// frame as the HardState, decides between them. Equal files are hard links. Bytes that differ need their space twice
+// frame as the HardState, decides between them. Equal files are hard links, and so is one that has grown. Bytes that
+// differ need their space twice
 // until the new generation is live, so package snapshot reserves it first. On a file system without hard links, that is
 // the space of all files.
 //

@@ -10,6 +10,8 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 )
@@ -151,6 +153,22 @@ func (r *shared) voteFirst(ctx context.Context, c Continuation, offer snapshot.O
 	}
 	c.OmitSealed(othersSuffice)
 	return nil
+}
+
+// keepStateBeforeGap stores the last complete state of a replica beside the parts of its backfill. If all other disks
+// are lost meanwhile, a recovery cannot keep the records before the missing files without it (rule V13).
+func (r *shared) keepStateBeforeGap(own *Captured) error {
+	files, fs, dir := own.capture.Files(), r.h.opt.FS, checkpoint.BackfillDir(r.dir.Path())
+	if len(files) == 0 {
+		return nil
+	}
+	if err := vfs.MkdirAllSync(fs, dir); err != nil {
+		return err
+	}
+
+	header := own.at.header(r.spec.Group, files, time.Now())
+	_, err := checkpoint.Write(fs, dir, header, r.h.opt.Compression, own.capture.WriteTo)
+	return err
 }
 
 // withMarks returns the followers of a group with the present value of Incomplete. It does not change fs.

@@ -59,7 +59,7 @@ func (r *shared) planner(ctx context.Context, offer snapshot.Offer) (snapshot.Pl
 		if err != nil {
 			return nil, err
 		}
-		plan, err := r.plan(ctx, sm, own.capture, Staged{Dir: dir, Blob: blob, Files: CheckpointFiles(ck)}, offer)
+		plan, err := r.plan(ctx, sm, own, Staged{Dir: dir, Blob: blob, Files: CheckpointFiles(ck)}, offer)
 		if plan == nil {
 			own.Release()
 			return nil, err
@@ -70,9 +70,9 @@ func (r *shared) planner(ctx context.Context, offer snapshot.Offer) (snapshot.Pl
 }
 
 func (r *shared) plan(
-	ctx context.Context, sm Continuer, own Capture, to Staged, offer snapshot.Offer,
+	ctx context.Context, sm Continuer, own *Captured, to Staged, offer snapshot.Offer,
 ) (*snapshot.Plan, error) {
-	c, err := sm.Continue(own, to)
+	c, err := sm.Continue(own.capture, to)
 	switch {
 	case errors.Is(err, ErrCorrupt):
 		return nil, fmt.Errorf("%w: %w", snaprecv.ErrSenderCorrupt, err)
@@ -87,6 +87,11 @@ func (r *shared) plan(
 	}
 
 	needs := c.Needs()
+	if needs.Omits && !r.isIncomplete() {
+		if err := r.keepStateBeforeGap(own); err != nil {
+			return nil, err
+		}
+	}
 	if needs.Appends {
 		if err := r.vacatePlaces(ctx); err != nil {
 			r.log.Warn("snapshot cannot append to this replica's last file, so all are compared", "err", err)

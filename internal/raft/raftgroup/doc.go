@@ -65,7 +65,8 @@
 // raft (install.go). Small snapshots are captured in memory, and travel in batches. A first one without data files
 // needs no directory, because the install record contains it (inline.go).
 //
-// A replica on a new disk may omit old files from its snapshot, and votes while they are backfilled (backfill.go).
+// A replica keeps the files that it has applied, and fetches only the rest (continuation.go). If that is much, it omits
+// the sealed ones, and votes while they are backfilled (backfill.go).
 //
 // A backup is made from a capture, without a checkpoint or a sync (capture.go).
 //

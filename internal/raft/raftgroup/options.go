@@ -110,7 +110,7 @@ type Options struct {
 	FetchEntry FetchEntryFunc
 	// Rebuild, if set, writes a prepared file that no peer delivers. Without it, the replica is replaced.
 	Rebuild RebuildFunc
-	// Backfills, if set, lets a replica on a new disk vote before it has its old files.
+	// Backfills, if set, lets a replica that lacks much vote before it has all files.
 	Backfills Backfills
 	// InlineSnapshots, if set, reports whether an install record may contain its snapshot (inline.go).
 	InlineSnapshots func() bool

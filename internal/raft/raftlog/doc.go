@@ -129,7 +129,7 @@
 //   - O11: Entries leave the log only whole, because Raft sends the entries that it reads to followers.
 //   - O12: A reader that finds wrong blocks or no file asks the index again. The entry may have been made whole or
 //     trimmed meanwhile. Only the same frame twice means corruption.
-//   - O13: A transfer hashes local files only when no blocks are on their way to them. A replica gives no places while
+//   - O13: A transfer uses local files only when no blocks are on their way to them. A replica gives no places while
 //     it receives a snapshot, or while its node has another replica of the group: the two may share a linked file.
 //   - O14: While the disk is short of space, no follower and no pin holds entries that keep a dropped file. Otherwise
 //     the disk stays full.

@@ -36,6 +36,16 @@
 // another (ErrBusy). If Raft did not want the snapshot, or the replica caught up through the log,
 // receiver.Discard(group, base, live) removes the staging directory.
 //
+// # Two ways to know the bytes
+//
+// With FetchOptions.Plan, the receiver reads the state first, and its owner builds the data files (plan.go). The owner
+// knows which bytes it has, and checks those that it fetches. So nobody hashes, and nobody reads the rest (decision
+// 61). Partitions come this way.
+//
+// Without a plan, the receiver compares hashes (stage.go). Then any directory can be a donor, and no byte is trusted
+// without a check, but both sides read all that they compare. That is for restored disks, corrupt replicas, and states
+// without data files. The next sections describe it.
+//
 // # Ownership
 //
 // The Server owns pins and their open files. An unlink, or the rename of a newer checkpoint, does not disturb a pin.
@@ -92,18 +102,9 @@
 // source, because an object store has whole chunks only. If the source does not answer, the whole chunk is fetched. So
 // a file that only grew costs its growth and a few hundred bytes.
 //
-// # Why by hash
-//
-// Bytes could also be identified by offset and leader epoch. By hash, any directory can be a donor, and no byte is
-// trusted without a check. Both sides read the bytes that they compare. Segments roll at the same offsets on every
-// replica, so equal content has equal names. Compaction gives each new file a name of its own.
-//
-// On two cores, SHA-256 and memory copies cost more than the disk. So files move while later ones are hashed, and
-// written bytes are read back by CRC-32C. If the source dies before it has sent all hashes, the receiver needs a new
-// offer, but keeps its chunks. Hashes that are always kept up to date would cost a read and a hash of every byte on
-// every replica.
-//
-// A large snapshot needs no hashes if this node has none of its files and all bytes come from the leader (checked.go).
+// Segments roll at the same offsets on every replica, so equal content has equal names. On two cores, SHA-256 and memory
+// copies cost more than the disk. So files move while later ones are hashed, and written bytes are read back by
+// CRC-32C. If the source dies before it has sent all hashes, the receiver needs a new offer, but keeps its chunks.
 //
 // # Batches
 //
@@ -131,15 +132,14 @@
 // each follower to have the file (AskPrepare), and the follower fetches it with FetchFile. This uses the same steps as
 // a Fetch, but no pin and no manifest: the request has the hashes.
 //
-// # Omitted files
+// # Plans and streams
 //
-// A receiver may install a snapshot without some files, and backfill them later (decision 58). It first reads the
-// state, chooses the files (FetchOptions.Omit), and tells the source. They are neither hashed nor sent, and the
-// transfer keeps only the slots of the rest. A file of which the receiver has bytes is never omitted. The list of the
-// others is durable in the staging directory before its rename.
+// A Stream brings the bytes of one file from one replica or backup (stream.go). It has no hashes, so its reader must
+// check them. The rates, the throttles and the reservations of disk space are those of a Fetch. A backfill opens its own
+// Streams. A Plan gets them from its Fetch, whose sources have the order above. One that fails is not asked again.
 //
-// A Stream brings the bytes of such a file from one replica or backup (stream.go). It has no pin and no hashes, so its
-// reader must check them. The rates, the throttles and the reservations of disk space are those of a Fetch.
+// The receiver tells the source how much a Plan lacks, and the transfer keeps only the slots for that. A Plan may omit
+// files, which are backfilled later (decision 58). Their list is durable in the staging directory before its rename.
 //
 // # Rates
 //

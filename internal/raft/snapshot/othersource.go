@@ -88,7 +88,7 @@ func (o *other) failed(err error) (first bool) {
 }
 
 // sparePeer puts a peer last if it sends a large snapshot of its own to this node. It then has as much work as the
-// leader. If the leader sends all bytes, only one disk reads them, and a wiped node needs no hashes.
+// leader. If the leader sends all bytes, only one disk reads them.
 func (t *fetch) sparePeer(its Offer) {
 	if i := slices.Index(t.offer.Peers, its.Sources[0].Node); i >= 0 && its.Bytes >= largeBytes {
 		peer := t.others[len(t.opt.More)+i]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -150,7 +151,8 @@ func (l *Log) RemoveParts() error {
 
 	for _, name := range names {
 		isOf := func(i Info) bool { return strings.HasPrefix(name, i.Name()+".") || name == idxName(i.Name()) }
-		if !slices.ContainsFunc(missing, isOf) {
+		isOurs := slices.Contains([]string{partSuffix, headSuffix, idxSuffix}, path.Ext(name))
+		if isOurs && !slices.ContainsFunc(missing, isOf) {
 			err = errors.Join(err, vfs.RemoveLarge(l.fs, l.fs.PathJoin(dir, name)))
 		}
 	}

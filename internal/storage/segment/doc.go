@@ -31,7 +31,7 @@
 // (rule 12). A file that is shorter than its checkpoint requires, or bytes that fail their CRC, are ErrCorrupt: nothing
 // is removed because of them.
 //
-// An index file is only a shortcut. It is written without sync, is not part of a snapshot, and is built again from the
+// An index file is only a shortcut. It is written without sync, is not sent with a snapshot, and is built again from the
 // batches when it is missing, torn, or contradicts them.
 //
 // Flush writes through the page cache, because the answer to a client waits for the write and not for a sync. Two other
@@ -76,7 +76,17 @@
 //  3. The log's directory is synced. Only now is the segment no longer missing.
 //
 // So after a power cut, a file under a segment's name is complete. The next backfill checks the batches of a part
-// again, and continues behind the last intact one.
+// again, and continues behind the last intact one. If the replica has had the beginning of the segment, that file is
+// the part (head.go).
+//
+// # Snapshots
+//
+// Pin.Continue builds a later state of the log in a staging directory (decision 61). For each segment:
+//
+//  1. A file of the log is linked, with its index. If it has grown, the rest is appended to it.
+//  2. Another file is fetched into a part, as in a backfill.
+//  3. The file is synced, also if its sources have failed. Then its index is written, which says how many bytes the
+//     next Continuation may keep. A complete part gets the segment's name.
 //
 // # Compaction
 //

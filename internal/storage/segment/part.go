@@ -68,8 +68,12 @@ func (p *part) open(ctx context.Context) (err error) {
 	if p.f, err = p.fs.OpenReadWrite(p.path); err != nil {
 		return err
 	}
+	st, err := p.f.Stat()
+	if err != nil {
+		return errors.Join(err, p.f.Close())
+	}
 	// If someone has removed the part, the next write would leave zeros in the place of its batches.
-	if st, err := p.f.Stat(); err == nil && p.x != nil && st.Size() >= p.x.size {
+	if p.x != nil && st.Size() >= p.x.size {
 		p.from = p.x.size
 		p.filled.Store(p.x.size)
 		return nil
@@ -80,7 +84,7 @@ func (p *part) open(ctx context.Context) (err error) {
 	}
 
 	p.x = newIndexer(p.info.BaseOffset)
-	r := bufio.NewReaderSize(io.NewSectionReader(p.f, 0, p.info.Size), 64<<10)
+	r := bufio.NewReaderSize(io.NewSectionReader(p.f, 0, min(st.Size(), p.info.Size)), 64<<10)
 	for p.x.size < p.info.Size && ctx.Err() == nil && p.add(r) == nil {
 		p.buf = p.buf[:0]
 	}

@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -127,7 +128,7 @@ func (m *Remains) readState() (checkpoint.Checkpoint, []byte, error) {
 	case m.inline != nil:
 		return m.inline.Checkpoint, m.inline.Blob, nil
 	case m.hasCheckpoint:
-		return checkpoint.Read(m.fs, m.dir)
+		return checkpoint.Read(m.fs, cmp.Or(m.beforeGap, m.dir))
 	}
 	return checkpoint.Checkpoint{}, nil, nil
 }

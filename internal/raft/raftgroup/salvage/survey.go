@@ -36,6 +36,7 @@ type Remains struct {
 
 	fs            vfs.FS
 	dir           string // the live generation's
+	beforeGap     string // the directory of the checkpoint, if that is not dir
 	fromTerm      ident.Term
 	membership    raftgroup.Membership
 	hasCheckpoint bool

@@ -6,14 +6,14 @@
 //
 // # The steps of an install
 //
-// A node rejoins with an old disk: the log of its replica ends below the first entry that the leader
+// A node rejoins with its disk: the log of its replica ends below the first entry that the leader
 // still has. The leader pins its checkpoint and offers it (package snapsend). Then the replica takes these steps:
 //
 //	0 idle       An offer arrives. If the durable commit index of this replica reaches the leader's log,
 //	             the replica acknowledges that index and needs no snapshot (correctness rule 15). Otherwise:
 //	1 fetching   A goroutine builds the next generation in staging: it reuses the bytes that this disk has and
-//	             fetches the others. It syncs all files, renames staging to its final name, and reads the
-//	             whole state to verify it. One goroutine does that for all snapshots of a batch.
+//	             fetches the others. It syncs all files, renames staging to its final name, and verifies
+//	             those that are not checked yet. One goroutine does that for all snapshots of a batch.
 //	2 staged     The snapshot is complete, durable and verified. The replica steps it into its own raft as a
 //	             message of the current leader; without a leader it waits for one.
 //	3 recording  Raft has accepted the snapshot. One record in the raftlog makes the new generation the live one.

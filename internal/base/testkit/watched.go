@@ -37,7 +37,7 @@ type Op struct {
 	Kind     string
 	Path     string      // for a call of a file, the name under which it was opened
 	To       string      // the new name of OpLink and OpRename
-	At, Size int64       // of OpReadAt and OpWriteAt
+	At, Size int64       // of OpReadAt and OpWriteAt. OpRead and OpWrite have only a Size.
 	Writable bool        // of OpOpen
 	Mode     os.FileMode // of OpMkdirAll
 }
@@ -160,11 +160,13 @@ type watchedFile struct {
 func (f *watchedFile) op(kind string) Op { return Op{Kind: kind, Path: f.path} }
 
 func (f *watchedFile) Read(b []byte) (int, error) {
-	return get(f.fs, f.op(OpRead), func() (int, error) { return f.File.Read(b) })
+	op := Op{Kind: OpRead, Path: f.path, Size: int64(len(b))}
+	return get(f.fs, op, func() (int, error) { return f.File.Read(b) })
 }
 
 func (f *watchedFile) Write(b []byte) (int, error) {
-	return get(f.fs, f.op(OpWrite), func() (int, error) { return f.File.Write(b) })
+	op := Op{Kind: OpWrite, Path: f.path, Size: int64(len(b))}
+	return get(f.fs, op, func() (int, error) { return f.File.Write(b) })
 }
 
 func (f *watchedFile) ReadAt(b []byte, off int64) (int, error) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
@@ -243,7 +244,14 @@ func (c *Cluster) Wait(ctx context.Context, id int) error {
 
 // Crash cuts the power of running nodes: their disks lose all data that was not synced. It needs virtual time, and
 // none passes.
-func (c *Cluster) Crash(ids ...int) {
+func (c *Cluster) Crash(ids ...int) { c.end(ids, vfs.CrashCloneCfg{}) }
+
+// Kill is like Crash, but the disks keep the data that was not synced, as after kill -9.
+func (c *Cluster) Kill(ids ...int) {
+	c.end(ids, vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))})
+}
+
+func (c *Cluster) end(ids []int, left vfs.CrashCloneCfg) {
 	var hosts []*Host
 	for _, id := range ids {
 		hosts = append(hosts, c.Node(id).host)
@@ -251,7 +259,7 @@ func (c *Cluster) Crash(ids ...int) {
 	// No answer may leave for data that a clone lacks. And a node without listeners stops, which writes checkpoints.
 	c.env.Net.KillWith(hosts, func() {
 		for _, id := range ids {
-			c.Node(id).Disk = c.Node(id).Disk.CrashClone(vfs.CrashCloneCfg{})
+			c.Node(id).Disk = c.Node(id).Disk.CrashClone(left)
 		}
 	})
 

@@ -38,7 +38,8 @@
 // upload refers to the base's chunks without reading them. If the last chunk of a file has grown, its beginning is
 // compared with the base's hash and only the rest is sent. A chunk that would have more than 16 extents is sent as a
 // whole, so that reading stays cheap. New bytes are packed into objects of up to 16 MiB. A new leader compares the last
-// chunk of each file at once, and the others little by little.
+// chunk of the newest files at once, until 8 were equal, and that of each file whose size has changed. The other files
+// and chunks follow little by little, 8 with each upload.
 //
 // An upload that outlasts its capture stores a draft. The next upload, also that of the next leader, refers to the
 // draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8.

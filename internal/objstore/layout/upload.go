@@ -136,6 +136,12 @@ func (u *upload) addFiles(ctx context.Context, files []checkpoint.DataFile) erro
 	for _, f := range files {
 		u.man.Files = append(u.man.Files, File{ManifestFile: snapshot.ManifestFile{Name: f.Name}})
 	}
+	// Two histories of a group differ in their ends, so the newest files come first.
+	for i := len(files) - 1; i > 0; i-- {
+		if err := u.forgetOthers(ctx, files[i]); err != nil {
+			return fmt.Errorf("file %s: %w", files[i].Name, err)
+		}
+	}
 	for k := range files {
 		i := (k + 1) % len(files)
 		if err := u.addFile(ctx, i, &snapshot.ManifestFile{Name: files[i].Name, Size: files[i].Size}); err != nil {
@@ -150,16 +156,10 @@ func (u *upload) addFile(ctx context.Context, file int, local *snapshot.Manifest
 	from := []*stored{u.draft.open(local.Name), u.base.open(local.Name)}
 	isData := file > 0
 	compared, known := u.cl.compared[local.Name]
-	if isData && !known {
-		if err := u.forgetOthers(ctx, local, from); err != nil {
-			return err
-		}
-		u.cl.compared[local.Name] = 0
-	}
 	for i := range local.Chunks() {
 		_, n := local.Range(i)
 		p := longestPiece(from, i, n)
-		isNext := i == compared && n == snapshot.ChunkBytes
+		isNext := known && i == compared && n == snapshot.ChunkBytes
 		if isData && p.n == n {
 			if !isNext || u.compare == 0 {
 				u.addChunk(file, p, nil, p.hash)
@@ -182,25 +182,44 @@ func (u *upload) addFile(ctx context.Context, file int, local *snapshot.Manifest
 	return nil
 }
 
-// forgetOthers empties the stored files that have only the name in common with the local one. It compares the last
-// chunk that both have.
-func (u *upload) forgetOthers(ctx context.Context, local *snapshot.ManifestFile, from []*stored) error {
-	for _, s := range from {
-		last := s.f.Chunks() - 1
-		if s.f.Size > local.Size {
+// forgetOthers makes the upload ignore the stored files that have only the name in common with the local one. It
+// compares the last chunk that both have. Once compareChunks files were equal, it leaves the files of the same size to
+// later uploads.
+func (u *upload) forgetOthers(ctx context.Context, local checkpoint.DataFile) error {
+	if _, known := u.cl.compared[local.Name]; known {
+		return nil
+	}
+
+	continues := true
+	for _, e := range []earlier{u.draft, u.base} {
+		f := e.open(local.Name).f
+		last := f.Chunks() - 1
+		if f.Size > local.Size {
 			last = int(local.Size/snapshot.ChunkBytes) - 1
 		}
 		if last < 0 {
 			continue
 		}
-		off, n := s.f.Range(last)
+		if u.compare == 0 && f.Size == local.Size {
+			continues = false
+			continue
+		}
+
+		off, n := f.Range(last)
 		b, err := u.read(ctx, local.Name, off, n)
 		if err != nil {
 			return err
 		}
-		if sum := sha256.Sum256(b); !bytes.Equal(sum[:], s.f.Hash(last)) {
-			s.f.Size, s.f.Hashes, s.f.Extents = 0, nil, nil
+		if sum := sha256.Sum256(b); bytes.Equal(sum[:], f.Hash(last)) {
+			u.compare = max(0, u.compare-1)
+		} else {
+			delete(e.files, local.Name)
+			continues = false
 		}
+	}
+
+	if continues {
+		u.cl.compared[local.Name] = 0
 	}
 	return nil
 }

@@ -345,3 +345,42 @@ func TestNewLeaderComparesGradually(t *testing.T) {
 	_, fs, _ := r.fetch()
 	r.check(fs, "/d/g1")
 }
+
+// A new leader reads only a few of many files, but all at the end that differ. Later uploads compare the older ones.
+func TestNewLeaderComparesTheNewestFiles(t *testing.T) {
+	const files, others, size = 5 * compareChunks, 2 * compareChunks, 10_000
+	name := func(i int) string { return fmt.Sprintf("%03d.log", i) }
+	r := newRig(t)
+	for i := range files {
+		r.append(name(i), testkit.Noise(uint64(i), size))
+	}
+	r.put(10)
+
+	replace := func(i int) {
+		r.files[name(i)] = testkit.Noise(uint64(files+i), size)
+		r.append(name(i), nil)
+	}
+	for i := files - others; i < files; i++ {
+		replace(i)
+	}
+	r.cl = testkit.Must(r.c.Claim(t.Context(), testGroup, 6, 1, WriteOptions{}))
+	r.read = 0
+	up := r.put(20)
+	if want := (2*others+compareChunks)*size + r.checkpointBytes(); r.read != want {
+		t.Fatalf("%d bytes read, want %d: %+v", r.read, want, up)
+	}
+	_, fs, _ := r.fetch()
+	r.check(fs, "/d/g1")
+
+	replace(0)
+	for i := range files / compareChunks {
+		base := r.cl.Newest().Manifest // others read it while an upload runs
+		before := base.Append(nil)
+		r.put(ident.Index(30 + i))
+		if !slices.Equal(base.Append(nil), before) {
+			t.Fatal("an upload has changed its base")
+		}
+	}
+	_, fs, _ = r.fetch()
+	r.check(fs, "/d/g1")
+}

@@ -30,6 +30,8 @@ func (c cost) minus(d cost) cost {
 // costParts has the cost for each node and kind of file. A failure prints it.
 type costParts map[string]cost
 
+const storePart = "object store"
+
 func (p costParts) String() (text string) {
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		text += fmt.Sprintf("\n\t%s: %+v", name, p[name])
@@ -42,6 +44,8 @@ type measured struct {
 	operation string
 	cost
 	parts costParts
+	// uploads says that a node has written to the object store.
+	uploads bool
 }
 
 // costMeter counts what the nodes of a cluster do.
@@ -126,7 +130,7 @@ func (m *costMeter) countStores() {
 	for id, node := range m.nodes {
 		total := node.store.Total()
 		now := cost{read: total.ReadBytes, written: total.WrittenBytes}
-		m.add(id, "object store", now.minus(node.counted))
+		m.add(id, storePart, now.minus(node.counted))
 		node.counted = now
 	}
 }
@@ -138,8 +142,9 @@ func (m *costMeter) take(operation string) measured {
 	m.countStores()
 
 	result := measured{operation: operation, parts: m.parts}
-	for _, part := range m.parts {
+	for name, part := range m.parts {
 		result.cost = result.plus(part)
+		result.uploads = result.uploads || (strings.HasSuffix(name, storePart) && part.written > 0)
 	}
 	m.parts = costParts{}
 	return result

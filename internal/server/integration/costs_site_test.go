@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// absent is the node that catches up. Node 1 leads between the operations.
+	// absent is the node that catches up.
 	absent = 3
 	// missedBytes are written while it is away, and recentBytes lie behind the last checkpoint before an operation.
 	missedBytes = 2 << 20
@@ -63,10 +63,9 @@ func newCostSite(r *inproc.Env, m *costMeter, topic costTopic, stored int) *cost
 	})
 	if topic.tiered {
 		s.addStore()
-	} else {
-		s.Start(1, 2, 3)
-		s.AwaitReady()
 	}
+	s.Start(1, 2, 3)
+	s.AwaitReady()
 
 	s.admin = kadm.NewClient(s.Client(kgo.MetadataMinAge(10 * time.Millisecond)))
 	testkit.Must(s.admin.CreateTopic(r.T.Context(), 1, 3, topic.settings(stored), "t"))
@@ -229,7 +228,6 @@ func (s *costSite) lead(id int) {
 func (s *costSite) start(ids ...int) {
 	s.Start(ids...)
 	s.awaitReplicas()
-	s.lead(1)
 }
 
 func (s *costSite) kill(ids ...int) {
@@ -247,19 +245,10 @@ func (s *costSite) links(change func(from string, addrs ...string)) {
 	}
 }
 
-// addStore starts all nodes with an object store, unless they have one.
+// addStore gives the nodes an object store for their next start.
 func (s *costSite) addStore() {
-	if s.Store != nil {
-		return
-	}
-	s.Stop(1, 2, 3)
 	s.Store = buckettest.NewMem()
 	s.Configure(func(c *config.Config) { c.ObjectStore.URL = "file:///store" })
-	s.Start(1, 2, 3)
-	s.AwaitReady()
-	if s.admin != nil {
-		s.awaitReplicas()
-	}
 }
 
 func (s *costSite) askHealth() {

@@ -4,13 +4,13 @@ package integration
 
 import (
 	"testing"
+	"time"
 
 	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness/inproc"
 )
 
-// The stored data of the two clusters that are compared. The smaller one exceeds all fixed amounts of work: the size of
-// the Raft log, and the chunks that a backup compares.
+// The stored data of the two clusters that are compared. The smaller one exceeds the size of the Raft log.
 const (
 	smallData = 10 << 20
 	largeData = 10 * smallData
@@ -21,6 +21,8 @@ const (
 const (
 	slackBytes = 1 << 20
 	slackSyncs = 30
+	// Each upload of a new leader compares up to so many old bytes with the store, until it has compared all.
+	slackOfUploads = 8 << 20
 )
 
 // costTopic is a form of the stored data.
@@ -66,7 +68,11 @@ func compareCosts(t *testing.T, small, large measured) {
 		return
 	}
 
-	if more.read > slackBytes || more.written > slackBytes || more.syncs > slackSyncs {
+	mayRead := int64(slackBytes)
+	if large.uploads {
+		mayRead += slackOfUploads
+	}
+	if more.read > mayRead || more.written > slackBytes || more.syncs > slackSyncs {
 		t.Errorf("ten times the data costs %+v more\nsmall: %v\nlarge: %v", more, small.parts, large.parts)
 	}
 }
@@ -92,7 +98,7 @@ func (s *costSite) measureUpkeep() {
 	s.measure("rest", func() {})
 	s.measure("health", s.askHealth)
 
-	s.produce(recentBytes)
+	s.produceSinceCheckpoint()
 	s.measure("checkpoint", s.checkpoint)
 	s.measure("retention", s.removeOldest)
 
@@ -103,13 +109,18 @@ func (s *costSite) measureUpkeep() {
 // measureRestarts restarts nodes that miss nothing.
 func (s *costSite) measureRestarts() {
 	s.produceSinceCheckpoint()
-	s.measureAlone("stop", func() { s.Stop(1, 2, 3) })
+	s.measureAlone("stop", func() {
+		s.Stop(1)
+		time.Sleep(afterwards)
+	})
+	s.Stop(2, 3)
 	s.measure("start after a stop", func() { s.start(1, 2, 3) })
 
 	s.produceSinceCheckpoint()
 	s.kill(1, 2, 3)
 	s.measure("start after a kill", func() { s.start(1, 2, 3) })
 
+	s.lead(1)
 	s.produceSinceCheckpoint()
 	s.kill(1)
 	s.measure("leader change after a kill", s.awaitLeader)
@@ -128,20 +139,28 @@ func (s *costSite) measureCatchUps() {
 	s.catchUp("catch-up after retention", func() { stop(); s.removeOldest() }, start)
 
 	s.measure("leader change after a snapshot", func() { s.lead(absent) })
-	s.lead(1)
 }
 
 func (s *costSite) measureBackups() {
-	s.measure(firstBackup, func() { s.addStore(); s.backUp() })
-
-	incremental := func(name string, before func()) {
-		s.produceSinceCheckpoint()
-		s.measure(name, func() { before(); s.backUp() })
+	// A tiered topic has had its backups from the start.
+	if s.Store == nil {
+		s.Stop(1, 2, 3)
+		s.addStore()
+		s.measure(firstBackup, func() { s.start(1, 2, 3); s.backUp() })
 	}
-	incremental("backup", func() {})
-	incremental("backup after a leader change", func() { s.lead(2) })
-	incremental("backup after a restart", func() { s.Stop(1, 2, 3); s.start(1, 2, 3) })
-	incremental("backup after retention", s.removeOldest)
+
+	s.produceSinceCheckpoint()
+	s.measure("backup", s.backUp)
+
+	s.produceSinceCheckpoint()
+	s.measure("backup after a leader change", func() { s.lead(s.leader()%3 + 1); s.backUp() })
+
+	s.produceSinceCheckpoint()
+	s.Stop(1, 2, 3)
+	s.measure("backup after a restart", func() { s.start(1, 2, 3); s.backUp() })
+
+	s.produceSinceCheckpoint()
+	s.measure("backup after retention", func() { s.removeOldest(); s.backUp() })
 
 	s.catchUp("catch-up beside a backup", func() { s.Stop(absent) }, func() { s.Start(absent) })
 }

@@ -34,6 +34,9 @@ type disk struct {
 	hung   chan struct{} // every operation waits until it is closed; nil: the disk does not hang
 	room   int64         // maximum size of all files; 0: enough
 	fail   int           // the last of this many syncs fails; 0: none
+	// byteTime is the time to read one byte. Reads take turns, and the last one ends at readsEnd.
+	byteTime time.Duration
+	readsEnd time.Time
 	// spares reports whether an operation is free of slow and hung; nil: none is.
 	spares func(op int, name string) bool
 	// rotten: a sync has failed. The kernel treats the pages as written; only a restart shows the real contents.
@@ -75,6 +78,12 @@ const (
 var times = map[int]time.Duration{
 	opWrite: 20 * time.Microsecond, opSync: 2 * time.Millisecond, opName: 50 * time.Microsecond,
 }
+
+// usualByteTime lets a disk read 1 GB/s. There is no page cache.
+const usualByteTime = time.Nanosecond
+
+// bytesRead counts the bytes that all nodes have read from their disks.
+const bytesRead = "bytes read from disks"
 
 func (d *disk) mount() *mount {
 	d.mu.Lock()
@@ -210,6 +219,22 @@ func (d *disk) setSlow(times int) {
 	d.slow = times
 }
 
+func (d *disk) setByteTime(t time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.byteTime = t
+}
+
+// queueRead returns the time until a read of n bytes has ended.
+func (d *disk) queueRead(n, slow int) time.Duration {
+	d.w.count(bytesRead, int64(n))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	wait := max(0, time.Until(d.readsEnd)) + time.Duration(n*slow)*d.byteTime
+	d.readsEnd = time.Now().Add(wait)
+	return wait
+}
+
 func (d *disk) setSpares(spares func(op int, name string) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -248,6 +273,9 @@ func (m *mount) enter(op int, name string, n int) error {
 	}
 	if limit := times[op]; limit > 0 {
 		time.Sleep(time.Duration(slow) * time.Duration(1+d.w.rand("disk").Int64N(int64(limit))))
+	}
+	if op == opRead && n > 0 {
+		time.Sleep(d.queueRead(n, slow))
 	}
 	if hung != nil {
 		<-hung
@@ -420,19 +448,31 @@ func (f *file) Preallocate(off, length int64) error {
 	return err
 }
 
-func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.m.enter(opRead, f.name, len(p)); err != nil {
-		return 0, err
+// beginRead takes the time for those of n bytes at off that the file has.
+func (f *file) beginRead(off, n int) error {
+	st, err := f.Stat()
+	if err != nil {
+		return err
 	}
-	if f.m.d.isUnreadable(extent{f.name, int(off), len(p)}) {
-		return 0, &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
+	if err := f.m.enter(opRead, f.name, min(n, max(0, int(st.Size())-off))); err != nil {
+		return err
+	}
+	if f.m.d.isUnreadable(extent{f.name, off, n}) {
+		return &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
+	}
+	return nil
+}
+
+func (f *file) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.beginRead(int(off), len(p)); err != nil {
+		return 0, err
 	}
 	return f.File.ReadAt(p, off)
 }
 
 func (f *file) Read(p []byte) (int, error) {
-	if f.m.d.isUnreadable(extent{f.name, f.read, len(p)}) {
-		return 0, &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
+	if err := f.beginRead(f.read, len(p)); err != nil {
+		return 0, err
 	}
 	n, err := f.File.Read(p)
 	f.read += n

@@ -241,14 +241,19 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 				l.ack(producers[i].name, recordPosition{r.Partition, r.Offset}, v)
 				return
 			}
-			l.w.count("not acknowledged", 1)
-			// To the client, a node that dies right after it accepted a connection looks like one that wants SASL.
-			var cut *kgo.ErrFirstReadEOF
-			if producers[i].idempotent && !errors.As(err, &cut) {
-				l.w.fail("idempotent producer goes on", "%.40s: %v", v, err)
-			}
+			l.refused(i, v, err)
 		})
 		time.Sleep(time.Duration(20+rng.IntN(300)) * time.Millisecond)
+	}
+}
+
+// refused judges the error that producer i has got for a value.
+func (l *load) refused(i int, v string, err error) {
+	l.w.count("not acknowledged", 1)
+	// To the client, a node that dies right after it accepted a connection looks like one that wants SASL.
+	var cut *kgo.ErrFirstReadEOF
+	if producers[i].idempotent && !errors.As(err, &cut) {
+		l.w.fail("idempotent producer goes on", "%.40s: %v", v, err)
 	}
 }
 

@@ -126,7 +126,7 @@ func newNode(w *world, id, of int) *node {
 	w.tiers.configure(cfg)
 	w.backfills.configure(cfg)
 	n := &node{w: w, id: id, cfg: cfg, cpu: &cpu{w: w}}
-	n.disk = &disk{w: w, node: id}
+	n.disk = &disk{w: w, node: id, byteTime: usualByteTime}
 	n.disk.wipe()
 	return n
 }

@@ -37,7 +37,9 @@ type options struct {
 	signals  signalOptions
 	// during names the faults during the backfill; nil: the seed decides.
 	during []string
-	log    *slog.Logger
+	// storedMiB is the old data of the part restarts.
+	storedMiB int
+	log       *slog.Logger
 }
 
 // world holds everything in a run.
@@ -68,6 +70,8 @@ type world struct {
 	layout *layoutRun
 	// signals has the operator who trusts one signal; nil: the run has none.
 	signals *signalsRun
+	// restarts has the nodes that are away beside a producer; nil: the run has none.
+	restarts *restarts
 	// backfill has the wiped node and the further faults; nil: the run has random faults.
 	backfill *backfill
 	// corruption has the bad sectors on all nodes; nil: the run has other faults.
@@ -111,6 +115,7 @@ func newWorld(opt options) *world {
 			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, deadLettersRead: 0,
 			roundsDone: 0, nodesCured: 0, stopsAllowed: 0, stopsHalted: 0,
 			backfillsSeen: 0, secondHits: 0, thirdHits: 0, turnsAllowed: 0, turnsDelayed: 0, payloadsLost: 0,
+			snapshotRestarts: 0,
 		},
 	}
 	w.net, w.backfills = newNetwork(w), newBackfills(w)
@@ -136,6 +141,9 @@ func newWorld(opt options) *world {
 		w.backfill = newBackfill(w)
 	} else if opt.hasCorruption() {
 		w.corruption = newCorruption(w)
+	} else if opt.hasRestarts() {
+		w.restarts = newRestarts(w)
+		return w
 	} else if w.has("operator", operatorEvery) || opt.plan != nil {
 		w.site = newSite(w)
 		return w
@@ -249,6 +257,10 @@ func (w *world) run() {
 	}
 	if w.signals != nil {
 		w.signals.run()
+		return
+	}
+	if w.restarts != nil {
+		w.restarts.run()
 		return
 	}
 	if !w.load.prepare() {

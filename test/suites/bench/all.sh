@@ -14,6 +14,7 @@ step recovery table recovery -partitions 2000 -steps kill,silent,wipe,wipe-load,
 step many table recovery -peers chronik -partitions 20000 -steps idle,kill,silent,wipe,wipe-load,restart
 step copy table recovery -steps copy-kill,copy-sectors,copy-slow
 step copy-load table recovery -peers chronik -steps copy-load
+step away table recovery -steps away,missed,roll,drain
 step degraded table degraded
 step stages table stages
 

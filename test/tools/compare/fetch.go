@@ -14,7 +14,19 @@ import (
 )
 
 func get(ctx context.Context, url string) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	return request(ctx, http.MethodGet, url)
+}
+
+func post(ctx context.Context, url string) error {
+	body, err := request(ctx, http.MethodPost, url)
+	if err != nil {
+		return err
+	}
+	return body.Close()
+}
+
+func request(ctx context.Context, method, url string) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -111,36 +112,26 @@ func fetchJars(ctx context.Context, dir string, project []byte) error {
 }
 
 func (p *apacheKafka) layout(ctx context.Context, dir string, nodes int, at site) ([]*node, error) {
-	conf := filepath.Join(dir, "log4j2.properties")
-	if err := os.WriteFile(conf, []byte(log4j), 0o644); err != nil {
+	return foundingNodes(ctx, p, dir, nodes, at)
+}
+
+func (p *apacheKafka) newNode(ctx context.Context, dir string, id, founders int, at site) (*node, error) {
+	n := &node{
+		id:   id,
+		addr: at.addr(id, forClients),
+		dir:  at.dataDir(dir, id),
+		log:  filepath.Join(dir, fmt.Sprintf("node-%d.log", id)),
+	}
+	conf, props := filepath.Join(dir, "log4j2.properties"), filepath.Join(dir, fmt.Sprintf("node-%d.properties", id))
+	err := first(os.WriteFile(conf, []byte(log4j), 0o644),
+		os.WriteFile(props, p.properties(n, founders, at.addr(id, forNodes), at.members(founders)), 0o644))
+	if err != nil {
 		return nil, err
 	}
-	var voters []string
-	for i := range nodes {
-		voters = append(voters, fmt.Sprintf("%d@%s", i+1, at.addr(i+1, forNodes)))
-	}
-	var ns []*node
-	for i := range nodes {
-		n := &node{
-			id:   i + 1,
-			addr: at.addr(i+1, forClients),
-			dir:  at.dataDir(dir, i+1),
-			log:  filepath.Join(dir, fmt.Sprintf("node-%d.log", i+1)),
-		}
-		props := filepath.Join(dir, fmt.Sprintf("node-%d.properties", n.id))
-		if err := os.WriteFile(props, p.properties(n, nodes, at.addr(n.id, forNodes), strings.Join(voters, ",")),
-			0o644); err != nil {
-			return nil, err
-		}
-		java := append([]string{p.java}, jvmFlags...)
-		java = append(java, "-Dlog4j2.configurationFile="+conf, "-cp", filepath.Join(p.libs(), "*"))
-		n.argv = append(java[:len(java):len(java)], "kafka.Kafka", props)
-		if err := p.format(ctx, n, nodes); err != nil {
-			return nil, err
-		}
-		ns = append(ns, n)
-	}
-	return ns, nil
+
+	n.argv = slices.Concat([]string{p.java}, jvmFlags,
+		[]string{"-Dlog4j2.configurationFile=" + conf, "-cp", filepath.Join(p.libs(), "*"), "kafka.Kafka", props})
+	return n, p.format(ctx, n, founders)
 }
 
 // format makes the node's directory. That takes a JVM two seconds, so that a later
@@ -186,9 +177,12 @@ func (*apacheKafka) set(n *node, settings ...string) error {
 
 func (p *apacheKafka) properties(n *node, nodes int, controller, voters string) []byte {
 	var w strings.Builder
-	fmt.Fprintf(&w, "process.roles=broker,controller\nnode.id=%d\ncontroller.quorum.voters=%s\n", n.id, voters)
-	fmt.Fprintf(&w, "listeners=PLAINTEXT://%s,CONTROLLER://%s\nadvertised.listeners=PLAINTEXT://%s\n", n.addr,
-		controller, n.addr)
+	roles, listeners := "broker", "PLAINTEXT://"+n.addr
+	if n.id <= nodes { // a node that joins later is no controller
+		roles, listeners = roles+",controller", listeners+",CONTROLLER://"+controller
+	}
+	fmt.Fprintf(&w, "process.roles=%s\nnode.id=%d\ncontroller.quorum.voters=%s\n", roles, n.id, voters)
+	fmt.Fprintf(&w, "listeners=%s\nadvertised.listeners=PLAINTEXT://%s\n", listeners, n.addr)
 	fmt.Fprintf(&w, "inter.broker.listener.name=PLAINTEXT\ncontroller.listener.names=CONTROLLER\nlog.dirs=%s\n", n.dir)
 	fmt.Fprintf(&w, "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n")
 	fmt.Fprintf(&w, "default.replication.factor=%d\noffsets.topic.replication.factor=%d\nmin.insync.replicas=%d\n",

@@ -19,6 +19,7 @@
 //	-part stages -peers chronik    # the CPU time of each stage of a node
 //	-part recovery [-partitions 2000 -steps kill,wipe]    # failover and rejoin
 //	-part recovery -steps copy-kill,copy-slow,copy-load    # a wiped node with many bytes
+//	-part recovery -steps away,missed,roll,drain    # restarts and a drain with many bytes, beside a producer
 //	-part degraded [-faults frozen-data,starved]    # one host has a fault
 //	-part retention [-length 30m]    # p99 and memory over time
 //	-part throughput,latency -peers chronik,kafka,kafka-flush,nats

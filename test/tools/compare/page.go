@@ -57,6 +57,9 @@ func publishRecovery(kept, docs string) error {
 	if text := copyTables(r); text != "" {
 		err = errors.Join(err, publishTable(docs, copyStage.name, text))
 	}
+	if text := awayTables(r); text != "" {
+		err = errors.Join(err, publishTable(docs, awayStage.name, text))
+	}
 	return err
 }
 

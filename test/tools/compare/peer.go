@@ -262,34 +262,42 @@ func commit(ctx context.Context) string {
 	return at
 }
 
-func (p *chronikPeer) layout(_ context.Context, dir string, nodes int, at site) ([]*node, error) {
-	var peers []string
-	for i := range nodes {
-		peers = append(peers, fmt.Sprintf("%d@%s", i+1, at.addr(i+1, forNodes)))
+func (p *chronikPeer) layout(ctx context.Context, dir string, nodes int, at site) ([]*node, error) {
+	return foundingNodes(ctx, p, dir, nodes, at)
+}
+
+// foundingNodes is the layout of a broker.
+func foundingNodes(ctx context.Context, p broker, dir string, nodes int, at site) (all []*node, _ error) {
+	for id := 1; id <= nodes; id++ {
+		n, err := p.newNode(ctx, dir, id, nodes, at)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, n)
 	}
-	var ns []*node
-	for i := range nodes {
-		n := &node{
-			id:    i + 1,
-			addr:  at.addr(i+1, forClients),
-			admin: at.addr(i+1, forAdmins),
-			dir:   at.dataDir(dir, i+1),
-			log:   filepath.Join(dir, fmt.Sprintf("node-%d.log", i+1)),
-		}
-		n.argv = []string{
-			p.exe, "start", "--node-id", fmt.Sprint(n.id), "--data-dir", n.dir, "--kafka-addr", n.addr,
-			"--raft-addr", at.addr(n.id, forNodes), "--admin-addr", n.admin,
-		}
-		for _, setting := range p.settings {
-			n.argv = append(n.argv, "--set", setting)
-		}
-		if at.hosts != nil {
-			n.argv = append(n.argv, "--set", "raftlog.dir="+at.hosts.Disk(n.id, hosts.Raftlog).Dir())
-		}
-		if nodes > 1 {
-			n.argv = append(n.argv, "--peers", strings.Join(peers, ","))
-		}
-		ns = append(ns, n)
+	return all, nil
+}
+
+func (p *chronikPeer) newNode(_ context.Context, dir string, id, founders int, at site) (*node, error) {
+	n := &node{
+		id:    id,
+		addr:  at.addr(id, forClients),
+		admin: at.addr(id, forAdmins),
+		dir:   at.dataDir(dir, id),
+		log:   filepath.Join(dir, fmt.Sprintf("node-%d.log", id)),
 	}
-	return ns, nil
+	n.argv = []string{
+		p.exe, "start", "--node-id", fmt.Sprint(id), "--data-dir", n.dir, "--kafka-addr", n.addr,
+		"--raft-addr", at.addr(id, forNodes), "--admin-addr", n.admin,
+	}
+	for _, setting := range p.settings {
+		n.argv = append(n.argv, "--set", setting)
+	}
+	if at.hosts != nil {
+		n.argv = append(n.argv, "--set", "raftlog.dir="+at.hosts.Disk(id, hosts.Raftlog).Dir())
+	}
+	if founders > 1 {
+		n.argv = append(n.argv, "--peers", at.members(founders))
+	}
+	return n, nil
 }

@@ -41,6 +41,7 @@ type recoveryOptions struct {
 	limit, idle, starve time.Duration
 	roundTrip           time.Duration
 	look                bool
+	away                awayOptions
 }
 
 func (o *recoveryOptions) addFlags() {
@@ -51,11 +52,12 @@ func (o *recoveryOptions) addFlags() {
 	flag.Int64Var(&o.bytes, "copy-bytes", 10_000_000_000,
 		"recovery: bytes on each node in the steps copy, copy-kill and copy-sectors; copy-slow has a tenth")
 	flag.Int64Var(&o.loadBytes, "copy-load-bytes", 1_700_000_000, "recovery: bytes on each node in the step copy-load")
-	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "recovery: a step fails then; -idle and -starve are added")
+	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "recovery: a step fails then; -away, -idle and -starve are added")
 	flag.DurationVar(&o.idle, "idle", 30*time.Second, "recovery: the length of the step idle")
 	flag.DurationVar(&o.starve, "starve", time.Minute, "recovery: the time with a tenth of the CPUs")
 	flag.DurationVar(&o.roundTrip, "round-trip", 0, "recovery: the nodes are on hosts at this distance; needs root")
 	flag.BoolVar(&o.look, "look", true, "recovery: ask for health, status and /metrics in the steps wipe and starve")
+	o.away.addFlags()
 }
 
 func (o *recoveryOptions) setSizes(text string) error {
@@ -99,6 +101,9 @@ func allTrials(ctx context.Context, b *bench) (err error) {
 		return errors.New(
 			"-copy-bytes, -copy-load-bytes, -idle, -limit and -starve must be above 0, and -records at least 0")
 	}
+	if err := o.away.check(); err != nil {
+		return err
+	}
 	b.results.now.Method = inRounds(b.rounds) + " " + b.where()
 	chosen := slices.DeleteFunc(slices.Clone(stages), func(s stage) bool { return !o.wants(s) && !s.always })
 	afterCopy := slices.DeleteFunc([]stage{copyKillStage, copySectorsStage}, func(s stage) bool { return !o.wants(s) })
@@ -117,6 +122,7 @@ func allTrials(ctx context.Context, b *bench) (err error) {
 		if o.wants(copyLoadStage) {
 			err = errors.Join(err, b.trials(ctx, copyLoadPartitions, o.loadBytes, []stage{copyLoadStage}))
 		}
+		err = errors.Join(err, b.awayTrials(ctx))
 	}
 	return err
 }
@@ -129,7 +135,7 @@ func (b *bench) trials(ctx context.Context, size int, bytes int64, chosen []stag
 			b.skip(p, recoveryPart, "its client is another")
 		default:
 			err = errors.Join(err, b.fresh(ctx, p, replicas, func(c *cluster) error {
-				t := &trial{bench: b, cluster: c, size: size, bytes: bytes}
+				t := &trial{bench: b, cluster: c, size: size, bytes: bytes, firstStep: chosen[0].name}
 				return t.run(ctx, chosen)
 			}))
 		}
@@ -140,19 +146,20 @@ func (b *bench) trials(ctx context.Context, size int, bytes int64, chosen []stag
 // trial is one cluster on its way through the steps.
 type trial struct {
 	*cluster
-	bench   *bench
-	fault   string         // its name, in the part degraded
-	size    int            // partitions; 0 in the steps copy, copy-kill, copy-sectors and copy-slow
-	bytes   int64          // on each node; 0 except in those and copy-load
-	filled  loadgen.Counts // what was acknowledged of these bytes
-	alone   time.Duration  // the rejoin of the step wipe, if that has run
-	topics  []sizedTopic
-	clients map[*node]*kgo.Client // each knows one node as its seed
-	ledger  ledger
-	peak    float64       // the largest RSS of a process so far
-	noted   []quantity    // in this step
-	gap     time.Duration // the least pause of poll
-	asked   time.Time     // when the last question of poll began
+	bench     *bench
+	fault     string         // its name, in the part degraded
+	size      int            // partitions; 0 in the steps copy, copy-kill, copy-sectors and copy-slow
+	bytes     int64          // on each node; 0 in the steps with empty partitions
+	firstStep string         // tells the logs of clusters with the same workload apart
+	filled    loadgen.Counts // what was acknowledged of these bytes
+	alone     time.Duration  // the rejoin of the step wipe, if that has run
+	topics    []sizedTopic
+	clients   map[*node]*kgo.Client // each knows one node as its seed
+	ledger    ledger
+	peak      float64       // the largest RSS of a process so far
+	noted     []quantity    // in this step
+	gap       time.Duration // the least pause of poll
+	asked     time.Time     // when the last question of poll began
 }
 
 type sizedTopic struct {
@@ -220,7 +227,9 @@ func (t *trial) run(ctx context.Context, chosen []stage) (failed error) {
 
 func (t *trial) runStage(ctx context.Context, s stage) error {
 	o := &t.bench.recovery
-	limit := o.limit + map[string]time.Duration{"idle": o.idle, "starve": o.starve}[s.name]
+	limit := o.limit + map[string]time.Duration{
+		"idle": o.idle, "starve": o.starve, "away": o.away.pause, "roll": replicas * o.away.pause,
+	}[s.name]
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := s.run(t, ctx)
@@ -278,7 +287,7 @@ func (t *trial) startKilled() error {
 
 // keepLogs copies the nodes' logs to the results.
 func (t *trial) keepLogs() error {
-	dir := filepath.Join(filepath.Dir(t.bench.results.file), fileName(t.peer.name()+" "+t.workload()))
+	dir := filepath.Join(filepath.Dir(t.bench.results.file), fileName(t.peer.name()+" "+t.workload()+" "+t.firstStep))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}

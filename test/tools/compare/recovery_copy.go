@@ -144,12 +144,23 @@ func (t *trial) voteAndCopy(ctx context.Context) (voted, took time.Duration, err
 
 // fillUp makes topics, and writes the bytes of the trial to the last one.
 func (t *trial) fillUp(ctx context.Context, topics ...sizedTopic) error {
+	if err := t.makeTopics(ctx, topics...); err != nil {
+		return err
+	}
+	if err := t.write(ctx, t.seeds(), t.bytes); err != nil {
+		return err
+	}
+	return t.awaitHealthy(ctx)
+}
+
+// makeTopics fails if the disk has no room for the bytes of the trial.
+func (t *trial) makeTopics(ctx context.Context, topics ...sizedTopic) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(t.dir, &disk); err != nil {
 		return err
 	}
 	if need := float64((replicas + 1) * t.bytes); float64(disk.Bavail)*float64(disk.Bsize) < need {
-		return fmt.Errorf("the disk needs %.0f GB of free space; lower -copy-bytes or -copy-load-bytes", need/1e9)
+		return fmt.Errorf("the disk needs %.0f GB of free space; lower the bytes of this step", need/1e9)
 	}
 	t.topics = topics
 	for _, topic := range topics {
@@ -157,22 +168,28 @@ func (t *trial) fillUp(ctx context.Context, topics ...sizedTopic) error {
 			return err
 		}
 	}
-	l, err := loadgen.New(ctx, t.seeds(), &net.Dialer{})
+	return nil
+}
+
+// write adds bytes to the last topic, as fast as the nodes take them.
+func (t *trial) write(ctx context.Context, seeds []string, bytes int64) error {
+	l, err := loadgen.New(ctx, seeds, &net.Dialer{})
 	if err != nil {
 		return err
 	}
+	var acked loadgen.Counts
 	err = l.Produce(t.lastTopic().name, large, nil)
-	for err == nil && t.filled.Written < t.bytes {
-		t.filled, err = l.Count()
+	for err == nil && acked.Written < bytes {
+		acked, err = l.Count()
 		err = first(err, pause(ctx, 10*time.Millisecond))
 	}
 	if err := first(err, l.Stop()); err != nil {
 		return err
 	}
-	if err := t.awaitHealthy(ctx); err != nil {
-		return err
-	}
-	t.filled, err = l.Count()
+
+	acked, err = l.Count()
+	t.filled.Written += acked.Written
+	t.filled.Records += acked.Records
 	return err
 }
 
@@ -186,8 +203,11 @@ func (t *trial) coolDown(dir string) error {
 }
 
 // checkAll fails unless each node has its bytes, and each record that a probe had acknowledged can be read.
-func (t *trial) checkAll(ctx context.Context) error {
-	for _, n := range t.nodes {
+func (t *trial) checkAll(ctx context.Context) error { return t.checkNodes(ctx, t.nodes) }
+
+// checkNodes is checkAll for a cluster in which only some nodes have replicas.
+func (t *trial) checkNodes(ctx context.Context, nodes []*node) error {
+	for _, n := range nodes {
 		if err := t.checkCopy(ctx, n); err != nil {
 			return err
 		}

@@ -50,7 +50,7 @@ func impatientClient(seeds []string) (*kgo.Client, error) {
 		kgo.RequestTimeoutOverhead(time.Second))
 }
 
-// withProbe runs f beside a producer that is already connected to all leaders.
+// withProbe runs f beside a producer of the first topic, which is already connected to all leaders.
 func (t *trial) withProbe(ctx context.Context, sent flow, f func(*probe) error) error {
 	cl, err := impatientClient(t.seeds())
 	if err != nil {
@@ -62,7 +62,7 @@ func (t *trial) withProbe(ctx context.Context, sent flow, f func(*probe) error) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	p := &probe{began: time.Now(), gap: sent.gap}
-	wg.Go(func() { p.produce(ctx, cl, &t.ledger, sent.size) })
+	wg.Go(func() { p.produce(ctx, cl, &t.ledger, t.topics[0], sent.size) })
 	if _, err := p.waits(ctx, p.began, p.began.Add(time.Second)); err != nil {
 		return err
 	}
@@ -72,9 +72,9 @@ func (t *trial) withProbe(ctx context.Context, sent flow, f func(*probe) error) 
 	return f(p)
 }
 
-func (p *probe) produce(ctx context.Context, cl *kgo.Client, l *ledger, size int) {
+func (p *probe) produce(ctx context.Context, cl *kgo.Client, l *ledger, topic sizedTopic, size int) {
 	p.pace(ctx, func(n int) {
-		cl.Produce(ctx, l.record(probeTopic, n%probePartitions, size), func(r *kgo.Record, err error) {
+		cl.Produce(ctx, l.record(topic.name, n%topic.partitions, size), func(r *kgo.Record, err error) {
 			if err == nil {
 				err = l.add(r)
 			}

@@ -71,7 +71,7 @@ func stageNames() (names []string) {
 		names = append(names, s.name)
 	}
 	return append(names, copyStage.name, copyKillStage.name, copySectorsStage.name, copySlowStage.name,
-		copyLoadStage.name)
+		copyLoadStage.name, awayStage.name, missedStage.name, rollStage.name, drainStage.name)
 }
 
 // create makes the producer's topic and the others. Together they have the partitions of the trial. The first one

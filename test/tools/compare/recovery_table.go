@@ -91,6 +91,11 @@ func copyTables(r *results) string {
 		copySectorsStage.shows)
 }
 
+// awayTables has the steps in which a node with many bytes returns or leaves beside a producer.
+func awayTables(r *results) string {
+	return section(r, awayStage.shows, missedStage.shows, rollStage.shows, drainStage.shows)
+}
+
 // section has some tables, with the failures and conditions of only their rows. It is empty if they have none.
 func section(all *results, tables ...[]quantity) string {
 	shown := slices.Concat(tables...)

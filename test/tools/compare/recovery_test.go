@@ -135,3 +135,34 @@ func TestLedgerFindsAReplacedRecord(t *testing.T) {
 		t.Errorf("%d records are left, %v", len(wanted), err)
 	}
 }
+
+func TestRelapseBeginsTheWaitAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, awaited := time.Now(), 0
+		check := func() error {
+			if awaited == 1 && time.Since(began) >= time.Second {
+				return errors.New("it is behind again")
+			}
+			return nil
+		}
+		testkit.NoErr(t, lasting(t.Context(), 10*time.Second, check, func() error { awaited++; return nil }))
+		if took := time.Since(began); awaited != 2 || took != 11*time.Second {
+			t.Errorf("it has waited %d times, for %v", awaited, took)
+		}
+	})
+}
+
+func TestRestartedNodeVotesWithTheNewestEntries(t *testing.T) {
+	others := []api.Replica{{RaftGroup: "a", CommitIndex: 5}, {RaftGroup: "b", CommitIndex: 9}}
+	for second, votes := range map[*api.Replica]bool{
+		{RaftGroup: "b", Role: "follower", LastIndex: 9}: true,
+		{RaftGroup: "b", Role: "follower", LastIndex: 8}: false,
+		{RaftGroup: "b", Role: "learner", LastIndex: 9}:  false,
+		{RaftGroup: "c", Role: "follower", LastIndex: 9}: false,
+	} {
+		own := []api.Replica{{RaftGroup: "a", Role: "follower", LastIndex: 6}, *second}
+		if err := storesCommitted(own, others); (err == nil) != votes {
+			t.Errorf("with %+v: %v", *second, err)
+		}
+	}
+}

@@ -170,9 +170,11 @@ func (t *trial) awaitLastPartitions(ctx context.Context, n *node) error {
 
 // awaitHealthy waits until each node names all replicas as in sync. Both systems may do so before a replica exists, so
 // the nodes must also confirm their own replicas. An incomplete replica of Chronik passes neither check.
-func (t *trial) awaitHealthy(ctx context.Context) error {
+func (t *trial) awaitHealthy(ctx context.Context) error { return t.poll(ctx, t.healthy(ctx)) }
+
+func (t *trial) healthy(ctx context.Context) func() error {
 	checks := []func() error{t.everywhere(ctx, t.nodes, allInSync), func() error { return t.confirm(ctx) }}
-	return t.poll(ctx, inOnePass(len(checks), func(i int) error { return checks[i]() }))
+	return inOnePass(len(checks), func(i int) error { return checks[i]() })
 }
 
 func (t *trial) confirm(ctx context.Context) error {
@@ -191,6 +193,10 @@ func (t *trial) confirm(ctx context.Context) error {
 
 // hasLogs fails unless each of Kafka's nodes has a log for each partition.
 func (t *trial) hasLogs(ctx context.Context) error {
+	partitions := 0
+	for _, topic := range t.topics {
+		partitions += topic.partitions
+	}
 	for _, n := range t.nodes {
 		resp, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, t.clients[n].SeedBrokers()[0])
 		if err != nil {
@@ -202,7 +208,7 @@ func (t *trial) hasLogs(ctx context.Context) error {
 				logs += len(topic.Partitions)
 			}
 		}
-		if logs < max(t.size, probePartitions) {
+		if logs < partitions {
 			return fmt.Errorf("node %d has only %d logs", n.id, logs)
 		}
 	}

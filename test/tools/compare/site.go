@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"chronik/test/lib/harness/hosts"
@@ -37,6 +38,15 @@ func (s site) host(id int) string {
 
 func (s site) addr(id, purpose int) string {
 	return fmt.Sprintf("%s:%d", s.host(id), s.port+purpose+id-1)
+}
+
+// members lists the first nodes with their addresses for other nodes.
+func (s site) members(nodes int) string {
+	var all []string
+	for id := 1; id <= nodes; id++ {
+		all = append(all, fmt.Sprintf("%d@%s", id, s.addr(id, forNodes)))
+	}
+	return strings.Join(all, ",")
 }
 
 // place returns the nodes of a new cluster at this site.
@@ -83,9 +93,9 @@ func (b *bench) onHosts(ctx context.Context, p peer, dataBytes, raftlogBytes int
 	return f(c, h)
 }
 
-// onNetwork runs f while new clusters get a network namespace for each node.
+// onNetwork runs f while new clusters get a network namespace for each node, and one for a node that joins.
 func (b *bench) onNetwork(f func() error) (err error) {
-	if b.net, err = hosts.NewNet(replicas); err != nil {
+	if b.net, err = hosts.NewNet(replicas + 1); err != nil {
 		return err
 	}
 	defer func() { b.net = nil }()

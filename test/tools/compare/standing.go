@@ -38,6 +38,8 @@ type broker interface {
 	equip(n *node, id *identity) error
 	// holdsRecords reports whether a file of a node is a segment of a topic.
 	holdsRecords(path string) bool
+	// newNode prepares a node of a cluster that so many nodes found. With a higher id, it joins them.
+	newNode(ctx context.Context, dir string, id, founders int, at site) (*node, error)
 }
 
 func (*chronikPeer) equip(n *node, id *identity) error {

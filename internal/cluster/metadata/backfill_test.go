@@ -154,6 +154,20 @@ func TestRuleV3NoChangeReliesOnAnIncompleteReplica(t *testing.T) {
 	}
 }
 
+// Rule V3: a leader may know of a move before it knows of a later mark.
+func TestVoterOmitsNothingDuringAMove(t *testing.T) {
+	m, joining := wiped(t)
+	g := joining.RaftGroup
+	may := func(ref ReplicaRef) bool { return m.img().Partition(g).MayBackfillAsVoter(ref.Replica) }
+	m.place(g, 1, 2, 4)
+	if !may(m.refOn(g, 1)) || may(joining) {
+		t.Error("only a voter may, also while a move is queued")
+	}
+	if m.begin(g); may(m.refOn(g, 1)) {
+		t.Error("a voter may during a move")
+	}
+}
+
 func TestAMarkAndALowerVersionExcludeEachOther(t *testing.T) {
 	m, ref := wiped(t)
 	m.must(&MarkIncomplete{ReplicaRef: ref})

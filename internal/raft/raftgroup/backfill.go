@@ -23,7 +23,7 @@ import (
 type Backfills interface {
 	// Allows reports whether a replica that lacks so many bytes may omit files. It must not block.
 	Allows(spec Spec, bytes int64) bool
-	// Mark returns nil when the mark of the replica is committed.
+	// Mark returns nil when the mark of the replica is committed. It may refuse one that Allows could not judge.
 	Mark(ctx context.Context, spec Spec) error
 	// Marked returns the replicas of a group that have the mark. Raft workers call it often.
 	Marked(group ident.RaftGroupID) []ident.ReplicaID
@@ -117,11 +117,6 @@ func (r *shared) awaitBackfill(ctx context.Context) error {
 func (r *shared) mayOmit(bytes int64) bool {
 	b := r.h.opt.Backfills
 	return b != nil && b.Allows(r.spec, bytes)
-}
-
-// mayOmitFirst is mayOmit for a new replica on a disk without any bytes of its group.
-func (r *shared) mayOmitFirst(bytes int64) bool {
-	return r.applied.Load() == 0 && len(r.earlier) == 0 && r.mayOmit(bytes)
 }
 
 // sealPatience is how long a replica waits for the offer after a seal, before it fetches the one that it has.

@@ -245,7 +245,7 @@ func (h batchTaker) Claim(b *snapshot.Batch, taken []bool) (all []*snaprecv.Arri
 			g.Answer(func() {
 				switch step := r.installer.Step(); {
 				case !r.followsSender(b.From, s):
-				case r.mayOmitFirst(s.FileBytes()): // it needs an offer for that
+				case r.mayOmit(s.DataBytes()): // it needs an offer for that
 				case r.acknowledgeIfWithinReach(o, s.Leader, s.First):
 					taken[i] = true
 				case step == snaprecv.StepRecording || step == snaprecv.StepSwitching:

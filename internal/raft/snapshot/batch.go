@@ -54,22 +54,16 @@ type SmallFile struct {
 	hash [sha256.Size]byte // of the whole file
 }
 
-// FileBytes returns the size of the snapshot's data files.
-func (s *Small) FileBytes() (n int64) {
+// DataBytes returns the number of bytes of data files that the snapshot carries.
+func (s *Small) DataBytes() (n int64) {
 	for i := range s.Files {
-		n += s.Files[i].Size
+		n += int64(len(s.Files[i].Data))
 	}
 	return n
 }
 
-// Bytes returns the number of bytes that the snapshot carries.
-func (s *Small) Bytes() int {
-	n := len(s.Checkpoint)
-	for i := range s.Files {
-		n += len(s.Files[i].Data)
-	}
-	return n
-}
+// Bytes returns the number of all bytes that the snapshot carries.
+func (s *Small) Bytes() int { return len(s.Checkpoint) + int(s.DataBytes()) }
 
 // A batch is: 1 version, 4 node, 4 number of snapshots. Each has 8 group, 8 leader, 8 receiver, 8 term, 8 first index,
 // 4 length, the checkpoint, 4 number of files. Each file has 1 name length, name, 8 size, 32 SHA-256, 4 length, data.

@@ -160,8 +160,8 @@ func (s *backfillSite) createTopic() {
 	})
 
 	s.g = s.group()
-	s.await("the segments are small", func() error {
-		if p := s.partition(1); p == nil || p.Config().SegmentBytes != 4096 {
+	s.await("the size of segments is set", func() error {
+		if p := s.partition(1); p == nil || fmt.Sprint(p.Config().SegmentBytes) != configs["segment.bytes"] {
 			return errors.New("not yet")
 		}
 		return nil

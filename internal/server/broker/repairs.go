@@ -2,7 +2,9 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"path"
+	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/feature"
@@ -38,21 +40,39 @@ type backfillPolicy struct {
 	repairs *late[*repair.Service]
 }
 
-// threshold returns the size of what a replica lacks above which it omits segments, and whether any may.
-func (b backfillPolicy) threshold() (bytes int64, on bool) {
+// currentWait bounds how long a snapshot waits for the metadata after a start, before it fetches all files.
+const currentWait = 5 * time.Second
+
+var (
+	errNotCurrent = errors.New("the metadata on this node is not current yet")
+	errNoBackfill = errors.New("the cluster version or a move allows no backfill")
+)
+
+// Allows implements raftgroup.Backfills. After a start, snapshots come before the Image is current. Mark decides then.
+func (b backfillPolicy) Allows(spec raftgroup.Spec, bytes int64) bool {
 	cfg := &b.n.cfg.Snapshot
-	return int64(cfg.BackfillAboveBytes), cfg.Backfill && b.meta.features.Supports(feature.Backfill)
+	return cfg.Backfill && bytes > int64(cfg.BackfillAboveBytes) && (!b.meta.Current() || b.imageAllows(spec))
 }
 
-// Allows implements raftgroup.Backfills.
-func (b backfillPolicy) Allows(spec raftgroup.Spec, bytes int64) bool {
-	above, on := b.threshold()
+func (b backfillPolicy) imageAllows(spec raftgroup.Spec) bool {
 	p := b.meta.Image().Partition(spec.Group)
-	return on && bytes > above && p != nil && (p.MayBackfill(spec.Replica) || p.MayBackfillAsVoter(spec.Replica))
+	return b.meta.features.Supports(feature.Backfill) && p != nil &&
+		(p.MayBackfill(spec.Replica) || p.MayBackfillAsVoter(spec.Replica))
 }
 
 // Mark implements raftgroup.Backfills.
 func (b backfillPolicy) Mark(ctx context.Context, spec raftgroup.Spec) error {
+	wait, cancel := context.WithTimeout(ctx, currentWait)
+	defer cancel()
+	select {
+	case <-b.meta.current:
+	case <-wait.Done():
+		return errNotCurrent
+	}
+
+	if !b.imageAllows(spec) {
+		return errNoBackfill
+	}
 	return b.repairs.get().Mark(ctx, spec)
 }
 
@@ -63,8 +83,8 @@ func (b backfillPolicy) Marked(g ident.RaftGroupID) []ident.ReplicaID {
 
 // Seal implements raftgroup.Backfills.
 func (b backfillPolicy) Seal(g ident.RaftGroupID, done func()) {
-	p := b.served.partitions.Get(g)
-	if above, on := b.threshold(); on && p != nil {
-		p.SealForBackfill(above, done)
+	cfg, p := &b.n.cfg.Snapshot, b.served.partitions.Get(g)
+	if cfg.Backfill && b.meta.features.Supports(feature.Backfill) && p != nil {
+		p.SealForBackfill(int64(cfg.BackfillAboveBytes), done)
 	}
 }

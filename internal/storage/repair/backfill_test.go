@@ -1,6 +1,8 @@
 package repair
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -9,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/segment"
@@ -115,4 +118,45 @@ func TestBackfillWaitsWhileReplicasGetTheirVotes(t *testing.T) {
 			t.Error("it waits for a replica that is stuck")
 		}
 	})
+}
+
+// Rule V2: a backfill that began before a snapshot says nothing about the files that this one omits.
+func TestSnapshotOutdatesABackfill(t *testing.T) {
+	b := backfillsWith(2)
+	f := b.all[1]
+	f.votes, b.queue = true, []*backfill{f}
+	b.next()
+	testkit.NoErr(t, b.outdate(t.Context(), 1))
+	if b.ended(f, true, nil); f.complete {
+		t.Fatal("a running backfill still counts")
+	}
+
+	f.complete = true
+	testkit.NoErr(t, b.outdate(t.Context(), 1))
+	testkit.NoErr(t, b.whileUnmarking([]metadata.ReplicaRef{f.ref}, func([]metadata.ReplicaRef) error {
+		return errors.New("the mark is removed")
+	}))
+}
+
+// Rule V2: a new mark waits for the removal of the old one, and for a while longer if its outcome is unknown.
+func TestMarkDoesNotOvertakeItsRemoval(t *testing.T) {
+	for outcome, want := range map[error]error{nil: nil, context.DeadlineExceeded: errUnsureMark} {
+		synctest.Test(t, func(t *testing.T) {
+			b, began := backfillsWith(2), time.Now()
+			b.all[1].complete = true
+			go func() {
+				_ = b.whileUnmarking([]metadata.ReplicaRef{b.all[1].ref}, func([]metadata.ReplicaRef) error {
+					time.Sleep(time.Second)
+					return outcome
+				})
+			}()
+			synctest.Wait()
+
+			if err := b.outdate(t.Context(), 1); !errors.Is(err, want) || time.Since(began) < time.Second {
+				t.Errorf("after %v: %v", time.Since(began), err)
+			}
+			time.Sleep(unsureFor)
+			testkit.NoErr(t, b.outdate(t.Context(), 1))
+		})
+	}
 }

@@ -31,7 +31,6 @@ const testTimeout = 5 * time.Second
 
 // testLeader is a leader with all that is around it. Its followers are on node 2, and wait for a snapshot.
 type testLeader struct {
-	seals []func(ident.Index)
 	transport.Sender
 	offers *Offers
 	outbox *raftwire.Outbox
@@ -48,6 +47,7 @@ type testLeader struct {
 	batched []ident.ReplicaID
 	failed  []ident.ReplicaID
 	needed  []ident.Index
+	seals   []func(ident.Index)
 }
 
 func withLeader(t *testing.T, checkpointState CheckpointState, test func(t *testing.T, l *testLeader)) {
@@ -205,6 +205,38 @@ func TestPinOfAVoidAttemptEnds(t *testing.T) {
 		l.offers.Fail(2)
 		l.settle()
 		if len(l.offered) > 0 || l.pins.Load() != 0 {
+			t.Errorf("%d offers, %d pins", len(l.offered), l.pins.Load())
+		}
+	})
+}
+
+// The first pin stays until the attempt ends, because the follower reads it until the second offer arrives.
+func TestFollowerGetsOneSealAndANewOffer(t *testing.T) {
+	withLeader(t, largeCheckpoint, func(t *testing.T, l *testLeader) {
+		l.begin(2)
+		l.settle()
+		l.offers.HandleReport(2, raftwire.SealWanted)
+		l.seals[0](9)
+		l.settle()
+		l.offers.HandleReport(2, raftwire.SealWanted)
+		if got := fmt.Sprint(len(l.seals), l.needed, l.offered, l.failed, l.pins.Load()); got != "1 [9] [2 2] [] 2" {
+			t.Errorf("seals, checkpoints, offers, failures and pins: %s", got)
+		}
+
+		if l.offers.HandleReport(2, raftwire.TransferDone); l.pins.Load() != 0 {
+			t.Errorf("%d pins stay", l.pins.Load())
+		}
+	})
+}
+
+func TestSealAfterTheInstallOffersNothing(t *testing.T) {
+	withLeader(t, largeCheckpoint, func(t *testing.T, l *testLeader) {
+		l.begin(2)
+		l.settle()
+		l.offers.HandleReport(2, raftwire.SealWanted)
+		l.offers.HandleReport(2, raftwire.TransferDone)
+		l.seals[0](9)
+		if l.settle(); len(l.offered) != 1 || l.pins.Load() != 0 {
 			t.Errorf("%d offers, %d pins", len(l.offered), l.pins.Load())
 		}
 	})

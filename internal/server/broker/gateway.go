@@ -109,7 +109,8 @@ type inside struct {
 
 func newInside(h *kafka.Handler, responseBytes int64, log *slog.Logger) *inside {
 	return &inside{conns: make(chan net.Conn), closed: make(chan struct{}), server: wire.NewServer(wire.Options{
-		Handler: identified{h}, MaxFrame: insideFrame, Responses: wire.NewBudget(responseBytes), Logger: log,
+		Handler: identified{h}, MaxFrame: insideFrame, Responses: wire.NewResponseBudget(responseBytes),
+		Logger: log,
 	})}
 }
 

@@ -25,8 +25,8 @@ type hostLimits struct {
 	// waits ends all waits for disk space and open files, so that the node can stop.
 	waits context.Context
 
-	requests  *wire.Budget // bytes of Kafka requests in flight
-	responses *wire.Budget // bytes of records on their way to Kafka clients
+	requests  *wire.Budget         // bytes of Kafka requests in flight
+	responses *wire.ResponseBudget // bytes of records on their way to Kafka clients
 }
 
 // addHostLimits sets the shares of open files before replicas apply their logs.
@@ -34,7 +34,7 @@ func addHostLimits(n *node) *hostLimits {
 	budget, disk := n.cfg.Budget(), n.process.opt.FS
 	l := &hostLimits{
 		handles: segment.NewHandles(0), requests: wire.NewBudget(budget.Requests),
-		responses: wire.NewBudget(budget.Responses),
+		responses: wire.NewResponseBudget(budget.Responses),
 	}
 	limitOldPages(n, l.handles)
 	l.files.handles = l.handles

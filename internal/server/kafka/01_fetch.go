@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/bytepool"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
@@ -390,82 +389,12 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 		fp.seen = end
 		return nil
 	}
-	return f.take(fp)
+	return f.take(ctx, fp)
 }
 
 // isMirrored reports whether a source still decides about the records of the partition.
 func (f *fetch) isMirrored(fp *fetchPart) bool {
 	return fp.mp.FirstTerm != 0 && isMirrored(f.img.Topic(fp.mp.Topic), fp.p)
-}
-
-// take reads as many batches as fit into the response, in the format of the request's version. The first batch of the
-// response is whole, however large it is. Otherwise a consumer could never get past it.
-func (f *fetch) take(fp *fetchPart) error {
-	before, held := fp.batches.Len(), roomOf(&fp.batches)
-	room := f.maxBytes - (f.total - before)
-	first := f.total == before
-	if room <= 0 && !first {
-		return nil
-	}
-	limit := min(max(int(fp.ask.maxBytes), 0), room)
-	given, short := f.room.Room(max(limit, 1))
-	if short {
-		f.settled = true // send the records now
-	}
-	if given == 0 {
-		return nil
-	}
-	limit = min(limit, given)
-	res, err := f.readFor(fp, limit)
-	if err != nil {
-		f.room.Settle(given, 0)
-		return fp.waitForStore(err)
-	}
-	fp.remote = nil
-	fp.high, fp.stable, fp.low = res.HighWatermark, res.LastStableOffset, res.LogStartOffset
-	fp.seen = fp.high
-	if f.committed {
-		fp.seen = fp.stable
-	}
-	if res.Len() > limit && !first {
-		res.Release()
-		f.settled = true // the next records do not fit
-	}
-	f.room.Settle(given+held, roomOf(&res.Batches))
-	f.total += res.Len() - before
-	fp.batches.Release() // they were not sent
-	fp.batches = res.Batches
-	return nil
-}
-
-// roomOf is the memory that batches count for. Those in a file count too, because they keep the file open.
-func roomOf(b *segment.Batches) int { return max(cap(b.Buffer), cap(b.Data), b.Len()) }
-
-// readFor reads batches and converts them to the format of the request's version.
-func (f *fetch) readFor(fp *fetchPart, limit int) (partition.ReadResult, error) {
-	f.h.beginRead(f.conn.readsBacklog)
-	defer f.h.endRead(f.conn.readsBacklog)
-
-	q := partition.Query{
-		Offset: fp.ask.offset, MaxBytes: limit, Committed: f.committed, AnyReplica: fp.follows,
-		InFile: f.req.Version >= 4 && f.room.TakesFiles(),
-	}
-	for {
-		res, err := fp.p.Fetch(q)
-		if err != nil || len(res.Data) == 0 {
-			return res, err
-		}
-		data, next, err := forVersion(f.req.Version, res.Data, limit)
-		if err != nil || f.req.Version < 4 { // data is a copy
-			bytepool.Put(res.Buffer)
-			res.Buffer = nil
-		}
-		res.Data = data
-		if err != nil || len(data) > 0 {
-			return res, err
-		}
-		q.Offset = next // only markers, which the client does not know: it would stop in front of them
-	}
 }
 
 // marks reads the watermarks. The last stable offset moves only with one of the others, and it is not newer than the

@@ -63,6 +63,8 @@ type sharedFetch struct {
 	rights  *metadata.Security // by which the client may read the partitions
 	// readsBacklog: the session's last response had records of a backlog.
 	readsBacklog bool
+	// lacksRoom: there are records, but no memory for them.
+	lacksRoom bool
 }
 
 func (h *shareRequests) beginFetch(
@@ -182,6 +184,11 @@ func (f *sharedFetch) wait(reading []*shareAnswer) {
 
 	for over := false; f.waiting.Err() == nil && f.applyQuota(); {
 		asking := f.take(reading)
+		for f.lacksRoom && !f.left.HasOthers && !f.hasError() {
+			if !f.awaitRoom(reading, func() { asking = f.take(reading) }) {
+				return
+			}
+		}
 		if f.left.HasOthers || f.hasError() || (over && !asking) {
 			return
 		}
@@ -199,8 +206,23 @@ func (f *sharedFetch) wait(reading []*shareAnswer) {
 	}
 }
 
+// awaitRoom calls take when there is room. Meanwhile the request leaves the lines of its partitions, so that other
+// members get the records.
+func (f *sharedFetch) awaitRoom(reading []*shareAnswer, take func()) bool {
+	for _, a := range reading {
+		a.part.reader.Rest()
+	}
+	return f.r.AwaitRoom(f.waiting.Done(), func() {
+		for _, a := range reading {
+			a.part.reader.Begin(f.settings)
+		}
+		take()
+	})
+}
+
 // take takes the available records of the partitions. It reports whether one of them waits for the shard.
 func (f *sharedFetch) take(reading []*shareAnswer) (asking bool) {
+	f.lacksRoom = false
 	if now := f.h.cluster.Image().Security(); now != f.rights {
 		f.rights = now
 		f.authorizeAgain(reading)
@@ -221,7 +243,7 @@ func (f *sharedFetch) take(reading []*shareAnswer) (asking bool) {
 			err = nil
 		}
 		a.taken, a.err, asking = t, shareError(err), asking || t.Asking
-		f.r.Hold(t.Buffer)
+		f.r.Hold(t.Data, t.Buffer)
 		f.chargeQuota(len(t.Data))
 		f.left.Records -= t.Records
 		f.left.Bytes -= len(t.Data)
@@ -244,23 +266,21 @@ func (f *sharedFetch) authorizeAgain(reading []*shareAnswer) {
 	}
 }
 
-// Reserve implements share.Memory.
+// Reserve implements share.Memory. It does not wait for room, because its caller has the partition's turn to read.
 func (f *sharedFetch) Reserve(want int) int {
-	given, short := f.r.RoomUntil(want, f.waiting.Done())
-	if short && f.left.HasOthers {
-		f.r.Settle(given, 0)
-		return 0
-	}
-	if given > 0 {
-		f.h.beginRead(f.readsBacklog)
+	f.h.beginRead(f.readsBacklog)
+	given, _ := f.r.Room(want)
+	if given == 0 {
+		f.lacksRoom = true
+		f.h.endRead(f.readsBacklog)
 	}
 	return given
 }
 
 // Settle implements share.Memory.
 func (f *sharedFetch) Settle(given, used int) {
-	f.h.endRead(f.readsBacklog)
 	f.r.Settle(given, used)
+	f.h.endRead(f.readsBacklog)
 }
 
 // fill fills in the partitions that the request names, and those with records or an error.

@@ -35,6 +35,8 @@ type fakePartition struct {
 	readIndexErr error
 	// loans, if set, makes Fetch lend its bytes. It gets a value when a loan with records ends.
 	loans chan struct{}
+	// files, if set, has the batches for Fetch.
+	files *segment.Log
 	// onReadIndex runs in ReadIndex, and onAppend in Append.
 	onReadIndex, onAppend func()
 	// readIndexStuck: no majority answers ReadIndex.
@@ -189,11 +191,26 @@ func (p *fakePartition) ReadCommitted(offset int64, maxBytes int) (partition.Rea
 }
 
 func (p *fakePartition) Fetch(q partition.Query) (partition.ReadResult, error) {
-	if q.Committed {
-		return p.ReadCommitted(q.Offset, q.MaxBytes)
+	if p.files != nil {
+		high := p.HighWatermark()
+		b, err := p.files.Read(segment.Query{
+			From: q.Offset, Limit: high, MaxBytes: q.MaxBytes, InFile: q.InFile, CopyBytes: q.CopyBytes,
+		})
+		return partition.ReadResult{Batches: b, HighWatermark: high, LastStableOffset: high}, err
 	}
-	res, err := p.Read(q.Offset, q.MaxBytes)
-	if p.loans != nil && q.InFile && len(res.Data) > 0 {
+
+	lends, read := p.loans != nil && q.InFile, p.Read
+	if q.Committed {
+		read = p.ReadCommitted
+	}
+	if !lends && q.CopyBytes > 0 {
+		q.MaxBytes = min(q.MaxBytes, q.CopyBytes)
+	}
+	res, err := read(q.Offset, q.MaxBytes)
+	if !lends && q.CopyBytes == segment.NoCopy {
+		res.Batches = segment.Batches{}
+	}
+	if lends && len(res.Data) > 0 {
 		data := res.Data
 		res.Buffer, res.Loan = nil, &segment.Loan{Release: func() { clear(data); p.loans <- struct{}{} }}
 	}

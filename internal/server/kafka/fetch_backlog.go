@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -36,7 +37,15 @@ type readTurns struct {
 }
 
 func newReadTurns(scheduler ReadScheduler, m *Metrics) readTurns {
-	return readTurns{scheduler, make(chan struct{}, maxReads), make(chan struct{}, maxBacklogReads), m.backlogDelay}
+	all, ofBacklogs := readLimits(runtime.GOMAXPROCS(0))
+	return readTurns{scheduler, make(chan struct{}, all), make(chan struct{}, ofBacklogs), m.backlogDelay}
+}
+
+// readLimits returns how many reads run at the same time, and how many of these are for readers of a backlog. So the
+// others never wait behind all of them.
+func readLimits(cores int) (all, ofBacklogs int) {
+	all = max(readsPerCore*cores, leastReads)
+	return all, all - all/4
 }
 
 // beginRead waits until a read may run. endRead must follow, with the same argument.

@@ -83,7 +83,7 @@ func TestReadersOfABacklogLeaveReadsToOthers(t *testing.T) {
 		h := handlerOver(f, Options{})
 		p := f.topic("orders", 1, nil)[0]
 		appendRecords(t, p, 1)
-		for range maxBacklogReads {
+		for range cap(h.fetch.backlogReads) {
 			h.fetch.backlogReads <- struct{}{}
 		}
 

@@ -8,7 +8,8 @@ import "time"
 //	the size of a response to a client with a quota          quota_fetch.go
 //	the memory of fetch sessions                             here
 //	the number of fetch sessions                             kafka.max_fetch_sessions (config)
-//	the memory of responses that are not written yet         wire/limits.go; the total: responseMemory (broker)
+//	the memory of responses that are not written yet         wire/limits.go; the total: Budget.Responses (config)
+//	the files that such responses keep open                  segment/handles.go
 //	the size of the first batch, which is always whole       max.message.bytes (topicconfig)
 //
 // Package partition has no limits of its own: Read returns as many whole batches as fit into maxBytes, at least one.
@@ -24,11 +25,10 @@ const (
 	confirmTimeout = 5 * time.Second
 	// minConfirmTimeout is the time that each of these partitions has in any case.
 	minConfirmTimeout = 100 * time.Millisecond
-	// maxReads is the number of reads of records that run at the same time on the node. It is
-	// enough for a disk, and eight reads take little time.
-	maxReads = 8
-	// maxBacklogReads is how many of these are for readers of a backlog. So the others never wait behind all of them.
-	maxBacklogReads = maxReads - 2
+	// readsPerCore and leastReads give the number of reads of records that run at the same time on the node. So many
+	// keep a disk busy, and take little time.
+	readsPerCore = 2
+	leastReads   = 8
 	// maxPooledParts is the number of partitions up to which the memory of a request is used again.
 	maxPooledParts = 16 << 10
 )

@@ -98,7 +98,7 @@ func (f *fetch) readFollower(ctx context.Context, fp *fetchPart) error {
 		fp.seen = end
 		return nil
 	}
-	if err := f.take(fp); err != nil {
+	if err := f.take(ctx, fp); err != nil {
 		return kerr.NotLeaderForPartition
 	}
 	return nil

@@ -14,7 +14,9 @@ func (f *fetch) finish(ctx context.Context) {
 		fp := &f.parts[i]
 		if n := fp.batches.Len(); n > 0 {
 			last = i
-			f.room.Hold(fp.batches.Buffer)
+			if roomOf(&fp.batches) > 0 {
+				f.room.Hold(fp.batches.Data, fp.batches.Buffer)
+			}
 			if fp.follows {
 				f.h.metrics.followerBytes.Add(float64(n))
 			}

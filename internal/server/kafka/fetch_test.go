@@ -463,7 +463,7 @@ func TestFetchOfMessagesTakesRoom(t *testing.T) {
 	h, f := newHandler(t)
 	const size = 16 << 20 // more than the buffers of a socket
 	appendZeros(t, f.topic("orders", 1, nil)[0], 1, size)
-	room := wire.NewBudget(64 << 20)
+	room := wire.NewResponseBudget(64 << 20)
 	addr := listenWith(t, wire.Options{Handler: h, Responses: room}, f)
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -522,12 +522,12 @@ func TestFetchOfACorruptBatch(t *testing.T) {
 	}
 }
 
-// TestFetchReadsInTurn: at most maxReads reads run at the same time, and the others follow.
+// TestFetchReadsInTurn: only some reads run at the same time, and the others follow.
 func TestFetchReadsInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, f := newHandler(t)
 		appendRecords(t, f.topic("orders", 1, nil)[0], 1)
-		for range maxReads {
+		for range cap(h.fetch.reads) {
 			h.fetch.reads <- struct{}{}
 		}
 		req := waiting(0)
@@ -544,7 +544,7 @@ func TestFetchReadsInTurn(t *testing.T) {
 		if len(resp.Topics[0].Partitions[0].RecordBatches) == 0 {
 			t.Error("no records")
 		}
-		if len(h.fetch.reads) != maxReads-1 {
+		if len(h.fetch.reads) != cap(h.fetch.reads)-1 {
 			t.Errorf("%d reads run", len(h.fetch.reads))
 		}
 	})

@@ -84,6 +84,47 @@ func (q *Budget) wait(w *budgetWaiter, stop <-chan struct{}, nudge func()) bool 
 
 func (q *Budget) fits(n int64) bool { return q.used+n <= q.limit || q.used <= 0 }
 
+// available returns the free bytes, or 0 if others wait for them.
+func (q *Budget) available() int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.waiters) > 0 {
+		return 0
+	}
+	return q.limit - q.used
+}
+
+// share takes up to want bytes without waiting, and at most the number that most returns for the free bytes. It
+// returns 0 if there are too few. A caller that has waited passes the other waiters, and gives back its granted bytes.
+func (q *Budget) share(want, granted int64, most func(free int64) int64) int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	defer q.grant()
+	q.used -= granted
+	if (granted == 0 && len(q.waiters) > 0) || !q.fits(min(want, minRoom)) {
+		return 0
+	}
+
+	free := q.limit - q.used
+	n := min(want, most(free), max(free, minRoom))
+	if n < min(want, minBuffer) {
+		return 0
+	}
+	q.used += n
+	return n
+}
+
+// takeAbove takes n bytes if at least floor bytes stay free.
+func (q *Budget) takeAbove(n, floor int64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.limit-q.used-n < floor {
+		return false
+	}
+	q.used += n
+	return true
+}
+
 // add takes n bytes without waiting: for small requests, and for bytes that are already in memory.
 func (q *Budget) add(n int64) {
 	if q == nil {

@@ -48,6 +48,9 @@ type Conn struct {
 	// writing is when the client had taken the last stallPiece of the current write, or when the
 	// write began, in Unix nanoseconds. It is 0 while there is no write.
 	writing atomic.Int64
+	// room is the number of bytes of Options.Responses that the connection holds.
+	room atomic.Int64
+	pace pace
 	// reading is when the client had sent the last stallPiece of a frame that holds request
 	// memory, or when the frame got the memory. It is 0 while no such frame is read.
 	reading atomic.Int64
@@ -95,13 +98,19 @@ type pending struct {
 	version int16
 	id      int32
 	held    int64 // bytes of Options.Memory; under c.mu once it is in the queue
-	room    int64 // bytes of Options.Responses
 	bytes   int64 // approximate size of the response, once it is answered
 	resp    kmsg.Response
 	// write is the place of a Produce request in Options.Scheduler, until it is answered.
 	write *fairshare.Write
-	// buffers hold records of resp. They go back to the pool after the write.
-	buffers [][]byte
+	// room is the number of bytes that resp has in half. It is under c.mu once the request is answered. granted is the
+	// part that AwaitRoom has got, and that Room has not used yet.
+	room, granted int64
+	half          *Budget
+	// next is closed when the slot becomes the head of the queue; nil if nobody has asked. Under c.mu.
+	next chan struct{}
+	// records are those of resp in memory. nextHeld is where the writer looks first.
+	records  []heldRecords
+	nextHeld int
 	// files and loans have the other records of resp. Once the request is answered, only the writer releases them.
 	files []attachment
 	loans []func()
@@ -152,11 +161,11 @@ func (c *Conn) Close() {
 		return
 	}
 	c.dead = true
-	var held, room int64
+	var held int64
 	for _, p := range c.queue {
 		if p.answered { // the others release theirs in answer
 			held += p.takeHeld()
-			room += p.room
+			p.releaseRoom(p.room)
 			c.unsent = append(c.unsent, p)
 		}
 	}
@@ -173,7 +182,6 @@ func (c *Conn) Close() {
 		_ = c.nc.Close()
 	}
 	c.srv.opt.Memory.release(held)
-	c.srv.opt.Responses.release(room)
 	c.srv.pendingLogins.remove(c)
 	c.srv.remove(c)
 }
@@ -240,7 +248,7 @@ func (p *pending) answer(resp kmsg.Response) {
 		held := p.takeHeld()
 		c.mu.Unlock()
 		c.srv.opt.Memory.release(held)
-		c.srv.opt.Responses.release(p.room)
+		p.releaseRoom(p.room)
 		p.releaseFiles()
 		return
 	}
@@ -262,12 +270,12 @@ func (p *pending) takeHeld() int64 {
 
 // take waits for an answer at the head of the queue and appends it to batch, with the answers that
 // follow it without a gap. It appends none when the connection is dead or drained.
-func (c *Conn) take(batch []*pending) []*pending {
+func (c *Conn) take(batch []*pending) ([]*pending, load) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
 		if c.dead || (c.draining && len(c.queue) == 0) {
-			return batch
+			return batch, load{}
 		}
 		if len(c.queue) > 0 && c.queue[0].answered {
 			break
@@ -282,34 +290,36 @@ func (c *Conn) take(batch []*pending) []*pending {
 		bytes += p.bytes
 		batch = append(batch, p)
 	}
-	return batch
+	return batch, c.loadOf(batch)
 }
 
 // done removes the written head of the queue.
 func (c *Conn) done(batch []*pending) {
-	var held, room int64
+	var held int64
 	for _, p := range batch { // written: the buffers are free
-		for _, b := range p.buffers {
-			bytepool.Put(b)
+		for _, h := range p.records {
+			bytepool.Put(h.buffer)
 		}
-		p.buffers = nil
+		p.records = nil
 		p.releaseFiles()
 	}
 	c.mu.Lock()
 	if !c.dead { // otherwise Close has released the memory
 		for _, p := range batch {
 			held += p.takeHeld()
-			room += p.room
+			p.releaseRoom(p.room)
 			c.waiting -= p.bytes
 		}
 		n := copy(c.queue, c.queue[len(batch):])
 		clear(c.queue[n:])
 		c.queue = c.queue[:n]
+		if n > 0 && c.queue[0].next != nil {
+			close(c.queue[0].next)
+		}
 		c.readable.Signal()
 	}
 	c.mu.Unlock()
 	c.srv.opt.Memory.release(held)
-	c.srv.opt.Responses.release(room)
 }
 
 // writeLoop writes answers in order until the connection ends, and closes it.
@@ -324,7 +334,8 @@ func (c *Conn) writeLoop() {
 	var batch []*pending
 	var g gather
 	for {
-		batch = c.take(batch[:0])
+		var l load
+		batch, l = c.take(batch[:0])
 		if len(batch) == 0 {
 			return
 		}
@@ -334,7 +345,8 @@ func (c *Conn) writeLoop() {
 			g.response(p)
 			p.resp = nil // its records are in g
 		}
-		err := c.write(&g)
+		began := time.Now()
+		err := c.write(&g, began)
 		*buf = g.out
 		g.reset(nil)
 		putBuffer(buf)
@@ -348,15 +360,16 @@ func (c *Conn) writeLoop() {
 			}
 			return
 		}
+		c.pace.note(l, time.Since(began))
 		c.done(batch)
 		clear(batch)
 	}
 }
 
 // write sends all of g. It fails if the client takes no byte for the idle timeout.
-func (c *Conn) write(g *gather) error {
-	p := c.newProgress()
-	c.writing.Store(p.now.UnixNano())
+func (c *Conn) write(g *gather, now time.Time) error {
+	p := c.newProgress(now)
+	c.writing.Store(now.UnixNano())
 	defer c.writing.Store(0)
 	if c.secured != nil {
 		return c.writeSecured(g)

@@ -39,9 +39,9 @@
 //   - Options.Memory is the budget for all requests in flight on the node. Large and Produce frames wait for it before
 //     the rest of them is read. JoinGroup and SyncGroup, which may wait for a rebalance, release their memory first
 //     (GiveBack). While requests wait, connections that hold memory and send almost nothing for seconds are closed.
-//   - Options.Responses is the budget for the records of responses, from the read until they are written. A fetch gets
-//     a share of the free memory, and waits if there is none. Clients that take no byte for seconds are then
-//     disconnected (room.go).
+//   - Options.Responses is the budget for the records of responses that are in memory, from the read until they are
+//     written. Half of it is reserved for clients that take their responses promptly. ResponseBudget has the
+//     invariants. While it is short, clients that hold some of it and take no byte for seconds are disconnected.
 //   - Options.Scheduler bounds the Produce requests in flight. The others wait on their connections (turns.go). A light
 //     producer passes that queue and Options.AwaitRoom. After its first request, its small frames do not wait for
 //     Options.Memory either.

@@ -3,7 +3,6 @@ package wire
 import (
 	"errors"
 	"fmt"
-	"net"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -102,7 +101,7 @@ func readExtent(e Extent, b []byte, at int) error {
 // sendExtent writes e to a connection without TLS.
 func (c *Conn) sendExtent(p *progress, e Extent) error {
 	for at := 0; at < e.Len(); {
-		n, err := p.turn(func() (int, error) { return sendPart(c.nc, e, at) })
+		n, err := p.turn(func() (int, error) { return c.sendPart(e, at) })
 		if err != nil {
 			return err
 		}
@@ -112,8 +111,8 @@ func (c *Conn) sendExtent(p *progress, e Extent) error {
 }
 
 // sendPart writes bytes of e from at on. It copies them only if the connection or the file system needs that.
-func sendPart(to net.Conn, e Extent, at int) (int, error) {
-	if tcp, ok := tcpOf(to); ok {
+func (c *Conn) sendPart(e Extent, at int) (int, error) {
+	if tcp, ok := tcpOf(c.nc); ok {
 		f, pos, err := e.File()
 		if err != nil {
 			return 0, fmt.Errorf("%w: %w", errExtent, err)
@@ -122,11 +121,14 @@ func sendPart(to net.Conn, e Extent, at int) (int, error) {
 			return n, err
 		}
 	}
-	b := bytepool.Get(min(e.Len()-at, writeMost))
+
+	size, room := c.copyBytes(min(e.Len()-at, writeMost))
+	defer c.endCopy(room)
+	b := bytepool.Get(size)
 	if err := readExtent(e, b, at); err != nil {
 		return 0, err
 	}
-	n, err := to.Write(b)
+	n, err := c.nc.Write(b)
 	if err == nil {
 		bytepool.Put(b)
 	}

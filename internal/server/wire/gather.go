@@ -14,6 +14,8 @@ type gather struct {
 	cuts []cut  // in order
 	// cutBytes is the total size of the records in cuts.
 	cutBytes int
+	// of is the request of the current response.
+	of *pending
 	// files are the attachments of the current response that have no cut yet.
 	files []attachment
 	// parts has all bytes of the write; vector and piece have those of one call. They are here to be used again.
@@ -25,7 +27,8 @@ type gather struct {
 type cut struct {
 	at      int
 	records []byte
-	extent  Extent // in place of records
+	of      *pending // holds the memory of records; may be nil
+	extent  Extent   // in place of records
 }
 
 func (g *gather) size() int { return len(g.out) + g.cutBytes }
@@ -38,7 +41,7 @@ func (g *gather) reset(dst []byte) {
 	g.out = dst[:0]
 	g.cuts = g.cuts[:0]
 	g.cutBytes = 0
-	g.files = nil
+	g.of, g.files = nil, nil
 	g.parts = g.parts[:0]
 }
 
@@ -76,7 +79,7 @@ func (g *gather) records(b []byte, flexible bool) {
 		g.out = append(g.out, b...)
 		return
 	}
-	g.cuts = append(g.cuts, cut{at: len(g.out), records: b})
+	g.cuts = append(g.cuts, cut{at: len(g.out), records: b, of: g.of})
 	g.cutBytes += n
 }
 
@@ -149,6 +152,7 @@ func (g *gather) fetchPartition(p *kmsg.FetchResponseTopicPartition, version int
 	}
 	if len(g.files) > 0 && g.files[0].to == p {
 		g.extent(g.files[0].Extent, flexible)
+		g.files[0].to = nil // it would keep all records of the response in memory
 		g.files = g.files[1:]
 	} else {
 		g.records(p.RecordBatches, flexible)
@@ -227,6 +231,7 @@ func (g *gather) response(p *pending) {
 	if resp == nil {
 		return
 	}
+	g.of = p
 	at, before := len(g.out), g.size()
 	g.int32(0)
 	g.int32(p.id)
@@ -245,23 +250,38 @@ func (g *gather) response(p *pending) {
 	binary.BigEndian.PutUint32(g.out[at:], uint32(g.size()-before-4))
 }
 
-// each calls write with all bytes in order. A call has the bytes in memory up to an extent, and then that extent. The
-// last call has none.
+// each calls write with all bytes in order. A call has bytes in memory, and then perhaps an extent. Between two calls,
+// the memory of the written records is released.
 func (g *gather) each(write func(parts [][]byte, then Extent) error) error {
-	at := 0
+	at, from, bytes := 0, 0, 0
 	g.parts = g.parts[:0]
-	for _, c := range g.cuts {
+	for i, c := range g.cuts {
 		g.parts = append(g.parts, g.out[at:c.at], c.records)
-		at = c.at
-		if c.extent != nil {
-			if err := write(g.parts, c.extent); err != nil {
-				return err
-			}
-			g.parts = g.parts[:0]
+		at, bytes = c.at, bytes+len(c.records)
+		if c.extent == nil && (bytes < writeMost || i == len(g.cuts)-1) {
+			continue
 		}
+		if err := write(g.parts, c.extent); err != nil {
+			return err
+		}
+		g.release(g.cuts[from : i+1])
+		from, bytes = i+1, 0
 	}
 	g.parts = append(g.parts, g.out[at:])
 	return write(g.parts, nil)
+}
+
+// release gives up the records of written cuts, and all references to them.
+func (g *gather) release(cuts []cut) {
+	for _, c := range cuts {
+		if c.of != nil {
+			c.of.written(c.records)
+		}
+	}
+	clear(cuts)
+	clear(g.parts)
+	clear(g.vector[:cap(g.vector)])
+	g.parts = g.parts[:0]
 }
 
 // send writes up to n bytes from the front of parts, in one system call if the connection supports it.

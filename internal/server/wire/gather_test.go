@@ -115,9 +115,9 @@ func TestGatherSends(t *testing.T) {
 		g.reset(nil)
 		g.response(p)
 		g.response(p)
-		want := bytes.Join(slicesOf(&g), nil)
+		parts := slicesOf(&g)
+		want := bytes.Join(parts, nil)
 		d := &dribble{takes: rapid.SliceOf(rapid.IntRange(1, 5000)).Draw(rt, "takes")}
-		parts := g.parts
 		for left := g.size(); left > 0; {
 			n, err := g.send(d, parts, 30_000)
 			if n == 0 {
@@ -154,7 +154,7 @@ func TestRecordsAreGivenBackOnceWritten(t *testing.T) {
 			fp := kmsg.NewFetchResponseTopicPartition()
 			fp.RecordBatches = b
 			ft.Partitions = append(ft.Partitions, fp)
-			req.Hold(b)
+			req.Hold(b, b)
 		}
 		resp.Topics = append(resp.Topics, ft)
 		reply(resp)
@@ -208,7 +208,7 @@ func TestRecordsOfADeadConnectionAreNotGivenBack(t *testing.T) {
 		fp.RecordBatches = b
 		ft.Partitions = append(ft.Partitions, fp)
 		resp.Topics = append(resp.Topics, ft)
-		req.Hold(b)
+		req.Hold(b, b)
 		reply(resp)
 		held <- b
 	})
@@ -232,7 +232,7 @@ func TestRecordsOfADeadConnectionAreNotGivenBack(t *testing.T) {
 // slicesOf returns the bytes of a write without extents.
 func slicesOf(g *gather) (all [][]byte) {
 	_ = g.each(func(parts [][]byte, _ Extent) error {
-		all = parts
+		all = append(all, parts...)
 		return nil
 	})
 	return all

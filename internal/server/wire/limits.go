@@ -25,9 +25,13 @@ const (
 const (
 	// minRoom is the least room that a response gets if there is any.
 	minRoom = 64 << 10
-	// shareOfRoom: a response gets at most this part of the free room. A response that its client
+	// shareOfRoom: a response has at most this part of the free room. A response that its client
 	// does not read then leaves room for others.
-	shareOfRoom = 8
+	shareOfRoom = 4
+	// promptWrite is the time in which a client should take a response that has room of the reserve. After slowWrite
+	// the client counts as slow.
+	promptWrite = 250 * time.Millisecond
+	slowWrite   = time.Second
 )
 
 // Writes.

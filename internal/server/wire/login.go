@@ -231,7 +231,7 @@ func (c *Conn) serveToken() error {
 	// The writer has nothing to do until the next request.
 	var g gather
 	g.out = append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...)
-	return c.write(&g)
+	return c.write(&g, time.Now())
 }
 
 // awaitQuiet waits until all answers are written. It returns false if the connection ends instead.

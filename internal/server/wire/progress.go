@@ -14,8 +14,7 @@ type progress struct {
 	taken int       // bytes since Conn.writing
 }
 
-func (c *Conn) newProgress() progress {
-	now := time.Now()
+func (c *Conn) newProgress(now time.Time) progress {
 	return progress{c: c, now: now, moved: now}
 }
 

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
 )
 
 // pipes is a listener without a network: a bubble's time stands still for real sockets.
@@ -34,20 +36,37 @@ func (p *pipes) Accept() (net.Conn, error) {
 func (p *pipes) Close() error   { p.once.Do(func() { close(p.gone) }); return nil }
 func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// fetches serves fetches of size bytes each, in a bubble, until done is called.
-func fetches(t *testing.T, room *Budget, size int) (dial func() net.Conn, srv *Server, done func()) {
+// fetches serves fetches of up to size bytes each, in a bubble, until done is called.
+func fetches(t *testing.T, room *ResponseBudget, size int) (dial func() net.Conn, srv *Server, done func()) {
 	t.Helper()
-	return piped(t, Options{Responses: room, Handler: &testHandler{
-		func(_ context.Context, req *Request, reply func(kmsg.Response)) {
-			resp := req.Body.ResponseKind().(*kmsg.FetchResponse)
-			ft, fp := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-			given, _ := req.Room(size)
-			fp.RecordBatches = make([]byte, given)
-			ft.Partitions = append(ft.Partitions, fp)
-			resp.Topics = append(resp.Topics, ft)
-			reply(resp)
-		},
-	}})
+	return piped(t, Options{Responses: room, Handler: &testHandler{copying(size)}})
+}
+
+// copying answers a Fetch with copies for 16 partitions, which together have up to size bytes. The request's MinBytes
+// is the size of the first batch.
+func copying(size int) func(context.Context, *Request, func(kmsg.Response)) {
+	zeros := make([]byte, size)
+	var turn sync.Mutex // one read runs at a time
+	return func(ctx context.Context, req *Request, reply func(kmsg.Response)) {
+		resp, first := fetchOf(req.Version, 16), int(req.Body.(*kmsg.FetchRequest).MinBytes)
+		for i := range resp.Topics[0].Partitions {
+			used := 0
+			read := func() {
+				turn.Lock()
+				defer turn.Unlock()
+				given, _ := req.Room(size / 16)
+				if used = given; given > 0 && i == 0 {
+					used = max(given, first)
+				}
+				req.Settle(given, used)
+			}
+			for read(); used == 0 && req.AwaitRoom(ctx.Done(), read); {
+			}
+			resp.Topics[0].Partitions[i].RecordBatches = zeros[:used:used]
+			req.Hold(zeros[:used:used], nil)
+		}
+		reply(resp)
+	}
 }
 
 // piped serves on pipes, in a bubble, until done is called.
@@ -80,11 +99,12 @@ func piped(t *testing.T, opt Options) (dial func() net.Conn, srv *Server, done f
 
 func askFetch(t *testing.T, c net.Conn) {
 	t.Helper()
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = 4
-	if _, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(c.Write(fetchFrame(0)))
+}
+
+// fetchFrame is a request for copying.
+func fetchFrame(firstBatch int) []byte {
+	return kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.FetchRequest{Version: 4, MinBytes: int32(firstBatch)}, 1)
 }
 
 // TestRoomForResponses: clients that fetch and do not read hold no more than the budget, and
@@ -93,7 +113,7 @@ func askFetch(t *testing.T, c net.Conn) {
 func TestRoomForResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 16 << 20
-		room := NewBudget(limit)
+		room := NewResponseBudget(limit)
 		dial, srv, done := fetches(t, room, limit)
 		for range 200 {
 			askFetch(t, dial())
@@ -133,7 +153,7 @@ func TestRoomForResponses(t *testing.T) {
 func TestSlowIsNotStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
-		dial, srv, done := fetches(t, NewBudget(256<<20), size)
+		dial, srv, done := fetches(t, NewResponseBudget(256<<20), size)
 		c := dial()
 		askFetch(t, c)
 		began := time.Now()
@@ -175,17 +195,18 @@ func TestStalledIsAboutRate(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const size = 600 << 10
-				room := NewBudget(tc.room)
+				room := NewResponseBudget(tc.room)
 				dial, srv, done := fetches(t, room, size)
 				c := dial()
-				room.add(-7 * tc.room) // so that the whole share is given
+				room.common.add(-7 * tc.room) // so that the whole share is given
 				askFetch(t, c)
 				began := time.Now()
 				b := make([]byte, 4<<10)
 				n, err := c.Read(b)
-				room.add(7 * tc.room)
+				room.common.add(7 * tc.room)
 				if tc.room < 1<<40 { // others take the rest, and one waits
-					room.add(tc.room)
+					room.common.add(tc.room)
+					room.reserve.add(tc.room)
 					other := dial()
 					askFetch(t, other)
 				}
@@ -202,7 +223,8 @@ func TestStalledIsAboutRate(t *testing.T) {
 					t.Errorf("%d closed for being stalled", stalled)
 				}
 				if tc.room < 1<<40 {
-					room.release(tc.room)
+					room.common.release(tc.room)
+					room.reserve.release(tc.room)
 				}
 				done()
 			})
@@ -213,7 +235,7 @@ func TestStalledIsAboutRate(t *testing.T) {
 // TestSettle: unused room is released at once. Room that a handler uses in addition counts
 // until the response is written.
 func TestSettle(t *testing.T) {
-	room := NewBudget(1 << 20)
+	room := NewResponseBudget(1 << 20)
 	srv := NewServer(Options{Responses: room, Logger: slog.New(slog.DiscardHandler)})
 	c := &Conn{srv: srv, ctx: t.Context()}
 	r := &Request{p: &pending{c: c}}
@@ -224,9 +246,12 @@ func TestSettle(t *testing.T) {
 	if room.Used() != 10 || r.p.room != 10 {
 		t.Fatal(room.Used(), r.p.room)
 	}
-	room.add(1<<20 - 100)
-	if n, short := r.Room(1 << 20); n != 0 || !short { // it holds something, and does not wait
+	room.common.add(1<<20 - 100)
+	if n, short := r.Room(1 << 20); n != 0 || !short {
 		t.Fatal(n, short)
+	}
+	if r.AwaitRoom(nil, func() {}) {
+		t.Fatal("a response with room has waited for more")
 	}
 	r.Settle(0, 500)
 	if room.Used() != 1<<20+410 || r.p.room != 510 {

@@ -66,7 +66,8 @@ type Options struct {
 	MaxInflight     int     // requests of one connection that wait for their response
 	MaxPendingBytes int     // responses that wait for a slow peer before its next request is read
 	Memory          *Budget // for requests in flight; several servers may share it; nil: unlimited
-	Responses       *Budget // for responses whose handlers call Room, until they are written; nil: unlimited
+	// Responses is for responses whose handlers call Room, until they are written; nil: unlimited.
+	Responses *ResponseBudget
 	// Scheduler decides when a request begins; nil: at once.
 	Scheduler *fairshare.Scheduler
 	// Observe makes the Observer of a new connection. identity returns its present client. Nil: there is none.

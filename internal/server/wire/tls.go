@@ -67,7 +67,7 @@ func (c *Conn) firstByte() (byte, error) {
 // handshake makes the connection a TLS connection.
 func (c *Conn) handshake() error {
 	c.expectLogin()
-	below := &belowTLS{Conn: c.nc, progress: c.newProgress(), early: c.br}
+	below := &belowTLS{Conn: c.nc, progress: c.newProgress(time.Now()), early: c.br}
 	secured := tls.Server(below, c.listener.TLS)
 	if err := c.readWithin(handshakeTimeout); err != nil {
 		return err
@@ -132,8 +132,8 @@ type belowTLS struct {
 	progress progress
 	early    *bufio.Reader // bytes that were read before the handshake; nil after it
 	closing  atomic.Bool
-	// more: another Write follows at once. Until then, the bytes wait in held.
-	more atomic.Bool
+	// more is the size of a piece while another Write for it follows at once, or 0. Until then, the bytes wait in held.
+	more atomic.Int64
 	held []byte
 }
 
@@ -149,13 +149,13 @@ func (b *belowTLS) Read(p []byte) (int, error) {
 func (b *belowTLS) Write(p []byte) (int, error) {
 	more := b.more.Load()
 	if b.held == nil {
-		if !more {
+		if more == 0 {
 			return b.write(p)
 		}
-		b.held = bytepool.Get(securedPiece + recordSize)[:0] // with room for the headers of the records
+		b.held = bytepool.Get(int(more) + recordSize)[:0] // with room for the headers of the records
 	}
 	b.held = append(b.held, p...)
-	if more {
+	if more > 0 {
 		return len(p), nil
 	}
 	all := b.held
@@ -187,11 +187,13 @@ func (b *belowTLS) write(p []byte) (done int, err error) {
 // SetWriteDeadline implements net.Conn. TLS calls it for the last alert, which has its own deadline.
 func (b *belowTLS) SetWriteDeadline(time.Time) error { return nil }
 
-// writeSecured writes g to the TLS connection, in pieces of securedPiece bytes. A piece has several TLS records, which
-// leave in one system call.
+// writeSecured writes g to the TLS connection, in pieces of up to securedPiece bytes. The TLS records of a piece leave
+// in one system call.
 func (c *Conn) writeSecured(g *gather) error {
 	left := g.size()
-	piece := bytepool.Get(min(left, securedPiece))
+	pieceBytes, room := c.copyBytes(min(left, securedPiece))
+	defer c.endCopy(room)
+	piece := bytepool.Get(pieceBytes)
 	have := 0
 	// add appends size bytes to the pieces. fill copies those from at on.
 	add := func(size int, fill func(b []byte, at int) error) error {
@@ -228,9 +230,9 @@ func (c *Conn) writeSecured(g *gather) error {
 func (c *Conn) writePiece(b []byte) error {
 	last := (len(b) - 1) / recordSize * recordSize
 	if last > 0 {
-		c.below.more.Store(true)
+		c.below.more.Store(int64(len(b)))
 		_, err := c.secured.Write(b[:last])
-		c.below.more.Store(false)
+		c.below.more.Store(0)
 		if err != nil {
 			return err
 		}

@@ -22,6 +22,8 @@ type Query struct {
 	AnyReplica bool
 	// InFile allows batches that stay in their file. The caller must release them.
 	InFile bool
+	// CopyBytes is that of segment.Query.
+	CopyBytes int
 }
 
 // ReadResult is the result of a read. The watermarks are also valid with an error.
@@ -80,7 +82,8 @@ func (p *Partition) Fetch(q Query) (res ReadResult, err error) {
 			return fmt.Errorf("%w: %d, the log has [%d,%d)", ErrOffsetOutOfRange, q.Offset, v.start, v.next)
 		}
 		of := segment.Query{
-			From: q.Offset, Limit: v.next, MaxBytes: q.MaxBytes, InFile: q.InFile, Check: v.epochs.checkBatch,
+			From: q.Offset, Limit: v.next, MaxBytes: q.MaxBytes, InFile: q.InFile, CopyBytes: q.CopyBytes,
+			Check: v.epochs.checkBatch,
 		}
 		if q.Committed {
 			of.Limit, of.Aborted = v.stable, v.transactional

@@ -352,6 +352,36 @@ func TestOldPagesStayWhileTheyAreUsed(t *testing.T) {
 	}
 }
 
+// CopyBytes limits a copy, and not an Extent.
+func TestCopyBytes(t *testing.T) {
+	l, size := newFileLog(t, 20), len(build(t, 10, 1000, 1))
+	for _, c := range []struct {
+		inFile             bool
+		copyBytes, batches int
+	}{{true, NoCopy, 20}, {true, 1, 20}, {false, 0, 20}, {false, 3 * size, 3}, {false, 1, 1}, {false, NoCopy, 0}} {
+		b := testkit.Must(l.Read(Query{MaxBytes: 1 << 20, Limit: math.MaxInt64, InFile: c.inFile, CopyBytes: c.copyBytes}))
+		if b.Len() != c.batches*size {
+			t.Errorf("%+v: %d batches", c, b.Len()/size)
+		}
+		b.Release()
+	}
+}
+
+// The files that extents keep are bounded without a share, too, and also count when their logs have given them up.
+func TestExtentsKeepABoundedNumberOfFiles(t *testing.T) {
+	l := newFileLog(t, 20)
+	l.handles.inUse = mostKeptOpen - 1
+	kept := testkit.Must(l.inFile(0, 1<<20))
+	l.reopen()
+	copied := testkit.Must(l.inFile(0, 1<<20))
+	kept.Extent.Release()
+	again := testkit.Must(l.inFile(0, 1<<20))
+	defer again.Release()
+	if copied.Extent != nil || again.Extent == nil {
+		t.Errorf("the extents are %v at the limit, and %v below it", copied.Extent, again.Extent)
+	}
+}
+
 // Responses that wait for slow clients keep no more files open than the readers' share. Further ones are copied.
 func TestExtentsStayWithinTheShareOfReaders(t *testing.T) {
 	first := newFileLog(t, 20)

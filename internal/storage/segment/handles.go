@@ -9,6 +9,9 @@ import (
 // defaultHandles is how many segment files a Handles keeps open for reading.
 const defaultHandles = 512
 
+// mostKeptOpen is how many files extents may keep open. Each may keep the index of its segment in memory.
+const mostKeptOpen = 2 * defaultHandles
+
 // writeBackSlots is how many files of a node are being written back at once.
 const writeBackSlots = 2
 
@@ -25,6 +28,8 @@ type Handles struct {
 	max int
 	// share bounds the files that extents keep open beyond max. 0: no bound.
 	share int
+	// inUse is the number of handles with a user. It includes those that have left open, such as of dropped segments.
+	inUse int
 	open  map[*segment]*handle
 	// head and tail of the list by use, most recent first. A handle is in it as
 	// long as it is in open.
@@ -71,7 +76,7 @@ func (c *Handles) LimitReaders(limit int) {
 func (c *Handles) mayKeepOpen() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.share == 0 || len(c.open) <= c.share
+	return c.inUse <= mostKeptOpen && (c.share == 0 || c.inUse <= c.share)
 }
 
 // CloseIdle frees file descriptors, and reports whether it has freed any. It closes all files for reading that are not
@@ -110,6 +115,9 @@ func (c *Handles) acquire(fs vfs.FS, seg *segment) (*handle, error) {
 			c.pushFront(h)
 		}
 	}
+	if h.refs == 1 {
+		c.inUse++
+	}
 	c.mu.Unlock()
 	closeAll(evicted)
 
@@ -126,6 +134,9 @@ func (c *Handles) acquire(fs vfs.FS, seg *segment) (*handle, error) {
 func (c *Handles) release(h *handle) {
 	c.mu.Lock()
 	h.refs--
+	if h.refs == 0 {
+		c.inUse--
+	}
 	idle := h.refs == 0 && !h.cached
 	c.mu.Unlock()
 	if idle {

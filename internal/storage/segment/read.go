@@ -22,12 +22,17 @@ type Query struct {
 	Aborted bool
 	// InFile allows an Extent or a Loan in place of a copy.
 	InFile bool
+	// CopyBytes is a lower MaxBytes for a copy, unless it is 0. With NoCopy, a read that needs a copy has no batches.
+	CopyBytes int
 	// Check checks the fields of a batch that its CRC does not cover. Its error must be an ErrCorrupt.
 	Check func(record.Batch) error
 
 	// ownBytes forbids to read a missing segment from other replicas.
 	ownBytes bool
 }
+
+// NoCopy is a value of Query.CopyBytes.
+const NoCopy = -1
 
 // Batches are the result of a read. They are in Data or in Extent, or there are none.
 type Batches struct {
@@ -144,6 +149,13 @@ func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Q
 		if e != nil {
 			return Batches{Extent: e, Next: e.to.offset}, nil
 		}
+	}
+
+	if q.CopyBytes == NoCopy {
+		return Batches{Next: q.Limit}, nil // this ends the read
+	}
+	if q.CopyBytes > 0 {
+		q.MaxBytes = min(q.MaxBytes, q.CopyBytes)
 	}
 	b, err := readBatches(f, s, p, index, q)
 	if IsCorruption(err) && q.MaxBytes > 1 { // the lost sector, or the end of a cut file, may lie behind the first batch

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
@@ -39,8 +38,8 @@ import (
 //
 // Consumers with read_committed get the records up to the last stable offset, and a list of the aborted transactions
 // among them. They leave these records out themselves. From v4 on, all consumers get the markers that end transactions.
-// The limits are in fetch_limits.go. fetch_remote.go has the records that are only in the object store, and
-// fetch_backlog.go the readers that are far behind.
+// The limits are in fetch_limits.go. fetch_read.go fits the records into the response, fetch_remote.go has those that
+// are only in the object store, and fetch_backlog.go the readers that are far behind.
 
 // fetchNamesLeaders is the first version in which Kafka fills in CurrentLeader (KIP-951). The field exists from version
 // 12 on, but without the leader's address. kafka-python hangs if it names a node that the client does not know.
@@ -99,8 +98,6 @@ type fetchPart struct {
 	// follows: p is a follower. nearest is the replica at which the client shall fetch; 0: this one.
 	follows bool
 	nearest ident.NodeID
-	// watched is p while the request waits for its changes.
-	watched Partition
 	// seen is the end of the readable records at the last read; -1 before the first.
 	seen int64
 	// remote is the error of the object store at the last read.
@@ -455,32 +452,23 @@ func (f *fetch) enough() bool { return f.settled || f.total >= f.minBytes || len
 // wait reads again whenever a partition's watermarks or leadership change. It
 // ends when there is enough or the quota is used up, after the client's time limit, or with the connection.
 func (f *fetch) wait(ctx context.Context) {
-	moved := make(chan struct{}, 1)
-	w := partition.NewWatcher(func() { task.Nudge(moved) })
-	for i := range f.parts {
-		if fp := &f.parts[i]; fp.p != nil {
-			fp.watched = fp.p
-			fp.p.Watch(w)
-		}
+	if f.conn.watch == nil {
+		f.conn.watch = newFetchWatch()
 	}
-	defer func() {
-		for i := range f.parts {
-			if p := f.parts[i].watched; p != nil {
-				p.Unwatch(w)
-			}
-		}
-	}()
+	w := f.conn.watch
+	changed := w.begin(f.parts) // a partition may have changed before it was watched
+	defer func() { w.end(f.room.Conn != nil && ctx.Err() == nil) }()
+
 	timer := time.NewTimer(min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, maxFetchWait))
 	defer timer.Stop()
 	recheck, stop := f.recheckFollowers()
 	defer stop()
-	for f.applyQuota() {
-		// Read after Watch: this read sees earlier changes, and moved reports later ones.
-		f.read(ctx)
-		if f.enough() {
-			return
+
+	for ; f.applyQuota(); changed = true {
+		if changed {
+			f.read(ctx)
 		}
-		if !f.awaitChange(ctx, moved, recheck, timer.C) {
+		if f.enough() || !f.awaitChange(ctx, w.moved, recheck, timer.C) {
 			return
 		}
 	}

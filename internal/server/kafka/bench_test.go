@@ -1,12 +1,19 @@
 package kafka
 
 import (
+	"bufio"
+	"context"
+	"encoding/binary"
 	"fmt"
+	"net"
+	"runtime"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
@@ -81,4 +88,60 @@ func BenchmarkRight(b *testing.B) {
 	b.Run("off", ask(metadata.ACLOff, nil))
 	b.Run("cached", ask(metadata.ACLOn, new(aclCache)))
 	b.Run("decided", ask(metadata.ACLOn, nil))
+}
+
+// BenchmarkConsumersOfNewRecords sends batches of 16 KB to 32 consumers that wait for them, on loopback. Only the first
+// of their partitions gets records. The time includes the system calls of the consumers.
+func BenchmarkConsumersOfNewRecords(b *testing.B) {
+	const consumers = 32
+	for _, partitions := range []int32{1, 64} {
+		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) {
+			h, f := newHandler(b)
+			p := f.topic("orders", partitions, nil)[0]
+			withFiles(b, p)
+			served := &countingHandler{Handler: h}
+			addr := listenWith(b, wire.Options{Handler: served, Responses: wire.NewResponseBudget(128 << 20)}, f)
+			var conns []*bufio.ReadWriter
+			for range consumers {
+				c := testkit.Must(net.Dial("tcp", addr))
+				b.Cleanup(func() { _ = c.Close() })
+				conns = append(conns, bufio.NewReadWriter(bufio.NewReaderSize(c, 64<<10), bufio.NewWriter(c)))
+			}
+
+			var batch record.Builder
+			batch.Append(record.Record{Timestamp: 1, Value: testkit.Noise(1, 16_000)})
+			raw, req := testkit.Must(batch.Build()), fetchOfAll("orders", partitions)
+			for b.Loop() {
+				frame := kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
+				for _, c := range conns {
+					testkit.Must(c.Write(frame))
+					testkit.NoErr(b, c.Flush())
+				}
+				for served.requests.Load() < consumers*(p.HighWatermark()+1) {
+					runtime.Gosched()
+				}
+				appendBatch(b, p, raw)
+				for _, c := range conns {
+					testkit.Must(c.Discard(4 + int(binary.BigEndian.Uint32(testkit.Must(c.Peek(4))))))
+				}
+				req.Topics[0].Partitions[0].FetchOffset++
+			}
+
+			deliveries := float64(b.N * consumers)
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/deliveries, "ns/delivery")
+			b.ReportMetric(float64(p.checks.Load())/deliveries, "checks/delivery")
+			b.ReportMetric(float64(p.watches.Load())/deliveries, "watches/delivery")
+		})
+	}
+}
+
+// countingHandler counts the requests that have begun.
+type countingHandler struct {
+	*Handler
+	requests atomic.Int64
+}
+
+func (h *countingHandler) Serve(ctx context.Context, c *wire.ConnState, r *wire.Request, reply func(kmsg.Response)) {
+	h.requests.Add(1)
+	h.Handler.Serve(ctx, c, r, reply)
 }

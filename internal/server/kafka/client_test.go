@@ -30,7 +30,7 @@ func listen(t *testing.T, h wire.Handler, f *fakeCluster) string {
 	return listenWith(t, wire.Options{Handler: h}, f)
 }
 
-func listenWith(t *testing.T, opt wire.Options, f *fakeCluster) string {
+func listenWith(t testing.TB, opt wire.Options, f *fakeCluster) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -22,6 +22,8 @@ type connState struct {
 	hasProduced bool
 	// readsBacklog: the last Fetch response had records of a backlog.
 	readsBacklog bool
+	// watch is nil before the first Fetch request that waits.
+	watch *fetchWatch
 	// positions is nil before the first Fetch request.
 	positions *fetchers.Conn
 }

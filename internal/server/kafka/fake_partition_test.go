@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/bytepool"
@@ -37,6 +38,8 @@ type fakePartition struct {
 	loans chan struct{}
 	// files, if set, has the batches for Fetch.
 	files *segment.Log
+	// checks counts the batches that reads of files have checked, and watches the calls of Watch.
+	checks, watches atomic.Int64
 	// onReadIndex runs in ReadIndex, and onAppend in Append.
 	onReadIndex, onAppend func()
 	// readIndexStuck: no majority answers ReadIndex.
@@ -195,6 +198,7 @@ func (p *fakePartition) Fetch(q partition.Query) (partition.ReadResult, error) {
 		high := p.HighWatermark()
 		b, err := p.files.Read(segment.Query{
 			From: q.Offset, Limit: high, MaxBytes: q.MaxBytes, InFile: q.InFile, CopyBytes: q.CopyBytes,
+			Check: func(record.Batch) error { p.checks.Add(1); return nil },
 		})
 		return partition.ReadResult{Batches: b, HighWatermark: high, LastStableOffset: high}, err
 	}
@@ -391,6 +395,7 @@ func (p *fakePartition) Watch(w *partition.Watcher) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.watchers[w] = true
+	p.watches.Add(1)
 }
 
 func (p *fakePartition) Unwatch(w *partition.Watcher) {

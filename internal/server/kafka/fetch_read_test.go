@@ -54,11 +54,17 @@ func servePipes(t *testing.T, h *Handler, responseBytes int64) *piped {
 	return p
 }
 
-// ask sends a request on a new connection. The function reads the response.
-func (p *piped) ask(req kmsg.Request) (receive func() kmsg.Response) {
+func (p *piped) dial() net.Conn {
 	c, other := net.Pipe()
 	p.t.Cleanup(func() { _ = c.Close() })
 	p.conns <- other
+	return c
+}
+
+// ask sends a request on a new connection. The function reads the response.
+func (p *piped) ask(req kmsg.Request) (receive func() kmsg.Response) { return p.askOn(p.dial(), req) }
+
+func (p *piped) askOn(c net.Conn, req kmsg.Request) (receive func() kmsg.Response) {
 	testkit.Must(c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)))
 	synctest.Wait()
 
@@ -97,18 +103,29 @@ func exhausted(t *testing.T, h *Handler, f *fakeCluster) *piped {
 }
 
 // appendNoise appends n batches with a value of size bytes, and returns the size of all.
-func appendNoise(t *testing.T, p *fakePartition, n, size int) int {
+func appendNoise(t testing.TB, p *fakePartition, n, size int) int {
 	var b record.Builder
 	b.Append(record.Record{Timestamp: 1, Value: testkit.Noise(1, size)})
 	raw := testkit.Must(b.Build())
 	for range n {
-		p.Append(raw, partition.AppendOptions{}, func(partition.AppendResult) {})
-		if p.files != nil {
-			p.files.Stage(raw, 1, p.files.NextOffset())
-			testkit.NoErr(t, p.files.Flush())
-		}
+		appendBatch(t, p, raw)
 	}
 	return n * len(raw)
+}
+
+// appendBatch also writes the batch to the files of the partition, if it has some.
+func appendBatch(t testing.TB, p *fakePartition, raw []byte) {
+	if p.files != nil {
+		p.files.Stage(raw, 1, p.files.NextOffset())
+		testkit.NoErr(t, p.files.Flush())
+	}
+	p.Append(raw, partition.AppendOptions{}, func(partition.AppendResult) {})
+}
+
+// withFiles makes Fetch read an empty partition from files.
+func withFiles(t testing.TB, p *fakePartition) {
+	p.files = testkit.Must(segment.Open(segment.Options{FS: vfs.Default, Dir: t.TempDir()}))
+	t.Cleanup(func() { testkit.NoErr(t, p.files.Close()) })
 }
 
 // fetchOfAll asks for the first partitions of a topic, with the default sizes of Kafka's clients.
@@ -131,8 +148,7 @@ func TestRecordsInFilesAndOnLoanNeedNoRoom(t *testing.T) {
 					if kind == "loan" {
 						part.loans = make(chan struct{}, 100)
 					} else {
-						part.files = testkit.Must(segment.Open(segment.Options{FS: vfs.Default, Dir: t.TempDir()}))
-						t.Cleanup(func() { testkit.NoErr(t, part.files.Close()) })
+						withFiles(t, part)
 					}
 					size += appendNoise(t, part, 50, 16<<10)
 				}

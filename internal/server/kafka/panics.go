@@ -40,8 +40,8 @@ var statelessCode = []string{
 // statefulHandlerCode are the exceptions in this package: the types with a lock, and the requests that hold the turn of
 // a share session.
 var statefulHandlerCode = []string{
-	"(*expiredBatches).", "(*fetchSessions).", "(*latecomers).", "(*noRoom).", "(*panicLog).", "(*pendingRetries).",
-	"(*quotas).", "(*shareSessions).", "(*streamsProblems).",
+	"(*expiredBatches).", "(*fetchSessions).", "(*fetchWatch).", "(*latecomers).", "(*noRoom).", "(*panicLog).",
+	"(*pendingRetries).", "(*quotas).", "(*shareSessions).", "(*streamsProblems).",
 	"shareFetch", "shareAcknowledge",
 }
 

@@ -43,14 +43,16 @@ func (m *ResponseBudget) allowance(half *Budget, free, window int64) int64 {
 
 // halfFor returns the half in which a response without room gets more.
 func (m *ResponseBudget) halfFor(p *pending) *Budget {
+	window := max(p.c.pace.window.Load(), minRoom)
 	offer := func(half *Budget) int64 {
 		free := half.available()
 		if free < minRoom {
 			return 0
 		}
-		return m.allowance(half, free, p.c.pace.window.Load())
+		return m.allowance(half, free, window)
 	}
-	if offer(&m.common) >= offer(&m.reserve) || p.c.pace.slow.Load() || p.whenNext() != nil {
+	common := offer(&m.common)
+	if common >= window || common >= offer(&m.reserve) || p.c.pace.slow.Load() || p.whenNext() != nil {
 		return &m.common
 	}
 	return &m.reserve

@@ -48,7 +48,8 @@
 // A small read copies its batches and checks each. A large one may return an Extent, which stays in the file
 // (extent.go). Its bytes are checked unless checkedRuns has them and the page cache has kept them (correctness rule
 // 32). oldPages drops old records from that cache before they push the newest ones out. A large read of a remote
-// segment may return a Loan, which stays in the memory of the Store (loan.go).
+// segment may return a Loan, which stays in the memory of the Store (loan.go). Consumers that wake up for the same new
+// batches share one checked copy of them (shared.go).
 //
 // # Repairs
 //

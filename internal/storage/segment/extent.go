@@ -64,8 +64,7 @@ func (e *Extent) File() (f vfs.File, pos int64, err error) {
 // extent returns the batches that readBatches would return. It returns nil if they are better copied, or must be.
 func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query) (*Extent, error) {
 	first, nextPos := findOffset(index, q.From, p.size)
-	file, isFile := f.(vfs.File)
-	if !isFile || file.Fd() == vfs.InvalidFd || min(p.size-first.pos, int64(q.MaxBytes)) < leastExtent {
+	if !isOpenFile(f) || min(p.size-first.pos, int64(q.MaxBytes)) < leastExtent {
 		return nil, nil
 	}
 	if !l.handles.mayKeepOpen() { // slow clients keep their extents for long
@@ -92,6 +91,12 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 		return nil, nil
 	}
 	return nil, err
+}
+
+// isOpenFile reports whether f is a file of the operating system.
+func isOpenFile(f source) bool {
+	file, isFile := f.(vfs.File)
+	return isFile && file.Fd() != vfs.InvalidFd
 }
 
 func (e entry) boundary() boundary { return boundary{e.pos, e.offset} }

@@ -20,7 +20,7 @@ type Query struct {
 	// Aborted asks for the aborted transactions. They come from the same files as the batches: compaction removes
 	// aborted records together with the index of their transactions. Limit is at most the last stable offset then.
 	Aborted bool
-	// InFile allows an Extent or a Loan in place of a copy.
+	// InFile allows an Extent or a Loan in place of a copy, and a copy that other readers share.
 	InFile bool
 	// CopyBytes is a lower MaxBytes for a copy, unless it is 0. With NoCopy, a read that needs a copy has no batches.
 	CopyBytes int
@@ -37,7 +37,7 @@ const NoCopy = -1
 // Batches are the result of a read. They are in Data or in Extent, or there are none.
 type Batches struct {
 	Data    []byte
-	Buffer  []byte // the buffer of Data, for bytepool.Put after its last use
+	Buffer  []byte // the buffer of Data, for bytepool.Put after its last use; nil if Data is shared
 	Loan    *Loan  // in place of Buffer
 	Extent  *Extent
 	Aborted []Aborted // the transactions in the batches whose records do not count
@@ -157,6 +157,23 @@ func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Q
 	if q.CopyBytes > 0 {
 		q.MaxBytes = min(q.MaxBytes, q.CopyBytes)
 	}
+	if !q.InFile || !isOpenFile(f) {
+		return readIntact(f, s, p, index, q)
+	}
+
+	end := min(q.Limit, p.next)
+	if b := s.shared.find(q.From, end, q.MaxBytes); b.Len() > 0 {
+		return b, nil
+	}
+	b, err := readIntact(f, s, p, index, q)
+	if err == nil {
+		s.shared.offer(q.From, end, &b)
+	}
+	return b, err
+}
+
+// readIntact is readBatches, which also returns the first batch if the bytes behind it cannot be read.
+func readIntact(f source, s *segment, p *published, index []entry, q Query) (Batches, error) {
 	b, err := readBatches(f, s, p, index, q)
 	if IsCorruption(err) && q.MaxBytes > 1 { // the lost sector, or the end of a cut file, may lie behind the first batch
 		q.MaxBytes = 1

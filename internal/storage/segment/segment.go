@@ -43,6 +43,7 @@ type segment struct {
 	suspect atomic.Bool
 
 	checked checkedRuns
+	shared  sharedRead
 	// hole is set while the segment is missing: it has no file yet (backfill.go).
 	hole atomic.Pointer[hole]
 

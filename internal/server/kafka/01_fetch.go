@@ -10,9 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/bytepool"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
@@ -40,8 +38,8 @@ import (
 //
 // Consumers with read_committed get the records up to the last stable offset, and a list of the aborted transactions
 // among them. They leave these records out themselves. From v4 on, all consumers get the markers that end transactions.
-// The limits are in fetch_limits.go. fetch_remote.go has the records that are only in the object store, and
-// fetch_backlog.go the readers that are far behind.
+// The limits are in fetch_limits.go. fetch_read.go fits the records into the response, fetch_remote.go has those that
+// are only in the object store, and fetch_backlog.go the readers that are far behind.
 
 // fetchNamesLeaders is the first version in which Kafka fills in CurrentLeader (KIP-951). The field exists from version
 // 12 on, but without the leader's address. kafka-python hangs if it names a node that the client does not know.
@@ -100,8 +98,6 @@ type fetchPart struct {
 	// follows: p is a follower. nearest is the replica at which the client shall fetch; 0: this one.
 	follows bool
 	nearest ident.NodeID
-	// watched is p while the request waits for its changes.
-	watched Partition
 	// seen is the end of the readable records at the last read; -1 before the first.
 	seen int64
 	// remote is the error of the object store at the last read.
@@ -390,82 +386,12 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 		fp.seen = end
 		return nil
 	}
-	return f.take(fp)
+	return f.take(ctx, fp)
 }
 
 // isMirrored reports whether a source still decides about the records of the partition.
 func (f *fetch) isMirrored(fp *fetchPart) bool {
 	return fp.mp.FirstTerm != 0 && isMirrored(f.img.Topic(fp.mp.Topic), fp.p)
-}
-
-// take reads as many batches as fit into the response, in the format of the request's version. The first batch of the
-// response is whole, however large it is. Otherwise a consumer could never get past it.
-func (f *fetch) take(fp *fetchPart) error {
-	before, held := fp.batches.Len(), roomOf(&fp.batches)
-	room := f.maxBytes - (f.total - before)
-	first := f.total == before
-	if room <= 0 && !first {
-		return nil
-	}
-	limit := min(max(int(fp.ask.maxBytes), 0), room)
-	given, short := f.room.Room(max(limit, 1))
-	if short {
-		f.settled = true // send the records now
-	}
-	if given == 0 {
-		return nil
-	}
-	limit = min(limit, given)
-	res, err := f.readFor(fp, limit)
-	if err != nil {
-		f.room.Settle(given, 0)
-		return fp.waitForStore(err)
-	}
-	fp.remote = nil
-	fp.high, fp.stable, fp.low = res.HighWatermark, res.LastStableOffset, res.LogStartOffset
-	fp.seen = fp.high
-	if f.committed {
-		fp.seen = fp.stable
-	}
-	if res.Len() > limit && !first {
-		res.Release()
-		f.settled = true // the next records do not fit
-	}
-	f.room.Settle(given+held, roomOf(&res.Batches))
-	f.total += res.Len() - before
-	fp.batches.Release() // they were not sent
-	fp.batches = res.Batches
-	return nil
-}
-
-// roomOf is the memory that batches count for. Those in a file count too, because they keep the file open.
-func roomOf(b *segment.Batches) int { return max(cap(b.Buffer), cap(b.Data), b.Len()) }
-
-// readFor reads batches and converts them to the format of the request's version.
-func (f *fetch) readFor(fp *fetchPart, limit int) (partition.ReadResult, error) {
-	f.h.beginRead(f.conn.readsBacklog)
-	defer f.h.endRead(f.conn.readsBacklog)
-
-	q := partition.Query{
-		Offset: fp.ask.offset, MaxBytes: limit, Committed: f.committed, AnyReplica: fp.follows,
-		InFile: f.req.Version >= 4 && f.room.TakesFiles(),
-	}
-	for {
-		res, err := fp.p.Fetch(q)
-		if err != nil || len(res.Data) == 0 {
-			return res, err
-		}
-		data, next, err := forVersion(f.req.Version, res.Data, limit)
-		if err != nil || f.req.Version < 4 { // data is a copy
-			bytepool.Put(res.Buffer)
-			res.Buffer = nil
-		}
-		res.Data = data
-		if err != nil || len(data) > 0 {
-			return res, err
-		}
-		q.Offset = next // only markers, which the client does not know: it would stop in front of them
-	}
 }
 
 // marks reads the watermarks. The last stable offset moves only with one of the others, and it is not newer than the
@@ -526,32 +452,23 @@ func (f *fetch) enough() bool { return f.settled || f.total >= f.minBytes || len
 // wait reads again whenever a partition's watermarks or leadership change. It
 // ends when there is enough or the quota is used up, after the client's time limit, or with the connection.
 func (f *fetch) wait(ctx context.Context) {
-	moved := make(chan struct{}, 1)
-	w := partition.NewWatcher(func() { task.Nudge(moved) })
-	for i := range f.parts {
-		if fp := &f.parts[i]; fp.p != nil {
-			fp.watched = fp.p
-			fp.p.Watch(w)
-		}
+	if f.conn.watch == nil {
+		f.conn.watch = newFetchWatch()
 	}
-	defer func() {
-		for i := range f.parts {
-			if p := f.parts[i].watched; p != nil {
-				p.Unwatch(w)
-			}
-		}
-	}()
+	w := f.conn.watch
+	changed := w.begin(f.parts) // a partition may have changed before it was watched
+	defer func() { w.end(f.room.Conn != nil && ctx.Err() == nil) }()
+
 	timer := time.NewTimer(min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, maxFetchWait))
 	defer timer.Stop()
 	recheck, stop := f.recheckFollowers()
 	defer stop()
-	for f.applyQuota() {
-		// Read after Watch: this read sees earlier changes, and moved reports later ones.
-		f.read(ctx)
-		if f.enough() {
-			return
+
+	for ; f.applyQuota(); changed = true {
+		if changed {
+			f.read(ctx)
 		}
-		if !f.awaitChange(ctx, moved, recheck, timer.C) {
+		if f.enough() || !f.awaitChange(ctx, w.moved, recheck, timer.C) {
 			return
 		}
 	}

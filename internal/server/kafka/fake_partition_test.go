@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/bytepool"
@@ -35,6 +36,10 @@ type fakePartition struct {
 	readIndexErr error
 	// loans, if set, makes Fetch lend its bytes. It gets a value when a loan with records ends.
 	loans chan struct{}
+	// files, if set, has the batches for Fetch.
+	files *segment.Log
+	// checks counts the batches that reads of files have checked, and watches the calls of Watch.
+	checks, watches atomic.Int64
 	// onReadIndex runs in ReadIndex, and onAppend in Append.
 	onReadIndex, onAppend func()
 	// readIndexStuck: no majority answers ReadIndex.
@@ -189,11 +194,27 @@ func (p *fakePartition) ReadCommitted(offset int64, maxBytes int) (partition.Rea
 }
 
 func (p *fakePartition) Fetch(q partition.Query) (partition.ReadResult, error) {
-	if q.Committed {
-		return p.ReadCommitted(q.Offset, q.MaxBytes)
+	if p.files != nil {
+		high := p.HighWatermark()
+		b, err := p.files.Read(segment.Query{
+			From: q.Offset, Limit: high, MaxBytes: q.MaxBytes, InFile: q.InFile, CopyBytes: q.CopyBytes,
+			Check: func(record.Batch) error { p.checks.Add(1); return nil },
+		})
+		return partition.ReadResult{Batches: b, HighWatermark: high, LastStableOffset: high}, err
 	}
-	res, err := p.Read(q.Offset, q.MaxBytes)
-	if p.loans != nil && q.InFile && len(res.Data) > 0 {
+
+	lends, read := p.loans != nil && q.InFile, p.Read
+	if q.Committed {
+		read = p.ReadCommitted
+	}
+	if !lends && q.CopyBytes > 0 {
+		q.MaxBytes = min(q.MaxBytes, q.CopyBytes)
+	}
+	res, err := read(q.Offset, q.MaxBytes)
+	if !lends && q.CopyBytes == segment.NoCopy {
+		res.Batches = segment.Batches{}
+	}
+	if lends && len(res.Data) > 0 {
 		data := res.Data
 		res.Buffer, res.Loan = nil, &segment.Loan{Release: func() { clear(data); p.loans <- struct{}{} }}
 	}
@@ -374,6 +395,7 @@ func (p *fakePartition) Watch(w *partition.Watcher) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.watchers[w] = true
+	p.watches.Add(1)
 }
 
 func (p *fakePartition) Unwatch(w *partition.Watcher) {

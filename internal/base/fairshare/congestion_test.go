@@ -113,3 +113,33 @@ func TestRemoteReadsGiveWayLikeClients(t *testing.T) {
 		m.within("light p50 beside a recovery", observe(10, light)[0].p50, 15, 35)
 	})
 }
+
+// The first base delay opens a throttle that has just held work. A moderate delay in the next step must leave it open.
+func TestOpenThrottleStaysOpenAfterModerateDelay(t *testing.T) {
+	simulate(t, func(m *model) {
+		w := m.Background(Kind{Floor: floor})
+		stepWithWrite := func(latency time.Duration) {
+			write, _ := m.AdmitWrite(m.ctx, &Flow{}, Cost{})
+			time.Sleep(latency)
+			write.Done()
+			time.Sleep(controlStep)
+			m.Report()
+		}
+
+		w.ask(100 * floor)
+		stepWithWrite(2 * targetDelay)
+		m.within("floors while the base delay is unknown", float64(w.Guaranteed())/floor, 1, 1)
+
+		w.ask(100 * floor)
+		w.ask(kib)
+		time.Sleep(smoothing)
+		stepWithWrite(time.Millisecond)
+		m.within("guaranteed after the first base delay", float64(w.Guaranteed()), 0, 0)
+
+		stepWithWrite(targetDelay)
+		if turn := w.ask(kib); turn != nil {
+			t.Errorf("work waits for a limit of %v", m.background.limit)
+			turn.cancel()
+		}
+	})
+}

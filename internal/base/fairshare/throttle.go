@@ -119,7 +119,8 @@ func (t *throttle) slowDown(now time.Time) bool {
 // speedUp raises a limit that delays work, by a part of itself and by a step that grows only with its square root. The
 // step lets nodes that share a disk or a follower converge to equal limits.
 func (t *throttle) speedUp(part float64, now time.Time) {
-	if t.wasHeld(now) {
+	// A throttle may have opened since it held work. Zero times its infinite limit is NaN, which would admit nothing.
+	if t.wasHeld(now) && !t.isOpen() {
 		t.limit += part*t.limit + additiveIncrease*math.Sqrt(t.limit*typicalRate)
 	}
 }

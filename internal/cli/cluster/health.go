@@ -24,7 +24,9 @@ const progressEvery = 5 * time.Second
 // printProgress prints what an unhealthy cluster waits for: the nodes that return or backfill, or else its worst
 // problem. Each advice about a return is printed once. told has those that were printed.
 func printProgress(w io.Writer, h *api.Health, told map[string]bool) {
-	isProgress := func(p api.Problem) bool { return p.Kind == health.Returning || p.Kind == health.Backfilling }
+	isProgress := func(p api.Problem) bool {
+		return p.Kind == health.Returning || p.Kind == health.Backfilling || p.Kind == health.NotGaining
+	}
 	returns := slices.ContainsFunc(h.Problems, isProgress)
 	for i, p := range h.Problems {
 		if isProgress(p) || p.Kind == health.OneCompleteCopy || (i == 0 && (!returns || p.Level == api.LevelError)) {

@@ -30,6 +30,7 @@ func addStatus(
 		Backup: backups, Cleaner: upkeep.upkeep.Cleaner, Lag: groups.lag, Mirrors: mirrors.mirrors,
 		Tiers: tiers.tiers, Cloning: tiers.clones.Progress, Requests: objects.requests, Remote: tiers.remote,
 		Scheduler: n.process.scheduler.Scheduler, CPUTime: n.process.cpuTime(),
+		Snapshots: n.process.scheduler.snapshots, SendLimit: int64(n.cfg.Snapshot.MaxBytesPerSecond),
 	})
 	mirrors.status.bind(view)
 	verdicts.status.bind(view)

@@ -41,7 +41,7 @@ var symptoms = []struct {
 var unnoticedWarnings = []string{
 	NodeDown, NotJoined, NodeStarting, NodeDegraded, Maintenance, DiskNearlyFull, TooFewReplicas, Receiving, Behind, Corrupt,
 	CorruptRecords, Backfilling, OneCompleteCopy, Stalled, ObjectStore, Backup, Overdue, CompactionFails,
-	CertificateFile, CertificateExpires, api.ClientLimit,
+	CertificateFile, CertificateExpires, api.ClientLimit, NotGaining,
 }
 
 // noticedNotes leave the cluster healthy, although some clients may wait.
@@ -116,7 +116,9 @@ func doubtAboutProblems(problems []api.Problem) string {
 }
 
 // ofAbsence are the problems that follow if the replicas of a node do not take part.
-var ofAbsence = []string{NoMajority, UnderMinISR, NoCompleteCopy, TooFewReplicas, Receiving, Behind, Returning}
+var ofAbsence = []string{
+	NoMajority, UnderMinISR, NoCompleteCopy, TooFewReplicas, Receiving, Behind, Returning, NotGaining,
+}
 
 // faults has the kinds of problems that explain others on the same nodes. An earlier row takes precedence.
 var faults = []struct {
@@ -129,8 +131,9 @@ var faults = []struct {
 	{NodeIsolated, append([]string{NodeStarting}, ofAbsence...)},
 	{BrokenLink, append([]string{NodeStarting}, ofAbsence...)},
 	{NodeDegraded, append([]string{NodeUnknown}, ofAbsence...)},
-	{DiskFull, []string{UnderMinISR, Receiving, Behind, Returning}},
+	{DiskFull, []string{UnderMinISR, Receiving, Behind, Returning, NotGaining}},
 	{NodeStarting, ofAbsence},
+	{NotGaining, []string{UnderMinISR, TooFewReplicas, Receiving, Behind, Returning}},
 	{Returning, []string{UnderMinISR, TooFewReplicas, Receiving, Behind}},
 	{Backfilling, []string{NoCompleteCopy, ConsumersWait, OneCompleteCopy}},
 }

@@ -10,6 +10,7 @@
 //	health.go    the reports of all nodes; package health has the verdict
 //	overview.go  the same in few bytes, for the web console and the commands
 //	returning.go the progress of this node after an absence
+//	gain.go      what the replicas that are behind lack, and the throttles of their transfers
 //	backfill.go  the replicas that vote, and still lack old records
 //	saturation.go whether clients wait for this node; resources.go names the busy resource
 //
@@ -79,6 +80,9 @@ type Options struct {
 
 	// Scheduler knows whether clients wait.
 	Scheduler *fairshare.Scheduler
+	// Snapshots is the work of the transfers that this node sends, and SendLimit is snapshot.max_bytes_per_second.
+	Snapshots *fairshare.Work
+	SendLimit int64
 	// CPUTime returns that of the process. If it is nil, the View reads nothing about its process or its host.
 	CPUTime func() time.Duration
 
@@ -106,12 +110,13 @@ type View struct {
 	overview   atomic.Pointer[lastOverview]
 	returning  atomic.Pointer[api.Return]     // nil: this node is not returning
 	saturation atomic.Pointer[api.Saturation] // nil: this node is not saturated
+	notGaining atomic.Pointer[api.Problem]    // nil: this node is not behind, or gains on its leaders
 }
 
 // New returns a View.
 func New(opt Options) *View { return &View{opt: opt, created: time.Now()} }
 
-// Run watches the majorities of the groups, and the returns and the saturation of this node, until ctx ends.
+// Run watches the majorities of the groups, and the returns, the lag and the saturation of this node, until ctx ends.
 func (v *View) Run(ctx context.Context) {
-	task.Run(ctx, v.watchQuorum, v.watchReturn, v.watchSaturation)
+	task.Run(ctx, v.watchQuorum, v.watchReturn, v.watchGain, v.watchSaturation)
 }

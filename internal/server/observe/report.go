@@ -34,6 +34,8 @@ type report struct {
 	NextReplica ident.ReplicaID `json:"next_replica,omitempty"`
 	// Missing has the incomplete replicas that lack the most. Nodes up to release 0.8.0 do not send it.
 	Missing []missingOfReplica `json:"missing,omitempty"`
+	// Sending is absent up to release 0.9.
+	Sending sending `json:"sending,omitzero"`
 	// took is the time that this node needed for its own report.
 	took time.Duration
 }
@@ -42,7 +44,7 @@ type report struct {
 func (v *View) reportHead() report {
 	return report{
 		State: state{Replicas: v.replicasHead(), Transfers: v.Transfers()}, Lag: v.opt.Lag.Worst(),
-		LastUpload: v.opt.Backup.LastSuccess(), NextReplica: v.opt.Metadata.Image().NextReplica,
+		LastUpload: v.opt.Backup.LastSuccess(), NextReplica: v.opt.Metadata.Image().NextReplica, Sending: v.sending(),
 	}
 }
 
@@ -140,8 +142,12 @@ func (v *View) relayReports(ctx context.Context, replies []peers.Reply[*report])
 
 // askLeaders returns the leaders on some nodes, by the names of their groups.
 func (v *View) askLeaders(ctx context.Context, nodes []ident.NodeID) map[string]*health.Leader {
+	return leadersIn(v.askReports(ctx, nodes))
+}
+
+func leadersIn(replies []peers.Reply[*report]) map[string]*health.Leader {
 	all := map[string]*health.Leader{}
-	for _, r := range v.askReports(ctx, nodes) {
+	for _, r := range replies {
 		if r.Err != nil {
 			continue
 		}

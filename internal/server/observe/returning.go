@@ -143,12 +143,17 @@ func (v *View) logReturn(c *comeback, r *api.Return) {
 	}
 }
 
-// measureReturn returns the progress, or nil if no replica has to catch up.
-func (v *View) measureReturn(c *comeback) *api.Return {
+func (v *View) incomingTransfers() map[ident.RaftGroupID]snapshot.Status {
 	transfers := map[ident.RaftGroupID]snapshot.Status{}
 	for _, t := range v.opt.Receiver.Transfers() {
 		transfers[t.Group] = t
 	}
+	return transfers
+}
+
+// measureReturn returns the progress, or nil if no replica has to catch up.
+func (v *View) measureReturn(c *comeback) *api.Return {
+	transfers := v.incomingTransfers()
 	arriving := time.Since(c.away) <= arrival
 	directory := v.opt.DataDir.ID()
 	out := &api.Return{}
@@ -186,6 +191,9 @@ func (v *View) measureReturn(c *comeback) *api.Return {
 		c.speed.add(sample{time.Now(), out.BytesDone + int64(len(c.groups)-left)*replicaBytes, steps, left})
 		rest := out.BytesTotal - out.BytesDone + int64(left)*replicaBytes
 		out.SecondsLeft, out.StalledSeconds = c.speed.estimate(rest)
+	}
+	if v.notGaining.Load() != nil {
+		out.SecondsLeft = 0 // the estimate leaves out the records that are yet to be written
 	}
 	return out
 }

@@ -208,7 +208,7 @@ func (v *View) replicasHead() api.Replicas {
 		Peers:               v.peers(),
 		Disk:                v.opt.Disk.Report(),
 		GroupSettings:       img.GroupNode().Set,
-		GroupProblems:       slices.Concat(outOfBounds(img), v.rackNotes(), v.belowMinISR()),
+		GroupProblems:       slices.Concat(outOfBounds(img), v.rackNotes(), v.belowMinISR(), v.gainProblems()),
 		RefusedCertificates: v.refusedCertificates(),
 		TopicReplicas:       img.LimitedReplicas()[v.opt.Node],
 		MaxReplicas:         v.opt.ReplicaLimit(v.opt.Node),

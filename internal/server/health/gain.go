@@ -1,0 +1,197 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+)
+
+// A node whose replicas are behind watches the bytes that they lack. How these bytes travel does not matter.
+//
+//   - A replica counts between two samples only if both know its lack, under the same leader. So a new move is no loss,
+//     and neither is a leader that does not answer.
+//   - The finding needs a whole window without a gain. A single setback does not cause it.
+//   - It lasts until the node lacks less than at any time in the window, so a small gain does not end it.
+//   - A throttle is named only if it applies to one of these replicas, and its transfers have reached it.
+
+// NotGaining is the kind of problem of a node whose replicas are behind, and come no closer to their leaders.
+const NotGaining = "not_gaining"
+
+const (
+	gainWindow = time.Minute
+	// leastLack is the size below which a lack is within the error of its estimate.
+	leastLack = 1 << 20
+	// reachedShare is the part of its limit from which a throttle counts as reached. Transfers have pauses.
+	reachedShare = 0.75
+)
+
+// YieldSetting is the name of the throttle with which transfers give way to producers.
+const YieldSetting = "snapshot.yield_bytes_per_second"
+
+// Lack is what a replica lacks of its leader's data.
+type Lack struct {
+	RaftGroup string
+	// Term is that of the leader against which Bytes are measured, or 0.
+	Term uint64
+	// Bytes is an estimate, and means nothing if Unknown is set.
+	Bytes   int64
+	Unknown bool
+}
+
+// Throttle is a limit of one node that applies to the transfers of replicas that are behind.
+type Throttle struct {
+	Setting string
+	Node    int32
+	// BytesPerSecond is 0 for YieldSetting, which has no fixed rate. It is listed only while transfers wait for it.
+	BytesPerSecond int64
+	// Transferred counts the node's bytes in the direction of the limit.
+	Transferred int64
+}
+
+// LackSample is the state of a node's replicas that are behind.
+type LackSample struct {
+	At time.Time
+	// Replicas are by their ids.
+	Replicas  map[uint64]Lack
+	Throttles []Throttle
+}
+
+// GainWatch decides whether a node gains on its leaders. The zero value is ready.
+type GainWatch struct {
+	replicas map[uint64]Lack
+	// history reaches back a little more than gainWindow.
+	history []gainPoint
+	// since is the start of the time without a gain. It is zero unless that is a finding.
+	since time.Time
+}
+
+type gainPoint struct {
+	at time.Time
+	// lost is the growth of the lack since the first point. It falls with each gain.
+	lost      int64
+	throttles []Throttle
+}
+
+// Add takes the next sample of a node, and returns the finding or nil.
+func (w *GainWatch) Add(node int32, s LackSample) *api.Problem {
+	growth, compared := w.growthUntil(s.Replicas)
+	now := gainPoint{at: s.At, throttles: s.Throttles}
+	w.replicas = s.Replicas
+	if !compared || totalLack(s.Replicas) < leastLack {
+		w.history, w.since = []gainPoint{now}, time.Time{}
+		return nil
+	}
+
+	now.lost = w.history[len(w.history)-1].lost + growth
+	isLowest := !slices.ContainsFunc(w.history, func(p gainPoint) bool { return p.lost <= now.lost })
+	w.history = append(w.history, now)
+	for len(w.history) > 3 && now.at.Sub(w.history[1].at) >= gainWindow {
+		w.history = w.history[1:]
+	}
+
+	switch {
+	case isLowest:
+		w.since = time.Time{}
+	case w.since.IsZero() && w.keepsLosing():
+		w.since = w.history[0].at
+	}
+	if w.since.IsZero() {
+		return nil
+	}
+	return w.problem(node)
+}
+
+// growthUntil returns by how much the lack has grown since the last sample. compared is false if no replica has a known
+// lack in both. A replica that is no longer behind has gained all that it lacked.
+func (w *GainWatch) growthUntil(replicas map[uint64]Lack) (growth int64, compared bool) {
+	for id, before := range w.replicas {
+		switch now, isBehind := replicas[id]; {
+		case before.Unknown:
+		case !isBehind:
+			growth -= before.Bytes
+		case !now.Unknown && now.Term == before.Term:
+			growth += now.Bytes - before.Bytes
+			compared = true
+		}
+	}
+	return growth, compared
+}
+
+func totalLack(replicas map[uint64]Lack) (bytes int64) {
+	for _, l := range replicas {
+		if !l.Unknown {
+			bytes += max(l.Bytes, 0)
+		}
+	}
+	return bytes
+}
+
+// keepsLosing reports whether there was no gain over the window, and none in either of its last two steps.
+func (w *GainWatch) keepsLosing() bool {
+	h, n := w.history, len(w.history)
+	if n < 3 || h[n-1].at.Sub(h[0].at) < gainWindow {
+		return false
+	}
+	return h[n-1].lost >= max(h[0].lost, h[n-2].lost) && h[n-2].lost >= h[n-3].lost
+}
+
+// isReached reports whether a throttle of the last sample has limited its transfers.
+func (w *GainWatch) isReached(t Throttle) bool {
+	now, listed := w.history[len(w.history)-1].at, 0
+	for _, p := range w.history {
+		i := slices.IndexFunc(p.throttles, func(o Throttle) bool { return o.Setting == t.Setting && o.Node == t.Node })
+		if i < 0 {
+			continue
+		}
+		if t.BytesPerSecond > 0 {
+			allowed := float64(t.BytesPerSecond) * now.Sub(p.at).Seconds()
+			return allowed > 0 && float64(t.Transferred-p.throttles[i].Transferred) >= reachedShare*allowed
+		}
+		listed++
+	}
+	return 2*listed > len(w.history)
+}
+
+func (w *GainWatch) problem(node int32) *api.Problem {
+	p := &api.Problem{Kind: NotGaining, Level: api.LevelWarning, Nodes: []int32{node}}
+	for _, l := range w.replicas {
+		if !l.Unknown {
+			p.RaftGroups = append(p.RaftGroups, l.RaftGroup)
+		}
+	}
+	slices.Sort(p.RaftGroups)
+
+	last := w.history[len(w.history)-1]
+	p.Text = fmt.Sprintf("node %d has not gained on its leaders for %s, and is about %s behind in %s: %s", node,
+		roughly(last.at.Sub(w.since).Seconds()), sizeText(totalLack(w.replicas)), count(len(p.RaftGroups), "partition"),
+		names(p.RaftGroups))
+
+	const runbook = "see docs/operate/runbooks.md#a-node-does-not-gain-on-its-leaders"
+	var causes []string
+	for _, t := range last.throttles {
+		if w.isReached(t) {
+			causes = append(causes, t.text())
+		}
+	}
+	if len(causes) == 0 {
+		p.Advice = "no throttle is known to be the cause; " + runbook
+		return p
+	}
+	p.Text += "; its transfers are throttled by " + names(causes)
+	p.Advice = "lift the throttle, or slow down the producers; " + runbook
+	if slices.ContainsFunc(causes, func(c string) bool { return strings.HasPrefix(c, YieldSetting) }) {
+		p.Advice = throttledAdvice + "; " + runbook
+	}
+	return p
+}
+
+func (t Throttle) text() string {
+	if t.BytesPerSecond == 0 {
+		return fmt.Sprintf("%s of node %d", t.Setting, t.Node)
+	}
+	return fmt.Sprintf("%s of node %d (%s/s)", t.Setting, t.Node, config.Size(t.BytesPerSecond))
+}

@@ -258,6 +258,7 @@ bench.lag = $(BENCH) -run '^TestLag$$' -seconds 30
 bench.peers = go build -C test/tools/compare -o $(CURDIR)/bin/compare . && bin/compare
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
 bench.recovery = $(bench.peers) -part recovery
+bench.replay = $(BENCH) -run '^TestReplay$$'
 bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
 bench.schemas = $(BENCH) -run '^TestSchemas$$'
 bench.search = $(BENCH) -run '^TestSearch$$'
@@ -274,7 +275,7 @@ bench.times = CHRONIK_TEST_TIMES=1 $(TEST) -p 1 -parallel 1 -timeout 2h ./intern
 	$(addprefix ./test/suites/,chaos console secure cluster/nodes cluster/clients cluster/objstore cluster/mirror)
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'
-bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
+bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|replay|scale|schemas|search|secure|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

@@ -46,7 +46,7 @@ func (c *Config) Budget() Budget {
 		Received:  min(total/16, 256<<20),
 		Sent:      min(total/16, 256<<20),
 		Replay:    min(total/32, 128<<20),
-		LogCache:  min(total/64, 32<<20),
+		LogCache:  min(total/64, 512<<20),
 		Mirrors:   min(total/32, 64<<20),
 	}
 }

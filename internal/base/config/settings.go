@@ -252,13 +252,13 @@ var settings = slices.Concat([]setting{
 		func(c *Config) intPtr { return ref(&c.Snapshot.KeepEntries) }).
 		orAuto(func(c *Config) { c.Snapshot.KeepEntries = -1 }),
 	sizeSetting("snapshot.hold_bytes", "64MiB", 0, 1<<50, "How much of the log is kept for a connected follower that "+
-		"lags. A follower that lags more receives a snapshot.",
+		"lags. A follower that lags more receives a snapshot."+followsMachine,
 		func(c *Config) *Size { return &c.Snapshot.HoldBytes }),
 	enumSetting("snapshot.compression", "zstd", "The compression of the state in checkpoints and snapshots.",
 		func(c *Config) *string { return &c.Snapshot.Compression }, "zstd", "gzip", "none"),
 	intSetting("snapshot.max_concurrent", "2", 1, 1000, "The number of checkpoints and snapshots that a node "+
 		"writes, sends or receives at the same time. One with at most 1 MiB of new data counts as an eighth. "+
-		"Batches of small snapshots do not count.",
+		"Batches of small snapshots do not count."+followsMachine,
 		func(c *Config) intPtr { return ref(&c.Snapshot.MaxConcurrent) }),
 	sizeSetting("snapshot.max_bytes_per_second", "0", 0, 1<<50,
 		"The highest rate at which a node sends snapshots. 0 means no limit.",
@@ -309,7 +309,7 @@ var settings = slices.Concat([]setting{
 		"the node prints the commands that move the log, and does not start before that.",
 		func(c *Config) *string { return &c.Raftlog.Dir }),
 	sizeSetting("raftlog.max_bytes", "512MiB", 1<<20, 1<<50, "The size of the node's Raft log above which replicas "+
-		"write checkpoints to shorten it. At most a quarter of the disk is used.",
+		"write checkpoints to shorten it. At most a quarter of the disk is used."+followsMachine,
 		func(c *Config) *Size { return &c.Raftlog.MaxBytes }),
 	sizeSetting("raftlog.file_bytes", "64MiB", 64<<10, 2<<30,
 		"The size of one file of the Raft log. It is at most half of "+

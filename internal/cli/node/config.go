@@ -33,6 +33,7 @@ func Config() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			cfg.FitMachine(thisMachine(cfg))
 			if !l.AsJSON() && !l.Wide() {
 				return cfg.Print(c.OutOrStdout())
 			}

@@ -86,7 +86,12 @@ func runNode(ctx context.Context, cfg *config.Config, queue *nodelog.Queue, vers
 	defer handler.Close()
 	log := slog.New(handler)
 	free := cfg.HasFreePort()
-	cfg.FoundMemory(usableMemory(int64(memoryLimit(os.ReadFile)), userLimit))
+	machine := thisMachine(cfg)
+	cfg.FoundMemory(machine.Memory)
+	cfg.FitMachine(machine)
+	log.Info("sizes of this node", "memory", cfg.Budget().Total, "cores", machine.Cores,
+		"raftlog.max_bytes", int64(cfg.Raftlog.MaxBytes), "snapshot.hold_bytes", int64(cfg.Snapshot.HoldBytes),
+		"snapshot.max_concurrent", cfg.Snapshot.MaxConcurrent)
 	tuneCollector(int64(cfg.Node.Memory))
 	for _, w := range warningsHere(cfg) {
 		log.Warn(w.Msg, "hint", w.Hint)

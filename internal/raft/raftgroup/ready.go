@@ -48,6 +48,7 @@ func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 				it := applyItem{entries: m.GetEntries(), responses: m.GetResponses()}
 				lazy := r.role != raft.StateLeader && !r.spec.Priority && !r.ownReaders.present
 				r.toApply.postEntries(it, lazy, r.snapIndex.Load())
+				r.view.NoteApplied(ident.Index(it.entries[len(it.entries)-1].GetIndex()))
 			default:
 				if m.GetType() == pb.MsgTimeoutNow {
 					r.handover.postpone(m)

@@ -176,7 +176,7 @@ func TestCacheForgetsTheTrimmed(t *testing.T) {
 	}
 	settled(t, l)
 	closeLog(t, l)
-	if n := len(l.w.cache.order); n > 1500 {
+	if n := len(l.w.cache.recent.runs); n > 1500 {
 		t.Fatalf("%d elements for %d entries cached", n, len(l.replicas[1].cache))
 	}
 	if c := l.replicas[2].cache; len(c) != 1 || sameEntries(c, idle) != nil {

@@ -152,12 +152,15 @@ func (l *Log) removeSpares() {
 //
 // Near the limit, if most bytes of the log are dead but lie behind an oldest file that is not trimmed,
 // that file is relocated completely. One round over all files writes less than half of the log, its live
-// records, and frees all files, so that ends too.
+// records, and frees all files, so that ends too. A sparse log does the same long before its limit, and asks for no trim.
 func (l *Log) relievePressure() {
 	w := &l.w
 	total := w.total()
 	over := total > l.opts.MaxBytes/2 || w.savesSpace()
 	l.pressed.Store(over)
+	if !over && l.isSparse(total) {
+		w.moveOldestEarly()
+	}
 	if !over || w.move != nil || len(w.files) < 2 {
 		return
 	}
@@ -190,6 +193,16 @@ func (l *Log) relievePressure() {
 	l.log.Info("raftlog under pressure", "file", oldest.path, "bytes", total, "live", oldest.live, "replicas", len(rs),
 		"urgent", urgent)
 	fn(holders, urgent)
+}
+
+// sparseFactor is the factor by which a sparse log exceeds its live records. Relocation then adds at most a seventh to
+// the bytes that the log writes.
+const sparseFactor = 8
+
+// isSparse reports whether a long log has few live records. An idle replica would otherwise keep all files up to half
+// of MaxBytes, and each start would read their footers.
+func (l *Log) isSparse(total int64) bool {
+	return total > max(l.opts.shortBytes, mostlyDead*l.opts.FileBytes) && l.w.live() < total/sparseFactor
 }
 
 const (

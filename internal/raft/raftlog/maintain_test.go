@@ -323,3 +323,72 @@ func TestRelocationYieldsToAppends(t *testing.T) {
 		})
 	}
 }
+
+// A high limit costs no space while little of the log is live, and no replica has to trim for that.
+func TestSparseLogStaysShort(t *testing.T) {
+	o := testOptions(vfs.NewCrashableMem())
+	o.MaxBytes, o.shortBytes = 1000*testFile, 6*testFile
+	l := openWith(t, o)
+	l.OnPressure(func([]Holder, bool) { t.Error("the log asks for trims") })
+	check(t, l.Create([]Creation{voter(1), voter(2)}))
+	idle := run(1, 2, 10, 1, 2000)
+	check(t, add(l, 1, HardState{1, 0, 1}, idle))
+
+	fill(t, l, 2, 40)
+	if s := settled(t, l); s.TotalBytes > 8*testFile {
+		t.Errorf("the log has %d files and %d spare ones", s.Files, s.Spare)
+	}
+
+	// Each start begins a file.
+	for range 20 {
+		closeLog(t, l)
+		l = openWith(t, o)
+		check(t, add(l, 1, HardState{1, 0, 1}, nil))
+	}
+	if s := settled(t, l); s.TotalBytes > 8*testFile {
+		t.Errorf("after restarts, the log has %d files and %d spare ones", s.Files, s.Spare)
+	}
+	wantEntries(t, l, 1, idle)
+}
+
+func TestLongLogOfLiveEntriesIsNotRelocated(t *testing.T) {
+	o := testOptions(vfs.NewCrashableMem())
+	o.MaxBytes, o.shortBytes = 1000*testFile, 6*testFile
+	l := openWith(t, o)
+	check(t, l.Create([]Creation{voter(1), voter(2)}))
+	for i := range ident.Index(20) {
+		check(t, add(l, 1, HardState{1, 0, 1}, run(1, 2+i, 1, 1, testFile/4)))
+		fill(t, l, 2, 1)
+	}
+	if s := settled(t, l); s.RelocatedFrames > 0 || s.Files < 20 {
+		t.Errorf("%d frames were relocated, and %d files are left", s.RelocatedFrames, s.Files)
+	}
+}
+
+// After an upgrade or a downgrade, the limit differs from the one with which the log was written.
+func TestLogOpensWithAnotherLimit(t *testing.T) {
+	o := testOptions(vfs.NewCrashableMem())
+	var want []Entry
+	for round, files := range []int64{8, 100, 8} {
+		o.MaxBytes = files * testFile
+		l := openWith(t, o)
+		if round == 0 {
+			check(t, l.Create([]Creation{voter(1)}))
+		}
+		wantEntries(t, l, 1, want)
+
+		for range files {
+			more := run(1, ident.Index(2+len(want)), 1, 1, testFile/3)
+			check(t, add(l, 1, HardState{1, 0, 1}, more))
+			want = append(want, more...)
+		}
+		if round == 2 {
+			l.Trim(1, ident.Index(1+len(want)))
+			fill(t, l, 1, 2)
+			if s := settled(t, l); s.TotalBytes > o.MaxBytes {
+				t.Errorf("the log has %d files and %d spare ones", s.Files, s.Spare)
+			}
+		}
+		closeLog(t, l)
+	}
+}

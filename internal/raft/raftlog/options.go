@@ -117,6 +117,8 @@ type Options struct {
 
 	// copiers is the number of goroutines that may fill a batch; 0 means defaultCopiers.
 	copiers int
+	// shortBytes is the size up to which a log does not count as sparse; 0 means half of defaultMaxBytes.
+	shortBytes int64
 }
 
 // frameBytes bounds the entries of a frame that has more than one. Reading an entry reads its whole frame, so a
@@ -143,6 +145,7 @@ func (o Options) withDefaults() Options {
 		o.LeastStep = defaultLeastStep
 	}
 	o.copiers = cmp.Or(o.copiers, defaultCopiers())
+	o.shortBytes = cmp.Or(o.shortBytes, defaultMaxBytes/2)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }

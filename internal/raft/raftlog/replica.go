@@ -3,6 +3,7 @@ package raftlog
 import (
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"chronik/internal/base/ident"
 )
@@ -63,6 +64,9 @@ type replica struct {
 	// top is the last index at the time when corruption was found in the open log. Lost entries must not
 	// lower the last index while the replica is in use. After a restart it is as replayed.
 	top ident.Index
+
+	// applied is the index of View.NoteApplied.
+	applied atomic.Uint64
 
 	// placing belongs to the data loop alone.
 	placing placing

@@ -54,8 +54,14 @@ func (l *Log) retire() {
 			l.freeOldest()
 		}
 	}
-	isFree := w.move == nil && w.files[0].number != w.moved && !time.Now().Before(w.retiresAfter)
-	if isFree && slices.ContainsFunc(w.files, w.mustRetire) {
+	if slices.ContainsFunc(w.files, w.mustRetire) {
+		w.moveOldestEarly()
+	}
+}
+
+// moveOldestEarly begins a move whose space the log does not need yet, unless one is under way or postponed.
+func (w *writer) moveOldestEarly() {
+	if w.move == nil && w.files[0].number != w.moved && !time.Now().Before(w.retiresAfter) {
 		w.moveOldest()
 		w.move.mayWait = true
 	}

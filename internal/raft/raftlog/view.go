@@ -72,6 +72,9 @@ func (v *View) Bytes() int64 {
 	return v.r.bytes
 }
 
+// NoteApplied tells the tail cache that the entries up to i were read to be applied. It evicts them before others.
+func (v *View) NoteApplied(i ident.Index) { v.r.applied.Store(uint64(i)) }
+
 // entryBytes is the size of an entry as Entries counts it for maxBytes.
 func entryBytes(e *Entry) int64 { return entryHeaderBytes + int64(len(e.Data)) }
 

@@ -12,6 +12,7 @@
 //	jobs     share groups: a million delayed jobs, and the cost of order by key
 //	lag      the cost of the lag of 1,000 groups on 100 partitions
 //	tier     tiered storage: remote reads, local disks, a new replica, a clone
+//	replay   the start of a node after a crash, by the size of its Raft log
 //	scale    the cost of idle partitions
 //	floods   careless clients: the memory of the nodes, the latency of a quiet client, the time until health names them
 //	fixture  the start and the memory of a cluster for tests, and twenty such clusters at once. fixture.sh runs

@@ -20,6 +20,8 @@
 // have arrived or are lost. The sender may go on up to mark + credit. The receiver repeats its grant when it has much
 // more memory, and a sender that waits repeats its request at each tick.
 //
+// The credit of a node is divided among the peers that send, so idle ones do not narrow the window of a busy one.
+//
 // Each grant replaces the one before, and no group has to return anything. So no credit is lost with a frame, a replica
 // or a leadership. A node of an older release does not answer. It gets one window at each tick.
 package flow

@@ -181,3 +181,34 @@ func TestBacklogOfALightGroupIsHeavy(t *testing.T) {
 	wantIndexes(t, "sent", l.sent, 3, 4, 5, 6)
 	wantIndexes(t, "sent as light", l.marked, 3, 6)
 }
+
+func TestCreditIsDividedAmongPeersThatSend(t *testing.T) {
+	const peers = 8
+	l := newPacedLeader(t, Memory{})
+	for node := range ident.NodeID(peers - 1) {
+		l.follower.Connect(10 + node)
+	}
+	want := func(when string, from ident.NodeID, parts int) {
+		t.Helper()
+		l.follower.HandleStatus(from, &raftwire.Item{Code: raftwire.CreditRequest, Term: 1})
+		if got := int(l.statuses[len(l.statuses)-1].Index); got != minCredit/parts {
+			t.Errorf("%s: node %d gets %d bytes, want %d", when, from, got, minCredit/parts)
+		}
+	}
+
+	want("a single request", 10, peers)
+	want("the only sender", 10, 1)
+	want("a single request beside it", 11, peers)
+	want("a second sender", 11, 2)
+	for range rateTicks - 1 {
+		l.follower.Tick()
+		want("beside a sender that pauses", 10, 2)
+	}
+	l.follower.Tick()
+	want("beside a former sender", 10, 1)
+
+	want("after a pause", 11, peers)
+	want("sending again", 11, 2)
+	l.follower.Disconnect(10)
+	want("after the other has left", 11, 1)
+}

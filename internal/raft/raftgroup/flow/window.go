@@ -34,6 +34,8 @@ type windows struct {
 	byNode map[ident.NodeID]*window // of the connected nodes
 	// storedByTick has the values of stored at the last ticks.
 	storedByTick [rateTicks]int64
+	// senders is the number of windows whose peers are sending.
+	senders int64
 }
 
 // window is the flow control with one peer. windows.mu guards all but the quota and express.
@@ -52,6 +54,10 @@ type window struct {
 
 	// peerMark is the peer's latest mark, or 0. granted is the credit that it got.
 	peerMark, granted int64
+	// askedFor is the number of ticks for which the peer's latest request is recent. A peer that asks again within them
+	// is sending: it has used a quarter of its credit, or waits for more.
+	askedFor int
+	sending  bool
 
 	// express is what is left of expressBudget. busyFor is in ticks, and sentAtTick is sent at the last one.
 	express             atomic.Int64
@@ -73,6 +79,7 @@ func (ws *windows) disconnect(node ident.NodeID) {
 	defer ws.mu.Unlock()
 	if w := ws.byNode[node]; w != nil {
 		delete(ws.byNode, node)
+		ws.setSendingLocked(w, false)
 		w.quota.setLimit(math.MaxInt64)
 	}
 }
@@ -130,9 +137,20 @@ func (ws *windows) onRequest(from ident.NodeID, mark int64) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if w := ws.byNode[from]; w != nil {
-		w.peerMark = mark
+		ws.setSendingLocked(w, w.askedFor > 0)
+		w.peerMark, w.askedFor = mark, rateTicks
 		ws.grantLocked(w)
 	}
+}
+
+func (ws *windows) setSendingLocked(w *window, sending bool) {
+	switch {
+	case sending && !w.sending:
+		ws.senders++
+	case !sending && w.sending:
+		ws.senders--
+	}
+	w.sending = sending
 }
 
 func (ws *windows) onGrant(from ident.NodeID, mark, credit int64) {
@@ -149,8 +167,9 @@ func (ws *windows) onGrant(from ident.NodeID, mark, credit int64) {
 	ws.moveLocked(w, max(mark, 0), credit)
 }
 
-// creditLocked returns the credit for each peer, now and on an empty node.
-func (ws *windows) creditLocked() (now, most int64) {
+// creditLocked returns the credit for a peer, now and on an empty node. The peers that are sending divide it among
+// themselves. Any other gets only its share among all peers, because it may keep its grant for long.
+func (ws *windows) creditLocked(w *window) (now, most int64) {
 	rate := int64(0)
 	for _, n := range ws.storedByTick {
 		rate += n
@@ -158,12 +177,15 @@ func (ws *windows) creditLocked() (now, most int64) {
 
 	// Only half of the budget is granted, because peers may still use earlier grants.
 	all := min(ws.limits.Received/2, max(rate, minCredit))
-	peers := int64(max(len(ws.byNode), 1))
+	peers := int64(len(ws.byNode))
+	if w.sending {
+		peers = ws.senders
+	}
 	return max(all-ws.received.Load(), 0) / peers, all / peers
 }
 
 func (ws *windows) grantLocked(w *window) {
-	credit, most := ws.creditLocked()
+	credit, most := ws.creditLocked(w)
 	w.granted = credit
 	if credit < most/2 {
 		ws.scarce.Store(true)
@@ -179,12 +201,12 @@ func (ws *windows) raiseGrants() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 
-	credit, most := ws.creditLocked()
 	scarce := false
 	for _, w := range ws.byNode {
 		if w.peerMark == 0 {
 			continue
 		}
+		credit, most := ws.creditLocked(w)
 		if credit > w.granted+most/4 {
 			ws.grantLocked(w)
 		}
@@ -202,6 +224,9 @@ func (ws *windows) tick() {
 	for _, w := range ws.byNode {
 		w.quota.tick()
 		w.renewExpress()
+		if w.askedFor = max(w.askedFor-1, 0); w.askedFor == 0 {
+			ws.setSendingLocked(w, false)
+		}
 		if !w.peerGrants { // it may have an older release
 			ws.moveLocked(w, w.sent, maxWindow)
 		}

@@ -539,6 +539,26 @@ func TestFetchUnreadableLocalBytesAreFetched(t *testing.T) {
 	}
 }
 
+// A restored disk has a sealed segment, and the beginning of one that has grown.
+func TestLocalBytesAreReadOnce(t *testing.T) {
+	g := newRig(t, tree{"0.log": testkit.Noise(1, 2*mib), "1.log": testkit.Noise(2, 4*mib)}, "0.log", "1.log")
+	old := checkpoint.GenDir(sinkDir, 1)
+	tree{"0.log": g.files["0.log"], "1.log": g.files["1.log"][:3*mib]}.Write(t, g.fs, old)
+	var reads atomic.Int64
+	g.recv = NewReceiver(ReceiverOptions{FS: testkit.Watch(g.fs, func(op testkit.Op) error {
+		if op.Kind == testkit.OpReadAt && strings.HasPrefix(op.Path, old+"/") && strings.HasSuffix(op.Path, ".log") {
+			reads.Add(1)
+		}
+		return nil
+	})})
+
+	got := testkit.Must(g.fetch())
+	g.check(g.fs, got.Dir)
+	if got.BytesReused != 5*mib || reads.Load() != 5 {
+		t.Errorf("%d bytes are reused, with %d reads of a chunk", got.BytesReused, reads.Load())
+	}
+}
+
 // A chunk that is wrong on the disk is found before the file gets its final name.
 func TestFetchReadsBack(t *testing.T) {
 	g := newRig(t, tree{"0.log": testkit.Noise(1, 1000)}, "0.log")

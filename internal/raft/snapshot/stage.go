@@ -200,15 +200,15 @@ func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	plan := filePlan{mf: mf, final: final, have: have}
+	plan := filePlan{mf: mf, final: final, have: have, found: slices.Clone(have)}
 	plan.missing = mf.Size - t.bytesOf(mf, have)
-	plan.add(final, old.match)
+	plan.add(final, old)
 	for _, dir := range t.localDirs(mf) {
-		if len(have) > 0 && !slices.Contains(have, false) {
+		if len(have) > 0 && !slices.Contains(plan.found, false) {
 			break
 		}
 		name := path.Join(dir, mf.Name)
-		c, err := t.hashCandidate(name, mf, have, buf)
+		c, err := t.hashCandidate(name, mf, plan.found, buf)
 		if err != nil {
 			return nil, err
 		}
@@ -216,8 +216,8 @@ func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 			t.matched[mf.Name] = true
 			return nil, t.keepComplete(final, mf)
 		}
-		plan.add(name, c.match)
-		if c.size > 0 && slices.Contains(have, false) {
+		plan.add(name, c)
+		if c.size > 0 && slices.Contains(plan.found, false) {
 			plan.addLocal(localFile{name, c.size, t.keptBytes(dir, mf.Name)})
 		}
 	}
@@ -232,28 +232,27 @@ func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 type filePlan struct {
 	mf      *ManifestFile
 	final   string
-	have    []bool // in the part file, or copied from a donor; the others are fetched
+	have    []bool // in the part file; the others are fetched
+	found   []bool // there, or in a donor that is hashed already
 	donors  []donor
 	locals  []localFile // for the beginnings of chunks that are fetched
 	missing int64       // bytes that are not in the part file
 }
 
-// donor is a local file and the chunks to copy from it.
+// donor is a local file and its chunks that may match.
 type donor struct {
 	name  string
 	match []bool
 }
 
-// add adds a donor for the chunks of match that no earlier donor has.
-func (p *filePlan) add(name string, match []bool) {
-	some := false
-	for i, ok := range match {
-		match[i] = ok && !p.have[i]
-		p.have[i] = p.have[i] || ok
-		some = some || match[i]
+// add adds a donor, unless it has no chunk.
+func (p *filePlan) add(name string, c candidate) {
+	if !slices.Contains(c.match, true) {
+		return
 	}
-	if some {
-		p.donors = append(p.donors, donor{name, match})
+	p.donors = append(p.donors, donor{name, c.match})
+	for i, ok := range c.match {
+		p.found[i] = p.found[i] || (ok && c.hashed)
 	}
 }
 
@@ -295,14 +294,16 @@ func (t *fetch) hashPart(name string, mf *ManifestFile, have []bool, buf []byte)
 
 // candidate describes the usable bytes of a local file.
 type candidate struct {
-	match []bool // the chunks that match
-	whole bool   // identical and synced, so it can be linked (correctness rule 13: synced first, then hashed)
-	size  int64
+	// match has the chunks that match. Unless the file is hashed, it has all that may.
+	match  []bool
+	hashed bool
+	whole  bool // identical and synced, so it can be linked (correctness rule 13: synced first, then hashed)
+	size   int64
 }
 
 // hashCandidate finds the chunks of a local file that match and are not in have. A file that cannot be opened
 // or read has none. If a sync of the file fails, or failed earlier, its chunks can be copied but the file
-// cannot be linked. An error means that the transfer has ended.
+// cannot be linked. One of another size is hashed only when it is copied. An error means that the transfer has ended.
 func (t *fetch) hashCandidate(name string, mf *ManifestFile, have []bool, buf []byte) (c candidate, err error) {
 	f, err := t.r.opt.FS.Open(name)
 	if err != nil {
@@ -321,7 +322,16 @@ func (t *fetch) hashCandidate(name string, mf *ManifestFile, have []bool, buf []
 		t.unreadable(name, err)
 		return c, nil
 	}
-	linkable := st.Size() == mf.Size && !slices.Contains(have, true)
+	c.size, c.match, c.hashed = st.Size(), make([]bool, mf.Chunks()), st.Size() == mf.Size
+	if !c.hashed {
+		for i := range c.match {
+			off, n := mf.Range(i)
+			c.match[i] = off+int64(n) <= c.size
+		}
+		return c, nil
+	}
+
+	linkable := !slices.Contains(have, true)
 	if linkable {
 		if err := f.SyncData(); err != nil {
 			t.unreadable(name, fmt.Errorf("sync: %w", err))
@@ -329,7 +339,6 @@ func (t *fetch) hashCandidate(name string, mf *ManifestFile, have []bool, buf []
 			linkable = false
 		}
 	}
-	c.size, c.match = st.Size(), make([]bool, mf.Chunks())
 	if err := t.hashChunks(f, c.size, mf, have, c.match, buf); err != nil {
 		return candidate{}, err
 	}
@@ -353,20 +362,31 @@ func (t *fetch) hashChunks(f vfs.File, size int64, mf *ManifestFile, skip, match
 		if skip[i] {
 			continue
 		}
-		if err := t.awaitHash(mf, i); err != nil {
+		var err error
+		if match[i], err = t.readMatching(f, mf, i, buf); err != nil {
 			return err
 		}
-		if err := t.localProgress(); err != nil {
-			return err
-		}
-		if err := vfs.ReadFullAt(f, buf[:n], off); err != nil {
-			t.unreadable(mf.Name, err)
-			continue
-		}
-		sum := sha256.Sum256(buf[:n])
-		match[i] = slices.Equal(sum[:], mf.Hash(i))
 	}
 	return nil
+}
+
+// readMatching reads a chunk of a local file into buf, and reports whether it has the manifest's hash. An error means
+// that the transfer has ended.
+func (t *fetch) readMatching(f vfs.File, mf *ManifestFile, chunk int, buf []byte) (bool, error) {
+	if err := t.awaitHash(mf, chunk); err != nil {
+		return false, err
+	}
+	if err := t.localProgress(); err != nil {
+		return false, err
+	}
+
+	off, n := mf.Range(chunk)
+	if err := vfs.ReadFullAt(f, buf[:n], off); err != nil {
+		t.unreadable(mf.Name, err)
+		return false, nil
+	}
+	sum := sha256.Sum256(buf[:n])
+	return slices.Equal(sum[:], mf.Hash(chunk)), nil
 }
 
 // link makes the staged file a hard link to name, which is identical and synced. It returns false if the file
@@ -439,30 +459,24 @@ func (t *fetch) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
 	return sf, t.releaseFile(sf, buf)
 }
 
-// copyChunks copies matching chunks of a local file. It hashes each again before it writes it. A chunk that
-// has changed meanwhile is fetched instead.
+// copyChunks copies the chunks of a local file that are not in have, and adds them. It hashes each before it writes it.
 func (t *fetch) copyChunks(d donor, sf *stagedFile, have []bool, buf []byte) error {
 	f, err := t.r.opt.FS.Open(d.name)
 	if err != nil {
 		return err
 	}
 	for i, ok := range d.match {
-		if !ok {
+		if !ok || have[i] {
 			continue
 		}
-		off, n := sf.mf.Range(i)
-		if err = t.localProgress(); err != nil {
+		if have[i], err = t.readMatching(f, sf.mf, i, buf); err == nil && have[i] {
+			_, n := sf.mf.Range(i)
+			err = t.write(sf, i, buf[:n])
+			t.addPlaced(int64(n), true)
+		}
+		if err != nil {
 			break
 		}
-		readErr := vfs.ReadFullAt(f, buf[:n], off)
-		if sum := sha256.Sum256(buf[:n]); readErr != nil || !slices.Equal(sum[:], sf.mf.Hash(i)) {
-			have[i] = false
-			continue
-		}
-		if err = t.write(sf, i, buf[:n]); err != nil {
-			break
-		}
-		t.addPlaced(int64(n), true)
 	}
 	return errors.Join(err, f.Close())
 }

@@ -157,14 +157,13 @@ func (c *Continuation) Needs() (n Needs) {
 		switch {
 		case f.omitted:
 			n.Omits = true
-			continue
 		case f.sealed:
 			n.Sealed += lacks
 		default:
 			n.Active += lacks
 		}
 		n.Reused += f.have
-		n.Appends = n.Appends || (f.own != nil && lacks > 0)
+		n.Appends = n.Appends || (f.own != nil && lacks > 0 && !f.omitted)
 	}
 	return n
 }

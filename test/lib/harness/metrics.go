@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,6 +12,9 @@ import (
 
 // PlacedBytes is the metric of the bytes that a node wrote only to their segments, and not also to its raftlog.
 const PlacedBytes = "chronik_raftlog_placed_bytes_total"
+
+// ErrNoMetric means that a node does not have a series.
+var ErrNoMetric = errors.New("no metric")
 
 // Metric returns a metric without labels from a node's admin address, which must need no login.
 func Metric(addr, name string) (float64, error) {
@@ -30,7 +34,7 @@ func Metric(addr, name string) (float64, error) {
 			return strconv.ParseFloat(value, 64)
 		}
 	}
-	return 0, fmt.Errorf("%s has no metric %s: %s", addr, name, resp.Status)
+	return 0, fmt.Errorf("%s has %w %s: %s", addr, ErrNoMetric, name, resp.Status)
 }
 
 // HavePlaced returns nil if each of the nodes has placed blocks of large batches since its start.

@@ -7,6 +7,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -60,12 +61,8 @@ func TestLongFollowerSendsTheSnapshot(t *testing.T) {
 	testkit.NoErr(t, err)
 	r.rejoin(atKill)
 
-	from := func(node int) float64 {
-		series := fmt.Sprintf(`chronik_snapshot_received_from_bytes_total{source="node %d"}`, node)
-		return testkit.Must(harness.Metric(r.Node(3).Admin, series))
-	}
-	if fromLeader, fromFollower := from(leader), from(3-leader); fromLeader*20 >= fromFollower {
-		t.Errorf("%.0f bytes came from the leader, %.0f from the follower: want less than 5 %%", fromLeader, fromFollower)
+	if fromLeader, fromFollower := r.receivedFrom(leader), r.receivedFrom(3-leader); fromLeader*20 >= fromFollower {
+		t.Errorf("%d bytes came from the leader, %d from the follower: want less than 5 %%", fromLeader, fromFollower)
 	}
 }
 
@@ -121,6 +118,16 @@ func (a absence) await(records int64) (r api.Replica) {
 	return r
 }
 
+// receivedFrom returns the bytes of snapshots and backfills that node 3 has got from another node.
+func (a absence) receivedFrom(node int) uint64 {
+	series := fmt.Sprintf(`chronik_snapshot_received_from_bytes_total{source="node %d"}`, node)
+	n, err := harness.Metric(a.Node(3).Admin, series)
+	if !errors.Is(err, harness.ErrNoMetric) {
+		testkit.NoErr(a.TB, err)
+	}
+	return uint64(n)
+}
+
 // rejoin starts node 3, whose disk has some of the records, and checks what it fetches.
 func (a absence) rejoin(has uint64) api.Replica {
 	a.Restart(3)
@@ -133,8 +140,9 @@ func (a absence) rejoin(has uint64) api.Replica {
 
 	// A batch has a header, and a transfer has whole chunks.
 	const header, chunk = 200, 1 << 20
-	if limit := (atReturn-has)*(recordBytes+header) + chunk; r.SnapshotBytesReceived > limit {
-		a.TB.Errorf("node 3 has received %d bytes, want at most %d", r.SnapshotBytesReceived, limit)
+	received := a.receivedFrom(1) + a.receivedFrom(2)
+	if limit := (atReturn-has)*(recordBytes+header) + chunk; received == 0 || received > limit {
+		a.TB.Errorf("node 3 has received %d bytes, want at most %d", received, limit)
 	}
 	if reused := r.SnapshotBytesReused; (reused > 0) != (has > 0) {
 		a.TB.Errorf("node 3 had %d records, and has reused %d bytes", has, reused)

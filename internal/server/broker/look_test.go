@@ -141,13 +141,15 @@ func (c *trio) produceMegabytes() {
 // TestReturnShowsProgress: a node that was wiped or long away tells how far it is, and its estimate is about right.
 func TestReturnShowsProgress(t *testing.T) {
 	const catchesUp, ofAll = "node 3 is catching up", " of 24 MB, about "
+	const votes, ofOld = "node 3 votes in all its partitions, and backfills", " of old records in 1 partition, about "
 	for _, way := range []struct {
 		wiped, backfill  bool
 		begins, estimate string
 	}{
-		{true, true, "node 3 votes in all its partitions, and backfills", " of old records in 1 partition, about "},
+		{true, true, votes, ofOld},
 		{true, false, catchesUp, ofAll},
-		{false, true, catchesUp, ofAll},
+		{false, true, votes, ofOld},
+		{false, false, catchesUp, ofAll},
 	} {
 		inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 			c.Configure(func(cfg *config.Config) {

@@ -370,6 +370,28 @@ func TestOmittedSegmentKeepsItsHead(t *testing.T) {
 	}
 }
 
+// An index that reappeared after a power cut would vouch for the unchecked bytes of a new file with its name.
+func TestOldStagedFilesGoFirst(t *testing.T) {
+	r := newReturning(t)
+	old := path.Join(stagingDir, idxName(r.later.Segments[len(r.later.Segments)-1].Name()))
+	testkit.NoErr(t, vfs.MkdirAllSync(r.mem, stagingDir))
+	testkit.NoErr(t, vfs.WriteFileSync(r.mem, old, []byte("old")))
+	testkit.NoErr(t, vfs.SyncDir(r.mem, stagingDir))
+
+	var atFirstWrite *vfs.MemFS
+	r.before = func(op testkit.Op) error {
+		if op.Kind == testkit.OpWriteAt && atFirstWrite == nil {
+			atFirstWrite = r.mem.CrashClone(vfs.CrashCloneCfg{})
+		}
+		return nil
+	}
+	_, _, err := r.build(math.MaxInt64, nil)
+	testkit.NoErr(t, err)
+	if _, err := atFirstWrite.Stat(old); !isNotExist(err) {
+		t.Errorf("the old index is still there: %v", err)
+	}
+}
+
 func TestCorruptHeadIsFetchedAgain(t *testing.T) {
 	r := newReturning(t)
 	last, l := r.last(), r.omit()

@@ -42,6 +42,8 @@ var elsewhere = map[string]string{
 	"snapshot.batch.synced":       "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
 	"snapshot.batch.renamed":      "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
 	"snapshot.batch.durable":      "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
+	"snapshot.stage.link":         "raft/snapshot: TestFetchCrash",
+	"snapshot.stage.linked":       "raft/snapshot: TestFetchCrash",
 	"snapshot.stage.keep-names":   "raft/snapshot: TestFetchCrash",
 }
 

@@ -38,7 +38,9 @@ var notWalked = map[string]string{
 	"raft/raftgroup/repair.go storeRepairMark":     "server/integration: TestRepairContinuesAfterARestart",
 	"raft/raftgroup/salvage":                       "objstore/restore: TestLongRecoverCrash",
 	"storage/segment/log.go Open":                  "a node makes this directory with its first file",
-	"storage/segment/backfill.go sync":             "storage/segment: TestBackfillPowerCutInLargeSegment",
+	"storage/segment/part.go sync":                 "storage/segment: TestBackfillPowerCutInLargeSegment",
+	"storage/segment/continuation.go keepOmitted":  "storage/segment: TestOmittedSegmentKeepsItsHead",
+	"storage/segment/continuation.go removeOthers": "storage/segment: TestOldStagedFilesGoFirst",
 	"storage/segment/repair.go":                    "storage/segment: TestRepairPowerCut",
 	"raft/snapshot/fetch.go run":                   "raftgroup creates a replica's directory before",
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
@@ -46,6 +48,7 @@ var notWalked = map[string]string{
 	"objstore/backup/drills.go":                    "TestFailedDrillIsRepaired cuts the power after it",
 	"raft/snapshot/prepared.go":                    "raft/snapshot: TestFetchFile",
 	"raft/snapshot/batch_stage.go":                 "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
+	"raft/snapshot/stage.go hashCandidate":         "raft/snapshot: TestDonorAfterAFailedSync",
 	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
 }
 

@@ -54,9 +54,8 @@ func Demo() *cobra.Command {
 		Long: `Show how a killed node catches up, on a temporary cluster of three processes with free ports.
 
 The demo kills node 3, writes records until the leader has trimmed its Raft log, and starts node 3 again: first with its disk, then with
-an empty one. With its disk, the node receives a snapshot with the bytes that it lacks. Without it, the node votes first, and backfills
-its old records afterwards. Meanwhile the demo kills a second node, and producers continue. Transfers are slowed down, so that you can
-watch them.
+an empty one. The node votes first, and then backfills only the bytes that it lacks. During the second backfill, the demo kills another
+node, and producers continue. Transfers are slowed down, so that you can watch them.
 
 At the end the demo compares all replicas and reads every acknowledged record back. The exit code is 0 only if everything is correct.
 It takes about half a minute, or longer on a busy machine, and gives up when nothing has moved for a minute. If replicas differ or a
@@ -264,10 +263,10 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 		return from, to, err
 	}
 	d.say("node 3 starts again, its disk %s", ret.Disk)
-	after, err := d.awaitCaughtUp(ctx, target, &ret)
-	ret.BytesSent = after.SnapshotBytesReceived
-	if err == nil && wipe {
-		after, err = d.backfill(ctx, from, after, &ret)
+	var after api.Replica
+	err = d.awaitCaughtUp(ctx, target, &ret)
+	if err == nil {
+		after, err = d.backfill(ctx, from, wipe, &ret)
 	}
 	to = time.Now()
 	if err != nil {
@@ -311,12 +310,11 @@ func (d *demo) awaitTrim(ctx context.Context, last uint64) (leader api.Replica, 
 	return leader, err
 }
 
-// awaitCaughtUp shows the transfer until node 3's replica is a voter and has reached offset target.
-func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn) (after api.Replica, err error) {
+// awaitCaughtUp follows the transfer until node 3's replica is a voter and has reached offset target.
+func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn) error {
 	n := &d.dc.Nodes[demoNode-1]
 	var last, most uint64
-	defer d.view.clear()
-	err = d.until(ctx, func() (bool, error) {
+	return d.until(ctx, func() (bool, error) {
 		if !n.Alive() {
 			return false, fmt.Errorf("node 3 ended%s", d.dc.LastError(n))
 		}
@@ -337,21 +335,16 @@ func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn)
 				last = t.BytesDone
 				ret.Updates++
 			}
-			if ret.Disk == "intact" { // otherwise the backfill has nearly all bytes
-				d.view.progress(t)
-			}
 		}
 		r, err := d.replica(ctx, demoNode)
 		if err != nil || r.State != "running" || r.Role == "learner" || r.HighWatermark < target {
 			return false, nil //nolint:nilerr // the node may not have a replica yet
 		}
-		after = r
 		if r.SnapshotsInstalled == 0 {
 			return false, errors.New("node 3 caught up without a snapshot")
 		}
 		return true, nil
 	})
-	return after, err
 }
 
 // until calls ok ten times a second until it returns true. It fails if a producer has failed.

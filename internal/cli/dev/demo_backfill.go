@@ -24,22 +24,33 @@ type demoBackfill struct {
 	LongestWait  float64 `json:"longest_wait_ms"`
 }
 
-// backfill waits until the wiped node votes, kills a second node, and shows the backfill until it is complete. began is
-// the start of the wiped node, and voter is its replica.
-func (d *demo) backfill(ctx context.Context, began time.Time, voter api.Replica, ret *demoReturn) (api.Replica, error) {
-	err := d.until(ctx, func() (bool, error) { return d.redundancy(ctx).AllVote, nil })
+// backfill waits until node 3 votes, and shows its backfill until that is complete. began is the start of the node.
+func (d *demo) backfill(ctx context.Context, began time.Time, wiped bool, ret *demoReturn) (api.Replica, error) {
+	if err := d.until(ctx, func() (bool, error) { return d.redundancy(ctx).AllVote, nil }); err != nil {
+		return api.Replica{}, err
+	}
+	votesAfter := time.Since(began).Seconds()
+	r, err := d.replica(ctx, demoNode)
 	if err != nil {
-		return voter, err
+		return r, err
 	}
-	b := &demoBackfill{VotesAfter: time.Since(began).Seconds(), Killed: 1}
-	ret.Backfill = b
-	if voter, err = d.replica(ctx, demoNode); err != nil {
-		return voter, err
-	}
-	b.BytesMissing = voter.MissingBytes
-	d.say("node 3 votes in all partitions after %.1f s, and has yet to backfill %s", b.VotesAfter,
-		ui.Size(b.BytesMissing))
+	d.say("node 3 votes in all partitions after %.1f s, and has yet to backfill %s", votesAfter, ui.Size(r.MissingBytes))
 
+	if wiped {
+		ret.Backfill = &demoBackfill{VotesAfter: votesAfter, BytesMissing: r.MissingBytes, Killed: 1}
+		r, err = d.backfillWithoutANode(ctx, r, ret)
+	} else {
+		r, err = d.awaitComplete(ctx, r.MissingBytes, func() bool { return true }, ret)
+	}
+	if err == nil {
+		ret.BytesSent, err = d.bytesReceived(ctx)
+	}
+	return r, err
+}
+
+// backfillWithoutANode kills a second node during the backfill of a voter.
+func (d *demo) backfillWithoutANode(ctx context.Context, voter api.Replica, ret *demoReturn) (api.Replica, error) {
+	b := ret.Backfill
 	if voter.LeaderNode == 2 {
 		b.Killed = 2
 	}
@@ -52,14 +63,14 @@ func (d *demo) backfill(ctx context.Context, began time.Time, voter api.Replica,
 	// The killed node may have voted for one outstanding record of each producer.
 	before := d.load.count()
 	goOn := func() bool { return d.load.count() > before+demoProducers }
-	if voter, err = d.awaitComplete(ctx, b.BytesMissing, goOn, ret); err != nil {
+	voter, err := d.awaitComplete(ctx, b.BytesMissing, goOn, ret)
+	if err != nil {
 		return voter, err
 	}
 	b.Acknowledged, b.LongestWait = d.load.count()-before, d.load.latencyAt(1, killed, time.Now())
 	d.say("%d records acknowledged without node %d; the producers' longest wait was %.0f ms", b.Acknowledged,
 		b.Killed, b.LongestWait)
-	ret.BytesSent, err = d.bytesReceived(ctx)
-	return voter, err
+	return voter, nil
 }
 
 // awaitComplete shows the backfill of total bytes until node 3's replica is complete and also returns true.

@@ -258,7 +258,7 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *string { return &c.Snapshot.Compression }, "zstd", "gzip", "none"),
 	intSetting("snapshot.max_concurrent", "2", 1, 1000, "The number of checkpoints and snapshots that a node "+
 		"writes, sends or receives at the same time. One with at most 1 MiB of new data counts as an eighth. "+
-		"Batches of small snapshots do not count."+followsMachine,
+		"Batches of small snapshots, and the segments that a follower sends, do not count."+followsMachine,
 		func(c *Config) intPtr { return ref(&c.Snapshot.MaxConcurrent) }),
 	sizeSetting("snapshot.max_bytes_per_second", "0", 0, 1<<50,
 		"The highest rate at which a node sends snapshots. 0 means no limit.",

@@ -65,6 +65,8 @@ type servedPin struct {
 	// wanted is the number of bytes that the receiver fetches. givesVote: it backfills the others afterwards.
 	wanted    int64
 	givesVote bool
+	// streams: the receiver reads applied bytes, for which it needs no slot. The pin only shows that transfer.
+	streams bool
 	// omitted marks the files that are not hashed; nil: none.
 	omitted []bool
 }
@@ -311,9 +313,13 @@ func (s *Server) setTimerLocked() {
 func (s *Server) credit(p *servedPin, n int) {
 	s.bytesSent.Add(int64(n))
 	s.worked.Add(1)
-	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.creditLocked(p, n)
+}
+
+func (s *Server) creditLocked(p *servedPin, n int) {
+	now := time.Now()
 	p.meter.add(now, int64(n))
 	p.served += int64(n)
 	if p.served > p.budget {

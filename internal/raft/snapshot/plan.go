@@ -193,6 +193,8 @@ type fileSource struct {
 	pin uint64
 	// comesLast, if set, reports whether it is asked only after the sources of the offer.
 	comesLast func() bool
+	// announce, if set, is called before each file.
+	announce func()
 
 	mu sync.Mutex
 	// err is why it has failed last. An optional source gets no more requests if that was not for lack of the bytes.
@@ -200,6 +202,9 @@ type fileSource struct {
 }
 
 func (s *fileSource) Open(f checkpoint.DataFile, from int64) io.ReadCloser {
+	if s.announce != nil {
+		s.announce()
+	}
 	o := s.opt
 	o.Name, o.From, o.Size = f.Name, from, f.Size
 	part := s.t.r.newStreamFetch(s.t.ctx, o, s.t.src)
@@ -248,6 +253,7 @@ func (t *fetch) fileSources(plan *Plan) (all fileSources) {
 		all = append(all, &fileSource{
 			t: t, name: peer.Name(), opt: StreamOptions{Group: group, Node: node},
 			comesLast: func() bool { return peer.spared.Load() || (isUrgent && !peer.nearer) },
+			announce:  sync.OnceFunc(func() { t.announce(peer.ChunkSource.(*peerSource), plan) }),
 		})
 	}
 	for i, s := range t.offer.Sources {
@@ -256,6 +262,18 @@ func (t *fetch) fileSources(plan *Plan) (all fileSources) {
 		})
 	}
 	return all
+}
+
+// announce opens a pin at a peer, so that it shows a large transfer. The bytes come without that pin, too.
+func (t *fetch) announce(peer *peerSource, plan *Plan) {
+	if plan.Lacks <= SmallBytes {
+		return
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, closeTimeout)
+	defer cancel()
+	if pin, err := peer.pinned(ctx); err == nil {
+		_, _ = peer.call(ctx, MethodLacks, request{pin: pin.pin, offset: plan.Lacks}.encode(), nil)
+	}
 }
 
 func (all fileSources) usable() []FileSource {

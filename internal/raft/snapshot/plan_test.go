@@ -356,6 +356,32 @@ func TestSourcesOfAPlan(t *testing.T) {
 	}
 }
 
+// A peer needs no slot for applied bytes. Its pin shows the transfer, and ends with it.
+func TestPeerShowsTheTransferOfAPlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newOmitRig(t)
+		g.opt.Plan = g.planWithout()
+		peer := NewServer(ServerOptions{FS: g.srcFS})
+		defer func() { testkit.NoErr(t, peer.Close()) }()
+		peer.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
+			return srcDir, testReplica, nil
+		})
+		var shown atomic.Bool
+		peer.SetApplied(func(_ ident.RaftGroupID, name string, p []byte, off int64) (int, error) {
+			for _, s := range peer.Transfers() {
+				shown.Store(s.State == StateTransferring && s.BytesDone > 0 && s.Peer == sinkNode)
+			}
+			return copy(p, g.files[name][off:]), nil
+		})
+		g.wire.servers[2], g.peers = peer, []ident.NodeID{2}
+
+		g.check(g.fs, testkit.Must(g.fetch()).Dir)
+		if after := peer.Transfers(); !shown.Load() || len(after) > 0 {
+			t.Errorf("shown: %v, and afterwards %+v", shown.Load(), after)
+		}
+	})
+}
+
 // The leader checks its files if it learns that they are wrong.
 func TestPlanReportsWrongBytesOfTheLeader(t *testing.T) {
 	g := newOmitRig(t)

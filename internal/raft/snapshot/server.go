@@ -165,7 +165,7 @@ func (s *Server) Transfers() []Status {
 			continue
 		}
 		state := StateQueued
-		if p.slot {
+		if p.slot || p.streams {
 			state = StateTransferring
 		}
 		ts = append(ts, Status{

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"sync"
+	"time"
 
 	"chronik/internal/base/ident"
 )
@@ -51,8 +52,7 @@ func (s *Server) appliedReply(ctx context.Context, r request) []byte {
 	n, err := read(group, r.name, b[1:1+n], r.offset)
 	if n > 0 {
 		b[0] = byte(statusOK)
-		s.bytesSent.Add(int64(n))
-		s.worked.Add(1)
+		s.creditApplied(group, n)
 		return b[:1+n]
 	}
 
@@ -61,6 +61,24 @@ func (s *Server) appliedReply(ctx context.Context, r request) []byte {
 		return textReply(statusError, fmt.Sprintf("file %s: %s", r.name, err))
 	}
 	return textReply(statusGone, fmt.Sprintf("byte %d of file %s is not here", r.offset, r.name))
+}
+
+// creditApplied counts applied bytes that were sent, also for the pin that a Plan has opened to show its transfer.
+func (s *Server) creditApplied(group ident.RaftGroupID, n int) {
+	s.bytesSent.Add(int64(n))
+	s.worked.Add(1)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.pins {
+		if p.Group == group && p.opened && (p.streams || p.started.IsZero()) {
+			if !p.streams {
+				p.streams, p.started = true, time.Now()
+			}
+			s.creditLocked(p, n)
+			return
+		}
+	}
 }
 
 // ReadFunc reads bytes of a data file from a copy outside the cluster. It may return fewer than len(p), and returns

@@ -16,6 +16,7 @@ import (
 //     and neither is a leader that does not answer.
 //   - The finding needs a whole window without a gain. A single setback does not cause it.
 //   - It lasts until the node lacks less than at any time in the window, so a small gain does not end it.
+//   - Rounds that lose what they have gained are a finding too, from the second setback since the lowest lack.
 //   - A throttle is named only if it applies to one of these replicas, and its transfers have reached it.
 
 // NotGaining is the kind of problem of a node whose replicas are behind, and come no closer to their leaders.
@@ -55,7 +56,7 @@ type Throttle struct {
 // LackSample is the state of a node's replicas that are behind.
 type LackSample struct {
 	At time.Time
-	// Replicas are by their ids.
+	// Replicas are by the ids of their groups, so one that is replaced goes on as the same.
 	Replicas  map[uint64]Lack
 	Throttles []Throttle
 }
@@ -66,7 +67,30 @@ type GainWatch struct {
 	// history reaches back a little more than gainWindow.
 	history []gainPoint
 	// since is the start of the time without a gain. It is zero unless that is a finding.
-	since time.Time
+	since  time.Time
+	rounds rounds
+}
+
+// rounds has the lowest point of a catch-up, and how often the lack has begun to grow since.
+type rounds struct {
+	lowest   gainPoint
+	setbacks int
+	growing  bool
+}
+
+func (r *rounds) add(now gainPoint, growth int64) {
+	if now.lost < r.lowest.lost {
+		*r = rounds{lowest: now}
+		return
+	}
+	if growth > 0 && !r.growing {
+		r.setbacks++
+	}
+	r.growing = growth > 0
+}
+
+func (r *rounds) gainNothing(now time.Time) bool {
+	return r.setbacks >= 2 && now.Sub(r.lowest.at) >= gainWindow
 }
 
 type gainPoint struct {
@@ -82,7 +106,7 @@ func (w *GainWatch) Add(node int32, s LackSample) *api.Problem {
 	now := gainPoint{at: s.At, throttles: s.Throttles}
 	w.replicas = s.Replicas
 	if !compared || totalLack(s.Replicas) < leastLack {
-		w.history, w.since = []gainPoint{now}, time.Time{}
+		w.history, w.since, w.rounds = []gainPoint{now}, time.Time{}, rounds{lowest: now}
 		return nil
 	}
 
@@ -93,9 +117,12 @@ func (w *GainWatch) Add(node int32, s LackSample) *api.Problem {
 		w.history = w.history[1:]
 	}
 
+	w.rounds.add(now, growth)
 	switch {
-	case isLowest:
-		w.since = time.Time{}
+	case isLowest && !w.since.IsZero() && !w.rounds.gainNothing(now.at):
+		w.since, w.rounds = time.Time{}, rounds{lowest: now}
+	case w.rounds.gainNothing(now.at):
+		w.since = w.rounds.lowest.at
 	case w.since.IsZero() && w.keepsLosing():
 		w.since = w.history[0].at
 	}

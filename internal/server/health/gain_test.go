@@ -40,6 +40,8 @@ func TestGainIsJudgedOverAWindow(t *testing.T) {
 		"a burst, then gains":   {[][]int64{{10, 900, 800, 700, 600, 500}}, "......"},
 		"a transfer restarts":   {[][]int64{{500, 400, 300, 200, 600, 500, 400}}, "......."},
 		"endless rounds":        {[][]int64{{10, 20, 30, 40, 50, 30, 60, 35, 70}}, "....!!!!!"},
+		"rounds that gain":      {[][]int64{{90, 70, 50, 80, 60, 40, 70, 50, 30}}, "........."},
+		"rounds that do not":    {[][]int64{{90, 70, 50, 80, 70, 55, 90, 70, 52, 40}}, "......!!!."},
 		"gains again":           {[][]int64{{10, 20, 30, 40, 50, 35, 15, 5}}, "....!!.."},
 		"catches up":            {[][]int64{{10, 20, 30, 40, 50, none}}, "....!."},
 		"no leader answers":     {[][]int64{{10, 20, unknown, 40, 50, 60, 70, 80}}, ".......!"},

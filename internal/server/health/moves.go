@@ -76,7 +76,11 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 		m.State = api.MoveUnderWay
 		m.WaitsFor = fmt.Sprintf("the replicas of %s change places", p.RaftGroup)
 		if len(receiving) > 0 {
-			m.WaitsFor = fmt.Sprintf("%s receives %s", nodesText(receiving), p.RaftGroup)
+			verb := "receive"
+			if len(receiving) == 1 {
+				verb = "receives"
+			}
+			m.WaitsFor = fmt.Sprintf("%s %s %s", nodesText(receiving), verb, p.RaftGroup)
 		}
 		if text, stuck := v.awaitedBackfill(p, m.To); stuck || (text != "" && len(receiving) == 0) {
 			m.WaitsFor, m.Stalled = text, stuck

@@ -33,10 +33,10 @@ func (v *View) sending() sending {
 // behind. Unlike a return, that includes new replicas, and those that have fallen behind without an absence.
 func (v *View) watchGain(ctx context.Context) {
 	var watch health.GainWatch
-	oldest := map[ident.ReplicaID]int64{}
+	oldest := map[ident.RaftGroupID]int64{}
 	for task.Sleep(ctx, sizesEvery) {
 		s := v.sampleLack(ctx, oldest)
-		maps.DeleteFunc(oldest, func(id ident.ReplicaID, _ int64) bool { return s.Replicas[uint64(id)] == health.Lack{} })
+		maps.DeleteFunc(oldest, func(g ident.RaftGroupID, _ int64) bool { return s.Replicas[uint64(g)] == health.Lack{} })
 		v.notGaining.Store(watch.Add(v.Node(), s))
 	}
 }
@@ -74,7 +74,7 @@ func (v *View) gainProblems() []api.GroupProblem {
 
 // sampleLack measures the replicas that are behind. oldest has the first offset on the leader's disk at the first sample
 // of each replica, and gets those of the new ones.
-func (v *View) sampleLack(ctx context.Context, oldest map[ident.ReplicaID]int64) health.LackSample {
+func (v *View) sampleLack(ctx context.Context, oldest map[ident.RaftGroupID]int64) health.LackSample {
 	s := health.LackSample{At: time.Now(), Replicas: map[uint64]health.Lack{}}
 	if v.isAway() || !v.anyMayBeBehind(func(*metadata.Partition) bool { return true }) {
 		return s
@@ -95,11 +95,14 @@ func (v *View) sampleLack(ctx context.Context, oldest map[ident.ReplicaID]int64)
 		if !v.mayBeBehind(p, r) || (!r.Voter() && l != nil && mayVoteSoon(progressOf(l, r.ID))) {
 			continue
 		}
-		if _, known := oldest[r.ID]; !known && l != nil {
-			oldest[r.ID] = l.End - int64(float64(l.SizeBytes)/max(bytesPerOffset(l), 1))
+		if _, has := s.Replicas[uint64(p.RaftGroup)]; has && r.Voter() {
+			continue // its successor counts
+		}
+		if _, known := oldest[p.RaftGroup]; !known && l != nil {
+			oldest[p.RaftGroup] = l.End - int64(float64(l.SizeBytes)/max(bytesPerOffset(l), 1))
 		}
 		t, receives := transfers[p.RaftGroup]
-		s.Replicas[uint64(r.ID)] = v.lackOf(p, r, l, oldest[r.ID], t)
+		s.Replicas[uint64(p.RaftGroup)] = v.lackOf(p, r, l, oldest[p.RaftGroup], t)
 		if receives || r.Incomplete { // the entries of the log have no throttle
 			throttles.addOf(img, p, v.opt.Node, senders, received)
 		}

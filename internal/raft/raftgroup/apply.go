@@ -175,6 +175,8 @@ func (a *applySide) applyEntries(it *applyItem) bool {
 				return false
 			}
 			if alone {
+				a.mayNameGoneFiles.Store(uint64(a.changedFilesAt))
+				a.changedFilesAt = a.index
 				a.checkpointNow("replaced files", nil)
 			}
 		} else {

@@ -94,7 +94,9 @@ func (r *shared) plan(
 	}
 	if needs.Appends {
 		if err := r.vacatePlaces(ctx); err != nil {
-			r.log.Warn("snapshot cannot append to this replica's last file, so all are compared", "err", err)
+			if ctx.Err() == nil {
+				r.log.Warn("snapshot cannot append to this replica's last file, so all are compared", "err", err)
+			}
 			return nil, ctx.Err()
 		}
 	}

@@ -87,7 +87,7 @@ func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 // onNotNeeded is the end of step 3.
 func (r *raftSide) onNotNeeded(it *raftwire.Item) {
 	if r.corruption.logFull && it.Term == r.hs.Term {
-		r.quarantine(fmt.Errorf("the log needs disk space: %w", r.reason))
+		r.quarantine(fmt.Errorf("its entries fill the Raft log: %w", r.reason))
 	}
 }
 

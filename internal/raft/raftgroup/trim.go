@@ -65,7 +65,8 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 		return // the others may have lost these entries, and only a leader can send a snapshot instead
 	}
 
-	in.Yield = keptFor
+	// A follower that returns could not apply an entry whose file is gone. A snapshot costs it less than its replacement.
+	in.Yield = max(keptFor, ident.Index(r.mayNameGoneFiles.Load()))
 	switch {
 	case urgent:
 		in.KeepEntries = 0

@@ -145,6 +145,28 @@ func TestRestartAfterACompaction(t *testing.T) {
 	})
 }
 
+// The log would still reach back, but the first output is gone. The replica keeps its id and its files.
+func TestRestartAfterTwoCompactions(t *testing.T) {
+	longLog := func(cfg *config.Config) { cfg.Snapshot.ThresholdEntries, cfg.Snapshot.KeepEntries = 10_000, 1000 }
+	withShortLogs(t, 3, topicKinds["compacted"], longLog, func(s *backfillSite) {
+		id := s.parts(3).host.Replica(s.g).Spec().Replica
+		s.missRecords(0)
+		for range 2 {
+			s.writeRecords(oldRecords)
+			testkit.NoErr(s.t, s.Post(1, "/v1/topics/t/compact?wait=true", &api.Compactions{}))
+		}
+		time.Sleep(time.Minute) // the replaced files are removed
+
+		s.Start(3)
+		s.awaitSnapshot()
+		s.awaitComplete()
+		s.awaitEqual(1, 2, 3)
+		if now := s.parts(3).host.Replica(s.g).Spec().Replica; now != id {
+			s.t.Errorf("replica %d was replaced by %d", id, now)
+		}
+	})
+}
+
 // Each node restarts before the one before it is complete, so each has a gap of its own.
 func TestRestartsOfIncompleteNodes(t *testing.T) {
 	withShortLogs(t, 3, topicKinds["transactional"], nil, func(s *backfillSite) {

@@ -175,8 +175,7 @@ func (a *applySide) applyEntries(it *applyItem) bool {
 				return false
 			}
 			if alone {
-				a.mayNameGoneFiles.Store(uint64(a.changedFilesAt))
-				a.changedFilesAt = a.index
+				a.changedFilesAt.Store(uint64(a.index))
 				a.checkpointNow("replaced files", nil)
 			}
 		} else {

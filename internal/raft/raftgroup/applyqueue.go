@@ -26,9 +26,6 @@ type applySide struct {
 	// misplaced: the first entry in the queue waits until the log has it whole.
 	misplaced bool
 
-	// changedFilesAt is the last entry that may have named a new file.
-	changedFilesAt ident.Index
-
 	// open: the state machine is not closed yet.
 	open bool
 	// index, term: the last entry applied.

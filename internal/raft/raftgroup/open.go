@@ -264,7 +264,7 @@ func (r *Replica) beginAt(state *StoredState) (err error) {
 	if a.mem, err = etcdraft.MembershipAt(state.Checkpoint); err != nil {
 		return err
 	}
-	a.index, a.term, a.changedFilesAt = state.Point.Index, state.Point.Term, state.Point.Index
+	a.index, a.term = state.Point.Index, state.Point.Term
 	rs.roster.SetMembership(a.mem)
 	if state.Inline {
 		return nil

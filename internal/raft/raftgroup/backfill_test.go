@@ -169,6 +169,8 @@ func (m *marks) add(id ident.ReplicaID) {
 	m.marked = append(m.marked, id)
 }
 
+func (*marks) Suspect(context.Context, ident.NodeID, ident.RaftGroupID) {}
+
 func (m *marks) Marked(ident.RaftGroupID) []ident.ReplicaID {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/raftgroup/snaprecv"
@@ -100,9 +101,13 @@ func (r *shared) plan(
 			return nil, ctx.Err()
 		}
 	}
-	return &snapshot.Plan{
+	plan := &snapshot.Plan{
 		Lacks: needs.Sealed + needs.Active, Reused: needs.Reused, GivesVote: needs.Omits, Build: c.Build,
-	}, nil
+	}
+	if b := r.h.opt.Backfills; b != nil {
+		plan.Suspect = func(node ident.NodeID) { b.Suspect(ctx, node, r.spec.Group) }
+	}
+	return plan, nil
 }
 
 // syncedCapture returns the applied state, whose files are durable. It costs less than a checkpoint.

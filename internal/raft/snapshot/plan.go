@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
@@ -36,6 +37,8 @@ type Plan struct {
 	GivesVote bool
 	// Backup, if set, is the first source.
 	Backup ReadFunc
+	// Suspect, if set, learns of each node that sends wrong bytes, also if another one has the right ones.
+	Suspect func(ident.NodeID)
 	// Build checks all bytes that it fetches, makes the files durable, and removes all others from staging. It returns
 	// those that it has omitted. sources returns the sources for the next file, the best first. If none delivers, the
 	// error wraps ErrNoFile.
@@ -187,6 +190,7 @@ func (t *fetch) build(plan *Plan) ([]checkpoint.DataFile, error) {
 // fileSource implements FileSource.
 type fileSource struct {
 	t    *fetch
+	plan *Plan
 	name string
 	opt  StreamOptions
 	// pin is that of a source of the offer, and 0 for an optional source.
@@ -219,6 +223,10 @@ func (s *fileSource) Failed(err error) {
 	if s.pin == 0 && errors.Is(err, ErrNoFile) {
 		return
 	}
+	if errors.Is(err, ErrWrongBytes) && s.opt.Backup == nil && s.plan.Suspect != nil {
+		s.plan.Suspect(s.opt.Node)
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pin == 0 && s.err == nil {
@@ -246,19 +254,21 @@ func (t *fetch) fileSources(plan *Plan) (all fileSources) {
 			defer cancel()
 			return plan.Backup(ctx, name, p, off)
 		}
-		all = append(all, &fileSource{t: t, name: backupSource, opt: StreamOptions{Group: group, Backup: read}})
+		all = append(all, &fileSource{
+			t: t, plan: plan, name: backupSource, opt: StreamOptions{Group: group, Backup: read},
+		})
 	}
 	for i, node := range t.offer.Peers {
 		peer := t.others[len(t.opt.More)+i]
 		all = append(all, &fileSource{
-			t: t, name: peer.Name(), opt: StreamOptions{Group: group, Node: node},
+			t: t, plan: plan, name: peer.Name(), opt: StreamOptions{Group: group, Node: node},
 			comesLast: func() bool { return peer.spared.Load() || (isUrgent && !peer.nearer) },
 			announce:  sync.OnceFunc(func() { t.announce(peer.ChunkSource.(*peerSource), plan) }),
 		})
 	}
 	for i, s := range t.offer.Sources {
 		all = append(all, &fileSource{
-			t: t, name: t.sources[i].name, opt: StreamOptions{Group: group, Node: s.Node}, pin: s.Pin,
+			t: t, plan: plan, name: t.sources[i].name, opt: StreamOptions{Group: group, Node: s.Node}, pin: s.Pin,
 		})
 	}
 	return all

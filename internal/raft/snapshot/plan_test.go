@@ -391,6 +391,18 @@ func TestPlanReportsWrongBytesOfTheLeader(t *testing.T) {
 	g.idle()
 }
 
+func TestSourceOfWrongBytesIsSuspected(t *testing.T) {
+	g := newOmitRig(t)
+	g.opt.Plan = g.planWithout()
+	g.planPeer(tree{"0.log": testkit.Noise(9, mib+5)})
+	var suspects []ident.NodeID
+	g.changePlan(func(p *Plan) { p.Suspect = func(n ident.NodeID) { suspects = append(suspects, n) } })
+	g.check(g.fs, testkit.Must(g.fetch()).Dir)
+	if !slices.Equal(suspects, []ident.NodeID{2}) {
+		t.Errorf("the suspects are %v", suspects)
+	}
+}
+
 // Rule J2: after a failed sync, the page cache may have bytes that the disk lacks.
 func TestNoPlanAfterAFailedSync(t *testing.T) {
 	g := newOmitRig(t)

@@ -81,6 +81,11 @@ func (b backfillPolicy) Marked(g ident.RaftGroupID) []ident.ReplicaID {
 	return repair.Marked(b.meta.Image(), g)
 }
 
+// Suspect implements raftgroup.Backfills.
+func (b backfillPolicy) Suspect(ctx context.Context, node ident.NodeID, g ident.RaftGroupID) {
+	b.repairs.get().Suspect(ctx, node, g)
+}
+
 // Seal implements raftgroup.Backfills.
 func (b backfillPolicy) Seal(g ident.RaftGroupID, done func()) {
 	cfg, p := &b.n.cfg.Snapshot, b.served.partitions.Get(g)

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/snapshot"
@@ -79,27 +78,23 @@ func (s *backfillSite) leaveFree(bytes uint64, nodes ...int) {
 type refusedCalls struct {
 	transport.Handler
 	methods *atomic.Pointer[[]string]
-	spared  []ident.NodeID
 }
 
 func (h refusedCalls) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
-	if slices.Contains(*h.methods.Load(), method) && !slices.Contains(h.spared, from.Node) {
+	if slices.Contains(*h.methods.Load(), method) {
 		return nil, errHeld
 	}
 	return h.Handler.Call(ctx, from, method, req)
 }
 
-// refuser restarts the nodes, and returns the function that chooses the methods which they refuse. The calls of
-// spared nodes pass.
-func (s *backfillSite) refuser(spared ...ident.NodeID) func(methods ...string) {
+// refuser restarts the nodes, and returns the function that chooses the methods which they refuse.
+func (s *backfillSite) refuser() func(methods ...string) {
 	var refused atomic.Pointer[[]string]
 	refused.Store(&[]string{})
 	s.Stop(1, 2, 3)
 	for node := 1; node <= 3; node++ {
 		held := s.Node(node).Net.Receive
-		s.Node(node).Net.Receive = func(h transport.Handler) transport.Handler {
-			return refusedCalls{held(h), &refused, spared}
-		}
+		s.Node(node).Net.Receive = func(h transport.Handler) transport.Handler { return refusedCalls{held(h), &refused} }
 	}
 	s.Start(1, 2, 3)
 	s.AwaitReady()
@@ -122,10 +117,10 @@ func TestFullDiskExcusesNoMissingRecords(t *testing.T) {
 
 func TestReplicaThatAwaitsAFileIsNoCopy(t *testing.T) {
 	withBackfillSite(t, 3, topicKinds["compacted"], nil, func(s *backfillSite) {
-		refuse := s.refuser(1, 3)
-		refuse(snapshot.MethodNamedChunk)
-		s.writeOldRecords()
+		refuse := s.refuser()
 		s.Stop(2)
+		s.writeOldRecords()
+		refuse(snapshot.MethodNamedChunk)
 		s.Start(2)
 		s.serving(2)
 		s.wantNoSignal(2)

@@ -42,6 +42,11 @@ func (s *Service) serveSuspect(_ context.Context, g ident.RaftGroupID) (struct{}
 	return struct{}{}, nil
 }
 
+// Suspect tells a node that its replica of a group has sent corrupt records. If that is lost, its scrubber finds them.
+func (s *Service) Suspect(ctx context.Context, node ident.NodeID, g ident.RaftGroupID) {
+	_, _ = methodSuspect.Ask(ctx, s.opt.Self, node, g)
+}
+
 // streamSource is another node or a backup, during one attempt to backfill a replica. It implements segment.Source.
 type streamSource struct {
 	ctx  context.Context //nolint:containedctx // of the one attempt
@@ -74,7 +79,7 @@ func (src *streamSource) Failed(err error) {
 		s.opt.Log.Warn("backfill has received corrupt records", "group", uint64(src.opt.Group), "from", src.name,
 			"err", err)
 		if src.opt.Backup == nil {
-			_, _ = methodSuspect.Ask(src.ctx, s.opt.Self, src.opt.Node, src.opt.Group) // the next attempt repeats it
+			s.Suspect(src.ctx, src.opt.Node, src.opt.Group)
 		}
 	case errors.Is(err, snapshot.ErrNoFile) || errors.Is(err, snapshot.ErrSource):
 	case src.opt.Backup != nil:

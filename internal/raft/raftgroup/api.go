@@ -58,6 +58,8 @@ type PreparedFile struct {
 // its own, and a checkpoint follows at once.
 type Separator interface {
 	Alone(data []byte) bool
+	// FileOf returns the name of the prepared file that such an entry needs, or "".
+	FileOf(data []byte) string
 }
 
 // Placer is an optional interface of state machines that append the data of entries to their files. The raftlog then

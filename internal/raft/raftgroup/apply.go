@@ -175,7 +175,7 @@ func (a *applySide) applyEntries(it *applyItem) bool {
 				return false
 			}
 			if alone {
-				a.changedFilesAt.Store(uint64(a.index))
+				a.noteNamedFile(e.GetData())
 				a.checkpointNow("replaced files", nil)
 			}
 		} else {

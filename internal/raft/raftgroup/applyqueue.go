@@ -26,6 +26,9 @@ type applySide struct {
 	// misplaced: the first entry in the queue waits until the log has it whole.
 	misplaced bool
 
+	// namedAt has the entry of each prepared file that this process has taken into the state.
+	namedAt map[string]ident.Index
+
 	// open: the state machine is not closed yet.
 	open bool
 	// index, term: the last entry applied.

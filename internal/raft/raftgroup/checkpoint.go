@@ -124,6 +124,7 @@ func (a *applySide) checkpointNow(why string, done func(ident.Index, error)) {
 		a.failApply(fmt.Errorf("capture at index %d: %w", a.index, err))
 		return
 	}
+	a.noteGoneFiles(c)
 	job := &checkpointJob{
 		r: a.shared, capture: c, dir: a.dir, bytes: a.ckpt.bytes,
 		at: checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: sizeOf(c.Files())}, why: why,

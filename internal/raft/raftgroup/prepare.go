@@ -289,6 +289,35 @@ func (r *preparedFiles) reportWait(o *raftwire.Outbox) {
 // room of the entries before it. The leader then sends a snapshot, which has the file.
 func (r *preparedFiles) needsSnapshot() bool { return r.waitsForFile.Load() && r.pressure.active() }
 
+// noteNamedFile takes the entry that was just applied.
+func (a *applySide) noteNamedFile(data []byte) {
+	if name := a.separator.FileOf(data); name != "" {
+		if a.namedAt == nil {
+			a.namedAt = map[string]ident.Index{}
+		}
+		a.namedAt[name] = a.index
+	}
+}
+
+// noteGoneFiles takes the capture of a checkpoint, after which the files that it lacks are removed.
+func (a *applySide) noteGoneFiles(c Capture) {
+	if len(a.namedAt) == 0 {
+		return
+	}
+	kept := map[string]ident.Index{}
+	for _, f := range c.Files() {
+		if at, ok := a.namedAt[f.Name]; ok {
+			kept[f.Name] = at
+			delete(a.namedAt, f.Name)
+		}
+	}
+
+	for _, at := range a.namedAt {
+		a.namesGoneFile.Store(max(a.namesGoneFile.Load(), uint64(at)))
+	}
+	a.namedAt = kept
+}
+
 // manifest returns f as package snapshot describes files.
 func (f PreparedFile) manifest() snapshot.ManifestFile {
 	m := snapshot.ManifestFile{Name: f.Name, Size: f.Size}

@@ -35,6 +35,9 @@ type fileUser struct {
 	held atomic.Bool
 }
 
+// FileOf names none, so the log keeps the entries whose files are gone, as it does for a connected follower.
+func (*fileUser) FileOf([]byte) string { return "" }
+
 func (u *fileUser) Alone(data []byte) bool { return strings.HasPrefix(string(data), "use:") }
 
 func (u *fileUser) Apply(es []Entry) ([]Result, error) {

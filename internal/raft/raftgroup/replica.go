@@ -274,8 +274,8 @@ type published struct {
 	waitsForFile, waitsForSpace, waitsForRepair atomic.Bool
 	// unpreparedAt is the last entry in the log that may name a file which no leader has prepared here.
 	unpreparedAt atomic.Uint64
-	// changedFilesAt is the last applied entry that may have named a prepared file.
-	changedFilesAt atomic.Uint64
+	// namesGoneFile is the last applied entry whose prepared file the state no longer has.
+	namesGoneFile atomic.Uint64
 }
 
 // unpublished records the changes since the last publication. An idle group has nothing unpublished: no tick would

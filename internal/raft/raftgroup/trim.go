@@ -65,8 +65,8 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 		return // the others may have lost these entries, and only a leader can send a snapshot instead
 	}
 
-	// A follower that returns could not apply an entry whose file is gone by then, and would be replaced.
-	in.Yield = max(keptFor, ident.Index(r.changedFilesAt.Load()))
+	// A follower that returns could not apply an entry whose file is gone, and would be replaced.
+	in.Yield = max(keptFor, ident.Index(r.namesGoneFile.Load()))
 	switch {
 	case urgent:
 		in.KeepEntries = 0

@@ -145,7 +145,7 @@ func TestRestartAfterACompaction(t *testing.T) {
 	})
 }
 
-// The log would still reach back, but the first output is gone. The replica keeps its id and its files.
+// The log would still reach back, but the output that an entry names is gone. The replica keeps its id and its files.
 func TestRestartAfterTwoCompactions(t *testing.T) {
 	longLog := func(cfg *config.Config) { cfg.Snapshot.ThresholdEntries, cfg.Snapshot.KeepEntries = 10_000, 1000 }
 	withShortLogs(t, 3, topicKinds["compacted"], longLog, func(s *backfillSite) {

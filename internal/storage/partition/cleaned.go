@@ -106,9 +106,23 @@ func decodeCleaned(payload []byte) (cleaned, error) {
 // entry has no effect.
 var ErrSegmentsChanged = errors.New("the segments have changed in the meantime")
 
+var _ raftgroup.Separator = (*StateMachine)(nil)
+
 // Alone implements raftgroup.Separator. A change of the list of segments needs all earlier batches in their files.
 func (s *StateMachine) Alone(data []byte) bool {
 	return len(data) > 0 && slices.Contains([]Kind{KindCleaned, KindOffloaded, KindBegun, KindLoaded}, Kind(data[0]))
+}
+
+// FileOf implements raftgroup.Separator.
+func (*StateMachine) FileOf(data []byte) string {
+	e, err := decodeEntry(data)
+	if err != nil || (e.kind != KindCleaned && e.kind != KindLoaded) {
+		return ""
+	}
+	if c, err := decodeCleaned(e.payload); err == nil && c.out != nil {
+		return c.out.Info.Name()
+	}
+	return ""
 }
 
 // applyCleaned replaces the inputs of a pass by its output. Nothing is staged.

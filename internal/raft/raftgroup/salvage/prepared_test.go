@@ -25,6 +25,8 @@ type fileWords struct {
 	dir string
 }
 
+func (*fileWords) FileOf([]byte) string { return "" }
+
 func (w *fileWords) Alone(data []byte) bool { return string(data) == "use" }
 
 func (w *fileWords) Apply(es []raftgroup.Entry) ([]raftgroup.Result, error) {

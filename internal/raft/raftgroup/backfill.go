@@ -125,7 +125,7 @@ func (r *shared) mayOmit(bytes int64) bool {
 const sealPatience = 250 * time.Millisecond
 
 // voteFirst omits the sealed files that a replica lacks, if it may. An error means that ctx has ended.
-func (r *shared) voteFirst(ctx context.Context, c Continuation, offer snapshot.Offer) error {
+func (r *shared) voteFirst(ctx context.Context, c Continuation, applied ident.Index, offer snapshot.Offer) error {
 	needs, st := c.Needs(), r.status.Load()
 	if !r.mayOmit(needs.Sealed+needs.Active) || (st.Role == RoleLearner && len(r.donors()) > 0) {
 		return nil
@@ -134,6 +134,9 @@ func (r *shared) voteFirst(ctx context.Context, c Continuation, offer snapshot.O
 	// The sender and its peers vote, have all files, and keep up.
 	voters := slices.DeleteFunc(slices.Clone(st.Members), func(m Member) bool { return m.Learner })
 	othersSuffice := 1+len(offer.Peers) > len(voters)/2
+	if !othersSuffice && ident.Index(r.lastIndex.Load()) > applied {
+		return nil // the install drops these entries, and a majority may need them (rule V5)
+	}
 	if live := r.dir.Live(); othersSuffice && r.mayOmit(needs.Active) && r.askedSealIn.Swap(live) != live {
 		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.sendStatus(o, raftwire.SealWanted, offer.Index) })
 		task.Sleep(ctx, sealPatience)

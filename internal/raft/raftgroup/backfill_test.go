@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -302,6 +303,9 @@ func TestRestartedVoterOmitsWhatItMissed(t *testing.T) {
 		m := &marks{voters: true}
 		inBackfillCluster(t, m, func(c *cluster) {
 			away := c.follower()
+			time.Sleep(5 * time.Second) // it applies all its entries
+			away.replica().TakeCheckpoint(func(ident.Index, error) {})
+			synctest.Wait()
 			disk := away.kill(0)
 			c.put("c.seg", "")
 			c.put("compacted.seg", "")
@@ -315,6 +319,27 @@ func TestRestartedVoterOmitsWhatItMissed(t *testing.T) {
 			if marked := m.Marked(testGroup); !slices.Equal(marked, []ident.ReplicaID{back.replica().ID()}) {
 				t.Errorf("the replicas %v have the mark", marked)
 			}
+		})
+	}
+}
+
+// Rule V5: the replica has stored an entry, and cannot tell whether a majority has counted on that.
+func TestRuleV5UnappliedEntriesNeedAMajority(t *testing.T) {
+	for otherIsUp, missing := range map[bool][]string{true: {"c.seg"}, false: nil} {
+		inBackfillCluster(t, &marks{voters: true}, func(c *cluster) {
+			away := c.leader()
+			c.net.Isolate(away.id)
+			away.proposeAll(1)
+			synctest.Wait()
+			disk := away.kill(100)
+			c.net.HealAll()
+
+			c.put("c.seg", "")
+			c.outrun()
+			if !otherIsUp {
+				c.follower().kill(0)
+			}
+			c.boot(away.id, away.dirID, disk).wantMissing(1, missing...)
 		})
 	}
 }

@@ -83,7 +83,7 @@ func (r *shared) plan(
 		r.log.Warn("snapshot does not continue this replica's files, so all are compared", "index", offer.Index)
 		return nil, nil
 	}
-	if err := r.voteFirst(ctx, c, offer); err != nil {
+	if err := r.voteFirst(ctx, c, own.at.index, offer); err != nil {
 		return nil, err
 	}
 

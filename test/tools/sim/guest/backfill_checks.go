@@ -55,14 +55,14 @@ type backfills struct {
 type knownReplica struct {
 	// had has the segments that were not missing, since it was first seen incomplete.
 	had map[segmentID]bool
-	// omittedTo is its high watermark when it was first seen incomplete, or 0.
-	omittedTo int64
+	// isIncomplete: it was at the last step.
+	isIncomplete bool
 }
 
-// segmentID has the parts of a segment's name.
-type segmentID struct{ base, term, count int64 }
+// segmentID has the parts of a segment's name, and its end.
+type segmentID struct{ base, term, count, next int64 }
 
-func idOf(i segment.Info) segmentID { return segmentID{i.BaseOffset, i.Term, i.Count} }
+func idOf(i segment.Info) segmentID { return segmentID{i.BaseOffset, i.Term, i.Count, i.NextOffset} }
 
 // sentRange is a request of a backfill that was answered with bytes.
 type sentRange struct {
@@ -191,37 +191,45 @@ func (b *backfills) step() {
 	}
 }
 
-// checkSegments checks that only the first snapshot of a replica on a new disk omits segments (rules V1 and V5).
+// checkSegments checks that only a voter or a replica on a new disk omits segments, and none that it had (rules V1 and
+// V5).
 func (b *backfills) checkSegments(n *node, r *raftgroup.Replica, sm *partition.StateMachine) {
+	missing, _ := sm.Missing()
 	k := b.known[r.ID()]
 	if k == nil {
+		if len(missing) == 0 {
+			return // if it ever omits a segment that it had, the count of copies falls
+		}
 		k = &knownReplica{had: map[segmentID]bool{}}
 		b.known[r.ID()] = k
 	}
 
-	missing, _ := sm.Missing()
-	if k.omittedTo == 0 {
-		if len(missing) == 0 {
-			return // if it ever omits a segment that it had, the count of copies falls
-		}
-		_, k.omittedTo = sm.Offsets()
+	if len(missing) > 0 && !k.isIncomplete {
 		b.w.count(backfillsSeen, 1)
 		if r.Spec().Topic != topic {
 			b.w.count("backfills of the topic "+r.Spec().Topic, 1)
 		}
-		if !b.on || !n.disk.isNewFor(r.Spec().Key) {
-			b.w.fail("only a replica on a new disk backfills", "node %d: %s", n.id, r.Spec().Name)
+		if !b.on || (!n.disk.isNewFor(r.Spec().Key) && b.isJoining(r)) {
+			b.w.fail("only a voter or a replica on a new disk backfills", "node %d: %s", n.id, r.Spec().Name)
 		}
 	}
+	k.isIncomplete = len(missing) > 0
 
-	for _, i := range sm.Segments() {
+	// A power loss may undo the last segment, whose entries are then in the log.
+	segments := sm.Segments()
+	for at, i := range segments {
 		switch id := idOf(i); {
 		case !slices.ContainsFunc(missing, func(m segment.Info) bool { return idOf(m) == id }):
-			k.had[id] = k.had[id] || !i.IsRemote()
-		case k.had[id] || i.NextOffset > k.omittedTo:
+			k.had[id] = k.had[id] || (!i.IsRemote() && at < len(segments)-1)
+		case k.had[id]:
 			b.w.fail("no segment becomes missing", "node %d: %s of %s", n.id, i.Name(), r.Spec().Name)
 		}
 	}
+}
+
+func (b *backfills) isJoining(r *raftgroup.Replica) bool {
+	p := b.image.Load().Partition(r.Group())
+	return p != nil && p.Replica(r.ID()) != nil && p.Replica(r.ID()).Joining
 }
 
 // checkIncomplete checks the mark of an incomplete replica (rule V2), and that nobody relies on it (rule V6).

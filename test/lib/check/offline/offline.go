@@ -39,6 +39,8 @@ type Position struct {
 // Holding is the durable part of a topic on a node's disk.
 type Holding struct {
 	Records map[Position]string
+	// Incomplete has the partitions with missing segments.
+	Incomplete map[int32]bool
 	// Lost holds the reasons why a replica or the whole disk counts as empty.
 	Lost []error
 }
@@ -58,7 +60,7 @@ type Options struct {
 
 // Read reads a disk. It changes mem, which must be a clone for it alone.
 func Read(mem *vfs.MemFS, opt Options) (h Holding) {
-	h.Records = map[Position]string{}
+	h.Records, h.Incomplete = map[Position]string{}, map[int32]bool{}
 	fail := func(err error) Holding { h.Lost = append(h.Lost, fmt.Errorf("node %d: %w", opt.Node, err)); return h }
 	st, err := identity.OpenDataDir(mem, opt.Dir, opt.LogDir, opt.Node)
 	if err != nil {
@@ -100,6 +102,7 @@ func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 		if err == nil {
 			r := &replica{spec: spec, cluster: st.ClusterID(), store: opt.Store, into: h.Records}
 			err = r.read(mem, opt.Dir, log.Replica(c.Replica), c)
+			h.Incomplete[spec.Partition] = h.Incomplete[spec.Partition] || r.incomplete
 		}
 		if err != nil {
 			fail(fmt.Errorf("%s: %w", spec.Name, err))
@@ -114,6 +117,8 @@ type replica struct {
 	cluster string
 	store   bucket.Bucket
 	into    map[Position]string
+
+	incomplete bool
 }
 
 // read adds the records in the checkpoint's segments, and those in the entries of the log after the checkpoint.
@@ -159,7 +164,25 @@ func (r *replica) read(mem *vfs.MemFS, data string, v *raftlog.View, c raftlog.C
 		return err
 	}
 	defer capt.Release()
-	return errors.Join(r.readRemote(capt), r.readFiles(mem, dir, capt, sm.(raftgroup.Backfilled).MissingFiles()))
+	missing := sm.(raftgroup.Backfilled).MissingFiles()
+	r.incomplete = len(missing) > 0
+	return errors.Join(r.readRemote(capt), r.readFiles(mem, dir, capt, missing),
+		r.readHeads(sm.(*partition.StateMachine), capt, missing))
+}
+
+// readHeads adds the records that the disk has at the beginning of missing segments.
+func (r *replica) readHeads(sm *partition.StateMachine, capt raftgroup.Capture, missing []string) error {
+	for _, cf := range capt.Files() {
+		if !slices.Contains(missing, cf.Name) {
+			continue
+		}
+		b := make([]byte, cf.Size)
+		n, err := sm.ReadFile(cf.Name, b, 0)
+		if err = errors.Join(err, r.add(b[:n])); err != nil {
+			return fmt.Errorf("the head of %s: %w", cf.Name, err)
+		}
+	}
+	return nil
 }
 
 // normalEntry is raft's EntryType of the entries for state machines.
@@ -208,7 +231,7 @@ func namePart(mem *vfs.MemFS, base string) func(raftgroup.PreparedFile) bool {
 	}
 }
 
-// readFiles adds every record of the state's files. The disk does not have the records of missing segments.
+// readFiles adds every record of the state's files. It leaves out missing segments.
 func (r *replica) readFiles(fs vfs.FS, dir string, capt raftgroup.Capture, missing []string) error {
 	for _, cf := range capt.Files() {
 		if slices.Contains(missing, cf.Name) {

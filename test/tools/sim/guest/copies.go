@@ -119,12 +119,11 @@ func (c *copyCount) compare(name string, now map[recordPosition]nodeSet, all []o
 	before := c.holders[name]
 
 	// ends has the offset after the last acknowledged record of each disk. A snapshot may omit the records of unapplied
-	// entries, and bring later ones (rule V5). So after a backfill, only the records that the disk had before count.
-	omits := c.w.counted(backfillsSeen) > 0
+	// entries, and bring later ones (rule V5). So in an incomplete replica, only the records that it had before count.
 	ends := make([][partitions]int64, len(all))
 	for at, holders := range now {
 		for i := range all {
-			if holders&(1<<i) != 0 && (!omits || before[at]&(1<<i) != 0) {
+			if holders&(1<<i) != 0 && (!all[i].Incomplete[at.partition] || before[at]&(1<<i) != 0) {
 				ends[i][at.partition] = max(ends[i][at.partition], at.offset+1)
 			}
 		}

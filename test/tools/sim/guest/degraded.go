@@ -229,7 +229,7 @@ func (s *degraded) degrade(usual []time.Duration) {
 	default:
 		s.disturbOther()
 	}
-	s.pass(s.limit())
+	s.passLimit()
 	for i, delay := range s.measure() {
 		w.say("delay", "of", s.clients[i].name, "usual", usual[i], "now", delay)
 		counts := s.second == "none" && s.clients[i].name != settingsClient
@@ -242,6 +242,17 @@ func (s *degraded) degrade(usual []time.Duration) {
 		w.fail("a degraded node leads nothing", "node %d has %s, and leads %v", s.node.id, s.kind, led)
 	}
 	s.checkNamed()
+}
+
+// passLimit lets the time of the limit pass after the last backfill, because a rejoin excuses a delay (rule U3).
+func (s *degraded) passLimit() {
+	began := time.Now()
+	for since := began; time.Since(since) < s.limit() && !s.w.failed(); {
+		s.pass(min(degradedStep, s.limit()-time.Since(since)))
+		if time.Since(began) < fastAfter && slices.ContainsFunc(s.node.replicas(), (*raftgroup.Replica).IsIncomplete) {
+			since = time.Now()
+		}
+	}
 }
 
 // disturbOther gives another node the second fault. Meanwhile a Raft group may lack its majority.

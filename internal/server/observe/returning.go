@@ -104,10 +104,10 @@ func (v *View) watchReturn(ctx context.Context) {
 	}
 }
 
-// Rejoining reports whether this node catches up after an absence, and makes progress.
+// Rejoining reports whether this node catches up after an absence, makes progress, and may gain on its leaders.
 func (v *View) Rejoining() bool {
 	r := v.returning.Load()
-	return r != nil && r.StalledSeconds == 0
+	return r != nil && r.StalledSeconds == 0 && v.notGaining.Load() == nil
 }
 
 // isAway reports whether this node starts, or has no contact with any other one.

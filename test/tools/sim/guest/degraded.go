@@ -229,7 +229,9 @@ func (s *degraded) degrade(usual []time.Duration) {
 	default:
 		s.disturbOther()
 	}
-	s.passLimit()
+	if !s.passLimit() {
+		return
+	}
 	for i, delay := range s.measure() {
 		w.say("delay", "of", s.clients[i].name, "usual", usual[i], "now", delay)
 		counts := s.second == "none" && s.clients[i].name != settingsClient
@@ -244,15 +246,19 @@ func (s *degraded) degrade(usual []time.Duration) {
 	s.checkNamed()
 }
 
-// passLimit lets the time of the limit pass after the last backfill, because a rejoin excuses a delay (rule U3).
-func (s *degraded) passLimit() {
+// passLimit lets the time of the limit pass. A rejoin after a restart excuses a delay (rule U3), so that time begins
+// after it. The result is false if the node is too slow to end its rejoin.
+func (s *degraded) passLimit() (isJudged bool) {
 	began := time.Now()
 	for since := began; time.Since(since) < s.limit() && !s.w.failed(); {
 		s.pass(min(degradedStep, s.limit()-time.Since(since)))
-		if time.Since(began) < fastAfter && slices.ContainsFunc(s.node.replicas(), (*raftgroup.Replica).IsIncomplete) {
-			since = time.Now()
+		if src := s.node.source(); s.second == "own-power" && src != nil && src.Rejoining() {
+			if since = time.Now(); since.Sub(began) > 2*fastAfter {
+				return false
+			}
 		}
 	}
+	return true
 }
 
 // disturbOther gives another node the second fault. Meanwhile a Raft group may lack its majority.

@@ -177,6 +177,7 @@ func TestRestartsOfIncompleteNodes(t *testing.T) {
 			s.Start(3)
 			s.awaitSnapshot()
 		}
+		time.Sleep(5 * time.Second) // with an unapplied entry, node 2 would omit nothing
 		s.Stop(2)
 		s.writeRecords(missedRecords)
 		s.Start(2)

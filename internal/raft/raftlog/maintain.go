@@ -175,7 +175,10 @@ func (l *Log) relievePressure() {
 	}
 	if oldest.live <= limit && oldest.number != w.moved {
 		w.moveOldest()
-		return
+		// Entries of nearly half a file take a whole one each, so their relocation frees nothing. Only a trim ends that.
+		if !urgent || w.live() < total/mostlyDead {
+			return
+		}
 	}
 	l.mu.Lock()
 	fn := l.pressure

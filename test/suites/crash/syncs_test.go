@@ -50,6 +50,9 @@ var notWalked = map[string]string{
 	"raft/snapshot/batch_stage.go":                 "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
 	"raft/snapshot/stage.go hashCandidate":         "raft/snapshot: TestDonorAfterAFailedSync",
 	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
+
+	"raft/raftgroup/continuation.go syncedCapture":  "storage/segment: TestContinuationPowerCut",
+	"raft/raftgroup/backfill.go keepStateBeforeGap": "server/broker: TestRecoverFromARestartedReplica",
 }
 
 // redundant are functions whose syncs the walk through a node's life does not need, with the reason.

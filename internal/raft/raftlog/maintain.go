@@ -175,7 +175,7 @@ func (l *Log) relievePressure() {
 	}
 	if oldest.live <= limit && oldest.number != w.moved {
 		w.moveOldest()
-		// Entries of nearly half a file take a whole one each, so their relocation frees nothing. Only a trim ends that.
+		// Entries of nearly half a file take a whole one each. Then only a trim frees space.
 		if !urgent || w.live() < total/mostlyDead {
 			return
 		}

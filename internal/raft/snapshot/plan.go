@@ -123,7 +123,8 @@ func (t *fetch) readState(f *ManifestFile) (file []byte, err error) {
 func (t *fetch) removeUnsyncedParts() error {
 	names, err := vfs.List(t.r.opt.FS, t.staging)
 	for _, name := range names {
-		if name = path.Join(t.staging, name); strings.HasSuffix(name, checkpoint.PartSuffix) && t.r.isUnsynced(name) {
+		name = path.Join(t.staging, name)
+		if strings.HasSuffix(name, checkpoint.PartSuffix) && t.r.isUnsynced(name) {
 			err = errors.Join(err, t.r.opt.FS.Remove(name))
 			if err == nil {
 				err = t.r.clearUnsynced(name)

@@ -253,7 +253,8 @@ func (s *degraded) passLimit() (isJudged bool) {
 	for since := began; time.Since(since) < s.limit() && !s.w.failed(); {
 		s.pass(min(degradedStep, s.limit()-time.Since(since)))
 		if src := s.node.source(); s.second == "own-power" && src != nil && src.Rejoining() {
-			if since = time.Now(); since.Sub(began) > 2*fastAfter {
+			since = time.Now()
+			if since.Sub(began) > 2*fastAfter {
 				return false
 			}
 		}

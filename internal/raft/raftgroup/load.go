@@ -1,0 +1,208 @@
+package raftgroup
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/flow"
+	"chronik/internal/raft/raftlog"
+)
+
+// load reads the replica's durable state and starts raft on it.
+func (r *Replica) load(c raftlog.Creation) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("open replica: %v", p)
+		}
+		if err != nil && r.apply.open {
+			r.apply.open = false
+			err = errors.Join(err, r.sm.Close())
+		}
+	}()
+	rs := &r.raft
+	if err := r.readMark(); err != nil {
+		return err
+	}
+	if rs.view = r.h.opt.Log.Replica(r.spec.Replica); rs.view == nil {
+		return fmt.Errorf("%w: the raftlog does not know the replica", ErrCorrupt)
+	}
+	if err := r.h.logCorruption(r.spec.Replica); err != nil {
+		return err
+	}
+	rs.gen = LiveGeneration(rs.view)
+	r.dir.SetLive(rs.gen)
+	if err := r.openState(c); err != nil {
+		return err
+	}
+	return r.startRaft()
+}
+
+// openState opens the state machine of the live generation, if log and checkpoint agree.
+func (r *Replica) openState(c raftlog.Creation) error {
+	fs, a, rs := r.h.opt.FS, &r.apply, &r.raft
+	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.dir.Path(), rs.gen)
+	if err := r.removeRemains(c); err != nil {
+		return err
+	}
+	state, err := ReadState(fs, a.dir, rs.view)
+	switch {
+	case err != nil:
+		return err
+	case state == nil:
+		state = &StoredState{}
+		a.index, a.term, a.mem = c.First, c.FirstTerm, rs.membership()
+	default:
+		if err := r.beginAt(state); err != nil {
+			return err
+		}
+	}
+	a.ckpt.index = a.index
+	// This must come first: a state machine removes files that its checkpoint does not name, and a lost checkpoint
+	// names none.
+	if err := r.checkLog(c); err != nil {
+		return err
+	}
+	sm, err := r.h.choose(r.spec)(fs, a.dir, state.Blob, CheckpointFiles(state.Checkpoint))
+	if err != nil {
+		return fmt.Errorf("open state machine in %s: %w", a.dir, err)
+	}
+	r.sm, a.open = sm, true
+	r.placer, _ = sm.(Placer)
+	if r.separator, _ = sm.(Separator); r.separator != nil && !a.mem.IsVoter(uint64(r.spec.Replica)) {
+		r.unpreparedAt.Store(uint64(rs.last)) // a learner's log may have such entries
+	}
+	r.applied.Store(uint64(a.index))
+	return nil
+}
+
+// beginAt takes the index and the membership of a stored state.
+func (r *Replica) beginAt(state *StoredState) (err error) {
+	a, rs := &r.apply, &r.raft
+	if state.Group != r.spec.Group {
+		return fmt.Errorf("%w: %s is of group %d", ErrCorrupt, a.dir, state.Group)
+	}
+	if a.mem, err = etcdraft.MembershipAt(state.Checkpoint); err != nil {
+		return err
+	}
+	a.index, a.term = state.Point.Index, state.Point.Term
+	rs.roster.SetMembership(a.mem)
+	if state.Inline {
+		return nil
+	}
+
+	a.ckpt.has = true
+	r.corruptCheckpoint = state.Corruption
+	r.dir.NoteAnchored()
+	size := sizeOf(CheckpointFiles(state.Checkpoint))
+	rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: size}
+	r.snapIndex.Store(uint64(a.index))
+	return nil
+}
+
+// removeRemains removes what a crash has left beside the live generation. Most replicas need only one look at their
+// directory.
+func (r *Replica) removeRemains(c raftlog.Creation) error {
+	fs, rs := r.h.opt.FS, &r.raft
+	names, err := fs.List(r.dir.Path())
+	switch {
+	case err == nil && rs.gen == firstGeneration:
+		r.dir.NoteFound()
+	case err != nil && !errors.Is(err, os.ErrNotExist):
+		return err
+	}
+	hasLive := slices.Contains(names, path.Base(r.apply.dir))
+	if hasLive && (len(names) == 1 || (len(names) == 2 && r.keepsFirstGeneration(rs.gen))) {
+		return nil
+	}
+	// While the log is whole, the first generation need not be durable. A power loss may leave only the next one.
+	begin := c.First
+	if in := rs.view.Install(); in != nil {
+		begin = in.Index
+	}
+	if !hasLive && rs.gen == firstGeneration && rs.view.FirstIndex() <= begin+1 {
+		if len(names) == 0 {
+			return nil
+		}
+		if err := fs.MkdirAll(r.apply.dir, 0o755); err != nil {
+			return err
+		}
+	}
+	if err := checkpoint.RemoveOthers(fs, r.dir.Path(), rs.gen); err != nil {
+		return err
+	}
+	if err := checkpoint.DistrustPrepared(fs, r.dir.Path()); err != nil {
+		return err
+	}
+	gens, err := checkpoint.Generations(fs, r.dir.Path())
+	if slices.ContainsFunc(gens, func(g checkpoint.Generation) bool { return g.Staging }) {
+		rs.installer.FoundLeftover()
+	}
+	return err
+}
+
+// checkLog compares the log with the checkpoint: the log must reach from at
+// most the entry after the checkpoint to at least the checkpoint.
+func (r *Replica) checkLog(c raftlog.Creation) error {
+	rs, a := &r.raft, &r.apply
+	rs.hs = rs.view.HardState()
+	first, last := rs.view.FirstIndex(), rs.view.LastIndex()
+	last = max(last, first-1)
+	rs.hs.Term = max(rs.hs.Term, c.FirstTerm)
+	// Applied may be ahead of the commit index on disk, never of the log (raft applies only entries that are on this
+	// disk).
+	rs.hs.Commit = max(rs.hs.Commit, c.First, a.index)
+	switch {
+	case a.index+1 < first:
+		return fmt.Errorf("%w: the log begins at %d, the checkpoint is at %d", ErrCorrupt, first, a.index)
+	case rs.hs.Commit > last:
+		return fmt.Errorf("%w: the log ends at %d, committed is %d, the checkpoint is at %d", ErrCorrupt, last,
+			rs.hs.Commit, a.index)
+	}
+	term, err := rs.view.Term(first - 1)
+	if err != nil {
+		return fmt.Errorf("term before the log's first index %d: %w", first, err)
+	}
+	if a.index >= first-1 && a.ckpt.has {
+		t, err := rs.view.Term(a.index)
+		if err != nil {
+			return fmt.Errorf("term at the checkpoint's index %d: %w", a.index, err)
+		}
+		if t != a.term {
+			return fmt.Errorf("%w: the log has term %d at index %d, the checkpoint %d", ErrCorrupt, t, a.index, a.term)
+		}
+	}
+	rs.durable, rs.logged = rs.hs, rs.hs
+	rs.last = last
+	rs.storage = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.membership(), rs.snapshotForRaft)
+	return nil
+}
+
+// startRaft makes the RawNode.
+func (r *Replica) startRaft() error {
+	rs, o := &r.raft, &r.h.opt
+	pacer, rn, err := r.h.flow.NewPacer(pacerPort{workerPort{&rs.raftDriver}}, flow.PacerConfig{
+		Group:   r.spec.Group,
+		Exempt:  r.spec.Priority,
+		Storage: rs.storage,
+		Raft: etcdraft.Config{
+			Replica:          r.spec.Replica,
+			Applied:          r.apply.index,
+			ElectionTicks:    int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
+			MaxInflightBytes: o.MaxInflightBytes,
+			Logger:           r.log,
+		},
+	})
+	if err != nil {
+		return err
+	}
+
+	rs.pacer = pacer
+	rs.rn = rn
+	rs.scheduleCheckpoint()
+	return nil
+}

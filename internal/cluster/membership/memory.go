@@ -22,7 +22,7 @@ import (
 //	9  …  identity.Witness' encoding
 type Memory struct {
 	log    *raftlog.Log
-	opened uint64 // durable LSN of the log when it was opened
+	opened uint64 // the last LSN that is known to have been durable when the log was opened
 	// Witness has the newest states of other data directories that this node has seen.
 	Witness *identity.Witness
 
@@ -43,7 +43,7 @@ const memoryVersion = 1
 
 // OpenMemory reads the record in the raftlog.
 func OpenMemory(log *raftlog.Log) (*Memory, error) {
-	m := &Memory{log: log, opened: log.DurableLSN(), Witness: identity.NewWitness(), kept: map[ident.DirectoryID]life{}}
+	m := &Memory{log: log, opened: log.Recovery().LastLSN, Witness: identity.NewWitness(), kept: map[ident.DirectoryID]life{}}
 	blob := log.NodeBlob()
 	if len(blob) > 0 {
 		if err := codec.CheckVersion(int(blob[0]), memoryVersion); err != nil {

@@ -95,9 +95,8 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 	}
 	loss = errors.New("a start found none and gave the data directory a new identity")
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		log, err := raftlog.Open(raftlog.Options{
-			// so large that no file is freed
-			FS: r.o.FS, Dir: name, Root: r.o.Dir, DirectoryID: names[name], MaxBytes: 1 << 50, Logger: r.o.Log,
+		log, err := raftlog.OpenReadOnly(raftlog.Options{
+			FS: r.o.FS, Dir: name, Root: r.o.Dir, DirectoryID: names[name], Logger: r.o.Log,
 		})
 		switch {
 		case err == nil:

@@ -252,6 +252,8 @@ type Status struct {
 	Changing bool
 	// RefusesWrites: it leads, and the majority needs a halted replica whose log is full (correctness rule 36).
 	RefusesWrites bool
+	// Unsure: its log may have lost votes and entries, and no leader has caught it up yet (unsure.go).
+	Unsure bool
 	// Flaws are those that the replica sees itself.
 	Flaws replicastate.Flaws
 

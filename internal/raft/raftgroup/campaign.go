@@ -36,6 +36,7 @@ type campaign struct {
 	// counts such terms since a leader was last known.
 	term   ident.Term
 	failed int
+	ballot ballot
 }
 
 const (
@@ -152,6 +153,7 @@ func (r *campaign) plan() {
 		r.cancel()
 		r.attempts = 0
 		r.failed = 0
+		r.ballot = ballot{}
 		r.led = true
 		r.term = r.hs.Term
 		return
@@ -274,6 +276,7 @@ func (r *campaign) turn() time.Duration {
 // stand stands for election, and plans another attempt in case the others were not there yet.
 func (r *campaign) stand(o *raftwire.Outbox) {
 	r.attempts++
+	r.ballot = ballot{}
 	if !r.roster.MustNotLead() {
 		_ = r.rn.Campaign() // refused while a membership change is not applied: the retry comes
 	}

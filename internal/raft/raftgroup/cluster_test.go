@@ -226,7 +226,7 @@ func (c *cluster) boot(id ident.NodeID, dirID ident.DirectoryID, fs *vfs.MemFS) 
 	nd.log, err = raftlog.Open(raftlog.Options{
 		CacheBytes: c.logCache,
 		FS:         fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true, FileBytes: 256 << 10,
-		MaxBytes: 8 << 20, Logger: log,
+		MaxBytes: 8 << 20, Logger: log, HasPeers: true,
 	})
 	must(c.t, err)
 	nd.srv = snapshot.NewServer(snapshot.ServerOptions{FS: fs, Logger: log})

@@ -150,6 +150,9 @@ func (r *Replica) removeRemains(c raftlog.Creation) error {
 func (r *Replica) checkLog(c raftlog.Creation) error {
 	rs, a := &r.raft, &r.apply
 	rs.hs = rs.view.HardState()
+	if err := r.beginUnsure(); err != nil {
+		return err
+	}
 	first, last := rs.view.FirstIndex(), rs.view.LastIndex()
 	last = max(last, first-1)
 	rs.hs.Term = max(rs.hs.Term, c.FirstTerm)
@@ -179,6 +182,38 @@ func (r *Replica) checkLog(c raftlog.Creation) error {
 	rs.durable, rs.logged = rs.hs, rs.hs
 	rs.last = last
 	rs.storage = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.membership(), rs.snapshotForRaft)
+	return nil
+}
+
+// beginUnsure raises the term of an unsure replica, and fits its log to its checkpoint (rule Y5).
+func (r *Replica) beginUnsure() error {
+	rs, a := &r.raft, &r.apply
+	doubt := rs.view.Doubt()
+	if doubt == 0 {
+		return nil
+	}
+	r.wasUnsure = rs.view
+	if rs.hs.Term > doubt {
+		return nil
+	}
+
+	// No append needs to store the term, because each start comes to it again.
+	rs.hs = raftlog.HardState{Term: doubt + 1, Commit: rs.hs.Commit}
+	term, err := rs.view.Term(a.index)
+	if !a.ckpt.has || a.index < rs.view.FirstIndex() || (err == nil && term == a.term) {
+		return nil
+	}
+
+	// The log has lost entries that the checkpoint has. It goes on from there, as after a snapshot.
+	rs.hs.Commit = a.index
+	done := make(chan error, 1)
+	r.h.opt.Log.Append(&raftlog.Append{
+		Replica: r.spec.Replica, HardState: rs.hs, Done: func(err error) { done <- err },
+		Install: &raftlog.Install{Index: a.index, Term: a.term, Generation: a.gen, Info: a.mem.ConfBytes()},
+	})
+	if err := <-done; err != nil {
+		return fmt.Errorf("begin the log at the checkpoint: %w", err)
+	}
 	return nil
 }
 

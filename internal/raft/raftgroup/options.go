@@ -116,6 +116,9 @@ type Options struct {
 	InlineSnapshots func() bool
 	// OnCorruption, if set, receives corrupt data when it is found. It must not block.
 	OnCorruption func(Corruption)
+	// OnUnsureMajority, if set, is called before a group goes on although it may have lost acknowledged writes. It must not
+	// block. The group gets its leader after noted.
+	OnUnsureMajority func(s Spec, noted func())
 	// OnWork, if set, is called before each step of the ticker and the workers. A simulation lets time pass in it.
 	OnWork func(Work)
 }

@@ -245,9 +245,12 @@ func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 	if node == 0 || node == r.h.opt.Node || !raftwire.IsSendable(m.GetType()) || r.delaysSuccessor(m) {
 		return
 	}
-	if m.GetType() == pb.MsgApp {
+	switch {
+	case m.GetType() == pb.MsgApp:
 		r.pacer.SendAppend(o, node, m)
-		return
+	case isGrant(m) && r.isUnsureIn(m.GetTerm()):
+		r.sendUnsureGrant(o, node, m)
+	default:
+		o.Control(node).Message(r.spec.Group, m)
 	}
-	o.Control(node).Message(r.spec.Group, m)
 }

@@ -44,6 +44,9 @@ type shared struct {
 	separator Separator
 	placer    Placer
 
+	// wasUnsure is the replica's log, if it had a doubt at the start.
+	wasUnsure *raftlog.View
+
 	dir *checkpoint.ReplicaDir
 	// sharesFiles: the node has another replica of the group. A transfer may have linked a file of one for the other.
 	sharesFiles atomic.Bool

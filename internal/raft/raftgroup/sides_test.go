@@ -41,12 +41,13 @@ func TestSidesStayOnTheirWorkers(t *testing.T) {
 		})
 	}
 	for _, f := range files {
-		opens := filepath.Base(fset.Position(f.Pos()).Filename) == "open.go"
+		name := filepath.Base(fset.Position(f.Pos()).Filename)
+		opens := name == "open.go" || name == "load.go"
 		ast.Inspect(f, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.SelectorExpr:
 				if sides[info.Uses[n.Sel]] && !opens {
-					t.Errorf("%s: only open.go may reach a side through the Replica", fset.Position(n.Pos()))
+					t.Errorf("%s: only open.go and load.go may reach a side through the Replica", fset.Position(n.Pos()))
 				}
 			case *ast.CallExpr:
 				if calls(n, elsewhere...) {

@@ -146,6 +146,7 @@ func (r *Replica) Status() Status {
 	s.SnapshotBytesReused = r.count.reused.Load()
 	s.EntriesReplayed = r.count.replayed.Load()
 	s.Followers = r.h.withMarks(s.Group, r.h.monitor.WithPresentFitness(s.Followers))
+	s.Unsure = r.wasUnsure != nil && r.wasUnsure.Doubt() != 0
 	s.Flaws = r.ownFlaws(&s)
 	return s
 }

@@ -141,10 +141,13 @@ func (r *raftSide) stepLocal(o *raftwire.Outbox, ev *localEvent) {
 	}
 
 	for _, m := range ev.responses {
-		if m.GetTo() == uint64(r.spec.Replica) {
-			_ = r.rn.Step(m) // an error means that the message no longer matters
-		} else {
+		switch {
+		case m.GetTo() != uint64(r.spec.Replica):
 			r.route(o, m)
+		case isGrant(m):
+			r.takeGrant(m, r.isUnsureIn(m.GetTerm()))
+		default:
+			_ = r.rn.Step(m) // an error means that the message no longer matters
 		}
 	}
 	r.unpublished.indexes = true
@@ -178,6 +181,8 @@ func (r *raftSide) stepStatus(o *raftwire.Outbox, it *raftwire.Item) {
 		r.onFullLog(o, it)
 	case raftwire.NotNeeded:
 		r.onNotNeeded(it)
+	case raftwire.UnsurePreVote, raftwire.UnsureVote:
+		r.takeGrant(unsureGrant(it), true)
 	default:
 		r.handleReport(it)
 	}
@@ -191,9 +196,11 @@ func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 			return
 		}
 	case pb.MsgTimeoutNow, pb.MsgVoteResp, pb.MsgPreVoteResp:
-		if r.state == StateHalted || r.corruption.repairs.awaitsEntry {
-			// a leader that hands over gives up after an election timeout and leads on; a halted candidate no longer
-			// wins
+		if isGrant(m) {
+			r.takeGrant(m, false)
+			return
+		}
+		if r.mustNotWin() { // a leader that hands over gives up after an election timeout and leads on
 			return
 		}
 	case pb.MsgPreVote:

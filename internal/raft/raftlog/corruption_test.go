@@ -201,9 +201,9 @@ func TestLostOldFileQuarantines(t *testing.T) {
 	}
 	closeLog(t, l)
 	check(t, mem.Remove(logPath(1)))
-	l = open(t, mem)
+	l = openWith(t, withPeers(testOptions(mem)))
 	q := l.Recovery().Quarantined
-	if len(q) != 1 || q[0].Replica != 5 {
+	if len(q) != 1 || q[0].Replica != 5 || l.Recovery().Loss == nil {
 		t.Fatalf("%+v", q)
 	}
 	testkit.GoldenErr(t, "quarantine", q[0].Err)

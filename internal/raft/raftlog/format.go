@@ -74,7 +74,12 @@ type fileHeader struct {
 	// firstLSN is the file's first frame, prevLast the last frame of the log
 	// before it. prevLast < firstLSN; a recovery dropped the frames between them.
 	firstLSN, prevLast uint64
+	// flags are ignored by releases up to 0.9.
+	flags uint32
 }
+
+// keepsProgress is the flag of a file whose writer keeps the file "progress".
+const keepsProgress = 1
 
 func (h *fileHeader) hasStripes() bool { return h.version > sharedVersion }
 
@@ -82,7 +87,7 @@ func (h *fileHeader) encode() []byte {
 	b := make([]byte, 0, fileHeaderBytes)
 	b = append(b, fileMagic...)
 	b = binary.BigEndian.AppendUint32(b, h.version)
-	b = binary.BigEndian.AppendUint32(b, 0)
+	b = binary.BigEndian.AppendUint32(b, h.flags)
 	b = append(b, h.dirID[:]...)
 	b = binary.BigEndian.AppendUint64(b, h.number)
 	b = binary.BigEndian.AppendUint64(b, h.epoch)
@@ -114,6 +119,7 @@ func decodeFileHeader(b []byte) (fileHeader, error) {
 	if err := codec.CheckVersion(int(h.version), formatVersion); err != nil && !isOlder {
 		return h, fmt.Errorf("%w: file format %w", errFormat, err)
 	}
+	h.flags = binary.BigEndian.Uint32(b[12:])
 	copy(h.dirID[:], b[16:32])
 	h.number = binary.BigEndian.Uint64(b[32:])
 	h.epoch = binary.BigEndian.Uint64(b[40:])

@@ -32,6 +32,11 @@ func testOptions(fs vfs.FS) Options {
 	}
 }
 
+func withPeers(o Options) Options {
+	o.HasPeers = true
+	return o
+}
+
 func open(t testing.TB, fs vfs.FS) *Log {
 	t.Helper()
 	return openWith(t, testOptions(fs))
@@ -182,8 +187,8 @@ func (fs *syncFS) set(f func()) { fs.mu.Lock(); defer fs.mu.Unlock(); f() }
 
 func (fs *syncFS) OpenReadWrite(name string) (vfs.File, error) {
 	f, err := fs.FS.OpenReadWrite(name)
-	if err != nil {
-		return nil, err
+	if err != nil || fs.PathBase(name) == progressName {
+		return f, err
 	}
 	sf := &syncFile{File: f, fs: fs}
 	fs.set(func() { sf.allocated = name == fs.allocated })

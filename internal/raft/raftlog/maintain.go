@@ -81,7 +81,16 @@ func (w *writer) total() (n int64) {
 // shows that the log exists and at which LSN it is.
 func (l *Log) freeOldest() {
 	w := &l.w
-	for len(w.files) > 1 && w.files[0].pins == 0 {
+	free := 0
+	for free < len(w.files)-1 && w.files[free].pins == 0 {
+		free++
+	}
+	if free > 0 { // rule Y1
+		w.progress.oldest = w.files[free].number
+		l.writeProgress(true)
+	}
+
+	for ; free > 0 && w.err == nil; free-- {
 		f := w.files[0]
 		w.files = slices.Delete(w.files, 0, 1)
 		if err := l.freeFile(f); err != nil {

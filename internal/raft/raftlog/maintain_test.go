@@ -274,7 +274,7 @@ func TestFreeSpace(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	names, err := vfs.List(mem, testDir)
-	if err != nil || len(names) != 2 {
+	if err != nil || len(names) != 3 {
 		t.Errorf("%v, %v", names, err)
 	}
 	closeLog(t, l)

@@ -81,6 +81,9 @@ type Options struct {
 	DirectoryID ident.DirectoryID
 	// Create makes a new log if Dir holds none; without it that is ErrMissing.
 	Create bool
+	// HasPeers: other nodes can supply what the log has lost. Open then goes on behind a hole, but it needs the file
+	// "progress", because the terms of the others count. Without peers it is the other way round.
+	HasPeers bool
 	// MaxBytes is the limit for all files together, as far as Trim calls allow it.
 	MaxBytes int64
 	// FileBytes is the size of one file. The log lowers it to a quarter of MaxBytes (see the function
@@ -164,8 +167,10 @@ type Recovery struct {
 	Converted bool
 	// Files is how many files the log had, Scanned how many of them had to be read frame by frame.
 	Files, Scanned int
-	// LastLSN is the last frame kept.
+	// LastLSN is the last frame that is known to have been durable. The log has it, unless Loss is set.
 	LastLSN uint64
+	// Loss says which durable frames are missing, if their owners are unknown. All replicas then have a View.Doubt.
+	Loss error
 	// TornFile and TornAt: where the torn end began; "" if there was none.
 	// TornFrames counts the intact frames behind it that were dropped too.
 	TornFile   string

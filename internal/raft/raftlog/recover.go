@@ -4,203 +4,130 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
-	"time"
 
 	"chronik/internal/base/crc"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/vfs"
 )
 
-// Open opens the log in opts.Dir, or makes it if opts.Create is set and there is none. ErrMissing: there is none.
-// ErrForeign: it belongs to another data directory. ErrCorrupt: the corruption is not limited to replicas that can be
-// quarantined. The files are not changed by a failed Open, except that leftovers of the making of files are removed.
-func Open(opts Options) (*Log, error) {
-	start := time.Now()
-	opts = opts.withDefaults()
-	l := newLog(opts)
-	numbers, err := l.list()
-	switch {
-	case err != nil:
-		return nil, err
-	case len(numbers) > 0:
-		err = l.recover(numbers)
-	case opts.Create:
-		err = l.create()
-	default:
-		return nil, fmt.Errorf("%w: %s", ErrMissing, opts.Dir)
-	}
-	if err != nil {
-		return nil, errors.Join(err, l.releaseFiles())
-	}
-	l.recovery.LastLSN = l.durable.Load()
-	if opts.Convert && !opts.WriteOnce {
-		l.convert()
-	}
-	l.recovery.Took = time.Since(start)
-	l.maintain()
-	if l.w.err != nil {
-		return nil, l.w.err
-	}
-	l.w.mayWait = opts.StopWaiting != nil
-	go l.data.run()
-	go l.syncLoop()
-	return l, nil
-}
-
-// OpenReadOnly opens a log that nobody writes, and changes none of its files. It refuses records with ErrClosed.
-func OpenReadOnly(opts Options) (*Log, error) {
-	l := newLog(opts.withDefaults())
-	l.closing, l.readOnly = true, true
-
-	numbers, _, err := listFiles(l.fs, opts.Dir)
-	if err != nil {
-		return nil, err
-	}
-	if len(numbers) == 0 {
-		return nil, fmt.Errorf("%w: %s", ErrMissing, opts.Dir)
-	}
-	if err := l.recover(numbers); err != nil {
-		return nil, errors.Join(err, l.releaseFiles())
-	}
-	return l, nil
-}
-
-func newLog(opts Options) *Log {
-	l := &Log{
-		opts: opts, fs: opts.FS, log: opts.Logger,
-		failed: make(chan struct{}), stopped: make(chan struct{}),
-		replicas: make(map[ident.ReplicaID]*replica),
-	}
-	l.cond.L, l.data.cond.L = &l.mu, &l.mu
-	l.data.l, l.data.held, l.data.queued = l, map[ident.ReplicaID]int{}, map[ident.ReplicaID]int64{}
-	l.w.cache.limit = opts.CacheBytes
-	l.w.foot.reset()
-	return l
-}
-
-// releaseFiles closes the files of a log whose loops do not run.
-func (l *Log) releaseFiles() (err error) {
-	for _, f := range l.w.files {
-		err = errors.Join(err, f.release())
-	}
-	l.w.files = nil
-	return err
-}
-
-// listFiles returns the log's file numbers, ascending, and the names of the other files made by a log.
-func listFiles(fsys vfs.FS, dir string) (numbers []uint64, others []string, err error) {
-	if _, err := fsys.Stat(dir); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, nil
-		}
-		return nil, nil, fmt.Errorf("raftlog: %w", err)
-	}
-	names, err := vfs.List(fsys, dir)
-	if err != nil {
-		return nil, nil, fmt.Errorf("raftlog: list %s: %w", dir, err)
-	}
-	for _, name := range names {
-		if n, ok := parseFileName(name, logSuffix); ok {
-			numbers = append(numbers, n)
-		} else if _, ok := parseFileName(name, freeSuffix); ok {
-			others = append(others, name)
-		} else if _, ok := parseFileName(name, newSuffix); ok {
-			others = append(others, name)
-		}
-	}
-	slices.Sort(numbers)
-	return numbers, others, nil
-}
-
-// list finds the log's files, keeps emptied ones for reuse and removes half made ones.
-func (l *Log) list() ([]uint64, error) {
-	numbers, others, err := listFiles(l.fs, l.opts.Dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range others {
-		path := l.fs.PathJoin(l.opts.Dir, name)
-		n, free := parseFileName(name, freeSuffix)
-		free = free && !slices.Contains(numbers, n)
-		if free && int64(len(numbers)+len(l.w.spare)+1)*l.opts.FileBytes <= l.opts.MaxBytes {
-			l.w.spare = append(l.w.spare, path)
-		} else if err := l.fs.Remove(path); err != nil {
-			return nil, fmt.Errorf("raftlog: %w", err)
-		}
-	}
-	if len(l.w.spare) > 0 {
-		// The previous process may have ended between the rename and its sync. A file that still
-		// has its old name on the disk must not be overwritten.
-		if err := vfs.SyncDir(l.fs, l.opts.Dir); err != nil {
-			return nil, fmt.Errorf("raftlog: sync %s: %w", l.opts.Dir, err)
-		}
-	}
-	return numbers, nil
-}
-
-// create makes a new, empty log: a directory with one file.
-func (l *Log) create() error {
-	if err := vfs.MkdirAllSync(l.fs, l.opts.Dir); err != nil {
-		return fmt.Errorf("raftlog: create %s: %w", l.opts.Dir, err)
-	}
-	l.roll(0)
-	if l.w.err != nil {
-		return l.w.err
-	}
-	l.recovery = Recovery{Created: true, Files: 1}
-	return nil
-}
-
-// recover replays the files. Correctness rule 6 decides which frames are valid.
-func (l *Log) recover(numbers []uint64) error {
+// recover replays the files, and compares the result with the stored progress. Correctness rule 6 decides which frames
+// are valid.
+func (l *Log) recover(numbers []uint64, stored storedProgress) error {
 	w := &l.w
-	for _, n := range numbers {
-		f, err := openFile(l.fs, l.opts.Dir, n)
-		if err != nil {
-			return err
-		}
-		w.files = append(w.files, f)
-		if f.dirID != l.opts.DirectoryID {
-			return fmt.Errorf("%w: %s has the directory id %s, and this one has %s", ErrForeign, f.path,
-				f.dirID, l.opts.DirectoryID)
-		}
-		if i := len(w.files) - 1; i > 0 {
-			if err := checkChain(w.files[i-1], f); err != nil {
-				return err
-			}
-		}
+	unreadable, err := l.openFiles(numbers, stored.oldest)
+	if err != nil {
+		return err
 	}
-	l.recovery.Files = len(w.files)
-	w.parity = w.files[len(w.files)-1].hasStripes()
-	for i, f := range w.files {
-		var err error
-		if i+1 < len(w.files) {
-			err = l.replay(f, w.files[i+1].prevLast, true)
-		} else {
-			err = l.replay(f, f.prevLast, false)
-		}
-		if err != nil {
-			return err
-		}
+	newest := w.files[len(w.files)-1]
+	l.recovery.Files, w.parity = len(w.files), newest.hasStripes()
+
+	// An older release may have written the newest file. Then the progress knows neither its terms nor the oldest file.
+	isKept := newest.flags&keepsProgress != 0
+	if isKept && !stored.isKnown && l.opts.HasPeers {
+		return stored.flaw
 	}
+	w.holes.skips = l.readOnly || (isKept && l.opts.HasPeers)
+	if isKept && stored.isKnown && w.files[0].number > stored.oldest {
+		err = l.skipHole(cmp.Or(unreadable, w.files[0].lacksPrevious()))
+	}
+	for i := 0; i < len(w.files) && err == nil; i++ {
+		err = l.replayAt(i, unreadable)
+	}
+	if err == nil && (unreadable != nil || w.nodeCorruption != nil) {
+		err = l.skipHole(cmp.Or(unreadable, w.nodeCorruption))
+	}
+	if err != nil {
+		return err
+	}
+
 	// The bytes read so far may only be in the page cache. They count as durable from here on.
-	if err := w.files[len(w.files)-1].f.SyncData(); err != nil {
-		return fmt.Errorf("raftlog: sync %s: %w", w.files[len(w.files)-1].path, err)
+	if err := newest.f.SyncData(); err != nil {
+		return fmt.Errorf("raftlog: sync %s: %w", newest.path, err)
+	}
+	l.recovery.Loss = w.holes.first
+	switch last := l.durable.Load(); {
+	case w.holes.first != nil:
+		l.mend()
+	case last < stored.lsn:
+		l.recovery.Loss = newest.corrupt(newest.end, fmt.Sprintf("the log ends at LSN %d, but %d was durable", last,
+			stored.lsn))
+	case isKept && !stored.isKnown:
+		l.recovery.Loss = stored.flaw
 	}
 	l.checkReplicas()
-	return w.nodeCorruption
+	l.takeProgress(stored.progress)
+	return nil
 }
 
-func checkChain(a, b *logFile) error {
-	switch {
-	case b.number != a.number+1:
-		return b.corrupt(0, fmt.Sprintf("file %d is missing before this one", b.number-1))
-	case b.firstLSN < a.firstLSN || b.prevLast < a.prevLast:
-		return b.corrupt(0, fmt.Sprintf("first LSN %d after a file that begins with %d", b.firstLSN, a.firstLSN))
+// openFiles opens the files from oldest on that have a header. unreadable describes one that has none.
+func (l *Log) openFiles(numbers []uint64, oldest uint64) (unreadable, err error) {
+	w := &l.w
+	w.lastNumber = numbers[len(numbers)-1]
+	for _, n := range numbers {
+		var f *logFile
+		if n >= oldest {
+			f, err = openFile(l.fs, l.opts.Dir, n)
+		}
+		switch {
+		case n < oldest: // a crash has interrupted its removal
+		case errors.Is(err, ErrCorrupt):
+			unreadable = cmp.Or(unreadable, err)
+		case err != nil:
+			return nil, err
+		default:
+			w.files = append(w.files, f)
+			if f.dirID != l.opts.DirectoryID {
+				return nil, fmt.Errorf("%w: %s has the directory id %s, and this one has %s", ErrForeign, f.path,
+					f.dirID, l.opts.DirectoryID)
+			}
+			continue
+		}
+		w.unused = append(w.unused, l.fs.PathJoin(l.opts.Dir, fileName(n, logSuffix)))
 	}
-	return nil
+	if len(w.files) == 0 {
+		return nil, cmp.Or(unreadable, fmt.Errorf("%w: %s has no file from %d on", ErrMissing, l.opts.Dir, oldest))
+	}
+	return unreadable, nil
+}
+
+func (f *logFile) lacksPrevious() error {
+	return f.corrupt(0, fmt.Sprintf("file %d is missing before this one", f.number-1))
+}
+
+// replayAt replays one of the files. unreadable may be the reason why the next one is missing.
+func (l *Log) replayAt(i int, unreadable error) error {
+	f := l.w.files[i]
+	if i+1 == len(l.w.files) {
+		return l.replay(f, f.prevLast, false)
+	}
+
+	switch next := l.w.files[i+1]; {
+	case next.firstLSN < f.firstLSN || next.prevLast < f.prevLast:
+		return next.corrupt(0, fmt.Sprintf("first LSN %d after a file that begins with %d", next.firstLSN, f.firstLSN))
+	case next.number == f.number+1:
+		return l.replay(f, next.prevLast, true)
+	default:
+		if err := l.replay(f, f.prevLast, false); err != nil {
+			return err
+		}
+		return l.skipHole(cmp.Or(unreadable, next.lacksPrevious()))
+	}
+}
+
+// takeProgress joins the stored progress with that of the replay. After a loss, all of it is in doubt (rule Y3).
+func (l *Log) takeProgress(p progress) {
+	p.lsn = max(p.lsn, l.durable.Load())
+	if l.w.holes.first == nil { // a missing file must be noticed again until the log is rewritten
+		p.oldest = l.w.files[0].number
+	}
+	for _, r := range l.replicas {
+		p.used = p.used.join(bound{r.id, r.hs.Term})
+	}
+	if l.recovery.Loss != nil {
+		p.doubt = p.used
+	}
+	l.w.progress.progress, l.doubt = p, p.doubt
+	l.w.lsn, l.recovery.LastLSN = max(l.w.lsn, p.lsn), p.lsn
 }
 
 // replay applies f's frames. closed: a later file records that all LSNs up to durable were
@@ -315,7 +242,9 @@ func (l *Log) replayScan(f *logFile, durable uint64, closed, sealed bool) error 
 	}
 	res := scan(data, &f.fileHeader)
 	if !closed && !sealed && res.hidesLastWrite(unreadable) {
-		return f.corrupt(res.lastStripe.at, "the last write cannot be read")
+		if err := l.skipHole(f.corrupt(res.lastStripe.at, "the last write cannot be read")); err != nil {
+			return err
+		}
 	}
 	cut := durable // the last LSN to keep
 	if !closed {
@@ -393,11 +322,11 @@ func (f *logFile) readAll() (data []byte, unreadable []int64, err error) {
 }
 
 // corruptionAt handles a bad frame that was durable once. If the frame's header is intact, its replica is
-// quarantined; otherwise any replica may be affected, and the log cannot be opened.
+// quarantined; otherwise any replica may be affected.
 func (l *Log) corruptionAt(f *logFile, spot *badSpot) error {
 	err := f.corrupt(spot.off, spot.what)
 	if !spot.headerOK {
-		return err
+		return l.skipHole(err)
 	}
 	if spot.outline != nil { // a reader of its entries gets a LostError
 		l.apply(f, spot.outline)

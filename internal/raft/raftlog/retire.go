@@ -28,11 +28,15 @@ func (l *Log) reportFlaws() {
 	for _, f := range l.w.files {
 		if flaw := f.flaw.Load(); flaw != nil && !f.reported && !errors.Is(*flaw, errTorn) {
 			f.reported = true
-			l.log.Error("found corruption in a file of the raftlog, which is written again", "err", *flaw)
-			if l.opts.OnCorruption != nil {
-				l.opts.OnCorruption(*flaw)
-			}
+			l.reportFlaw(*flaw)
 		}
+	}
+}
+
+func (l *Log) reportFlaw(flaw error) {
+	l.log.Error("found corruption in a file of the raftlog, which is written again", "err", flaw)
+	if l.opts.OnCorruption != nil {
+		l.opts.OnCorruption(flaw)
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 
 // Scrub reads all files from the disk, and has corrupt ones retired (rule X7). limit is called before each read.
 func (l *Log) Scrub(ctx context.Context, limit func(ctx context.Context, bytes int) error) error {
+	if err := l.scrubProgress(); err != nil {
+		return err
+	}
 	for number, newest := uint64(0), uint64(0); number <= newest; number++ {
 		s := scrubber{limit: func(n int64) error { return limit(ctx, int(n)) }}
 		err := l.onSyncLoop(func() error {

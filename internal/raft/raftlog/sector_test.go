@@ -106,7 +106,7 @@ func (s *striped) opensAs(file []byte, unreadable []int64, models ...model) erro
 		return err
 	}
 	_, err = matches(l, models, nil)
-	return errors.Join(err, l.Close())
+	return errors.Join(l.w.holes.first, err, l.Close())
 }
 
 // Rule X1, for each sector of the file. The last write is among them.
@@ -259,26 +259,29 @@ func TestLostTrimAndRelocationQuarantineNothing(t *testing.T) {
 	}
 }
 
-// Rule X2: a hole of any size is no torn end, and forgets no vote.
-func TestHoleIsKnownOrRefused(t *testing.T) {
-	withStripes(t, func(s *striped) {
-		s.write(5, slices.Repeat([]int{3800}, 8)...)
-		end := len(s.file())
-		s.write(6, 3800)
-		for size := 2 * block; size <= end-int(s.blockOf(2)); size += block {
-			bad := s.file()
-			clear(bad[end-size : end])
-			l, err := OpenReadOnly(stripedOptions(disk(s.t, map[string][]byte{logPath(2): bad})))
-			if errors.Is(err, ErrCorrupt) && size > recapReach {
-				continue
+// Rule X2: a hole of any size is no torn end. Up to the promised size it forgets nothing, wherever it ends.
+func TestHoleIsKnownOrNoticed(t *testing.T) {
+	for _, last := range []int{3800, 40_000} {
+		withStripes(t, func(s *striped) {
+			s.write(5, append(slices.Repeat([]int{3800}, 6), last)...)
+			stop := len(s.file())
+			s.write(6, 3800)
+			for from := int(s.blockOf(2)); from < stop; from += block {
+				for to := from + 2*block; to <= stop; to += block {
+					bad := s.file()
+					clear(bad[from:to])
+					l := testkit.Must(OpenReadOnly(stripedOptions(disk(s.t, map[string][]byte{logPath(2): bad}))))
+					v, isNoticed := l.Replica(5), l.w.holes.first != nil
+					isKnown := v.HardState() == s.want.replicas[5].hs && v.LastIndex() == 8 && l.Corruption(5) == nil
+					if (isNoticed && to-from <= recapReach) || (!isNoticed && !isKnown) {
+						s.t.Fatalf("a hole from %d to %d leaves %+v and the last index %d: %v", from, to, v.HardState(),
+							v.LastIndex(), l.w.holes.first)
+					}
+					closeLog(s.t, l)
+				}
 			}
-			check(s.t, err)
-			if v := l.Replica(5); v.HardState() != s.want.replicas[5].hs || v.LastIndex() != 9 || l.Corruption(5) != nil {
-				s.t.Errorf("a hole of %d bytes leaves %+v and the last index %d", size, v.HardState(), v.LastIndex())
-			}
-			closeLog(s.t, l)
-		}
-	})
+		})
+	}
 }
 
 // The last batch has written the open stripe and a new one. The earlier frames of the open stripe were durable.

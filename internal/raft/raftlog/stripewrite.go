@@ -8,7 +8,8 @@ import (
 // batches do not take two blocks each: later frames are added to the block and to its copy. Neither changes a durable
 // byte, so a torn write leaves the earlier frames their protection. A batch is the open stripe, a new one, or both.
 
-// recapReach is how far a recap reaches back, in addition to the two stripes that the batch before may have written.
+// recapReach is how far a recap reaches back from the beginning of the stripe before it, because a hole may end in that
+// stripe's header. In any case it has the two stripes that the batch before may have written.
 const recapReach = 32 << 10
 
 // striping is the sync loop's state of the stripes of the active file.
@@ -38,17 +39,17 @@ func (w *writer) nextStripe(size int64) (s stripeHeader, begins bool) {
 	if isOpen {
 		s.at = stripeEnd(s.at)
 	}
-	if recent := w.stripes.reachedFrom(s.at); len(recent) > 0 {
+	if recent := w.stripes.reached(); len(recent) > 0 {
 		s.recapFrom = recent[0].footerAt
 	}
 	s.recapBytes = int64(len(w.foot.buf)) - s.recapFrom
 	return s, true
 }
 
-// reachedFrom returns the stripes that a recap at a position describes.
-func (s *striping) reachedFrom(at int64) []stripeStart {
+// reached returns the stripes that the next recap describes.
+func (s *striping) reached() []stripeStart {
 	recent := s.recent
-	for len(recent) > 2 && recent[1].at <= at-recapReach {
+	for len(recent) > 2 && recent[1].at <= recent[len(recent)-1].at-recapReach {
 		recent = recent[1:]
 	}
 	return recent
@@ -82,7 +83,7 @@ func (w *writer) enterStripe(size int64) {
 	copy(w.bytesAt(s.at+stripeHeaderBytes), recap)
 
 	w.stripes.fresh = s
-	w.stripes.recent = append(w.stripes.reachedFrom(s.at), stripeStart{s.at, int64(len(w.foot.buf)), s.firstLSN})
+	w.stripes.recent = append(w.stripes.reached(), stripeStart{s.at, int64(len(w.foot.buf)), s.firstLSN})
 }
 
 // leaveOpenStripe goes behind the open stripe, if there is one. The batch has no frames.

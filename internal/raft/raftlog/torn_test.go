@@ -195,7 +195,7 @@ func TestFreedFileUnderBothNames(t *testing.T) {
 	}
 	names, err := vfs.List(fs, testDir)
 	check(t, err)
-	if len(names) != 1 {
+	if len(names) != 2 {
 		t.Fatal(names)
 	}
 }

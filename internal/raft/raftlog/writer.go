@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"chronik/internal/base/crc"
@@ -20,7 +21,15 @@ type writer struct {
 	nodeCost int64
 	// nodeCorruption: while replaying, the latest node record is unreadable.
 	nodeCorruption error
-	err            error // as Log.err
+	holes          holes
+	// unused are the paths of files that the replay has left out, and lastNumber is the highest number of any file.
+	unused     []string
+	lastNumber uint64
+	err        error // as Log.err
+
+	progress progressFile
+	// votes: the batch changes a term or a vote.
+	votes bool
 
 	// parity: the active file and all new ones have stripes.
 	parity  bool
@@ -57,6 +66,10 @@ type completion struct {
 // syncLoop writes batch after batch until Close.
 func (l *Log) syncLoop() {
 	defer close(l.stopped)
+	var later sync.WaitGroup
+	stop := make(chan struct{})
+	later.Go(func() { l.syncProgressLater(stop) })
+
 	var ops []op
 	var trims []*replica
 	for more := true; more; {
@@ -73,6 +86,8 @@ func (l *Log) syncLoop() {
 		clear(ops)
 		clear(trims)
 	}
+	close(stop)
+	later.Wait()
 	l.shutdown()
 }
 
@@ -97,6 +112,12 @@ func (l *Log) shutdown() {
 		if err := l.seal(); err != nil {
 			l.fail("seal "+l.w.active.path, err)
 		}
+	}
+	if l.w.err == nil {
+		l.writeProgress(true)
+	}
+	if err := l.w.progress.use(nil); err != nil {
+		l.fail("close "+l.opts.progressPath(), err)
 	}
 	for _, f := range l.w.files {
 		if err := errors.Join(f.endDirect(), f.release()); err != nil {
@@ -184,6 +205,7 @@ func (l *Log) encodeAppend(o *op) error {
 			return err
 		}
 		r.encLast = last
+		l.w.votes = l.w.votes || f.hs.Term != r.hs.Term || f.hs.Vote != r.hs.Vote
 		if to == len(a.Entries) {
 			return nil
 		}
@@ -222,6 +244,7 @@ func (l *Log) encodeCreate(cs []Creation) error {
 		if err := l.put(&f); err != nil {
 			return err
 		}
+		l.w.progress.used = l.w.progress.used.join(bound{term: cs[i].FirstTerm})
 	}
 	return nil
 }
@@ -280,6 +303,7 @@ func (l *Log) put(f *frame) error {
 	f.lsn, f.durable = w.lsn, l.durable.Load()
 	f.off = w.position()
 	w.active.outside += outside
+	w.progress.used = w.progress.used.join(bound{f.replica, f.hs.Term})
 	start := len(w.spans)
 	if f.flags&hasCorruption == 0 {
 		for e, ref := range f.each {
@@ -303,13 +327,17 @@ func (w *writer) room() int64 {
 	return f.size - f.end - f.outside - w.batch.frames() - int64(len(w.foot.buf))
 }
 
-// flush makes the batch durable: one write, one sync; then the index moves, then
+// flush makes the batch durable: one write, one sync; then the progress is written, then the index moves, then
 // each Done runs. After a failure it only runs the Dones.
 func (l *Log) flush() {
 	w := &l.w
 	if len(w.frames) > 0 && w.err == nil {
 		l.writing.Store(int64(time.Since(processStart)))
 		l.write()
+		if w.err == nil {
+			w.progress.lsn = w.lsn
+			l.writeProgress(w.votes)
+		}
 		l.writing.Store(0)
 	}
 	if len(w.frames) > 0 && w.err == nil {
@@ -331,6 +359,7 @@ func (l *Log) flush() {
 	clear(w.frames)
 	clear(w.dones)
 	w.frames, w.dones, w.spans = w.frames[:0], w.dones[:0], w.spans[:0]
+	w.votes = false
 	w.batch.next()
 }
 
@@ -440,11 +469,8 @@ func (l *Log) roll(size int64) {
 		}
 	}
 	h := fileHeader{
-		version: l.nextVersion(), dirID: l.opts.DirectoryID, number: 1, epoch: newEpoch(), size: l.opts.FileBytes,
-		firstLSN: w.lsn + 1, prevLast: l.durable.Load(),
-	}
-	if n := len(w.files); n > 0 {
-		h.number = w.files[n-1].number + 1
+		version: l.nextVersion(), dirID: l.opts.DirectoryID, number: w.lastNumber + 1, epoch: newEpoch(),
+		size: l.opts.FileBytes, firstLSN: w.lsn + 1, prevLast: l.durable.Load(), flags: keepsProgress,
 	}
 	if h.hasStripes() {
 		size = stripeEnd(stripeLead(0)+size) + blockSize
@@ -459,7 +485,7 @@ func (l *Log) roll(size int64) {
 		return
 	}
 	w.files = append(w.files, f)
-	w.active = f
+	w.active, w.lastNumber = f, f.number
 	l.sharing.inUse.Store(h.version >= sharedVersion)
 	w.batch.restart()
 	w.foot.reset()

@@ -172,7 +172,7 @@ func (s *storage) maxLogBytes() int64 {
 }
 
 // openLog opens the raftlog. A data directory without its log, or a log of another data directory, is lost (correctness
-// rule 9). So is one whose log cannot say what it has lost, if other nodes can rebuild it.
+// rule 9). So is one whose log cannot bound the terms that it has lost, if other nodes can rebuild it.
 func (s *storage) openLog(
 	meta *metadataState, limits *hostLimits, maxBytes int64, onCorruption func(error),
 ) (*raftlog.Log, error) {
@@ -182,7 +182,7 @@ func (s *storage) openLog(
 
 	opts := raftlog.Options{
 		FS: limits.waitingFS, StopWaiting: limits.waits.Done(), Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
-		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
+		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(), HasPeers: s.cfg.HasPeers(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
 		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache, OnCorruption: onCorruption,
@@ -210,6 +210,11 @@ func (s *storage) openLog(
 
 	rec := l.Recovery()
 	s.log.Info("opened raftlog", "files", rec.Files, "scanned", rec.Scanned, "lsn", rec.LastLSN, "took", rec.Took)
+	if rec.Loss != nil {
+		s.log.Error("raftlog has lost writes: the node is unsure, and its votes count only with those of all other voters",
+			"err", rec.Loss)
+		onCorruption(rec.Loss)
+	}
 	if rec.Converted {
 		s.log.Info("converted the raftlog to version 1, because raftlog.write_once_bytes is 0")
 	}

@@ -59,6 +59,8 @@ const (
 	LeaderResigned Code = 11 // the sender's leadership of the term has ended; it precedes a ResignationsEnd
 	LogFull        Code = 13 // the sender is halted, and its log is full
 	NotNeeded      Code = 14 // the group has a majority without the receiver, whose log is full
+	UnsurePreVote  Code = 16 // the sender grants its PreVote for the term, but its log may have lost entries
+	UnsureVote     Code = 17 // the same for its vote
 )
 
 // Nodes send each other these. They use the fields for term and index for other numbers.

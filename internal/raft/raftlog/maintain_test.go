@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,6 +115,21 @@ func TestPressure(t *testing.T) {
 	if v := l.Replica(4); v == nil || v.FirstIndex() != 2 {
 		t.Fatal("replica 4 lost")
 	}
+}
+
+// The relocation of entries of nearly half a file frees nothing, so it must not take the place of the trims.
+func TestLargeEntriesAreNotRelocatedForEver(t *testing.T) {
+	l := open(t, vfs.NewCrashableMem())
+	check(t, l.Create([]Creation{voter(5)}))
+	var isUrgent atomic.Bool
+	l.OnPressure(func(_ []Holder, urgent bool) { isUrgent.CompareAndSwap(false, urgent) })
+	for i := ident.Index(0); !isUrgent.Load(); i++ {
+		if s := settled(t, l); s.TotalBytes > testMaxBytes+2*testFile {
+			t.Fatalf("no urgent trim was asked for: %+v", s)
+		}
+		check(t, add(l, 5, HardState{1, 0, 1 + i}, run(5, 2+i, 1, 1, testFile/2-3000)))
+	}
+	l.Trim(5, l.Replica(5).LastIndex())
 }
 
 // A replica that never trims, idle or quarantined, and fills the oldest file keeps

@@ -399,7 +399,7 @@ func (d *driver) reopen(t *rapid.T, o Options) *Log {
 	}
 	models, trimmed := d.h.state()
 	k, err := matches(l, models, trimmed)
-	if err != nil {
+	if err := errors.Join(err, l.Recovery().Loss); err != nil {
 		t.Fatal(err)
 	}
 	d.h = newHistory(models[k])
@@ -465,7 +465,7 @@ func TestCrashAtEveryPoint(t *testing.T) {
 	invariant.SetPointHook(nil)
 	for _, p := range []string{
 		"raftlog/batch-encoded", "raftlog/batch-written", "raftlog/batch-synced", "raftlog/seal-written",
-		"raftlog/seal-synced",
+		"raftlog/seal-synced", "raftlog/progress-written",
 		"raftlog/file-header-written", "raftlog/file-header-synced", "raftlog/file-named", "raftlog/file-durable",
 		"raftlog/free-before", "raftlog/free-renamed", "raftlog/free-durable",
 	} {
@@ -482,7 +482,8 @@ func TestCrashAtEveryPoint(t *testing.T) {
 		if err != nil {
 			t.Fatalf("shot %d at %s, %d%%: %v", i, s.point, s.percent, err)
 		}
-		if _, err := matches(l, s.models, s.trimmed); err != nil {
+		_, err = matches(l, s.models, s.trimmed)
+		if err := errors.Join(err, l.Recovery().Loss); err != nil { // rule Y1
 			t.Fatalf("shot %d at %s, %d%%: %v", i, s.point, s.percent, err)
 		}
 		closeLog(t, l)

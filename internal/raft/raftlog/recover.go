@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/crc"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
 )
 
 // recover replays the files, and compares the result with the stored progress. Correctness rule 6 decides which frames
@@ -70,7 +71,7 @@ func (l *Log) openFiles(numbers []uint64, oldest uint64) (unreadable, err error)
 		}
 		switch {
 		case n < oldest: // a crash has interrupted its removal
-		case errors.Is(err, ErrCorrupt):
+		case errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err):
 			unreadable = cmp.Or(unreadable, err)
 		case err != nil:
 			return nil, err

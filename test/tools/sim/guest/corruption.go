@@ -31,7 +31,9 @@ const (
 )
 
 // moments are those at which the power fails.
-var moments = []string{"load", "rejoin", "rejoin", "backfill", "backfill", "stale-leader", "stale-leader", "no-copy"}
+var moments = []string{
+	"load", "rejoin", "rejoin", "backfill", "backfill", "stale-leader", "stale-leader", "no-copy", oneDisk, oneDisk, oneDisk,
+}
 
 // hasCorruption reports whether a run has the part corruption. The parts overload, layout and 'degraded' go first.
 func (o *options) hasCorruption() bool {
@@ -87,6 +89,9 @@ func (c *corruption) run() bool {
 	w.pass(loadedFor)
 	if !w.await("the cluster is whole before the corruption", convergence, w.whole) {
 		return false
+	}
+	if c.moment == oneDisk {
+		return c.runOneDisk()
 	}
 	c.reachMoment()
 	c.cutPower()
@@ -295,6 +300,7 @@ func (c *corruption) try(n *node, bad badExtent, allowed func([]inventory) bool)
 	if isOneBlock {
 		check, err = "one bad block loses nothing", cmp.Or(err, disks[i].hasAllOf(c.disks[i]))
 	}
+	// The power cut may have taken the evidence of the last writes.
 	mayLookTorn := (c.isTorn || !isOneBlock) && bad.overlaps(lastWrites(c.clean[i]))
 	if err != nil && !mayLookTorn {
 		c.w.fail(check, "node %d, %v is %s: %v", n.id, bad.extent, bad.kind, err)

@@ -21,7 +21,7 @@ import (
 
 // This file knows which copies on the disks of stopped nodes are intact, and so whether the cluster must heal.
 
-// inventory has the replicas of a disk that can be opened.
+// inventory has the replicas of a disk that can be opened, and are sure.
 type inventory map[ident.RaftGroupID]*storedReplica
 
 type storedReplica struct {
@@ -54,6 +54,9 @@ func takeInventory(mem, clean *vfs.MemFS) inventory {
 		return all
 	}
 	defer func() { _ = log.Close() }() // it was only read
+	if log.Recovery().Loss != nil {
+		return all // its votes count only with all others
+	}
 
 	for _, c := range log.Creations() {
 		r := &storedReplica{payloads: map[entryID][]byte{}, batches: map[extent]bool{}}

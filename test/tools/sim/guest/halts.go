@@ -34,6 +34,10 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 		h.n.disk.age() // like an older copy, it gets a new identity
 		h.n.w.count("raftlogs beyond repair", 1)
 	}
+	if strings.HasPrefix(r.Message, "raftlog has lost writes") {
+		h.n.lostReplica(h.disk, r.Message)
+		h.n.w.count(unsureNodes, 1)
+	}
 	if strings.HasPrefix(r.Message, "handler panic") {
 		h.n.w.fail("no request makes a handler panic", "node %d: %s", h.n.id, r.Message)
 	}

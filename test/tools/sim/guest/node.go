@@ -16,6 +16,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/identity"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
@@ -231,6 +232,9 @@ func (n *node) stopped(err error) {
 	switch {
 	case n.removed && err != nil && strings.Contains(err.Error(), "was removed from the cluster"):
 		n.w.count("removed nodes ended", 1)
+		n.disk.wipe()
+	case errors.Is(err, identity.ErrCorrupt) && n.disk.mayForget(): // the operator follows the advice
+		n.w.count("disks without an identity", 1)
 		n.disk.wipe()
 	case !n.mayEnd(err):
 		n.w.fail("ends only with a reason", "node %d ended by itself: %v", n.id, err)

@@ -1,0 +1,278 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+)
+
+const progressPath = testDir + "/" + progressName
+
+func replace(t testing.TB, mem *vfs.MemFS, path string, b []byte) {
+	t.Helper()
+	check(t, vfs.WriteFileSync(mem, path, slices.Clone(b)))
+}
+
+func (s *striped) openWithPeers(mem *vfs.MemFS) {
+	o := withPeers(stripedOptions(mem))
+	o.OnCorruption = func(error) { s.reports++ }
+	s.mem, s.Log = mem, openWith(s.t, o)
+}
+
+// Rules Y1 and Y3. The lost term is that of another replica.
+func TestLostEndIsNoticed(t *testing.T) {
+	for name, lose := range map[string]func(s *striped, mem *vfs.MemFS, older []byte){
+		"older": func(s *striped, mem *vfs.MemFS, older []byte) { replace(s.t, mem, logPath(3), older) },
+		"zeroed": func(s *striped, mem *vfs.MemFS, _ []byte) {
+			replace(s.t, mem, logPath(3), append(readFile(s.t, mem, logPath(3))[:dataOffset], make([]byte, 1<<16)...))
+		},
+		"empty":   func(s *striped, mem *vfs.MemFS, _ []byte) { replace(s.t, mem, logPath(3), nil) },
+		"removed": func(s *striped, mem *vfs.MemFS, _ []byte) { check(s.t, mem.Remove(logPath(3))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStripes(t, func(s *striped) {
+				s.write(5, 100)
+				s.openWithPeers(crash(s.mem, 0, 0))
+				s.write(5, 5000)
+				older := readFile(s.t, s.mem, logPath(3))
+				s.write(6, 5000, 5000, 5000, 5000)
+				durable, mem := s.DurableLSN(), crash(s.mem, 0, 0)
+				lose(s, mem, older)
+
+				s.openWithPeers(mem)
+				if r := s.Recovery(); !errors.Is(r.Loss, ErrCorrupt) || r.LastLSN != durable {
+					s.t.Fatalf("%+v, and %d was durable", r, durable)
+				}
+				check(s.t, s.Create([]Creation{voter(7)}))
+				check(s.t, add(s.Log, 5, HardState{6, 0, 1}, run(5, 3, 1, 5, 10)))
+				check(s.t, add(s.Log, 6, HardState{6, 0, 1}, run(6, 2, 1, 6, 10)))
+
+				s.openWithPeers(crash(s.mem, 0, 0))
+				got := []ident.Term{s.Replica(5).Doubt(), s.Replica(6).Doubt(), s.Replica(7).Doubt()}
+				if r := s.Recovery(); r.Loss != nil || r.LastLSN <= durable || !slices.Equal(got, []ident.Term{5, 0, 0}) {
+					s.t.Errorf("the second start has the doubts %v: %+v", got, r)
+				}
+			})
+		})
+	}
+}
+
+// Rule Y2: the evidence of a vote is durable at once. That of an entry survives kill -9 at once, and a power cut soon.
+func TestWhenProgressIsDurable(t *testing.T) {
+	for _, tc := range []struct {
+		hs        HardState
+		percent   int
+		after     time.Duration
+		isNoticed bool
+	}{
+		{hs: HardState{3, 0, 1}, isNoticed: true},
+		{hs: HardState{2, 6, 1}, isNoticed: true},
+		{hs: HardState{2, 0, 1}, percent: 100, isNoticed: true},
+		{hs: HardState{2, 0, 1}, after: progressEvery, isNoticed: true},
+		{hs: HardState{2, 0, 1}, after: progressEvery - 1},
+	} {
+		withStripes(t, func(s *striped) {
+			check(s.t, add(s.Log, 5, HardState{2, 0, 1}, nil))
+			time.Sleep(time.Second)
+			older := s.file()
+			check(s.t, add(s.Log, 5, tc.hs, run(5, 2, 1, 2, 100)))
+			time.Sleep(tc.after)
+			synctest.Wait()
+
+			mem := crash(s.mem, tc.percent, 0)
+			replace(s.t, mem, logPath(2), older)
+			s.openWithPeers(mem)
+			if loss := s.Recovery().Loss; (loss != nil) != tc.isNoticed {
+				s.t.Errorf("%+v: %v", tc, loss)
+			}
+		})
+	}
+}
+
+func TestCorruptProgress(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, 100)
+		intact := crash(s.mem, 0, 0)
+		without := func(at ...int) *vfs.MemFS {
+			mem, b := crash(intact, 0, 0), readFile(s.t, intact, progressPath)
+			for _, at := range at {
+				clear(b[at:min(len(b), at+recapReach)])
+			}
+			replace(s.t, mem, progressPath, b)
+			return mem
+		}
+
+		for _, at := range []int{0, blockSize + 512, progressCopyAt} {
+			s.reports = 0
+			s.openWithPeers(without(at))
+			stored := testkit.Must(readProgress(&s.opts))
+			if s.Recovery().Loss != nil || s.reports != 1 || stored.flaw != nil {
+				s.t.Errorf("a hole at %d: %+v, %d reports, and then %v", at, s.Recovery(), s.reports, stored.flaw)
+			}
+		}
+
+		_, err := Open(withPeers(stripedOptions(without(0, progressCopyAt))))
+		testkit.WantErr(s.t, err, ErrCorrupt)
+		s.open(without(0, progressCopyAt))
+		if s.Recovery().Loss == nil || s.Replica(5).Doubt() != 2 {
+			s.t.Errorf("without peers: %+v", s.Recovery())
+		}
+	})
+}
+
+// Release 0.9 neither writes the progress nor removes it. It may have freed files, and raised terms.
+func TestProgressAfterAnOlderRelease(t *testing.T) {
+	for _, hasProgress := range []bool{false, true} {
+		withStripes(t, func(s *striped) {
+			old := s.w.progress.progress
+			old.oldest = 1
+			s.write(5, 5000, 5000)
+			h, b := s.w.active.fileHeader, s.file()
+			h.flags = 0
+			copy(b, h.encode())
+			copy(b[headerCopyOffset:], h.encode())
+			files := map[string][]byte{logPath(2): b}
+			if hasProgress {
+				files[progressPath] = make([]byte, progressCopyAt+blockSize)
+				old.encode(files[progressPath], testDirID)
+				old.encode(files[progressPath][progressCopyAt:], testDirID)
+			}
+
+			s.openWithPeers(disk(s.t, files))
+			check(s.t, errors.Join(s.Recovery().Loss, shows(s.Log, s.want, nil)))
+			if p := testkit.Must(readProgress(&s.opts)); p.lsn != s.DurableLSN() || p.used != (bound{6, 3}) {
+				s.t.Errorf("%+v", p)
+			}
+		})
+	}
+}
+
+func TestScrubWritesTheProgressAgain(t *testing.T) {
+	for name, spoil := range map[string]func(s *striped, older []byte){
+		"removed":  func(s *striped, _ []byte) { check(s.t, s.mem.Remove(progressPath)) },
+		"replaced": func(s *striped, older []byte) { replace(s.t, s.mem, progressPath, older) },
+	} {
+		withStripes(t, func(s *striped) {
+			older := readFile(s.t, s.mem, progressPath)
+			s.write(5, 100)
+			spoil(s, older)
+			check(s.t, s.Scrub(context.Background(), func(context.Context, int) error { return nil }))
+			s.write(5, 100)
+			o := stripedOptions(crash(s.mem, 0, 0))
+			if p := testkit.Must(readProgress(&o)); p.flaw != nil || p.lsn != s.DurableLSN() || s.reports != 1 {
+				s.t.Errorf("%s: %+v, after %d reports", name, p, s.reports)
+			}
+		})
+	}
+}
+
+// leaders writes the history of a follower whose leaders replace each other's entries. It returns the term before each
+// entry that the log has ever had, by its index and term, and the last log.
+func (s *striped) leaders(rng *rand.Rand) (before map[[2]uint64]ident.Term, log []Entry) {
+	before, hs := map[[2]uint64]ident.Term{}, HardState{Term: 1, Commit: 1}
+	for range 40 {
+		if rng.IntN(5) == 0 {
+			hs.Term++
+			log = log[:int(hs.Commit)-1+rng.IntN(len(log)+2-int(hs.Commit))]
+		}
+		es := run(5, ident.Index(len(log)+2), 1+rng.IntN(2), hs.Term, 3000)
+		for _, e := range es {
+			key := [2]uint64{uint64(e.Index), uint64(e.Term)}
+			before[key] = 1
+			if len(log) > 0 {
+				before[key] = log[len(log)-1].Term
+			}
+			log = append(log, e)
+		}
+		hs.Commit = min(hs.Commit+ident.Index(rng.IntN(3)), es[len(es)-1].Index)
+		check(s.t, add(s.Log, 5, hs, es))
+	}
+	return before, log
+}
+
+// isLogOfALeader checks Raft's log matching, and that the entries which count as committed are those of the last log.
+func isLogOfALeader(v *View, before map[[2]uint64]ident.Term, last []Entry) error {
+	for i := ident.Index(2); i <= v.LastIndex(); i++ {
+		term, prev := testkit.Must(v.Term(i)), testkit.Must(v.Term(i-1))
+		if before[[2]uint64{uint64(i), uint64(term)}] != prev {
+			return fmt.Errorf("entry %d of term %d follows one of term %d", i, term, prev)
+		}
+		if i <= v.HardState().Commit && last[i-2].Term != term {
+			return fmt.Errorf("entry %d of term %d counts as committed", i, term)
+		}
+		es, err := v.Entries(i, i+1, 0)
+		if _, isLost := errors.AsType[*LostError](err); !isLost {
+			if err := errors.Join(err, sameEntries(es, run(5, i, 1, term, 3000))); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Rule Y4, also after a power cut at each step of the first start.
+func TestHoleLeavesTheLogOfSomeLeader(t *testing.T) {
+	var whole, cut int
+	for seed := range uint64(60) {
+		withStripes(t, func(s *striped) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			before, last := s.leaders(rng)
+			mem, path := crash(s.mem, 100, 0), logPath(3+uint64(rng.IntN(2)))
+			if b := readFile(s.t, mem, path); seed%4 == 0 {
+				check(s.t, errors.Join(mem.Remove(path), vfs.SyncDir(mem, testDir)))
+			} else {
+				replace(s.t, mem, path, b[:dataOffset+rng.IntN(len(b)/2)])
+			}
+
+			var disks []*vfs.MemFS
+			invariant.SetPointHook(func(string) { disks = append(disks, crash(mem, 50, seed)) })
+			s.openWithPeers(mem)
+			invariant.SetPointHook(nil)
+			if s.Recovery().Loss == nil || len(disks) < 5 {
+				s.t.Fatalf("seed %d: %+v, in %d steps", seed, s.Recovery(), len(disks))
+			}
+			if int(s.Replica(5).LastIndex()) == len(last)+1 {
+				whole++
+			} else {
+				cut++
+			}
+
+			for i, mem := range append(disks, crash(mem, 0, 0)) {
+				s.openWithPeers(mem)
+				err := errors.Join(s.Corruption(5), isLogOfALeader(s.Replica(5), before, last))
+				if doubt := s.Replica(5).Doubt(); err != nil || doubt != last[len(last)-1].Term {
+					s.t.Fatalf("seed %d, step %d: doubt %d: %v", seed, i, doubt, err)
+				}
+				closeLog(s.t, s.Log)
+			}
+		})
+	}
+	if whole == 0 || cut == 0 {
+		t.Errorf("%d logs keep their last entry, and %d do not", whole, cut)
+	}
+}
+
+// A node without peers would lose the entries for good, so its operator decides.
+func TestHoleWithoutPeersChangesNothing(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.leaders(rand.New(rand.NewPCG(1, 0)))
+		mem := crash(s.mem, 100, 0)
+		check(s.t, mem.Remove(logPath(3)))
+		progress := readFile(s.t, mem, progressPath)
+		_, err := Open(stripedOptions(mem))
+		testkit.WantErr(s.t, err, ErrCorrupt)
+		if !slices.Equal(progress, readFile(s.t, mem, progressPath)) {
+			s.t.Error("the progress has changed")
+		}
+	})
+}

@@ -81,7 +81,8 @@
 //     these entries is durable.
 //   - An install is one record in the raftlog: before it the old generation's directory is valid, after it the new one.
 //     The other is removed at start.
-//   - A replica that remembers less than its leader knows of it stops permanently and asks to be replaced, instead of
+//   - A replica whose log is known to have lost writes is unsure: its vote counts only with all others (unsure.go).
+//   - Any other that remembers less than its leader knows of it stops permanently and asks to be replaced, instead of
 //     voting again (quarantineIfLogLost in worker.go).
 //
 // # Failures

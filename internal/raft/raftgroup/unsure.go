@@ -9,12 +9,8 @@ import (
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
-// A replica is unsure if its log may have lost votes and acknowledged entries (raftlog.View.Doubt). Decision 62 has the
-// rules:
-//
-//   - Y5: It begins above each term that it may have had. So it repeats no vote, and no leader remembers entries of it.
-//   - Y6: Its vote counts only in an election in which all voters agree. The candidate then has the best log that is left.
-//   - Y7: If a majority was unsure, the loss that this may hide is noted before the candidate leads.
+// A replica is unsure if its log may have lost votes and acknowledged entries (raftlog.View.Doubt). Its vote
+// counts only in an election in which all voters agree (rules Y6 and Y7 of decision 62).
 
 // isUnsureIn reports whether the replica was unsure when it voted in a term. Entries of that term have come later.
 func (r *raftCore) isUnsureIn(term uint64) bool {

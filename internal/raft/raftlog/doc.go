@@ -7,6 +7,7 @@
 //	<dir>/00000003.free  emptied, kept for reuse: overwriting allocated blocks
 //	                     makes fdatasync cheaper than growing a file; a new file
 //	                     is zeroed a little ahead of small batches
+//	<dir>/progress       how far the log reaches
 //
 // A file (offsets in docs/internals/formats/raftlog.md):
 //
@@ -145,8 +146,8 @@
 //     bad block of a write loses nothing, also in the last write and beside a torn one. Otherwise an acknowledged vote
 //     or entry passes for torn.
 //   - X2: Later writes repeat the owner of each frame, the HardState of an append, the indexes and terms of entries, and
-//     each trim. A replica with a bad frame whose effect is unknown is quarantined. If the owner is unknown, the log
-//     does not open. Otherwise a replica votes twice in a term.
+//     each trim. A replica with a bad frame whose effect is unknown is quarantined. If the owner is unknown, all
+//     replicas are unsure. Otherwise a replica votes twice in a term.
 //   - X3: An entry whose payload is lost keeps its index and its term, also in a relocation (lost.go). The replica votes
 //     by it, and only Raft truncates it. Otherwise a leader without a committed entry is elected.
 //   - X4: Only an entry of the same group, index and term replaces a lost one. By Raft's log matching, it has the same
@@ -157,9 +158,13 @@
 //   - X6: A file with corruption is written again and removed (retire.go). Otherwise a second bad block meets the first.
 //   - X7: Scrub reads all frames, also dead ones, because a start may need them.
 //
+// # Lost writes
+//
+// A log that ends before its progress (progress.go), or has a hole, makes its replicas unsure (doubt.go). Decision 62
+// has the rules Y1 to Y7.
+//
 // # Not here
 //
 // The meaning of entries, the time to trim or to checkpoint, any Raft rule. The log does not know that a quorum exists.
-// Corruption of the very last batch that exceeds its parity looks like a torn write; peers notice it by DurableLSN
-// (rule 18).
+// An older copy of the log with its progress looks complete; peers notice it by DurableLSN (rule 18).
 package raftlog

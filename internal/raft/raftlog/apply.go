@@ -11,7 +11,7 @@ func (e storedCorruption) Is(target error) bool { return target == ErrCorrupt }
 
 // addReplica makes an empty replica known to the sync loop.
 func (l *Log) addReplica(id ident.ReplicaID, group ident.RaftGroupID) *replica {
-	r := &replica{id: id, group: group}
+	r := &replica{id: id, group: group, doubt: l.w.progress.get(id).doubt}
 	r.view = View{l: l, r: r}
 	l.repMu.Lock()
 	l.replicas[id] = r

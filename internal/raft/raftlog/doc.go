@@ -7,7 +7,7 @@
 //	<dir>/00000003.free  emptied, kept for reuse: overwriting allocated blocks
 //	                     makes fdatasync cheaper than growing a file; a new file
 //	                     is zeroed a little ahead of small batches
-//	<dir>/progress       how far the log reaches
+//	<dir>/progress       how far the log reaches, and the term of each replica
 //
 // A file (offsets in docs/internals/formats/raftlog.md):
 //

@@ -13,13 +13,13 @@ import (
 // Doubt returns a term that the replica has never exceeded, if its log may have lost votes and acknowledged entries.
 // It is 0 once the log has an entry of a later term, because the leader of that term had all committed entries.
 func (v *View) Doubt() ident.Term {
-	r, doubt := v.r, v.l.doubt
+	r := v.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if term, _ := r.term(r.last()); r.id > doubt.replica || term > doubt.term {
+	if term, _ := r.term(r.last()); term > r.doubt {
 		return 0
 	}
-	return doubt.term
+	return r.doubt
 }
 
 // holes is the state of a replay that may skip frames.

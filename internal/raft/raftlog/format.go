@@ -204,6 +204,8 @@ type frame struct {
 	// refs are those of the entries, ordered by index. stored: the Data of such an entry lacks its blocks.
 	refs   []reference
 	stored bool
+	// votes: it is an append that changes the term or the vote. Only the writer knows that.
+	votes bool
 }
 
 // refer sets the references of the frame.

@@ -38,10 +38,8 @@ type Log struct {
 	wantsParity atomic.Pointer[bool]
 
 	recovery Recovery
-	// doubt covers the replicas that may have lost frames. It does not change after Open.
-	doubt   bound
-	failed  chan struct{}
-	stopped chan struct{} // closed when the sync loop has ended
+	failed   chan struct{}
+	stopped  chan struct{} // closed when the sync loop has ended
 
 	// mu guards the queues of the two loops. It is held for moments only.
 	mu         sync.Mutex

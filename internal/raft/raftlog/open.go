@@ -82,11 +82,13 @@ func (l *Log) resume(numbers []uint64) error {
 	if stored.isKnown && stored.flaw != nil {
 		l.reportFlaw(stored.flaw)
 	}
-	if err := l.openProgress(stored.flaw != nil); err != nil {
-		return err
+	if stored.flaw != nil {
+		l.renewProgress()
+	} else {
+		l.openProgress(stored.sectors())
 	}
 
-	if l.w.holes.first != nil {
+	if l.w.holes.first != nil && l.w.err == nil {
 		l.rewrite()
 	}
 	for _, path := range l.w.unused {
@@ -176,10 +178,9 @@ func (l *Log) create() error {
 	if err := vfs.MkdirAllSync(l.fs, l.opts.Dir); err != nil {
 		return fmt.Errorf("raftlog: create %s: %w", l.opts.Dir, err)
 	}
+	l.w.progress.progressTable = newProgressTable(nil)
 	l.w.progress.oldest = 1
-	if err := l.openProgress(true); err != nil {
-		return err
-	}
+	l.renewProgress()
 	l.roll(0)
 	if l.w.err != nil {
 		return l.w.err

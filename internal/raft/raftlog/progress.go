@@ -1,88 +1,32 @@
 package raftlog
 
 import (
-	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"sync"
 	"time"
 
 	"chronik/internal/base/codec"
-	"chronik/internal/base/crc"
-	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 )
 
-// The file "progress" is the evidence of how far the log reaches (rules Y1 and Y2). It has two copies of one record.
+// The file "progress" is the evidence of how far the log reaches, and of the terms of its replicas (rules Y1 and Y2).
 const (
-	progressName    = "progress"
-	progressMagic   = "CHRPROGR"
-	progressVersion = 1
-	progressBytes   = 80
-	// progressCopyAt is so far away that no hole which the log survives takes both copies.
-	progressCopyAt = recapReach + blockSize
-	// progressEvery is the longest time for which the record stays in the page cache alone.
+	progressName = "progress"
+	// progressEvery is the longest time for which the evidence stays in the page cache alone.
 	progressEvery = 100 * time.Millisecond
+	// maxProgressBytes has room for a million replicas.
+	maxProgressBytes = 128 << 20
 )
-
-// bound covers the replicas up to an id, and their terms up to one. Replica ids only rise in a cluster.
-type bound struct {
-	replica ident.ReplicaID
-	term    ident.Term
-}
-
-func (b bound) join(o bound) bound { return bound{max(b.replica, o.replica), max(b.term, o.term)} }
-
-// progress is the record. None of its fields ever falls.
-type progress struct {
-	// lsn is a durable frame, and oldest the number of the first file that is needed.
-	lsn, oldest uint64
-	// used covers all that the log has ever had. doubt is what it covered when the log last lost frames.
-	used, doubt bound
-}
-
-func (p progress) join(o progress) progress {
-	return progress{max(p.lsn, o.lsn), max(p.oldest, o.oldest), p.used.join(o.used), p.doubt.join(o.doubt)}
-}
-
-// encode overwrites the beginning of a block.
-func (p progress) encode(block []byte, dirID ident.DirectoryID) {
-	be := binary.BigEndian
-	b := be.AppendUint32(append(block[:0], progressMagic...), progressVersion)
-	b = append(b, dirID[:]...)
-	for _, n := range [...]uint64{
-		p.lsn, p.oldest, uint64(p.used.replica), uint64(p.used.term), uint64(p.doubt.replica), uint64(p.doubt.term),
-	} {
-		b = be.AppendUint64(b, n)
-	}
-	be.PutUint32(block[len(b):], crc.Sum(b))
-}
-
-func decodeProgress(b []byte, dirID ident.DirectoryID) (progress, error) {
-	be := binary.BigEndian
-	if string(b[:8]) != progressMagic || crc.Sum(b[:progressBytes-4]) != be.Uint32(b[progressBytes-4:]) {
-		return progress{}, errors.New("wrong checksum")
-	}
-	if err := codec.CheckVersion(int(be.Uint32(b[8:])), progressVersion); err != nil {
-		return progress{}, err
-	}
-	if ident.DirectoryID(b[12:28]) != dirID {
-		return progress{}, errors.New("record of another data directory")
-	}
-
-	field := func(i int) uint64 { return be.Uint64(b[28+8*i:]) }
-	boundAt := func(i int) bound { return bound{ident.ReplicaID(field(i)), ident.Term(field(i + 1))} }
-	return progress{lsn: field(0), oldest: field(1), used: boundAt(2), doubt: boundAt(4)}, nil
-}
 
 // storedProgress is the file as it was read.
 type storedProgress struct {
-	progress
-	// isKnown: a copy is intact. flaw is an ErrCorrupt unless both are.
+	progressTable
+	// isKnown: each sector has an intact copy. Otherwise the table is empty. flaw is an ErrCorrupt unless all are intact.
 	isKnown bool
 	flaw    error
 }
@@ -92,40 +36,65 @@ func (o *Options) progressPath() string { return o.FS.PathJoin(o.Dir, progressNa
 // readProgress reads the file by its name, and past the page cache.
 func readProgress(o *Options) (s storedProgress, err error) {
 	path := o.progressPath()
-	f, err := o.FS.Open(path)
+	b, err := readAroundUncached(o.FS, path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return storedProgress{flaw: &CorruptError{File: path, What: "the file is missing"}}, nil
+		s.flaw = &CorruptError{File: path, What: "the file is missing"}
+	} else if err != nil {
+		return s, fmt.Errorf("raftlog: read %s: %w", path, err)
 	}
-	if err != nil {
-		return s, fmt.Errorf("raftlog: %w", err)
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
 
-	vfs.Uncache(f, 0, progressCopyAt+blockSize)
-	var blocks vfs.BadBlocks
-	for _, at := range [...]int64{0, progressCopyAt} {
-		b := make([]byte, progressBytes)
-		_, err := blocks.ReadAt(f, b, at)
-		if err != nil && !errors.Is(err, io.EOF) && !vfs.IsUnreadable(err) {
-			return s, fmt.Errorf("raftlog: read %s: %w", path, err)
+	newest, count := map[uint32]sector{}, 0
+	for at := 0; at < len(b); at += sectorBytes {
+		sec, err := decodeSector(b[at:], o.DirectoryID)
+		if errors.Is(err, codec.ErrNewer) {
+			return s, fmt.Errorf("raftlog: %s: %w", path, err)
 		}
-		p, bad := decodeProgress(b, o.DirectoryID)
-		switch {
-		case errors.Is(bad, codec.ErrNewer):
-			return s, fmt.Errorf("raftlog: %s: %w", path, bad)
-		case bad != nil:
-			s.flaw = &CorruptError{File: path, Offset: at, What: cmp.Or(err, bad).Error()}
-		default:
-			s.progress, s.isKnown = s.join(p), true
+		if err == nil && sec.serial > newest[sec.index].serial {
+			newest[sec.index], count = sec, max(count, int(sec.count))
+		}
+		if err != nil || len(b) != 2*int(sec.count)*sectorBytes || at/sectorBytes%int(sec.count) != int(sec.index) {
+			s.flaw = &CorruptError{File: path, Offset: int64(at), What: "a sector is wrong or missing"}
 		}
 	}
+
+	var sectors []sector
+	s.isKnown = count > 0 && len(newest) == count
+	for i := 0; s.isKnown && i < count; i++ {
+		sectors = append(sectors, newest[uint32(i)])
+	}
+	if !s.isKnown && s.flaw == nil {
+		s.flaw = &CorruptError{File: path, What: "the file is empty"}
+	}
+	s.progressTable = newProgressTable(sectors)
 	return s, nil
 }
 
-// progressFile writes the record. The sync loop calls its methods, and syncProgressLater runs beside it.
+// readAroundUncached returns zeros for unreadable blocks.
+func readAroundUncached(fsys vfs.FS, path string) (_ []byte, err error) {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	st, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+
+	b := make([]byte, min(st.Size(), maxProgressBytes))
+	vfs.Uncache(f, 0, int64(len(b)))
+	if _, _, err := new(vfs.BadBlocks).ReadAround(f, b, 0); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	return b, nil
+}
+
+// progressFile writes the table. The sync loop calls its methods, and syncProgressLater runs beside it.
 type progressFile struct {
-	progress
-	block [blockSize]byte // whole blocks are written, because the kernel would read the rest of one
+	progressTable
+	// image is one copy in the file. Whole blocks of it are written, because the kernel would read the rest of one.
+	image []byte
+	block [blockSize]byte
 	// written wakes syncProgressLater.
 	written chan struct{}
 
@@ -135,31 +104,70 @@ type progressFile struct {
 	err error
 }
 
-// openProgress stores the record durably. With renew it makes the file again, which leaves its bad sectors behind.
-func (l *Log) openProgress(renew bool) error {
-	p, path := &l.w.progress, l.opts.progressPath()
-	if renew {
-		b := make([]byte, progressCopyAt+blockSize)
-		p.encode(b, l.opts.DirectoryID)
-		p.encode(b[progressCopyAt:], l.opts.DirectoryID)
-		err := vfs.WriteFileSync(l.fs, path, b)
-		if vfs.IsNoSpace(err) && l.opts.UseReserve != nil && l.opts.UseReserve(path+".tmp") {
-			err = vfs.WriteFileSync(l.fs, path, b) // it replaces the reserve
-		}
-		if err != nil {
-			return fmt.Errorf("raftlog: make %s: %w", path, err)
-		}
+// openProgress stores the table durably, in a file that has so many intact sectors in each copy.
+func (l *Log) openProgress(sectors int) {
+	p := &l.w.progress
+	if err := p.open(&l.opts); err != nil {
+		l.fail("open "+l.opts.progressPath(), err)
+		return
 	}
 
-	f, err := l.fs.OpenReadWrite(path)
-	if err != nil {
-		return fmt.Errorf("raftlog: %w", err)
-	}
-	if err := p.use(f); err != nil || renew {
-		return err
+	p.image = make([]byte, sectors*sectorBytes)
+	for i := range sectors {
+		p.changed = append(p.changed, i)
 	}
 	l.writeProgress(true)
-	return l.w.err
+}
+
+// renewProgress makes the file again, with the present size of the table, and without the bad sectors of the old one.
+func (l *Log) renewProgress() {
+	p, path := &l.w.progress, l.opts.progressPath()
+	p.image, p.changed = make([]byte, p.sectors()*sectorBytes), p.changed[:0]
+	for i := range p.sectors() {
+		p.encode(p.image, i, l.opts.DirectoryID)
+	}
+
+	tmp := path + ".tmp"
+	err := l.awaitRoom(func() error {
+		err := p.writeNew(l.fs, tmp)
+		if vfs.IsNoSpace(err) && l.opts.UseReserve != nil && l.opts.UseReserve(tmp) {
+			err = p.writeNew(l.fs, tmp) // it replaces the reserve
+		}
+		return repeatable(err) // each attempt has a file of its own, so this holds for its sync, too
+	})
+	if err == nil {
+		err = l.rename(tmp, path)
+	}
+	if err == nil {
+		err = vfs.SyncDir(l.fs, l.opts.Dir)
+	}
+	if err == nil {
+		err = p.open(&l.opts)
+	}
+	if err != nil {
+		l.fail("make "+path, err)
+	}
+}
+
+func (p *progressFile) writeNew(fsys vfs.FS, path string) error {
+	f, err := fsys.Create(path)
+	if err != nil {
+		return err
+	}
+	vfs.WriteInPlace(f) // if that fails, the log waits on a full disk
+	_, err = f.Write(slices.Repeat(p.image, 2))
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+func (p *progressFile) open(o *Options) error {
+	f, err := o.FS.OpenReadWrite(o.progressPath())
+	if err != nil {
+		return err
+	}
+	return p.use(f)
 }
 
 // use closes the file, and goes on with f.
@@ -173,23 +181,45 @@ func (p *progressFile) use(f vfs.File) (err error) {
 	return err
 }
 
-// writeProgress writes the record, which then survives the end of the process. With durably it survives a power cut,
-// too. Otherwise it does so after progressEvery.
+// recordBatch writes the progress after the sync of a batch. It is durable at once if a term or a vote has changed.
+func (l *Log) recordBatch() {
+	w, votes := &l.w, false
+	for i := range w.frames {
+		switch f := &w.frames[i]; {
+		case f.votes:
+			w.progress.raise(f.replica, f.hs.Term)
+			votes = true
+		case f.kind == kindRemove:
+			w.progress.remove(f.replica)
+		}
+	}
+	w.progress.lsn = w.lsn
+	l.writeProgress(votes)
+}
+
+// writeProgress writes the changes of the table, which then survive the end of the process. With durably they survive
+// a power cut, too. Otherwise they do so after progressEvery.
 func (l *Log) writeProgress(durably bool) {
 	p := &l.w.progress
-	p.encode(p.block[:], l.opts.DirectoryID)
-	err := l.awaitRoom(func() error {
-		_, err := p.f.WriteAt(p.block[:], 0)
-		if err == nil {
-			_, err = p.f.WriteAt(p.block[:], progressCopyAt)
-		}
-		return repeatable(err)
-	})
+	if p.sectors()*sectorBytes != len(p.image) {
+		l.renewProgress()
+		return
+	}
+
+	p.changed = append(p.changed, 0) // for the reach
+	slices.Sort(p.changed)
+	blocks := slices.Compact(p.changed)
+	for i, sector := range blocks {
+		p.encode(p.image, sector, l.opts.DirectoryID)
+		blocks[i] = sector / blockSectors
+	}
+	blocks, p.changed = slices.Compact(blocks), p.changed[:0]
+
+	err := l.awaitRoom(func() error { return repeatable(p.writeBlocks(blocks)) })
 	if err == nil && durably {
 		invariant.Point("raftlog/progress-written")
 		err = p.sync()
 	}
-
 	if err != nil {
 		l.fail("write "+l.opts.progressPath(), err)
 	} else if !durably {
@@ -198,6 +228,18 @@ func (l *Log) writeProgress(durably bool) {
 		default:
 		}
 	}
+}
+
+func (p *progressFile) writeBlocks(numbers []int) error {
+	for _, copyAt := range [...]int{0, len(p.image)} {
+		for _, n := range numbers {
+			copy(p.block[:], p.image[n*blockSize:]) // a file may change the buffer it is given
+			if _, err := p.f.WriteAt(p.block[:], int64(copyAt+n*blockSize)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (p *progressFile) sync() error {
@@ -209,7 +251,7 @@ func (p *progressFile) sync() error {
 	return p.err
 }
 
-// syncProgressLater syncs the record some time after each write, so that no append waits for that. It returns when
+// syncProgressLater syncs the file some time after each write, so that no append waits for that. It returns when
 // stop is closed.
 func (l *Log) syncProgressLater(stop <-chan struct{}) {
 	p := &l.w.progress
@@ -242,16 +284,14 @@ func (l *Log) scrubProgress() error {
 			return l.w.err
 		}
 		s, err := readProgress(&l.opts)
-		if err == nil && s.flaw == nil && s.progress != l.w.progress.progress {
-			s.flaw = &CorruptError{File: l.opts.progressPath(), What: "the record is an old one"}
+		if err == nil && s.flaw == nil && (s.serial != l.w.progress.serial || !slices.Equal(s.slots, l.w.progress.slots)) {
+			s.flaw = &CorruptError{File: l.opts.progressPath(), What: "the file is an old one"}
 		}
 		if err != nil || s.flaw == nil {
 			return err
 		}
 		l.reportFlaw(s.flaw)
-		if err := l.openProgress(true); err != nil {
-			l.fail("write "+l.opts.progressPath(), err) // the name may no longer be that of the open file
-		}
+		l.renewProgress()
 		return l.w.err
 	})
 }

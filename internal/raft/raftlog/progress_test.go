@@ -16,7 +16,10 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-const progressPath = testDir + "/" + progressName
+const (
+	progressPath   = testDir + "/" + progressName
+	progressCopyAt = leastSectors * sectorBytes
+)
 
 func replace(t testing.TB, mem *vfs.MemFS, path string, b []byte) {
 	t.Helper()
@@ -29,7 +32,7 @@ func (s *striped) openWithPeers(mem *vfs.MemFS) {
 	s.mem, s.Log = mem, openWith(s.t, o)
 }
 
-// Rules Y1 and Y3. The lost term is that of another replica.
+// Rules Y1 and Y3. Each replica has the doubt of its own term, also one whose creation is lost.
 func TestLostEndIsNoticed(t *testing.T) {
 	for name, lose := range map[string]func(s *striped, mem *vfs.MemFS, older []byte){
 		"older": func(s *striped, mem *vfs.MemFS, older []byte) { replace(s.t, mem, logPath(3), older) },
@@ -45,6 +48,8 @@ func TestLostEndIsNoticed(t *testing.T) {
 				s.openWithPeers(crash(s.mem, 0, 0))
 				s.write(5, 5000)
 				older := readFile(s.t, s.mem, logPath(3))
+				check(s.t, s.Create([]Creation{voter(4)}))
+				check(s.t, add(s.Log, 4, HardState{1_000_000, 0, 1}, nil))
 				s.write(6, 5000, 5000, 5000, 5000)
 				durable, mem := s.DurableLSN(), crash(s.mem, 0, 0)
 				lose(s, mem, older)
@@ -53,13 +58,13 @@ func TestLostEndIsNoticed(t *testing.T) {
 				if r := s.Recovery(); !errors.Is(r.Loss, ErrCorrupt) || r.LastLSN != durable {
 					s.t.Fatalf("%+v, and %d was durable", r, durable)
 				}
-				check(s.t, s.Create([]Creation{voter(7)}))
-				check(s.t, add(s.Log, 5, HardState{6, 0, 1}, run(5, 3, 1, 5, 10)))
+				check(s.t, s.Create([]Creation{voter(4), voter(7)}))
+				check(s.t, add(s.Log, 5, HardState{4, 0, 1}, run(5, 3, 1, 3, 10)))
 				check(s.t, add(s.Log, 6, HardState{6, 0, 1}, run(6, 2, 1, 6, 10)))
 
 				s.openWithPeers(crash(s.mem, 0, 0))
-				got := []ident.Term{s.Replica(5).Doubt(), s.Replica(6).Doubt(), s.Replica(7).Doubt()}
-				if r := s.Recovery(); r.Loss != nil || r.LastLSN <= durable || !slices.Equal(got, []ident.Term{5, 0, 0}) {
+				got := [...]ident.Term{s.Replica(4).Doubt(), s.Replica(5).Doubt(), s.Replica(6).Doubt(), s.Replica(7).Doubt()}
+				if r := s.Recovery(); r.Loss != nil || r.LastLSN <= durable || got != [...]ident.Term{1_000_000, 3, 0, 0} {
 					s.t.Errorf("the second start has the doubts %v: %+v", got, r)
 				}
 			})
@@ -112,7 +117,7 @@ func TestCorruptProgress(t *testing.T) {
 			return mem
 		}
 
-		for _, at := range []int{0, blockSize + 512, progressCopyAt} {
+		for _, at := range []int{0, progressCopyAt / 2, progressCopyAt} {
 			s.reports = 0
 			s.openWithPeers(without(at))
 			stored := testkit.Must(readProgress(&s.opts))
@@ -134,8 +139,8 @@ func TestCorruptProgress(t *testing.T) {
 func TestProgressAfterAnOlderRelease(t *testing.T) {
 	for _, hasProgress := range []bool{false, true} {
 		withStripes(t, func(s *striped) {
-			old := s.w.progress.progress
-			old.oldest = 1
+			check(s.t, s.onSyncLoop(func() error { s.w.progress.oldest = 1; s.renewProgress(); return nil }))
+			old := readFile(s.t, s.mem, progressPath)
 			s.write(5, 5000, 5000)
 			h, b := s.w.active.fileHeader, s.file()
 			h.flags = 0
@@ -143,18 +148,55 @@ func TestProgressAfterAnOlderRelease(t *testing.T) {
 			copy(b[headerCopyOffset:], h.encode())
 			files := map[string][]byte{logPath(2): b}
 			if hasProgress {
-				files[progressPath] = make([]byte, progressCopyAt+blockSize)
-				old.encode(files[progressPath], testDirID)
-				old.encode(files[progressPath][progressCopyAt:], testDirID)
+				files[progressPath] = old
 			}
 
 			s.openWithPeers(disk(s.t, files))
 			check(s.t, errors.Join(s.Recovery().Loss, shows(s.Log, s.want, nil)))
-			if p := testkit.Must(readProgress(&s.opts)); p.lsn != s.DurableLSN() || p.used != (bound{6, 3}) {
+			if p := testkit.Must(readProgress(&s.opts)); p.lsn != s.DurableLSN() || p.get(5).term != 3 {
 				s.t.Errorf("%+v", p)
 			}
 		})
 	}
+}
+
+func TestProgressGrowsAndReusesItsSlots(t *testing.T) {
+	const slots = leastSectors * sectorSlots
+	o := withPeers(testOptions(vfs.NewCrashableMem()))
+	o.MaxBytes = 1 << 30
+	l := openWith(t, o)
+	for id := ident.ReplicaID(1); id <= 2*slots+100; id++ {
+		check(t, l.Create([]Creation{voter(id)}))
+		check(t, add(l, id, HardState{ident.Term(id + 1), 0, 1}, nil))
+		if id%2 == 0 {
+			check(t, l.Remove(id))
+		}
+	}
+
+	o.FS = crash(o.FS.(*vfs.MemFS), 0, 0)
+	p := testkit.Must(readProgress(&o))
+	for id := ident.ReplicaID(1); id <= 2*slots+100; id += 2 {
+		if p.flaw != nil || len(p.slots) != 2*slots || p.get(id).term != ident.Term(id+1) {
+			t.Fatalf("replica %d of %d has %+v: %v", id, len(p.slots), p.get(id), p.flaw)
+		}
+	}
+}
+
+func FuzzDecodeSector(f *testing.F) {
+	b := make([]byte, sectorBytes)
+	(&sector{count: blockSectors, serial: 1, slots: [sectorSlots]slot{{5, 3, 2}}}).encode(b, testDirID)
+	f.Add(b)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		s, err := decodeSector(b, testDirID)
+		if err != nil {
+			return
+		}
+		again := make([]byte, sectorBytes)
+		s.encode(again, testDirID)
+		if got, err := decodeSector(again, testDirID); err != nil || got != s {
+			t.Fatalf("%+v becomes %+v: %v", s, got, err)
+		}
+	})
 }
 
 func TestScrubWritesTheProgressAgain(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"chronik/internal/base/crc"
@@ -56,7 +57,7 @@ func (l *Log) recover(numbers []uint64, stored storedProgress) error {
 		l.recovery.Loss = stored.flaw
 	}
 	l.checkReplicas()
-	l.takeProgress(stored.progress)
+	l.takeProgress(stored.progressTable)
 	return nil
 }
 
@@ -116,18 +117,28 @@ func (l *Log) replayAt(i int, unreadable error) error {
 }
 
 // takeProgress joins the stored progress with that of the replay. After a loss, all of it is in doubt (rule Y3).
-func (l *Log) takeProgress(p progress) {
+func (l *Log) takeProgress(p progressTable) {
 	p.lsn = max(p.lsn, l.durable.Load())
 	if l.w.holes.first == nil { // a missing file must be noticed again until the log is rewritten
 		p.oldest = l.w.files[0].number
 	}
-	for _, r := range l.replicas {
-		p.used = p.used.join(bound{r.id, r.hs.Term})
+	for _, id := range slices.Sorted(maps.Keys(l.replicas)) {
+		p.raise(id, l.replicas[id].hs.Term)
 	}
-	if l.recovery.Loss != nil {
-		p.doubt = p.used
+
+	// A slot without a replica keeps its doubt, because the creation may be among the lost frames.
+	for i, e := range p.slots {
+		if l.recovery.Loss != nil {
+			e.doubt = e.term
+			p.set(i, e)
+		}
+		if r := l.replicas[e.replica]; r != nil {
+			r.doubt = e.doubt
+		} else if e.doubt == 0 {
+			p.remove(e.replica)
+		}
 	}
-	l.w.progress.progress, l.doubt = p, p.doubt
+	l.w.progress.progressTable = p
 	l.w.lsn, l.recovery.LastLSN = max(l.w.lsn, p.lsn), p.lsn
 }
 

@@ -41,6 +41,8 @@ type replica struct {
 	id    ident.ReplicaID
 	group ident.RaftGroupID
 	view  View
+	// doubt is that of its slot in the progress. It does not change once the replica is known to readers.
+	doubt ident.Term
 
 	mu sync.Mutex
 	// base is the index before the first one kept, baseTerm its term. Trim moves

@@ -28,8 +28,6 @@ type writer struct {
 	err        error // as Log.err
 
 	progress progressFile
-	// votes: the batch changes a term or a vote.
-	votes bool
 
 	// parity: the active file and all new ones have stripes.
 	parity  bool
@@ -174,6 +172,7 @@ func (l *Log) encodeAppend(o *op) error {
 		}
 	}
 	f := frame{kind: kindAppend, flags: hasHardState, group: r.group, replica: r.id, install: a.Install}
+	f.votes = a.HardState.Term != r.hs.Term || a.HardState.Vote != r.hs.Vote
 	base, last := r.loggedBase, r.encLast
 	if a.Install != nil {
 		if len(a.Install.Info) > MaxInfoBytes {
@@ -205,7 +204,6 @@ func (l *Log) encodeAppend(o *op) error {
 			return err
 		}
 		r.encLast = last
-		l.w.votes = l.w.votes || f.hs.Term != r.hs.Term || f.hs.Vote != r.hs.Vote
 		if to == len(a.Entries) {
 			return nil
 		}
@@ -244,7 +242,6 @@ func (l *Log) encodeCreate(cs []Creation) error {
 		if err := l.put(&f); err != nil {
 			return err
 		}
-		l.w.progress.used = l.w.progress.used.join(bound{term: cs[i].FirstTerm})
 	}
 	return nil
 }
@@ -303,7 +300,6 @@ func (l *Log) put(f *frame) error {
 	f.lsn, f.durable = w.lsn, l.durable.Load()
 	f.off = w.position()
 	w.active.outside += outside
-	w.progress.used = w.progress.used.join(bound{f.replica, f.hs.Term})
 	start := len(w.spans)
 	if f.flags&hasCorruption == 0 {
 		for e, ref := range f.each {
@@ -335,8 +331,7 @@ func (l *Log) flush() {
 		l.writing.Store(int64(time.Since(processStart)))
 		l.write()
 		if w.err == nil {
-			w.progress.lsn = w.lsn
-			l.writeProgress(w.votes)
+			l.recordBatch()
 		}
 		l.writing.Store(0)
 	}
@@ -359,7 +354,6 @@ func (l *Log) flush() {
 	clear(w.frames)
 	clear(w.dones)
 	w.frames, w.dones, w.spans = w.frames[:0], w.dones[:0], w.spans[:0]
-	w.votes = false
 	w.batch.next()
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"chronik/internal/base/crc"
@@ -39,20 +40,86 @@ type entryPiece struct {
 var methodEntry = peers.Method[entryRequest, entryPiece]{Name: "repair.entry", Timeout: 10 * time.Second}
 
 func (s *Service) serveEntry(_ context.Context, req entryRequest) (entryPiece, error) {
-	e, err := s.opt.Host.ReadEntry(req.Group, req.Index, req.Term)
-	switch {
-	case errors.Is(err, raftlog.ErrCompacted):
-		return entryPiece{Trimmed: true}, nil
-	case errors.Is(err, raftlog.ErrUnavailable) || errors.Is(err, raftlog.ErrCorrupt):
-		return entryPiece{}, nil
-	case err != nil:
-		return entryPiece{}, err
-	case req.At < 0 || req.At > len(e.Data):
+	return s.entries.piece(req, s.opt.Host.ReadEntry)
+}
+
+const (
+	// keptEntry is the time for which an entry stays in memory after the request for one of its pieces.
+	keptEntry = 10 * time.Second
+	// maxSentEntries bounds that memory.
+	maxSentEntries = 2 * maxRepairs
+)
+
+// sentEntries has the entries of which other nodes are fetching pieces, so that each is read and summed once. An index
+// and a term always stand for the same bytes.
+type sentEntries struct {
+	mu sync.Mutex
+	// all has at most maxSentEntries, the least recently used first.
+	all []*sentEntry
+}
+
+type sentEntry struct {
+	// key is a request for its first piece.
+	key entryRequest
+	raftlog.Entry
+	sum    uint32
+	expiry *time.Timer
+}
+
+// piece answers a request. read is raftgroup.Host.ReadEntry.
+func (c *sentEntries) piece(
+	req entryRequest, read func(ident.RaftGroupID, ident.Index, ident.Term) (raftlog.Entry, error),
+) (entryPiece, error) {
+	key := entryRequest{Group: req.Group, Index: req.Index, Term: req.Term}
+	e := c.take(func(e *sentEntry) bool { return e.key == key })
+	if e == nil {
+		whole, err := read(req.Group, req.Index, req.Term)
+		switch {
+		case errors.Is(err, raftlog.ErrCompacted):
+			return entryPiece{Trimmed: true}, nil
+		case errors.Is(err, raftlog.ErrUnavailable) || errors.Is(err, raftlog.ErrCorrupt):
+			return entryPiece{}, nil
+		case err != nil:
+			return entryPiece{}, err
+		}
+		e = &sentEntry{key: key, Entry: whole, sum: crc.Sum(whole.Data)}
+	}
+	if req.At < 0 || req.At > len(e.Data) {
 		return entryPiece{}, fmt.Errorf("a read at byte %d of %d", req.At, len(e.Data))
 	}
 
 	piece := e.Data[req.At:min(req.At+pieceBytes, len(e.Data))]
-	return entryPiece{Found: true, Type: e.Type, Data: piece, Sum: crc.Sum(e.Data)}, nil
+	if len(piece) == pieceBytes { // another request follows
+		c.keep(e)
+	}
+	return entryPiece{Found: true, Type: e.Type, Data: piece, Sum: e.sum}, nil
+}
+
+// take removes the first entry that matches, and returns it or nil.
+func (c *sentEntries) take(matches func(*sentEntry) bool) *sentEntry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if k := slices.IndexFunc(c.all, matches); k >= 0 {
+		return c.removeAt(k)
+	}
+	return nil
+}
+
+func (c *sentEntries) removeAt(k int) *sentEntry {
+	e := c.all[k]
+	e.expiry.Stop()
+	c.all = slices.Delete(c.all, k, k+1)
+	return e
+}
+
+func (c *sentEntries) keep(e *sentEntry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.all) == maxSentEntries {
+		c.removeAt(0)
+	}
+	e.expiry = time.AfterFunc(keptEntry, func() { c.take(func(other *sentEntry) bool { return other == e }) })
+	c.all = append(c.all, e)
 }
 
 // FetchEntry is a raftgroup.FetchEntryFunc. It has no throttle, because a partition may wait for it.

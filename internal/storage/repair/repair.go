@@ -66,6 +66,7 @@ type Service struct {
 	opt   Options
 	slots chan struct{}
 
+	entries   sentEntries
 	backfills backfills
 	// storeRestsUntil is the time before which no backfill reads from the object store, in Unix nanoseconds.
 	storeRestsUntil atomic.Int64

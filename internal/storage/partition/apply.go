@@ -13,6 +13,7 @@ import (
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/storage/record"
+	"chronik/internal/storage/segment"
 	"chronik/internal/storage/txnmarker"
 )
 
@@ -71,7 +72,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		results[k] = o
 	}
 	if err == nil {
-		err = s.log.Flush()
+		err = s.flush()
 	}
 	if err != nil {
 		s.log.Discard()
@@ -95,6 +96,15 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 	}
 	s.publish()
 	return results, nil
+}
+
+// flush writes the staged batches. If an unreadable block is in their way, they wait for its repair.
+func (s *StateMachine) flush() error {
+	err := s.log.Flush()
+	if errors.Is(err, segment.ErrUnreadable) {
+		return fmt.Errorf("%w: %w", replicastate.ErrAwaitsRepair, fromSegment(err))
+	}
+	return err
 }
 
 // applyEntry applies one entry to the staged state. start is the log start as of the entry.

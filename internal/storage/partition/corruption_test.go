@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
@@ -122,6 +123,27 @@ func TestVerifyStaged(t *testing.T) {
 		}
 		if at >= 0 && !errors.Is(err, raftgroup.ErrCorrupt) {
 			t.Errorf("byte %d changed: %v", at, err)
+		}
+	}
+}
+
+// A write that fails for an unreadable block waits for the repair. Any other failure halts the replica.
+func TestApplyWaitsForAnUnreadableBlock(t *testing.T) {
+	for _, readsFail := range []bool{true, false} {
+		fails := false
+		fs := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+			if fails && (op.Kind == testkit.OpWriteAt || (readsFail && op.Kind == testkit.OpReadAt)) {
+				return syscall.EIO
+			}
+			return nil
+		})
+		sm := open(t, fs, "p", nil, nil)
+		entries := []raftgroup.Entry{{Index: 10, Term: 1, Data: encodeEntry(KindBatch, 1000, plain(t, 1, 1000))}}
+		testkit.Must(sm.Apply(entries))
+
+		fails = true
+		if _, err := sm.Apply(entries); err == nil || errors.Is(err, replicastate.ErrAwaitsRepair) != readsFail {
+			t.Errorf("reads fail: %t; %v", readsFail, err)
 		}
 	}
 }

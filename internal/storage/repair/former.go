@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"path"
 	"slices"
@@ -90,7 +91,11 @@ func (s *Service) readFormer(
 		done := s.former.done.Wait()
 		dir, files, err := s.findReplay(p, ended, name, off)
 		if files != nil {
-			return files.read(s.opt.FS, dir, name, buf, off)
+			n, err := files.read(s.opt.FS, dir, name, buf, off)
+			if isUnusable(err) || errors.Is(err, io.EOF) { // the file is absent or short
+				err = nil
+			}
+			return n, err
 		}
 		if !errors.Is(err, errReplaying) {
 			return 0, err

@@ -115,6 +115,7 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	from := s.sourcesOf(r)
 	done, err := sm.Repair(ctx, segment.RepairOptions{
 		Copies: from.copies(ctx), Limit: s.opt.Work.Wait, OnlyKnown: onlyKnown,
+		Room: func(bytes int64) error { return s.checkRoom(s.opt.ReplicasDir, bytes) },
 	})
 	if err != nil || len(done.Unreadable) == 0 {
 		return done.Batches, err

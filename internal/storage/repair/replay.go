@@ -95,7 +95,7 @@ func isUnusable(err error) bool {
 		errors.Is(err, checkpoint.ErrNoCheckpoint) || errors.Is(err, fs.ErrNotExist)
 }
 
-// bring is that of salvage.LoadOptions. The state machine notices a file that is too short.
+// bring is that of salvage.LoadOptions.
 func (s *Service) bring(from, to string, size int64, open bool) error {
 	if !open {
 		return s.opt.FS.Link(from, to)
@@ -114,9 +114,21 @@ func (s *Service) bring(from, to string, size int64, open bool) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(dst, io.NewSectionReader(src, 0, size))
+	_, err = io.Copy(dst, io.NewSectionReader(&aroundBadBlocks{f: src}, 0, size))
 	vfs.StartWriteBack(dst, 0, size)
 	return errors.Join(err, dst.Close())
+}
+
+// aroundBadBlocks reads zeros in the place of unreadable blocks. The checks of the batches find these.
+type aroundBadBlocks struct {
+	f   vfs.File
+	bad vfs.BadBlocks
+}
+
+// ReadAt implements io.ReaderAt.
+func (r *aroundBadBlocks) ReadAt(p []byte, off int64) (int, error) {
+	n, _, err := r.bad.ReadAround(r.f, p, off)
+	return n, err
 }
 
 // checkRoom returns an error if so many more bytes would take the reserve of the raftlog.

@@ -112,7 +112,7 @@ func runningState(r *raftgroup.Replica) *partition.StateMachine {
 func readRunning(r *raftgroup.Replica, sm *partition.StateMachine, name string, buf []byte, off int64) (int, error) {
 	st := r.Status() // before the read, because Apply goes on
 	n, err := sm.ReadFile(name, buf, off)
-	if n == 0 && segment.IsCorruption(err) {
+	if segment.IsCorruption(err) {
 		r.ReportCorruption(err)
 	}
 	if n > 0 || err != nil {
@@ -193,7 +193,8 @@ func (f fileSizes) endsBefore(name string, next int64) bool {
 	return f[name] > 0 || i.BaseOffset >= next
 }
 
-// read returns fewer than len(buf) bytes at the end of the file, and none if the copy lacks them.
+// read returns fewer than len(buf) bytes at the end of the file, and none if the copy lacks them. Unreadable blocks
+// are zeros.
 func (f fileSizes) read(fs vfs.FS, dir, name string, buf []byte, off int64) (int, error) {
 	if off >= f[name] {
 		return 0, nil
@@ -202,6 +203,6 @@ func (f fileSizes) read(fs vfs.FS, dir, name string, buf []byte, off int64) (int
 	if err != nil {
 		return 0, err
 	}
-	n, err := file.ReadAt(buf[:min(int64(len(buf)), f[name]-off)], off)
+	n, err := (&aroundBadBlocks{f: file}).ReadAt(buf[:min(int64(len(buf)), f[name]-off)], off)
 	return n, errors.Join(err, file.Close())
 }

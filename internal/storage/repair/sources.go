@@ -26,7 +26,7 @@ type source struct {
 	name string
 	read ReadFunc
 	err  error
-	// piece has the bytes of file from at on that were read last.
+	// piece has the bytes of file from at on that were read last. It is empty if the copy has none.
 	file  string
 	at    int64
 	piece []byte
@@ -35,6 +35,10 @@ type source struct {
 // fill is a segment.Copy.
 func (s *source) fill(ctx context.Context, file string, p []byte, off int64) error {
 	for len(p) > 0 {
+		// A copy of a short or absent file is asked once for each piece, and not for each batch.
+		if file == s.file && len(s.piece) == 0 && s.err == nil && off >= s.at && off < s.at+pieceBytes {
+			return io.EOF
+		}
 		if file != s.file || off < s.at || off >= s.at+int64(len(s.piece)) {
 			if err := s.load(ctx, file, off); err != nil {
 				return err

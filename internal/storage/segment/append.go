@@ -32,6 +32,7 @@ type staging struct {
 	mark   int
 	pieces []piece
 	writes []write
+	placed []placedBatch
 	// start is the start of the log once flushed, if larger than the current one.
 	start int64
 	// roll: everything staged so far lies before start, so the next batch begins a segment.
@@ -58,6 +59,14 @@ type write struct {
 	seg  *segment
 	from int   // in vec; the write ends where the next one starts
 	at   int64 // in the file
+}
+
+// placedBatch is a batch of which Flush writes only a part, unless its file has lost blocks.
+type placedBatch struct {
+	seg   *segment
+	at    int64
+	stamp Stamp
+	b     []byte
 }
 
 // copyBelow is the size below which a batch is copied beside its neighbours. A
@@ -92,7 +101,9 @@ func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Plac
 	case placed.Blocks == Blocks{}:
 		l.stage.add(b, base, leaderEpoch)
 	case placed.belongTo(p.seg.path, p.view.size, int64(len(b))):
-		if stamp := StampOf(b, base, leaderEpoch); placed.Head != stamp { // rule O15
+		stamp := StampOf(b, base, leaderEpoch)
+		l.stage.placed = append(l.stage.placed, placedBatch{p.seg, p.view.size, stamp, b})
+		if placed.Head != stamp { // rule O15
 			*l.stage.buf = append(append(*l.stage.buf, stamp[:]...), b[len(stamp):placed.From]...)
 		}
 		rest := placed.From + placed.Size
@@ -281,7 +292,7 @@ func (l *Log) hasMaxSegments() bool {
 
 // Flush writes the bytes of the staged batches that are not in place, and makes the batches readable. It syncs nothing.
 // On error nothing is appended: the log is as it was before the first Stage, and any bytes that reached the files lie
-// behind their lengths.
+// behind their lengths. After ErrUnreadable, the same batches may be staged again: a Repair removes the cause.
 func (l *Log) Flush() error {
 	st := &l.stage
 	l.flushMu.Lock()
@@ -336,7 +347,12 @@ func (l *Log) writePieces() (err error) {
 		}
 	}
 	for k := 0; k < len(st.writes) && err == nil; k++ {
-		err = l.write(k)
+		err = l.write(st.writes[k].seg, st.dataOf(k), st.writes[k].at)
+	}
+	for k := 0; k < len(st.placed) && err == nil; k++ {
+		if p := &st.placed[k]; p.seg.lostBlocks.Load() {
+			err = l.write(p.seg, [][]byte{p.stamp[:], p.b[len(p.stamp):]}, p.at)
+		}
 	}
 	return err
 }
@@ -365,6 +381,8 @@ func (l *Log) Discard() {
 	clear(st.pieces)
 	clear(st.writes)
 	st.writes = st.writes[:0]
+	clear(st.placed)
+	st.placed = st.placed[:0]
 	clear(st.vec)
 	st.vec = st.vec[:0]
 	st.mark = 0
@@ -373,22 +391,32 @@ func (l *Log) Discard() {
 	st.roll, st.jump, st.before = false, false, nil
 }
 
-func (l *Log) write(k int) error {
-	st := &l.stage
-	p := &st.writes[k]
-	data := st.vec[p.from:]
+// dataOf returns the bytes of write k.
+func (st *staging) dataOf(k int) [][]byte {
 	if k+1 < len(st.writes) {
-		data = st.vec[p.from:st.writes[k+1].from]
+		return st.vec[st.writes[k].from:st.writes[k+1].from]
 	}
+	return st.vec[st.writes[k].from:]
+}
+
+func (l *Log) write(s *segment, data [][]byte, at int64) error {
 	if len(data) == 0 {
 		return nil // the first batch began a new segment, or the bytes are in place
 	}
-	w, err := l.writer(p.seg)
+	w, err := l.writer(s)
 	if err != nil {
 		return fmt.Errorf("append: %w", err)
 	}
-	if err := vfs.WriteVec(w, data, p.at); err != nil {
-		return fmt.Errorf("append to %s at byte %d: %w", p.seg.path, p.at, err)
+	if err := s.checkEnd(w.File); err != nil {
+		return err
+	}
+
+	end := at
+	for _, b := range data {
+		end += int64(len(b))
+	}
+	if err := vfs.WriteVec(w, data, at); err != nil {
+		return fmt.Errorf("append to %s at byte %d: %w", s.path, at, l.explainWrite(s, w.File, at, end, err))
 	}
 	return nil
 }
@@ -407,7 +435,7 @@ func (l *Log) writer(s *segment) (*refFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.pub.Load().size == 0 {
+	if s.pub.Load().size == 0 || l.corruptionAtOpen != nil { // its file may have been absent
 		l.created.Add(1)
 	}
 	w := newRefFile(f)

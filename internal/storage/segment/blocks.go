@@ -172,6 +172,9 @@ func (r *blockReader) check(buf []byte) (end, need int, err error) {
 			return end, 0, nil
 		}
 		b, err := checkHeader(r.s.path, pos, buf[end:], r.p.size, r.want)
+		if err == nil {
+			err = checkFirst(r.s.path, pos, b, r.p.firstTime)
+		}
 		if err != nil {
 			return 0, 0, err
 		}

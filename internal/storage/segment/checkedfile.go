@@ -65,6 +65,9 @@ func (f *CheckedFile) stepTo(off int64) error {
 	if err := sc.whole(); err != nil {
 		return err
 	}
+	if err := checkFirst(sc.path, sc.start, sc.h, f.info.FirstTimestamp); err != nil {
+		return err
+	}
 	if err := f.check(sc.h); err != nil {
 		return corrupt(sc.path, sc.start, err)
 	}

@@ -143,7 +143,7 @@ func TestOpenCorrupt(t *testing.T) {
 }
 
 // TestReadAfterAFailedIndex: a device that fails while a sealed segment's index is built fails that read, and none that
-// comes when it is well again.
+// comes after a repair has found it well again.
 func TestReadAfterAFailedIndex(t *testing.T) {
 	fails := false
 	o := filled(t)
@@ -164,6 +164,7 @@ func TestReadAfterAFailedIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	fails = false
+	testkit.Must(l.Repair(t.Context(), withCopies()))
 	if _, err := l.readBytes(0, 1000, math.MaxInt64); err != nil {
 		t.Fatal(err)
 	}

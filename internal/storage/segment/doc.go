@@ -16,9 +16,11 @@
 //
 // One goroutine, the applier, appends (Stage, Flush), sets limits, drops and captures. Readers work on immutable views:
 // the list of segments and each segment's length, next offset and index are replaced as a whole, behind atomic
-// pointers. No lock that a reader or the applier needs is held across I/O. A background goroutine of the engine syncs
-// and publishes captures (Pin). Files open for reading, and the indexes of sealed segments, live in the node's Handles.
-// These also bound the files open for writing: at the limit, an applier first syncs and closes another (writers.go).
+// pointers. No lock that a reader or the applier needs is held across I/O, except for the repair of a last block. A
+// background goroutine of the engine syncs and publishes captures (Pin).
+//
+// Files open for reading, and the indexes of sealed segments, live in the node's Handles. These also bound the files
+// open for writing: at the limit, an applier first syncs and closes another (writers.go).
 //
 // # Why a crash loses nothing
 //
@@ -57,11 +59,21 @@
 //
 //  1. The copy is checked in memory: its offset, its length, its CRC and its leader epoch.
 //  2. An index file that was built from the corrupt header is removed, and the directory is synced.
-//  3. The batch is written to its place. No other byte of the file changes.
+//  3. The batch is written to its place, in one write with its corrupt neighbours. No other batch changes.
 //  4. The directory and the file are synced, and the batch is read back from the device.
 //
 // After a power cut, each byte of the batch is the old one or the right one. So the batch is intact, or it is still
 // corrupt and is found again. Nothing else records a repair.
+//
+// A misdirected block can have batches that pass all checks. So the neighbours of a corrupt batch count as corrupt if
+// the copies have other batches there, up to the first one with which a copy agrees.
+//
+// All batches that a short or absent file lacks are corrupt. If the segment still takes appends, these first get a
+// handle of the file that now has its name. The former handles are the first copies.
+//
+// The kernel reads a block before it writes a part of it. So an unreadable block is written whole, and only when each of
+// its batches has a copy. An append to such a block waits for the repair. A segment remembers its unreadable blocks,
+// and is read past the page cache until they are repaired (file.go).
 //
 // A corrupt batch without an intact copy stays. When the start of the log has passed it, an empty batch of the same size
 // takes its place, so that snapshots and uploads accept the file again.

@@ -58,7 +58,7 @@ func (e *Extent) File() (f vfs.File, pos int64, err error) {
 	if gone := e.h.seg.dropped.Load() || e.l.closing.Load(); err != nil && !gone && e.OnError != nil {
 		e.OnError(err)
 	}
-	return e.h.file, e.from.pos, err
+	return e.h.file.File, e.from.pos, err
 }
 
 // extent returns the batches that readBatches would return. It returns nil if they are better copied, or must be.
@@ -82,7 +82,7 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 	// This comes before the first read, after which the kernel may have read the other pages again, too.
 	e.noticeEviction(first.boundary(), min(begin+int64(q.MaxBytes), p.size))
 	if err = e.locate(p, index, first, q); err == nil && e.Len() >= leastExtent {
-		if err = e.confirm(); err == nil {
+		if err = e.confirm(); err == nil && isOpenFile(f) { // these reads may have been the first to fail
 			return e, nil
 		}
 	}
@@ -93,10 +93,10 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 	return nil, err
 }
 
-// isOpenFile reports whether f is a file of the operating system.
+// isOpenFile reports whether f is a file of the operating system whose bytes the page cache delivers.
 func isOpenFile(f source) bool {
-	file, isFile := f.(vfs.File)
-	return isFile && file.Fd() != vfs.InvalidFd
+	file, isFile := f.(*segmentFile)
+	return isFile && file.Fd() != vfs.InvalidFd && !file.bad.HasFailed()
 }
 
 func (e entry) boundary() boundary { return boundary{e.pos, e.offset} }
@@ -120,6 +120,9 @@ func (e *Extent) walk(p *published, at boundary, ok func(boundary) bool) (bounda
 	defer sc.close()
 	for at.pos < p.size {
 		if err := sc.next(); err != nil {
+			return at, err
+		}
+		if err := checkFirst(sc.path, sc.start, sc.h, p.firstTime); err != nil {
 			return at, err
 		}
 		next := boundary{sc.pos, sc.want}

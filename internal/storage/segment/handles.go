@@ -44,7 +44,7 @@ type handle struct {
 	cached     bool // in Handles.open; a handle that is not closes with its last user
 
 	openOnce sync.Once
-	file     vfs.File
+	file     *segmentFile
 	err      error
 
 	indexOnce sync.Once
@@ -121,7 +121,7 @@ func (c *Handles) acquire(fs vfs.FS, seg *segment) (*handle, error) {
 	c.mu.Unlock()
 	closeAll(evicted)
 
-	h.openOnce.Do(func() { h.file, h.err = fs.Open(seg.path) })
+	h.openOnce.Do(func() { h.file, h.err = seg.openFile(fs) })
 	if h.err != nil {
 		err := h.err
 		c.forget(seg, h)

@@ -117,6 +117,6 @@ func (l *Log) readHead(name string, p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	n, err := f.ReadAt(p[:min(int64(len(p)), h.size-off)], off)
+	n, _, err := new(vfs.BadBlocks).ReadAround(f, p[:min(int64(len(p)), h.size-off)], off)
 	return n, errors.Join(err, f.Close())
 }

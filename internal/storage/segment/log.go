@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -69,8 +70,9 @@ type Options struct {
 	Store Store
 	// Peers has the missing segments; nil: reading them fails.
 	Peers Store
-	// Repairs: the caller repairs the log if Log.CorruptionAtOpen is set. Open then accepts a last batch with a wrong
-	// CRC. Unless the log is Transactional, it also accepts corrupt headers. They could hide an aborted transaction.
+	// Repairs: the caller repairs the log if Log.CorruptionAtOpen is set. Open then accepts sealed segments that are
+	// absent or short, and a last batch with a wrong CRC. Unless the log is Transactional, it also accepts an active
+	// segment whose headers are corrupt or gone. They could hide an aborted transaction.
 	Repairs, Transactional bool
 	// AwaitsRepair: the caller calls Log.Reindex before it stages. Open then accepts all corrupt headers.
 	AwaitsRepair bool
@@ -120,7 +122,8 @@ type Log struct {
 	closing   atomic.Bool
 	wg        sync.WaitGroup
 
-	// flushMu is held by Flush. syncAndClose only tries it, and does no I/O with it.
+	// flushMu is held by Flush. syncAndClose only tries it, and a repair holds it for at most one write.
+	// It is locked after syncMu.
 	flushMu sync.Mutex
 
 	// syncMu serializes Pin.Sync and syncAndClose. It guards dirSynced and failed.
@@ -139,6 +142,7 @@ type Log struct {
 // Open opens the log of a checkpoint. Bytes behind a segment's length, and segments that began later, are remains of a
 // crash and are overwritten. Other files that the checkpoint does not name are removed, unless the Raft log refers to
 // them. A missing or short file, or a bad batch at the end of the last one, is ErrCorrupt and changes nothing on disk.
+// Options.Repairs has the exceptions.
 func Open(o Options) (*Log, error) {
 	if o.Handles == nil {
 		o.Handles = NewHandles(0)
@@ -174,10 +178,8 @@ func Open(o Options) (*Log, error) {
 	if err := l.markMissing(list, &o); err != nil {
 		return nil, fmt.Errorf("segments in %s: %w", o.Dir, err)
 	}
-	for _, s := range list {
-		if err := l.checkFile(s.segment); err != nil {
-			return nil, err
-		}
+	if err := l.checkFiles(list, &o); err != nil {
+		return nil, err
 	}
 	if len(list) > 0 && list[len(list)-1].hasFile() {
 		if err := l.openActive(list[len(list)-1].segment, &o); err != nil {
@@ -228,22 +230,23 @@ func checkInfos(o *Options) error {
 	return nil
 }
 
-// checkFile verifies that a segment's file is long enough, if it must have one.
-func (l *Log) checkFile(s *segment) error {
-	if !s.hasFile() {
-		return nil
-	}
-	st, err := l.fs.Stat(s.path)
-	if isNotExist(err) {
-		return corrupt(s.path, 0, err)
-	}
-	if err != nil {
-		return err
-	}
-	if size := s.pub.Load().size; st.Size() < size {
-		return corrupt(s.path, st.Size(), fmt.Errorf("file ends, the checkpoint says %d bytes", size))
+// checkFiles finds the files that are absent or too short.
+func (l *Log) checkFiles(list []listed, o *Options) error {
+	for _, s := range list {
+		switch err := l.checkFile(s.segment); {
+		case o.Repairs && IsCorruption(err):
+			l.acceptCorruption(s.segment, err)
+		case err != nil:
+			return err
+		}
 	}
 	return nil
+}
+
+// acceptCorruption notes corruption with which the log opens.
+func (l *Log) acceptCorruption(s *segment, err error) {
+	l.corruptionAtOpen = cmp.Or(l.corruptionAtOpen, err)
+	s.suspect.Store(true)
 }
 
 // storedSegment returns a segment whose bytes are durable.
@@ -264,7 +267,10 @@ func storedSegment(fs vfs.FS, dir string, i Info) *segment {
 
 // openActive loads the index of the segment that is appended to, and proves its end.
 func (l *Log) openActive(s *segment, o *Options) error {
-	f, err := l.fs.Open(s.path)
+	f, err := s.openFile(l.fs)
+	if o.Repairs && isNotExist(err) {
+		return l.openCorrupt(s, o, corrupt(s.path, 0, err))
+	}
 	if err != nil {
 		return err
 	}
@@ -285,8 +291,7 @@ func (l *Log) openActive(s *segment, o *Options) error {
 	}
 	err = verifyBatch(f, s.path, last, p.size)
 	if o.Repairs && IsCorruption(err) {
-		l.corruptionAtOpen = err
-		s.suspect.Store(true)
+		l.acceptCorruption(s, err)
 	} else if err != nil {
 		return err
 	}

@@ -87,3 +87,8 @@ func number(s string) int64 {
 
 // idxName is the name of the index of a segment file.
 func idxName(segName string) string { return strings.TrimSuffix(segName, segSuffix) + idxSuffix }
+
+// IndexOf returns the path of the index beside a segment file. ok is false for another file.
+func IndexOf(path string) (index string, ok bool) {
+	return idxName(path), strings.HasSuffix(path, segSuffix)
+}

@@ -100,7 +100,7 @@ func (p *part) open(ctx context.Context) (err error) {
 
 // add reads the next batch into buf, if it is intact.
 func (p *part) add(r io.Reader) error {
-	buf, b, err := readBatch(p.buf, r, p.path, p.info.Size, p.x)
+	buf, b, err := readBatch(p.buf, r, p.path, p.info, p.x)
 	if err != nil {
 		return err
 	}

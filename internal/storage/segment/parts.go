@@ -87,15 +87,15 @@ func checkEnd(x *indexer, i Info) error {
 
 // appendBatch reads the next batch of the segment i, checks it, and adds it to buf and to x.
 func appendBatch(buf []byte, r io.Reader, i Info, x *indexer) ([]byte, error) {
-	buf, b, err := readBatch(buf, r, i.Name(), i.Size, x)
+	buf, b, err := readBatch(buf, r, i.Name(), i, x)
 	if err == nil {
 		x.add(b, b.BaseOffset())
 	}
 	return buf, err
 }
 
-// readBatch reads the batch that follows those in x, checks it, and adds it to buf. Its file has end bytes.
-func readBatch(buf []byte, r io.Reader, name string, end int64, x *indexer) (_ []byte, b record.Batch, err error) {
+// readBatch reads the batch that follows those in x, checks it, and adds it to buf. It is one of the segment i.
+func readBatch(buf []byte, r io.Reader, name string, i Info, x *indexer) (_ []byte, b record.Batch, err error) {
 	at := len(buf)
 	readUpTo := func(size int) error {
 		from := len(buf)
@@ -109,7 +109,10 @@ func readBatch(buf []byte, r io.Reader, name string, end int64, x *indexer) (_ [
 	if err := readUpTo(record.HeaderSize); err != nil {
 		return nil, b, err
 	}
-	if b, err = checkHeader(name, x.size, buf[at:], end, x.next); err != nil {
+	if b, err = checkHeader(name, x.size, buf[at:], i.Size, x.next); err != nil {
+		return nil, b, err
+	}
+	if err := checkFirst(name, x.size, b, i.FirstTimestamp); err != nil {
 		return nil, b, err
 	}
 	if err := readUpTo(b.Size()); err != nil {
@@ -123,10 +126,11 @@ func readBatch(buf []byte, r io.Reader, name string, end int64, x *indexer) (_ [
 
 // Reader reads a sealed segment from its file, and checks each batch. It keeps no file from being deleted.
 type Reader struct {
-	sc    *scanner
-	check func(record.Batch) error
-	rest  []byte // of the current batch
-	err   error
+	sc        *scanner
+	firstTime int64
+	check     func(record.Batch) error
+	rest      []byte // of the current batch
+	err       error
 }
 
 // NewReader returns a Reader of the sealed segment with the name of i. It calls check with each batch. ok is false if
@@ -138,7 +142,9 @@ func (t Tiers) NewReader(i Info, check func(record.Batch) error) (r *Reader, ok 
 		return nil, false
 	}
 	s := list[k].segment
-	return &Reader{sc: newScanner(reopened{t.l, s}, s.path, 0, s.pub.Load().size, s.base, 1<<20), check: check}, true
+	p := s.pub.Load()
+	sc := newScanner(reopened{t.l, s}, s.path, 0, p.size, s.base, 1<<20)
+	return &Reader{sc: sc, firstTime: p.firstTime, check: check}, true
 }
 
 // Read implements io.Reader.
@@ -159,6 +165,9 @@ func (r *Reader) next() error {
 		return err
 	}
 	if err := r.sc.whole(); err != nil {
+		return err
+	}
+	if err := checkFirst(r.sc.path, r.sc.start, r.sc.h, r.firstTime); err != nil {
 		return err
 	}
 	r.rest = r.sc.h.Bytes()

@@ -27,7 +27,7 @@ type Query struct {
 	// Check checks the fields of a batch that its CRC does not cover. Its error must be an ErrCorrupt.
 	Check func(record.Batch) error
 
-	// ownBytes forbids to read a missing segment from other replicas.
+	// ownBytes forbids to read a missing segment from other replicas, or a file that has lost its name.
 	ownBytes bool
 }
 
@@ -115,6 +115,11 @@ func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 		if q.ownBytes && s.isMissing() {
 			return Batches{}, s.missingError()
 		}
+		if q.ownBytes {
+			if err := l.checkFile(s); err != nil {
+				return Batches{}, err
+			}
+		}
 		if !s.hasFile() {
 			q.MaxBytes = min(q.MaxBytes, remoteReadBytes)
 		}
@@ -158,26 +163,16 @@ func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Q
 		q.MaxBytes = min(q.MaxBytes, q.CopyBytes)
 	}
 	if !q.InFile || !isOpenFile(f) {
-		return readIntact(f, s, p, index, q)
+		return readBatches(f, s, p, index, q)
 	}
 
 	end := min(q.Limit, p.next)
 	if b := s.shared.find(q.From, end, q.MaxBytes); b.Len() > 0 {
 		return b, nil
 	}
-	b, err := readIntact(f, s, p, index, q)
+	b, err := readBatches(f, s, p, index, q)
 	if err == nil {
 		s.shared.offer(q.From, end, &b)
-	}
-	return b, err
-}
-
-// readIntact is readBatches, which also returns the first batch if the bytes behind it cannot be read.
-func readIntact(f source, s *segment, p *published, index []entry, q Query) (Batches, error) {
-	b, err := readBatches(f, s, p, index, q)
-	if IsCorruption(err) && q.MaxBytes > 1 { // the lost sector, or the end of a cut file, may lie behind the first batch
-		q.MaxBytes = 1
-		return readBatches(f, s, p, index, q)
 	}
 	return b, err
 }
@@ -213,8 +208,8 @@ func (l *Log) withIndex(s *segment, wait bool, fn func(source, *published, index
 	err = h.indexErr
 	if err == nil {
 		err = fn(h.file, p, h.index)
-	} else if !errors.Is(err, ErrCorrupt) {
-		l.handles.forget(s, h) // the device failed: the next reader tries again
+	} else if !IsCorruption(err) {
+		l.handles.forget(s, h) // the next reader tries again
 	}
 	if !errors.Is(err, ErrCorrupt) || !s.rebuilt.CompareAndSwap(false, true) {
 		return err
@@ -242,16 +237,7 @@ func (l *Log) open(s *segment) (*handle, error) {
 		return nil, ErrClosed
 	}
 	if err != nil {
-		if s.replaced.Load() {
-			return nil, errReplaced
-		}
-		if s.dropped.Load() {
-			return nil, fmt.Errorf("%w: %s is dropped", ErrOutOfRange, s.name)
-		}
-		if isNotExist(err) {
-			return nil, corrupt(s.path, 0, err)
-		}
-		return nil, err
+		return nil, l.openError(s, err)
 	}
 	return h, nil
 }
@@ -292,23 +278,25 @@ const readAhead = 4 << 20
 // empty batch, or the limit.
 func readBatches(f source, s *segment, p *published, index []entry, q Query) (b Batches, err error) {
 	e, n := rangeOf(p, index, q)
-	buf, err := readAt(f, s, e.pos, n)
-	if err != nil {
-		return b, err
+	// A lost sector, or the end of a cut file, may lie behind the first batch.
+	buf, readErr := readAt(f, s, e.pos, n)
+	if readErr != nil && !IsCorruption(readErr) {
+		bytepool.Put(buf)
+		return b, readErr
 	}
 	if p.size-e.pos-n >= readAhead {
 		// While these bytes are on their way to a client the disk gets the next.
 		_ = f.Prefetch(e.pos+n, n) // a hint
 	}
 	r, err := findSpan(s, p, e, buf, q.From, q.MaxBytes, q.Limit)
+	if readErr != nil && (err != nil || r.end > len(buf)) {
+		err = readErr
+	}
 	if err == nil && r.end > len(buf) { // one batch larger than maxBytes
 		bytepool.Put(buf)
 		e.pos += int64(r.start)
 		r.start, r.end = 0, r.end-r.start
 		buf, err = readAt(f, s, e.pos, int64(r.end))
-		if err != nil {
-			return b, err
-		}
 	}
 	var batches []byte
 	if err == nil && r.end > r.start {
@@ -351,6 +339,9 @@ func findSpan(
 	}
 	start := 0
 	b, err := header(0, e.offset)
+	if err == nil {
+		err = checkFirst(where, e.pos, b, p.firstTime)
+	}
 	for err == nil && b.NextOffset() <= from {
 		start += b.Size()
 		b, err = header(min(start, len(buf)), b.NextOffset())
@@ -413,12 +404,11 @@ func offsetAfter(batches []byte) (next int64, _ error) {
 	return next, nil
 }
 
-// readAt returns n bytes of a segment in a buffer of their own.
+// readAt returns n bytes of a segment in a buffer of their own. With an error, it returns those before it.
 func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
 	b := bytepool.Get(int(n))
 	if got, err := f.ReadAt(b, pos); got < len(b) {
-		bytepool.Put(b)
-		return nil, readError(s.where(), pos, len(b), got, err)
+		return b[:got], readError(s.where(), pos, len(b), got, err)
 	}
 	return b, nil
 }

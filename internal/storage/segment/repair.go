@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"slices"
+	"syscall"
 
-	"chronik/internal/base/vfs"
 	"chronik/internal/storage/record"
 )
 
@@ -23,6 +22,8 @@ type RepairOptions struct {
 	Check func(record.Batch) error
 	// Limit limits the rate of the reads; nil: no limit.
 	Limit Limit
+	// Room fails if so many more bytes do not fit on the disk; nil: all do.
+	Room func(bytes int64) error
 	// OnlyKnown looks only at the batches of which the last Repair has found no intact copy.
 	OnlyKnown bool
 	// DryRun only finds the unreadable offsets. It needs no Copies, and changes no segment.
@@ -53,7 +54,8 @@ func IsCorruption(err error) bool { return errors.Is(err, ErrCorrupt) || errors.
 func (l *Log) CorruptionAtOpen() error { return l.corruptionAtOpen }
 
 // ReadFile reads bytes of the segment file with this name for the repair of another replica. It does not check them.
-// It returns fewer than len(p) at the end of the segment, and none if the log has no such file.
+// It returns fewer than len(p) at the end of the segment, and none if the log has no such file. It returns zeros for
+// unreadable blocks, together with an error.
 func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
 	s := l.fileNamed(name)
 	if s == nil {
@@ -70,9 +72,12 @@ func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
 	defer l.handles.release(h)
 
 	p = p[:min(int64(len(p)), size-off)]
-	n, err := h.file.ReadAt(p, off)
+	n, bad, err := s.bad.ReadAround(h.file.File, p, off)
 	if n < len(p) {
 		return n, readError(s.path, off, len(p), n, err)
+	}
+	if len(bad) > 0 {
+		return n, readError(s.path, bad[0], len(p), n, syscall.EIO)
 	}
 	return n, nil
 }
@@ -94,7 +99,8 @@ func (l *Log) Repair(ctx context.Context, o RepairOptions) (Repaired, error) {
 	if err := l.syncFailure(); err != nil {
 		return Repaired{}, err
 	}
-	r := &repair{RepairOptions: o, l: l}
+	r := &repair{RepairOptions: o, l: l, formerWriters: map[*segment]*refFile{}}
+	defer r.close()
 	var err error
 	if o.OnlyKnown {
 		err = r.pass(ctx, l.unrepaired, true)
@@ -121,6 +127,37 @@ type repair struct {
 	l       *Log
 	written int
 	left    []stretch // without an intact copy, as of the last pass
+	// formerWriters may have the bytes of files that have lost their names.
+	formerWriters map[*segment]*refFile
+}
+
+func (r *repair) close() {
+	for _, w := range r.formerWriters {
+		w.release()
+	}
+}
+
+func (r *repair) checkRoom(bytes int64) error {
+	if r.Room == nil {
+		return nil
+	}
+	return r.Room(bytes)
+}
+
+// prepare makes a segment with a write handle fit for its repair, if its file is absent or short.
+func (r *repair) prepare(s *segment) error {
+	if r.DryRun || s.w.Load() == nil || !IsCorruption(r.l.checkFile(s)) {
+		return nil
+	}
+	// The handle may have the last copy, so it stays unless its bytes fit.
+	if err := r.checkRoom(s.pub.Load().size); err != nil {
+		return err
+	}
+	old, err := r.l.reopen(s)
+	if old != nil {
+		r.formerWriters[s] = old
+	}
+	return err
 }
 
 // everything begins with the segments at which readers stand. Corruption may be only on the device, or only in the page
@@ -128,10 +165,14 @@ type repair struct {
 func (r *repair) everything(ctx context.Context) error {
 	var all, suspects []stretch
 	for _, s := range *r.l.list.Load() {
-		p := s.pub.Load()
-		if p.size == 0 || !s.hasFile() {
+		if s.pub.Load().size == 0 || !s.hasFile() {
 			continue
 		}
+		if err := r.prepare(s.segment); err != nil {
+			return err
+		}
+		p := s.pub.Load()       // all later appends go to the file with its name
+		s.bad.Forget(0, p.size) // a device can recover
 		whole := stretch{s.segment, boundary{0, s.base}, boundary{p.size, p.next}}
 		all = append(all, whole)
 		if s.suspect.Swap(false) {
@@ -159,6 +200,9 @@ func (r *repair) pass(ctx context.Context, all []stretch, fromDevice bool) error
 			return err
 		default:
 			r.left = append(r.left, left...)
+			if fromDevice && len(left) == 0 {
+				st.s.bad.Reset()
+			}
 		}
 	}
 	return nil
@@ -192,8 +236,15 @@ func within(parts, all []stretch) bool {
 func (l *Log) unreadable(corrupt []stretch) (all []Offsets) {
 	for _, st := range corrupt {
 		o := Offsets{st.from.offset, st.to.offset}
-		if _, ok := l.indexOf(st.s); !ok {
+		x, hasIndex := l.indexOf(st.s)
+		switch k := x.firstAfter(st.to.pos - 1); {
+		case !hasIndex:
 			o = Offsets{st.s.base, st.s.pub.Load().next}
+		case st.s.bad.Count() == 0:
+		case k < len(x.entries): // a read begins at an entry, and does not get past an unreadable block
+			o.To = x.entries[k].offset
+		default:
+			o.To = st.s.pub.Load().next
 		}
 		if n := len(all); n > 0 && all[n-1].To >= o.From {
 			all[n-1].To = o.To
@@ -211,215 +262,6 @@ func (l *Log) indexOf(s *segment) (found index, ok bool) {
 		return nil
 	})
 	return found, err == nil
-}
-
-// mender walks once through a stretch.
-type mender struct {
-	*repair
-	stretch
-	file vfs.File
-	// changed reaches from the first batch that was written to the last. corrupt are the batches without an intact copy.
-	changed stretch
-	corrupt []stretch
-	// wrongIndex: the index was built from a corrupt header.
-	wrongIndex bool
-}
-
-func (m *mender) run(ctx context.Context, fromDevice bool) (err error) {
-	if m.s.dropped.Load() {
-		return nil
-	}
-	// A missing file is made anew, unless appends still go to the old one.
-	if _, err := m.l.fs.Stat(m.s.path); err != nil && (!isNotExist(err) || m.s == m.l.active()) {
-		return err
-	}
-	m.file, err = m.l.fs.OpenReadWrite(m.s.path)
-	if err != nil {
-		return err
-	}
-	var from io.ReaderAt = m.file
-	if fromDevice {
-		if u := vfs.OpenUncached(m.l.fs, m.s.path); u != nil {
-			defer func() { _ = u.Close() }() // read only
-			from = u
-		}
-	}
-	err = m.walk(ctx, from)
-	if m.changed.s != nil {
-		err = errors.Join(err, m.finish())
-	}
-	return errors.Join(err, m.file.Close())
-}
-
-func (m *mender) walk(ctx context.Context, from io.ReaderAt) error {
-	sc := newScanner(from, m.s.path, m.from.pos, m.to.pos, m.from.offset, blockSize)
-	defer sc.close()
-	for allowed := sc.pos; sc.pos < m.to.pos && !m.s.dropped.Load(); {
-		for allowed <= sc.pos {
-			step := min(blockSize, m.to.pos-allowed)
-			if err := m.Limit.wait(ctx, int(step)); err != nil {
-				return err
-			}
-			allowed += step
-		}
-		at := boundary{sc.pos, sc.want}
-		err := m.checkNext(sc)
-		if IsCorruption(err) {
-			at, err = m.replace(ctx, at)
-			sc.pos = at.pos
-			sc.want = at.offset
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// checkNext steps to the next batch, and checks all of its bytes.
-func (m *mender) checkNext(sc *scanner) error {
-	if err := sc.next(); err != nil {
-		return err
-	}
-	if err := sc.whole(); err != nil {
-		return err
-	}
-	return m.Check(sc.h)
-}
-
-// replace overwrites a corrupt batch if it can, and returns the boundary at which the walk goes on.
-func (m *mender) replace(ctx context.Context, at boundary) (boundary, error) {
-	if b, ok := m.intactCopy(at); ok {
-		next := boundary{at.pos + int64(b.Size()), b.NextOffset()}
-		if err := m.checkIndex(at, b); err != nil {
-			return at, err
-		}
-		return next, m.write(b.Bytes(), at, next)
-	}
-	if err := ctx.Err(); err != nil {
-		return at, err
-	}
-	next := m.boundaryAfter(at)
-	if next.offset <= m.l.start.Load() && !m.s.dropped.Load() && !m.DryRun {
-		if filler, ok := record.Filler(at.offset, next.offset, int(next.pos-at.pos)); ok {
-			return next, m.write(filler, at, next)
-		}
-	}
-	if n := len(m.corrupt); n > 0 && m.corrupt[n-1].to == at {
-		m.corrupt[n-1].to = next
-	} else {
-		m.corrupt = append(m.corrupt, stretch{m.s, at, next})
-	}
-	return next, nil
-}
-
-// intactCopy returns the batch at a boundary. The page cache comes first: it may have what the device has lost.
-func (m *mender) intactCopy(at boundary) (record.Batch, bool) {
-	if m.DryRun {
-		return record.Batch{}, false
-	}
-	if b, ok := m.batchOf(m.readOwn, at); ok {
-		return b, true
-	}
-	for c := range m.Copies {
-		if b, ok := m.batchOf(c, at); ok {
-			return b, true
-		}
-	}
-	return record.Batch{}, false
-}
-
-func (m *mender) readOwn(_ string, p []byte, off int64) error { return vfs.ReadFullAt(m.file, p, off) }
-
-// headerOf returns the header that a copy has at a boundary, if it fits there.
-func (m *mender) headerOf(c Copy, at boundary) (record.Batch, bool) {
-	b := make([]byte, record.HeaderSize)
-	if c(m.s.name, b, at.pos) != nil {
-		return record.Batch{}, false
-	}
-	h, err := checkHeader(m.s.path, at.pos, b, m.to.pos, at.offset)
-	return h, err == nil && h.NextOffset() <= m.to.offset
-}
-
-// batchOf returns the batch that a copy has at a boundary, if it is intact.
-func (m *mender) batchOf(c Copy, at boundary) (record.Batch, bool) {
-	h, ok := m.headerOf(c, at)
-	// The filler of another replica may cover batches to which the index of this one points.
-	if !ok || (h.NumRecords() == 0 && h.Size() > record.HeaderSize && h.NextOffset() <= m.l.start.Load()) {
-		return h, false
-	}
-	raw := make([]byte, h.Size())
-	copy(raw, h.Bytes())
-	if c(m.s.name, raw[record.HeaderSize:], at.pos+record.HeaderSize) != nil {
-		return h, false
-	}
-	b, _, err := record.ParseBatch(raw)
-	return b, err == nil && m.Check(b) == nil
-}
-
-// boundaryAfter returns the first boundary after a corrupt batch that readers can find. The header of that batch counts
-// only if the next header confirms it.
-func (m *mender) boundaryAfter(at boundary) boundary {
-	if h, ok := m.headerOf(m.readOwn, at); ok {
-		next := boundary{at.pos + int64(h.Size()), h.NextOffset()}
-		if _, ok := m.headerOf(m.readOwn, next); ok || next == m.to {
-			return next
-		}
-		if _, ok := m.intactCopy(next); ok {
-			return next
-		}
-	}
-	x, _ := m.l.indexOf(m.s)
-	if k := x.firstAfter(at.pos); k < len(x.entries) && x.entries[k].pos < m.to.pos {
-		return x.entries[k].boundary()
-	}
-	return m.to
-}
-
-// checkIndex removes an index that was built from the corrupt header of b. It must not outlast the repair, because
-// nothing would show then that it lacks an aborted transaction. An index in memory belongs to the applier.
-func (m *mender) checkIndex(at boundary, b record.Batch) error {
-	if _, readable := m.headerOf(m.readOwn, at); !readable || m.wrongIndex {
-		return nil
-	}
-	if x, ok := m.l.indexOf(m.s); !ok || x.knows(at.pos, b) {
-		return nil
-	}
-	if !m.s.pub.Load().indexOnDisk {
-		return corrupt(m.s.path, at.pos, errors.New("the index in memory was built from this corrupt header"))
-	}
-	m.wrongIndex = true
-	return m.syncNames()
-}
-
-// syncNames makes the name of a new file durable, and the removal of a wrong index.
-func (m *mender) syncNames() error {
-	if m.wrongIndex {
-		if err := m.l.fs.Remove(m.l.idxPath(m.s)); err != nil && !isNotExist(err) {
-			return err
-		}
-	}
-	return m.l.syncOnce(func() error { return vfs.SyncDir(m.l.fs, m.l.dir) })
-}
-
-func (m *mender) write(b []byte, from, to boundary) error {
-	if m.changed.s == nil {
-		m.changed = stretch{s: m.s, from: from}
-	}
-	m.changed.to = to
-	m.written++
-	_, err := m.file.WriteAt(b, from.pos)
-	return err
-}
-
-// finish makes the new bytes durable, and forgets what readers have concluded from the old ones.
-func (m *mender) finish() error {
-	if err := m.syncNames(); err != nil { // a reader may have built the wrong index again
-		return err
-	}
-	m.l.handles.forget(m.s, nil)
-	m.s.rebuilt.Store(false)
-	return m.l.syncOnce(func() error { return m.file.SyncData() })
 }
 
 // syncOnce calls sync, unless a sync has failed before. After a failure, no capture becomes durable.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/vfs"
@@ -127,6 +128,16 @@ func checkHeader(path string, pos int64, b []byte, end, want int64) (record.Batc
 		return h, corrupt(path, pos, fmt.Errorf("offset overflow at %d", want))
 	}
 	return h, nil
+}
+
+// checkFirst verifies that a batch at the beginning of a file has the timestamp that the log has noted for it. All
+// partitions begin with the offset 0, so nothing else shows that a misdirected write has put another one's block there.
+// An empty batch has no timestamp.
+func checkFirst(path string, pos int64, h record.Batch, firstTime int64) error {
+	if got := h.MaxTimestamp(); pos == 0 && got != firstTime && got != math.MinInt64 {
+		return corrupt(path, pos, fmt.Errorf("timestamp %d, the first batch of this segment has %d", got, firstTime))
+	}
+	return nil
 }
 
 // checkCRC verifies the one batch in b, which lies at pos.

@@ -41,6 +41,10 @@ type segment struct {
 	rebuilt atomic.Bool
 	// suspect: a reader has met corruption since the last repair began.
 	suspect atomic.Bool
+	// bad has the unreadable blocks of its file.
+	bad vfs.BadBlocks
+	// lostBlocks: the file may lack blocks that the Raft log has written behind the length, so Flush writes them again.
+	lostBlocks atomic.Bool
 
 	checked checkedRuns
 	shared  sharedRead

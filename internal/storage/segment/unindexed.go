@@ -1,6 +1,9 @@
 package segment
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // This file has an active segment whose headers cannot be followed to its end when the log opens.
 
@@ -11,8 +14,7 @@ const maxUnindexed = 16 << 20
 // If they are too many, or may hide an aborted transaction, the segment has no index in memory until Reindex. Readers
 // then treat it like a sealed one, and fail until its repair.
 func (l *Log) openCorrupt(s *segment, o *Options, corruption error) error {
-	l.corruptionAtOpen = corruption
-	s.suspect.Store(true)
+	l.acceptCorruption(s, corruption)
 
 	p := *s.pub.Load()
 	x, indexed := loadIndex(l.fs, l.idxPath(s), s.base, p.size)
@@ -60,4 +62,21 @@ func (l *Log) Reindex() error {
 	l.indexAtOpen = nil
 	l.handles.forget(s, nil) // the handle may have an index of this size, which would return when the segment is sealed
 	return nil
+}
+
+// SealUnindexed seals an active segment that waits for Reindex, so that appends go on in a new one. Its records stay
+// unreadable. It is only for a log without other replicas, because these would have other files. stable is that of
+// Stage.
+func (l *Log) SealUnindexed(stable int64) {
+	s := l.active()
+	p := *s.pub.Load()
+	if !p.indexOnDisk {
+		return
+	}
+
+	p.stable = stable
+	s.pub.Store(&p)
+	list := append(slices.Clip(*l.list.Load()), l.emptySegment(p.next))
+	l.list.Store(&list)
+	l.indexAtOpen = nil
 }

@@ -44,19 +44,19 @@ func (l *Log) verify(ctx context.Context, limit Limit, except map[string]bool, e
 }
 
 func (l *Log) verifySegment(ctx context.Context, s *segment, limit Limit, each func(record.Batch) error) error {
-	h, err := l.open(s)
+	// A cached handle may be that of a file that has lost its name.
+	f, err := s.openFile(l.fs)
 	if err != nil {
-		return err
+		return l.openError(s, err)
 	}
-	defer l.handles.release(h)
+	defer func() { _ = f.Close() }() // read only
+	if l.closing.Load() {
+		return ErrClosed
+	}
 	p := s.pub.Load()
-	var r io.ReaderAt = h.file
+	var r io.ReaderAt = f
 	if limit != nil {
-		if u := vfs.OpenUncached(l.fs, s.path); u != nil {
-			defer func() { _ = u.Close() }() // read only
-			r = u
-		}
-		r = limited{r, func(n int) error { return limit(ctx, n) }}
+		r = limited{uncachedFile{f}, func(n int) error { return limit(ctx, n) }}
 	}
 	sc := newScanner(r, s.path, 0, p.size, s.base, 1<<20)
 	for {
@@ -66,6 +66,9 @@ func (l *Log) verifySegment(ctx context.Context, s *segment, limit Limit, each f
 		err := sc.next()
 		if errors.Is(err, io.EOF) {
 			break
+		}
+		if err == nil {
+			err = checkFirst(s.path, sc.start, sc.h, p.firstTime)
 		}
 		var b []byte
 		if err == nil {

@@ -107,6 +107,20 @@ func (ws *writers) add(l *Log, s *segment, w *refFile) {
 	s.inWriters = ws.open.PushBack(writing{l, s})
 }
 
+// exchange gives a segment another write handle, and returns the former one. If it has none, w is closed instead.
+func (ws *writers) exchange(s *segment, w *refFile) *refFile {
+	ws.mu.Lock()
+	old := s.w.Load()
+	if old != nil {
+		s.w.Store(w)
+	}
+	ws.mu.Unlock()
+	if old == nil {
+		w.release()
+	}
+	return old
+}
+
 // close releases the write handle of a segment, if it has one.
 func (ws *writers) close(s *segment) {
 	if s.w.Load() == nil {

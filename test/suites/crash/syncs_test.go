@@ -41,7 +41,7 @@ var notWalked = map[string]string{
 	"storage/segment/part.go sync":                 "storage/segment: TestBackfillPowerCutInLargeSegment",
 	"storage/segment/continuation.go keepOmitted":  "storage/segment: TestOmittedSegmentKeepsItsHead",
 	"storage/segment/continuation.go removeOthers": "storage/segment: TestOldStagedFilesGoFirst",
-	"storage/segment/repair.go":                    "storage/segment: TestRepairPowerCut",
+	"storage/segment/mender.go":                    "storage/segment: TestRepairPowerCut",
 	"raft/snapshot/fetch.go run":                   "raftgroup creates a replica's directory before",
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
 	"storage/partition/rebuild.go missingOutput":   "it makes the same directory as the pass of compaction",

@@ -1,0 +1,69 @@
+package repair
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/crc"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/raft/raftlog"
+)
+
+func TestEntryIsReadOnceForAllPieces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reads := 0
+		dataOf := func(term ident.Term) []byte { return bytes.Repeat([]byte{byte(term)}, 4*pieceBytes) }
+		read := func(_ ident.RaftGroupID, _ ident.Index, term ident.Term) (raftlog.Entry, error) {
+			reads++
+			return raftlog.Entry{Data: dataOf(term)}, nil
+		}
+
+		var sent sentEntries
+		got := map[ident.Term][]byte{1: nil, 2: nil}
+		for range 5 {
+			for term, have := range got {
+				p := testkit.Must(sent.piece(entryRequest{Group: 1, Index: 1, Term: term, At: len(have)}, read))
+				got[term] = append(have, p.Data...)
+				if p.Sum != crc.Sum(dataOf(term)) {
+					t.Fatal("wrong checksum")
+				}
+			}
+			time.Sleep(keptEntry / 2)
+		}
+		if reads != 2 || len(sent.all) > 0 || !bytes.Equal(got[1], dataOf(1)) || !bytes.Equal(got[2], dataOf(2)) {
+			t.Errorf("%d reads; %d entries stay", reads, len(sent.all))
+		}
+
+		// These fetches end early.
+		for index := range ident.Index(3 * maxSentEntries) {
+			testkit.Must(sent.piece(entryRequest{Group: 1, Index: index, Term: 1}, read))
+		}
+		before := len(sent.all)
+		time.Sleep(2 * keptEntry)
+		if left := sent.take(func(*sentEntry) bool { return true }); before != maxSentEntries || left != nil {
+			t.Errorf("%d entries are kept, or one stays for good", before)
+		}
+	})
+}
+
+func TestAbsentFileIsAskedForOnceAPiece(t *testing.T) {
+	asked := 0
+	src := &source{read: func(context.Context, string, []byte, int64) (int, error) {
+		asked++
+		return 0, nil
+	}}
+	for off := int64(0); off < 4*pieceBytes; off += 4096 {
+		if err := src.fill(t.Context(), "a", make([]byte, 61), off); !errors.Is(err, io.EOF) {
+			t.Fatal(err)
+		}
+	}
+	if asked != 4 {
+		t.Errorf("%d requests", asked)
+	}
+}

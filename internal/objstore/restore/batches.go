@@ -3,8 +3,11 @@ package restore
 import (
 	"cmp"
 	"context"
+	"path"
 	"time"
 
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftgroup/salvage"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
@@ -16,6 +19,29 @@ type badBatches struct {
 	cause error
 	// lost has the offsets that readers cannot get.
 	lost []segment.Offsets
+}
+
+// loadOptions are those for a replica on the old disk. A partition keeps all that its corrupt segments do not hide.
+func (r *recoverer) loadOptions(spec raftgroup.Spec) salvage.LoadOptions {
+	o := r.target.options(spec)
+	if spec.Kind != ident.KindPartition {
+		return o
+	}
+
+	o.Bring = func(from, to string, size int64, open bool) error {
+		if err := r.target.bring(from, to, size, open); err != nil {
+			return err
+		}
+		// Only the index leads past a corrupt header. An intact segment does not need it.
+		if index, ok := segment.IndexOf(from); ok {
+			if st, err := r.o.FS.Stat(index); err == nil {
+				_ = r.target.bring(index, path.Join(path.Dir(to), path.Base(index)), st.Size(), false)
+			}
+		}
+		return nil
+	}
+	o.Open = partition.Opener{Handles: r.target.openers.handles}.OpenLastCopy
+	return o
 }
 
 // findBadBatches checks the records of a partition.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/storage/segment"
 )
 
 // flip changes the byte at at(content) of the first file below dir whose path has all of parts.
@@ -140,6 +142,43 @@ func TestRecoverCorruption(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { testWithoutLog(t, first.CrashClone(vfs.CrashCloneCfg{}), records-20, corruption) })
+	}
+}
+
+// The report names only the records that are gone.
+func TestRecoverWithLostSegments(t *testing.T) {
+	first, records := survivor(t, true)
+	dir := path.Join(testDir, "replicas", ordersKey(t, first), "g1")
+	var files []segment.Info
+	for _, name := range must(vfs.List(first, dir)) {
+		if i, ok := segment.ParseName(name); ok && i.Name() == name {
+			files = append(files, i)
+		}
+	}
+	files = append(files, segment.Info{BaseOffset: records})
+
+	for _, k := range []int{0, 1, len(files) - 2} {
+		for _, isShort := range []bool{false, true} {
+			disk, name := first.CrashClone(vfs.CrashCloneCfg{}), path.Join(dir, files[k].Name())
+			whole := must(vfs.ReadFile(disk, name, 1<<30))
+			want := Offsets{files[k].BaseOffset, files[k+1].BaseOffset}
+			noErr(t, disk.Remove(name))
+			if isShort {
+				noErr(t, vfs.WriteFileSync(disk, name, whole[:len(whole)-1]))
+				want.FromOffset = want.NextOffset - 1
+			}
+
+			for _, dry := range []bool{true, false} {
+				rep := must(Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: dry}))
+				g := rowOf(t, rep, "orders-0")
+				isNamed := slices.ContainsFunc(rep.Losses, func(l Loss) bool {
+					return l.RaftGroup == g.RaftGroup && want == Offsets{l.FromOffset, l.NextOffset}
+				})
+				if g.Outcome != Kept || g.LogStart != 0 || g.NextOffset != records || !isNamed {
+					t.Errorf("%s lacks %v; dry run: %t; %+v; %+v", files[k].Name(), want, dry, g, rep.Losses)
+				}
+			}
+		}
 	}
 }
 

@@ -357,7 +357,7 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 			g.note("replica %d here had received nothing yet", m.Spec.Replica)
 			continue
 		}
-		l, err := m.Load(r.target.options(spec))
+		l, err := m.Load(r.loadOptions(spec))
 		if err == nil {
 			g.Outcome, g.Replica = Kept, uint64(m.Spec.Replica)
 			g.found(m, l)

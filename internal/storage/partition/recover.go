@@ -1,5 +1,10 @@
 package partition
 
+import (
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup"
+)
+
 // DropMissing moves the log start to the end of the last missing segment, so that the state is complete. It is for a
 // recovery, in which no other copy is left. No replica may run with the state machine yet.
 //
@@ -16,4 +21,20 @@ func (s *StateMachine) DropMissing() {
 	s.log.DropBefore(start)
 	s.epochs = s.epochs.from(start)
 	s.publish()
+}
+
+// OpenLastCopy is Open for a recovery. No repair follows, so an active segment that would wait for one is sealed.
+func (o Opener) OpenLastCopy(
+	fs vfs.FS, dir string, blob []byte, files []raftgroup.CaptureFile,
+) (raftgroup.StateMachine, error) {
+	o.Repairs, o.AwaitsRepair = true, true
+	opened, err := o.Open(fs, dir, blob, files)
+	if err != nil {
+		return nil, err
+	}
+
+	s := opened.(*StateMachine)
+	s.log.SealUnindexed(s.lastStable())
+	s.publish()
+	return s, nil
 }

@@ -33,11 +33,23 @@ func (m *Remains) bringFiles(all []checkpoint.DataFile, dir string, o LoadOption
 		from := path.Join(m.dir, f.Name)
 		if mayLack[f] && m.lacks(from) {
 			missing = append(missing, f)
-		} else if err := o.Bring(from, path.Join(dir, f.Name), f.Size, i == len(all)-1); err != nil {
+		} else if err := m.bring(from, dir, f, i == len(all)-1, o); err != nil {
 			return nil, err
 		}
 	}
 	return missing, nil
+}
+
+// bring brings as much of a file as the disk has. The state machine notices if it is absent or short.
+func (m *Remains) bring(from, dir string, f checkpoint.DataFile, open bool, o LoadOptions) error {
+	st, err := m.fs.Stat(from)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return o.Bring(from, path.Join(dir, f.Name), min(f.Size, st.Size()), open)
 }
 
 // BeforeGap returns the last complete state of a replica that has omitted the files which it had missed (rule V13). It
@@ -106,7 +118,7 @@ func (m *Remains) bringFormerFiles(
 	for i, f := range all {
 		if from := m.find(f); from == "" {
 			missing = append(missing, f)
-		} else if err := o.Bring(from, path.Join(dir, f.Name), f.Size, i == len(all)-1); err != nil {
+		} else if err := m.bring(from, dir, f, i == len(all)-1, o); err != nil {
 			return nil, err
 		}
 	}

@@ -66,6 +66,7 @@ type Service struct {
 	opt   Options
 	slots chan struct{}
 
+	entries   sentEntries
 	backfills backfills
 	// storeRestsUntil is the time before which no backfill reads from the object store, in Unix nanoseconds.
 	storeRestsUntil atomic.Int64
@@ -114,6 +115,7 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	from := s.sourcesOf(r)
 	done, err := sm.Repair(ctx, segment.RepairOptions{
 		Copies: from.copies(ctx), Limit: s.opt.Work.Wait, OnlyKnown: onlyKnown,
+		Room: func(bytes int64) error { return s.checkRoom(s.opt.ReplicasDir, bytes) },
 	})
 	if err != nil || len(done.Unreadable) == 0 {
 		return done.Batches, err

@@ -4,6 +4,7 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +40,14 @@ func (d *Direct) WriteAt(b []byte, off int64) (int, error) {
 
 func openDirect(name string, flag int) (*os.File, error) {
 	return os.OpenFile(name, flag|unix.O_DIRECT, 0)
+}
+
+// reopenDirect opens the file of f for reads past the page cache, whichever name it has by now.
+func reopenDirect(f File) (*os.File, error) {
+	if f.Fd() == InvalidFd {
+		return nil, ErrNotDirect
+	}
+	return openDirect(fmt.Sprint("/proc/self/fd/", f.Fd()), os.O_RDONLY)
 }
 
 // readBlocks reads whole blocks at off, and fewer bytes only at the end of the file. An os.File would then read again

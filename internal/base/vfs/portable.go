@@ -45,6 +45,8 @@ func (d *Direct) WriteAt(b []byte, off int64) (int, error) { return d.f.WriteAt(
 
 func openDirect(string, int) (*os.File, error) { return nil, ErrNotDirect }
 
+func reopenDirect(File) (*os.File, error) { return nil, ErrNotDirect }
+
 func readBlocks(f *os.File, b []byte, off int64) (int, error) { return f.ReadAt(b, off) }
 
 func ordersWrites(File) bool { return false }

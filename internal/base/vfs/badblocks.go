@@ -37,16 +37,18 @@ type DirectReader interface {
 
 // ReadAt is f.ReadAt, but it fails only if b itself has an unreadable block. IsUnreadable is true of that error.
 func (k *BadBlocks) ReadAt(f File, b []byte, off int64) (int, error) {
-	n, bad, err := k.ReadAround(f, b, off)
-	if len(bad) > 0 {
-		return int(max(0, bad[0]-off)), fmt.Errorf("the block at byte %d: %w", bad[0], syscall.EIO)
-	}
+	n, _, err := k.read(f, b, off, 0)
 	return n, err
 }
 
 // ReadAround is f.ReadAt, but it leaves zeros for unreadable blocks, and returns their positions in ascending order.
 // These are multiples of BlockBytes, so the first may lie before off. More than MaxBadBlocks are an error.
 func (k *BadBlocks) ReadAround(f File, b []byte, off int64) (n int, bad []int64, err error) {
+	return k.read(f, b, off, MaxBadBlocks)
+}
+
+// read passes at most so many unreadable blocks.
+func (k *BadBlocks) read(f File, b []byte, off int64, most int) (n int, bad []int64, err error) {
 	suspect := int64(0)
 	if !k.cacheFailed.Load() {
 		n, err = f.ReadAt(b, off)
@@ -62,7 +64,7 @@ func (k *BadBlocks) ReadAround(f File, b []byte, off int64) (n int, bad []int64,
 		return n, nil, err
 	}
 	present := int(max(int64(n), min(int64(len(b)), st.Size()-off)))
-	more, bad, err := k.readDirect(f, b[n:present], off+int64(n), suspect)
+	more, bad, err := k.readDirect(f, b[n:present], off+int64(n), suspect, most)
 	n += more
 	if err == nil && n < len(b) {
 		err = io.EOF
@@ -71,7 +73,7 @@ func (k *BadBlocks) ReadAround(f File, b []byte, off int64) (n int, bad []int64,
 }
 
 // readDirect reads single blocks before the position suspect, because a bad one then fails only one read.
-func (k *BadBlocks) readDirect(f File, b []byte, off, suspect int64) (n int, bad []int64, err error) {
+func (k *BadBlocks) readDirect(f File, b []byte, off, suspect int64, most int) (n int, bad []int64, err error) {
 	read, done, err := directReads(f)
 	if err != nil {
 		return 0, nil, err
@@ -97,10 +99,11 @@ func (k *BadBlocks) readDirect(f File, b []byte, off, suspect int64) (n int, bad
 		case IsUnreadable(err) && size > BlockBytes:
 			suspect = at + size
 			continue
-		case IsUnreadable(err) && len(bad) == MaxBadBlocks:
-			return n, bad, fmt.Errorf("more than %d unreadable blocks: %w", MaxBadBlocks, err)
 		case IsUnreadable(err):
 			k.add(at)
+			if len(bad) == most {
+				return n, bad, fmt.Errorf("the block at byte %d: %w", at, err)
+			}
 			bad, got = append(bad, at), BlockBytes
 			clear(buf[:got])
 		case err != nil && !errors.Is(err, io.EOF):
@@ -145,6 +148,16 @@ func (k *BadBlocks) add(at int64) {
 	if i, found := slices.BinarySearch(k.known, at); !found {
 		k.known = slices.Insert(k.known, i, at)
 	}
+}
+
+// HasFailed reports whether a read has ever failed, perhaps only for a block beside it.
+func (k *BadBlocks) HasFailed() bool { return k.cacheFailed.Load() }
+
+// Count returns the number of known bad blocks.
+func (k *BadBlocks) Count() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.known)
 }
 
 // Forget has the blocks that overlap n bytes at off read again. Call it after a write, which cures a block if it covers

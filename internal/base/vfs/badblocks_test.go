@@ -95,6 +95,10 @@ func TestFailedDeviceEndsTheRead(t *testing.T) {
 	if _, _, err := new(BadBlocks).ReadAround(f, data, 0); !IsUnreadable(err) || f.failures > MaxBadBlocks+2 {
 		t.Fatalf("%d failures: %v", f.failures, err)
 	}
+	f.failures = 0
+	if _, err := new(BadBlocks).ReadAt(f, data, 0); !IsUnreadable(err) || f.failures != 2 {
+		t.Fatalf("ReadAt has %d failures: %v", f.failures, err)
+	}
 }
 
 // Reads past the cache see bytes that are not synced, at any position, also in a file that has lost its name.

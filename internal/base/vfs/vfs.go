@@ -128,6 +128,25 @@ func List(fs FS, dir string) ([]string, error) {
 	return names, err
 }
 
+// HasName reports whether name still leads to the open file f. It does not if the file was removed or replaced.
+func HasName(fs FS, f File, name string) (bool, error) {
+	named, err := fs.Stat(name)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	open, err := f.Stat()
+	if err != nil {
+		return false, err
+	}
+	if node, ok := open.Sys().(*memNode); ok {
+		return named.Sys() == node, nil
+	}
+	return os.SameFile(named, open), nil
+}
+
 // IsNoSpace reports whether err means that the disk or the quota is full.
 func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)

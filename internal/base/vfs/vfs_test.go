@@ -17,3 +17,18 @@ func TestSkip(t *testing.T) {
 		}
 	}
 }
+
+func TestHasName(t *testing.T) {
+	for name, fs := range map[string]FS{t.TempDir() + "/f": Default, "f": NewCrashableMem()} {
+		f, data := randomFile(t, fs, name, 10)
+		want := func(err error, want bool) {
+			t.Helper()
+			if has, statErr := HasName(fs, f, name); has != want || err != nil || statErr != nil {
+				t.Errorf("%s: %t, %v, %v", name, has, err, statErr)
+			}
+		}
+		want(nil, true)
+		want(fs.Remove(name), false)
+		want(WriteFileSync(fs, name, data), false)
+	}
+}

@@ -139,7 +139,7 @@
 //
 // # Bad sectors
 //
-// These rules need files of version 4, except X4 to X7. Decision 60 has the reasons.
+// These rules need files of version 4, except X4 to X9. Decision 60 has the reasons.
 //
 //   - X1: Each write has a parity block for its frames, and never changes the parity of earlier ones (stripe.go). So one
 //     bad block of a write loses nothing, also in the last write and beside a torn one. Otherwise an acknowledged vote
@@ -156,6 +156,9 @@
 //     can replace an entry that was never committed.
 //   - X6: A file with corruption is written again and removed (retire.go). Otherwise a second bad block meets the first.
 //   - X7: Scrub reads all frames, also dead ones, because a start may need them.
+//   - X8: A file that has lost its name counts as corrupt. Otherwise the log acknowledges writes that no start finds.
+//   - X9: An unreadable block costs what a zeroed one does, but is never a torn write. Reads go around it
+//     (vfs.BadBlocks), and all writes have whole blocks. Otherwise one sector fails a folio of the page cache, or a write.
 //
 // # Not here
 //

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -26,6 +25,8 @@ type logFile struct {
 	fileHeader
 	path string
 	f    vfs.File
+	// bad makes all reads of f.
+	bad vfs.BadBlocks
 	// direct takes the frames' writes past the page cache; nil where that is not
 	// possible, and once the file is sealed. Only the sync loop uses it.
 	direct *vfs.Direct
@@ -81,6 +82,7 @@ func (f *logFile) release() error {
 
 // writeBlocks writes whole blocks. A file that refuses direct writes gets none.
 func (f *logFile) writeBlocks(b []byte, off int64) error {
+	defer f.bad.Forget(off, int64(len(b)))
 	if f.direct != nil {
 		_, err := f.direct.WriteAt(b, off)
 		if !errors.Is(err, vfs.ErrNotDirect) {
@@ -176,13 +178,16 @@ func layOut(f vfs.File, h fileHeader) error {
 	if err := f.Preallocate(0, h.size); vfs.IsNoSpace(err) {
 		return err
 	}
-	b := h.encode()
+	b := wholeBlocks(h.encode())
 	if h.hasStripes() {
-		b = slices.Concat(b, make([]byte, sealOffset-len(b)), h.secondBlock(nil))
+		b = append(b, h.secondBlock(nil)...)
 	}
 	_, err := f.WriteAt(b, 0)
 	return err
 }
+
+// wholeBlocks pads b with zeros. To write a part of a block, the kernel would read it, and it may be unreadable.
+func wholeBlocks(b []byte) []byte { return append(b, make([]byte, -len(b)&(blockSize-1))...) }
 
 // nameFile does makeFile's durable steps in their order: sync, name, directory.
 func nameFile(fs vfs.FS, dir string, f vfs.File, tmp, path string) error {

@@ -58,6 +58,9 @@ type Log struct {
 	replicas map[ident.ReplicaID]*replica
 	node     []byte
 
+	// badOutside has a *vfs.BadBlocks by the path of each file outside the log for which a read has failed.
+	badOutside sync.Map
+
 	statsMu sync.Mutex
 	stats   Stats
 

@@ -97,6 +97,9 @@ func (l *Log) freeOldest() {
 func (l *Log) freeFile(f *logFile) error {
 	w := &l.w
 	invariant.Point("raftlog/free-before")
+	if err := l.checkName(f); err != nil {
+		return err
+	}
 	useful := f.size == l.opts.FileBytes && !w.mustRetire(f) && (!w.savesSpace() || len(w.spare) < savedSpares)
 	hasRoom := w.total()+int64(len(w.spare)+1)*l.opts.FileBytes <= l.opts.MaxBytes
 	// On btrfs, a file of release 0.7.0 or older reserves no room.
@@ -451,7 +454,7 @@ func (f *frame) take(from *frame, lo, hi ident.Index, l *Log) error {
 		return errLostEarlier
 	}
 	for ; !l.opts.WriteOnce && !l.w.parity && len(refs) > 0; refs = refs[1:] {
-		if err := refs[0].fill(&l.opts, &entries[refs[0].Index-lo]); err != nil {
+		if err := refs[0].fill(l, &entries[refs[0].Index-lo]); err != nil {
 			return err
 		}
 	}

@@ -78,5 +78,5 @@ func (l *Log) rename(old, name string) error {
 
 // remove removes a file of the log. A copy-on-write file system needs room for that.
 func (l *Log) remove(name string) error {
-	return l.awaitRoom(func() error { return repeatable(l.fs.Remove(name)) })
+	return l.awaitRoom(func() error { return repeatable(vfs.RemoveIfExists(l.fs, name)) })
 }

@@ -145,12 +145,12 @@ func (o *Options) root() string {
 
 // fill makes a stored entry whole: it reads the blocks to which r refers, and checks them (rule O11). A file that is
 // missing, too short or has other bytes is an ErrCorrupt.
-func (r *reference) fill(o *Options, e *Entry) error {
-	path := filepath.Join(o.root(), r.File)
+func (r *reference) fill(l *Log, e *Entry) error {
+	path := filepath.Join(l.opts.root(), r.File)
 	bad := func(what string) error {
 		return &CorruptError{File: path, Offset: r.At, What: fmt.Sprintf("blocks of entry %d: %s", e.Index, what)}
 	}
-	f, err := o.FS.Open(path)
+	f, err := l.fs.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return bad("the file is missing")
 	}
@@ -158,8 +158,10 @@ func (r *reference) fill(o *Options, e *Entry) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // read only
-	_ = f.Prefetch(r.end(), maxRead) // a hint: readers go on with the next entries
-	own := func(_ string, p []byte, off int64) error { return vfs.ReadFullAt(f, p, off) }
+	if _, isBad := l.badOutside.Load(path); !isBad {
+		_ = f.Prefetch(r.end(), maxRead) // a hint: readers go on with the next entries
+	}
+	own := func(_ string, p []byte, off int64) error { return l.readOutside(f, path, p, off) }
 	switch err := r.fillFrom(own, e); {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return bad("the file ends")

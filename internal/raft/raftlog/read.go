@@ -8,43 +8,65 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// readAt fills b from off. Callers read only bytes that were durable, so a file that ends earlier is corrupt.
+// readAt fills b from off. Callers read only bytes that were durable, so a file that ends earlier is corrupt. So is one
+// with an unreadable block, once its header has shown that the device works.
 func (f *logFile) readAt(b []byte, off int64) error {
-	n, err := f.f.ReadAt(b, off)
+	n, err := f.bad.ReadAt(f.f, b, off)
 	switch {
 	case n == len(b):
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
 		return f.corrupt(off+int64(n), "file ends")
-	case f.hasStripes() && vfs.IsUnreadable(err):
-		return f.corrupt(off+int64(n), err.Error())
+	case f.version != 0 && vfs.IsUnreadable(err):
+		err = f.corrupt(off+int64(n), err.Error())
+		f.noteFlaw(err)
+		return err
 	default:
 		return fmt.Errorf("raftlog: read %s at byte %d: %w", f.path, off, err)
 	}
 }
 
-// maxUnreadable is the number of unreadable blocks in a file above which the whole device counts as failed.
-const maxUnreadable = 64
-
-// readAround is readAt. In a file with stripes, it leaves zeros for unreadable blocks, and returns their positions.
+// readAround fills b from off, with zeros for unreadable blocks and behind the end of the file. The checksums decide
+// what that costs. It returns the positions of the unreadable blocks.
 func (f *logFile) readAround(b []byte, off int64) (unreadable []int64, err error) {
-	if err := f.readAt(b, off); !errors.Is(err, ErrCorrupt) || !f.hasStripes() {
-		return nil, err
+	n, unreadable, err := f.bad.ReadAround(f.f, b, off)
+	clear(b[n:])
+	if err != nil && !errors.Is(err, io.EOF) {
+		return unreadable, fmt.Errorf("raftlog: read %s at byte %d: %w", f.path, off, err)
 	}
-
-	for len(b) > 0 {
-		part := b[:min(int64(len(b)), blockSize-off%blockSize)]
-		n, err := f.f.ReadAt(part, off)
-		clear(part[n:])
-		if err != nil && !errors.Is(err, io.EOF) {
-			unreadable = append(unreadable, off)
-			if !vfs.IsUnreadable(err) || len(unreadable) > maxUnreadable {
-				return unreadable, fmt.Errorf("raftlog: read %s at byte %d: %w", f.path, off, err)
-			}
-		}
-		b, off = b[len(part):], off+int64(len(part))
+	if len(unreadable) > 0 {
+		f.noteFlaw(f.corrupt(unreadable[0], "the block is unreadable"))
 	}
 	return unreadable, nil
+}
+
+// retryBadBlocks has the unreadable blocks read again, unless the parity restores them. The device may only have failed
+// for a while, and a relocation gives up their entries for good.
+func (f *logFile) retryBadBlocks() {
+	if f.bad.Count() > 1 || !f.hasStripes() {
+		f.bad.Forget(0, f.size)
+	}
+}
+
+// readOutside fills p from a file to which frames refer. The log remembers that the page cache fails for the file, so
+// that the entries beside a bad block cost no failing read. It remembers no block, because the file's owner repairs it.
+func (l *Log) readOutside(f vfs.File, path string, p []byte, off int64) error {
+	bad := new(vfs.BadBlocks)
+	if known, ok := l.badOutside.Load(path); ok {
+		bad = known.(*vfs.BadBlocks)
+	}
+	n, err := bad.ReadAt(f, p, off)
+	if bad.HasFailed() {
+		bad.Forget(off, int64(len(p)))
+		l.badOutside.Store(path, bad)
+	}
+	switch {
+	case n == len(p):
+		return nil
+	case errors.Is(err, io.EOF):
+		return io.ErrUnexpectedEOF
+	}
+	return err
 }
 
 // expected is what a reader knows of a frame. The checksums cannot tell it from one that a misdirected write has put in

@@ -69,6 +69,7 @@ func (w *writer) moveOldestEarly() {
 
 func (w *writer) moveOldest() {
 	oldest := w.files[0]
+	oldest.retryBadBlocks()
 	w.moved, w.move = oldest.number, &move{file: oldest, queue: owners(oldest)}
 }
 

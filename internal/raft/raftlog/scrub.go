@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path"
 	"slices"
 
 	"chronik/internal/base/vfs"
@@ -11,6 +12,9 @@ import (
 
 // Scrub reads all files from the disk, and has corrupt ones retired (rule X7). limit is called before each read.
 func (l *Log) Scrub(ctx context.Context, limit func(ctx context.Context, bytes int) error) error {
+	if err := l.CheckNames(); err != nil {
+		return err
+	}
 	for number, newest := uint64(0), uint64(0); number <= newest; number++ {
 		s := scrubber{limit: func(n int64) error { return limit(ctx, int(n)) }}
 		err := l.onSyncLoop(func() error {
@@ -26,7 +30,7 @@ func (l *Log) Scrub(ctx context.Context, limit func(ctx context.Context, bytes i
 		if err == nil {
 			err = s.check()
 		}
-		if errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err) {
+		if errors.Is(err, ErrCorrupt) {
 			s.f.noteFlaw(err)
 			l.wakeUp()
 			err = nil
@@ -36,6 +40,35 @@ func (l *Log) Scrub(ctx context.Context, limit func(ctx context.Context, bytes i
 		}
 	}
 	return nil
+}
+
+// CheckNames has the files retired that somebody has removed or replaced. The log still reads them through its handles,
+// but a start would not find them (rule X8).
+func (l *Log) CheckNames() error {
+	return l.onSyncLoop(func() error {
+		// If the parent is missing too, its disk may be, and a new log would hide that.
+		if _, err := l.fs.Stat(l.fs.PathDir(path.Clean(l.opts.Dir))); err != nil {
+			return err
+		}
+		if err := vfs.MkdirAllSync(l.fs, l.opts.Dir); err != nil {
+			return err
+		}
+
+		for _, f := range l.w.files {
+			if err := l.checkName(f); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (l *Log) checkName(f *logFile) error {
+	has, err := vfs.HasName(l.fs, f.f, f.path)
+	if err == nil && !has {
+		f.noteFlaw(f.corrupt(0, "the file was removed or replaced"))
+	}
+	return err
 }
 
 // acquireForScrub returns the first file from a number on, and its last frame in blocks that no longer change.

@@ -203,7 +203,7 @@ func (f *logFile) restoreFrame(off int64, want expected) (fr frame, ok bool) {
 	failures := 0
 	r := stripeReader{&f.fileHeader, func(off, n int64) []byte {
 		b := make([]byte, n)
-		if failures <= maxUnreadable {
+		if failures <= vfs.MaxBadBlocks {
 			bad, _ := f.readAround(b, off) // the checksum decides
 			failures += len(bad)
 		}

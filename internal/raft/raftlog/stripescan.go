@@ -156,6 +156,10 @@ func (s *scanResult) hidesLastWrite(unreadable []int64) bool {
 		k, _ := slices.BinarySearch(unreadable, to)
 		return k - i
 	}
+	if s.lastStripe.at == 0 { // the file has no parity
+		i := max(0, slices.IndexFunc(s.bad, func(b badSpot) bool { return b.lsn > s.durable }))
+		return within(s.bad[i].off&^(blockSize-1), s.bad[len(s.bad)-1].off+frameHeaderBytes) > 0
+	}
 	at, end := s.lastStripe.at, s.lastStripe.end
 	return within(at, end) > 1 || (within(end, end+blockSize) > 0 && within(end, end+maxBatchBytes) > 1)
 }

@@ -283,7 +283,7 @@ func (v *View) pickEntries(s *selection, fr *frame, at *entryRef) error {
 				return err
 			}
 		} else if ref != nil {
-			err := ref.fill(&v.l.opts, e)
+			err := ref.fill(v.l, e)
 			if err != nil && !v.isAt(e.Index, at) {
 				return errMoved // its old place may have been overwritten or deleted since (rule O12)
 			}

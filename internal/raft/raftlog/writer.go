@@ -524,15 +524,15 @@ func (l *Log) seal() error {
 		epoch: f.epoch, footerOff: f.end, footerLen: int64(len(l.w.foot.buf)),
 		lastLSN: l.durable.Load(), footerCRC: crc.Sum(l.w.foot.buf),
 	}
-	footer, sealed := l.w.foot.buf, s.encode()
-	if f.hasStripes() { // to write a part of a block, the kernel reads it, and it may be unreadable
-		footer = append(footer, make([]byte, -len(footer)&(blockSize-1))...)
-		sealed = f.secondBlock(sealed)
+	lead := l.w.batch.lead // only a file without stripes has one here
+	footer, sealed := wholeBlocks(append(l.w.batch.buf[:lead:lead], l.w.foot.buf...)), wholeBlocks(s.encode())
+	if f.hasStripes() {
+		sealed = f.secondBlock(s.encode())
 	}
 
 	err := l.awaitRoom(func() (err error) {
 		if len(footer) > 0 {
-			_, err = f.f.WriteAt(footer, f.end)
+			_, err = f.f.WriteAt(footer, f.end-int64(lead))
 		}
 		if err == nil {
 			_, err = f.f.WriteAt(sealed, sealOffset)

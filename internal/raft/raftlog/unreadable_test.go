@@ -35,7 +35,9 @@ func (d *badDisk) spoil(name string, blocks ...int64) {
 
 func (d *badDisk) Open(name string) (vfs.File, error) { return d.wrap(d.FS.Open(name)) }
 
-func (d *badDisk) OpenReadWrite(name string) (vfs.File, error) { return d.wrap(d.FS.OpenReadWrite(name)) }
+func (d *badDisk) OpenReadWrite(name string) (vfs.File, error) {
+	return d.wrap(d.FS.OpenReadWrite(name))
+}
 
 func (d *badDisk) wrap(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {

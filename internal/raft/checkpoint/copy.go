@@ -11,7 +11,8 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// CopyName is the file with a second copy of a generation's checkpoint. It is read only if the checkpoint is corrupt.
+// CopyName is the file with a second copy of a generation's checkpoint. It is read only if the checkpoint is corrupt
+// or missing.
 //
 // The copy is written after the checkpoint, and is not synced. So a crash may leave a torn one, which fails its
 // checksums. An older release, or a crash in Write, may leave that of an earlier checkpoint. That is a valid state as
@@ -23,6 +24,9 @@ const CopyName = FileName + ".copy"
 func IsCorrupt(err error) bool {
 	return (errors.Is(err, ErrCorrupt) && !errors.Is(err, codec.ErrNewer)) || vfs.IsUnreadable(err)
 }
+
+// needsCopy reports whether the copy may replace a checkpoint whose read has failed. No crash leaves only the copy.
+func needsCopy(err error) bool { return IsCorrupt(err) || errors.Is(err, ErrNoCheckpoint) }
 
 // WriteCopy makes the copy of dir's checkpoint. Nothing else may write into dir meanwhile.
 func WriteCopy(fs vfs.FS, dir string) error {

@@ -53,6 +53,17 @@ func TestCopyReplacesACorruptCheckpoint(t *testing.T) {
 	testkit.WantErr(t, err, ErrCorrupt)
 }
 
+func TestCopyReplacesARemovedCheckpoint(t *testing.T) {
+	fs, _ := withCopy(t, []byte("blob"))
+	testkit.NoErr(t, fs.Remove(original))
+	if s, err := Load(fs, "/d"); err != nil || string(s.Blob) != "blob" || s.Corruption == nil {
+		t.Errorf("%+v, %v", s, err)
+	}
+	if !same(testkit.Must(ReadHeader(fs, "/d")), sample()) {
+		t.Error("the header differs")
+	}
+}
+
 // A recovery takes the index from ReadHeader, and then the state from Read.
 func TestEarlierCopyDoesNotContradictTheHeader(t *testing.T) {
 	fs, old := withCopy(t, []byte("old"))
@@ -86,7 +97,10 @@ func TestCopyDoesNotReplaceTheCheckpointOfANewerRelease(t *testing.T) {
 
 func TestScrubChecksBothFiles(t *testing.T) {
 	fs, good := withCopy(t, testkit.Noise(1, writeBlock+100))
-	scrub := func() (bool, error) { return Scrub(fs, "/d", func(int) error { return nil }) }
+	scrub := func() (bool, error) {
+		_, isCopied, err := Scrub(fs, "/d", func(int) error { return nil })
+		return isCopied, err
+	}
 	if !testkit.Must(scrub()) {
 		t.Error("an equal copy does not count")
 	}

@@ -190,10 +190,10 @@ type State struct {
 	Corruption error
 }
 
-// Load reads dir's checkpoint, or its copy if it is corrupt. It returns ErrNoCheckpoint if there is none.
+// Load reads dir's checkpoint, or its copy if it is corrupt or missing. It returns ErrNoCheckpoint if there is neither.
 func Load(fs vfs.FS, dir string) (State, error) {
 	s, err := readFile(fs, path.Join(dir, FileName))
-	if !IsCorrupt(err) {
+	if !needsCopy(err) {
 		return s, err
 	}
 
@@ -225,7 +225,7 @@ func Read(fs vfs.FS, dir string) (Checkpoint, []byte, error) {
 // ReadHeader is Read without the blob.
 func ReadHeader(fs vfs.FS, dir string) (Checkpoint, error) {
 	f, err := Open(fs, dir)
-	if IsCorrupt(err) {
+	if needsCopy(err) {
 		if copied, copyErr := OpenFile(fs, path.Join(dir, CopyName)); copyErr == nil {
 			f, err = copied, nil
 		}

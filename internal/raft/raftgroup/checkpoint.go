@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"time"
@@ -203,7 +204,7 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 	}
 	ck := j.at.header(j.r.spec.Group, j.capture.Files(), time.Now())
 	j.named = j.at.size
-	if err := j.r.dir.Anchor(); err != nil {
+	if err := cmp.Or(j.r.dir.Anchor(), j.remakeDir()); err != nil {
 		return info, nil, err
 	}
 	info, err = checkpoint.Write(j.r.h.opt.FS, j.dir, ck, j.r.h.opt.Compression, j.capture.WriteTo)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -243,33 +242,6 @@ func (r *raftCore) verifySelf() {
 		}
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.corruption.verifying = nil })
 	})
-}
-
-// ScrubCheckpoint reads the replica's checkpoint from the disk, and has a corrupt one written again. It also writes the
-// copy if that differs or is missing, as after a power loss.
-func (r *Replica) ScrubCheckpoint(ctx context.Context, limit func(context.Context, int) error) error {
-	fs, dir := r.h.opt.FS, r.dir.LivePath()
-	isCopied, err := checkpoint.Scrub(fs, dir, func(n int) error { return limit(ctx, n) })
-	if err == nil && !isCopied {
-		r.dir.Exclusively(func() {
-			if r.dying.Load() {
-				return
-			}
-			if cause := checkpoint.CheckCopy(fs, dir); checkpoint.IsCorrupt(cause) {
-				r.log.Warn("the copy of a checkpoint is corrupt, or a power loss has torn it", "err", cause)
-			}
-			err = checkpoint.WriteCopy(fs, dir)
-		})
-	}
-	switch {
-	case r.dying.Load() || errors.Is(err, os.ErrNotExist): // it has none yet, or a snapshot has replaced it
-	case checkpoint.IsCorrupt(err):
-		r.notifyCorruption(CorruptCheckpoint, err)
-		r.renewCheckpoint(err)
-	default:
-		return err
-	}
-	return nil
 }
 
 // CheckpointFiles lists a checkpoint's files in OpenFunc's form.

@@ -51,7 +51,7 @@ var notWalked = map[string]string{
 	"raft/snapshot/stage.go hashCandidate":         "raft/snapshot: TestDonorAfterAFailedSync",
 	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
 
-	"raft/raftlog/scrub.go CheckNames":              "raft/raftlog: TestFileWithoutItsNameIsWrittenAgain",
+	"raft/raftgroup/scrub.go remakeDir":             "raft/raftgroup: TestRemovedCheckpointIsWrittenAgain",
 	"raft/raftgroup/continuation.go syncedCapture":  "storage/segment: TestContinuationPowerCut",
 	"raft/raftgroup/backfill.go keepStateBeforeGap": "server/broker: TestRecoverFromARestartedReplica",
 }

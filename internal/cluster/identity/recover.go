@@ -118,7 +118,7 @@ func (h *LockedDataDir) Adopt() error {
 	case err != nil:
 		return err
 	case old.DirectoryID != next.DirectoryID:
-		if err := h.keep(name, name+BeforeSuffix+old.DirectoryID.String()); err != nil {
+		if err := h.keep(old, name+BeforeSuffix+old.DirectoryID.String()); err != nil {
 			return err
 		}
 	}
@@ -136,16 +136,16 @@ func (h *LockedDataDir) Adopt() error {
 	return vfs.SyncDir(h.fs, h.dir)
 }
 
-// keep gives a file a second name, unless an interrupted Adopt has done that.
-func (h *LockedDataDir) keep(name, second string) error {
-	if _, err := h.fs.Stat(second); err == nil {
+// keep stores the old identity, which may be from the copy, unless an interrupted Adopt has done that.
+func (h *LockedDataDir) keep(old *content, name string) error {
+	if _, err := h.fs.Stat(name); err == nil {
 		return nil
 	}
-	b, err := vfs.ReadFile(h.fs, name, maxFile)
+	b, err := encode(*old)
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileSync(h.fs, second, b)
+	return vfs.WriteFileSync(h.fs, name, b)
 }
 
 // recovering reports whether dir has an announced identity that is not adopted yet.

@@ -2,13 +2,16 @@ package identity
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
 	"path"
 
 	"chronik/internal/base/vfs"
 )
 
-// Scrub reads store.id, the owner of a log in raftlog.dir, and their copies from the disk. If one is corrupt, it writes
-// all again from memory, and returns what it has found.
+// Scrub reads store.id, the owner of a log in raftlog.dir, and their copies from the disk. If one is corrupt, removed or
+// replaced, it writes all again from memory, and returns what it has found.
 func (s *DataDir) Scrub() (found, err error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -18,15 +21,15 @@ func (s *DataDir) Scrub() (found, err error) {
 		names = append(names, path.Join(c.Raftlog.path(s.dir, c.DirectoryID), ownerName))
 	}
 	for _, name := range names {
-		found = cmp.Or(found, checkOnDisk(s.fs, name), checkOnDisk(s.fs, name+copySuffix))
+		found = cmp.Or(found, checkOnDisk(s.fs, name, &c), checkOnDisk(s.fs, name+copySuffix, &c))
 	}
-	if !isCorrupt(found) {
+	if !isCorrupt(found) && !errors.Is(found, fs.ErrNotExist) {
 		return nil, found
 	}
 	return found, s.replace(c)
 }
 
-func checkOnDisk(fsys vfs.FS, name string) error {
+func checkOnDisk(fsys vfs.FS, name string, want *content) error {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return err
@@ -36,6 +39,9 @@ func checkOnDisk(fsys vfs.FS, name string) error {
 		return err
 	}
 
-	_, err = readOne(fsys, name)
+	c, err := readOne(fsys, name)
+	if err == nil && (c.DirectoryID != want.DirectoryID || c.Boot != want.Boot) {
+		return fmt.Errorf("%w: %s was replaced", ErrCorrupt, name)
+	}
 	return err
 }

@@ -147,6 +147,10 @@ func (k *marks) look(ctx context.Context) (absent []ident.NodeID, err error) {
 // mark writes the mark of this node. It makes the directory of a store only if the node has never used one: later,
 // a wrong path or a disk that is not mounted must not get a new directory.
 func (k *marks) mark(ctx context.Context, empty bool) error {
+	if !empty { // so the store is there, and a memory that cannot be read does no harm
+		return k.c.WriteMark(ctx, k.node)
+	}
+
 	used := ""
 	if k.memory != nil {
 		var err error
@@ -154,7 +158,7 @@ func (k *marks) mark(ctx context.Context, empty bool) error {
 			return err
 		}
 	}
-	if used == k.c.Bucket().String() && empty {
+	if used == k.c.Bucket().String() {
 		return fmt.Errorf("%s: %w: is its disk mounted?", k.c.Bucket(), ErrEmptied)
 	}
 	if used == "" {

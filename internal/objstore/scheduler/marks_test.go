@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -113,5 +114,26 @@ func TestUnmountedDirectory(t *testing.T) {
 	testkit.NoErr(t, fs.MkdirAll("/mnt/b", 0o755))
 	if st := marksOf(open("/mnt/b"), 1, &memory, 1).check(t.Context()); st.Err != nil || memory.url != "file:///mnt/b" {
 		t.Fatalf("another store: %+v, %q", st, memory.url)
+	}
+}
+
+// unreadable is a Memory on a bad sector, until it is written.
+type unreadable struct{ kept }
+
+func (u *unreadable) Used() (string, error) {
+	if u.url == "" {
+		return "", syscall.EIO
+	}
+	return u.url, nil
+}
+
+// TestUnreadableMemory: only an empty store needs it.
+func TestUnreadableMemory(t *testing.T) {
+	b, memory := buckettest.NewMem(), &unreadable{}
+	testkit.WantErr(t, marksOf(b, 1, memory, 1).check(t.Context()).Err, syscall.EIO)
+
+	marksOf(b, 2, nil, 2).check(t.Context())
+	if st := marksOf(b, 1, memory, 1).check(t.Context()); st.Err != nil || memory.url == "" {
+		t.Errorf("%+v, %q", st, memory.url)
 	}
 }

@@ -22,6 +22,7 @@ type Scratch struct {
 
 // borrowing is a file that begins with the first size bytes of a file of the other file system.
 type borrowing struct {
+	bad  BadBlocks
 	from string
 	size int64
 
@@ -149,12 +150,12 @@ type scratchFile struct {
 
 var errReadOnly = fmt.Errorf("below the borrowed bytes: %w", fs.ErrPermission)
 
-// ReadAt implements File.
+// ReadAt implements File. Unreadable blocks are zeros, as in the copy that a borrowed file stands for.
 func (f *scratchFile) ReadAt(p []byte, off int64) (int, error) {
 	n := 0
 	if off < f.b.size {
 		m := min(int64(len(p)), f.b.size-off)
-		k, err := f.File.ReadAt(p[:m], off)
+		k, _, err := f.b.bad.ReadAround(f.File, p[:m], off)
 		n = k
 		if int64(k) < m {
 			return n, err

@@ -187,7 +187,8 @@ func (d *dir) bring(from, to string, size int64, open bool) error {
 
 const copyBlock = 1 << 20
 
-// copyFile makes to, durably, of the first size bytes of from.
+// copyFile makes to, durably, of the first size bytes of from. Unreadable blocks become zeros, so that they cost only
+// their batches.
 func copyFile(fsys vfs.FS, from, to string, size int64) (err error) {
 	src, err := fsys.Open(from)
 	if err != nil {
@@ -200,9 +201,10 @@ func copyFile(fsys vfs.FS, from, to string, size int64) (err error) {
 	}
 	defer func() { err = errors.Join(err, dst.Close()) }()
 	buf := make([]byte, min(size, copyBlock))
+	var bad vfs.BadBlocks
 	for at := int64(0); at < size; {
 		b := buf[:min(int64(len(buf)), size-at)]
-		if n, err := src.ReadAt(b, at); n < len(b) {
+		if n, _, err := bad.ReadAround(src, b, at); n < len(b) {
 			if err == nil || errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}

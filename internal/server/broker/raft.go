@@ -90,6 +90,7 @@ func addRaft(
 	disk.OnSpace = r.host.SpaceAvailable
 	nw.handleFrames(raftgroup.IsFrame, r.host.HandleFrame)
 
+	n.Go(r.takeFirstCheckpoint)
 	n.OnStop(func(ctx context.Context) {
 		if err := r.host.Stop(ctx); err != nil {
 			n.log.Warn("groups stopped", "err", err)
@@ -99,6 +100,13 @@ func addRaft(
 		n.EndLife()
 	})
 	return r, nil
+}
+
+// takeFirstCheckpoint gives the metadata of a young node a checkpoint. A recovery needs one if the raftlog is lost.
+func (r *raftGroups) takeFirstCheckpoint(context.Context) {
+	if meta := r.host.Replica(ident.MetaRaftGroup); meta != nil && meta.Status().CheckpointIndex == 0 {
+		meta.TakeCheckpoint(nil)
+	}
 }
 
 // fitness is the verdict on a node. The Host's timers run before there is a judge, for which no node would be degraded

@@ -246,6 +246,17 @@ func TestCorruptCheckpointsOnAllNodes(t *testing.T) {
 	})
 }
 
+func TestYoungClusterHasACheckpointOfItsMetadata(t *testing.T) {
+	withSectorSite(t, 3, smallValue, func(s *sectorSite) {
+		s.Crash(1, 2, 3)
+		for node := 1; node <= 3; node++ {
+			testkit.NoErr(s.t, s.Disk(node).RemoveAll(path.Join(inproc.DataDir, "raftlog")))
+			_, err := restore.Recover(s.t.Context(), restore.RecoverOptions{FS: s.Disk(node), Dir: inproc.DataDir, DryRun: true})
+			testkit.NoErr(s.t, err)
+		}
+	})
+}
+
 func TestSnapshotHasACopyOfItsCheckpoint(t *testing.T) {
 	withSectorSite(t, 3, placedValue, func(s *sectorSite) {
 		s.Configure(func(cfg *config.Config) { cfg.Node.ScrubInterval = 0 })

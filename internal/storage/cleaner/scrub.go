@@ -76,6 +76,8 @@ func (u *Upkeep) scrubForStart(
 	isDue := func(id ident.ReplicaID) bool { return scrubTurn(id, every, last) != scrubTurn(id, every, now) }
 	if isDue(ident.ReplicaID(u.opt.Node)) {
 		first = cmp.Or(u.opt.ScrubIdentity(), u.opt.Raftlog.Scrub(ctx, u.opt.Scrub.Wait))
+	} else {
+		first = u.opt.Raftlog.CheckNames() // it reads nothing, and until then a crash loses the whole log
 	}
 	for _, r := range u.opt.Host.Replicas() {
 		if isFirst || isDue(r.ID()) {

@@ -118,7 +118,9 @@ chaos.txn = test/suites/compat/run.sh && CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS
 chaos.operator = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestOperator$$'
 # Power cuts of all nodes on ext4 and XFS. It needs root. Like a release, the program is built without cgo.
 chaos.power = CGO_ENABLED=0 CHRONIK_TEST_CUTS=$(CUTS) $(CHAOS) -run '^TestPowerCuts$$'
-chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator), in rounds (WHAT=kill|rounds) or CUTS (WHAT=power)
+# Unreadable sectors in each kind of file on all nodes, on the same drives.
+chaos.sectors = CGO_ENABLED=0 CHRONIK_TEST_SECTORS=1 $(CHAOS) -run '^TestUnreadableSectors$$'
+chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator), in rounds (WHAT=kill|rounds|sectors) or CUTS (WHAT=power)
 	$(call variant,storm)
 
 # These tests are benchmarks, too: they judge times.

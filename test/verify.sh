@@ -36,6 +36,7 @@ step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{ob
 step commands "${real[@]}" ./test/suites/{console,secure,cli}
 step upgrades "${real[@]}" ./test/suites/cluster/upgrade
 step storms "${real[@]}" ./test/suites/chaos
+step sectors make chaos WHAT=sectors
 step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes
 step clients make compat
 step sim make sim WHAT=ci

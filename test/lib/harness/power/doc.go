@@ -5,6 +5,8 @@
 // A drive acknowledges each write at once, and makes it durable at the next flush. A cut drops, keeps or tears each
 // write since then. It also takes the page cache, because nothing that the kernel writes afterwards survives.
 //
+// A sector can be made unreadable. Each read that has it then fails with EIO, until the sector is written.
+//
 // A file system whose drive does not answer would block each sync(2) on the machine. These rules prevent that:
 //
 //   - The file systems are mounted in a private namespace (Command), which ends with its last process.

@@ -15,6 +15,40 @@ type drive struct {
 	// cached has the writes since the last flush, and late those since the cut. The oldest is the first.
 	cached, late []write
 	off          bool
+	// sectors has those that were made unreadable, by position.
+	sectors map[int]*Sector
+}
+
+// Sector is one that was made unreadable.
+type Sector struct {
+	// Cured: it was written since.
+	Cured       bool
+	FailedReads int
+}
+
+// smallestSector is the size of a Sector.
+const smallestSector = 512
+
+func (d *drive) spoil(at int) {
+	if d.sectors == nil {
+		d.sectors = map[int]*Sector{}
+	}
+	d.sectors[at] = &Sector{}
+}
+
+// read returns false if b has an unreadable sector.
+func (d *drive) read(b []byte, at int) bool {
+	ok := true
+	for bad, s := range d.sectors {
+		if !s.Cured && bad < at+len(b) && at < bad+smallestSector {
+			s.FailedReads++
+			ok = false
+		}
+	}
+	if ok {
+		copy(b, d.data[at:])
+	}
+	return ok
 }
 
 // write has the bytes that a write has replaced.
@@ -27,6 +61,10 @@ type write struct {
 type Losses struct{ Kept, Torn, Dropped int }
 
 func (d *drive) write(b []byte, at int) {
+	for bad, s := range d.sectors {
+		s.Cured = s.Cured || (!d.off && at <= bad && bad+smallestSector <= at+len(b))
+	}
+
 	place := d.data[at : at+len(b)]
 	if len(d.cached) == 0 && bytes.Equal(place, b) {
 		return // so the zeros of mkfs take no memory

@@ -47,3 +47,17 @@ func TestOutcomesOfACut(t *testing.T) {
 		t.Errorf("only these outcomes: %v", seen)
 	}
 }
+
+func TestUnreadableSector(t *testing.T) {
+	const n = smallestSector
+	d, b := drive{data: make([]byte, 3*n), sector: n}, make([]byte, n)
+	d.spoil(n)
+	d.write(b, n+1)
+	if !d.read(b, 0) || d.read(b, 1) || d.read(b, 2*n-1) || !d.read(b, 2*n) {
+		t.Error("the wrong reads fail")
+	}
+	d.write(b, n)
+	if !d.read(b, n) || *d.sectors[n] != (Sector{Cured: true, FailedReads: 2}) {
+		t.Errorf("after a whole write: %+v", d.sectors[n])
+	}
+}

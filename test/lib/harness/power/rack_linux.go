@@ -118,7 +118,7 @@ func (r *Rack) Dir(i int) string { return filepath.Join(r.dir, fmt.Sprint(r.kind
 // Cut cuts the power of all drives within a moment, and kills the processes that use them.
 func (r *Rack) Cut(pids ...int) {
 	r.tb.Helper()
-	r.ask(request{Kill: pids})
+	r.ask(request{Cut: true, Kill: pids})
 }
 
 // PowerOn mounts what has survived the cut. No file may be open. The drives in replace get empty file systems.
@@ -132,10 +132,12 @@ func (r *Rack) PowerOn(replace ...int) {
 	testkit.NoErr(r.tb, r.each(r.mount))
 }
 
-func (r *Rack) ask(message any) {
+func (r *Rack) ask(message any) (a answer) {
 	r.tb.Helper()
 	testkit.NoErr(r.tb, json.NewEncoder(r.input).Encode(message))
-	testkit.NoErr(r.tb, r.answers.Decode(&r.Losses))
+	testkit.NoErr(r.tb, r.answers.Decode(&a))
+	r.Losses = a.Losses
+	return a
 }
 
 // each calls f for all drives at the same time.

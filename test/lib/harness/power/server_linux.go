@@ -31,15 +31,26 @@ const (
 	longestCut  = 200 * time.Millisecond
 )
 
-// setup is the first message to the server, and all others are requests. Each answer has the Losses so far.
+// setup is the first message to the server, and all others are requests. Each one gets an answer.
 type setup struct {
 	Seed    uint64
 	Sectors []int // the sector size of each drive
 }
 
+// request asks only for the answer if it is empty.
 type request struct {
-	On   bool
-	Kill []int // the processes that end with the power
+	Cut, On bool
+	Kill    []int // the processes that end with the power
+	Spoil   *place
+}
+
+// place is a position on a drive.
+type place struct{ Drive, At int }
+
+// answer has all that has happened so far.
+type answer struct {
+	Losses  Losses
+	Sectors []map[int]Sector // of each drive
 }
 
 func init() {
@@ -70,19 +81,36 @@ func serve(dir string) error {
 	var losses Losses
 	for {
 		var r request
-		if err := errors.Join(out.Encode(losses), in.Decode(&r)); err != nil {
+		if err := errors.Join(out.Encode(answer{losses, sectorsOf(files)}), in.Decode(&r)); err != nil {
 			return err
 		}
-		if !r.On {
+		if r.Cut {
 			cutAll(files, rng, r.Kill)
-			continue
 		}
-		for _, f := range files {
+		for i, f := range files {
 			f.mu.Lock()
-			f.drive.powerOn(rand.New(rand.NewPCG(rng.Uint64(), 0)), &losses) // its cache must not shift later choices
+			if r.On {
+				f.drive.powerOn(rand.New(rand.NewPCG(rng.Uint64(), 0)), &losses) // its cache must not shift later choices
+			}
+			if r.Spoil != nil && r.Spoil.Drive == i {
+				f.drive.spoil(r.Spoil.At)
+			}
 			f.mu.Unlock()
 		}
 	}
+}
+
+func sectorsOf(files []*file) (all []map[int]Sector) {
+	for _, f := range files {
+		sectors := map[int]Sector{}
+		f.mu.Lock()
+		for at, s := range f.drive.sectors {
+			sectors[at] = *s
+		}
+		f.mu.Unlock()
+		all = append(all, sectors)
+	}
+	return all
 }
 
 func mountFiles(dir string, sectors []int) (files []*file, _ error) {
@@ -177,8 +205,12 @@ func (*file) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno
 func (f *file) Read(_ context.Context, _ fs.FileHandle, b []byte, at int64) (fuse.ReadResult, syscall.Errno) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n := copy(b, f.drive.data[min(at, driveBytes):])
-	return fuse.ReadResultData(b[:n]), 0
+	at = min(at, driveBytes)
+	b = b[:min(int64(len(b)), driveBytes-at)]
+	if !f.drive.read(b, int(at)) {
+		return nil, unix.EIO
+	}
+	return fuse.ReadResultData(b), 0
 }
 
 func (f *file) Write(_ context.Context, _ fs.FileHandle, b []byte, at int64) (uint32, syscall.Errno) {

@@ -118,6 +118,9 @@ func (k *BadBlocks) readDirect(f File, b []byte, off, suspect int64, most int) (
 
 // directReads returns a function that reads whole blocks of f: past the page cache, where that is possible.
 func directReads(f File) (read func([]byte, int64) (int, error), done func(), err error) {
+	if guarded, ok := f.(*guardedFile); ok {
+		f = guarded.File
+	}
 	if d, ok := f.(DirectReader); ok {
 		return d.ReadDirect, func() {}, nil
 	}

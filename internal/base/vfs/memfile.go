@@ -102,13 +102,13 @@ func (f *memFile) Fd() uintptr { return InvalidFd }
 
 // Stat implements File.
 func (f *memFile) Stat() (os.FileInfo, error) {
-	i := memInfo{node: f.node, name: f.name, dir: f.node.isDir()}
+	i := memInfo{inode: f.node.inode, name: f.name, dir: f.node.isDir()}
 	i.size, i.changed = f.node.stat()
 	return i, nil
 }
 
 type memInfo struct {
-	node    *memNode
+	inode   *memInode
 	name    string
 	size    int64
 	changed time.Time
@@ -119,7 +119,7 @@ func (i memInfo) Name() string       { return i.name }
 func (i memInfo) Size() int64        { return i.size }
 func (i memInfo) ModTime() time.Time { return i.changed }
 func (i memInfo) IsDir() bool        { return i.dir }
-func (i memInfo) Sys() any           { return i.node }
+func (i memInfo) Sys() any           { return i.inode }
 
 func (i memInfo) Mode() os.FileMode {
 	if i.dir {

@@ -33,8 +33,12 @@ type MemFS struct {
 type memNode struct {
 	children map[string]*memNode // nil: a file
 	synced   map[string]*memNode // the children that a power loss leaves
+	inode    *memInode
 	memBytes
 }
+
+// memInode is the Sys of a file's Stat. Its address identifies the file, also after a rename and in a CrashClone.
+type memInode struct{ _ byte }
 
 func newDir() *memNode { return &memNode{children: map[string]*memNode{}} }
 
@@ -60,7 +64,7 @@ func (m *MemFS) CrashClone(cfg CrashCloneCfg) *MemFS {
 
 // afterCrash returns a copy with everything that was synced, and of each other name and block by chance.
 func (n *memNode) afterCrash(cfg CrashCloneCfg) *memNode {
-	left := &memNode{}
+	left := &memNode{inode: n.inode}
 	if !n.isDir() {
 		n.memBytes.afterCrash(cfg, &left.memBytes)
 		return left
@@ -134,7 +138,7 @@ func (m *MemFS) change(op, name string, fn func(dir *memNode, last string) error
 
 // Create implements FS.
 func (m *MemFS) Create(name string) (File, error) {
-	f := &memFile{fs: m, node: &memNode{}, reads: true, writes: true}
+	f := &memFile{fs: m, node: &memNode{inode: &memInode{}}, reads: true, writes: true}
 	err := m.change("create", name, func(dir *memNode, last string) error {
 		dir.children[last], f.name = f.node, last
 		return nil

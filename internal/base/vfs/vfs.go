@@ -141,8 +141,8 @@ func HasName(fs FS, f File, name string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if node, ok := open.Sys().(*memNode); ok {
-		return named.Sys() == node, nil
+	if inode, ok := open.Sys().(*memInode); ok {
+		return named.Sys() == inode, nil
 	}
 	return os.SameFile(named, open), nil
 }

@@ -52,7 +52,7 @@ type disk struct {
 
 	// spoiled has the names of the files that have got bad sectors. Reads of the unreadable ones fail.
 	spoiled    sync.Map
-	unreadable []extent
+	unreadable []badBlock
 }
 
 // mount is the disk as seen by one run of the node.
@@ -325,7 +325,6 @@ func (m *mount) name(name string, fn func() error) error {
 }
 
 func (m *mount) Create(name string) (f vfs.File, err error) {
-	m.d.remap(wholeFile(name))
 	err = m.name(name, func() error { f, err = m.MemFS.Create(name); return err })
 	return m.file(f, name), err
 }
@@ -352,23 +351,18 @@ func (m *mount) OpenDir(name string) (vfs.File, error) {
 }
 
 func (m *mount) Link(old, name string) error {
-	m.d.remap(wholeFile(name))
 	return m.name(name, func() error { return m.MemFS.Link(old, name) })
 }
 
 func (m *mount) Remove(name string) error {
 	return m.name(name, func() error {
 		m.removes(name)
-		m.d.remap(wholeFile(name))
 		return m.MemFS.Remove(name)
 	})
 }
 
 func (m *mount) RemoveAll(name string) error {
-	return m.name(name, func() error {
-		m.d.remap(wholeFile(name))
-		return m.MemFS.RemoveAll(name)
-	})
+	return m.name(name, func() error { return m.MemFS.RemoveAll(name) })
 }
 
 func (m *mount) MkdirAll(name string, perm os.FileMode) error {
@@ -376,7 +370,6 @@ func (m *mount) MkdirAll(name string, perm os.FileMode) error {
 }
 
 func (m *mount) Rename(old, name string) error {
-	m.d.remap(wholeFile(name))
 	return m.name(name, func() error { return m.MemFS.Rename(old, name) })
 }
 
@@ -405,7 +398,7 @@ type file struct {
 	vfs.File
 	m    *mount
 	name string
-	read int // the position of Read
+	pos  int64 // of Read
 	// failed: a sync has failed. The state of its data stays unknown, and no later sync reports it.
 	failed atomic.Bool
 }
@@ -418,14 +411,17 @@ func (f *file) Write(p []byte) (int, error) {
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	grow := int64(0)
-	if st, err := f.Stat(); err == nil {
-		grow = max(0, off+int64(len(p))-st.Size())
-	}
-	if err := f.room(grow); err != nil {
+	st, err := f.Stat()
+	if err != nil {
 		return 0, err
 	}
-	f.m.d.remap(extent{f.name, int(off), len(p)})
+	if err := f.room(max(0, off+int64(len(p))-st.Size())); err != nil {
+		return 0, err
+	}
+	if !f.m.d.remap(st.Sys(), int(off), len(p)) {
+		f.m.d.w.count("writes failed at an unreadable block", 1)
+		return 0, &os.PathError{Op: "write", Path: f.name, Err: syscall.EIO}
+	}
 	return f.File.WriteAt(p, off)
 }
 
@@ -448,34 +444,36 @@ func (f *file) Preallocate(off, length int64) error {
 	return err
 }
 
-// beginRead takes the time for those of n bytes at off that the file has.
-func (f *file) beginRead(off, n int) error {
+// read takes the time for the bytes that the file has. It fails at the first unit with an unreadable block.
+func (f *file) read(p []byte, off int64, unit int) (int, error) {
 	st, err := f.Stat()
 	if err != nil {
-		return err
-	}
-	if err := f.m.enter(opRead, f.name, min(n, max(0, int(st.Size())-off))); err != nil {
-		return err
-	}
-	if f.m.d.isUnreadable(extent{f.name, off, n}) {
-		return &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
-	}
-	return nil
-}
-
-func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.beginRead(int(off), len(p)); err != nil {
 		return 0, err
+	}
+	size := int(min(int64(len(p)), max(0, st.Size()-off)))
+	if err := f.m.enter(opRead, f.name, size); err != nil {
+		return 0, err
+	}
+
+	if n := f.m.d.readable(st.Sys(), int(off), size, unit); n < size {
+		f.m.d.w.count("reads failed at an unreadable block", 1)
+		n, _ = f.File.ReadAt(p[:n], off)
+		return n, &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
 	}
 	return f.File.ReadAt(p, off)
 }
 
+func (f *file) ReadAt(p []byte, off int64) (int, error) { return f.read(p, off, folioBytes) }
+
+// ReadDirect implements vfs.DirectReader.
+func (f *file) ReadDirect(p []byte, off int64) (int, error) { return f.read(p, off, vfs.BlockBytes) }
+
 func (f *file) Read(p []byte) (int, error) {
-	if err := f.beginRead(f.read, len(p)); err != nil {
-		return 0, err
+	n, err := f.ReadAt(p, f.pos)
+	f.pos += int64(n)
+	if n > 0 {
+		err = nil // the next call has it
 	}
-	n, err := f.File.Read(p)
-	f.read += n
 	return n, err
 }
 

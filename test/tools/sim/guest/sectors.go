@@ -26,20 +26,36 @@ type badExtent struct {
 	data []byte
 }
 
-// isUnreadable reports whether a read of e meets an unreadable sector.
-func (d *disk) isUnreadable(e extent) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.ContainsFunc(d.unreadable, e.overlaps)
+// badBlock is an unreadable block. It stays with its file, whatever names that gets.
+type badBlock struct {
+	inode any
+	at    int
 }
 
-// remap makes the sectors of e readable, as a drive does when they are written. e may be a directory that is replaced.
-func (d *disk) remap(e extent) {
+// folioBytes is the largest unit in which the page cache of Linux reads, and fails.
+const folioBytes = 2 << 20
+
+// readable returns how many of n bytes at off come before the first unit with an unreadable block.
+func (d *disk) readable(inode any, off, n, unit int) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.unreadable = slices.DeleteFunc(d.unreadable, func(bad extent) bool {
-		return bad.overlaps(e) || strings.HasPrefix(bad.file, e.file+"/")
+	for _, bad := range d.unreadable {
+		if at := bad.at / unit * unit; bad.inode == inode && off < at+unit {
+			n = min(n, max(0, at-off))
+		}
+	}
+	return n
+}
+
+// remap cures the blocks that a write covers, as a drive does. It returns false if the write has only a part of an
+// unreadable one, because the kernel must then read the rest.
+func (d *disk) remap(inode any, off, n int) bool {
+	d.mu.Lock()
+	d.unreadable = slices.DeleteFunc(d.unreadable, func(bad badBlock) bool {
+		return bad.inode == inode && off <= bad.at && bad.at+vfs.BlockBytes <= off+n
 	})
+	d.mu.Unlock()
+	return d.readable(inode, off, n, vfs.BlockBytes) == n
 }
 
 func (e extent) overlaps(o extent) bool {
@@ -102,8 +118,8 @@ func (d *disk) spoil(bad badExtent) {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if bad.kind == "unreadable" {
-		d.unreadable = append(d.unreadable, bad.extent)
+	if st, err := d.mem.Stat(bad.file); err == nil && bad.kind == "unreadable" {
+		d.unreadable = append(d.unreadable, badBlock{st.Sys(), bad.at})
 	}
 }
 

@@ -90,7 +90,6 @@ func addRaft(
 	disk.OnSpace = r.host.SpaceAvailable
 	nw.handleFrames(raftgroup.IsFrame, r.host.HandleFrame)
 
-	n.Go(r.takeFirstCheckpoint)
 	n.OnStop(func(ctx context.Context) {
 		if err := r.host.Stop(ctx); err != nil {
 			n.log.Warn("groups stopped", "err", err)

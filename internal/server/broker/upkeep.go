@@ -42,6 +42,7 @@ func addUpkeep(
 	n.addMetrics(upkeep.Collect)
 	n.health.AddFacts(func(r *api.Replicas) { r.Corruption = corruption.Recent() })
 	n.Go(upkeep.Run)
+	n.Go(raft.takeFirstCheckpoint)
 
 	compact := func(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error) {
 		return whileServing(ctx, n, func(ctx context.Context) (api.Compactions, error) {

@@ -196,7 +196,7 @@ func TestUnreadableBlockOfAnOlderFile(t *testing.T) {
 		d := &badDisk{FS: crash(s.mem, 0, 0)}
 		for _, at := range []int64{last - block, last} {
 			d.spoil(name, at)
-			if _, err := OpenReadOnly(stripedOptions(d)); !errors.Is(err, ErrCorrupt) {
+			if _, err := Open(stripedOptions(d)); !errors.Is(err, ErrCorrupt) {
 				s.t.Errorf("in the last write: %v", err)
 			}
 		}

@@ -164,6 +164,10 @@ func (s *sectors) spoil(id int, round sectorRound) (all []power.BadSector) {
 			continue
 		case kind == ".log" && round.copies:
 			at = int64(id%2) * 4096
+		case kind == "progress" && round.copies:
+			at = size - 1
+		case kind == "progress":
+			at = 0
 		}
 
 		bad, err := s.rack.Spoil(name, at)
@@ -173,9 +177,9 @@ func (s *sectors) spoil(id int, round sectorRound) (all []power.BadSector) {
 		}
 	}
 
-	want := []string{".log", ".seg", ".idx", ".id", "owner", "checkpoint"}
+	want := []string{".log", ".seg", ".idx", "progress", ".id", "owner", "checkpoint"}
 	if round.copies {
-		want = append(want[:3], ".copy")
+		want = append(want[:4], ".copy")
 	}
 	for _, kind := range want {
 		if !kinds[kind] {

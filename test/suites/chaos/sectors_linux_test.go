@@ -135,10 +135,14 @@ func (s *sectors) run(round sectorRound) {
 
 	took := s.c.Eventually(20*time.Second, fmt.Sprintf("the sectors of the round %+v heal", round), func() error {
 		s.checkNodes()
+		var left error
 		for _, b := range bad {
-			if !s.rack.Inspect(b).Cured {
-				return fmt.Errorf("%s is still unreadable at byte %d", b.File, b.At)
+			if kindOf(b.File) != ".idx" && !s.rack.Inspect(b).Cured { // an index is rebuilt when a reader needs it
+				left = errors.Join(left, fmt.Errorf("%s is still unreadable at byte %d", b.File, b.At))
 			}
+		}
+		if left != nil {
+			return left
 		}
 		return s.hasAll()
 	})

@@ -2,8 +2,6 @@ package partition
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
@@ -31,8 +29,8 @@ func omittedIn(fs vfs.FS, dir string, st *state) (names []string, _ error) {
 		return nil, nil
 	}
 	files, err := checkpoint.ReadMissing(fs, dir)
-	if errors.Is(err, checkpoint.ErrCorrupt) {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	if checkpoint.IsCorrupt(err) { // it excuses no file, and a replica that has them all does not need it
+		return nil, nil
 	}
 	for _, f := range files {
 		names = append(names, f.Name)

@@ -180,6 +180,14 @@ func TestOpenWithMissingFiles(t *testing.T) {
 	}
 }
 
+func TestCompleteReplicaOpensWithACorruptList(t *testing.T) {
+	p := newTiered(t, nil).fill(10)
+	blob, files := stage(p, p.fs, "next", "no file")
+	must(t, vfs.WriteFileSync(p.fs, "next/missing", make([]byte, 100)))
+	must(t, VerifyStaged(t.Context(), p.fs, raftgroup.Staged{Dir: "next", Blob: blob, Files: files}))
+	must(t, p.sm.Install("next", blob))
+}
+
 // Rule V5: the part of a segment that is still missing survives an install.
 func TestInstallWithMissingFiles(t *testing.T) {
 	source := newTiered(t, nil).fill(10)

@@ -399,6 +399,19 @@ func TestBackfillAfterItsPartWasRemoved(t *testing.T) {
 	l.finish()
 }
 
+// The write of a part of an unreadable block fails each time.
+func TestBackfillLeavesAPartWithABadBlock(t *testing.T) {
+	l := newLacking(t, filled(t), 1)
+	testkit.WantErr(t, l.fetch(t.Context(), &fileSource{data: l.want[:20_000]}), ErrNoSource)
+	l.fail(func(op testkit.Op) bool { return op.Kind == testkit.OpWriteAt }, syscall.EIO)
+	for range 2 {
+		testkit.WantErr(t, l.fetch(t.Context(), &fileSource{data: l.want}), syscall.EIO)
+	}
+	if from := l.finish(); from != 0 {
+		t.Errorf("it goes on at byte %d of the same file", from)
+	}
+}
+
 // Rule V4: after a power cut before any step, the segment is missing or complete. If readers had it, it is complete.
 func TestBackfillPowerCut(t *testing.T) {
 	type cut struct {

@@ -38,6 +38,8 @@ type progress struct {
 	filled atomic.Int64
 	// x is their index. They are all durable while the part is closed. nil: the part is unknown.
 	x *indexer
+	// writeFailed: a write to this file has failed with an I/O error before.
+	writeFailed bool
 }
 
 // part is the file of a segment while it is fetched. It only gets batches that have passed all checks.
@@ -173,6 +175,9 @@ func (p *part) write() error {
 	}
 	at := p.x.size - n
 	if _, err := p.f.WriteAt(p.buf, at); err != nil {
+		if vfs.IsUnreadable(err) { // the write of a part of a bad block fails each time, so the file is given up
+			p.syncFailed, p.writeFailed = p.writeFailed, !p.writeFailed
+		}
 		return err
 	}
 	vfs.StartWriteBack(p.f, at, n)

@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -283,6 +284,25 @@ func TestFetchAfterAFailedSync(t *testing.T) {
 			g.check(g.fs.CrashClone(vfs.CrashCloneCfg{}), got.Dir)
 		})
 	}
+}
+
+// The write of a part of an unreadable block fails as long as the file exists.
+func TestFetchLeavesAPartWithABadBlock(t *testing.T) {
+	g := newRig(t, tree{"0.log": testkit.Noise(1, 1000)}, "0.log")
+	part := checkpoint.StagingDir(sinkDir, 2) + "/0.log" + checkpoint.PartSuffix
+	var removed atomic.Bool
+	g.recv = NewReceiver(ReceiverOptions{Parallel: 1, FS: testkit.Watch(g.fs, func(op testkit.Op) error {
+		if op.Path == part && op.Kind == testkit.OpRemove {
+			removed.Store(true)
+		}
+		if op.Path == part && op.Kind == testkit.OpWriteAt && !removed.Load() {
+			return syscall.EIO
+		}
+		return nil
+	})})
+	_, err := g.fetch()
+	testkit.WantErr(t, err, syscall.EIO)
+	g.check(g.fs, testkit.Must(g.fetch()).Dir)
 }
 
 // oneBadSync fails the first sync of one file. Later syncs succeed without any effect, as in a kernel, until

@@ -506,6 +506,9 @@ func (t *fetch) write(sf *stagedFile, chunk int, b []byte) error {
 	_, err := sf.f.WriteAt(b, off)
 	sf.writing.Unlock()
 	if err != nil {
+		if vfs.IsUnreadable(err) { // each Fetch would write a part of the same bad block
+			err = errors.Join(err, vfs.RemoveIfExists(t.r.opt.FS, sf.final+checkpoint.PartSuffix))
+		}
 		return fmt.Errorf("write %s%s at byte %d: %w", sf.final, checkpoint.PartSuffix, off, err)
 	}
 	vfs.StartWriteBack(sf.f, off, n)

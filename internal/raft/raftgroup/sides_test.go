@@ -17,7 +17,7 @@ var elsewhere = []string{"onRaftWorker", "onApplyWorker", "post", "Go", "Run", "
 
 // TestSidesStayOnTheirWorkers completes the work of the compiler, which lets a function use the variables around it,
 // also if it runs on another goroutine. Such a function may use only the shared part of a side that it was not given.
-// And only open.go, before the workers know a replica, may reach the sides through the Replica.
+// And only open.go and load.go, before the workers know a replica, may reach the sides through the Replica.
 func TestSidesStayOnTheirWorkers(t *testing.T) {
 	fset, files := productFiles(t, ".")
 	pkg, info := resolve(fset, files)
@@ -41,12 +41,13 @@ func TestSidesStayOnTheirWorkers(t *testing.T) {
 		})
 	}
 	for _, f := range files {
-		opens := filepath.Base(fset.Position(f.Pos()).Filename) == "open.go"
+		name := filepath.Base(fset.Position(f.Pos()).Filename)
+		opens := name == "open.go" || name == "load.go"
 		ast.Inspect(f, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.SelectorExpr:
 				if sides[info.Uses[n.Sel]] && !opens {
-					t.Errorf("%s: only open.go may reach a side through the Replica", fset.Position(n.Pos()))
+					t.Errorf("%s: only open.go and load.go may reach a side through the Replica", fset.Position(n.Pos()))
 				}
 			case *ast.CallExpr:
 				if calls(n, elsewhere...) {

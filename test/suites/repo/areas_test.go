@@ -33,14 +33,15 @@ var soleImporters = map[string]string{
 	"software.sslmate.com/":        "internal/security/clientconfig/",
 	"github.com/pavlo-v-chernykh/": "internal/security/clientconfig/",
 
-	"chronik/internal/raft/raftgroup/etcdraft": "internal/raft/raftgroup/",
-	"chronik/internal/raft/raftgroup/flow":     "internal/raft/raftgroup/",
-	"chronik/internal/raft/raftgroup/liveness": "internal/raft/raftgroup/",
-	"chronik/internal/raft/raftgroup/pending":  "internal/raft/raftgroup/",
-	"chronik/internal/raft/raftgroup/raftwire": "internal/raft/raftgroup/",
-	"chronik/internal/raft/raftgroup/sched":    "internal/raft/raftgroup/",
-	"chronik/internal/raft/raftgroup/snaprecv": "internal/raft/raftgroup/",
-	"chronik/internal/raft/raftgroup/snapsend": "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/etcdraft":    "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/flow":        "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/liveness":    "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/pending":     "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/raftwire":    "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/repairstate": "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/sched":       "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/snaprecv":    "internal/raft/raftgroup/",
+	"chronik/internal/raft/raftgroup/snapsend":    "internal/raft/raftgroup/",
 }
 
 // TestAreas checks that each folder of internal is an area with a doc.go, and imports only areas below it. A test may

@@ -45,7 +45,7 @@ func (a *applySide) pass() {
 			a.misplaced = false
 			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.makeWhole() })
 		case a.waitsForRepair.Load():
-			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.repairWhileHeld() })
+			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.stepRepair() })
 		case a.missing != nil:
 			a.needFile(*a.missing, a.waitsAt)
 			a.checkpointForSpace()
@@ -239,7 +239,7 @@ func (a *applySide) mustWait(index ident.Index, err error) bool {
 	a.waitsForSpace.Store(err != nil && vfs.IsNoSpace(err))
 	a.waitsForRepair.Store(errors.Is(err, replicastate.ErrAwaitsRepair))
 	if a.waitsForRepair.Load() {
-		a.markCorrupt(err)
+		a.reportFiles(err)
 		return true
 	}
 

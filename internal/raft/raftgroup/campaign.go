@@ -205,7 +205,7 @@ func (r *campaign) onTimer() {
 
 // mayBegin reports whether this replica is a released voter with a state machine, and a majority is connected.
 func (r *campaign) mayBegin() bool {
-	if r.state.Ended() || !r.released.Load() || r.corruption.repairs.awaitsEntry {
+	if r.state.Ended() || !r.released.Load() || r.repair.AwaitsEntry() {
 		return false
 	}
 	leaves := r.membership().IsOutgoingVoter(uint64(r.spec.Replica))
@@ -214,7 +214,7 @@ func (r *campaign) mayBegin() bool {
 
 // isLastChoice reports whether this replica should lead only if no other can.
 func (r *campaign) isLastChoice() bool {
-	return r.h.monitor.OwnFitness() != Fit || r.corruption.err != nil || r.state != StateRunning || !r.votes()
+	return r.h.monitor.OwnFitness() != Fit || !r.repair.IsIntact() || r.state != StateRunning || !r.votes()
 }
 
 // isFirstChoice reports whether no other voter is expected to stand before this one.

@@ -51,7 +51,7 @@ func (r *shared) planner(ctx context.Context, offer snapshot.Offer) (snapshot.Pl
 		return nil, err
 	}
 	sm, ok := r.sm.(Continuer)
-	if !ok || r.suspectsFiles.Load() || (r.applied.Load() == 0 && len(r.donors()) > 0) {
+	if !ok || r.suspectsFiles() || (r.applied.Load() == 0 && len(r.donors()) > 0) {
 		return nil, nil
 	}
 

@@ -1,7 +1,6 @@
 package raftgroup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/repairstate"
 	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 )
@@ -59,151 +59,95 @@ func corruptionKindAtStart(err error) CorruptionKind {
 	return CorruptCheckpoint
 }
 
-// corruptionState is the corruption found in a replica's own stored data.
-type corruptionState struct {
-	err error // nil: none is known
-	// verifying ends the search for corruption, nil: there is none.
-	verifying context.CancelFunc
-	// requested is when a replacement was requested last.
-	requested time.Time
-	// handedOver is the time of the last attempt to hand over the leadership because of corruption.
-	handedOver time.Time
-	// reportedIn is the last term whose leader was told of the corruption.
-	reportedIn ident.Term
-	// logFull: the replica applies nothing, and its log must not grow any more (haltedlog.go).
-	logFull bool
-	repairs repairs
-}
-
 // ReportCorruption reports that stored data of the replica has changed since it was written. Unlike a quarantined
 // replica it goes on voting: its log is intact, and the group may need the vote to replace it. It is repaired, or else
 // replaced. Meanwhile it leads only while no intact voter can.
 func (r *Replica) ReportCorruption(err error) {
-	if r.markCorrupt(err) {
+	if r.reportFiles(err) {
 		r.notifyCorruption(CorruptRead, err)
 	}
 }
 
-// markCorrupt is ReportCorruption without a report to Options.OnCorruption. It returns false if corruption was known
-// before.
-func (r *shared) markCorrupt(err error) bool {
-	r.suspectsFiles.Store(true)
-	return r.beginRepair(err)
-}
-
-// beginRepair returns false if corruption was known before.
-func (r *shared) beginRepair(err error) bool {
-	if r.corruptOrHalted.Swap(true) {
+// reportFiles is ReportCorruption without a report to Options.OnCorruption. It returns false if corruption was known
+// before. Any goroutine may call it, and readers do so at each fetch.
+func (r *shared) reportFiles(err error) (isFirst bool) {
+	// A report that the raft worker has yet to take stands for this one, too: its search begins later.
+	if !r.fileReport.CompareAndSwap(nil, &err) {
 		return false
 	}
-
-	r.log.Error("found corruption", "err", err)
+	isFirst = r.repairView.Load() == nil
 	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-		if r.ended() || r.stateless {
-			return
+		if r.takeFileReport() {
+			r.stepRepair()
 		}
-		r.corruption.err = err
-		r.unpublished.status = true
-		if r.reason == nil {
-			r.reason = err
-		}
-		r.handleCorruption()
 	})
+	return isFirst
+}
+
+// takeFileReport gives a waiting report to the repair. It returns false if that has changed nothing.
+func (r *raftCore) takeFileReport() (isNew bool) {
+	err := r.fileReport.Load()
+	if err == nil {
+		return false
+	}
+	isNew = r.report(repairstate.Files, *err)
+	r.fileReport.Store(nil) // only now, so that the replica never seems intact
+	return isNew
+}
+
+// report is Machine.Report. It does not log the first report again.
+func (r *raftCore) report(part repairstate.Part, err error) (isNew bool) {
+	known := r.repair.Cause()
+	if !r.repair.Report(part, err) {
+		return false
+	}
+	if known == nil || known.Error() != err.Error() {
+		r.log.Error("found corruption", "err", err)
+	}
+	r.publishRepair()
 	return true
 }
 
-// requestInterval is the time between two requests for a replacement, and between two attempts of a corrupt leader to
-// hand over. Followers of older releases do not report their corruption, and may hand the leadership back.
-const requestInterval = 10 * time.Second
+// isIntact reports whether the replica has no known corruption, and is neither halted nor being replaced. Only then it
+// gives files to others. Any goroutine may call it.
+func (r *shared) isIntact() bool { return r.fileReport.Load() == nil && r.repairView.Load() == nil }
 
-// handleCorruption takes the next step for a replica that is corrupt or halted (correctness rule 35).
-//
-// A corrupt replica is replaced only while another one leads. Its successor takes over the node's clients at once, and
-// gets no snapshot from a corrupt leader, so the group would serve nobody.
-func (r *raftSide) handleCorruption() {
-	d := &r.corruption
-	if d.err == nil {
-		return
+// suspectsFiles reports whether the files may be corrupt. Any goroutine may call it.
+func (r *shared) suspectsFiles() bool {
+	if r.fileReport.Load() != nil {
+		return true
 	}
-	if !r.awaitsReplacement() {
-		r.repairIfDue()
-		r.handOverToIntactVoter()
-		follows := r.role == raft.StateFollower && r.lead != raft.None
-		staysHeld := !r.released.Load() && r.waitsForRepair.Load() // it hears no leader
-		if !d.repairs.failed || d.repairs.cancel != nil || (!follows && !staysHeld) {
-			return
-		}
-	}
-
-	r.handover.transfer(0)
-	if d.requested.IsZero() || time.Since(d.requested) >= requestInterval {
-		d.requested = time.Now()
-		r.askForReplacement(d.err)
-	}
-	if r.neverApplies() {
-		r.reads.Fail(ErrNotLeader)
-	}
+	view := r.repairView.Load()
+	return view != nil && view.SuspectsFiles()
 }
 
 // neverApplies reports whether the replica stays at a lost entry until it is replaced. Its readers must not wait for
 // their deadline, but ask its successor.
-func (r *raftCore) neverApplies() bool {
-	return r.corruption.repairs.awaitsEntry && r.awaitsReplacement()
-}
-
-// awaitsReplacement reports whether the replica waits for its replacement.
-func (r *raftCore) awaitsReplacement() bool {
-	return r.state == StateHalted || r.corruption.logFull || !r.corruption.requested.IsZero()
-}
-
-var errHasSuccessor = errors.New("a new replica on the same node replaces it")
+func (r *raftCore) neverApplies() bool { return r.repair.AwaitsEntry() && r.repair.AwaitsReplacement() }
 
 // awaitSuccessor continues a replacement that a restart has interrupted. The replica counts in the quorum until the
 // successor has its place (correctness rule 21). So it votes, but it hands over a leadership, as it did before.
 func (r *shared) awaitSuccessor() {
-	r.corruptOrHalted.Store(true)
-	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-		if r.ended() || r.stateless {
-			return
-		}
-		r.corruption.err = cmp.Or(r.corruption.err, errHasSuccessor)
-		r.corruption.requested = time.Now()
-		r.reason = cmp.Or(r.reason, errHasSuccessor)
-		r.unpublished.status = true
-	})
-}
-
-// handOverToIntactVoter hands over the leadership if a voter can serve more than this replica.
-func (r *raftSide) handOverToIntactVoter() {
-	if r.role != raft.StateLeader || time.Since(r.corruption.handedOver) < requestInterval {
-		return
-	}
-	if to := r.handover.intactSuccessor(); to != 0 {
-		r.corruption.handedOver = time.Now()
-		r.handover.transfer(to)
-	}
+	r.onRepair(func(m *repairstate.Machine) { m.SuccessorFound(time.Now()) })
 }
 
 // reportCorruption tells the leader that this replica should not lead, and takes the next step. It runs on each slow
 // tick, and as soon as there is a new leader.
 func (r *raftSide) reportCorruption(o *raftwire.Outbox) {
-	if r.corruption.err == nil {
+	if r.repair.IsIntact() {
 		return
 	}
-	if r.lead != raft.None && r.corruption.reportedIn != r.hs.Term {
-		r.corruption.reportedIn = r.hs.Term
-		if rp := &r.corruption.repairs; rp.awaitsEntry && !rp.failed {
-			rp.next = time.Time{} // the new leader has each committed entry, but may trim it soon
-		}
+	if r.lead != raft.None {
+		r.repair.LeaderTold(r.hs.Term)
 	}
-	r.handleCorruption()
+	r.stepRepair()
 
-	if r.awaitsReplacement() {
+	if r.repair.AwaitsReplacement() {
 		r.sendStatus(o, raftwire.ReplicaHalted, 0)
 	} else {
 		r.sendStatus(o, raftwire.ReplicaCorrupt, 0)
 	}
-	if r.corruption.logFull {
+	if r.repair.HasFullLog() {
 		r.sendStatus(o, raftwire.LogFull, 0)
 	}
 }
@@ -220,29 +164,19 @@ func (r *shared) askForReplacement(err error) {
 // Suspect has the replica check its files, because another one has received corrupt bytes of them.
 func (r *Replica) Suspect() {
 	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-		if !r.stateless && !r.ended() && r.corruption.verifying == nil && !r.corruptOrHalted.Load() {
+		if !r.stateless && !r.ended() && r.repair.IsIdle() {
 			r.notifyCorruption(CorruptTransfer, snaprecv.ErrSenderCorrupt)
-			r.verifySelf()
 		}
+		r.verifySelf()
 	})
 }
 
-// verifySelf reads the replica's own state after a receiver reported that it was sent corrupt files.
-func (r *raftCore) verifySelf() {
-	v, ok := r.sm.(Verifier)
-	if !ok || r.corruption.verifying != nil || r.corruptOrHalted.Load() {
-		return
+// verifySelf has the replica read its own state after a receiver reported that it was sent corrupt files.
+func (r *raftDriver) verifySelf() {
+	if _, ok := r.sm.(Verifier); ok {
+		r.repair.Suspect()
+		r.stepRepair()
 	}
-
-	ctx, cancel := context.WithCancel(r.h.ctx)
-	r.corruption.verifying = cancel
-	r.tasks.Go(func() {
-		defer cancel()
-		if err := v.Verify(ctx); errors.Is(err, ErrCorrupt) {
-			r.markCorrupt(err) // the report of the receiver was counted
-		}
-		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.corruption.verifying = nil })
-	})
 }
 
 // ScrubCheckpoint reads the replica's checkpoint from the disk, and has a corrupt one written again. It also writes the

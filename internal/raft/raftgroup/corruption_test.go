@@ -21,6 +21,7 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/repairstate"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -493,7 +494,7 @@ func TestReplicaOfNewerReleaseIsKept(t *testing.T) {
 				if copies > 1 {
 					c.put("meanwhile", "1")
 				}
-				time.Sleep(2 * requestInterval)
+				time.Sleep(2 * repairstate.RequestInterval)
 				if why := old.ev.replace[replica]; why != "" {
 					t.Errorf("asks for a replacement: %s", why)
 				}
@@ -534,7 +535,7 @@ func TestReplicaWithNewerEntryIsKept(t *testing.T) {
 				c.waitIdle() // a follower that is still probed may never get the entry
 				l := c.leader()
 				isErr(t, l.propose("new=1", ProposeOptions{}).err, ErrQuarantined)
-				time.Sleep(2 * requestInterval)
+				time.Sleep(2 * repairstate.RequestInterval)
 				for id, nd := range c.nodes {
 					r := ident.ReplicaID(10 + id)
 					isErr(t, nd.ev.quarantine(r), codec.ErrNewer)

@@ -33,7 +33,9 @@ func (r *raftCore) noteFullLog(urgent bool) {
 	if urgent {
 		most = min(most, haltedLogMax)
 	}
-	r.corruption.logFull = r.corruption.logFull || r.view.Bytes() >= most
+	if r.view.Bytes() >= most {
+		r.repair.LogFilled()
+	}
 }
 
 // fullLogReport is a leader's note of a halted follower whose log is full.
@@ -86,8 +88,8 @@ func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 
 // onNotNeeded is the end of step 3.
 func (r *raftSide) onNotNeeded(it *raftwire.Item) {
-	if r.corruption.logFull && it.Term == r.hs.Term {
-		r.quarantine(fmt.Errorf("its entries fill the Raft log: %w", r.reason))
+	if r.repair.HasFullLog() && it.Term == r.hs.Term {
+		r.quarantine(fmt.Errorf("its entries fill the Raft log: %w", r.repair.Reason()))
 	}
 }
 

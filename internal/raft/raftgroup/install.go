@@ -100,6 +100,7 @@ func (r *raftDriver) installRecorded(o *raftwire.Outbox, snap *snaprecv.Snapshot
 	r.lastConf = 0 // the snapshot's configuration is exact at its index
 	r.forgetCommit()
 	r.setMembers(snap.Membership)
+	r.filesReplaced()
 
 	// The state machine follows in the apply queue, ahead of every later entry, because raft learns of the record only
 	// afterwards.
@@ -153,6 +154,7 @@ func (a *applySide) switchState(snap *snaprecv.Snapshot) bool {
 func (r *raftDriver) finishInstall(o *raftwire.Outbox, snap *snaprecv.Snapshot) {
 	if !r.ended() {
 		r.scheduleCheckpoint()
+		r.filesReplaced()
 		r.installer.Switched(o, snap)
 	}
 }

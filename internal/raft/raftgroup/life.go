@@ -105,10 +105,7 @@ func (r *raftSide) closeState(err error) {
 	r.offers.Close()
 	r.files.cancel()
 	r.stopBackfill(ErrStopped)
-	if cancel := r.corruption.verifying; cancel != nil {
-		cancel()
-	}
-	if cancel := r.corruption.repairs.cancel; cancel != nil {
+	if cancel := r.repairJobs.cancel; cancel != nil {
 		cancel()
 	}
 
@@ -180,12 +177,10 @@ func (r *raftSide) halt(err error) {
 	} else {
 		r.log.Error("halted replica", "err", err)
 	}
-	r.corruptOrHalted.Store(true)
+	r.repair.Halt(err)
+	r.publishRepair()
 	r.closeState(fmt.Errorf("%w: %w", ErrQuarantined, err))
 	r.state = StateHalted
-	r.reason = err
-	r.corruption.err = err
-	r.unpublished.status = true
 	r.h.opt.Events.Quarantined(r.spec.Group, r.spec.Replica, err)
-	r.handleCorruption()
+	r.stepRepair()
 }

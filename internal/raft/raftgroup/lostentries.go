@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/repairstate"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -40,40 +40,12 @@ func (r *shared) reportLost(lost *raftlog.LostError) {
 		case r.stateless || r.h.opt.FetchEntry == nil:
 			r.quarantinePermanently(err)
 		default:
-			r.corruption.repairs.logReports++
-			r.repairWhileHeld()
-			if r.beginRepair(err) {
+			if r.isIntact() {
 				r.notifyCorruption(CorruptLog, err)
 			}
+			r.report(repairstate.Log, err)
+			r.stepRepair()
 		}
-	})
-}
-
-// heldRepairEvery is long, because a start normally releases a replica as soon as a majority is connected.
-const heldRepairEvery = 5 * time.Second
-
-// repairWhileHeld replaces the ticks of a replica that waits for Start. That may need a change of membership behind the
-// entry at which apply waits.
-func (r *raftSide) repairWhileHeld() {
-	rp := &r.corruption.repairs
-	blocksApply := func() bool { return rp.logReports > 0 || r.waitsForRepair.Load() }
-	if r.released.Load() || !blocksApply() || rp.hasTimer {
-		return
-	}
-
-	rp.hasTimer = true
-	r.h.timers.After(heldRepairEvery, func() {
-		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-			rp.hasTimer = false
-			if r.stateless || !blocksApply() {
-				return
-			}
-			if rp.cancel == nil {
-				rp.pause = 0
-				r.startRepair()
-			}
-			r.repairWhileHeld()
-		})
 	})
 }
 
@@ -116,7 +88,7 @@ var errAwaitsTrim = fmt.Errorf("%w, but the next checkpoint replaces them", repl
 // restoreEntries returns how many of the first entries are durable again.
 func (r *shared) restoreEntries(ctx context.Context, view *raftlog.View, lost *raftlog.LostError) (int, error) {
 	if applied := ident.Index(r.applied.Load()); lost.First <= applied && len(view.Places(lost.First, lost.Last+1)) > 0 {
-		r.suspectsFiles.Store(true) // the bad block is one of a segment
+		r.reportFiles(fmt.Errorf("%w: %w", ErrCorrupt, lost)) // the bad block is one of a segment
 	}
 
 	var copies []raftlog.Entry
@@ -143,7 +115,7 @@ func (r *raftSide) logSearched(needless, needed ident.Index) {
 		r.onLogPressure(needless, true)
 	}
 
-	r.corruption.repairs.awaitsEntry = needed > 0
+	r.repair.LogSearched(needed > 0)
 	if needed > 0 && r.role == raft.StateLeader {
 		r.stepDown()
 	}

@@ -20,6 +20,8 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/repairstate"
 	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
@@ -85,7 +87,7 @@ func (h *Host) open(c raftlog.Creation) error {
 	if err != nil {
 		r.openFailed(err)
 	} else {
-		r.raft.publishStatus()
+		r.openSucceeded()
 	}
 	if ierr := h.insert(r); ierr != nil {
 		if r.apply.open {
@@ -101,10 +103,9 @@ func (h *Host) open(c raftlog.Creation) error {
 	case d != nil:
 		r.failLog(d) // found after load checked, when the replica was not known yet
 	default:
-		if sm, ok := r.sm.(CorruptionReporter); ok && sm.CorruptionAtOpen() != nil {
-			r.ReportCorruption(sm.CorruptionAtOpen())
-		} else if r.hasRepairMark() {
-			r.ReportCorruption(errUnrepaired)
+		if view := r.repairView.Load(); view != nil {
+			r.notifyCorruption(CorruptRead, view.Cause())
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.stepRepair() })
 		}
 		if err := r.corruptCheckpoint; err != nil {
 			r.notifyCorruption(CorruptCheckpoint, err)
@@ -121,7 +122,12 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.dir = h.dirs.Replica(spec.Key, spec.Replica)
 	r.done = make(chan struct{})
-	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
+	r.repairFiles = func(ctx context.Context, onlyKnown bool) (int, error) {
+		if h.opt.Repair == nil {
+			return 0, errNoRepair
+		}
+		return h.opt.Repair(ctx, r, onlyKnown)
+	}
 	r.fetchEntry = func(ctx context.Context, index ident.Index, term ident.Term) (raftlog.Entry, error) {
 		return h.opt.FetchEntry(ctx, r, index, term)
 	}
@@ -174,6 +180,14 @@ func (h *Host) buildRaftSide(r *raftSide) {
 		Group: spec.Group, Name: spec.Name, Topic: spec.Topic, Partition: spec.Partition, Logger: r.log,
 		Dir: r.dir, Files: filesPort{r.shared}, Tasks: &r.tasks,
 	})
+}
+
+// openSucceeded publishes the first status, which already has the corruption that is known.
+func (r *Replica) openSucceeded() {
+	if err := r.corruptionAtOpen(); err != nil {
+		r.raft.report(repairstate.Files, err)
+	}
+	r.raft.publishStatus()
 }
 
 // openFailed makes a quarantined replica that only reports why it cannot be opened.

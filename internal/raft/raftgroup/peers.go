@@ -157,7 +157,7 @@ func (h *Host) onCorruptFile(s snapshot.CorruptFile) {
 	case s.Name == checkpoint.FileName:
 		r.notifyCorruption(CorruptTransfer, s.Err)
 		r.renewCheckpoint(s.Err)
-	case r.markCorrupt(s.Err):
+	case r.reportFiles(s.Err):
 		r.notifyCorruption(CorruptTransfer, s.Err)
 	}
 }
@@ -165,7 +165,7 @@ func (h *Host) onCorruptFile(s snapshot.CorruptFile) {
 // prepareFile is the snapshot server's Preparer: the leader of a group wants this node's replica to have a file.
 func (h *Host) prepareFile(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
 	r := h.Replica(req.Group)
-	if r == nil || !r.released.Load() || r.dying.Load() || r.corruptOrHalted.Load() {
+	if r == nil || !r.released.Load() || r.dying.Load() || !r.isIntact() {
 		return false, fmt.Errorf("Raft group %d: %w", req.Group, errNotServing)
 	}
 	return r.prepareFor(ctx, req)
@@ -201,7 +201,7 @@ func (h *Host) findCheckpoint(
 	if r == nil {
 		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNoReplica)
 	}
-	if !r.released.Load() || r.dying.Load() || r.corruptOrHalted.Load() {
+	if !r.released.Load() || r.dying.Load() || !r.isIntact() {
 		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNotServing)
 	}
 	if ident.Index(r.snapIndex.Load()) < index && ident.Index(r.applied.Load()) >= index {

@@ -84,7 +84,7 @@ func (p senderPort) Checkpoint() snapsend.CheckpointState {
 	r := p.r
 	ck := snapsend.CheckpointState{
 		LogFirst: r.storage.First(), MinIndex: r.leastSnapshot(), Usable: r.canOfferCheckpoint(),
-		Corrupt: (r.corruption.err != nil || r.isIncomplete()) && !r.stateless,
+		Corrupt: (!r.repair.IsIntact() || r.isIncomplete()) && !r.stateless,
 	}
 	if r.ckpt != nil {
 		ck.Bytes = r.ckpt.size
@@ -109,7 +109,7 @@ type batchCapture struct{ *Captured }
 func (c batchCapture) WriteBlob(w io.Writer) (int64, error) { return c.capture.WriteTo(w) }
 
 func (c batchCapture) Describe() (checkpoint.Checkpoint, ident.Index, error) {
-	if c.r.corruptOrHalted.Load() || c.r.isIncomplete() {
+	if !c.r.isIntact() || c.r.isIncomplete() {
 		return checkpoint.Checkpoint{}, 0, errNotServing
 	}
 	return c.at.header(c.r.spec.Group, c.capture.Files(), time.Now()), ident.Index(c.r.firstIndex.Load()), nil

@@ -168,7 +168,7 @@ func (r *raftDriver) stepReads(reads []pending.Read) {
 	var err error
 	switch {
 	case r.state == StateHalted:
-		err = fmt.Errorf("%w: %w", ErrQuarantined, r.reason)
+		err = fmt.Errorf("%w: %w", ErrQuarantined, r.repair.Reason())
 	case r.lead == raft.None || r.neverApplies():
 		err = ErrNotLeader
 	default:

@@ -111,7 +111,7 @@ func (r *raftDriver) nothingPending() bool {
 	if r.last != r.hs.Commit || uint64(r.last) != r.applied.Load() {
 		return false
 	}
-	if r.corruption.err != nil || r.corruption.verifying != nil || r.installer.Step() != snaprecv.StepIdle {
+	if !r.repair.IsIdle() || r.installer.Step() != snaprecv.StepIdle {
 		return false
 	}
 	return r.reads.Empty() && !r.proposals.Any() && !r.rn.HasReady()

@@ -175,7 +175,7 @@ func (r *raftSide) updateTicked() {
 
 // needsClock reports whether the replica has deadlines, or work for slow ticks.
 func (r *raftSide) needsClock() bool {
-	if r.spec.Priority || r.corruption.err != nil {
+	if r.spec.Priority || !r.repair.IsIntact() {
 		return true
 	}
 	return !r.reads.Empty() || r.proposals.Any()

@@ -1,11 +1,11 @@
 package raftgroup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"os"
 	"path"
 	"slices"
 	"time"
@@ -14,9 +14,9 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
-	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/repairstate"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -40,91 +40,173 @@ type CorruptionReporter interface {
 	CorruptionAtOpen() error
 }
 
-var errFoundNothing = errors.New("corruption is reported repeatedly, but a check of all files finds none")
+// This file feeds the replica's repairstate.Machine, and carries out its actions. It decides nothing.
 
-const (
-	// The pause after a repair that has left corruption doubles from firstRepairPause to longestRepairPause.
-	firstRepairPause   = time.Second
-	longestRepairPause = 30 * time.Second
-	// searchPauses is how many times its duration passes before a search through all files is repeated.
-	searchPauses = 20
-	// maxEmptyRepairs is the number of repairs in a row that may find nothing. One such is usual: a reader has read the
-	// bytes before their repair, and reports them after it.
-	maxEmptyRepairs = 3
-)
-
-// repairs is the state of the attempts to repair a replica.
-type repairs struct {
-	// cancel ends the attempt, nil: none runs.
-	cancel context.CancelFunc
-	// next is the time of the next attempt, and nextSearch that of the next one that reads all files.
-	next, nextSearch time.Time
-	pause            time.Duration
-	// failed: only a replacement helps.
-	failed bool
-	empty  int
-	// logReports counts the reports of lost entries, and logSearches those of them before the last attempt.
-	logReports, logSearches int
-	// awaitsEntry: an entry that is not applied has no copy.
-	awaitsEntry bool
-	// hasTimer: see repairWhileHeld.
-	hasTimer bool
+// onRepair gives the repair an event, from any goroutine.
+func (r *shared) onRepair(event func(*repairstate.Machine)) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+		event(&r.repair)
+		r.stepRepair()
+	})
 }
 
-func (r *raftSide) repairIfDue() {
-	rp := &r.corruption.repairs
-	if r.h.opt.Repair == nil {
-		rp.failed = true
+// stepRepair follows each event of the repair.
+func (r *raftDriver) stepRepair() {
+	if r.ended() {
 		return
 	}
-	if rp.cancel == nil && !time.Now().Before(rp.next) && r.released.Load() {
-		r.startRepair()
+	do := r.repair.Step(r.repairFacts())
+	r.publishRepair()
+
+	if do.Mark != repairstate.KeepMark {
+		r.startMark(do.Mark)
+	}
+	if do.Attempt.Any() {
+		r.startAttempt(do.Attempt)
+	}
+	if do.Verify {
+		r.startVerify()
+	}
+	if do.SetTimer {
+		r.h.timers.After(repairstate.HeldInterval, func() { r.onRepair((*repairstate.Machine).TimerFired) })
+	}
+
+	if do.HandOver {
+		r.handover.transfer(r.handover.intactSuccessor())
+	}
+	if do.Resign {
+		r.handover.transfer(0)
+	}
+	if do.AskForReplacement {
+		r.askForReplacement(r.repair.Cause())
+	}
+	if r.neverApplies() {
+		r.reads.Fail(ErrNotLeader)
 	}
 }
 
-// startRepair begins an attempt on a goroutine of its own.
-func (r *raftSide) startRepair() {
-	rp, began := &r.corruption.repairs, time.Now()
-	ctx, cancel := context.WithCancel(r.h.ctx)
-	rp.cancel = cancel
-	onlyKnown := began.Before(rp.nextSearch)
-	var log *raftlog.View
-	rp.logSearches = rp.logReports
-	if rp.logReports > 0 {
-		log = r.view
+func (r *raftDriver) repairFacts() repairstate.Facts {
+	return repairstate.Facts{
+		Now:                time.Now(),
+		Held:               !r.released.Load(),
+		Follows:            r.role == raft.StateFollower && r.lead != raft.None,
+		HasIntactSuccessor: r.role == raft.StateLeader && r.handover.intactSuccessor() != 0,
+		ApplyWaits:         r.waitsForRepair.Load(),
 	}
+}
 
+// publishRepair shows the state of the repair to other goroutines.
+func (r *raftCore) publishRepair() {
+	var view *repairstate.Machine
+	if !r.repair.IsIntact() {
+		view = new(r.repair)
+	}
+	if old := r.repairView.Swap(view); old != nil || view != nil {
+		r.unpublished.status = true
+	}
+}
+
+// repairContext returns the context of the jobs that read the state machine. closeState ends it.
+func (r *raftCore) repairContext() context.Context {
+	if r.repairJobs.ctx == nil {
+		r.repairJobs.ctx, r.repairJobs.cancel = context.WithCancel(r.h.ctx)
+	}
+	return r.repairJobs.ctx
+}
+
+// repairJobs is made for the first job, because most replicas never have one.
+type repairJobs struct {
+	ctx    context.Context //nolint:containedctx // it lasts as long as the state machine
+	cancel context.CancelFunc
+}
+
+func (r *raftCore) startVerify() {
+	ctx := r.repairContext()
 	r.tasks.Go(func() {
-		defer cancel()
-		n, err := r.attemptRepair(ctx, log, onlyKnown)
+		if sm, ok := r.sm.(Verifier); ok {
+			if err := sm.Verify(ctx); errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err) {
+				r.reportFiles(err) // the report of the receiver was counted
+			}
+		}
+		r.onRepair((*repairstate.Machine).VerifyEnded)
+	})
+}
+
+func (r *raftCore) startAttempt(a repairstate.Attempt) {
+	ctx, log := r.repairContext(), r.view
+	r.tasks.Go(func() {
+		res := r.attemptRepair(ctx, a, log)
 		if ctx.Err() == nil {
-			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.repairEnded(began, n, err) })
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.attemptEnded(res) })
 		}
 	})
 }
 
-// attemptRepair repairs the log, unless that is nil, and then the files.
-func (r *shared) attemptRepair(ctx context.Context, log *raftlog.View, onlyKnown bool) (int, error) {
-	var entries int
-	var logErr error
-	if log != nil {
-		entries, logErr = r.restoreLog(ctx, log)
-		if !r.suspectsFiles.Load() {
-			return entries, logErr
-		}
+func (r *shared) attemptRepair(ctx context.Context, a repairstate.Attempt, log *raftlog.View) (res repairstate.Result) {
+	began := time.Now()
+	if a.Log {
+		entries, err := r.restoreLog(ctx, log)
+		res.Repaired, res.Log = entries, partResultOf(err)
+	}
+	if a.Files {
+		batches, err := r.repairFiles(ctx, a.OnlyKnown)
+		res.Repaired, res.Files = res.Repaired+batches, partResultOf(err)
 	}
 
-	r.storeRepairMark(true)
-	batches, err := r.repair(ctx, onlyKnown)
-	if err == nil {
-		r.storeRepairMark(false)
-	}
-	r.suspectsFiles.Store(err != nil)
-	if needsReplacement(err) && ctx.Err() == nil {
+	if res.Files.Outcome == repairstate.Broken && ctx.Err() == nil {
 		// The right bytes may be only in the page cache. A successor must copy them, and not link the files.
 		r.h.opt.Receiver.MarkUnsynced(r.dir.LivePath())
 	}
-	return entries + batches, cmp.Or(logErr, err)
+	res.Took = time.Since(began)
+	return res
+}
+
+var errNoRepair = errors.New("this node repairs no replicas")
+
+// partResultOf takes the error of a RepairFunc or of restoreLog.
+func partResultOf(err error) repairstate.PartResult {
+	res := repairstate.PartResult{Err: err}
+	switch _, isGone := errors.AsType[GoneError](err); {
+	case err == nil:
+		res.Outcome = repairstate.Done
+	case isGone:
+		res.Outcome = repairstate.Gone
+	case errors.Is(err, replicastate.ErrNoIntactCopy):
+		res.Outcome = repairstate.NoCopy
+	case isCorruption(err):
+		res.Outcome = repairstate.Broken
+	default:
+		res.Outcome = repairstate.Hindered
+	}
+	return res
+}
+
+func (r *raftSide) attemptEnded(res repairstate.Result) {
+	if r.stateless {
+		return
+	}
+	r.takeFileReport() // it may be behind this event in the inbox
+	before := r.repair.Reason()
+	r.repair.AttemptEnded(res, r.repairFacts())
+	r.stepRepair()
+
+	switch reason := r.repair.Reason(); {
+	case reason == nil:
+		r.log.Info("repaired replica", "batches", res.Repaired, "took", res.Took)
+		r.afterRepair()
+	case res.Repaired > 0 && res.Log.Err == nil && res.Files.Err == nil:
+		r.log.Info("repaired records, and checks the replica again", "batches", res.Repaired, "took", res.Took)
+	case reason.Error() != before.Error() && reason.Error() != r.repair.Cause().Error():
+		r.log.Error("replica stays corrupt", "err", reason)
+	}
+}
+
+// afterRepair forgets what was concluded from the corrupt bytes.
+func (r *raftSide) afterRepair() {
+	r.h.opt.Server.ForgetHashes()
+	r.pacer.ReadAgain()
+	// The last checkpoint may still name records that were deleted to get rid of their corruption.
+	r.onApplyWorker(func(a *applySide) { a.checkpointNow("corruption", nil) })
 }
 
 // repairMark is an empty file in a generation whose repair has not succeeded yet. Without it, the replica would count
@@ -133,102 +215,52 @@ const repairMark = "corrupt"
 
 var errUnrepaired = fmt.Errorf("%w: its repair had not ended before the restart", ErrCorrupt)
 
-func (r *shared) hasRepairMark() bool {
-	_, err := r.h.opt.FS.Stat(path.Join(r.dir.LivePath(), repairMark))
-	return err == nil
+// corruptionAtOpen returns why the files of a replica that was just opened need a repair, or nil.
+func (r *shared) corruptionAtOpen() error {
+	if sm, ok := r.sm.(CorruptionReporter); ok && sm.CorruptionAtOpen() != nil {
+		return sm.CorruptionAtOpen()
+	}
+	if _, err := r.h.opt.FS.Stat(path.Join(r.dir.LivePath(), repairMark)); !errors.Is(err, os.ErrNotExist) {
+		return errUnrepaired
+	}
+	return nil
 }
 
-// storeRepairMark writes the mark durably, or removes it. If a crash brings it back, one more repair finds nothing.
-func (r *shared) storeRepairMark(isCorrupt bool) {
-	r.dir.Exclusively(func() {
+func (r *raftCore) startMark(do repairstate.MarkAction) {
+	r.tasks.Go(func() {
 		var err error
-		switch name := path.Join(r.dir.LivePath(), repairMark); {
-		case r.dying.Load() || r.hasRepairMark() == isCorrupt:
-		case isCorrupt:
-			err = vfs.WriteFileSync(r.h.opt.FS, name, nil)
-		default:
-			err = r.h.opt.FS.Remove(name)
-		}
+		r.dir.Exclusively(func() { err = r.storeRepairMark(do) })
 		if err != nil {
 			r.log.Warn("the state of a repair is not stored", "err", err)
 		}
+		r.onRepair(func(m *repairstate.Machine) { m.MarkEnded(err) })
 	})
+}
+
+// storeRepairMark writes the mark durably, or removes it. If a crash brings it back, one more repair finds nothing.
+func (r *shared) storeRepairMark(do repairstate.MarkAction) error {
+	name := path.Join(r.dir.LivePath(), repairMark)
+	if do == repairstate.StoreMark {
+		return vfs.WriteFileSync(r.h.opt.FS, name, nil)
+	}
+	if err := r.h.opt.FS.Remove(name); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// filesReplaced follows each of the two steps that make a snapshot's files the replica's.
+func (r *raftDriver) filesReplaced() {
+	if r.repair.SuspectsFiles() {
+		r.repair.FilesReplaced()
+		r.stepRepair()
+	}
 }
 
 // waitsLongForRepair reports whether a follower's log grows like that of a halted one.
 func (r *raftCore) waitsLongForRepair() bool {
 	follows := r.role == raft.StateFollower && r.lead != raft.None
-	return r.waitsForRepair.Load() && follows &&
-		(r.awaitsReplacement() || r.corruption.repairs.pause >= longestRepairPause)
-}
-
-// needsReplacement reports whether a repair has ended with an error that a new replica would not have.
-func needsReplacement(err error) bool {
-	return err != nil && !errors.Is(err, replicastate.ErrNoIntactCopy) && isCorruption(err)
-}
-
-func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
-	rp := &r.corruption.repairs
-	rp.cancel = nil
-	if r.stateless || r.awaitsReplacement() {
-		return
-	}
-	if !errors.Is(err, replicastate.ErrLostEntries) {
-		rp.logReports -= rp.logSearches
-	}
-	if err == nil && (rp.logReports > 0 || (rp.logSearches > 0 && r.suspectsFiles.Load())) { // reported meanwhile
-		rp.nextSearch = time.Time{}
-		return
-	}
-
-	r.unpublished.status = true
-	if repaired > 0 {
-		rp.empty = 0
-	} else if err == nil && rp.pause == 0 {
-		rp.empty++
-	}
-	if err == nil && rp.empty > maxEmptyRepairs {
-		rp.empty = 0
-		err = fmt.Errorf("%w: %w", errFoundNothing, r.corruption.err)
-	}
-	if err == nil {
-		r.log.Info("repaired replica", "batches", repaired, "took", time.Since(began))
-		r.clearCorruption()
-		return
-	}
-	rp.pause = task.NextBackoff(rp.pause, firstRepairPause, longestRepairPause)
-	rp.next = time.Now().Add(rp.pause)
-	nextSearch := rp.next.Add(searchPauses * time.Since(began))
-	rp.failed = needsReplacement(err)
-	if !errors.Is(err, replicastate.ErrNoIntactCopy) {
-		err = fmt.Errorf("%w: %w", replicastate.ErrRepairFailed, err)
-		rp.next = nextSearch
-	} else if !began.Before(rp.nextSearch) && r.suspectsFiles.Load() {
-		rp.nextSearch = nextSearch
-	}
-	if r.waitsForRepair.Load() && repaired == 0 {
-		_, isGone := errors.AsType[GoneError](err)
-		rp.failed = rp.failed || isGone // the entry that deletes the file here would never be applied
-		err = fmt.Errorf("%w: %w", replicastate.ErrAwaitsRepair, err)
-	}
-	if r.reason == nil || r.reason.Error() != err.Error() {
-		r.log.Error("replica stays corrupt", "err", err)
-	}
-	r.reason = err
-	r.handleCorruption()
-}
-
-// clearCorruption makes a repaired replica one like all others.
-func (r *raftSide) clearCorruption() {
-	r.h.opt.Server.ForgetHashes()
-	r.pacer.ReadAgain()
-	r.corruption.err = nil
-	r.corruption.repairs = repairs{empty: r.corruption.repairs.empty}
-	r.corruption.reportedIn = 0
-	r.reason = nil
-	r.corruptOrHalted.Store(false)
-	// The last checkpoint may still name records that were deleted to get rid of their corruption.
-	r.onApplyWorker(func(a *applySide) { a.checkpointNow("corruption", nil) })
+	return r.waitsForRepair.Load() && follows && r.repair.WaitsLong()
 }
 
 // ReplicasOf yields the replicas of a group here: the newest, and then those that wait for it to replace them.

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/replicastate"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/repairstate"
 )
 
 var errFlipped = errors.New("a flipped bit")
@@ -38,10 +39,10 @@ func TestCorruptVoterIsNoSuccessor(t *testing.T) {
 		next.replica().ReportCorruption(errFlipped)
 		time.Sleep(2 * slowInterval)
 		first.replica().ReportCorruption(errFlipped)
-		time.Sleep(3 * requestInterval)
+		time.Sleep(3 * repairstate.RequestInterval)
 		intact := c.leader()
 		intact.replica().ReportCorruption(errFlipped)
-		time.Sleep(3 * requestInterval)
+		time.Sleep(3 * repairstate.RequestInterval)
 		if st := intact.replica().Status(); intact == first || intact == next || !st.Serving || st.Term != term+1 {
 			t.Errorf("node %d leads, %d terms later", c.leader().id, st.Term-term)
 		}
@@ -65,7 +66,7 @@ func TestFailedRepair(t *testing.T) {
 		}
 		for range c.nodes {
 			c.leader().replica().ReportCorruption(errFlipped)
-			time.Sleep(3 * requestInterval)
+			time.Sleep(3 * repairstate.RequestInterval)
 		}
 		for _, nd := range c.nodes {
 			if nd.wantsReplacement() == (nd == c.leader()) {
@@ -86,10 +87,10 @@ func TestRepairsThatFindNothing(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		hurt := c.follower()
-		for i := range maxEmptyRepairs + 1 {
+		for i := range repairstate.MaxEmptyAttempts + 1 {
 			hurt.replica().ReportCorruption(errFlipped)
 			time.Sleep(slowInterval)
-			if hurt.wantsReplacement() != (i == maxEmptyRepairs) {
+			if hurt.wantsReplacement() != (i == repairstate.MaxEmptyAttempts) {
 				t.Errorf("report %d: wants a replacement: %v", i+1, hurt.wantsReplacement())
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
+	"chronik/internal/raft/raftgroup/repairstate"
 	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
@@ -76,14 +77,14 @@ type lifecycle struct {
 	released atomic.Bool
 	// dying: it is closed or about to be, so nothing more is applied or captured.
 	dying atomic.Bool
-	// corruptOrHalted: the replica has corruption that is not repaired, or was halted. It gives no files to others.
-	corruptOrHalted atomic.Bool
-	// suspectsFiles: the corruption is not only one of the log.
-	suspectsFiles atomic.Bool
+	// fileReport is a report of corrupt files that the raft worker has yet to take. repairView is its copy of
+	// raftCore.repair, and nil while that is intact.
+	fileReport atomic.Pointer[error]
+	repairView atomic.Pointer[repairstate.Machine]
 	// fetchEntry calls Options.FetchEntry.
 	fetchEntry func(context.Context, ident.Index, ident.Term) (raftlog.Entry, error)
-	// repair is Options.Repair for this replica.
-	repair func(ctx context.Context, onlyKnown bool) (int, error)
+	// repairFiles is Options.Repair for this replica.
+	repairFiles func(ctx context.Context, onlyKnown bool) (int, error)
 	// backfill is the latest call of Replica.Backfill, or nil.
 	backfill atomic.Pointer[backfillRun]
 	// done is closed after the replica and its files are closed.
@@ -143,7 +144,7 @@ type raftCore struct {
 	lastConf ident.Index
 
 	state State
-	// reason is why the replica is halted or quarantined, or the corruption that was found.
+	// reason is why the replica has ended. Until then, repair has the reason of its Status.
 	reason error
 	// stateless: the state machine is closed, or its closing is queued. It receives no calls any more.
 	stateless bool
@@ -158,7 +159,8 @@ type raftCore struct {
 
 	installer   *snaprecv.Installer
 	slot        slotUse
-	corruption  corruptionState
+	repair      repairstate.Machine
+	repairJobs  repairJobs
 	pressure    logPressure
 	catchingUp  catchingUp
 	unpublished unpublished

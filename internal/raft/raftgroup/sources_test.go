@@ -290,11 +290,11 @@ func TestFindCheckpoint(t *testing.T) {
 		if _, _, err := nd.host.findCheckpoint(context.Background(), testGroup+1, 1); !errors.Is(err, errNotServing) {
 			t.Fatal(err)
 		}
-		r.corruptOrHalted.Store(true)
+		r.fileReport.Store(&errFlipped)
 		if _, _, err := find(); !errors.Is(err, errNotServing) {
 			t.Fatalf("a corrupt replica: %v", err)
 		}
-		r.corruptOrHalted.Store(false)
+		r.fileReport.Store(nil)
 		r.shutdown(ErrStopped)
 		<-r.done
 		if _, _, err := find(); !errors.Is(err, errNotServing) {

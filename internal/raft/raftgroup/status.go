@@ -1,6 +1,8 @@
 package raftgroup
 
 import (
+	"cmp"
+
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
@@ -107,8 +109,8 @@ func (r *raftCore) publishStatus() {
 	if s.State == StateRunning && !r.released.Load() {
 		s.State = StateHeld
 	}
-	if r.reason != nil {
-		s.Reason = r.reason.Error()
+	if reason := cmp.Or(r.reason, r.repair.Reason()); reason != nil {
+		s.Reason = reason.Error()
 	}
 	if r.lead != raft.None {
 		s.LeaderNode = r.roster.NodeOf(r.lead)

@@ -191,7 +191,7 @@ func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 			return
 		}
 	case pb.MsgTimeoutNow, pb.MsgVoteResp, pb.MsgPreVoteResp:
-		if r.state == StateHalted || r.corruption.repairs.awaitsEntry {
+		if r.state == StateHalted || r.repair.AwaitsEntry() {
 			// a leader that hands over gives up after an election timeout and leads on; a halted candidate no longer
 			// wins
 			return
@@ -242,7 +242,7 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	r.setAwaited()
 
 	r.files.reportWait(o)
-	if r.role == raft.StateFollower && r.lead != raft.None && r.corruption.reportedIn != r.hs.Term {
+	if r.role == raft.StateFollower && r.lead != raft.None && r.repair.MustTell(r.hs.Term) {
 		r.reportCorruption(o)
 	}
 

@@ -244,6 +244,8 @@ type Status struct {
 	Serving   bool
 	Members   []Member
 	Followers []Follower // on the leader only
+	// MembersUnknown: it is halted and has lost its checkpoint, so Members may be empty or of any age.
+	MembersUnknown bool
 	// ConfGeneration is the highest generation an applied membership change carried.
 	ConfGeneration uint64
 	// Idle: the group is idle as far as this replica knows.

@@ -56,7 +56,7 @@ func TestCorruptReplicaIsReplaced(t *testing.T) {
 	})
 }
 
-// TestLostCheckpointLeavesTheFiles: a replica whose log was trimmed and whose checkpoint is gone is quarantined
+// TestLostCheckpointLeavesTheFiles: a replica whose log was trimmed and whose checkpoint is gone is halted
 // before its state machine is opened: that would remove all files, because no checkpoint names them.
 func TestLostCheckpointLeavesTheFiles(t *testing.T) {
 	var opened atomic.Int64

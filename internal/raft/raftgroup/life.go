@@ -168,7 +168,7 @@ func (r *raftSide) halt(err error) {
 		return
 	}
 	r.notifyCorruption(CorruptFiles, err)
-	if len(r.membership().Voters()) < 2 {
+	if r.isSoleVoter() {
 		r.quarantine(err)
 		return
 	}
@@ -184,3 +184,6 @@ func (r *raftSide) halt(err error) {
 	r.h.opt.Events.Quarantined(r.spec.Group, r.spec.Replica, err)
 	r.stepRepair()
 }
+
+// isSoleVoter reports whether the replica knows of no two voters. That is also so before its first snapshot.
+func (r *raftCore) isSoleVoter() bool { return !r.membersUnknown && len(r.membership().Voters()) < 2 }

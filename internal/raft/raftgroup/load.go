@@ -1,19 +1,22 @@
 package raftgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path"
 	"slices"
 
+	"chronik/internal/base/codec"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftlog"
 )
 
-// load reads the replica's durable state and starts raft on it.
+// load reads the replica's durable state and starts raft on it. As in a running node, a fault of its files only halts
+// it. An error means that it cannot even vote.
 func (r *Replica) load(c raftlog.Creation) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -36,41 +39,73 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 	}
 	rs.gen = LiveGeneration(rs.view)
 	r.dir.SetLive(rs.gen)
-	if err := r.openState(c); err != nil {
+	state, fault := r.readState(c)
+	if failsStart(fault) {
+		return fault
+	}
+
+	// This must come first: a state machine removes files that its checkpoint does not name.
+	if err := r.checkLog(c); err != nil {
 		return err
+	}
+	if fault == nil {
+		fault = r.openState(state)
+	}
+
+	switch {
+	case fault == nil:
+	case failsStart(fault) || rs.isSoleVoter():
+		return fault
+	case errors.Is(fault, codec.ErrNewer): // the newer release shall find the replica unchanged
+		return fault
+	default:
+		r.openHalted(fault)
 	}
 	return r.startRaft()
 }
 
-// openState opens the state machine of the live generation, if log and checkpoint agree.
-func (r *Replica) openState(c raftlog.Creation) error {
-	fs, a, rs := r.h.opt.FS, &r.apply, &r.raft
+// readState reads the state of the live generation, and sets the point at which the replica begins. If it has lost its
+// checkpoint, that is the beginning of its log.
+func (r *Replica) readState(c raftlog.Creation) (*StoredState, error) {
+	a, rs := &r.apply, &r.raft
 	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.dir.Path(), rs.gen)
-	if err := r.removeRemains(c); err != nil {
-		return err
-	}
-	state, err := ReadState(fs, a.dir, rs.view)
+	remainsErr := r.removeRemains(c)
+
+	state, err := ReadState(r.h.opt.FS, a.dir, rs.view)
 	switch {
 	case err != nil:
-		return err
 	case state == nil:
 		state = &StoredState{}
 		a.index, a.term, a.mem = c.First, c.FirstTerm, rs.membership()
 	default:
-		if err := r.beginAt(state); err != nil {
-			return err
-		}
+		err = r.beginAt(state)
+	}
+
+	first := rs.view.FirstIndex()
+	if err == nil && a.index+1 < first {
+		err = fmt.Errorf("%w: the log begins at %d, the checkpoint is at %d", ErrCorrupt, first, a.index)
+	}
+	if err != nil {
+		a.index, a.ckpt.has, rs.ckpt, rs.membersUnknown = first-1, false, nil, true
+		r.snapIndex.Store(0)
 	}
 	a.ckpt.index = a.index
-	// This must come first: a state machine removes files that its checkpoint does not name, and a lost checkpoint
-	// names none.
-	if err := r.checkLog(c); err != nil {
-		return err
-	}
-	sm, err := r.h.choose(r.spec)(fs, a.dir, state.Blob, CheckpointFiles(state.Checkpoint))
+	return state, cmp.Or(remainsErr, err)
+}
+
+// openState opens the state machine.
+func (r *Replica) openState(state *StoredState) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("open state machine: %v", p)
+		}
+	}()
+	a, rs := &r.apply, &r.raft
+	sm, err := r.h.choose(r.spec)(r.h.opt.FS, a.dir, state.Blob, CheckpointFiles(state.Checkpoint))
 	if err != nil {
 		return fmt.Errorf("open state machine in %s: %w", a.dir, err)
 	}
+
 	r.sm, a.open = sm, true
 	r.placer, _ = sm.(Placer)
 	if r.separator, _ = sm.(Separator); r.separator != nil && !a.mem.IsVoter(uint64(r.spec.Replica)) {
@@ -78,6 +113,19 @@ func (r *Replica) openState(c raftlog.Creation) error {
 	}
 	r.applied.Store(uint64(a.index))
 	return nil
+}
+
+// openHalted is halt for a replica whose state machine was never open.
+func (r *Replica) openHalted(fault error) {
+	rs := &r.raft
+	r.log.Error("halted replica", "err", fault)
+	r.dying.Store(true)
+	rs.state, rs.stateless = StateHalted, true
+	rs.repair.Halt(fault)
+	rs.publishRepair()
+
+	// Raft need not read entries that nobody applies. Their blocks may lie in the files that have failed.
+	r.apply.index = rs.hs.Commit
 }
 
 // beginAt takes the index and the membership of a stored state.
@@ -145,8 +193,7 @@ func (r *Replica) removeRemains(c raftlog.Creation) error {
 	return err
 }
 
-// checkLog compares the log with the checkpoint: the log must reach from at
-// most the entry after the checkpoint to at least the checkpoint.
+// checkLog compares the log with the checkpoint: the log must reach at least to the checkpoint.
 func (r *Replica) checkLog(c raftlog.Creation) error {
 	rs, a := &r.raft, &r.apply
 	rs.hs = rs.view.HardState()
@@ -156,10 +203,7 @@ func (r *Replica) checkLog(c raftlog.Creation) error {
 	// Applied may be ahead of the commit index on disk, never of the log (raft applies only entries that are on this
 	// disk).
 	rs.hs.Commit = max(rs.hs.Commit, c.First, a.index)
-	switch {
-	case a.index+1 < first:
-		return fmt.Errorf("%w: the log begins at %d, the checkpoint is at %d", ErrCorrupt, first, a.index)
-	case rs.hs.Commit > last:
+	if rs.hs.Commit > last {
 		return fmt.Errorf("%w: the log ends at %d, committed is %d, the checkpoint is at %d", ErrCorrupt, last,
 			rs.hs.Commit, a.index)
 	}

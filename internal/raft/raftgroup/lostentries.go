@@ -37,6 +37,7 @@ func (r *shared) reportLost(lost *raftlog.LostError) {
 	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		switch {
 		case r.ended():
+		case r.stateless && r.role != raft.StateLeader: // it neither applies nor sends entries, so it keeps its vote
 		case r.stateless || r.h.opt.FetchEntry == nil:
 			r.quarantinePermanently(err)
 		default:

@@ -62,8 +62,8 @@ func specOf(c raftlog.Creation) (Spec, error) {
 	return s, s.check()
 }
 
-// open makes a created replica known. If its state cannot be read, it is quarantined. An error is returned only if it
-// is known already, the host stops, the disk is full, or the process is out of open files.
+// open makes a created replica known. If its state cannot be read, it is halted or quarantined. An error is returned
+// only if it is known already, the host stops, the disk is full, or the process is out of open files.
 func (h *Host) open(c raftlog.Creation) error {
 	spec, err := specOf(c)
 	if err != nil {
@@ -81,7 +81,7 @@ func (h *Host) open(c raftlog.Creation) error {
 	if err == nil {
 		err = r.load(c)
 	}
-	if vfs.IsNoSpace(err) || vfs.IsOutOfFiles(err) {
+	if failsStart(err) {
 		return fmt.Errorf("raftgroup: open %s: %w", spec.Name, err)
 	}
 	if err != nil {
@@ -89,6 +89,7 @@ func (h *Host) open(c raftlog.Creation) error {
 	} else {
 		r.openSucceeded()
 	}
+	atOpen := r.raft.repair // after insert, it belongs to the raft worker
 	if ierr := h.insert(r); ierr != nil {
 		if r.apply.open {
 			ierr = errors.Join(ierr, r.sm.Close())
@@ -103,16 +104,30 @@ func (h *Host) open(c raftlog.Creation) error {
 	case d != nil:
 		r.failLog(d) // found after load checked, when the replica was not known yet
 	default:
-		if view := r.repairView.Load(); view != nil {
-			r.notifyCorruption(CorruptRead, view.Cause())
-			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.stepRepair() })
-		}
-		if err := r.corruptCheckpoint; err != nil {
-			r.notifyCorruption(CorruptCheckpoint, err)
-			r.renewCheckpoint(err)
-		}
+		r.announceFaults(atOpen)
 	}
 	return nil
+}
+
+// failsStart reports whether an error of load says nothing about the replica, which may be intact (correctness rule 31).
+func failsStart(err error) bool { return vfs.IsNoSpace(err) || vfs.IsOutOfFiles(err) }
+
+// announceFaults reports what was found while a replica was opened, and begins the remedies.
+func (r *Replica) announceFaults(atOpen repairstate.Machine) {
+	if atOpen.State() == repairstate.Halted {
+		r.notifyCorruption(CorruptCheckpoint, atOpen.Cause())
+		r.h.opt.Events.Quarantined(r.spec.Group, r.spec.Replica, atOpen.Cause())
+	} else if !atOpen.IsIntact() {
+		r.notifyCorruption(CorruptRead, atOpen.Cause())
+	}
+	if !atOpen.IsIntact() {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.stepRepair() })
+	}
+
+	if err := r.corruptCheckpoint; err != nil {
+		r.notifyCorruption(CorruptCheckpoint, err)
+		r.renewCheckpoint(err)
+	}
 }
 
 func (h *Host) newReplica(spec Spec) *Replica {
@@ -184,7 +199,7 @@ func (h *Host) buildRaftSide(r *raftSide) {
 
 // openSucceeded publishes the first status, which already has the corruption that is known.
 func (r *Replica) openSucceeded() {
-	if err := r.corruptionAtOpen(); err != nil {
+	if err := r.corruptionAtOpen(); err != nil && !r.raft.stateless {
 		r.raft.report(repairstate.Files, err)
 	}
 	r.raft.publishStatus()
@@ -202,8 +217,8 @@ func (r *Replica) openFailed(err error) {
 // Chooser returns the function that opens a replica's state machine.
 type Chooser func(Spec) OpenFunc
 
-// OpenAll opens every replica the raftlog has a creation of. A replica whose state cannot be read is quarantined and
-// does not fail the call; a full disk does, since the replica may be intact (correctness rule 31). Replicas wait
+// OpenAll opens every replica the raftlog has a creation of. A replica whose state cannot be read does not fail the
+// call; a full disk does, since the replica may be intact (correctness rule 31). Replicas wait
 // for Start. choose is kept for Create.
 func (h *Host) OpenAll(choose Chooser) error {
 	h.mu.Lock()

@@ -3,11 +3,15 @@ package raftgroup
 import (
 	"context"
 	"errors"
+	"path"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/replicastate"
+	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/repairstate"
 )
@@ -95,4 +99,91 @@ func TestRepairsThatFindNothing(t *testing.T) {
 			}
 		}
 	})
+}
+
+// repairCall is a call of a RepairFunc. It returns the error that it is sent.
+type repairCall struct {
+	onlyKnown bool
+	end       chan error
+}
+
+// steeredRepairs hands each call of the RepairFunc to the test.
+func steeredRepairs(calls chan repairCall) func(*cluster) {
+	return func(c *cluster) {
+		c.open = func(fs vfs.FS, dir string, blob []byte, files []CaptureFile) (StateMachine, error) {
+			sm, err := OpenMemory(fs, dir, blob, files)
+			return rotten{sm, fs, new(atomic.Pointer[vfs.FS])}, err
+		}
+		c.tune = func(o *Options) {
+			o.Policy = Policy{ThresholdEntries: 20, KeepEntries: 2}
+			o.Repair = func(ctx context.Context, _ *Replica, onlyKnown bool) (int, error) {
+				call := repairCall{onlyKnown, make(chan error)}
+				select {
+				case calls <- call:
+				case <-ctx.Done():
+				}
+				select {
+				case err := <-call.end:
+					return 1, err
+				case <-ctx.Done():
+					return 0, ctx.Err()
+				}
+			}
+		}
+	}
+}
+
+func (nd *node) hasRepairMark() bool {
+	synctest.Wait()
+	_, err := nd.fs.Stat(path.Join(nd.replica().dir.LivePath(), repairMark))
+	return err == nil
+}
+
+// Each source of a report reaches the state machine while corruption is known (invariant R1 of package repairstate).
+func TestSecondCorruptionIsSearchedFor(t *testing.T) {
+	for what, second := range map[string]func(c *cluster, hurt *node) *node{
+		"a read": func(_ *cluster, hurt *node) *node { hurt.replica().ReportCorruption(errFlipped); return hurt },
+		"a peer": func(_ *cluster, hurt *node) *node { hurt.replica().Suspect(); return hurt },
+		"a snapshot": func(c *cluster, hurt *node) *node {
+			c.net.Isolate(hurt.id)
+			c.fill("k", 30, 90)
+			c.trimmedLeader(60)
+			c.net.HealAll()
+			c.eventually("installed", func() bool { return hurt.replica().Status().SnapshotsInstalled == 1 })
+			return hurt
+		},
+		"a restart": func(c *cluster, hurt *node) *node { return c.boot(hurt.id, hurt.dirID, hurt.kill(0)) },
+	} {
+		t.Run(what, func(t *testing.T) {
+			var calls chan repairCall
+			inCluster(t, 3, func(c *cluster) { calls = make(chan repairCall); steeredRepairs(calls)(c) }, func(c *cluster) {
+				c.create(3)
+				c.fill("k", 0, 30)
+				c.waitIdle()
+				hurt := c.follower()
+				must(t, hurt.replica().dir.Anchor())
+				hurt.replica().ReportCorruption(errFlipped)
+				search := <-calls
+				time.Sleep(time.Minute)
+				search.end <- replicastate.ErrNoIntactCopy
+				retry := <-calls
+				if search.onlyKnown || !retry.onlyKnown {
+					t.Fatalf("calls: %+v, %+v", search, retry)
+				}
+
+				after := second(c, hurt)
+				if synctest.Wait(); after == hurt {
+					retry.end <- nil
+				}
+				if !after.hasRepairMark() || !after.replica().Status().Flaws.Any(replicastate.Corrupt) {
+					t.Fatalf("marked: %v; status: %+v", after.hasRepairMark(), after.replica().Status())
+				}
+				search = <-calls
+				search.end <- nil
+				if marked := after.hasRepairMark(); search.onlyKnown || marked || after.replica().Status().Reason != "" {
+					t.Errorf("marked: %v, after %+v; status: %+v", marked, search, after.replica().Status())
+				}
+			})
+		})
+	}
 }

@@ -148,6 +148,8 @@ type raftCore struct {
 	reason error
 	// stateless: the state machine is closed, or its closing is queued. It receives no calls any more.
 	stateless bool
+	// membersUnknown: see Status.
+	membersUnknown bool
 	// replayEndKnown: the replica has learned, from a leader's append or its own leadership, up to which index
 	// entries were committed while it was away. Until then, and up to that index, applying counts as replay
 	// (applyBounds.replayTo).

@@ -452,8 +452,8 @@ func TestHeldReplicaTakesNoPart(t *testing.T) {
 	})
 }
 
-// Unreadable files quarantine the replica at start, not the node.
-func TestUnreadableCheckpointQuarantines(t *testing.T) {
+// Unreadable files halt the replica at start, not the node.
+func TestUnreadableCheckpointHalts(t *testing.T) {
 	inCluster(t, 1, smallSteps, func(c *cluster) {
 		c.create(1)
 		c.fill("k", 0, 60)
@@ -468,7 +468,8 @@ func TestUnreadableCheckpointQuarantines(t *testing.T) {
 		must(t, vfs.WriteFileSync(disk, name, b))
 		must(t, vfs.WriteFileSync(disk, name+".copy", b))
 		nd = c.boot(1, dirIDOf(1, 0), disk)
-		if st := nd.replica().Status(); st.State != StateQuarantined || nd.ev.replace[11] == "" {
+		c.eventually("it wants a replacement", nd.wantsReplacement)
+		if st := nd.replica().Status(); st.State != StateHalted {
 			t.Fatalf("status %+v", st)
 		}
 		must(t, nd.host.Remove(11))

@@ -104,6 +104,7 @@ func (r *raftCore) publishStatus() {
 		State: r.state, Term: r.hs.Term,
 		Leader: ident.ReplicaID(r.lead), Members: r.membership().Members(), Serving: r.serving.Load(),
 	}
+	s.MembersUnknown = r.membersUnknown
 	s.ConfGeneration = r.membership().Generation()
 	s.Changing = r.membership().IsJoint() || (r.role == raft.StateLeader && !s.Serving)
 	if s.State == StateRunning && !r.released.Load() {

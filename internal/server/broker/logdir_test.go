@@ -97,8 +97,8 @@ func withTwoDisks(t *testing.T, test func(*testing.T, *twoDisks)) {
 		c.Crash(1, 2, 3)
 		c.Start(1, 2, 3)
 		c.write()
-		if n := c.logged("quarantined replica"); n > 0 {
-			t.Errorf("%d replicas were quarantined", n)
+		if n := c.logged("quarantined replica") + c.logged("halted replica"); n > 0 {
+			t.Errorf("%d replicas were halted or quarantined", n)
 		}
 		test(t, c)
 		c.write()

@@ -203,7 +203,7 @@ func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
 	})
 }
 
-// TestCorruptMetadataReplicaIsReplaced flips a byte in node 3's metadata checkpoint. The replica is quarantined, and
+// TestCorruptMetadataReplicaIsReplaced flips a byte in node 3's metadata checkpoint. The replica is halted, and
 // a new one replaces it although the node receives no Image before that.
 func TestCorruptMetadataReplicaIsReplaced(t *testing.T) {
 	for what, corruption := range map[string]func(t *testing.T, fs vfs.FS, id ident.ReplicaID){

@@ -75,7 +75,7 @@ func (s *replicaSet) opener(spec raftgroup.Spec) raftgroup.OpenFunc {
 func (s *replicaSet) Adopt(r *raftgroup.Replica) error {
 	sm := r.StateMachine()
 	if sm == nil {
-		return nil // quarantined: it could not be opened
+		return nil // halted or quarantined: it could not be opened
 	}
 	return s.kinds[r.Spec().Kind].serve(r, sm)
 }

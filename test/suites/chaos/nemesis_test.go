@@ -219,7 +219,8 @@ func restoreRunning(e *env) string {
 	id := e.anyNode()
 	old := filepath.Join(e.t.TempDir(), "running")
 	// Its files were copied at different times.
-	e.allowed = append(e.allowed, "quarantined replica", "found corruption", "stays corrupt", "corrupt beyond repair")
+	e.allowed = append(e.allowed, "quarantined replica", "halted replica", "found corruption", "stays corrupt",
+		"corrupt beyond repair")
 	// cp fails on files that are deleted while it copies. The copy is the rest.
 	_ = exec.Command("cp", "-a", e.c.Node(id).Dir, old).Run()
 	d := e.between(0, time.Second)

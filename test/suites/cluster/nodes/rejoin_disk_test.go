@@ -257,7 +257,7 @@ func TestSpoiledCheckpoints(t *testing.T) {
 		if s.log != "" {
 			want = s.log
 		}
-		if !logged(c.NodeLog(3), fmt.Sprintf("group=orders-%d", p), "quarantined", filepath.Dir(files[p]), want) {
+		if !logged(c.NodeLog(3), fmt.Sprintf("group=orders-%d", p), "halted", filepath.Dir(files[p]), want) {
 			t.Errorf("%s: the log does not name %s and %q", s.name, files[p], want)
 		}
 	}

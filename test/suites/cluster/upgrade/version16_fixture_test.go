@@ -232,7 +232,7 @@ func (c *keptCluster) checkVersion16() {
 	o.awaitUpgrade(isLatest)
 
 	for id, p := range c.nodes {
-		if strings.Contains(p.Log(), "quarantined") {
+		if strings.Contains(p.Log(), "quarantined") || strings.Contains(p.Log(), "halted replica") {
 			t.Errorf("node %d has quarantined a replica", id)
 		}
 	}

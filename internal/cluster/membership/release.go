@@ -46,6 +46,32 @@ func (g *releaseGate) allows(members []raftgroup.Member) bool {
 	return !g.restored && (len(voters) == 0 || availability.MajorityOf(voters, greeted))
 }
 
+// allowsAny reports whether allows holds for all voters among this node and its peers. Of two voters, it leaves out
+// the other one, whose messages follow its Hello.
+func (g *releaseGate) allowsAny(peers []ident.NodeID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	silent := map[ident.NodeID]bool{}
+	for _, node := range peers {
+		if !g.greeted[node] {
+			silent[node] = true
+		}
+	}
+	return !g.restored && len(silent) <= 1
+}
+
+// mayStart asks the gate. Any node may have a voter of a replica that has lost its members with its checkpoint.
+func (m *Member) mayStart(st raftgroup.Status) bool {
+	if !st.MembersUnknown {
+		return m.gate.allows(st.Members)
+	}
+	nodes := m.opt.Metadata.Image().Nodes()
+	for _, p := range m.opt.Transport.Peers() {
+		nodes = append(nodes, p.Node)
+	}
+	return m.gate.allowsAny(nodes)
+}
+
 // ReleaseAll releases every replica that the gate allows.
 func (m *Member) ReleaseAll() {
 	if m.opt.DataDir.State() != identity.Member {
@@ -62,7 +88,7 @@ func (m *Member) ReleaseAll() {
 // replaces the other.
 func (m *Member) Release(group ident.RaftGroupID) {
 	for r := range m.opt.Host.ReplicasOf(group) {
-		if m.gate.allows(r.Status().Members) {
+		if m.mayStart(r.Status()) {
 			m.opt.Host.Start(r)
 		} else {
 			r.Replay() // its log may have newer voters than its checkpoint, whose nodes may be gone for good

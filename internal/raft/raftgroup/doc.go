@@ -15,15 +15,16 @@
 // failures. Its parts are packages. Each owns its state, imports only packages above it in this table, and is tested
 // without a cluster. Other code imports only raftgroup, and package salvage for a stopped node.
 //
-//	package    decides                                     the Host has   each Replica has
-//	sched      when work runs                              Pool, Slots    Ticker, SlotClaim
-//	etcdraft   how the library is set up and reads                        Storage, Membership
-//	raftwire   the bytes between nodes                     Outbox
-//	pending    when a proposal or a read is answered                      Proposals, Reads
-//	liveness   who is there, and when a group is idle      Monitor        Roster, Followers, Activity
-//	flow       which entries may take memory               Controller     Pacer
-//	snapsend   which snapshot is sent next, and how        Queue          Offers
-//	snaprecv   the steps of an install                     Stager         Installer
+//	package      decides                                     the Host has   each Replica has
+//	sched        when work runs                              Pool, Slots    Ticker, SlotClaim
+//	etcdraft     how the library is set up and reads                        Storage, Membership
+//	raftwire     the bytes between nodes                     Outbox
+//	pending      when a proposal or a read is answered                      Proposals, Reads
+//	liveness     who is there, and when a group is idle      Monitor        Roster, Followers, Activity
+//	repairstate  the next step of a repair                                  Machine
+//	flow         which entries may take memory               Controller     Pacer
+//	snapsend     which snapshot is sent next, and how        Queue          Offers
+//	snaprecv     the steps of an install                     Stager         Installer
 //
 // The last three call back into the replica, each through a small interface. ports.go implements these. To follow an
 // entry, read propose.go, worker.go, ready.go and apply.go. lazy.go lists the work that waits for other work.
@@ -86,20 +87,23 @@
 //
 // # Failures
 //
-//   - Quarantine: a panic in raft, a log that contradicts the group's or cannot be read, or an unreadable checkpoint at
-//     start. The replica takes no part any more.
-//   - Halt: a panic in a state machine, an unreadable file, or a failed sync of the group's own files. The replica has
-//     no state machine any more, but its log goes on (halt in life.go). haltedlog.go bounds that log.
-//   - Corruption: a file with wrong bytes, or one that cannot be sent to others. A checkpoint is written again. Other
-//     files are repaired in place (repair.go). Meanwhile the replica offers no snapshot, and leads only if no intact
-//     voter can. It asks to be replaced if the repair fails for another reason than the lack of an intact copy
-//     (corruption.go).
+// A fault has the same outcome at a start (load.go) as in a running node, unless this list says otherwise.
+//
+//   - Quarantine: a panic in raft, or a log that contradicts the group's or the checkpoint, or cannot be read. The
+//     replica takes no part any more.
+//   - Halt: a state machine that panics or cannot be opened, an unreadable file, or a failed sync of the group's own
+//     files. The replica has no state machine any more, but its log goes on (halt in life.go). haltedlog.go bounds that
+//     log.
+//   - Corruption: a file with wrong bytes, or one that cannot be sent to others. A checkpoint is written again, which a
+//     start can do only if it has an intact copy. Other files are repaired in place, and lost entries are fetched.
+//     Meanwhile the replica offers no snapshot, and leads only if no intact voter can. Package repairstate decides the
+//     steps, and repair.go takes them.
 //   - Options.OnCorruption receives each of these when it is found, unless the cause is no corruption: a full disk, a
 //     lack of descriptors or memory, or a file that compaction has replaced everywhere (isCorruption).
-//   - Data of a newer release quarantines or halts a replica, too, but it is not replaced (askForReplacement in
-//     corruption.go).
-//   - A write on a full disk makes apply wait (rule 31). If a disk hangs, the node accepts no more entries from leaders
-//     than its memory allows (Options.Memory).
+//   - Data of a newer release halts a replica, too, and a start quarantines it, so that nothing changes. It is not
+//     replaced (askForReplacement in corruption.go).
+//   - A write on a full disk makes apply wait, and fails a start (rule 31). If a disk hangs, the node accepts no more
+//     entries from leaders than its memory allows (Options.Memory).
 //   - A failure of the raftlog ends the node: Events.Fatal. A broken invariant panics.
 //
 // # Non-goals

@@ -218,8 +218,8 @@ func (r *Replica) openFailed(err error) {
 type Chooser func(Spec) OpenFunc
 
 // OpenAll opens every replica the raftlog has a creation of. A replica whose state cannot be read does not fail the
-// call; a full disk does, since the replica may be intact (correctness rule 31). Replicas wait
-// for Start. choose is kept for Create.
+// call; a full disk does, since the replica may be intact (correctness rule 31). Replicas wait for Start.
+// choose is kept for Create.
 func (h *Host) OpenAll(choose Chooser) error {
 	h.mu.Lock()
 	h.choose = choose

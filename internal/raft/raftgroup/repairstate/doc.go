@@ -13,16 +13,16 @@
 //
 // # Invariants
 //
-//	R1  A replica is Intact only if, for each part, a search began after the last report, and all that it found is
+//	I1  A replica is Intact only if, for each part, a search began after the last report, and all that it found is
 //	    repaired. A peer's suspicion of corrupt files is a report, and so is a snapshot that may have reused them.
-//	R2  Unless the files are intact, the mark is stored, is about to be, or was refused by the disk. A start reports
-//	    files that have it. So R1 holds across a restart, except for a crash before the write of the mark has ended.
+//	I2  Unless the files are intact, the mark is stored, is about to be, or was refused by the disk. A start reports
+//	    files that have it. So I1 holds across a restart, except for a crash before the write of the mark has ended.
 //	    The log needs no mark, because each later read of a lost entry reports it again.
-//	R3  No attempt begins while the mark is written or removed. At most one job of each kind runs.
-//	R4  A suspicion is followed by a check or a search that begins after it, unless the replica is being replaced.
-//	R5  A repair asks for a replacement only while another replica leads or none can be heard, and never for the mere
+//	I3  No attempt begins while the mark is written or removed. At most one job of each kind runs.
+//	I4  A suspicion is followed by a check or a search that begins after it, unless the replica is being replaced.
+//	I5  A repair asks for a replacement only while another replica leads or none can be heard, and never for the mere
 //	    lack of a copy (correctness rule 35). Replacing and Halted last until the process ends.
-//	R6  If reports end and copies exist, the replica becomes Intact and loses its mark, unless it is being replaced.
+//	I6  If reports end and copies exist, the replica becomes Intact and loses its mark, unless it is being replaced.
 //	    If reports go on although searches find nothing, the repair fails.
 //
 // The tests check them in all orders of the events.

@@ -80,7 +80,7 @@ func TestNoSearchWithoutAFurtherReport(t *testing.T) {
 	}
 }
 
-// R5.
+// I5.
 func TestWhichOutcomesFail(t *testing.T) {
 	for outcome := range Broken + 1 {
 		for _, applyWaits := range []bool{false, true} {
@@ -101,7 +101,7 @@ func TestWhichOutcomesFail(t *testing.T) {
 	}
 }
 
-// R6: a report during each search would otherwise keep the replica searching for ever.
+// I6: a report during each search would otherwise keep the replica searching for ever.
 func TestReportsThatNoSearchConfirms(t *testing.T) {
 	for _, p := range []Part{Log, Files} {
 		r := newRun(p)

@@ -99,7 +99,7 @@ func (w *world) endMark(err error) bool {
 	})
 }
 
-// restart keeps only the mark. Without it, the faults are those that R2 excuses.
+// restart keeps only the mark. Without it, the faults are those that I2 excuses.
 func (w *world) restart(marked bool) {
 	hadFaults := w.faults[Files].any()
 	*w = world{held: true, marked: marked}
@@ -171,15 +171,15 @@ func (w *world) step(f Facts) string {
 	switch {
 	case (do.Mark != KeepMark && w.markJob != KeepMark) || (do.Attempt.Any() && w.attempt.Any()),
 		(do.Verify && w.verifying) || (do.SetTimer && w.timer):
-		return "R3: two jobs of one kind"
+		return "I3: two jobs of one kind"
 	case do.Attempt.Any() && (do.Mark != KeepMark || w.markJob != KeepMark):
-		return "R3: an attempt begins beside a job on the mark"
+		return "I3: an attempt begins beside a job on the mark"
 	case (do.Attempt.Any() || do.Verify) && before == Halted:
 		return "a job reads a closed state machine"
 	case before < Replacing && w.m.state >= Replacing && (before != Failed || !(f.Follows || (f.Held && f.ApplyWaits))):
-		return "R5: it gives up its copy"
+		return "I5: it gives up its copy"
 	case (do.AskForReplacement || do.Resign) != (w.m.state >= Replacing):
-		return "R5: a request does not match the state"
+		return "I5: a request does not match the state"
 	}
 
 	w.begin(do)
@@ -206,13 +206,13 @@ func (w *world) begin(do Actions) {
 func (w *world) check() string {
 	switch m := &w.m; {
 	case m.IsIntact() && (w.faults[Log].any() || w.faults[Files].any()):
-		return "R1: intact with a fault"
+		return "I1: intact with a fault"
 	case !m.SuspectsFiles() && w.faults[Files].any():
-		return "R1: corrupt files are trusted"
+		return "I1: corrupt files are trusted"
 	case w.faults[Files].any() && !w.marked && w.markJob == KeepMark && !w.refused:
-		return "R2: a restart would forget a fault"
+		return "I2: a restart would forget a fault"
 	case m.IsIdle() && w.doubt:
-		return "R4: a suspicion is forgotten"
+		return "I4: a suspicion is forgotten"
 	case m.IsIntact() != (m.Reason() == nil) || m.IsIntact() != (m.Cause() == nil):
 		return "the reason does not match the state"
 	case m.IsIntact() && (m.AwaitsEntry() || m.HasFullLog()):
@@ -221,7 +221,7 @@ func (w *world) check() string {
 	return ""
 }
 
-// heal lets all jobs succeed without a further report (R6).
+// heal lets all jobs succeed without a further report (I6).
 func (w world) heal() string {
 	if w.m.AwaitsReplacement() {
 		return ""
@@ -241,7 +241,7 @@ func (w world) heal() string {
 		}
 	}
 	if !w.m.IsIdle() || w.markJob != KeepMark || w.m.mark != markAbsent {
-		return "R6: it does not heal"
+		return "I6: it does not heal"
 	}
 	return ""
 }
@@ -308,7 +308,7 @@ func TestAllOrders(t *testing.T) {
 					break
 				}
 				if from.m.state >= Replacing && w.m.state < from.m.state && !strings.HasPrefix(e.name, "restart") {
-					fail(at, e.name, "R5: a replacement is called off")
+					fail(at, e.name, "I5: a replacement is called off")
 				}
 				f.Held = w.held
 				if broken := w.step(f); broken != "" {

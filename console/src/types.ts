@@ -2121,6 +2121,12 @@ export interface Replica {
   reason?: string;
   /** the Raft group is idle and sends no heartbeats */
   resting: boolean;
+  /** `refuses_writes` is set on a leader whose majority needs a halted replica with a full Raft log. */
+  refuses_writes?: boolean;
+  /** `incomplete` is set while the replica backfills old records. */
+  incomplete?: boolean;
+  /** `apply_waits` is set while the replica lacks disk space or a file, such as the output of a compaction, for its log. */
+  apply_waits?: boolean;
   snapshots_created: number;
   snapshots_installed: number;
   snapshot_bytes_received: number;
@@ -2130,14 +2136,10 @@ export interface Replica {
   /** `oldest_transaction` is open and blocks the last stable offset. Only the leader has it. */
   oldest_transaction?: OldestTransaction;
   compaction?: Compaction;
-  /** `refuses_writes` is set on a leader whose majority needs a halted replica with a full Raft log. */
-  refuses_writes?: boolean;
-  /** `incomplete` is set while the replica backfills old records. */
-  incomplete?: boolean;
-  /** `missing_bytes` are those that it has yet to fetch. They are not part of `size_bytes`. */
+  /** `reason_codes` say what `reason` means, for programs. Nodes up to release 0.9 send none. */
+  reason_codes?: string[];
+  /** `missing_bytes` are those that an incomplete replica has yet to fetch. They are not part of `size_bytes`. */
   missing_bytes?: number;
-  /** `apply_waits` is set while the replica lacks disk space or a file, such as the output of a compaction, for its log. */
-  apply_waits?: boolean;
   /** `mirror_waits` is the reason why a mirrored partition has not been caught up for a while. */
   mirror_waits?: string;
   /** `future_record_ms` is the time of a record, in Unix milliseconds, that keeps retention from removing old ones. */

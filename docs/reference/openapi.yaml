@@ -6726,6 +6726,15 @@ components:
         resting:
           description: the Raft group is idle and sends no heartbeats
           type: boolean
+        refuses_writes:
+          description: '`refuses_writes` is set on a leader whose majority needs a halted replica with a full Raft log.'
+          type: boolean
+        incomplete:
+          description: '`incomplete` is set while the replica backfills old records.'
+          type: boolean
+        apply_waits:
+          description: '`apply_waits` is set while the replica lacks disk space or a file, such as the output of a compaction, for its log.'
+          type: boolean
         snapshots_created: {type: integer, format: uint64}
         snapshots_installed: {type: integer, format: uint64}
         snapshot_bytes_received: {type: integer, format: uint64}
@@ -6736,19 +6745,14 @@ components:
           description: '`oldest_transaction` is open and blocks the last stable offset. Only the leader has it.'
           $ref: '#/components/schemas/OldestTransaction'
         compaction: {$ref: '#/components/schemas/Compaction'}
-        refuses_writes:
-          description: '`refuses_writes` is set on a leader whose majority needs a halted replica with a full Raft log.'
-          type: boolean
-        incomplete:
-          description: '`incomplete` is set while the replica backfills old records.'
-          type: boolean
+        reason_codes:
+          description: '`reason_codes` say what `reason` means, for programs. Nodes up to release 0.9 send none.'
+          type: array
+          items: {type: string}
         missing_bytes:
-          description: '`missing_bytes` are those that it has yet to fetch. They are not part of `size_bytes`.'
+          description: '`missing_bytes` are those that an incomplete replica has yet to fetch. They are not part of `size_bytes`.'
           type: integer
           format: int64
-        apply_waits:
-          description: '`apply_waits` is set while the replica lacks disk space or a file, such as the output of a compaction, for its log.'
-          type: boolean
         mirror_waits:
           description: '`mirror_waits` is the reason why a mirrored partition has not been caught up for a while.'
           type: string

@@ -84,11 +84,17 @@ type Replica struct {
 	LogStartOffset  int64  `json:"log_start_offset"`
 	HighWatermark   int64  `json:"high_watermark"`
 	// Consumers with read_committed get the records before LastStableOffset.
-	LastStableOffset      int64     `json:"last_stable_offset"`
-	SizeBytes             int64     `json:"size_bytes"` // of the records on the disk
-	State                 string    `json:"state"`
-	Reason                string    `json:"reason,omitempty"` // the reason if it is halted, quarantined or corrupt
-	Idle                  bool      `json:"resting"`          // the Raft group is idle and sends no heartbeats
+	LastStableOffset int64  `json:"last_stable_offset"`
+	SizeBytes        int64  `json:"size_bytes"` // of the records on the disk
+	State            string `json:"state"`
+	Reason           string `json:"reason,omitempty"` // the reason if it is halted, quarantined or corrupt
+	Idle             bool   `json:"resting"`          // the Raft group is idle and sends no heartbeats
+	// RefusesWrites is set on a leader whose majority needs a halted replica with a full Raft log.
+	RefusesWrites bool `json:"refuses_writes,omitempty"`
+	// Incomplete is set while the replica backfills old records.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// ApplyWaits is set while the replica lacks disk space or a file, such as the output of a compaction, for its log.
+	ApplyWaits            bool      `json:"apply_waits,omitempty"`
 	CheckpointsCreated    uint64    `json:"snapshots_created"`
 	SnapshotsInstalled    uint64    `json:"snapshots_installed"`
 	SnapshotBytesReceived uint64    `json:"snapshot_bytes_received"`
@@ -98,14 +104,10 @@ type Replica struct {
 	// OldestTransaction is open and blocks the last stable offset. Only the leader has it.
 	OldestTransaction *OpenTransaction `json:"oldest_transaction,omitempty"`
 	Compaction        *Compaction      `json:"compaction,omitempty"`
-	// RefusesWrites is set on a leader whose majority needs a halted replica with a full Raft log.
-	RefusesWrites bool `json:"refuses_writes,omitempty"`
-	// Incomplete is set while the replica backfills old records.
-	Incomplete bool `json:"incomplete,omitempty"`
-	// MissingBytes are those that it has yet to fetch. They are not part of SizeBytes.
+	// ReasonCodes say what Reason means, for programs. Nodes up to release 0.9 send none.
+	ReasonCodes []string `json:"reason_codes,omitempty"`
+	// MissingBytes are those that an incomplete replica has yet to fetch. They are not part of SizeBytes.
 	MissingBytes int64 `json:"missing_bytes,omitempty"`
-	// ApplyWaits is set while the replica lacks disk space or a file, such as the output of a compaction, for its log.
-	ApplyWaits bool `json:"apply_waits,omitempty"`
 	// MirrorWaits is the reason why a mirrored partition has not been caught up for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
 	// FutureRecordMs is the time of a record, in Unix milliseconds, that keeps retention from removing old ones.

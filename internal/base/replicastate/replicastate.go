@@ -2,14 +2,7 @@
 // writes them, and the health checks read them, also within a command.
 package replicastate
 
-import (
-	"errors"
-	"slices"
-	"strings"
-	"syscall"
-
-	"chronik/internal/base/codec"
-)
+import "errors"
 
 // The names of the states in the admin API. raftgroup.State has their meanings.
 const (
@@ -21,7 +14,7 @@ const (
 	Stopped     = "stopped"
 )
 
-// Nodes of other releases know the texts of these errors, so they never change.
+// Nodes up to release 0.9 know the texts of these errors, so they never change.
 var (
 	// ErrMissedCompaction is the reason of a replica that was away for several passes of compaction. Nothing is corrupt.
 	ErrMissedCompaction = errors.New("apply waits for a file that was replaced")
@@ -42,32 +35,3 @@ var (
 	// ErrRepairFailed wraps any other error of a repair in the reason of a running replica.
 	ErrRepairFailed = errors.New("the repair has failed")
 )
-
-// benignErrors has the errors that stop a replica although its data and its disk are intact.
-var benignErrors = []error{codec.ErrNewer, ErrMissedCompaction, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
-
-// IsBenign reports whether an error stops a replica although its data and its disk are intact.
-func IsBenign(err error) bool {
-	return slices.ContainsFunc(benignErrors, func(benign error) bool { return errors.Is(err, benign) })
-}
-
-// knownReasons are the errors that ParseReason finds.
-var knownReasons = append([]error{
-	ErrNoIntactCopy, ErrSilentSource, ErrPossibleCopy, ErrLostEntries, ErrAwaitsRepair, ErrRepairFailed, syscall.ENOSPC,
-}, benignErrors...)
-
-// ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only
-// as a text.
-func ParseReason(reason string) error {
-	if reason == "" {
-		return nil
-	}
-
-	var found []error
-	for _, err := range knownReasons {
-		if strings.Contains(reason, err.Error()) {
-			found = append(found, err)
-		}
-	}
-	return errors.Join(found...)
-}

@@ -254,6 +254,8 @@ type Status struct {
 	Changing bool
 	// RefusesWrites: it leads, and the majority needs a halted replica whose log is full (correctness rule 36).
 	RefusesWrites bool
+	// Causes says what Reason means.
+	Causes replicastate.Causes
 	// Flaws are those that the replica sees itself.
 	Flaws replicastate.Flaws
 

@@ -52,8 +52,7 @@ func TestCorruptVoterIsNoSuccessor(t *testing.T) {
 		}
 		c.fill("k", 10, 20)
 		for _, nd := range c.nodes {
-			reason := replicastate.ParseReason(nd.replica().Status().Reason)
-			if nd.wantsReplacement() || !errors.Is(reason, replicastate.ErrNoIntactCopy) {
+			if nd.wantsReplacement() || nd.replica().Status().Causes != replicastate.CauseNoIntactCopy {
 				t.Errorf("node %d gives up its copy, or has the reason %q", nd.id, nd.replica().Status().Reason)
 			}
 		}
@@ -139,7 +138,7 @@ func (nd *node) hasRepairMark() bool {
 	return err == nil
 }
 
-// Each source of a report reaches the state machine while corruption is known (invariant R1 of package repairstate).
+// Each source of a report reaches the state machine while corruption is known (invariant I1 of package repairstate).
 func TestSecondCorruptionIsSearchedFor(t *testing.T) {
 	for what, second := range map[string]func(c *cluster, hurt *node) *node{
 		"a read": func(_ *cluster, hurt *node) *node { hurt.replica().ReportCorruption(errFlipped); return hurt },

@@ -111,7 +111,7 @@ func (r *raftCore) publishStatus() {
 		s.State = StateHeld
 	}
 	if reason := cmp.Or(r.reason, r.repair.Reason()); reason != nil {
-		s.Reason = reason.Error()
+		s.Reason, s.Causes = reason.Error(), replicastate.CausesOf(reason)
 	}
 	if r.lead != raft.None {
 		s.LeaderNode = r.roster.NodeOf(r.lead)

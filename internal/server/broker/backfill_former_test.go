@@ -267,7 +267,7 @@ func TestRepairFromTheLogOfARestoredDisk(t *testing.T) {
 		s.Node(2).Disk = older
 		s.Start(2)
 		p := s.wantNoDeletion(health.CorruptRecords)
-		if !errors.Is(replicastate.ParseReason(p.Text), replicastate.ErrPossibleCopy) {
+		if !replicastate.ReportedCauses(p.Text, nil).Any(replicastate.CausePossibleCopy) {
 			s.t.Errorf("health does not point to the copy: %s", p.Text)
 		}
 

@@ -126,12 +126,12 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 	for _, p := range v.incomplete {
 		switch online, all := replicaNodes(p, v.servesOldRecords), replicaNodes(p, isComplete); {
 		case len(online) == 1:
-			one.add(p.RaftGroup, online[0], "")
+			one.add(p.RaftGroup, online[0], nil)
 		case len(all) == 0:
 			gone = append(gone, p.RaftGroup)
 		case len(online) == 0:
 			for _, node := range all {
-				offline.add(p.RaftGroup, node, "")
+				offline.add(p.RaftGroup, node, nil)
 			}
 		}
 	}

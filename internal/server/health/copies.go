@@ -11,16 +11,13 @@ import (
 
 // This file translates the reports of the nodes into replicastate.Flaws, which decide whether a replica is a copy.
 
-// reasonApplyWaits is the Reason of a Condition for api.Replica.ApplyWaits. Nodes exchange it, so it never changes.
-const reasonApplyWaits = "apply waits"
-
 // conditionOfReplica gives a replica whose apply waits the state of one that receives its data. So nodes of release
 // 0.8 do not count it either.
 func conditionOfReplica(r *api.Replica) Condition {
 	if r.ApplyWaits && r.Reason == "" {
-		return Condition{r.Role, stateReceiving, reasonApplyWaits}
+		return Condition{r.Role, stateReceiving, replicastate.ReasonApplyWaits, replicastate.CauseApplyWaits}
 	}
-	return Condition{r.Role, r.State, r.Reason}
+	return Condition{r.Role, r.State, r.Reason, replicastate.ReportedCauses(r.Reason, r.ReasonCodes)}
 }
 
 // recordedFlaws returns the flaws that the metadata has.
@@ -37,7 +34,7 @@ func (v *View) flawsOf(r api.PartitionReplica) replicastate.Flaws {
 		return f | replicastate.Unknown
 	case row == nil || (row.State != stateRunning && row.State != stateReceiving):
 		return f | replicastate.Closed
-	case row.Reason == reasonApplyWaits:
+	case row.Causes.Any(replicastate.CauseApplyWaits):
 		return f | replicastate.ApplyWaits
 	}
 

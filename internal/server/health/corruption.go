@@ -2,10 +2,8 @@ package health
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
-	"syscall"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
@@ -39,42 +37,38 @@ func (d *corruptionProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 	stopped = stoppedByCorruption(p, rows)
 	hasLeader := slices.ContainsFunc(rows, func(r *Row) bool { return r != nil && r.Role == "leader" })
 	isServed := slices.ContainsFunc(rows, func(r *Row) bool {
-		return r != nil && r.Role == "leader" && !r.because(replicastate.ErrAwaitsRepair)
+		return r != nil && r.Role == "leader" && !r.Causes.Any(replicastate.CauseAwaitsRepair)
 	})
 	for i, r := range p.Replicas {
 		row := rows[i]
 		switch {
 		case row == nil || row.Reason == "":
 		case stopped:
-			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
+			d.stopped.add(p.RaftGroup, r.Node, row)
 		case row.State != stateRunning:
-		case row.because(replicastate.ErrLostEntries) && !hasLeader &&
-			(row.because(replicastate.ErrNoIntactCopy) || row.because(replicastate.ErrRepairFailed)):
-			d.awaitEntries.add(p.RaftGroup, r.Node, row.Reason)
-		case row.because(replicastate.ErrLostEntries):
-			d.lostEntries.add(p.RaftGroup, r.Node, row.Reason)
-		case row.because(replicastate.ErrAwaitsRepair) && !isServed:
-			d.awaitRecords.add(p.RaftGroup, r.Node, row.Reason)
-		case row.because(replicastate.ErrNoIntactCopy) && !row.because(replicastate.ErrAwaitsRepair):
-			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
-			d.copyPossible = d.copyPossible || row.because(replicastate.ErrSilentSource) ||
-				row.because(replicastate.ErrPossibleCopy)
+		case row.Causes.Any(replicastate.CauseLostEntries) && !hasLeader &&
+			row.Causes.Any(replicastate.CauseNoIntactCopy|replicastate.CauseRepairFailed):
+			d.awaitEntries.add(p.RaftGroup, r.Node, row)
+		case row.Causes.Any(replicastate.CauseLostEntries):
+			d.lostEntries.add(p.RaftGroup, r.Node, row)
+		case row.Causes.Any(replicastate.CauseAwaitsRepair) && !isServed:
+			d.awaitRecords.add(p.RaftGroup, r.Node, row)
+		case row.Causes.Any(replicastate.CauseNoIntactCopy) && !row.Causes.Any(replicastate.CauseAwaitsRepair):
+			d.noCopy.add(p.RaftGroup, r.Node, row)
+			d.copyPossible = d.copyPossible || row.Causes.Any(replicastate.CauseSilentSource|replicastate.CausePossibleCopy)
 			if len(d.offsets) < len(d.noCopy.groups) {
 				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))
 			}
-		case row.Role == "leader" && row.because(replicastate.ErrRepairFailed):
-			d.failed.add(p.RaftGroup, r.Node, row.Reason)
+		case row.Role == "leader" && row.Causes.Any(replicastate.CauseRepairFailed):
+			d.failed.add(p.RaftGroup, r.Node, row)
 		case row.Role == "leader":
-			d.leads.add(p.RaftGroup, r.Node, row.Reason)
+			d.leads.add(p.RaftGroup, r.Node, row)
 		case !r.Lost:
-			d.follows.add(p.RaftGroup, r.Node, row.Reason)
+			d.follows.add(p.RaftGroup, r.Node, row)
 		}
 	}
 	return stopped
 }
-
-// because reports whether err is the reason of the replica's condition.
-func (r *Row) because(err error) bool { return errors.Is(replicastate.ParseReason(r.Reason), err) }
 
 // stoppedByCorruption reports whether no voter of a partition can lead, or too few can vote. A halted replica still
 // votes.
@@ -86,7 +80,7 @@ func stoppedByCorruption(p *api.Partition, rows []*Row) bool {
 		}
 		voters++
 		switch row := rows[i]; {
-		case row == nil || row.State == stateRunning || row.because(codec.ErrNewer):
+		case row == nil || row.State == stateRunning || row.Causes.Any(replicastate.CauseNewerRelease):
 		case row.State == replicastate.Halted:
 			halted++
 		case row.State == replicastate.Quarantined:
@@ -157,17 +151,17 @@ func (v *View) refusedWrites() []api.Problem {
 	}}
 }
 
-// corruptAdvice returns the advice about a replica that has stopped for this reason.
-func corruptAdvice(reason error) string {
+// corruptAdvice returns the advice about a replica that has stopped for these causes.
+func corruptAdvice(causes replicastate.Causes) string {
 	const replaced = "the cluster replaces it by itself; "
 	switch {
-	case errors.Is(reason, codec.ErrNewer):
+	case causes.Any(replicastate.CauseNewerRelease):
 		return "its data is intact: " + codec.ErrNewer.Error()
-	case errors.Is(reason, syscall.EMFILE):
+	case causes.Any(replicastate.CauseOpenFiles | replicastate.CauseSystemOpenFiles):
 		return replaced + "raise the node's limit of open files"
-	case errors.Is(reason, syscall.ENOMEM):
+	case causes.Any(replicastate.CauseNoMemory):
 		return replaced + "give the node more memory"
-	case errors.Is(reason, syscall.ENOSPC):
+	case causes.Any(replicastate.CauseNoSpace):
 		return replaced + "free space on the node's disk"
 	}
 	return replaced + "check the disk"

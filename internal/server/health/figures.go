@@ -2,6 +2,7 @@ package health
 
 import (
 	"chronik/internal/base/api"
+	"chronik/internal/base/replicastate"
 )
 
 // Figures are the few numbers that a verdict needs about each replica of a node. They take a small part of the memory
@@ -14,7 +15,10 @@ type Figures struct {
 }
 
 // Condition is the part of an api.Replica that is the same for thousands of replicas.
-type Condition struct{ Role, State, Reason string }
+type Condition struct {
+	Role, State, Reason string
+	Causes              replicastate.Causes
+}
 
 // Row is one replica.
 type Row struct {

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -13,10 +12,13 @@ import (
 type affected struct {
 	groups []string
 	nodes  []int32
-	reason string // that of the first replica
+	// reason and causes are those of the first replica that has a reason.
+	reason string
+	causes replicastate.Causes
 }
 
-func (a *affected) add(group string, node int32, reason string) {
+// add takes the row of the replica, or nil.
+func (a *affected) add(group string, node int32, row *Row) {
 	if n := len(a.groups); n == 0 || a.groups[n-1] != group { // the replicas of a Raft group come one after the other
 		a.groups = append(a.groups, group)
 	}
@@ -24,14 +26,16 @@ func (a *affected) add(group string, node int32, reason string) {
 		a.nodes = append(a.nodes, node)
 		slices.Sort(a.nodes)
 	}
-	a.reason = cmp.Or(a.reason, reason)
+	if a.reason == "" && row != nil {
+		a.reason, a.causes = row.Reason, row.Causes
+	}
 }
 
 // replicaProblems reports partitions that serve, but not with all their replicas.
 func (v *View) replicaProblems(answers []Answer) []api.Problem {
 	found := map[string]*affected{Corrupt: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
 	if slices.ContainsFunc(answers, func(a Answer) bool { return a.Newer }) {
-		found[Behind].add(metaGroup, v.Cluster.Node, "")
+		found[Behind].add(metaGroup, v.Cluster.Node, nil)
 	}
 	var rows []*Row
 	var corruption corruptionProblems
@@ -46,18 +50,14 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 		stopped := corruption.add(p, rows)
 		for i, r := range p.Replicas {
 			if r.MayReplaceVoter {
-				found[Receiving].add(p.RaftGroup, r.Node, "")
+				found[Receiving].add(p.RaftGroup, r.Node, nil)
 			}
 			if r.Joining || r.Learner {
 				continue // the partition is complete without it
 			}
 			row := rows[i]
 			if kind := v.replicaKind(r, row); kind != "" && (!stopped || kind == TooFewReplicas) {
-				reason := ""
-				if row != nil {
-					reason = row.Reason
-				}
-				found[kind].add(p.RaftGroup, r.Node, reason)
+				found[kind].add(p.RaftGroup, r.Node, row)
 			}
 		}
 	}
@@ -82,8 +82,8 @@ func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
 		return ""
 	case row == nil:
 		return TooFewReplicas
-	case row.State == stateReceiving || row.because(replicastate.ErrMissedCompaction): // it halts to get a snapshot
-		return Receiving
+	case row.State == stateReceiving || row.Causes.Any(replicastate.CauseMissedCompaction):
+		return Receiving // the second halts to get a snapshot
 	case f.Any(replicastate.Closed):
 		return Corrupt
 	}
@@ -96,7 +96,7 @@ func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Pr
 	switch kind {
 	case Corrupt:
 		p.Text = fmt.Sprintf("%s with a corrupt replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
-		p.Advice = corruptAdvice(replicastate.ParseReason(a.reason))
+		p.Advice = corruptAdvice(a.causes)
 	case TooFewReplicas:
 		p.Text = fmt.Sprintf("%s under-replicated, with a replica missing on %s: %s", partitions, on, names(a.groups))
 		p.Advice = "stop no other node until they are complete"

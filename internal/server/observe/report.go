@@ -36,6 +36,8 @@ type report struct {
 	Missing []missingOfReplica `json:"missing,omitempty"`
 	// Sending is absent up to release 0.9.
 	Sending sending `json:"sending,omitzero"`
+	// Codes has those of each reason by the number of its condition. It is absent up to release 0.9.
+	Codes map[int][]string `json:"codes,omitempty"`
 	// took is the time that this node needed for its own report.
 	took time.Duration
 }

@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/server/health"
 )
 
@@ -61,9 +62,22 @@ func (w *reportWriter) repeated(words ...string) {
 	}
 }
 
+// codesOf numbers the conditions as refer does. Their codes travel in the head, where older nodes ignore them.
+func codesOf(rows []health.Row) map[int][]string {
+	codes, seen := map[int][]string{}, map[*health.Condition]bool{}
+	for _, row := range rows {
+		if !seen[row.Condition] && row.Causes != 0 {
+			codes[len(seen)] = row.Causes.Codes()
+		}
+		seen[row.Condition] = true
+	}
+	return codes
+}
+
 func (r *report) encode() ([]byte, error) {
 	head := *r
 	head.State.Replicas.WithoutQuorum = nil
+	head.Codes = codesOf(r.figures.Rows)
 	text, err := json.Marshal(head)
 	if err != nil {
 		return nil, err
@@ -123,6 +137,10 @@ func decodeReport(b []byte) (*report, error) {
 		return nil, err
 	}
 	out.State.Replicas.WithoutQuorum = shortfalls
+	for i, c := range r.conditions {
+		c.Causes = replicastate.ReportedCauses(c.Reason, out.Codes[i])
+	}
+	out.Codes = nil
 	return out, nil
 }
 

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/server/health"
@@ -55,6 +57,26 @@ func TestReportFormat(t *testing.T) {
 	for end := range len(savedReport) {
 		if _, err := decodeReport([]byte(savedReport[:end])); err == nil {
 			t.Errorf("the first %d bytes are accepted", end)
+		}
+	}
+}
+
+// The codes decide, also if the text suggests another cause. Only a report without codes is judged by its text.
+func TestReportHasTheCodesOfReasons(t *testing.T) {
+	sent := &report{figures: health.FiguresOf([]api.Replica{
+		{ReplicaID: 1, State: "running"},
+		{ReplicaID: 2, State: "running"},
+		{ReplicaID: 3, State: "halted", Reason: "too many open files", ReasonCodes: []string{"no_space"}},
+		{ReplicaID: 4, State: "running", ApplyWaits: true},
+	})}
+	b := testkit.Must(sent.encode())
+	older := bytes.Replace(b, []byte(`"codes"`), []byte(`"other"`), 1) // an unknown field is ignored
+	for report, want := range map[string]replicastate.Causes{
+		string(b): replicastate.CauseNoSpace, string(older): replicastate.CauseOpenFiles,
+	} {
+		rows := testkit.Must(decodeReport([]byte(report))).figures.Rows
+		if rows[1].Causes != 0 || rows[2].Causes != want || rows[3].Causes != replicastate.CauseApplyWaits {
+			t.Errorf("causes %b, %b and %b", rows[1].Causes, rows[2].Causes, rows[3].Causes)
 		}
 	}
 }

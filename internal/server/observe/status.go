@@ -298,6 +298,7 @@ func replicaRow(st raftgroup.Status) api.Replica {
 		EntriesReplayed:       st.EntriesReplayed,
 		State:                 shownState(st.State),
 		Reason:                st.Reason,
+		ReasonCodes:           st.Causes.Codes(),
 		Idle:                  st.Idle,
 		RefusesWrites:         st.RefusesWrites,
 	}

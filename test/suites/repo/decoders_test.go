@@ -15,7 +15,6 @@ var decoderName = regexp.MustCompile(`^(?i:decode|parse|unmarshal|unpack|split)`
 
 // notFuzzed names decoders without a fuzz target, with the reason.
 var notFuzzed = map[string]string{
-	"replicastate.ParseReason":    "it only searches a text for fixed words",
 	"checkpoint.ParseCompression": "compares a setting with two words",
 	"bench.parsedSize":            "config.ParseSize does the work, and has a target",
 	"bench.parseSize":             "config.ParseSize does the work, and has a target",

@@ -15,15 +15,15 @@ import (
 
 // borders are the files that may search the text of an error, with the source that gives them nothing else.
 var borders = map[string]string{
-	"base/replicastate/replicastate.go": "released nodes",
-	"cli/apply/yaml.go":                 "the YAML library",
-	"client/kafkaerr/kafkaerr.go":       "franz-go",
-	"objstore/stores/explain.go":        "minio-go",
-	"raft/transport/method.go":          "released nodes",
-	"schema/protobuf/load.go":           "protocompile",
-	"security/certs/explain.go":         "crypto/tls",
-	"security/clientconfig/keys.go":     "the library for encrypted keys",
-	"security/clientconfig/stores.go":   "the library for Java's key stores",
+	"base/replicastate/causes.go":     "released nodes",
+	"cli/apply/yaml.go":               "the YAML library",
+	"client/kafkaerr/kafkaerr.go":     "franz-go",
+	"objstore/stores/explain.go":      "minio-go",
+	"raft/transport/method.go":        "released nodes",
+	"schema/protobuf/load.go":         "protocompile",
+	"security/certs/explain.go":       "crypto/tls",
+	"security/clientconfig/keys.go":   "the library for encrypted keys",
+	"security/clientconfig/stores.go": "the library for Java's key stores",
 }
 
 var searches = regexp.MustCompile(`^strings\.(Contains|Has|Index|CutPrefix|CutSuffix)|\.(Match|Find)\w*String\w*$`)

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"strings"
 
@@ -62,7 +61,7 @@ func (n *node) lostReplica(m *mount, reason string) {
 	n.disk.mu.Lock()
 	dead, harmed := m.dead, n.disk.harmed
 	n.disk.mu.Unlock()
-	needsSnapshot := errors.Is(replicastate.ParseReason(reason), replicastate.ErrMissedCompaction)
+	needsSnapshot := replicastate.ReportedCauses(reason, nil).Any(replicastate.CauseMissedCompaction)
 	if !dead && !harmed && !needsSnapshot {
 		n.w.fail("no replica halts without a cause", "node %d: %s", n.id, reason)
 	}

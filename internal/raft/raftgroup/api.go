@@ -256,6 +256,8 @@ type Status struct {
 	RefusesWrites bool
 	// Causes says what Reason means.
 	Causes replicastate.Causes
+	// Unsure: its log may have lost votes and entries, and no leader has caught it up yet (unsure.go).
+	Unsure bool
 	// Flaws are those that the replica sees itself.
 	Flaws replicastate.Flaws
 

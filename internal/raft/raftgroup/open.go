@@ -20,6 +20,8 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/repairstate"
 	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
@@ -60,8 +62,8 @@ func specOf(c raftlog.Creation) (Spec, error) {
 	return s, s.check()
 }
 
-// open makes a created replica known. If its state cannot be read, it is quarantined. An error is returned only if it
-// is known already, the host stops, the disk is full, or the process is out of open files.
+// open makes a created replica known. If its state cannot be read, it is halted or quarantined. An error is returned
+// only if it is known already, the host stops, the disk is full, or the process is out of open files.
 func (h *Host) open(c raftlog.Creation) error {
 	spec, err := specOf(c)
 	if err != nil {
@@ -79,14 +81,15 @@ func (h *Host) open(c raftlog.Creation) error {
 	if err == nil {
 		err = r.load(c)
 	}
-	if vfs.IsNoSpace(err) || vfs.IsOutOfFiles(err) {
+	if failsStart(err) {
 		return fmt.Errorf("raftgroup: open %s: %w", spec.Name, err)
 	}
 	if err != nil {
 		r.openFailed(err)
 	} else {
-		r.raft.publishStatus()
+		r.openSucceeded()
 	}
+	atOpen := r.raft.repair // after insert, it belongs to the raft worker
 	if ierr := h.insert(r); ierr != nil {
 		if r.apply.open {
 			ierr = errors.Join(ierr, r.sm.Close())
@@ -101,17 +104,30 @@ func (h *Host) open(c raftlog.Creation) error {
 	case d != nil:
 		r.failLog(d) // found after load checked, when the replica was not known yet
 	default:
-		if sm, ok := r.sm.(CorruptionReporter); ok && sm.CorruptionAtOpen() != nil {
-			r.ReportCorruption(sm.CorruptionAtOpen())
-		} else if r.hasRepairMark() {
-			r.ReportCorruption(errUnrepaired)
-		}
-		if err := r.corruptCheckpoint; err != nil {
-			r.notifyCorruption(CorruptCheckpoint, err)
-			r.renewCheckpoint(err)
-		}
+		r.announceFaults(atOpen)
 	}
 	return nil
+}
+
+// failsStart reports whether an error of load says nothing about the replica, which may be intact (correctness rule 31).
+func failsStart(err error) bool { return vfs.IsNoSpace(err) || vfs.IsOutOfFiles(err) }
+
+// announceFaults reports what was found while a replica was opened, and begins the remedies.
+func (r *Replica) announceFaults(atOpen repairstate.Machine) {
+	if atOpen.State() == repairstate.Halted {
+		r.notifyCorruption(CorruptCheckpoint, atOpen.Cause())
+		r.h.opt.Events.Quarantined(r.spec.Group, r.spec.Replica, atOpen.Cause())
+	} else if !atOpen.IsIntact() {
+		r.notifyCorruption(CorruptRead, atOpen.Cause())
+	}
+	if !atOpen.IsIntact() {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.stepRepair() })
+	}
+
+	if err := r.corruptCheckpoint; err != nil {
+		r.notifyCorruption(CorruptCheckpoint, err)
+		r.renewCheckpoint(err)
+	}
 }
 
 func (h *Host) newReplica(spec Spec) *Replica {
@@ -121,7 +137,12 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.dir = h.dirs.Replica(spec.Key, spec.Replica)
 	r.done = make(chan struct{})
-	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
+	r.repairFiles = func(ctx context.Context, onlyKnown bool) (int, error) {
+		if h.opt.Repair == nil {
+			return 0, errNoRepair
+		}
+		return h.opt.Repair(ctx, r, onlyKnown)
+	}
 	r.fetchEntry = func(ctx context.Context, index ident.Index, term ident.Term) (raftlog.Entry, error) {
 		return h.opt.FetchEntry(ctx, r, index, term)
 	}
@@ -176,6 +197,14 @@ func (h *Host) buildRaftSide(r *raftSide) {
 	})
 }
 
+// openSucceeded publishes the first status, which already has the corruption that is known.
+func (r *Replica) openSucceeded() {
+	if err := r.corruptionAtOpen(); err != nil && !r.raft.stateless {
+		r.raft.report(repairstate.Files, err)
+	}
+	r.raft.publishStatus()
+}
+
 // openFailed makes a quarantined replica that only reports why it cannot be opened.
 func (r *Replica) openFailed(err error) {
 	r.log.Error("quarantined replica", "err", err)
@@ -188,9 +217,9 @@ func (r *Replica) openFailed(err error) {
 // Chooser returns the function that opens a replica's state machine.
 type Chooser func(Spec) OpenFunc
 
-// OpenAll opens every replica the raftlog has a creation of. A replica whose state cannot be read is quarantined and
-// does not fail the call; a full disk does, since the replica may be intact (correctness rule 31). Replicas wait
-// for Start. choose is kept for Create.
+// OpenAll opens every replica the raftlog has a creation of. A replica whose state cannot be read does not fail the
+// call; a full disk does, since the replica may be intact (correctness rule 31). Replicas wait for Start.
+// choose is kept for Create.
 func (h *Host) OpenAll(choose Chooser) error {
 	h.mu.Lock()
 	h.choose = choose

@@ -17,7 +17,7 @@ var elsewhere = []string{"onRaftWorker", "onApplyWorker", "post", "Go", "Run", "
 
 // TestSidesStayOnTheirWorkers completes the work of the compiler, which lets a function use the variables around it,
 // also if it runs on another goroutine. Such a function may use only the shared part of a side that it was not given.
-// And only open.go, before the workers know a replica, may reach the sides through the Replica.
+// And only open.go and load.go, before the workers know a replica, may reach the sides through the Replica.
 func TestSidesStayOnTheirWorkers(t *testing.T) {
 	fset, files := productFiles(t, ".")
 	pkg, info := resolve(fset, files)

@@ -249,7 +249,7 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	r.setAwaited()
 
 	r.files.reportWait(o)
-	if r.role == raft.StateFollower && r.lead != raft.None && r.corruption.reportedIn != r.hs.Term {
+	if r.role == raft.StateFollower && r.lead != raft.None && r.repair.MustTell(r.hs.Term) {
 		r.reportCorruption(o)
 	}
 

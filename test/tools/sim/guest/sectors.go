@@ -197,9 +197,8 @@ func (w *world) restorePower() {
 	}
 }
 
-// loseWrite spares the newest file, whose end would look torn.
 func (d *disk) loseWrite(rng *rand.Rand) {
-	if name, data := d.stripedFile(rng); name != "" && name != slices.Max(logFiles(d.files())) {
+	if name, data := d.stripedFile(rng); name != "" {
 		d.flip()
 		d.spoil(lostWrite(rng, name, data))
 	}

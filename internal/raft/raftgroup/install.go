@@ -140,6 +140,10 @@ func (a *applySide) switchState(snap *snaprecv.Snapshot) bool {
 	a.ckpt.bytes = 0
 	a.applied.Store(uint64(snap.Index))
 
+	if sm, ok := a.sm.(CorruptionReporter); ok && sm.CorruptionAtOpen() != nil && a.reportFiles(sm.CorruptionAtOpen()) {
+		a.notifyCorruption(CorruptRead, sm.CorruptionAtOpen())
+	}
+
 	a.count.installed.Add(1)
 	a.h.timing.installed.observe(time.Since(snap.StagedAt))
 	a.proposals.Applied(snap.Index, func(ident.Index, ident.Term, bool) (Result, error) {

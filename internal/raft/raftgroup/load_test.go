@@ -80,3 +80,34 @@ func TestHaltedFollowerOutlivesALostEntry(t *testing.T) {
 		}
 	})
 }
+
+// shortAfterInstall is a state machine that finds a short file among those of each snapshot.
+type shortAfterInstall struct{ *MemoryStateMachine }
+
+func (s shortAfterInstall) CorruptionAtOpen() error {
+	if s.Len() > 0 {
+		return ErrCorrupt
+	}
+	return nil
+}
+
+// As at a start, the repair does not wait for a reader.
+func TestCorruptionAtAnInstallIsReported(t *testing.T) {
+	inCluster(t, 3, smallSteps, func(c *cluster) {
+		c.create(3)
+		f := c.follower()
+		disk := f.kill(0)
+		c.fill("k", 0, 150)
+		c.trimmedLeader(100)
+
+		c.open = func(fs vfs.FS, dir string, blob []byte, files []CaptureFile) (StateMachine, error) {
+			sm, err := OpenMemory(fs, dir, blob, files)
+			return shortAfterInstall{sm.(*MemoryStateMachine)}, err
+		}
+		f = c.bootAgain(f, disk)
+		c.eventually("it knows of the corruption", func() bool {
+			st := f.replica().Status()
+			return st.SnapshotsInstalled > 0 && st.Flaws.Any(replicastate.Corrupt)
+		})
+	})
+}

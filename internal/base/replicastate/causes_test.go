@@ -16,7 +16,8 @@ func TestBenignErrors(t *testing.T) {
 		codec.ErrNewer: true, ErrMissedCompaction: true, syscall.EMFILE: true, syscall.ENFILE: true, syscall.ENOMEM: true,
 		syscall.EIO: false, syscall.ENOSPC: false, ErrNoIntactCopy: false, errors.New("an unknown cause"): false,
 	} {
-		if err := fmt.Errorf("replica 7: %w", &fs.PathError{Op: "open", Path: "0.log", Err: cause}); IsBenign(err) != want {
+		err := fmt.Errorf("replica 7: %w", &fs.PathError{Op: "open", Path: "0.log", Err: cause})
+		if IsBenign(err) != want {
 			t.Errorf("%v: want %v", cause, want)
 		}
 	}

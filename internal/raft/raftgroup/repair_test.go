@@ -155,7 +155,8 @@ func TestSecondCorruptionIsSearchedFor(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			var calls chan repairCall
-			inCluster(t, 3, func(c *cluster) { calls = make(chan repairCall); steeredRepairs(calls)(c) }, func(c *cluster) {
+			prepare := func(c *cluster) { calls = make(chan repairCall); steeredRepairs(calls)(c) } // within the bubble
+			inCluster(t, 3, prepare, func(c *cluster) {
 				c.create(3)
 				c.fill("k", 0, 30)
 				c.waitIdle()

@@ -55,7 +55,8 @@ func (d *corruptionProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 			d.awaitRecords.add(p.RaftGroup, r.Node, row)
 		case row.Causes.Any(replicastate.CauseNoIntactCopy) && !row.Causes.Any(replicastate.CauseAwaitsRepair):
 			d.noCopy.add(p.RaftGroup, r.Node, row)
-			d.copyPossible = d.copyPossible || row.Causes.Any(replicastate.CauseSilentSource|replicastate.CausePossibleCopy)
+			d.copyPossible = d.copyPossible ||
+				row.Causes.Any(replicastate.CauseSilentSource|replicastate.CausePossibleCopy)
 			if len(d.offsets) < len(d.noCopy.groups) {
 				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))
 			}

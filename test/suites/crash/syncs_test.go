@@ -64,8 +64,8 @@ var redundant = map[string]string{
 	"raft/raftgroup/options.go complete": "the store becomes a member after it, which syncs the same directory",
 	"raft/raftgroup/open.go Remove": "the log no longer names the replica, and the next start removes a " +
 		"directory that reappears",
-	"raft/raftlog/recover.go create":  "as raftgroup/options.go complete",
-	"raft/raftlog/recover.go list":    "needed after a kill: raftlog: TestSpareIsDurableBeforeItIsUsed",
+	"raft/raftlog/open.go create":     "as raftgroup/options.go complete",
+	"raft/raftlog/open.go list":       "needed after a kill: raftlog: TestSpareIsDurableBeforeItIsUsed",
 	"raft/raftlog/recover.go recover": "a clone's bytes are durable; raftlog: TestWhatRecoveryReadIsSynced",
 	"raft/raftlog/writer.go seal":     "the entries are synced; without its footer the file is scanned",
 }

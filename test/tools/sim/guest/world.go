@@ -115,7 +115,7 @@ func newWorld(opt options) *world {
 			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, deadLettersRead: 0,
 			roundsDone: 0, nodesCured: 0, stopsAllowed: 0, stopsHalted: 0,
 			backfillsSeen: 0, secondHits: 0, thirdHits: 0, turnsAllowed: 0, turnsDelayed: 0, payloadsLost: 0,
-			unsureNodes: 0,
+			unsureNodes:      0,
 			snapshotRestarts: 0,
 		},
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -44,8 +45,15 @@ func (s *backfillSite) missRecords(n int) int64 {
 	s.awaitEqual(1, 2, 3)
 	had := s.partition(3).Size()
 	s.Stop(3)
-	s.writeRecords(n)
+	s.writePastTheLog(n)
 	return had
+}
+
+// writePastTheLog returns when the checkpoints for the records have ended, and so have trimmed the logs.
+func (s *backfillSite) writePastTheLog(n int) {
+	s.t.Helper()
+	s.writeRecords(n)
+	synctest.Wait()
 }
 
 // awaitSnapshot waits until node 3 has installed one, and follows its leader's log.
@@ -129,7 +137,7 @@ func TestRestartAfterACompaction(t *testing.T) {
 	withShortLogs(t, 3, topicKinds["compacted"], nil, func(s *backfillSite) {
 		s.missRecords(oldRecords)
 		testkit.NoErr(s.t, s.Post(1, "/v1/topics/t/compact?wait=true", &api.Compactions{}))
-		s.writeRecords(missedRecords)
+		s.writePastTheLog(missedRecords)
 		want := s.readAll()
 
 		s.hold(allSegments)
@@ -173,13 +181,13 @@ func TestRestartsOfIncompleteNodes(t *testing.T) {
 		s.hold(allSegments)
 		for range 2 {
 			s.Crash(3)
-			s.writeRecords(missedRecords)
+			s.writePastTheLog(missedRecords)
 			s.Start(3)
 			s.awaitSnapshot()
 		}
 		time.Sleep(5 * time.Second) // with an unapplied entry, node 2 would omit nothing
 		s.Stop(2)
-		s.writeRecords(missedRecords)
+		s.writePastTheLog(missedRecords)
 		s.Start(2)
 		s.await("node 2 is incomplete, too", func() error {
 			if len(s.marks()) < 2 {

@@ -491,6 +491,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="ChronikNodeDown",peer="2"}', value: 10}
 
+  - name: a loss that all nodes have noted is one alert
+    interval: 1m
+    input_series:
+      - {series: 'chronik_broker_loss_notes{instance="a"}', values: 0x4 1x10}
+      - {series: 'chronik_broker_loss_notes{instance="b"}', values: 0x4 1x10}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing",alertname="ChronikWritesLost"}[2h]))
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="ChronikWritesLost"}', value: 6}
+
   - name: a node with an empty disk does not hide a lost majority
     interval: 1m
     input_series:

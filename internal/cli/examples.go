@@ -102,6 +102,7 @@ chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0
 chronik cluster rebalance --dry-run
 chronik cluster speed-up --for 10m
 chronik cluster speed-up --cancel
+chronik cluster accept-loss --dry-run
 chronik bench produce orders --seconds 2
 chronik topic clone orders orders-test
 chronik topic empty orders --dry-run

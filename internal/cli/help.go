@@ -23,7 +23,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 	"cluster": {
 		{"Restarts and upgrades", "may-stop maintenance upgrade"},
 		{"Scaling", "rebalance drain decommission speed-up"},
-		{"Disaster recovery", "recover resume-retention"},
+		{"Disaster recovery", "recover resume-retention accept-loss"},
 	},
 	"dev": {
 		{"Run and inspect", "run ps assert-fired"},

@@ -67,6 +67,13 @@ groups:
           summary: "{{ $value }} partitions have no majority, so they serve nobody"
           action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
 
+      - alert: ChronikWritesLost
+        expr: max by (job, namespace) (chronik_broker_loss_notes) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Acknowledged writes may be lost, or replicas differ"
+          action: "Wipe no node. 'chronik health' names the partitions: docs/operate/runbooks.md#acknowledged-writes-may-be-lost"
+
       - alert: ChronikNoLeader
         expr: |
           chronik_raftgroup_leaderless_replicas > 0

@@ -41,8 +41,8 @@ type StopCheck struct {
 
 // StopRisk has the partitions that a stop would harm in the same way.
 type StopRisk struct {
-	// Kind is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys or
-	// unknown. That of a warning is one_complete_copy or full_disks.
+	// Kind is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys,
+	// lost_writes or unknown. That of a warning is one_complete_copy or full_disks.
 	Kind       string   `json:"kind"`
 	Text       string   `json:"text"`
 	RaftGroups []string `json:"groups"`

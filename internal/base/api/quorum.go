@@ -1,5 +1,7 @@
 package api
 
+import "slices"
+
 // Advice about Raft groups without a majority.
 const (
 	// AwayHint never advises an empty disk. That brings no majority back, and a node that is away may have the last
@@ -13,6 +15,9 @@ const (
 	// nodes.
 	PartlyLostHint = "start those nodes with their old disks; if these are lost or corrupt, see " +
 		"docs/operate/runbooks.md#only-some-partitions-are-lost"
+	// UnsureHint is for groups with a voter that has lost the end of its Raft log.
+	UnsureHint = "start the nodes that are down with their disks, and wipe none: they may have the only copy of the " +
+		"lost writes, so an election needs all voters; see docs/operate/runbooks.md#a-node-has-lost-the-end-of-its-raft-log"
 )
 
 // MissingQuorumHint returns the advice about Raft groups without a majority.
@@ -24,6 +29,8 @@ func MissingQuorumHint(fs []MissingQuorum) string {
 			return LostHint
 		case fs[i].Lost:
 			hint = PartlyLostHint
+		case hint == AwayHint && slices.ContainsFunc(fs[i].Missing, func(m MissingVoter) bool { return m.State == VoterUnsure }):
+			hint = UnsureHint
 		}
 	}
 	return hint
@@ -44,7 +51,8 @@ type MissingVoter struct {
 	ReplicaID   uint64 `json:"replica_id"`
 	Node        int32  `json:"node"`
 	DirectoryID string `json:"store"`
-	// State is unreachable, stalled or replaced. Replaced means that the node has another data directory now.
+	// State is unreachable, stalled, replaced or unsure. Replaced means that the node has another data directory now.
+	// An unsure voter has lost the end of its Raft log, and counts only together with all others.
 	State string `json:"state"`
 	// CurrentDirectoryID is the id of the data directory that the node of a replaced voter has now.
 	CurrentDirectoryID string `json:"current_store,omitempty"`
@@ -55,6 +63,7 @@ const (
 	VoterUnreachable = "unreachable"
 	VoterStalled     = "stalled"
 	VoterReplaced    = "replaced"
+	VoterUnsure      = "unsure"
 )
 
 // PartitionNotReadyError means that a node serves clients, but one of its partitions waits for a leader.

@@ -62,6 +62,8 @@ type Replicas struct {
 	Backlog Backlog `json:"backlog,omitzero"`
 	// Saturation is nil unless the requests of clients have been queued for several seconds.
 	Saturation *Saturation `json:"saturation,omitempty"`
+	// UnsureReplicas are the ids of those that may have lost the end of their Raft log, until a leader catches them up.
+	UnsureReplicas []uint64 `json:"unsure_replicas,omitempty"`
 	// FailingJobs are the background jobs of the node that keep failing.
 	FailingJobs []FailingJob `json:"failing_jobs,omitempty"`
 }

@@ -11,6 +11,6 @@ func Command() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 	c.AddCommand(newRebalance(), newMaintenance(), newMayStop(), newDrain(), newRemoveNode(), newRecover(), newRelease())
-	c.AddCommand(newSpeedUp(), newUpgrade())
+	c.AddCommand(newSpeedUp(), newUpgrade(), newAcceptLoss())
 	return c
 }

@@ -30,7 +30,7 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"The remaining replicas must reach each other. A replica that backfills old records counts, but a complete one " +
 	"must stay online.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
-	"majority of each partition must have all records on other nodes.\n\n" +
+	"majority of each partition must have all records on other nodes, and no loss of writes may be noted.\n\n" +
 	"The command changes nothing and reserves nothing, except with `--stopping`. That is for a hook after which the " +
 	"node is stopped in any case, such as a pod's preStop hook. It asks only the node on this machine, through the " +
 	"socket in its data directory. Nodes with such hooks take turns, unless all nodes of the cluster are being stopped."
@@ -256,6 +256,9 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	if slices.ContainsFunc(check.Risks, losesRecords) {
 		return hint.With(err, "partitions with one or two replicas cannot lose a disk: run 'chronik topic alter "+
 			"TOPIC --replication-factor 3'")
+	}
+	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.LostWrites }) {
+		return hint.With(err, "the disk may have the lost writes: see docs/operate/runbooks.md#acknowledged-writes-may-be-lost")
 	}
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+

@@ -30,8 +30,9 @@ func Verify() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "verify [TOPIC...]",
 		Short: "check that all replicas of a topic are identical",
-		Long:  "Check that all replicas of the named topics have the same bytes. Without a name, check all topics.",
-		RunE:  func(c *cobra.Command, args []string) error { return verify(c, &b, &l, args) },
+		Long: "Check that all replicas of the named topics have the same bytes. Without a name, check all topics. " +
+			"If the nodes confirm a difference, 'chronik health' has an error until 'chronik cluster accept-loss'.",
+		RunE: func(c *cobra.Command, args []string) error { return verify(c, &b, &l, args) },
 	}
 	b.Register(c)
 	l.Register(c)
@@ -118,6 +119,7 @@ type verification struct {
 	tiered     map[replicaOf]tierSizes
 	rows       []VerifyRow
 	differ     []error // replicas that differ
+	isNoted    bool    // the nodes have confirmed a difference
 	corrupt    []error
 	missed     []error // other replicas that could not be compared
 	// corruptTopics has the topic of each error in corrupt.
@@ -137,7 +139,8 @@ func (v *verification) verdict() error {
 	var advice []string
 	if len(v.differ) > 0 {
 		found = append(found, fmt.Errorf("replicas differ: %w", kafkaerr.Join(v.differ)))
-		advice = append(advice, "keep the data directories: this must not happen")
+		advice = append(advice, "keep the data directories: "+ui.Either(v.isNoted,
+			"see docs/operate/runbooks.md#acknowledged-writes-may-be-lost", "this must not happen"))
 	}
 	if len(v.corrupt) > 0 {
 		found = append(found, v.corruption())
@@ -219,10 +222,21 @@ func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas i
 		if err != nil {
 			return err
 		}
+		v.report(ctx, common, r.Node, at)
 		v.differ = append(v.differ,
 			fmt.Errorf("%s-%d: nodes %d and %d differ from offset %d", r.Topic, r.Partition, common.Node, r.Node, at))
 	}
 	return nil
+}
+
+// report has a node confirm a difference, so that 'chronik health' shows it. The command fails without that, too.
+func (v *verification) report(ctx context.Context, of VerifyRow, other int32, offset int64) {
+	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
+	defer cancel()
+	req := adminapi.CompareBatch{Topic: of.Topic, Partition: of.Partition, Offset: offset, Node: other}
+	if got, err := connect.Ask(ctx, *v.cl.NodeByID(of.Node), req); err == nil && got.Differs {
+		v.isNoted = true
+	}
 }
 
 // askNodes notes the nodes that do not answer and have replicas of the topics, and the replicas with remote records.

@@ -38,6 +38,22 @@ type GetDigest struct {
 	To        *int64 `query:"to" min:"-1" default:"-1"`   // The offset after the last one. -1 means the high watermark.
 }
 
+// CompareBatch compares the batch at an offset on this node with that on another one. If they differ, the node notes
+// that, and the cluster has the error lost_writes until an operator accepts the loss.
+type CompareBatch struct {
+	Op[Comparison] `route:"POST /v1/digest/compare" needs:"read-topic" repeatable:"true"`
+
+	Topic     string `query:"topic" required:"topic is needed"`
+	Partition int32  `query:"partition" default:"0"`                  // The number of the partition.
+	Offset    int64  `query:"offset" min:"0" default:"0"`             // An offset in the batch.
+	Node      int32  `query:"node" min:"1" required:"node is needed"` // The id of the other node.
+}
+
+// Comparison is the result of the comparison of two replicas.
+type Comparison struct {
+	Differs bool `json:"differs"`
+}
+
 // ListMoves lists the moves of replicas that have not ended.
 type ListMoves struct {
 	Op[api.Moves] `route:"GET /v1/cluster/moves" needs:"describe"`
@@ -79,6 +95,28 @@ type SpeedUpResult struct {
 // SpeedUpNode is the response of one node.
 type SpeedUpNode struct {
 	Node int32 `json:"node"`
+	// Error is the reason why the node has not confirmed the change.
+	Error string `json:"error,omitempty"`
+}
+
+// AcceptLoss removes the notes of acknowledged writes that may be lost, on all nodes that respond. These then replace
+// the replicas that differ from their leaders. It needs no majority.
+type AcceptLoss struct {
+	Op[AcceptedLoss] `route:"POST /v1/cluster/accept-loss" needs:"alter" repeatable:"true"`
+
+	DryRun bool `query:"dry_run"`
+}
+
+// AcceptedLoss has the responses of all nodes.
+type AcceptedLoss struct {
+	Nodes []LossesOfNode `json:"nodes"`
+}
+
+// LossesOfNode is the response of one node.
+type LossesOfNode struct {
+	Node int32 `json:"node"`
+	// Losses describes the notes that the node had.
+	Losses []string `json:"losses,omitempty"`
 	// Error is the reason why the node has not confirmed the change.
 	Error string `json:"error,omitempty"`
 }

@@ -62,6 +62,8 @@ type Options struct {
 	Transport *transport.Transport
 	// Release lets a new replica take part in its group.
 	Release func(ident.RaftGroupID)
+	// Keeps, if set, reports whether a retired replica must stay on the disk for now.
+	Keeps func(ident.ReplicaID) bool
 	// Registration returns the command that registers this node in the metadata.
 	Registration func() (*metadata.RegisterBroker, error)
 	// Serving reports whether the node serves clients.
@@ -153,7 +155,7 @@ func New(opt Options) *Controller {
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, served: opt.Served, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,
 		creations: opt.Creations, release: opt.Release, registration: opt.Registration,
-		updates: c.updates, feed: opt.Metadata.Follow(),
+		updates: c.updates, feed: opt.Metadata.Follow(), keeps: opt.Keeps,
 	}
 	p := &planner{
 		view: v, commands: c, served: opt.Served, known: &c.known, askLoads: c.askLoads,

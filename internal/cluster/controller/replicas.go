@@ -36,6 +36,7 @@ type replicas struct {
 	served       Served
 	creations    Creations
 	release      func(ident.RaftGroupID)
+	keeps        func(ident.ReplicaID) bool
 	registration func() (*metadata.RegisterBroker, error)
 
 	// created is progress.Created.
@@ -54,6 +55,9 @@ func (rs *replicas) reconcileReplicas(ctx context.Context) error {
 	complete, err := rs.create(ctx, plan.Create, rs.createPortion)
 	if complete {
 		rs.created.Store(uint64(news.Image.NextReplica))
+	}
+	if rs.keeps != nil {
+		plan.Retired = slices.DeleteFunc(plan.Retired, func(l metadata.Local) bool { return rs.keeps(l.Replica) })
 	}
 	if len(plan.Retired) > 0 {
 		err = errors.Join(err, rs.retire(plan.Retired))

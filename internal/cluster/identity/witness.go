@@ -19,6 +19,41 @@ type Sighting struct {
 	Run  uint64 `json:"run"`
 	// LSN is the highest LSN that the data directory reported as durable.
 	LSN uint64 `json:"lsn"`
+	// Opened is the LSN at which the run began, or 0 if that is unknown. Releases up to 0.9 keep neither it nor Earlier.
+	Opened uint64 `json:"opened,omitempty"`
+	// Earlier has the last runs that the node saw before, the oldest first.
+	Earlier []Run `json:"earlier,omitempty"`
+}
+
+// Run is one start of a data directory. Its fields are those of a Sighting.
+type Run struct {
+	Boot   uint64 `json:"boot"`
+	Run    uint64 `json:"run"`
+	LSN    uint64 `json:"lsn"`
+	Opened uint64 `json:"opened,omitempty"`
+}
+
+// maxRuns bounds the runs of a Sighting. A Hello must have room for those of a thousand data directories.
+const maxRuns = 8
+
+// runs returns the last runs in a new slice.
+func (s Sighting) runs(most int) []Run {
+	if s.Run == 0 {
+		return nil
+	}
+	earlier := s.Earlier[max(0, len(s.Earlier)+1-most):]
+	return append(slices.Clip(earlier), Run{s.Boot, s.Run, s.LSN, s.Opened})
+}
+
+// excludes reports whether no data directory can have had both runs, unless it was put back to an older state.
+func (r Run) excludes(o Run) bool {
+	if r.Boot > o.Boot {
+		r, o = o, r
+	}
+	if r.Boot == o.Boot {
+		return r.Run != o.Run
+	}
+	return o.Opened != 0 && o.Opened < r.LSN
 }
 
 // Behind returns why a data directory with this boot, run and LSN at its opening is older than the Sighting, "" if it
@@ -58,8 +93,29 @@ func (w *Witness) Greeted(h Hello) (behind string) {
 	if why := s.Behind(h.Boot, h.Run, h.LSN); why != "" {
 		return why
 	}
-	w.seen[h.DirectoryID] = Sighting{DirectoryID: h.DirectoryID, Boot: h.Boot, Run: h.Run, LSN: max(h.LSN, s.LSN)}
+
+	if h.Run != s.Run {
+		s.Earlier = s.runs(maxRuns - 1)
+	}
+	s.DirectoryID, s.Boot, s.Run, s.LSN, s.Opened = h.DirectoryID, h.Boot, h.Run, max(h.LSN, s.LSN), h.LSN
+	w.seen[h.DirectoryID] = s
 	return ""
+}
+
+// Forked reports whether another node's Sighting contradicts that of this one. Then one of them has accepted an older
+// copy of the data directory. boot is the last one at which their histories part.
+func (w *Witness) Forked(theirs Sighting) (boot uint64, forked bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	others := theirs.runs(maxRuns)
+	for _, own := range w.seen[theirs.DirectoryID].runs(maxRuns) {
+		for _, other := range others {
+			if own.excludes(other) {
+				boot, forked = max(boot, min(own.Boot, other.Boot)), true
+			}
+		}
+	}
+	return boot, forked
 }
 
 // Saw records a newer durable LSN of a data directory.

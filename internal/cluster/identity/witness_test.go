@@ -2,6 +2,7 @@ package identity
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 
@@ -32,7 +33,8 @@ func TestWitness(t *testing.T) {
 	greet(6, 60, 2000, false) // a clean restart
 	greet(5, 50, 9000, true)
 	greet(7, 70, 1999, true)
-	if got := fmt.Sprint(w.Sightings()); got != fmt.Sprint([]Sighting{{DirectoryID: a, Boot: 6, Run: 60, LSN: 2000}}) {
+	want := Sighting{DirectoryID: a, Boot: 6, Run: 60, LSN: 2000, Opened: 2000, Earlier: []Run{{5, 50, 2000, 1000}}}
+	if got := fmt.Sprint(w.Sightings()); got != fmt.Sprint([]Sighting{want}) {
 		t.Errorf("sightings %s", got)
 	}
 	w.Greeted(Hello{DirectoryID: b, Boot: 1, Run: 1})
@@ -43,6 +45,50 @@ func TestWitness(t *testing.T) {
 	again.Forget(func(s ident.DirectoryID) bool { return s == b })
 	if got := again.Sightings(); len(got) != 1 || got[0].DirectoryID != b {
 		t.Errorf("kept %v", got)
+	}
+}
+
+func TestForked(t *testing.T) {
+	dir := ident.DirectoryID{1}
+	witnessOf := func(runs ...Run) *Witness {
+		w := NewWitness()
+		for _, r := range runs {
+			if why := w.Greeted(Hello{DirectoryID: dir, Boot: r.Boot, Run: r.Run, LSN: r.Opened}); why != "" {
+				t.Fatal(why)
+			}
+			w.Saw(dir, r.LSN)
+		}
+		return w
+	}
+	first, second, third := Run{1, 11, 100, 0}, Run{2, 21, 200, 100}, Run{3, 31, 300, 200}
+	for name, tc := range map[string]struct {
+		a, b []Run
+		boot uint64
+	}{
+		"one has missed runs":      {[]Run{first}, []Run{first, second, third}, 0},
+		"one has missed writes":    {[]Run{{2, 21, 150, 100}}, []Run{second, third}, 0},
+		"a copy of a stopped node": {[]Run{first, second}, []Run{first, {2, 23, 120, 100}}, 2},
+		"a copy of a running node": {[]Run{second}, []Run{{3, 33, 400, 199}}, 2},
+		"the copy has overtaken":   {[]Run{second}, []Run{{2, 23, 250, 100}, {3, 33, 400, 250}}, 2},
+		"the copy is far behind":   {[]Run{second, third}, []Run{{2, 23, 120, 100}}, 2},
+	} {
+		a, b := witnessOf(tc.a...), witnessOf(tc.b...)
+		for _, pair := range [][2]*Witness{{a, b}, {b, a}} {
+			if boot, forked := pair[0].Forked(pair[1].Sightings()[0]); boot != tc.boot || forked != (tc.boot > 0) {
+				t.Errorf("%s: %d, %v", name, boot, forked)
+			}
+		}
+	}
+
+	if _, forked := witnessOf(second).Forked(Sighting{DirectoryID: dir, Boot: 3, Run: 31, LSN: 300}); forked {
+		t.Error("a sighting of release 0.9, which has no Opened, counts as a fork")
+	}
+	var many []Run
+	for boot := range uint64(20) {
+		many = append(many, Run{Boot: boot + 1, Run: 2*boot + 1})
+	}
+	if got := witnessOf(many...).Sightings()[0].Earlier; !slices.Equal(got, many[20-maxRuns:19]) {
+		t.Errorf("earlier runs: %v", got)
 	}
 }
 

@@ -150,6 +150,7 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 	case behind != "":
 		return info, fmt.Errorf("store %s of node %d is a restored copy: %s", hello.DirectoryID, hello.Node, behind)
 	}
+	m.noteForks(hello)
 	m.boot.greeted(hello)
 	m.opt.Features.SetPeer(hello.Node, hello.MaxVersion)
 	m.limits.Store(hello.Node, hello.MaxReplicas)

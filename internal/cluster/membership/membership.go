@@ -6,6 +6,7 @@
 //	hello.go      which nodes may connect, and the reasons why others may not
 //	older.go      the refusal of nodes whose release is too old
 //	memory.go     the durable memory of other data directories, which unmasks restored copies of disks
+//	fork.go       notes an older copy of a disk that has taken part
 //	release.go    when the replicas here may take part in their groups
 //	successor.go  another disk or process has taken this node's place
 //	listeners.go  the addresses of its further listeners
@@ -28,6 +29,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -44,6 +46,7 @@ type Options struct {
 	Jobs       *jobs.Runner
 	DataDir    *identity.DataDir
 	Memory     *Memory
+	Losses     *losses.Notes
 	Metadata   *metadata.Cache
 	Features   *metadata.Features
 	Host       *raftgroup.Host

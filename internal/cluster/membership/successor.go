@@ -68,6 +68,9 @@ func (m *Member) MetadataWait() string {
 			why = fmt.Sprintf("its replica here is corrupt: %s%s", st.Reason, ifOnMajority)
 		case st.State == raftgroup.StateReceiving:
 			why = "its snapshot is on the way here"
+		case st.LeaderNode == 0 && st.Unsure:
+			why = "this node has lost the end of its Raft log, so its vote counts only with those of all other voters " +
+				"(see docs/operate/runbooks.md#a-node-has-lost-the-end-of-its-raft-log)"
 		case st.LeaderNode == 0:
 			why = "no leader of it is heard"
 		case st.LeaderNode != m.opt.Node && !m.opt.Transport.Connected(st.LeaderNode):

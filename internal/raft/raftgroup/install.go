@@ -33,7 +33,10 @@ func (r *raftDriver) takeOffer(o *raftwire.Outbox, it *raftwire.Item) {
 		return
 	}
 
-	if r.adoptLeader(o, it) && !r.acknowledgeIfWithinReach(o, it.From, offer.First) {
+	if !r.adoptLeader(o, it) || r.divergesAt(offer.Snapshot.Index, offer.Snapshot.Term) {
+		return
+	}
+	if !r.acknowledgeIfWithinReach(o, it.From, offer.First) {
 		r.installer.TakeOffer(o, &offer)
 	}
 }
@@ -244,7 +247,7 @@ func (h batchTaker) Claim(b *snapshot.Batch, taken []bool) (all []*snaprecv.Arri
 		replica.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			g.Answer(func() {
 				switch step := r.installer.Step(); {
-				case !r.followsSender(b.From, s):
+				case !r.followsSender(b.From, s) || r.divergesFromCheckpoint(s.Checkpoint):
 				case r.mayOmit(s.DataBytes()): // it needs an offer for that
 				case r.acknowledgeIfWithinReach(o, s.Leader, s.First):
 					taken[i] = true

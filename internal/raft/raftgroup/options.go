@@ -119,6 +119,9 @@ type Options struct {
 	// OnUnsureMajority, if set, is called before a group goes on although it may have lost acknowledged writes. It must not
 	// block. The group gets its leader after noted.
 	OnUnsureMajority func(s Spec, noted func())
+	// OnDiverged, if set, is called for a replica whose committed entries differ from its leader's. It must not block.
+	// The replica is quarantined after noted.
+	OnDiverged func(s Spec, noted func())
 	// OnWork, if set, is called before each step of the ticker and the workers. A simulation lets time pass in it.
 	OnWork func(Work)
 }

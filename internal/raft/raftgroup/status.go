@@ -146,7 +146,7 @@ func (r *Replica) Status() Status {
 	s.SnapshotBytesReused = r.count.reused.Load()
 	s.EntriesReplayed = r.count.replayed.Load()
 	s.Followers = r.h.withMarks(s.Group, r.h.monitor.WithPresentFitness(s.Followers))
-	s.Unsure = r.wasUnsure != nil && r.wasUnsure.Doubt() != 0
+	s.Unsure = r.IsUnsure()
 	s.Flaws = r.ownFlaws(&s)
 	return s
 }
@@ -161,7 +161,7 @@ func (r *Replica) ownFlaws(s *Status) replicastate.Flaws {
 
 	replays := s.AppliedIndex < min(s.LastIndex, ident.Index(r.replayTo.Load()))
 	return f | replicastate.ApplyWaits.If(r.applyMayWait()) | replicastate.Corrupt.If(s.Reason != "") |
-		replicastate.Behind.If(replays || s.State == StateReceiving)
+		replicastate.Behind.If(replays || s.Unsure || s.State == StateReceiving)
 }
 
 // Alive returns how many of the group's voters, this one included, live on connected nodes.

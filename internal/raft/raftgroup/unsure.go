@@ -16,6 +16,9 @@ import (
 //   - Y6: Its vote counts only in an election in which all voters agree. The candidate then has the best log that is left.
 //   - Y7: If a majority was unsure, the loss that this may hide is noted before the candidate leads.
 
+// IsUnsure returns Status.Unsure.
+func (r *Replica) IsUnsure() bool { return r.wasUnsure != nil && r.wasUnsure.Doubt() != 0 }
+
 // isUnsureIn reports whether the replica was unsure when it voted in a term. Entries of that term have come later.
 func (r *raftCore) isUnsureIn(term uint64) bool {
 	if r.wasUnsure == nil {

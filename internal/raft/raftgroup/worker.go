@@ -218,6 +218,9 @@ func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 			return
 		}
 		if m.GetTerm() >= uint64(r.hs.Term) {
+			if r.refusesAppend(m) {
+				return
+			}
 			r.noteCommitted(ident.Index(m.GetCommit()))
 		}
 	}

@@ -30,6 +30,9 @@ type cluster struct {
 	member     *membership.Member
 	clock      *clock.Clock
 
+	// keeps is losses.Notes.Keeps.
+	keeps func(replica ident.ReplicaID, retry func()) bool
+
 	// The controller asks these later components before it moves a leadership.
 	judge  *late[*demotion.Judge]
 	shares *late[*share.Queues]
@@ -46,6 +49,10 @@ func addCluster(
 		clock:  clock.New(n.process.opt.Wall),
 		judge:  newLate[*demotion.Judge](n, "the flapping of nodes"),
 		shares: newLate[*share.Queues](n, "the partitions with renewed locks"),
+		keeps: func(replica ident.ReplicaID, retry func()) bool {
+			r := raft.host.ByID(replica)
+			return r != nil && store.losses.Keeps(replica, r.Spec().Name, retry)
+		},
 	}
 
 	c.controller = controller.New(controller.Options{
@@ -56,6 +63,7 @@ func addCluster(
 		BalanceLeaders: cfg.Cluster.BalanceLeaders, BalanceRacks: cfg.Cluster.BalanceRacks,
 		ReplaceAfter: cfg.Cluster.ReplaceAfter, Snapshots: n.process.scheduler.snapshots,
 		BeforeBackfill: func(g ident.RaftGroupID) { raft.backfills.Seal(g, func() {}) },
+		Keeps:          func(replica ident.ReplicaID) bool { return c.keeps(replica, nil) },
 
 		// The controller calls none of these before it runs, and the member exists by then.
 		Release:      func(g ident.RaftGroupID) { c.member.Release(g) },
@@ -68,7 +76,7 @@ func addCluster(
 	c.member = membership.New(membership.Options{
 		Node: n.id, Config: cfg, Log: n.log, DataDir: store.dataDir, Memory: store.memory, Metadata: meta.cache,
 		Host: raft.host, Transport: nw.transport, Controller: c.controller, Current: meta.current, Phase: n.setPhase,
-		End: n.Fail, Life: n.Life(), Jobs: n.jobs, Features: meta.features,
+		End: n.Fail, Life: n.Life(), Jobs: n.jobs, Features: meta.features, Losses: store.losses,
 	})
 	nw.member.bind(c.member)
 
@@ -135,8 +143,15 @@ func (c *cluster) subscribe(n *node, meta *metadataState, nw *network, raft *raf
 		c.controller.GroupChanged(g)
 	})
 	on.replacementNeeded = append(on.replacementNeeded, func(g ident.RaftGroupID, replica ident.ReplicaID, why string) {
-		c.controller.RequestReplacement(n.Life(), g, replica, why)
+		c.requestReplacement(n, g, replica, why)
 	})
+}
+
+// requestReplacement waits for the operator if the replica may have writes that its group has lost.
+func (c *cluster) requestReplacement(n *node, g ident.RaftGroupID, replica ident.ReplicaID, why string) {
+	if !c.keeps(replica, func() { c.requestReplacement(n, g, replica, why) }) {
+		c.controller.RequestReplacement(n.Life(), g, replica, why)
+	}
 }
 
 func (c *cluster) cutOff(g ident.RaftGroupID, node ident.NodeID) bool {

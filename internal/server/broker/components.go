@@ -17,6 +17,7 @@ func assemble(n *node, ports *listeners) (*exports, error) {
 	if err != nil {
 		return nil, err
 	}
+	store.losses = addLosses(n, limits)
 
 	// Raft, and the cluster.
 	snapshots := addSnapshots(n, meta, limits)
@@ -65,7 +66,7 @@ func addServices(
 	addPartitions(n, self, limits, store, served, schemas, producers, tiers, readThrough)
 
 	// Clients and operators.
-	leaders := &leaderView{meta, raft.host, cl}
+	leaders := &leaderView{meta, raft.host, cl, store.losses}
 	handler := addKafkaHandler(n, cl, leaders, objects, store, served, access, backups, mirrors, schemas,
 		clientUsage, producers, txns, shares, groups, redrives, tiers)
 	server := addKafkaServer(n, meta, limits, network, raft, access, clientUsage, handler)
@@ -77,6 +78,8 @@ func addServices(
 		tiers, judge)
 	addStopGuard(n, self, network, raft, status)
 	addSpeedUp(n, self)
+	addLossSharing(n, self, store.losses)
+	addDifferences(n, self, raft.host, status.view, store.losses)
 	addDiagnostics(n, self)
 	addMemoryMetrics(n, limits, store, raft)
 	gateway := addGateway(n, self, network, schemas, groups, handler, status, redrives, shares)

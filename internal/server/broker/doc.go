@@ -61,6 +61,7 @@
 //	store.id                      the identity of this data directory; boot counter
 //	object-store.json             the directory that the node uses as object store
 //	drills.json                   the last results of drills
+//	losses                        the notes of acknowledged writes that may be lost
 //	LOCK                          held by the running process
 //	ballast                       space for the raftlog's next file
 //	ballast.checkpoints           space for checkpoints

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/server/kafka"
@@ -15,6 +16,7 @@ type leaderView struct {
 	meta    *metadataState
 	host    *raftgroup.Host
 	cluster *cluster
+	losses  *losses.Notes
 }
 
 // Self implements kafka.Leaders.
@@ -71,8 +73,15 @@ func (v *leaderView) Standing(node ident.NodeID) kafka.Standing {
 // Leads implements kafka.Leaders.
 func (v *leaderView) Leads(node ident.NodeID) bool { return v.meta.leaders.Leads(node) }
 
-// Lags implements kafka.Leaders.
-func (v *leaderView) Lags(g ident.RaftGroupID, node ident.NodeID) bool { return v.meta.lags(g, node) }
+// Lags implements kafka.Leaders. Full ISRs allow a wipe, so they lack one node while a loss is noted.
+func (v *leaderView) Lags(g ident.RaftGroupID, node ident.NodeID) bool {
+	if node == v.losses.Keeper() {
+		if p := v.meta.Image().Partition(g); p != nil && len(p.Replicas) > 1 {
+			return true
+		}
+	}
+	return v.meta.lags(g, node)
+}
 
 // Features implements kafka.Leaders.
 func (v *leaderView) Features() *metadata.Features { return v.meta.features }

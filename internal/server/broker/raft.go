@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/demotion"
 	"chronik/internal/cluster/feature"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/raft/checkpoint"
@@ -64,7 +65,9 @@ func addRaft(
 		DiskReserve: disk.Reserve(), DiskFull: disk.Refuse(store.raftlog), RefusesRecords: disk.StaysFull,
 		ShortOfSpace: disk.Short, MinReplicas: meta.minReplicas, Succession: meta.succession, Fitness: r.fitness,
 		Policy: checkpointPolicy(cfg), Backfills: r.backfills,
-		InlineSnapshots: func() bool { return meta.features.Supports(feature.InlineSnapshots) },
+		InlineSnapshots:  func() bool { return meta.features.Supports(feature.InlineSnapshots) },
+		OnUnsureMajority: func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.UnsureMajority, s.Name, noted) },
+		OnDiverged:       func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.Diverged, s.Name, noted) },
 		Memory: raftgroup.Memory{
 			Proposed: budget.Proposed, Received: budget.Received, Sent: budget.Sent, Applying: budget.Replay,
 		},

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftlog"
@@ -35,6 +36,7 @@ type storage struct {
 	disk    *diskguard.Disk
 	raftlog *raftlog.Log
 	memory  *membership.Memory
+	losses  *losses.Notes
 	// renewOnClose gives the data directory a new identity after the log has closed, while it is still locked.
 	renewOnClose bool
 }

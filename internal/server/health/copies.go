@@ -31,6 +31,7 @@ func recordedFlaws(r api.PartitionReplica) replicastate.Flaws {
 // flawsOf returns all flaws of a replica that the metadata, its node and its leader report.
 func (v *View) flawsOf(r api.PartitionReplica) replicastate.Flaws {
 	f := recordedFlaws(r) | replicastate.Offline.If(v.model.Condition(ident.NodeID(r.Node)) >= availability.Stalled)
+	f |= replicastate.Behind.If(v.unsure[r.ReplicaID])
 	row := v.rows[r.ReplicaID]
 	switch {
 	case slices.Contains(v.Missing, r.Node):

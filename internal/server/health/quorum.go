@@ -86,6 +86,7 @@ const (
 	nodeAway absence = iota + 1
 	linkBroken
 	nodeStalled
+	logEndLost
 	diskReplaced
 )
 
@@ -96,6 +97,8 @@ func (v *View) addAbsences(all absences, f *api.MissingQuorum) {
 	for _, m := range f.Missing {
 		why := nodeAway
 		switch {
+		case m.State == api.VoterUnsure:
+			why = logEndLost
 		case f.Lost || isReplaced(m):
 			why = diskReplaced
 		case m.State == api.VoterStalled || v.model.Condition(ident.NodeID(m.Node)) == availability.Stalled:
@@ -121,6 +124,7 @@ func (v *View) absenceText(all absences) string {
 			parts = append(parts, nodesText(some)+several)
 		}
 	}
+	say(logEndLost, " has lost the end of its Raft log", " have lost the ends of their Raft logs")
 	say(nodeAway, " is unreachable", " are unreachable")
 	say(nodeStalled, " has stalled", " have stalled")
 	say(diskReplaced, " has another disk than before", " have other disks than before")
@@ -171,6 +175,8 @@ func (v *View) absenceAdvice(absent absences) string {
 		return strings.Join(steps, ", ") + ", or start the nodes that are down; wipe no node"
 	case len(steps) > 0:
 		return strings.Join(steps, ", or ") + "; wipe no node"
+	case len(absent.nodes(logEndLost)) > 0:
+		return api.UnsureHint
 	case replaced:
 		return "start the nodes that are down with their disks, and wipe none: a node with a new disk has no vote " +
 			"here yet; if another disk is lost for good, see docs/operate/runbooks.md"
@@ -194,7 +200,8 @@ func (v *View) missingQuorumText(at int) string {
 // withoutLeader reports Raft groups that have a majority and no leader. causes may explain that.
 func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Problem {
 	var groups []string
-	blocked := false // broken links may prevent an election
+	blocked := false  // broken links may prevent an election
+	needsAll := false // so may an unsure voter
 	judgeIsCutOff := len(v.linksAt(v.Cluster.Node)) > 0
 	for _, p := range v.groups {
 		_, led := v.led[p.RaftGroup]
@@ -203,6 +210,7 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 			continue
 		}
 		groups = append(groups, p.RaftGroup)
+		needsAll = needsAll || v.unsureVoterWaits(p)
 		blocked = blocked || (len(v.BrokenLinks) > 0 && !v.model.HasQuorum(v.appendVoters(nil, p), availability.Full))
 	}
 	if len(groups) == 0 {
@@ -214,6 +222,8 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 	switch {
 	case blocked:
 		advice = "repair the network, which can prevent an election: " + linksText(v.BrokenLinks)
+	case needsAll:
+		advice = "a node has lost the end of its Raft log: " + api.UnsureHint
 	case slices.ContainsFunc(causes, func(p api.Problem) bool { return p.Kind == CorruptMajority }):
 		advice = "a partition that corruption has stopped elects no leader: " + seeCorruption
 	case slices.ContainsFunc(answers, waits):

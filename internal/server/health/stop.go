@@ -104,6 +104,9 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 		}
 	}
 	out.Risks = append(out.Risks, v.oauthKeysRisks(s.Nodes)...)
+	if s.Destroy {
+		out.Risks = append(out.Risks, v.lossRisks()...)
+	}
 	out.Safe = len(out.Risks) == 0
 	return out
 }

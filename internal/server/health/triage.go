@@ -29,6 +29,7 @@ var symptoms = []struct {
 	{"a node has stalled", []string{NodeDegraded}},
 	{"some leaders cannot be reached", []string{BrokenLink, SharedAddress, KafkaAddress}},
 	{"new connections fail", []string{CertificateExpires, CertificateRefused, api.NoOAuthKeys}},
+	{"acknowledged writes may be lost", []string{api.LostWrites}},
 	{"consumers with read_committed are blocked", []string{HangingTransaction}},
 	{
 		"some records cannot be read",

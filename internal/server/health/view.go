@@ -44,6 +44,8 @@ type View struct {
 	leaders        map[string]*api.Replica // the leaders among Replicas, by Raft group
 	missingQuorums map[string]int          // index in WithoutQuorum by Raft group
 	keyless        []int32                 // the nodes that lack the keys of an OAuth issuer
+	unsure         map[uint64]bool         // by replica id
+	losses         []api.Problem           // as the nodes report them
 	links          links
 	model          availability.Cluster
 }
@@ -75,6 +77,7 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 		}
 	}
 	v.addFigures(answers)
+	v.addLosses(answers)
 	v.Replicas = make([]api.Replica, 0, rows)
 	for i, n := range cl.Nodes {
 		st := answers[i].State

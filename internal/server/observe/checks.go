@@ -9,6 +9,7 @@ type Checks struct {
 	facts    []func(*api.Replicas)
 	warnings []func() string
 	needs    []func() error
+	catchUps []func() error
 }
 
 // AddCheck adds health checks. Their problems appear in 'chronik health' as they are, and the same problem of several
@@ -27,8 +28,11 @@ func (c *Checks) AddWarning(find func() string) { c.warnings = append(c.warnings
 // AddReadiness adds a function that returns an error while the node is not ready.
 func (c *Checks) AddReadiness(check func() error) { c.needs = append(c.needs, check) }
 
-func (c *Checks) ready() error {
-	for _, check := range c.needs {
+// AddCatchUp adds a function that returns an error while the node must not count as caught up.
+func (c *Checks) AddCatchUp(check func() error) { c.catchUps = append(c.catchUps, check) }
+
+func firstError(checks []func() error) error {
+	for _, check := range checks {
 		if err := check(); err != nil {
 			return err
 		}

@@ -166,6 +166,10 @@ func (v *View) knownCluster() api.Cluster {
 //
 // An incomplete or corrupt replica has not caught up. It is left out in the same way while no complete one is online.
 func (v *View) CaughtUp(context.Context) (final bool, err error) {
+	if err := firstError(v.opt.Checks.catchUps); err != nil {
+		return false, err
+	}
+
 	short, _ := v.ownShortfalls(v.presence())
 	stopped := groupSet(short)
 	final = true

@@ -110,6 +110,9 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_raftgroup_resting_replicas", "Replicas of idle Raft groups on this node.", resting)
 	metric.Gauge(ch, "chronik_raftgroup_damaged_replicas",
 		"Replicas on this node that run with corrupt records, which are not repaired yet.", corrupt)
+	metric.Gauge(ch, "chronik_raftgroup_unsure_replicas",
+		"Replicas on this node that may have lost the end of their Raft log, and that no leader has caught up yet.",
+		len(v.unsureReplicas()))
 	for k, n := range count {
 		metric.Gauge(ch, "chronik_raftgroup_replicas{role,state}", "Replicas on this node by role and state.", n,
 			k.role, k.state)

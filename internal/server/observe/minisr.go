@@ -37,7 +37,7 @@ func (v *View) belowMinISR() []api.GroupProblem {
 		}
 
 		required := max(availability.Majority(len(voters)), v.minInsync(uint64(st.Group)))
-		if len(voters)-len(absent) < required && shortfallOf(voters, at) == nil {
+		if len(voters)-len(absent) < required && shortfallOf(voters, at, 0) == nil {
 			partitions = append(partitions, st.Name)
 			for _, node := range absent {
 				nodes[node] = true

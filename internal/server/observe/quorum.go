@@ -67,14 +67,29 @@ func (at presence) stateOf(m raftgroup.Member) string {
 }
 
 // shortfallOf returns the voters that a group lacks for a majority, nil if it has one. The caller adds the group's
-// name.
-func shortfallOf(members []raftgroup.Member, at presence) *api.MissingQuorum {
-	voters, replaced := make([]availability.Voter, 0, 8), 0
+// name. unsure is the replica here if it is unsure, and otherwise 0.
+func shortfallOf(members []raftgroup.Member, at presence, unsure ident.ReplicaID) *api.MissingQuorum {
+	// An unsure voter counts only together with all others.
+	stateOf := at.stateOf
+	if unsure != 0 && slices.ContainsFunc(members, func(m raftgroup.Member) bool { return at.stateOf(m) != "" }) {
+		stateOf = func(m raftgroup.Member) string {
+			if m.Replica == unsure {
+				return api.VoterUnsure
+			}
+			return at.stateOf(m)
+		}
+	}
+
+	voters, replaced, doubted := make([]availability.Voter, 0, 8), 0, 0
 	for _, m := range members {
 		voter := availability.Voter{Node: m.Node}
-		if at.stateOf(m) == api.VoterReplaced {
+		switch stateOf(m) {
+		case api.VoterReplaced:
 			voter.Condition = availability.Down
 			replaced++
+		case api.VoterUnsure:
+			voter.Condition = availability.Down
+			doubted++
 		}
 		voters = append(voters, voter)
 	}
@@ -84,10 +99,10 @@ func shortfallOf(members []raftgroup.Member, at presence) *api.MissingQuorum {
 
 	f := &api.MissingQuorum{
 		Voters: len(voters), Missing: []api.MissingVoter{},
-		Lost: len(voters)-replaced < availability.Majority(len(voters)),
+		Lost: replaced > 0 && len(voters)-replaced-doubted < availability.Majority(len(voters)),
 	}
 	for _, m := range members {
-		state := at.stateOf(m)
+		state := stateOf(m)
 		if state == "" {
 			f.Present++
 			continue
@@ -132,7 +147,7 @@ func (v *View) missingQuorums() []api.MissingQuorum {
 				voters = append(voters, raftgroup.Member{Replica: r.ID, Node: r.Node, DirectoryID: r.DirectoryID})
 			}
 		}
-		if f := shortfallOf(voters, at); f != nil {
+		if f := shortfallOf(voters, at, 0); f != nil {
 			f.RaftGroup = p.Name()
 			out = append(out, *f)
 		}
@@ -162,12 +177,26 @@ func (v *View) ownShortfalls(at presence) (out []api.MissingQuorum, here []ident
 			continue // it joins, and does not know its members yet
 		}
 		here = append(here, st.Group)
-		if f := shortfallOf(voters, at); f != nil {
+		var unsure ident.ReplicaID
+		if st.Unsure && st.LeaderNode == 0 {
+			unsure = st.Replica
+		}
+		if f := shortfallOf(voters, at, unsure); f != nil {
 			f.RaftGroup = st.Name
 			out = append(out, *f)
 		}
 	}
 	return out, here
+}
+
+// unsureReplicas returns the ids of the unsure replicas here.
+func (v *View) unsureReplicas() (ids []uint64) {
+	for _, r := range v.opt.Host.Replicas() {
+		if r.IsUnsure() {
+			ids = append(ids, uint64(r.ID()))
+		}
+	}
+	return ids
 }
 
 // shortfallText returns one line with the groups and the nodes that they miss.
@@ -186,6 +215,8 @@ func shortfallText(fs []api.MissingQuorum, names int) string {
 				why[m.Node] = fmt.Sprintf("node %d is back with another disk (directory id %.8s, it was %.8s)", m.Node,
 					m.CurrentDirectoryID, m.DirectoryID)
 			case why[m.Node] != "":
+			case m.State == api.VoterUnsure:
+				why[m.Node] = fmt.Sprintf("node %d has lost the end of its Raft log", m.Node)
 			case m.State == api.VoterStalled:
 				why[m.Node] = fmt.Sprintf("node %d has stalled", m.Node)
 			default:

@@ -55,7 +55,7 @@ func TestShortfall(t *testing.T) {
 		for id, directory := range tc.at {
 			nodes[id] = presentNode{directory, id != 1 && strings.Contains(tc.name, "stalled")}
 		}
-		f := shortfallOf(tc.voters, presenceOf(nodes))
+		f := shortfallOf(tc.voters, presenceOf(nodes), 0)
 		if f == nil != !tc.short {
 			t.Errorf("%s: %+v", tc.name, f)
 			continue

@@ -46,7 +46,7 @@ func (v *View) ready() error {
 	if meta := v.opt.Metadata.Image().Meta; meta != nil && stopped[meta.Name()] {
 		return errors.New(v.quorumText(short))
 	}
-	if err := v.opt.Checks.ready(); err != nil {
+	if err := firstError(v.opt.Checks.needs); err != nil {
 		return err
 	}
 	for _, r := range v.opt.Host.Replicas() { // the metadata comes first
@@ -217,6 +217,7 @@ func (v *View) replicasHead() api.Replicas {
 		YieldsToProducers:   v.opt.Controller.YieldsToProducers(),
 		Backlog:             backlog,
 		Saturation:          v.saturation.Load(),
+		UnsureReplicas:      v.unsureReplicas(),
 		FailingJobs:         v.opt.Jobs.Failing(),
 	}
 

@@ -31,6 +31,7 @@ var notWalked = map[string]string{
 	"raft/checkpoint/generation.go DiscardStaging": "raft/checkpoint: TestDiscardStagingCrash",
 	"raft/checkpoint/write.go flush": "it only shortens the sync at the end of the file, which other syncs " +
 		"wait for",
+	"cluster/losses":                               "cluster/losses: TestNotesSurviveAPowerCut",
 	"cluster/identity/recover.go":                  "objstore/restore: TestLongRecoverCrash",
 	"cluster/identity/logdir.go":                   "cluster/identity: TestLogDirPowerCut",
 	"raft/raftgroup/life.go quarantinePermanently": "unmarked corruption is found again",

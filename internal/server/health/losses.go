@@ -1,0 +1,41 @@
+package health
+
+import (
+	"slices"
+
+	"chronik/internal/base/api"
+)
+
+// addLosses collects the unsure replicas, and each note of lost writes once.
+func (v *View) addLosses(answers []Answer) {
+	v.unsure = map[uint64]bool{}
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, id := range a.State.Replicas.UnsureReplicas {
+			v.unsure[id] = true
+		}
+		for _, p := range a.State.Replicas.GroupProblems {
+			isKnown := func(other api.Problem) bool { return other.Text == p.Text }
+			if p.Kind == api.LostWrites && !slices.ContainsFunc(v.losses, isKnown) {
+				v.losses = append(v.losses, p.Problem)
+			}
+		}
+	}
+}
+
+// lossRisks refuses the destruction of any disk, because it is unknown which one has the lost writes.
+func (v *View) lossRisks() (risks []api.StopRisk) {
+	for _, p := range v.losses {
+		risks = append(risks, api.StopRisk{Kind: p.Kind, Text: p.Text, RaftGroups: append([]string{}, p.RaftGroups...)})
+	}
+	return risks
+}
+
+// unsureVoterWaits reports whether a group has an unsure voter, and another one on a node that is down.
+func (v *View) unsureVoterWaits(p *api.Partition) bool {
+	isUnsure := func(r api.PartitionReplica) bool { return votes(r) && v.unsure[r.ReplicaID] }
+	isDown := func(r api.PartitionReplica) bool { return votes(r) && v.isDown(r.Node) }
+	return slices.ContainsFunc(p.Replicas, isUnsure) && slices.ContainsFunc(p.Replicas, isDown)
+}

@@ -31,6 +31,7 @@ type fake struct{ t *testing.T }
 func (f *fake) Node() int32                            { return 1 }
 func (f *fake) Ready() error                           { return nil }
 func (f *fake) CaughtUp(context.Context) (bool, error) { return true, nil }
+func (f *fake) Objection() error                       { return nil }
 func (f *fake) Warnings() []string                     { return nil }
 func (f *fake) Cluster() api.Cluster                   { return api.Cluster{} }
 func (f *fake) Replicas() api.Replicas                 { return api.Replicas{} }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,8 @@ type Readiness interface {
 	// CaughtUp returns nil if the replicas of a ready node have caught up. Otherwise the error has the reason.
 	// final is false if some of them have only been left out, because their partitions have no majority now.
 	CaughtUp(ctx context.Context) (final bool, err error)
+	// Objection returns an error while the node must not count as caught up, even if it has been.
+	Objection() error
 	// Warnings returns problems of a node that serves nevertheless.
 	Warnings() []string
 }
@@ -44,7 +47,7 @@ func (a *nodeAPI) ready(w http.ResponseWriter, r *http.Request, node Readiness) 
 	}
 	err := node.Ready()
 	if len(replicas) > 0 {
-		err = a.server.caughtUp.check(r.Context(), node, err)
+		err = cmp.Or(a.server.caughtUp.check(r.Context(), node, err), node.Objection())
 	}
 	switch {
 	case err != nil && code == http.StatusOK:

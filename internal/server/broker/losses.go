@@ -57,7 +57,7 @@ func addLossSharing(n *node, self peers.Self, notes *losses.Notes) {
 	})
 	n.GoEarly(func(ctx context.Context) { copyLosses(ctx, self, notes) })
 
-	n.health.AddCatchUp(func() error {
+	n.health.AddObjection(func() error {
 		if notes.Keeper() == n.id && len(self.Others()) > 0 {
 			return errLossStands
 		}

@@ -300,8 +300,12 @@ func TestNodesConfirmADifference(t *testing.T) {
 		if differs(2) || differs(100) || len(s.lossesOn(1)) > 0 {
 			s.t.Error("equal batches differ")
 		}
+		s.awaitWipeSignals()
 		if !differs(3) || len(s.lossesOn(1)) != 1 {
 			s.t.Errorf("%+v", s.lossesOn(1))
+		}
+		if got, unready := s.wipeSignals(); got != (signals{}) || unready != 1 {
+			s.t.Errorf("%+v, and %d nodes are not ready", got, unready)
 		}
 	})
 }

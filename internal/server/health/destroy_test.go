@@ -72,6 +72,7 @@ func TestSignalsAgreeOnACopy(t *testing.T) {
 		"corrupt":       func(_ *backfilling, r *api.Replica) { r.Reason = "wrong CRC" },
 		"halted":        func(_ *backfilling, r *api.Replica) { r.State = "halted" },
 		"absent":        func(_ *backfilling, r *api.Replica) { r.ReplicaID = 77 },
+		"unsure":        func(b *backfilling, r *api.Replica) { b.node(3).UnsureReplicas = []uint64{r.ReplicaID} },
 		"receives":      func(_ *backfilling, r *api.Replica) { r.State = stateReceiving },
 	} {
 		for _, full := range [][]int{nil, {1, 2, 3}} {

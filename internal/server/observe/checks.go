@@ -5,11 +5,11 @@ import "chronik/internal/base/api"
 // Checks has what the components of a node contribute to its report. They register before the first look, and their
 // functions may then be called from any goroutine. The zero value has nothing.
 type Checks struct {
-	problems []func() []api.GroupProblem
-	facts    []func(*api.Replicas)
-	warnings []func() string
-	needs    []func() error
-	catchUps []func() error
+	problems   []func() []api.GroupProblem
+	facts      []func(*api.Replicas)
+	warnings   []func() string
+	needs      []func() error
+	objections []func() error
 }
 
 // AddCheck adds health checks. Their problems appear in 'chronik health' as they are, and the same problem of several
@@ -28,8 +28,8 @@ func (c *Checks) AddWarning(find func() string) { c.warnings = append(c.warnings
 // AddReadiness adds a function that returns an error while the node is not ready.
 func (c *Checks) AddReadiness(check func() error) { c.needs = append(c.needs, check) }
 
-// AddCatchUp adds a function that returns an error while the node must not count as caught up.
-func (c *Checks) AddCatchUp(check func() error) { c.catchUps = append(c.catchUps, check) }
+// AddObjection adds a function that returns an error while the node must not count as caught up, even if it has been.
+func (c *Checks) AddObjection(check func() error) { c.objections = append(c.objections, check) }
 
 func firstError(checks []func() error) error {
 	for _, check := range checks {

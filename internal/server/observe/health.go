@@ -155,6 +155,9 @@ func (v *View) knownCluster() api.Cluster {
 	return cl
 }
 
+// Objection implements admin.Readiness.
+func (v *View) Objection() error { return firstError(v.opt.Checks.objections) }
+
 // CaughtUp implements admin.Readiness. The replicas have caught up when they are in sync and 'chronik health' finds
 // none of them missing, corrupt or behind. Only these count:
 //
@@ -166,10 +169,6 @@ func (v *View) knownCluster() api.Cluster {
 //
 // An incomplete or corrupt replica has not caught up. It is left out in the same way while no complete one is online.
 func (v *View) CaughtUp(context.Context) (final bool, err error) {
-	if err := firstError(v.opt.Checks.catchUps); err != nil {
-		return false, err
-	}
-
 	short, _ := v.ownShortfalls(v.presence())
 	stopped := groupSet(short)
 	final = true

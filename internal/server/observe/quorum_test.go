@@ -96,3 +96,39 @@ func TestQuorumIsToldOnce(t *testing.T) {
 		t.Fatalf("%v, want %v", got, want)
 	}
 }
+
+// The voter on node 1 is unsure. Nodes behind the present ones are away.
+func TestShortfallOfAnUnsureVoter(t *testing.T) {
+	for _, tc := range []struct {
+		voters, present int
+		isLastReplaced  bool
+		want            string
+	}{
+		{voters: 1, present: 1},
+		{voters: 3, present: 3},
+		{voters: 5, present: 4},
+		{voters: 3, present: 2, want: api.UnsureHint},
+		{voters: 5, present: 3, want: api.UnsureHint},
+		{voters: 3, present: 3, isLastReplaced: true, want: api.PartlyLostHint},
+	} {
+		var voters []raftgroup.Member
+		nodes := map[ident.NodeID]presentNode{}
+		for n := 1; n <= tc.voters; n++ {
+			voters = append(voters, raftgroup.Member{Replica: ident.ReplicaID(n), Node: ident.NodeID(n)})
+			if n <= tc.present {
+				nodes[ident.NodeID(n)] = presentNode{}
+			}
+		}
+		if tc.isLastReplaced {
+			voters[tc.voters-1].DirectoryID = ident.DirectoryID{9}
+		}
+
+		got := ""
+		if f := shortfallOf(voters, presenceOf(nodes), 1); f != nil {
+			got = api.MissingQuorumHint([]api.MissingQuorum{*f})
+		}
+		if got != tc.want {
+			t.Errorf("%+v: %q", tc, got)
+		}
+	}
+}

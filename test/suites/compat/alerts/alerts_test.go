@@ -40,6 +40,7 @@ var scenarios = []struct {
 	},
 	{"backfill", stalledBackfill, "Backfilling ReturnStalled BackgroundJobFails LastCopy"},
 	{"disks", fillingDisks, "DiskNearlyFull RaftlogDiskNearlyFull DiskFull"},
+	{"losses", unreadableLosses, "WritesLost"},
 	{"files", corruptFiles, "RecordsDamaged ReplicaBroken ReplicaQuarantined CompactionFails"},
 	{
 		"access", failingAccess,

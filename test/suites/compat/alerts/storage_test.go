@@ -76,6 +76,17 @@ func corruptFiles(t *testing.T) *prometheus {
 	return p
 }
 
+// unreadableLosses has a node that cannot tell whether it has noted a loss.
+func unreadableLosses(t *testing.T) *prometheus {
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	p := watch(t, c.Nodes())
+
+	c.Stop(1)
+	testkit.NoErr(t, os.WriteFile(filepath.Join(c.Node(1).Dir, "losses"), make([]byte, 100), 0o600))
+	c.Restart(1)
+	return p
+}
+
 // failingStore has a store that loses objects and then refuses writes, and a cluster whose nodes use two stores.
 func failingStore(t *testing.T) *prometheus {
 	store := harness.NewStore(t)

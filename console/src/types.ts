@@ -45,6 +45,11 @@ export interface Aborted {
   left?: string[];
 }
 
+/** AcceptedLoss has the responses of all nodes. */
+export interface AcceptedLoss {
+  nodes: LossesOfNode[] | null;
+}
+
 /** AlteredGroup has the changed settings of a consumer group or share group. */
 export interface AlteredGroup {
   group: string;
@@ -552,6 +557,11 @@ export interface CompactionPass {
 /** Compactions has the partitions of a topic that the answering node leads. */
 export interface Compactions {
   partitions: PartitionCompaction[] | null;
+}
+
+/** Comparison is the result of the comparison of two replicas. */
+export interface Comparison {
+  differs: boolean;
 }
 
 /** ComplaintReceipt is the response to a Complaint. */
@@ -1328,6 +1338,15 @@ export interface Login {
   groups_unknown?: boolean;
 }
 
+/** LossesOfNode is the response of one node. */
+export interface LossesOfNode {
+  node: number;
+  /** `losses` describes the notes that the node had. */
+  losses?: string[];
+  /** `error` is the reason why the node has not confirmed the change. */
+  error?: string;
+}
+
 /** Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it. */
 export interface Maintenance {
   since: string;
@@ -1540,7 +1559,7 @@ export interface MissingVoter {
   replica_id: number;
   node: number;
   store: string;
-  /** `state` is unreachable, stalled or replaced. Replaced means that the node has another data directory now. */
+  /** `state` is unreachable, stalled, replaced or unsure. Replaced means that the node has another data directory now. An unsure voter has lost the end of its Raft log, and counts only together with all others. */
   state: string;
   /** `current_store` is the id of the data directory that the node of a replaced voter has now. */
   current_store?: string;
@@ -2251,6 +2270,8 @@ export interface Replicas {
   backlog?: Backlog;
   /** `saturation` is absent unless the requests of clients have been queued for several seconds. */
   saturation?: Saturation;
+  /** `unsure_replicas` are the ids of those that may have lost the end of their Raft log, until a leader catches them up. */
+  unsure_replicas?: number[];
   /** `failing_jobs` are the background jobs of the node that keep failing. */
   failing_jobs?: FailingJob[];
 }
@@ -2588,7 +2609,7 @@ export interface StopCheck {
 
 /** StopRisk has the partitions that a stop would harm in the same way. */
 export interface StopRisk {
-  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys or unknown. That of a warning is one_complete_copy or full_disks. */
+  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes or unknown. That of a warning is one_complete_copy or full_disks. */
   kind: string;
   text: string;
   groups: string[] | null;
@@ -3113,12 +3134,16 @@ export interface Queries {
   GetState: { node?: number | string };
   /** GET /v1/digest */
   GetDigest: { topic?: string; from?: number | string; partition?: number | string; to?: number | string };
+  /** POST /v1/digest/compare */
+  CompareBatch: { topic?: string; node?: number | string; offset?: number | string; partition?: number | string };
   /** POST /v1/cluster/rebalance */
   Rebalance: { dry_run?: boolean };
   /** POST /v1/cluster/nodes/{node}/drain */
   DrainNode: { cancel?: boolean; dry_run?: boolean };
   /** POST /v1/cluster/speed-up */
   SpeedUp: { seconds?: number | string };
+  /** POST /v1/cluster/accept-loss */
+  AcceptLoss: { dry_run?: boolean };
   /** POST /v1/cluster/nodes/{node}/maintenance */
   SetMaintenance: { cancel?: boolean; dry_run?: boolean };
   /** GET /v1/cluster/may-stop */

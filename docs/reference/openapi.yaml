@@ -374,6 +374,44 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/digest/compare:
+    post:
+      tags: [Cluster]
+      operationId: postDigestCompare
+      summary: Compares the batch at an offset on this node with that on another one
+      description: |-
+        If they differ, the node notes that, and the cluster has the error lost_writes until an operator accepts the loss.
+
+        Permission: Describe on the cluster, and Read on the topic.
+      parameters:
+        - name: topic
+          in: query
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: node
+          in: query
+          description: The id of the other node.
+          required: true
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
+        - name: offset
+          in: query
+          description: An offset in the batch.
+          schema: {type: integer, minimum: 0, default: 0}
+        - name: partition
+          in: query
+          description: The number of the partition.
+          schema: {type: integer, minimum: 0, maximum: 2147483647, default: 0}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Comparison'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/moves:
     get:
       tags: [Cluster]
@@ -463,6 +501,30 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SpeedUpResult'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/accept-loss:
+    post:
+      tags: [Cluster]
+      operationId: postClusterAcceptLoss
+      summary: Removes the notes of acknowledged writes that may be lost, on all nodes that respond
+      description: |-
+        These then replace the replicas that differ from their leaders. It needs no majority.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/AcceptedLoss'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
@@ -3682,6 +3744,12 @@ components:
           description: '`left` are partitions that had not applied the abort when ''chronik txn abort'' stopped waiting.'
           type: array
           items: {type: string}
+    AcceptedLoss:
+      description: AcceptedLoss has the responses of all nodes.
+      type: object
+      required: [nodes]
+      properties:
+        nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/LossesOfNode'}}
     AdminSecurity:
       type: string
       enum: [open, users]
@@ -4431,6 +4499,12 @@ components:
       required: [partitions]
       properties:
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/PartitionCompaction'}}
+    Comparison:
+      description: Comparison is the result of the comparison of two replicas.
+      type: object
+      required: [differs]
+      properties:
+        differs: {type: boolean}
     ComplaintReceipt:
       description: ComplaintReceipt is the response to a Complaint.
       type: object
@@ -5541,6 +5615,19 @@ components:
         groups_unknown:
           description: '`groups_unknown` is set if the token has lacked the groups claim. Each ACL that denies a group then applies.'
           type: boolean
+    LossesOfNode:
+      description: LossesOfNode is the response of one node.
+      type: object
+      required: [node]
+      properties:
+        node: {type: integer, format: int32}
+        losses:
+          description: '`losses` describes the notes that the node had.'
+          type: array
+          items: {type: string}
+        error:
+          description: '`error` is the reason why the node has not confirmed the change.'
+          type: string
     Maintenance:
       description: Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it.
       type: object
@@ -5832,7 +5919,7 @@ components:
         node: {type: integer, format: int32}
         store: {type: string}
         state:
-          description: '`state` is unreachable, stalled or replaced. Replaced means that the node has another data directory now.'
+          description: '`state` is unreachable, stalled, replaced or unsure. Replaced means that the node has another data directory now. An unsure voter has lost the end of its Raft log, and counts only together with all others.'
           type: string
         current_store:
           description: '`current_store` is the id of the data directory that the node of a replaced voter has now.'
@@ -6928,6 +7015,10 @@ components:
         saturation:
           description: '`saturation` is absent unless the requests of clients have been queued for several seconds.'
           $ref: '#/components/schemas/Saturation'
+        unsure_replicas:
+          description: '`unsure_replicas` are the ids of those that may have lost the end of their Raft log, until a leader catches them up.'
+          type: array
+          items: {type: integer, format: uint64}
         failing_jobs:
           description: '`failing_jobs` are the background jobs of the node that keep failing.'
           type: array
@@ -7402,7 +7493,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys or unknown. That of a warning is one_complete_copy or full_disks.'
+          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes or unknown. That of a warning is one_complete_copy or full_disks.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}

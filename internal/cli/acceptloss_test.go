@@ -27,7 +27,7 @@ func TestAcceptLoss(t *testing.T) {
 
 	o.says("cluster accept-loss --dry-run" + at)
 	o.check("cluster may-stop 1 --destroy -o json"+at, 1, []string{`"lost_writes"`})
-	o.answering("no", "cluster accept-loss"+at, 1, testkit.MaskPattern(`(?m)^.*luster .*\n`, ""))
+	o.answering("no", "cluster accept-loss"+at, 1)
 	o.says("cluster accept-loss --yes" + at)
 	o.says("cluster accept-loss" + at)
 

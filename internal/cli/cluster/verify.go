@@ -31,7 +31,8 @@ func Verify() *cobra.Command {
 		Use:   "verify [TOPIC...]",
 		Short: "check that all replicas of a topic are identical",
 		Long: "Check that all replicas of the named topics have the same bytes. Without a name, check all topics. " +
-			"If the nodes confirm a difference, 'chronik health' has an error until 'chronik cluster accept-loss'.",
+			"A user with Alter on the cluster also reports a difference to the nodes. If they confirm it, 'chronik health' " +
+			"has an error until 'chronik cluster accept-loss'.",
 		RunE: func(c *cobra.Command, args []string) error { return verify(c, &b, &l, args) },
 	}
 	b.Register(c)

@@ -41,7 +41,7 @@ type GetDigest struct {
 // CompareBatch compares the batch at an offset on this node with that on another one. If they differ, the node notes
 // that, and the cluster has the error lost_writes until an operator accepts the loss.
 type CompareBatch struct {
-	Op[Comparison] `route:"POST /v1/digest/compare" needs:"read-topic" repeatable:"true"`
+	Op[Comparison] `route:"POST /v1/digest/compare" needs:"alter" repeatable:"true"`
 
 	Topic     string `query:"topic" required:"topic is needed"`
 	Partition int32  `query:"partition" default:"0"`                  // The number of the partition.

@@ -271,6 +271,9 @@ func TestDivergedReplicaStaysUntilTheLossIsAccepted(t *testing.T) {
 			if p := c.parts(1).meta.Image().Partition(g); len(p.Replicas) != 3 || p.Replica(diverged).Lost {
 				t.Fatalf("it is being replaced: %+v", p.Replicas)
 			}
+			if got := c.problemOfKind(health.Corrupt, time.Second).Advice; !strings.Contains(got, "accept-loss") {
+				t.Errorf("the advice is %q", got)
+			}
 			c.Crash(3)
 		}
 		if len(c.lossesOn(1)) == 0 {

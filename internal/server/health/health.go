@@ -117,6 +117,7 @@ func judge(v *View, answers []Answer) {
 	h.Problems = blameDegradedNodes(v.blameLinks(h.Problems), h.Nodes)
 	h.Problems = v.withHold(sumUpMinISR(h.Problems))
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
+	v.adviseOnLosses(h.Problems)
 	nameTopics(h.Problems)
 	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
 		count(len(v.groups)-len(v.Cluster.Internal), "partition"))

@@ -33,6 +33,21 @@ func (v *View) lossRisks() (risks []api.StopRisk) {
 	return risks
 }
 
+// adviseOnLosses gives the advice of a note to the problems that follow from it. These do not end by themselves.
+func (v *View) adviseOnLosses(problems []api.Problem) {
+	for _, loss := range v.losses {
+		isOther := func(group string) bool {
+			_, named := slices.BinarySearch(loss.RaftGroups, group)
+			return !named
+		}
+		for i, p := range problems {
+			if (p.Kind == NoLeader || p.Kind == Corrupt) && !slices.ContainsFunc(p.RaftGroups, isOther) {
+				problems[i].Advice = loss.Advice
+			}
+		}
+	}
+}
+
 // unsureVoterWaits reports whether a group has an unsure voter, and another one on a node that is down.
 func (v *View) unsureVoterWaits(p *api.Partition) bool {
 	isUnsure := func(r api.PartitionReplica) bool { return votes(r) && v.unsure[r.ReplicaID] }

@@ -244,6 +244,8 @@ type Status struct {
 	Serving   bool
 	Members   []Member
 	Followers []Follower // on the leader only
+	// MembersUnknown: it is halted and has lost its checkpoint, so Members may be empty or of any age.
+	MembersUnknown bool
 	// ConfGeneration is the highest generation an applied membership change carried.
 	ConfGeneration uint64
 	// Idle: the group is idle as far as this replica knows.
@@ -252,6 +254,8 @@ type Status struct {
 	Changing bool
 	// RefusesWrites: it leads, and the majority needs a halted replica whose log is full (correctness rule 36).
 	RefusesWrites bool
+	// Causes says what Reason means.
+	Causes replicastate.Causes
 	// Unsure: its log may have lost votes and entries, and no leader has caught it up yet (unsure.go).
 	Unsure bool
 	// Flaws are those that the replica sees itself.

@@ -1,6 +1,8 @@
 package raftgroup
 
 import (
+	"cmp"
+
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
@@ -102,13 +104,14 @@ func (r *raftCore) publishStatus() {
 		State: r.state, Term: r.hs.Term,
 		Leader: ident.ReplicaID(r.lead), Members: r.membership().Members(), Serving: r.serving.Load(),
 	}
+	s.MembersUnknown = r.membersUnknown
 	s.ConfGeneration = r.membership().Generation()
 	s.Changing = r.membership().IsJoint() || (r.role == raft.StateLeader && !s.Serving)
 	if s.State == StateRunning && !r.released.Load() {
 		s.State = StateHeld
 	}
-	if r.reason != nil {
-		s.Reason = r.reason.Error()
+	if reason := cmp.Or(r.reason, r.repair.Reason()); reason != nil {
+		s.Reason, s.Causes = reason.Error(), replicastate.CausesOf(reason)
 	}
 	if r.lead != raft.None {
 		s.LeaderNode = r.roster.NodeOf(r.lead)

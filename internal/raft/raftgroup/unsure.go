@@ -97,7 +97,7 @@ func (r *raftSide) takeGrant(m *pb.Message, isUnsure bool) {
 	})
 }
 
-func (r *raftCore) mustNotWin() bool { return r.state.Ended() || r.corruption.repairs.awaitsEntry }
+func (r *raftCore) mustNotWin() bool { return r.state.Ended() || r.repair.AwaitsEntry() }
 
 func (r *raftSide) stepGrants(grants ...*pb.Message) {
 	if r.mustNotWin() {

@@ -38,10 +38,8 @@ type Log struct {
 	wantsParity atomic.Pointer[bool]
 
 	recovery Recovery
-	// doubt covers the replicas that may have lost frames. It does not change after Open.
-	doubt   bound
-	failed  chan struct{}
-	stopped chan struct{} // closed when the sync loop has ended
+	failed   chan struct{}
+	stopped  chan struct{} // closed when the sync loop has ended
 
 	// mu guards the queues of the two loops. It is held for moments only.
 	mu         sync.Mutex
@@ -59,6 +57,9 @@ type Log struct {
 	repMu    sync.RWMutex
 	replicas map[ident.ReplicaID]*replica
 	node     []byte
+
+	// badOutside has a *vfs.BadBlocks by the path of each file outside the log for which a read has failed.
+	badOutside sync.Map
 
 	statsMu sync.Mutex
 	stats   Stats

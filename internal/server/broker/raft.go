@@ -104,6 +104,13 @@ func addRaft(
 	return r, nil
 }
 
+// takeFirstCheckpoint gives the metadata of a young node a checkpoint. A recovery needs one if the raftlog is lost.
+func (r *raftGroups) takeFirstCheckpoint(context.Context) {
+	if meta := r.host.Replica(ident.MetaRaftGroup); meta != nil && meta.Status().CheckpointIndex == 0 {
+		meta.TakeCheckpoint(nil)
+	}
+}
+
 // fitness is the verdict on a node. The Host's timers run before there is a judge, for which no node would be degraded
 // yet.
 func (r *raftGroups) fitness(node ident.NodeID) raftgroup.Fitness {

@@ -42,7 +42,7 @@ var notWalked = map[string]string{
 	"storage/segment/part.go sync":                 "storage/segment: TestBackfillPowerCutInLargeSegment",
 	"storage/segment/continuation.go keepOmitted":  "storage/segment: TestOmittedSegmentKeepsItsHead",
 	"storage/segment/continuation.go removeOthers": "storage/segment: TestOldStagedFilesGoFirst",
-	"storage/segment/repair.go":                    "storage/segment: TestRepairPowerCut",
+	"storage/segment/mender.go":                    "storage/segment: TestRepairPowerCut",
 	"raft/snapshot/fetch.go run":                   "raftgroup creates a replica's directory before",
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
 	"storage/partition/rebuild.go missingOutput":   "it makes the same directory as the pass of compaction",
@@ -52,6 +52,7 @@ var notWalked = map[string]string{
 	"raft/snapshot/stage.go hashCandidate":         "raft/snapshot: TestDonorAfterAFailedSync",
 	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
 
+	"raft/raftgroup/scrub.go remakeDir":             "raft/raftgroup: TestRemovedCheckpointIsWrittenAgain",
 	"raft/raftgroup/continuation.go syncedCapture":  "storage/segment: TestContinuationPowerCut",
 	"raft/raftgroup/backfill.go keepStateBeforeGap": "server/broker: TestRecoverFromARestartedReplica",
 }

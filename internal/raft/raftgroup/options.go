@@ -38,6 +38,16 @@ type Events interface {
 	Fatal(err error)
 }
 
+// LossHooks have a loss of acknowledged writes noted.
+type LossHooks struct {
+	// OnUnsureMajority, if set, is called before a group goes on although it may have lost acknowledged writes. It must not
+	// block. The group gets its leader after noted.
+	OnUnsureMajority func(s Spec, noted func())
+	// OnDiverged, if set, is called for a replica whose committed entries differ from its leader's. It must not block.
+	// The replica is quarantined after noted.
+	OnDiverged func(s Spec, noted func())
+}
+
 // Options configure a Host. All fields without a default are required.
 type Options struct {
 	Node        ident.NodeID
@@ -116,12 +126,7 @@ type Options struct {
 	InlineSnapshots func() bool
 	// OnCorruption, if set, receives corrupt data when it is found. It must not block.
 	OnCorruption func(Corruption)
-	// OnUnsureMajority, if set, is called before a group goes on although it may have lost acknowledged writes. It must not
-	// block. The group gets its leader after noted.
-	OnUnsureMajority func(s Spec, noted func())
-	// OnDiverged, if set, is called for a replica whose committed entries differ from its leader's. It must not block.
-	// The replica is quarantined after noted.
-	OnDiverged func(s Spec, noted func())
+	LossHooks
 	// OnWork, if set, is called before each step of the ticker and the workers. A simulation lets time pass in it.
 	OnWork func(Work)
 }

@@ -65,9 +65,11 @@ func addRaft(
 		DiskReserve: disk.Reserve(), DiskFull: disk.Refuse(store.raftlog), RefusesRecords: disk.StaysFull,
 		ShortOfSpace: disk.Short, MinReplicas: meta.minReplicas, Succession: meta.succession, Fitness: r.fitness,
 		Policy: checkpointPolicy(cfg), Backfills: r.backfills,
-		InlineSnapshots:  func() bool { return meta.features.Supports(feature.InlineSnapshots) },
-		OnUnsureMajority: func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.UnsureMajority, s.Name, noted) },
-		OnDiverged:       func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.Diverged, s.Name, noted) },
+		InlineSnapshots: func() bool { return meta.features.Supports(feature.InlineSnapshots) },
+		LossHooks: raftgroup.LossHooks{
+			OnUnsureMajority: func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.UnsureMajority, s.Name, noted) },
+			OnDiverged:       func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.Diverged, s.Name, noted) },
+		},
 		Memory: raftgroup.Memory{
 			Proposed: budget.Proposed, Received: budget.Received, Sent: budget.Sent, Applying: budget.Replay,
 		},

@@ -63,8 +63,8 @@ type Notes struct {
 	// keeper is the result of Keeper.
 	keeper  atomic.Int32
 	changed task.Signal
-	// writing is held while the file changes.
-	writing sync.Mutex
+	// writing has a token while the file changes. A mutex would stop the clock of tests with slow disks.
+	writing chan struct{}
 
 	mu sync.Mutex
 	// all has each note. added has those that no write has begun to store, and waiters wait for them.
@@ -80,7 +80,10 @@ const fileName = "losses"
 
 // Open reads the notes in a data directory.
 func Open(fsys vfs.FS, dir string, node ident.NodeID, log *slog.Logger) *Notes {
-	n := &Notes{fs: fsys, path: path.Join(dir, fileName), node: node, log: log, kept: map[ident.ReplicaID]func(){}}
+	n := &Notes{
+		fs: fsys, path: path.Join(dir, fileName), node: node, log: log,
+		writing: make(chan struct{}, 1), kept: map[ident.ReplicaID]func(){},
+	}
 	b, err := vfs.ReadFile(fsys, n.path, maxFileBytes)
 	if err == nil {
 		n.all, err = decode(b)
@@ -152,8 +155,9 @@ func (n *Notes) add(note Note) {
 
 // Store makes the new notes durable, with one write.
 func (n *Notes) Store(context.Context) error {
-	n.writing.Lock()
-	defer n.writing.Unlock()
+	n.writing <- struct{}{}
+	defer func() { <-n.writing }()
+
 	n.mu.Lock()
 	if len(n.added.Notes) == 0 {
 		n.mu.Unlock()
@@ -189,8 +193,9 @@ func (n *Notes) putBack(added book, waiters []func()) {
 
 // Accept removes the notes durably, and returns them. Those that are not stored yet stay.
 func (n *Notes) Accept() ([]Note, error) {
-	n.writing.Lock()
-	defer n.writing.Unlock()
+	n.writing <- struct{}{}
+	defer func() { <-n.writing }()
+
 	n.mu.Lock()
 	accepted, rest := n.all.clone(), book{Notes: n.added.Notes, Proofs: n.all.Proofs}
 	b := rest.encode()

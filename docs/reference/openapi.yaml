@@ -382,7 +382,7 @@ paths:
       description: |-
         If they differ, the node notes that, and the cluster has the error lost_writes until an operator accepts the loss.
 
-        Permission: Describe on the cluster, and Read on the topic.
+        Permission: Alter on the cluster.
       parameters:
         - name: topic
           in: query

@@ -12,6 +12,9 @@ import (
 // A replica is unsure if its log may have lost votes and acknowledged entries (raftlog.View.Doubt). Its vote
 // counts only in an election in which all voters agree (rules Y6 and Y7 of decision 62).
 
+// IsUnsure returns Status.Unsure.
+func (r *Replica) IsUnsure() bool { return r.wasUnsure != nil && r.wasUnsure.Doubt() != 0 }
+
 // isUnsureIn reports whether the replica was unsure when it voted in a term. Entries of that term have come later.
 func (r *raftCore) isUnsureIn(term uint64) bool {
 	if r.wasUnsure == nil {

@@ -155,6 +155,9 @@ func (v *View) knownCluster() api.Cluster {
 	return cl
 }
 
+// Objection implements admin.Readiness.
+func (v *View) Objection() error { return firstError(v.opt.Checks.objections) }
+
 // CaughtUp implements admin.Readiness. The replicas have caught up when they are in sync and 'chronik health' finds
 // none of them missing, corrupt or behind. Only these count:
 //

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,8 @@ type tiers struct {
 	// clone is the copy of the load's topic; nil: the run has none.
 	clone *clone
 	// found has the remote segments that were read from the store, with the number of its deletions at that time.
-	found map[remoteSegment]int
+	found     map[remoteSegment]int
+	clusterID string
 }
 
 type remoteSegment struct {
@@ -149,7 +151,9 @@ func (t *tiers) look(n *node, g ident.RaftGroupID, name string, partition int32,
 	if known && was == deletions {
 		return nil
 	}
-	c, err := layout.New(t.store.mem).Cluster(n.source().Cluster().ClusterID)
+	// A node whose replica of the metadata is halted does not know the id.
+	t.clusterID = cmp.Or(t.clusterID, n.source().Cluster().ClusterID)
+	c, err := layout.New(t.store.mem).Cluster(t.clusterID)
 	if err != nil {
 		return err
 	}

@@ -32,5 +32,6 @@ func TestAcceptLoss(t *testing.T) {
 	o.says("cluster accept-loss" + at)
 
 	c.Stop(2)
-	o.golden("with a node down", o.check("cluster accept-loss"+at, 1, nil), testkit.MaskPattern(`(node 2): .*`, "$1: <reason>"))
+	reason := testkit.MaskPattern(`(node 2): .*`, "$1: <reason>")
+	o.golden("with a node down", o.check("cluster accept-loss"+at, 1, nil), reason)
 }

@@ -108,7 +108,8 @@ type GroupProblem struct {
 	Invalid *InvalidRecords `json:"invalid,omitempty"`
 }
 
-// LostWrites is the kind of a problem, and of a StopRisk: acknowledged writes may be lost, and no operator has accepted that.
+// LostWrites is the kind of a problem, and of a StopRisk: acknowledged writes may be lost, and no operator has
+// accepted that.
 const LostWrites = "lost_writes"
 
 // Kinds of a GroupProblem.

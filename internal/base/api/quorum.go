@@ -22,6 +22,7 @@ const (
 
 // MissingQuorumHint returns the advice about Raft groups without a majority.
 func MissingQuorumHint(fs []MissingQuorum) string {
+	isUnsure := func(m MissingVoter) bool { return m.State == VoterUnsure }
 	hint := AwayHint
 	for i := range fs {
 		switch {
@@ -29,7 +30,7 @@ func MissingQuorumHint(fs []MissingQuorum) string {
 			return LostHint
 		case fs[i].Lost:
 			hint = PartlyLostHint
-		case hint == AwayHint && slices.ContainsFunc(fs[i].Missing, func(m MissingVoter) bool { return m.State == VoterUnsure }):
+		case hint == AwayHint && slices.ContainsFunc(fs[i].Missing, isUnsure):
 			hint = UnsureHint
 		}
 	}

@@ -258,7 +258,8 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 			"TOPIC --replication-factor 3'")
 	}
 	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.LostWrites }) {
-		return hint.With(err, "the disk may have the lost writes: see docs/operate/runbooks.md#acknowledged-writes-may-be-lost")
+		return hint.With(err, "the disk may have the lost writes: see "+
+			"docs/operate/runbooks.md#acknowledged-writes-may-be-lost")
 	}
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+

@@ -60,7 +60,8 @@ func (r *raftDriver) divergesAt(index ident.Index, term ident.Term) bool {
 		return false
 	}
 
-	why := fmt.Errorf("%w: entry %d has term %d here, and entry %d has term %d there", ErrDiverged, nearest, own, index, term)
+	why := fmt.Errorf("%w: entry %d has term %d here, and entry %d has term %d there",
+		ErrDiverged, nearest, own, index, term)
 	quarantine := func() {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.quarantinePermanently(why) })
 	}

@@ -71,7 +71,8 @@ func addLossSharing(n *node, self peers.Self, notes *losses.Notes) {
 		return notes.Accept()
 	})
 	n.addRoutes(admin.Handle(func(ctx context.Context, r adminapi.AcceptLoss) (result adminapi.AcceptedLoss, _ error) {
-		for _, reply := range methodAcceptLoss.AskEach(ctx, self, append([]ident.NodeID{n.id}, self.Others()...), r.DryRun) {
+		nodes := append([]ident.NodeID{n.id}, self.Others()...) // an old Image may lack this one
+		for _, reply := range methodAcceptLoss.AskEach(ctx, self, nodes, r.DryRun) {
 			node := adminapi.LossesOfNode{Node: int32(reply.Node), Losses: losses.Texts(reply.Answer)}
 			if errors.Is(reply.Err, peers.ErrNotConnected) {
 				node.Error = "it is down or unreachable"

@@ -10,8 +10,8 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// Scrub reads store.id, the owner of a log in raftlog.dir, and their copies from the disk. If one is corrupt, removed or
-// replaced, it writes all again from memory, and returns what it has found.
+// Scrub reads store.id, the owner of a log in raftlog.dir, and their copies from the disk. If one is corrupt, removed
+// or replaced, it writes all again from memory, and returns what it has found.
 func (s *DataDir) Scrub() (found, err error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()

@@ -1,7 +1,7 @@
 // Package losses keeps the notes of acknowledged writes that may be lost, until an operator accepts the loss.
 //
-// A node notes a loss durably before it acts on it. It also gives its notes to the other nodes, so that they stand while
-// it is down. The file belongs to no directory id, and a file that cannot be read counts as a note.
+// A node notes a loss durably before it acts on it. It also gives its notes to the other nodes, so that they stand
+// while it is down. The file belongs to no directory id, and a file that cannot be read counts as a note.
 //
 //	losses.go    the notes of a node
 //	book.go      their bounds and their file

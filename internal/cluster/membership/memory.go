@@ -43,7 +43,9 @@ const memoryVersion = 1
 
 // OpenMemory reads the record in the raftlog.
 func OpenMemory(log *raftlog.Log) (*Memory, error) {
-	m := &Memory{log: log, opened: log.Recovery().LastLSN, Witness: identity.NewWitness(), kept: map[ident.DirectoryID]life{}}
+	m := &Memory{
+		log: log, opened: log.Recovery().LastLSN, Witness: identity.NewWitness(), kept: map[ident.DirectoryID]life{},
+	}
 	blob := log.NodeBlob()
 	if len(blob) > 0 {
 		if err := codec.CheckVersion(int(blob[0]), memoryVersion); err != nil {

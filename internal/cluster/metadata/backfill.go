@@ -44,8 +44,8 @@ func (p *Partition) MayBackfill(id ident.ReplicaID) bool {
 	return old != nil && old.Lost && old.Node == r.Node && old.DirectoryID != r.DirectoryID
 }
 
-// MayBackfillAsVoter reports whether a voter may omit the records that it has missed. During a move it may not: a leader
-// whose Image has the move but not the mark would count it as a copy (rule V3).
+// MayBackfillAsVoter reports whether a voter may omit the records that it has missed. During a move it may not: a
+// leader whose Image has the move but not the mark would count it as a copy (rule V3).
 func (p *Partition) MayBackfillAsVoter(id ident.ReplicaID) bool {
 	r := p.Replica(id)
 	return p.Kind == ident.KindPartition && r != nil && r.Voter() && !r.Lost && p.begun() == nil

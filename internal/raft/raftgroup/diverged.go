@@ -14,8 +14,8 @@ import (
 // A leader has all committed entries, unless a majority of the disks has lost writes. Raft relies on that: it
 // acknowledges the committed entries of a follower without comparing them. This file compares their terms.
 
-// ErrDiverged is the reason of a replica that has committed entries which its leader lacks.
-var ErrDiverged = errors.New("its committed entries differ from the leader's")
+// errDiverged is the reason of a replica that has committed entries which its leader lacks.
+var errDiverged = errors.New("its committed entries differ from the leader's")
 
 // refusesAppend reports whether raft must not get an append of the present or a later leader.
 func (r *raftSide) refusesAppend(m *pb.Message) bool {
@@ -61,7 +61,7 @@ func (r *raftDriver) divergesAt(index ident.Index, term ident.Term) bool {
 	}
 
 	why := fmt.Errorf("%w: entry %d has term %d here, and entry %d has term %d there",
-		ErrDiverged, nearest, own, index, term)
+		errDiverged, nearest, own, index, term)
 	quarantine := func() {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.quarantinePermanently(why) })
 	}

@@ -63,7 +63,7 @@ func TestDivergedReplicaIsQuarantinedAfterItsNote(t *testing.T) {
 					t.Fatal("it has ended before its note is durable")
 				}
 				isNoted.Store(true)
-				c.eventually("the quarantine", func() bool { return errors.Is(intact.ev.quarantine(r.ID()), ErrDiverged) })
+				c.eventually("the quarantine", func() bool { return errors.Is(intact.ev.quarantine(r.ID()), errDiverged) })
 				if got := r.Status().LastIndex; got != last {
 					t.Errorf("its log ends at %d, not at %d", got, last)
 				}

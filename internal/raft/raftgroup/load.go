@@ -31,7 +31,8 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 	if err := r.readMark(); err != nil {
 		return err
 	}
-	if rs.view = r.h.opt.Log.Replica(r.spec.Replica); rs.view == nil {
+	rs.view = r.h.opt.Log.Replica(r.spec.Replica)
+	if rs.view == nil {
 		return fmt.Errorf("%w: the raftlog does not know the replica", ErrCorrupt)
 	}
 	if err := r.h.logCorruption(r.spec.Replica); err != nil {
@@ -108,7 +109,8 @@ func (r *Replica) openState(state *StoredState) (err error) {
 
 	r.sm, a.open = sm, true
 	r.placer, _ = sm.(Placer)
-	if r.separator, _ = sm.(Separator); r.separator != nil && !a.mem.IsVoter(uint64(r.spec.Replica)) {
+	r.separator, _ = sm.(Separator)
+	if r.separator != nil && !a.mem.IsVoter(uint64(r.spec.Replica)) {
 		r.unpreparedAt.Store(uint64(rs.last)) // a learner's log may have such entries
 	}
 	r.applied.Store(uint64(a.index))

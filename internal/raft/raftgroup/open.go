@@ -109,7 +109,8 @@ func (h *Host) open(c raftlog.Creation) error {
 	return nil
 }
 
-// failsStart reports whether an error of load says nothing about the replica, which may be intact (correctness rule 31).
+// failsStart reports whether an error of load says nothing about the replica, which may be intact (correctness rule
+// 31).
 func failsStart(err error) bool { return vfs.IsNoSpace(err) || vfs.IsOutOfFiles(err) }
 
 // announceFaults reports what was found while a replica was opened, and begins the remedies.

@@ -40,8 +40,8 @@ type Events interface {
 
 // LossHooks have a loss of acknowledged writes noted.
 type LossHooks struct {
-	// OnUnsureMajority, if set, is called before a group goes on although it may have lost acknowledged writes. It must not
-	// block. The group gets its leader after noted.
+	// OnUnsureMajority, if set, is called before a group goes on although it may have lost acknowledged writes. It must
+	// not block. The group gets its leader after noted.
 	OnUnsureMajority func(s Spec, noted func())
 	// OnDiverged, if set, is called for a replica whose committed entries differ from its leader's. It must not block.
 	// The replica is quarantined after noted.

@@ -47,8 +47,8 @@ func (r *Replica) ScrubCheckpoint(ctx context.Context, limit func(context.Contex
 	return err
 }
 
-// missCheckpoint handles a directory that lacks the checkpoint of an index. Only the apply worker knows whether there is
-// none yet, or a later one has come meanwhile.
+// missCheckpoint handles a directory that lacks the checkpoint of an index. Only the apply worker knows whether there
+// is none yet, or a later one has come meanwhile.
 func (r *shared) missCheckpoint(dir string, index ident.Index) {
 	if index == 0 {
 		return

@@ -159,7 +159,8 @@
 //   - X7: Scrub reads all frames, also dead ones, because a start may need them.
 //   - X8: A file that has lost its name counts as corrupt. Otherwise the log acknowledges writes that no start finds.
 //   - X9: An unreadable block costs what a zeroed one does, but is never a torn write. Reads go around it
-//     (vfs.BadBlocks), and all writes have whole blocks. Otherwise one sector fails a folio of the page cache, or a write.
+//     (vfs.BadBlocks), and all writes have whole blocks. Otherwise one sector fails a folio of the page cache, or a
+//     write.
 //
 // # Lost writes
 //

@@ -164,7 +164,8 @@ func (l *Log) removeSpares() {
 //
 // Near the limit, if most bytes of the log are dead but lie behind an oldest file that is not trimmed,
 // that file is relocated completely. One round over all files writes less than half of the log, its live
-// records, and frees all files, so that ends too. A sparse log does the same long before its limit, and asks for no trim.
+// records, and frees all files, so that ends too. A sparse log does the same long before its limit, and asks for no
+// trim.
 func (l *Log) relievePressure() {
 	w := &l.w
 	total := w.total()

@@ -183,6 +183,7 @@ func TestProgressGrowsAndReusesItsSlots(t *testing.T) {
 }
 
 func FuzzDecodeSector(f *testing.F) {
+	testkit.AddCorpus(f)
 	b := make([]byte, sectorBytes)
 	(&sector{count: blockSectors, serial: 1, slots: [sectorSlots]slot{{5, 3, 2}}}).encode(b, testDirID)
 	f.Add(b)

@@ -102,8 +102,8 @@
 // source, because an object store has whole chunks only. If the source does not answer, the whole chunk is fetched. So
 // a file that only grew costs its growth and a few hundred bytes.
 //
-// Segments roll at the same offsets on every replica, so equal content has equal names. On two cores, SHA-256 and memory
-// copies cost more than the disk. So files move while later ones are hashed, and written bytes are read back by
+// Segments roll at the same offsets on every replica, so equal content has equal names. On two cores, SHA-256 and
+// memory copies cost more than the disk. So files move while later ones are hashed, and written bytes are read back by
 // CRC-32C. If the source dies before it has sent all hashes, the receiver needs a new offer, but keeps its chunks.
 //
 // # Batches
@@ -135,8 +135,8 @@
 // # Plans and streams
 //
 // A Stream brings the bytes of one file from one replica or backup (stream.go). It has no hashes, so its reader must
-// check them. The rates, the throttles and the reservations of disk space are those of a Fetch. A backfill opens its own
-// Streams. A Plan gets them from its Fetch, whose sources have the order above. One that fails is not asked again.
+// check them. The rates, the throttles and the reservations of disk space are those of a Fetch. A backfill opens its
+// own Streams. A Plan gets them from its Fetch, whose sources have the order above. One that fails is not asked again.
 //
 // The receiver tells the source how much a Plan lacks, and the transfer keeps only the slots for that. A Plan may omit
 // files, which are backfilled later (decision 58). Their list is durable in the staging directory before its rename.

@@ -72,8 +72,8 @@ func (v *View) gainProblems() []api.GroupProblem {
 	return []api.GroupProblem{{Problem: *found}}
 }
 
-// sampleLack measures the replicas that are behind. oldest has the first offset on the leader's disk at the first sample
-// of each replica, and gets those of the new ones.
+// sampleLack measures the replicas that are behind. oldest has the first offset on the leader's disk at the first
+// sample of each replica, and gets those of the new ones.
 func (v *View) sampleLack(ctx context.Context, oldest map[ident.RaftGroupID]int64) health.LackSample {
 	s := health.LackSample{At: time.Now(), Replicas: map[uint64]health.Lack{}}
 	if v.isAway() || !v.anyMayBeBehind(func(*metadata.Partition) bool { return true }) {

@@ -13,7 +13,8 @@ import (
 //  2. A response takes its room from one of two halves. Any response may use the common half, but only a part of
 //     its free bytes.
 //  3. The reserve is for the next response of a connection, so a client that reads nothing has one response there.
-//     That response gets minRoom, or as much as its client takes in promptWrite. Half of the reserve is only for minRoom.
+//     That response gets minRoom, or as much as its client takes in promptWrite. Half of the reserve is only for
+//     minRoom.
 //  4. A client that has kept room of the reserve for slowWrite gets none of it, until it takes a response faster.
 //  5. The room of each buffer is released when its records are written.
 //  6. A response waits for room only while it has none, and its handler then holds nothing that other reads need.

@@ -174,7 +174,8 @@ func TestOpenWithMissingFiles(t *testing.T) {
 		blob, files := stage(source, fs, "p")
 		must(t, VerifyStaged(t.Context(), fs, raftgroup.Staged{Dir: "p", Blob: blob, Files: files}))
 		must(t, list(fs))
-		if err := VerifyStaged(t.Context(), fs, raftgroup.Staged{Dir: "p", Blob: blob, Files: files}); !errors.Is(err, raftgroup.ErrCorrupt) {
+		err := VerifyStaged(t.Context(), fs, raftgroup.Staged{Dir: "p", Blob: blob, Files: files})
+		if !errors.Is(err, raftgroup.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

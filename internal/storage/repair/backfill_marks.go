@@ -12,8 +12,8 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-// This file sets and removes the marks of this node's replicas. A mark that a snapshot needs is never removed because of
-// an earlier backfill (rule V2).
+// This file sets and removes the marks of this node's replicas. A mark that a snapshot needs is never removed because
+// of an earlier backfill (rule V2).
 
 // unsureFor is the time for which a request to remove a mark may still take effect after it has failed.
 const unsureFor = time.Minute

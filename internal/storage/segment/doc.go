@@ -33,8 +33,8 @@
 // (rule 12). A file that is shorter than its checkpoint requires, or bytes that fail their CRC, are ErrCorrupt: nothing
 // is removed because of them.
 //
-// An index file is only a shortcut. It is written without sync, is not sent with a snapshot, and is built again from the
-// batches when it is missing, torn, or contradicts them.
+// An index file is only a shortcut. It is written without sync, is not sent with a snapshot, and is built again from
+// the batches when it is missing, torn, or contradicts them.
 //
 // Flush writes through the page cache, because the answer to a client waits for the write and not for a sync. Two other
 // ways were measured:
@@ -71,8 +71,8 @@
 // All batches that a short or absent file lacks are corrupt. If the segment still takes appends, these first get a
 // handle of the file that now has its name. The former handles are the first copies.
 //
-// The kernel reads a block before it writes a part of it. So an unreadable block is written whole, and only when each of
-// its batches has a copy. An append to such a block waits for the repair. A segment remembers its unreadable blocks,
+// The kernel reads a block before it writes a part of it. So an unreadable block is written whole, and only when each
+// of its batches has a copy. An append to such a block waits for the repair. A segment remembers its unreadable blocks,
 // and is read past the page cache until they are repaired (file.go).
 //
 // A corrupt batch without an intact copy stays. When the start of the log has passed it, an empty batch of the same size

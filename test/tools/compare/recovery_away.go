@@ -263,8 +263,8 @@ func (t *trial) roll(ctx context.Context) error {
 	return nil
 }
 
-// stopAndPause stops a node cleanly, and returns when it shall start. The others miss it by then, so no old answer counts
-// as its return.
+// stopAndPause stops a node cleanly, and returns when it shall start. The others miss it by then, so no old answer
+// counts as its return.
 func (t *trial) stopAndPause(ctx context.Context, n *node) error {
 	if err := n.shutDown(ctx); err != nil {
 		return err

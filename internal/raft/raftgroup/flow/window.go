@@ -224,7 +224,8 @@ func (ws *windows) tick() {
 	for _, w := range ws.byNode {
 		w.quota.tick()
 		w.renewExpress()
-		if w.askedFor = max(w.askedFor-1, 0); w.askedFor == 0 {
+		w.askedFor = max(w.askedFor-1, 0)
+		if w.askedFor == 0 {
 			ws.setSendingLocked(w, false)
 		}
 		if !w.peerGrants { // it may have an older release

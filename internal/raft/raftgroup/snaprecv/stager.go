@@ -189,7 +189,8 @@ func (s *Stager) stage(
 	}()
 
 	if planner == nil {
-		if backup = s.openBackup(ctx, t, offer.Bytes); backup != nil {
+		backup = s.openBackup(ctx, t, offer.Bytes)
+		if backup != nil {
 			opt.More = append(opt.More, backup)
 		}
 		return s.opt.Receiver.Fetch(ctx, offer, opt, s.opt.Caller)
@@ -209,7 +210,8 @@ func (s *Stager) stage(
 	return s.opt.Receiver.Fetch(ctx, offer, opt, s.opt.Caller)
 }
 
-// verifyStaged reads a staged snapshot, and the files that are not checked yet. On a slow disk that takes long; ctx ends it.
+// verifyStaged reads a staged snapshot, and the files that are not checked yet. On a slow disk that takes long; ctx
+// ends it.
 func (s *Stager) verifyStaged(ctx context.Context, t *Target, staged *snapshot.Staged) (*Snapshot, error) {
 	var (
 		ck   checkpoint.Checkpoint

@@ -32,7 +32,8 @@ const (
 
 // moments are those at which the power fails.
 var moments = []string{
-	"load", "rejoin", "rejoin", "backfill", "backfill", "stale-leader", "stale-leader", "no-copy", oneDisk, oneDisk, oneDisk,
+	"load", "rejoin", "rejoin", "backfill", "backfill", "stale-leader", "stale-leader", "no-copy",
+	oneDisk, oneDisk, oneDisk,
 }
 
 // hasCorruption reports whether a run has the part corruption. The parts overload, layout and 'degraded' go first.

@@ -109,7 +109,7 @@ func newLog(opts Options) *Log {
 	l.data.l, l.data.held, l.data.queued = l, map[ident.ReplicaID]int{}, map[ident.ReplicaID]int64{}
 	l.w.cache.limit = opts.CacheBytes
 	l.w.foot.reset()
-	l.w.progress.written = make(chan struct{}, 1)
+	l.w.progress.written, l.w.progress.turn = make(chan struct{}, 1), make(chan struct{}, 1)
 	return l
 }
 

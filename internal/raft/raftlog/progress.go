@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"sync"
 	"time"
 
 	"chronik/internal/base/codec"
@@ -98,10 +97,11 @@ type progressFile struct {
 	// written wakes syncProgressLater.
 	written chan struct{}
 
-	// mu is held during a sync, and while f changes. Linux reports an error to only one of two syncs, so err keeps it.
-	mu  sync.Mutex
-	f   vfs.File
-	err error
+	// turn has a token during a sync, and while f changes. A mutex would stop the clock of tests with slow disks. Linux
+	// reports an error to only one of two syncs, so err keeps it.
+	turn chan struct{}
+	f    vfs.File
+	err  error
 }
 
 // openProgress stores the table durably, in a file that has so many intact sectors in each copy.
@@ -172,8 +172,8 @@ func (p *progressFile) open(o *Options) error {
 
 // use closes the file, and goes on with f.
 func (p *progressFile) use(f vfs.File) (err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.turn <- struct{}{}
+	defer func() { <-p.turn }()
 	if p.f != nil {
 		err = p.f.Close()
 	}
@@ -243,8 +243,8 @@ func (p *progressFile) writeBlocks(numbers []int) error {
 }
 
 func (p *progressFile) sync() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.turn <- struct{}{}
+	defer func() { <-p.turn }()
 	if p.err == nil {
 		p.err = p.f.SyncData()
 	}

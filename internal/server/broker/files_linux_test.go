@@ -5,6 +5,7 @@ package broker
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -97,9 +98,15 @@ func TestLongCorruptionDuringAResponse(t *testing.T) {
 	time.Sleep(1100 * time.Millisecond) // the bytes are looked at once a second
 	_, err := f.WriteAt([]byte("other bytes"), 300_000)
 	testkit.NoErr(t, errors.Join(err, f.Close()))
-	if _, _, err := res.Extent.File(); err == nil || c.logged("found corruption") != 1 {
-		t.Errorf("the error is %v, or the node does not report it", err)
+	if _, _, err := res.Extent.File(); err == nil {
+		t.Error("the response goes on")
 	}
+	eventually(t, "the raft worker takes the report", func() error {
+		if n := c.logged("found corruption"); n != 1 {
+			return fmt.Errorf("it is logged %d times", n)
+		}
+		return nil
+	})
 }
 
 // Records in a file count for quotas and for the node's traffic.

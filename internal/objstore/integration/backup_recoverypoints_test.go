@@ -119,7 +119,7 @@ func TestBusyMinute(t *testing.T) {
 		}
 		mu.Unlock()
 		s.wantRecoveryPoint(2)
-		if strings.Contains(r.Logs(), "Creating snapshot") {
+		if strings.Count(r.Logs(), "Creating snapshot") > 3 { // each node takes a first one of the metadata
 			t.Error("a replica took a checkpoint")
 		}
 

@@ -248,17 +248,22 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 func (r *recoverer) survey(logs []*raftlog.Log) error {
 	r.remains = map[ident.RaftGroupID][]*salvage.Remains{}
 	var all []*salvage.Remains
+	lacksFrames := false
 	for _, log := range logs {
 		all = append(all, salvage.Survey(r.o.FS, r.d.join("replicas"), log)...)
+		if err := log.Recovery().Loss; err != nil {
+			r.rep.note("the raftlog has lost writes, so topics, records and offsets may be missing: %v", err)
+			lacksFrames = true
+		}
 	}
-	if len(logs) == 0 || r.renewed() {
+	if len(logs) == 0 || r.renewed() || lacksFrames {
 		files, err := salvage.SurveyFiles(r.o.FS, r.d.join("replicas"))
 		if err != nil {
 			return err
 		}
 		logged := map[ident.ReplicaID]bool{}
 		for _, m := range all {
-			logged[m.Spec.Replica] = true
+			logged[m.Spec.Replica] = m.Err == nil || !lacksFrames // its creation or its install may be lost
 		}
 		for _, m := range files {
 			if logged[m.Spec.Replica] {
@@ -395,7 +400,7 @@ func (g *RaftGroup) found(m *salvage.Remains, l *salvage.Loaded) {
 		g.Beyond = uint64(l.Index - m.Commit)
 	}
 	g.Term = uint64(max(m.Term, l.Term))
-	g.cut = m.Corruption != nil || l.Cut != nil || l.Index < m.Commit
+	g.cut = m.Unsure || m.Corruption != nil || l.Cut != nil || l.Index < m.Commit
 	if m.Corruption != nil {
 		g.note("raftlog: %v", m.Corruption)
 	}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -248,6 +249,25 @@ func TestRecoverAfterARenewal(t *testing.T) {
 			holds(t, disk, rep.NewCluster, records)
 			serves(t, disk, records, 150)
 		})
+	}
+}
+
+// Nobody knows whose writes the log has lost. If they include the creations, the checkpoints are left.
+func TestRecoverNamesTheLossOfAnUnsureLog(t *testing.T) {
+	const name = testDir + "/raftlog/"
+	for _, keeps := range []int{8 << 10, 64 << 10} {
+		disk, records := survivor(t, true)
+		logs := slices.DeleteFunc(must(disk.List(name)), func(f string) bool { return !strings.HasSuffix(f, ".log") })
+		newest := name + slices.Max(logs)
+		noErr(t, vfs.WriteFileSync(disk, newest, must(vfs.ReadFile(disk, newest, 1<<30))[:keeps]))
+
+		rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir})
+		noErr(t, err)
+		isNamed := slices.ContainsFunc(rep.Losses, func(l Loss) bool { return l.RaftGroup == "orders-0" })
+		if len(rep.Notes) == 0 || !isNamed {
+			t.Errorf("with %d bytes: the notes %q, and the losses %+v", keeps, rep.Notes, rep.Losses)
+		}
+		holds(t, disk, rep.NewCluster, records)
 	}
 }
 

@@ -177,6 +177,15 @@ func (l *Log) syncSegment(s *segment, size int64) error {
 	return nil
 }
 
+// leastUnsaved returns how far the active segment must have grown before its index is saved again. Behind a corrupt
+// header, a start cannot build it from the batches, and they would all be hidden.
+func (l *Log) leastUnsaved() int64 {
+	if l.corruptionAtOpen != nil || l.staysCorrupt.Load() {
+		return 1
+	}
+	return indexStep
+}
+
 // saveIndexes closes the write handles of synced sealed segments, writes the
 // indexes they lack, frees them from memory, and writes the active one's if it has
 // grown. Failure to write an index is no error.
@@ -184,7 +193,7 @@ func (p *Pin) saveIndexes() {
 	last := len(p.list) - 1
 	for k, s := range p.list {
 		if k == last {
-			if !p.last.indexOnDisk && p.last.size-s.indexed.Load() >= indexStep {
+			if !p.last.indexOnDisk && p.last.size-s.indexed.Load() >= p.l.leastUnsaved() {
 				p.l.saveIndex(s.segment, &p.last)
 			}
 			continue

@@ -112,7 +112,9 @@ type Log struct {
 	unrepaired       []stretch // Repair's
 	// repairEnded: a Repair has ended since Reindex has read the active segment.
 	repairEnded atomic.Bool
-	indexAtOpen *indexer // Reindex continues it
+	// staysCorrupt: the last Repair has left corruption.
+	staysCorrupt atomic.Bool
+	indexAtOpen  *indexer // Reindex continues it
 
 	// lacksDir: the directory was absent, and no file has needed it yet. Only the applier uses it.
 	lacksDir bool

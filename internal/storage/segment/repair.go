@@ -111,6 +111,7 @@ func (l *Log) Repair(ctx context.Context, o RepairOptions) (Repaired, error) {
 		return Repaired{Batches: r.written}, err
 	}
 	l.unrepaired = r.left
+	l.staysCorrupt.Store(len(r.left) > 0)
 	l.repairEnded.Store(true)
 	return Repaired{Batches: r.written, Unreadable: l.unreadable(r.left)}, nil
 }

@@ -217,3 +217,34 @@ func TestOpenWithACorruptHeader(t *testing.T) {
 		}
 	}
 }
+
+// A start cannot follow the headers past a corrupt one, so it needs a saved index for the later batches.
+func TestCorruptHeaderHidesNoLaterAppendAfterARestart(t *testing.T) {
+	for _, isFoundAtOpen := range []bool{true, false} {
+		o := filled(t)
+		o.Repairs = true
+		s := o.Segments[len(o.Segments)-1]
+		from, _ := batchAround(content(t, o, s.Name()), s.Size/2)
+		spoil := func() { patch(t, o, s.Name(), from.pos, make([]byte, 20)) }
+		if isFoundAtOpen {
+			spoil()
+		}
+		l := mustOpen(t, o)
+		l.SetLimits(1<<20, 0)
+		if !isFoundAtOpen {
+			spoil()
+			testkit.Must(l.Repair(t.Context(), withCopies()))
+		}
+		mustAppend(t, l, build(t, 1, 5000, 1), 1)
+		last := l.NextOffset()
+		mustAppend(t, l, build(t, 1, 50, 1), 1)
+		o = checkpoint(t, l, o)
+		closeLog(t, l)
+
+		l = mustOpen(t, o)
+		if _, err := l.readBytes(last, 1, math.MaxInt64); err != nil {
+			t.Errorf("found at the open %t: %v", isFoundAtOpen, err)
+		}
+		closeLog(t, l)
+	}
+}

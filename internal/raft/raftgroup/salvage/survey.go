@@ -22,6 +22,8 @@ type Remains struct {
 	Err error
 	// Corruption is the corruption that the raftlog's recovery found. Everything before it can be read.
 	Corruption error
+	// Unsure: the raftlog has lost writes, which may have been the replica's.
+	Unsure bool
 	// From is the index of the checkpoint, or where the log began if there is none.
 	From ident.Index
 	// First and Last are the entries in the log. Last is From at least.
@@ -65,6 +67,7 @@ func SurveyReplica(fs vfs.FS, dir string, log *raftlog.Log, c raftlog.Creation) 
 			m.Corruption = d.Err
 		}
 	}
+	m.Unsure = m.view != nil && m.view.Doubt() != 0
 	m.Err = m.survey(dir, c)
 	return m
 }

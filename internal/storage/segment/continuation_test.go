@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"chronik/internal/base/invariant"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
@@ -237,10 +238,18 @@ func TestContinuationPowerCut(t *testing.T) {
 		}
 		return nil
 	}
+	var passed sync.Map // an operation on a file follows each point, and so a cut
+	invariant.SetPointHook(func(point string) { passed.Store(point, true) })
+	defer invariant.SetPointHook(nil)
 	want := all(t, r.Log)
 	_, _, _ = r.build(30_000, nil)
 	_, _, _ = r.build(math.MaxInt64, nil)
 	r.before = nil
+	for _, point := range []string{"segment.continuation.link", "segment.continuation.rename"} {
+		if _, ok := passed.Load(point); !ok {
+			t.Errorf("no cut at %s", point)
+		}
+	}
 
 	for _, mem := range cuts {
 		after := r.openOn(mem)
@@ -332,6 +341,32 @@ func (r *returning) openLater() *Log {
 func (r *returning) backfill(l *Log, i Info, limit int64) error {
 	r.fetched.Store(0)
 	return l.Backfill(r.t.Context(), i, BackfillOptions{Sources: []Source{leaderSource{r, limit}}, Check: anyBatch})
+}
+
+// The log's own file stays whole while it gets the name of a head.
+func TestPowerCutBeforeAHeadIsDurable(t *testing.T) {
+	r, rng := newReturning(t), rand.New(rand.NewPCG(1, 2))
+	var cuts []*vfs.MemFS
+	invariant.SetPointHook(func(point string) {
+		for i := 0; i < 10 && point == "segment.continuation.head"; i++ {
+			cuts = append(cuts, r.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng}))
+		}
+	})
+	defer invariant.SetPointHook(nil)
+	want := all(t, r.Log)
+	r.omit()
+	invariant.SetPointHook(nil)
+
+	if len(cuts) == 0 {
+		t.Fatal("no head was kept")
+	}
+	for _, mem := range cuts {
+		after := r.openOn(mem)
+		if !bytes.Equal(all(t, after.Log), want) {
+			t.Fatal("the log has changed")
+		}
+		after.finish()
+	}
 }
 
 // Rule V5: the beginning of an omitted segment stays on the disk, serves repairs, and is not fetched again.

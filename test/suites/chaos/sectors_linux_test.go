@@ -148,6 +148,7 @@ func (s *sectors) run(round sectorRound) {
 	})
 	s.checkRecords()
 	s.t.Logf("%+v: %d sectors have healed after %v; most failed reads: %v", round, len(bad), took, s.failedReads(bad))
+	s.rack.Mend()
 }
 
 // spoil makes a sector in each file of a node unreadable. In segments, each node loses other batches.

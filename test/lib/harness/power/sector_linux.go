@@ -35,7 +35,8 @@ func (r *Rack) Spoil(name string, at int64) (BadSector, error) {
 			bad.place.Drive = i
 		}
 	}
-	if bad.place.At, err = locate(f, bad.At); err != nil {
+	bad.place.At, err = locate(f, bad.At)
+	if err != nil {
 		return bad, err
 	}
 	r.ask(request{Spoil: &bad.place})
@@ -57,6 +58,13 @@ func (r *Rack) Inspect(bad BadSector) Sector {
 	}
 	s.Cured = s.Cured || at != bad.place.At
 	return s
+}
+
+// Mend makes all sectors readable again. One that a file has left stays bad otherwise, and XFS cannot be mounted
+// after a power cut if it has put its own metadata there.
+func (r *Rack) Mend() {
+	r.tb.Helper()
+	r.ask(request{Mend: true})
 }
 
 // Sync makes all files durable.

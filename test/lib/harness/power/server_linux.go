@@ -42,6 +42,7 @@ type request struct {
 	Cut, On bool
 	Kill    []int // the processes that end with the power
 	Spoil   *place
+	Mend    bool // all sectors become readable
 }
 
 // place is a position on a drive.
@@ -94,6 +95,9 @@ func serve(dir string) error {
 			}
 			if r.Spoil != nil && r.Spoil.Drive == i {
 				f.drive.spoil(r.Spoil.At)
+			}
+			if r.Mend {
+				clear(f.drive.sectors)
 			}
 			f.mu.Unlock()
 		}

@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +24,9 @@ const (
 	slackSyncs = 30
 	// Each upload of a new leader compares up to so many old bytes with the store, until it has compared all.
 	slackOfUploads = 8 << 20
+	// A start of all three nodes reads what the saved index of each active segment lacks. That is up to 1 MiB, by the
+	// moments of the last checkpoints.
+	slackOfStarts = 3 << 20
 )
 
 // costTopic is a form of the stored data.
@@ -71,6 +75,9 @@ func compareCosts(t *testing.T, small, large measured) {
 	mayRead := int64(slackBytes)
 	if large.uploads {
 		mayRead += slackOfUploads
+	}
+	if strings.HasPrefix(small.operation, "start ") {
+		mayRead += slackOfStarts
 	}
 	if more.read > mayRead || more.written > slackBytes || more.syncs > slackSyncs {
 		t.Errorf("ten times the data costs %+v more\nsmall: %v\nlarge: %v", more, small.parts, large.parts)

@@ -252,7 +252,8 @@ func TestRecoverAfterARenewal(t *testing.T) {
 	}
 }
 
-// Nobody knows whose writes the log has lost. If they include the creations, the checkpoints are left.
+// A recovery from a truncated Raft log reports a loss for each partition. A replica whose creation record is lost is
+// recovered from its checkpoint.
 func TestRecoverNamesTheLossOfAnUnsureLog(t *testing.T) {
 	const name = testDir + "/raftlog/"
 	for _, keeps := range []int{8 << 10, 64 << 10} {

@@ -59,7 +59,8 @@ func TestDivergedReplicaIsQuarantinedAfterItsNote(t *testing.T) {
 				r := intact.replica()
 				last := r.Status().LastIndex
 				c.eventually("a note", func() bool { return notes.Load() > 0 })
-				if time.Sleep(5 * time.Second); r.Status().State.Ended() {
+				time.Sleep(5 * time.Second)
+				if r.Status().State.Ended() {
 					t.Fatal("it has ended before its note is durable")
 				}
 				isNoted.Store(true)

@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -45,7 +47,7 @@ func newAcceptLoss() *cobra.Command {
 				if err := consent.Get(c, "give up these writes"); err != nil {
 					return err
 				}
-				if result, err = connect.AskAny(c.Context(), cl, adminapi.AcceptLoss{}); err != nil {
+				if result, err = acceptOnly(c.Context(), cl, found); err != nil {
 					return err
 				}
 			}
@@ -57,6 +59,21 @@ func newAcceptLoss() *cobra.Command {
 	consent.Register(c)
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "only print the notes")
 	return c
+}
+
+// acceptOnly refuses if a node has noted more while the operator was asked.
+func acceptOnly(ctx context.Context, cl *api.Cluster, shown []string) (adminapi.AcceptedLoss, error) {
+	now, err := connect.AskAny(ctx, cl, adminapi.AcceptLoss{DryRun: true})
+	if err != nil {
+		return now, err
+	}
+	for _, text := range lossesIn(now) {
+		if !slices.Contains(shown, text) {
+			return now, hint.With(fmt.Errorf("nothing was accepted, because this note is new: %s", text),
+				"save its records, and repeat the command")
+		}
+	}
+	return connect.AskAny(ctx, cl, adminapi.AcceptLoss{})
 }
 
 // lossesIn returns each loss once.

@@ -179,6 +179,12 @@ func firstErrors(all []error) error {
 
 func (v *verification) topic(ctx context.Context, t *api.Topic) error {
 	for _, p := range t.Partitions {
+		if !slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return !r.Lost && !r.Joining }) {
+			v.missed = append(v.missed, fmt.Errorf("%s-%d: each replica is on a disk that its node no longer has",
+				t.Topic, p.Partition))
+			continue
+		}
+
 		all := nodesOf(p)
 		nodes, end := v.caughtUp(ctx, t.Topic, p.Partition, all)
 		rows, err := v.digests(ctx, t.Topic, p.Partition, nodes, end)

@@ -19,10 +19,15 @@ type fakeReplica struct {
 	records string
 	start   int64
 	failure string
+	isLost  bool
 }
 
 func (f fakeReplica) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set(adminapi.NodeHeader, r.Header.Get(adminapi.NodeHeader))
+	if strings.HasSuffix(r.URL.Path, "/compare") {
+		_ = json.NewEncoder(w).Encode(map[string]bool{"differs": r.FormValue("offset") == "1"})
+		return
+	}
 	d := api.Digest{From: f.start, To: int64(len(f.records))}
 	if to, err := strconv.ParseInt(r.FormValue("to"), 10, 64); err == nil && to >= 0 {
 		d.To = min(d.To, to)
@@ -56,6 +61,7 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 		"the first differs": {
 			[]fakeReplica{{records: "aXcd"}, whole, whole}, "1:0-4:false 2:0-4:true 3:0-4:true", false,
 		},
+		"only a lost one": {[]fakeReplica{{isLost: true}}, "", false},
 		"corruption":        {[]fakeReplica{whole, corrupt}, "1:0-4:-", false},
 		"more corruption":   {[]fakeReplica{whole, corrupt, corrupt}, "1:0-4:-", false},
 		"remote corruption": {[]fakeReplica{remote}, "", false},
@@ -67,7 +73,7 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 				server := httptest.NewServer(r)
 				defer server.Close()
 				v.cl.Nodes = append(v.cl.Nodes, api.Node{ID: int32(i + 1), Admin: server.Listener.Addr().String()})
-				p.Replicas = append(p.Replicas, api.PartitionReplica{Node: int32(i + 1)})
+				p.Replicas = append(p.Replicas, api.PartitionReplica{Node: int32(i + 1), Lost: r.isLost})
 			}
 			if err := v.topic(t.Context(), &api.Topic{Topic: "t", Partitions: []api.Partition{p}}); err != nil {
 				t.Fatal(err)
@@ -81,6 +87,9 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 			}
 			if err := v.verdict(); (err == nil) != c.good {
 				t.Errorf("the verdict is %v", err)
+			}
+			if v.isNoted != (name == "the first differs") {
+				t.Errorf("the nodes have noted a difference: %v", v.isNoted)
 			}
 			if !c.good {
 				testkit.GoldenErr(t, "", v.verdict(), testkit.MaskPorts)

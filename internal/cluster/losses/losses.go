@@ -171,7 +171,7 @@ func (n *Notes) Store(context.Context) error {
 		n.putBack(added, waiters)
 		return err
 	}
-	for _, p := range problems(added.Notes) {
+	for _, p := range problems(added.Notes, shownNames) {
 		n.log.Error("noted a loss of acknowledged writes", "reason", p.Text, "hint", p.Advice)
 	}
 	for _, noted := range waiters {
@@ -213,7 +213,7 @@ func (n *Notes) Accept() ([]Note, error) {
 	n.publish()
 	n.mu.Unlock()
 
-	for _, p := range problems(accepted) {
+	for _, p := range problems(accepted, shownNames) {
 		n.log.Warn("an operator has accepted a loss", "reason", p.Text)
 	}
 	for _, retry := range kept {

@@ -144,6 +144,7 @@ func TestTexts(t *testing.T) {
 		{Cause: Unknown, Node: 2, More: true},
 	})
 	testkit.Golden(t, "texts", strings.Join(Texts(n.All()), "\n"))
+	testkit.Golden(t, "in health", n.Problems()[1].Text)
 }
 
 func FuzzDecode(f *testing.F) {

@@ -2,6 +2,7 @@ package losses
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -12,18 +13,18 @@ const advice = "wipe no node; see docs/operate/runbooks.md#acknowledged-writes-m
 	"cluster accept-loss'"
 
 // Problems is a health check.
-func (n *Notes) Problems() []api.GroupProblem { return problems(n.All()) }
+func (n *Notes) Problems() []api.GroupProblem { return problems(n.All(), shownNames) }
 
-// Texts describes notes as 'chronik health' does.
+// Texts describes notes as 'chronik health' does, but names all groups.
 func Texts(notes []Note) (texts []string) {
-	for _, p := range problems(notes) {
+	for _, p := range problems(notes, math.MaxInt) {
 		texts = append(texts, p.Text)
 	}
 	return texts
 }
 
-// problems joins the sorted notes of all nodes that have the same cause.
-func problems(notes []Note) (all []api.GroupProblem) {
+// problems joins the sorted notes of all nodes that have the same cause. A text names at most so many groups.
+func problems(notes []Note, most int) (all []api.GroupProblem) {
 	for len(notes) > 0 {
 		first, more := notes[0], false
 		p := api.Problem{Kind: api.LostWrites, Level: api.LevelError, Advice: advice}
@@ -35,7 +36,7 @@ func problems(notes []Note) (all []api.GroupProblem) {
 
 		slices.Sort(p.RaftGroups)
 		p.RaftGroups = slices.Compact(p.RaftGroups)
-		p.Text = causeText(first, nodesText(p.Nodes)) + groupsText(p.RaftGroups, more)
+		p.Text = causeText(first, nodesText(p.Nodes)) + groupsText(p.RaftGroups, more, most)
 		all = append(all, api.GroupProblem{Problem: p})
 	}
 	return all
@@ -66,10 +67,10 @@ func nodesText(nodes []int32) string {
 	return "nodes " + list
 }
 
-// shownNames is the number of groups in a text.
+// shownNames is the number of groups in a text of health or of the log.
 const shownNames = 5
 
-func groupsText(groups []string, more bool) string {
+func groupsText(groups []string, more bool, most int) string {
 	if len(groups) == 0 {
 		return ""
 	}
@@ -78,9 +79,9 @@ func groupsText(groups []string, more bool) string {
 	shown := slices.Clone(groups)
 	rank := func(group string) int { return len(group) - len(strings.TrimPrefix(group, "__")) }
 	slices.SortStableFunc(shown, func(a, b string) int { return rank(a) - rank(b) })
-	text := ": " + strings.Join(shown[:min(len(shown), shownNames)], ", ")
+	text := ": " + strings.Join(shown[:min(len(shown), most)], ", ")
 
-	switch hidden := len(groups) - shownNames; {
+	switch hidden := len(groups) - most; {
 	case more:
 		return text + " and more than are noted"
 	case hidden > 0:

@@ -7,7 +7,7 @@
 //	<dir>/00000003.free  emptied, kept for reuse: overwriting allocated blocks
 //	                     makes fdatasync cheaper than growing a file; a new file
 //	                     is zeroed a little ahead of small batches
-//	<dir>/progress       how far the log reaches, and the term of each replica
+//	<dir>/progress       how far the log reaches, and the term of each replica; progress.copy is the same
 //
 // A file (offsets in docs/internals/formats/raftlog.md):
 //

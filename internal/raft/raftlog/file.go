@@ -52,6 +52,8 @@ type logFile struct {
 	// flaw is why the file must be retired, or nil. reported: Options.OnCorruption has got it.
 	flaw     atomic.Pointer[error]
 	reported bool
+	// isRemoved: the file has lost its name.
+	isRemoved bool
 }
 
 func newLogFile(path string, f vfs.File, h fileHeader) *logFile {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -187,7 +188,7 @@ func (fs *syncFS) set(f func()) { fs.mu.Lock(); defer fs.mu.Unlock(); f() }
 
 func (fs *syncFS) OpenReadWrite(name string) (vfs.File, error) {
 	f, err := fs.FS.OpenReadWrite(name)
-	if err != nil || fs.PathBase(name) == progressName {
+	if err != nil || slices.Contains(progressNames[:], fs.PathBase(name)) {
 		return f, err
 	}
 	sf := &syncFile{File: f, fs: fs}

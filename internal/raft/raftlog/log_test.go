@@ -224,7 +224,7 @@ func TestOnDisk(t *testing.T) {
 	wantEntries(t, l, 6, want)
 	names, err := vfs.List(o.FS, o.Dir)
 	check(t, err)
-	if err := Dump(o.FS, o.Dir+"/"+names[len(names)-2], io.Discard); err != nil {
+	if err := Dump(o.FS, o.Dir+"/"+names[len(names)-1-len(progressNames)], io.Discard); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -383,7 +383,7 @@ func TestReserveIsUsed(t *testing.T) {
 		asked := 0
 		o.UseReserve = func(path string) bool {
 			asked++
-			if names, err := vfs.List(mem, testDir); err != nil || len(names) != 2 {
+			if names, err := vfs.List(mem, testDir); err != nil || len(names) != 1+len(progressNames) {
 				t.Errorf("%v, %v", names, err)
 			}
 			if !has {

@@ -290,7 +290,7 @@ func TestFreeSpace(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	names, err := vfs.List(mem, testDir)
-	if err != nil || len(names) != 3 {
+	if err != nil || len(names) != 2+len(progressNames) {
 		t.Errorf("%v, %v", names, err)
 	}
 	closeLog(t, l)

@@ -79,10 +79,11 @@ func (l *Log) resume(numbers []uint64) error {
 	if err := l.recover(numbers, stored); err != nil {
 		return err
 	}
-	if stored.isKnown && stored.flaw != nil {
+	// A crash in the first start after an older release can leave one of the two files.
+	if stored.isKnown && stored.flaw != nil && l.w.files[len(l.w.files)-1].flags&keepsProgress != 0 {
 		l.reportFlaw(stored.flaw)
 	}
-	if stored.flaw != nil {
+	if stored.flaw != nil || stored.isUneven {
 		l.renewProgress()
 	} else {
 		l.openProgress(stored.sectors())

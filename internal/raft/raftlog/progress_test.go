@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,8 +18,8 @@ import (
 )
 
 const (
-	progressPath   = testDir + "/" + progressName
-	progressCopyAt = leastSectors * sectorBytes
+	progressPath = testDir + "/progress"
+	copyPath     = progressPath + ".copy"
 )
 
 func replace(t testing.TB, mem *vfs.MemFS, path string, b []byte) {
@@ -74,7 +75,7 @@ func TestLostEndIsNoticed(t *testing.T) {
 
 // Rule Y2: the evidence of a vote is durable at once. That of an entry survives kill -9 at once, and a power cut soon.
 func TestWhenProgressIsDurable(t *testing.T) {
-	for _, tc := range []struct {
+	for i, tc := range []struct {
 		hs        HardState
 		percent   int
 		after     time.Duration
@@ -95,6 +96,7 @@ func TestWhenProgressIsDurable(t *testing.T) {
 			synctest.Wait()
 
 			mem := crash(s.mem, tc.percent, 0)
+			check(s.t, mem.Remove([]string{progressPath, copyPath}[i%2]))
 			replace(s.t, mem, logPath(2), older)
 			s.openWithPeers(mem)
 			if loss := s.Recovery().Loss; (loss != nil) != tc.isNoticed {
@@ -104,34 +106,88 @@ func TestWhenProgressIsDurable(t *testing.T) {
 	}
 }
 
+// Either file is enough, and so is one intact copy of each sector.
 func TestCorruptProgress(t *testing.T) {
 	withStripes(t, func(s *striped) {
 		s.write(5, 100)
 		intact := crash(s.mem, 0, 0)
-		without := func(at ...int) *vfs.MemFS {
-			mem, b := crash(intact, 0, 0), readFile(s.t, intact, progressPath)
-			for _, at := range at {
-				clear(b[at:min(len(b), at+recapReach)])
+		const removed, whole = -1, leastSectors * sectorBytes
+		without := func(first, second int) *vfs.MemFS {
+			mem := crash(intact, 0, 0)
+			for path, at := range map[string]int{progressPath: first, copyPath: second} {
+				if b := readFile(s.t, mem, path); at == removed {
+					check(s.t, mem.Remove(path))
+				} else {
+					clear(b[at:min(whole, at+blockSize)])
+					replace(s.t, mem, path, b)
+				}
 			}
-			replace(s.t, mem, progressPath, b)
 			return mem
 		}
 
-		for _, at := range []int{0, progressCopyAt / 2, progressCopyAt} {
+		for _, at := range [][2]int{{removed, whole}, {whole, removed}, {0, whole}, {0, blockSize}} {
 			s.reports = 0
-			s.openWithPeers(without(at))
+			s.openWithPeers(without(at[0], at[1]))
 			stored := testkit.Must(readProgress(&s.opts))
-			if s.Recovery().Loss != nil || s.reports != 1 || stored.flaw != nil {
-				s.t.Errorf("a hole at %d: %+v, %d reports, and then %v", at, s.Recovery(), s.reports, stored.flaw)
+			if s.Recovery().Loss != nil || s.reports != 1 || stored.flaw != nil || stored.get(5).term != 2 {
+				s.t.Errorf("holes at %d: %+v, %d reports, and then %v", at, s.Recovery(), s.reports, stored.flaw)
 			}
 		}
 
-		_, err := Open(withPeers(stripedOptions(without(0, progressCopyAt))))
+		_, err := Open(withPeers(stripedOptions(without(0, removed))))
 		testkit.WantErr(s.t, err, ErrCorrupt)
-		s.open(without(0, progressCopyAt))
+		s.open(without(0, 0))
 		if s.Recovery().Loss == nil || s.Replica(5).Doubt() != 2 {
 			s.t.Errorf("without peers: %+v", s.Recovery())
 		}
+	})
+}
+
+// A crash comes between the two files while the table grows.
+func TestUnevenProgress(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, 100)
+		small := readFile(s.t, s.mem, copyPath)
+		check(s.t, s.onSyncLoop(func() error { s.w.progress.grow(); s.renewProgress(); return nil }))
+		mem := crash(s.mem, 0, 0)
+		replace(s.t, mem, copyPath, small)
+
+		s.openWithPeers(mem)
+		if size := len(readFile(s.t, mem, copyPath)); s.reports > 0 || size != 2*len(small) {
+			s.t.Errorf("%d reports, and the copy has %d bytes", s.reports, size)
+		}
+	})
+}
+
+type failingSync struct{ vfs.File }
+
+func (failingSync) SyncData() error { return syscall.EIO }
+
+func TestFailedSyncOfTheProgressEndsTheLog(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		check(s.t, add(s.Log, 5, HardState{2, 0, 1}, nil))
+		time.Sleep(time.Second)
+		check(s.t, s.onSyncLoop(func() error {
+			s.w.progress.files[1] = failingSync{s.w.progress.files[1]}
+			return nil
+		}))
+		check(s.t, add(s.Log, 5, HardState{2, 0, 1}, run(5, 2, 1, 2, 100)))
+		time.Sleep(2 * progressEvery)
+		testkit.WantErr(s.t, s.Err(), syscall.EIO)
+	})
+}
+
+func TestCloseSavesRemovedFiles(t *testing.T) {
+	withStripes(t, func(s *striped) {
+		s.write(5, 5000, 5000)
+		s.openWithPeers(crash(s.mem, 0, 0)) // without UseParity, only Close retires a file
+		s.write(5, 100)
+		check(s.t, s.mem.RemoveAll(testDir))
+		check(s.t, s.CheckNames())
+		closeLog(s.t, s.Log)
+
+		s.openWithPeers(crash(s.mem, 0, 0))
+		check(s.t, errors.Join(s.Recovery().Loss, shows(s.Log, s.want, nil)))
 	})
 }
 
@@ -148,12 +204,12 @@ func TestProgressAfterAnOlderRelease(t *testing.T) {
 			copy(b[headerCopyOffset:], h.encode())
 			files := map[string][]byte{logPath(2): b}
 			if hasProgress {
-				files[progressPath] = old
+				files[progressPath] = old // a crash has come before the copy
 			}
 
 			s.openWithPeers(disk(s.t, files))
 			check(s.t, errors.Join(s.Recovery().Loss, shows(s.Log, s.want, nil)))
-			if p := testkit.Must(readProgress(&s.opts)); p.lsn != s.DurableLSN() || p.get(5).term != 3 {
+			if p := testkit.Must(readProgress(&s.opts)); p.lsn != s.DurableLSN() || p.get(5).term != 3 || s.reports > 0 {
 				s.t.Errorf("%+v", p)
 			}
 		})
@@ -203,7 +259,12 @@ func FuzzDecodeSector(f *testing.F) {
 func TestScrubWritesTheProgressAgain(t *testing.T) {
 	for name, spoil := range map[string]func(s *striped, older []byte){
 		"removed":  func(s *striped, _ []byte) { check(s.t, s.mem.Remove(progressPath)) },
-		"replaced": func(s *striped, older []byte) { replace(s.t, s.mem, progressPath, older) },
+		"replaced": func(s *striped, older []byte) { replace(s.t, s.mem, copyPath, older) },
+		"stale": func(s *striped, older []byte) {
+			f := testkit.Must(s.mem.OpenReadWrite(copyPath))
+			testkit.Must(f.WriteAt(older, 0))
+			check(s.t, f.Close())
+		},
 	} {
 		withStripes(t, func(s *striped) {
 			older := readFile(s.t, s.mem, progressPath)

@@ -10,7 +10,7 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// The file "progress" has two copies of a table. A disk writes a sector whole or not at all, so each has a checksum.
+// The file "progress" has a table. A disk writes a sector whole or not at all, so each has a checksum.
 const (
 	progressMagic   = "CHRPROGR"
 	progressVersion = 1
@@ -20,8 +20,8 @@ const (
 	slotBytes         = 24
 	sectorSlots       = 18
 	blockSectors      = blockSize / sectorBytes
-	// leastSectors puts the copies so far apart that no hole which the log survives takes both.
-	leastSectors = (recapReach + blockSize) / sectorBytes
+	// leastSectors have room for a thousand replicas.
+	leastSectors = 8 * blockSectors
 )
 
 // slot has the highest term of a replica. doubt is what that was when the log last lost frames, or 0.

@@ -77,7 +77,7 @@ func TestRecycledFileHidesOldFrames(t *testing.T) {
 	check(t, err)
 	names, err := vfs.List(mem, testDir)
 	check(t, err)
-	path := testDir + "/" + names[len(names)-2]
+	path := testDir + "/" + names[len(names)-1-len(progressNames)]
 	b := readFile(t, mem, path)
 	h, err := decodeFileHeader(b)
 	check(t, err)

@@ -94,6 +94,15 @@ func (l *Log) relocateAll(chosen func(*logFile) bool) {
 	}
 }
 
+// finishRemoved saves the records that only the handles of removed files still have.
+func (l *Log) finishRemoved() {
+	isRemoved := func(f *logFile) bool { return f.isRemoved }
+	if slices.ContainsFunc(l.w.files, isRemoved) {
+		l.roll(0)
+		l.relocateAll(isRemoved)
+	}
+}
+
 // finishDowngrade leaves no file of version 4 for the next start, which may be that of an older release.
 func (l *Log) finishDowngrade() {
 	if l.wantsParity.Load() != nil && !l.w.parity && !l.opts.Crowded() {

@@ -43,7 +43,7 @@ func (l *Log) Scrub(ctx context.Context, limit func(ctx context.Context, bytes i
 }
 
 // CheckNames has the files retired that somebody has removed or replaced. The log still reads them through its handles,
-// but a start would not find them (rule X8).
+// but a start would not find them (rule X8). Close completes their retirement.
 func (l *Log) CheckNames() error {
 	return l.onSyncLoop(func() error {
 		// If the parent is missing too, its disk may be, and a new log would hide that.
@@ -59,14 +59,17 @@ func (l *Log) CheckNames() error {
 				return err
 			}
 		}
-		return nil
+		return l.checkProgressNames()
 	})
 }
+
+const unnamed = "the file was removed or replaced"
 
 func (l *Log) checkName(f *logFile) error {
 	has, err := vfs.HasName(l.fs, f.f, f.path)
 	if err == nil && !has {
-		f.noteFlaw(f.corrupt(0, "the file was removed or replaced"))
+		f.isRemoved = true
+		f.noteFlaw(f.corrupt(0, unnamed))
 	}
 	return err
 }

@@ -195,7 +195,7 @@ func TestFreedFileUnderBothNames(t *testing.T) {
 	}
 	names, err := vfs.List(fs, testDir)
 	check(t, err)
-	if len(names) != 2 {
+	if len(names) != 1+len(progressNames) {
 		t.Fatal(names)
 	}
 }

@@ -105,6 +105,7 @@ func (l *Log) collect(ops []op, trims []*replica) ([]op, []*replica, bool) {
 
 // shutdown seals the active file, so that the next Open need not scan it, and closes all.
 func (l *Log) shutdown() {
+	l.finishRemoved()
 	l.finishDowngrade()
 	if l.w.active != nil && l.w.err == nil {
 		if err := l.seal(); err != nil {
@@ -115,7 +116,7 @@ func (l *Log) shutdown() {
 		l.writeProgress(true)
 	}
 	if err := l.w.progress.use(nil); err != nil {
-		l.fail("close "+l.opts.progressPath(), err)
+		l.fail("close the progress", err)
 	}
 	for _, f := range l.w.files {
 		if err := errors.Join(f.endDirect(), f.release()); err != nil {

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/losses"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
@@ -235,6 +236,61 @@ func TestForkIsNotedAtTheFirstHello(t *testing.T) {
 	})
 }
 
+// Node 2 gets a new identity, and the replicas of node 3 are quarantined. That leaves one vote of three.
+func TestForkThatStopsAGroupSaysSo(t *testing.T) {
+	withRecords(t, 3, func(t *testing.T, c *trio) {
+		c.fork(func() {})
+		c.Start(3)
+		c.awaitNote(1, losses.Diverged, "t-0")
+		time.Sleep(10 * time.Second)
+		if got := c.problemOfKind(health.CorruptMajority, time.Second).Advice; !strings.Contains(got, "accept-loss") {
+			t.Errorf("the advice is %q", got)
+		}
+
+		c.acceptLoss("")
+		time.Sleep(time.Minute)
+		c.problemOfKind(health.CorruptMajority, time.Second)
+		for _, p := range c.broker(1).Source().Health(t.Context()).Problems {
+			if strings.Contains(p.Advice, "by itself") || strings.Contains(p.Advice, "about a second") {
+				t.Errorf("%s: %s", p.Text, p.Advice)
+			}
+		}
+	})
+}
+
+func TestAllUnsureNodesAreNamed(t *testing.T) {
+	withRecords(t, 3, func(t *testing.T, c *trio) {
+		loseEnds := []func(){c.logEnd(1), c.logEnd(2)}
+		c.produce(5, 5)
+		time.Sleep(time.Second)
+		c.Crash(1, 2, 3)
+		for _, lose := range loseEnds {
+			lose()
+		}
+
+		c.Start(1, 2)
+		time.Sleep(15 * time.Second)
+		if got := c.problemOfKind(health.NoMajority, time.Second).Text; !strings.Contains(got, "nodes 1, 2 have lost") {
+			t.Error(got)
+		}
+	})
+}
+
+func TestStopSavesARemovedRaftLog(t *testing.T) {
+	withRecords(t, 3, func(t *testing.T, c *trio) {
+		for node := 1; node <= 3; node++ {
+			testkit.NoErr(t, c.Disk(node).RemoveAll(path.Join(inproc.DataDir, "raftlog")))
+		}
+		c.produce(5, 5)
+		c.Stop(1, 2, 3)
+
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.records(2, 10)
+		c.wantNoNote()
+	})
+}
+
 func TestRefusedCopyIsNoFork(t *testing.T) {
 	withRecords(t, 3, func(_ *testing.T, c *trio) {
 		c.Stop(3)
@@ -285,6 +341,25 @@ func TestDivergedReplicaStaysUntilTheLossIsAccepted(t *testing.T) {
 		c.acceptLoss("")
 		c.awaitWipeSignals()
 		c.records(3, 7)
+	})
+}
+
+func TestDivergedReplicaOutlivesItsTopic(t *testing.T) {
+	withRecords(t, 3, func(t *testing.T, c *trio) {
+		diverged := c.parts(3).host.Replica(c.group()).ID()
+		c.parts(3).store.losses.Add(losses.Diverged, "t-0", func() {})
+		deletion := &metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: "t"}}}
+		testkit.Must(c.parts(1).controller.Submit(t.Context(), deletion))
+		time.Sleep(time.Minute)
+		if c.parts(3).meta.Image().Topic("t") != nil || c.parts(3).store.raftlog.Replica(diverged) == nil {
+			t.Fatal("the topic is still there, or its replica is gone")
+		}
+
+		c.acceptLoss("")
+		time.Sleep(time.Minute)
+		if c.parts(3).store.raftlog.Replica(diverged) != nil {
+			t.Error("the replica stays")
+		}
 	})
 }
 

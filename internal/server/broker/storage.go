@@ -68,6 +68,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 			s.memory.Save(nil)
 		}
 		s.chooseLogVersion(meta)
+		s.checkLogNames()
 		if err := s.raftlog.Close(); err != nil {
 			n.log.Error("raftlog closed", "err", err)
 		}
@@ -83,6 +84,16 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 	n.Go(n.runJob(s.disk.Job()))
 	n.addMetrics(s.disk.Collect)
 	return s, nil
+}
+
+// checkLogNames has the log write its removed files again before it closes, unless the data directory was emptied.
+func (s *storage) checkLogNames() {
+	if _, err := s.fs.Stat(s.replicasDir()); err != nil || s.raftlog.Err() != nil {
+		return
+	}
+	if err := s.raftlog.CheckNames(); err != nil {
+		s.log.Error("cannot check whether the files of the raftlog still exist", "err", err)
+	}
 }
 
 // followClusterVersion keeps the raftlog in the format of the cluster version, until ctx ends.

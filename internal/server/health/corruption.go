@@ -32,9 +32,8 @@ type corruptionProblems struct {
 	copyPossible bool
 }
 
-// add looks at one partition, and reports whether corruption has stopped it. rows[i] is that of p.Replicas[i], or nil.
-func (d *corruptionProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
-	stopped = stoppedByCorruption(p, rows)
+// add looks at one partition, which corruption may have stopped. rows[i] is that of p.Replicas[i], or nil.
+func (d *corruptionProblems) add(p *api.Partition, rows []*Row, stopped bool) {
 	hasLeader := slices.ContainsFunc(rows, func(r *Row) bool { return r != nil && r.Role == "leader" })
 	isServed := slices.ContainsFunc(rows, func(r *Row) bool {
 		return r != nil && r.Role == "leader" && !r.Causes.Any(replicastate.CauseAwaitsRepair)
@@ -68,19 +67,20 @@ func (d *corruptionProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 			d.follows.add(p.RaftGroup, r.Node, row)
 		}
 	}
-	return stopped
 }
 
 // stoppedByCorruption reports whether no voter of a partition can lead, or too few can vote. A halted replica still
-// votes.
-func stoppedByCorruption(p *api.Partition, rows []*Row) bool {
-	var voters, halted, quarantined int
+// votes. One that its node no longer has does not.
+func (v *View) stoppedByCorruption(p *api.Partition, rows []*Row) bool {
+	var voters, halted, quarantined, gone int
 	for i, r := range p.Replicas {
 		if r.Joining || r.Learner {
 			continue
 		}
 		voters++
 		switch row := rows[i]; {
+		case row == nil && !v.isDown(r.Node) && v.flawsOf(r).Any(replicastate.Lost|replicastate.Closed):
+			gone++
 		case row == nil || row.State == stateRunning || row.Causes.Any(replicastate.CauseNewerRelease):
 		case row.State == replicastate.Halted:
 			halted++
@@ -88,7 +88,7 @@ func stoppedByCorruption(p *api.Partition, rows []*Row) bool {
 			quarantined++
 		}
 	}
-	return voters > 0 && (halted+quarantined == voters || voters-quarantined <= voters/2)
+	return halted+quarantined > 0 && (halted+quarantined+gone == voters || voters-quarantined-gone <= voters/2)
 }
 
 func (d *corruptionProblems) problems() (out []api.Problem) {

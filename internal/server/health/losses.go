@@ -35,13 +35,14 @@ func (v *View) lossRisks() (risks []api.StopRisk) {
 
 // adviseOnLosses gives the advice of a note to the problems that follow from it. These do not end by themselves.
 func (v *View) adviseOnLosses(problems []api.Problem) {
+	follows := func(kind string) bool { return kind == NoLeader || kind == Corrupt || kind == CorruptMajority }
 	for _, loss := range v.losses {
 		isOther := func(group string) bool {
 			_, named := slices.BinarySearch(loss.RaftGroups, group)
 			return !named
 		}
 		for i, p := range problems {
-			if (p.Kind == NoLeader || p.Kind == Corrupt) && !slices.ContainsFunc(p.RaftGroups, isOther) {
+			if follows(p.Kind) && !slices.ContainsFunc(p.RaftGroups, isOther) {
 				problems[i].Advice = loss.Advice
 			}
 		}

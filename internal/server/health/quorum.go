@@ -52,7 +52,19 @@ func (v *View) addMissingQuorums(answers []Answer) {
 				v.WithoutQuorum = append(v.WithoutQuorum, f)
 			case f.Lost && !v.WithoutQuorum[at].Lost:
 				v.WithoutQuorum[at] = f
+			default:
+				addUnsureVoters(&v.WithoutQuorum[at], f)
 			}
+		}
+	}
+}
+
+// addUnsureVoters completes a report with that of another node, because each knows only of itself that it is unsure.
+func addUnsureVoters(to *api.MissingQuorum, from api.MissingQuorum) {
+	for _, m := range from.Missing {
+		isKnown := func(other api.MissingVoter) bool { return other.ReplicaID == m.ReplicaID }
+		if m.State == api.VoterUnsure && !slices.ContainsFunc(to.Missing, isKnown) {
+			to.Missing, to.Present = append(slices.Clip(to.Missing), m), max(0, to.Present-1)
 		}
 	}
 }

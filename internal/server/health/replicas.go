@@ -47,7 +47,8 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 		for _, r := range p.Replicas {
 			rows = append(rows, v.rows[r.ReplicaID])
 		}
-		stopped := corruption.add(p, rows)
+		stopped := v.stoppedByCorruption(p, rows)
+		corruption.add(p, rows, stopped)
 		for i, r := range p.Replicas {
 			if r.MayReplaceVoter {
 				found[Receiving].add(p.RaftGroup, r.Node, nil)

@@ -169,9 +169,7 @@ func (s *sectors) spoil(id int, round sectorRound) (all []power.BadSector) {
 			continue
 		case kind == ".log" && round.copies:
 			at = int64(id%2) * 4096
-		case kind == "progress" && round.copies:
-			at = size - 1
-		case kind == "progress":
+		case strings.HasPrefix(filepath.Base(name), "progress"):
 			at = 0
 		}
 
@@ -184,7 +182,7 @@ func (s *sectors) spoil(id int, round sectorRound) (all []power.BadSector) {
 
 	want := []string{".log", ".seg", ".idx", "progress", ".id", "owner", "checkpoint"}
 	if round.copies {
-		want = append(want[:4], ".copy")
+		want = append(want[:3], ".copy")
 	}
 	for _, kind := range want {
 		if !kinds[kind] {

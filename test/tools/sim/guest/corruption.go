@@ -219,6 +219,8 @@ func (c *corruption) tryFault(n *node) {
 
 func kindOfFile(name string) string {
 	switch base := path.Base(name); {
+	case strings.HasPrefix(base, "progress"):
+		return "progress"
 	case strings.HasPrefix(name, logDir):
 		return "raftlog" + path.Ext(name)
 	case strings.Contains(name, ".staging/"):
@@ -230,7 +232,7 @@ func kindOfFile(name string) string {
 	}
 }
 
-// otherFile returns a file outside the Raft log. Each kind has the same chance. One copy of store.id stays intact.
+// otherFile returns a file outside the Raft log. Each kind has the same chance. A file with a copy keeps an intact one.
 func (c *corruption) otherFile(d *disk) string {
 	byKind := map[string][]string{}
 	walk(d.files(), "data", func(name string) {
@@ -239,8 +241,10 @@ func (c *corruption) otherFile(d *disk) string {
 		}
 	})
 	delete(byKind, "raftlog.log")
-	if ids := byKind["store.id"]; len(ids) != 2 || slices.ContainsFunc(ids, d.isSpoiled) {
-		delete(byKind, "store.id")
+	for _, kind := range []string{"store.id", "progress"} {
+		if pair := byKind[kind]; len(pair) != 2 || slices.ContainsFunc(pair, d.isSpoiled) {
+			delete(byKind, kind)
+		}
 	}
 	if len(byKind) == 0 {
 		return ""

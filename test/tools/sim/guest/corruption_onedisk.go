@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/base/vfs"
@@ -83,8 +84,8 @@ func (c *corruption) spoilOneDisk(d *disk, older *vfs.MemFS) {
 
 		name := names[c.rng.IntN(len(names))]
 		was := contents(older, name)
-		if name == path.Join(logDir, "progress") && faults > 1 {
-			was = nil // with a shorter log, that is an older copy of the whole log
+		if strings.HasPrefix(name, path.Join(logDir, "progress")) && faults > 2 {
+			was = nil // without its twin and with a shorter log, that is an older copy of the whole log
 		}
 		c.spoilFile(d, name, was)
 		c.w.count("faults in "+kindOfFile(name), 1)

@@ -202,6 +202,11 @@ func TestChartSteps(t *testing.T) {
 		t.Errorf("the empty nodes would found a cluster without the survivor: %s", founders)
 	}
 
+	staging := spec("updateStrategy=OnDelete,recover.node=1,recover.cluster=a,recover.staging=true")
+	if args := staging.InitContainers[0].Args; !slices.Contains(args, "--staging") {
+		t.Errorf("the step for a staging cluster has %v", args)
+	}
+
 	// With --reuse-values, the values of an earlier chart have no steps.
 	if steps := spec("stoppedNodes=null,recover=null").InitContainers; len(steps) > 0 {
 		t.Errorf("the pods have the steps %v", steps)

@@ -35,6 +35,10 @@ func (o *operator) Create(ctx context.Context, name string, req api.NewMirror) (
 	if err := o.opt.ReadMetadata(ctx); err != nil {
 		return api.MirrorPlan{}, diagnosis.ForOperator(err)
 	}
+	if o.opt.Metadata.Image().IsStaging() { // a mirror can also write to its source
+		return api.MirrorPlan{}, diagnosis.Conflict("mirror into an ordinary cluster",
+			"a staging cluster connects to no other cluster, so it cannot have the mirror %s", name)
+	}
 	if old := o.opt.Metadata.Image().Mirror(name); old != nil {
 		// Only a request can replace topics, so it may be repeated. The manager creates all others.
 		if !req.Replace || !sameSettings(old, &m) {

@@ -8,6 +8,7 @@
 //	backup    connects the scheduler with the Raft groups of a node, and serves the requests of operators
 //	tiering   moves old segments to the store. Below it is the cache through which they are read (remotecache)
 //	clone     makes a topic from the backup of another one; this also restores a topic
+//	staging   keeps a staging cluster from writing, and lets it read the remote segments of its original
 //	catalog   lists the clusters in the store, and removes the backups of those that have ended
 //	restore   makes a new cluster from the store, or from one surviving data directory
 //

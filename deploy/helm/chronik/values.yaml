@@ -104,6 +104,8 @@ recover:
   node: 0
   # The id of the lost cluster. A volume of any other cluster stays as it is.
   cluster: ""
+  # The volume is a copy, and becomes a staging cluster. This release needs another name than that of the original.
+  staging: false
 
 schemaRegistry:
   # Serves the schema registry on port 8081.

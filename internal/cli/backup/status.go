@@ -76,7 +76,7 @@ func statusOf(v *health.View) status {
 
 func (s *status) text(now time.Time) string {
 	var w strings.Builder
-	fmt.Fprintln(&w, cluster.BackupLine(s.BackupState, now))
+	fmt.Fprintln(&w, cluster.BackupLine(s.Cluster, s.BackupState, now))
 	for _, p := range s.Problems {
 		cluster.PrintProblem(&w, "", p)
 	}

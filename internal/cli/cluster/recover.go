@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
@@ -24,6 +25,9 @@ const recoverLong = "Make a new cluster from the data directory of one node, whe
 	"The node must be stopped. The directory becomes a new cluster of this one node. Topics, their settings, records " +
 	"and committed offsets remain. The other nodes then join with empty directories. The old files remain as " +
 	"`*.before-recovery-<store>`. If the command is interrupted, run it again.\n\n" +
+	"With `--staging`, it turns a copy of a data directory into a staging cluster, which may run beside the " +
+	"original. That cluster refuses the original's addresses, has no mirrors, and writes to no object store " +
+	"(docs/operate/copies.md).\n\n" +
 	"Retention is paused for all topics and committed offsets until `chronik cluster resume-retention`."
 
 func newRecover() *cobra.Command {
@@ -40,22 +44,31 @@ func newRecover() *cobra.Command {
 				return err
 			}
 			starts := printAutomaticStarts
-			if !c.Flags().Changed("survivor") && !c.Flags().Changed("cluster") {
+			switch {
+			case c.Flags().Changed("survivor") || c.Flags().Changed("cluster"):
+				if due, err := step.isDue(c.Context(), c.ErrOrStderr(), cfg); !due {
+					return cmp.Or(err, step.checkSkipped(cfg))
+				}
+			case step.staging:
+				starts = printStagingStarts
+			default:
 				starts = printStarts
 				ui.Warn(c.ErrOrStderr(), "the command does not ask the other nodes. If a majority of them still has its "+
-					"data, start those instead: a recovery can lose acknowledged records")
-			} else if due, err := step.isDue(c.Context(), c.ErrOrStderr(), cfg); !due {
-				return err
+					"data, start those instead: a recovery can lose acknowledged records. For a copy that runs beside "+
+					"its original, use --staging")
 			}
 
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
-			rep, err := restore.Recover(c.Context(),
-				restore.RecoverOptions{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
+			rep, err := restore.Recover(c.Context(), restore.RecoverOptions{
+				Dir: cfg.Node.DataDir, DryRun: dry, Staging: step.staging, LogDir: cfg.Raftlog.Dir, Log: log,
+			})
 			return printRecovery(c, &l, rep, err, printGroups, starts)
 		},
 	}
 	s.RegisterDir(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "only list the remaining and the lost data")
+	c.Flags().BoolVar(&step.staging, "staging", false,
+		"the directory is a copy: make a staging cluster, which cannot harm the original")
 	c.Flags().Int32Var(&step.survivor, "survivor", 0, "for a step before each start of a node: recover only on this "+
 		"node, and only if no other one of cluster.peers belongs to a cluster. It waits for the others, and asks them "+
 		"at the port of admin.listen")
@@ -69,6 +82,25 @@ func newRecover() *cobra.Command {
 type recoveryStep struct {
 	survivor int32
 	cluster  string
+	staging  bool
+}
+
+// checkSkipped decides whether a node may start after a step that has recovered nothing. For a staging cluster, it must
+// neither run a copy as it is, nor found an ordinary cluster.
+func (s recoveryStep) checkSkipped(cfg *config.Config) error {
+	if !s.staging {
+		return nil
+	}
+
+	own, _ := clusterIn(cfg.Node.DataDir)
+	if ident.IsStaging(own) || (own == "" && int32(cfg.Node.ID) != s.survivor) {
+		return nil
+	}
+	return &hint.Error{
+		Msg: fmt.Sprintf("node %d must not start: %s is no part of a staging cluster", cfg.Node.ID, cfg.Node.DataDir),
+		Hint: fmt.Sprintf("node %d needs a copy of its volume in cluster %s, and all other nodes need empty ones",
+			s.survivor, s.cluster),
+	}
 }
 
 // isDue decides whether the step recovers. A recovery changes the cluster id, so it happens once. A silent node may
@@ -253,4 +285,17 @@ func printStarts(w io.Writer, rep *restore.Report) {
 	}
 	ui.Printf(w, "then: on %s, %s and start them: they join and receive their replicas\n", others,
 		hint.MoveAside("the contents of the data directories"))
+}
+
+func printStagingStarts(w io.Writer, rep *restore.Report) {
+	if len(rep.OriginalAddresses) > 0 {
+		ui.Printf(w, "it refuses the addresses of the original: %s\n", strings.Join(rep.OriginalAddresses, ", "))
+	}
+	ui.Printf(w, "next: start node %d with other addresses, and with a cluster.peers that names only staging nodes\n",
+		rep.Node)
+	if len(rep.Nodes) > 0 {
+		ui.Printf(w, "then: start nodes %s with empty data directories and the same cluster.peers. With that of the "+
+			"original, an empty node would try to join the original\n",
+			strings.ReplaceAll(ui.NodeList(rep.Nodes), ",", ", "))
+	}
 }

@@ -5,7 +5,11 @@ import (
 	"errors"
 	"testing"
 
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
 )
 
 // Node 1 starts in each case. The directory of a member belongs to the cluster "new".
@@ -44,5 +48,32 @@ func TestRecoveryStep(t *testing.T) {
 			}
 			testkit.Golden(t, "", said, testkit.MaskPorts)
 		})
+	}
+}
+
+// A step for a staging cluster that recovers nothing lets only its own nodes start, and empty ones that can join it.
+func TestSkippedStagingStep(t *testing.T) {
+	for _, c := range []struct {
+		survivor int32
+		cluster  string
+		starts   bool
+	}{
+		{1, ident.StagingID("12345678new"), true},
+		{2, "", true},
+		{1, "", false},
+		{1, "original", false},
+		{2, "original", false},
+	} {
+		cfg := config.Default()
+		cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
+		if c.cluster != "" {
+			data := testkit.Must(identity.OpenDataDir(vfs.Default, cfg.Node.DataDir, "", 1))
+			testkit.NoErr(t, errors.Join(data.Join(c.cluster), data.Close()))
+		}
+
+		step := recoveryStep{survivor: c.survivor, cluster: "original", staging: true}
+		if err := step.checkSkipped(cfg); (err == nil) != c.starts {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }

@@ -32,7 +32,7 @@ func TestBackupLine(t *testing.T) {
 			State: api.BackupAtRisk, CompleteUpTo: now.AddDate(0, 0, -1),
 		},
 	} {
-		testkit.Golden(t, name, BackupLine(b, now))
+		testkit.Golden(t, name, BackupLine("c", b, now))
 	}
 }
 

@@ -10,18 +10,21 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/server/health"
 )
 
 // BackupLine describes the backup in one line. Its time is in the zone of now, and has the date unless that is today.
-func BackupLine(b api.BackupState, now time.Time) string {
+func BackupLine(cluster string, b api.BackupState, now time.Time) string {
 	at, layout := b.CompleteUpTo.In(now.Location()), "15:04"
 	if at.Format(time.DateOnly) != now.Format(time.DateOnly) {
 		layout = "2006-01-02 15:04"
 	}
 	switch {
+	case ident.IsStaging(cluster):
+		return "no backup, because this is a staging cluster"
 	case b.State == api.BackupNone:
 		return "no backup, because object_store.url is not set"
 	case b.State == api.BackupComplete:
@@ -44,7 +47,8 @@ func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 		}{health.Triage(&v.Health), v})
 	}
 	printHealth(w, &v.Health)
-	ui.Printf(w, "\ncluster %s\n%s\n", clusterTitle(v.Cluster), BackupLine(v.Backup, time.Now()))
+	ui.Printf(w, "\ncluster %s\n%s\n", clusterTitle(v.Cluster),
+		BackupLine(v.Cluster.ClusterID, v.Backup, time.Now()))
 	if v.Survival != nil {
 		ui.Printf(w, "%s\n", v.Survival.Text)
 	}

@@ -61,7 +61,7 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 		"the first differs": {
 			[]fakeReplica{{records: "aXcd"}, whole, whole}, "1:0-4:false 2:0-4:true 3:0-4:true", false,
 		},
-		"only a lost one": {[]fakeReplica{{isLost: true}}, "", false},
+		"only a lost one":   {[]fakeReplica{{isLost: true}}, "", false},
 		"corruption":        {[]fakeReplica{whole, corrupt}, "1:0-4:-", false},
 		"more corruption":   {[]fakeReplica{whole, corrupt, corrupt}, "1:0-4:-", false},
 		"remote corruption": {[]fakeReplica{remote}, "", false},

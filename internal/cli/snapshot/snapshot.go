@@ -22,6 +22,7 @@ import (
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/staging"
 	"chronik/internal/objstore/stores"
 )
 
@@ -70,6 +71,9 @@ func (s *StoreFlags) OpenStore(ctx context.Context) (*layout.Store, error) {
 		s.Running, s.stores = cl, askStores(ctx, cl)
 		if s.From, err = storeURL(ctx, s.stores); err != nil {
 			return nil, err
+		}
+		if ident.IsStaging(cl.ClusterID) {
+			return nil, staging.ErrReadOnly
 		}
 		if s.From == "" {
 			return nil, hint.With(errors.New("the cluster has no object store"),

@@ -83,6 +83,21 @@ func identityOf(c *content, err error) (Identity, error) {
 	return Identity{Node: c.Node, DirectoryID: c.DirectoryID, Cluster: c.Cluster, State: c.State}, nil
 }
 
+// CheckCopiedLog refuses a copy of a data directory whose raftlog is outside of it, unless logDir confirms the place.
+// The copy has the path of the original's log, which on the same machine still leads to the original.
+func (h *LockedDataDir) CheckCopiedLog(logDir string) error {
+	c, err := readStoreID(h.fs, h.dir)
+	inside := path.Join(h.dir, logName)
+	if err != nil || c.Raftlog.Dir == "" || c.Raftlog.Dir == path.Clean(logDir) || exists(h.fs, inside) {
+		return err
+	}
+	return &hint.Error{
+		Msg: "the copy has no raftlog: that of the original is " + c.Raftlog.path(h.dir, c.DirectoryID),
+		Hint: "put its copy at " + inside + ". If the copy of the log disk is mounted at the original's path, give " +
+			"--config with this raftlog.dir instead",
+	}
+}
+
 // BeginRestore durably keeps nodes from starting in a directory without store.id.
 func (h *LockedDataDir) BeginRestore() error {
 	if err := vfs.MkdirAllSync(h.fs, path.Join(h.dir, downloadsName)); err != nil {

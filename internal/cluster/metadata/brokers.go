@@ -91,6 +91,9 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 		Node: c.Node, DirectoryID: c.DirectoryID, KafkaHost: c.KafkaHost, KafkaPort: c.KafkaPort,
 		RaftAddr: c.RaftAddr, AdminAddr: c.AdminAddr, Rack: c.Rack, RegisteredAt: w.img.Index,
 	}
+	if err := w.refuseOriginal(b); err != nil {
+		return nil, err
+	}
 	if old := w.img.Broker(c.Node); old != nil {
 		b.Draining, b.Listeners = old.Draining, old.Listeners
 		b.MaintenanceSince = old.MaintenanceSince
@@ -313,6 +316,9 @@ func (w *work) setListeners(c *SetListeners) *Error {
 	}
 	b := *old
 	b.Listeners = slices.Clip(c.Listeners)
+	if err := w.refuseOriginal(&b); err != nil {
+		return err
+	}
 	w.img.tree.brokers.Set(b.Node, &b)
 	return nil
 }

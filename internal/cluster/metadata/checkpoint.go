@@ -19,6 +19,7 @@ import (
 //
 //	{"format":"chronik-metadata","version":…,…}   counters, cluster id
 //	{"cluster":{…}}                                the cluster version and its hold
+//	{"original":{…}}                               addresses that a staging cluster must not use
 //	{"broker":{…}}                                 by node id
 //	{"removed":{"store":"…","node":3}}             by directory id
 //	{"configs":{"node":0,"values":{…}}}            by node id, 0 = all brokers
@@ -128,6 +129,7 @@ type imageLine struct {
 	// The header cannot have the cluster version: earlier releases take an unknown field there for corruption.
 	Cluster *ClusterVersion `json:"cluster,omitempty"`
 
+	Original  *Original      `json:"original,omitempty"`
 	Broker    *Broker        `json:"broker,omitempty"`
 	Removed   *removedLine   `json:"removed,omitempty"`
 	Configs   *configLine    `json:"configs,omitempty"`
@@ -244,6 +246,9 @@ func (i *Image) encode(enc *json.Encoder) error {
 	if err == nil && i.ClusterVersion.Version != 0 {
 		line(imageLine{Cluster: &i.ClusterVersion})
 	}
+	if err == nil && i.Original != nil {
+		line(imageLine{Original: i.Original})
+	}
 	if err == nil {
 		i.tree.brokers.Scan(func(_ ident.NodeID, b *Broker) bool { return line(imageLine{Broker: b}) })
 	}
@@ -353,6 +358,8 @@ func (d *imageReader) line(n int, b []byte) error {
 	case l.Cluster != nil:
 		d.work.img.ClusterVersion = *l.Cluster
 		return l.Cluster.checkStored()
+	case l.Original != nil:
+		d.work.img.Original = l.Original
 	case l.Broker != nil:
 		if l.Broker.Node <= 0 || d.work.img.Broker(l.Broker.Node) != nil {
 			return fmt.Errorf("broker %d", l.Broker.Node)

@@ -76,6 +76,8 @@ type Image struct {
 	Level int
 	// ClusterID is Kafka's cluster id (22 characters of base64). Empty before genesis.
 	ClusterID string
+	// Original is nil unless this is a staging cluster. It never changes.
+	Original *Original
 	// CoordinatorCount is the number of Coordinators after they are created.
 	// Genesis sets it, and it never changes (correctness rule 24).
 	CoordinatorCount int32

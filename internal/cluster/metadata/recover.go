@@ -17,6 +17,7 @@ const ReasonRestore = "restore"
 // Recovery describes a new cluster that is made from the metadata of an old one. Only one
 // node of the old cluster is left.
 type Recovery struct {
+	// ClusterID also decides whether it is a staging cluster.
 	ClusterID string
 	// Index is the applied index of the new Image.
 	Index ident.Index
@@ -58,6 +59,9 @@ func (i *Image) Recovered(r Recovery) *Image {
 	w.img.Tiers.Ancestors = r.Ancestors
 	if len(r.Ancestors) == 0 { // the new folder could not inherit the id, and no remote segment depends on it
 		w.img.Tiers.StoreID = ""
+	}
+	if w.img.IsStaging() {
+		w.stage(i.AsOriginal())
 	}
 	for _, old := range i.Brokers() {
 		b := old.withoutAddresses()

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"testing"
 
@@ -15,7 +16,7 @@ const newStore = 90 // the survivor's number after a recovery; others register w
 // recovered makes a new cluster from m's Image and one node.
 func recovered(m *meta, node int, r Recovery) *meta {
 	m.t.Helper()
-	r.ClusterID = "new"
+	r.ClusterID = cmp.Or(r.ClusterID, "new")
 	r.Index = m.index + 1
 	r.Node = ident.NodeID(node)
 	r.DirectoryID = dirID(newStore)

@@ -96,7 +96,7 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 
 // Open prepares the object store, if there is one. The cluster's id is known by now.
 func (b *Service) Open() error {
-	if b.opt.Bucket == nil {
+	if !b.hasBackups() {
 		return nil
 	}
 	cl, err := layout.New(b.opt.Bucket).Cluster(b.opt.Metadata.Image().ClusterID)

@@ -79,7 +79,7 @@ func (b *Service) takeOwn(ctx context.Context, r checkpointRequest) (checkpointA
 // partition also has the offsets of the groups and the metadata uploaded, because a restore of the topic needs them.
 func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, upload bool) ([]api.Checkpoint, error) {
 	if upload && b.manager.Load() == nil {
-		return nil, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+		return nil, b.noBackups()
 	}
 	if upload {
 		b.manager.Load().CheckStore(ctx)

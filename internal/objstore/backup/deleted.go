@@ -72,7 +72,7 @@ type forgettable struct {
 func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
 	m := b.manager.Load()
 	if m == nil {
-		return api.Forgotten{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+		return api.Forgotten{}, b.noBackups()
 	}
 	if err := b.opt.ReadMetadata(ctx); err != nil {
 		return api.Forgotten{}, fmt.Errorf("%w: %w", api.ErrUnavailable, err)

@@ -67,8 +67,8 @@ func (b *Service) NoteDrill(restore time.Duration, problem string) (api.Drills, 
 // changeResults stores a change. It is durable before it is shown.
 func (b *Service) changeResults(change func(*results)) (results, error) {
 	switch {
-	case b.opt.Bucket == nil:
-		return results{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+	case !b.hasBackups():
+		return results{}, b.noBackups()
 	case b.results.Load() == nil:
 		return results{}, fmt.Errorf("the node is starting: %w", api.ErrUnavailable)
 	}

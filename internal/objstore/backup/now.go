@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
@@ -78,7 +77,7 @@ func (b *Service) ForgetPast(ctx context.Context, groups []ident.RaftGroupID) (f
 // of the answers.
 func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAnswer, err error) {
 	if b.manager.Load() == nil {
-		return all, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+		return all, b.noBackups()
 	}
 	r.RaftGroups = slices.Clone(r.RaftGroups)
 	for began := time.Now(); ; {

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
+	"chronik/internal/objstore/staging"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/partition"
 )
@@ -74,9 +75,22 @@ func (m storeMemory) Use(url string) error {
 	return vfs.WriteFileSync(m.fs, m.name, append(b, '\n'))
 }
 
+// hasBackups reports whether the node has an object store to which its cluster may write.
+func (b *Service) hasBackups() bool {
+	return b.opt.Bucket != nil && !b.opt.Metadata.Image().IsStaging()
+}
+
+// noBackups returns the refusal of a request that needs backups.
+func (b *Service) noBackups() error {
+	if b.opt.Metadata.Image().IsStaging() {
+		return staging.ErrReadOnly
+	}
+	return fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+}
+
 // ObjectStore implements admin.Backups.
 func (b *Service) ObjectStore() *api.ObjectStore {
-	if b.opt.Bucket == nil {
+	if !b.hasBackups() {
 		return nil
 	}
 	out := &api.ObjectStore{URL: b.opt.Bucket.String()}
@@ -143,7 +157,7 @@ func progressView(p scheduler.Progress) *api.BackupProgress {
 // Backups implements admin.Backups.
 func (b *Service) Backups(ctx context.Context) api.BackupList {
 	out := api.BackupList{Backups: []api.StoredBackup{}}
-	if b.opt.Bucket == nil {
+	if !b.hasBackups() {
 		return out
 	}
 	out.URL = b.opt.Bucket.String()

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"fmt"
 
 	"chronik/internal/base/api"
 	"chronik/internal/objstore/layout"
@@ -12,7 +11,7 @@ import (
 func (b *Service) RecoveryPoints(ctx context.Context) (api.RecoveryPoints, error) {
 	m := b.manager.Load()
 	if m == nil {
-		return api.RecoveryPoints{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+		return api.RecoveryPoints{}, b.noBackups()
 	}
 	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
 	defer cancel()

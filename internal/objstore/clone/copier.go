@@ -57,7 +57,7 @@ func newCopier(opt *Options) *copier {
 // unfinished returns the topics that may lack remote segments.
 func unfinished(img *metadata.Image) (topics []*metadata.Topic) {
 	for t := range img.Topics() {
-		if t.Origin != nil || len(img.Tiers.Ancestors) > 0 {
+		if t.Origin != nil || len(img.AncestorsToCopy()) > 0 {
 			topics = append(topics, t)
 		}
 	}
@@ -231,7 +231,7 @@ func (c *copier) Copying(g ident.RaftGroupID, i segment.Info) bool {
 	if mp == nil {
 		return false
 	}
-	if t := img.TopicByID(mp.TopicID); len(img.Tiers.Ancestors) == 0 && (t == nil || t.Origin == nil) {
+	if t := img.TopicByID(mp.TopicID); len(img.AncestorsToCopy()) == 0 && (t == nil || t.Origin == nil) {
 		return false
 	}
 	c.mu.Lock()

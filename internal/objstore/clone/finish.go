@@ -83,7 +83,7 @@ func (c *Clones) awaitBegun(ctx context.Context, t *metadata.Topic) {
 func (c *Clones) finish(ctx context.Context) {
 	copying := func() bool {
 		img := c.opt.Metadata.Image()
-		return len(img.Tiers.Ancestors) > 0 || len(unfinished(img)) > 0
+		return len(img.AncestorsToCopy()) > 0 || len(unfinished(img)) > 0
 	}
 	c.opt.Jobs.Run(ctx, jobs.Job{
 		Name: "finish-copies", Delay: finishEvery, Do: c.clearDone, Needs: jobs.Majority,
@@ -118,7 +118,7 @@ func (c *Clones) clearDone(ctx context.Context) (failed error) {
 		}
 	}
 	// The folder of this cluster gets the id of the store from that of an ancestor.
-	if !all || len(img.Tiers.Ancestors) == 0 || c.opt.Tiers.Usable() != nil {
+	if !all || len(img.AncestorsToCopy()) == 0 || c.opt.Tiers.Usable() != nil {
 		return failed
 	}
 	if _, err := c.opt.Submit(ctx, &metadata.ClearAncestors{}); err != nil {

@@ -54,6 +54,10 @@ type item struct {
 	rests time.Time
 }
 
+// errNotInOriginal stops a copy that was under way in the original of a staging cluster.
+var errNotInOriginal = errors.New("a staging cluster copies no segments, and its original has not yet copied these, " +
+	"or has removed them; if this lasts, delete the topic")
+
 // beginTimeout limits the wait for the entry with which a partition begins.
 const beginTimeout = 10 * time.Second
 
@@ -76,7 +80,11 @@ func (j *job) open() ([]segment.Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	return own.MissingSegments(j.ctx, j.mp.RaftGroup, remote)
+	lacking, err := own.MissingSegments(j.ctx, j.mp.RaftGroup, remote)
+	if len(lacking) > 0 && j.img.IsStaging() {
+		return nil, errNotInOriginal
+	}
+	return lacking, err
 }
 
 func (j *job) begin() error {

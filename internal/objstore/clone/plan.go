@@ -14,6 +14,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/staging"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
@@ -93,6 +94,9 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 		return nil, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
 	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
+	if p.here.IsStaging() {
+		return nil, staging.ErrReadOnly
+	}
 	req.Cluster = cmp.Or(req.Cluster, p.here.ClusterID)
 	req.Source = ident.TopicRef(req.Source)
 	if err := p.checkRequest(req); err != nil {

@@ -98,6 +98,9 @@ type builder struct {
 // choice; "": a random one.
 func (b *builder) begin(chosen string, rep Report) (cluster string) {
 	cluster = cmp.Or(chosen, identity.NewClusterID())
+	if rep.Staging {
+		cluster = ident.StagingID(cluster)
+	}
 	rep.Node, rep.RaftGroups, rep.Nodes = int32(b.node), []RaftGroup{}, []int32{}
 	rep.NewCluster, rep.NewDirectoryID = cluster, b.target.dirID.String()
 	if rep.DryRun {
@@ -128,6 +131,9 @@ func (b *builder) completeReport() {
 	b.dateUsers()
 	b.noteMoves()
 	b.inheritRemote()
+	if b.rep.Staging {
+		b.noteStaging()
+	}
 }
 
 func topicNames(img *metadata.Image) (names []string) {

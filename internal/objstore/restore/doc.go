@@ -13,6 +13,11 @@
 // Remote segments are not downloaded. The new metadata names the old cluster as an ancestor, and the running nodes copy
 // them from its folder (remote.go).
 //
+// # A staging cluster
+//
+// A recovery of a copy can give the new cluster the id of a staging cluster (staging.go). Decision 65 has what follows
+// from that id. The steps on the disk are the same.
+//
 // # A restore or recovery keeps its records
 //
 // Records and offsets may be older than their retention by now. So each topic of the new metadata has a metadata.Hold,

@@ -28,7 +28,11 @@ type RecoverOptions struct {
 	DryRun bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
-	Log     *slog.Logger
+	// Staging makes a staging cluster of a copy (decision 65). The result of a staging cluster is always one.
+	Staging bool
+	// LogDir is the setting raftlog.dir. With Staging, a raftlog outside of Dir must be there.
+	LogDir string
+	Log    *slog.Logger
 }
 
 const tryAnother = "try another survivor's data directory, or 'chronik backup restore'"
@@ -43,6 +47,9 @@ func Recover(ctx context.Context, o RecoverOptions) (rep *Report, err error) {
 	}
 	defer func() { err = errors.Join(err, hold.Close()) }()
 	d := &dir{fs: o.FS, path: o.Dir, hold: hold}
+	if next, err := hold.Announced(); err == nil && o.Staging && !ident.IsStaging(next.Cluster) {
+		return nil, errNotStaging
+	}
 	if rep, err := d.resume(o.DryRun); rep != nil || err != nil {
 		return rep, err
 	}
@@ -66,6 +73,11 @@ func Recover(ctx context.Context, o RecoverOptions) (rep *Report, err error) {
 	}
 	if err := d.free(id.DirectoryID); err != nil {
 		return nil, err
+	}
+	if o.Staging {
+		if err := hold.CheckCopiedLog(o.LogDir); err != nil {
+			return nil, err
+		}
 	}
 	r := &recoverer{o: o, id: id, builder: builder{d: d, node: id.Node, target: newTarget(d)}}
 	if o.DryRun {
@@ -167,6 +179,7 @@ func (d *dir) resume(dry bool) (*Report, error) {
 		Node:           int32(id.Node),
 		DryRun:         dry,
 		Resumed:        true,
+		Staging:        ident.IsStaging(id.Cluster),
 		NewCluster:     id.Cluster,
 		NewDirectoryID: id.DirectoryID.String(),
 		RaftGroups:     []RaftGroup{},
@@ -198,7 +211,7 @@ type recoverer struct {
 func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*Report, error) {
 	cluster := r.begin(r.o.Cluster, Report{
 		DataDir: r.o.Dir, Source: r.o.Dir, DryRun: r.o.DryRun, OldCluster: r.id.Cluster,
-		OldDirectoryID: r.id.DirectoryID.String(),
+		OldDirectoryID: r.id.DirectoryID.String(), Staging: r.o.Staging || ident.IsStaging(r.id.Cluster),
 	})
 	if !r.o.DryRun {
 		if err := r.d.clear(); err != nil {

@@ -29,6 +29,11 @@ func (b *builder) inheritRemote() {
 		return
 	}
 	b.rep.Ancestors = b.ancestors()
+	if b.rep.Staging {
+		b.rep.note("the cluster has tiered topics: its nodes need the object_store.url of the original, and only read " +
+			"there. Remote records that the original deletes are gone here, too")
+		return
+	}
 	b.rep.note("the cluster has tiered topics: all its nodes need the object store of the old cluster, with the same "+
 		"object_store.url; they copy the remote segments from the folder %s there, which must stay at least "+
 		"until 'chronik status' says that the copy is done", strings.Join(b.rep.Ancestors, " and the folder "))
@@ -36,6 +41,9 @@ func (b *builder) inheritRemote() {
 
 // ancestors returns the clusters in whose folders the remote segments may be, the newest first.
 func (b *builder) ancestors() []string {
+	if b.img.IsStaging() { // it has no folder
+		return b.img.Tiers.Ancestors
+	}
 	return append([]string{b.rep.OldCluster}, b.img.Tiers.Ancestors...)
 }
 

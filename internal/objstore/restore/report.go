@@ -124,6 +124,9 @@ type Report struct {
 	NewCluster     string      `json:"new_cluster,omitempty"`
 	NewDirectoryID string      `json:"new_store,omitempty"`
 	RaftGroups     []RaftGroup `json:"groups"`
+	// Staging is set if the new cluster is a staging cluster. It refuses the OriginalAddresses.
+	Staging           bool     `json:"staging,omitempty"`
+	OriginalAddresses []string `json:"original_addresses,omitempty"`
 	// Held are the topics whose records and committed offsets stay until the operator releases them.
 	Held []string `json:"held_topics,omitempty"`
 	// Nodes are the others, to be started with empty directories.

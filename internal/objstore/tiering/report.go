@@ -59,6 +59,9 @@ func (t *Tiers) Waiting(g ident.RaftGroupID) *api.Waiting { return t.uploads.wai
 
 // StaysLocal returns the reason why a tiered topic without overdue segments has records on the disks.
 func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
+	if img.IsStaging() {
+		return "a staging cluster writes to no object store"
+	}
 	set := t.opt.Settings(img, topic)
 	if ms, bytes := set.LocalRetention(); ms < 0 && bytes < 0 {
 		return "neither local.retention.ms nor local.retention.bytes sets a limit"
@@ -69,7 +72,8 @@ func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
 // Report describes whether this node can use the store. It returns nil while no partition needs the store.
 func (t *Tiers) Report() *api.Tiers {
 	img := t.opt.Metadata.Image()
-	if !hasTieredTopic(img) && (img.Tiers.IsZero() || t.remoteBytes(false) == 0) {
+	uploads := hasTieredTopic(img) && !img.IsStaging()
+	if !uploads && (img.Tiers.IsZero() || t.remoteBytes(false) == 0) {
 		return nil
 	}
 	r, err := &api.Tiers{StoreID: img.Tiers.StoreID}, t.Usable()
@@ -78,7 +82,9 @@ func (t *Tiers) Report() *api.Tiers {
 	}
 	r.Problem, r.Advice = stores.Explain(err)
 	r.Advice = cmp.Or(r.Advice, "set the same object_store.url on every node, and check that all of them reach it")
-	if errors.Is(err, ErrOtherStore) {
+	if img.IsStaging() {
+		r.Advice = "give this staging cluster the object_store.url of its original, and the permission to read there"
+	} else if errors.Is(err, ErrOtherStore) {
 		r.Advice = fmt.Sprintf("correct object_store.url, or mount its disk. To move a store, copy all its objects. "+
 			"If the old store is lost for good, write %s into the object %s/%s of the new one", r.StoreID,
 			img.ClusterID, layout.StoreObject)

@@ -89,7 +89,7 @@ func hasTieredTopic(img *metadata.Image) bool {
 
 // prepare is Tiers.Prepare.
 func (s *store) prepare(ctx context.Context) error {
-	if s.opt.Metadata.Image().Tiers.StoreID == "" {
+	if img := s.opt.Metadata.Image(); img.Tiers.StoreID == "" && !img.IsStaging() {
 		began := time.Now()
 		if err := s.giveID(ctx); err != nil {
 			s.note(began, err)

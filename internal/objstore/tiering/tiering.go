@@ -94,7 +94,7 @@ type limited struct {
 func (t *Tiers) limits(img *metadata.Image) map[ident.RaftGroupID]limited {
 	all := map[ident.RaftGroupID]limited{}
 	for topic := range img.Topics() {
-		if !topic.Tiered() {
+		if !topic.Tiered() || img.IsStaging() {
 			continue
 		}
 		set := t.opt.Settings(img, topic)

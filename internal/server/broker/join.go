@@ -15,6 +15,10 @@ import (
 // cluster, and its Image has been current.
 func addJoin(n *node, nw *network, served *replicaSet, raft *raftGroups, cl *cluster) {
 	n.OnStart(func(ctx context.Context) error {
+		if err := checkOriginal(n.cfg, cl.self.Metadata.Image()); err != nil {
+			return err
+		}
+
 		// A first start is a genesis with all peers, or a registration at the metadata leader.
 		nw.transport.Start()
 		if err := cl.member.Join(ctx); err != nil {
@@ -41,6 +45,9 @@ func addJoin(n *node, nw *network, served *replicaSet, raft *raftGroups, cl *clu
 		}
 
 		n.setPhase("registering")
+		if err := checkOriginal(n.cfg, cl.self.Metadata.Image()); err != nil { // an empty node had no Image at first
+			return err
+		}
 		if err := cl.member.Register(ctx); err != nil {
 			return err
 		}

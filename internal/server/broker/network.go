@@ -62,8 +62,9 @@ func addNetwork(n *node, port net.Listener, meta *metadataState, snapshots *snap
 
 	var err error
 	nw.transport, err = transport.New(transport.Options{
-		Node: n.id, Listen: port, Peers: addrs, Handler: n.process.opt.Net.receive(nw), Dial: n.process.opt.Net.Dial,
-		TLS: n.process.certs.ForNodes(meta.cache), Logger: n.log, Lateness: &nw.lateness,
+		Node: n.id, Listen: port, Peers: addrs, Handler: n.process.opt.Net.receive(nw),
+		Dial: dialPeers(n.process.opt.Net, meta),
+		TLS:  n.process.certs.ForNodes(meta.cache), Logger: n.log, Lateness: &nw.lateness,
 	})
 	if err != nil {
 		return nil, err

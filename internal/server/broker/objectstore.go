@@ -3,6 +3,7 @@ package broker
 import (
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/staging"
 )
 
 // objectStore is the node's object store. Both fields are nil if it has none.
@@ -24,7 +25,7 @@ func addObjectStore(n *node, meta *metadataState) (*objectStore, error) {
 		opened = simulated
 	}
 
-	counted := bucket.Counted(opened)
+	counted := bucket.Counted(staging.Guard(opened, meta.Image))
 	n.addMetrics(counted.Collect)
 	n.Go(meta.pruning(counted.Prune))
 	return &objectStore{bucket: counted, requests: counted}, nil

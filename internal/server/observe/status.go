@@ -107,7 +107,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	img := v.opt.Metadata.Image()
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), int(v.opt.Replication)
-	c.Ancestors, c.RestoreInfo = img.Tiers.Ancestors, cleaner.RestoreInfoOf(img)
+	c.Ancestors, c.RestoreInfo = img.AncestorsToCopy(), cleaner.RestoreInfoOf(img)
 	c.RestoredTopics = cleaner.RestoredTopics(img)
 	c.UpgradeHold = v.upgradeHold(img)
 	for _, b := range img.ShownBrokers() {

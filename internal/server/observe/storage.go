@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
@@ -47,6 +48,10 @@ func (v *View) tierOf(g ident.RaftGroupID, of partition.Stats) api.ReplicaTier {
 	t.Stalled, t.Advice = stores.Explain(stalled)
 	if bad.State != "" {
 		t.Lost, t.Advice = bad.String(), bad.Advice()
+	}
+	if bad.State == layout.Missing && v.opt.Metadata.Image().IsStaging() {
+		t.Advice = "the original of this staging cluster has deleted them, and perhaps later ones: skip them here " +
+			"with 'chronik topic delete-records', or take a new copy"
 	}
 	return t
 }

@@ -82,7 +82,7 @@
 {{- end }}
 {{- end }}
 {{- $recover := $v.recover | default dict }}
-{{- if ne (empty $recover.node) (empty $recover.cluster) }}
+{{- if or (ne (empty $recover.node) (empty $recover.cluster)) (and $recover.staging (empty $recover.node)) }}
 {{- fail "a recovery needs recover.node and recover.cluster: see docs/operate/kubernetes.md#recover-from-one-volume" }}
 {{- end }}
 {{- if and $recover.node $v.restore.cluster }}

@@ -96,7 +96,7 @@ spec:
       {{- end }}
       {{- if $recover.node }}
         - name: recover
-          args: [cluster, recover, --survivor={{ int $recover.node }}, --cluster={{ $recover.cluster }}]
+          args: [cluster, recover, --survivor={{ int $recover.node }}, --cluster={{ $recover.cluster }}{{ if $recover.staging }}, --staging{{ end }}]
           {{- include "chronik.container" . | nindent 10 }}
             # Any node may still have the cluster, so the recovery asks all.
             - name: CHRONIK_CLUSTER_PEERS

@@ -264,15 +264,28 @@ func (c *Controller) isCurrent() bool {
 	}
 }
 
-// learnAddresses gives the transport the addresses that the other nodes have registered.
+// learnAddresses gives the transport the addresses that the other nodes have registered. A node that has moved waits
+// until it has registered, because it may be a copy, and those addresses its original's (rule C4).
 func (c *Controller) learnAddresses(img *metadata.Image) {
+	c.leaveRemoved(img)
+	now, err := c.opt.Registration()
+	if err != nil || img.HasMoved(c.opt.Node, now.RaftAddr) {
+		return
+	}
+
+	connectedAt := map[ident.NodeID]string{}
+	for _, p := range c.opt.Transport.Peers() {
+		if p.Up {
+			connectedAt[p.Node] = p.Info.Addr
+		}
+	}
 	for _, b := range img.JoinedBrokers() {
-		if b.Node != c.opt.Node && b.RaftAddr != "" && c.dialed[b.Node] != b.RaftAddr {
+		hasMoved := connectedAt[b.Node] != "" && connectedAt[b.Node] != b.RaftAddr // it is about to register
+		if b.Node != c.opt.Node && b.RaftAddr != "" && c.dialed[b.Node] != b.RaftAddr && !hasMoved {
 			c.dialed[b.Node] = b.RaftAddr
 			c.opt.Transport.SetPeer(b.Node, b.RaftAddr)
 		}
 	}
-	c.leaveRemoved(img)
 }
 
 // leaveRemoved closes the connections with nodes that were removed from the cluster, and does not dial them any more,

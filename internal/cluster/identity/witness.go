@@ -84,6 +84,13 @@ const maxSightings = 4096
 // NewWitness returns a Witness without sightings.
 func NewWitness() *Witness { return &Witness{seen: map[ident.DirectoryID]Sighting{}} }
 
+// Behind returns why the sender of a Hello is older than its Sighting, or "".
+func (w *Witness) Behind(h Hello) string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.seen[h.DirectoryID].Behind(h.Boot, h.Run, h.LSN)
+}
+
 // Greeted records a data directory's Hello. If the data directory is older than its Sighting, it changes nothing and
 // returns the reason.
 func (w *Witness) Greeted(h Hello) (behind string) {

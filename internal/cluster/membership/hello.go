@@ -3,6 +3,7 @@ package membership
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/base/hint"
@@ -36,35 +37,28 @@ func (m *Member) Hello() identity.Hello {
 	return h
 }
 
-// otherDirID returns the data directory with which node is connected, if that is not the given one.
-func (m *Member) otherDirID(node ident.NodeID, dirID ident.DirectoryID) ident.DirectoryID {
-	for _, p := range m.opt.Transport.Peers() {
-		if p.Node == node && p.Up && p.Info.DirectoryID != dirID {
-			return p.Info.DirectoryID
-		}
+// behindIn returns why this data directory is older than the state of it that a peer has seen, or "".
+func (m *Member) behindIn(h identity.Hello) string {
+	me := m.opt.DataDir.ID()
+	i := slices.IndexFunc(h.Seen, func(s identity.Sighting) bool { return s.DirectoryID == me })
+	if i < 0 {
+		return ""
 	}
-	return ident.DirectoryID{}
+	return h.Seen[i].Behind(m.opt.DataDir.Boot(), m.opt.DataDir.Run(), m.opt.Memory.opened)
 }
 
-// checkOwnDataDir compares this data directory with the newest state of it that a peer has seen. If the data directory
-// is older, it is a restored copy and the node ends.
+// checkOwnDataDir ends the node if an accepted peer shows that its data directory is a restored copy.
 func (m *Member) checkOwnDataDir(h identity.Hello) {
-	me := m.opt.DataDir.ID()
-	for _, seen := range h.Seen {
-		if seen.DirectoryID != me {
-			continue
-		}
-		if behind := seen.Behind(m.opt.DataDir.Boot(), m.opt.DataDir.Run(), m.opt.Memory.opened); behind != "" {
-			m.gate.shut()        // before another peer's connection releases replicas that must not vote
-			m.opt.Host.Silence() // already released replicas must not vote while the node ends
-			m.opt.End(fmt.Errorf("%w: node %d says: %s", ErrRestored, h.Node, behind))
-		}
+	if behind := m.behindIn(h); behind != "" {
+		m.gate.shut()        // before another peer's connection releases replicas that must not vote
+		m.opt.Host.Silence() // already released replicas must not vote while the node ends
+		m.opt.End(fmt.Errorf("%w: node %d says: %s", ErrRestored, h.Node, behind))
 	}
 }
 
 // claimGrace is the time for which a peer must claim that another process has this node's id. The peer notices the
 // end of a process when its connections end, or after 3 s without an answer to keepalives. Until then it refuses a
-// successor on another data directory.
+// successor.
 const claimGrace = 5 * time.Second
 
 // watchClaim ends the node if node still refuses it after claimGrace because another process has this node's id.
@@ -78,8 +72,9 @@ func (m *Member) watchClaim(node ident.NodeID) {
 				time.AfterFunc(claimGrace, look)
 			default:
 				m.opt.End(&hint.Error{
-					Msg:  fmt.Sprintf("node %d refuses this process: %s", node, p.Refusal.Text),
-					Hint: "another process runs with this node id; stop it or choose another node.id",
+					Msg: fmt.Sprintf("node %d refuses this process: %s", node, p.Refusal.Text),
+					Hint: "another process runs with this node id; stop it or choose another node.id; if this data " +
+						"directory is a copy, see docs/operate/copies.md#a-copy-has-started",
 				})
 			}
 		}
@@ -118,37 +113,41 @@ func (m *Member) CheckForeignCluster() error {
 	}
 }
 
-// AcceptHello decides whether a node may connect with this one (correctness rule 18).
+// AcceptHello decides whether a node may connect with this one (correctness rule 18). Only the Hello of an
+// accepted node counts as evidence.
 func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 	hello, err := identity.DecodeHello(b)
 	if err != nil {
 		return transport.PeerInfo{}, err
 	}
-	info := transport.PeerInfo{Node: hello.Node, DirectoryID: hello.DirectoryID, Addr: hello.RaftAddr}
+	info := transport.PeerInfo{Node: hello.Node, DirectoryID: hello.DirectoryID, Run: hello.Run, Addr: hello.RaftAddr}
 	mine := m.opt.DataDir.ClusterID()
 	switch {
 	case hello.Node == m.opt.Node:
 		return info, fmt.Errorf("node %d is my own id: two nodes are configured with it", hello.Node)
-	case mine != "" && hello.Cluster != "" && mine != hello.Cluster:
+	case hello.Cluster == probePrefix+mine:
+		return info, m.answerProbe(hello)
+	case hello.Cluster != "" && mine != hello.Cluster && (mine != "" || strings.HasPrefix(hello.Cluster, probePrefix)):
 		return info, refuse(refusedForeignCluster, "node %d is of cluster %s, I am of cluster %s", hello.Node,
 			hello.Cluster, mine)
 	}
 	if node := m.opt.Metadata.Image().Removed(hello.DirectoryID); node != 0 {
 		return info, refuse(refusedRemoved, "node %d with store %s", node, hello.DirectoryID)
 	}
-	m.checkOwnDataDir(hello)
-	if alive := m.otherDirID(hello.Node, hello.DirectoryID); alive != (ident.DirectoryID{}) {
-		return info, refuse(refusedNodeTaken, "node %d is running with store %s", hello.Node, alive)
+	if err := m.judgeCopy(hello); err != nil {
+		return info, err
 	}
 	if err := m.checkRelease(hello.Node, hello.MaxVersion); err != nil {
 		return info, err
 	}
+
+	m.checkOwnDataDir(hello)
 	behind, err := m.opt.Memory.greeted(hello)
 	switch {
 	case err != nil:
 		return info, err
-	case behind != "":
-		return info, fmt.Errorf("store %s of node %d is a restored copy: %s", hello.DirectoryID, hello.Node, behind)
+	case behind != "": // a newer run has come meanwhile
+		return info, restoredError(hello, behind)
 	}
 	m.noteForks(hello)
 	m.boot.greeted(hello)
@@ -189,6 +188,8 @@ const (
 	refusedForeignCluster uint8 = 2
 	// refusedRemoved: the node was removed from the cluster with this data directory.
 	refusedRemoved uint8 = 3
+	// refusedCopy: the node has an unknown address and another history.
+	refusedCopy uint8 = 4
 )
 
 // refusalTexts is how the text of a refusal with a code begins.
@@ -196,6 +197,7 @@ var refusalTexts = map[uint8]string{
 	refusedNodeTaken:      "node id is taken",
 	refusedForeignCluster: "another cluster",
 	refusedRemoved:        "removed from the cluster",
+	refusedCopy:           "a copy",
 }
 
 // refuse returns the error that refuses a peer's Hello with code.

@@ -6,6 +6,8 @@
 //	hello.go      which nodes may connect, and the reasons why others may not
 //	older.go      the refusal of nodes whose release is too old
 //	memory.go     the durable memory of other data directories, which unmasks restored copies of disks
+//	copies.go     tells a copy of a node from a node that has moved
+//	intruders.go  the copies that have tried to connect
 //	fork.go       notes an older copy of a disk that has taken part
 //	release.go    when the replicas here may take part in their groups
 //	successor.go  another disk or process has taken this node's place
@@ -64,20 +66,21 @@ type Options struct {
 
 // Member is the node as a member of its cluster.
 type Member struct {
-	opt    Options
-	boot   *bootstrapper
-	gate   *releaseGate
-	limits sync.Map // Hello.MaxReplicas by node
-	seen   *seenNodes
-	older  olderPeers
-	tasks  sync.WaitGroup
+	opt       Options
+	boot      *bootstrapper
+	gate      *releaseGate
+	limits    sync.Map // Hello.MaxReplicas by node
+	seen      *seenNodes
+	older     olderPeers
+	intruders *intruders
+	tasks     sync.WaitGroup
 	// advertised is nil until Advertise.
 	advertised atomic.Pointer[advertised]
 }
 
 // New returns a Member that does nothing before Join.
 func New(opt Options) *Member {
-	m := &Member{opt: opt, gate: newReleaseGate(opt.Node), seen: newSeenNodes()}
+	m := &Member{opt: opt, gate: newReleaseGate(opt.Node), seen: newSeenNodes(), intruders: newIntruders()}
 	m.older.refusedAt = map[ident.NodeID]time.Time{}
 	m.boot = newBootstrapper(m)
 	return m
@@ -94,6 +97,7 @@ func (m *Member) Watch(ctx context.Context) {
 	for range task.Every(ctx, lookEvery) {
 		img := m.opt.Metadata.Image()
 		m.seen.look(img.Brokers(), m.works)
+		m.intruders.look(m.opt.Transport.Peers())
 		m.opt.Memory.Forget(img)
 		m.opt.Memory.saveIfDue()
 	}

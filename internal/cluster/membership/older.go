@@ -103,8 +103,9 @@ func (m *Member) TooOld() string {
 	return fmt.Sprintf("nodes %v run a release before %s: %s", nodes, feature.OldestPeer.Release(), olderAdvice)
 }
 
-// Problems has a problem for each running node whose release is too old.
-func (m *Member) Problems() (all []api.GroupProblem) {
+// Problems has a problem for each copy that has tried to connect, and for each running node whose release is too old.
+func (m *Member) Problems() []api.GroupProblem {
+	all := m.intruders.problems()
 	for _, node := range m.olderNodes() {
 		all = append(all, api.GroupProblem{Problem: api.Problem{
 			Kind: tooOldKind, Level: api.LevelWarning, Nodes: []int32{int32(node)}, Advice: olderAdvice,

@@ -22,6 +22,9 @@ func (m *Member) Register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := m.askFormerPeers(ctx); err != nil {
+		return err
+	}
 	for {
 		img := m.opt.Metadata.Image()
 		cmd.ClusterID, cmd.Previous = img.ClusterID, img.DirectoryIDOf(m.opt.Node)

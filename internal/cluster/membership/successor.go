@@ -45,7 +45,7 @@ func (m *Member) AwaitMetadata(ctx context.Context) error {
 			said = why
 			m.opt.Log.Warn("metadata group not heard yet", "reason", why)
 		}
-		if err := m.CheckForeignCluster(); err != nil {
+		if err := cmp.Or(m.CheckForeignCluster(), m.askFormerPeers(ctx)); err != nil {
 			return err
 		}
 		if err := m.checkReplaced(ctx); err != nil {

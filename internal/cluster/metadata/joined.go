@@ -50,3 +50,9 @@ func (b *Broker) withoutAddresses() *Broker {
 		Node: b.Node, DirectoryID: b.DirectoryID, Rack: b.Rack, Draining: b.Draining, RegisteredAt: b.RegisteredAt,
 	}
 }
+
+// HasMoved reports whether a node has registered another Raft address than addr.
+func (i *Image) HasMoved(node ident.NodeID, addr string) bool {
+	b := i.JoinedBroker(node)
+	return b != nil && b.RaftAddr != "" && b.RaftAddr != addr
+}

@@ -14,8 +14,9 @@ import (
 
 // peer is one other node: the streams of both directions, and whether the node is connected.
 //
-// It is up while its Control stream to us and ours to it are open and both name one data directory. When either ends,
-// every stream of both directions is closed and opened again, so that nothing of a half-dead connection is left.
+// It is up while its Control stream to us and ours to it are open and both name one run of a data directory.
+// When either ends, every stream of both directions is closed and opened again, so that nothing of a half-dead
+// connection is left.
 //
 // The two streams for calls belong together, because an answer travels on either of them. The one for short messages is
 // opened first, and when one of them ends, both do.
@@ -51,6 +52,8 @@ type peer struct {
 	refusal     Refusal
 	lastError   string
 	refusedLast bool
+	// refusedFrom is PeerStatus.RefusedFrom.
+	refusedFrom string
 	// certificate is the cause if the last attempt to connect failed because of a certificate.
 	certificate *CertificateError
 	// tls is set if the last connection to the peer has TLS.
@@ -365,8 +368,8 @@ func (p *peer) leave(c Class, s *inStream) {
 func (p *peer) updateUp() {
 	out, in := p.out[Control], p.in[Control]
 	both := out != nil && in != nil && in.live
-	if both && out.info.DirectoryID != in.info.DirectoryID {
-		// One of the two streams is older than a change of the data directory.
+	if both && (out.info.DirectoryID != in.info.DirectoryID || out.info.Run != in.info.Run) {
+		// One of the two streams is that of an earlier process.
 		both = false
 		if out.serial < in.serial {
 			p.endOut(Control)
@@ -468,6 +471,7 @@ func (p *peer) status() PeerStatus {
 		Refusal:       p.refusal,
 		LastError:     p.lastError,
 		RefusedLast:   p.refusedLast,
+		RefusedFrom:   p.refusedFrom,
 		Certificate:   p.certificate,
 		FramesSent:    p.stats.framesSent.Load(),
 		FramesDropped: p.stats.dropped.Load(),

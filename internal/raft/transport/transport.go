@@ -97,6 +97,8 @@ func (r Refusal) WantsGRPC() bool { return r.Text == "a plain stream carries ent
 type PeerInfo struct {
 	Node        ident.NodeID
 	DirectoryID ident.DirectoryID
+	// Run is another one after each start of the peer.
+	Run uint64
 	// Addr is the address at which the peer can be dialed, "" if its Hello has none.
 	Addr string
 }
@@ -343,6 +345,8 @@ type PeerStatus struct {
 	LastError string
 	// RefusedLast reports whether the last attempt to connect ended with Refusal.
 	RefusedLast bool
+	// RefusedFrom is the host whose Hello with the peer's id the Handler has refused last.
+	RefusedFrom string
 	// Certificate is the cause if the last attempt to connect failed because of a certificate; otherwise nil.
 	Certificate *CertificateError
 	// The counters count since the start.

@@ -136,7 +136,7 @@ func TestRestoredCopyIsNotReleased(t *testing.T) {
 		hello := identity.Hello{
 			MaxVersion: feature.Latest,
 			Cluster:    s.dataDir.ClusterID(), Node: 1, DirectoryID: ident.NewDirectoryID(),
-			State: identity.Member, Boot: 1, Run: 1,
+			State: identity.Member, Boot: 1, Run: 1, RaftAddr: c.RaftAddr(1),
 		}
 		if restored {
 			hello.Seen = []identity.Sighting{{DirectoryID: s.dataDir.ID(), Boot: s.dataDir.Boot() + 1, Run: 7}}
@@ -203,8 +203,9 @@ func TestAcceptHello(t *testing.T) {
 				"a second process on another data directory",
 				func(h *identity.Hello) { h.DirectoryID = ident.NewDirectoryID() }, true, 1,
 			},
-			{"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 }, true, 0},
-			{"the same boot in another run", func(h *identity.Hello) { h.Run += 2 }, true, 0},
+			{"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 }, true, 1},
+			{"a later boot", func(h *identity.Hello) { h.Run, h.Boot, h.LSN = h.Run+2, h.Boot+1, 1<<50 }, true, 1},
+			{"a copy elsewhere", func(h *identity.Hello) { h.Run, h.RaftAddr = h.Run+2, "127.0.0.1:1" }, true, 4},
 			{"release 0.6.1", func(h *identity.Hello) { h.MaxVersion = feature.V061 }, true, 0},
 			{"no version", func(h *identity.Hello) { h.MaxVersion = 0 }, true, 0},
 			{"release 0.7", func(h *identity.Hello) { h.MaxVersion = feature.V07 }, false, 0},
@@ -236,6 +237,8 @@ func TestAcceptHello(t *testing.T) {
 		// A durable LSN that a peer reports later counts too, and is in the next Hello.
 		lsn := three.rlog.DurableLSN() + 1<<40
 		s.exports.raft.events.PeerLSN(3, three.dataDir.ID(), lsn)
+		c.Stop(3)
+		time.Sleep(time.Second)
 		h := good
 		h.Boot, h.Run = h.Boot+1, h.Run+2
 		b, err := h.Encode()
@@ -245,7 +248,7 @@ func TestAcceptHello(t *testing.T) {
 		_, err = s.network.AcceptHello(b)
 		testkit.GoldenErr(t, "an older LSN", err, append(masks, testkit.MaskPattern(`\d+`, "<n>"))...)
 		if !slices.ContainsFunc(s.member.Hello().Seen, func(g identity.Sighting) bool {
-			return g.DirectoryID == three.dataDir.ID() && g.LSN == lsn
+			return g.DirectoryID == good.DirectoryID && g.LSN == lsn
 		}) {
 			t.Errorf("the Hello does not tell what was seen: %+v", s.member.Hello().Seen)
 		}

@@ -16,7 +16,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 		{"Get started", "dev demo start profile"},
 		{"Topics and records", "topic produce consume group schema txn apply export"},
 		{"Monitoring", "status health clients probe verify"},
-		{"Operations", "cluster backup snapshot mirror config"},
+		{"Operations", "cluster backup snapshot mirror config format"},
 		{"Security", "user acl cert quota security"},
 		{"Tools", "debug bench completion version"},
 	},

@@ -116,7 +116,7 @@ func newRoot() *cobra.Command {
 		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), debug, bench.Command(),
 		newVersion(), newReference(),
 		newCompletion(),
-		cert.Command(), node.Ready(), node.Advertise(), node.StayStopped(), profile.Command(),
+		cert.Command(), node.Ready(), node.Advertise(), node.StayStopped(), node.Format(), profile.Command(),
 	)
 	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command(), backup.Command())
 	root.AddCommand(apply.Command(), apply.Export(), cluster.Probe())

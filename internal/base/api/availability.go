@@ -8,6 +8,15 @@ type Peer struct {
 	Silent bool `json:"silent,omitempty"`
 	// Error is that of the last attempt to connect.
 	Error string `json:"error,omitempty"`
+	// OtherCluster is set if a node of another cluster has answered that attempt.
+	OtherCluster bool `json:"other_cluster,omitempty"`
+}
+
+// Founding is what a node does by its settings when it starts on an empty disk.
+type Founding struct {
+	Node int32 `json:"node"`
+	// Founders found a new cluster if the disks of them all are empty. There are none if the node never does that.
+	Founders []int32 `json:"founders,omitempty"`
 }
 
 // BrokenLink is a pair of running nodes that are not connected.

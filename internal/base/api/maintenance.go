@@ -42,7 +42,7 @@ type StopCheck struct {
 // StopRisk has the partitions that a stop would harm in the same way.
 type StopRisk struct {
 	// Kind is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys,
-	// lost_writes or unknown. That of a warning is one_complete_copy or full_disks.
+	// lost_writes, would_found_cluster or unknown. That of a warning is one_complete_copy, full_disks or unknown_peers.
 	Kind       string   `json:"kind"`
 	Text       string   `json:"text"`
 	RaftGroups []string `json:"groups"`
@@ -63,4 +63,10 @@ const (
 
 	RiskFewCopies = "too_few_copies" // the loss of the disks would leave them without a majority that has all records
 	RiskFullDisks = "full_disks"     // a warning: that majority needs a full disk
+)
+
+// Kinds that concern the settings with which a node starts on an empty disk.
+const (
+	WouldFound       = "would_found_cluster" // a StopRisk and a Problem: the node would not rejoin
+	RiskUnknownPeers = "unknown_peers"       // a warning: its settings are unknown
 )

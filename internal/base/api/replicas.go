@@ -14,6 +14,8 @@ type Replicas struct {
 	Degradation *Degradation `json:"sickness,omitempty"`
 	// Peers are the connections to the other nodes. They are absent up to release 0.7.0.
 	Peers []Peer `json:"peers,omitempty"`
+	// Foundings has the answering node, and the peers whose settings it knows. They are absent up to release 0.9.
+	Foundings []Founding `json:"foundings,omitempty"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the responses of old releases.
 	Disk *Disk `json:"disk,omitempty"`
 	// OpenFiles describes a lack of file descriptors in the last seconds. It is empty if there was none.

@@ -51,6 +51,7 @@ type Node struct {
 	MaxProducerIDs int
 	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
 	ScrubInterval time.Duration
+	RequireFormat bool // the node refuses an empty directory
 	Container     bool // the node runs in the container image
 }
 
@@ -327,6 +328,17 @@ func isLoopback(host string) bool {
 	}
 	ip := net.ParseIP(host)
 	return ip != nil && ip.IsLoopback()
+}
+
+// IsLoopbackAddr reports whether only this machine reaches host:port.
+func IsLoopbackAddr(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // empty after an error
+	return isLoopback(host)
+}
+
+// HasRaftAddr reports whether the settings give the node a fixed address for other nodes, and do not leave the default.
+func (c *Config) HasRaftAddr() bool {
+	return len(c.Cluster.Peers) > 0 || (c.Raft.Listen != defaultRaftListen && !wantsFreePort(c.Raft.Listen))
 }
 
 // isWildcard reports whether host means every address of this machine.

@@ -43,6 +43,9 @@ var settings = slices.Concat([]setting{
 	durationSetting("node.scrub_interval", "168h", 0, maxDuration,
 		"In this time, the node reads and checks all its records once. `0s` means never.",
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),
+	boolSetting("node.require_format", "false", "Whether the node refuses an empty data directory or `raftlog.dir` "+
+		"until `chronik format` has [prepared it](node-recovery.md#an-empty-directory).",
+		func(c *Config) *bool { return &c.Node.RequireFormat }),
 	boolSetting("node.container", "false", "The container image sets this. A node without `kafka.advertised` and "+
 		"`cluster.peers` then runs as a [single node for tests](platforms.md#a-container-for-tests).",
 		func(c *Config) *bool { return &c.Node.Container }),
@@ -209,7 +212,8 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *string { return &c.Cluster.Name }).check(clusterName),
 	peersSetting("cluster.peers", "The nodes of a new cluster, the same list on every node: "+
 		"`1@host:9192,2@host:9192,3@host:9192`, or an array of such entries. The ports are those of `raft.listen`. "+
-		"Empty means a cluster of one node. A node that is not in its own list joins the cluster of the others.",
+		"Without another node in it, a node founds its own cluster on an empty disk. A node that is not in its own "+
+		"list joins the cluster of the others.",
 		func(c *Config) *[]Peer { return &c.Cluster.Peers }).withFlag("peers"),
 	intSetting("cluster.replication_factor", "3", 1, 1000, "The number of replicas of each partition of a new topic. "+
 		"Automatically created topics have at most one on each running node. Offsets, transactions and schemas get "+

@@ -30,7 +30,8 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"The remaining replicas must reach each other. A replica that backfills old records counts, but a complete one " +
 	"must stay online.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
-	"majority of each partition must have all records on other nodes, and no loss of writes may be noted.\n\n" +
+	"majority of each partition must have all records on other nodes, no loss of writes may be noted, and the " +
+	"node's `cluster.peers` must lead it back into the cluster.\n\n" +
 	"The command changes nothing and reserves nothing, except with `--stopping`. That is for a hook after which the " +
 	"node is stopped in any case, such as a pod's preStop hook. It asks only the node on this machine, through the " +
 	"socket in its data directory. Nodes with such hooks take turns, unless all nodes of the cluster are being stopped."
@@ -260,6 +261,10 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.LostWrites }) {
 		return hint.With(err, "the disk may have the lost writes: see "+
 			"docs/operate/runbooks.md#acknowledged-writes-may-be-lost")
+	}
+	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.WouldFound }) {
+		return hint.With(err, "name all nodes in cluster.peers there, restart, and ask again. If the node cannot start "+
+			"any more, correct that setting before it gets an empty disk")
 	}
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+

@@ -16,7 +16,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -131,13 +130,14 @@ func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 	var best *api.Cluster
 	asked := map[int32]string{}
 	var errs []error
+	ids := make([]string, len(addrs))
 	for i := range answers {
 		cl := &answers[i]
 		if failed[i] != nil {
 			errs = append(errs, failed[i])
 			continue
 		}
-		asked[cl.Node] = strings.TrimSpace(addrs[i])
+		asked[cl.Node], ids[i] = strings.TrimSpace(addrs[i]), cl.ClusterID
 		if best == nil || cl.MetaIndex > best.MetaIndex {
 			best = cl
 		}
@@ -145,8 +145,8 @@ func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 	if best == nil {
 		return nil, noAdmin(ctx, errs, "--admin needs the admin.listen of a running node")
 	}
-	if err := oneCluster(addrs, answers); err != nil {
-		return nil, err
+	if err := oneCluster(addrs, ids); err != nil {
+		return nil, hint.With(err, "--admin needs the nodes of one cluster; a restore or a recovery makes a new cluster")
 	}
 	addressNodes(best)
 	for i := range best.Nodes {
@@ -160,19 +160,6 @@ func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 		best.Nodes = append(best.Nodes, api.Node{ID: id, Kafka: "-", Admin: asked[id], Cluster: best.ClusterID})
 	}
 	return best, nil
-}
-
-// oneCluster returns an error if the answers are of several clusters. answers[i] is that of addrs[i].
-func oneCluster(addrs []string, answers []api.Cluster) error {
-	first := slices.IndexFunc(answers, func(cl api.Cluster) bool { return cl.ClusterID != "" })
-	for i := range answers {
-		if first >= 0 && adminapi.OtherCluster(answers[first].ClusterID, answers[i].ClusterID) {
-			err := fmt.Errorf("the addresses are of different clusters: %s is of cluster %s, %s of cluster %s",
-				addrs[first], answers[first].ClusterID, addrs[i], answers[i].ClusterID)
-			return hint.With(err, "--admin needs the nodes of one cluster; a restore or a recovery makes a new cluster")
-		}
-	}
-	return nil
 }
 
 // adminAddr reads the admin address from the settings of a broker.

@@ -102,14 +102,9 @@ func (b *Bootstrap) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	found, errs := firstAnswer(ctx, len(seeds), headStart, func(ctx context.Context, i int) (*kgo.Client, error) {
-		return answering(ctx, seeds[i], base)
-	}, (*kgo.Client).Close)
-	if found == nil {
-		return nil, b.bootstrapError(f, seeds, errs)
-	}
-	if len(opts) == 0 {
-		return found, nil
+	found, err := b.firstSeed(ctx, seeds, base)
+	if err != nil || len(opts) == 0 {
+		return found, err
 	}
 	defer found.Close()
 	seed := found.OptValue(kgo.SeedBrokers).([]string)[0]
@@ -119,6 +114,32 @@ func (b *Bootstrap) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, e
 		return nil, b.noBroker(f, []string{seed}, []error{err})
 	}
 	return cl, nil
+}
+
+// firstSeed returns a client for the first of the seeds that answer, unless these are of different clusters. A silent
+// one delays it by headStart, and is not compared.
+func (b *Bootstrap) firstSeed(ctx context.Context, seeds []string, opts []kgo.Opt) (*kgo.Client, error) {
+	answers, errs := allAnswers(ctx, len(seeds), headStart, func(ctx context.Context, i int) (seedAnswer, error) {
+		return askSeed(ctx, seeds, i, opts)
+	}, func(late seedAnswer) { late.client.Close() })
+	first := slices.Index(errs, nil)
+	if first < 0 {
+		return nil, b.bootstrapError(ClientFileOf(ctx), seeds, errs)
+	}
+
+	ids := make([]string, len(seeds))
+	for i, a := range answers {
+		ids[i] = a.cluster
+		if i != first && errs[i] == nil {
+			a.client.Close()
+		}
+	}
+	if err := oneCluster(seeds, ids); err != nil {
+		answers[first].client.Close()
+		return nil, hint.With(err, "give the addresses of only one. If a node has founded a cluster of its own, see "+
+			"docs/operate/runbooks.md#a-node-refuses-its-peers")
+	}
+	return answers[first].client, nil
 }
 
 // answering returns a client to which the broker at seed has answered.

@@ -75,7 +75,7 @@ func newConfigCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all := warningsHere(cfg)
+			all := append(warningsHere(cfg), emptyDiskWarnings(cfg)...)
 			if doubt != "" {
 				all = append(all, &hint.Error{
 					Msg: "tls.cert: " + doubt, Hint: "'chronik cert describe FILE' shows who signed a certificate",

@@ -1,4 +1,4 @@
-// Package node has the commands for one node and its files: start, ready, advertise, config and debug.
+// Package node has the commands for one node and its files: start, format, ready, advertise, config and debug.
 package node
 
 import (
@@ -95,6 +95,9 @@ func runNode(ctx context.Context, cfg *config.Config, queue *nodelog.Queue, vers
 	tuneCollector(int64(cfg.Node.Memory))
 	for _, w := range warningsHere(cfg) {
 		log.Warn(w.Msg, "hint", w.Hint)
+	}
+	if !awaitFormat(ctx, cfg, log) {
+		return nil
 	}
 	b, err := devnode.Start(ctx, broker.Options{
 		Config: cfg, Log: log, Logs: logs, DroppedLines: queue.Dropped, Version: version,

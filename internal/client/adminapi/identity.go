@@ -25,6 +25,9 @@ const (
 	ClusterHeader = "Chronik-Cluster"
 )
 
+// ErrOtherCluster marks the error that a node of another cluster answers at the admin address of a node.
+var ErrOtherCluster = errors.New("another cluster")
+
 // OtherCluster reports whether two cluster ids are known and differ.
 func OtherCluster(a, b string) bool { return a != "" && b != "" && a != b }
 
@@ -72,7 +75,8 @@ func compareIdentity(n api.Node, node int32, cluster string) error {
 	case OtherCluster(n.Cluster, cluster):
 		err := fmt.Errorf("at the admin address of node %d, %s, a node of another cluster answers (%s, not %s)",
 			n.ID, n.Admin, cluster, n.Cluster)
-		return hint.With(err, "start the node of this cluster at an address that no other cluster uses")
+		return hint.With(api.Mark(err, ErrOtherCluster),
+			"start the node of this cluster at an address that no other cluster uses")
 	case node != n.ID:
 		return hint.With(fmt.Errorf("at the admin address of node %d, %s, node %d answers", n.ID, n.Admin, node),
 			"give each node an admin.listen or admin.advertised of its own, an address that is reachable from here")

@@ -18,8 +18,23 @@ type Situation struct {
 	Me Hello
 	// Live has the newest Hello of each node that is connected now. A node sends a new Hello when its state changes.
 	Live map[ident.NodeID]Hello
+	// Heard is Live with the newest Hellos of the nodes that are not connected, or only in one direction.
+	Heard map[ident.NodeID]Hello
+	// Early is set while the members of a former cluster of this node may not have dialed it yet.
+	Early bool
 	// Failed are members through which joining has failed, the latest last.
 	Failed []ident.NodeID
+}
+
+// HeardMember returns a node that has said it is a member of a cluster other than except, or 0. Its cluster has this
+// node's address, so this node must not found another.
+func (s Situation) HeardMember(except string) ident.NodeID {
+	for _, n := range sortedNodes(s.Heard) {
+		if h := s.Heard[n]; h.State == Member && h.Cluster != except {
+			return n
+		}
+	}
+	return 0
 }
 
 // ActionKind is the next step of a node on its way into a cluster.
@@ -66,12 +81,19 @@ func Decide(s Situation) Action {
 	if act, ok := decided(s); ok {
 		return act
 	}
-	if s.Me.JoinOnly || (len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node)) {
+	if s.Me.JoinOnly || len(founders(s)) == 0 {
 		return wait(others(s), "this data directory may only join: waiting for a member of the cluster (if no node is "+
 			"one any more, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost)")
 	}
 	if missing := absent(s, s.Peers); len(missing) > 0 {
 		return wait(missing, "founding needs every configured peer: waiting for nodes %v", missing)
+	}
+	if n := s.HeardMember(""); n != 0 {
+		return wait([]ident.NodeID{n}, "node %d of cluster %s has connected, so this node founds none: waiting for a "+
+			"member (if that cluster has ended, restart this node)", n, s.Heard[n].Cluster)
+	}
+	if s.Early {
+		return wait(nil, "listening for members of a former cluster")
 	}
 	return decideFounding(s)
 }
@@ -97,7 +119,10 @@ func decidePrepared(s Situation) (Action, bool) {
 		}
 	}
 	if g.Proposer == s.Me.DirectoryID {
-		if founders(s)[0] != s.Node || (len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node)) {
+		if n := s.HeardMember(g.ClusterID); n != 0 {
+			return Action{Kind: ActUnprepare, Why: fmt.Sprintf("node %d is in cluster %s", n, s.Heard[n].Cluster)}, true
+		}
+		if slices.Index(founders(s), s.Node) != 0 {
 			return Action{
 				Kind: ActUnprepare,
 				Why:  "proposing is no longer this node's: the list of peers has changed",
@@ -223,11 +248,6 @@ func others(s Situation) []ident.NodeID {
 	return slices.Compact(out)
 }
 
-// founders returns the configured peers and this node, in order.
-func founders(s Situation) []ident.NodeID {
-	out := append(others(s), s.Node)
-	slices.Sort(out)
-	return out
-}
+func founders(s Situation) []ident.NodeID { return foundersAmong(s.Node, s.Peers) }
 
 func sortedNodes(m map[ident.NodeID]Hello) []ident.NodeID { return slices.Sorted(maps.Keys(m)) }

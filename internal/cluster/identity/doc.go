@@ -24,8 +24,11 @@
 // Genesis only after each of those data directories holds it durably. A data directory holds at most one Genesis at a
 // time. It accepts another only from the same proposer and of a later round. It gives its Genesis up only when that
 // cannot be committed any more: the proposer's data directory has made a newer one, or it is gone and every other
-// founder reports that it is no member. A node that sees a member joins it and never proposes. TestFounding checks this
-// against crashes, wipes, cuts and late or repeated calls.
+// founder reports that it is no member. A node that has heard a member neither proposes nor consents. TestFounding
+// checks this against crashes, wipes, cuts and late or repeated calls.
+//
+// Nothing on an empty disk tells its node of a cluster that has grown beyond its founders. So the nodes publish their
+// Founders, and 'chronik health' names those that would ask no member.
 //
 // The caller has three duties:
 //

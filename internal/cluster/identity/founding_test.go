@@ -137,6 +137,7 @@ func (w *world) step(f *founder) ActionKind {
 			s.Live[o] = h
 		}
 	}
+	s.Heard = s.Live
 	act := Decide(s)
 	defer func() {
 		if act.Kind == ActCommit || act.Kind == ActUnprepare || act.Kind == ActJoin {

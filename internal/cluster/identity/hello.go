@@ -38,6 +38,8 @@ type Hello struct {
 	MaxVersion feature.Version `json:"entries,omitempty"`
 	// MaxReplicas is how many replicas of topics the node takes. Releases up to 0.6.1 do not send it.
 	MaxReplicas int `json:"max_replicas,omitempty"`
+	// Founders are those of the node's settings, and may be empty. Releases up to 0.9 leave it nil: see KnownFounders.
+	Founders []ident.NodeID `json:"founders,omitzero"`
 }
 
 // helloVersion is the encoding's version.

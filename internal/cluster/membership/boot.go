@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
@@ -62,6 +64,13 @@ func (b *bootstrapper) greeted(h identity.Hello) {
 	b.changed.Notify()
 }
 
+// heard returns the latest Hello of each node, connected or not.
+func (b *bootstrapper) heard() map[ident.NodeID]identity.Hello {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return maps.Clone(b.live)
+}
+
 func (b *bootstrapper) situation() identity.Situation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,8 +81,18 @@ func (b *bootstrapper) situation() identity.Situation {
 		}
 	}
 	return identity.Situation{
-		Node: b.opt.Node, Peers: b.peers, Me: b.Hello(), Live: live, Failed: slices.Clone(b.failed),
+		Node: b.opt.Node, Peers: b.peers, Me: b.Hello(), Live: live, Heard: maps.Clone(b.live),
+		Failed: slices.Clone(b.failed),
 	}
+}
+
+// listenFirst is how long a node that would found a cluster alone waits for the members of a former one. These dial an
+// absent node at least once a second.
+const listenFirst = 2 * time.Second
+
+// listensFirst spares a node that no other machine can reach that wait, because it is usually one for tests.
+func (b *bootstrapper) listensFirst() bool {
+	return identity.FoundsAlone(b.opt.Config) && !config.IsLoopbackAddr(b.raftAddr())
 }
 
 // bootRetry is the time after which the situation is checked again without an event.
@@ -83,12 +102,14 @@ const bootRetry = 200 * time.Millisecond
 func (b *bootstrapper) becomeMember(ctx context.Context) error {
 	// the last logged state by member, so that each is logged once
 	said, before := map[ident.NodeID]string{}, b.opt.DataDir.State()
+	began := time.Now()
 	for b.opt.DataDir.State() != identity.Member {
 		if err := b.CheckForeignCluster(); err != nil { // a peer refuses only once, perhaps while another was away
 			return err
 		}
 		changed := b.changed.Wait()
 		sit := b.situation()
+		sit.Early = b.listensFirst() && time.Since(began) < listenFirst
 		act := identity.Decide(sit)
 		err := b.carryOut(ctx, sit, act)
 		if fatal := (*hint.Error)(nil); errors.As(err, &fatal) {
@@ -258,6 +279,10 @@ func (b *bootstrapper) servePrepare(
 ) (done struct{}, err error) {
 	if g.Proposer != from.DirectoryID {
 		return done, fmt.Errorf("store %s sends the genesis of store %s", from.DirectoryID, g.Proposer)
+	}
+	if n := (identity.Situation{Heard: b.heard()}).HeardMember(g.ClusterID); n != 0 {
+		return done, fmt.Errorf("node %d of another cluster has connected to node %d: if that cluster has ended, "+
+			"restart node %[2]d", n, b.opt.Node)
 	}
 	return done, b.opt.DataDir.Prepare(&g)
 }

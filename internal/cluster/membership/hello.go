@@ -29,6 +29,7 @@ func (m *Member) Hello() identity.Hello {
 		Seen:        m.opt.Memory.Witness.Sightings(),
 		MaxVersion:  feature.Latest,
 		MaxReplicas: m.opt.Config.MaxReplicas(),
+		Founders:    identity.Founders(m.opt.Config),
 	}
 	if h.State == identity.Prepared {
 		h.Genesis = st.Genesis()

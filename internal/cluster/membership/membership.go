@@ -1,6 +1,7 @@
 // Package membership makes a node a member of its cluster, and ends it when it is none any more.
 //
 //	boot.go       founds a cluster, or waits for one
+//	founders.go   which nodes would found a cluster on an empty disk
 //	rejoin.go     how a new, wiped or restored node joins a running cluster
 //	register.go   the node's addresses in the metadata
 //	hello.go      which nodes may connect, and the reasons why others may not

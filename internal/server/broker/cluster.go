@@ -94,6 +94,7 @@ func addCluster(
 	c.clock.AddMethods(n.methods)
 	n.addMetrics(c.controller.Collect, c.member.Collect)
 	n.health.AddCheck(c.member.Problems)
+	n.health.AddFacts(func(r *api.Replicas) { r.Foundings = c.member.Foundings() })
 	n.health.AddFacts(func(r *api.Replicas) { r.ClockAheadSeconds = int64(c.clock.Ahead().Seconds()) })
 	n.jobResources[jobs.Majority] = jobs.Resource{Lacking: func() bool { return c.cannotCommit(raft.host, store.disk) }}
 

@@ -227,9 +227,13 @@ func TestVerdictNamesARefusal(t *testing.T) {
 		c.Stop(3)
 		c.verdict("start it")
 		c.Node(3).Disk = vfs.NewCrashableMem()
-		c.Configure(func(cfg *config.Config) { cfg.Cluster.Peers = cfg.Cluster.Peers[2:] })
+		c.Node(3).Config.Cluster.Peers = c.Node(3).Config.Cluster.Peers[2:]
+		c.Stop(1, 2) // else it would hear them, and rejoin
 		c.Start(3)
+		c.serving(3)
+		c.Start(1, 2)
 		c.verdict(`it refuses the connection: "another cluster`)
 		c.verdict("#a-node-refuses-its-peers")
+		c.awaitProblem(health.OtherCluster)
 	})
 }

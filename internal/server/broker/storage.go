@@ -134,6 +134,10 @@ func (s *storage) scrubIdentity(corruption *cleaner.Corruption) error {
 
 // openDataDir opens the data directory. Its errors have advice.
 func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
+	if refusal := identity.CheckFormatted(fs, cfg); refusal != nil {
+		return nil, refusal
+	}
+
 	s, err := identity.OpenDataDir(fs, cfg.Node.DataDir, cfg.Raftlog.Dir, cfg.Node.ID)
 	msg, advice := "cannot open the data directory", ""
 	switch {

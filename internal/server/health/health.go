@@ -114,6 +114,8 @@ func judge(v *View, answers []Answer) {
 	add(adminNote(v.Cluster)...)
 	add(complaintProblems(answers)...)
 	add(variableNotes(answers)...)
+	add(v.founderNotes()...)
+	h.Problems = v.withOtherClusters(h.Problems, answers)
 	h.Problems = blameDegradedNodes(v.blameLinks(h.Problems), h.Nodes)
 	h.Problems = v.withHold(sumUpMinISR(h.Problems))
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)

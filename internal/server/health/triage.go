@@ -29,6 +29,7 @@ var symptoms = []struct {
 	{"a node has stalled", []string{NodeDegraded}},
 	{"some leaders cannot be reached", []string{BrokenLink, SharedAddress, KafkaAddress}},
 	{"new connections fail", []string{CertificateExpires, CertificateRefused, api.NoOAuthKeys}},
+	{"writes may go to another cluster", []string{OtherCluster}},
 	{"acknowledged writes may be lost", []string{api.LostWrites}},
 	{"consumers with read_committed are blocked", []string{HangingTransaction}},
 	{
@@ -127,6 +128,7 @@ var faults = []struct {
 	effects []string
 }{
 	{CertificateRefused, append([]string{NodeDown, NodeIsolated, BrokenLink, NodeStarting}, ofAbsence...)},
+	{OtherCluster, append([]string{NodeDown, NodeUnknown}, ofAbsence...)},
 	{NotJoined, ofAbsence},
 	{NodeDown, ofAbsence},
 	{NodeIsolated, append([]string{NodeStarting}, ofAbsence...)},

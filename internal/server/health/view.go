@@ -46,6 +46,7 @@ type View struct {
 	keyless        []int32                 // the nodes that lack the keys of an OAuth issuer
 	unsure         map[uint64]bool         // by replica id
 	losses         []api.Problem           // as the nodes report them
+	founders       map[int32][]int32       // by node, if its settings are known
 	links          links
 	model          availability.Cluster
 }
@@ -78,6 +79,7 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 	}
 	v.addFigures(answers)
 	v.addLosses(answers)
+	v.addFounders(answers)
 	v.Replicas = make([]api.Replica, 0, rows)
 	for i, n := range cl.Nodes {
 		st := answers[i].State

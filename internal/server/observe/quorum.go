@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/availability"
+	"chronik/internal/cluster/membership"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -123,6 +124,7 @@ func (v *View) peers() (all []api.Peer) {
 	for _, p := range v.opt.Transport.Peers() {
 		all = append(all, api.Peer{
 			Node: int32(p.Node), Connected: p.Up, Silent: p.Up && v.opt.Host.Silent(p.Node), Error: p.LastError,
+			OtherCluster: membership.IsOtherCluster(p),
 		})
 	}
 	return all

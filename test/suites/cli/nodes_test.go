@@ -123,7 +123,7 @@ func TestReplicationFactor(t *testing.T) {
 	})
 	var h api.Health
 	if err := json.Unmarshal([]byte(must(t, c, "", "health", "--wait", "20s", "--json")), &h); err != nil ||
-		len(h.Problems) > 0 {
+		len(h.Problems) != 1 || h.Problems[0].Kind != api.WouldFound {
 		t.Errorf("%v, %+v", err, h)
 	}
 	c.Kill(1)

@@ -956,6 +956,13 @@ export interface Forgotten {
   search_error?: string;
 }
 
+/** Founding is what a node does by its settings when it starts on an empty disk. */
+export interface Founding {
+  node: number;
+  /** `founders` found a new cluster if the disks of them all are empty. There are none if the node never does that. */
+  founders?: number[];
+}
+
 /** Group is a row of the list of groups. */
 export interface Group {
   group: string;
@@ -1860,6 +1867,8 @@ export interface Peer {
   silent?: boolean;
   /** `error` is that of the last attempt to connect. */
   error?: string;
+  /** `other_cluster` is set if a node of another cluster has answered that attempt. */
+  other_cluster?: boolean;
 }
 
 /** PendingGroups names the consumer groups in the open transaction of a producer. */
@@ -2225,6 +2234,8 @@ export interface Replicas {
   sickness?: Sickness;
   /** `peers` are the connections to the other nodes. They are absent up to release 0.7.0. */
   peers?: Peer[];
+  /** `foundings` has the answering node, and the peers whose settings it knows. They are absent up to release 0.9. */
+  foundings?: Founding[];
   /** `disk` is the disk of the answering node. It is absent while the node starts, and in the responses of old releases. */
   disk?: Disk;
   /** `open_files` describes a lack of file descriptors in the last seconds. It is empty if there was none. */
@@ -2602,6 +2613,8 @@ export interface StopCheck {
   nodes: number[] | null;
   /** `destroy` is set if the answer also covers the loss of their disks. */
   destroy?: boolean;
+  /** `checks_peers` is set if the answer to destroy also covers the nodes' cluster.peers. It is absent up to release 0.9. */
+  checks_peers?: boolean;
   /** `safe` is true if there are no risks. */
   safe: boolean;
   risks: StopRisk[] | null;
@@ -2611,7 +2624,7 @@ export interface StopCheck {
 
 /** StopRisk has the partitions that a stop would harm in the same way. */
 export interface StopRisk {
-  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes or unknown. That of a warning is one_complete_copy or full_disks. */
+  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes, would_found_cluster or unknown. That of a warning is one_complete_copy, full_disks or unknown_peers. */
   kind: string;
   text: string;
   groups: string[] | null;

@@ -5054,6 +5054,16 @@ components:
           type: array
           items: {type: string}
         search_error: {type: string}
+    Founding:
+      description: Founding is what a node does by its settings when it starts on an empty disk.
+      type: object
+      required: [node]
+      properties:
+        node: {type: integer, format: int32}
+        founders:
+          description: '`founders` found a new cluster if the disks of them all are empty. There are none if the node never does that.'
+          type: array
+          items: {type: integer, format: int32}
     GivenToken:
       description: GivenToken is the token to explain.
       type: object
@@ -6402,6 +6412,9 @@ components:
         error:
           description: '`error` is that of the last attempt to connect.'
           type: string
+        other_cluster:
+          description: '`other_cluster` is set if a node of another cluster has answered that attempt.'
+          type: boolean
     PendingGroups:
       description: PendingGroups names the consumer groups in the open transaction of a producer.
       type: object
@@ -6938,6 +6951,10 @@ components:
           description: '`peers` are the connections to the other nodes. They are absent up to release 0.7.0.'
           type: array
           items: {$ref: '#/components/schemas/Peer'}
+        foundings:
+          description: '`foundings` has the answering node, and the peers whose settings it knows. They are absent up to release 0.9.'
+          type: array
+          items: {$ref: '#/components/schemas/Founding'}
         disk:
           description: '`disk` is the disk of the answering node. It is absent while the node starts, and in the responses of old releases.'
           $ref: '#/components/schemas/Disk'
@@ -7483,6 +7500,9 @@ components:
         destroy:
           description: '`destroy` is set if the answer also covers the loss of their disks.'
           type: boolean
+        checks_peers:
+          description: '`checks_peers` is set if the answer to destroy also covers the nodes'' cluster.peers. It is absent up to release 0.9.'
+          type: boolean
         safe:
           description: '`safe` is true if there are no risks.'
           type: boolean
@@ -7497,7 +7517,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes or unknown. That of a warning is one_complete_copy or full_disks.'
+          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes, would_found_cluster or unknown. That of a warning is one_complete_copy, full_disks or unknown_peers.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}

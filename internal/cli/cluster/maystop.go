@@ -22,6 +22,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/server/health"
 )
 
 const mayStopLong = "Print whether these nodes may stop together now. The exit code is 1 if a partition would lose " +
@@ -101,6 +102,9 @@ func (m *mayStop) run(c *cobra.Command, args []string) (err error) {
 func (m *mayStop) conclude(w io.Writer, check api.StopCheck) error {
 	if m.req.Destroy && !check.Destroy {
 		return errNoDestroyCheck
+	}
+	if m.req.Destroy && !check.ChecksPeers {
+		check.Warnings = append(check.Warnings, health.UnknownPeers(check.Nodes))
 	}
 	return printStopCheck(w, check, m.listing.AsJSON())
 }

@@ -80,5 +80,13 @@ func TestYesToARestartDestroysNoDisk(t *testing.T) {
 	var m mayStop
 	m.req.Destroy = true
 	testkit.WantErr(t, m.conclude(io.Discard, api.StopCheck{Safe: true}), errNoDestroyCheck)
-	testkit.NoErr(t, m.conclude(io.Discard, api.StopCheck{Safe: true, Destroy: true}))
+
+	// One of release 0.9 does not know cluster.peers.
+	for _, checks := range []bool{false, true} {
+		var out strings.Builder
+		testkit.NoErr(t, m.conclude(&out, api.StopCheck{Nodes: []int32{1}, Safe: true, Destroy: true, ChecksPeers: checks}))
+		if strings.Contains(out.String(), "cluster.peers") == checks {
+			t.Errorf("checked %v: %s", checks, &out)
+		}
+	}
 }

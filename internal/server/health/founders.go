@@ -71,33 +71,38 @@ func (v *View) founderNotes() (all []api.Problem) {
 	return all
 }
 
-// founderRisks refuses the destruction of disks whose nodes would not rejoin. Unknown settings are only a warning,
-// because a dead node cannot tell them, and its disk must be replaced nevertheless.
-func (v *View) founderRisks(wiped []int32) (risks, warnings []api.StopRisk) {
+// addFounderRisks refuses the destruction of disks whose nodes would not rejoin.
+func (v *View) addFounderRisks(check *api.StopCheck) {
 	var founding, unknown []int32
-	for _, node := range wiped {
+	for _, node := range check.Nodes {
 		if _, known := v.founders[node]; !known {
 			unknown = append(unknown, node)
-		} else if v.foundsSecondCluster(node, wiped) {
+		} else if v.foundsSecondCluster(node, check.Nodes) {
 			founding = append(founding, node)
 		}
 	}
 
+	check.ChecksPeers = true
 	if len(founding) > 0 {
-		risks = append(risks, api.StopRisk{
+		check.Risks = append(check.Risks, api.StopRisk{
 			Kind: api.WouldFound, RaftGroups: []string{},
 			Text: nodesText(founding) + " would found a second cluster: cluster.peers there names no member that " +
 				"keeps its disk",
 		})
 	}
 	if len(unknown) > 0 {
-		warnings = append(warnings, api.StopRisk{
-			Kind: api.RiskUnknownPeers, RaftGroups: []string{},
-			Text: "the settings of " + nodesText(unknown) + " are unknown: before a start on an empty disk, check " +
-				"that cluster.peers there names a member that keeps its disk",
-		})
+		check.Warnings = append(check.Warnings, UnknownPeers(unknown))
 	}
-	return risks, warnings
+}
+
+// UnknownPeers is the warning for nodes whose settings are unknown. It is no refusal, because a dead node cannot tell
+// them, and its disk must be replaced nevertheless.
+func UnknownPeers(nodes []int32) api.StopRisk {
+	return api.StopRisk{
+		Kind: api.RiskUnknownPeers, RaftGroups: []string{},
+		Text: "the settings of " + nodesText(nodes) + " are unknown: before a start on an empty disk, check that " +
+			"cluster.peers there names a member that keeps its disk",
+	}
 }
 
 // withOtherClusters adds an error for each absent member at whose address another cluster answers. Clients that have

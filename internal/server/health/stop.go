@@ -105,8 +105,7 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 	}
 	out.Risks = append(out.Risks, v.oauthKeysRisks(s.Nodes)...)
 	if s.Destroy {
-		risks, warnings := v.founderRisks(s.Nodes)
-		out.Risks, out.Warnings = append(out.Risks, risks...), append(out.Warnings, warnings...)
+		v.addFounderRisks(&out)
 		out.Risks = append(out.Risks, v.lossRisks()...)
 	}
 	out.Safe = len(out.Risks) == 0

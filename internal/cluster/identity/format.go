@@ -57,8 +57,8 @@ func emptyDir(fsys vfs.FS, dir, logDir string) string {
 	return logDir
 }
 
-// Format prepares the directory that CheckFormatted refuses, and returns it. If there is none, it changes nothing. Only with
-// newCluster may the node found a cluster.
+// Format prepares the directory that CheckFormatted refuses, and returns it. If there is none, it changes nothing.
+// Only with newCluster may the node found a cluster.
 //
 // It replaces no identity. In a new raftlog.dir, it makes only the directory of the log, so the next start finds the
 // log lost.
@@ -66,10 +66,11 @@ func Format(fsys vfs.FS, dir, logDir string, node ident.NodeID, newCluster bool)
 	if err := vfs.MkdirPrivateSync(fsys, dir); err != nil {
 		return "", err
 	}
-	s := &DataDir{fs: fsys, dir: dir}
-	if s.lock, err = lockDirectory(fsys, dir); err != nil {
+	lock, err := lockDirectory(fsys, dir)
+	if err != nil {
 		return "", err
 	}
+	s := &DataDir{fs: fsys, dir: dir, locks: locks{lock: lock}}
 	defer func() { err = errors.Join(err, s.unlock()) }()
 
 	place, err := s.lockLogDir(logDir)

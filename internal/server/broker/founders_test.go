@@ -58,7 +58,9 @@ func TestFirstNodeOfAGrownCluster(t *testing.T) {
 func TestNoConsentAfterAMember(t *testing.T) {
 	t.Parallel()
 	first, mine := testkit.Addr(t), testkit.Addr(t)
-	cfg := testConfig(t, map[string]string{"node.id": "2", "raft.listen": mine, "cluster.peers": "1@" + first + ",2@" + mine})
+	cfg := testConfig(t, map[string]string{
+		"node.id": "2", "raft.listen": mine, "cluster.peers": "1@" + first + ",2@" + mine,
+	})
 	s := openWithoutRunning(t, unopened(t, cfg, vfs.NewCrashableMem()))
 	defer func() { testkit.NoErr(t, s.Stop(t.Context())) }()
 

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/server/health"
 )
 
 const mayStopLong = "Print whether these nodes may stop together now. The exit code is 1 if a partition would lose " +
@@ -30,7 +31,8 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"The remaining replicas must reach each other. A replica that backfills old records counts, but a complete one " +
 	"must stay online.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
-	"majority of each partition must have all records on other nodes, and no loss of writes may be noted.\n\n" +
+	"majority of each partition must have all records on other nodes, no loss of writes may be noted, and the " +
+	"node's `cluster.peers` must lead it back into the cluster.\n\n" +
 	"The command changes nothing and reserves nothing, except with `--stopping`. That is for a hook after which the " +
 	"node is stopped in any case, such as a pod's preStop hook. It asks only the node on this machine, through the " +
 	"socket in its data directory. Nodes with such hooks take turns, unless all nodes of the cluster are being stopped."
@@ -100,6 +102,9 @@ func (m *mayStop) run(c *cobra.Command, args []string) (err error) {
 func (m *mayStop) conclude(w io.Writer, check api.StopCheck) error {
 	if m.req.Destroy && !check.Destroy {
 		return errNoDestroyCheck
+	}
+	if m.req.Destroy && !check.ChecksPeers {
+		check.Warnings = append(check.Warnings, health.UnknownPeers(check.Nodes))
 	}
 	return printStopCheck(w, check, m.listing.AsJSON())
 }
@@ -260,6 +265,10 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.LostWrites }) {
 		return hint.With(err, "the disk may have the lost writes: see "+
 			"docs/operate/runbooks.md#acknowledged-writes-may-be-lost")
+	}
+	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.WouldFound }) {
+		return hint.With(err, "name all nodes in cluster.peers there, restart, and ask again. If the node cannot start "+
+			"any more, correct that setting before it gets an empty disk")
 	}
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+

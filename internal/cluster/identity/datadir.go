@@ -25,7 +25,7 @@ var (
 	ErrInUse = errors.New("data directory is in use by another process")
 	// ErrWrongNode: the directory belongs to another node id.
 	ErrWrongNode = errors.New("data directory belongs to another node")
-	// ErrCorrupt: store.id does not decode.
+	// ErrCorrupt: store.id does not decode, or its sector is unreadable.
 	ErrCorrupt = errors.New("store.id is corrupt")
 	// ErrRefused: the data directory is not in a state in which it may agree to the change.
 	ErrRefused = errors.New("store refuses")
@@ -221,7 +221,7 @@ func writeWithCopy(fsys vfs.FS, name string, b []byte) error {
 // Corruption returns why the copy of store.id has replaced it at this start, or nil.
 func (s *DataDir) Corruption() error { return s.corruption }
 
-func isCorrupt(err error) bool { return errors.Is(err, ErrCorrupt) || vfs.IsUnreadable(err) }
+func isCorrupt(err error) bool { return errors.Is(err, ErrCorrupt) }
 
 // read decodes store.id, or the copy of a corrupt one.
 func read(fsys vfs.FS, name string) (*content, error) {
@@ -236,6 +236,9 @@ func read(fsys vfs.FS, name string) (*content, error) {
 
 func readOne(fsys vfs.FS, name string) (*content, error) {
 	b, err := vfs.ReadFile(fsys, name, maxFile)
+	if vfs.IsUnreadable(err) {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -48,3 +48,13 @@ func TestRecoveryWithAnUnreadableIdentity(t *testing.T) {
 	testkit.Must(readOne(m, "/data/store.id"+BeforeSuffix+old.DirectoryID.String()))
 	testkit.NoErr(t, h.Close())
 }
+
+func TestUnreadableIdentityWithoutACopyIsCorrupt(t *testing.T) {
+	_, err := OpenDataDir(testkit.Watch(newMachine(t, ""), func(op testkit.Op) error {
+		if op.Kind == testkit.OpReadAt {
+			return syscall.EIO
+		}
+		return nil
+	}), "/data", "", 1)
+	testkit.WantErr(t, err, ErrCorrupt)
+}

@@ -32,6 +32,8 @@ type StopCheck struct {
 	Nodes []int32 `json:"nodes"`
 	// Destroy is set if the answer also covers the loss of their disks.
 	Destroy bool `json:"destroy,omitempty"`
+	// ChecksPeers is set if the answer to destroy also covers the nodes' cluster.peers. It is absent up to release 0.9.
+	ChecksPeers bool `json:"checks_peers,omitempty"`
 	// Safe is true if there are no risks.
 	Safe  bool       `json:"safe"`
 	Risks []StopRisk `json:"risks"`
@@ -42,7 +44,7 @@ type StopCheck struct {
 // StopRisk has the partitions that a stop would harm in the same way.
 type StopRisk struct {
 	// Kind is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys,
-	// lost_writes or unknown. That of a warning is one_complete_copy or full_disks.
+	// lost_writes, would_found_cluster or unknown. That of a warning is one_complete_copy, full_disks or unknown_peers.
 	Kind       string   `json:"kind"`
 	Text       string   `json:"text"`
 	RaftGroups []string `json:"groups"`
@@ -63,4 +65,10 @@ const (
 
 	RiskFewCopies = "too_few_copies" // the loss of the disks would leave them without a majority that has all records
 	RiskFullDisks = "full_disks"     // a warning: that majority needs a full disk
+)
+
+// Kinds that concern the settings with which a node starts on an empty disk.
+const (
+	WouldFound       = "would_found_cluster" // a StopRisk and a Problem: the node would not rejoin
+	RiskUnknownPeers = "unknown_peers"       // a warning: its settings are unknown
 )

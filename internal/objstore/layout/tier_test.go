@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
@@ -73,6 +74,36 @@ func TestRemoteSegmentObjects(t *testing.T) {
 		}
 		if err := mem.Put(ctx, name, intact); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+// TestReplacedSegment: a copy of the cluster has stored other records of the same size under the name, earlier or later.
+func TestReplacedSegment(t *testing.T) {
+	c := &Cluster{b: buckettest.NewMem(), id: "c"}
+	put := func(time int64) segment.Info {
+		i := segment.Info{FirstTimestamp: time, MaxTimestamp: time, Folder: segment.Folder{Term: 2, Count: 7}}
+		var b []byte
+		for range 3 {
+			var builder record.Builder
+			builder.Append(record.Record{Timestamp: time, Value: make([]byte, 70_000)})
+			batch := testkit.Must(builder.Build())
+			record.Stamp(batch, i.NextOffset, 1)
+			b = append(b, batch...)
+			i.Size, i.NextOffset = int64(len(b)), i.NextOffset+1
+		}
+		testkit.NoErr(t, c.PutSegment(t.Context(), 5, i, bytes.NewReader(b)))
+		return i
+	}
+
+	own := put(1000)
+	for _, other := range []int64{999, 1001} {
+		put(other)
+		if _, err := c.SegmentIndex(t.Context(), 5, own); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("a reader gets the index of the records of %d: %v", other, err)
+		}
+		if err := c.VerifySegment(t.Context(), 5, own); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("the records of %d pass the verification: %v", other, err)
 		}
 	}
 }

@@ -137,8 +137,8 @@
 //
 //   - S20: The order is: parts, index, the entry, a checkpoint, the removal of the file. Otherwise only the memory of a
 //     leader could know where the records are.
-//   - S21: The name of a folder has the leader's term and a counter. Only that leader names it in an entry, within an
-//     hour. An object store cannot tie a deletion to a leader, so a late one could hit a name that is used again.
+//   - S21: The name of a folder has the leader's term and a random number. Only that leader names it in an entry,
+//     within an hour. Otherwise a late deletion, or a copy of the cluster, could hit a name that is used again.
 //   - S22: The entry has no effect unless its segment is a sealed one of the log. Otherwise a segment that retention
 //     has removed would come back.
 //   - S23: Retention counts each segment once, wherever it is.

@@ -182,7 +182,7 @@ type StateMachine struct {
 	view     atomic.Pointer[view]
 	role     atomic.Pointer[role]
 	watchers watchers
-	outputs  atomic.Int64 // of passes of compaction, and folders. Their names have this number and the term
+	outputs  atomic.Int64 // of passes of compaction, and loads. Their names have this number and the term
 }
 
 // view is the partition at one moment. It is immutable, except that log grows

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -111,7 +112,7 @@ func (p *Partition) Offload(
 	if !ok {
 		return fmt.Errorf("%w: %s", ErrSegmentsChanged, i.Name())
 	}
-	i.Folder = segment.Folder{Term: int64(lead.epoch), Count: p.sm.outputs.Add(1)}
+	i.Folder = segment.Folder{Term: int64(lead.epoch), Count: newFolderCount()}
 	i.Written = min(p.sm.written(v.dir, i), p.sm.wall().UnixMilli())
 	err := put(ctx, i, r)
 	switch {
@@ -124,6 +125,13 @@ func (p *Partition) Offload(
 	}
 	invariant.Point("partition.offload.uploaded")
 	return p.nameFolder(ctx, lead, i)
+}
+
+// newFolderCount returns a positive random number. A copy of the cluster has the same terms and counters (rule S21).
+func newFolderCount() int64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails since Go 1.24
+	return int64(binary.BigEndian.Uint64(b[:])>>1) | 1
 }
 
 // nameFolder proposes the entry of a segment whose folder is complete, and waits until it is applied.

@@ -457,3 +457,11 @@ func FuzzOffloaded(f *testing.F) {
 		}
 	})
 }
+
+// TestCopiesChooseOtherFolders: two partitions with the same log and term are a cluster and its copy (rule S21).
+func TestCopiesChooseOtherFolders(t *testing.T) {
+	store := newMemStore() // it refuses a name that is used twice
+	for range 2 {
+		newTiered(t, store).fill(9).offload(2)
+	}
+}

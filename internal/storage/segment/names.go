@@ -37,7 +37,7 @@ type Info struct {
 }
 
 // Folder is part of the name under which the object store has a remote segment: the term of the leader that wrote it,
-// and its number in that term. No name is used twice (rule S21).
+// and a random number. No name is used twice (rule S21).
 type Folder struct{ Term, Count int64 }
 
 // IsRemote reports whether the segment is only in the object store.

@@ -34,6 +34,12 @@ func DecodeIndex(b []byte, i Info) (*Index, error) {
 		err = fmt.Errorf("the index has %d bytes up to offset %d, the segment %d up to %d", x.size, x.next, i.Size,
 			i.NextOffset)
 	}
+	// A copy of the cluster under release 0.9 may have stored its own segment under this name, with other times.
+	if n := len(x.entries); err == nil && n > 1 {
+		if x.entries[1].maxBefore < i.FirstTimestamp || x.entries[n-1].maxBefore > i.MaxTimestamp {
+			err = errors.New("the index has other timestamps than the segment")
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}

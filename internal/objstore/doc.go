@@ -3,6 +3,7 @@
 //	bucket    the interface of an object store
 //	stores    S3, Azure Blob Storage or a directory, as an object store
 //	layout    the objects in the store: their names and formats
+//	fence     gives each folder one writer, although the disks of a cluster may be copied or put back
 //	cleaner   removes old backups, and the objects that only they need
 //	scheduler decides when a node uploads, audits, repairs and cleans
 //	backup    connects the scheduler with the Raft groups of a node, and serves the requests of operators

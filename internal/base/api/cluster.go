@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net"
 	"slices"
 )
@@ -23,6 +24,8 @@ type Cluster struct {
 	ReplicationFactor int `json:"replication_factor,omitempty"`
 	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
+	// MovedFolder is the cluster's folder in the object store, if that is not named by the cluster id.
+	MovedFolder string `json:"folder,omitempty"`
 	// Ancestors are the clusters from whose folders in the object store this one still copies remote segments.
 	Ancestors []string `json:"ancestors,omitempty"`
 	// RestoreInfo is nil unless retention is paused after a restore or a recovery.
@@ -34,6 +37,9 @@ type Cluster struct {
 	// Starting is the step of the start that the answering node waits for. It is empty when clients are served.
 	Starting string `json:"starting,omitempty"`
 }
+
+// Folder returns the cluster's folder in the object store.
+func (c *Cluster) Folder() string { return cmp.Or(c.MovedFolder, c.ClusterID) }
 
 // Node is a registered node. Alive is the view of the node that answers. A node that has not joined has no addresses.
 type Node struct {

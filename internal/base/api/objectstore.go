@@ -19,7 +19,31 @@ type ObjectStore struct {
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 	// Drills has the results that drills have reported to this node.
 	Drills Drills `json:"drills,omitzero"`
+	// Histories is empty unless the store has several folders of this cluster id.
+	Histories []BackupHistory `json:"histories,omitempty"`
 }
+
+// BackupHistory is a folder of the object store. A cluster id gets another one if a copy or a snapshot of its disks runs.
+type BackupHistory struct {
+	// Name stands for it in --cluster.
+	Name string `json:"name"`
+	// Standing is chosen, undone, copy or rival. A restore of the cluster id takes the chosen history.
+	Standing string `json:"standing"`
+	// Own is set for the history of the cluster that answers.
+	Own bool `json:"own,omitempty"`
+}
+
+// The standings of a BackupHistory.
+const (
+	// HistoryChosen is the history that the cluster id stands for.
+	HistoryChosen = "chosen"
+	// HistoryUndone has drawn no fencing token since another history has asked it to.
+	HistoryUndone = "undone"
+	// HistoryCopy has started from the disks of another history, while that one kept running.
+	HistoryCopy = "copy"
+	// HistoryRival is one of several histories of which any may be the original.
+	HistoryRival = "rival"
+)
 
 // Counts are the requests to the object store by kind, including failed ones, and the bytes that successful ones moved.
 type Counts struct {

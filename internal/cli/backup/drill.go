@@ -21,6 +21,7 @@ import (
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/mirror/source"
+	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/drill"
@@ -146,7 +147,7 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 		if s.Running, err = s.Bootstrap.Cluster(ctx); err != nil {
 			return err
 		}
-		s.ClusterID = cmp.Or(s.ClusterID, s.Running.ClusterID)
+		s.ClusterID = cmp.Or(s.ClusterID, layout.ExactName(s.Running.Folder()))
 	}
 	ownBackup := s.From == "" && s.ClusterID == ""
 	_, backup, err := s.Open(ctx)
@@ -162,9 +163,9 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 			return ui.Usagef("--dir: %s is in the object store, to which a drill does not write", d.opt.Dir)
 		}
 	}
-	d.opt.Cluster = backup.ID()
+	d.opt.Cluster = backup.Name()
 	d.opt.Store, err = stores.Open(s.From, stores.Options{})
-	if err != nil || s.Running == nil || s.Running.ClusterID != backup.ID() {
+	if err != nil || s.Running == nil || s.Running.Folder() != backup.ID() {
 		return err
 	}
 	seeds, err := s.Bootstrap.Seeds()
@@ -173,7 +174,7 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 	}
 	d.opt.Running = s.Running
 	d.opt.Client, err = source.New(source.Options{
-		Name: "drill", Seeds: seeds, Cluster: backup.ID(),
+		Name: "drill", Seeds: seeds, Cluster: s.Running.ClusterID,
 		Login: func() (*clientconfig.File, error) { return connect.ClientFileOf(ctx), nil },
 	})
 	return err

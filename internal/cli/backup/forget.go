@@ -130,6 +130,9 @@ func (f *forgetting) planCluster(ctx context.Context, args []string) (err error)
 	if err != nil {
 		return err
 	}
+	if err := f.checkExact(ctx); err != nil {
+		return err
+	}
 	if len(args) == 0 {
 		return f.add(ctx, folder.ID(), nil, true)
 	}
@@ -139,6 +142,15 @@ func (f *forgetting) planCluster(ctx context.Context, args []string) (err error)
 		return err
 	}
 	return f.add(ctx, folder.ID(), topics, false)
+}
+
+// checkExact refuses a cluster id with several histories. It stands for the one that is most likely needed.
+func (f *forgetting) checkExact(ctx context.Context) error {
+	folders, err := f.store.FoldersOf(ctx, f.flags.ClusterID)
+	if err == nil && len(folders) > 1 {
+		return layout.SeveralHistories(folders)
+	}
+	return err
 }
 
 // planElsewhere plans the removal of a topic from the backups of all other clusters.

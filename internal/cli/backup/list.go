@@ -69,7 +69,7 @@ func listClusters(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing) error
 	}
 	rows, text := []listedCluster{}, [][]string{}
 	for _, d := range catalog.Describe(ctx, store, ids) {
-		r := listedCluster{Cluster: d, This: s.Running != nil && s.Running.ClusterID == d.ID}
+		r := listedCluster{Cluster: d, This: s.Running != nil && s.Running.Folder() == layout.FolderOf(d.ID)}
 		folder, err := store.Cluster(d.ID)
 		if err == nil {
 			r.Usage, err = folder.Usage(ctx)
@@ -86,8 +86,8 @@ func listClusters(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing) error
 			ui.Warn(c.ErrOrStderr(), d.Problem)
 		}
 	}
-	if s.Running != nil && !slices.Contains(ids, s.Running.ClusterID) {
-		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("%s has no backup of this cluster, %s", store, s.Running.ClusterID))
+	if s.Running != nil && !slices.Contains(ids, s.Running.Folder()) {
+		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("%s has no backup of this cluster, %s", store, s.Running.Folder()))
 	}
 	return l.Print(c.OutOrStdout(), map[string]any{"object_store": store.String(), "clusters": rows},
 		[]string{"CLUSTER", "STATE", "NEWEST BACKUP", "SIZE", "TOPICS", "RESTORED FROM"}, text)
@@ -134,7 +134,7 @@ func readContent(ctx context.Context, s *snapshot.StoreFlags, args []string) (*c
 	if err != nil {
 		return nil, err
 	}
-	out := &content{Cluster: folder.ID(), Topics: []listedTopic{}, Points: []pointRange{}}
+	out := &content{Cluster: folder.Name(), Topics: []listedTopic{}, Points: []pointRange{}}
 	for _, t := range topics {
 		out.Topics = append(out.Topics, listedTopic{t.Name, t.ID, t.Partitions, t.Records(), t.Newest(), !exists(t)})
 	}
@@ -178,8 +178,8 @@ func chooseTopics(folder *layout.Cluster, all []layout.StoredTopic, args []strin
 		return t.Name != args[0] && t.ID != args[0]
 	})
 	if len(topics) == 0 {
-		missing := api.Errorf(api.ErrNotFound, "cluster %s has no backup of a topic %s", folder.ID(), args[0])
-		return nil, hint.With(missing, "'chronik backup list --cluster "+folder.ID()+"' shows its topics, and "+
+		missing := api.Errorf(api.ErrNotFound, "cluster %s has no backup of a topic %s", folder.Name(), args[0])
+		return nil, hint.With(missing, "'chronik backup list --cluster "+folder.Name()+"' shows its topics, and "+
 			"'chronik backup list' the other clusters")
 	}
 	return topics, nil
@@ -190,7 +190,7 @@ func existing(
 	ctx context.Context, folder *layout.Cluster, running *api.Cluster,
 ) (func(layout.StoredTopic) bool, error) {
 	ids := map[string]bool{}
-	if running != nil && running.ClusterID == folder.ID() {
+	if running != nil && running.Folder() == folder.ID() {
 		for _, t := range running.Topics {
 			ids[t.ID] = true
 		}

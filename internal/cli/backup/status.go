@@ -31,6 +31,7 @@ type status struct {
 // storeProblems are the kinds of problems that concern the backup.
 var storeProblems = []string{
 	health.ObjectStore, health.Backup, health.BackupRepaired, api.BackupUncleaned, health.RemoteLost,
+	health.BackupHistory,
 }
 
 func newStatus() *cobra.Command {
@@ -63,7 +64,10 @@ func newStatus() *cobra.Command {
 func statusOf(v *health.View) status {
 	s := status{BackupState: v.Backup, Cluster: v.Cluster.ClusterID, Problems: []api.Problem{}}
 	if store := v.Cluster.ObjectStore; store != nil {
-		s.Store = store.URL
+		s.Store, s.Cluster = store.URL, v.Cluster.Folder()
+		if len(store.Histories) > 0 {
+			s.Cluster = layout.ExactName(s.Cluster)
+		}
 	}
 	for _, p := range v.Problems {
 		// Any problem may be the reason why a partition has no leader.

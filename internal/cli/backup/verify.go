@@ -83,7 +83,7 @@ func verify(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing, args []stri
 	}
 	var missing []uint64
 	var gaps []error
-	if s.Running != nil && s.Running.ClusterID == folder.ID() {
+	if s.Running != nil && s.Running.Folder() == folder.ID() {
 		s.Running = onlyTopic(s.Running, args)
 		missing, gaps = snapshot.Incomplete(ctx, s, read)
 		countUnsaved(rows, s.Running, missing)

@@ -48,7 +48,7 @@ func (f *tierFlags) measure(ctx context.Context, progress io.Writer) (r TierResu
 	if err != nil || c.ClusterID == "" {
 		return r, cmp.Or(err, errors.New("the cluster has no id"))
 	}
-	folder := c.ClusterID + "/"
+	folder := c.Folder() + "/"
 	defer func() {
 		b.KillAll() // so that no upload follows
 		err = errors.Join(err, removeAll(context.WithoutCancel(ctx), store, folder))

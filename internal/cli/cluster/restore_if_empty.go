@@ -131,7 +131,9 @@ func checkNoSuccessor(ctx context.Context, o *restore.Options) error {
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(parents, func(p layout.Parent) bool { return p.Cluster == o.From }) {
+		if slices.ContainsFunc(parents, func(p layout.Parent) bool {
+			return p.Branch == nil && layout.ClusterOf(p.Cluster) == layout.ClusterOf(o.From)
+		}) {
 			return &hint.Error{
 				Msg:  fmt.Sprintf("cluster %s was restored before, and cluster %s may have newer records", o.From, id),
 				Hint: "name the newest cluster of 'chronik backup list' in --cluster, or add --again",

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/objstore/layout"
 )
 
 // maxReported limits the groups that a report names. With more, it is about all groups.
@@ -42,7 +44,7 @@ func ReportFaults(
 // stand for all. It returns true if a node has taken the report, and warns of the others.
 func TellNodes(ctx context.Context, warnings io.Writer, s *StoreFlags, groups []uint64, cause error) (told bool) {
 	cl := s.Running
-	if cl == nil || s.chosen() != cl.ClusterID {
+	if cl == nil || cmp.Or(s.opened, layout.FolderOf(s.chosen())) != cl.Folder() {
 		return false
 	}
 	req := adminapi.ReportDamage{Problem: fmt.Sprintf("%.500s", cause.Error())}

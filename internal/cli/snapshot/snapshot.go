@@ -44,6 +44,8 @@ type StoreFlags struct {
 	// Running is the cluster, nil with --from. stores has its nodes.
 	Running *api.Cluster
 	stores  []nodeStore
+	// opened is the folder that Open or OpenFolder has found.
+	opened string
 }
 
 // Register adds the flags of the store and of the connection to c.
@@ -83,10 +85,10 @@ func (s *StoreFlags) OpenStore(ctx context.Context) (*layout.Store, error) {
 	return layout.New(b), nil
 }
 
-// chosen returns the id of --cluster, or else that of the running cluster. It is empty if there is neither.
+// chosen returns the name in --cluster, or else that of the running cluster's history. It is empty if there is neither.
 func (s *StoreFlags) chosen() string {
 	if s.ClusterID == "" && s.Running != nil {
-		return s.Running.ClusterID
+		return layout.ExactName(s.Running.Folder())
 	}
 	return s.ClusterID
 }
@@ -101,6 +103,7 @@ func (s *StoreFlags) OpenFolder(ctx context.Context) (*layout.Cluster, error) {
 	if err != nil {
 		return nil, cmp.Or(kafkaerr.Join(storeProblems(s.stores)), err)
 	}
+	s.opened = cl.ID()
 	return cl, cl.CheckWhole(ctx)
 }
 
@@ -119,18 +122,23 @@ func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, 
 		case len(ids) == 0:
 			return nil, nil, hint.With(fmt.Errorf("there are no backups in %s", a),
 				"is the URL, with its prefix, that of object_store.url?")
-		case len(ids) > 1:
+		case slices.ContainsFunc(ids, func(id string) bool { return layout.ClusterOf(id) != layout.ClusterOf(ids[0]) }):
 			return nil, nil, ui.Usagef("%w", printable.MultilineError(fmt.Sprintf(
 				"%s has backups of several clusters: --cluster %s\n%s", a, strings.Join(ids, " or --cluster "),
 				catalog.Table(ctx, a, ids))))
 		}
-		id = ids[0]
+		id = layout.ClusterOf(ids[0])
 	}
 	cl, err := a.Cluster(id)
 	if err != nil {
 		return nil, nil, ui.Usagef("--cluster: %w", err)
 	}
-	return a, cl, cl.CheckWhole(ctx)
+	resolved, err := a.Resolve(ctx, id)
+	if err != nil {
+		return a, cl, err
+	}
+	s.opened = resolved.ID()
+	return a, resolved, resolved.CheckWhole(ctx)
 }
 
 // groupNamed returns the id of a group, given its id or its name.

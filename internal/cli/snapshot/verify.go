@@ -112,7 +112,7 @@ func verifyBackups(
 	}
 	rows, err := Verify(ctx, cl, ids, Choice{Index: index, All: all})
 	if err == nil && len(rows) == 0 { // an empty object store is an error
-		nothing := fmt.Errorf("nothing to verify: %s has no backup of cluster %s", a, cl.ID())
+		nothing := fmt.Errorf("nothing to verify: %s has no backup of cluster %s", a, cl.Name())
 		return nil, hint.With(kafkaerr.Join(append([]error{nothing}, storeProblems(s.stores)...)),
 			"are the URL, with its prefix, and --cluster right?")
 	}

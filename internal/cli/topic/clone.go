@@ -113,7 +113,7 @@ func (f *cloneFlags) rewriteCompacted(
 		return hint.With(err, got.Source+" is compacted, so this command reads its records from the object store: run "+
 			"it on a machine with the directory or the keys of that store, such as a node")
 	}
-	_, from, err := (&snapshot.StoreFlags{Bootstrap: *b, ClusterID: got.Cluster}).Open(c.Context())
+	_, from, err := (&snapshot.StoreFlags{Bootstrap: *b, ClusterID: layout.ExactName(got.Cluster)}).Open(c.Context())
 	if err != nil {
 		return needsStore(err)
 	}

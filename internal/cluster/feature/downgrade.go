@@ -12,6 +12,10 @@ type Metadata interface {
 	DropSettings()
 	// DropSchedulingSetting removes client.scheduling.enable from the settings of the cluster.
 	DropSchedulingSetting()
+	// HasMovedFolder reports whether the cluster has left the folder with its id in the object store.
+	HasMovedFolder() bool
+	// DropFence removes the fencing token.
+	DropFence()
 }
 
 // downgrade is what becomes of a feature's data when the cluster version falls below it. At least one field is set.
@@ -50,6 +54,14 @@ var refuseGroupACLs = downgrade{check: func(m Metadata, release string) error {
 var dropSettings = downgrade{undo: Metadata.DropSettings}
 
 var dropSchedulingSetting = downgrade{undo: Metadata.DropSchedulingSetting}
+
+var dropFence = downgrade{undo: Metadata.DropFence, check: func(m Metadata, release string) error {
+	if m.HasMovedFolder() {
+		return fmt.Errorf("the cluster has moved to a new folder of the object store, and release %s would write to "+
+			"that of another history", release)
+	}
+	return nil
+}}
 
 // CheckDowngrade returns the first reason why the metadata cannot have the version v.
 func (v Version) CheckDowngrade(m Metadata) error {

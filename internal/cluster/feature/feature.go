@@ -14,9 +14,10 @@ const (
 	V07  Version = 14
 	V08  Version = 15
 	V09  Version = 16
+	V010 Version = 17
 
 	// Latest is the highest cluster version that this release supports.
-	Latest = V09
+	Latest = V010
 	// OldestPeer is the lowest version that a node must announce to connect with this one.
 	OldestPeer = V07
 	// OldestHold is the lowest version at which a cluster can be held. Its formats are written without asking.
@@ -63,6 +64,9 @@ var (
 	SchedulingSetting = row("scheduling-setting", V09, dropSchedulingSetting)
 	// RaftlogParity is version 4 of the raftlog's files. Each node converts them when the cluster version changes.
 	RaftlogParity = row("raftlog-parity", V09, byOperator("writes its Raft log again"))
+
+	// Fencing is the token by which a folder of the object store has one writer, and the move to another folder.
+	Fencing = row("fencing", V010, dropFence)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

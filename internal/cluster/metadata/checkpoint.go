@@ -28,13 +28,16 @@ import (
 //	{"acl":{…}}                                    by resource, name and the other fields
 //	{"quota":{…}}                                  by entity
 //	{"tiers":{…}}                                  id of the object store, ancestors
+//	{"fence":{…}}                                  folder in the object store, fencing token
 //	{"mirror":{…}}                                 by name
 //	{"topic":{…}}                                  by name
 //	{"group":{…}}                                  by group id
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 13
+	imageVersion = 14
+	// schedulingVersion is the version of an Image with the cluster version of release 0.9.
+	schedulingVersion = 13
 	// firstStoredVersion is the version of an Image with the cluster version of release 0.8.
 	firstStoredVersion = 12
 	// maintenanceVersion is the version of an Image with the settings of release 0.7, but without a cluster version.
@@ -137,6 +140,7 @@ type imageLine struct {
 	ACL       *acl.ACL       `json:"acl,omitempty"`
 	Quota     *Quota         `json:"quota,omitempty"`
 	Tiers     *Tiers         `json:"tiers,omitempty"`
+	Fence     *Fence         `json:"fence,omitempty"`
 	Mirror    *Mirror        `json:"mirror,omitempty"`
 	Topic     *topicLine     `json:"topic,omitempty"`
 	RaftGroup *raftGroupLine `json:"group,omitempty"`
@@ -159,8 +163,11 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 func (i *Image) version() int {
 	// Release 0.8 checks neither the cluster version nor the names of settings when it reads an Image. Only the format's
 	// version keeps it from running with a higher cluster version, and from applying entries with other results.
-	if i.ClusterVersion.Version >= feature.V09 {
+	if i.ClusterVersion.Version >= feature.V010 {
 		return imageVersion
+	}
+	if i.ClusterVersion.Version >= feature.V09 {
+		return schedulingVersion
 	}
 	if i.ClusterVersion.Version != 0 {
 		return firstStoredVersion
@@ -267,6 +274,9 @@ func (i *Image) encode(enc *json.Encoder) error {
 	}
 	if err == nil && !i.Tiers.IsZero() {
 		line(imageLine{Tiers: &i.Tiers})
+	}
+	if err == nil && i.Fence.Index != 0 {
+		line(imageLine{Fence: &i.Fence})
 	}
 	if err == nil {
 		i.tree.mirrors.Scan(func(_ string, m *Mirror) bool { return line(imageLine{Mirror: m}) })
@@ -381,6 +391,12 @@ func (d *imageReader) line(n int, b []byte) error {
 		}
 		d.work.img.Tiers = *l.Tiers
 		return l.Tiers.check()
+	case l.Fence != nil:
+		if d.work.img.Fence.Index != 0 || l.Fence.Index == 0 {
+			return errors.New("a second fence, or one without an index")
+		}
+		d.work.img.Fence = *l.Fence
+		return l.Fence.check()
 	case l.Mirror != nil:
 		if checkMirrorName(l.Mirror.Name) != nil || d.work.img.Mirror(l.Mirror.Name) != nil {
 			return fmt.Errorf("mirror %q", l.Mirror.Name)

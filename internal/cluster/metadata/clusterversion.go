@@ -100,6 +100,10 @@ func (d downgraded) DropSettings() { d.w.dropSettings() }
 
 func (d downgraded) DropSchedulingSetting() { d.w.dropSchedulingSetting() }
 
+func (d downgraded) HasMovedFolder() bool { return d.w.img.Fence.Folder != "" }
+
+func (d downgraded) DropFence() { d.w.img.Fence = Fence{} }
+
 // Nodes returns all nodes that read the metadata, in order: the registered ones, and founders that are still starting.
 func (i *Image) Nodes() (nodes []ident.NodeID) {
 	for _, b := range i.Brokers() {

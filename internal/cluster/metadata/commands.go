@@ -52,6 +52,7 @@ var commands = table(
 	silent((*work).setObjectStore, feature.Base, onlyNodes),
 	silent((*work).clearAncestors, feature.Base, onlyNodes),
 	silent((*work).clearOrigin, feature.Base, onlyNodes),
+	silent((*work).advanceFence, feature.Fencing, onlyNodes),
 
 	silent((*work).releaseTopics, feature.Base, onlyNodes),
 
@@ -132,6 +133,10 @@ func FeatureOf(c Command) feature.Feature {
 			return feature.GroupACLs
 		}
 		return inner
+	case *ClearAncestors:
+		if c.Folder != "" {
+			return feature.Fencing
+		}
 	case *AlterACLs:
 		if c.namesGroups() {
 			return feature.GroupACLs

@@ -88,6 +88,8 @@ type Image struct {
 	TxnCoordinators []*Partition
 	// Tiers describes the object store of tiered topics. Its slice never changes: a new one takes its place.
 	Tiers Tiers
+	// Fence has the folder in the object store, and its fencing token. Its Branch never changes.
+	Fence Fence
 
 	// NextRaftGroup is the lowest group id never given. Only rises.
 	NextRaftGroup ident.RaftGroupID

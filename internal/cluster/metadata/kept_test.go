@@ -101,10 +101,10 @@ func TestKeptCommands(t *testing.T) {
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
 // users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers, a topic with an origin,
-// holds, a restored topic, a closed one, and a cluster version.
+// holds, a restored topic, a closed one, a cluster version, and a fence.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
-	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{16, 21, true}, Nodes: m.img().Nodes()})
+	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{17, 21, true}, Nodes: m.img().Nodes()})
 	m.must(alterScheduling("false"))
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
 	m.must(&CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 1})
@@ -156,6 +156,8 @@ func fullImage(t *testing.T) *Image {
 	if err := m.create(cloneOf(m.img().Topic("begun"), "c")); err != nil {
 		t.Fatal(err)
 	}
+	branch := &Branch{From: "first", At: 22, Run: "A", Seen: map[string]uint64{"first": 23}, Copy: true, Ousted: true}
+	m.must(&AdvanceFence{Token: Token{1, "B", "C"}, Folder: "first.abcdef", Branch: branch})
 	img := *m.img()
 	img.Tiers.Ancestors = []string{"second", "first"}
 	w := newWork(img.WithHolds(RestoreInfo{From: "second", At: 20, BackupAt: 19}))

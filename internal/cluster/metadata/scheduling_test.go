@@ -52,12 +52,11 @@ func TestTheSchedulingSettingNeedsItsVersion(t *testing.T) {
 
 func TestALowerVersionDropsTheSchedulingSetting(t *testing.T) {
 	m := cluster(t, 1)
-	m.must(m.raise(true))
+	m.must(m.holdAt(feature.V09))
 	if got := m.img().version(); got != 13 {
 		t.Errorf("release 0.8 must refuse the Image, which has the format %d", got)
 	}
 	m.must(alterScheduling("false"))
-	m.must(m.holdAt(feature.V09))
 	before := m.img()
 
 	m.must(m.holdAt(feature.V08))

@@ -19,8 +19,8 @@ const (
 type Tiers struct {
 	// StoreID is the id of the object store. It never changes. A node with another store does not use it (rule S30).
 	StoreID string `json:"store_id,omitempty"`
-	// Ancestors has the ids of the clusters from which this one was restored or recovered, the newest first. It is
-	// empty when all remote segments have been copied from their folders.
+	// Ancestors has the folders of the clusters from which this one was restored or recovered, and those that it has
+	// left, the newest first. It is empty when all remote segments have been copied from them.
 	Ancestors []string `json:"ancestors,omitempty"`
 }
 
@@ -42,7 +42,7 @@ func isClusterID(id string) bool { return len(id) <= maxClusterID && checkTopicN
 
 // Origin names the backups in the object store with which the partitions of a restored or cloned topic begin.
 type Origin struct {
-	// Cluster and Topic are the ids of the source.
+	// Cluster is the folder of the source, and Topic its id.
 	Cluster string  `json:"cluster"`
 	Topic   TopicID `json:"topic"`
 	// At is the moment of the backups, in Unix milliseconds.
@@ -88,7 +88,7 @@ func (o *Origin) check(partitions int) *Error {
 // needs returns the alternative permissions to read the source. The ACLs for a name do not cover a deleted topic, or a
 // topic of another cluster (rule K4).
 func (o *Origin) needs(i *Image) []access {
-	if t := i.TopicByID(o.Topic); t != nil && o.Cluster == i.ClusterID {
+	if t := i.TopicByID(o.Topic); t != nil && o.Cluster == i.Folder() {
 		return []access{{acl.Read, acl.Topic, t.Name}}
 	}
 	return []access{clusterAccess(acl.Alter)}
@@ -154,13 +154,18 @@ func (w *work) setObjectStore(c *SetObjectStore) *Error {
 }
 
 // ClearAncestors notes that all remote segments of a restored cluster are in its own folder. No result.
-type ClearAncestors struct{}
+type ClearAncestors struct {
+	// Folder is Fence.Folder at the time of the copying. After a move to another folder, the command has no effect.
+	Folder string `json:"folder,omitempty"`
+}
 
 // Kind implements Command.
 func (*ClearAncestors) Kind() string { return "clear_ancestors" }
 
-func (w *work) clearAncestors(*ClearAncestors) *Error {
-	w.img.Tiers.Ancestors = nil
+func (w *work) clearAncestors(c *ClearAncestors) *Error {
+	if c.Folder == w.img.Fence.Folder {
+		w.img.Tiers.Ancestors = nil
+	}
 	return nil
 }
 

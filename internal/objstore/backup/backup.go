@@ -16,6 +16,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -28,8 +29,10 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/fence"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
 	"chronik/internal/objstore/stores"
@@ -39,12 +42,12 @@ import (
 	"chronik/internal/storage/replicas"
 )
 
-// Options of a Service. All but Bucket are needed.
+// Options of a Service. All but Fence are needed.
 type Options struct {
 	peers.Self
 	Config     *config.Config
 	FS         vfs.FS
-	Bucket     bucket.Bucket // nil: there is no object store
+	Fence      *fence.Fence // nil: there is no object store
 	DataDir    *identity.DataDir
 	Host       *raftgroup.Host
 	Partitions *replicas.Partitions
@@ -59,10 +62,14 @@ type Options struct {
 // Service takes and copies the backups of one node.
 type Service struct {
 	opt Options
+	// bucket is nil without an object store.
+	bucket bucket.Bucket
 	// restsUntil is the time (Unix nanoseconds) until which no transfer uses the store, because it failed.
 	restsUntil atomic.Int64
-	// manager copies backups to the store. It is nil before Open, and without a store.
+	// manager copies backups to the store. It is nil before Open, and without a store. Each folder has its own, and
+	// opened follows each change.
 	manager atomic.Pointer[scheduler.Scheduler]
+	opened  task.Signal
 	// watched and lateNotes belong to deletions of topics.
 	watched   watched
 	lateNotes lateNotes
@@ -75,7 +82,13 @@ type Service struct {
 }
 
 // New returns a Service that copies nothing before Open and Run.
-func New(opt Options) *Service { return &Service{opt: opt} }
+func New(opt Options) *Service {
+	b := &Service{opt: opt}
+	if opt.Fence != nil {
+		b.bucket = opt.Fence.Bucket()
+	}
+	return b
+}
 
 // OpenBucket opens object_store.url. It returns nil if that is empty. No request is sent.
 func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
@@ -96,16 +109,23 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 
 // Open prepares the object store, if there is one. The cluster's id is known by now.
 func (b *Service) Open() error {
-	if b.opt.Bucket == nil {
+	if b.bucket == nil {
 		return nil
 	}
-	cl, err := layout.New(b.opt.Bucket).Cluster(b.opt.Metadata.Image().ClusterID)
+	b.loadResults()
+	return b.openFolder()
+}
+
+// openFolder makes the Scheduler of the folder that the metadata names.
+func (b *Service) openFolder() error {
+	cl, err := layout.New(b.bucket).Cluster(b.opt.Metadata.Image().Folder())
 	if err != nil {
 		return err
 	}
-	b.loadResults()
+	defer b.opened.Notify()
 	b.manager.Store(scheduler.New(scheduler.Options{
 		Cluster:       cl,
+		Fence:         b.opt.Fence,
 		Node:          b.opt.Node,
 		RaftGroups:    groups{b},
 		Keep:          b.opt.Config.ObjectStore.Keep,
@@ -118,7 +138,7 @@ func (b *Service) Open() error {
 		Jobs:          b.opt.Jobs,
 		Logger:        b.opt.Log,
 	}))
-	b.opt.Log.Info("keeping snapshots in the object store", "url", b.opt.Bucket.String(), "count",
+	b.opt.Log.Info("keeping snapshots in the object store", "url", b.bucket.String(), "count",
 		b.opt.Config.Snapshot.RetentionCount, "keep", b.opt.Config.ObjectStore.Keep)
 	return nil
 }
@@ -126,9 +146,62 @@ func (b *Service) Open() error {
 // Run copies the backups of the groups that this node leads to the object store until ctx ends. Without an object
 // store, it returns at once.
 func (b *Service) Run(ctx context.Context) {
-	if m := b.manager.Load(); m != nil {
-		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent, b.storeLateNotes, b.followReports)
+	if b.manager.Load() == nil {
+		return
 	}
+	watchFence := func(ctx context.Context) { b.opt.Fence.Run(ctx, func() bool { return b.manager.Load().IsShared() }) }
+	task.Run(ctx, watchFence, b.followFolder, b.storeLateNotes, b.followReports)
+}
+
+// followFolder runs the work that belongs to a folder, and begins it again when the cluster moves to another one.
+func (b *Service) followFolder(ctx context.Context) {
+	for {
+		m := b.manager.Load()
+		inFolder, moved := context.WithCancel(ctx)
+		task.Run(inFolder, m.Run, b.removeDeleted, b.noteParent, func(ctx context.Context) {
+			defer moved()
+			_, _ = b.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool { // it fails only when ctx ends
+				return img.Folder() != m.Cluster().ID()
+			})
+		})
+		moved()
+		if ctx.Err() != nil {
+			return
+		}
+		if err := b.openFolder(); err != nil {
+			b.opt.Log.Error("uploading no snapshots: the metadata names no valid folder", "err", err)
+			return
+		}
+	}
+}
+
+// awaitFolder lets a request wait until the node knows its folder, and has the Scheduler of that one. The uploads report
+// a store that fails.
+func (b *Service) awaitFolder(ctx context.Context) {
+	if !b.opt.Fence.Report().Known {
+		m := b.manager.Load()
+		m.CheckStore(ctx)
+		if m.IsShared() {
+			_ = b.opt.Fence.Hold(ctx)
+		}
+	}
+	for opened := b.opened.Wait(); !b.isInFolder(b.manager.Load()); opened = b.opened.Wait() {
+		select {
+		case <-opened:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (b *Service) isInFolder(m *scheduler.Scheduler) bool {
+	return m.Cluster().ID() == b.opt.Metadata.Image().Folder()
+}
+
+// folderName returns the cluster's folder, "" while the node does not know its cluster. The data directory knows that
+// before the metadata does.
+func (b *Service) folderName() string {
+	return cmp.Or(b.opt.Metadata.Image().Folder(), b.opt.DataDir.ClusterID())
 }
 
 const (
@@ -143,12 +216,12 @@ const (
 // Chunks opens the object store's copy of a group whose backup is about to be received. It is raftgroup's
 // Options.OpenBackup.
 func (b *Service) Chunks(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
-	id := b.opt.DataDir.ClusterID()
-	if b.opt.Bucket == nil || id == "" || size < backupLeast ||
+	id := b.folderName()
+	if b.bucket == nil || id == "" || size < backupLeast ||
 		time.Now().UnixNano() < b.restsUntil.Load() {
 		return nil, nil
 	}
-	cl, err := layout.New(b.opt.Bucket).Cluster(id)
+	cl, err := layout.New(b.bucket).Cluster(id)
 	if err != nil {
 		return nil, err
 	}

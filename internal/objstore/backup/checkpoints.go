@@ -82,6 +82,7 @@ func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, 
 		return nil, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
 	if upload {
+		b.awaitFolder(ctx)
 		b.manager.Load().CheckStore(ctx)
 	}
 	var rs []*raftgroup.Replica

@@ -16,11 +16,11 @@ const backupsForRepair = 8
 
 // Copies implements repair.Options.Backups.
 func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.ReadFunc, error) {
-	id := b.opt.DataDir.ClusterID()
-	if b.opt.Bucket == nil || id == "" {
+	id := b.folderName()
+	if b.bucket == nil || id == "" {
 		return nil, nil
 	}
-	cl, err := layout.New(b.opt.Bucket).Cluster(id)
+	cl, err := layout.New(b.bucket).Cluster(id)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func (b *Service) removeDeleted(ctx context.Context) {
 func known(img *metadata.Image) layout.Known {
 	sources := map[ident.RaftGroupID]bool{}
 	for p := range img.RaftGroups() {
-		if t := img.TopicByID(p.TopicID); t != nil && t.Origin != nil && t.Origin.Cluster == img.ClusterID {
+		if t := img.TopicByID(p.TopicID); t != nil && t.Origin != nil && t.Origin.Cluster == img.Folder() {
 			if s := t.Origin.Backup(p.Partition); s != nil {
 				sources[s.RaftGroup] = true
 			}
@@ -104,7 +104,7 @@ func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Fo
 // findElsewhere adds to t the other clusters in the object store that have backups of the topic. A cluster removes
 // nothing in the folder of another one (rule W6), so the operator's command must learn of them.
 func (b *Service) findElsewhere(ctx context.Context, own *layout.Cluster, t *api.Forgotten) {
-	found, err := catalog.FindElsewhere(ctx, layout.New(b.opt.Bucket), own, t.Topic, t.TopicID)
+	found, err := catalog.FindElsewhere(ctx, layout.New(b.bucket), own, t.Topic, t.TopicID)
 	for _, f := range found {
 		t.OtherClusters = append(t.OtherClusters, f.Cluster)
 	}

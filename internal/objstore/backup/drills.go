@@ -67,7 +67,7 @@ func (b *Service) NoteDrill(restore time.Duration, problem string) (api.Drills, 
 // changeResults stores a change. It is durable before it is shown.
 func (b *Service) changeResults(change func(*results)) (results, error) {
 	switch {
-	case b.opt.Bucket == nil:
+	case b.bucket == nil:
 		return results{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	case b.results.Load() == nil:
 		return results{}, fmt.Errorf("the node is starting: %w", api.ErrUnavailable)

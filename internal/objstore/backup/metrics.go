@@ -14,7 +14,7 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	if m == nil {
 		return
 	}
-	st := m.Stats()
+	st := b.stats(m)
 	isSuspect := len(b.results.Load().Reports) > 0
 	if isSuspect {
 		st.Progress.UpTo = time.Time{}

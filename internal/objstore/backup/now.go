@@ -99,6 +99,8 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 		}
 		r.RaftGroups = slices.DeleteFunc(r.RaftGroups, func(g ident.RaftGroupID) bool { return uploaded[g] })
 		switch {
+		case err == nil && slices.ContainsFunc(all.Backups, b.isElsewhere):
+			return all, errors.New("the cluster has just moved to another folder of the object store: try again")
 		case err != nil || len(r.RaftGroups) == 0:
 			return all, err
 		case time.Since(began) >= leaderWithin:
@@ -109,9 +111,18 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 	}
 }
 
+// isElsewhere reports whether a backup lies in another folder than the cluster's.
+func (b *Service) isElsewhere(s uploadedBackup) bool {
+	folder, _ := layout.FolderOfObject(s.Object)
+	return folder != b.opt.Metadata.Image().Folder()
+}
+
 // uploadLed uploads those of the groups that this node leads. It captures all of them at once, unless it must
 // close them first.
 func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswer, _ error) {
+	if b.manager.Load() != nil {
+		b.awaitFolder(ctx)
+	}
 	m := b.manager.Load()
 	asked := slices.Sorted(slices.Values(r.RaftGroups))
 	led := slices.DeleteFunc(groups{b}.Led(), func(l scheduler.Led) bool {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
@@ -37,7 +38,7 @@ type storeMemory struct {
 // storeMemory returns the memory for object stores that are directories. Others need none: they are never a mount
 // point without its disk.
 func (b *Service) storeMemory(cluster string) scheduler.Memory {
-	if !strings.HasPrefix(b.opt.Bucket.String(), "file:") {
+	if !strings.HasPrefix(b.bucket.String(), "file:") {
 		return nil
 	}
 	return storeMemory{b.opt.FS, path.Join(b.opt.Config.Node.DataDir, storeFile), cluster}
@@ -76,15 +77,15 @@ func (m storeMemory) Use(url string) error {
 
 // ObjectStore implements admin.Backups.
 func (b *Service) ObjectStore() *api.ObjectStore {
-	if b.opt.Bucket == nil {
+	if b.bucket == nil {
 		return nil
 	}
-	out := &api.ObjectStore{URL: b.opt.Bucket.String()}
+	out := &api.ObjectStore{URL: b.bucket.String()}
 	m := b.manager.Load()
 	if m == nil {
 		return out
 	}
-	st := m.Stats()
+	st := b.stats(m)
 	out.Drills = b.results.Load().Drills
 	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
 	out.Backup = progressView(st.Progress)
@@ -92,6 +93,12 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 	out.Backup.OwnMark, out.Backup.Marks = st.Marks.Own.UTC(), map[int32]time.Time{}
 	for n, date := range st.Marks.Seen {
 		out.Backup.Marks[int32(n)] = date.UTC()
+	}
+	history := b.opt.Fence.Report()
+	out.Histories = history.Histories
+	if history.Refusal != nil {
+		out.Problem, out.Advice = history.Refusal.Error(), hint.Of(history.Refusal)
+		return out
 	}
 	if st.StoreCheck.Settling && len(st.StoreCheck.Absent) > 0 {
 		return out
@@ -105,6 +112,15 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 		out.Absent = append(out.Absent, int32(n))
 	}
 	return out
+}
+
+// stats returns those of the Scheduler. Its progress is unknown while the folder may have another history.
+func (b *Service) stats(m *scheduler.Scheduler) scheduler.Stats {
+	st := m.Stats()
+	if !b.opt.Fence.Report().Known || !b.isInFolder(m) {
+		st.Progress.UpTo, st.Progress.Unknown = time.Time{}, max(st.Progress.Unknown, 1)
+	}
+	return st
 }
 
 // Fails reports whether ObjectStore shows a store that cannot be used, or uploads that fail.
@@ -143,10 +159,10 @@ func progressView(p scheduler.Progress) *api.BackupProgress {
 // Backups implements admin.Backups.
 func (b *Service) Backups(ctx context.Context) api.BackupList {
 	out := api.BackupList{Backups: []api.StoredBackup{}}
-	if b.opt.Bucket == nil {
+	if b.bucket == nil {
 		return out
 	}
-	out.URL = b.opt.Bucket.String()
+	out.URL = b.bucket.String()
 	m := b.manager.Load()
 	if m == nil {
 		out.Error = b.opt.Phase()

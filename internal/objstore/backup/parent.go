@@ -16,7 +16,7 @@ const parentPause = 2 * time.Second
 // only until the last hold ends, so it is read at the start of the node.
 func (b *Service) noteParent(ctx context.Context) {
 	held := b.opt.Metadata.Image().HeldWithCluster()
-	if len(held) == 0 {
+	if len(held) == 0 || b.opt.Metadata.Image().Fence.Branch != nil { // the parent of a branch is the folder before it
 		return
 	}
 	r, m := held[0].Hold.RestoreInfo, b.manager.Load()
@@ -28,10 +28,7 @@ func (b *Service) noteParent(ctx context.Context) {
 		Name: "note-parent-cluster", Delay: parentPause, Every: parentPause, MaxRetry: time.Minute,
 		Failure: "the object store does not know yet from which cluster this one was restored",
 		Needs:   jobs.ObjectStore, Severity: jobs.Minor,
-		While: func() bool {
-			check := m.Stats().StoreCheck
-			return !check.At.IsZero() && check.Err == nil
-		},
-		Do: func(ctx context.Context) error { return cmp.Or(m.Cluster().PutParent(ctx, p), jobs.ErrDone) },
+		While: m.IsShared,
+		Do:    func(ctx context.Context) error { return cmp.Or(m.Cluster().PutParent(ctx, p), jobs.ErrDone) },
 	})
 }

@@ -17,9 +17,12 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// Choose returns the folder of the cluster with this id. With an empty id, the store must have only one cluster.
+// Choose returns the folder that a cluster id or the name of a history stands for. With an empty id, the store must have
+// only one cluster.
 func Choose(ctx context.Context, s *layout.Store, id string) (*layout.Cluster, error) {
 	ids, err := s.Clusters(ctx)
+	isOther := func(folder string) bool { return layout.ClusterOf(folder) != layout.ClusterOf(ids[0]) }
+	isMeant := func(folder string) bool { return folder == layout.FolderOf(id) || layout.ClusterOf(folder) == id }
 	switch {
 	case err != nil:
 		return nil, err
@@ -28,8 +31,8 @@ func Choose(ctx context.Context, s *layout.Store, id string) (*layout.Cluster, e
 			Msg:  fmt.Sprintf("%s is the folder of one cluster, and not an object store", s),
 			Hint: "leave out the last part of the URL, and give it with --cluster",
 		}
-	case id == "" && len(ids) == 1:
-		id = ids[0]
+	case id == "" && len(ids) > 0 && !slices.ContainsFunc(ids, isOther):
+		id = layout.ClusterOf(ids[0])
 	case len(ids) == 0:
 		return nil, &hint.Error{
 			Msg:  fmt.Sprintf("%s contains no backups", s),
@@ -41,14 +44,14 @@ func Choose(ctx context.Context, s *layout.Store, id string) (*layout.Cluster, e
 			Hint: "--cluster says which. A cluster that was restored for a drill may have the newest backup, but " +
 				"only old records",
 		}
-	case !slices.Contains(ids, id):
+	case !slices.ContainsFunc(ids, isMeant):
 		return nil, &hint.Error{
-			Err: printable.MultilineError(fmt.Sprintf("%s contains no cluster %s, but these:\n%s", s, id,
-				Table(ctx, s, ids))),
+			Err: printable.MultilineError(fmt.Sprintf("%s contains no cluster %s, but these:\n%s", s,
+				layout.FolderOf(id), Table(ctx, s, ids))),
 			Hint: "--cluster says which",
 		}
 	}
-	return s.Cluster(id)
+	return s.Resolve(ctx, id)
 }
 
 // Cluster has the facts by which an operator chooses among the clusters in a store.
@@ -62,11 +65,11 @@ type Cluster struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Describe returns the facts of the clusters with these ids. The newest backup comes first.
+// Describe returns the facts of the clusters in these folders. The newest backup comes first.
 func Describe(ctx context.Context, s *layout.Store, ids []string) []Cluster {
 	all := make([]Cluster, len(ids))
 	for i, id := range ids {
-		all[i] = Cluster{ID: id, Topics: []string{}}
+		all[i] = Cluster{ID: layout.NameAmong(ids, id), Topics: []string{}}
 		if err := all[i].read(ctx, s); err != nil {
 			all[i].Problem = err.Error()
 		}
@@ -173,6 +176,8 @@ func (c *Cluster) OriginText() string {
 	switch p := c.Origin; {
 	case p.Cluster == "":
 		return "-"
+	case p.Branch != nil:
+		return fmt.Sprintf("%s, as another history since %s", layout.ExactName(p.Cluster), layout.LocalText(p.At))
 	case p.At.IsZero():
 		return p.Cluster
 	case p.BackupAt.IsZero():

@@ -11,9 +11,9 @@
 //     every 5 minutes (rule H5).
 //   - F3: No other cluster copies from the folder. The newest backup of its metadata shows that, also if it is stopped.
 //     For the cluster that the command has asked, that backup must have the present metadata.
-//   - F4: An ancestor or a descendant of the cluster runs. Otherwise the folder may be the last backup of a cluster
-//     that is lost, stopped or cut off, or whose restored node has not started yet. The store does not show these
-//     cases, so the operator must say that the last backup shall go.
+//   - F4: An ancestor, a descendant or another history of the cluster runs. Otherwise the folder may be the last backup
+//     of a cluster that is lost, stopped or cut off, or whose restored node has not started yet. The store does not
+//     show these cases, so the operator must say that the last backup shall go.
 //   - F5: A note of the removal is written before the first deletion, and is deleted last. Each restore refuses a
 //     folder with such a note. So an interrupted removal leaves nothing that looks whole. The same command finishes it.
 package catalog

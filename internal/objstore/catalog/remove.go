@@ -23,7 +23,8 @@ const (
 
 // Removal removes backups of a cluster that has ended.
 type Removal struct {
-	Store   *layout.Store
+	Store *layout.Store
+	// Cluster is the folder.
 	Cluster string
 	// Whole removes the folder. Otherwise only the topics with these ids go, and those of unfinished removals.
 	Whole  bool
@@ -57,7 +58,7 @@ func (r *Removal) Run(ctx context.Context) (int64, error) {
 }
 
 func (r *Removal) check(ctx context.Context, now time.Time) (folder *layout.Cluster, u layout.Usage, err error) {
-	if r.Running != nil && r.Running.ClusterID == r.Cluster {
+	if r.Running != nil && r.Running.Folder() == r.Cluster {
 		return nil, u, hint.With(fmt.Errorf("%s is the cluster that runs here", r.Cluster),
 			"'chronik backup forget TOPIC', without --cluster, removes the past of one of its topics")
 	}
@@ -113,7 +114,8 @@ func (r *Removal) checkOthers(ctx context.Context, folder *layout.Cluster, now t
 			return false, err
 		}
 		parents, _ := other.Parents(ctx)
-		related = related || (runs && (hasParent(parents, r.Cluster) || hasParent(ancestors, id)))
+		sameID := layout.ClusterOf(id) == layout.ClusterOf(r.Cluster)
+		related = related || (runs && (sameID || hasParent(parents, r.Cluster) || hasParent(ancestors, id)))
 	}
 	return related, nil
 }
@@ -143,7 +145,7 @@ func (r *Removal) awaitMetadata(ctx context.Context) error {
 	if r.Running == nil {
 		return nil
 	}
-	own, err := r.Store.Cluster(r.Running.ClusterID)
+	own, err := r.Store.Cluster(r.Running.Folder())
 	if err != nil {
 		return err
 	}

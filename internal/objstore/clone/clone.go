@@ -43,6 +43,8 @@ type Tiers interface {
 	Prepare(ctx context.Context) error
 	// Usable returns an error unless this node has the object store of the cluster (rule S30).
 	Usable() error
+	// AwaitUploads returns when no segment of a group is on its way to a folder that the cluster has left.
+	AwaitUploads(ctx context.Context, g ident.RaftGroupID) error
 }
 
 // Rights decides about the requests of clients. May records a refusal, and Sees does not.

@@ -114,7 +114,7 @@ func (c *copier) pass(ctx context.Context, img *metadata.Image, topics []*metada
 				continue
 			}
 			j := old[mp.RaftGroup]
-			if j != nil && j.p == p && j.epoch == epoch {
+			if j != nil && j.p == p && j.epoch == epoch && j.img.Folder() == img.Folder() {
 				delete(old, mp.RaftGroup)
 				j.forgetRemoved()
 			} else {

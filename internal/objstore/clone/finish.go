@@ -13,7 +13,7 @@ import (
 )
 
 // This file asks the leaders of the partitions how far they are. A partition that has all its segments never lacks one
-// again, so an old answer is still true.
+// in that folder again, so an old answer is still true.
 
 // methodReport asks a node for the state of its copies.
 var methodReport = peers.Method[struct{}, report]{Name: "clone.report", Timeout: reportTimeout}
@@ -22,6 +22,8 @@ type report struct {
 	// Begun are the partitions that take records, and Done those that have all their segments.
 	Begun []ident.RaftGroupID `json:"begun,omitempty"`
 	Done  []ident.RaftGroupID `json:"done,omitempty"`
+	// Folder is the metadata.Fence.Folder in which they have them.
+	Folder string `json:"folder,omitempty"`
 }
 
 func (c *copier) serveReport(context.Context, struct{}) (r report, _ error) {
@@ -32,7 +34,7 @@ func (c *copier) serveReport(context.Context, struct{}) (r report, _ error) {
 			r.Begun = append(r.Begun, g)
 		}
 		if j.done() {
-			r.Done = append(r.Done, g)
+			r.Done, r.Folder = append(r.Done, g), j.img.Fence.Folder // all jobs have the same
 		}
 	}
 	return r, nil
@@ -53,15 +55,16 @@ func (s groupSet) hasAll(t *metadata.Topic) bool {
 	return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return !s[p.RaftGroup] })
 }
 
-// gather asks all nodes for their reports. A node that does not answer is left out.
-func (c *Clones) gather(ctx context.Context) (begun, done groupSet) {
+// gather asks all nodes for their reports. A node that does not answer is left out. Only copies into the folder of
+// img are done.
+func (c *Clones) gather(ctx context.Context, img *metadata.Image) (begun, done groupSet) {
 	begun, done = groupSet{}, groupSet{}
 	for _, r := range methodReport.AskAll(ctx, c.opt.Self, struct{}{}) {
 		for _, g := range r.Answer.Begun {
 			begun[g] = true
 		}
 		for _, g := range r.Answer.Done {
-			done[g] = true
+			done[g] = done[g] || r.Answer.Folder == img.Fence.Folder
 		}
 	}
 	return begun, done
@@ -72,7 +75,7 @@ func (c *Clones) awaitBegun(ctx context.Context, t *metadata.Topic) {
 	ctx, cancel := context.WithTimeout(ctx, begunTimeout)
 	defer cancel()
 	for task.Sleep(ctx, askAgain/2) {
-		begun, _ := c.gather(ctx)
+		begun, _ := c.gather(ctx, c.opt.Metadata.Image())
 		if now := c.opt.Metadata.Image().TopicByID(t.ID); now == nil || now.Origin == nil || begun.hasAll(t) {
 			return
 		}
@@ -103,7 +106,7 @@ func (c *Clones) finish(ctx context.Context) {
 // clearDone clears the origins of topics that have all their segments, and the ancestors if all topics have.
 func (c *Clones) clearDone(ctx context.Context) (failed error) {
 	img := c.opt.Metadata.Image()
-	_, done := c.gather(ctx)
+	_, done := c.gather(ctx, img)
 	all := true
 	for _, t := range unfinished(img) {
 		whole := done.hasAll(t)
@@ -117,11 +120,12 @@ func (c *Clones) clearDone(ctx context.Context) (failed error) {
 			c.opt.Log.Info("copied all segments of a topic", "topic", t.Name)
 		}
 	}
-	// The folder of this cluster gets the id of the store from that of an ancestor.
-	if !all || len(img.Tiers.Ancestors) == 0 || c.opt.Tiers.Usable() != nil {
+	// The folder of this cluster gets the id of the store from that of an ancestor. Usable may be about the folder
+	// before a move.
+	if !all || len(img.Tiers.Ancestors) == 0 || c.opt.Tiers.Prepare(ctx) != nil {
 		return failed
 	}
-	if _, err := c.opt.Submit(ctx, &metadata.ClearAncestors{}); err != nil {
+	if _, err := c.opt.Submit(ctx, &metadata.ClearAncestors{Folder: img.Fence.Folder}); err != nil {
 		return err
 	}
 	c.opt.Log.Info("copied all remote segments: this cluster no longer needs the folders of its ancestors",

@@ -68,11 +68,15 @@ func (j *job) open() ([]segment.Info, error) {
 	if leads, _ := j.p.Leader(); !leads {
 		return nil, partition.ErrNotLeader
 	}
+	// An upload into the folder that the cluster has just left may still make its segment remote.
+	if err := j.opt.Tiers.AwaitUploads(j.ctx, j.mp.RaftGroup); err != nil {
+		return nil, err
+	}
 	remote := layout.RemoteOf(j.p.Segments())
 	if len(remote) == 0 {
 		return nil, nil
 	}
-	own, err := j.folder(j.img.ClusterID)
+	own, err := j.folder(j.img.Folder())
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +137,7 @@ func (j *job) backup() (from *layout.Cluster, m *layout.Manifest, err error) {
 
 // copySegment copies a segment from the first source that has it: the origin, or the same group of an ancestor.
 func (j *job) copySegment(i segment.Info, parts chan struct{}) error {
-	own, err := j.folder(j.img.ClusterID)
+	own, err := j.folder(j.img.Folder())
 	if err != nil {
 		return err
 	}

@@ -108,7 +108,7 @@ func (c *copier) load(j *job) {
 }
 
 func (j *job) load(i segment.Info) error {
-	own, err := j.folder(j.img.ClusterID)
+	own, err := j.folder(j.img.Folder())
 	if err != nil {
 		return err
 	}

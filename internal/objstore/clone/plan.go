@@ -93,7 +93,11 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 		return nil, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
 	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
-	req.Cluster = cmp.Or(req.Cluster, p.here.ClusterID)
+	name, err := p.findFolder(ctx, req.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	req.Cluster = layout.FolderOf(name)
 	req.Source = ident.TopicRef(req.Source)
 	if err := p.checkRequest(req); err != nil {
 		return nil, err
@@ -106,7 +110,7 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 		return nil, err
 	}
 	p.out = api.Cloned{
-		Topic: req.As, Source: p.topic.Name, SourceID: p.topic.ID.String(), Cluster: req.Cluster, At: p.at.UTC(),
+		Topic: req.As, Source: p.topic.Name, SourceID: p.topic.ID.String(), Cluster: name, At: p.at.UTC(),
 		Configs: p.topic.Configs, Compacted: o.Settings(p.img, p.topic).Compact && !req.Exact, Groups: []string{},
 		ReplicationFactor: p.replication(), Held: req.Exact,
 	}
@@ -144,12 +148,32 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 	return p, p.tryCreate(ctx)
 }
 
+// findFolder returns the layout.Cluster.Name of the history that a request names. The default is the cluster's own. Only
+// other names need the store, whose answer only a client with the permission for other clusters may get (rule K4).
+func (p *plan) findFolder(ctx context.Context, name string) (string, error) {
+	own := p.here.Folder()
+	if name == "" || layout.FolderOf(name) == own {
+		return cmp.Or(name, own), nil
+	}
+	if p.opt.Bucket == nil || !p.opt.Rights.Sees(p.client, acl.Alter, acl.Cluster, acl.ClusterName) {
+		return name, nil // the request is refused later
+	}
+	if _, err := p.opt.folder(name); err != nil {
+		return "", api.Errorf(api.ErrInput, "%v", err)
+	}
+	folder, err := layout.New(p.opt.Bucket).Resolve(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	return folder.Name(), nil
+}
+
 func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 	folder, err := p.opt.folder(req.Cluster)
 	if err != nil {
 		return api.Errorf(api.ErrInput, "%v", err)
 	}
-	if folder.ID() != p.opt.Metadata.Image().ClusterID {
+	if folder.ID() != p.here.Folder() {
 		if err := folder.CheckWhole(ctx); err != nil {
 			return err
 		}
@@ -157,7 +181,7 @@ func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 	switch {
 	case req.Last:
 		p.source, err = atLast(ctx, folder, req.Source, p.here)
-		if err == nil && req.Exact && req.As != "" && req.Cluster == p.here.ClusterID {
+		if err == nil && req.Exact && req.As != "" && req.Cluster == p.here.Folder() {
 			p.preferPresent(ctx)
 		}
 	case req.At.IsZero():
@@ -200,7 +224,7 @@ func (p *plan) join(req api.CloneRequest) {
 // checkRequest refuses a request before the object store is used for it.
 func (p *plan) checkRequest(req api.CloneRequest) error {
 	live := topicOf(p.here, req.Source)
-	if req.Cluster != p.here.ClusterID {
+	if req.Cluster != p.here.Folder() {
 		live = nil
 	}
 	if err := p.mayRead(req.Source, live); err != nil {
@@ -258,8 +282,8 @@ func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
 	if req.Last {
 		// After the next deletion, the name stands for two topics.
 		beside, again = "'--at last --as NEW' gives the copy another name", "run 'chronik topic restore "
-		if req.Cluster != p.here.ClusterID {
-			again += "--cluster=" + req.Cluster + " "
+		if req.Cluster != p.here.Folder() {
+			again += "--cluster=" + p.out.Cluster + " "
 		}
 		again += "-- " + p.topic.ID.String() + "'"
 	}

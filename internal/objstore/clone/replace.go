@@ -35,7 +35,7 @@ func (p *plan) checkTaken(have *metadata.Topic) error {
 	case have.ID == p.topic.ID:
 		return hint.With(exists(have.Name), beside+"; to put the topic itself back, check its backup with "+
 			"'chronik backup verify', and only if that succeeds, delete it and then restore it")
-	case !have.OnDemand() || p.out.Cluster != p.here.ClusterID:
+	case !have.OnDemand() || p.folder.ID() != p.here.Folder():
 		return hint.With(api.Errorf(api.ErrRefused, "topic %s already exists: it is another topic with this name, and "+
 			"may have been created on purpose", have.Name), beside+"; or delete that topic, and then run 'chronik "+
 			"backup restore --cluster="+p.out.Cluster+" -- "+p.out.SourceID+"'; "+p.recordsIn(have))

@@ -49,7 +49,7 @@ const writersTimeout = 5 * time.Second
 func (p *plan) committedAfter(ctx context.Context, since time.Time) (groups []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, writersTimeout)
 	defer cancel()
-	own, err := p.opt.folder(p.here.ClusterID)
+	own, err := p.opt.folder(p.here.Folder())
 	if err != nil {
 		return nil, err
 	}

@@ -83,8 +83,8 @@ func (s *backupSite) wantRecoveryPoint(records int64) {
 }
 
 // TestBusyMinute: a minute costs two writes for each busy partition and one for each node, and no checkpoint. Audits
-// add a few reads for any number of partitions. A node that is cut off vouches for nothing, although it still
-// reaches the store.
+// and fencing tokens add a few requests for any number of partitions. A node that is cut off vouches for nothing,
+// although it still reaches the store.
 func TestBusyMinute(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newBackupSite(r, 3, 6, nil, nil)
@@ -96,7 +96,10 @@ func TestBusyMinute(t *testing.T) {
 		s.store.Fault(func(op buckettest.Op, name string) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if dir := path.Base(path.Dir(name)); dir != "nodes" {
+			switch dir := path.Base(path.Dir(name)); {
+			case strings.Contains(name, "/groups/1/") && (op == buckettest.OpPut || op == buckettest.OpPutIfAbsent):
+				got["of the metadata"]++
+			case dir != "nodes":
 				got[fmt.Sprint(op, " ", dir)]++
 			}
 			return nil
@@ -113,6 +116,19 @@ func TestBusyMinute(t *testing.T) {
 			}
 			delete(got, audit)
 		}
+		// Each node may draw a token, and so may the backup of the metadata that follows. Two nodes may store the same.
+		for request, most := range map[string]int{
+			"put-if-absent fence": 8, "delete fence": 8, "list fence": 25, "read fence": 70, "list .": 3 * 2,
+		} {
+			if got[request] > most {
+				t.Errorf("%d times %s, want at most %d", got[request], request, most)
+			}
+			delete(got, request)
+		}
+		if n := got["of the metadata"]; n > 3*2 {
+			t.Errorf("%d writes for the metadata", n)
+		}
+		delete(got, "of the metadata")
 		want := map[string]int{"put objects": 6, "put-if-absent manifests": 6, "put moments": 3}
 		if !maps.Equal(got, want) {
 			t.Errorf("requests: %v, want %v", got, want)

@@ -209,6 +209,13 @@ func (cl *Claim) unsteady(index ident.Index) {
 	cl.steadyAfter.Store(max(cl.steadyAfter.Load(), uint64(index)))
 }
 
+// Base returns the newest readable backup, which may be that of an earlier leader. It is zero if there is none.
+func (cl *Claim) Base() Ref {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	return cl.baseRef
+}
+
 // OwnBackup is the newest complete backup that a leader has uploaded.
 type OwnBackup struct {
 	Ref

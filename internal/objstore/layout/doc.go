@@ -6,10 +6,11 @@
 //
 // # Names in the object store
 //
-// Below <cluster id>/ (docs/internals/formats/objstore.md has the bytes):
+// Each history of a cluster has a folder (histories.go). Below it (docs/internals/formats/objstore.md has the bytes):
 //
 //	topics/<topic id>                                        the name and settings of a topic
 //	nodes/<node id>                                          the mark of a node
+//	fence/…                                                  fencing tokens, and the last knock (tokens.go)
 //	store                                                    the id of the store (storeid.go)
 //	moments/<moment>-<node>-…                                a node's note of a recovery point (recoverypoints_note.go)
 //	requested/<time>                                         the note of the last backup on request
@@ -39,7 +40,8 @@
 // compared with the base's hash and only the rest is sent. A chunk that would have more than 16 extents is sent as a
 // whole, so that reading stays cheap. New bytes are packed into objects of up to 16 MiB. A new leader compares the last
 // chunk of the newest files at once, until 8 were equal, and that of each file whose size has changed. The other files
-// and chunks follow little by little, 8 with each upload.
+// and chunks follow little by little, 8 with each upload. This only finds corruption. That the base is of the leader's
+// own history is the concern of package fence.
 //
 // An upload that outlasts its capture stores a draft. The next upload, also that of the next leader, refers to the
 // draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8.

@@ -50,7 +50,7 @@ func (c *Cluster) CheckWhole(ctx context.Context) error {
 	if err != nil || (!u.Whole && len(u.Topics) == 0) {
 		return err
 	}
-	command := "chronik backup forget --cluster " + c.id
+	command := "chronik backup forget --cluster " + c.Name()
 	if !u.Whole {
 		command += " -- " + u.Topics[0]
 	}

@@ -55,30 +55,38 @@ func (a *Store) Clusters(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(names, func(n string) bool { return !validCluster(n) }), err
 }
 
-// Cluster returns one cluster's backups. It need not have any.
+// Cluster returns the backups in a folder, or in that of an ExactName. It need not have any. A name from an operator
+// needs Resolve.
 func (a *Store) Cluster(id string) (*Cluster, error) {
-	if !validCluster(id) {
+	if !validCluster(FolderOf(id)) {
 		return nil, fmt.Errorf("cluster id %.60q: want letters, digits, - and _", id)
 	}
-	return &Cluster{b: a.b, id: id}, nil
+	return &Cluster{b: a.b, id: FolderOf(id)}, nil
 }
 
-// validCluster accepts the ids of NewClusterID (22 characters of base64) and similar ones.
-func validCluster(id string) bool {
+// validCluster accepts the ids of NewClusterID (22 characters of base64) and similar ones, also with the suffix of a
+// history.
+func validCluster(name string) bool {
 	const allowed = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-	return id != "" && len(id) <= 64 && strings.Trim(id, allowed) == ""
+	id, suffix, hasSuffix := strings.Cut(name, ".")
+	return id != "" && (!hasSuffix || isFolderSuffix(suffix)) && len(name) <= 64 && strings.Trim(id, allowed) == ""
 }
 
 // Cluster is one cluster's part of an archive. Safe for concurrent use.
 type Cluster struct {
 	b  bucket.Bucket
 	id string
+	// name is set by Resolve.
+	name string
 	// unchecked is set by Unchecked.
 	unchecked bool
 }
 
-// ID is the cluster's id.
+// ID is the name of the folder. It is the cluster's id, unless the cluster has moved to another folder.
 func (c *Cluster) ID() string { return c.id }
+
+// Name stands for this folder in a command.
+func (c *Cluster) Name() string { return cmp.Or(c.name, c.id) }
 
 // Bucket returns the object store.
 func (c *Cluster) Bucket() bucket.Bucket { return c.b }

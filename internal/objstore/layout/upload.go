@@ -136,7 +136,7 @@ func (u *upload) addFiles(ctx context.Context, files []checkpoint.DataFile) erro
 	for _, f := range files {
 		u.man.Files = append(u.man.Files, File{ManifestFile: snapshot.ManifestFile{Name: f.Name}})
 	}
-	// Two histories of a group differ in their ends, so the newest files come first.
+	// Without fencing tokens, the base may be of another history. Two histories differ in their newest files.
 	for i := len(files) - 1; i > 0; i-- {
 		if err := u.forgetOthers(ctx, files[i]); err != nil {
 			return fmt.Errorf("file %s: %w", files[i].Name, err)

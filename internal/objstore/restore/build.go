@@ -153,7 +153,7 @@ func (b *builder) noteMoves() {
 
 // restoreInfo describes this run for the metadata of the new cluster.
 func (b *builder) restoreInfo() metadata.RestoreInfo {
-	r := metadata.RestoreInfo{From: b.rep.OldCluster, At: time.Now().UnixMilli()}
+	r := metadata.RestoreInfo{From: b.oldFolder(), At: time.Now().UnixMilli()}
 	if !b.rep.BackupAt.IsZero() {
 		r.BackupAt = b.rep.BackupAt.UnixMilli()
 	}

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -36,7 +37,12 @@ func (b *builder) inheritRemote() {
 
 // ancestors returns the clusters in whose folders the remote segments may be, the newest first.
 func (b *builder) ancestors() []string {
-	return append([]string{b.rep.OldCluster}, b.img.Tiers.Ancestors...)
+	return append([]string{b.oldFolder()}, b.img.Tiers.Ancestors...)
+}
+
+// oldFolder returns the folder of the old cluster in the object store.
+func (b *builder) oldFolder() string {
+	return cmp.Or(b.img.Fence.Folder, layout.FolderOf(b.rep.OldCluster))
 }
 
 // checkRemote counts the remote segments of a partition's backup, and notes those that the store lacks.

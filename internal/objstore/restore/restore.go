@@ -219,8 +219,12 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 		}
 	}
 	cluster := r.begin(r.o.Cluster, Report{
-		DataDir: r.o.Dir, Source: r.o.Archive.String(), DryRun: r.o.DryRun, OldCluster: r.from.ID(),
+		DataDir: r.o.Dir, Source: r.o.Archive.String(), DryRun: r.o.DryRun, OldCluster: r.from.Name(),
 	})
+	if name := r.from.Name(); name != layout.ClusterOf(name) {
+		r.rep.note("a copy or a snapshot of the cluster's disks has run, and this is its history %s: "+
+			"'chronik backup list' shows the others", name)
+	}
 	if err := r.readRecent(ctx); err != nil {
 		return nil, err
 	}
@@ -408,7 +412,7 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 	if len(left) > 0 {
 		r.rep.note("deleted topics can be restored when the new cluster "+
 			"runs: 'chronik backup list --from \"%s\" --cluster %s' lists them",
-			r.o.Archive, r.from.ID())
+			r.o.Archive, r.from.Name())
 	}
 	return whole, nil
 }

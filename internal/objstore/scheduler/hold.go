@@ -32,6 +32,8 @@ type hold struct {
 	capture Capture
 	err     error
 	at      time.Time
+	// ticket is the Fence's name of the same moment.
+	ticket uint64
 }
 
 // capture asks for the state of a group. The caller must end the hold.
@@ -41,13 +43,13 @@ func (s *Scheduler) capture(l Led, requested bool) *hold {
 	s.holds.all[h] = true
 	s.holds.mu.Unlock()
 	s.opt.RaftGroups.Capture(l, func(c Capture, err error) {
-		at := s.opt.Wall()
+		at, ticket := s.opt.Wall(), s.opt.Fence.Ticket()
 		s.holds.mu.Lock()
 		wanted := s.holds.all[h]
 		if wanted {
 			h.capture = c
 			h.err = err
-			h.at = at
+			h.at, h.ticket = at, ticket
 			close(h.ready)
 		}
 		s.holds.mu.Unlock()

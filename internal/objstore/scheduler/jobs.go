@@ -40,7 +40,7 @@ func (s *Scheduler) work(ctx context.Context, metadata bool) {
 			continue
 		}
 		if j.hold == nil {
-			j.hold = s.capture(j.g.led, false)
+			s.captureWaiting(j)
 		}
 		_, err := s.run(ctx, j)
 		if storeFailed := s.recordUpload(ctx, j, err); !storeFailed || !s.requeue(j) {
@@ -144,7 +144,7 @@ func (s *Scheduler) run(ctx context.Context, j *job) (ref layout.Ref, err error)
 	}
 	if n := cl.Newest(); n.Shows(j.hold.capture.Index(), at) {
 		ref = n.Ref
-	} else if ref, err = s.upload(ctx, g, cl, j.hold.capture, at); err != nil {
+	} else if ref, err = s.upload(ctx, g, cl, j.hold, at); err != nil {
 		return ref, err
 	}
 	newest := cl.Newest()
@@ -169,7 +169,7 @@ func (s *Scheduler) claim(ctx context.Context, g *group) (cl *layout.Claim, err 
 	s.mu.Unlock()
 	switch {
 	case cl == nil:
-		cl, err = s.opt.Cluster.Claim(ctx, g.led.RaftGroup, g.led.Term, s.opt.Node, s.opt.Write)
+		cl, err = s.firstClaim(ctx, g.led)
 	case lossSigns != checkedSigns:
 		err = cl.Refresh(ctx)
 	}
@@ -191,9 +191,12 @@ func (s *Scheduler) claim(ctx context.Context, g *group) (cl *layout.Claim, err 
 }
 
 func (s *Scheduler) upload(
-	ctx context.Context, g *group, cl *layout.Claim, c Capture, at time.Time,
+	ctx context.Context, g *group, cl *layout.Claim, h *hold, at time.Time,
 ) (layout.Ref, error) {
-	began := time.Now()
+	began, c := time.Now(), h.capture
+	if err := s.cover(ctx, g.led, h); err != nil {
+		return layout.Ref{}, err
+	}
 	info, files, err := c.Open(at)
 	if err != nil {
 		return layout.Ref{}, fmt.Errorf("%w: %w", layout.ErrLocal, err)

@@ -83,6 +83,12 @@ func (s *Scheduler) logSharing(st StoreCheck) {
 // CheckStore checks whether the node may write to the object store. Stats has the result.
 func (s *Scheduler) CheckStore(ctx context.Context) { _ = s.awaitMarks(ctx) }
 
+// IsShared reports whether the last check has allowed the node to write to the store. It sends no request.
+func (s *Scheduler) IsShared() bool {
+	st := s.marks.state()
+	return !st.At.IsZero() && st.Err == nil
+}
+
 // awaitMarks returns nil if the node may write to the store. After its start the others have some time to write
 // their marks.
 func (s *Scheduler) awaitMarks(ctx context.Context) error {

@@ -71,6 +71,8 @@ type Options struct {
 	Cluster    *layout.Cluster
 	Node       ident.NodeID
 	RaftGroups RaftGroups
+	// Fence keeps other histories of the cluster out of the folder [none].
+	Fence Fence
 	// Keep is how far back a restore reaches [1 day]. Count backups of a group stay at any age [3].
 	Keep  time.Duration
 	Count int
@@ -182,6 +184,7 @@ func New(opt Options) *Scheduler {
 	if opt.Wall == nil {
 		opt.Wall = time.Now
 	}
+	opt.Fence = cmp.Or[Fence](opt.Fence, noFence{})
 	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
 	opt.Jobs = cmp.Or(opt.Jobs, jobs.NewRunner(opt.Logger, nil))
 	return &Scheduler{

@@ -92,7 +92,7 @@ func (a *audits) inOrder(remote map[ident.RaftGroupID][]segment.Info) (intact, f
 // audit lists the folder of a partition, and reports whether it has all these segments. A store that fails changes no
 // result. Neither does another store, which lacks the segments without having lost them (rule S30).
 func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segment.Info) (intact bool, _ error) {
-	c, err := a.store.folder(a.store.opt.Metadata.Image().ClusterID)
+	c, err := a.store.folder(a.store.opt.Metadata.Image().Folder())
 	if err != nil || a.store.usable() != nil {
 		return false, nil // Tiers.Report has the reason
 	}

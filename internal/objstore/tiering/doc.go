@@ -4,6 +4,7 @@
 //	tiering.go   finds the partitions with segments beyond their local retention
 //	uploads.go   decides which segments are uploaded when
 //	store.go     the id of the object store
+//	origin.go    the folders from which remote segments are read
 //	audit.go     finds remote segments that the store lacks, or has in an archive class
 //	handover.go  gives leaderships to nodes that have the right store
 //	report.go    metrics, and answers for operators and other nodes

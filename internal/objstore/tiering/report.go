@@ -81,7 +81,7 @@ func (t *Tiers) Report() *api.Tiers {
 	if errors.Is(err, ErrOtherStore) {
 		r.Advice = fmt.Sprintf("correct object_store.url, or mount its disk. To move a store, copy all its objects. "+
 			"If the old store is lost for good, write %s into the object %s/%s of the new one", r.StoreID,
-			img.ClusterID, layout.StoreObject)
+			img.Folder(), layout.StoreObject)
 	}
 	return r
 }

@@ -102,7 +102,7 @@ func (s *store) prepare(ctx context.Context) error {
 // giveID writes the first id to the store, and then to the metadata.
 func (s *store) giveID(ctx context.Context) error {
 	img := s.opt.Metadata.Image()
-	c, err := s.folder(img.ClusterID)
+	c, err := s.folder(img.Folder())
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (s *store) lacks(ctx context.Context) bool {
 }
 
 func (s *store) compare(ctx context.Context, img *metadata.Image) error {
-	c, err := s.folder(img.ClusterID)
+	c, err := s.folder(img.Folder())
 	if err != nil {
 		return err
 	}

@@ -61,6 +61,14 @@ func (t *Tiers) Prepare(ctx context.Context) error { return t.store.prepare(ctx)
 // Usable returns why this node must neither write nor read remote segments, or nil (rule S30). It sends no request.
 func (t *Tiers) Usable() error { return t.store.usable() }
 
+// AwaitUploads returns when the uploads of a group that have begun are over, if the cluster has ever left a folder.
+func (t *Tiers) AwaitUploads(ctx context.Context, g ident.RaftGroupID) error {
+	if t.opt.Metadata.Image().Fence.Branch == nil {
+		return nil
+	}
+	return t.uploads.await(ctx, g)
+}
+
 // offload hands the overdue segments to the uploads until ctx ends.
 func (t *Tiers) offload(ctx context.Context) {
 	defer t.uploads.wait()
@@ -116,7 +124,7 @@ func (t *Tiers) put(ctx context.Context, g ident.RaftGroupID, i segment.Info, r 
 	if err := t.store.check(ctx); err != nil {
 		return err
 	}
-	c, err := t.store.folder(t.opt.Metadata.Image().ClusterID)
+	c, err := t.store.folder(t.opt.Metadata.Image().Folder())
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -85,6 +86,7 @@ type uploads struct {
 	lines map[ident.RaftGroupID]*line
 	// turns has the same lines. The first one that can begin an upload does so, and goes to the end.
 	turns    []*line
+	running  map[*upload]ident.RaftGroupID
 	memory   int64 // of the uploads on their way
 	unusable error // why no upload may begin
 	counts   counts
@@ -94,11 +96,30 @@ type uploads struct {
 type counts struct{ segments, bytes, failures int64 }
 
 func newUploads(put putFunc, log *slog.Logger) *uploads {
-	return &uploads{put: put, log: log, lines: map[ident.RaftGroupID]*line{}}
+	return &uploads{put: put, log: log, lines: map[ident.RaftGroupID]*line{}, running: map[*upload]ident.RaftGroupID{}}
 }
 
 // wait returns when all uploads have ended. The context of update must have ended.
 func (u *uploads) wait() { u.tasks.Wait() }
+
+// await returns when the uploads of a group that are on their way now have ended.
+func (u *uploads) await(ctx context.Context, g ident.RaftGroupID) error {
+	u.mu.Lock()
+	running := maps.Clone(u.running)
+	u.mu.Unlock()
+
+	for up, group := range running {
+		if group != g {
+			continue
+		}
+		select {
+		case <-up.done:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
 
 // update takes the result of a search, and begins uploads unless the store is unusable. The uploads of partitions that
 // are missing in all are cancelled.
@@ -178,6 +199,7 @@ func (u *uploads) begin() {
 			up.before = l.last
 		}
 		u.memory += memoryOf(i)
+		u.running[up] = l.group
 		l.started, l.last = l.started+1, up
 		u.turns = append(slices.Delete(u.turns, at, at+1), l)
 		u.tasks.Go(func() { u.run(l, up) })
@@ -202,6 +224,7 @@ func (u *uploads) run(l *line, up *upload) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.memory -= memoryOf(up.segment)
+	delete(u.running, up)
 	u.begin()
 }
 

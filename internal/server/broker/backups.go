@@ -7,6 +7,7 @@ import (
 	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/backup"
+	"chronik/internal/objstore/fence"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/server/admin"
 )
@@ -16,12 +17,13 @@ func addBackups(
 	n *node, self peers.Self, limits *hostLimits, objects *objectStore, store *storage, snapshots *snapshotTransfers,
 	nw *network, served *replicaSet, raft *raftGroups,
 ) *backup.Service {
-	target := objects.bucket
-	if n.process.opt.Drill {
-		target = nil
+	var guard *fence.Fence
+	if objects.bucket != nil && !n.process.opt.Drill {
+		guard = fence.New(self, objects.bucket)
+		objects.bucket = guard.Bucket() // for all later components
 	}
 	backups := backup.New(backup.Options{
-		Self: self, Config: n.cfg, FS: limits.fs, Bucket: target, DataDir: store.dataDir, Host: raft.host,
+		Self: self, Config: n.cfg, FS: limits.fs, Fence: guard, DataDir: store.dataDir, Host: raft.host,
 		Partitions: &served.partitions, Server: snapshots.server, Transport: nw.transport, DiskShort: store.disk.Short,
 		Phase: n.phaseName,
 	})

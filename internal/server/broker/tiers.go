@@ -2,15 +2,11 @@ package broker
 
 import (
 	"context"
-	"errors"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/identity"
 	"chronik/internal/objstore/backup"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/clone"
-	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/tiering"
 	"chronik/internal/objstore/tiering/remotecache"
 	"chronik/internal/security/acl"
@@ -46,7 +42,7 @@ func addTiers(
 	if objects.bucket != nil {
 		t.remote = remotecache.New(remotecache.Options{
 			Bytes: int64(n.cfg.ObjectStore.CacheBytes), Log: n.log, Usable: tiers.Usable, Cloning: clones.Copying,
-			Origin:   func() (remotecache.Origin, error) { return ownFolder(objects.bucket, store.dataDir) },
+			Origin:   func() (remotecache.Origin, error) { return tiers.Origin() },
 			Segments: func(g ident.RaftGroupID) []segment.Info { return segmentsOf(served.partitions.Get(g)) },
 			Yield:    n.process.scheduler.remoteReads.Wait,
 		})
@@ -66,15 +62,6 @@ func addTiers(
 	n.Go(tiers.Run)
 	n.Go(clones.Run)
 	return t
-}
-
-// ownFolder returns the cluster's folder in the object store. Replicas open before a new node knows its cluster.
-func ownFolder(objects bucket.Bucket, dataDir *identity.DataDir) (*layout.Cluster, error) {
-	id := dataDir.ClusterID()
-	if id == "" {
-		return nil, errors.New("the node does not know its cluster yet")
-	}
-	return layout.New(objects).Cluster(id)
 }
 
 func segmentsOf(p *partition.Partition) []segment.Info {

@@ -77,7 +77,7 @@ func TestUpgradeHold(t *testing.T) {
 				t.Errorf("after the response, node %d has the cluster version %d", id, got)
 			}
 		}
-		post("upgrade/hold", "can_go_back_to:0.9")
+		post("upgrade/hold", "can_go_back_to:0.10")
 		if quotas := c.parts(1).meta.Image().Security().Quotas; len(quotas) > 0 {
 			t.Errorf("a hold at a stored version is a quota: %v", quotas)
 		}

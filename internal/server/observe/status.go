@@ -105,7 +105,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 		Internal: []api.Partition{},
 	}
 	img := v.opt.Metadata.Image()
-	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
+	c.ClusterID, c.MovedFolder, c.MetaIndex = img.ClusterID, img.Fence.Folder, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), int(v.opt.Replication)
 	c.Ancestors, c.RestoreInfo = img.Tiers.Ancestors, cleaner.RestoreInfoOf(img)
 	c.RestoredTopics = cleaner.RestoredTopics(img)

@@ -141,7 +141,7 @@ func originView(img *metadata.Image, o *metadata.Origin) *api.TopicOrigin {
 		return nil
 	}
 	out := &api.TopicOrigin{ClusterID: o.Cluster, TopicID: o.Topic.String(), At: time.UnixMilli(o.At).UTC()}
-	if t := img.TopicByID(o.Topic); t != nil && o.Cluster == img.ClusterID {
+	if t := img.TopicByID(o.Topic); t != nil && o.Cluster == img.Folder() {
 		out.Topic = t.Name
 	}
 	return out

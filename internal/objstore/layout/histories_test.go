@@ -1,0 +1,76 @@
+package layout
+
+import (
+	"fmt"
+	"testing"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/bucket/buckettest"
+)
+
+func TestStandings(t *testing.T) {
+	type seen = map[string]uint64
+	first := func(number uint64, run string) History {
+		return History{Folder: "c", Last: metadata.Token{Number: number, Run: run}}
+	}
+	branch := func(folder string, b metadata.Branch) History {
+		b.From, b.Run = "c", "shared"
+		return History{Folder: folder, Last: metadata.Token{Number: 1}, Branch: &b}
+	}
+	asked := branch("c.b", metadata.Branch{Seen: seen{"c": 5}})
+	for _, c := range []struct {
+		name string
+		all  Histories
+		want string
+	}{
+		{"no answer", Histories{first(5, "shared"), asked}, "map[c:undone c.b:chosen]"},
+		{"a late answer", Histories{first(6, "shared"), asked}, "map[c:chosen c.b:copy]"},
+		{"an answer after a restart", Histories{first(6, "new"), asked}, "map[c:rival c.b:rival]"},
+		{
+			"a restart after the answer",
+			Histories{first(7, "new"), branch("c.b", metadata.Branch{Seen: seen{"c": 5}, Copy: true})},
+			"map[c:chosen c.b:copy]",
+		},
+		{"ousted", Histories{first(9, "new"), branch("c.b", metadata.Branch{Ousted: true})}, "map[c:copy c.b:chosen]"},
+		{
+			"put back twice",
+			Histories{first(5, "shared"), asked, branch("c.c", metadata.Branch{Seen: seen{"c": 5, "c.b": 1}})},
+			"map[c:undone c.b:undone c.c:chosen]",
+		},
+		{"a lost description", Histories{first(5, "shared"), {Folder: "c.b"}}, "map[c:rival c.b:rival]"},
+	} {
+		if got := fmt.Sprint(c.all.Standings()); got != c.want {
+			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestTokens(t *testing.T) {
+	ctx, mem := t.Context(), buckettest.NewMem()
+	c := testkit.Must(New(mem).Cluster("c"))
+	for number, id := range []string{"A", "B", "C"} {
+		testkit.NoErr(t, c.PutToken(ctx, metadata.Token{Number: uint64(number + 1), ID: id, Run: "A"}))
+	}
+	testkit.NoErr(t, c.PutToken(ctx, metadata.Token{Number: 3, ID: "other", Run: "A"}))
+	testkit.NoErr(t, c.RemoveOldTokens(ctx, testkit.Must(c.Tokens(ctx))))
+	names := mem.Names("")
+	const want = `{"number":3,"id":"C","run":"A"}` + "\n09d2b001\n" // a format, so it never changes
+	if got := string(mem.Bytes(c.tokenName(3))); len(names) != 2 || got != want {
+		t.Errorf("the store has %v, and the last token is %q", names, got)
+	}
+
+	mem.Flip(c.tokenName(3), 18)
+	if got := testkit.Must(c.Tokens(ctx)).Last; got != (metadata.Token{Number: 3}) {
+		t.Errorf("a corrupt token is read as %+v", got)
+	}
+}
+
+func FuzzToken(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add(encodeToken(metadata.Token{Number: 1, ID: "A", Run: "B"}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b))()
+		decodeToken(b)
+	})
+}

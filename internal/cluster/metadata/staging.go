@@ -92,5 +92,5 @@ func (w *work) stage(original *Original) {
 	if w.img.quotaHold() != nil {
 		w.alterQuotas(HoldAsQuota(nil)) // a removal cannot fail
 	}
-	w.img.ClusterVersion = ClusterVersion{Version: feature.Latest}
+	w.img.ClusterVersion = ClusterVersion{Version: max(w.img.ClusterVersion.Version, feature.Staging.Since())}
 }

@@ -53,6 +53,9 @@ func TestStagingLeavesOtherClustersAlone(t *testing.T) {
 	if img.UpgradeHold() != nil || img.version() != imageVersion {
 		t.Errorf("an older release can run it: %+v, %+v", img.UpgradeHold(), img.ClusterVersion)
 	}
+	if m.do(&SetClusterVersion{ClusterVersion: ClusterVersion{Version: feature.V09, HeldSince: 1}}).Err == nil {
+		t.Error("its cluster version was lowered")
+	}
 
 	ordinary := recovered(mirrored(t), 1, Recovery{}).img()
 	if ordinary.Original != nil || ordinary.Mirror("old") == nil {

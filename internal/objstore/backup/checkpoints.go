@@ -82,6 +82,7 @@ func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, 
 		return nil, b.noBackups()
 	}
 	if upload {
+		b.awaitFolder(ctx)
 		b.manager.Load().CheckStore(ctx)
 	}
 	var rs []*raftgroup.Replica

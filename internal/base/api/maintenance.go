@@ -42,13 +42,16 @@ type StopCheck struct {
 // StopRisk has the partitions that a stop would harm in the same way.
 type StopRisk struct {
 	// Kind is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys,
-	// lost_writes or unknown. That of a warning is one_complete_copy or full_disks.
+	// would_not_return, lost_writes or unknown. That of a warning is one_complete_copy, full_disks or unknown.
 	Kind       string   `json:"kind"`
 	Text       string   `json:"text"`
 	RaftGroups []string `json:"groups"`
 	// Fragile is set if the partitions need all their replicas, so that it does not help to wait.
 	Fragile bool `json:"fragile,omitempty"`
 }
+
+// WouldNotReturn is the kind of a Problem and of a StopRisk: a restart would not bring a node back into its cluster.
+const WouldNotReturn = "would_not_return"
 
 // Kinds of a StopRisk.
 const (

@@ -17,6 +17,6 @@
 //
 // # Non-goals
 //
-// Reloading at run time. Variables inside values. Secrets: the object store client reads its own from their usual
+// Changing a running node. Variables inside values. Secrets: the object store client reads its own from their usual
 // places.
 package config

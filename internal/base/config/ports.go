@@ -28,6 +28,27 @@ func (c *Config) addresses() []address {
 	return all
 }
 
+// ListenAddress is an address on which a node listens, with the name of its setting.
+type ListenAddress struct{ Setting, Addr string }
+
+// ListenAddresses returns all addresses on which the node listens.
+func (c *Config) ListenAddresses() (all []ListenAddress) {
+	for _, a := range c.addresses() {
+		all = append(all, ListenAddress{a.setting, *a.listen})
+	}
+	return all
+}
+
+// RaftAddr returns the address for the other nodes: this node's entry among the peers, or the address where it listens.
+func (c *Config) RaftAddr() string {
+	for _, p := range c.Cluster.Peers {
+		if p.ID == c.Node.ID {
+			return p.Addr
+		}
+	}
+	return c.Raft.Listen
+}
+
 // HasFreePort reports whether an address on which the node listens has port 0.
 func (c *Config) HasFreePort() bool {
 	return slices.ContainsFunc(c.addresses(), func(a address) bool { return wantsFreePort(*a.listen) })

@@ -29,6 +29,8 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"Replicas count as missing if they lag or are corrupt, or if their node is down, rejoining, stalled or full. " +
 	"The remaining replicas must reach each other. A replica that backfills old records counts, but a complete one " +
 	"must stay online.\n\n" +
+	"A running node also tries the steps of its next start, with its files as they are now and with new connections " +
+	"to its peers. It may not stop if it would not return.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
 	"majority of each partition must have all records on other nodes, and no loss of writes may be noted.\n\n" +
 	"The command changes nothing and reserves nothing, except with `--stopping`. That is for a hook after which the " +

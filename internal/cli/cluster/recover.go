@@ -193,7 +193,10 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 
 // printKept prints the age of the backup, and the topics that are held.
 func printKept(w io.Writer, rep *restore.Report, now time.Time) {
-	if !rep.BackupAt.IsZero() {
+	if rep.BackupAt.Sub(now) > layout.ClockTolerance {
+		ui.Printf(w, "the backup is dated %s, in the future: a clock is wrong, so its age is not known\n",
+			layout.LocalText(rep.BackupAt))
+	} else if !rep.BackupAt.IsZero() {
 		ui.Printf(w, "the backup is of %s: it is %s old\n", layout.LocalText(rep.BackupAt),
 			ageText(now.Sub(rep.BackupAt)))
 	}

@@ -50,7 +50,7 @@ func Start(version string) *cobra.Command {
 				cfg.Cluster.Name = "dev" // a flag would stop the nodes of older releases
 			}
 			queue := newLogQueue(cfg)
-			err = runNode(c.Context(), cfg, queue, version, c.OutOrStdout())
+			err = runNode(c.Context(), cfg, s.Reloader(cfg), queue, version, c.OutOrStdout())
 			if flushed := queue.Flush(); !flushed && err != nil {
 				return &ui.ExitError{Code: 1} // the message would hang, too, and nobody would restart the node
 			}
@@ -75,7 +75,10 @@ func warningsHere(cfg *config.Config) []*hint.Error {
 }
 
 // runNode runs the node until ctx ends. It returns an error if the node had to stop.
-func runNode(ctx context.Context, cfg *config.Config, queue *nodelog.Queue, version string, out io.Writer) error {
+func runNode(
+	ctx context.Context, cfg *config.Config, reload func() (*config.Config, error), queue *nodelog.Queue,
+	version string, out io.Writer,
+) error {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
 		return fmt.Errorf("log.level: %w", err)
@@ -97,7 +100,7 @@ func runNode(ctx context.Context, cfg *config.Config, queue *nodelog.Queue, vers
 		log.Warn(w.Msg, "hint", w.Hint)
 	}
 	b, err := devnode.Start(ctx, broker.Options{
-		Config: cfg, Log: log, Logs: logs, DroppedLines: queue.Dropped, Version: version,
+		Config: cfg, Reload: reload, Log: log, Logs: logs, DroppedLines: queue.Dropped, Version: version,
 		Memory: int64(memoryLimit(os.ReadFile)),
 	})
 	if err != nil {

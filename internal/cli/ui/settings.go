@@ -40,6 +40,9 @@ type NodeSettings struct {
 	NoCertificates bool
 	// OwnWarnings: the command shows the warnings of the loaded configuration itself.
 	OwnWarnings bool
+
+	// loaded has the sources of the last Load.
+	loaded config.LoadOptions
 }
 
 // Register adds the flags to c.
@@ -69,9 +72,8 @@ func (s *NodeSettings) Load(c *cobra.Command) (*config.Config, error) {
 		}
 		flags[k] = v
 	}
-	cfg, err := config.Load(config.LoadOptions{
-		File: s.File, Env: os.Environ(), Flags: flags, NoCertificates: s.NoCertificates,
-	})
+	s.loaded = config.LoadOptions{File: s.File, Env: os.Environ(), Flags: flags, NoCertificates: s.NoCertificates}
+	cfg, err := config.Load(s.loaded)
 	if err != nil || !s.OwnWarnings {
 		for _, w := range config.UnknownVariables(os.Environ()) {
 			fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\n", w.Msg)
@@ -87,4 +89,13 @@ func (s *NodeSettings) Load(c *cobra.Command) (*config.Config, error) {
 		}
 	}
 	return cfg, err
+}
+
+// Reloader returns a function that repeats the Load which has returned cfg. A pipe can be read only once, so its
+// settings stay those of cfg.
+func (s *NodeSettings) Reloader(cfg *config.Config) func() (*config.Config, error) {
+	if info, err := os.Stat(s.File); err == nil && !info.Mode().IsRegular() {
+		return func() (*config.Config, error) { return cfg, nil }
+	}
+	return func() (*config.Config, error) { return config.Load(s.loaded) }
 }

@@ -85,16 +85,8 @@ func (m *Member) Registration() (*metadata.RegisterBroker, error) {
 	}, nil
 }
 
-// raftAddr returns the address for the other nodes: this node's entry among the peers, or the address where it
-// listens.
-func (m *Member) raftAddr() string {
-	for _, p := range m.opt.Config.Cluster.Peers {
-		if p.ID == m.opt.Node {
-			return p.Addr
-		}
-	}
-	return m.opt.Config.Raft.Listen
-}
+// raftAddr returns the address for the other nodes.
+func (m *Member) raftAddr() string { return m.opt.Config.RaftAddr() }
 
 func sameRegistration(b *metadata.Broker, c *metadata.RegisterBroker) bool {
 	known := *c

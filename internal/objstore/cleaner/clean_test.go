@@ -127,6 +127,21 @@ func TestClockJumpsAhead(t *testing.T) {
 	})
 }
 
+// A backup stays although its successor is from a clock that was behind. Its recovery points are not known.
+func TestSuccessorOfAWrongClock(t *testing.T) {
+	fakeleader.Run(t, func(_ *testing.T, s *fakeleader.Site) {
+		time.Sleep(time.Minute)
+		s.Put()
+		time.Sleep(5 * time.Hour)
+		s.Ahead.Store(int64(-day))
+		s.Expire(testGroup)
+		s.Put()
+		time.Sleep(2 * day)
+		s.Clean(7*day, 1)
+		s.WantComplete(2)
+	})
+}
+
 // Rule W1: a store whose clock is a month behind the node's keeps everything, too.
 func TestStoreHasItsOwnTime(t *testing.T) {
 	fakeleader.Run(t, func(_ *testing.T, s *fakeleader.Site) {

@@ -91,7 +91,7 @@ func (p *pass) isRetained(ctx context.Context, r layout.Ref, next int, times map
 		}
 	}
 	from, until := times[r.Object], times[successor.Object]
-	if until.IsZero() {
+	if until.IsZero() || from.Sub(until) > clockSlack { // one of the two clocks was wrong
 		return age <= p.Keep, nil
 	}
 	if successor.LeaderTerm != r.LeaderTerm {

@@ -171,7 +171,7 @@ func (j *job) copyFromOrigin(own *layout.Cluster, i segment.Info, parts chan str
 	}
 	// The source may have uploaded these bytes again since. Files only grow, so a later one begins with them.
 	newest, other := from.Newest(j.ctx, m.RaftGroup, nil)
-	if other != nil || !newest.CreatedAt.After(m.CreatedAt) {
+	if other != nil || newest.Index < m.Index || (newest.Index == m.Index && newest.CreatedAt.Equal(m.CreatedAt)) {
 		return cmp.Or(other, err)
 	}
 	file, other := from.Open(j.ctx, newest, i.Name())

@@ -57,36 +57,62 @@ type RecoveryPoint struct {
 // RecoveryPoints is a list of recovery points, the oldest first.
 type RecoveryPoints []RecoveryPoint
 
-// RecoveryPoints returns the offered recovery points, also those in which groups are missing. It needs one listing. Ages
-// count from the newest note, by the dates of the store (rule W1), so a cluster that has ended still offers its past.
+// RecoveryPoints returns the offered recovery points, also those in which groups are missing. Ages count from the newest
+// note, by the dates of the store (rule W1), so a cluster that has ended still offers its past.
 func (c *Cluster) RecoveryPoints(ctx context.Context) (RecoveryPoints, error) {
 	all, keep, err := c.ListRecoveryPoints(ctx)
-	return slices.DeleteFunc(all, func(m RecoveryPoint) bool { return !IsRetained(m.At, m.At.Add(m.age), keep) }), err
+	return all.retained(keep), err
 }
 
-// ListRecoveryPoints returns all recovery points that have a note, and the value of object_store.keep in the newest note.
+func (ms RecoveryPoints) retained(keep time.Duration) RecoveryPoints {
+	return slices.DeleteFunc(ms, func(m RecoveryPoint) bool { return !IsRetained(m.At, m.At.Add(m.age), keep) })
+}
+
+// ListRecoveryPoints returns all recovery points that have a note with the right time (rule P13), and the value of
+// object_store.keep in the newest note.
 func (c *Cluster) ListRecoveryPoints(ctx context.Context) (all RecoveryPoints, keep time.Duration, err error) {
-	notes := map[int64][]listedNote{}
-	var newest listedNote
-	err = c.b.List(ctx, c.recoveryPointsDir(), func(o bucket.Object) error {
-		n, ok := parseNoteName(o)
-		if !ok {
-			return nil
-		}
-		notes[n.At.UnixMilli()] = append(notes[n.At.UnixMilli()], n)
-		if !n.Modified.Before(newest.Modified) {
-			newest = n
-		}
-		return nil
-	})
+	notes, err := c.listNotes(ctx)
+	if err == nil {
+		err = c.markMisdated(ctx, notes)
+	}
 	if err != nil {
 		return nil, 0, err
 	}
-	for _, ns := range notes {
+	all, keep = recoveryPointsOf(notes)
+	return slices.DeleteFunc(all, func(m RecoveryPoint) bool { return m.notes[0].clock != clockRight }), keep, nil
+}
+
+func (c *Cluster) listNotes(ctx context.Context) (notes []listedNote, err error) {
+	err = c.b.List(ctx, c.recoveryPointsDir(), func(o bucket.Object) error {
+		if n, ok := parseNoteName(o); ok {
+			notes = append(notes, n)
+		}
+		return nil
+	})
+	return notes, err
+}
+
+// recoveryPointsOf sorts notes into recovery points. Those of a wrong clock form their own, also if the time is the same.
+func recoveryPointsOf(notes []listedNote) (all RecoveryPoints, keep time.Duration) {
+	type point struct {
+		at    int64
+		clock clockError
+	}
+	byPoint := map[point][]listedNote{}
+	var newest listedNote
+	for _, n := range notes {
+		p := point{n.At.UnixMilli(), n.clock}
+		byPoint[p] = append(byPoint[p], n)
+		if n.clock != clockAhead && !n.Modified.Before(newest.Modified) {
+			newest = n
+		}
+	}
+
+	for _, ns := range byPoint {
 		all = append(all, recoveryPointOf(ns, newest.Modified))
 	}
-	slices.SortFunc(all, func(a, b RecoveryPoint) int { return a.At.Compare(b.At) })
-	return all, newest.Keep, nil
+	slices.SortFunc(all, func(a, b RecoveryPoint) int { return a.notes[0].taken().Compare(b.notes[0].taken()) })
+	return all, newest.Keep
 }
 
 // recoveryPointOf sums up the notes of one recovery point. now is a date of the store.
@@ -141,10 +167,14 @@ const noteSlack = 10 * time.Minute
 // RemoveOldRecoveryPoints removes the notes of recovery points that are no longer offered. One node of the cluster calls
 // it, about once an hour.
 func (c *Cluster) RemoveOldRecoveryPoints(ctx context.Context, keep time.Duration) error {
-	all, _, err := c.ListRecoveryPoints(ctx)
+	notes, err := c.listNotes(ctx)
+	if err == nil {
+		err = c.markMisdated(ctx, notes)
+	}
 	if err != nil {
 		return err
 	}
+	all, _ := recoveryPointsOf(notes)
 	for _, m := range all {
 		if IsRetained(m.At, m.At.Add(m.age-noteSlack), keep) {
 			continue

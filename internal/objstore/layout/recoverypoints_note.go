@@ -66,6 +66,8 @@ type listedNote struct {
 	Note
 	bucket.Object
 	groups int
+	// clock is set by markMisdated.
+	clock clockError
 }
 
 func parseNoteName(o bucket.Object) (listedNote, bool) {

@@ -27,11 +27,23 @@ func (c *Cluster) NoteRequested(ctx context.Context, at time.Time, groups map[id
 		return err
 	}
 	for _, n := range earlier {
-		if n.At.UnixMilli() < at.UnixMilli() {
-			_ = c.b.Delete(ctx, n.Name) // an old note does no harm, and the next call tries again
+		if n.Name != name && c.isSuperseded(ctx, n, at, groups) {
+			_ = c.b.Delete(ctx, n.Name) // the next call tries again
 		}
 	}
 	return nil
+}
+
+// isSuperseded reports whether the note of a backup on request is older than one of these groups at that time. The
+// indexes decide if they can.
+func (c *Cluster) isSuperseded(
+	ctx context.Context, n listedNote, at time.Time, groups map[ident.RaftGroupID]ident.Index,
+) bool {
+	noted, _ := c.readNote(ctx, n)
+	if older := hasOlder(noted, groups); older != hasOlder(groups, noted) {
+		return older
+	}
+	return n.At.Before(at)
 }
 
 func (c *Cluster) requestedNotes(ctx context.Context) (notes []listedNote, err error) {
@@ -49,31 +61,53 @@ type Recent struct {
 	*Cover
 	// Complete: the notes name as many groups as the cluster had.
 	Complete, Requested bool
+
+	taken time.Time
+}
+
+// recentNotes returns the retained recovery points, the newest first, and the notes of backups on request. Those of a
+// clock that was ahead are left out. Those of a clock that was behind may have the newest state, and so they count.
+func (c *Cluster) recentNotes(ctx context.Context) (points RecoveryPoints, requested []listedNote, err error) {
+	notes, err := c.listNotes(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if requested, err = c.requestedNotes(ctx); err != nil {
+		return nil, nil, err
+	}
+	all := slices.Concat(notes, requested)
+	if err := c.markMisdated(ctx, all); err != nil {
+		return nil, nil, err
+	}
+
+	points, keep := recoveryPointsOf(all[:len(notes)])
+	points = slices.DeleteFunc(points.retained(keep), func(m RecoveryPoint) bool {
+		clock := m.notes[0].clock
+		return clock == clockAhead || (clock == clockBehind && m.Missing > 0)
+	})
+	slices.Reverse(points)
+	return points, slices.DeleteFunc(all[len(notes):], func(n listedNote) bool { return n.clock == clockAhead }), nil
 }
 
 // RecentRecoveryPoints reads the newest recovery points, until it has that many complete ones, and the last backup on
-// request. The newest comes first. Of a long series of incomplete ones, it reads only the end.
+// request. The newest comes first, whatever its time says (rule P13). Of a long series of incomplete ones, it reads only
+// the end.
 func (c *Cluster) RecentRecoveryPoints(ctx context.Context, complete int) ([]Recent, error) {
-	points, err := c.RecoveryPoints(ctx)
+	points, requested, err := c.recentNotes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	requested, err := c.requestedNotes(ctx)
-	if err != nil {
-		return nil, err
-	}
-	slices.Reverse(points)
 	var all []Recent
 	for _, n := range requested {
-		if len(points) > 0 && points[0].At.Sub(n.At) > SpareTime { // cleaning may have removed its backups
-			continue
+		if len(points) > 0 && points[0].notes[0].taken().Sub(n.taken()) > SpareTime {
+			continue // cleaning may have removed its backups
 		}
 		cv, err := c.ReadRecoveryPoint(ctx, RecoveryPoint{At: n.At, notes: []listedNote{n}})
 		if err != nil {
 			return nil, err
 		}
 		if len(cv.RaftGroups) > 0 {
-			all = append(all, Recent{Cover: cv, Complete: true, Requested: true})
+			all = append(all, Recent{Cover: cv, Complete: true, Requested: true, taken: n.taken()})
 		}
 	}
 	for i, m := range points {
@@ -85,11 +119,11 @@ func (c *Cluster) RecentRecoveryPoints(ctx context.Context, complete int) ([]Rec
 			return nil, err
 		}
 		lacks := slices.ContainsFunc(m.notes, func(n listedNote) bool { return len(cv.RaftGroups) < max(n.Total, 1) })
-		all = append(all, Recent{Cover: cv, Complete: !lacks})
+		all = append(all, Recent{Cover: cv, Complete: !lacks, taken: m.notes[0].taken()})
 		if !lacks {
 			complete--
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Recent) int { return b.At.Compare(a.At) })
+	slices.SortStableFunc(all, func(a, b Recent) int { return b.taken.Compare(a.taken) })
 	return all, nil
 }

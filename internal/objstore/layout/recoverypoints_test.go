@@ -95,7 +95,7 @@ func TestRecoveryPointsThinOut(t *testing.T) {
 			"2h0m0s-8h0m0s/1h0m0s lacks 0", "8h15m0s-31h0m0s/15m0s lacks 0", "31h1m0s-32h0m0s/1m0s lacks 0",
 		}
 		p.offers(want...)
-		if lists, reads := p.b.Calls(buckettest.OpList), p.b.Calls(buckettest.OpRead); lists != 1 || reads != 0 {
+		if lists, reads := p.b.Calls(buckettest.OpList), p.b.Calls(buckettest.OpRead); lists != 2 || reads != 0 {
 			p.t.Errorf("%d listings and %d reads", lists, reads)
 		}
 		testkit.NoErr(p.t, p.c.RemoveOldRecoveryPoints(p.t.Context(), p.keep))

@@ -45,6 +45,9 @@
 //   - P12. No restored offset is newer than the records that were written before it, or the report names its group.
 //     Otherwise a program would skip records. So a node captures the offsets first, and a backup on request leaves a
 //     note of all groups (layout.Cluster.NoteRequested).
+//   - P13. A note is misdated if both its date in the store and its Raft indexes contradict its time. It is not offered
+//     for that time, and it is the newest one only if its state is. Otherwise a clock that was a day ahead would hide
+//     the transactions of that day (layout/recoverypoints_misdated.go).
 //
 // Package restore carries out P3, P4, P5, P7 and P12.
 //

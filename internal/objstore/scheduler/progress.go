@@ -158,6 +158,9 @@ func (s *Scheduler) inherit(ctx context.Context) {
 		var heirs []*group
 		s.mu.Lock()
 		for _, g := range s.groups {
+			if s.isFuture(g.upTo) { // the clock was ahead, and no later date would replace this one
+				g.upTo = time.Time{}
+			}
 			if g.upTo.IsZero() && !g.inherited {
 				g.inherited = true
 				heirs = append(heirs, g)
@@ -178,13 +181,15 @@ func (s *Scheduler) inherit(ctx context.Context) {
 	}
 }
 
+func (s *Scheduler) isFuture(t time.Time) bool { return t.Sub(s.opt.Wall()) > layout.ClockTolerance }
+
 // newestWholeRecoveryPoint returns zero if there is none, or if the store fails. The first upload then sets the date.
 func (s *Scheduler) newestWholeRecoveryPoint(ctx context.Context) time.Time {
 	ctx, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
 	all, _, _ := s.opt.Cluster.ListRecoveryPoints(ctx)
 	for _, point := range slices.Backward(all) {
-		if point.Missing == 0 {
+		if point.Missing == 0 && !s.isFuture(point.At) {
 			return point.At
 		}
 	}

@@ -220,3 +220,17 @@ func TestFailingCleaningIsReported(t *testing.T) {
 		}
 	})
 }
+
+// The date of the backup follows a clock that was ahead and is corrected.
+func TestDateOfAWrongClockEnds(t *testing.T) {
+	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
+		s.Ahead.Store(int64(24 * time.Hour))
+		m := s.Schedule(scheduler.Options{})
+		s.Pass(2*time.Minute + time.Second)
+		s.Ahead.Store(0)
+		s.Pass(time.Minute)
+		if p := m.Stats().Progress; !p.UpTo.Equal(minute()) {
+			t.Errorf("%+v", p)
+		}
+	})
+}

@@ -207,7 +207,9 @@ func (s *Scheduler) tryNote(ctx context.Context, note layout.Note) error {
 	}
 	if err == nil {
 		s.noted = time.Now()
-		s.stats.recoveryPoint.Store(max(s.stats.recoveryPoint.Load(), note.At.Unix()))
+		if last := time.Unix(s.stats.recoveryPoint.Load(), 0); note.At.After(last) || s.isFuture(last) {
+			s.stats.recoveryPoint.Store(note.At.Unix())
+		}
 		s.stats.ok.Store(time.Now().Unix())
 	}
 	return err

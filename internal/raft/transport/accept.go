@@ -200,10 +200,10 @@ func (t *Transport) admit(c *conn, first []byte) (*admission, error) {
 		return nil, refusal(err)
 	}
 	if pre.to != t.opt.Node {
-		return nil, refusal(fmt.Errorf("this is node %d, not node %d: correct the address", t.opt.Node, pre.to))
+		return nil, refusal(fmt.Errorf(otherNode+"%d, not node %d: correct the address", t.opt.Node, pre.to))
 	}
 	if pre.from == t.opt.Node {
-		return nil, refusal(fmt.Errorf("node id %d is this node's own: two nodes have the same id, or one dials itself",
+		return nil, refusal(fmt.Errorf(ownID+"%d is this node's own: two nodes have the same id, or one dials itself",
 			pre.from))
 	}
 	if c.tls != nil {

@@ -46,6 +46,8 @@
 // accepting node sends a byte: 0 admitted, or 1 and the reason why it does not accept the dialer's certificate. All of
 // the above follows inside TLS. TLS begins with the byte 0x16 and the others with a letter, so one port accepts both.
 //
+// Probe and Reach try new connections beside the open ones, which would hide a refused certificate or a new firewall.
+//
 // # Ownership
 //
 // Transport owns the peers and the listener. A peer decides whether its node is connected, and owns an outbox for each

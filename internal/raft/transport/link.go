@@ -22,6 +22,8 @@ const (
 	headStart = 500 * time.Millisecond
 )
 
+var errNoAddress = errors.New("no address known")
+
 // link keeps the stream of one class to one peer open: it dials, sends the Hello, sends queued frames, and starts
 // again when the stream ends. The Control stream is opened first, the others once the peer has accepted it.
 type link struct {
@@ -129,7 +131,7 @@ func (l *link) report(err error) {
 // session is one connection, from the dial to its end. It reports whether the peer accepted it, and if not, why.
 func (l *link) session(to route) (accepted bool, err error) {
 	if to.addr == "" {
-		return false, errors.New("no address known")
+		return false, errNoAddress
 	}
 	conn, err := l.dial(l.p.ctx, to.addr)
 	if err != nil {

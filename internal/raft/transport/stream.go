@@ -42,23 +42,31 @@ var life = binary.BigEndian.AppendUint32(nil, signOfLife)
 
 // greet sends the Hello on a new connection and checks the answer.
 func (l *link) greet(conn net.Conn) (PeerInfo, error) {
-	hello := l.hello()
+	reply, err := exchangeHellos(conn, l.hello())
+	if err != nil {
+		return PeerInfo{}, err
+	}
+	return l.checkReply(reply)
+}
+
+// exchangeHellos sends the preface and a preamble, and returns the peer's. The error may be a Refusal.
+func exchangeHellos(conn net.Conn, hello []byte) ([]byte, error) {
 	b := binary.BigEndian.AppendUint32([]byte(streamPreface), uint32(len(hello)))
 	if _, err := conn.Write(append(b, hello...)); err != nil {
-		return PeerInfo{}, noAnswer(err)
+		return nil, noAnswer(err)
 	}
 	b, err := readPart(conn, 1+preambleBytes+MaxHello)
 	switch {
 	case err != nil:
-		return PeerInfo{}, noAnswer(err)
+		return nil, noAnswer(err)
 	case len(b) == 0 || b[0] > helloRefused:
-		return PeerInfo{}, fmt.Errorf("%w: response of %d bytes", errMessage, len(b))
+		return nil, fmt.Errorf("%w: response of %d bytes", errMessage, len(b))
 	case b[0] == helloRefused:
 		var code [1]byte // stays 0 if the peer only closes the connection
 		_, _ = io.ReadFull(conn, code[:])
-		return PeerInfo{}, Refusal{Code: code[0], Text: string(b[1:])}
+		return nil, Refusal{Code: code[0], Text: string(b[1:])}
 	}
-	return l.checkReply(b[1:])
+	return b[1:], nil
 }
 
 // readPart reads a length of at most limit, and then as many bytes.

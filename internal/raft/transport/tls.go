@@ -82,7 +82,7 @@ func (c *secured) is(node ident.NodeID) error {
 	if len(c.nodes) == 0 || slices.Contains(c.nodes, node) {
 		return nil
 	}
-	return fmt.Errorf("the certificate is for node %v, not for node %d", c.nodes, node)
+	return fmt.Errorf(otherCertificate+"%v, not for node %d", c.nodes, node)
 }
 
 // config returns the settings of one handshake.

@@ -71,7 +71,7 @@ func NewKeys(from, caFile string) *Keys {
 // Job returns the job that reads the keys. After an error it keeps the old ones.
 func (k *Keys) Job() jobs.Job {
 	interval := fileInterval
-	if strings.Contains(k.from, "://") {
+	if k.IsRemote() {
 		interval = urlInterval
 	}
 	var last time.Time
@@ -88,6 +88,9 @@ func (k *Keys) Job() jobs.Job {
 		},
 	}
 }
+
+// IsRemote reports whether the keys come from a URL.
+func (k *Keys) IsRemote() bool { return strings.Contains(k.from, "://") }
 
 // Missing reports whether no read has succeeded yet.
 func (k *Keys) Missing() bool { return len(*k.set.Load()) == 0 }
@@ -173,7 +176,7 @@ func (k *Keys) Read(ctx context.Context) (err error) {
 }
 
 func (k *Keys) open(ctx context.Context) (io.ReadCloser, error) {
-	if !strings.Contains(k.from, "://") {
+	if !k.IsRemote() {
 		return os.Open(k.from)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, k.from, http.NoBody)

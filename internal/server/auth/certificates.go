@@ -160,27 +160,39 @@ func certificateUses(cfg *config.Config) []x509.ExtKeyUsage {
 // them. A node with an expired certificate starts, but this function reports it. doubt is why others may refuse the
 // certificate; usually empty.
 func CheckCertificates(cfg *config.Config) (doubt string, err error) {
-	c, err := openCertificates(&Certificates{
-		cfg: cfg, Reloader: certs.NewReloader(slog.New(slog.DiscardHandler), time.Now),
-	}, true)
-	if err != nil {
+	c, err := openUsable(cfg, time.Now, true)
+	if err != nil || c.Identity == nil {
 		return "", err
+	}
+	return c.Identity.Warning(), nil
+}
+
+// OpenUsableCertificates reads the files as a start does, and also refuses a certificate that has expired. It logs
+// nothing. Of the result, only ForNodes may be used.
+func OpenUsableCertificates(cfg *config.Config, wall func() time.Time) (*Certificates, error) {
+	return openUsable(cfg, wall, false)
+}
+
+func openUsable(cfg *config.Config, wall func() time.Time, strict bool) (*Certificates, error) {
+	c, err := openCertificates(&Certificates{
+		cfg: cfg, Reloader: certs.NewReloader(slog.New(slog.DiscardHandler), wall),
+	}, strict)
+	if err != nil {
+		return nil, err
 	}
 	if _, err := c.ForClients(); err != nil {
-		return "", err
+		return nil, err
 	}
+
 	c.Reloader.Read()
 	for _, s := range c.Reloader.Status() {
 		if s.Problem != "" && !s.Ending {
-			return "", &hint.Error{
+			return nil, &hint.Error{
 				Msg: s.Setting + ": " + s.Problem, Hint: "replace the files, for example with 'chronik cert node'",
 			}
 		}
 	}
-	if c.Identity != nil {
-		doubt = c.Identity.Warning()
-	}
-	return doubt, nil
+	return c, nil
 }
 
 // Collect writes the state of the certificate files (A23).

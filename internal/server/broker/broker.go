@@ -28,6 +28,8 @@ type Options struct {
 	Config  *config.Config
 	Log     *slog.Logger
 	Version string
+	// Reload reads the settings as the next start would. If it is nil, the node does not rehearse that start.
+	Reload func() (*config.Config, error)
 	// Logs has the level and the recent lines of Log. It may be nil.
 	Logs *nodelog.Log
 	// DroppedLines returns the number of lines that Log could not write. It may be nil.

@@ -74,8 +74,9 @@ func addServices(
 	clients := addTraffic(n, self, store, access, server)
 	probes := addComplaints(n, self, server)
 	judge := addDemotion(n, cl, limits, store, network, raft, server, probes)
+	rehearser := addRehearsal(n, self, store, network, security)
 	status := addStatus(n, cl, meta, objects, store, snapshots, network, served, raft, backups, mirrors, upkeep, groups,
-		tiers, judge)
+		tiers, judge, rehearser)
 	addStopGuard(n, self, network, raft, status)
 	addSpeedUp(n, self)
 	addLossSharing(n, self, store.losses)

@@ -117,6 +117,8 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"repair.suspect", "77", ""},
 			{"recovery.speed_up", "0", ""},
 			{"stop.intent", `{"node":2,"stopping":true,"claim":true,"consent":true,"whole_cluster":true}`, `{"node":1}`},
+			{"start.rehearse", "", "null"},
+			{"start.dial_back", `{"node":2,"addr":"127.0.0.1:1"}`, `{"error":"`},
 			{"upkeep.surplus", "", "{}"},
 			{
 				"probe.complain", `{"probe":"p","from":"127.0.0.1","address":"a:1","failing_ms":7,"reached":2}`,

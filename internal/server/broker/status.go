@@ -9,6 +9,7 @@ import (
 	"chronik/internal/objstore/backup"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/observe"
+	"chronik/internal/server/rehearsal"
 )
 
 // statusService shows the node and its cluster to operators, with the health checks of all components.
@@ -21,6 +22,7 @@ func addStatus(
 	n *node, cl *cluster, meta *metadataState, objects *objectStore, store *storage, snapshots *snapshotTransfers,
 	nw *network, served *replicaSet, raft *raftGroups, backups *backup.Service, mirrors *mirrorService,
 	upkeep *upkeepService, groups *groupService, tiers *tierService, verdicts *demotionService,
+	rehearser *rehearsal.Rehearser,
 ) *statusService {
 	view := observe.New(observe.Options{
 		Self: cl.self, Version: n.process.opt.Version, ClusterName: n.cfg.Cluster.Name, Checks: &n.health,
@@ -31,6 +33,7 @@ func addStatus(
 		Tiers: tiers.tiers, Cloning: tiers.clones.Progress, Requests: objects.requests, Remote: tiers.remote,
 		Scheduler: n.process.scheduler.Scheduler, CPUTime: n.process.cpuTime(),
 		Snapshots: n.process.scheduler.snapshots, SendLimit: int64(n.cfg.Snapshot.MaxBytesPerSecond),
+		Rehearse: rehearser.Ask,
 	})
 	mirrors.status.bind(view)
 	verdicts.status.bind(view)

@@ -110,6 +110,19 @@ func (c *check) problem(format string, args ...any) {
 	c.report.BackupFault = cmp.Or(c.report.BackupFault, text)
 }
 
+// judgeAge applies Options.MaxAge.
+func (c *check) judgeAge() {
+	upTo := c.report.CompleteUpTo
+	switch age, ahead := c.began.Sub(upTo), time.Until(upTo); {
+	case !c.opt.At.IsZero() || c.opt.MaxAge == 0:
+	case age > c.opt.MaxAge:
+		c.problem("the backup is %v old, and --max-age allows %v", age.Round(time.Second), c.opt.MaxAge)
+	case ahead > time.Minute:
+		c.problem("the age of the backup is not known, because it is dated %v in the future: check the clocks",
+			ahead.Round(time.Second))
+	}
+}
+
 // run does step 4.
 func (c *check) run(ctx context.Context, restored *restore.Report) error {
 	backups := map[ident.RaftGroupID]*restore.RaftGroup{}
@@ -122,10 +135,7 @@ func (c *check) run(ctx context.Context, restored *restore.Report) error {
 		}
 	}
 	c.judgeOffsets(restored)
-	age := c.began.Sub(c.report.CompleteUpTo)
-	if c.opt.At.IsZero() && c.opt.MaxAge > 0 && age > c.opt.MaxAge {
-		c.problem("the backup is %v old, and --max-age allows %v", age.Round(time.Second), c.opt.MaxAge)
-	}
+	c.judgeAge()
 	c.topics = map[string]*Topic{}
 	if err := c.readTopics(ctx, backups); err != nil {
 		return err

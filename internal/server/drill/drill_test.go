@@ -367,3 +367,20 @@ func (w *watched) Accept() (net.Conn, error) {
 	}
 	return conn, err
 }
+
+// A date in the future would pass any --max-age.
+func TestBackupOfAClockThatIsAhead(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, nil)
+	s.c.Stop(1)
+	s.c.Node(1).Wall = func() time.Time { return time.Now().Add(24 * time.Hour) }
+	s.c.Start(1)
+	s.c.AwaitReady()
+	s.do("", "topic create orders -p 1")
+	s.do("a\n", "produce orders")
+	s.backUp()
+	if out, _ := s.drill("", 1); !strings.Contains(out, "in the future") {
+		t.Error(out)
+	}
+	s.passes("--max-age 0")
+}

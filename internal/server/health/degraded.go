@@ -13,7 +13,7 @@ const Stopping = "stopping"
 var degradationAdvice = map[string]string{
 	api.DiskStalled:    "check its volume and the kernel's log; replace the disk if it does not come back",
 	api.DiskSlow:       "check its volume's limits and what else uses it; replace the disk if it stays slow",
-	api.NetworkStalled: "check its network for a wrong MTU, and for many lost packets",
+	api.NetworkStalled: "check its network for a saturated link, a wrong MTU, and many lost packets",
 	api.NetworkSlow:    "check its network for lost packets and for limits of bandwidth",
 	api.ProcessSlow:    "check its CPU limit, swapping, and what else runs on its host",
 	api.ClientsCutOff:  "check its advertised address, and the firewalls and load balancers before it",

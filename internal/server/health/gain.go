@@ -22,6 +22,9 @@ import (
 // NotGaining is the kind of problem of a node whose replicas are behind, and come no closer to their leaders.
 const NotGaining = "not_gaining"
 
+// Throttled is the kind of the note about a node that gains, but only as fast as a limit allows.
+const Throttled = "throttled"
+
 const (
 	gainWindow = time.Minute
 	// leastLack is the size below which a lack is within the error of its estimate.
@@ -183,15 +186,38 @@ func (w *GainWatch) isReached(t Throttle) bool {
 	return 2*listed > len(w.history)
 }
 
-func (w *GainWatch) problem(node int32) *api.Problem {
-	p := &api.Problem{Kind: NotGaining, Level: api.LevelWarning, Nodes: []int32{node}}
+// groups returns the sorted names of the groups with a known lack.
+func (w *GainWatch) groups() (all []string) {
 	for _, l := range w.replicas {
 		if !l.Unknown {
-			p.RaftGroups = append(p.RaftGroups, l.RaftGroup)
+			all = append(all, l.RaftGroup)
 		}
 	}
-	slices.Sort(p.RaftGroups)
+	slices.Sort(all)
+	return all
+}
 
+// Throttled returns a note if the transfers of the last samples have reached a fixed limit, which the operator may have
+// forgotten. Otherwise it returns nil. Add must have been called.
+func (w *GainWatch) Throttled(node int32) *api.Problem {
+	var causes []string
+	for _, t := range w.history[len(w.history)-1].throttles {
+		if t.BytesPerSecond > 0 && w.isReached(t) {
+			causes = append(causes, t.text())
+		}
+	}
+	if len(causes) == 0 {
+		return nil
+	}
+	return &api.Problem{
+		Kind: Throttled, Level: api.LevelNote, Nodes: []int32{node}, RaftGroups: w.groups(),
+		Text:   fmt.Sprintf("the transfers to node %d are throttled by %s", node, names(causes)),
+		Advice: "raise or remove that limit if it is not needed any more",
+	}
+}
+
+func (w *GainWatch) problem(node int32) *api.Problem {
+	p := &api.Problem{Kind: NotGaining, Level: api.LevelWarning, Nodes: []int32{node}, RaftGroups: w.groups()}
 	last := w.history[len(w.history)-1]
 	p.Text = fmt.Sprintf("node %d has not gained on its leaders for %s, and is about %s behind in %s: %s", node,
 		roughly(last.at.Sub(w.since).Seconds()), sizeText(totalLack(w.replicas)), count(len(p.RaftGroups), "partition"),

@@ -123,3 +123,21 @@ func TestNotGainingExplainsTheLag(t *testing.T) {
 		t.Errorf("%v: %+v", kinds(h), Triage(&h).Clients)
 	}
 }
+
+func TestThrottleOfANodeThatGains(t *testing.T) {
+	const limit = 1 << 20
+	for share, want := range map[float64]bool{0.9: true, 0.3: false} {
+		var w GainWatch
+		for i := range 3 {
+			passed := time.Duration(i) * sampleEvery
+			sent := int64(share * limit * passed.Seconds())
+			w.Add(3, LackSample{
+				At: time.Unix(0, 0).Add(passed), Replicas: map[uint64]Lack{1: {RaftGroup: "t-0", Bytes: 1e9 - sent}},
+				Throttles: []Throttle{{"leader.replication.throttled.rate", 1, limit, sent}},
+			})
+		}
+		if p := w.Throttled(3); (p != nil) != want {
+			t.Errorf("at %v of the limit: %+v", share, p)
+		}
+	}
+}

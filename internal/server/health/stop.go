@@ -19,6 +19,8 @@ type Stop struct {
 	MinInsync func(group uint64) int
 	// Lags reports whether the leader of a Raft group counts the replica on a node as not in sync.
 	Lags func(group uint64, node int32) bool
+	// Rehearsals say whether the nodes would return.
+	Rehearsals []Rehearsal
 }
 
 // harm is what a stop does to a partition. The zero value is none.
@@ -103,6 +105,7 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 			out.Risks = append(out.Risks, risk)
 		}
 	}
+	v.judgeReturns(s, &out)
 	out.Risks = append(out.Risks, v.oauthKeysRisks(s.Nodes)...)
 	if s.Destroy {
 		out.Risks = append(out.Risks, v.lossRisks()...)

@@ -37,7 +37,8 @@ func (v *View) watchGain(ctx context.Context) {
 	for task.Sleep(ctx, sizesEvery) {
 		s := v.sampleLack(ctx, oldest)
 		maps.DeleteFunc(oldest, func(g ident.RaftGroupID, _ int64) bool { return s.Replicas[uint64(g)] == health.Lack{} })
-		v.notGaining.Store(watch.Add(v.Node(), s))
+		found := watch.Add(v.Node(), s)
+		v.notGaining.Store(cmp.Or(found, watch.Throttled(v.Node())))
 	}
 }
 

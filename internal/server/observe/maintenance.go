@@ -33,6 +33,8 @@ func (v *View) collectMaintenance(ch chan<- prometheus.Metric) {
 
 // MayStop is an admin.MayStopFunc.
 func (v *View) MayStop(ctx context.Context, q api.StopQuestion) (api.StopCheck, error) {
+	rehearsals := v.opt.Rehearse(ctx, q.Nodes) // first, because the other facts age faster
+
 	ctx, cancel := context.WithTimeout(ctx, v.patience())
 	defer cancel()
 	if err := v.opt.ReadMetadata(ctx); err != nil {
@@ -45,7 +47,7 @@ func (v *View) MayStop(ctx context.Context, q api.StopQuestion) (api.StopCheck, 
 		}
 	}
 	return v.look().MayStop(health.Stop{
-		StopQuestion: q, MinInsync: v.minInsync,
+		StopQuestion: q, MinInsync: v.minInsync, Rehearsals: rehearsals,
 		Lags: func(group uint64, node int32) bool { return v.opt.Lags(ident.RaftGroupID(group), ident.NodeID(node)) },
 	}), nil
 }

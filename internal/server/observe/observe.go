@@ -46,6 +46,7 @@ import (
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
+	"chronik/internal/server/health"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/replicas"
@@ -61,6 +62,8 @@ type Options struct {
 	Checks *Checks
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
+	// Rehearse has nodes try the steps of their next start.
+	Rehearse func(ctx context.Context, nodes []int32) []health.Rehearsal
 
 	// These know the replicas, and the other nodes.
 	DataDir    *identity.DataDir

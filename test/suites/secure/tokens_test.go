@@ -184,7 +184,7 @@ func (c company) missingKeys() {
 	c.Eventually(time.Minute, "only the keys forbid the next stop", func() error {
 		var check api.StopCheck
 		err := c.Get(2, "/v1/cluster/may-stop?node=2", &check)
-		if err != nil || check.Safe || len(check.Risks) != 1 || check.Risks[0].Kind != api.NoOAuthKeys {
+		if r := check.Risks; err != nil || len(r) != 2 || r[0].Kind != api.WouldNotReturn || r[1].Kind != api.NoOAuthKeys {
 			return fmt.Errorf("%+v, %w", check, err)
 		}
 		return nil

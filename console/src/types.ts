@@ -2611,7 +2611,7 @@ export interface StopCheck {
 
 /** StopRisk has the partitions that a stop would harm in the same way. */
 export interface StopRisk {
-  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes or unknown. That of a warning is one_complete_copy or full_disks. */
+  /** `kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, would_not_return, lost_writes or unknown. That of a warning is one_complete_copy, full_disks or unknown. */
   kind: string;
   text: string;
   groups: string[] | null;

@@ -7497,7 +7497,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes or unknown. That of a warning is one_complete_copy or full_disks.'
+          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, would_not_return, lost_writes or unknown. That of a warning is one_complete_copy, full_disks or unknown.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}

@@ -57,8 +57,8 @@ type RecoveryPoint struct {
 // RecoveryPoints is a list of recovery points, the oldest first.
 type RecoveryPoints []RecoveryPoint
 
-// RecoveryPoints returns the offered recovery points, also those in which groups are missing. Ages count from the newest
-// note, by the dates of the store (rule W1), so a cluster that has ended still offers its past.
+// RecoveryPoints returns the offered recovery points, also those in which groups are missing. Ages count from the
+// newest note, by the dates of the store (rule W1), so a cluster that has ended still offers its past.
 func (c *Cluster) RecoveryPoints(ctx context.Context) (RecoveryPoints, error) {
 	all, keep, err := c.ListRecoveryPoints(ctx)
 	return all.retained(keep), err
@@ -92,7 +92,7 @@ func (c *Cluster) listNotes(ctx context.Context) (notes []listedNote, err error)
 	return notes, err
 }
 
-// recoveryPointsOf sorts notes into recovery points. Those of a wrong clock form their own, also if the time is the same.
+// recoveryPointsOf sorts notes into recovery points. Those of a wrong clock form their own, even at the same time.
 func recoveryPointsOf(notes []listedNote) (all RecoveryPoints, keep time.Duration) {
 	type point struct {
 		at    int64

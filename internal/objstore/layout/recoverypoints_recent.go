@@ -90,8 +90,8 @@ func (c *Cluster) recentNotes(ctx context.Context) (points RecoveryPoints, reque
 }
 
 // RecentRecoveryPoints reads the newest recovery points, until it has that many complete ones, and the last backup on
-// request. The newest comes first, whatever its time says (rule P13). Of a long series of incomplete ones, it reads only
-// the end.
+// request. The newest comes first, whatever its time says (rule P13). Of a long series of incomplete ones, it reads
+// only the end.
 func (c *Cluster) RecentRecoveryPoints(ctx context.Context, complete int) ([]Recent, error) {
 	points, requested, err := c.recentNotes(ctx)
 	if err != nil {

@@ -28,7 +28,7 @@ const (
 // The beginnings of the refusals that admit gives before it reads the Hello. Released nodes send them without a code.
 const (
 	otherNode        = "this is node "
-	ownID = "node id "
+	ownID            = "node id "
 	otherCertificate = "the certificate is for node "
 )
 
@@ -48,12 +48,17 @@ func (t *Transport) Probe(ctx context.Context, node ident.NodeID, s *TLS) (Path,
 
 // Reach opens and closes a connection to a peer that advertises addr. It sends nothing.
 func (t *Transport) Reach(ctx context.Context, node ident.NodeID, addr string) (Path, error) {
-	from := t.peer(node).remoteAddr()
+	p := t.peer(node)
+	from := p.remoteAddr()
 	if from == nil {
 		return "", fmt.Errorf("%w: node %d is not connected", ErrUnreachable, node)
 	}
 
-	return tryInTurn([]string{dialAddr(addr, from)}, sourceAddr(addr, from), func(addr string) error {
+	known := []string{dialAddr(addr, from)}
+	if now := p.status(); now.Info.Addr == addr { // otherwise the peer will register the new address
+		known = now.Addrs
+	}
+	return tryInTurn(known, sourceAddr(addr, from), func(addr string) error {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		conn, err := t.opt.Dial(ctx, addr)

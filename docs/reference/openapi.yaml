@@ -7517,7 +7517,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, lost_writes, would_found_cluster or unknown. That of a warning is one_complete_copy, full_disks or unknown_peers.'
+          description: '`kind` is no_majority, min_insync_replicas, rejoining, slow, no_complete_copy, too_few_copies, no_oauth_keys, would_not_return, lost_writes, would_found_cluster or unknown. That of a warning is one_complete_copy, full_disks, unknown_peers or unknown.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}

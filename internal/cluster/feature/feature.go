@@ -67,6 +67,8 @@ var (
 
 	// Fencing is the token by which a folder of the object store has one writer, and the move to another folder.
 	Fencing = row("fencing", V010, dropFence)
+	// ReturningDisk is the registration of a replaced data directory, whose replicas then count again.
+	ReturningDisk = row("returning-disk", V010, nothingToUndo)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

@@ -41,6 +41,9 @@ import (
 // ErrRestored ends a node whose data directory is a restored copy.
 var ErrRestored = errors.New("data directory is behind what its peers saw of it")
 
+// ErrReturned ends a node whose replaced data directory has taken its place again. The node must start once more.
+var ErrReturned = errors.New("the data directory has returned")
+
 // Options of a Member. All are needed.
 type Options struct {
 	Node       ident.NodeID

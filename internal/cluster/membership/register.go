@@ -28,22 +28,23 @@ func (m *Member) Register(ctx context.Context) error {
 	for {
 		img := m.opt.Metadata.Image()
 		cmd.ClusterID, cmd.Previous = img.ClusterID, img.DirectoryIDOf(m.opt.Node)
-		if !cmd.Previous.IsZero() && cmd.Previous != cmd.DirectoryID {
-			return m.replacedError("the metadata replica here", cmd.Previous)
-		}
 		if b := img.Broker(m.opt.Node); b != nil && sameRegistration(b, cmd) {
 			return nil
 		}
-		if _, err := m.opt.Controller.Submit(ctx, cmd); err == nil {
-			return nil
-		} else if ctx.Err() != nil {
-			return ctx.Err()
-		} else if errors.Is(err, metadata.ErrRemoved) {
-			return m.removedError()
-		} else {
-			m.opt.Log.Warn("not registered yet", "err", err)
+		if cmd.Previous.IsZero() || cmd.Previous == cmd.DirectoryID {
+			switch _, err := m.opt.Controller.Submit(ctx, cmd); {
+			case err == nil:
+				return nil
+			case ctx.Err() != nil:
+				return ctx.Err()
+			case errors.Is(err, metadata.ErrRemoved):
+				return m.removedError()
+			default: // perhaps because of a successor that the Image here never shows
+				m.opt.Log.Warn("not registered yet", "err", err)
+			}
 		}
-		if err := m.checkReplaced(ctx); err != nil { // refused because of a successor that the Image here never shows
+
+		if err := m.checkReturn(ctx); err != nil {
 			return err
 		}
 		if !task.Sleep(ctx, 200*time.Millisecond) {

@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -16,13 +17,14 @@ import (
 // registers the node's new directory id in the metadata. Package controller then replaces the lost replicas, and each
 // new replica gets a snapshot (package snapshot).
 
-// join has a member register this data directory, and creates the data directory's metadata replica.
+// join has a member register this data directory, and creates the data directory's metadata replica. A directory that
+// is a member already returns after it was replaced.
 func (b *bootstrapper) join(ctx context.Context, via ident.NodeID) error {
 	cmd, err := b.Registration()
 	if err != nil {
 		return err
 	}
-	cmd.ClusterID = b.opt.DataDir.ClusterID()
+	cmd.ClusterID, cmd.Returns = b.opt.DataDir.ClusterID(), b.opt.DataDir.State() == identity.Member
 	data, err := metadata.Encode(cmd)
 	if err != nil {
 		return err
@@ -50,7 +52,9 @@ func (b *bootstrapper) join(ctx context.Context, via ident.NodeID) error {
 		}
 	}
 	spec := controller.MetaSpec(res.MetaReplica)
-	spec.CreatedAt = res.CreatedAt
+	if !cmd.Returns { // the replicas that were named before must still be created
+		spec.CreatedAt = res.CreatedAt
+	}
 	if err := b.opt.Host.Create([]raftgroup.Spec{spec}); err != nil {
 		return err
 	}
@@ -83,6 +87,10 @@ func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []
 	if v, _ := m.opt.Features.PeerVersion(reg.Node); v < img.ClusterVersion.Version {
 		return nil, fmt.Errorf("node %d runs an older release, which cannot read the metadata of this cluster; "+
 			"install %s or later there", reg.Node, img.ClusterVersion.Version.Release())
+	}
+	reg.Returns = reg.Returns && reg.Previous != reg.DirectoryID
+	if reg.Returns && !img.Awaits(reg.Node, reg.DirectoryID) {
+		return metadata.EncodeReply(&metadata.Reply{Err: metadata.ErrInvalidRequest})
 	}
 	reg.ClusterID = img.ClusterID
 	if err := m.dropOldListeners(ctx, img, reg.Node); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,12 +12,15 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/feature"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
 
 // methodDirIDOf asks a member which directory id the metadata has for a node (4 bytes, big-endian). The answer
-// is that id, zero for none. It is at least as new as the call.
+// is that id, zero for none, and from release 0.10 on the node's metadata replica (8 bytes). It is at least as new as
+// the call.
 const methodDirIDOf transport.Method[[]byte, []byte] = "meta.store_of"
 
 // The time that a node waits for its own metadata replica before it asks the others whether it was replaced, and the
@@ -27,8 +31,8 @@ const (
 )
 
 // AwaitMetadata returns once this node's Image has been as new as the cluster's. A disk that was replaced and then
-// put back has members as peers, but no leader sends to its replica any more. Then the node ends, and the data
-// directory gets a new identity like any copy.
+// put back has members as peers, but no leader sends to its replica any more. Then the node ends: see
+// checkReturn.
 func (m *Member) AwaitMetadata(ctx context.Context) error {
 	doubt := time.NewTimer(doubtAfter)
 	defer doubt.Stop()
@@ -48,7 +52,7 @@ func (m *Member) AwaitMetadata(ctx context.Context) error {
 		if err := cmp.Or(m.CheckForeignCluster(), m.askFormerPeers(ctx)); err != nil {
 			return err
 		}
-		if err := m.checkReplaced(ctx); err != nil {
+		if err := m.checkReturn(ctx); err != nil {
 			return err
 		}
 		doubt.Reset(doubtEvery)
@@ -104,26 +108,57 @@ func (m *Member) WatchSuccessor(ctx context.Context) {
 		if silent < doubtAfter {
 			continue
 		}
-		if err := m.checkReplaced(ctx); err != nil {
-			m.opt.End(err)
+		if at := m.askPlace(ctx); m.isReplaced(at) {
+			m.opt.End(m.replacedError(at))
 			return
 		}
 	}
 }
 
-// checkReplaced returns an error if a member reports that another data directory has replaced this one.
-func (m *Member) checkReplaced(ctx context.Context) error {
-	if dirID, by := m.askDirID(ctx); dirID != (ident.DirectoryID{}) && dirID != m.opt.DataDir.ID() {
-		return m.replacedError(fmt.Sprintf("node %d", by), dirID)
-	}
-	return nil
+// place is what the metadata has for this node, according to the member by. It is zero if no member has answered.
+type place struct {
+	by    ident.NodeID
+	dirID ident.DirectoryID
+	meta  ident.ReplicaID
 }
 
-// replacedError returns the error that ends a node because its id has another data directory. source is the source
-// of that information.
-func (m *Member) replacedError(source string, dirID ident.DirectoryID) error {
-	return fmt.Errorf("%w: %s says that node %d has had data directory %s since", ErrRestored, source, m.opt.Node,
-		dirID)
+func (m *Member) isReplaced(at place) bool { return at.by != 0 && at.dirID != m.opt.DataDir.ID() }
+
+// checkReturn ends a starting node whose data directory was replaced. If a partition has stopped without that
+// directory, it takes its place again, and the error is ErrReturned (rule C5). Otherwise it is ErrRestored.
+//
+// The registration comes before the new metadata replica. After a crash in between, both steps are repeated.
+func (m *Member) checkReturn(ctx context.Context) error {
+	at, own := m.askPlace(ctx), m.opt.Host.Replica(ident.MetaRaftGroup)
+	lacksMeta := own != nil && at.meta > own.ID() && !own.Status().State.Ended() // an ended one asks for its successor
+	switch {
+	case !m.isReplaced(at) && !lacksMeta:
+		return nil
+	case !m.opt.Features.PeerSupports(at.by, feature.ReturningDisk):
+		return m.replacedError(at)
+	}
+
+	switch err := m.boot.join(ctx, at.by); {
+	case err == nil:
+		return ErrReturned
+	case errors.Is(err, metadata.ErrInvalidRequest):
+		return m.replacedError(at)
+	case errors.Is(err, metadata.ErrNotUpgraded):
+		return &hint.Error{
+			Msg: fmt.Sprintf("this data directory was replaced by %s, and partitions have stopped without it", at.dirID),
+			Hint: "keep it: it can return when the upgrade is finalized. Until then, start the node with the other one; " +
+				"see 'chronik cluster upgrade status'",
+		}
+	default:
+		m.opt.Log.Warn("the replaced data directory has not returned yet", "err", err)
+		return nil
+	}
+}
+
+// replacedError returns the error that ends a node because its id has another data directory.
+func (m *Member) replacedError(at place) error {
+	return fmt.Errorf("%w: node %d says that node %d has had data directory %s since", ErrRestored, at.by, m.opt.Node,
+		at.dirID)
 }
 
 // removedError returns the error that ends a node which was removed from the cluster.
@@ -134,8 +169,8 @@ func (m *Member) removedError() error {
 	}
 }
 
-// askDirID asks the connected peers which directory id this node has. It returns zero if none of them knows.
-func (m *Member) askDirID(ctx context.Context) (ident.DirectoryID, ident.NodeID) {
+// askPlace asks the connected peers, until one knows a data directory of this node.
+func (m *Member) askPlace(ctx context.Context) place {
 	ctx, cancel := context.WithTimeout(ctx, doubtAfter)
 	defer cancel()
 	req := binary.BigEndian.AppendUint32(nil, uint32(m.opt.Node))
@@ -143,14 +178,17 @@ func (m *Member) askDirID(ctx context.Context) (ident.DirectoryID, ident.NodeID)
 		if !p.Up {
 			continue
 		}
-		var dirID ident.DirectoryID
-		if b, err := methodDirIDOf.Call(ctx, m.opt.Transport, p.Node, req); err == nil &&
-			copy(dirID[:], b) == len(dirID) &&
-			dirID != (ident.DirectoryID{}) {
-			return dirID, p.Node
+		at := place{by: p.Node}
+		b, err := methodDirIDOf.Call(ctx, m.opt.Transport, p.Node, req)
+		if err != nil || copy(at.dirID[:], b) < len(at.dirID) || at.dirID.IsZero() {
+			continue
 		}
+		if rest := b[len(at.dirID):]; len(rest) >= 8 {
+			at.meta = ident.ReplicaID(binary.BigEndian.Uint64(rest))
+		}
+		return at
 	}
-	return ident.DirectoryID{}, 0
+	return place{}
 }
 
 // serveDirIDOf answers methodDirIDOf. It reads through the metadata leader, because an older Image may not have the
@@ -164,6 +202,10 @@ func (m *Member) serveDirIDOf(ctx context.Context, _ transport.PeerInfo, req []b
 	if err := m.opt.Controller.ReadMetadata(ctx); err != nil {
 		return nil, err
 	}
-	dirID := m.opt.Metadata.Image().DirectoryIDOf(ident.NodeID(binary.BigEndian.Uint32(req)))
-	return dirID[:], nil
+	img, node := m.opt.Metadata.Image(), ident.NodeID(binary.BigEndian.Uint32(req))
+	dirID, meta := img.DirectoryIDOf(node), ident.ReplicaID(0)
+	if img.Meta != nil && img.Meta.OnNode(node) != nil {
+		meta = img.Meta.OnNode(node).ID
+	}
+	return binary.BigEndian.AppendUint64(dirID[:], uint64(meta)), nil
 }

@@ -36,6 +36,9 @@ type RegisterBroker struct {
 	RaftAddr  string            `json:"raft_addr"`
 	AdminAddr string            `json:"admin_addr"`
 	Rack      string            `json:"rack,omitempty"`
+	// Returns: the data directory has its replicas from before it was replaced. Those that no other replica can have
+	// replaced are no longer lost.
+	Returns bool `json:"returns,omitempty"`
 }
 
 // Kind implements Command.
@@ -98,6 +101,9 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 	w.img.tree.brokers.Set(b.Node, b)
 	lost := 0
 	if known != c.DirectoryID {
+		if c.Returns {
+			w.resumeReplicas(c.Node, c.DirectoryID)
+		}
 		lost = w.loseDataDirs(c.Node, c.DirectoryID)
 	}
 	r := w.ensureMetaReplica(b)

@@ -133,6 +133,10 @@ func FeatureOf(c Command) feature.Feature {
 			return feature.GroupACLs
 		}
 		return inner
+	case *RegisterBroker:
+		if c.Returns {
+			return feature.ReturningDisk
+		}
 	case *ClearAncestors:
 		if c.Folder != "" {
 			return feature.Fencing

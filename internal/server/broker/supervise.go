@@ -135,7 +135,7 @@ func (b *Broker) supervise(ctx context.Context, n *openNode) {
 	_ = b.tasks.Stop(stopCtx) // it has no close steps
 }
 
-// runNodes runs a node, and its successor whenever its data directory turns out to be a restored copy.
+// runNodes runs a node, and its successor whenever its data directory turns out to be a restored copy, or returns.
 func (b *Broker) runNodes(ctx context.Context, n *openNode) error {
 	for {
 		err := n.Run(ctx)
@@ -150,7 +150,7 @@ func (b *Broker) runNodes(ctx context.Context, n *openNode) error {
 		stopErr := n.Stop(stopCtx)
 		cancel()
 		n.log.Info("stopped")
-		if !restored {
+		if !restored && (n.stopRequested || !errors.Is(err, membership.ErrReturned)) {
 			return cmp.Or(err, stopErr)
 		}
 		if stopErr != nil || ctx.Err() != nil {

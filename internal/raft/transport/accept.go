@@ -215,7 +215,7 @@ func (t *Transport) admit(c *conn, first []byte) (*admission, error) {
 	}
 	info, err := t.opt.Handler.AcceptHello(pre.hello)
 	if err != nil {
-		t.peer(pre.from).noteRefused(c.RemoteAddr())
+		t.peer(pre.from).noteRefused(c.RemoteAddr(), refusal(err))
 		return nil, refusal(err)
 	}
 	if info.Node != pre.from {

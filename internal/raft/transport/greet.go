@@ -24,9 +24,9 @@ func (t *Transport) Greet(ctx context.Context, node ident.NodeID, addr string, h
 	return err
 }
 
-// noteRefused records the host from which a refused Hello has come. p may be nil.
-func (p *peer) noteRefused(from net.Addr) {
-	if p == nil {
+// noteRefused records the host from which a Hello has come whose refusal has a code. p may be nil.
+func (p *peer) noteRefused(from net.Addr, r Refusal) {
+	if p == nil || r.Code == 0 {
 		return
 	}
 	host, _, _ := net.SplitHostPort(from.String()) // empty after an error

@@ -345,7 +345,7 @@ type PeerStatus struct {
 	LastError string
 	// RefusedLast reports whether the last attempt to connect ended with Refusal.
 	RefusedLast bool
-	// RefusedFrom is the host whose Hello with the peer's id the Handler has refused last.
+	// RefusedFrom is the host whose Hello with the peer's id the Handler has last refused with a code.
 	RefusedFrom string
 	// Certificate is the cause if the last attempt to connect failed because of a certificate; otherwise nil.
 	Certificate *CertificateError

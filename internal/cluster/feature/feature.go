@@ -69,6 +69,8 @@ var (
 	Fencing = row("fencing", V010, dropFence)
 	// Staging are the limits of a staging cluster. Its first Image has this version.
 	Staging = row("staging", V010, refuseStaging)
+	// ReturningDisk is the registration of a replaced data directory, whose replicas then count again.
+	ReturningDisk = row("returning-disk", V010, nothingToUndo)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

@@ -28,22 +28,23 @@ func (m *Member) Register(ctx context.Context) error {
 	for {
 		img := m.opt.Metadata.Image()
 		cmd.ClusterID, cmd.Previous = img.ClusterID, img.DirectoryIDOf(m.opt.Node)
-		if !cmd.Previous.IsZero() && cmd.Previous != cmd.DirectoryID {
-			return m.replacedError("the metadata replica here", cmd.Previous)
-		}
 		if b := img.Broker(m.opt.Node); b != nil && sameRegistration(b, cmd) {
 			return nil
 		}
-		if _, err := m.opt.Controller.Submit(ctx, cmd); err == nil {
-			return nil
-		} else if ctx.Err() != nil {
-			return ctx.Err()
-		} else if errors.Is(err, metadata.ErrRemoved) {
-			return m.removedError()
-		} else {
-			m.opt.Log.Warn("not registered yet", "err", err)
+		if cmd.Previous.IsZero() || cmd.Previous == cmd.DirectoryID {
+			switch _, err := m.opt.Controller.Submit(ctx, cmd); {
+			case err == nil:
+				return nil
+			case ctx.Err() != nil:
+				return ctx.Err()
+			case errors.Is(err, metadata.ErrRemoved):
+				return m.removedError()
+			default: // perhaps because of a successor that the Image here never shows
+				m.opt.Log.Warn("not registered yet", "err", err)
+			}
 		}
-		if err := m.checkReplaced(ctx); err != nil { // refused because of a successor that the Image here never shows
+
+		if err := m.checkReturn(ctx); err != nil {
 			return err
 		}
 		if !task.Sleep(ctx, 200*time.Millisecond) {
@@ -88,16 +89,8 @@ func (m *Member) Registration() (*metadata.RegisterBroker, error) {
 	}, nil
 }
 
-// raftAddr returns the address for the other nodes: this node's entry among the peers, or the address where it
-// listens.
-func (m *Member) raftAddr() string {
-	for _, p := range m.opt.Config.Cluster.Peers {
-		if p.ID == m.opt.Node {
-			return p.Addr
-		}
-	}
-	return m.opt.Config.Raft.Listen
-}
+// raftAddr returns the address for the other nodes.
+func (m *Member) raftAddr() string { return m.opt.Config.RaftAddr() }
 
 func sameRegistration(b *metadata.Broker, c *metadata.RegisterBroker) bool {
 	known := *c

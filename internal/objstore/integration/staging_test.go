@@ -87,6 +87,40 @@ func TestStagingCluster(t *testing.T) {
 	r.Eventually(time.Minute, "the loss is reported", func() error { return wantProblems(c, health.RemoteLost) })
 }
 
+// TestStagingWithAnUnfinishedClone: the staging cluster cannot finish it, says so, and gets it from the original.
+func TestStagingWithAnUnfinishedClone(t *testing.T) {
+	t.Parallel()
+	r, store := inproc.Real(t, testnode.Start), buckettest.NewMem()
+	original := r.ClusterWithStore("original", 1, store, nil)
+	_, want := copyWithRemoteSegments(r, original)
+	store.Fault(func(op buckettest.Op, _ string) error {
+		if op == buckettest.OpCopy {
+			return buckettest.ErrReadOnly
+		}
+		return nil
+	})
+	testkit.NoErr(t, original.Post(1, "/v1/topics/t/clone?as=clone", nil))
+
+	c := r.NewCluster("staging", 1, map[string]string{"object_store.url": "file:///store"})
+	c.Store, c.Node(1).Disk = store, snapshotOf(original)
+	rep := testkit.Must(restore.Recover(t.Context(),
+		restore.RecoverOptions{FS: c.Disk(1), Dir: inproc.DataDir, Staging: true}))
+	c.Start(1)
+	r.Eventually(time.Minute, "the clone is reported", func() error { return wantProblems(c, health.Cloning) })
+
+	store.Fault(nil)
+	r.Eventually(time.Minute, "the clone is whole", func() error { return wantProblems(c) })
+	testkit.NoErr(t, inproc.Compare(want, testkit.Must(c.Read("clone", 0))))
+	if names := store.Names(rep.NewCluster); len(names) > 0 {
+		t.Errorf("the staging cluster has written %v", names)
+	}
+}
+
+// snapshotOf returns a copy of the disk of node 1, which runs.
+func snapshotOf(c *inproc.Cluster) *vfs.MemFS {
+	return c.Disk(1).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
+}
+
 // copyWithRemoteSegments fills the tiered topic "t", and returns a snapshot of the running node with the records.
 func copyWithRemoteSegments(r *inproc.Env, c *inproc.Cluster) (*vfs.MemFS, inproc.Log) {
 	client := c.Client(kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -105,7 +139,7 @@ func copyWithRemoteSegments(r *inproc.Env, c *inproc.Cluster) (*vfs.MemFS, inpro
 	})
 
 	want := testkit.Must(c.Read("t", 0))
-	return c.Disk(1).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}), want
+	return snapshotOf(c), want
 }
 
 // wantRefusal starts a node with a further peer.

@@ -35,9 +35,9 @@ func checkOriginal(cfg *config.Config, img *metadata.Image) error {
 }
 
 // dialPeers returns the dialer of the transport. It also covers the addresses that come from the Hellos of other nodes.
-func dialPeers(via Net, meta *metadataState) func(context.Context, string) (net.Conn, error) {
+func dialPeers(via Net, image func() *metadata.Image) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
-		if err := meta.Image().Original.Check(addr); err != nil {
+		if err := image().Original.Check(addr); err != nil {
 			return nil, err
 		}
 		if via.Dial != nil {

@@ -49,7 +49,7 @@ func (v *View) otherHistories(answers []Answer) (all []caused) {
 	case api.HistoryCopy:
 		add(api.LevelWarning, fmt.Sprintf("this cluster is a copy, and its original uses the same object store: the "+
 			"copy's backups go to %s, which a restore takes only by that name", own.Name),
-			"stop it, or give it a cluster id of its own with 'chronik cluster recover'; if it replaces the original, "+
+			"stop it, and see docs/operate/copies.md#a-copy-has-started; if it replaces the original, "+
 				"remove the other history with "+forget)
 	case api.HistoryUndone:
 		add(api.LevelWarning, fmt.Sprintf("a copy of this cluster has started, and this one has not answered it yet: "+

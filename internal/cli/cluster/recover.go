@@ -297,8 +297,8 @@ func printStagingStarts(w io.Writer, rep *restore.Report) {
 	ui.Printf(w, "next: start node %d with other addresses, and with a cluster.peers that names only staging nodes\n",
 		rep.Node)
 	if len(rep.Nodes) > 0 {
-		ui.Printf(w, "then: start nodes %s with empty data directories and the same cluster.peers. With that of the "+
-			"original, an empty node would try to join the original\n",
+		ui.Printf(w, "then: start nodes %s on new volumes, with the same cluster.peers. With that of the "+
+			"original, they would try to join the original\n",
 			strings.ReplaceAll(ui.NodeList(rep.Nodes), ",", ", "))
 	}
 }

@@ -36,7 +36,7 @@ func TestStagingRefusesTheOriginalsAddresses(t *testing.T) {
 		listener := &SetListeners{Node: 1, Listeners: []Listener{{Name: "new", Host: "127.0.0.1", Port: 4}}}
 
 		for _, c := range []Command{&kafka, &raft, &admin, listener} {
-			if err := m.do(c).Err; err == nil || !strings.Contains(err.Message, ErrOriginalAddress.Error()) {
+			if err := m.do(c).Err; err == nil || !strings.Contains(err.Error(), ErrOriginalAddress.Error()) {
 				t.Errorf("%+v: %v", c, err)
 			}
 		}

@@ -56,7 +56,7 @@ type item struct {
 
 // errNotInOriginal stops a copy that was under way in the original of a staging cluster.
 var errNotInOriginal = errors.New("a staging cluster copies no segments, and its original has not yet copied these, " +
-	"or has removed them; if this lasts, delete the topic")
+	"or has removed them")
 
 // beginTimeout limits the wait for the entry with which a partition begins.
 const beginTimeout = 10 * time.Second

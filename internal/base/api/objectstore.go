@@ -23,7 +23,7 @@ type ObjectStore struct {
 	Histories []BackupHistory `json:"histories,omitempty"`
 }
 
-// BackupHistory is a folder of the object store. A cluster id gets another one if a copy or a snapshot of its disks runs.
+// BackupHistory is a folder of the object store. A cluster id gets a new one if a copy or a snapshot of its disks runs.
 type BackupHistory struct {
 	// Name stands for it in --cluster.
 	Name string `json:"name"`

@@ -175,8 +175,8 @@ func (b *Service) followFolder(ctx context.Context) {
 	}
 }
 
-// awaitFolder lets a request wait until the node knows its folder, and has the Scheduler of that one. The uploads report
-// a store that fails.
+// awaitFolder lets a request wait until the node knows its folder, and has the Scheduler of that one. The uploads
+// report a store that fails.
 func (b *Service) awaitFolder(ctx context.Context) {
 	if !b.opt.Fence.Report().Known {
 		m := b.manager.Load()

@@ -24,6 +24,10 @@ func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.Rea
 	if err != nil {
 		return nil, err
 	}
+	// A batch of another history can have the right offset and epoch, and a valid checksum.
+	if err := b.opt.Fence.CheckOwn(ctx); err != nil {
+		return nil, err
+	}
 	refs, err := cl.Backups(ctx, g)
 	if err != nil {
 		return nil, err

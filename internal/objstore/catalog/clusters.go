@@ -17,8 +17,8 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// Choose returns the folder that a cluster id or the name of a history stands for. With an empty id, the store must have
-// only one cluster.
+// Choose returns the folder that a cluster id or the name of a history stands for. With an empty id, the store must
+// have only one cluster.
 func Choose(ctx context.Context, s *layout.Store, id string) (*layout.Cluster, error) {
 	ids, err := s.Clusters(ctx)
 	isOther := func(folder string) bool { return layout.ClusterOf(folder) != layout.ClusterOf(ids[0]) }

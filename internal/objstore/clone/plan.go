@@ -148,8 +148,8 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 	return p, p.tryCreate(ctx)
 }
 
-// findFolder returns the layout.Cluster.Name of the history that a request names. The default is the cluster's own. Only
-// other names need the store, whose answer only a client with the permission for other clusters may get (rule K4).
+// findFolder returns the layout.Cluster.Name of the history that a request names. The default is the cluster's own.
+// Other names need the store, and the permission for other clusters (rule K4).
 func (p *plan) findFolder(ctx context.Context, name string) (string, error) {
 	own := p.here.Folder()
 	if name == "" || layout.FolderOf(name) == own {

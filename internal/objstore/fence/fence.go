@@ -29,8 +29,8 @@ const (
 )
 
 var (
-	errForeign = errors.New("the folder in the object store has another history of this cluster: these disks are a " +
-		"copy, or went back in time")
+	errForeign = errors.New("the folder in the object store has another history of this cluster: a copy of its " +
+		"disks has run, or they went back in time")
 	// ErrOtherHistory reports that the cluster has lost its folder, and that its version allows no other one.
 	ErrOtherHistory = hint.With(errForeign, "run 'chronik cluster upgrade finalize', after which the cluster continues "+
 		"in a new folder; or give it another object_store.url")
@@ -71,6 +71,8 @@ type state struct {
 	// surveyed is the cluster's folder at the last survey, and standings its result.
 	surveyed  string
 	standings map[string]string
+	// usurped is set if the survey has found a running original that this history has ousted.
+	usurped bool
 }
 
 // New returns the Fence of a node. It sends nothing.
@@ -210,10 +212,12 @@ func (f *Fence) compare(ctx context.Context) (c comparison, err error) {
 	for range maxSteps {
 		img := f.self.Metadata.Image()
 		c = comparison{own: img.Fence, began: time.Now()}
-		if c.folder, err = f.store.Cluster(img.Folder()); err != nil {
+		c.folder, err = f.store.Cluster(img.Folder())
+		if err != nil {
 			return c, err
 		}
-		if c.Tokens, err = c.folder.Tokens(ctx); err != nil || !c.isForeign() {
+		c.Tokens, err = c.folder.Tokens(ctx)
+		if err != nil || !c.isForeign() {
 			return c, err
 		}
 
@@ -228,8 +232,8 @@ func (f *Fence) compare(ctx context.Context) (c comparison, err error) {
 	return c, errOvertaken
 }
 
-// establish makes sure that the folder's newest token is the cluster's own, that this node is warm, and that the token's
-// entry has at least an index. The caller has the turn.
+// establish makes sure that the folder's newest token is the cluster's own, that this node is warm, and that the
+// token's entry has at least an index. The caller has the turn.
 func (f *Fence) establish(ctx context.Context, least ident.Index) error {
 	if !f.isOff() {
 		if err := f.noteStart(ctx); err != nil {
@@ -255,7 +259,8 @@ func (f *Fence) establish(ctx context.Context, least ident.Index) error {
 			err = f.complete(ctx, c)
 		case f.started > 0 && c.own.Index > f.started:
 			var done bool
-			if done, err = f.continueWarm(ctx, c, least); done {
+			done, err = f.continueWarm(ctx, c, least)
+			if done {
 				return nil
 			}
 		case c.Last.Number > 0 && waitedAt != c.own.Token:
@@ -322,8 +327,7 @@ func newToken(number uint64, run string) metadata.Token {
 // complete stores the token that the metadata has. A new folder first gets the description of its branch.
 func (f *Fence) complete(ctx context.Context, c comparison) error {
 	if b := c.own.Branch; b != nil && c.Last.Number == 0 {
-		p := layout.Parent{Cluster: b.From, At: time.UnixMilli(b.At).UTC(), Branch: b}
-		if err := c.folder.PutParent(ctx, p); err != nil {
+		if err := c.folder.Begin(ctx, b); err != nil {
 			return err
 		}
 	}

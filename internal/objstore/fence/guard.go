@@ -9,7 +9,10 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-var errMoved = errors.New("the cluster has moved to another folder of the object store")
+var (
+	errMoved   = errors.New("the cluster has moved to another folder of the object store")
+	errUsurped = errors.New("this cluster is a copy, and removes nothing in the folder of its original")
+)
 
 // Bucket returns the store as all other parts of the node must use it. It writes and deletes only in the cluster's
 // folder, and only while the node holds that (rule Z1). Reads pass.
@@ -36,8 +39,16 @@ func (g guard) allow(ctx context.Context, name string) error {
 }
 
 // allowMark draws no token, because only the marks show that the store is the right one for that. All histories write
-// the same bytes into a mark.
+// the same bytes into a mark. Without tokens, its date is the only sign of life.
 func (f *Fence) allowMark(ctx context.Context) error {
+	if f.isOff() {
+		return nil
+	}
+	return f.CheckOwn(ctx)
+}
+
+// CheckOwn returns an error if the cluster's folder has a token of another history. It writes nothing.
+func (f *Fence) CheckOwn(ctx context.Context) error {
 	c, err := f.compare(ctx)
 	if err == nil && c.isForeign() {
 		return errForeign
@@ -73,6 +84,9 @@ func (g guard) Copy(ctx context.Context, from, to string) error {
 func (g guard) Delete(ctx context.Context, name string) error {
 	if err := g.allow(ctx, name); err != nil {
 		return err
+	}
+	if s := g.fence.read(); s.usurped && s.surveyed == s.folder {
+		return errUsurped
 	}
 	return g.Bucket.Delete(ctx, name)
 }

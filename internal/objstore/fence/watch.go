@@ -37,7 +37,7 @@ func (f *Fence) Run(ctx context.Context, isShared func() bool) {
 		limited, cancel := context.WithTimeout(ctx, attemptLimit)
 		err := f.tend(limited)
 		s := f.read()
-		if err == nil && (s.surveyed != s.folder || time.Since(surveyed) >= surveyEvery) {
+		if err == nil && (!f.Report().Known || time.Since(surveyed) >= surveyEvery) {
 			surveyed, err = time.Now(), f.survey(limited, s.folder)
 		}
 		cancel()
@@ -67,15 +67,15 @@ func (f *Fence) survey(ctx context.Context, own string) error {
 		return err
 	}
 
-	var standings map[string]string
+	var all layout.Histories
 	if slices.ContainsFunc(folders, func(folder string) bool { return folder != own }) {
-		all, err := f.store.Histories(ctx, folders)
+		all, err = f.store.Histories(ctx, folders)
 		if err != nil {
 			return err
 		}
-		standings = all.Standings()
 	}
-	f.change(func(s *state) { s.surveyed, s.standings = own, standings })
+	usurped := slices.ContainsFunc(all, func(h layout.History) bool { return h.WasOustedFrom(own) })
+	f.change(func(s *state) { s.surveyed, s.standings, s.usurped = own, all.Standings(), usurped })
 	return nil
 }
 

@@ -356,6 +356,10 @@ func TestOriginalMissesTheKnock(t *testing.T) {
 		a.link.changed = nil
 		a.link.down.Store(false)
 		a.write("aa")
+		sleepUntil(40)
+		if err := b.Post(1, "/v1/snapshots/forget?topic=t", nil); err == nil {
+			t.Error("the copy removes objects in the folder of its original")
+		}
 
 		a.wantUntouched()
 		a.want(api.BackupComplete, api.LevelNote)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
@@ -64,7 +66,12 @@ type History struct {
 	Last metadata.Token
 	// Branch is nil for the first history.
 	Branch *metadata.Branch
+	// Begun is the store's date of the branch, and Marked that of the newest mark of a node.
+	Begun, Marked time.Time
 }
+
+// markSlack is the time in which the nodes of a cluster that has moved may still write marks into the old folder.
+const markSlack = time.Minute
 
 // Histories has all folders of one cluster id.
 type Histories []History
@@ -84,7 +91,14 @@ func (a *Store) Histories(ctx context.Context, folders []string) (Histories, err
 		if err != nil {
 			return nil, err
 		}
-		all[i] = History{Folder: folder, Last: tokens.Last}
+		marks, err := c.MarkDates(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all[i] = History{Folder: folder, Last: tokens.Last, Begun: tokens.begun}
+		if len(marks) > 0 {
+			all[i].Marked = slices.MaxFunc(slices.Collect(maps.Values(marks)), time.Time.Compare)
+		}
 		if ClusterOf(folder) == folder {
 			continue
 		}
@@ -123,16 +137,22 @@ func (h History) isUndoneBy(other History) bool {
 	if other.Branch == nil {
 		return false
 	}
+	// If they shared no run, h may be an original below cluster version 17. Only its marks show that it goes on.
+	if other.Branch.Run == "" && h.Marked.After(other.Begun.Add(markSlack)) {
+		return false
+	}
 	seen, asked := other.Branch.Seen[h.Folder]
 	return asked && h.Last.Number <= seen
 }
 
 func (h History) isCopyOf(other History) bool {
-	if b := other.Branch; b != nil && b.Ousted && b.From == h.Folder {
-		return true
-	}
 	b := h.Branch
-	return b != nil && b.From == other.Folder && (b.Copy || other.HasRunThrough(b))
+	return other.WasOustedFrom(h.Folder) || (b != nil && b.From == other.Folder && (b.Copy || other.HasRunThrough(b)))
+}
+
+// WasOustedFrom reports whether the history was running when a copy took a folder from it.
+func (h History) WasOustedFrom(folder string) bool {
+	return h.Branch != nil && h.Branch.Ousted && h.Branch.From == folder
 }
 
 // HasRunThrough reports whether the history has answered the knock of a branch, and has run since before they parted.
@@ -157,7 +177,8 @@ func (a *Store) Resolve(ctx context.Context, name string) (*Cluster, error) {
 	case len(folders) == 1:
 		c.id = folders[0]
 	default:
-		if c.id, err = a.chosenOf(ctx, folders); err != nil {
+		c.id, err = a.chosenOf(ctx, folders)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -3,6 +3,7 @@ package layout
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
@@ -37,6 +38,14 @@ func TestStandings(t *testing.T) {
 			"put back twice",
 			Histories{first(5, "shared"), asked, branch("c.c", metadata.Branch{Seen: seen{"c": 5, "c.b": 1}})},
 			"map[c:undone c.b:undone c.c:chosen]",
+		},
+		{
+			"an original of release 0.9",
+			Histories{
+				{Folder: "c", Marked: time.Unix(300, 0)},
+				{Folder: "c.b", Begun: time.Unix(0, 0), Branch: &metadata.Branch{From: "c", Seen: seen{"c": 1}}},
+			},
+			"map[c:rival c.b:rival]",
 		},
 		{"a lost description", Histories{first(5, "shared"), {Folder: "c.b"}}, "map[c:rival c.b:rival]"},
 	} {

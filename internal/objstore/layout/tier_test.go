@@ -78,7 +78,7 @@ func TestRemoteSegmentObjects(t *testing.T) {
 	}
 }
 
-// TestReplacedSegment: a copy of the cluster has stored other records of the same size under the name, earlier or later.
+// TestReplacedSegment: a copy of the cluster has stored other records of the same size under the name.
 func TestReplacedSegment(t *testing.T) {
 	c := &Cluster{b: buckettest.NewMem(), id: "c"}
 	put := func(time int64) segment.Info {

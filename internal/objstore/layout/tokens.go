@@ -9,6 +9,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/crc"
@@ -21,6 +22,7 @@ import (
 const (
 	fenceDir    = "fence/"
 	knockObject = "knock"
+	begunObject = "begun"
 	// keptTokens stay in a folder, so that a listing beside a new token finds at least one.
 	keptTokens    = 2
 	maxTokenBytes = 512
@@ -31,6 +33,8 @@ type Tokens struct {
 	// Last is the newest one, zero if there is none. It has only a number if its object cannot be read.
 	Last    metadata.Token
 	numbers []uint64
+	// begun is the store's date of the move to this folder.
+	begun time.Time
 }
 
 func (c *Cluster) tokenName(number uint64) string {
@@ -46,6 +50,9 @@ func (c *Cluster) Tokens(ctx context.Context) (Tokens, error) {
 	err := c.b.List(ctx, dir, func(o bucket.Object) error {
 		if n, err := strconv.ParseUint(strings.TrimPrefix(o.Name, dir), 16, 64); err == nil {
 			all.numbers, all.Last.Number = append(all.numbers, n), max(all.Last.Number, n)
+		}
+		if o.Name == dir+begunObject {
+			all.begun = o.Modified
 		}
 		return nil
 	})
@@ -87,6 +94,14 @@ func (c *Cluster) PutToken(ctx context.Context, t metadata.Token) error {
 		return err
 	}
 	return nil
+}
+
+// Begin describes the branch in the folder to which a cluster has moved. It may be repeated.
+func (c *Cluster) Begin(ctx context.Context, b *metadata.Branch) error {
+	if err := c.PutParent(ctx, Parent{Cluster: b.From, At: time.UnixMilli(b.At).UTC(), Branch: b}); err != nil {
+		return err
+	}
+	return c.b.Put(ctx, c.id+"/"+fenceDir+begunObject, nil)
 }
 
 // RemoveOldTokens removes the tokens of a listing except the newest ones.

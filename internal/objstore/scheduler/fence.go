@@ -84,7 +84,8 @@ func (s *Scheduler) firstClaim(ctx context.Context, l Led) (*layout.Claim, error
 	// A leader has applied all that earlier leaders have captured. A backup of its own term may be its own.
 	base, reached := cl.Base(), l.Applied
 	if base.Index > reached && base.LeaderTerm >= l.Term {
-		if reached, err = s.presentIndex(ctx, l); err != nil {
+		reached, err = s.presentIndex(ctx, l)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -13,8 +13,8 @@ import (
 // Origin reads each remote segment from the first of its folders that has it.
 type Origin []*layout.Cluster
 
-// Origin returns the cluster's folder. After a move, the earlier ones follow until their segments are copied, so that no
-// reader waits for that.
+// Origin returns the cluster's folder. After a move, the earlier ones follow until their segments are copied, so that
+// no reader waits for that.
 func (t *Tiers) Origin() (Origin, error) {
 	img := t.opt.Metadata.Image()
 	if img.ClusterID == "" {

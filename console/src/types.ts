@@ -96,6 +96,16 @@ export interface Backlog {
   late_seconds: number;
 }
 
+/** BackupHistory is a folder of the object store. A cluster id gets a new one if a copy or a snapshot of its disks runs. */
+export interface BackupHistory {
+  /** `name` stands for it in --cluster. */
+  name: string;
+  /** `standing` is chosen, undone, copy or rival. A restore of the cluster id takes the chosen history. */
+  standing: string;
+  /** `own` is set for the history of the cluster that answers. */
+  own?: boolean;
+}
+
 /** BackupList has the cluster's backups in the object store. */
 export interface BackupList {
   /** empty: none is set */
@@ -454,6 +464,8 @@ export interface Cluster {
   replication_factor?: number;
   /** `object_store` is absent if the node has none. */
   object_store?: ObjectStore;
+  /** `folder` is the cluster's folder in the object store, if that is not named by the cluster id. */
+  folder?: string;
   /** `ancestors` are the clusters from whose folders in the object store this one still copies remote segments. */
   ancestors?: string[];
   /** `rescue` is absent unless retention is paused after a restore or a recovery. */
@@ -1717,6 +1729,8 @@ export interface ObjectStore {
   clock_ahead_seconds?: number;
   /** `drills` has the results that drills have reported to this node. */
   drills?: Drills;
+  /** `histories` is empty unless the store has several folders of this cluster id. */
+  histories?: BackupHistory[];
 }
 
 /** OldestTransaction is a transaction as a partition sees it. */

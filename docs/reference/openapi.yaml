@@ -3821,6 +3821,20 @@ components:
         late_seconds:
           description: '`late_seconds` is how late the node has recently done its work.'
           type: number
+    BackupHistory:
+      description: BackupHistory is a folder of the object store. A cluster id gets a new one if a copy or a snapshot of its disks runs.
+      type: object
+      required: [name, standing]
+      properties:
+        name:
+          description: '`name` stands for it in --cluster.'
+          type: string
+        standing:
+          description: '`standing` is chosen, undone, copy or rival. A restore of the cluster id takes the chosen history.'
+          type: string
+        own:
+          description: '`own` is set for the history of the cluster that answers.'
+          type: boolean
     BackupList:
       description: BackupList has the cluster's backups in the object store.
       type: object
@@ -4351,6 +4365,9 @@ components:
         object_store:
           description: '`object_store` is absent if the node has none.'
           $ref: '#/components/schemas/ObjectStore'
+        folder:
+          description: '`folder` is the cluster''s folder in the object store, if that is not named by the cluster id.'
+          type: string
         ancestors:
           description: '`ancestors` are the clusters from whose folders in the object store this one still copies remote segments.'
           type: array
@@ -6193,6 +6210,10 @@ components:
         drills:
           description: '`drills` has the results that drills have reported to this node.'
           $ref: '#/components/schemas/Drills'
+        histories:
+          description: '`histories` is empty unless the store has several folders of this cluster id.'
+          type: array
+          items: {$ref: '#/components/schemas/BackupHistory'}
     OldestTransaction:
       description: OldestTransaction is a transaction as a partition sees it.
       type: object

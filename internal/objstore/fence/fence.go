@@ -111,8 +111,9 @@ func (f *Fence) isOff() bool {
 // folder first.
 func (f *Fence) Hold(ctx context.Context) error {
 	isLeased := func() bool {
-		s := f.read()
-		return s.folder == f.self.Metadata.Image().Folder() && time.Since(s.checked) < lease
+		s, img := f.read(), f.self.Metadata.Image()
+		lowered := s.warm.Index > 0 && img.Fence.Index == 0 // the tokens must go before the node is downgraded
+		return s.folder == img.Folder() && time.Since(s.checked) < lease && !lowered
 	}
 	if isLeased() {
 		return nil

@@ -396,8 +396,7 @@ func TestFaultsAreNoSecondWriter(t *testing.T) {
 		crash()
 		a.write("a")
 
-		testkit.NoErr(t, a.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil))
-		time.Sleep(10 * time.Second)
+		testkit.NoErr(t, errors.Join(a.backUp(), a.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil), a.backUp()))
 		crash()
 		a.write("a")
 		a.want(api.BackupComplete, "")

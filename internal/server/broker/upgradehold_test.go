@@ -71,7 +71,7 @@ func TestUpgradeHold(t *testing.T) {
 		post("upgrade/finalize?dry_run=true", "changed:true")
 		refused("nodes/2/maintenance")
 
-		post("upgrade/finalize", "cluster_version:16")
+		post("upgrade/finalize", "cluster_version:17")
 		for id := 1; id <= 3; id++ {
 			if got := c.parts(id).features.Version(); got != feature.Latest {
 				t.Errorf("after the response, node %d has the cluster version %d", id, got)

@@ -42,7 +42,7 @@ var symptoms = []struct {
 var unnoticedWarnings = []string{
 	NodeDown, NotJoined, NodeStarting, NodeDegraded, Maintenance, DiskNearlyFull, TooFewReplicas, Receiving, Behind, Corrupt,
 	CorruptRecords, Backfilling, OneCompleteCopy, Stalled, ObjectStore, Backup, Overdue, CompactionFails,
-	CertificateFile, CertificateExpires, api.ClientLimit, NotGaining,
+	BackupHistory, CertificateFile, CertificateExpires, api.ClientLimit, NotGaining,
 }
 
 // noticedNotes leave the cluster healthy, although some clients may wait.

@@ -95,7 +95,7 @@ type history struct {
 	link  *link
 	id    string
 	nodes []int
-	// records has the first letter of each record.
+	// records has the first byte of each record.
 	records string
 }
 
@@ -129,19 +129,19 @@ func (h *history) name() string {
 }
 
 // write adds records, and waits until they are remote and a recovery point has them.
-func (h *history) write(letters string) {
-	h.produce(letters)
+func (h *history) write(values string) {
+	h.produce(values)
 	sleepUntil(40)
 }
 
-func (h *history) produce(letters string) {
+func (h *history) produce(values string) {
 	client := h.Client(kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	defer client.Close()
-	for _, letter := range letters {
-		record := &kgo.Record{Value: []byte(strings.Repeat(string(letter), 1000))}
+	for _, value := range values {
+		record := &kgo.Record{Value: []byte(strings.Repeat(string(value), 1000))}
 		testkit.NoErr(h.r.T, client.ProduceSync(h.r.T.Context(), record).FirstErr())
 	}
-	h.records += letters
+	h.records += values
 }
 
 // snapshot returns a stopped cluster with a copy of all disks. It reaches no node of h.

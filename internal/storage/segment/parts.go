@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"chronik/internal/storage/record"
@@ -36,7 +37,8 @@ func DecodeIndex(b []byte, i Info) (*Index, error) {
 	}
 	// A copy of the cluster under release 0.9 may have stored its own segment under this name, with other times.
 	if n := len(x.entries); err == nil && n > 1 {
-		if x.entries[1].maxBefore < i.FirstTimestamp || x.entries[n-1].maxBefore > i.MaxTimestamp {
+		first := x.entries[1].maxBefore // batches without records have no time
+		if (first < i.FirstTimestamp && first != math.MinInt64) || x.entries[n-1].maxBefore > i.MaxTimestamp {
 			err = errors.New("the index has other timestamps than the segment")
 		}
 	}

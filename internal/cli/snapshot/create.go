@@ -12,10 +12,12 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
+	"chronik/internal/objstore/staging"
 )
 
 // Created is a row of 'chronik snapshot create'.
@@ -77,6 +79,9 @@ func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoi
 	cl, err := b.Cluster(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if req.Upload && ident.IsStaging(cl.ClusterID) {
+		return nil, staging.ErrReadOnly
 	}
 	answers, errs := connect.PostEach(ctx, cl, req)
 	rows := []Created{}

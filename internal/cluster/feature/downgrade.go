@@ -16,6 +16,8 @@ type Metadata interface {
 	HasMovedFolder() bool
 	// DropFence removes the fencing token.
 	DropFence()
+	// IsStaging reports whether the cluster is a staging cluster.
+	IsStaging() bool
 }
 
 // downgrade is what becomes of a feature's data when the cluster version falls below it. At least one field is set.
@@ -59,6 +61,14 @@ var dropFence = downgrade{undo: Metadata.DropFence, check: func(m Metadata, rele
 	if m.HasMovedFolder() {
 		return fmt.Errorf("the cluster has moved to a new folder of the object store, and release %s would write to "+
 			"that of another history", release)
+	}
+	return nil
+}}
+
+var refuseStaging = downgrade{check: func(m Metadata, release string) error {
+	if m.IsStaging() {
+		return fmt.Errorf("this is a staging cluster, and release %s would let it write to the object store of its "+
+			"original", release)
 	}
 	return nil
 }}

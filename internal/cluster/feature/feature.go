@@ -67,6 +67,8 @@ var (
 
 	// Fencing is the token by which a folder of the object store has one writer, and the move to another folder.
 	Fencing = row("fencing", V010, dropFence)
+	// Staging are the limits of a staging cluster. Its first Image has this version.
+	Staging = row("staging", V010, refuseStaging)
 	// ReturningDisk is the registration of a replaced data directory, whose replicas then count again.
 	ReturningDisk = row("returning-disk", V010, nothingToUndo)
 )

@@ -109,7 +109,7 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 
 // Open prepares the object store, if there is one. The cluster's id is known by now.
 func (b *Service) Open() error {
-	if b.bucket == nil {
+	if !b.hasBackups() {
 		return nil
 	}
 	b.loadResults()

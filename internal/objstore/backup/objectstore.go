@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
+	"chronik/internal/objstore/staging"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/partition"
 )
@@ -75,9 +76,22 @@ func (m storeMemory) Use(url string) error {
 	return vfs.WriteFileSync(m.fs, m.name, append(b, '\n'))
 }
 
+// hasBackups reports whether the node has an object store to which its cluster may write.
+func (b *Service) hasBackups() bool {
+	return b.bucket != nil && !b.opt.Metadata.Image().IsStaging()
+}
+
+// noBackups returns the refusal of a request that needs backups.
+func (b *Service) noBackups() error {
+	if b.opt.Metadata.Image().IsStaging() {
+		return staging.ErrReadOnly
+	}
+	return fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+}
+
 // ObjectStore implements admin.Backups.
 func (b *Service) ObjectStore() *api.ObjectStore {
-	if b.bucket == nil {
+	if !b.hasBackups() {
 		return nil
 	}
 	out := &api.ObjectStore{URL: b.bucket.String()}
@@ -159,7 +173,7 @@ func progressView(p scheduler.Progress) *api.BackupProgress {
 // Backups implements admin.Backups.
 func (b *Service) Backups(ctx context.Context) api.BackupList {
 	out := api.BackupList{Backups: []api.StoredBackup{}}
-	if b.bucket == nil {
+	if !b.hasBackups() {
 		return out
 	}
 	out.URL = b.bucket.String()

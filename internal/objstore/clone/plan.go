@@ -14,6 +14,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/staging"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
@@ -93,6 +94,9 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 		return nil, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
 	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
+	if p.here.IsStaging() {
+		return nil, staging.ErrReadOnly
+	}
 	name, err := p.findFolder(ctx, req.Cluster)
 	if err != nil {
 		return nil, err

@@ -116,6 +116,9 @@ func (c *checker) read(at recordPosition, v string) {
 	if v == drillName {
 		c.w.fail("the original gets no record of a restored cluster", "%v", at)
 	}
+	if strings.HasPrefix(v, copyName) {
+		c.w.fail("the original has no record of its copy", "%v is %.40s", at, v)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if was, ok := c.seen[at]; ok && was != v {
@@ -144,6 +147,7 @@ func (c *checker) step() {
 	c.w.load.streams.step()
 	c.w.tiers.step()
 	c.w.backfills.step()
+	c.w.histories.step()
 	for _, n := range c.w.nodes {
 		r := n.current()
 		if r == nil {
@@ -494,8 +498,8 @@ func (c *checker) readAll() map[recordPosition]string {
 }
 
 // readTopic returns all records of a topic.
-func (c *checker) readTopic(topic string) (all []*kgo.Record) {
-	cl := c.w.client(kgo.ConsumeTopics(topic), kgo.FetchMaxWait(time.Second))
+func (c *checker) readTopic(topic string, opts ...kgo.Opt) (all []*kgo.Record) {
+	cl := c.w.client(append(opts, kgo.ConsumeTopics(topic), kgo.FetchMaxWait(time.Second))...)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), convergence)
 	defer cancel()

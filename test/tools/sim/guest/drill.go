@@ -13,6 +13,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/server/broker"
@@ -35,7 +37,7 @@ func (t *tiers) drill() {
 		return
 	}
 	w := t.w
-	b := t.startRestored()
+	b := t.restoreBeside()
 	if b == nil {
 		return
 	}
@@ -72,10 +74,10 @@ func (w *world) dialRestored(ctx context.Context, _, addr string) (net.Conn, err
 	return w.net.dial(ctx, 0, addr)
 }
 
-// startRestored restores the newest backup, and starts node 1 with other ports. In every second run it has the
+// restoreBeside restores the newest backup, and starts node 1 with other ports. In every second run it has the
 // original's other nodes as its peers, as if the operator had copied the configuration. It returns nil after a
 // violation.
-func (t *tiers) startRestored() *broker.Broker {
+func (t *tiers) restoreBeside() *broker.Broker {
 	w, mem := t.w, newMem()
 	restored := w.await("the backup is restored", convergence, func() error {
 		_, err := restore.Restore(context.Background(), restore.Options{
@@ -86,22 +88,11 @@ func (t *tiers) startRestored() *broker.Broker {
 	if !restored {
 		return nil
 	}
-	cfg := *w.nodes[0].cfg
-	cfg.Raft.Listen, cfg.Admin.Listen = loopback(9100+drillPlace), loopback(9200+drillPlace)
-	cfg.Kafka.Listen, cfg.Kafka.Advertised, cfg.Kafka.Listeners = kafkaAddr(drillPlace), kafkaAddr(drillPlace), nil
-	cfg.Cluster.Peers = nil
+	cfg := w.restoredConfig()
 	if w.has("old-peers", 2) {
 		cfg.Cluster.Peers = append([]config.Peer{{ID: 1, Addr: cfg.Raft.Listen}}, w.nodes[0].cfg.Cluster.Peers[1:]...)
 	}
-	b, err := broker.Start(context.Background(), broker.Options{
-		Config: &cfg, Log: w.opt.log.With("at", drillPlace), FS: mem, Version: "sim", Bucket: t.link(&run{}),
-		Net: broker.Net{
-			Listen: func(addr string) (net.Listener, error) { return w.net.listen(drillPlace, addr) },
-			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-				return w.net.dial(ctx, drillPlace, addr)
-			},
-		},
-	})
+	b, err := w.startRestored(&cfg, mem, t.link(&run{}))
 	if err != nil {
 		w.fail("a restored node starts", "%v", err)
 		return nil
@@ -110,4 +101,25 @@ func (t *tiers) startRestored() *broker.Broker {
 		return nil
 	}
 	return b
+}
+
+// restoredConfig returns the settings of a restored node without peers.
+func (w *world) restoredConfig() config.Config {
+	cfg := *w.nodes[0].cfg
+	cfg.Raft.Listen, cfg.Admin.Listen = loopback(9100+drillPlace), loopback(9200+drillPlace)
+	cfg.Kafka.Listen, cfg.Kafka.Advertised, cfg.Kafka.Listeners = kafkaAddr(drillPlace), kafkaAddr(drillPlace), nil
+	cfg.Cluster.Peers = nil
+	return cfg
+}
+
+func (w *world) startRestored(cfg *config.Config, fs vfs.FS, store bucket.Bucket) (*broker.Broker, error) {
+	return broker.Start(context.Background(), broker.Options{
+		Config: cfg, Log: w.opt.log.With("at", drillPlace), FS: fs, Version: "sim", Bucket: store,
+		Net: broker.Net{
+			Listen: func(addr string) (net.Listener, error) { return w.net.listen(drillPlace, addr) },
+			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+				return w.net.dial(ctx, drillPlace, addr)
+			},
+		},
+	})
 }

@@ -46,6 +46,7 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "lost contact with node") {
 		h.n.w.count(lostContacts, 1)
 	}
+	h.n.w.histories.noteLog(h.n, r.Message)
 	h.disk.spend(costLine, true)
 	return err
 }

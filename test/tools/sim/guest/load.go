@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"strings"
 	"sync"
@@ -45,6 +46,8 @@ type load struct {
 	ctx    context.Context // ends with the producers
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+	// first is the number in the first value of each producer.
+	first int
 
 	mu    sync.Mutex
 	acked map[recordPosition]string
@@ -227,7 +230,7 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 			free <- struct{}{}
 		}
 	}()
-	for n := 0; ; n++ {
+	for n := l.first; ; n++ {
 		select {
 		case <-l.ctx.Done():
 			return
@@ -272,6 +275,13 @@ func (l *load) ack(producer string, at recordPosition, v string) {
 		w.fail("an offset is one record's", "%v was given to %.40s and to %.40s", at, was, v)
 	}
 	w.check.ack(n, at, v)
+}
+
+// ackedRecords returns the records that were acknowledged until now.
+func (l *load) ackedRecords() map[recordPosition]string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.acked)
 }
 
 // mark sets the counts to zero.

@@ -59,7 +59,8 @@ const bufferBytes = 256 << 10
 type listener struct {
 	n      *network
 	node   int
-	addr   string
+	addr   string // as the node has given it
+	bound  string // as others reach it
 	queue  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
@@ -71,13 +72,20 @@ func (a address) Network() string { return "tcp" }
 func (a address) String() string  { return string(a) }
 
 func (n *network) listen(node int, addr string) (net.Listener, error) {
+	return n.listenOn(originalHost, node, addr)
+}
+
+// listenOn opens the port of addr on a host, whichever host addr names.
+func (n *network) listenOn(host string, node int, addr string) (net.Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.listeners[addr] != nil {
+	bound := onHost(host, addr)
+	if n.listeners[bound] != nil {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: address(addr), Err: syscall.EADDRINUSE}
 	}
-	l := &listener{n: n, node: node, addr: addr, queue: make(chan net.Conn, 64), closed: make(chan struct{})}
-	n.listeners[addr] = l
+	l := &listener{n: n, node: node, addr: addr, bound: bound}
+	l.queue, l.closed = make(chan net.Conn, 64), make(chan struct{})
+	n.listeners[bound] = l
 	return l, nil
 }
 
@@ -93,8 +101,8 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) Close() error {
 	l.once.Do(func() {
 		l.n.mu.Lock()
-		if l.n.listeners[l.addr] == l {
-			delete(l.n.listeners, l.addr)
+		if l.n.listeners[l.bound] == l {
+			delete(l.n.listeners, l.bound)
 		}
 		l.n.mu.Unlock()
 		close(l.closed)

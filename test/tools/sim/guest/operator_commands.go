@@ -84,18 +84,20 @@ func (s *site) Verify(context.Context) error {
 }
 
 func (s *site) BackupNow(ctx context.Context, topic string) error {
-	return s.tell(func(src *broker.Source) error {
-		taken, err := src.Backups.TakeCheckpoints(ctx, topic, -1, true)
-		for _, n := range taken.Failed {
-			err = errors.Join(err, fmt.Errorf("node %d: %s", n.Node, n.Error))
+	return s.tell(func(src *broker.Source) error { return backUpNow(ctx, src, topic) })
+}
+
+func backUpNow(ctx context.Context, src *broker.Source, topic string) error {
+	taken, err := src.Backups.TakeCheckpoints(ctx, topic, -1, true)
+	for _, n := range taken.Failed {
+		err = errors.Join(err, fmt.Errorf("node %d: %s", n.Node, n.Error))
+	}
+	for _, c := range taken.Checkpoints {
+		if c.Error != "" {
+			err = errors.Join(err, fmt.Errorf("%s: %s", c.RaftGroup, c.Error))
 		}
-		for _, c := range taken.Checkpoints {
-			if c.Error != "" {
-				err = errors.Join(err, fmt.Errorf("%s: %s", c.RaftGroup, c.Error))
-			}
-		}
-		return err
-	})
+	}
+	return err
 }
 
 func (s *site) VerifyBackup(ctx context.Context) error { return s.Drill(ctx) }

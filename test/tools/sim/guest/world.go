@@ -72,6 +72,8 @@ type world struct {
 	signals *signalsRun
 	// restarts has the nodes that are away beside a producer; nil: the run has none.
 	restarts *restarts
+	// histories has the copies of the disks; nil: the run has none.
+	histories *histories
 	// backfill has the wiped node and the further faults; nil: the run has random faults.
 	backfill *backfill
 	// corruption has the bad sectors on all nodes; nil: the run has other faults.
@@ -116,7 +118,7 @@ func newWorld(opt options) *world {
 			roundsDone: 0, nodesCured: 0, stopsAllowed: 0, stopsHalted: 0,
 			backfillsSeen: 0, secondHits: 0, thirdHits: 0, turnsAllowed: 0, turnsDelayed: 0, payloadsLost: 0,
 			unsureNodes:      0,
-			snapshotRestarts: 0,
+			snapshotRestarts: 0, copiesStarted: 0, disksPutBack: 0, backupsRestored: 0,
 		},
 	}
 	w.net, w.backfills = newNetwork(w), newBackfills(w)
@@ -144,6 +146,9 @@ func newWorld(opt options) *world {
 		w.corruption = newCorruption(w)
 	} else if opt.hasRestarts() {
 		w.restarts = newRestarts(w)
+		return w
+	} else if opt.hasHistories() {
+		w.histories = newHistories(w)
 		return w
 	} else if w.has("operator", operatorEvery) || opt.plan != nil {
 		w.site = newSite(w)
@@ -264,6 +269,10 @@ func (w *world) run() {
 		w.restarts.run()
 		return
 	}
+	if w.histories != nil {
+		w.histories.run()
+		return
+	}
 	if !w.load.prepare() {
 		return
 	}
@@ -361,6 +370,34 @@ func (w *world) pass(d time.Duration) {
 	for began := time.Now(); time.Since(began) < d && !w.failed(); {
 		time.Sleep(step)
 		w.check.step()
+	}
+}
+
+// happens is await for something that need not happen.
+func (w *world) happens(limit time.Duration, ok func() error) bool {
+	for began := time.Now(); time.Since(began) < limit && !w.failed(); w.pass(step) {
+		if ok() == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// beside calls f, and goes on with the checks of each step until it returns.
+func (w *world) beside(f func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(step):
+			w.check.step()
+		}
 	}
 }
 
@@ -465,6 +502,9 @@ func (w *world) faults() []string {
 		for _, t := range w.signals.turns {
 			out = append(out, t.String())
 		}
+	}
+	if w.histories != nil {
+		out = append(out, w.histories.acts...)
 	}
 	if w.site != nil {
 		for _, round := range w.site.plan {

@@ -1,0 +1,356 @@
+//go:build integration
+
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
+)
+
+const (
+	historiesEvery = 19 // seeds
+
+	// These counters are in the result of every run, so that a sweep notices if they stay 0.
+	copiesStarted   = "starts of copied disks"
+	disksPutBack    = "clusters whose disks were put back"
+	backupsRestored = "complete backups restored"
+
+	// pauseWithin is the longest time in which a partition of the original may take no record.
+	pauseWithin = 2 * time.Second
+	// restartCosts is how long the restart of an original node excuses such a pause.
+	restartCosts = 3 * time.Second
+)
+
+// The acts of the operator.
+const (
+	startBeside = "beside"
+	putBack     = "put-back"
+)
+
+// hasHistories reports whether a run has the part copies, unless an earlier part has taken it.
+func (o *options) hasHistories() bool {
+	if o.always[0] == "" && o.plan == nil {
+		return o.seed%historiesEvery == 0
+	}
+	return slices.Contains(o.always, "copies")
+}
+
+// histories is the part copies: a run in which snapshots of the disks give the cluster id a second history.
+type histories struct {
+	w    *world
+	rng  *rand.Rand
+	acts []string
+
+	// original has the progress of the load.
+	original *history
+	// members is the nodes' registration while a copy must not change it, else nil.
+	members []api.Node
+	// away counts the nodes that the operator restarts. The last one has returned at returned.
+	away     int
+	returned time.Time
+	// copied is nil while no copy runs.
+	copied *copiedCluster
+}
+
+func newHistories(w *world) *histories {
+	h := &histories{w: w, rng: w.rand("histories")}
+	for _, act := range []string{startBeside, putBack} {
+		if slices.Contains(w.opt.always, act) {
+			h.acts = append(h.acts, act)
+		}
+	}
+	switch { // the fixed seeds have both acts
+	case h.acts != nil:
+	case w.opt.seed%8 == 0:
+		h.acts = []string{startBeside, putBack}
+	case w.opt.seed%4 == 0:
+		h.acts = []string{putBack}
+	default:
+		h.acts = []string{startBeside}
+	}
+
+	w.check, w.load = newChecker(w), newPlainLoad(w)
+	w.tiers = &tiers{w: w, store: newStore(w), found: map[remoteSegment]int{}}
+	for id := 1; id <= replicas; id++ {
+		n := newNode(w, id, replicas)
+		n.cfg.Node.ScrubInterval = 0
+		n.cfg.Raft.Listen = onHost(anyHost, n.cfg.Raft.Listen) // so the same settings work on another host
+		w.nodes = append(w.nodes, n)
+	}
+	return h
+}
+
+// choose returns the one of the names that -always has, or a random one.
+func (h *histories) choose(names ...string) string {
+	name := names[h.rng.IntN(len(names))]
+	if i := slices.IndexFunc(names, func(s string) bool { return slices.Contains(h.w.opt.always, s) }); i >= 0 {
+		name = names[i]
+	}
+	h.w.say("choice " + name)
+	h.w.count("choice "+name, 1)
+	return name
+}
+
+// between returns a random duration.
+func (h *histories) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(h.rng.Int64N(int64(most-least)))
+}
+
+func (h *histories) run() {
+	w := h.w
+	if !w.load.create(topic, partitions, map[string]string{"segment.bytes": "4096"}) {
+		return
+	}
+	h.startLoad()
+
+	for i, act := range h.acts {
+		if w.opt.skip[i] || w.failed() {
+			continue
+		}
+		w.pass(h.between(time.Second, 5*time.Second))
+		w.count("fault "+act, 1)
+		if act == startBeside {
+			h.startBeside()
+		} else if !h.putBack() {
+			return
+		}
+	}
+
+	if !w.await("the cluster is well", convergence, w.well) {
+		return
+	}
+	w.load.finish()
+	h.checkLastBackup()
+	if w.await("the cluster is healthy", convergence, w.healthy) {
+		w.check.end()
+	}
+}
+
+func (h *histories) startLoad() {
+	h.original = &history{name: "the original", nodes: h.w.sources, isOriginal: true}
+	h.w.load.start()
+}
+
+// step runs after each step.
+func (h *histories) step() {
+	if h == nil || h.original == nil {
+		return
+	}
+	w := h.w
+	h.original.note(w.load.ackedEnds())
+	if h.members == nil {
+		return
+	}
+
+	for p := range partitions {
+		since := min(time.Since(h.original.grown[p]), time.Since(h.returned.Add(restartCosts)))
+		if h.away == 0 && since > pauseWithin {
+			w.fail("the original's clients notice no copy", "partition %d has taken no record for %v", p, since)
+		}
+	}
+	if w.counted("ended") > 0 {
+		w.fail("a copy ends no node of the original", "the log has the reason")
+	}
+	if w.check.steps%imageEvery == 0 {
+		h.checkMembers()
+	}
+}
+
+// checkMembers checks that no copy has registered its disk or its addresses in the original.
+func (h *histories) checkMembers() {
+	isSame := func(a, b api.Node) bool {
+		return a.DirectoryID == b.DirectoryID && a.Kafka == b.Kafka && a.Raft == b.Raft
+	}
+	for _, src := range h.w.sources() {
+		if c := src.Cluster(); c.Starting == "" && !slices.EqualFunc(c.Nodes, h.members, isSame) {
+			h.w.fail("no copy takes the place of its original", "node %d has %+v, and had %+v", c.Node, c.Nodes, h.members)
+		}
+	}
+}
+
+// noteLog judges a line in the log of an original node.
+func (h *histories) noteLog(n *node, line string) {
+	if h != nil && strings.Contains(line, "new identity") && !n.disk.mayForget() {
+		h.w.fail("no intact node gives up its identity", "node %d: %s", n.id, line)
+	}
+}
+
+// snapshot copies the disks of some nodes. It also reports whether it has done so at one moment.
+func (h *histories) snapshot(nodes []*node) (disks []*vfs.MemFS, atOnce bool) {
+	atOnce = h.choose("at-once", "staggered") == "at-once"
+	stopped := h.choose("running", "running", "stopped") == "stopped"
+	// A snapshot of a volume lacks the page cache, and a copy of the files has it.
+	cached := 100 * h.rng.IntN(2)
+	take := func(nodes ...*node) {
+		copyAll := func() {
+			for _, n := range nodes {
+				disks = append(disks, n.disk.files().CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: cached, RNG: h.rng}))
+			}
+		}
+		if stopped {
+			cached = 100
+			h.restart(nodes, (*node).stop, copyAll)
+		} else {
+			copyAll()
+		}
+	}
+
+	if atOnce {
+		take(nodes...)
+		return disks, true
+	}
+	for _, n := range nodes {
+		take(n)
+		h.w.pass(h.between(step, 2*time.Second))
+	}
+	return disks, false
+}
+
+// restart ends some nodes, calls meanwhile, and returns when they have rejoined.
+func (h *histories) restart(nodes []*node, end func(*node), meanwhile func()) {
+	h.away++
+	for _, n := range nodes {
+		n.hold()
+		end(n)
+	}
+	meanwhile()
+	for _, n := range nodes {
+		n.release()
+	}
+
+	h.w.load.mark()
+	h.w.await("the restarted nodes have rejoined", rejoinWithin, h.w.well)
+	h.away, h.returned = h.away-1, time.Now()
+}
+
+// rejoinWithin is the time that a restarted node has to serve again.
+const rejoinWithin = 15 * time.Second
+
+// putBack lets all disks go back in time, but not the object store. It reports whether the cluster goes on.
+func (h *histories) putBack() bool {
+	w := h.w
+	kept := w.load.ackedRecords()
+	disks, atOnce := h.snapshot(w.nodes)
+	w.pass(h.between(time.Second, 8*time.Second))
+	if h.choose("backed-up", "backed-up", "not-backed-up") == "backed-up" {
+		_ = h.backUp(h.original) // the checks need no backup of the undone history
+	}
+
+	w.load.finish()
+	w.pass(time.Second) // the consumers end
+	for i, n := range w.nodes {
+		n.hold()
+		n.kill(0)
+		n.disk.put(disks[i])
+		if !atOnce {
+			n.disk.age()
+		}
+	}
+	h.forget(kept)
+	w.say("the disks are put back")
+	w.count(disksPutBack, 1)
+	for _, n := range w.nodes {
+		n.release()
+	}
+
+	// The newer ones of staggered snapshots show the others to be old. Without a majority, the cluster stops.
+	if !atOnce && !w.happens(rejoinWithin, w.ready) {
+		w.count("clusters stopped by staggered snapshots", 1)
+		return false
+	}
+	if !w.await("the cluster has started from its snapshots", convergence, w.ready) {
+		return false
+	}
+
+	h.startLoad()
+	w.pass(h.between(step, 2*time.Second))
+	h.checkNextBackup(h.original, convergence)
+	return !w.failed()
+}
+
+// forget gives the world a load and checks that know only the records from before the snapshots.
+func (h *histories) forget(kept map[recordPosition]string) {
+	w := h.w
+	h.original = nil
+	w.check, w.load, w.backfills = newChecker(w), newPlainLoad(w), newBackfills(w)
+	clear(w.tiers.found)
+
+	w.load.first = afterPutBack
+	for at, v := range kept {
+		w.load.acked[at], w.check.seen[at] = v, v
+		w.load.ends[at.partition] = max(w.load.ends[at.partition], at.offset+1)
+	}
+}
+
+// afterPutBack is the first number in the values of the new history, so that none equals an undone one.
+const afterPutBack = 1_000_000
+
+// startBeside runs copies of some disks beside the original, and stops them again.
+func (h *histories) startBeside() {
+	w := h.w
+	h.members, h.returned = w.nodes[0].source().Cluster().Nodes, time.Now()
+	defer func() { h.members = nil }()
+
+	count := map[string]int{"one-disk": 1, "two-disks": 2, "all-disks": replicas}[h.choose(
+		"one-disk", "two-disks", "all-disks", "all-disks", "all-disks")]
+	var nodes []*node
+	for _, i := range h.rng.Perm(replicas)[:count] {
+		nodes = append(nodes, w.nodes[i])
+	}
+	disks, atOnce := h.snapshot(nodes)
+	if h.choose("soon", "soon", "late") == "soon" {
+		w.pass(h.between(step, time.Second))
+	} else {
+		w.pass(h.between(5*time.Second, 12*time.Second))
+	}
+
+	c := newCopiedCluster(h, nodes, disks)
+	h.copied = c
+	c.start()
+	mayRestart := func() {
+		w.pass(h.between(step, 2*time.Second))
+		if h.rng.IntN(3) == 0 {
+			h.restartOriginal()
+		}
+	}
+
+	mayRestart()
+	if c.path != reachable && c.settings != ownAddress && count == replicas && atOnce {
+		w.await("a cluster whose addresses have all changed takes records", 2*rejoinWithin, c.served)
+	}
+	if count > 1 && w.happens(5*time.Second, c.served) {
+		w.count("copies that served", 1)
+		h.checkNextBackup(c.history, copyBacksUpWithin)
+	}
+	if c.path == reachableLater {
+		c.connect()
+	}
+	mayRestart()
+	w.pass(h.between(time.Second, 6*time.Second))
+	h.checkNextBackup(h.original, convergence)
+
+	c.stop()
+	h.copied = nil
+	w.pass(pauseWithin)
+}
+
+// copyBacksUpWithin is how long a run waits for a copy to call its backup complete. It need never do so.
+const copyBacksUpWithin = 15 * time.Second
+
+// restartOriginal restarts a node of the original while the copies run.
+func (h *histories) restartOriginal() {
+	n := h.w.nodes[h.rng.IntN(replicas)]
+	end := []func(*node){(*node).stop, func(n *node) { n.kill(100) }, func(n *node) { n.kill(0) }}[h.rng.IntN(3)]
+	h.w.say(fmt.Sprintf("node %d of the original restarts", n.id))
+	h.w.count("restarts of the original beside a copy", 1)
+
+	resume := h.copied.avoidMove(n)
+	h.restart([]*node{n}, end, func() { h.w.pass(h.between(step, 4*time.Second)) })
+	resume()
+}

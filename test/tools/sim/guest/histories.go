@@ -183,7 +183,7 @@ func (h *histories) noteLog(n *node, line string) {
 
 // snapshot copies the disks of some nodes. It also reports whether it has done so at one moment.
 func (h *histories) snapshot(nodes []*node) (disks []*vfs.MemFS, atOnce bool) {
-	atOnce = h.choose("at-once", "staggered") == "at-once"
+	atOnce = h.choose("at-once", "at-once", "staggered") == "at-once"
 	stopped := h.choose("running", "running", "stopped") == "stopped"
 	// A snapshot of a volume lacks the page cache, and a copy of the files has it.
 	cached := 100 * h.rng.IntN(2)
@@ -259,8 +259,7 @@ func (h *histories) putBack() bool {
 		n.release()
 	}
 
-	// The newer ones of staggered snapshots show the others to be old. Without a majority, the cluster stops.
-	if !atOnce && !w.happens(rejoinWithin, w.ready) {
+	if !atOnce && !h.survivesStaggered() {
 		w.count("clusters stopped by staggered snapshots", 1)
 		return false
 	}
@@ -272,6 +271,17 @@ func (h *histories) putBack() bool {
 	w.pass(h.between(step, 2*time.Second))
 	h.checkNextBackup(h.original, convergence)
 	return !w.failed()
+}
+
+// survivesStaggered reports whether a cluster that has started from staggered snapshots is intact. The manual does not
+// promise that: older disks may give up their identity, or outvote the newest one. So no check runs meanwhile.
+func (h *histories) survivesStaggered() bool {
+	time.Sleep(5 * time.Second)
+	isError := func(p api.Problem) bool { return p.Level == api.LevelError }
+	return h.w.whole() == nil && !slices.ContainsFunc(h.w.nodes, func(n *node) bool {
+		verdict, _ := n.verdict()
+		return slices.ContainsFunc(verdict.Problems, isError)
+	})
 }
 
 // forget gives the world a load and checks that know only the records from before the snapshots.

@@ -340,6 +340,7 @@ func (h *histories) startBeside() {
 	}
 	if c.path == reachableLater {
 		c.connect()
+		w.beside(c.restart)
 	}
 	mayRestart()
 	w.pass(h.between(time.Second, 6*time.Second))

@@ -50,7 +50,7 @@ const (
 	reachable = "reachable"
 	// apart: there is no path. With sameSettings, the network of the copies has the original's addresses.
 	apart = "apart"
-	// reachableLater: the path opens when the copies have had the time to get ahead.
+	// reachableLater: the path opens when the copies have had the time to get ahead, and they restart.
 	reachableLater = "reachable-later"
 )
 
@@ -148,6 +148,16 @@ func (c *copiedCluster) connect() {
 	defer c.mu.Unlock()
 	c.connected = true
 	c.w.say("the copies reach the original")
+}
+
+// restart kills all copies, and starts them again.
+func (c *copiedCluster) restart() {
+	for _, n := range c.nodes {
+		n.hold(true)
+	}
+	for _, n := range c.nodes {
+		n.hold(false)
+	}
 }
 
 func (c *copiedCluster) isConnected() bool {

@@ -105,6 +105,7 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 	}
 	out.Risks = append(out.Risks, v.oauthKeysRisks(s.Nodes)...)
 	if s.Destroy {
+		v.addFounderRisks(&out)
 		out.Risks = append(out.Risks, v.lossRisks()...)
 	}
 	out.Safe = len(out.Risks) == 0

@@ -334,7 +334,7 @@ func (h *histories) startBeside() {
 	if c.path != reachable && c.settings != ownAddress && count == replicas && atOnce {
 		w.await("a cluster whose addresses have all changed takes records", 2*rejoinWithin, c.served)
 	}
-	if count > 1 && w.happens(5*time.Second, c.served) {
+	if count > 1 && c.path != reachable && w.happens(5*time.Second, c.served) {
 		w.count("copies that served", 1)
 		h.checkNextBackup(c.history, copyBacksUpWithin)
 	}
@@ -345,10 +345,29 @@ func (h *histories) startBeside() {
 	mayRestart()
 	w.pass(h.between(time.Second, 6*time.Second))
 	h.checkNextBackup(h.original, convergence)
+	if c.path == reachable {
+		h.checkRefused(c)
+	}
 
 	c.stop()
 	h.copied = nil
 	w.pass(pauseWithin)
+}
+
+// checkRefused judges copies that have reached their original from their first start on.
+func (h *histories) checkRefused(c *copiedCluster) {
+	if c.served() == nil {
+		h.w.fail("a copy that reaches its original serves no client", "it has acknowledged records")
+	}
+
+	h.w.await("health names the copy", rejoinWithin, func() error {
+		verdict, _ := h.w.nodes[0].verdict()
+		if !slices.ContainsFunc(verdict.Problems, func(p api.Problem) bool { return p.Kind == "intruder" }) {
+			h.w.pass(time.Second)
+			return fmt.Errorf("it has %+v", verdict.Problems)
+		}
+		return nil
+	})
 }
 
 // copyBacksUpWithin is how long a run waits for a copy to call its backup complete. It need never do so.

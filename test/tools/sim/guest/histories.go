@@ -54,6 +54,9 @@ type histories struct {
 	// away counts the nodes that the operator restarts. The last one has returned at returned.
 	away     int
 	returned time.Time
+	// mayHaveRival: all nodes were stopped for the snapshots of a copy. Then the object store does not show which
+	// history is the original.
+	mayHaveRival bool
 	// copied is nil while no copy runs.
 	copied *copiedCluster
 }
@@ -127,7 +130,7 @@ func (h *histories) run() {
 	}
 	w.load.finish()
 	h.checkLastBackup()
-	if w.await("the cluster is healthy", convergence, w.healthy) {
+	if (h.mayHaveRival && h.hasRivals()) || w.await("the cluster is healthy", convergence, w.healthy) {
 		w.check.end()
 	}
 }
@@ -181,10 +184,10 @@ func (h *histories) noteLog(n *node, line string) {
 	}
 }
 
-// snapshot copies the disks of some nodes. It also reports whether it has done so at one moment.
-func (h *histories) snapshot(nodes []*node) (disks []*vfs.MemFS, atOnce bool) {
+// snapshot copies the disks of some nodes, at one moment or one after the other, and from running or stopped nodes.
+func (h *histories) snapshot(nodes []*node) (disks []*vfs.MemFS, atOnce, stopped bool) {
 	atOnce = h.choose("at-once", "at-once", "staggered") == "at-once"
-	stopped := h.choose("running", "running", "stopped") == "stopped"
+	stopped = h.choose("running", "running", "stopped") == "stopped"
 	// A snapshot of a volume lacks the page cache, and a copy of the files has it.
 	cached := 100 * h.rng.IntN(2)
 	take := func(nodes ...*node) {
@@ -203,13 +206,13 @@ func (h *histories) snapshot(nodes []*node) (disks []*vfs.MemFS, atOnce bool) {
 
 	if atOnce {
 		take(nodes...)
-		return disks, true
+		return disks, atOnce, stopped
 	}
 	for _, n := range nodes {
 		take(n)
 		h.w.pass(h.between(step, 2*time.Second))
 	}
-	return disks, false
+	return disks, atOnce, stopped
 }
 
 // restart ends some nodes, calls meanwhile, and returns when they have rejoined.
@@ -236,7 +239,7 @@ const rejoinWithin = 15 * time.Second
 func (h *histories) putBack() bool {
 	w := h.w
 	kept := w.load.ackedRecords()
-	disks, atOnce := h.snapshot(w.nodes)
+	disks, atOnce, _ := h.snapshot(w.nodes)
 	w.pass(h.between(time.Second, 8*time.Second))
 	if h.choose("backed-up", "backed-up", "not-backed-up") == "backed-up" {
 		_ = h.backUp(h.original) // the checks need no backup of the undone history
@@ -313,7 +316,8 @@ func (h *histories) startBeside() {
 	for _, i := range h.rng.Perm(replicas)[:count] {
 		nodes = append(nodes, w.nodes[i])
 	}
-	disks, atOnce := h.snapshot(nodes)
+	disks, atOnce, stopped := h.snapshot(nodes)
+	h.mayHaveRival = atOnce && stopped && count == replicas
 	if h.choose("soon", "soon", "late") == "soon" {
 		w.pass(h.between(step, time.Second))
 	} else {

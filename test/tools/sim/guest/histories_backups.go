@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
@@ -137,7 +139,40 @@ func (h *histories) checkNextBackup(of *history, limit time.Duration) {
 }
 
 // nameInStore returns the name that 'chronik backup status' shows for --cluster.
-func nameInStore(c api.Cluster) string { return c.ClusterID }
+func nameInStore(c api.Cluster) string {
+	if c.ObjectStore != nil && len(c.ObjectStore.Histories) > 0 {
+		return layout.ExactName(c.Folder())
+	}
+	return c.Folder()
+}
+
+// movedFolders lets the checks find the remote segments of a cluster that has moved to another folder. In place of the
+// folder of the cluster id, it reads those that the metadata names.
+type movedFolders struct {
+	bucket.Bucket
+	w *world
+}
+
+// ReadAt implements bucket.Bucket.
+func (m movedFolders) ReadAt(ctx context.Context, name string, p []byte, off int64) (n int, err error) {
+	img := m.w.backfills.image.Load()
+	for _, node := range m.w.nodes {
+		if other := node.image(); other != nil && (img == nil || other.Index > img.Index) {
+			img = other
+		}
+	}
+	if img == nil || img.ClusterID == "" {
+		return m.Bucket.ReadAt(ctx, name, p, off)
+	}
+
+	for _, folder := range append([]string{img.Folder()}, img.Tiers.Ancestors...) {
+		n, err = m.Bucket.ReadAt(ctx, folder+strings.TrimPrefix(name, img.ClusterID), p, off)
+		if !errors.Is(err, bucket.ErrNotFound) {
+			break
+		}
+	}
+	return n, err
+}
 
 // checkLastBackup checks that a backup on request has all records.
 func (h *histories) checkLastBackup() {
@@ -158,6 +193,10 @@ func (h *histories) checkRestore(of *history, name string, upTo time.Time) {
 		check = chosenHistory
 	}
 	records, err := h.restore(name)
+	if err != nil && name == "" && h.mayHaveRival && h.hasRivals() {
+		w.count("restores that needed a name", 1)
+		records, err = h.restore(layout.ExactName(w.nodes[0].image().Folder()))
+	}
 	if err != nil {
 		w.fail(check, "%s: %v", of.name, err)
 		return
@@ -183,6 +222,14 @@ func (h *histories) checkRestore(of *history, name string, upTo time.Time) {
 		}
 	}
 	w.count(backupsRestored, 1)
+}
+
+// hasRivals reports whether the store does not show which of its histories is the original.
+func (h *histories) hasRivals() bool {
+	ctx, store := context.Background(), layout.New(h.w.tiers.store.mem)
+	folders, _ := store.Clusters(ctx) // in memory
+	all, _ := store.Histories(ctx, folders)
+	return slices.Contains(slices.Collect(maps.Values(all.Standings())), api.HistoryRival)
 }
 
 func (h *histories) valueIn(of *history, at recordPosition) (v string, known bool) {

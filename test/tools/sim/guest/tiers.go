@@ -76,6 +76,9 @@ func (t *tiers) objects() bucket.Bucket {
 	if t == nil {
 		return nil
 	}
+	if t.w.histories != nil {
+		return movedFolders{t.store.mem, t.w}
+	}
 	return t.store.mem
 }
 
@@ -153,7 +156,7 @@ func (t *tiers) look(n *node, g ident.RaftGroupID, name string, partition int32,
 	}
 	// A node whose replica of the metadata is halted does not know the id.
 	t.clusterID = cmp.Or(t.clusterID, n.source().Cluster().ClusterID)
-	c, err := layout.New(t.store.mem).Cluster(t.clusterID)
+	c, err := layout.New(t.objects()).Cluster(t.clusterID)
 	if err != nil {
 		return err
 	}

@@ -201,7 +201,7 @@ func (c *copiedCluster) produce() {
 		kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return c.w.net.dial(ctx, copyPlace, onHost(copyHost, addr))
 		}))
-	defer cl.Close()
+	context.AfterFunc(c.ctx, cl.Close) // nothing else ends the wait for a record that was sent
 
 	rng := c.w.rand("producer of the copy")
 	for n := 0; task.Sleep(c.ctx, time.Duration(rng.IntN(100))*time.Millisecond); n++ {

@@ -95,7 +95,7 @@ type history struct {
 	link  *link
 	id    string
 	nodes []int
-	// records has the first letter of each record.
+	// records has the first byte of each record.
 	records string
 }
 
@@ -129,19 +129,19 @@ func (h *history) name() string {
 }
 
 // write adds records, and waits until they are remote and a recovery point has them.
-func (h *history) write(letters string) {
-	h.produce(letters)
+func (h *history) write(values string) {
+	h.produce(values)
 	sleepUntil(40)
 }
 
-func (h *history) produce(letters string) {
+func (h *history) produce(values string) {
 	client := h.Client(kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	defer client.Close()
-	for _, letter := range letters {
-		record := &kgo.Record{Value: []byte(strings.Repeat(string(letter), 1000))}
+	for _, value := range values {
+		record := &kgo.Record{Value: []byte(strings.Repeat(string(value), 1000))}
 		testkit.NoErr(h.r.T, client.ProduceSync(h.r.T.Context(), record).FirstErr())
 	}
-	h.records += letters
+	h.records += values
 }
 
 // snapshot returns a stopped cluster with a copy of all disks. It reaches no node of h.
@@ -356,6 +356,10 @@ func TestOriginalMissesTheKnock(t *testing.T) {
 		a.link.changed = nil
 		a.link.down.Store(false)
 		a.write("aa")
+		sleepUntil(40)
+		if err := b.Post(1, "/v1/snapshots/forget?topic=t", nil); err == nil {
+			t.Error("the copy removes objects in the folder of its original")
+		}
 
 		a.wantUntouched()
 		a.want(api.BackupComplete, api.LevelNote)
@@ -392,8 +396,7 @@ func TestFaultsAreNoSecondWriter(t *testing.T) {
 		crash()
 		a.write("a")
 
-		testkit.NoErr(t, a.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil))
-		time.Sleep(10 * time.Second)
+		testkit.NoErr(t, errors.Join(a.backUp(), a.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil), a.backUp()))
 		crash()
 		a.write("a")
 		a.want(api.BackupComplete, "")

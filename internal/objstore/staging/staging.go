@@ -1,5 +1,5 @@
-// Package staging has the object store as a staging cluster sees it (decision 65). Such a cluster has no folder. It reads
-// its remote segments in the folders of its ancestors, and changes nothing.
+// Package staging has the object store as a staging cluster sees it (decision 65). Such a cluster has no folder.
+// It reads its remote segments in the folders of its ancestors, and changes nothing.
 package staging
 
 import (

@@ -272,7 +272,7 @@ func (h *histories) putBack() bool {
 
 	h.startLoad()
 	w.pass(h.between(step, 2*time.Second))
-	h.checkNextBackup(h.original, convergence)
+	h.checkNextBackup()
 	return !w.failed()
 }
 
@@ -340,7 +340,8 @@ func (h *histories) startBeside() {
 	}
 	if count > 1 && c.path != reachable && w.happens(5*time.Second, c.served) {
 		w.count("copies that served", 1)
-		h.checkNextBackup(c.history, copyBacksUpWithin)
+		w.pass(h.between(step, 8*time.Second))
+		h.checkBackupOfCopy(c.history)
 	}
 	if c.path == reachableLater {
 		c.connect()
@@ -348,7 +349,7 @@ func (h *histories) startBeside() {
 	}
 	mayRestart()
 	w.pass(h.between(time.Second, 6*time.Second))
-	h.checkNextBackup(h.original, convergence)
+	h.checkNextBackup()
 	if c.path == reachable {
 		h.checkRefused(c)
 	}
@@ -373,9 +374,6 @@ func (h *histories) checkRefused(c *copiedCluster) {
 		return nil
 	})
 }
-
-// copyBacksUpWithin is how long a run waits for a copy to call its backup complete. It need never do so.
-const copyBacksUpWithin = 15 * time.Second
 
 // restartOriginal restarts a node of the original while the copies run.
 func (h *histories) restartOriginal() {

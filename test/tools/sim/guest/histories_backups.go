@@ -102,40 +102,54 @@ func (h *histories) backUp(of *history) error {
 	return err
 }
 
-// checkNextBackup waits until a cluster calls a backup of some of its present records complete, and restores it at
-// once. Only the original must get there.
-func (h *histories) checkNextBackup(of *history, limit time.Duration) {
+// checkNextBackup waits until the original calls a backup of its present records complete, and restores it at once.
+func (h *histories) checkNextBackup() {
 	began := time.Now()
-	if h.rng.IntN(2) == 0 && h.backUp(of) == nil && of.isOriginal {
-		h.checkRestore(of, "", began)
+	if h.rng.IntN(2) == 0 && h.backUp(h.original) == nil {
+		h.checkRestore(h.original, "", began)
 		return
 	}
 
 	var state api.BackupState
-	var name string
-	isComplete := func() error {
-		src := h.anyNode(of)
-		if src == nil || src.Ready() != nil {
-			return errors.New("the node does not serve")
-		}
-
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		verdict := src.Health(ctx)
-		state, name = verdict.Backup, nameInStore(src.Cluster())
-		if state.State != api.BackupComplete || state.CompleteUpTo.Before(began) {
-			h.w.pass(4 * step) // a verdict is expensive
-			return fmt.Errorf("%+v: %+v", state, verdict.Problems)
-		}
-		return nil
+	if h.w.await("the backup is complete", convergence, func() (err error) {
+		state, _, err = h.status(h.original, began)
+		return err
+	}) {
+		h.checkRestore(h.original, "", state.CompleteUpTo)
 	}
+}
 
-	if of.isOriginal && h.w.await("the backup is complete", limit, isComplete) {
-		h.checkRestore(of, "", state.CompleteUpTo)
-	} else if !of.isOriginal && h.w.happens(limit, isComplete) {
+// checkBackupOfCopy restores the backup of a copy, if that calls one complete. It need not do so.
+func (h *histories) checkBackupOfCopy(of *history) {
+	upTo := time.Now()
+	err := h.backUp(of)
+	state, name, incomplete := h.status(of, upTo)
+	if incomplete == nil {
+		upTo = state.CompleteUpTo
+	}
+	if name != "" && (err == nil || incomplete == nil) {
 		h.w.count("complete backups of copies", 1)
-		h.checkRestore(of, name, state.CompleteUpTo)
+		h.checkRestore(of, name, upTo)
 	}
+}
+
+// status is 'chronik backup status'. It fails unless the backup is complete up to a time. name is the one for --cluster,
+// or empty if the node has not answered.
+func (h *histories) status(of *history, upTo time.Time) (state api.BackupState, name string, _ error) {
+	src := h.anyNode(of)
+	if src == nil || src.Ready() != nil {
+		return state, "", errors.New("the node does not serve")
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	verdict := src.Health(ctx)
+	state, name = verdict.Backup, nameInStore(src.Cluster())
+	if state.State != api.BackupComplete || state.CompleteUpTo.Before(upTo) {
+		h.w.pass(4 * step) // a verdict is too expensive for each step
+		return state, name, fmt.Errorf("%+v: %+v", state, verdict.Problems)
+	}
+	return state, name, nil
 }
 
 // nameInStore returns the name that 'chronik backup status' shows for --cluster.

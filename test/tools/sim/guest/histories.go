@@ -361,8 +361,8 @@ func (h *histories) startBeside() {
 
 // checkRefused judges copies that have reached their original from their first start on.
 func (h *histories) checkRefused(c *copiedCluster) {
-	if c.served() == nil {
-		h.w.fail("a copy that reaches its original serves no client", "it has acknowledged records")
+	if ends := c.history.endsAt(time.Now()); ends != [partitions]int64{} {
+		h.w.fail("a copy that reaches its original serves no client", "its acknowledged records end at %v", ends)
 	}
 
 	h.w.await("health names the copy", rejoinWithin, func() error {

@@ -133,7 +133,7 @@ func (h *histories) checkBackupOfCopy(of *history) {
 	}
 }
 
-// status is 'chronik backup status'. It fails unless the backup is complete up to a time. name is the one for --cluster,
+// status is 'chronik backup status'. It fails unless the backup is complete up to a time. name is that for --cluster,
 // or empty if the node has not answered.
 func (h *histories) status(of *history, upTo time.Time) (state api.BackupState, name string, _ error) {
 	src := h.anyNode(of)

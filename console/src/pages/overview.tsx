@@ -152,12 +152,14 @@ function Lags({ overview: { lag, nodes, clients } }: { overview: Overview }) {
 }
 
 /** The same line as in 'chronik status'. Its time has the date unless that is today. */
-function backupLine({ backup_state: b, time }: Overview): string {
+function backupLine({ backup_state: b, cluster_id, time }: Overview): string {
   const today = dateAndClock(new Date(time)).slice(0, 11);
   const upTo = b?.complete_up_to && dateAndClock(new Date(b.complete_up_to)).slice(0, -3).replace(today, "");
   switch (b?.state) {
     case "none":
-      return "No backup, because object_store.url is not set.";
+      return cluster_id.startsWith("staging-")
+        ? "No backup, because this is a staging cluster."
+        : "No backup, because object_store.url is not set.";
     case "complete":
       return `Backup complete up to ${upTo}.`;
     case "pending":

@@ -76,19 +76,52 @@ func (s Sighting) Behind(boot, run, lsn uint64) string {
 type Witness struct {
 	mu   sync.Mutex
 	seen map[ident.DirectoryID]Sighting
+	// before has the Sighting from before a run that has not been connected in both directions. Such a run has
+	// acknowledged nothing, and may be that of a copy. So it is stored, but is no evidence until a restart (rule C2).
+	before map[ident.DirectoryID]Sighting
 }
 
 // maxSightings bounds a decoded Witness.
 const maxSightings = 4096
 
 // NewWitness returns a Witness without sightings.
-func NewWitness() *Witness { return &Witness{seen: map[ident.DirectoryID]Sighting{}} }
+func NewWitness() *Witness {
+	return &Witness{seen: map[ident.DirectoryID]Sighting{}, before: map[ident.DirectoryID]Sighting{}}
+}
+
+// confirmed returns the Sighting that counts as evidence.
+func (w *Witness) confirmed(dirID ident.DirectoryID) Sighting {
+	if s, ok := w.before[dirID]; ok {
+		return s
+	}
+	return w.seen[dirID]
+}
+
+// Confirm records that a run is connected in both directions.
+func (w *Witness) Confirm(dirID ident.DirectoryID, run uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.seen[dirID].Run == run {
+		delete(w.before, dirID)
+	}
+}
+
+// Evidence is Sightings without the runs that were not confirmed.
+func (w *Witness) Evidence() []Sighting {
+	all := w.Sightings()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i, s := range all {
+		all[i] = w.confirmed(s.DirectoryID)
+	}
+	return slices.DeleteFunc(all, func(s Sighting) bool { return s.DirectoryID.IsZero() })
+}
 
 // Behind returns why the sender of a Hello is older than its Sighting, or "".
 func (w *Witness) Behind(h Hello) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.seen[h.DirectoryID].Behind(h.Boot, h.Run, h.LSN)
+	return w.confirmed(h.DirectoryID).Behind(h.Boot, h.Run, h.LSN)
 }
 
 // Greeted records a data directory's Hello. If the data directory is older than its Sighting, it changes nothing and
@@ -96,12 +129,15 @@ func (w *Witness) Behind(h Hello) string {
 func (w *Witness) Greeted(h Hello) (behind string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := w.seen[h.DirectoryID]
+	s := w.confirmed(h.DirectoryID)
 	if why := s.Behind(h.Boot, h.Run, h.LSN); why != "" {
 		return why
 	}
 
-	if h.Run != s.Run {
+	if h.Run == s.Run {
+		delete(w.before, h.DirectoryID)
+	} else {
+		w.before[h.DirectoryID] = s
 		s.Earlier = s.runs(maxRuns - 1)
 	}
 	s.DirectoryID, s.Boot, s.Run, s.LSN, s.Opened = h.DirectoryID, h.Boot, h.Run, max(h.LSN, s.LSN), h.LSN
@@ -115,7 +151,7 @@ func (w *Witness) Forked(theirs Sighting) (boot uint64, forked bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	others := theirs.runs(maxRuns)
-	for _, own := range w.seen[theirs.DirectoryID].runs(maxRuns) {
+	for _, own := range w.confirmed(theirs.DirectoryID).runs(maxRuns) {
 		for _, other := range others {
 			if own.excludes(other) {
 				boot, forked = max(boot, min(own.Boot, other.Boot)), true
@@ -139,7 +175,9 @@ func (w *Witness) Saw(dirID ident.DirectoryID, lsn uint64) {
 func (w *Witness) Forget(keep func(ident.DirectoryID) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.seen, func(id ident.DirectoryID, _ Sighting) bool { return !keep(id) })
+	forgets := func(id ident.DirectoryID, _ Sighting) bool { return !keep(id) }
+	maps.DeleteFunc(w.seen, forgets)
+	maps.DeleteFunc(w.before, forgets)
 }
 
 // Sightings returns all sightings, by directory id.
@@ -172,6 +210,7 @@ func (w *Witness) Decode(b []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	clear(w.seen)
+	clear(w.before)
 	for _, s := range all {
 		w.seen[s.DirectoryID] = s
 	}

@@ -21,6 +21,7 @@ func TestWitness(t *testing.T) {
 		} else if stale {
 			testkit.Golden(t, step, got)
 		}
+		w.Confirm(a, run)
 	}
 	greet(5, 50, 1000, false)
 	w.Saw(a, 2000)
@@ -56,6 +57,7 @@ func TestForked(t *testing.T) {
 			if why := w.Greeted(Hello{DirectoryID: dir, Boot: r.Boot, Run: r.Run, LSN: r.Opened}); why != "" {
 				t.Fatal(why)
 			}
+			w.Confirm(dir, r.Run)
 			w.Saw(dir, r.LSN)
 		}
 		return w
@@ -89,6 +91,28 @@ func TestForked(t *testing.T) {
 	}
 	if got := witnessOf(many...).Sightings()[0].Earlier; !slices.Equal(got, many[20-maxRuns:19]) {
 		t.Errorf("earlier runs: %v", got)
+	}
+}
+
+// A clone with a higher boot counter connects first, and only in one direction.
+func TestUnconfirmedRunIsNoEvidence(t *testing.T) {
+	w, dir := NewWitness(), ident.DirectoryID{1}
+	original, clone := Hello{DirectoryID: dir, Boot: 1, Run: 1}, Hello{DirectoryID: dir, Boot: 4, Run: 3}
+	w.Greeted(original)
+	w.Confirm(dir, original.Run)
+
+	w.Greeted(clone)
+	if stored, told := w.Sightings()[0], w.Evidence()[0]; stored.Run != clone.Run || told.Run != original.Run {
+		t.Errorf("it stores %+v, and tells %+v", stored, told)
+	}
+	if why := w.Greeted(original); why != "" || w.Sightings()[0].Run != original.Run {
+		t.Errorf("%q, %+v", why, w.Sightings())
+	}
+
+	w.Greeted(clone)
+	w.Confirm(dir, clone.Run)
+	if w.Greeted(original) == "" {
+		t.Error("the older run is accepted after the newer one was connected")
 	}
 }
 

@@ -157,10 +157,22 @@ func (m *Member) askFormerPeer(ctx context.Context, b *metadata.Broker, cluster 
 	return nil
 }
 
+const seeCopies = "see docs/operate/copies.md#a-copy-has-started"
+
+// RefusedAsCopy returns the advice if a peer refuses this node as a copy or a second process, and otherwise "".
+func (m *Member) RefusedAsCopy() string {
+	for _, p := range m.opt.Transport.Peers() {
+		if refusedWith(p, refusedCopy) || refusedWith(p, refusedNodeTaken) {
+			return fmt.Sprintf("node %d runs, and refuses this process (%s); %s", p.Node, p.Refusal.Text, seeCopies)
+		}
+	}
+	return ""
+}
+
 func copyError(node ident.NodeID, why string) error {
 	return &hint.Error{
 		Msg: fmt.Sprintf("this node is a copy, and node %d of its original cluster still runs: %s", node, why),
-		Hint: "for a staging cluster, run 'chronik cluster recover --staging' on this data directory; to move a node, " +
-			"stop it before you copy its disk; see docs/operate/copies.md#a-copy-has-started",
+		Hint: "for a staging cluster, run 'chronik cluster recover --staging' on the copy of one node; to move a node, " +
+			"stop it before you copy its disk; " + seeCopies,
 	}
 }

@@ -27,7 +27,7 @@ func (m *Member) Hello() identity.Hello {
 		Run:         st.Run(),
 		LSN:         m.opt.Memory.opened,
 		RaftAddr:    m.raftAddr(),
-		Seen:        m.opt.Memory.Witness.Sightings(),
+		Seen:        m.opt.Memory.Witness.Evidence(),
 		MaxVersion:  feature.Latest,
 		MaxReplicas: m.opt.Config.MaxReplicas(),
 		Founders:    identity.Founders(m.opt.Config),
@@ -75,7 +75,7 @@ func (m *Member) watchClaim(node ident.NodeID) {
 				m.opt.End(&hint.Error{
 					Msg: fmt.Sprintf("node %d refuses this process: %s", node, p.Refusal.Text),
 					Hint: "another process runs with this node id; stop it or choose another node.id; if this data " +
-						"directory is a copy, see docs/operate/copies.md#a-copy-has-started",
+						"directory is a copy, " + seeCopies,
 				})
 			}
 		}

@@ -97,7 +97,7 @@ func (in *intruders) problems() (all []api.GroupProblem) {
 			Kind: intruderKind, Level: api.LevelNote, Nodes: []int32{int32(node)},
 			Text: fmt.Sprintf("a copy of node %d at %s has tried to connect in the last hour, and was refused", node,
 				in.byNode[node].where),
-			Advice: "stop it; see docs/operate/copies.md#a-copy-has-started",
+			Advice: "stop it; " + seeCopies,
 		}})
 	}
 	return all

@@ -111,8 +111,9 @@ func (m *Member) Watch(ctx context.Context) {
 func (m *Member) Wait() { m.tasks.Wait() }
 
 // PeerUp handles a new connection with a node whose Hello was accepted.
-func (m *Member) PeerUp(node ident.NodeID) {
-	m.gate.greet(node)
+func (m *Member) PeerUp(p transport.PeerInfo) {
+	m.opt.Memory.Witness.Confirm(p.DirectoryID, p.Run)
+	m.gate.greet(p.Node)
 	m.ReleaseAll()
 	m.boot.changed.Notify()
 }

@@ -91,7 +91,7 @@ func (m *Member) MetadataWait() string {
 		}
 	}
 	return joinText(fmt.Sprintf("%s; reachable: nodes %v, unreachable: nodes %v", why, reached[1:], missed),
-		cmp.Or(m.TooOld(), m.OneWay()))
+		cmp.Or(m.TooOld(), m.RefusedAsCopy(), m.OneWay()))
 }
 
 // WatchSuccessor ends the node when the metadata has another data directory for this node. That happens when another

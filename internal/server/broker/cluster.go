@@ -128,7 +128,7 @@ func (c *cluster) subscribe(n *node, meta *metadataState, nw *network, raft *raf
 		up: func(p transport.PeerInfo) {
 			c.controller.PeerUp(p.Node)
 			raft.host.PeerUp(p)
-			c.member.PeerUp(p.Node)
+			c.member.PeerUp(p)
 			c.clock.CompareSoon()
 		},
 		down: func(node ident.NodeID) {

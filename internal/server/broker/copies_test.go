@@ -117,6 +117,10 @@ func TestClonedNodeEnds(t *testing.T) {
 		was, copied := c.identities(), c.snapshot()
 		copied.Configure(func(cfg *config.Config) { cfg.Cluster.Peers = c.config(1).Cluster.Peers })
 		copied.Start(2)
+		time.Sleep(3 * time.Second)
+		if err := copied.parts(2).observe.Ready(); err == nil || !strings.Contains(err.Error(), "copies.md") {
+			t.Errorf("its readiness says %v", err)
+		}
 		copied.exitsWith(2, "running in another process")
 		if notes := c.isUnharmed(was); len(notes) != 1 || !strings.HasPrefix(notes[0], "a copy of node 2 at ") {
 			t.Errorf("%q", notes)

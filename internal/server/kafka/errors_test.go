@@ -24,6 +24,7 @@ import (
 // unmapped are the errors that no request gets, with the reason.
 var unmapped = map[string]string{
 	"metadata.ErrCorruptImage":       "a corrupt checkpoint; the replica is quarantined",
+	"metadata.ErrOriginalAddress":    "only the start and the dialer of a staging cluster return it",
 	"partition.ErrCorrupt":           "a corrupt entry or checkpoint; the replica is quarantined",
 	"partition.ErrCompacting":        "only passes of compaction return it",
 	"partition.ErrSegmentsChanged":   "only passes of compaction return it",

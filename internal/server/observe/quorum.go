@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -238,10 +239,10 @@ func shortfallText(fs []api.MissingQuorum, names int) string {
 	return fmt.Sprintf("without a majority: %s%s: %s", strings.Join(groups, ", "), more, strings.Join(reasons, ", "))
 }
 
-// adviceOn returns the advice for the operator. If peers are too old or cannot connect to this node, that is the likely
-// cause, and advice about lost disks would be dangerous.
+// adviceOn returns the advice for the operator. If peers are too old, refuse this node or cannot connect to it, that is
+// the likely cause, and advice about lost disks would be dangerous.
 func (v *View) adviceOn(fs []api.MissingQuorum) string {
-	if text := v.opt.Member.TooOld(); text != "" {
+	if text := cmp.Or(v.opt.Member.TooOld(), v.opt.Member.RefusedAsCopy()); text != "" {
 		return text
 	}
 	switch text := v.opt.Member.OneWay(); {

@@ -83,7 +83,7 @@ func (l *Log) resume(numbers []uint64) error {
 	if stored.isKnown && stored.flaw != nil && l.w.files[len(l.w.files)-1].flags&keepsProgress != 0 {
 		l.reportFlaw(stored.flaw)
 	}
-	if stored.flaw != nil || stored.isUneven {
+	if stored.flaw != nil {
 		l.renewProgress()
 	} else {
 		l.openProgress(stored.sectors())

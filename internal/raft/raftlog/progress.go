@@ -31,8 +31,6 @@ type storedProgress struct {
 	progressTable
 	// isKnown: each sector has an intact copy. Otherwise the table is empty.
 	isKnown bool
-	// isUneven: a crash has left the files with different sizes.
-	isUneven bool
 	// flaw is an ErrCorrupt unless both files are intact. least is the lower of their highest serials.
 	flaw  error
 	least uint64
@@ -45,7 +43,7 @@ func (o *Options) progressPaths() (paths [len(progressNames)]string) {
 	return paths
 }
 
-// readProgress reads the files by their names.
+// readProgress reads the files by their names. After a crash, one may still have the smaller table.
 func readProgress(o *Options) (s storedProgress, err error) {
 	newest, count := map[uint32]sector{}, 0
 	s.least = math.MaxUint64
@@ -57,7 +55,6 @@ func readProgress(o *Options) (s storedProgress, err error) {
 
 		serial := uint64(0)
 		for _, sec := range sectors {
-			s.isUneven = s.isUneven || (count > 0 && count != int(sec.count))
 			serial, count = max(serial, sec.serial), max(count, int(sec.count))
 			if sec.serial > newest[sec.index].serial {
 				newest[sec.index] = sec

@@ -100,7 +100,9 @@ func (m *costMeter) count(id int, node *meteredNode, op testkit.Op) {
 	case testkit.OpWrite, testkit.OpWriteAt:
 		c.written = op.Size
 	case testkit.OpSync, testkit.OpSyncData:
-		c.syncs = 1
+		if !strings.HasPrefix(path.Base(op.Path), "progress") { // those only follow syncs of the log, which count
+			c.syncs = 1
+		}
 	default:
 		return
 	}

@@ -76,13 +76,15 @@ func (m *Member) configuredAddr(node ident.NodeID) string {
 	return ""
 }
 
+const olderDirectory = "its data directory is an older one: "
+
 // conflict returns why the sender of a Hello has another history than this node, or "".
 func (m *Member) conflict(h identity.Hello) string {
 	if live := m.connected(h.Node); live != nil && live.DirectoryID == h.DirectoryID && live.Run != h.Run {
 		return fmt.Sprintf("node %d is running at %s", h.Node, live.Addr)
 	}
 	if why := m.opt.Memory.Witness.Behind(h); why != "" {
-		return "its data directory is an older one: " + why
+		return olderDirectory + why
 	}
 	if m.behindIn(h) != "" {
 		return fmt.Sprintf("it has run with another node %d", m.opt.Node)
@@ -120,11 +122,13 @@ func (m *Member) answerProbe(h identity.Hello) error {
 	return errors.New("no copy")
 }
 
+func (m *Member) hasMoved() bool { return m.opt.Metadata.Image().HasMoved(m.opt.Node, m.raftAddr()) }
+
 // askFormerPeers returns an error if this node has moved, and its original cluster still runs at the former addresses.
 // Silence is no objection, because the old machines of a moved cluster are gone. A node at its registered address
 // believes no refusal as a copy, because that may come from the copy.
 func (m *Member) askFormerPeers(ctx context.Context) error {
-	if !m.opt.Metadata.Image().HasMoved(m.opt.Node, m.raftAddr()) {
+	if !m.hasMoved() {
 		return nil
 	}
 	h := m.Hello()

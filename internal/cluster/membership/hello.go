@@ -48,11 +48,19 @@ func (m *Member) behindIn(h identity.Hello) string {
 	return h.Seen[i].Behind(m.opt.DataDir.Boot(), m.opt.DataDir.Run(), m.opt.Memory.opened)
 }
 
-// checkOwnDataDir ends the node if an accepted peer shows that its data directory is a restored copy.
+// checkOwnDataDir ends the node if an accepted peer shows that its data directory is an older copy. At another address
+// it gets no new identity, with which it could replace an original that only restarts.
 func (m *Member) checkOwnDataDir(h identity.Hello) {
-	if behind := m.behindIn(h); behind != "" {
-		m.gate.shut()        // before another peer's connection releases replicas that must not vote
-		m.opt.Host.Silence() // already released replicas must not vote while the node ends
+	behind := m.behindIn(h)
+	if behind == "" {
+		return
+	}
+
+	m.gate.shut()        // before another peer's connection releases replicas that must not vote
+	m.opt.Host.Silence() // already released replicas must not vote while the node ends
+	if m.hasMoved() {
+		m.opt.End(copyError(h.Node, olderDirectory+behind))
+	} else {
 		m.opt.End(fmt.Errorf("%w: node %d says: %s", ErrRestored, h.Node, behind))
 	}
 }

@@ -195,7 +195,8 @@ func (p *peer) learnAddr(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case slices.Contains(p.addrs, addr):
+	case slices.Index(p.addrs, addr) == 0: // the other one may have been that of a copy
+		p.addrs = p.addrs[:1]
 	case len(p.addrs) < 2:
 		p.addrs = append(p.addrs, addr)
 	default:

@@ -143,6 +143,26 @@ func TestCopyOfOneNodeEnds(t *testing.T) {
 	})
 }
 
+// A peer that has the copy's address must not make it the successor of a node that only restarts.
+func TestOlderCopyElsewhereKeepsItsIdentity(t *testing.T) {
+	withRecords(t, 3, func(t *testing.T, c *trio) {
+		was, copied := c.identities(), c.snapshot()
+		time.Sleep(time.Minute)
+		c.Stop(3)
+		copied.Configure(func(cfg *config.Config) {
+			cfg.Cluster.Peers = slices.Clone(c.config(1).Cluster.Peers)
+			cfg.Cluster.Peers[2].Addr = copied.RaftAddr(3)
+		})
+		copied.Start(3)
+		time.Sleep(time.Second)
+		c.parts(1).tr.SetPeer(3, copied.RaftAddr(3))
+		copied.exitsWith(3, "this node is a copy")
+
+		c.Start(3)
+		c.isUnharmed(was)
+	})
+}
+
 func TestAllAddressesChange(t *testing.T) {
 	for _, oldHosts := range []string{"are off", "refuse"} {
 		withRecords(t, 3, func(t *testing.T, c *trio) {

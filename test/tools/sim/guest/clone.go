@@ -121,6 +121,8 @@ func (c *clone) end() {
 		}
 		return err
 	})
+	// It has the replication factor of the time of its request, and may have come after the cluster was mended.
+	c.w.await("the clone has all its replicas", convergence, c.w.home)
 	got := c.read(ctx, ends)
 	for at, v := range c.acked {
 		if got[at] != v {

@@ -168,7 +168,10 @@ func TestFailedSyncOfTheProgressEndsTheLog(t *testing.T) {
 		check(s.t, add(s.Log, 5, HardState{2, 0, 1}, nil))
 		time.Sleep(time.Second)
 		check(s.t, s.onSyncLoop(func() error {
-			s.w.progress.files[1] = failingSync{s.w.progress.files[1]}
+			p := &s.w.progress
+			p.turn <- struct{}{}
+			p.files[1] = failingSync{p.files[1]}
+			<-p.turn
 			return nil
 		}))
 		check(s.t, add(s.Log, 5, HardState{2, 0, 1}, run(5, 2, 1, 2, 100)))

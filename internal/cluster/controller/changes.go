@@ -166,7 +166,7 @@ func (cs *changes) learn() {
 	news := cs.feed.Take()
 	cs.img = news.Image
 	for _, g := range news.Groups {
-		if r := cs.c.groups.Replica(g); cs.open[g] != nil || (r != nil && r.IsLeader()) {
+		if cs.open[g] != nil || cs.c.leading(g) != nil {
 			cs.note(g)
 		}
 	}

@@ -30,8 +30,8 @@ type change struct {
 
 // look takes the next step towards the Image's membership in a group, if this node leads it.
 func (cs *changes) look(ctx context.Context, g ident.RaftGroupID) {
-	r, p := cs.c.groups.Replica(g), cs.img.Partition(g)
-	if r == nil || p == nil || !r.IsLeader() {
+	r, p := cs.c.leading(g), cs.img.Partition(g)
+	if r == nil || p == nil {
 		cs.forget(g)
 		return
 	}
@@ -51,10 +51,36 @@ func (cs *changes) look(ctx context.Context, g ident.RaftGroupID) {
 		cs.open[g] = ch
 	}
 	ch.replica = r
-	if cs.answered(ch) && !st.Changing {
+	if cs.answered(ch) && !st.Changing && !cs.leavesSuccessor(r, p, st) {
 		cs.advance(ctx, ch, p, groupStatus(st))
 	}
 	cs.schedule(g, ch)
+}
+
+// leading returns the replica of a group that leads here, or nil. After the return of a disk, that may be a lost one
+// beside its successor.
+func (v *view) leading(g ident.RaftGroupID) *raftgroup.Replica {
+	for r := range v.groups.ReplicasOf(g) {
+		if r.IsLeader() {
+			return r
+		}
+	}
+	return nil
+}
+
+// leavesSuccessor transfers the leadership of a replica whose successor is on this node, and so can get no snapshot
+// from it. It returns false if no other voter can lead yet.
+func (cs *changes) leavesSuccessor(r *raftgroup.Replica, p *metadata.Partition, st raftgroup.Status) bool {
+	if newest := cs.c.groups.Replica(r.Group()); newest == nil || newest.ID() <= r.ID() {
+		return false
+	}
+
+	leaves := metadata.Step{Kind: metadata.StepChangeVoters, Remove: []ident.ReplicaID{r.ID()}}
+	target := transferTarget(p, leaves, groupStatus(st), cs.c.groups.Fitness)
+	if target != 0 {
+		r.TransferLeadership(target)
+	}
+	return target != 0
 }
 
 // answered reports whether no proposal is under way.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -40,6 +41,7 @@ type view struct {
 		Replicas() []*raftgroup.Replica
 		ReplicaCount() int
 		Replica(group ident.RaftGroupID) *raftgroup.Replica
+		ReplicasOf(group ident.RaftGroupID) iter.Seq[*raftgroup.Replica]
 		Silent(node ident.NodeID) bool
 		Full(node ident.NodeID) bool
 		Fitness(node ident.NodeID) raftgroup.Fitness

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -390,4 +391,8 @@ func TestNumbersDoNotWait(t *testing.T) {
 			t.Errorf("preferred leaders: %v", leads)
 		}
 	})
+}
+
+func (*loadedNode) ReplicasOf(ident.RaftGroupID) iter.Seq[*raftgroup.Replica] {
+	return func(func(*raftgroup.Replica) bool) {}
 }

@@ -21,7 +21,7 @@ import (
 
 // judgeCopy returns the refusal of a Hello that may come from a copy, or nil.
 func (m *Member) judgeCopy(h identity.Hello) error {
-	if m.isElsewhere(h) {
+	if m.isElsewhere(h) || (h.State != identity.Member && m.isCurrent()) {
 		if why := m.conflict(h); why != "" {
 			return m.refuseCopy(h, why)
 		}
@@ -55,6 +55,16 @@ func (m *Member) connected(node ident.NodeID) *transport.PeerInfo {
 		}
 	}
 	return nil
+}
+
+// isCurrent reports whether the Image has been as new as the cluster's since the start.
+func (m *Member) isCurrent() bool {
+	select {
+	case <-m.opt.Current:
+		return true
+	default:
+		return false
+	}
 }
 
 // isElsewhere reports whether the metadata and cluster.peers have only other addresses for the sender's node.

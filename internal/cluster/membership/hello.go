@@ -96,10 +96,8 @@ func (m *Member) watchClaim(node ident.NodeID) {
 // their operator. A node with current metadata has its cluster, even if foreign nodes use the addresses of its peers,
 // as old disks do after a recovery.
 func (m *Member) CheckForeignCluster() error {
-	select {
-	case <-m.opt.Current:
+	if m.isCurrent() {
 		return nil
-	default:
 	}
 	last, peers := "", m.opt.Transport.Peers()
 	for _, c := range m.opt.Config.Cluster.Peers {

@@ -74,9 +74,7 @@ func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []
 	if !ok || reg.Node != from.Node {
 		return nil, fmt.Errorf("node %d asks to register with a %s", from.Node, cmd.Kind())
 	}
-	select {
-	case <-m.opt.Current:
-	default: // another member's may be: the node asks the next one
+	if !m.isCurrent() { // another member's may be: the node asks the next one
 		return nil, errors.New("the metadata here is not current yet")
 	}
 	img := m.opt.Metadata.Image()

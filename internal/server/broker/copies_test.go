@@ -184,6 +184,22 @@ func TestAllAddressesChange(t *testing.T) {
 	}
 }
 
+// A clone with the settings of node 3 has run with a clone of node 1, and has got a new identity there.
+func TestNoEvidenceFromANewIdentity(t *testing.T) {
+	withRecords(t, 3, func(t *testing.T, c *trio) {
+		was, h := c.identities(), c.parts(3).member.Hello()
+		c.Stop(3)
+		time.Sleep(time.Second)
+		h.DirectoryID, h.State, h.JoinOnly = ident.NewDirectoryID(), identity.Blank, true
+		h.Seen = []identity.Sighting{{DirectoryID: was[0], Boot: 100, Run: 1}}
+		if _, err := c.parts(1).network.AcceptHello(testkit.Must(h.Encode())); err == nil {
+			t.Error("the Hello is accepted")
+		}
+		c.Start(3)
+		c.isUnharmed(was)
+	})
+}
+
 func TestNoEvidenceFromARefusedPeer(t *testing.T) {
 	withRecords(t, 3, func(t *testing.T, c *trio) {
 		was, h := c.identities(), c.parts(3).member.Hello()

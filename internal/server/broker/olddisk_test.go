@@ -92,7 +92,8 @@ func TestOldDiskResumesItsPartitions(t *testing.T) {
 	}
 }
 
-// Some partitions have lost two of their three replicas.
+// Some partitions have lost two of their three replicas, and the third is down. So a lost replica leads, which cannot
+// send a snapshot to its successor on the same node.
 func TestTwoOldDisksReturn(t *testing.T) {
 	withReplicas(t, 5, 3, func(_ *testing.T, c *trio, write func()) {
 		c.Stop(5)
@@ -105,6 +106,9 @@ func TestTwoOldDisksReturn(t *testing.T) {
 
 		c.mount(4, four)
 		c.mount(5, five)
+		c.Stop(2)
+		time.Sleep(30 * time.Second)
+		c.Start(2)
 		c.awaitHealth()
 		write()
 	})

@@ -87,7 +87,7 @@ func (w *work) refuseOriginal(b *Broker) *Error {
 func (w *work) stage(original *Original) {
 	w.img.Original = original
 	for _, m := range w.img.Mirrors() {
-		w.deleteMirror(&DeleteMirror{Name: m.Name}) // it fails only for an unknown name
+		_ = w.deleteMirror(&DeleteMirror{Name: m.Name}) // it fails only for an unknown name
 	}
 	if w.img.quotaHold() != nil {
 		w.alterQuotas(HoldAsQuota(nil)) // a removal cannot fail

@@ -37,7 +37,7 @@ func TestFirstNodeOfAGrownCluster(t *testing.T) {
 	refuses := func() error {
 		check, err := c.broker(2).Source().MayStop(t.Context(), api.StopQuestion{Nodes: []int32{1}, Destroy: true})
 		if err != nil || len(check.Risks) != 1 || check.Risks[0].Kind != api.WouldFound {
-			return fmt.Errorf("%+v, %v", check, err)
+			return fmt.Errorf("%+v, %w", check, err)
 		}
 		return nil
 	}

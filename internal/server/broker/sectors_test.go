@@ -495,10 +495,10 @@ func TestRestartWhileTwoReplicasAreReplaced(t *testing.T) {
 			replace := &metadata.ReplaceReplica{RaftGroup: g, Replica: s.parts(node).host.Replica(g).ID()}
 			testkit.Must(s.parts(node).controller.Submit(s.t.Context(), replace))
 		}
-		time.Sleep(time.Second)
-		for _, node := range []int{2, 3} {
-			if n := len(slices.Collect(s.parts(node).host.ReplicasOf(g))); n != 2 {
-				s.t.Fatalf("node %d has %d replicas", node, n)
+		hasBoth := func(node int) bool { return len(slices.Collect(s.parts(node).host.ReplicasOf(g))) == 2 }
+		for began := time.Now(); !hasBoth(2) || !hasBoth(3); time.Sleep(time.Millisecond) {
+			if time.Since(began) > time.Second {
+				s.t.Fatal("the nodes never have both replicas at once")
 			}
 		}
 

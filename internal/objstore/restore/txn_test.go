@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
 )
 
 // TestRecoverTransactions: a cluster from a survivor's disk, and one from the object store, keep committed transactions
@@ -44,7 +45,16 @@ func TestRecoverTransactions(t *testing.T) {
 func hasCheckpoints(t *testing.T, disk vfs.FS) bool {
 	t.Helper()
 	replicas := path.Join(testDir, "replicas")
-	for _, name := range must(vfs.List(disk, replicas)) {
+	log := must(raftlog.OpenReadOnly(raftlog.Options{
+		FS: disk, Dir: path.Join(testDir, "raftlog"), DirectoryID: identityOf(t, disk).DirectoryID, MaxBytes: 1 << 40,
+	}))
+	created, names := len(log.Creations()), must(vfs.List(disk, replicas))
+	noErr(t, log.Close())
+	if len(names) < created { // a new replica may have no directory yet
+		return false
+	}
+
+	for _, name := range names {
 		gens := must(checkpoint.Generations(disk, path.Join(replicas, name)))
 		if len(gens) == 0 {
 			return false

@@ -27,8 +27,8 @@
 // founder reports that it is no member. A node that has heard a member neither proposes nor consents. TestFounding
 // checks this against crashes, wipes, cuts and late or repeated calls.
 //
-// Nothing on an empty disk tells its node of a cluster that has grown beyond its founders. So the nodes publish their
-// Founders, and 'chronik health' names those that would ask no member.
+// On an empty disk, a node knows only cluster.peers, which may lack the members that were added later. So each Hello
+// has the sender's Founders, and 'chronik health' names a node that would found a cluster without asking a member.
 //
 // The caller has three duties:
 //

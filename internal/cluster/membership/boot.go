@@ -90,7 +90,7 @@ func (b *bootstrapper) situation() identity.Situation {
 // absent node at least once a second.
 const listenFirst = 2 * time.Second
 
-// listensFirst spares a node that no other machine can reach that wait, because it is usually one for tests.
+// listensFirst reports whether the node waits for listenFirst. One on a loopback address is usually for tests.
 func (b *bootstrapper) listensFirst() bool {
 	return identity.FoundsAlone(b.opt.Config) && !config.IsLoopbackAddr(b.raftAddr())
 }

@@ -30,7 +30,8 @@ type downgrade struct {
 	check func(m Metadata, release string) error
 	// undo removes the feature's data. It runs after all checks have passed.
 	undo func(Metadata)
-	// condition is a phrase of the condition in docs/reference/downgrades.md that the operator must meet.
+	// condition is a phrase of the condition in docs/reference/downgrades.md that the operator must meet. Those for
+	// releases before 0.8 are in older-releases.md.
 	condition string
 	// harmless is set if the feature stores nothing that the earlier release cannot read.
 	harmless bool

@@ -18,6 +18,23 @@
 // A write is light if its flow has a small share of the node. This package only decides that. Package raftgroup then
 // serves the write first in its workers, its peer streams and the log.
 //
+// # The window
+//
+// The window bounds the cost of the writes in flight (scheduler.go has the costs). It begins at 16 MiB, and doubles
+// with each round trip in which it is used. The target latency is half a second plus two of the node's fastest commits.
+// After a slower write, the window shrinks to what the node completes in that time. If a smaller window makes no write
+// faster for eight round trips, the disks or links have become slower, and their latency becomes the fastest commit.
+//
+// A flow with less than its share in flight is admitted to a full window, up to three windows in all. A write that
+// waits for a coordinator or a majority leaves the window after about two seconds.
+//
+// # Congestion
+//
+// Writes are congested if they wait for the window, or take 25 ms longer than with all throttled work at its floor.
+// Catch-up reads may add only 8 ms, and so may reads of remote segments while no recovery runs. The active kinds of
+// background work share the sum of their floors. Writes that wait for a mirror's cutover, or that a mirror forwards,
+// do not count as refused.
+//
 // # Invariants
 //
 //   - The window shrinks only after a write has exceeded the target latency.

@@ -16,4 +16,16 @@
 //   - U6: The judgement only chooses among the leaders that Raft allows. A wrong one cannot lose a record.
 //   - U7: A node with repeated outages gets its leaderships back only after the time of U5. Its peers judge that, in
 //     flapping.go. It is not demoted, because it has lost its leaderships already.
+//
+// # Excuses
+//
+// A node with trouble is not demoted in these cases, which are notes from a delay of 100 ms on. diagnose.go has the
+// other thresholds, and history.go the times for which trouble must last.
+//
+//   - No majority is four times better, or the other nodes that report are no majority (U2).
+//   - The node rejoins, or does 1.5 times the work of the others (U3). A stall still counts after 4 s.
+//   - Another node rejoins, and the delay is below 500 ms (U3). A stall counts as usual.
+//
+// A rejoin is an excuse while it makes progress and gains on its leaders, and for up to 10 s afterwards. It does not
+// excuse a node that is already demoted.
 package demotion

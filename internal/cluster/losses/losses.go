@@ -3,6 +3,18 @@
 // A node notes a loss durably before it acts on it. It also gives its notes to the other nodes, so that they stand
 // while it is down. The file belongs to no directory id, and a file that cannot be read counts as a note.
 //
+// These losses are found:
+//
+//   - A majority of a group's voters has lost the end of its Raft log: before the group elects the best log.
+//   - An older copy of a disk has taken part while each node that knew better was away: when such a node connects to
+//     one that has accepted the copy. Each node remembers eight starts of a disk.
+//   - A replica has committed entries that its leader lacks: when the leader sends to it.
+//   - Two replicas have different records at an offset: by 'chronik verify', and confirmed by the nodes.
+//
+// A replica cannot always tell that it contradicts its leader. It gives up entries that it did not know to be
+// committed, and installs a snapshot that lies beyond its log. It compares only terms, which an older copy of a disk
+// can repeat. Only the note of that copy remains then.
+//
 //	losses.go    the notes of a node
 //	book.go      their bounds and their file
 //	problems.go  what 'chronik health' says

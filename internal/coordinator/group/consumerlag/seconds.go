@@ -16,6 +16,17 @@ import (
 )
 
 // This file computes the lag in seconds: for how long the oldest record that a group has not processed has waited.
+// timeline.go knows when an offset arrived. These cases are special:
+//
+//   - A record that arrived before a coordinator watched it counts from the largest timestamp of its batch. If it is
+//     only in the object store or is not backfilled, that of its segment counts, so nothing is downloaded. Without a
+//     timestamp, or with one in the future, it counts from the first sample.
+//   - Before markers or aborted records, the next record counts. Without one the lag is 0 s, although offsets remain.
+//   - Without a committed offset, the record at the first fetch offset counts. Without a fetch, or below the log's
+//     start, the first record of the log does.
+//   - A record that compaction removes while the group stands there still counts.
+//   - A share group's record in flight counts from its arrival. With delays, and for a retry after a backoff, it counts
+//     from its acquisition. One that waits behind its key counts from the later of its arrival and its due time.
 
 // A sample has the seconds of at most maxTimed partitions of groups of each rank. A topic counts for at least minTimed.
 const maxTimed, minTimed = 100_000, 10

@@ -20,5 +20,10 @@
 // A node is warm once the store has a token that was committed after the node's start. No snapshot of disks has that
 // knowledge. A warm node draws tokens at once. A cold one first gives the warm nodes of any history the time to do so.
 //
-// No safety of stored bytes depends on the waits. They only decide who keeps the folder.
+// No safety of stored bytes depends on the waits. They only decide who keeps the folder:
+//
+//   - A running original keeps it against a copy, unless it does not reach the store for 6 s and has uploaded nothing
+//     since the snapshot. A restore of the cluster id still takes the original, once that is back.
+//   - If all disks were put back, or a copy runs while its original is stopped, the last writer keeps it.
+//   - If both have run, and the original was stopped at or after the snapshot, the first writer keeps it.
 package fence

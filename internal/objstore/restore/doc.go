@@ -58,7 +58,12 @@
 // # Corruption costs few records
 //
 // A backup of a partition with wrong or missing bytes is read in spite of its hashes, because each batch has a
-// checksum. It is kept with its corruption if it has more readable records than the last intact backup (load.go).
+// checksum. It is kept with its corruption if it has more readable records than the last intact backup (load.go). A
+// later intact backup comes before both. The topic of the schema registry prefers any intact backup with records.
+//
+// A backup has no indexes, so a corrupt batch header or a missing object can cost its whole segment. A corrupt manifest
+// or checkpoint makes the backup unusable. So does a corrupt header, a corrupt marker or a missing object in its newest
+// segment, if that has more than 16 MiB or the partition has transactions.
 //
 // An incomplete replica on a survivor keeps the records after its last missing segment (incomplete.go). The new
 // cluster has no other copy to backfill from, so its log starts there. If it has more records from before its absence,

@@ -1,5 +1,5 @@
 // Package ident has the ids of a cluster's parts. No id is ever reused, so a node can
-// rejoin safely (docs/internals/architecture.md, "Identity").
+// rejoin safely (docs/internals/architecture.md, "Ids").
 //
 //	NodeID       Kafka's broker id; survives a wiped disk
 //	DirectoryID  one data directory's life; a wiped or restored disk gets a new one

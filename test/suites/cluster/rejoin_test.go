@@ -73,7 +73,7 @@ type absence struct {
 	before    api.Replica // of node 3
 }
 
-// leave follows docs/internals/architecture.md, "A node returns", until only a snapshot can bring node 3 back.
+// leave follows docs/internals/architecture.md, "Rejoin", until only a snapshot can bring node 3 back.
 func leave(t *testing.T) absence {
 	t.Parallel()
 	a := absence{Cluster: harness.Start(t, harness.Options{Threshold: 100}), olderDisk: t.TempDir() + "/older"}

@@ -1,6 +1,11 @@
 // Package gossip sends the other nodes the leaderships of this one, the voters that are not in sync there, and the
 // position up to which its raftlog is durable. Changes of leaderships are sent at once. Complete lists follow from time
 // to time, so a lost message does no lasting harm.
+//
+// These lists are what limits the size of a cluster first, and no setting changes that. Calculated from the design, a
+// node receives 20,000 entries a second with 50 nodes and 100,000 partitions, and 400,000 with 1,000 nodes and a
+// million partitions. For comparison, it exchanges 490 and 10,000 heartbeats a second, and a metadata response for all
+// topics has 4 MB and 42 MB.
 package gossip
 
 import (

@@ -36,6 +36,29 @@
 // latest connections of transactional producers are of no use after a restart, because all connections end with the
 // process. Clients then have their whole quota again.
 //
+// # Reasons for differences from Kafka
+//
+// docs/reference/kafka-compatibility.md lists the differences. These reasons are not obvious:
+//
+//   - Leader epochs begin at 2, because some clients send 0 or 1 when they know no epoch.
+//   - ListOffsets does not always return the leader's epoch, because librdkafka commits no position with an older
+//     epoch than the committed one.
+//   - A Fetch with a newer epoch than the leader's is judged by its offset, because a reset could skip records.
+//   - A producer's first batch must have the sequence 0, because the second batch could overtake the first.
+//   - Messages about single records and partitions are limited, and DescribeShareGroupOffsets takes a group once,
+//     because a small request must not cause a large response.
+//   - After Kafka's codes for an unknown group or an ended transaction, Java's consumers and Kafka Streams fail. After
+//     ours they go on. PRODUCER_FENCED for another cluster's producer lets Flink start after a cutover.
+//   - A node whose process has ended stays listed, because librdkafka would hang if it left. Java's share consumer and
+//     sarama would keep asking it, so they do not see it.
+//   - Tools take a full ISR to allow the next restart. So the ISR also reflects the Raft groups and the witnesses that
+//     they do not see.
+//   - A list fails while a coordinator has no leader, because a part must not look like the whole.
+//   - Whoever reads a request that changes a password can authenticate as that user, so it needs TLS.
+//   - Names have no control characters, which protects the audit log.
+//   - A quota takes no host name, because each node could find another address for it.
+//   - A fetch gets one second of a quota, so that records flow steadily and the consumers that share it take turns.
+//
 // # Rules of reads from the nearest replica
 //
 // Code and tests of all packages name these rules "rule R3". They apply to clients that name their rack.

@@ -33,7 +33,7 @@
 // Writes are congested if they wait for the window, or take 25 ms longer than with all throttled work at its floor.
 // Catch-up reads may add only 8 ms, and so may reads of remote segments while no recovery runs. The active kinds of
 // background work share the sum of their floors. Writes that wait for a mirror's cutover, or that a mirror forwards,
-// do not count as refused.
+// leave the window. They count as refused only if they then fail.
 //
 // # Invariants
 //

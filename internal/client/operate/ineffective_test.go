@@ -1,6 +1,11 @@
 package operate
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"chronik/internal/cluster/feature"
+)
 
 func TestNewTopicWarnings(t *testing.T) {
 	settings := map[string]*string{"min.insync.replicas": new("3")}
@@ -11,10 +16,26 @@ func TestNewTopicWarnings(t *testing.T) {
 	}
 }
 
-func TestTwoReplicasWarnOnlyWithoutAWitness(t *testing.T) {
-	for w, voters := range map[Witnessing]int{{}: 3, {Nodes: 3}: 3, {Nodes: 2}: 2, {Nodes: 3, TooOld: true}: 2} {
-		if w.Voters(2) != voters || w.Voters(3) != 3 || len(w.Warnings(2)) != 3-voters {
-			t.Errorf("%+v: %d voters, %q", w, w.Voters(2), w.Warnings(2))
+func TestTwoReplicasWarnUnlessAWitnessIsCertain(t *testing.T) {
+	latest, older := new(feature.Latest), new(feature.V09)
+	for _, c := range []struct {
+		facts  Witnessing
+		voters int
+		cause  string
+	}{
+		{Witnessing{Nodes: 3, Version: latest}, 3, ""},
+		{Witnessing{Nodes: 2, Version: latest}, 2, "third node"},
+		{Witnessing{Nodes: 3, Version: older}, 2, "finish the upgrade"},
+		{Witnessing{Version: latest}, 3, "could not be counted"},
+		{Witnessing{Nodes: 3}, 3, "could not be read"},
+	} {
+		w := c.facts
+		warning := strings.Join(w.Warnings(2), "\n")
+		if w.Voters(2) != c.voters || (warning == "") != (c.cause == "") || !strings.Contains(warning, c.cause) {
+			t.Errorf("%+v: %d voters and the warning %q, want %d and %q", w, w.Voters(2), warning, c.voters, c.cause)
+		}
+		if w.Voters(3) != 3 || w.Warnings(3) != nil {
+			t.Errorf("%+v: three replicas have %d voters and the warnings %q", w, w.Voters(3), w.Warnings(3))
 		}
 	}
 }

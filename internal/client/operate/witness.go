@@ -12,12 +12,12 @@ import (
 // NoWitness is the warning about a partition with two voters.
 const NoWitness = "with 2 replicas and no witness, a partition stops when one of its nodes does"
 
-// Witnessing has the facts that decide whether new partitions get a witness. Its zero value knows of no obstacle.
+// Witnessing has the facts that decide whether new partitions get a witness. Its zero value knows none of them.
 type Witnessing struct {
 	// Nodes is the number of nodes, 0 if it is unknown.
 	Nodes int
-	// TooOld is set if the cluster version is known to allow no witnesses.
-	TooOld bool
+	// Version is the cluster version, nil if it is unknown.
+	Version *feature.Version
 }
 
 // Witnessing asks for these facts, but only if one of the replication factors needs a witness.
@@ -25,17 +25,23 @@ func (c *Cluster) Witnessing(ctx context.Context, factors ...int) (w Witnessing)
 	if !slices.ContainsFunc(factors, availability.NeedsWitness) {
 		return w
 	}
-	w.Nodes, _ = c.CountNodes(ctx) // the requests that change something report their errors
+	if nodes, err := c.CountNodes(ctx); err == nil {
+		w.Nodes = nodes
+	}
 	if settings := c.visibleSettings(ctx); settings != nil {
 		version, _ := strconv.Atoi(settings["cluster.version"]) // the first releases lack it
-		w.TooOld = !feature.Version(version).Supports(feature.Witnesses)
+		w.Version = new(feature.Version(version))
 	}
 	return w
 }
 
-// Voters returns the number of replicas that a new partition takes of the nodes' limits.
+func (w Witnessing) isTooOld() bool {
+	return w.Version != nil && !w.Version.Supports(feature.Witnesses)
+}
+
+// Voters returns the most replicas that a new partition can take of the nodes' limits.
 func (w Witnessing) Voters(factor int) int {
-	if availability.NeedsWitness(factor) && !w.TooOld && (w.Nodes == 0 || w.Nodes > factor) {
+	if availability.NeedsWitness(factor) && !w.isTooOld() && (w.Nodes == 0 || w.Nodes > factor) {
 		return factor + 1
 	}
 	return factor
@@ -44,10 +50,17 @@ func (w Witnessing) Voters(factor int) int {
 // Warnings returns those about the replication factor of a new topic.
 func (w Witnessing) Warnings(factor int) []string {
 	switch {
-	case w.Voters(factor) != 2:
+	case factor != 2:
 		return nil
-	case w.TooOld && w.Nodes != 2:
+	case w.Nodes == 1 || w.Nodes == 2:
+		return []string{NoWitness + ": a witness needs a third node"}
+	case w.isTooOld():
 		return []string{NoWitness + ": finish the upgrade to release 0.10, or use 3"}
+	case w.Nodes == 0:
+		return []string{NoWitness + ": a witness needs a third node, and the nodes could not be counted"}
+	case w.Version == nil:
+		return []string{NoWitness + ": a witness needs a finished upgrade to release 0.10, and the cluster's version " +
+			"could not be read, which needs DescribeConfigs on the cluster"}
 	}
-	return []string{NoWitness + ": a witness needs a third node"}
+	return nil
 }

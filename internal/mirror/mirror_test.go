@@ -332,9 +332,10 @@ func TestRandomMirror(t *testing.T) {
 				Brokers: 3,
 				Flavour: kafkamodel.Flavour(seed / 2 % 2),
 			}}
+			o.nodeSettings, o.settings = drawReplicas(seed)
 			var lenient []inproc.Leniency
 			if seed%2 == 1 {
-				o.settings, lenient = []string{"cleanup.policy=compact"}, []inproc.Leniency{inproc.Compacted}
+				o.settings, lenient = append(o.settings, "cleanup.policy=compact"), []inproc.Leniency{inproc.Compacted}
 			}
 			o.run(t, func(x *pair) {
 				w := &walk{pair: x, random: rand.New(rand.NewPCG(uint64(seed), 0)), compacts: lenient != nil}

@@ -564,7 +564,9 @@ func TestRandomRollback(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			takeoverOptions{nodes: 3, flavour: kafkamodel.Flavour(seed % 2)}.run(t, func(x *takeover) {
+			o := takeoverOptions{nodes: 3, flavour: kafkamodel.Flavour(seed % 2)}
+			o.settings, o.topic = drawReplicas(seed)
+			o.run(t, func(x *takeover) {
 				w := &backWalk{takeover: x, random: rand.New(rand.NewPCG(uint64(seed), 1)), want: []string{"a", "b"}}
 				w.plain = x.Client(kgo.DefaultProduceTopic("orders"))
 				x.promoteAndKeep()

@@ -150,6 +150,8 @@ type pairOptions struct {
 	nodes    int
 	settings []string // of orders
 	params   []string // of the mirror
+	// nodeSettings are those of Chronik's nodes.
+	nodeSettings map[string]string
 	// before fills the source before the mirror begins. nil appends the offsets 0 to 2.
 	before func(x *pair)
 }
@@ -160,7 +162,7 @@ var compactedPair = pairOptions{settings: []string{"cleanup.policy=compact", "de
 // start runs a test as soon as the mirror exists.
 func (o pairOptions) start(t *testing.T, test func(x *pair)) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
-		x := &pair{t: r.T, old: r.Kafka("old", o.source), site: newSite(r, max(o.nodes, 1), nil)}
+		x := &pair{t: r.T, old: r.Kafka("old", o.source), site: newSite(r, max(o.nodes, 1), o.nodeSettings)}
 		x.p = x.old.CreateTopic("orders", 1, o.settings...).Partition(0)
 		if o.before == nil {
 			x.p.Append("a=1")

@@ -18,6 +18,16 @@ import (
 	"chronik/test/lib/harness/testnode"
 )
 
+// drawReplicas returns the settings of the nodes and of the topic for a seed of a random test. A third of the seeds
+// have two replicas, and segments so small that the witness drops some.
+func drawReplicas(seed int) (nodes map[string]string, topic []string) {
+	if seed%3 != 1 {
+		return nil, nil
+	}
+	return map[string]string{"cluster.replication_factor": "2", "snapshot.backfill_above_bytes": "1KiB"},
+		[]string{"segment.bytes=1024"}
+}
+
 // A copy with two replicas goes on without each node, and survives each disk, after its witness has dropped files.
 func TestMirrorWithAWitness(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {

@@ -73,41 +73,39 @@ func (d *drawing) finish(caption string) string {
 	return d.svg.String()
 }
 
-// chart has a bar for each line, on a logarithmic axis. It points to the right where Chronik is better, so it shows
-// the inverse of a latency's ratio. A thin line is the range of the rounds.
+// chart has a bar for each line, on a logarithmic axis. A thin line is the range of the rounds.
 func (s summary) chart() string {
 	least, most := -1.0, 1.0 // powers of two
 	for _, l := range s.lines {
-		for _, ratio := range l.ratios {
-			power := math.Log2(advantage(l.Unit, ratio))
-			least, most = max(-5, min(least, math.Floor(power))), min(5, max(most, math.Ceil(power)))
-		}
+		least = min(least, math.Floor(math.Log2(slices.Min(l.ratios))))
+		most = max(most, math.Ceil(math.Log2(slices.Max(l.ratios))))
 	}
-	x := func(v float64) float64 {
-		return plotLeft + (plotRight-plotLeft)*(min(most, max(least, math.Log2(v)))-least)/(most-least)
-	}
+	x := func(v float64) float64 { return plotLeft + (plotRight-plotLeft)*(math.Log2(v)-least)/(most-least) }
 
 	other := heading(s.other)
-	d := newDrawing("The speed of Chronik, divided by that of "+other, len(s.lines))
+	d := newDrawing("How many times Chronik is better than "+other, len(s.lines))
 	d.text(x(1)-8, plotTop-12, "end", "← "+other+" is ahead")
 	d.text(x(1)+8, plotTop-12, "start", "Chronik is ahead →")
 	for power := least; power <= most; power++ {
-		d.gridLine(x(math.Exp2(power)), fmt.Sprintf("%.2g", math.Exp2(power)))
+		label := fmt.Sprintf("%.0f", math.Exp2(math.Abs(power)))
+		if power < 0 {
+			label = "1/" + label
+		}
+		d.gridLine(x(math.Exp2(power)), label)
 	}
 
 	for i, l := range s.lines {
-		y := lineMiddle(i)
-		better := advantage(l.Unit, median(l.ratios))
+		y, ratio := lineMiddle(i), median(l.ratios)
 		class := "ahead"
-		if better < 1 {
+		if ratio < 1 {
 			class = "behind"
 		}
-		d.text(titlesEnd, y+4, "end", l.title)
-		d.text(valueEnd, y+4, "end", fmt.Sprintf("%.2f", better))
-		d.bar(class, x(1), x(better), y)
-		d.stroke("mark", x(advantage(l.Unit, slices.Min(l.ratios))), y, x(advantage(l.Unit, slices.Max(l.ratios))), y)
+		d.text(titlesEnd, y+4, "end", strings.ReplaceAll(l.title, "`", ""))
+		d.text(valueEnd, y+4, "end", ratioText(ratio))
+		d.bar(class, x(1), x(ratio), y)
+		d.stroke("mark", x(slices.Min(l.ratios)), y, x(slices.Max(l.ratios)), y)
 	}
 	d.stroke("mark", x(1), plotTop-24, x(1), d.bottom)
-	return d.finish("Chronik ÷ " + other + "; for times, " + other + " ÷ Chronik. " +
+	return d.finish("Chronik ÷ " + other + "; for times and sizes, " + other + " ÷ Chronik. " +
 		"A bar is the median of the rounds, a line their range.")
 }

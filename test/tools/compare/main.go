@@ -13,7 +13,7 @@
 // It is a module of its own, so that the product's builds and tests do not compile it. Run it with
 // 'make bench WHAT=peers ARGS=…', for example with these flags:
 //
-//	-docs docs    # the table and the chart of docs/benchmarks.md
+//	-docs docs    # renew the tables and charts of the manual, the README and test/suites/bench/figures.md
 //	-peers chronik -build old=PROGRAM -only REGEXP    # beside another build
 //	-part fairness [-only large]    # a quiet client beside heavy ones
 //	-part stages -peers chronik    # the CPU time of each stage of a node
@@ -151,7 +151,7 @@ func command(ctx context.Context) (err error) {
 	flag.IntVar(&b.port, "base-port", 28092, "ports from here to 310 above are used")
 	flag.StringVar(&b.profile, "profile", "", "write CPU profiles of Chronik's nodes here, and traces at fixed rates")
 	results := flag.String("results", "tmp/bench-peers", "where results are kept")
-	docs := flag.String("docs", "", "also renew the chart, and the tables of "+pageFile+", in this directory")
+	docs := flag.String("docs", "", "the manual's directory: also renew its charts, and the tables of all pages")
 	render := flag.Bool("render", false, "measure nothing, only print the tables of the results that are kept")
 	running := flag.String("bootstrap", "", "measure only the transactions of the running cluster at this address")
 	flag.StringVar(&b.builds[0].program, "program", "", "measure this file as chronik, and not a build of the tree")

@@ -12,29 +12,74 @@ import (
 	"strings"
 )
 
+// The pages with tables, from the directory of the manual.
 const (
-	pageFile  = "benchmarks.md"
-	chartFile = "workloads.svg"
+	manualPage  = "benchmarks.md"
+	figuresPage = "../test/suites/bench/figures.md"
+	readmePage  = "../README.md"
 )
 
+const (
+	chartFile = "workloads.svg"
+	// These marks of tables are not the name of a part.
+	summaryMark, readmeMark, diskMark = "summary", "figures", "disk"
+)
+
+// pageOf returns the page of a table. The manual has those by which a user decides.
+func pageOf(mark string) string {
+	switch mark {
+	case readmeMark:
+		return readmePage
+	case summaryMark, replicasPart:
+		return manualPage
+	}
+	return figuresPage
+}
+
 // publish prints all results that are kept, and writes the charts beside them. Unless docs is empty, it also renews the
-// charts and the tables in that directory.
+// charts in that directory, and the tables of the pages.
 func publish(kept, docs string) error {
 	text, err := tables(kept)
 	if err != nil {
 		return err
 	}
 	fmt.Print(text)
-	compared, err := openResults(kept, workloadsPart)
-	if err != nil {
-		return err
-	}
-	if s := summarize(compared); len(s.lines) > 0 {
-		err = errors.Join(publishTable(docs, workloadsPart, s.table()), publishChart(kept, docs, chartFile, s.chart()))
-	}
-	return errors.Join(err, publishPart(kept, "", retentionPart, overTime), // the page has no such table
+	return errors.Join(publishSummary(kept, docs), publishDisk(kept, docs),
+		publishPart(kept, "", retentionPart, overTime), // no page has such a table
 		publishRecovery(kept, docs), publishPart(kept, docs, degradedPart, degradedTables),
 		publishPart(kept, docs, replicasPart, replicasTable), publishFairness(kept, docs), publishStages(kept, docs))
+}
+
+func publishSummary(kept, docs string) error {
+	var all []*results
+	for _, part := range []string{workloadsPart, fairnessPart, recoveryPart, replicasPart, degradedPart} {
+		r, err := openResults(kept, part)
+		if err != nil {
+			return err
+		}
+		all = append(all, r)
+	}
+	s := summarize(all)
+	if len(s.lines) == 0 {
+		return nil
+	}
+	if len(all[0].Rows) == 0 {
+		docs = "" // the run of another part alone must not take the workloads from the manual
+	}
+
+	err := errors.Join(publishTable(docs, summaryMark, s.table()), publishChart(kept, docs, chartFile, s.chart()))
+	if table := s.readmeTable(); table != "" {
+		err = errors.Join(err, publishTable(docs, readmeMark, table))
+	}
+	return err
+}
+
+func publishDisk(kept, docs string) error {
+	r, err := openResults(kept, workloadsPart)
+	if err != nil || diskTable(r) == "" {
+		return err
+	}
+	return publishTable(docs, diskMark, diskTable(r))
 }
 
 // publishPart does that for a part with a table of its own.
@@ -83,12 +128,12 @@ func publishStages(kept, docs string) error {
 	return publishTable(docs, stagesPart, stagesTables(r))
 }
 
-func publishTable(docs, part, table string) error {
+func publishTable(docs, mark, table string) error {
 	fmt.Print("\n", table)
 	if docs == "" {
 		return nil
 	}
-	return renew(filepath.Join(docs, pageFile), part, table)
+	return renew(filepath.Join(docs, pageOf(mark)), mark, table)
 }
 
 func publishChart(kept, docs, file, chart string) error {
@@ -114,51 +159,6 @@ func renew(page, part, text string) error {
 	return os.WriteFile(page, []byte(before+begin+"\n"+text+"\n"+end+after), 0o644)
 }
 
-// summary compares Chronik with one other peer: Kafka, or else the first further build.
-type summary struct {
-	other      string
-	lines      []line
-	besideDisk string // a table, or empty
-	conditions string
-	skipped    []string
-}
-
-// line is one metric of a workload that both have.
-type line struct {
-	title string
-	*row
-	ratios []float64 // of the rounds
-}
-
-// shortNames tell the lines of one workload apart.
-var shortNames = map[string]string{producersP50: "p50", readRate: "the readers", deliveryP50: "p50", deliveryP99: "p99"}
-
-func summarize(r *results) (s summary) {
-	columns := r.columns()
-	if len(columns) == 0 {
-		return s
-	}
-	s.other, s.skipped = columns[0], r.Skipped
-	shown := &results{}
-	for _, w := range workloads {
-		for _, metric := range w.shown {
-			found := find([]*results{r}, r.Part, w.name, metric)
-			if found == nil || len(found.ratios(s.other)) == 0 {
-				continue
-			}
-			title := w.name
-			if len(w.shown) > 1 {
-				title += ": " + shortNames[metric]
-			}
-			s.lines = append(s.lines, line{title, found, found.ratios(s.other)})
-			shown.Rows = append(shown.Rows, found)
-		}
-	}
-	s.besideDisk = diskTable(r)
-	s.conditions = shown.conditions()
-	return s
-}
-
 // diskTable compares Chronik with the bare disk. It is empty if no such workload was measured.
 func diskTable(r *results) string {
 	var lines strings.Builder
@@ -173,8 +173,8 @@ func diskTable(r *results) string {
 	if lines.Len() == 0 {
 		return ""
 	}
-	return "\n| workload | Chronik | the bare disk, for three replicas | ÷ the bare disk |\n" +
-		"|---|---:|---:|---:|\n" + lines.String()
+	return "| workload | Chronik | the bare disk, for three replicas | ÷ the bare disk |\n" +
+		"|---|---:|---:|---:|\n" + lines.String() + "\n" + r.conditions()
 }
 
 func heading(peer string) string {
@@ -184,54 +184,10 @@ func heading(peer string) string {
 	return cmp.Or(headings[peer], peer)
 }
 
-func (s summary) table() string {
-	var w strings.Builder
-	head, rule := "| workload | Chronik | %[1]s | ÷ %[1]s | range | ahead |", "|---|---:|---:|---:|---:|---|"
-	withSyncs := slices.ContainsFunc(s.lines, func(l line) bool { return l.besideSyncs() != "" })
-	if withSyncs {
-		head += " ÷ Kafka that syncs |"
-		rule += "---:|"
-	}
-	fmt.Fprintf(&w, head+"\n"+rule+"\n", heading(s.other))
-	for _, l := range s.lines {
-		unit := strings.TrimPrefix(l.Unit, "1")
-		fmt.Fprintf(&w, "| %s | %s %s | %s %s | **%.2f** | %.2f–%.2f | %s |", l.title, number(l.median("chronik")),
-			unit, number(l.median(s.other)), unit, median(l.ratios), slices.Min(l.ratios), slices.Max(l.ratios),
-			s.ahead(l))
-		if withSyncs {
-			fmt.Fprintf(&w, " %s |", l.besideSyncs())
-		}
-		w.WriteString("\n")
-	}
-	w.WriteString(s.besideDisk + "\n" + s.conditions)
-	writeSkipped(&w, s.skipped)
-	return w.String()
-}
-
-// besideSyncs returns the ratio to a Kafka that syncs, or "" if that was not measured.
-func (l line) besideSyncs() string {
-	ratios := l.row.ratios(syncingKafka.name())
-	if len(ratios) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%.2f", median(ratios))
-}
-
 func writeSkipped(w *strings.Builder, skipped []string) {
 	for _, why := range skipped {
 		fmt.Fprintf(w, "\nNot measured: %s.\n", why)
 	}
-}
-
-// ahead names the better peer, if the ratio differs from 1 by more than 5 %.
-func (s summary) ahead(l line) string {
-	switch better := advantage(l.Unit, median(l.ratios)); {
-	case better > 1.05:
-		return "Chronik"
-	case better < 1/1.05:
-		return heading(s.other)
-	}
-	return "neither"
 }
 
 // conditions returns the text below a table of the page: a sentence for each build, machine and method. It names other

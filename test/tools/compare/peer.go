@@ -257,7 +257,8 @@ func commit(ctx context.Context) string {
 		return "unknown"
 	}
 	at := strings.TrimSpace(string(out))
-	if exec.CommandContext(ctx, "git", "diff", "--quiet", "HEAD", "--", ":/", ":(top,exclude)docs").Run() != nil {
+	if exec.CommandContext(ctx, "git", "diff", "--quiet", "HEAD", "--", ":/", ":(top,exclude)docs",
+		":(top,exclude)*.md").Run() != nil {
 		at += "-dirty"
 	}
 	return at

@@ -57,9 +57,10 @@ func TestFailedStepReplacesOnlyItsOwnValues(t *testing.T) {
 }
 
 func TestCopyKeepsTheOtherTablesOfThePage(t *testing.T) {
-	dir := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "docs")
 	const others = "<!-- recovery -->\nold figures\n<!-- end of recovery -->\n"
-	page := filepath.Join(dir, pageFile)
+	page := filepath.Join(dir, figuresPage)
+	testkit.NoErr(t, os.MkdirAll(filepath.Dir(page), 0o755))
 	testkit.NoErr(t, os.WriteFile(page, []byte(others+"<!-- copy -->\n<!-- end of copy -->\n"), 0o644))
 	r := testkit.Must(openResults(dir, recoveryPart))
 	r.now = &session{}

@@ -3,16 +3,10 @@
 package main
 
 import (
-	"encoding/xml"
-	"errors"
 	"math"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	"chronik/internal/base/testkit"
 	"chronik/test/lib/loadgen"
 )
 
@@ -51,43 +45,5 @@ func TestSpoiledTurnsFail(t *testing.T) {
 		if err := (span{Counts: loadgen.Counts{Records: records}, seconds: 2}).keptPace(kind); (err != nil) != fails {
 			t.Errorf("%d of 2000 records: %v", records, err)
 		}
-	}
-}
-
-func TestPageAndChartShowWhoIsAhead(t *testing.T) {
-	kept, docs := t.TempDir(), t.TempDir()
-	r := testkit.Must(openResults(kept, workloadsPart))
-	r.now = &session{Method: "Kafka is NOT WARM"}
-	for peer, v := range map[string]float64{"chronik": 10, "kafka": 40} {
-		r.add(readAgain, readRate, "MB/s", peer, 1, v)
-		r.add(besideBacklog, producersP50, "ms", peer, 1, v)
-	}
-	r.add(besideBacklog, producersP50, "ms", "kafka-flush", 1, 100)
-	testkit.NoErr(t, errors.Join(r.save(), os.Mkdir(filepath.Join(docs, "images"), 0o755)))
-	page := filepath.Join(docs, pageFile)
-	testkit.NoErr(t, os.WriteFile(page, []byte("above\n<!-- workloads -->\nstale\n"), 0o644))
-	if err := publish(kept, docs); err == nil {
-		t.Error("a page without the second mark was accepted")
-	}
-	marked := "above\n<!-- workloads -->\nstale\n<!-- end of workloads -->\nbelow\n"
-	testkit.NoErr(t, errors.Join(os.WriteFile(page, []byte(marked), 0o644), publish(kept, docs)))
-	text := string(testkit.Must(os.ReadFile(page)))
-	for want, there := range map[string]bool{
-		"above\n": true, "below\n": true, "stale": false, "NOT WARM": true,
-		"| 10.0 MB/s | 40.0 MB/s | **0.25** | 0.25–0.25 | Kafka |  |":   true,
-		"| 10.0 ms | 40.0 ms | **0.25** | 0.25–0.25 | Chronik | 0.10 |": true,
-	} {
-		if strings.Contains(text, want) != there {
-			t.Errorf("%q must be there: %v, in\n%s", want, there, text)
-		}
-	}
-	var chart struct {
-		Bars []struct {
-			Class string `xml:"class,attr"`
-		} `xml:"rect"`
-	}
-	testkit.NoErr(t, xml.Unmarshal(testkit.Must(os.ReadFile(filepath.Join(docs, "images", chartFile))), &chart))
-	if len(chart.Bars) != 3 || chart.Bars[1].Class != "behind" || chart.Bars[2].Class != "ahead" {
-		t.Errorf("the background and the bars are %v", chart.Bars)
 	}
 }

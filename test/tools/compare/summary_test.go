@@ -1,0 +1,98 @@
+//go:build linux
+
+package main
+
+import (
+	"encoding/xml"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/testkit"
+)
+
+// someResults has three lines. Chronik is four times better in one, ten times in one, and four times worse in one.
+func someResults(t *testing.T, kept string) (turns, trials *results) {
+	turns, trials = testkit.Must(openResults(kept, workloadsPart)), testkit.Must(openResults(kept, recoveryPart))
+	turns.now, trials.now = &session{Method: "Kafka is NOT WARM"}, &session{}
+	for peer, v := range map[string]float64{"chronik": 10, "kafka": 40} {
+		turns.add(readAgain, readRate, "MB/s", peer, 1, v)
+		turns.add(besideBacklog, producersP50, "ms", peer, 1, v)
+	}
+	turns.add(besideBacklog, producersP50, "ms", "kafka-flush", 1, 100)
+	trials.add("2,000 partitions, Chronik", killedWait.title, "s", "chronik", 1, 1)
+	trials.add("2,000 partitions, Kafka", killedWait.title, "s", "kafka", 1, 10)
+	testkit.NoErr(t, errors.Join(turns.save(), trials.save()))
+	return turns, trials
+}
+
+func TestTableAndChartHaveTheSameSortedRatios(t *testing.T) {
+	kept, docs := t.TempDir(), t.TempDir()
+	someResults(t, kept)
+	page := filepath.Join(docs, manualPage)
+	testkit.NoErr(t, errors.Join(os.Mkdir(filepath.Join(docs, "images"), 0o755),
+		os.WriteFile(page, []byte("above\n<!-- summary -->\nstale\n"), 0o644)))
+	if err := publishSummary(kept, docs); err == nil {
+		t.Error("a page without the second mark was accepted")
+	}
+
+	marked := "above\n<!-- summary -->\nstale\n<!-- end of summary -->\nbelow\n"
+	testkit.NoErr(t, errors.Join(os.WriteFile(page, []byte(marked), 0o644), publishSummary(kept, docs)))
+	text := string(testkit.Must(os.ReadFile(page)))
+	rest := text
+	for _, want := range []string{
+		"above\n", "| 1.00 s | 10.0 s | **10.0** |  |  |", "| 10.0 ms | 40.0 ms | **4.00** |  | 10.0 |",
+		"| 10.0 MB/s | 40.0 MB/s | **0.25** |  |  |", "NOT WARM", "below\n",
+	} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found || strings.Contains(text, "stale") {
+			t.Fatalf("%q is not at its place in\n%s", want, text)
+		}
+	}
+
+	var chart struct {
+		Bars []struct {
+			Class string `xml:"class,attr"`
+		} `xml:"rect"`
+		Texts []string `xml:"text"`
+	}
+	testkit.NoErr(t, xml.Unmarshal(testkit.Must(os.ReadFile(filepath.Join(docs, "images", chartFile))), &chart))
+	if len(chart.Bars) != 4 || chart.Bars[2].Class != "ahead" || chart.Bars[3].Class != "behind" {
+		t.Errorf("the background and the bars are %v", chart.Bars)
+	}
+	ratios := []string{"10.0", "4.00", "0.25"}
+	got := slices.DeleteFunc(chart.Texts, func(s string) bool { return !slices.Contains(ratios, s) })
+	if !slices.Equal(got, ratios) {
+		t.Errorf("the chart has the ratios %v", got)
+	}
+}
+
+func TestSummaryNamesAFailedTrial(t *testing.T) {
+	turns, trials := someResults(t, t.TempDir())
+	trials.Rows[0].Failure = "too late"
+	s := summarize([]*results{turns, trials})
+	if len(s.lines) != 2 || !strings.Contains(s.table(), killedTitle+" (too late)") {
+		t.Errorf("the table is\n%s", s.table())
+	}
+}
+
+func TestReadmeGetsAllItsLinesOrNone(t *testing.T) {
+	turns, trials := someResults(t, t.TempDir())
+	if table := summarize([]*results{turns, trials}).readmeTable(); table != "" {
+		t.Errorf("with one of its lines, the README gets\n%s", table)
+	}
+
+	for peer, v := range map[string]float64{"chronik": 1, "kafka": 2} {
+		turns.add(javaDefaults, writeRate, "MB/s", peer, 1, v)
+		turns.add(largeBatches, writeRate, "MB/s", peer, 1, v)
+		turns.add(delivery, deliveryP50, "ms", peer, 1, v)
+		turns.add(delivery, deliveryP99, "ms", peer, 1, v)
+		trials.add("10 GB in 3 partitions, "+heading(peer), awayTime.title, "s", peer, 1, v)
+	}
+	if table := summarize([]*results{turns, trials}).readmeTable(); strings.Count(table, "\n") != 2+len(inReadme) {
+		t.Errorf("the README gets\n%s", table)
+	}
+}

@@ -14,10 +14,11 @@ chronik dev run -- pytest
 chronik dev run --nodes 1 -- go test ./...
 chronik dev run --apply chronik.yaml -- npm test
 chronik dev ps
-chronik user create admin --superuser --local /var/lib/chronik
-chronik user create billing --print java
+chronik user create admin --superuser --local /var/lib/chronik --out admin.properties
+chronik user create billing --print librdkafka --out billing.properties
 chronik user import /var/lib/kafka/__cluster_metadata-0 --exclude admin --dry-run
 chronik user list
+chronik user password billing --out billing.properties
 chronik user password billing --password-file new-password
 chronik user alter alice --superuser=false
 chronik user sessions

@@ -51,7 +51,7 @@ func printACLMode(c *cobra.Command, r *ui.Result, mode string) error {
 func setMode(ctx context.Context, b *connect.Bootstrap, cl *operate.Cluster, mode string) error {
 	if mode == "on" && b.Local != "" {
 		return hint.With(ui.Usagef("--local does not show that a superuser can authenticate"),
-			"'chronik user create NAME --superuser' creates one; then authenticate with --client FILE")
+			"'chronik user create NAME --superuser --out FILE' creates one; then authenticate with --client FILE")
 	}
 	err := cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, mode)
 	if err == nil {

@@ -42,6 +42,12 @@ func (t *Target) checkFallback() error {
 func (t *Target) warnOfUnusedInput(c *cobra.Command, flags targetFlags) {
 	if t.file != nil {
 		t.warnings = append(t.warnings, t.file.Warnings...)
+
+		// A script may have used such a file for years, so only a person is told.
+		if t.file.HasPassword() && ui.IsScreen(c.ErrOrStderr()) && ui.IsExposed(t.file.Path) {
+			t.warnings = append(t.warnings, "all users can read the password in "+t.file.Path+"; protect it with "+
+				"chmod 600")
+		}
 	}
 
 	// A script with an unset variable passes an empty flag.

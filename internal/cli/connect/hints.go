@@ -48,7 +48,7 @@ var hints = []struct {
 	},
 	{kerr.LeaderNotAvailable, "does a majority of the nodes run? 'chronik status' shows them"},
 	{kerr.CoordinatorNotAvailable, "'chronik status' shows which part of __consumer_offsets has no leader"},
-	{kerr.SaslAuthenticationFailed, "'chronik user password' sets a new password"},
+	{kerr.SaslAuthenticationFailed, newPasswordHint},
 	{kerr.TopicAuthorizationFailed, deniedHint},
 	{kerr.GroupAuthorizationFailed, deniedHint},
 	{kerr.TransactionalIDAuthorizationFailed, deniedHint},

@@ -74,6 +74,9 @@ func (e *NoBrokerError) Advice() string {
 // bootstrapError is noBroker for the first connections of a client.
 func (b *Bootstrap) bootstrapError(f *clientconfig.File, seeds []string, errs []error) error {
 	failure := &bootstrapError{error: b.noBroker(f, seeds, errs)}
+	if f != nil && f.IsEmpty() {
+		failure.error = hint.With(failure.error, emptyFileHint(f))
+	}
 	for i, err := range errs {
 		if b.Local == "" && mayBeOtherProtocol(err) {
 			failure.listening = append(failure.listening, seeds[i])
@@ -158,7 +161,16 @@ func loginHint(f *clientconfig.File) string {
 		return "the node's log has the reason, and an administrator can run 'chronik security token'"
 	}
 	return "is the password in " + pathOf(f) + " right, and its mechanism? The node's log has the cause; " +
-		"'chronik user password' sets a new one"
+		newPasswordHint
+}
+
+// newPasswordHint is the way back for someone who has no valid credentials, and so cannot ask a broker for new ones.
+const newPasswordHint = "on a node, 'chronik user password NAME --local DIR --out FILE' sets a new password"
+
+// emptyFileHint is the advice if a command with an empty client file reaches no cluster.
+func emptyFileHint(f *clientconfig.File) string {
+	return f.Path + " has no settings: a shell empties a file before it redirects output to it. If its password is " +
+		"lost: " + newPasswordHint
 }
 
 func usesToken(f *clientconfig.File) bool { return f != nil && f.Mechanism == "OAUTHBEARER" }

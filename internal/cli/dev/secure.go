@@ -70,7 +70,7 @@ func writeSecureSteps(out io.Writer, program, clientFile string) {
 	fmt.Fprintln(out, "Authenticate as the administrator, and create a topic and a user in another terminal:")
 	fmt.Fprintf(out, "  export CHRONIK_CLIENT=%s\n", clientFile)
 	fmt.Fprintf(out, "  %s topic create orders\n", program)
-	fmt.Fprintf(out, "  %s user create billing --print java >billing.properties\n", program)
+	fmt.Fprintf(out, "  %s user create billing --out billing.properties\n", program)
 }
 
 // shortPath returns the path from the working directory if the file is below it.

@@ -117,6 +117,7 @@ func typePassword(ctx context.Context, in *os.File, w io.Writer) ([]byte, error)
 // loginOutput is the form in which a command prints a new login.
 type loginOutput struct {
 	format string
+	file   outFile
 	typed  bool // the password is known already
 	ui.Result
 }
@@ -124,12 +125,19 @@ type loginOutput struct {
 func (o *loginOutput) register(c *cobra.Command) {
 	c.Flags().StringVar(&o.format, "print", "", "print only the settings of a client: "+
 		strings.Join(clientconfig.Formats(), ", "))
+	c.Flags().StringVar(&o.file.path, "out", "", "write the settings of a client to this file, which only you can "+
+		"read; the default format is java. In a file of the same user, only the password changes")
+	c.Flags().BoolVar(&o.file.force, "force", false, "replace the whole file of --out, whatever it contains")
 	o.Result.Register(c)
 }
 
-func (o *loginOutput) check() error {
+func (o *loginOutput) check(c *cobra.Command) error {
 	switch {
-	case o.format != "" && o.JSON:
+	case c.Flags().Changed("out") && (o.file.path == "" || o.file.path == "-"):
+		return errors.New("--out needs the name of a file; --print alone writes to standard output")
+	case o.file.force && o.file.path == "":
+		return errors.New("--force needs --out")
+	case o.format != "" && o.JSON && o.file.path == "":
 		return errors.New("--print and --json exclude each other")
 	case o.format != "" && !slices.Contains(clientconfig.Formats(), o.format):
 		return fmt.Errorf("--print %s: want one of %s", o.format, strings.Join(clientconfig.Formats(), ", "))
@@ -143,7 +151,7 @@ func (o *loginOutput) login(
 ) (*clientconfig.File, error) {
 	f := &clientconfig.File{Mechanism: clientconfig.ScramSHA512, User: name, Password: p.text}
 	o.typed = p.file != ""
-	if o.format == "" {
+	if o.format == "" && o.file.path == "" {
 		return f, nil
 	}
 	md, err := cl.Nodes(ctx)
@@ -185,14 +193,44 @@ func describeListener(ctx context.Context, cl *operate.Cluster, node int32, f *c
 	return nil
 }
 
+// deliver makes the change that gives a user its password, and writes or prints the login. text describes the change.
+func (o *loginOutput) deliver(c *cobra.Command, text string, f *clientconfig.File, change func() error) error {
+	if o.file.path == "" {
+		if err := change(); err != nil {
+			return err
+		}
+		return o.print(c, text, f)
+	}
+
+	if err := o.file.prepare(f, o.format); err != nil {
+		return err
+	}
+	if err := o.file.finish(change()); err != nil {
+		return err
+	}
+	noteMissingTLS(c, f)
+	return o.Result.Print(c.OutOrStdout(), map[string]string{"user": f.User, "file": o.file.path},
+		"%s; %s has the password and the settings of a client", text, o.file.path)
+}
+
+func noteMissingTLS(c *cobra.Command, f *clientconfig.File) {
+	if f.TLS == nil {
+		fmt.Fprintln(c.ErrOrStderr(),
+			"the cluster does not use TLS for clients yet: the settings are for SASL without TLS")
+	}
+}
+
 // print prints the settings in the format of --print. Without it, it prints text and the password.
 func (o *loginOutput) print(c *cobra.Command, text string, f *clientconfig.File) error {
+	// The mode stays as it is: the file may be a log, or be meant for a container that runs as another user.
+	if (o.format != "" || !o.typed) && ui.IsPublicFile(c.OutOrStdout()) {
+		ui.Warn(c.ErrOrStderr(), "the password goes to a file that all users can read; protect it with chmod 600, "+
+			"and use --out FILE next time")
+	}
+
 	if o.format != "" {
 		fmt.Fprintf(c.ErrOrStderr(), "%s; only this output has the password\n", text)
-		if f.TLS == nil {
-			fmt.Fprintln(c.ErrOrStderr(),
-				"the cluster does not use TLS for clients yet: the settings are for SASL without TLS")
-		}
+		noteMissingTLS(c, f)
 		return f.Print(ui.Data(c.OutOrStdout()), o.format)
 	}
 	if o.typed {

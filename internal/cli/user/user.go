@@ -26,8 +26,9 @@ func Command() *cobra.Command {
 
 const userCreateLong = "Create a user with a password.\n\n" +
 	"The command generates the password and prints it once: the cluster stores only what checks it. " +
-	"`--print` writes the settings of a client instead, with the addresses of the cluster and its CA. " +
-	"The first user is created on a node: `chronik user create admin --superuser --local DIR`."
+	"`--out FILE` writes the settings of a client instead, with the addresses of the cluster and its CA. " +
+	"`--print` selects their format, and without `--out` prints them. " +
+	"The first user is created on a node: `chronik user create admin --superuser --local DIR --out admin.properties`."
 
 func newCreate(b *connect.Bootstrap) *cobra.Command {
 	var p password
@@ -35,7 +36,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	super := false
 	c := &cobra.Command{
 		Use: "create NAME", Short: "create a user", Long: userCreateLong, Args: cobra.ExactArgs(1),
-		PreRunE: func(*cobra.Command, []string) error { return out.check() },
+		PreRunE: func(c *cobra.Command, _ []string) error { return out.check(c) },
 		RunE: func(c *cobra.Command, args []string) error {
 			name := args[0]
 			if err := checkUserName(name); err != nil {
@@ -52,10 +53,9 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err := cl.CreateUser(ctx, name, p.text, p.iterations, super); err != nil {
-					return err
-				}
-				return out.print(c, "created user "+name, login)
+				return out.deliver(c, "created user "+name, login, func() error {
+					return cl.CreateUser(ctx, name, p.text, p.iterations, super)
+				})
 			})
 		},
 	}
@@ -70,7 +70,7 @@ func newPassword(b *connect.Bootstrap) *cobra.Command {
 	var out loginOutput
 	c := &cobra.Command{
 		Use: "password NAME", Short: "set a new password; open connections stay open", Args: cobra.ExactArgs(1),
-		PreRunE: func(*cobra.Command, []string) error { return out.check() },
+		PreRunE: func(c *cobra.Command, _ []string) error { return out.check(c) },
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := p.read(c); err != nil {
 				return err
@@ -83,10 +83,9 @@ func newPassword(b *connect.Bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err := cl.SetPassword(ctx, args[0], p.text, p.iterations); err != nil {
-					return err
-				}
-				return out.print(c, "changed the password of "+args[0], login)
+				return out.deliver(c, "changed the password of "+args[0], login, func() error {
+					return cl.SetPassword(ctx, args[0], p.text, p.iterations)
+				})
 			})
 		},
 	}

@@ -62,6 +62,7 @@ type File struct {
 	Warnings []string
 
 	stored bool       // see ReadStored
+	data   []byte     // the content of the file
 	found  properties // for the settings of a schema registry, which are read when they are needed
 
 	once sync.Once
@@ -83,11 +84,15 @@ func readFile(path string, stored bool) (*File, error) {
 		return nil, hint.With(fmt.Errorf("cannot read the client properties file: %w",
 			err), "--client or CHRONIK_CLIENT names it")
 	}
+	return readData(path, data, stored)
+}
+
+func readData(path string, data []byte, stored bool) (*File, error) {
 	found, err := parseFile(path, data)
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{f: &File{Path: path, stored: stored, found: found}, found: found}
+	r := &reader{f: &File{Path: path, stored: stored, data: data, found: found}, found: found}
 	if err := r.read(); err != nil {
 		return nil, err
 	}

@@ -67,10 +67,9 @@ func printJava(f *File) string {
 		if f.Mechanism == Plain {
 			class = "plain.PlainLoginModule"
 		}
-		quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 		login := fmt.Sprintf(`org.apache.kafka.common.security.%s required username="%s" password="%s";`, class,
-			quote.Replace(f.User), quote.Replace(f.Password))
-		l.add("sasl.jaas.config=%s", escape(login))
+			inJAAS(f.User), inJAAS(f.Password))
+		l.add("sasl.jaas.config=%s", login)
 	}
 	if f.CA != "" {
 		l.add("ssl.truststore.type=%s", "PEM")
@@ -78,6 +77,9 @@ func printJava(f *File) string {
 	}
 	return l.String()
 }
+
+// inJAAS returns text as it stands between the quotes of an option of sasl.jaas.config.
+func inJAAS(text string) string { return escape(strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text)) }
 
 // escape returns text as a value in the properties of Java, which reads them as Latin-1.
 func escape(text string) string {

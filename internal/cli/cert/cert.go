@@ -265,6 +265,9 @@ func (v *issued) text() string {
 	return b.String()
 }
 
+// localNames are the usual names of the loopback interface.
+var localNames = []string{"localhost", "127.0.0.1", "::1"}
+
 // nodeNames returns the hosts of all addresses at which the node is reached, and more.
 func nodeNames(cfg *config.Config, more []string) []string {
 	var addrs []string
@@ -290,16 +293,17 @@ func nodeNames(cfg *config.Config, more []string) []string {
 	for _, addr := range addrs {
 		host, _, _ := net.SplitHostPort(addr) // valid after Load
 		ip := net.ParseIP(host)
-		if host == "" || ip.IsUnspecified() || ip.IsLoopback() || host == "localhost" {
+		if host == "" || ip.IsUnspecified() || slices.Contains(localNames, host) {
 			local = true // an address of all interfaces includes the loopback interface
 			continue
 		}
+		local = local || ip.IsLoopback()
 		add(host)
 	}
 	if local {
-		add("localhost")
-		add("127.0.0.1")
-		add("::1")
+		for _, name := range localNames {
+			add(name)
+		}
 	}
 	return names
 }

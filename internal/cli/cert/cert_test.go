@@ -79,6 +79,9 @@ func TestNodeNames(t *testing.T) {
 		want     string
 	}{
 		{"loopback", nil, "extra localhost 127.0.0.1 ::1"},
+		{"other loopback addresses", map[string]string{
+			"kafka.listen": "0.0.0.0:9092", "kafka.advertised": "127.0.0.11:9092", "admin.listen": "127.0.0.12:9644",
+		}, "extra 127.0.0.11 127.0.0.12 localhost 127.0.0.1 ::1"},
 		{"one interface", map[string]string{
 			"kafka.listen": "192.0.2.1:9092", "kafka.advertised": "extra:9092",
 			"raft.listen": "192.0.2.1:9192", "admin.listen": "192.0.2.1:9644",

@@ -63,14 +63,17 @@ func newAdd(b *connect.Bootstrap) *cobra.Command {
 			}
 			f.warnOfGroupAsUser(c)
 			var existing []acl.ACL
+			var notes []string
 			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				existing, _ = cl.ACLs(ctx) // only for the text
 				warnOfDeniedSuperusers(ctx, c, cl, acls)
+				notes = f.unknownUsers(ctx, cl)
 				return cl.CreateACLs(ctx, acls)
 			})
 			if err != nil {
 				return err
 			}
+			defer ui.Note(c.ErrOrStderr(), notes...)
 			return printACLs(c, &r, "added", acls, existing...)
 		},
 	}
@@ -99,6 +102,9 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 			var gone []acl.ACL
 			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
 				gone, err = cl.DeleteACLs(ctx, filters)
+				if err == nil {
+					ui.Note(c.ErrOrStderr(), f.unknownUsers(ctx, cl, gone...)...)
+				}
 				return err
 			})
 			if err == nil && len(gone) == 0 {
@@ -128,6 +134,7 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				defer ui.Note(c.ErrOrStderr(), f.unknownUsers(ctx, cl, acls...)...)
 				list, rows := operate.ACLRows(acls), [][]string{}
 				for _, r := range list {
 					rows = append(rows,
@@ -140,6 +147,14 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 	f.register(c)
 	l.Register(c)
 	return c
+}
+
+// unknownUsers returns the notes on names in the flags that may be misspelled. It leaves out those with a matching ACL.
+func (f *accessFlags) unknownUsers(ctx context.Context, cl *operate.Cluster, matching ...acl.ACL) []string {
+	principals, _ := f.principals() // the command has checked them
+	return cl.UnknownUserNotes(ctx, slices.DeleteFunc(principals, func(p string) bool {
+		return slices.ContainsFunc(matching, func(a acl.ACL) bool { return a.Principal == p })
+	}))
 }
 
 func warnOfDeniedSuperusers(ctx context.Context, c *cobra.Command, cl *operate.Cluster, acls []acl.ACL) {

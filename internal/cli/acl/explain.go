@@ -19,7 +19,7 @@ import (
 )
 
 const aclExplainLong = "Show whether a user has access, and which ACL decides. The flags are those of `chronik acl " +
-	"add`. Nodes decide in the same way.\n\n" +
+	"create`. Nodes decide in the same way.\n\n" +
 	"The cluster does not know the groups of a user, so name each one with `--principal Group:NAME`. The answer is " +
 	"for a member of all of them.\n\n" +
 	"Access to a topic includes only the schemas of its own subjects. If the cluster has schemas, a note says so, " +
@@ -55,6 +55,9 @@ func newExplain(b *connect.Bootstrap) *cobra.Command {
 				var aerr, serr error
 				all, aerr = cl.ACLs(ctx)
 				settings, serr = cl.Settings(ctx)
+				if aerr == nil {
+					ui.Note(c.ErrOrStderr(), f.unknownUsers(ctx, cl)...)
+				}
 				return cmp.Or(aerr, serr)
 			})
 			if err != nil {

@@ -170,6 +170,13 @@ func Warn(w io.Writer, warnings ...string) {
 	}
 }
 
+// Note prints each note on a line. A note is about something that may well be meant.
+func Note(w io.Writer, notes ...string) {
+	for _, text := range notes {
+		Printf(w, "chronik: note: %s\n", text)
+	}
+}
+
 // ProgressLine shows a text that changes: on a terminal in one line, elsewhere in new lines.
 type ProgressLine struct {
 	w     io.Writer

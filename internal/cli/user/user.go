@@ -12,6 +12,7 @@ import (
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
+	"chronik/internal/security/acl"
 )
 
 // Command returns 'chronik user' with the commands below it.
@@ -110,9 +111,11 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				notes := cl.UnknownUserNotes(ctx, []string{acl.User(args[0])})
 				if err := cl.SetSuperuser(ctx, args[0], super); err != nil {
 					return err
 				}
+				defer ui.Note(c.ErrOrStderr(), notes...)
 				return out.Print(c.OutOrStdout(), map[string]any{"user": args[0], "superuser": super}, "%s is %s",
 					args[0], ui.Either(super, "a superuser", "an ordinary user"))
 			})

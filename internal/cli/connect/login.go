@@ -88,8 +88,7 @@ func (b *Bootstrap) bootstrapError(f *clientconfig.File, seeds []string, errs []
 // noBroker describes why no broker has answered. errs[i] is the error of seeds[i]. A refusal counts more than silence.
 func (b *Bootstrap) noBroker(f *clientconfig.File, seeds []string, errs []error) error {
 	if b.Local != "" {
-		return hint.With(fmt.Errorf("no node answers at its socket in %s: %w", b.Local, errs[0]),
-			"--local needs the node.data_dir of a node that runs on this machine, and the permissions to open it")
+		return b.noLocalNode(errs[0])
 	}
 	cause := errs[0]
 	for i, err := range errs {

@@ -166,7 +166,14 @@ func (k *keycloak) recipe() []string {
 	replacer := strings.NewReplacer(" = ", "=", `"`, "", "https://id.example.com", k.url,
 		"https://ops.example.com/chronik", publicURL, "/etc/chronik/oidc-secret", save(k.t, "secret", keycloakSecret))
 	for _, block := range regexp.MustCompile("(?s)```toml\n(.*?)```").FindAllStringSubmatch(page, 2) {
-		all = append(all, strings.Fields(replacer.Replace(block[1]))...)
+		section := ""
+		for line := range strings.FieldsSeq(replacer.Replace(block[1])) {
+			if strings.HasPrefix(line, "[") {
+				section = strings.Trim(line, "[]")
+			} else {
+				all = append(all, section+"."+line)
+			}
+		}
 	}
 	return all
 }

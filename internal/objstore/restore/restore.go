@@ -79,7 +79,7 @@ func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 		if rep, err := r.d.resume(o.DryRun); rep != nil || err != nil {
 			return rep, err
 		}
-		if err := r.empty(); err != nil {
+		if err := r.d.checkUnused(); err != nil {
 			return nil, err
 		}
 	}
@@ -121,24 +121,6 @@ func GiveUp(fsys vfs.FS, dataDir string) (removed bool, err error) {
 	}
 	err = d.clear()
 	return err == nil, err
-}
-
-// empty refuses a directory that holds anything but the remains of an attempt.
-func (r *restorer) empty() error {
-	names, err := vfs.List(r.o.FS, r.o.Dir)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if name != "LOCK" && name != "lost+found" && !strings.Contains(name, identity.RecoveredSuffix) {
-			return &hint.Error{
-				Msg: fmt.Sprintf("%s is not empty: it contains %s", r.o.Dir, name),
-				Hint: "a restore makes a new data directory; if this one is a survivor's, 'chronik cluster recover " +
-					"--dry-run' says what it contains",
-			}
-		}
-	}
-	return nil
 }
 
 // clearUnused removes the remains of an earlier attempt, except the replicas whose bytes the downloads can use.
@@ -215,6 +197,9 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	}
 	if !r.o.DryRun {
 		if err := r.d.hold.BeginRestore(); err != nil {
+			return nil, err
+		}
+		if err := r.d.clearWaitingNode(); err != nil {
 			return nil, err
 		}
 	}

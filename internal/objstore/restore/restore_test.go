@@ -176,7 +176,7 @@ func TestRestore(t *testing.T) {
 	holds(t, disk, rep.NewCluster, records)
 	serves(t, disk, records, 150)
 	_, err = restore(t, disk, b, false)
-	testkit.GoldenErr(t, "over the data of a node", err, testkit.MaskPattern(`contains \S+$`, "contains <file>"))
+	testkit.GoldenErr(t, "over the data of a node", err, testkit.MaskPattern(`cluster \S+$`, "cluster <id>"))
 }
 
 // TestRestoreAsAnotherNode: a node that the old cluster did not have takes the seats.

@@ -40,6 +40,7 @@ require (
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/twmb/avro v1.11.0
 	github.com/twmb/franz-go/pkg/sr v1.9.0
+	github.com/yuin/goldmark v1.8.7
 	golang.org/x/term v0.46.0
 	software.sslmate.com/src/go-pkcs12 v0.8.0
 )

@@ -9,10 +9,15 @@ import (
 	"syscall"
 	_ "time/tzdata" // the image has no time zones, and TZ decides what a time such as --at 14:45 means
 
+	"chronik/docs"
 	"chronik/internal/cli"
+	"chronik/internal/server/console"
+	"chronik/internal/server/console/manual"
 )
 
 func main() {
+	console.Manual = manual.Handler(docs.Files)
+
 	// A write to a closed pipe returns an error instead, so that a consumer can leave its group.
 	signal.Ignore(syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -10,6 +10,7 @@ cd "$(dirname "$0")/../.."
 
 deploy/package/readme.sh >"$out/README.md"
 cp -R CHANGELOG.md LICENSE SECURITY.md docs "$out/"
+rm "$out/docs/embed.go"
 cp -RL deploy/{chronik.toml,chronik.service,grafana.json,alerts.yaml,compose*.yaml,kubernetes.yaml,helm} "$out/deploy/"
 
 # Git tells the examples from their build products. An export of the source has no repository. The scripts only test the manual.

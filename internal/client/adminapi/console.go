@@ -5,7 +5,8 @@ type OpenConsole struct {
 	Op[Raw] `route:"GET /{$}" needs:"none"`
 }
 
-// GetConsoleFile gets a file of the web console. The files have no data of the cluster.
+// GetConsoleFile gets a file of the web console. The files have no data of the cluster. The manual is below
+// `/console/docs/`.
 type GetConsoleFile struct {
 	Op[Raw] `route:"GET /console/" needs:"none"`
 }

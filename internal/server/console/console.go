@@ -10,12 +10,19 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"strings"
 
 	"github.com/klauspost/compress/gzhttp"
 )
 
 // Path is where the console expects its files.
 const Path = "/console/"
+
+// Manual serves the pages below docs/. The program sets it before it starts a node. An import of the pages here would
+// make Go compile most packages again after each change of the manual.
+var Manual http.Handler
+
+const manualPath = "docs/"
 
 //go:embed dist
 var dist embed.FS
@@ -39,6 +46,10 @@ func Handler() http.Handler {
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cache-Control", "no-cache") // the browser asks each time, and gets the file only if it has changed
+		if Manual != nil && strings.HasPrefix(r.URL.Path, manualPath) {
+			http.StripPrefix(manualPath, gzhttp.GzipHandler(Manual)).ServeHTTP(w, r)
+			return
+		}
 		if tag := tags[path.Clean("/"+r.URL.Path)]; tag != "" {
 			h.Set("ETag", tag)
 		}

@@ -29,6 +29,7 @@ var soleImporters = map[string]string{
 	"github.com/minio/":    "internal/objstore/stores/",
 	"github.com/go-jose/":  "internal/security/sasl/",
 	"github.com/bufbuild/": "internal/schema/protobuf/",
+	"github.com/yuin/":     "internal/server/console/manual/",
 
 	"software.sslmate.com/":        "internal/security/clientconfig/",
 	"github.com/pavlo-v-chernykh/": "internal/security/clientconfig/",

@@ -56,3 +56,15 @@ func markImported(marked map[string]bool, imports map[string][]string, dir strin
 		}
 	}
 }
+
+// TestManualIsImportedLast keeps a change of a page cheap: only the program and one test are compiled again.
+func TestManualIsImportedLast(t *testing.T) {
+	t.Chdir(root)
+	for _, dir := range []string{"internal", "test"} {
+		eachImport(t, dir, func(file, imported string) {
+			if imported == "chronik/docs" && file != "internal/server/console/manual/manual_test.go" {
+				t.Errorf("%s imports the manual, which only cmd/chronik may", file)
+			}
+		})
+	}
+}

@@ -197,6 +197,10 @@ export interface Cause {
   /** `problems` describe the fault. There are several if several nodes have it. */
   problems: number[] | null;
   effects?: number[];
+  /** `first` is the problem to show first. That is an effect only if its level is worse than those of the fault. It is absent up to release 0.9. */
+  first: number;
+  /** `runbook` is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below /console/. It is absent if there is none, and up to release 0.9. */
+  runbook?: string;
 }
 
 /** Certificate is a certificate that the node presents. */
@@ -343,6 +347,10 @@ export interface ClientProblem {
   level: Level;
   text: string;
   advice?: string;
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  steps?: string[];
+  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
   groups?: string[];
@@ -841,6 +849,8 @@ export interface Disk {
   state: DiskState;
   /** `problem` is a text with the cause and the remedy. It is empty if the state is ok. */
   problem?: string;
+  /** `full_since` is absent unless the state is full, and up to release 0.9. */
+  full_since?: Onset;
 }
 
 /** Doubt counts the records that a filter could not check in full for one cause, and names the first one. */
@@ -1109,6 +1119,10 @@ export interface GroupProblem {
   level: Level;
   text: string;
   advice?: string;
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  steps?: string[];
+  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
   groups?: string[];
@@ -1190,6 +1204,16 @@ export interface History {
 export interface IdentityClaims {
   user_claim: string;
   groups_claim: string;
+}
+
+/** Incident describes the worst cause in a few words. */
+export interface Incident {
+  /** `text` says what has happened, such as "node 3 is down". */
+  text: string;
+  /** `lasting` says the same in words that a time can follow: "node 3 has been down". It is absent without Since. */
+  lasting?: string;
+  /** `since` is absent if it is unknown. For several nodes, it is when the last of them got the fault. */
+  since?: Onset;
 }
 
 /** IncompleteReplica is a replica that backfills old records. */
@@ -1667,6 +1691,8 @@ export interface NodeHealth {
   /** empty if unknown */
   version?: string;
   disk?: Disk;
+  /** `since` is when an unreachable or isolated node lost its last connection. It is absent if that is unknown. */
+  since?: Onset;
   /** `maintenance` is absent unless an operator keeps the leaderships away from it. */
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
@@ -1678,6 +1704,8 @@ export interface NodeHealth {
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
+  /** `internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9. */
+  internal_replicas?: number;
   /** `witnesses` is the part of `replicas` that keeps only the newest records. */
   witnesses?: number;
   /** `return` is absent unless the node catches up after an outage. That includes its backfill. */
@@ -1703,6 +1731,8 @@ export interface NodeOverview {
   /** empty if unknown */
   version?: string;
   disk?: Disk;
+  /** `since` is when an unreachable or isolated node lost its last connection. It is absent if that is unknown. */
+  since?: Onset;
   /** `maintenance` is absent unless an operator keeps the leaderships away from it. */
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
@@ -1714,6 +1744,8 @@ export interface NodeOverview {
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
+  /** `internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9. */
+  internal_replicas?: number;
   /** `witnesses` is the part of `replicas` that keeps only the newest records. */
   witnesses?: number;
   /** `return` is absent unless the node catches up after an outage. That includes its backfill. */
@@ -1767,6 +1799,13 @@ export interface OldestTransaction {
   coordinator: string;
 }
 
+/** Onset is the time at which a state began, by the clock of a node. */
+export interface Onset {
+  time: string;
+  /** `or_earlier` is set if the nodes that report it have run only since then. */
+  or_earlier?: boolean;
+}
+
 /** OpenTransaction is the transaction that blocks the last stable offset of a partition. */
 export interface OpenTransaction {
   /** empty if no coordinator knows the producer */
@@ -1779,6 +1818,8 @@ export interface OpenTransaction {
 export interface Overview {
   /** `clients` is absent up to release 0.8.0. */
   clients?: ClientImpact;
+  /** `incident` is absent if the cluster is healthy, and up to release 0.9. */
+  incident?: Incident;
   /** `causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0. */
   causes?: Cause[];
   cluster_id: string;
@@ -1903,6 +1944,8 @@ export interface Peer {
   error?: string;
   /** `other_cluster` is set if a node of another cluster has answered that attempt. */
   other_cluster?: boolean;
+  /** `lost_since` is when the connection ended. It is absent while there is one, and up to release 0.9. */
+  lost_since?: Onset;
 }
 
 /** PendingGroups names the consumer groups in the open transaction of a producer. */
@@ -1967,6 +2010,10 @@ export interface Problem {
   level: Level;
   text: string;
   advice?: string;
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  steps?: string[];
+  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
   groups?: string[];
@@ -2556,6 +2603,10 @@ export interface ShortProblem {
   level: Level;
   text: string;
   advice?: string;
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  steps?: string[];
+  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
   groups?: string[];
@@ -2580,6 +2631,8 @@ export interface Sickness {
   kept_because?: string;
   /** `recovery_seconds` is set after the degradation has ended. It is the time until the node may lead again. */
   recovery_seconds?: number;
+  /** `since` is when the node found this cause. It is absent if the finding does not count, and up to release 0.9. */
+  since?: Onset;
 }
 
 /** SingleSignOn describes the way through an OIDC provider. It is empty without `oauth.client_id`. */
@@ -3064,6 +3117,8 @@ export interface UserList {
 export interface Verdict {
   /** `clients` is absent up to release 0.8.0. */
   clients?: ClientImpact;
+  /** `incident` is absent if the cluster is healthy, and up to release 0.9. */
+  incident?: Incident;
   /** `causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0. */
   causes?: Cause[];
   /** `healthy`: every partition has a leader and all its replicas, each with all records, and every node answers and has disk space. */
@@ -3180,6 +3235,8 @@ export interface Zone {
   nodes: number[] | null;
   /** `would_stop` is the number of partitions that its loss would stop, with the metadata and the coordinators. */
   would_stop: number;
+  /** `would_stop_internal` is the part of `would_stop` that is the metadata and the coordinators. It is absent up to release 0.9. */
+  would_stop_internal?: number;
 }
 
 /** Queries has the parameters of each operation. A number may be the text of an input. */

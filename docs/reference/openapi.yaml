@@ -3615,7 +3615,7 @@ paths:
       operationId: getConsolePath
       summary: Gets a file of the web console
       description: |-
-        The files have no data of the cluster.
+        The files have no data of the cluster. The manual is below `/console/docs/`.
 
         Permission: none. The route also works without TLS.
       security: []
@@ -3981,13 +3981,20 @@ components:
     Cause:
       description: Cause is a fault with the problems that follow from it. Its numbers are indexes into the list of all problems.
       type: object
-      required: [problems]
+      required: [problems, first]
       properties:
         problems:
           description: '`problems` describe the fault. There are several if several nodes have it.'
           type: [array, "null"]
           items: {type: integer, format: int64}
         effects: {type: array, items: {type: integer, format: int64}}
+        first:
+          description: '`first` is the problem to show first. That is an effect only if its level is worse than those of the fault. It is absent up to release 0.9.'
+          type: integer
+          format: int64
+        runbook:
+          description: '`runbook` is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below /console/. It is absent if there is none, and up to release 0.9.'
+          type: string
     Certificate:
       description: Certificate is a certificate that the node presents.
       type: object
@@ -4196,6 +4203,13 @@ components:
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
         advice: {type: string}
+        steps:
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          type: array
+          items: {type: string}
+        since:
+          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
           type: array
@@ -4910,6 +4924,9 @@ components:
         problem:
           description: '`problem` is a text with the cause and the remedy. It is empty if the state is ok.'
           type: string
+        full_since:
+          description: '`full_since` is absent unless the state is full, and up to release 0.9.'
+          $ref: '#/components/schemas/Onset'
     DiskState:
       type: string
       enum: [ok, nearly-full, full]
@@ -5300,6 +5317,13 @@ components:
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
         advice: {type: string}
+        steps:
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          type: array
+          items: {type: string}
+        since:
+          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
           type: array
@@ -5421,6 +5445,20 @@ components:
       properties:
         user_claim: {type: string}
         groups_claim: {type: string}
+    Incident:
+      description: Incident describes the worst cause in a few words.
+      type: object
+      required: [text]
+      properties:
+        text:
+          description: '`text` says what has happened, such as "node 3 is down".'
+          type: string
+        lasting:
+          description: '`lasting` says the same in words that a time can follow: "node 3 has been down". It is absent without Since.'
+          type: string
+        since:
+          description: '`since` is absent if it is unknown. For several nodes, it is when the last of them got the fault.'
+          $ref: '#/components/schemas/Onset'
     IncompleteReplica:
       description: IncompleteReplica is a replica that backfills old records.
       type: object
@@ -6135,6 +6173,9 @@ components:
           description: empty if unknown
           type: string
         disk: {$ref: '#/components/schemas/Disk'}
+        since:
+          description: '`since` is when an unreachable or isolated node lost its last connection. It is absent if that is unknown.'
+          $ref: '#/components/schemas/Onset'
         maintenance:
           description: '`maintenance` is absent unless an operator keeps the leaderships away from it.'
           $ref: '#/components/schemas/Maintenance'
@@ -6152,6 +6193,10 @@ components:
           type: integer
           format: int64
         replicas: {type: integer, format: int64}
+        internal_replicas:
+          description: '`internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9.'
+          type: integer
+          format: int64
         witnesses:
           description: '`witnesses` is the part of `replicas` that keeps only the newest records.'
           type: integer
@@ -6186,6 +6231,9 @@ components:
           description: empty if unknown
           type: string
         disk: {$ref: '#/components/schemas/Disk'}
+        since:
+          description: '`since` is when an unreachable or isolated node lost its last connection. It is absent if that is unknown.'
+          $ref: '#/components/schemas/Onset'
         maintenance:
           description: '`maintenance` is absent unless an operator keeps the leaderships away from it.'
           $ref: '#/components/schemas/Maintenance'
@@ -6203,6 +6251,10 @@ components:
           type: integer
           format: int64
         replicas: {type: integer, format: int64}
+        internal_replicas:
+          description: '`internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9.'
+          type: integer
+          format: int64
         witnesses:
           description: '`witnesses` is the part of `replicas` that keeps only the newest records.'
           type: integer
@@ -6281,6 +6333,15 @@ components:
         coordinator:
           description: the shard __transaction_state-N
           type: string
+    Onset:
+      description: Onset is the time at which a state began, by the clock of a node.
+      type: object
+      required: [time]
+      properties:
+        time: {type: string, format: date-time}
+        or_earlier:
+          description: '`or_earlier` is set if the nodes that report it have run only since then.'
+          type: boolean
     OpenTransaction:
       description: OpenTransaction is the transaction that blocks the last stable offset of a partition.
       type: object
@@ -6302,6 +6363,9 @@ components:
         clients:
           description: '`clients` is absent up to release 0.8.0.'
           $ref: '#/components/schemas/ClientImpact'
+        incident:
+          description: '`incident` is absent if the cluster is healthy, and up to release 0.9.'
+          $ref: '#/components/schemas/Incident'
         causes:
           description: '`causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.'
           type: array
@@ -6485,6 +6549,9 @@ components:
         other_cluster:
           description: '`other_cluster` is set if a node of another cluster has answered that attempt.'
           type: boolean
+        lost_since:
+          description: '`lost_since` is when the connection ended. It is absent while there is one, and up to release 0.9.'
+          $ref: '#/components/schemas/Onset'
     PendingGroups:
       description: PendingGroups names the consumer groups in the open transaction of a producer.
       type: object
@@ -6576,6 +6643,13 @@ components:
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
         advice: {type: string}
+        steps:
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          type: array
+          items: {type: string}
+        since:
+          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
           type: array
@@ -7446,6 +7520,13 @@ components:
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
         advice: {type: string}
+        steps:
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          type: array
+          items: {type: string}
+        since:
+          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
           type: array
@@ -7483,6 +7564,9 @@ components:
           description: '`recovery_seconds` is set after the degradation has ended. It is the time until the node may lead again.'
           type: integer
           format: int64
+        since:
+          description: '`since` is when the node found this cause. It is absent if the finding does not count, and up to release 0.9.'
+          $ref: '#/components/schemas/Onset'
     SingleSignOn:
       description: SingleSignOn describes the way through an OIDC provider. It is empty without `oauth.client_id`.
       type: object
@@ -8152,6 +8236,9 @@ components:
         clients:
           description: '`clients` is absent up to release 0.8.0.'
           $ref: '#/components/schemas/ClientImpact'
+        incident:
+          description: '`incident` is absent if the cluster is healthy, and up to release 0.9.'
+          $ref: '#/components/schemas/Incident'
         causes:
           description: '`causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.'
           type: array
@@ -8321,5 +8408,9 @@ components:
         nodes: {type: [array, "null"], items: {type: integer, format: int32}}
         would_stop:
           description: '`would_stop` is the number of partitions that its loss would stop, with the metadata and the coordinators.'
+          type: integer
+          format: int64
+        would_stop_internal:
+          description: '`would_stop_internal` is the part of `would_stop` that is the metadata and the coordinators. It is absent up to release 0.9.'
           type: integer
           format: int64

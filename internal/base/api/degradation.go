@@ -13,6 +13,8 @@ type Degradation struct {
 	KeptBecause string `json:"kept_because,omitempty"`
 	// RecoverySeconds is set after the degradation has ended. It is the time until the node may lead again.
 	RecoverySeconds int `json:"recovery_seconds,omitempty"`
+	// Since is when the node found this cause. It is absent if the finding does not count, and up to release 0.9.
+	Since Onset `json:"since,omitzero"`
 }
 
 // Stalled reports whether the node's disk or network stands still now, even if it is not demoted. s may be nil.

@@ -1,5 +1,10 @@
 package api
 
+import (
+	"strings"
+	"time"
+)
+
 // State has the replicas and transfers of one node.
 type State struct {
 	Replicas  Replicas   `json:"replicas"`
@@ -43,6 +48,10 @@ type Problem struct {
 	Level  string `json:"level"`
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
+	// Steps has the parts of Advice in their order. It is absent if there is only one, and up to release 0.9.
+	Steps []string `json:"steps,omitempty"`
+	// Since is absent if no node knows when the problem began, and up to release 0.9.
+	Since Onset `json:"since,omitzero"`
 	// Nodes and RaftGroups are those that have the problem.
 	Nodes      []int32  `json:"nodes,omitempty"`
 	RaftGroups []string `json:"groups,omitempty"`
@@ -53,6 +62,43 @@ type Problem struct {
 	// Client is the client that causes the problem.
 	Client *ProblemClient `json:"client,omitempty"`
 }
+
+// Advise replaces the advice and its steps.
+func (p *Problem) Advise(steps ...string) {
+	p.Advice, p.Steps = joinSteps(steps), nil
+	if len(steps) > 1 {
+		p.Steps = steps
+	}
+}
+
+// Advised returns the problem with these steps as its advice.
+func (p Problem) Advised(steps ...string) Problem {
+	p.Advise(steps...)
+	return p
+}
+
+// AllSteps returns the steps of the advice, also if there is only one.
+func (p Problem) AllSteps() []string {
+	if len(p.Steps) == 0 && p.Advice != "" {
+		return []string{p.Advice}
+	}
+	return p.Steps
+}
+
+func joinSteps(steps []string) string { return strings.Join(steps, "; ") }
+
+// Onset is the time at which a state began, by the clock of a node.
+type Onset struct {
+	Time time.Time `json:"time"`
+	// OrEarlier is set if the nodes that report it have run only since then.
+	OrEarlier bool `json:"or_earlier,omitempty"`
+}
+
+// OnsetAt returns an Onset in whole seconds.
+func OnsetAt(t time.Time) Onset { return Onset{Time: t.UTC().Truncate(time.Second)} }
+
+// IsZero reports whether the time is unknown.
+func (o Onset) IsZero() bool { return o.Time.IsZero() }
 
 // ProblemClient names a client. Of an application with several instances, it is the most recent one.
 type ProblemClient struct {
@@ -145,6 +191,8 @@ type NodeHealth struct {
 	Reason  string `json:"reason,omitempty"`  // why it is not up
 	Version string `json:"version,omitempty"` // empty if unknown
 	Disk    *Disk  `json:"disk,omitempty"`
+	// Since is when an unreachable or isolated node lost its last connection. It is absent if that is unknown.
+	Since Onset `json:"since,omitzero"`
 	// Maintenance is nil unless an operator keeps the leaderships away from it.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes.
@@ -157,6 +205,9 @@ type NodeHealth struct {
 	// all its replicas.
 	Leaders  int `json:"leaders"`
 	Replicas int `json:"replicas"`
+	// InternalReplicas is the part of Replicas that belongs to the metadata and the coordinators. It is absent up to
+	// release 0.9.
+	InternalReplicas int `json:"internal_replicas,omitempty"`
 	// Witnesses is the part of Replicas that keeps only the newest records.
 	Witnesses int `json:"witnesses,omitempty"`
 	// Return is nil unless the node catches up after an outage. That includes its backfill.
@@ -175,6 +226,8 @@ type Disk struct {
 	State string `json:"state"`
 	// Problem is a text with the cause and the remedy. It is empty if the state is ok.
 	Problem string `json:"problem,omitempty"`
+	// FullSince is absent unless the state is full, and up to release 0.9.
+	FullSince Onset `json:"full_since,omitzero"`
 }
 
 // States of a Disk.

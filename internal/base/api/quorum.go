@@ -2,39 +2,56 @@ package api
 
 import "slices"
 
-// Advice about Raft groups without a majority.
-const (
-	// AwayHint never advises an empty disk. That brings no majority back, and a node that is away may have the last
+// The steps for Raft groups without a majority.
+var (
+	// AwaySteps never advise an empty disk. That brings no majority back, and a node that is away may have the last
 	// copy of some records.
-	AwayHint = "start the nodes that are down with their disks, and wipe none; if these disks are lost for good, see " +
-		"docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
-	LostHint = "start those nodes with their old disks; if these are lost or corrupt, stop this node, then 'chronik " +
-		"cluster recover --dry-run' says what it can save; see " +
-		"docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
-	// PartlyLostHint is for a cluster whose metadata has a majority. A recovery would give up the data of all other
+	AwaySteps = []string{
+		"start the nodes that are down with their disks, and wipe none",
+		"if these disks are lost for good, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost",
+	}
+	lostSteps = []string{
+		"start those nodes with their old disks",
+		"if these are lost or corrupt, stop this node, then 'chronik cluster recover --dry-run' says what it can save",
+		"see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost",
+	}
+	// partlyLostSteps are for a cluster whose metadata has a majority. A recovery would give up the data of all other
 	// nodes.
-	PartlyLostHint = "start those nodes with their old disks; if these are lost or corrupt, see " +
-		"docs/operate/runbooks.md#only-some-partitions-are-lost"
-	// UnsureHint is for groups with a voter that has lost the end of its Raft log.
-	UnsureHint = "start the nodes that are down with their disks, and wipe none: they may have the only copy of the " +
-		"lost writes, so an election needs all voters; see docs/operate/runbooks.md#a-node-has-lost-the-end-of-its-raft-log"
+	partlyLostSteps = []string{
+		"start those nodes with their old disks",
+		"if these are lost or corrupt, see docs/operate/runbooks.md#only-some-partitions-are-lost",
+	}
+	// UnsureSteps are for groups with a voter that has lost the end of its Raft log.
+	UnsureSteps = []string{
+		"start the nodes that are down with their disks, and wipe none: they may have the only copy of the lost " +
+			"writes, so an election needs all voters",
+		"see docs/operate/runbooks.md#a-node-has-lost-the-end-of-its-raft-log",
+	}
+)
+
+// The same steps as one text each.
+var (
+	AwayHint       = joinSteps(AwaySteps)
+	LostHint       = joinSteps(lostSteps)
+	PartlyLostHint = joinSteps(partlyLostSteps)
+	UnsureHint     = joinSteps(UnsureSteps)
 )
 
 // MissingQuorumHint returns the advice about Raft groups without a majority.
-func MissingQuorumHint(fs []MissingQuorum) string {
+func MissingQuorumHint(fs []MissingQuorum) string { return joinSteps(MissingQuorumSteps(fs)) }
+
+// MissingQuorumSteps returns the steps of that advice.
+func MissingQuorumSteps(fs []MissingQuorum) []string {
 	isUnsure := func(m MissingVoter) bool { return m.State == VoterUnsure }
-	hint := AwayHint
-	for i := range fs {
-		switch {
-		case fs[i].Lost && fs[i].RaftGroup == "__meta":
-			return LostHint
-		case fs[i].Lost:
-			hint = PartlyLostHint
-		case hint == AwayHint && slices.ContainsFunc(fs[i].Missing, isUnsure):
-			hint = UnsureHint
-		}
+	switch {
+	case slices.ContainsFunc(fs, func(f MissingQuorum) bool { return f.Lost && f.RaftGroup == "__meta" }):
+		return lostSteps
+	case slices.ContainsFunc(fs, func(f MissingQuorum) bool { return f.Lost }):
+		return partlyLostSteps
+	case slices.ContainsFunc(fs, func(f MissingQuorum) bool { return slices.ContainsFunc(f.Missing, isUnsure) }):
+		return UnsureSteps
 	}
-	return hint
+	return AwaySteps
 }
 
 // MissingQuorum is a Raft group whose majority the answering node cannot reach.

@@ -1,13 +1,16 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
+	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/health"
 )
 
@@ -16,20 +19,51 @@ import (
 func printHealth(w io.Writer, h *api.Health) {
 	triage := health.Triage(h)
 	if !h.Healthy {
-		ui.Printf(w, "%s: %s\n%s\n", triage.Clients.Text, triage.Clients.Reason, nodesLine(h.Nodes))
+		ui.Printf(w, "%s: %s\n", triage.Clients.Text, triage.Clients.Reason)
+		if !triage.Incident.Since.IsZero() { // without a time, it would only repeat the first problem
+			ui.Printf(w, "%s %s\n", triage.Incident.Lasting, sinceText(triage.Incident.Since, time.Now()))
+		}
+		ui.Printf(w, "%s\n", nodesLine(h.Nodes))
 	}
 
 	ui.Printf(w, "%s\n", h.Summary)
 	for _, cause := range triage.Causes {
-		for n, i := range cause.Problems {
-			p := h.Problems[i]
-			if rest := cause.Problems[n+1:]; len(rest) > 0 && h.Problems[rest[0]].Advice == p.Advice {
-				p.Advice = "" // nodes with the same fault share it
-			}
-			PrintProblem(w, "", p)
+		printCause(w, h.Problems, cause)
+	}
+}
+
+// sinceText returns "since 14:02 (4 min)". The time has the date unless that is today.
+func sinceText(since api.Onset, now time.Time) string {
+	at, layout := since.Time.In(now.Location()), "15:04"
+	if at.Format(time.DateOnly) != now.Format(time.DateOnly) {
+		layout = "2006-01-02 15:04"
+	}
+	lasted := health.Roughly(max(0, now.Sub(at).Seconds()))
+	if since.OrEarlier {
+		return fmt.Sprintf("since %s or earlier (at least %s)", at.Format(layout), lasted)
+	}
+	return fmt.Sprintf("since %s (%s)", at.Format(layout), lasted)
+}
+
+// printCause prints a fault, and its effects below it. If an effect is worse, that leads, and the fault is marked as
+// its cause.
+func printCause(w io.Writer, problems []api.Problem, cause adminapi.Cause) {
+	indent, label := "", ""
+	if slices.Contains(cause.Effects, cause.First) {
+		PrintProblem(w, "", problems[cause.First])
+		indent, label = "  ", "cause"
+	}
+	for n, i := range cause.Problems {
+		p := problems[i]
+		if rest := cause.Problems[n+1:]; len(rest) > 0 && problems[rest[0]].Advice == p.Advice {
+			p.Advise() // nodes with the same fault share it
 		}
-		for _, i := range cause.Effects {
-			PrintProblem(w, "  ", h.Problems[i])
+		p.Level = cmp.Or(label, p.Level)
+		PrintProblem(w, indent, p)
+	}
+	for _, i := range cause.Effects {
+		if i != cause.First {
+			PrintProblem(w, "  ", problems[i])
 		}
 	}
 }
@@ -37,7 +71,10 @@ func printHealth(w io.Writer, h *api.Health) {
 // PrintProblem prints a problem with its level and advice.
 func PrintProblem(w io.Writer, indent string, p api.Problem) {
 	ui.Printf(w, "%s- %s: %s\n", indent, p.Level, p.Text)
-	if p.Advice != "" {
+	for i, step := range p.Steps {
+		ui.Printf(w, "%s  %d. %s\n", indent, i+1, step)
+	}
+	if p.Advice != "" && len(p.Steps) == 0 {
 		ui.Printf(w, "%s  %s\n", indent, p.Advice)
 	}
 }

@@ -12,8 +12,20 @@ type Verdict struct {
 type Triage struct {
 	// Clients is absent up to release 0.8.0.
 	Clients ClientImpact `json:"clients,omitzero"`
+	// Incident is absent if the cluster is healthy, and up to release 0.9.
+	Incident Incident `json:"incident,omitzero"`
 	// Causes has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.
 	Causes []Cause `json:"causes,omitempty"`
+}
+
+// Incident describes the worst cause in a few words.
+type Incident struct {
+	// Text says what has happened, such as "node 3 is down".
+	Text string `json:"text"`
+	// Lasting says the same in words that a time can follow: "node 3 has been down". It is absent without Since.
+	Lasting string `json:"lasting,omitempty"`
+	// Since is absent if it is unknown. For several nodes, it is when the last of them got the fault.
+	Since api.Onset `json:"since,omitzero"`
 }
 
 // ClientImpact tells whether the problems of the cluster make requests of clients fail or block.
@@ -36,6 +48,12 @@ type Cause struct {
 	// Problems describe the fault. There are several if several nodes have it.
 	Problems []int `json:"problems"`
 	Effects  []int `json:"effects,omitempty"`
+	// First is the problem to show first. That is an effect only if its level is worse than those of the fault. It is
+	// absent up to release 0.9.
+	First int `json:"first"`
+	// Runbook is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below
+	// /console/. It is absent if there is none, and up to release 0.9.
+	Runbook string `json:"runbook,omitempty"`
 }
 
 // Overview is the state of the cluster in a form that stays small with thousands of partitions.

@@ -51,6 +51,8 @@ type history struct {
 	// recovered.
 	degraded   finding
 	degradedAt time.Time
+	// beganAt is when the present cause first counted.
+	beganAt time.Time
 }
 
 func countIf(run *int, goesOn bool) {
@@ -79,8 +81,11 @@ func (h *history) add(f finding) {
 	switch confirmed := h.severeRun >= confirmStall || h.degradedRun >= confirmSlow; {
 	case confirmed && !wasDegraded:
 		h.begin()
-		h.degraded, h.degradedAt = f, now
+		h.degraded, h.degradedAt, h.beganAt = f, now, now
 	case confirmed && f.fitness >= h.claim():
+		if !same {
+			h.beganAt = now
+		}
 		h.degraded, h.degradedAt = f, now
 	case wasDegraded && h.left() <= 0:
 		h.endWait()
@@ -114,7 +119,7 @@ func (h *history) degradation() *api.Degradation {
 		left := math.Ceil(h.left().Seconds())
 		return &api.Degradation{Cause: h.degraded.cause, Text: h.degraded.text, RecoverySeconds: max(1, int(left))}
 	case claim != raftgroup.Fit:
-		return &api.Degradation{Cause: h.degraded.cause, Text: h.degraded.text}
+		return &api.Degradation{Cause: h.degraded.cause, Text: h.degraded.text, Since: api.OnsetAt(h.beganAt)}
 	case h.notableRun >= confirmExcused && h.last.excuse != "":
 		return &api.Degradation{Cause: h.last.cause, Text: h.last.text, KeptBecause: h.last.excuse}
 	}

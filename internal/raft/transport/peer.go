@@ -43,6 +43,8 @@ type peer struct {
 	// attempt to connect since then.
 	downSince  time.Time
 	portClosed bool
+	// wasUp is set once the peer has been up.
+	wasUp bool
 	// movedAt is when a Control stream to the peer was last opened at its source address.
 	movedAt time.Time
 	// tried is set when the first attempt to connect has ended.
@@ -381,7 +383,7 @@ func (p *peer) updateUp() {
 	}
 	switch {
 	case both && !p.up:
-		p.up, p.info = true, in.info
+		p.up, p.wasUp, p.info = true, true, in.info
 		info := in.info
 		p.notify(func(h Handler) {
 			p.t.log.Info("connected with node", "peer", p.node, "store", info.DirectoryID)
@@ -467,6 +469,8 @@ func (p *peer) status() PeerStatus {
 		Node:          p.node,
 		Addrs:         slices.Clone(p.addrs),
 		Up:            p.up,
+		DownSince:     p.downSince,
+		WasUp:         p.wasUp,
 		TLS:           p.tls,
 		Info:          p.info,
 		Refusal:       p.refusal,

@@ -333,6 +333,9 @@ type PeerStatus struct {
 	Addrs []string
 	// Up is set between PeerUp and PeerDown.
 	Up bool
+	// DownSince is the time of the last PeerDown. Unless WasUp is set, it is when the peer became known.
+	DownSince time.Time
+	WasUp     bool
 	// TLS reports whether the Control stream to the peer is encrypted, or was when it was open last.
 	TLS bool
 	// OneWay is how long that stream has been open while the one from the peer is not, or 0.

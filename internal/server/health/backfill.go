@@ -92,7 +92,7 @@ func (b *backfillOf) problem(n *api.NodeHealth, allVote, throttled bool) api.Pro
 		Kind: Backfilling, Level: api.LevelWarning, Nodes: []int32{n.Node}, RaftGroups: b.groups,
 		Advice: "wait; ask 'chronik cluster may-stop' before a restart, and add --destroy before you replace a disk",
 	}
-	what := "old records in " + count(len(b.groups), "partition")
+	what := "old records in " + countPartitions(b.groups)
 	switch bytes := n.Backfill.MissingBytes; {
 	case bytes >= 1e9: // as in ReturnText
 		what = fmt.Sprintf("%.1f GB of %s", float64(bytes)/1e9, what)
@@ -144,7 +144,7 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 		out = append(out, api.Problem{
 			Kind: NoCompleteCopy, Level: api.LevelError, RaftGroups: gone,
 			Text: fmt.Sprintf("%s without a complete replica, so consumers of old records may wait: %s",
-				count(len(gone), "partition"), names(gone)),
+				countPartitions(gone), partitionNames(gone)),
 			Advice: "the replicas fetch what another one or the backup has, and the job backfill names the other " +
 				"offsets; keep all disks, and see docs/operate/runbooks.md#no-replica-is-complete",
 		})
@@ -153,7 +153,7 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 		out = append(out, api.Problem{
 			Kind: NoCompleteCopy, Level: api.LevelError, RaftGroups: offline.groups, Nodes: offline.nodes,
 			Text: fmt.Sprintf("%s without a complete replica online, so consumers of old records may wait: %s",
-				count(len(offline.groups), "partition"), names(offline.groups)),
+				countPartitions(offline.groups), partitionNames(offline.groups)),
 			Advice: fmt.Sprintf("keep the disk of %s, which may have the last copy, and start the nodes that are down",
 				nodesText(offline.nodes)),
 		})
@@ -162,7 +162,7 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 		out = append(out, api.Problem{
 			Kind: OneCompleteCopy, Level: api.LevelWarning, RaftGroups: one.groups, Nodes: one.nodes,
 			Text: fmt.Sprintf("%s with only one complete replica online, on %s: %s",
-				count(len(one.groups), "partition"), nodesText(one.nodes), names(one.groups)),
+				countPartitions(one.groups), nodesText(one.nodes), partitionNames(one.groups)),
 			Advice: fmt.Sprintf("keep %s running: old records have no other copy online", nodesText(one.nodes)),
 		})
 	}
@@ -177,7 +177,7 @@ func WaitingConsumers(node int32, partitions []string) []api.GroupProblem {
 	return []api.GroupProblem{{Problem: api.Problem{
 		Kind: ConsumersWait, Level: api.LevelError, RaftGroups: partitions, Nodes: []int32{node},
 		Text: fmt.Sprintf("consumers of %s wait for old records that node %d lacks, and gets from no "+
-			"other copy: %s", count(len(partitions), "partition"), node, names(partitions)),
+			"other copy: %s", countPartitions(partitions), node, partitionNames(partitions)),
 		Advice: "start the nodes that are down, keep all disks, and see " +
 			"docs/operate/runbooks.md#no-replica-is-complete",
 	}}}

@@ -155,7 +155,7 @@ func (v *View) suspectBackups(answers []Answer) []caused {
 	case len(c.RaftGroups) > 0:
 		slices.Sort(c.RaftGroups)
 		c.RaftGroups = slices.Compact(c.RaftGroups)
-		c.Text = fmt.Sprintf("the backup of %s may be corrupt", names(c.RaftGroups))
+		c.Text = fmt.Sprintf("the backup of %s may be corrupt", partitionNames(c.RaftGroups))
 		return []caused{c}
 	case drills.LastFailed.After(drills.LastGood):
 		return []caused{{reason: drills.Problem, Problem: api.Problem{
@@ -187,7 +187,7 @@ func (v *View) lateBackups(answers []Answer) []caused {
 	}
 	slices.Sort(c.RaftGroups)
 	c.RaftGroups = slices.Compact(c.RaftGroups)
-	c.Text = fmt.Sprintf("the backup of %s is not up to date", names(c.RaftGroups))
+	c.Text = fmt.Sprintf("the backup of %s is not up to date", partitionNames(c.RaftGroups))
 	if len(c.RaftGroups) == 0 {
 		c.Text = fmt.Sprintf("%s cannot write or read the backup", nodesText(c.Nodes))
 	} else {

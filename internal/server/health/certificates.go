@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -126,12 +125,12 @@ func correctAdvice(problems []api.Problem, refused []api.RefusedCertificate) {
 	for i := range problems {
 		p := &problems[i]
 		wrong := p.Kind == NodeDown || p.Kind == BrokenLink || p.Kind == NodeIsolated ||
-			strings.HasPrefix(p.Advice, api.AwayHint)
+			slices.Contains(p.Steps, api.AwaySteps[0])
 		runs := slices.ContainsFunc(refused, func(r api.RefusedCertificate) bool {
 			return slices.Contains(p.Nodes, r.Node) || slices.Contains(p.Nodes, r.By)
 		})
 		if wrong && runs {
-			p.Advice = "it runs, but a TLS certificate is refused: see there"
+			p.Advise("it runs, but a TLS certificate is refused: see there")
 		}
 	}
 }

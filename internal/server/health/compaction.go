@@ -27,7 +27,7 @@ func (v *View) compactionProblems() []api.Problem {
 	slices.Sort(groups)
 	return []api.Problem{{
 		Kind: CompactionFails, Level: api.LevelWarning, RaftGroups: groups,
-		Text:   fmt.Sprintf("the compaction of %s fails repeatedly: %s", names(groups), reasons[groups[0]]),
+		Text:   fmt.Sprintf("the compaction of %s fails repeatedly: %s", partitionNames(groups), reasons[groups[0]]),
 		Advice: "these partitions grow until a pass succeeds; 'chronik topic describe' shows the next attempt",
 	}}
 }

@@ -92,23 +92,25 @@ func (v *View) stoppedByCorruption(p *api.Partition, rows []*Row) bool {
 }
 
 func (d *corruptionProblems) problems() (out []api.Problem) {
-	add := func(a affected, kind, level, what, details, advice string) {
+	add := func(a affected, kind, level, what, details string, steps ...string) {
 		if len(a.groups) == 0 {
 			return
 		}
-		details = cmp.Or(details, names(a.groups)+": "+a.reason)
+		details = cmp.Or(details, partitionNames(a.groups)+": "+a.reason)
 		out = append(out, api.Problem{
-			Kind: kind, Level: level, RaftGroups: a.groups, Nodes: a.nodes, Advice: advice,
-			Text: fmt.Sprintf("%s %s on %s: %s", count(len(a.groups), "partition"), what, nodesText(a.nodes), details),
-		})
+			Kind: kind, Level: level, RaftGroups: a.groups, Nodes: a.nodes,
+			Text: fmt.Sprintf("%s %s on %s: %s", countPartitions(a.groups), what, nodesText(a.nodes), details),
+		}.Advised(steps...))
 	}
 	const stand = "whose consumers are blocked by corrupt records"
 	add(d.stopped, CorruptMajority, api.LevelError, "stopped by corrupt replicas", "",
 		"the cluster cannot replace so many replicas; keep the data directories, and "+seeCorruption)
-	const findCopy = "start each node that is down, because it may have a copy; keep the data directories, and "
-	add(d.awaitEntries, CorruptMajority, api.LevelError, "stopped by a corrupt Raft log", "", findCopy+seeCorruption)
-	add(d.awaitRecords, CorruptMajority, api.LevelError, "stopped by corrupt records", "", findCopy+seeCorruption)
-	add(d.noCopy, CorruptRecords, api.LevelError, stand, names(d.offsets), d.noCopyAdvice())
+	findCopy := []string{
+		"start each node that is down, because it may have a copy", "keep the data directories, and " + seeCorruption,
+	}
+	add(d.awaitEntries, CorruptMajority, api.LevelError, "stopped by a corrupt Raft log", "", findCopy...)
+	add(d.awaitRecords, CorruptMajority, api.LevelError, "stopped by corrupt records", "", findCopy...)
+	add(d.noCopy, CorruptRecords, api.LevelError, stand, names(d.offsets), d.noCopySteps()...)
 	add(d.failed, CorruptRecords, api.LevelError, stand, "",
 		"no intact replica can take over; check the disk, start the nodes that are down, and "+seeCorruption)
 	add(d.leads, CorruptRecords, api.LevelError, stand, "",
@@ -120,15 +122,15 @@ func (d *corruptionProblems) problems() (out []api.Problem) {
 	return out
 }
 
-// noCopyAdvice names a deletion only if no source may still have the records.
-func (d *corruptionProblems) noCopyAdvice() string {
-	const meanwhile = "; until then, the partition gets no new replica, so empty no disk; " + seeCorruption
+// noCopySteps names a deletion only if no source may still have the records.
+func (d *corruptionProblems) noCopySteps() []string {
+	first := "no copy is left: move the groups past these offsets with 'chronik group reset', and later delete them " +
+		"with 'chronik topic delete-records', which also deletes all earlier records, so copy those first"
 	if d.copyPossible {
-		return "a copy may still exist: bring back each node or store that has not answered, and remove the cause " +
-			"that a node names" + meanwhile
+		first = "a copy may still exist: bring back each node or store that has not answered, and remove the cause " +
+			"that a node names"
 	}
-	return "no copy is left: move the groups past these offsets with 'chronik group reset', and later delete them " +
-		"with 'chronik topic delete-records', which also deletes all earlier records, so copy those first" + meanwhile
+	return []string{first, "until then, the partition gets no new replica, so empty no disk", seeCorruption}
 }
 
 // refusedWrites reports the partitions whose leaders refuse writes because of a halted replica.
@@ -143,13 +145,12 @@ func (v *View) refusedWrites() []api.Problem {
 		return nil
 	}
 	slices.Sort(groups)
-	return []api.Problem{{
+	return []api.Problem{api.Problem{
 		Kind: WritesRefused, Level: api.LevelError, RaftGroups: groups,
 		Text: fmt.Sprintf("writes to %s are refused, because the majority needs a halted replica whose Raft log is "+
-			"full: %s", count(len(groups), "partition"), names(groups)),
-		Advice: "start the node that is down, or repair the disk of the halted replica and restart its " +
-			"node; empty no disk",
-	}}
+			"full: %s", countPartitions(groups), partitionNames(groups)),
+	}.Advised("start the node that is down, or repair the disk of the halted replica and restart its node",
+		"empty no disk")}
 }
 
 // corruptAdvice returns the advice about a replica that has stopped for these causes.

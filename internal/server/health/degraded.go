@@ -36,16 +36,17 @@ func (v *View) degradedNodes() (all []api.Problem) {
 		}
 		p := api.Problem{
 			Kind: NodeDegraded, Level: api.LevelWarning, Nodes: []int32{n.ID}, Advice: degradationAdvice[s.Cause],
+			Since: s.Since,
 		}
 		switch {
 		case s.RecoverySeconds > 0:
 			p.Level = api.LevelNote
 			p.Text = fmt.Sprintf("node %d was degraded, and leads again after %s without symptoms; its "+
-				"last report was: %s", n.ID, roughly(float64(s.RecoverySeconds)), s.Text)
+				"last report was: %s", n.ID, Roughly(float64(s.RecoverySeconds)), s.Text)
 			p.Advice = "wait; if it happens again, " + p.Advice
 		case s.Demoted:
 			p.Text = fmt.Sprintf("node %d: %s; %s", n.ID, s.Text, v.stillLeads(n.ID))
-			p.Advice += "; stop no other node meanwhile"
+			p.Advise(p.Advice, "stop no other node meanwhile")
 		default:
 			p.Level = levelIfKept(s)
 			p.Text = fmt.Sprintf("node %d: %s; no leadership moves, because %s", n.ID, s.Text, keptTexts[s.KeptBecause])
@@ -54,7 +55,7 @@ func (v *View) degradedNodes() (all []api.Problem) {
 			}
 		}
 		if s.Stalled() && n.ID == v.Cluster.Node {
-			p.Advice += "; this answer comes from that node, and may lack new topics"
+			p.Advise(append(p.AllSteps(), "this answer comes from that node, and may lack new topics")...)
 		}
 		all = append(all, p)
 	}
@@ -83,8 +84,8 @@ func (v *View) stillLeads(node int32) string {
 	if len(led) == 0 {
 		return "it leads nothing now"
 	}
-	return fmt.Sprintf("it still leads %s that no other node has taken over: %s", count(len(led), "partition"),
-		names(led))
+	return fmt.Sprintf("it still leads %s that no other node has taken over: %s", countPartitions(led),
+		partitionNames(led))
 }
 
 // blameDegradedNodes corrects the problems that only degraded nodes have. To wait does not help there.
@@ -105,9 +106,9 @@ func blameDegradedNodes(problems []api.Problem, nodes []api.NodeHealth) (kept []
 			continue
 		case p.Kind == NodeStarting && all(cannotStop):
 			p.Text = nodesText(p.Nodes) + " is stopping, and waits for its disk"
-			p.Advice = "it is safe to kill the process, or to switch the machine off"
+			p.Advise("it is safe to kill the process, or to switch the machine off")
 		case (p.Kind == Behind || p.Kind == NodeUnknown) && all(isDegraded):
-			p.Advice = "this follows from the degradation of " + nodesText(p.Nodes)
+			p.Advise("this follows from the degradation of " + nodesText(p.Nodes))
 		}
 		kept = append(kept, p)
 	}

@@ -115,7 +115,7 @@ func (s *shortage) problem(kind string, nodes, away int) api.Problem {
 		RaftGroups: s.groups,
 		Nodes:      slices.Compact(s.nodes),
 		Advice:     s.advice(nodes, away),
-		Text:       fmt.Sprintf("%s %s: %s", count(len(s.groups), "partition"), text, Ranges(s.groups)),
+		Text:       fmt.Sprintf("%s %s: %s", countPartitions(s.groups), text, Ranges(s.groups)),
 	}
 }
 

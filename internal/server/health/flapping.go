@@ -19,7 +19,7 @@ func (v *View) flappingNotes() (notes []api.Problem) {
 		notes = append(notes, api.Problem{
 			Kind: NodeFlapping, Level: api.LevelNote, Nodes: []int32{n.ID},
 			Text: fmt.Sprintf("node %d is flapping: %s; it gets its leaderships back in %s, unless it fails again",
-				n.ID, s.Text, roughly(float64(s.RecoverySeconds))),
+				n.ID, s.Text, Roughly(float64(s.RecoverySeconds))),
 			Advice: "check its network, and its log for crashes; a clean restart of the node ends the wait",
 		})
 	}

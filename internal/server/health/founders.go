@@ -121,7 +121,7 @@ func (v *View) withOtherClusters(problems []api.Problem, answers []Answer) []api
 
 		for j, p := range problems {
 			if p.Kind == NodeDown && slices.Contains(p.Nodes, n.ID) {
-				problems[j].Advice = ""
+				problems[j].Advise()
 			}
 		}
 		problems = append(problems, api.Problem{

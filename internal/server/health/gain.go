@@ -220,8 +220,8 @@ func (w *GainWatch) problem(node int32) *api.Problem {
 	p := &api.Problem{Kind: NotGaining, Level: api.LevelWarning, Nodes: []int32{node}, RaftGroups: w.groups()}
 	last := w.history[len(w.history)-1]
 	p.Text = fmt.Sprintf("node %d has not gained on its leaders for %s, and is about %s behind in %s: %s", node,
-		roughly(last.at.Sub(w.since).Seconds()), sizeText(totalLack(w.replicas)), count(len(p.RaftGroups), "partition"),
-		names(p.RaftGroups))
+		Roughly(last.at.Sub(w.since).Seconds()), sizeText(totalLack(w.replicas)), countPartitions(p.RaftGroups),
+		partitionNames(p.RaftGroups))
 
 	const runbook = "see docs/operate/runbooks.md#a-node-does-not-gain-on-its-leaders"
 	var causes []string

@@ -39,7 +39,7 @@ func groupProblems(answers []Answer) (all []api.Problem) {
 				text = fmt.Sprintf("group %q: %s", p.Group, text)
 			}
 			all = append(all, api.Problem{
-				Kind: p.Kind, Level: p.Level, Text: text, Advice: p.Advice,
+				Kind: p.Kind, Level: p.Level, Text: text, Advice: p.Advice, Steps: p.Steps,
 				Topics: p.Topics, ConsumerGroup: p.Group, Client: p.Client,
 			})
 		}

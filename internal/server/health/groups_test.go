@@ -21,8 +21,12 @@ func TestGroupProblemsAreMergedAndBounded(t *testing.T) {
 	one.Replicas.GroupProblems = append(one.Replicas.GroupProblems, problem("jobs", api.LevelWarning, "t-1"))
 	two.Replicas.GroupProblems = append(two.Replicas.GroupProblems, problem("jobs", api.LevelWarning, "t-0"))
 	got := groupProblems([]Answer{{State: one}, {}, {State: two}})
-	if first := fmt.Sprint(got[0]); first != `{k warning group "jobs": it waits help it [] [t-0 t-1] [] jobs <nil>}` {
-		t.Errorf("the first problem is %s", first)
+	want := api.Problem{
+		Kind: "k", Level: api.LevelWarning, Text: `group "jobs": it waits`, Advice: "help it",
+		RaftGroups: []string{"t-0", "t-1"}, ConsumerGroup: "jobs",
+	}
+	if fmt.Sprint(got[0]) != fmt.Sprint(want) {
+		t.Errorf("the first problem is %v", got[0])
 	}
 	if len(got) != shownGroupProblems {
 		t.Errorf("%d problems", len(got))

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/semver"
+	"chronik/internal/cluster/peers"
 )
 
 // Kinds of problems.
@@ -81,7 +82,7 @@ func judge(v *View, answers []Answer) {
 	add(notJoined(h.Nodes)...)
 	add(v.sharedAddresses()...)
 	add(v.degradedNodes()...)
-	add(v.linkProblems()...)
+	add(v.linkProblems(answers)...)
 	add(nodeProblems(h.Nodes, answers)...)
 	add(ofReplicas...)
 	add(v.lastCopyProblems()...)
@@ -121,6 +122,7 @@ func judge(v *View, answers []Answer) {
 	h.Problems = v.withHold(sumUpMinISR(h.Problems))
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	v.adviseOnLosses(h.Problems)
+	withoutReplacement(h.Problems)
 	nameTopics(h.Problems)
 	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
 		count(len(v.groups)-len(v.Cluster.Internal), "partition"))
@@ -171,6 +173,41 @@ func names[T any](all []T) string {
 	return strings.Join(text, ", ")
 }
 
+// countPartitions counts Raft groups. Users have not created the internal ones, and no other figure includes them.
+func countPartitions(groups []string) string {
+	internal := 0
+	for _, group := range groups {
+		if isInternal(group) {
+			internal++
+		}
+	}
+	return partitionsText(len(groups)-internal, internal)
+}
+
+// partitionsText returns "10 partitions and 9 internal ones".
+func partitionsText(ofTopics, internal int) string {
+	switch {
+	case internal == 0:
+		return count(ofTopics, "partition")
+	case ofTopics == 0:
+		return count(internal, "internal partition")
+	}
+	return count(ofTopics, "partition") + " and " + count(internal, "internal one")
+}
+
+// partitionNames lists Raft groups, the internal ones last.
+func partitionNames(groups []string) string {
+	var ofTopics, internal []string
+	for _, group := range groups {
+		if isInternal(group) {
+			internal = append(internal, group)
+		} else {
+			ofTopics = append(ofTopics, group)
+		}
+	}
+	return names(append(ofTopics, internal...))
+}
+
 func isInternal(topic string) bool { return topic == "" || strings.HasPrefix(topic, "__") }
 
 // nodes returns the state of every node.
@@ -189,6 +226,7 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 		case st != nil:
 			h.Version, h.Disk, h.Replicas = st.Replicas.Version, st.Replicas.Disk, len(answers[i].Figures.Rows)
 			h.Witnesses = v.witnessesAmong(answers[i].Figures.Rows)
+			h.InternalReplicas = v.internalReplicasOn(n.ID)
 			if st.Replicas.Starting != "" {
 				h.State, h.Reason = api.NodeStarting, st.Replicas.Starting
 			}
@@ -197,11 +235,41 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 		case !v.isDown(n.ID):
 			h.State, h.Reason = api.NodeUnknown, errorText(answers[i].Err)
 		default:
-			h.State, h.Reason = api.NodeUnreachable, errorText(answers[i].Err)
+			h.State, h.Reason = api.NodeUnreachable, v.absenceReason(answers[i].Err)
+			h.Since = v.lastContact(answers, nil, []int32{n.ID})
 		}
 		out = append(out, h)
 	}
 	return out
+}
+
+// internalReplicasOn counts the replicas of the metadata and of the coordinators that a node reports.
+func (v *View) internalReplicasOn(node int32) (n int) {
+	for _, p := range v.Cluster.Internal {
+		for _, r := range p.Replicas {
+			if r.Node == node && v.rows[r.ReplicaID] != nil {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// absenceReason says why a node is unreachable. If the node that judges has no connection, it names all that have none.
+func (v *View) absenceReason(err error) string {
+	var running []int32
+	for _, n := range v.Cluster.Nodes {
+		if !slices.Contains(v.Missing, n.ID) {
+			running = append(running, n.ID)
+		}
+	}
+	switch {
+	case !errors.Is(err, peers.ErrNotConnected) || len(running) == 0:
+		return errorText(err)
+	case len(running) == 1:
+		return nodesText(running) + " does not reach it"
+	}
+	return nodesText(running) + " do not reach it"
 }
 
 func errorText(err error) string {
@@ -231,9 +299,10 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 		switch n.State {
 		case api.NodeUnreachable:
 			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or unreachable: %s", n.Node, n.Reason)
-			p.Advice = "start it; the end of its log has the reason if it stopped by itself"
+			p.Since = n.Since
+			p.Advise(startSteps(nodes)...)
 			if errors.Is(answers[i].Err, ErrRefuses) {
-				p.Advice = "a process answers at its address; see docs/operate/runbooks.md#a-node-refuses-its-peers"
+				p.Advise("a process answers at its address; see docs/operate/runbooks.md#a-node-refuses-its-peers")
 			}
 		case api.NodeUnknown:
 			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)
@@ -256,7 +325,7 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 			Text:  fmt.Sprintf("node %d: %s", n.Node, n.Disk.Problem),
 		}
 		if n.Disk.State == api.DiskFull {
-			p.Kind, p.Level = DiskFull, api.LevelError
+			p.Kind, p.Level, p.Since = DiskFull, api.LevelError, n.Disk.FullSince
 		}
 		if answers[i].State.Replicas.Tiers != nil {
 			p.Advice = "a lower local.retention.ms or local.retention.bytes of tiered topics frees space and loses " +
@@ -265,6 +334,35 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 		out = append(out, p)
 	}
 	return out
+}
+
+const replaceStep = "if its disk is lost, see docs/operate/maintenance.md#replace-a-node"
+
+// startSteps returns the advice for the nodes that are down. With several, a new disk may give up the last copy of
+// some records, so it is not suggested.
+func startSteps(nodes []api.NodeHealth) []string {
+	down := slices.DeleteFunc(slices.Clone(nodes), func(n api.NodeHealth) bool { return n.State != api.NodeUnreachable })
+	if len(down) > 1 {
+		return []string{"start the nodes that are down; if one has stopped by itself, the end of its log has the reason"}
+	}
+	return []string{
+		fmt.Sprintf("start node %d", down[0].Node),
+		"if it has stopped by itself, the end of its log has the reason",
+		replaceStep,
+	}
+}
+
+// withoutReplacement takes back the step to replace a node that is down, unless that only costs redundancy.
+func withoutReplacement(problems []api.Problem) {
+	needsDisk := func(p api.Problem) bool { return p.Level == api.LevelError || p.Kind == OneCompleteCopy }
+	if !slices.ContainsFunc(problems, needsDisk) {
+		return
+	}
+	for i, p := range problems {
+		if n := len(p.Steps); n > 0 && p.Steps[n-1] == replaceStep {
+			problems[i].Advise(p.Steps[:n-1]...)
+		}
+	}
 }
 
 func startProblem(node int32, step string) api.Problem {
@@ -279,7 +377,7 @@ func startProblem(node int32, step string) api.Problem {
 func (v *View) Starts(node int32, step string) {
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Node == node && n.State == api.NodeUnknown {
-			n.State, n.Reason, n.Isolated = api.NodeStarting, step, false
+			n.State, n.Reason, n.Isolated, n.Since = api.NodeStarting, step, false, api.Onset{}
 		}
 	}
 	for i, p := range v.Problems {

@@ -84,6 +84,9 @@ func golden(t *testing.T, name string, problems []api.Problem) {
 	var text strings.Builder
 	for _, p := range problems {
 		fmt.Fprintf(&text, "%s %s: %s\n", p.Level, p.Kind, p.Text)
+		if steps := strings.Join(p.AllSteps(), "; "); steps != p.Advice {
+			t.Errorf("%s: the advice %q has changed without its steps %q", name, p.Advice, steps)
+		}
 		if p.Advice != "" {
 			fmt.Fprintf(&text, "  %s\n", p.Advice)
 		}

@@ -36,7 +36,7 @@ func jobProblems(known []api.Problem, answers []Answer) (all []api.Problem) {
 			p.Level = api.LevelNote
 		}
 		p.Text = fmt.Sprintf("%s: the background job %s has been failing on %s for %s",
-			job.Text, name, nodesText(p.Nodes), roughly(float64(job.Seconds)))
+			job.Text, name, nodesText(p.Nodes), Roughly(float64(job.Seconds)))
 		if other, named := firstWith[job.Cause]; named {
 			p.Text += ", for the same reason as " + other
 		} else {

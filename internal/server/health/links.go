@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,8 +18,10 @@ const (
 	NodeIsolated = "node_isolated" // a running node that is connected with no other
 )
 
-const linkAdvice = "check the firewall and the routes between them, raft.listen, and the addresses in cluster.peers; " +
-	"ask 'chronik cluster may-stop' before you stop a node"
+var linkSteps = []string{
+	"check the firewall and the routes between them, raft.listen, and the addresses in cluster.peers",
+	"ask 'chronik cluster may-stop' before you stop a node",
+}
 
 // links is what the nodes report about their connections. Nodes up to release 0.7.0 report none, so a link between two
 // of them counts as working.
@@ -99,6 +102,29 @@ func (v *View) brokenLinks(answers []Answer) (all []api.BrokenLink) {
 	return all
 }
 
+// lastContact returns when the last connection between two sets of nodes ended. If near is nil, it has all others.
+// Unless a node has seen that end, it was before the start of the one that has run longest.
+func (v *View) lastContact(answers []Answer, near, far []int32) api.Onset {
+	spans := func(a, b int32) bool { return slices.Contains(far, b) && (near == nil || slices.Contains(near, a)) }
+	var seen, bound api.Onset
+	for i, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, p := range a.State.Replicas.Peers {
+			from, lost := v.Cluster.Nodes[i].ID, p.LostSince
+			switch {
+			case lost.IsZero() || (!spans(from, p.Node) && !spans(p.Node, from)):
+			case !lost.OrEarlier && lost.Time.After(seen.Time):
+				seen = lost
+			case lost.OrEarlier && (bound.IsZero() || lost.Time.Before(bound.Time)):
+				bound = lost
+			}
+		}
+	}
+	return cmp.Or(seen, bound)
+}
+
 // cut is a set of nodes of which none is connected with any node of a second set.
 type cut struct{ near, far []int32 }
 
@@ -152,13 +178,13 @@ func linksText(broken []api.BrokenLink) string {
 }
 
 // linkProblems reports isolated nodes, and marks them in their state. Then it reports the other broken links.
-func (v *View) linkProblems() (all []api.Problem) {
+func (v *View) linkProblems(answers []Answer) (all []api.Problem) {
 	var isolated []int32
 	for i, n := range v.Nodes {
 		if own := v.linksAt(n.Node); len(own) > 0 && v.model.Isolated(ident.NodeID(n.Node)) {
-			v.Nodes[i].Isolated = true
+			v.Nodes[i].Isolated, v.Nodes[i].Since = true, v.lastContact(answers, nil, []int32{n.Node})
 			isolated = append(isolated, n.Node)
-			all = append(all, isolatedProblem(n.Node, firstError(own)))
+			all = append(all, isolatedProblem(v.Nodes[i], firstError(own)))
 		}
 	}
 
@@ -167,8 +193,8 @@ func (v *View) linkProblems() (all []api.Problem) {
 		own := slices.DeleteFunc(v.linksAt(c.near...), func(l api.BrokenLink) bool { return !touches(l, c.far) })
 		p := api.Problem{
 			Kind: BrokenLink, Level: api.LevelWarning, Nodes: slices.Sorted(slices.Values(slices.Concat(c.near, c.far))),
-			Text: c.String() + ", although they run" + firstError(own), Advice: linkAdvice,
-		}
+			Text: c.String() + ", although they run" + firstError(own), Since: v.lastContact(answers, c.near, c.far),
+		}.Advised(linkSteps...)
 		// A node names only those leaders to its clients that it reaches.
 		leads := func(n api.NodeHealth) bool { return n.Leaders > 0 && slices.Contains(p.Nodes, n.Node) }
 		if slices.ContainsFunc(v.Nodes, leads) {
@@ -180,13 +206,12 @@ func (v *View) linkProblems() (all []api.Problem) {
 	return all
 }
 
-func isolatedProblem(node int32, detail string) api.Problem {
+func isolatedProblem(n api.NodeHealth, detail string) api.Problem {
 	return api.Problem{
-		Kind: NodeIsolated, Level: api.LevelWarning, Nodes: []int32{node},
-		Text: fmt.Sprintf("node %d runs, but reaches no other node%s", node, detail),
-		Advice: "check its firewall and routes, its raft.listen, and the addresses in cluster.peers; " +
-			"stop no other node meanwhile",
-	}
+		Kind: NodeIsolated, Level: api.LevelWarning, Nodes: []int32{n.Node}, Since: n.Since,
+		Text: fmt.Sprintf("node %d runs, but reaches no other node%s", n.Node, detail),
+	}.Advised("check its firewall and routes, its raft.listen, and the addresses in cluster.peers",
+		"stop no other node meanwhile")
 }
 
 func firstError(broken []api.BrokenLink) string {
@@ -211,7 +236,7 @@ func (v *View) blameLinks(problems []api.Problem) []api.Problem {
 		p := &problems[i]
 		waits := p.Kind == Behind || p.Kind == Receiving || p.Kind == NodeStarting
 		if waits && len(p.Nodes) > 0 && !slices.ContainsFunc(p.Nodes, linked) {
-			p.Advice = "repair the network first: " + linksText(v.linksAt(p.Nodes...))
+			p.Advise("repair the network first: " + linksText(v.linksAt(p.Nodes...)))
 		}
 	}
 	return problems
@@ -232,12 +257,12 @@ func (v *View) Runs(node int32) {
 		switch p := &v.Problems[i]; {
 		case p.Kind != NodeDown || !slices.Contains(p.Nodes, node):
 		case n.Isolated:
-			*p = isolatedProblem(node, "")
-			p.Advice += "; if it has just started, wait a moment"
+			*p = isolatedProblem(*n, "")
+			p.Advise(append(p.Steps, "if it has just started, wait a moment")...)
 		default:
-			p.Kind = NodeUnknown
+			p.Kind, p.Since = NodeUnknown, api.Onset{}
 			p.Text = fmt.Sprintf("node %d runs, but its state is unknown: %s", node, n.Reason)
-			p.Advice = "check the network between them, and whether they are short of CPU"
+			p.Advise("check the network between them, and whether they are short of CPU")
 		}
 	}
 }

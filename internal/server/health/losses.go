@@ -43,7 +43,7 @@ func (v *View) adviseOnLosses(problems []api.Problem) {
 		}
 		for i, p := range problems {
 			if follows(p.Kind) && !slices.ContainsFunc(p.RaftGroups, isOther) {
-				problems[i].Advice = loss.Advice
+				problems[i].Advise(loss.AllSteps()...)
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func (v *View) maintenanceProblems(nodes []api.NodeHealth) (all []api.Problem) {
 		nodes[i].Maintenance = n.Maintenance
 		p := api.Problem{
 			Kind: Maintenance, Level: api.LevelNote, Nodes: []int32{n.ID},
-			Text:   fmt.Sprintf("node %d has been in maintenance for %s", n.ID, roughly(float64(n.Maintenance.Seconds))),
+			Text:   fmt.Sprintf("node %d has been in maintenance for %s", n.ID, Roughly(float64(n.Maintenance.Seconds))),
 			Advice: fmt.Sprintf("'chronik cluster maintenance %d --cancel' lets it lead again", n.ID),
 		}
 		for _, g := range v.groups {

@@ -23,7 +23,7 @@ func minISRProblem(partitions []string, nodes []int32) api.Problem {
 	return api.Problem{
 		Kind: UnderMinISR, Level: api.LevelError, RaftGroups: partitions, Nodes: nodes,
 		Text: fmt.Sprintf("%s below min.insync.replicas, so writes with acks=all fail: %s",
-			count(len(partitions), "partition"), names(partitions)),
+			countPartitions(partitions), partitionNames(partitions)),
 		Advice: fmt.Sprintf("bring %s back in sync, or lower min.insync.replicas if it exceeds a majority",
 			nodesText(nodes)),
 	}

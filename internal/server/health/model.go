@@ -71,11 +71,14 @@ func (v *View) appendVoters(dst []availability.Voter, p *api.Partition) []availa
 
 // survival returns the losses that the cluster would survive now.
 func (v *View) survival() *api.Survival {
-	var exposure availability.Exposure
+	var exposure, internal availability.Exposure
 	var voters []availability.Voter
-	for _, p := range v.groups {
+	for i, p := range v.groups {
 		voters = v.appendVoters(voters[:0], p)
 		v.model.Expose(&exposure, voters)
+		if i < len(v.Cluster.Internal) {
+			v.model.Expose(&internal, voters)
+		}
 	}
 	for _, p := range v.incomplete {
 		if last := replicaNodes(p, v.servesOldRecords); len(last) == 1 && exposure.Nodes != nil { // nil: all have stopped
@@ -86,7 +89,9 @@ func (v *View) survival() *api.Survival {
 	s := &api.Survival{CriticalNodes: int32s(slices.Sorted(maps.Keys(exposure.Nodes)))}
 	zones := v.model.Zones()
 	for _, name := range slices.Sorted(maps.Keys(zones)) {
-		s.Zones = append(s.Zones, api.Zone{Name: name, Nodes: int32s(zones[name]), WouldStop: exposure.Zones[name]})
+		s.Zones = append(s.Zones, api.Zone{
+			Name: name, Nodes: int32s(zones[name]), WouldStop: exposure.Zones[name], WouldStopInternal: internal.Zones[name],
+		})
 	}
 	s.AnyNode = len(v.groups) > 0 && exposure.Stopped == 0 && len(exposure.Nodes) == 0
 	doubt := v.doubtAboutZones(s.Zones)
@@ -97,7 +102,7 @@ func (v *View) survival() *api.Survival {
 		s.Text = "it is not known which loss the cluster survives"
 	case exposure.Stopped > 0:
 		s.Text = fmt.Sprintf("the cluster survives no further loss: %s without a majority that is in sync",
-			count(exposure.Stopped, "partition"))
+			partitionsText(exposure.Stopped-internal.Stopped, internal.Stopped))
 	case !s.AnyNode:
 		s.Text = "the cluster does not survive the loss of node " + alternatives(s.CriticalNodes)
 	case s.AnyZone:

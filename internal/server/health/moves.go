@@ -259,15 +259,17 @@ func (v *View) moveProblems() []api.Problem {
 			stall(m.RaftGroup, m.WaitsFor)
 		}
 	}
-	if n := len(moving.RaftGroups); n > 0 {
-		moving.Text = fmt.Sprintf("%s with replicas that move: %s", count(n, "partition"), names(moving.RaftGroups))
+	if len(moving.RaftGroups) > 0 {
+		moving.Text = fmt.Sprintf("%s with replicas that move: %s", countPartitions(moving.RaftGroups),
+			partitionNames(moving.RaftGroups))
 		if left >= 1e6 {
 			moving.Text += fmt.Sprintf("; %d MB are left", left/1e6)
 		}
 		out = append(out, moving)
 	}
-	if n := len(stalled.RaftGroups); n > 0 {
-		stalled.Text = fmt.Sprintf("%s with replicas that cannot move: %s", count(n, "partition"), stalled.Text)
+	if len(stalled.RaftGroups) > 0 {
+		stalled.Text = fmt.Sprintf("%s with replicas that cannot move: %s", countPartitions(stalled.RaftGroups),
+			stalled.Text)
 		stalled.Advice = "GET /v1/cluster/moves has the reason for each; the moves continue by " +
 			"themselves when it is gone"
 		out = append(out, stalled)

@@ -162,10 +162,10 @@ func (v *View) withoutMajority() (out []api.Problem) {
 
 		p.Nodes = slices.Sorted(maps.Keys(absent))
 		p.Text = fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s: %s",
-			count(len(p.RaftGroups), "partition"), v.absenceText(absent), names(p.RaftGroups))
-		p.Advice = api.MissingQuorumHint(v.WithoutQuorum)
+			countPartitions(p.RaftGroups), v.absenceText(absent), partitionNames(p.RaftGroups))
+		p.Advise(api.MissingQuorumSteps(v.WithoutQuorum)...)
 		if !lost {
-			p.Advice = v.absenceAdvice(absent)
+			p.Advise(v.absenceAdvice(absent)...)
 		}
 		out = append(out, p)
 	}
@@ -173,7 +173,7 @@ func (v *View) withoutMajority() (out []api.Problem) {
 }
 
 // absenceAdvice returns the advice for groups that can get their majority back.
-func (v *View) absenceAdvice(absent absences) string {
+func (v *View) absenceAdvice(absent absences) []string {
 	var steps []string
 	if len(absent.nodes(linkBroken)) > 0 {
 		steps = append(steps, "repair the network between the nodes")
@@ -184,19 +184,22 @@ func (v *View) absenceAdvice(absent absences) string {
 	away, replaced := len(absent.nodes(nodeAway)) > 0, len(absent.nodes(diskReplaced)) > 0
 	switch {
 	case len(steps) > 0 && away:
-		return strings.Join(steps, ", ") + ", or start the nodes that are down; wipe no node"
+		return []string{strings.Join(steps, ", ") + ", or start the nodes that are down", "wipe no node"}
 	case len(steps) > 0:
-		return strings.Join(steps, ", or ") + "; wipe no node"
+		return []string{strings.Join(steps, ", or "), "wipe no node"}
 	case len(absent.nodes(logEndLost)) > 0:
-		return api.UnsureHint
+		return api.UnsureSteps
 	case replaced:
-		return "start the nodes that are down with their disks, and wipe none: a node with a new disk has no vote " +
-			"here yet; if another disk is lost for good, see docs/operate/runbooks.md"
+		return []string{
+			"start the nodes that are down with their disks, and wipe none: a node with a new disk has no vote here yet",
+			"if another disk is lost for good, see docs/operate/runbooks.md",
+		}
 	case len(v.Nodes) > 2 && len(v.Missing) == len(v.Nodes)-1:
-		return api.AwayHint + fmt.Sprintf("; if the nodes run, a network partition separates node %d from "+
-			"them: ask another node", v.Cluster.Node)
+		// That comes before the loss of the disks, whose runbook gives up data.
+		return slices.Insert(slices.Clone(api.AwaySteps), 1, fmt.Sprintf("if the nodes run, a network partition separates "+
+			"node %d from them: ask another node", v.Cluster.Node))
 	}
-	return api.AwayHint
+	return api.AwaySteps
 }
 
 // missingQuorumText describes an element of WithoutQuorum.
@@ -214,6 +217,7 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 	var groups []string
 	blocked := false  // broken links may prevent an election
 	needsAll := false // so may an unsure voter
+	lastLeaders := map[int32]bool{}
 	judgeIsCutOff := len(v.linksAt(v.Cluster.Node)) > 0
 	for _, p := range v.groups {
 		_, led := v.led[p.RaftGroup]
@@ -222,6 +226,7 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 			continue
 		}
 		groups = append(groups, p.RaftGroup)
+		lastLeaders[p.Leader] = true
 		needsAll = needsAll || v.unsureVoterWaits(p)
 		blocked = blocked || (len(v.BrokenLinks) > 0 && !v.model.HasQuorum(v.appendVoters(nil, p), availability.Full))
 	}
@@ -241,9 +246,15 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 	case slices.ContainsFunc(answers, waits):
 		advice = "wait; the elections are queued, and partitions with clients come first"
 	}
+
+	// Nodes that are down are the cause only if they have led all of these groups.
+	nodes := slices.Sorted(maps.Keys(lastLeaders))
+	if slices.ContainsFunc(nodes, func(n int32) bool { return n == 0 || !v.isDown(n) }) {
+		nodes = nil
+	}
 	return []api.Problem{{
-		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups,
-		Text:   fmt.Sprintf("%s without a leader: %s", count(len(groups), "partition"), names(groups)),
+		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups, Nodes: nodes,
+		Text:   fmt.Sprintf("%s without a leader: %s", countPartitions(groups), partitionNames(groups)),
 		Advice: advice,
 	}}
 }

@@ -96,25 +96,25 @@ func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
 
 func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Problem {
 	p := api.Problem{Kind: kind, Level: api.LevelWarning, RaftGroups: a.groups, Nodes: a.nodes}
-	partitions, on := count(len(a.groups), "partition"), nodesText(a.nodes)
+	partitions, on := countPartitions(a.groups), nodesText(a.nodes)
 	replica := "replica"
 	if a.witness {
 		replica = "replica or witness"
 	}
 	switch kind {
 	case Corrupt:
-		p.Text = fmt.Sprintf("%s with a corrupt %s on %s: %s: %s", partitions, replica, on, names(a.groups), a.reason)
+		p.Text = fmt.Sprintf("%s with a corrupt %s on %s: %s: %s", partitions, replica, on, partitionNames(a.groups), a.reason)
 		p.Advice = corruptAdvice(a.causes)
 	case TooFewReplicas:
 		p.Text = fmt.Sprintf("%s under-replicated, with a %s missing on %s: %s", partitions, replica, on,
-			names(a.groups))
+			partitionNames(a.groups))
 		p.Advice = "stop no other node until they are complete"
 	case Receiving:
 		p.Text = fmt.Sprintf("%s with a %s that still receives its data on %s: %s%s", partitions, replica, on,
-			names(a.groups), v.timeLeft(a, answers))
+			partitionNames(a.groups), v.timeLeft(a, answers))
 		p.Advice = "wait; stop no other node until it is complete"
 	case Behind:
-		p.Text = fmt.Sprintf("%s with a %s that lags on %s: %s", partitions, replica, on, names(a.groups))
+		p.Text = fmt.Sprintf("%s with a %s that lags on %s: %s", partitions, replica, on, partitionNames(a.groups))
 		p.Advice = "wait; if the lag grows, the node's disk or network is too slow: see 'chronik status -o wide'"
 	}
 
@@ -150,11 +150,11 @@ func (v *View) timeLeft(a *affected, answers []Answer) string {
 	if left < 1 || begun < len(a.groups) {
 		return ""
 	}
-	return fmt.Sprintf("; about %s left", roughly(left))
+	return fmt.Sprintf("; about %s left", Roughly(left))
 }
 
-// roughly returns a time in the units that a reader needs: "85 s", "12 min", "4 h 33 min".
-func roughly(seconds float64) string {
+// Roughly returns a time in the units that a reader needs: "85 s", "12 min", "4 h 33 min".
+func Roughly(seconds float64) string {
 	minutes := int(seconds+30) / 60
 	switch {
 	case seconds < 90:

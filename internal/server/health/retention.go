@@ -28,7 +28,7 @@ func (v *View) retentionNotes() []api.Problem {
 	return []api.Problem{{
 		Kind: FutureRecord, Level: api.LevelNote, RaftGroups: groups,
 		Text: fmt.Sprintf("retention.ms removes nothing from %s, because records there have future times, up to %s",
-			names(groups), latest.UTC().Format(time.RFC3339)),
+			partitionNames(groups), latest.UTC().Format(time.RFC3339)),
 		Advice: "correct the producer's clock; retention.bytes and 'chronik topic delete-records' still remove records",
 	}}
 }

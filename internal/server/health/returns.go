@@ -80,7 +80,7 @@ func speedUpNote(answers []Answer) []api.Problem {
 	return []api.Problem{{
 		Kind: SpeedUp, Level: api.LevelNote, Nodes: nodes,
 		Text: fmt.Sprintf("on %s, the recovery of replicas is not throttled for producers for another %s",
-			nodesText(nodes), roughly(max(left, 1))),
+			nodesText(nodes), Roughly(max(left, 1))),
 		Advice: "'chronik cluster speed-up --cancel' ends that",
 	}}
 }
@@ -102,9 +102,9 @@ func timeLeftText(r *api.Return) string {
 	switch {
 	case r == nil:
 	case r.StalledSeconds > 0:
-		return "no progress for " + roughly(r.StalledSeconds)
+		return "no progress for " + Roughly(r.StalledSeconds)
 	case r.SecondsLeft > 0:
-		return "about " + roughly(max(r.SecondsLeft, 1)) + " left"
+		return "about " + Roughly(max(r.SecondsLeft, 1)) + " left"
 	}
 	return "the time left is not known yet"
 }

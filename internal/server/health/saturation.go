@@ -67,7 +67,7 @@ func SaturationText(all ...api.Saturation) string {
 	}
 	parts := []string{
 		fmt.Sprintf("%s %s saturated: requests have been queued for %s", nodesText(nodes), verb,
-			roughly(float64(seconds))),
+			Roughly(float64(seconds))),
 		bottleneckText(all),
 	}
 

@@ -32,7 +32,7 @@ func TestRoughly(t *testing.T) {
 	for seconds, want := range map[float64]string{
 		0.6: "1 s", 89: "89 s", 90: "2 min", 3569: "59 min", 3599: "1 h 0 min", 16359: "4 h 33 min",
 	} {
-		if got := roughly(seconds); got != want {
+		if got := Roughly(seconds); got != want {
 			t.Errorf("%v: %s, want %s", seconds, got, want)
 		}
 	}

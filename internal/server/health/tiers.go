@@ -115,14 +115,14 @@ func (v *View) tierProblems() (all []caused) {
 	if len(lost.groups) > 0 {
 		all = append(all, caused{reason: lost.reason, Problem: api.Problem{
 			Kind: RemoteLost, Level: api.LevelError, RaftGroups: lost.groups,
-			Text:   fmt.Sprintf("remote records of %s cannot be read", names(lost.groups)),
+			Text:   fmt.Sprintf("remote records of %s cannot be read", partitionNames(lost.groups)),
 			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik backup verify' finds all such segments"),
 		}})
 	}
 	if len(stalled.groups) > 0 {
 		all = append(all, caused{reason: stalled.reason, Problem: api.Problem{
 			Kind: RemoteStalled, Level: api.LevelError, RaftGroups: stalled.groups, Advice: stalled.advice,
-			Text: fmt.Sprintf("readers of remote records of %s are blocked", names(stalled.groups)),
+			Text: fmt.Sprintf("readers of remote records of %s are blocked", partitionNames(stalled.groups)),
 		}})
 	}
 	if len(overdue.groups) > 0 {
@@ -130,7 +130,7 @@ func (v *View) tierProblems() (all []caused) {
 		all = append(all, caused{reason: reason, Problem: api.Problem{
 			Kind: Overdue, Level: api.LevelWarning, RaftGroups: overdue.groups,
 			Text: fmt.Sprintf("%s of %s should be in the object store already", sizeText(overdue.bytes),
-				names(overdue.groups)),
+				partitionNames(overdue.groups)),
 			Advice: "the nodes keep trying; meanwhile these records stay on their disks",
 		}})
 	}
@@ -161,7 +161,7 @@ func (v *View) cloneProblems(t troubled) []caused {
 	}
 	p := api.Problem{
 		Kind: Cloning, Level: api.LevelNote, RaftGroups: t.groups,
-		Text:   fmt.Sprintf("%s of %s are left to copy from their backup", sizeText(t.bytes), names(t.groups)),
+		Text:   fmt.Sprintf("%s of %s are left to copy from their backup", sizeText(t.bytes), partitionNames(t.groups)),
 		Advice: "the copying continues by itself, and readers of old records may have to wait",
 	}
 	if len(t.groups) == 0 {

@@ -64,7 +64,7 @@ func (v *View) txnProblems() []api.Problem {
 			advice = "they end by themselves when these partitions have a majority again"
 		}
 		report(unapplied, fmt.Sprintf("%s cannot end in %s: %s; their producers and consumers with read_committed wait",
-			count(len(ids), "transaction"), names(groups), names(ids)), advice)
+			count(len(ids), "transaction"), partitionNames(groups), names(ids)), advice)
 	}
 	if coordinators := sorted(lost.on); len(coordinators) > 0 {
 		report(lost, fmt.Sprintf("consumers with read_committed wait in %s for transactions whose coordinator has "+

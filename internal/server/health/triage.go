@@ -14,7 +14,11 @@ import (
 // Triage decides whether clients are affected, and sorts the problems under their causes. It needs only the verdict,
 // so a command can apply it after it has added findings of its own.
 func Triage(h *api.Health) adminapi.Triage {
-	return adminapi.Triage{Clients: clientImpact(h), Causes: causesOf(h.Problems)}
+	t := adminapi.Triage{Clients: clientImpact(h), Causes: causesOf(h.Problems)}
+	if !h.Healthy && len(t.Causes) > 0 {
+		t.Incident = incidentOf(h, t.Causes[0])
+	}
+	return t
 }
 
 // symptoms has what clients notice, with the kinds of errors that cause it.
@@ -119,7 +123,7 @@ func doubtAboutProblems(problems []api.Problem) string {
 
 // ofAbsence are the problems that follow if the replicas of a node do not take part.
 var ofAbsence = []string{
-	NoMajority, UnderMinISR, NoCompleteCopy, TooFewReplicas, Receiving, Behind, Returning, NotGaining,
+	NoMajority, NoLeader, UnderMinISR, NoCompleteCopy, TooFewReplicas, Receiving, Behind, Returning, NotGaining,
 }
 
 // faults has the kinds of problems that explain others on the same nodes. An earlier row takes precedence.
@@ -176,6 +180,14 @@ func causesOf(problems []api.Problem) (all []adminapi.Cause) {
 
 	worst := func(c adminapi.Cause) int { return slices.Min(slices.Concat(c.Problems, c.Effects)) }
 	slices.SortFunc(all, func(a, b adminapi.Cause) int { return cmp.Compare(worst(a), worst(b)) })
+	for i := range all {
+		c := &all[i]
+		c.First = c.Problems[0]
+		if w := worst(*c); rank(problems[w].Level) < rank(problems[c.First].Level) {
+			c.First = w
+		}
+		c.Runbook = runbookOf(problems, *c)
+	}
 	return all
 }
 

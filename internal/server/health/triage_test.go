@@ -43,7 +43,7 @@ func TestTriage(t *testing.T) {
 	}{
 		{"healthy", no, "", func(*backfilling) {}},
 		{"a dead follower", no, "node_down[too_few_replicas]", func(b *backfilling) { b.kill(3) }},
-		{"a dead leader", yes, "no_leader[] node_down[too_few_replicas]", func(b *backfilling) { b.kill(1) }},
+		{"a dead leader", yes, "node_down[no_leader too_few_replicas]", func(b *backfilling) { b.kill(1) }},
 		{"a lost majority", yes, "node_down+node_down[no_majority]", func(b *backfilling) {
 			b.kill(2)
 			b.kill(3)

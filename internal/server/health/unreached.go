@@ -62,7 +62,7 @@ func complaintProblems(answers []Answer) (all []api.Problem) {
 			all = append(all, api.Problem{
 				Kind: ProbeComplains, Level: api.LevelNote, Nodes: []int32{node}, Advice: addressAdvice,
 				Text: fmt.Sprintf("node %d: probes from %s have not reached it at %s for %s, but %s", node,
-					names(u.Probes), u.Address, roughly(float64(u.Seconds)), u.Doubt),
+					names(u.Probes), u.Address, Roughly(float64(u.Seconds)), u.Doubt),
 			})
 		}
 	}

@@ -84,7 +84,7 @@ func (v *View) witnessNotes(answers []Answer) (notes []api.Problem) {
 			harm = fmt.Sprintf("they survive no more failures than with %d", factor-1)
 		}
 		note.Text = fmt.Sprintf("%s with %d replicas and no witness, so %s: %s",
-			count(len(note.RaftGroups), "partition"), factor, harm, Ranges(note.RaftGroups))
+			countPartitions(note.RaftGroups), factor, harm, Ranges(note.RaftGroups))
 		notes = append(notes, *note)
 	}
 	return notes

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
 )
 
 // presence is the cluster as this node sees it. It does not know the links between other nodes, so a node that it does
@@ -125,10 +126,18 @@ func (v *View) peers() (all []api.Peer) {
 	for _, p := range v.opt.Transport.Peers() {
 		all = append(all, api.Peer{
 			Node: int32(p.Node), Connected: p.Up, Silent: p.Up && v.opt.Host.Silent(p.Node), Error: p.LastError,
-			OtherCluster: membership.IsOtherCluster(p),
+			OtherCluster: membership.IsOtherCluster(p), LostSince: lostSince(p),
 		})
 	}
 	return all
+}
+
+func lostSince(p transport.PeerStatus) (since api.Onset) {
+	if !p.Up {
+		since = api.OnsetAt(p.DownSince)
+		since.OrEarlier = !p.WasUp
+	}
+	return since
 }
 
 // missingQuorums lists the groups without a majority as this node sees them. For groups with a replica here, it uses

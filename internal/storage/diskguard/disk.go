@@ -56,6 +56,8 @@ type Disk struct {
 	fullAt  atomic.Int64 // when full was set, nanoseconds
 	tight   atomic.Bool
 	looked  atomic.Int64 // time of the last read by Full or Tight, nanoseconds
+	// hadRoom is set once a look has found the disk not full. Until then, it may have been full before the start.
+	hadRoom atomic.Bool
 	// memory counts the bytes of requests that were accepted and not answered.
 	memory interface{ Used() int64 }
 	// OnSpace is called when there is space again. It is set before others use the Disk.
@@ -183,6 +185,9 @@ func (d *Disk) update() error {
 		d.log.Info("disk has space again: records are accepted", "bytes", free)
 		d.OnSpace()
 	}
+	if !d.full.Load() {
+		d.hadRoom.Store(true)
+	}
 	return nil
 }
 
@@ -217,7 +222,8 @@ func (d *Disk) Report() *api.Disk {
 	left, limit := v.describe()
 	switch {
 	case full:
-		r.State = api.DiskFull
+		r.State, r.FullSince = api.DiskFull, api.OnsetAt(time.Unix(0, d.fullAt.Load()))
+		r.FullSince.OrEarlier = !d.hadRoom.Load()
 		r.Problem = disk + " is full, and records are refused: " + left + "; " + d.remedy(v)
 	case v.isNearlyFull():
 		r.State = api.DiskNearlyFull

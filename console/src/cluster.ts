@@ -12,6 +12,7 @@ export const outdated = (overview: Overview): Overview => ({
   ...overview,
   healthy: false,
   clients: undefined,
+  incident: undefined,
   survival: undefined,
   nodes: items(overview.nodes).map((n) => (n.state === "unreachable" ? n : { ...n, state: "unknown", disk: undefined, return: undefined })),
 });

@@ -1,3 +1,5 @@
+import type { Onset } from "./types";
+
 const whole = new Intl.NumberFormat("en");
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
@@ -5,6 +7,12 @@ export const count = (n: number): string => whole.format(n);
 
 /** A number with its noun: "1 node", "3 nodes". */
 export const counted = (n: number, noun: string): string => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+
+/** "partition 3", "partitions 0, 1, 2", or the first ten with the number of the others. */
+export function numbered(noun: string, numbers: number[]): string {
+  const more = numbers.length - 10;
+  return `${noun}${numbers.length === 1 ? "" : "s"} ${[...numbers].sort((a, b) => a - b).slice(0, 10).join(", ")}${more > 0 ? ` and ${count(more)} more` : ""}`;
+}
 
 /** A sum that may lack a part. What is known of it says nothing if it is 0. */
 export function sum(known: number | undefined, isPartial?: boolean, format: (n: number) => string = count): string {
@@ -67,6 +75,17 @@ export const ago = (time: string, now: Date): string =>
 export const clock = (time: Date): string => time.toTimeString().slice(0, 8);
 
 export const dateAndClock = (time: Date): string => `${time.toLocaleDateString("sv")} ${clock(time)}`;
+
+/** "since 14:02 (4 min)". The time has the date unless that is the day of now, which is a time of the cluster. */
+export function since({ time, or_earlier: isBound }: Onset, now: Date): string {
+  const began = new Date(time);
+  const at = dateAndClock(began).slice(0, -3).replace(dateAndClock(now).slice(0, 11), "");
+  const lasted = duration(Math.max(0, (now.getTime() - began.getTime()) / 1000)).replace(/ min \d+ s$/, " min");
+  return isBound ? `since ${at} or earlier (at least ${lasted})` : `since ${at} (${lasted})`;
+}
+
+/** A number of partitions or replicas. Internal ones are never part of another figure, so they stand apart. */
+export const withInternal = (all: number, internal = 0): string => count(all - internal) + (internal ? ` + ${count(internal)} internal` : "");
 
 /** The zone of all times that the console shows and reads. */
 export const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;

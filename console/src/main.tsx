@@ -3,6 +3,7 @@ import { render } from "preact";
 import "./style.css";
 import "./frame.css";
 import "./manage.css";
+import "./manual.css";
 import { App } from "./app";
 
 render(<App />, document.body);

@@ -106,6 +106,15 @@ export const Failure = (props: { error?: Error }) =>
     </p>
   ) : null;
 
+/** Returns the items that share each reason, so that one cause gets one banner. */
+export function byReason<Item>(all: Item[] | null | undefined, reason: (item: Item) => string): [string, Item[]][] {
+  const found = new Map<string, Item[]>();
+  for (const item of items(all)) {
+    if (!found.get(reason(item))?.push(item)) found.set(reason(item), [item]);
+  }
+  return [...found];
+}
+
 /** A warning, and the words with which the user accepts it. */
 export interface Risk {
   text: string;
@@ -165,6 +174,8 @@ interface TableProps<Row> {
   firstRows?: number;
   /** Marks a row that needs attention. A cell must say why. */
   rowTone?: (row: Row) => "bad" | "warning" | undefined;
+  /** A class for the style of a row. */
+  rowClass?: (row: Row) => string;
   /** Where a click on the row leads. For the keyboard, a cell must have the same link. */
   rowLink?: (row: Row) => string;
 }
@@ -209,7 +220,7 @@ export function Table<Row>(props: TableProps<Row>) {
           </thead>
           <tbody role="rowgroup">
             {rows.slice(0, limit).map((row) => (
-              <TableRow key={props.rowKey(row)} row={row} columns={props.columns} tone={props.rowTone?.(row)} link={props.rowLink?.(row)} />
+              <TableRow key={props.rowKey(row)} row={row} columns={props.columns} tone={[props.rowTone?.(row), props.rowClass?.(row)].filter(Boolean).join(" ")} link={props.rowLink?.(row)} />
             ))}
           </tbody>
         </table>

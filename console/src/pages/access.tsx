@@ -11,14 +11,14 @@ export const aclColumns: Column<ACL>[] = [
   { title: "Access", cell: (a) => <Badge tone={a.permission === "Allow" ? "good" : "bad"}>{a.permission}</Badge>, order: (a) => a.permission },
   { title: "Operation", cell: (a) => a.operation, order: (a) => a.operation },
   { title: "Resource", cell: (a) => `${a.resource} ${visible(a.name)}`, order: (a) => a.resource + a.name, width: "name" },
-  { title: "Names", cell: names },
+  { title: "Applies to", cell: names },
   { title: "From", cell: (a) => (a.host === "*" ? "anywhere" : visible(a.host)), width: "name" },
 ];
 
 /** The names for which an ACL holds. */
 function names(a: ACL): string {
-  if (a.pattern === "Prefixed") return "all with this beginning";
-  return a.name === "*" ? "all" : "this one";
+  if (a.pattern === "Prefixed") return "names with this prefix";
+  return a.name === "*" ? "all names" : "this exact name";
 }
 
 const preview = ({ acls }: ChangedACLs) => <Table label="Changed ACLs" columns={aclColumns} rows={acls} rowKey={(a) => JSON.stringify(a)} empty="Nothing changes." />;

@@ -2,8 +2,8 @@ import { useRef, useState } from "preact/hooks";
 import { filterBy, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
-import { brief, count, duration, milliseconds, rate, visible } from "../format";
-import { Badge, Check, Choice, type Column, Command, Empty, Failure, Field, PageHeading, Pending, Section, Table } from "../parts";
+import { brief, count, duration, milliseconds, rate, numbered, visible } from "../format";
+import { Badge, Check, Choice, type Column, Command, Empty, Failure, Field, PageHeading, Pending, Section, Table, byReason } from "../parts";
 import { Guarded } from "../permissions";
 import type { ApplicationShare, ClientList, ClientTopic, Count, InvalidWriter, KafkaClient, Saturation } from "../types";
 import { ClientDetails, GroupLinks, TopicLinks, flowColumns, idOf, queued } from "./client-details";
@@ -71,9 +71,9 @@ const columns = (show: (c: KafkaClient) => void, setQuota: (c: KafkaClient) => v
 /** Says what a list lacks. */
 const Gaps = ({ list }: { list: ClientList }) => (
   <>
-    {items(list.missing).map((n) => (
-      <p key={n.node} class="failure">
-        The clients of node {n.node} are missing: {visible(n.error)}
+    {byReason(list.missing, (n) => n.error).map(([error, nodes]) => (
+      <p key={error} class="failure">
+        The clients of {numbered("node", nodes.map((n) => n.node))} are missing: {visible(error)}
       </p>
     ))}
     {list.matching > limit && (

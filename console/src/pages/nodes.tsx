@@ -1,4 +1,7 @@
-import { count, visible } from "../format";
+import { useContext } from "preact/hooks";
+import { items } from "../api";
+import { Cluster } from "../cluster";
+import { capitalized, count, since, visible, withInternal } from "../format";
 import { Badge, type Column, type Tone } from "../parts";
 import type { NodeOverview, NodeState } from "../types";
 
@@ -9,6 +12,17 @@ export const reports = (n: NodeOverview) => n.state === "up" || n.state === "sta
 
 export const nodeTone = (n: NodeOverview) => (n.state === "unreachable" || n.isolated ? "bad" : undefined);
 
+/** 0 is a failed node, and 3 one with nothing to report. */
+function rank(n: NodeOverview): number {
+  if (nodeTone(n) || n.disk?.state === "full") return 0;
+  if (n.state !== "up" || n.sickness || n.disk?.state === "nearly-full") return 1;
+  return n.backfill || n.return || n.draining || n.maintenance ? 2 : 3;
+}
+
+export const isWell = (n: NodeOverview) => rank(n) === 3;
+
+export const failedFirst = (nodes?: NodeOverview[] | null) => [...items(nodes)].sort((a, b) => rank(a) - rank(b));
+
 const figureColumn = (title: string, figure: (n: NodeOverview) => number): Column<NodeOverview> => ({
   title,
   cell: (n) => (reports(n) ? count(figure(n)) : "unknown"),
@@ -18,7 +32,7 @@ const figureColumn = (title: string, figure: (n: NodeOverview) => number): Colum
 
 function replicasOf(n: NodeOverview): string {
   if (!reports(n)) return "unknown";
-  return count(n.replicas) + (n.witnesses ? ` (${count(n.witnesses)} as witness)` : "");
+  return withInternal(n.replicas, n.internal_replicas) + (n.witnesses ? ` (${count(n.witnesses)} as witness)` : "");
 }
 
 /** Each table of nodes begins with these columns. */
@@ -31,12 +45,14 @@ export const firstNodeColumns: Column<NodeOverview>[] = [
 
 function NodeBadge({ node }: { node: NodeOverview }) {
   const [tone, name]: [Tone, string] = node.isolated ? ["bad", "isolated"] : [states[node.state] ?? "warning", node.state];
+  const now = useContext(Cluster)?.time;
   return (
     <>
-      <Badge tone={tone}>{name}</Badge> {node.draining && <Badge tone="warning">draining</Badge>}{" "}
+      <Badge tone={tone}>{name}</Badge> {node.since && now && <span class="since">{since(node.since, new Date(now))}</span>}{" "}
+      {node.draining && <Badge tone="warning">draining</Badge>}{" "}
       {node.backfill && <Badge tone="warning">{node.state === "up" ? "backfilling" : "incomplete"}</Badge>}{" "}
       {node.maintenance && <Badge tone="info">in maintenance</Badge>} <DegradationBadge node={node} />
-      {node.reason && <div class="quiet">{visible(node.reason)}</div>}
+      {node.reason && <div class="quiet">{visible(capitalized(node.reason))}</div>}
     </>
   );
 }

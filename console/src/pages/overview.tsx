@@ -2,12 +2,12 @@ import { useMemo } from "preact/hooks";
 import { filterBy, groupLink, useQuery } from "../address";
 import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
-import { ago, brief, bytes, capitalized, count, counted, dateAndClock, duration, milliseconds, rate, sum, versionOrder, visible } from "../format";
+import { ago, brief, bytes, capitalized, count, counted, dateAndClock, duration, milliseconds, rate, since, sum, versionOrder, visible, withInternal } from "../format";
 import { useHistory } from "../history";
 import { Icon } from "../icon";
 import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
 import type { BrokenLink, GroupLag, History, NodeHistory, NodeOverview, Overview, Zone } from "../types";
-import { firstNodeColumns, nodeTone, reports } from "./nodes";
+import { failedFirst, firstNodeColumns, isWell, nodeTone, reports } from "./nodes";
 import { Problems } from "./problems";
 import { TopicsPage } from "./topics";
 import { Recovery, isRecovering } from "./transfers";
@@ -22,14 +22,8 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
       {error && error.status !== 0 && <Failure error={error} />}
       <Verdict overview={data} />
       {data.healthy && <Traffic overview={data} />}
-      <Section title="Nodes">
-        <Table label="Nodes" columns={data.survival?.zones ? [...nodeColumns, zoneColumn] : nodeColumns} rows={data.nodes} rowKey={(n) => n.node} rowTone={nodeTone} empty="No node is registered." />
-      </Section>
-      {!data.healthy && problems.length > 0 && (
-        <Section title="Problems">
-          <Problems problems={problems} causes={data.causes} />
-        </Section>
-      )}
+      {!data.healthy && problems.length > 0 && <section class="causes" aria-label="Problems" children={<Problems problems={problems} causes={data.causes} />} />}
+      <Nodes overview={data} />
       {isRecovering(data) && <Recovery overview={data} />}
       <Survival overview={data} />
       {!data.healthy && <Traffic overview={data} />}
@@ -54,9 +48,9 @@ const WithoutHealth = () => (
 
 export const incidentTone = ({ clients }: Overview): Tone => (clients?.affected === "no" ? "warning" : "bad");
 
-/** In an incident, the verdict is the impact on clients, as in 'chronik health'. */
+/** In an incident, the verdict says what has happened, since when, and whether clients are affected. */
 function Verdict({ overview }: { overview: Overview }) {
-  const { healthy, clients, problems, causes, summary } = overview;
+  const { healthy, clients, incident, problems, causes, time } = overview;
   if (healthy) {
     return (
       <section class="verdict good" aria-labelledby="verdict">
@@ -67,13 +61,45 @@ function Verdict({ overview }: { overview: Overview }) {
       </section>
     );
   }
+  const happened = incident?.since ? `${incident.lasting} ${since(incident.since, new Date(time))}` : incident?.text;
+  const others = items(causes).filter((c) => problems?.[c.first]?.level !== "note").length - 1;
+  const details = [
+    clients ? clients.reason !== incident?.text && clients.reason : "the node of this page does not report the impact on clients",
+    incident && !incident.since && "it is not known when this began",
+    incident && others > 0 && `there ${others === 1 ? "is" : "are"} ${counted(others, "other problem")}`,
+  ];
   return (
     <section class={`verdict incident ${incidentTone(overview)}`} data-affected={clients?.affected ?? "unknown"} aria-labelledby="verdict">
       <h1 id="verdict">
-        <Icon name="alert" /> {clients ? capitalized(clients.text) : "Clients may be affected"}
+        <Icon name="alert" />
+        <span>
+          {happened && sentence(happened)} <span class="impact">{sentence(clients?.text ?? "clients may be affected")}</span>
+        </span>
       </h1>
-      <p>{clients ? `${visible(capitalized(clients.reason))}. The cluster is ${summary}.` : "The node of this page does not report the impact on clients."}</p>
+      <p>{details.flatMap((text) => (text ? sentence(text) : [])).join(" ")}</p>
     </section>
+  );
+}
+
+const sentence = (text: string) => `${visible(capitalized(text))}.`;
+
+/** In an incident, a phone has the nodes that are well in one line, so that the others are in sight. */
+function Nodes({ overview: { nodes, healthy, survival } }: { overview: Overview }) {
+  const well = items(nodes).filter(isWell).map((n) => n.node);
+  const isFolded = !healthy && well.length > 0 && well.length < items(nodes).length;
+  const rowClass = (n: NodeOverview) => (!reports(n) ? "silent" : isFolded && isWell(n) ? "folded" : "");
+  return (
+    <Section title="Nodes">
+      <Table label="Nodes" columns={survival?.zones ? [...nodeColumns, zoneColumn] : nodeColumns} rows={failedFirst(nodes)} rowKey={(n) => n.node} rowTone={nodeTone} rowClass={rowClass} empty="No node is registered." />
+      {isFolded && (
+        <p class="well-nodes">
+          <strong>
+            {well.length === 1 ? "Node" : "Nodes"} {well.join(", ")}
+          </strong>{" "}
+          <Badge tone="good">up</Badge>
+        </p>
+      )}
+    </Section>
   );
 }
 
@@ -89,7 +115,7 @@ const zoneColumn: Column<NodeOverview> = { title: "Zone", cell: (n) => visible(n
 const zoneColumns: Column<Zone>[] = [
   { title: "Zone", cell: (z) => <strong>{visible(z.name)}</strong>, width: "name" },
   { title: "Nodes", cell: (z) => items(z.nodes).join(", ") },
-  { title: "Partitions that its loss stops", cell: (z) => count(z.would_stop), number: true },
+  { title: "Partitions that its loss stops", cell: (z) => withInternal(z.would_stop, z.would_stop_internal), number: true },
 ];
 
 const linkColumns: Column<BrokenLink>[] = [

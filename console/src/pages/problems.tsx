@@ -1,3 +1,4 @@
+import { Fragment } from "preact";
 import { useContext, useState } from "preact/hooks";
 import { groupLink, topicLink } from "../address";
 import { items, withQuery } from "../api";
@@ -24,56 +25,93 @@ function linksOf({ kind, topics, consumer_group: group, client, group_count: par
   return links;
 }
 
-interface Row {
-  problem: ShortProblem;
-  effects?: ShortProblem[];
-  /** The next problem of the same cause. Advice that both have is shown only there. */
-  next?: ShortProblem;
+const manualPath = /(docs\/[a-z0-9/-]+\.md(?:#[a-z0-9-]+)?)/;
+
+/** A link into the manual, which the node serves. Its title is the heading or the page that the path names. */
+function ManualLink({ path, label = "" }: { path: string; label?: string }) {
+  const name = path.replace(/\.md$/, "").replace(/.*[/#]/, "").replaceAll("-", " ").replace("raft", "Raft");
+  return <a href={path} target="_blank" children={label + name.replace(/^./, (c) => c.toUpperCase())} />;
 }
 
-function Item({ problem, effects = [], next }: Row) {
-  const [tone, name] = levels[problem.level] ?? levels.note;
-  const links = linksOf(problem).filter(([, href]) => href !== location.hash.split("?")[0]);
+/** A text of a node, with links in place of the paths of the manual. */
+const Linked = ({ text }: { text: string }) => <>{text.split(manualPath).map((part, i) => (i % 2 ? <ManualLink key={i} path={part} /> : visible(part)))}</>;
+
+/** Only the leading problem of a cause has a title above its advice, so that it is clear where to begin. */
+function Advice({ problem: { advice, steps }, leads }: { problem: ShortProblem; leads?: boolean }) {
+  if (!advice) return null;
   return (
-    <li class={next && "continued"}>
+    <div class="advice">
+      {leads && <strong>What to do: </strong>}
+      {steps ? <ol children={steps.map((step) => <li key={step} children={<Linked text={`${capitalized(step)}.`} />} />)} /> : <Linked text={leads ? advice : capitalized(advice)} />}
+    </div>
+  );
+}
+
+/** Problems of one kind. Advice that several have in a row is shown once, after the last. */
+const Texts = ({ problems, leads }: { problems: ShortProblem[]; leads?: boolean }) => (
+  <>
+    {problems.map((problem, i) => (
+      <Fragment key={i}>
+        <p children={<Linked text={capitalized(problem.text)} />} />
+        {problem.advice !== problems[i + 1]?.advice && <Advice problem={problem} leads={leads} />}
+      </Fragment>
+    ))}
+  </>
+);
+
+/** One cause. It begins with the fault, or with an effect that is worse. */
+interface Row {
+  leading: ShortProblem[];
+  faults: ShortProblem[];
+  effects: ShortProblem[];
+  runbook?: string;
+}
+
+function Item({ leading, faults, effects, runbook }: Row) {
+  const [tone, name] = levels[leading[0]?.level ?? "note"] ?? levels.note;
+  const links = new Map([...leading, ...faults, ...effects].flatMap(linksOf).filter(([, href]) => href !== location.hash.split("?")[0]));
+  const related = (title: string, problems: ShortProblem[]) =>
+    problems.length > 0 && (
+      <>
+        <dt>{title}</dt>
+        <dd children={<Texts problems={problems} />} />
+      </>
+    );
+  return (
+    <li>
       <Badge tone={tone}>{name}</Badge>
       <div>
-        <p>{visible(capitalized(problem.text))}</p>
-        {problem.advice && problem.advice !== next?.advice && (
-          <p class="advice">
-            <strong>What to do:</strong> {visible(problem.advice)}
-          </p>
-        )}
-        {links.length > 0 && (
+        <Texts problems={leading} leads />
+        {(runbook || links.size > 0) && (
           <p class="links">
-            {links.map(([title, href]) => (
+            {runbook && <strong class="runbook" children={<ManualLink path={runbook} label="Runbook: " />} />}
+            {[...links].map(([title, href]) => (
               <a key={href} href={href} children={visible(title)} />
             ))}
           </p>
         )}
-        {effects.length > 0 && (
-          <ul class="effects" aria-label="Effects">
-            {effects.map((effect, i) => (
-              <Item key={i} problem={effect} />
-            ))}
-          </ul>
+        {faults.length + effects.length > 0 && (
+          <dl class="related">
+            {related("Cause", faults)}
+            {related(`${faults.length > 0 ? "Other effect" : "Effect"}${effects.length > 1 ? "s" : ""}`, effects)}
+          </dl>
         )}
       </div>
     </li>
   );
 }
 
-/**
- * All errors and warnings, and the first notes. More of those would push the rest of the page out of sight.
- * The effects of a cause stand below its last problem.
- */
+/** All errors and warnings, and the first notes. More of those would push the rest of the page out of sight. */
 export function Problems({ problems, causes, firstNotes = 3 }: { problems: ShortProblem[]; causes?: Cause[]; firstNotes?: number }) {
   const [all, setAll] = useState(false);
   if (problems.length === 0) return null;
   const at = (indexes?: number[] | null) => items(indexes).flatMap((i) => problems[i] ?? []);
-  const rowsOf = (c: Cause) => at(c.problems).map((problem, i, roots) => ({ problem, next: roots[i + 1], effects: roots[i + 1] ? [] : at(c.effects) }));
-  const rows = (causes ?? problems.map((_, i) => ({ problems: [i] }))).flatMap(rowsOf);
-  const hidden = all ? [] : rows.filter((r) => r.problem.level === "note" && r.effects.length === 0).slice(firstNotes);
+  const rowOf = ({ first, problems: faults, effects, runbook }: Cause): Row =>
+    effects?.includes(first)
+      ? { leading: at([first]), faults: at(faults), effects: at(effects.filter((i) => i !== first)), runbook }
+      : { leading: at(faults), faults: [], effects: at(effects), runbook };
+  const rows = (causes ?? problems.map((_, i) => ({ first: i, problems: [i] }))).map(rowOf);
+  const hidden = all ? [] : rows.filter((r) => r.leading[0]?.level === "note" && r.effects.length === 0).slice(firstNotes);
   return (
     <ul class="problems">
       {rows.map((row, i) => !hidden.includes(row) && <Item key={i} {...row} />)}

@@ -2,10 +2,10 @@ import { useMemo } from "preact/hooks";
 import { openPanel } from "../address";
 import { items } from "../api";
 import { type View, decode, hex, line } from "../bytes";
-import { bytes, count, dateAndClock, visible } from "../format";
+import { bytes, count, dateAndClock, numbered, visible } from "../format";
 import { beginsLikeJSON } from "../json";
 import { JsonLine } from "../json-view";
-import { Badge } from "../parts";
+import { Badge, byReason } from "../parts";
 import type { Decoded, Header, StoredRecord } from "../types";
 import { type Found, recordLink } from "./records-load";
 import { OutcomeBadge, placeOf } from "./records-txn";
@@ -21,9 +21,9 @@ export function Troubles({ found }: { found: Found }) {
   const warnings = [...found.warnings, ...absent, ...doubts];
   return (
     <>
-      {found.last?.errors?.map((e) => (
-        <p key={e.partition} class="failure">
-          Partition {e.partition} cannot be read now: {visible(e.error)}
+      {byReason(found.last?.errors, (e) => e.error).map(([error, failed]) => (
+        <p key={error} class="failure">
+          {numbered("Partition", failed.map((e) => e.partition))} cannot be read now: {visible(error)}
         </p>
       ))}
       {warnings.length > 0 && (

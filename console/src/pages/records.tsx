@@ -104,6 +104,7 @@ function status({ found: { records, total, last }, wanted, busy }: LoadedProps):
   if (!last) return busy ? "Searching…" : "";
   if (wanted.live) return `${busy ? "Watching" : "Stopped"}: ${counted(total, "new record")}.`;
   if (busy) return `Searching… ${count(records.length)} found.`;
+  if (last.errors) return `${count(records.length)} shown, but the search is not complete.`;
   return `${count(records.length)} shown${last.end ? ", up to the end" : `, ${orderOf(wanted)} first`}.`;
 }
 

@@ -72,18 +72,25 @@ const listenerColumns: Column<Listener>[] = [
   { title: "Listener", cell: (l) => visible(l.name) },
   { title: "Address", cell: (l) => visible(l.address) },
   { title: "Accepts", cell: (l) => <Badge tone={l.accepts.includes("plaintext") ? "warning" : "good"}>{l.accepts}</Badge> },
-  { title: "Client certificate", cell: (l) => l.client_cert },
+  { title: "Client certificate", cell: (l) => (l.client_cert === "none" ? "not requested" : l.client_cert) },
 ];
+
+/** What the values of the settings mean. */
+const inWords: Record<"acls" | "admin" | "raft", Record<string, string>> = {
+  acls: { off: "not checked", audit: "checked, but refusals are only logged", on: "enforced" },
+  admin: { open: "open to anyone who reaches it", users: "requires TLS and authentication" },
+  raft: { off: "not used", optional: "used where possible, and plaintext is accepted", required: "required" },
+};
 
 const Protection = ({ security: s }: { security: Security }) => (
   <Section title={`Protection of node ${s.node}`}>
     <dl>
       <dt>ACLs</dt>
-      <dd>{s.acl_mode}</dd>
+      <dd>{inWords.acls[s.acl_mode] ?? s.acl_mode}</dd>
       <dt>Admin address</dt>
-      <dd>{s.admin_security}</dd>
+      <dd>{inWords.admin[s.admin_security] ?? s.admin_security}</dd>
       <dt>TLS between nodes</dt>
-      <dd>{s.raft_tls}</dd>
+      <dd>{inWords.raft[s.raft_tls] ?? s.raft_tls}</dd>
       {items(s.certificates).map((c) => (
         <Fragment key={c.file}>
           <dt>Certificate {visible(c.file)}</dt>

@@ -6,7 +6,7 @@ import { Cluster, useCommand } from "../cluster";
 import { bytes, count, counted, duration, rate, visible } from "../format";
 import { Badge, type Column, Failure, Meter, PageHeading, Pending, Section, Table } from "../parts";
 import type { Blocked, Change, Move, MoveProgress, Moves, NodeOverview, Overview, Plan, Rebalance, ReplicaBackfill, Transfer } from "../types";
-import { firstNodeColumns, nodeTone } from "./nodes";
+import { failedFirst, firstNodeColumns, nodeTone } from "./nodes";
 
 const transferColumns: Column<Transfer>[] = [
   { title: "Partition", cell: (t) => visible(t.group), width: "name" },
@@ -107,7 +107,7 @@ export function TransfersPage() {
         <Table label="Moves" columns={moveColumns} rows={data.moves} rowKey={(m) => m.group} search={(m) => m.group} empty="No replica moves." />
       </Section>
       <Section title="Nodes">
-        <Table label="Nodes" columns={nodeColumns(data, reload)} rows={cluster?.nodes ?? []} rowKey={(n) => n.node} rowTone={nodeTone} empty="The nodes are not known yet." />
+        <Table label="Nodes" columns={nodeColumns(data, reload)} rows={failedFirst(cluster?.nodes)} rowKey={(n) => n.node} rowTone={nodeTone} empty="The nodes are not known yet." />
       </Section>
     </>
   );

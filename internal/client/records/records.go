@@ -43,7 +43,7 @@ func New(client *kgo.Client, sizes func(context.Context) api.PartitionSizes) *Cl
 
 // Errors that pass by themselves.
 var (
-	ErrNoLeader  = errors.New("the partition has no leader that answers")
+	ErrNoLeader  = errors.New("there is no leader that answers")
 	ErrNoRecords = errors.New("the records have not arrived in time")
 )
 

@@ -354,8 +354,8 @@ func TestLogin(t *testing.T) {
 	const acls = `[...document.querySelectorAll('table[aria-label=ACLs] tbody tr')]
 		.map(r => [r.children[3].textContent, r.children[4].textContent, r.querySelector('.badge').className].join(': '))
 		.sort().join('\n')`
-	want := "Topic *: all: badge good\nTopic shop-: all with this beginning: badge good\n" +
-		"Topic shop: this one: badge bad"
+	want := "Topic *: all names: badge good\nTopic shop-: names with this prefix: badge good\n" +
+		"Topic shop: this exact name: badge bad"
 	if got := p.value(acls); got != want {
 		t.Errorf("the ACLs are shown as\n%s\nwant\n%s", got, want)
 	}

@@ -5,6 +5,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"os"
 	"testing"
 	"time"
 
@@ -40,6 +41,71 @@ func awaitSameImpact(c *harness.Cluster, p *page, affected string) {
 	})
 }
 
+const (
+	headline   = "main > .verdict h1"
+	firstCause = "main > .verdict + section .problems > li:first-child"
+)
+
+// checkDeadNode checks the overview after the death of node 3.
+func (p *page) checkDeadNode(killed time.Time) {
+	p.tb.Helper()
+	p.textOf(headline, "Node 3", "since", "not affected")
+	p.await(`await fetch('../v1/overview').then(r => r.json()).then(o => Math.abs(Date.parse(o.incident.since.time) - ` +
+		fmt.Sprint(killed.UnixMilli()) + `) < 5000)`)
+	p.textOf(firstCause+":has(> .badge.warning) > div > p", "Node 3")
+	p.textOf(firstCause+" ol > li", "node 3")
+	p.textOf(firstCause+" .related", "4 partitions and", "internal")
+	p.awaitRows("Nodes", `^Node 3 unreachable since .* Node 1 up \d+ 4 \+ \d+ internal`)
+	p.incidentLooks("dead-node")
+
+	p.size(390, 844)
+	p.textOf(".well-nodes", "1, 2")
+	p.await(`[...document.querySelectorAll('table[aria-label=Nodes] tbody tr')].filter(r => r.offsetHeight).length === 1`)
+	p.await(`document.querySelector('table[aria-label=Nodes] tr.bad').getBoundingClientRect().bottom < innerHeight`)
+	p.size(1280, 900)
+}
+
+// checkLostMajority checks that the error leads, and that its causes are in the same banner.
+func (p *page) checkLostMajority() {
+	p.tb.Helper()
+	p.textOf(headline, "Nodes 2 and 3", "since", "are affected")
+	p.textOf(firstCause+":has(> .badge.bad) > div > p", "4 partitions and", "majority")
+	p.textOf(firstCause + " > div > .advice li:nth-child(3)")
+	p.textOf(firstCause+" .related", "Node 2", "Node 3")
+	p.await(`document.querySelectorAll('.problems .badge:is(.bad, .warning)').length === 1`)
+	p.incidentLooks("lost-majority")
+}
+
+// checkRunbook follows the link of the first cause to its heading, and returns to the console.
+func (p *page) checkRunbook(anchor string) {
+	p.tb.Helper()
+	p.textOf(firstCause + " .runbook a")
+	p.run(`{ const a = document.querySelector('.runbook a'); a.target = ''; setTimeout(() => a.click()) }`)
+	p.await(`document.querySelector('h2:target')?.id === '` + anchor + `' && getComputedStyle(document.body).maxWidth !== 'none'`)
+	for _, width := range []int{390, 1280} {
+		p.size(width, 900)
+		p.await(`document.documentElement.scrollWidth <= innerWidth`)
+		if dir := os.Getenv("CHRONIK_TEST_PICTURES"); dir != "" {
+			p.run(`document.querySelector(':target').scrollIntoView()`)
+			p.screenshot(fmt.Sprintf("%s/runbook-%d.png", dir, width), false)
+		}
+	}
+	p.run(`setTimeout(() => document.querySelector('.manual > nav a').click())`)
+	p.textOf(headline)
+}
+
+// incidentLooks checks the page on a phone and on a notebook, in both colors.
+func (p *page) incidentLooks(name string) {
+	p.tb.Helper()
+	for _, colors := range []string{"dark", "light"} {
+		p.colors(colors)
+		p.size(390, 844)
+		p.checkPage(name, "phone-"+colors)
+		p.size(1280, 900)
+		p.checkPage(name, "notebook-"+colors)
+	}
+}
+
 // TestIncident kills one node, which affects only a topic that needs all its replicas. Then it kills the majority.
 func TestIncident(t *testing.T) {
 	t.Parallel()
@@ -55,17 +121,16 @@ func TestIncident(t *testing.T) {
 		return cl.ProduceSync(t.Context(), &kgo.Record{Topic: "empty"}).FirstErr()
 	}
 
+	killed := time.Now()
 	c.Kill(3)
 	awaitSameImpact(c, p, adminapi.AffectedNo)
 	if err := write(); err != nil {
 		t.Errorf("a client is affected: %v", err)
 	}
-	const effects = ".verdict + section:has(table[aria-label=Nodes]) + section .problems > li:has(.effects .badge.%s)"
-	p.textOf(fmt.Sprintf(effects, "warning"), "Node 3")
-	p.inAllLooks("dead-node")
+	p.checkDeadNode(killed)
 	p.goTo("transfers")
 	p.waitFor("Rebalance")
-	p.awaitRows("Nodes", "Node 3 unreachable .*unknown unknown")
+	p.awaitRows("Nodes", "^Node 3 unreachable .*unknown unknown")
 	p.goTo("topics")
 	p.awaitRows("Topics", "^empty 1 under-replicated .* orders 3 under-replicated")
 	p.goTo("groups")
@@ -84,10 +149,21 @@ func TestIncident(t *testing.T) {
 	c.Kill(2)
 	p.awaitRows("Topics", "orders clients affected 3 partitions offline .*unknown unknown")
 	awaitSameImpact(c, p, adminapi.AffectedYes)
-	p.textOf(fmt.Sprintf(effects, "bad")+":is(.continued + li)", "__meta")
-	p.inAllLooks("lost-majority")
+	p.checkLostMajority()
+	p.goTo("topics/orders")
+	p.textOf("main p.failure", "0, 1, 2")
+	p.await("document.querySelectorAll('main .failure').length === 1")
+	p.picture("unreadable")
+	p.goTo("")
+	p.checkRunbook("a-majority-of-the-disks-is-lost")
 	noProblems(t, b)
 	p.goTo("groups")
 	p.textOf(onPage("groups")+"> p.failure", "Coordinators")
 	p.await("!document.querySelector('.empty')")
+
+	// The only node that has seen the others fail forgets when that was.
+	c.Kill(1)
+	c.Restart(1)
+	p.goTo("")
+	p.textOf(headline, "or earlier")
 }

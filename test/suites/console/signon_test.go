@@ -177,6 +177,7 @@ func (o office) member() {
 		o.tb.Errorf("%s shows:\n%s", got, o.text())
 	}
 	o.picture("sign-on-topics")
+	o.await(`await fetch("docs/operate/runbooks.md", {credentials: "omit"}).then(r => r.ok)`)
 
 	// Each node gets two of these requests.
 	const statuses = `(async () => {

@@ -48,7 +48,7 @@ func (p *page) manual() {
 	p.goTo("topics/orders?" + url.Values{
 		"where": {"status = PAID and total > 900"}, "columns": {"status,total,customer.name,items[0].sku"},
 	}.Encode())
-	p.document("records", 640, "o-1", "PAID", "50 shown")
+	p.document("console-search", 640, "o-1", "PAID", "50 shown")
 	p.goTo("")
 	p.document("console", 800, "The cluster is healthy", "Throughput")
 }

@@ -13,7 +13,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/semver"
-	"chronik/internal/cluster/peers"
 )
 
 // Kinds of problems.
@@ -263,13 +262,10 @@ func (v *View) absenceReason(err error) string {
 			running = append(running, n.ID)
 		}
 	}
-	switch {
-	case !errors.Is(err, peers.ErrNotConnected) || len(running) == 0:
-		return errorText(err)
-	case len(running) == 1:
-		return nodesText(running) + " does not reach it"
+	if errors.Is(err, ErrNotReached) && len(running) > 1 {
+		return nodesText(running) + " do not reach it"
 	}
-	return nodesText(running) + " do not reach it"
+	return errorText(err)
 }
 
 func errorText(err error) string {
@@ -288,6 +284,12 @@ func (v *View) isDown(node int32) bool {
 // ErrRefuses is the error in the Answer of a node that refuses the connections of the node that judges.
 var ErrRefuses = errors.New("it refuses the connection")
 
+// ErrNotReached is the error in the Answer of a node with which the node that judges has no connection. Its text
+// follows the name of the second.
+var ErrNotReached = errors.New("does not reach it")
+
+const refusesAdvice = "a process answers at its address; see docs/operate/runbooks.md#a-node-refuses-its-peers"
+
 // nodeProblems reports nodes that do not answer or serve, and their disks.
 func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 	var out []api.Problem
@@ -302,7 +304,7 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 			p.Since = n.Since
 			p.Advise(startSteps(nodes)...)
 			if errors.Is(answers[i].Err, ErrRefuses) {
-				p.Advise("a process answers at its address; see docs/operate/runbooks.md#a-node-refuses-its-peers")
+				p.Advise(refusesAdvice)
 			}
 		case api.NodeUnknown:
 			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)

@@ -3,7 +3,6 @@ package health
 import (
 	"regexp"
 	"slices"
-	"strings"
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
@@ -45,7 +44,8 @@ func incidentOf(h *api.Health, c adminapi.Cause) adminapi.Incident {
 	case len(nodes) > 1:
 		is, hasBeen = " are ", " have been "
 	}
-	if first.Kind == NodeDown && mayRun(h, nodes) {
+	// Such nodes may well run: a minority cannot tell their death from its own isolation.
+	if first.Kind == NodeDown && (2*len(nodes) >= len(h.Nodes) || first.Advice == refusesAdvice) {
 		state = "unreachable"
 	}
 
@@ -54,14 +54,6 @@ func incidentOf(h *api.Health, c adminapi.Cause) adminapi.Incident {
 		incident.Lasting, incident.Since = subject+hasBeen+state, since
 	}
 	return incident
-}
-
-// mayRun reports whether unreachable nodes may well run. A minority cannot tell their death from its own isolation.
-func mayRun(h *api.Health, nodes []int32) bool {
-	refuses := func(n api.NodeHealth) bool {
-		return slices.Contains(nodes, n.Node) && strings.HasPrefix(n.Reason, ErrRefuses.Error())
-	}
-	return 2*len(nodes) >= len(h.Nodes) || slices.ContainsFunc(h.Nodes, refuses)
 }
 
 // nodesInWords returns "nodes 2 and 3".

@@ -8,7 +8,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/peers"
 )
 
 func minute(n int, orEarlier bool) api.Onset {
@@ -39,7 +38,7 @@ func TestIncident(t *testing.T) {
 	}{
 		{"the last contact counts", minute(3, false), NodeDown, func(b *backfilling) {
 			b.kill(3)
-			b.answers[2].Err = peers.ErrNotConnected
+			b.answers[2].Err = ErrNotReached
 			b.lose(1, 3, minute(3, false))
 			b.lose(2, 3, minute(2, false))
 		}},

@@ -121,7 +121,7 @@ func (v *View) survey() *survey {
 	return s
 }
 
-// withRefusal returns the refusal of a node in place of the error that it is not connected.
+// withRefusal replaces the error that a node is not connected with its refusal, or else with health.ErrNotReached.
 func (v *View) withRefusal(node ident.NodeID, err error) error {
 	if !errors.Is(err, peers.ErrNotConnected) {
 		return err
@@ -131,7 +131,7 @@ func (v *View) withRefusal(node ident.NodeID, err error) error {
 			return fmt.Errorf("%w: %q", health.ErrRefuses, p.Refusal.Text)
 		}
 	}
-	return err
+	return fmt.Errorf("node %d %w", v.opt.Node, health.ErrNotReached)
 }
 
 // awaitReplicas waits a moment until the Image knows the replica ids below next, and reports whether it does. A verdict

@@ -107,14 +107,15 @@ func TestRendering(t *testing.T) {
 	s := newSite(t, fstest.MapFS{"a/b.md": {Data: []byte("# The `x_y.z` & more\n\n## Steps\n\n## Steps\n\n" +
 		"<script>alert(1)</script>\n\n[An *example*](../../examples/e.go) and [steps](#steps-1).\n\n| n |\n|--:|\n| 1 |\n")}})
 
-	w := s.get(base + "docs/a/b.md")
+	const pages = base + "docs/"
+	w := s.get(pages + "a/b.md")
 	if policy := w.Header().Get("Content-Security-Policy"); !strings.Contains(policy, "default-src 'none'") {
 		t.Errorf("the policy is %q", policy)
 	}
 	testkit.Golden(t, "page", w.Body.String())
 
-	for _, path := range []string{"a", "a/", "a/c.md", "a/../../console.js", "../docs/a/b.md"} {
-		if w := s.get(base + "docs/" + path); w.Code != http.StatusNotFound {
+	for _, path := range []string{"a", "a/", "a/c.md", "a/../../console.js", "../console.js"} {
+		if w := s.get(pages + path); w.Code != http.StatusNotFound {
 			t.Errorf("%s: status %d", path, w.Code)
 		}
 	}

@@ -16,6 +16,7 @@ chronik dev run --apply chronik.yaml -- npm test
 chronik dev ps
 chronik user create admin --superuser --local /var/lib/chronik --out admin.properties
 chronik user create billing --print librdkafka --out billing.properties
+chronik user create prometheus --print password --out prometheus.password
 chronik user import /var/lib/kafka/__cluster_metadata-0 --exclude admin --dry-run
 chronik user list
 chronik user password billing --out billing.properties

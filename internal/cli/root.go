@@ -66,7 +66,7 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 	if ownCode && exit.Err == nil {
 		return exit.Code
 	}
-	err = connect.ExplainAdvertised(c, err)
+	err = connect.ExplainMajority(c, connect.ExplainAdvertised(c, err))
 	_, wrong := errors.AsType[*ui.UsageError](err)
 	advice := cmp.Or(flagHint(c, args, err), connect.HintOf(err))
 	if advice == "" {

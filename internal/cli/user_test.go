@@ -66,13 +66,19 @@ func TestPasswordGoesToAPrivateFile(t *testing.T) {
 		t.Errorf("the file has:\n%s", now)
 	}
 
-	for _, format := range clientconfig.Formats() {
+	for _, format := range append(clientconfig.Formats(), "password") {
 		rest := " " + format + " --print " + format + " --out " + format + asAdmin
 		o.shows("user create" + rest)
 		before := textOf(format)
 		if o.shows("user password" + rest); textOf(format) == before {
 			t.Errorf("%s has the old password", format)
 		}
+	}
+	o.check("user create other --print password --out password"+asAdmin, 1, []string{"exists"})
+	o.check("user password admin --print password --out admin.properties"+asAdmin, 1, []string{"exists"})
+	o.shows("user password password --password-file password --out java --force" + asAdmin)
+	if want := testkit.Must(clientconfig.Read("java")).Password + "\n"; textOf("password") != want {
+		t.Errorf("--print password has written %q, want %q", textOf("password"), want)
 	}
 	o.shows("user password java --out go --force" + asAdmin)
 	o.shows("topic list --client go")

@@ -3,9 +3,11 @@ package acl
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
@@ -54,8 +56,8 @@ func setMode(ctx context.Context, b *connect.Bootstrap, cl *operate.Cluster, mod
 			"'chronik user create NAME --superuser --out FILE' creates one; then authenticate with --client FILE")
 	}
 	err := cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, mode)
-	if err == nil {
-		return nil
+	if refusal, ok := errors.AsType[*kerr.Error](err); !ok || refusal.Retriable { // other credentials would not help
+		return err
 	}
 	return hint.With(err, "authenticate as a superuser with --client FILE, or connect to the local node with "+
 		"--local DIR")

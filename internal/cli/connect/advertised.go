@@ -103,9 +103,25 @@ func (b *Bootstrap) checkAdvertised(ctx context.Context) string {
 	if err != nil || b.Local != "" {
 		return ""
 	}
-	listCtx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
+
+	nodes := slices.DeleteFunc(b.knownNodes(ctx), func(n api.Node) bool { return !n.Alive })
+	errs := task.Map(nodes, func(n api.Node) error { return probe.Reach(ctx, opts, n, diagnoseTimeout) })
+	if ctx.Err() != nil {
+		return ""
+	}
+	return misadvertised(nodes, errs, seeds)
+}
+
+// knownNodes returns all nodes as the first broker that answers sees them. It is nil if none answers soon.
+func (b *Bootstrap) knownNodes(ctx context.Context) []api.Node {
+	seeds, opts, err := b.Options(ctx)
+	if err != nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
 	defer cancel()
-	nodes, _ := firstAnswer(listCtx, len(seeds), headStart, func(ctx context.Context, i int) ([]api.Node, error) {
+	nodes, _ := firstAnswer(ctx, len(seeds), headStart, func(ctx context.Context, i int) ([]api.Node, error) {
 		cl, err := answering(ctx, seeds[i], opts)
 		if err != nil {
 			return nil, err
@@ -113,13 +129,7 @@ func (b *Bootstrap) checkAdvertised(ctx context.Context) string {
 		defer cl.Close()
 		return probe.Nodes(ctx, cl.SeedBrokers()[0])
 	}, nil)
-
-	nodes = slices.DeleteFunc(nodes, func(n api.Node) bool { return !n.Alive })
-	errs := task.Map(nodes, func(n api.Node) error { return probe.Reach(ctx, opts, n, diagnoseTimeout) })
-	if ctx.Err() != nil {
-		return ""
-	}
-	return misadvertised(nodes, errs, seeds)
+	return nodes
 }
 
 // misadvertised judges the attempts to reach the nodes. errs[i] is the result for nodes[i].

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"syscall"
 
@@ -66,6 +67,10 @@ func (e *NoBrokerError) Advice() string {
 	if e.WasReset() {
 		return "the node may be stopping, or a quota for this address refuses connections. Its log has the reason. " +
 			"On a node, --local DIR is never refused"
+	}
+	if errors.Is(e.err, context.DeadlineExceeded) || errors.Is(e.err, os.ErrDeadlineExceeded) {
+		return "is the address reachable from here? A node also stays silent while it waits for its cluster: " +
+			waitingHint
 	}
 	return "is a node running there? 'chronik dev' starts a local cluster; --bootstrap or --profile selects " +
 		"another cluster"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -62,6 +63,9 @@ func (r permissions) Has(op kmsg.ACLOperation) bool { return r&(1<<op) != 0 }
 // lookPermissions are the flags of 'chronik acl create' for the state of the cluster.
 const lookPermissions = "--cluster --operation Describe --operation DescribeConfigs"
 
+// waitingHint is the advice on a node that runs, and serves nobody.
+const waitingHint = "on a node's host, 'chronik ready --data-dir DIR' says what it waits for, and needs no password"
+
 // noAdmin describes why no admin address has answered. A refusal counts more than silence.
 func noAdmin(ctx context.Context, errs []error, advice string) error {
 	f := ClientFileOf(ctx)
@@ -79,6 +83,9 @@ func noAdmin(ctx context.Context, errs []error, advice string) error {
 		if cause, advice := Refusal(f, err); cause != "" {
 			return hint.With(fmt.Errorf("%s: %w", cause, err), advice)
 		}
+	}
+	if slices.ContainsFunc(errs, func(err error) bool { return adminapi.CodeOf(err) == adminapi.Unavailable }) {
+		return hint.With(fmt.Errorf("no node can show the cluster: %w", kafkaerr.Join(errs)), waitingHint)
 	}
 	return hint.With(fmt.Errorf("no node's admin address answers: %w", kafkaerr.Join(errs)), advice)
 }

@@ -59,10 +59,13 @@ func newCheck(b *connect.Bootstrap) *cobra.Command {
 			} else {
 				err = r.print(c.OutOrStdout(), time.Now())
 			}
-			if err == nil && len(r.Unprotected)+r.clients() > 0 {
-				return errors.New("the cluster is not fully protected")
+			switch {
+			case err != nil || len(r.Unprotected)+r.clients() == 0:
+				return err
+			case r.clients() == 0 && !slices.ContainsFunc(r.Unprotected, finding.isAnswer):
+				return api.Errorf(connect.ErrSilentNodes, "it is unknown whether the nodes that do not answer are protected")
 			}
-			return err
+			return errors.New("the cluster is not fully protected")
 		},
 	}
 	ui.DurationVar(c.Flags(), &since, "since", since, "list the clients that connected in this time")
@@ -86,13 +89,18 @@ type finding struct {
 	Text  string  `json:"text"`
 }
 
+const noAnswer = "the node does not answer"
+
+// isAnswer reports whether the finding is about what a node has said.
+func (f finding) isAnswer() bool { return !strings.HasPrefix(f.Text, noAnswer) }
+
 // examine asks all nodes. It leaves out clients that were last connected before since.
 func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityReport {
 	answers, errs := connect.AskEach(ctx, cl, adminapi.GetSecurity{})
 	r := &securityReport{Unprotected: []finding{}, Ending: []finding{}, Nodes: []api.Security{}}
 	for i, n := range cl.Nodes {
 		if errs[i] != nil {
-			r.Unprotected = add(r.Unprotected, n.ID, fmt.Sprintf("the node does not answer: %v", errs[i]))
+			r.Unprotected = add(r.Unprotected, n.ID, fmt.Sprintf("%s: %v", noAnswer, errs[i]))
 			continue
 		}
 		s := answers[i]

@@ -24,6 +24,8 @@ import (
 type outFile struct {
 	path  string
 	force bool
+	// isNewUser: the user has had no password before.
+	isNewUser bool
 
 	target string // path without symbolic links
 	temp   string
@@ -53,7 +55,7 @@ func (o *outFile) prepare(login *clientconfig.File, format string) error {
 // content returns what the file will contain. It refuses to replace what may be the only copy of another password.
 func (o *outFile) content(login *clientconfig.File, format string) ([]byte, error) {
 	var fresh bytes.Buffer
-	if err := login.Print(&fresh, cmp.Or(format, "java")); err != nil {
+	if err := printLogin(&fresh, login, cmp.Or(format, "java")); err != nil {
 		return nil, err
 	}
 
@@ -76,7 +78,11 @@ func (o *outFile) content(login *clientconfig.File, format string) ([]byte, erro
 			return data, nil
 		}
 	}
-	if data, err := os.ReadFile(o.path); err == nil && printedBefore(string(data), login, cmp.Or(format, "java")) {
+
+	// A password alone does not show whose it is. That of a new user cannot be there.
+	mayBeOwn := format != passwordOnly || !o.isNewUser
+	data, err := os.ReadFile(o.path)
+	if err == nil && mayBeOwn && printedBefore(string(data), login, cmp.Or(format, "java")) {
 		return fresh.Bytes(), nil
 	}
 	return nil, hint.With(fmt.Errorf("nothing was changed: %s exists, and seems to be for another user, cluster or "+
@@ -91,7 +97,7 @@ func printedBefore(text string, login *clientconfig.File, format string) bool {
 		Bootstrap: login.Bootstrap, TLS: login.TLS, CA: login.CA, TrustStore: login.TrustStore,
 		Mechanism: login.Mechanism, User: login.User, Password: mark,
 	}
-	_ = marked.Print(&pattern, format) // the caller has printed this format
+	_ = printLogin(&pattern, marked, format) // the caller has printed this format
 	before, after, _ := strings.Cut(pattern.String(), mark)
 	rest, begins := strings.CutPrefix(text, before)
 	password, ends := strings.CutSuffix(rest, after)

@@ -114,6 +114,17 @@ func typePassword(ctx context.Context, in *os.File, w io.Writer) ([]byte, error)
 	return []byte(answers[0]), nil
 }
 
+// passwordOnly is the format for programs that read a password from a file, such as Prometheus.
+const passwordOnly = "password"
+
+func printLogin(w io.Writer, f *clientconfig.File, format string) error {
+	if format != passwordOnly {
+		return f.Print(w, format)
+	}
+	_, err := fmt.Fprintln(w, f.Password)
+	return err
+}
+
 // loginOutput is the form in which a command prints a new login.
 type loginOutput struct {
 	format string
@@ -124,7 +135,7 @@ type loginOutput struct {
 
 func (o *loginOutput) register(c *cobra.Command) {
 	c.Flags().StringVar(&o.format, "print", "", "print only the settings of a client: "+
-		strings.Join(clientconfig.Formats(), ", "))
+		strings.Join(clientconfig.Formats(), ", ")+"; or password for the password alone")
 	c.Flags().StringVar(&o.file.path, "out", "", "write the settings of a client to this file, which only you can "+
 		"read; the default format is java. In a file of the same user, only the password changes")
 	c.Flags().BoolVar(&o.file.force, "force", false, "replace the whole file of --out, whatever it contains")
@@ -139,8 +150,9 @@ func (o *loginOutput) check(c *cobra.Command) error {
 		return errors.New("--force needs --out")
 	case o.format != "" && o.JSON && o.file.path == "":
 		return errors.New("--print and --json exclude each other")
-	case o.format != "" && !slices.Contains(clientconfig.Formats(), o.format):
-		return fmt.Errorf("--print %s: want one of %s", o.format, strings.Join(clientconfig.Formats(), ", "))
+	case o.format != "" && o.format != passwordOnly && !slices.Contains(clientconfig.Formats(), o.format):
+		return fmt.Errorf("--print %s: want one of %s, %s", o.format, strings.Join(clientconfig.Formats(), ", "),
+			passwordOnly)
 	}
 	return nil
 }
@@ -151,7 +163,7 @@ func (o *loginOutput) login(
 ) (*clientconfig.File, error) {
 	f := &clientconfig.File{Mechanism: clientconfig.ScramSHA512, User: name, Password: p.text}
 	o.typed = p.file != ""
-	if o.format == "" && o.file.path == "" {
+	if o.format == passwordOnly || o.format+o.file.path == "" {
 		return f, nil
 	}
 	md, err := cl.Nodes(ctx)
@@ -208,13 +220,14 @@ func (o *loginOutput) deliver(c *cobra.Command, text string, f *clientconfig.Fil
 	if err := o.file.finish(change()); err != nil {
 		return err
 	}
-	noteMissingTLS(c, f)
+	o.noteMissingTLS(c, f)
 	return o.Result.Print(c.OutOrStdout(), map[string]string{"user": f.User, "file": o.file.path},
-		"%s; %s has the password and the settings of a client", text, o.file.path)
+		"%s; %s has the password%s", text, o.file.path,
+		ui.Either(o.format == passwordOnly, "", " and the settings of a client"))
 }
 
-func noteMissingTLS(c *cobra.Command, f *clientconfig.File) {
-	if f.TLS == nil {
+func (o *loginOutput) noteMissingTLS(c *cobra.Command, f *clientconfig.File) {
+	if f.TLS == nil && o.format != passwordOnly {
 		fmt.Fprintln(c.ErrOrStderr(),
 			"the cluster does not use TLS for clients yet: the settings are for SASL without TLS")
 	}
@@ -230,8 +243,8 @@ func (o *loginOutput) print(c *cobra.Command, text string, f *clientconfig.File)
 
 	if o.format != "" {
 		fmt.Fprintf(c.ErrOrStderr(), "%s; only this output has the password\n", text)
-		noteMissingTLS(c, f)
-		return f.Print(ui.Data(c.OutOrStdout()), o.format)
+		o.noteMissingTLS(c, f)
+		return printLogin(ui.Data(c.OutOrStdout()), f, o.format)
 	}
 	if o.typed {
 		return o.Result.Print(c.OutOrStdout(), map[string]string{"user": f.User}, "%s", text)

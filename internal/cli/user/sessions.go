@@ -53,8 +53,8 @@ func newSessions(b *connect.Bootstrap) *cobra.Command {
 			}
 			err = out.Print(c.OutOrStdout(), got, []string{"USER", "LOGIN", "EMAIL", "NODE", "SINCE", "UNTIL"}, rows)
 			if err == nil && len(got.Silent) > 0 {
-				err = fmt.Errorf("the list is incomplete: node %s did not answer, or runs a release before 0.9",
-					ui.NodeList(got.Silent))
+				err = api.Errorf(connect.ErrSilentNodes,
+					"the list is incomplete: node %s did not answer, or runs a release before 0.9", ui.NodeList(got.Silent))
 			}
 			return err
 		},

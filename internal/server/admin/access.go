@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/certs"
@@ -58,6 +59,9 @@ var ErrNoLogin = errors.New("this port requires authentication: a client certifi
 // ErrUsersNotCurrent is the error of Access.Login for a password that a starting node does not accept.
 var ErrUsersNotCurrent = errors.New("the node is starting, and does not know this name and password yet; " +
 	"if they are right, try again later or at another node")
+
+// ErrNoCluster is ErrUsersNotCurrent for a node without metadata, which no password can satisfy.
+var ErrNoCluster = api.Errorf(ErrUsersNotCurrent, "the node is starting, and has no cluster yet, so it knows no users")
 
 // ErrNoACLsYet is the error of Access.Login for a privileged request to a node without metadata.
 var ErrNoACLsYet = errors.New("the node is starting, and does not know the ACLs yet; try again later or at " +

@@ -216,7 +216,11 @@ func (l *Logins) Password(ctx context.Context, c *acl.Client, password string, s
 
 	forClient := errors.New(sasl.ForClient(err, "HTTP Basic"))
 	if starting {
-		err, forClient = admin.ErrUsersNotCurrent, admin.ErrUsersNotCurrent
+		err = admin.ErrUsersNotCurrent
+		if l.image().ClusterID == "" {
+			err = admin.ErrNoCluster
+		}
+		forClient = err
 	}
 	l.audit.LoginFailed(c, user, sasl.Plain, err.Error())
 	task.Sleep(ctx, l.guesses.Failed(from, user, time.Now()))

@@ -155,8 +155,11 @@ func newRetry(b *connect.Bootstrap) *cobra.Command {
 		`Redrive dead-letter records to their source topic. 'chronik group dead-letters' shows the ids.
 
 Each one becomes a new record at the end of its partition, with its key, value and headers. So every group that reads
-the topic gets it again. The consumer group GROUP.retried tracks the handled records. The command can be repeated
-after a failure, and redrives no record twice.
+the topic gets it again. The consumer group GROUP.retried tracks the handled records. After a failure, repeat the
+command: it skips the records that it has sent.
+
+A record can be redriven twice in two cases: if retention or compaction removes the new record before the command is
+repeated, and if a leader failure writes a second dead-letter record for it after the first was redriven.
 
 In a compacted topic, a record is redriven only if it is still the current value of its key, or with --overwrite.`)
 	c.Flags().BoolVar(&f.Overwrite, "overwrite", false,

@@ -59,13 +59,7 @@ func newCheck(b *connect.Bootstrap) *cobra.Command {
 			} else {
 				err = r.print(c.OutOrStdout(), time.Now())
 			}
-			switch {
-			case err != nil || len(r.Unprotected)+r.clients() == 0:
-				return err
-			case r.clients() == 0 && !slices.ContainsFunc(r.Unprotected, finding.isAnswer):
-				return api.Errorf(connect.ErrSilentNodes, "it is unknown whether the nodes that do not answer are protected")
-			}
-			return errors.New("the cluster is not fully protected")
+			return cmp.Or(err, r.verdict())
 		},
 	}
 	ui.DurationVar(c.Flags(), &since, "since", since, "list the clients that connected in this time")
@@ -93,6 +87,17 @@ const noAnswer = "the node does not answer"
 
 // isAnswer reports whether the finding is about what a node has said.
 func (f finding) isAnswer() bool { return !strings.HasPrefix(f.Text, noAnswer) }
+
+// verdict returns the error with which the command ends, or nil.
+func (r *securityReport) verdict() error {
+	switch {
+	case len(r.Unprotected)+r.clients() == 0:
+		return nil
+	case r.clients() == 0 && !slices.ContainsFunc(r.Unprotected, finding.isAnswer):
+		return api.Errorf(connect.ErrSilentNodes, "it is unknown whether the nodes that do not answer are protected")
+	}
+	return errors.New("the cluster is not fully protected")
+}
 
 // examine asks all nodes. It leaves out clients that were last connected before since.
 func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityReport {

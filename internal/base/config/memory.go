@@ -56,7 +56,7 @@ const DecompressedBytes = 64 << 20
 
 // Decompressions returns how many batches the node may have decompressed at a time for one purpose: to recompress them,
 // or to inspect large records. Each purpose gets a sixteenth of the budget, from the quarter that has no shares, but at
-// least one batch.
+// least one batch. That is one batch for each GiB. The node recompresses at most eight at a time, and inspects four.
 func (b Budget) Decompressions() int { return int(max(b.Total/16/DecompressedBytes, 1)) }
 
 // FoundMemory gives node.memory the bytes that the process may use, unless it is set. 0 means that they are unknown.

@@ -41,7 +41,8 @@ type Tracker struct {
 	listing link.Failure
 }
 
-// groupNotes are the observations about a consumer group. A new coordinator begins without any.
+// groupNotes are the observations about a consumer group. A new coordinator begins without any. Kafka does not
+// say who has committed an offset, so a new one cannot tell a reset in the source from its predecessor's commit.
 type groupNotes struct {
 	// there is the consumer group in the source, as of seenAt.
 	there  source.Group

@@ -26,6 +26,8 @@ type fileShares struct {
 
 // shareFiles returns the shares of a node with so many Kafka connections. Segments get what the clients leave, which is
 // at least an eighth: by default, kafka.max_connections is at most three quarters of the limit.
+// Writers get three quarters of that, and at most half of the limit. Readers get a quarter, and close the least
+// recently used file.
 func shareFiles(limit, connections int) fileShares {
 	s := fileShares{removed: limit / 64}
 	s.reserve = limit/8 - s.removed

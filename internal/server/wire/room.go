@@ -19,6 +19,9 @@ import (
 //  5. The room of each buffer is released when its records are written.
 //  6. A response waits for room only while it has none, and its handler then holds nothing that other reads need.
 //  7. A half is overdrawn only by the first batches of the reads that are running.
+//
+// So prompt clients wait only if slow ones fill the reserve, too. With a budget of 128 MiB, that takes at least 512
+// connections whose sockets accept nothing more, or 32 new ones whose first batches have 1 MiB each.
 type ResponseBudget struct{ common, reserve Budget }
 
 // NewResponseBudget returns a budget of limit bytes.

@@ -116,7 +116,7 @@ func TestRedirectedPassword(t *testing.T) {
 		}
 	}
 
-	// The shell has emptied the file in use. The hint leads back.
+	// The shell has emptied the file in use. The hint says what to do.
 	_, errs := redirect("user password admin --print java --client admin.properties", 0o600)
 	o.golden("an empty file", linesWith(errs, "hint"))
 	o.shows("user password admin --out admin.properties" + local)

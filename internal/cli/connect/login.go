@@ -168,7 +168,7 @@ func loginHint(f *clientconfig.File) string {
 		newPasswordHint
 }
 
-// newPasswordHint is the way back for someone who has no valid credentials, and so cannot ask a broker for new ones.
+// newPasswordHint is the advice for someone who has no valid credentials, and so cannot ask a broker for new ones.
 const newPasswordHint = "on a node, 'chronik user password NAME --local DIR --out FILE' sets a new password"
 
 // emptyFileHint is the advice if a command with an empty client file reaches no cluster.

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
@@ -207,5 +208,22 @@ func TestBallastWithoutFallocate(t *testing.T) {
 	testkit.NoErr(t, d.Look())
 	if st, err := mem.Stat("/data/" + ballastName); err != nil || st.Size() != int64(d.ballast.bytes) {
 		t.Errorf("the ballast is not written: %v", err)
+	}
+}
+
+// A disk that is full at the first look may have been so before the start.
+func TestFullSince(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	testkit.NoErr(t, mem.MkdirAll("/data", 0o755))
+	d := New(mem, "/data", "/data", new(used), 1<<20, slog.New(slog.DiscardHandler))
+	since := func(free uint64) api.Onset {
+		mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: free})
+		testkit.NoErr(t, d.Look())
+		return d.Report().FullSince
+	}
+
+	atStart, withRoom, again := since(0), since(1<<29), since(0)
+	if atStart.IsZero() || !atStart.OrEarlier || !withRoom.IsZero() || again.IsZero() || again.OrEarlier {
+		t.Errorf("at the start %v, with room %v, then %v", atStart, withRoom, again)
 	}
 }

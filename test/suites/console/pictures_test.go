@@ -40,9 +40,9 @@ func TestPictures(t *testing.T) {
 
 // manual writes the pictures of the documentation. It begins on the list of topics.
 func (p *page) manual() {
-	p.document("topics", 560, "orders", "Protobuf", "/s")
+	p.document("topics", 600, "orders", "Protobuf", "/s")
 	p.goTo("groups")
-	p.document("groups", 560, "billing", "shipping", "lag up by")
+	p.document("groups", 600, "billing", "shipping", "lag up by")
 	p.goTo("schemas/orders-value")
 	p.document("schemas", 1100, "coupon", "lines added")
 	p.goTo("topics/orders?" + url.Values{

@@ -107,8 +107,11 @@ func TestRedirectedPassword(t *testing.T) {
 		mode  os.FileMode
 		warns bool
 	}{
-		{"", 0o644, true}, {"--json", 0o644, true}, {"--print java", 0o644, true},
-		{"--password-file -", 0o644, false}, {"--print java", 0o640, false},
+		{"", 0o644, true},
+		{"--json", 0o644, true},
+		{"--print java", 0o644, true},
+		{"--password-file -", 0o644, false},
+		{"--print java", 0o640, false},
 	} {
 		code, errs := redirect("user password admin "+c.flags+local, c.mode)
 		if code != 0 || strings.Contains(errs, "warning") != c.warns {

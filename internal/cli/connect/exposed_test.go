@@ -15,7 +15,7 @@ import (
 )
 
 func TestWarningOfAReadablePassword(t *testing.T) {
-	dir := testkit.Must(os.MkdirTemp("/tmp", "client")) // others cannot enter that of the test
+	dir := testkit.Must(os.MkdirTemp("/tmp", "client")) //nolint:usetesting // others cannot enter t.TempDir
 	t.Cleanup(func() { testkit.NoErr(t, os.RemoveAll(dir)) })
 	path, link := filepath.Join(dir, "client"), filepath.Join(dir, "link")
 	writeFiles(t, map[string]string{path: "security.protocol=SASL_PLAINTEXT\nsasl.username=ada\nsasl.password=secret"})

@@ -79,7 +79,9 @@ func printJava(f *File) string {
 }
 
 // inJAAS returns text as it stands between the quotes of an option of sasl.jaas.config.
-func inJAAS(text string) string { return escape(strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text)) }
+func inJAAS(text string) string {
+	return escape(strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text))
+}
 
 // escape returns text as a value in the properties of Java, which reads them as Latin-1.
 func escape(text string) string {

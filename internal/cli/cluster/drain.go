@@ -208,13 +208,7 @@ func newRemoveNode() *cobra.Command {
 				return ui.PrintJSON(c.OutOrStdout(),
 					map[string]any{"node": node, "removed": true, "process_ended": ended, "changes": moved})
 			}
-			next := "its process has ended, and " + hint.Drained("its data directory")
-			if !ended {
-				next = "its process still runs: stop it, then " + hint.Drained("its data directory")
-			} else if !runs {
-				next = "do not start it again with its old data directory, " + hint.Drained("which")
-			}
-			fmt.Fprintf(c.OutOrStdout(), "removed node %d: %s\n", node, next)
+			fmt.Fprintf(c.OutOrStdout(), "removed node %d: %s\n", node, afterRemoval(runs, ended))
 			return nil
 		},
 	}
@@ -223,6 +217,20 @@ func newRemoveNode() *cobra.Command {
 	f.Register(c)
 	q.Register(c)
 	return c
+}
+
+// afterRemoval says what the operator does next. The order matters: a service manager starts the node again, and with
+// an empty directory it is a new node, which may join.
+func afterRemoval(ran, ended bool) string {
+	state := "its process has ended"
+	if !ended {
+		state = "its process still runs, so stop it"
+	} else if !ran {
+		state = "it does not answer"
+	}
+
+	return state + ". So that it cannot rejoin, disable its service, and revoke its certificate if it has its own. " +
+		"Then " + hint.Drained("its data directory")
 }
 
 // askLast returns the cluster so that AskAny asks a node after all others. A removed node may end before it has

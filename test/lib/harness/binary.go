@@ -50,7 +50,7 @@ var binary = sync.OnceValues(func() (string, error) {
 func build(root, exe string) error {
 	args, kind := []string{"build", "-buildvcs=false", "-ldflags=-s -w"}, "" // stack traces need no debug information
 	if os.Getenv("CHRONIK_TEST_RACE") != "" {
-		args, kind = append(args, "-race"), "race" // checkLogs finds a reported race in the node's log
+		args, kind = append(args, "-race"), "race" // CheckLogs finds a reported race in the node's log
 	}
 	if vfs.Portable {
 		args, kind = append(args, "-tags=portable"), kind+"portable"

@@ -198,7 +198,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	tb.Cleanup(func() {
 		c.stop()
 		_ = out.Close()
-		checkLogs(tb, c.Logs())
+		CheckLogs(tb, c.Logs())
 	})
 	c.Eventually(60*time.Second, "dev says ready", func() error {
 		b, err := os.ReadFile(out.Name())
@@ -271,8 +271,8 @@ func (c *Cluster) stop() {
 	}
 }
 
-// checkLogs fails the test if a node panicked, and prints the logs of a failed test.
-func checkLogs(tb testing.TB, logs string) {
+// CheckLogs fails the test if a node panicked, and prints the logs of a failed test.
+func CheckLogs(tb testing.TB, logs string) {
 	for _, bad := range []string{"panic:", "fatal error:", "DATA RACE", "invariant broken"} {
 		if strings.Contains(logs, bad) {
 			tb.Errorf("a node's log shows %q", bad)

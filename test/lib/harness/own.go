@@ -55,7 +55,7 @@ func (c *Cluster) startOwn(tb testing.TB, o Options) {
 		c.stopOwn() // gracefully, before the guard kills them
 		_ = guard.Close()
 		_ = lock.Close()
-		checkLogs(tb, c.Logs())
+		CheckLogs(tb, c.Logs())
 	})
 	for _, n := range nodes {
 		c.Restart(n.ID)

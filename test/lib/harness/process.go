@@ -56,7 +56,7 @@ func Exec(tb testing.TB, n Node) *Process {
 	}()
 	tb.Cleanup(func() {
 		p.Kill()
-		checkLogs(tb, "--- node-alone.log\n"+p.Log())
+		CheckLogs(tb, "--- node-alone.log\n"+p.Log())
 	})
 	return p
 }

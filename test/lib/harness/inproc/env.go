@@ -90,7 +90,7 @@ func Run(t *testing.T, start StartFunc, test func(r *Env)) {
 		t.Cleanup(func() {
 			tester.Kill()
 			time.Sleep(time.Hour) // goroutines that only wait for a timer end
-			r.checkLogs()
+			r.CheckLogs()
 		})
 		test(r)
 	})
@@ -102,7 +102,7 @@ func Real(t *testing.T, start StartFunc) *Env {
 	r.http = &http.Client{Transport: &http.Transport{}, Timeout: time.Minute}
 	t.Cleanup(func() {
 		r.http.CloseIdleConnections()
-		r.checkLogs()
+		r.CheckLogs()
 	})
 	return r
 }
@@ -115,9 +115,9 @@ func (r *Env) newAddr(host string, port int) string {
 	return testkit.Addr(r.T)
 }
 
-// checkLogs fails the test after a contained panic, and prints the end of the logs if the test has failed.
+// CheckLogs fails the test after a contained panic, and prints the end of the logs if the test has failed.
 // CHRONIK_TEST_KEEP names a directory for the whole logs.
-func (r *Env) checkLogs() {
+func (r *Env) CheckLogs() {
 	if strings.Contains(r.Logs(), `msg="handler panic`) {
 		r.T.Error("a node has contained the panic of a handler")
 	}

@@ -75,7 +75,7 @@ func TestHeldUpgrade(t *testing.T) {
 }
 
 func heldUpgrade(t *testing.T, from release) {
-	older, newer := build(t, from.commit), harness.Binary(t)
+	older, newer := harness.BinaryOf(t, from.commit), harness.Binary(t)
 	c, backups := startRelease(t, older)
 	known, unknown := from.features(c.Node(1).Dir)
 	before, after := newOperator(t, c, older), newOperator(t, c, newer)

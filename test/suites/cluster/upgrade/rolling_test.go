@@ -3,20 +3,13 @@
 package upgrade
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -46,7 +39,7 @@ func TestRollingUpgradeOfOlderReleases(t *testing.T) {
 
 // rollingUpgrade uses many features while the nodes run different programs, and goes back in spite of them.
 func rollingUpgrade(t *testing.T, from release) {
-	older, newer := build(t, from.commit), harness.Binary(t)
+	older, newer := harness.BinaryOf(t, from.commit), harness.Binary(t)
 	c, backups := startRelease(t, older)
 	w := startWork(t, c)
 	added := startNewcomers(t, c)
@@ -202,21 +195,6 @@ func caughtUp(c *harness.Cluster) error {
 	return nil
 }
 
-// git runs git in the repository. Without git, or in a copy without history, the test is skipped:
-// there is no source of the previous release.
-func git(t *testing.T, args ...string) []byte {
-	t.Helper()
-	var errs strings.Builder
-	cmd := exec.Command("git", append([]string{"-C", "../../../.."}, args...)...)
-	cmd.Stderr = &errs
-	out, err := cmd.Output()
-	if err != nil {
-		t.Skipf("SKIPPED, NOT PROVEN: the previous release cannot be had from git history (a shallow clone?): git "+
-			"%s: %v: %s", strings.Join(args, " "), err, errs.String())
-	}
-	return out
-}
-
 // A release is a version whose data and programs keep working.
 type release struct {
 	version, commit string
@@ -235,7 +213,7 @@ var releases = []release{
 	{"0.6.1", "5c5091a4", 13},
 	{"0.7.0", "0c0394ee", 14},
 	{"0.8.0", "ab369ff8", 15},
-	{"0.9.0", "a0e43720", 16},
+	{"0.9.0", harness.LastRelease, 16},
 }
 
 func lastRelease() release { return releases[len(releases)-1] }
@@ -244,61 +222,9 @@ func lastRelease() release { return releases[len(releases)-1] }
 func programOf(t *testing.T, version string) string {
 	t.Helper()
 	if k := slices.IndexFunc(releases, func(r release) bool { return r.version == version }); k >= 0 {
-		return build(t, releases[k].commit)
+		return harness.BinaryOf(t, releases[k].commit)
 	}
 	return harness.Binary(t)
-}
-
-// build builds the binary of another commit. The sources stay in the same place, so that the go command finds the
-// packages in its cache next time.
-func build(t *testing.T, commit string) string {
-	t.Helper()
-	src := filepath.Join(os.TempDir(), fmt.Sprintf("chronik-src-%d-%s", os.Getuid(), commit))
-	if _, err := os.Stat(src); err != nil {
-		dir := t.TempDir()
-		extract(t, git(t, "archive", commit, "cmd", "internal", "test", "go.mod", "go.sum"), dir)
-		// another test was faster
-		if err := os.Rename(dir, src); err != nil && !errors.Is(err, fs.ErrExist) &&
-			!errors.Is(err, syscall.ENOTEMPTY) {
-			t.Fatal(err)
-		}
-	}
-	exe := filepath.Join(t.TempDir(), "chronik-before")
-	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", exe, "./cmd/chronik")
-	cmd.Dir = src
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, out)
-	}
-	return exe
-}
-
-// extract writes the regular files of an archive below dir.
-func extract(t *testing.T, archive []byte, dir string) {
-	t.Helper()
-	r := tar.NewReader(bytes.NewReader(archive))
-	for {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if h.Typeflag != tar.TypeReg {
-			continue
-		}
-		b, err := io.ReadAll(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		to := filepath.Join(dir, filepath.FromSlash(h.Name))
-		if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(to, b, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 const (

@@ -133,7 +133,7 @@ func TestFixtureOfClusters(t *testing.T) {
 }
 
 func writeCluster(t *testing.T, r release, name string) {
-	exe := build(t, r.commit)
+	exe := harness.BinaryOf(t, r.commit)
 	c := newKeptCluster(t, site(t.TempDir()))
 	for id := 1; id <= 3; id++ {
 		c.start(exe, id)

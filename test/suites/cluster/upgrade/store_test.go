@@ -73,7 +73,7 @@ func TestFixtureOfStores(t *testing.T) {
 	for _, r := range releases {
 		if r.version == *write {
 			s := site(t.TempDir())
-			writeStore(t, build(t, r.commit), s)
+			writeStore(t, harness.BinaryOf(t, r.commit), s)
 			testkit.NoErr(t, pack(string(s), filepath.Join("testdata", "stores", *write+".tar.gz")))
 		}
 		name := filepath.Join("testdata", "stores", r.version+".tar.gz")

@@ -127,7 +127,7 @@ chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator
 STRESS := CHRONIK_TEST_TIMES=1 $(TEST) -timeout 60m
 # Hundreds of partitions move while nodes come, go and restart. It fails if clients wait too long.
 stress.balance = CHRONIK_FULL=1 $(STRESS) -parallel 1 ./test/suites/cluster/nodes \
-	-run '^Test(GrowAndShrink|RollingRestart|Drain|KillsDuringADrain|CancelledMove|Manual)$$'
+	-run '^Test(GrowAndShrink|RollingRestart|Drain|KillsDuringADrain|CancelledMove)$$'
 # Every line of GOROOT/src goes through a cluster while a node dies.
 stress.input = CHRONIK_FULL=1 $(STRESS) ./test/suites/cluster/nodes -run '^TestRealInput$$'
 # Ten times the sustained load for a minute; 5,000 idle connections and 500 slow readers.

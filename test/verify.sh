@@ -35,6 +35,7 @@ step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare
 step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{objstore,nodes,clients,mirror,transfer}
 step commands "${real[@]}" ./test/suites/{console,secure,cli}
 step upgrades "${real[@]}" ./test/suites/cluster/upgrade
+step guides "${real[@]}" ./test/suites/production
 step storms "${real[@]}" ./test/suites/chaos
 step sectors make chaos WHAT=sectors
 step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes

@@ -63,8 +63,9 @@ func TestSecuring(t *testing.T) {
 	})
 
 	// Only TLS and logins.
+	final := settingsIn(next())
 	for id := 1; id <= 3; id++ {
-		c.Set(id, settingsIn(m.toml[running])...)
+		c.Set(id, final...)
 	}
 	rolling(t, c, moved, false)
 	c.LogIn(admin)
@@ -80,13 +81,8 @@ func TestSecuring(t *testing.T) {
 		"\n"); int64(got) < want {
 		t.Errorf("%d records are left of %d", got, want)
 	}
-	if left := len(m.blocks[running]); left > 0 {
-		t.Errorf("%d blocks of commands were not run", left)
-	}
+	m.page.CheckUsed(t, running)
 }
-
-// running is the section of docs/operate/security.md that TestSecuring follows.
-const running = "Secure a running cluster"
 
 var setting = regexp.MustCompile(`(?m)^ *(?:\[(\w+)\]|([a-z_.]+) = "(.*)")$`)
 

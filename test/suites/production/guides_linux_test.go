@@ -1,0 +1,294 @@
+//go:build long
+
+package production
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
+	"go.yaml.in/yaml/v3"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/lib/harness"
+	"chronik/test/lib/manual"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// TestGuides follows all guides in their order, while an application writes. The hosts begin with the last release, so
+// that the upgrade is a real one. They also begin with this build, which the other guides describe.
+func TestGuides(t *testing.T) {
+	t.Run("LastRelease", func(t *testing.T) { followGuides(t, harness.BinaryOf(t, harness.LastRelease)) })
+	t.Run("ThisBuild", func(t *testing.T) { followGuides(t, harness.Binary(t)) })
+}
+
+func followGuides(t *testing.T, exe string) {
+	t.Parallel()
+	harness.Slot(t)
+	o := newOperator(t)
+
+	o.open("production.md")
+	o.follow("1. Create a certificate authority")
+	o.download(exe)
+	o.follow("2. Install the package", "3. Configure the nodes", "4. Start the cluster", "5. Create the superuser")
+	o.losePassword()
+	o.follow("6. Connect an application")
+	app := startApplication(o)
+	o.follow("7. Monitor the cluster", "8. Run a restore drill")
+	o.checkPrometheus()
+	o.checkSecrets()
+
+	o.open("security.md")
+	o.manageAccess()
+	app.goesOn()
+
+	o.open("maintenance.md")
+	for _, task := range []func(){o.restart, o.addNode, o.replaceNode, o.removeNode, o.manageTopics} {
+		task()
+		app.goesOn()
+	}
+
+	o.open("upgrades.md")
+	o.upgrade(exe, app)
+	o.close()
+
+	app.check()
+	o.checkPrometheus()
+	o.must("chronik security check\nchronik verify\nchronik backup now\nchronik backup drill")
+}
+
+// losePassword gets a new password for the superuser, as the guide says.
+func (o *operator) losePassword() {
+	create := o.page.Section(o.t, "5. Create the superuser")[0].Text
+	o.must("rm admin.properties")
+	o.must(strings.Replace(create, "user create admin --superuser", "user password admin", 1))
+}
+
+// checkPrometheus scrapes the nodes as the guide's configuration says.
+func (o *operator) checkPrometheus() {
+	t := o.t
+	read := func(name string) []byte { return testkit.Must(os.ReadFile(o.path(name))) }
+	var config struct {
+		Rules []string `yaml:"rule_files"`
+		Jobs  []struct {
+			Scheme string
+			TLS    map[string]string            `yaml:"tls_config"`
+			Auth   map[string]string            `yaml:"basic_auth"`
+			Static []struct{ Targets []string } `yaml:"static_configs"`
+		} `yaml:"scrape_configs"`
+	}
+	testkit.NoErr(t, yaml.Unmarshal(read("prometheus.yml"), &config))
+	job := config.Jobs[0]
+	if !bytes.Contains(read(config.Rules[0]), []byte("ChronikNodeDown")) || len(job.Static[0].Targets) != 3 {
+		t.Errorf("rules or targets are missing: %+v", config)
+	}
+
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(read(job.TLS["ca_file"]))
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
+	defer client.CloseIdleConnections()
+	for _, target := range job.Static[0].Targets {
+		r := testkit.Must(http.NewRequestWithContext(t.Context(), http.MethodGet, job.Scheme+"://"+target+"/metrics", nil))
+		r.SetBasicAuth(job.Auth["username"], strings.TrimSpace(string(read(job.Auth["password_file"]))))
+		response, err := client.Do(r)
+		testkit.NoErr(t, err)
+		body, err := io.ReadAll(response.Body)
+		_ = response.Body.Close()
+		if err != nil || !bytes.Contains(body, []byte("\nchronik_broker_disk_free_bytes")) {
+			t.Errorf("%s answers %s (%v): %.300s", target, response.Status, err, body)
+		}
+	}
+
+	if _, err := exec.LookPath("promtool"); err == nil { // 'make verify' has it
+		o.must("promtool check config prometheus.yml")
+	}
+}
+
+// checkSecrets looks for passwords and keys that other users can read, or that are on the wrong machine.
+func (o *operator) checkSecrets() {
+	for _, path := range []string{
+		o.path("."), o.path("admin.properties"), o.path("billing.properties"), o.path("prometheus.password"),
+		o.hosts[1].path("etc/chronik/environment"), o.hosts[1].path("etc/chronik/tls/node.key"),
+	} {
+		if mode := testkit.Must(os.Stat(path)).Mode(); mode&0o077 != 0 {
+			o.t.Errorf("%s has the mode %v", path, mode)
+		}
+	}
+	if out := o.must(`find "$HOSTS" -name ca.key -o -name '*.properties' 2>&- || true`); out != "" {
+		o.t.Errorf("the hosts have %s", out)
+	}
+}
+
+func (o *operator) manageAccess() {
+	if _, err := o.try("chronik consume orders --group reports --max 1 --client billing.properties"); err == nil {
+		o.t.Error("the application may use any group")
+	}
+	o.follow("Connect an application", "Users and ACLs", "Rotate certificates")
+
+	// This cluster accepts no tokens. So it cannot enforce an ACL that denies a group, and the check would say so.
+	o.must("chronik acl delete --principal Group:contractors --consume shop-cards --deny")
+
+	// The node must use the new certificate, and do without the old one.
+	o.until(`serial=$(chronik cert describe node-1/tls/node.crt --json | grep -o '"serial": *"[^"]*"' | cut -d '"' -f 4)
+chronik cert describe --json | grep -F "${serial:?}"`)
+	o.must("chronik cert revoke node-1/tls.old/node.crt\nchronik health --wait 1m")
+
+	// These sections have clusters of their own, in test/suites/secure.
+	for _, heading := range []string{"Secure a running cluster", "Try it on one machine", "mTLS with ACLs"} {
+		for _, b := range o.page.Section(o.t, heading) {
+			b.Used = true
+		}
+	}
+}
+
+// restarts fails the test unless f starts each of the three nodes again.
+func (o *operator) restarts(f func()) {
+	o.t.Helper()
+	before := []int{o.hosts[1].pid(), o.hosts[2].pid(), o.hosts[3].pid()}
+	f()
+	for i, pid := range before {
+		if now := o.hosts[i+1].pid(); now == pid || now == 0 {
+			o.t.Fatalf("node %d was not restarted", i+1)
+		}
+	}
+}
+
+// restart rolls out a new setting, and with it the repair of one about which 'chronik health' complains.
+func (o *operator) restart() {
+	o.must(`ssh node-3 sudo sed -i "'/^url =/s,?,/wrong?,'" /etc/chronik/chronik.toml
+ssh node-3 sudo systemctl restart chronik
+ssh node-3 sudo chronik ready --wait 1m --data-dir /var/lib/chronik`)
+	o.until(`chronik health --json >health.json && exit 1; grep '"object_store"' health.json`)
+
+	o.must(`sed -i 's/^\[node\]/&\nrack = "eu-1a"/' template.toml`)
+	o.restarts(func() { o.follow("Rolling restart") })
+	o.follow("Check before you stop a node", "Maintenance mode")
+}
+
+// replicasOn returns how many of the application's replicas a node has.
+func (o *operator) replicasOn(node int32) (n int) {
+	cl := kadm.NewClient(o.client("admin.properties"))
+	defer cl.Close()
+	for _, p := range testkit.Must(cl.ListTopics(o.t.Context(), topic))[topic].Partitions {
+		if slices.Contains(p.Replicas, node) {
+			n++
+		}
+	}
+	return n
+}
+
+func (o *operator) addNode() {
+	o.follow("Add a node", "Rebalance partitions")
+	if o.replicasOn(4) == 0 {
+		o.t.Error("the new node has no replicas")
+	}
+
+	// Here the node listens on one address. On a real host, it would not be found without the advertised ones.
+	config := string(testkit.Must(os.ReadFile(o.hosts[4].path("etc/chronik/chronik.toml"))))
+	if strings.Count(config, `advertised = "`+o.subnet+"4:") != 2 {
+		o.t.Errorf("the new node lacks an advertised address:\n%s", config)
+	}
+}
+
+// replaceNode replaces a working disk, and then a machine that has died.
+func (o *operator) replaceNode() {
+	steps := o.section("Replace a node")
+	check, disable, newMachine, start := steps[0], steps[1], steps[2], steps[3]
+	o.run(check, disable)
+	o.hosts[3].newDisk()
+	o.run(start)
+
+	o.hosts[3].newMachine()
+	o.run(check, newMachine)
+	o.run(steps[3:]...)
+}
+
+func (o *operator) removeNode() {
+	o.follow("Drain a node")
+	if n := o.replicasOn(4); n > 0 {
+		o.t.Errorf("the drained node has %d replicas", n)
+	}
+	o.must("chronik cluster drain 4 --cancel\nchronik cluster rebalance")
+
+	steps := o.section("Decommission a node")
+	last := len(steps) - 1
+	o.run(steps[:last]...)
+
+	// The node stays away after a reboot. Even if somebody starts it on an empty disk, it does not get in.
+	removed := o.hosts[4]
+	o.must("ssh node-4 sudo systemctl reboot")
+	if removed.pid() != 0 {
+		o.t.Error("the removed node has started again")
+	}
+	removed.newDisk()
+	o.must("ssh node-4 sudo systemctl restart chronik")
+	if _, err := o.try("ssh node-4 sudo chronik ready --wait 10s --data-dir /var/lib/chronik"); err == nil {
+		o.t.Error("the removed node has joined again")
+	}
+	o.must("ssh node-4 sudo systemctl disable --now chronik")
+
+	o.run(steps[last])
+	o.must("chronik health --wait 1m | grep '^healthy: 3 nodes'")
+}
+
+func (o *operator) manageTopics() {
+	o.follow("Rack awareness")
+	o.must("chronik topic alter orders --replication-factor 1")
+	o.follow("Change the replication factor")
+	if n := o.replicasOn(1) + o.replicasOn(2) + o.replicasOn(3); n != 9 {
+		o.t.Errorf("three partitions have %d replicas", n)
+	}
+	o.follow("Change topic settings", "Compact a topic", "Check consumer lag", "Reset consumer offsets",
+		"Change group settings")
+
+	// Other pages have these sections. Their samples are of other clusters.
+	o.leaveTransactionOpen()
+	for page, heading := range map[string]string{
+		"monitoring.md": "Check cluster health", "runbooks.md": "A transaction hangs",
+	} {
+		for _, b := range manual.Read(o.t, "operate/"+page).Section(o.t, heading) {
+			o.must(b.Text)
+		}
+	}
+}
+
+func (o *operator) leaveTransactionOpen() {
+	o.must("chronik topic create paid")
+	cl := o.client("admin.properties", kgo.TransactionalID("payments"), kgo.TransactionTimeout(blockLimit))
+	defer cl.Close()
+	testkit.NoErr(o.t, cl.BeginTransaction())
+	testkit.NoErr(o.t, cl.ProduceSync(o.t.Context(), &kgo.Record{Topic: "paid"}).FirstErr())
+}
+
+// upgrade goes from the program old to this build, back, and forward for good.
+func (o *operator) upgrade(old string, app *application) {
+	o.follow("Hold the upgrade")
+	o.must("mv chronik.deb chronik-old.deb")
+	o.download(harness.Binary(o.t))
+
+	install := func(heading, exe string) {
+		o.restarts(func() { o.follow(heading) })
+		for id := 1; id <= 3; id++ {
+			o.must(fmt.Sprintf("cmp /proc/%d/exe %s", o.hosts[id].pid(), exe))
+		}
+		app.goesOn()
+	}
+	install("Rolling upgrade", harness.Binary(o.t))
+	install("Roll back", old)
+	install("Rolling upgrade", harness.Binary(o.t))
+
+	o.follow("Finalize the upgrade")
+	o.must("chronik health --wait 2m")
+}

@@ -12,8 +12,8 @@ import (
 )
 
 // UnknownUserNotes returns a note for each principal whose name may be misspelled. The cluster does not know the users
-// of certificates and tokens, so a name that an ACL has counts as known, unless it resembles that of a user. There are
-// no notes if the client may not list the users.
+// of certificates and tokens, so a name that resembles no user counts as known if an ACL has it, or if an ACL for a
+// group shows that tokens are in use. There are no notes if the client may not list the users.
 func (c *Cluster) UnknownUserNotes(ctx context.Context, principals []string) (notes []string) {
 	principals = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(principals))), func(p string) bool {
 		return !strings.HasPrefix(p, acl.UserPrefix) || p == acl.User(acl.Wildcard) || p == acl.User("ANONYMOUS")
@@ -37,7 +37,7 @@ func (c *Cluster) UnknownUserNotes(ctx context.Context, principals []string) (no
 		case slices.ContainsFunc(users, func(u adminapi.User) bool { return u.User == name }):
 		case similar >= 0:
 			notes = append(notes, fmt.Sprintf("there is no user %s; did you mean %s?", name, users[similar].User))
-		case !slices.ContainsFunc(acls, func(a acl.ACL) bool { return a.Principal == principal }):
+		case !slices.ContainsFunc(acls, func(a acl.ACL) bool { return a.Principal == principal || a.IsForGroup() }):
 			notes = append(notes, fmt.Sprintf("there is no user %s with a password, so only a certificate or a token "+
 				"can have this name; 'chronik user list' shows the users", name))
 		}

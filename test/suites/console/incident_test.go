@@ -80,7 +80,7 @@ func (p *page) checkLostMajority() {
 func (p *page) checkRunbook(anchor string) {
 	p.tb.Helper()
 	p.textOf(firstCause + " .runbook a")
-	p.run(`{ const a = document.querySelector('.runbook a'); a.target = ''; setTimeout(() => a.click()) }`)
+	p.visit(p.value(`document.querySelector('.runbook a').href`))
 	p.await(`document.querySelector('h2:target')?.id === '` + anchor + `' && getComputedStyle(document.body).maxWidth !== 'none'`)
 	for _, width := range []int{390, 1280} {
 		p.size(width, 900)
@@ -90,7 +90,7 @@ func (p *page) checkRunbook(anchor string) {
 			p.screenshot(fmt.Sprintf("%s/runbook-%d.png", dir, width), false)
 		}
 	}
-	p.run(`setTimeout(() => document.querySelector('.manual > nav a').click())`)
+	p.visit(p.value(`document.querySelector('.manual > nav a').href`))
 	p.textOf(headline)
 }
 

@@ -194,7 +194,7 @@ func partitionsText(ofTopics, internal int) string {
 	return count(ofTopics, "partition") + " and " + count(internal, "internal one")
 }
 
-// partitionNames lists Raft groups, the internal ones last.
+// partitionNames lists Raft groups, the internal ones last. It always shows the metadata, because the runbooks ask for it.
 func partitionNames(groups []string) string {
 	var ofTopics, internal []string
 	for _, group := range groups {
@@ -204,7 +204,11 @@ func partitionNames(groups []string) string {
 			ofTopics = append(ofTopics, group)
 		}
 	}
-	return names(append(ofTopics, internal...))
+	all := slices.Concat(ofTopics, internal)
+	if i := slices.Index(all, metaGroup); i >= shownNames {
+		all[shownNames-1], all[i] = all[i], all[shownNames-1]
+	}
+	return names(all)
 }
 
 func isInternal(topic string) bool { return topic == "" || strings.HasPrefix(topic, "__") }

@@ -28,6 +28,14 @@ func TestRanges(t *testing.T) {
 	}
 }
 
+func TestInternalPartitionsStandApart(t *testing.T) {
+	groups := []string{"__consumer_offsets-0", "__meta", "a-0", "a-1", "a-2", "a-3", "a-4"}
+	const want = "5 partitions and 2 internal ones: a-0, a-1, a-2, a-3, __meta and 2 more"
+	if got := countPartitions(groups) + ": " + partitionNames(groups); got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
 func TestRoughly(t *testing.T) {
 	for seconds, want := range map[float64]string{
 		0.6: "1 s", 89: "89 s", 90: "2 min", 3569: "59 min", 3599: "1 h 0 min", 16359: "4 h 33 min",

@@ -79,7 +79,7 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*adminapi.Retried, error
 
 	done := len(call.out.Records)
 	err = fmt.Errorf("stopped after %d of %d dead-letter records: %w", done, max(call.selected, done), err)
-	return &call.out, hint.With(err, cmp.Or(hint.Of(err), "repeat the command: it sends no record twice"))
+	return &call.out, hint.With(err, cmp.Or(hint.Of(err), "repeat the command: it skips the records that it has sent"))
 }
 
 // redriveCall collects the results of the runs of one Retry.

@@ -17,6 +17,9 @@
 // triage.go sorts the findings under their causes. Nodes with the same fault are one cause, and an effect of several
 // causes appears below only one.
 //
+// With more than 200 partitions, 'chronik health' and 'chronik status' do not fetch every replica. One node then
+// queries the others, and judges.
+//
 // The verdict uses facts that are newer than the request, while Kafka's ISR follows the lists that leaders gossip. A
 // former leader repeats its list for 3 s. So the ISR can still lack a returned replica when the verdict is healthy.
 package health

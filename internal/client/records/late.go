@@ -3,6 +3,9 @@ package records
 // A record is late if one before it in its partition has a later time. A search that reads backwards keeps the order of
 // each partition, because its next page begins at offsets. So it must not rank a late record by its own time: all newer
 // records before it would have to wait. Its rank is the highest time of the wanted records up to it.
+//
+// The warning about a late record relies on the time index. In a partition with transactions or a future timestamp, the
+// index shows only their times, so the warning can be missing.
 
 import (
 	"context"

@@ -20,6 +20,7 @@ const relieveAfter = 5 * time.Minute
 
 // relieve moves leaderships away from the nodes for which each look within relieveAfter has found a clear gain. After
 // a move, all nodes wait that long again. Meanwhile the new leaders measure a whole window.
+// The wait also starts again under a new leader of the metadata, and while the cluster is not calm.
 func (m *mover) relieve(ctx context.Context, s situation) error {
 	before := m.overloaded
 	m.overloaded = map[ident.NodeID]time.Time{}

@@ -63,7 +63,8 @@ const (
 	MaxNodeBytes = 1 << 20
 )
 
-// Defaults of Options.
+// Defaults of Options. The size of a file does not grow with the machine, because even an idle node allocates such
+// files, keeps room for two, and reads a whole one after a crash.
 const (
 	defaultMaxBytes   = 512 << 20
 	defaultFileBytes  = 64 << 20

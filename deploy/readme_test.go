@@ -23,7 +23,7 @@ func TestPackageReadme(t *testing.T) {
 		t.Errorf("the first command is %q", first)
 	}
 	for _, part := range []string{
-		"# Chronik\n", "\n## Start\n", "\n## Documentation\n", "(docs/operate/production.md)",
+		"# Chronik\n", "\n## Start\n", "\n## Documentation\n", "see [A production cluster](docs/operate/production.md)",
 	} {
 		if strings.Count(text, part) != 1 {
 			t.Errorf("%d times %q", strings.Count(text, part), part)

@@ -81,7 +81,8 @@ export function since({ time, or_earlier: isBound }: Onset, now: Date): string {
   const began = new Date(time);
   const at = dateAndClock(began).slice(0, -3).replace(dateAndClock(now).slice(0, 11), "");
   const lasted = duration(Math.max(0, (now.getTime() - began.getTime()) / 1000)).replace(/ min \d+ s$/, " min");
-  return isBound ? `since ${at} or earlier (at least ${lasted})` : `since ${at} (${lasted})`;
+  const unbroken = `(${isBound ? "at least " : ""}${lasted})`.replaceAll(" ", "\u00a0");
+  return `since ${at}${isBound ? " or earlier" : ""} ${unbroken}`;
 }
 
 /** A number of partitions or replicas. Internal ones are never part of another figure, so they stand apart. */

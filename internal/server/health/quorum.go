@@ -161,7 +161,7 @@ func (v *View) withoutMajority() (out []api.Problem) {
 		}
 
 		p.Nodes = slices.Sorted(maps.Keys(absent))
-		p.Text = fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s: %s",
+		p.Text = fmt.Sprintf("%s stopped, because a majority of the replicas is missing (%s): %s",
 			countPartitions(p.RaftGroups), v.absenceText(absent), partitionNames(p.RaftGroups))
 		p.Advise(api.MissingQuorumSteps(v.WithoutQuorum)...)
 		if !lost {

@@ -315,7 +315,7 @@ func (m manager) acls() {
 	m.agree("Remove")
 	testkit.Golden(m.tb, "the command removes an ACL", m.shell(remove("Group -a*")))
 	m.choose("Cancel")
-	if left := m.shell(list); strings.Contains(left, "User:shop") {
+	if left := m.shell(list); strings.Contains(left, "Deny") {
 		m.tb.Errorf("after the removal: %s", left)
 	}
 	m.shell(add)

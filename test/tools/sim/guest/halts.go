@@ -33,6 +33,9 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 		h.n.disk.age() // like an older copy, it gets a new identity
 		h.n.w.count("raftlogs beyond repair", 1)
 	}
+	if strings.HasPrefix(r.Message, "data directory is a restored copy") && h.n.disk.isFlipped() {
+		h.n.disk.age() // to its peers, a disk that has lost the end of its Raft log is an older copy
+	}
 	if strings.HasPrefix(r.Message, "raftlog has lost writes") {
 		h.n.lostReplica(h.disk, r.Message)
 		h.n.w.count(unsureNodes, 1)

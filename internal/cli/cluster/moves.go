@@ -29,7 +29,7 @@ type WaitFlags struct {
 func (f *WaitFlags) Register(c *cobra.Command) {
 	c.Flags().BoolVar(&f.Dry, "dry-run", false, "only print the plan")
 	ui.DurationVar(c.Flags(), &f.Limit, "timeout", 0,
-		"how long to wait (0: until all is done). The cluster goes on afterwards, and also after Ctrl-C")
+		"how long to wait (0: until all is done). The moves go on afterwards, and also after Ctrl-C")
 }
 
 // follower shows the progress of moves.

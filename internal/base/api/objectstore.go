@@ -23,6 +23,9 @@ type ObjectStore struct {
 	Histories []BackupHistory `json:"histories,omitempty"`
 }
 
+// LacksObjectStore reports whether the node has started without an object store.
+func (r *Replicas) LacksObjectStore() bool { return r.ObjectStore == nil && r.Starting == "" }
+
 // BackupHistory is a folder of the object store. A cluster id gets a new one if a copy or a snapshot of its disks runs.
 type BackupHistory struct {
 	// Name stands for it in --cluster.

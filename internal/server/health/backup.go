@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 )
 
 // caused is a problem whose reason other problems may share. Its Text does not have the reason yet.
@@ -53,12 +54,26 @@ func (v *View) eachStore(answers []Answer, use func(node int32, store *api.Objec
 	}
 }
 
+// withoutStore returns the nodes that report no object store. The other nodes cannot tell that from the marks, because
+// the mark of a node stays in the store when it loses its setting.
+func (v *View) withoutStore(answers []Answer) (nodes []int32) {
+	if ident.IsStaging(v.Cluster.ClusterID) { // a node reports its store only until it has read the metadata
+		return nil
+	}
+	for i, a := range answers {
+		if a.State != nil && a.State.Replicas.LacksObjectStore() {
+			nodes = append(nodes, v.Cluster.Nodes[i].ID)
+		}
+	}
+	return nodes
+}
+
 // unusedStores reports nodes that upload nothing to the cluster's object store.
 func (v *View) unusedStores(answers []Answer) []caused {
 	c := caused{Problem: api.Problem{Kind: ObjectStore, Level: api.LevelWarning}}
 	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		if store.Problem == "" {
-			c.Nodes = append(c.Nodes, store.Absent...)
+			c.Nodes = slices.Concat(c.Nodes, store.Absent, v.withoutStore(answers))
 			return
 		}
 		c.Nodes = append(c.Nodes, node)

@@ -29,6 +29,7 @@ func TestBackup(t *testing.T) {
 			func(n nodes) { n[2].ObjectStore.Backup = &api.BackupProgress{Pending: 1} },
 			api.BackupPending, false, nil,
 		},
+		{"a node has no store", func(n nodes) { n[0].ObjectStore = nil }, api.BackupAtRisk, false, []string{ObjectStore}},
 		{"an older leader", func(n nodes) { n[0].ObjectStore.Backup = nil }, api.BackupUnknown, false, nil},
 		{
 			"late",
@@ -77,10 +78,28 @@ func TestBackup(t *testing.T) {
 	}
 }
 
+func TestNodesThatNeedNoStore(t *testing.T) {
+	cl, answers := healthy()
+	answers[0].State.Replicas.ObjectStore = &api.ObjectStore{}
+	answers[1].State.Replicas.Starting, answers[2].State = "opening the log", nil
+	if h := Look(cl, answers).Health; slices.Contains(kinds(h), ObjectStore) {
+		t.Errorf("a node that starts, and a silent one: %+v", h.Problems)
+	}
+
+	cl, answers = healthy()
+	cl.ClusterID, answers[0].State.Replicas.ObjectStore = "staging-a", &api.ObjectStore{}
+	if h := Look(cl, answers).Health; slices.Contains(kinds(h), ObjectStore) {
+		t.Errorf("a staging cluster: %+v", h.Problems)
+	}
+}
+
 func TestNotesOfBackupsAndRetention(t *testing.T) {
 	cl, answers := healthy()
 	node := &answers[0].State.Replicas
 	node.ObjectStore = &api.ObjectStore{Backup: &api.BackupProgress{Loss: "archived", Cleaning: "denied"}}
+	for _, a := range answers[1:] {
+		a.State.Replicas.ObjectStore = &api.ObjectStore{}
+	}
 	node.Replicas[0].FutureRecordMs = 4102444800000
 	h := Look(cl, answers).Health
 	if !h.Healthy {

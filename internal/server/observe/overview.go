@@ -138,6 +138,9 @@ func backupOf(nodes []api.NodeOverview, reports map[int32]*report) *api.BackupSu
 			out.Silent = append(out.Silent, nodes[i].Node)
 			continue
 		}
+		if b.State.Replicas.LacksObjectStore() {
+			out.Absent = append(out.Absent, nodes[i].Node)
+		}
 		st := b.State.Replicas.ObjectStore
 		if st == nil {
 			continue

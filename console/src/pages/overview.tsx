@@ -189,7 +189,7 @@ function backupLine({ backup_state: b, cluster_id, time }: Overview): string {
     case "complete":
       return `Backup complete up to ${upTo}.`;
     case "pending":
-      return "No backup yet: the first uploads are under way.";
+      return "Backup not confirmed yet, because the cluster, the object store or a leader is new.";
     case "at_risk":
       return upTo ? `Backup at risk, and complete only up to ${upTo}.` : "Backup at risk, and not complete.";
   }

@@ -105,7 +105,7 @@ const (
 	BackupNone = "none"
 	// BackupComplete: the store has all partitions, and the uploads keep up.
 	BackupComplete = "complete"
-	// BackupPending: the first uploads of some partitions are under way.
+	// BackupPending: some leaders have neither uploaded nor found an earlier backup yet. One may exist.
 	BackupPending = "pending"
 	// BackupAtRisk: uploads fail or fall behind, or objects cannot be read. A problem has the reason.
 	BackupAtRisk = "at_risk"

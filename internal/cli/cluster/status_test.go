@@ -27,6 +27,7 @@ func TestBackupLine(t *testing.T) {
 	for name, b := range map[string]api.BackupState{
 		"complete":       {State: api.BackupComplete, CompleteUpTo: now.UTC()},
 		"none":           {State: api.BackupNone},
+		"pending":        {State: api.BackupPending},
 		"never complete": {State: api.BackupAtRisk},
 		"complete until yesterday": {
 			State: api.BackupAtRisk, CompleteUpTo: now.AddDate(0, 0, -1),

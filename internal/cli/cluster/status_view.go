@@ -30,7 +30,7 @@ func BackupLine(cluster string, b api.BackupState, now time.Time) string {
 	case b.State == api.BackupComplete:
 		return "backup complete up to " + at.Format(layout)
 	case b.State == api.BackupPending:
-		return "no backup yet: the first uploads are under way"
+		return "backup not confirmed yet, because the cluster, the object store or a leader is new"
 	case b.State != api.BackupAtRisk:
 		return "backup not known, because the leaders of some partitions do not report it"
 	case at.IsZero():

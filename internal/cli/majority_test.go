@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/test/lib/harness/inproc"
@@ -85,4 +87,31 @@ func TestNodeThatWaitsForItsPeers(t *testing.T) {
 	o.golden("--bootstrap", linesWith(o.check("user list --bootstrap "+c.Addr(1)+client, 1, nil), "hint"))
 	c.Stop(1)
 	o.golden("--local after a stop", linesWith(o.check(create, 1, nil), "hint"))
+}
+
+// TestListsBeforeTheFirstGroup: the majority may have created coordinators of which the answering node knows nothing.
+func TestListsBeforeTheFirstGroup(t *testing.T) {
+	t.Parallel()
+	c := inproc.Real(t, testnode.Start).Cluster("node", 3, nil)
+	o, lines := &operator{t: t, kafka: c.Addr(1)}, []string{"group list", "txn list"}
+	o.shows("health --wait 60s")
+	for _, line := range lines {
+		o.shows(line)
+	}
+
+	c.Stop(2, 3)
+	o.await("node 1 lists nothing", func() bool {
+		code := kerr.CoordinatorLoadInProgress.Code
+		return listCodes(c) == [2]int16{code, code}
+	})
+	var wg sync.WaitGroup
+	for _, line := range lines {
+		wg.Go(func() {
+			out, code := o.run(line, "")
+			if code != 1 || !strings.Contains(out, "no majority: ") {
+				t.Errorf("%s: exit code %d:\n%s", line, code, out)
+			}
+		})
+	}
+	wg.Wait()
 }

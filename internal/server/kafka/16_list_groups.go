@@ -23,7 +23,7 @@ import (
 func listGroups(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
 	resp.Groups = []kmsg.ListGroupsResponseGroup{}
-	err := h.listShards(ctx, h.cluster.Image().Coordinators, &resp.UnknownTags, func(shard ident.RaftGroupID) error {
+	err := h.listShards(ctx, groupShardsIn, &resp.UnknownTags, func(shard ident.RaftGroupID) error {
 		c := h.cluster.Coordinator(shard)
 		if c == nil {
 			return kerr.NotCoordinator

@@ -72,7 +72,7 @@ func listTransactions(
 		return resp
 	}
 
-	err = h.listShards(ctx, h.cluster.Image().TxnCoordinators, &resp.UnknownTags, func(shard ident.RaftGroupID) error {
+	err = h.listShards(ctx, txnShardsIn, &resp.UnknownTags, func(shard ident.RaftGroupID) error {
 		c := h.cluster.TxnCoordinator(shard)
 		if c == nil {
 			return kerr.NotCoordinator

@@ -53,9 +53,13 @@ func (cs *coordinators) local(id string) (Coordinator, error) {
 // coordinatorWait limits how long the first request waits until the coordinator shards are created and have leaders.
 const coordinatorWait = 5 * time.Second
 
+func groupShardsIn(img *metadata.Image) []*metadata.Partition { return img.Coordinators }
+
+func txnShardsIn(img *metadata.Image) []*metadata.Partition { return img.TxnCoordinators }
+
 // groupShards returns the coordinator shards of consumer groups. The first request creates them.
 func (cs *coordinators) groupShards(ctx context.Context) ([]*metadata.Partition, error) {
-	return cs.shards(ctx, func(img *metadata.Image) []*metadata.Partition { return img.Coordinators },
+	return cs.shards(ctx, groupShardsIn,
 		&metadata.CreateCoordinators{
 			ReplicationFactor: availability.InternalFactor(cs.config.ReplicationFactor),
 			Avoid:             cs.dead(cs.cluster.Image()),
@@ -65,7 +69,7 @@ func (cs *coordinators) groupShards(ctx context.Context) ([]*metadata.Partition,
 // txnShards returns the coordinator shards of transactional ids. The first request creates them, after all nodes are
 // upgraded.
 func (cs *coordinators) txnShards(ctx context.Context) ([]*metadata.Partition, error) {
-	return cs.shards(ctx, func(img *metadata.Image) []*metadata.Partition { return img.TxnCoordinators },
+	return cs.shards(ctx, txnShardsIn,
 		&metadata.CreateTxnCoordinators{
 			Partitions:        cs.config.TxnPartitions,
 			ReplicationFactor: availability.InternalFactor(cs.config.ReplicationFactor),

@@ -102,14 +102,8 @@ var (
 // confirm returns nil when this node's Image has all changes that were acknowledged before the call, and the client's
 // credentials are still valid in it. ctx must have a deadline.
 func (a *access) confirm(ctx context.Context, c *acl.Client) error {
-	// A read fails at once during an election, which a change waits for.
-	for a.cluster.ReadMetadata(ctx) != nil {
-		resume := waits(ctx)
-		again := task.Sleep(ctx, confirmBackoff)
-		resume()
-		if !again {
-			return errUnconfirmed
-		}
+	if !a.refreshImage(ctx) {
+		return errUnconfirmed
 	}
 
 	// The node closes the connections of a deleted user in the background, which this request may outrun.
@@ -118,4 +112,19 @@ func (a *access) confirm(ctx context.Context, c *acl.Client) error {
 		a.record.LoginFailed(c, c.User, "", err.Error())
 	}
 	return err
+}
+
+// refreshImage reports whether this node's Image got all changes that were acknowledged before the call. ctx must have
+// a deadline.
+func (a *access) refreshImage(ctx context.Context) bool {
+	// A read fails at once during an election, which the request waits for.
+	for a.cluster.ReadMetadata(ctx) != nil {
+		resume := waits(ctx)
+		again := task.Sleep(ctx, confirmBackoff)
+		resume()
+		if !again {
+			return false
+		}
+	}
+	return true
 }

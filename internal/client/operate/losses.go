@@ -105,6 +105,8 @@ func (l *Loss) Text() string {
 	switch {
 	case l.Uncounted:
 		return "the records could not be counted, so this may remove all of them at once"
+	case l.Records == 0:
+		return "there are no records to remove yet"
 	case l.Removed == 0:
 		amount = "none"
 	case l.AtMost:

@@ -38,6 +38,9 @@ func TestManual(t *testing.T) {
 	m.write("kafka-admin.properties", clientFile(apache.Admin, apache.AdminPassword))
 
 	m.next("1. Give the mirror credentials")
+	if mode := testkit.Must(os.Stat(filepath.Join(clients, "old.properties"))).Mode().Perm(); mode != 0o600 {
+		t.Errorf("the file with the password has the mode %v", mode)
+	}
 	m.grantAsPrinted(old, k)
 	m.next("1. Give the mirror credentials")
 	old.awaitPlan(k, "chronik quota set")

@@ -15,8 +15,8 @@ var helpGroups = map[string][]struct{ title, names string }{
 	"": {
 		{"Get started", "dev demo start profile"},
 		{"Topics and records", "topic produce consume group schema txn apply export"},
-		{"Monitoring", "status health clients probe verify"},
-		{"Operations", "cluster backup snapshot mirror config format"},
+		{"Monitoring", "status health ready clients probe verify"},
+		{"Operations", "cluster backup snapshot mirror config format advertise"},
 		{"Security", "user acl cert quota security"},
 		{"Tools", "debug bench completion version"},
 	},

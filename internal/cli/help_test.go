@@ -4,6 +4,8 @@ package cli
 
 import (
 	"net"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,7 +33,7 @@ func TestHelpGroups(t *testing.T) {
 	})
 
 	_, out, _ := chronik(t, "--help")
-	if strings.Contains(out, "advertise") {
+	if strings.Contains(out, "stay-stopped") {
 		t.Errorf("the help of the root has a hidden command:\n%s", out)
 	}
 	testkit.Golden(t, "the root", out)
@@ -236,6 +238,21 @@ func TestCompletionAsksTheCluster(t *testing.T) {
 		_, out, _ := chronik(t, append(args, "")...)
 		if names := strings.TrimSuffix(out, ":4\n"); !strings.Contains(names, c.want) || (c.want == "" && names != "") {
 			t.Errorf("%s %s: %q, want %q", c.command, c.rest, out, c.want)
+		}
+	}
+}
+
+// TestManualRunsNoHiddenCommand: what a user is told to run is in the help and in the reference.
+func TestManualRunsNoHiddenCommand(t *testing.T) {
+	for _, page := range testkit.Must(filepath.Glob("../../docs/*/*.md")) {
+		if strings.Contains(page, "internals") {
+			continue
+		}
+		text := string(testkit.Must(os.ReadFile(page)))
+		for _, h := range hiddenCommands {
+			if regexp.MustCompile(`chronik ` + h.path + `\b`).MatchString(text) {
+				t.Errorf("%s names the hidden command %q", page, h.path)
+			}
 		}
 	}
 }

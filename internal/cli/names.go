@@ -49,8 +49,6 @@ var hiddenCommands = []hiddenCommand{
 	{path: "snapshot verify", replacement: "backup verify"},
 	{path: "cluster status", replacement: "status"},
 	{path: "cluster health", replacement: "health"},
-	{path: "ready", caller: "the health check of the container image"},
-	{path: "advertise", caller: "a test that publishes the ports of a container"},
 	{path: "stay-stopped", caller: "the Helm chart, for its value stoppedNodes"},
 	{path: "config reference", caller: "the build, for the reference of node settings"},
 }

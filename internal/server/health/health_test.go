@@ -273,6 +273,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{name: "a node without object store", change: func(s state) {
 			s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
+			s.answers[1].State.Replicas.ObjectStore = &api.ObjectStore{}
 		}, kinds: []string{ObjectStore}},
 		{name: "a mistyped variable", change: func(s state) {
 			s.answers[0].State.Replicas.UnknownVariables = []string{"X is no setting"}

@@ -13,7 +13,10 @@ func TestTierProblems(t *testing.T) {
 		return func(_ *api.Cluster, n nodes) { n[node-1].Replicas[0].Tier = &tier }
 	}
 	clock := func(seconds int64) func(*api.Cluster, nodes) {
-		return func(_ *api.Cluster, n nodes) { n[1].ObjectStore = &api.ObjectStore{ClockAheadSeconds: seconds} }
+		return func(_ *api.Cluster, n nodes) {
+			n[0].ObjectStore, n[2].ObjectStore = &api.ObjectStore{}, &api.ObjectStore{}
+			n[1].ObjectStore = &api.ObjectStore{ClockAheadSeconds: seconds}
+		}
 	}
 	wrong := &api.Tiers{Problem: "it has another id", Advice: "correct the URL"}
 	for i, tc := range []struct {

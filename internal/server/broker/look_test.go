@@ -225,7 +225,7 @@ func TestVerdictNamesARefusal(t *testing.T) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		c.Stop(3)
-		c.verdict("start it")
+		c.verdict("start node 3")
 		c.Node(3).Disk = vfs.NewCrashableMem()
 		c.Node(3).Config.Cluster.Peers = c.Node(3).Config.Cluster.Peers[2:]
 		c.Stop(1, 2) // else it would hear them, and rejoin

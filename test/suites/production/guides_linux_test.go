@@ -28,13 +28,14 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestGuides follows all guides in their order, while an application writes. The hosts begin with the last release, so
-// that the upgrade is a real one. They also begin with this build, which the other guides describe.
+// that the upgrade is a real one. They also begin with this build, which the other guides describe. One run
+// decommissions the added node, as printed, and the other one of the first nodes.
 func TestGuides(t *testing.T) {
-	t.Run("LastRelease", func(t *testing.T) { followGuides(t, harness.BinaryOf(t, harness.LastRelease)) })
-	t.Run("ThisBuild", func(t *testing.T) { followGuides(t, harness.Binary(t)) })
+	t.Run("LastRelease", func(t *testing.T) { followGuides(t, harness.BinaryOf(t, harness.LastRelease), 4) })
+	t.Run("ThisBuild", func(t *testing.T) { followGuides(t, harness.Binary(t), 1) })
 }
 
-func followGuides(t *testing.T, exe string) {
+func followGuides(t *testing.T, exe string, retired int) {
 	t.Parallel()
 	harness.Slot(t)
 	o := newOperator(t)
@@ -44,6 +45,7 @@ func followGuides(t *testing.T, exe string) {
 	o.download(exe)
 	o.follow("2. Install the package", "3. Configure the nodes", "4. Start the cluster", "5. Create the superuser")
 	o.losePassword()
+	o.makeMistakes()
 	o.follow("6. Connect an application")
 	app := startApplication(o)
 	o.follow("7. Monitor the cluster", "8. Run a restore drill")
@@ -55,7 +57,8 @@ func followGuides(t *testing.T, exe string) {
 	app.goesOn()
 
 	o.open("maintenance.md")
-	for _, task := range []func(){o.restart, o.addNode, o.replaceNode, o.removeNode, o.manageTopics} {
+	removeNode := func() { o.removeNode(retired) }
+	for _, task := range []func(){o.restart, o.addNode, o.replaceNode, removeNode, o.manageTopics} {
 		task()
 		app.goesOn()
 	}
@@ -74,6 +77,31 @@ func (o *operator) losePassword() {
 	create := o.page.Section(o.t, "5. Create the superuser")[0].Text
 	o.must("rm admin.properties")
 	o.must(strings.Replace(create, "user create admin --superuser", "user password admin", 1))
+}
+
+// mustFail types commands that have to fail into a shell that, like the reader's, goes on after a failure.
+func (o *operator) mustFail(commands string) string {
+	o.t.Helper()
+	out, err := o.try("set +e +o pipefail; unset -f break\n" + commands)
+	if err == nil {
+		o.t.Fatalf("this has succeeded:\n%s\n%s", commands, out)
+	}
+	return out
+}
+
+// makeMistakes creates the superuser twice, which gives one error, and writes a wrong setting, which reaches no host.
+func (o *operator) makeMistakes() {
+	out := o.mustFail(o.page.Section(o.t, "5. Create the superuser")[0].Text)
+	if strings.Count(out, "error:") != 1 {
+		o.t.Errorf("want one error:\n%s", out)
+	}
+
+	o.must("echo 'mistake = 1' >>template.toml")
+	o.mustFail("sh configure.sh 2")
+	o.must("sed -i /^mistake/d template.toml")
+	if bytes.Contains(testkit.Must(os.ReadFile(o.hosts[2].path("etc/chronik/chronik.toml"))), []byte("mistake")) {
+		o.t.Error("the host has the wrong setting")
+	}
 }
 
 // checkPrometheus scrapes the nodes as the guide's configuration says.
@@ -156,11 +184,14 @@ chronik cert describe --json | grep -F "${serial:?}"`)
 // restarts fails the test unless f starts each of the three nodes again.
 func (o *operator) restarts(f func()) {
 	o.t.Helper()
-	before := []int{o.hosts[1].pid(), o.hosts[2].pid(), o.hosts[3].pid()}
+	before := map[int]int{}
+	for _, id := range o.nodes {
+		before[id] = o.hosts[id].pid()
+	}
 	f()
-	for i, pid := range before {
-		if now := o.hosts[i+1].pid(); now == pid || now == 0 {
-			o.t.Fatalf("node %d was not restarted", i+1)
+	for id, pid := range before {
+		if now := o.hosts[id].pid(); now == pid || now == 0 {
+			o.t.Fatalf("node %d was not restarted", id)
 		}
 	}
 }
@@ -215,39 +246,70 @@ func (o *operator) replaceNode() {
 	o.run(steps[3:]...)
 }
 
-func (o *operator) removeNode() {
+func (o *operator) removeNode(id int) {
 	o.follow("Drain a node")
 	if n := o.replicasOn(4); n > 0 {
 		o.t.Errorf("the drained node has %d replicas", n)
 	}
 	o.must("chronik cluster drain 4 --cancel\nchronik cluster rebalance")
 
+	forNode := strings.NewReplacer("4", fmt.Sprint(id)).Replace
 	steps := o.section("Decommission a node")
+	for _, b := range steps {
+		b.Text = forNode(b.Text)
+	}
 	last := len(steps) - 1
 	o.run(steps[:last]...)
 
 	// The node stays away after a reboot. Even if somebody starts it on an empty disk, it does not get in.
-	removed := o.hosts[4]
-	o.must("ssh node-4 sudo systemctl reboot")
+	removed := o.hosts[id]
+	o.must(forNode("ssh node-4 sudo systemctl reboot"))
 	if removed.pid() != 0 {
 		o.t.Error("the removed node has started again")
 	}
 	removed.newDisk()
-	o.must("ssh node-4 sudo systemctl restart chronik")
-	if _, err := o.try("ssh node-4 sudo chronik ready --wait 10s --data-dir /var/lib/chronik"); err == nil {
+	o.must(forNode("ssh node-4 sudo systemctl restart chronik"))
+	if _, err := o.try(forNode("ssh node-4 sudo chronik ready --wait 10s --data-dir /var/lib/chronik")); err == nil {
 		o.t.Error("the removed node has joined again")
 	}
-	o.must("ssh node-4 sudo systemctl disable --now chronik")
+	o.must(forNode("ssh node-4 sudo systemctl disable --now chronik"))
 
 	o.run(steps[last])
 	o.must("chronik health --wait 1m | grep '^healthy: 3 nodes'")
+	if id == 1 {
+		o.goOnWithoutNode1()
+	}
+}
+
+// goOnWithoutNode1 does the last step of a decommission. The loops must then skip node 1, and include node 4.
+func (o *operator) goOnWithoutNode1() {
+	o.nodes = []int{2, 3, 4}
+	o.must("sed -i 's/1@/4@/; s/kafka-1.example.com:/kafka-4.example.com:/' template.toml prometheus.yml *.properties")
+	o.restarts(func() { o.follow("Rolling restart") })
+
+	o.mustFail("sh configure.sh 1")
+	for _, path := range []string{o.path("node-1"), o.hosts[1].path("etc/chronik/environment")} {
+		if _, err := os.Stat(path); err == nil {
+			o.t.Errorf("the removed node has keys again: %s", path)
+		}
+	}
+
+	// With a wrong list, or without one, the restart must not look like a success.
+	restart := o.page.Section(o.t, "Rolling restart")[1].Text
+	o.must("mv nodes nodes.right")
+	for _, mistake := range []string{"", "seq 3 >nodes\n"} {
+		if out := o.mustFail(mistake + restart); strings.Contains(out, "healthy") {
+			o.t.Errorf("no node was restarted, but the output is:\n%s", out)
+		}
+	}
+	o.must("mv nodes.right nodes")
 }
 
 func (o *operator) manageTopics() {
 	o.follow("Rack awareness")
 	o.must("chronik topic alter orders --replication-factor 1")
 	o.follow("Change the replication factor")
-	if n := o.replicasOn(1) + o.replicasOn(2) + o.replicasOn(3); n != 9 {
+	if n := o.replicasOn(1) + o.replicasOn(2) + o.replicasOn(3) + o.replicasOn(4); n != 9 {
 		o.t.Errorf("three partitions have %d replicas", n)
 	}
 	o.follow("Change topic settings", "Compact a topic", "Check consumer lag", "Reset consumer offsets",
@@ -280,7 +342,7 @@ func (o *operator) upgrade(old string, app *application) {
 
 	install := func(heading, exe string) {
 		o.restarts(func() { o.follow(heading) })
-		for id := 1; id <= 3; id++ {
+		for _, id := range o.nodes {
 			o.must(fmt.Sprintf("cmp /proc/%d/exe %s", o.hosts[id].pid(), exe))
 		}
 		app.goesOn()

@@ -28,6 +28,7 @@ type operator struct {
 	subnet string // the address of a host without its last number, which is the node's id
 	store  *harness.Store
 	hosts  map[int]*host
+	nodes  []int        // the ids of the members, except while there are four
 	page   *manual.Page // the one that is open
 }
 
@@ -35,7 +36,7 @@ func newOperator(t *testing.T) *operator {
 	dir := t.TempDir()
 	o := &operator{
 		t: t, home: filepath.Join(dir, "home"), subnet: freeSubnet(t), store: harness.NewStore(t),
-		hosts: map[int]*host{},
+		hosts: map[int]*host{}, nodes: []int{1, 2, 3},
 	}
 
 	// The users of the hosts must get through to them.
@@ -162,7 +163,7 @@ func (o *operator) try(commands string) (string, error) {
 	ctx, cancel := context.WithTimeout(o.t.Context(), blockLimit)
 	defer cancel()
 
-	// The guides end their loops with break after a failure, which must not pass for success.
+	// The guides end some loops with break after a failure, which must not pass for success.
 	const before = ". ~/shell; break() { exit 1; }\n"
 	const after = "\nstatus=$?; { export -p; echo \"cd '$PWD'\"; } >~/shell; exit $status"
 	cmd := exec.CommandContext(ctx, "bash", "-e", "-o", "pipefail", "-c", before+o.adapt(commands)+after)

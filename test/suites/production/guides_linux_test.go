@@ -45,7 +45,7 @@ func followGuides(t *testing.T, exe string, retired int) {
 	o.download(exe)
 	o.follow("2. Install the package", "3. Configure the nodes", "4. Start the cluster", "5. Create the superuser")
 	o.losePassword()
-	o.makeMistakes()
+	o.tryWrongInput()
 	o.follow("6. Connect an application")
 	app := startApplication(o)
 	o.follow("7. Monitor the cluster", "8. Run a restore drill")
@@ -89,17 +89,17 @@ func (o *operator) mustFail(commands string) string {
 	return out
 }
 
-// makeMistakes creates the superuser twice, which gives one error, and writes a wrong setting, which reaches no host.
-func (o *operator) makeMistakes() {
+// tryWrongInput creates the superuser twice, which gives one error, and writes a wrong setting, which reaches no host.
+func (o *operator) tryWrongInput() {
 	out := o.mustFail(o.page.Section(o.t, "5. Create the superuser")[0].Text)
 	if strings.Count(out, "error:") != 1 {
 		o.t.Errorf("want one error:\n%s", out)
 	}
 
-	o.must("echo 'mistake = 1' >>template.toml")
+	o.must("echo 'unknown = 1' >>template.toml")
 	o.mustFail("sh configure.sh 2")
-	o.must("sed -i /^mistake/d template.toml")
-	if bytes.Contains(testkit.Must(os.ReadFile(o.hosts[2].path("etc/chronik/chronik.toml"))), []byte("mistake")) {
+	o.must("sed -i /^unknown/d template.toml")
+	if bytes.Contains(testkit.Must(os.ReadFile(o.hosts[2].path("etc/chronik/chronik.toml"))), []byte("unknown")) {
 		o.t.Error("the host has the wrong setting")
 	}
 }
@@ -297,8 +297,8 @@ func (o *operator) goOnWithoutNode1() {
 	// With a wrong list, or without one, the restart must not look like a success.
 	restart := o.page.Section(o.t, "Rolling restart")[1].Text
 	o.must("mv nodes nodes.right")
-	for _, mistake := range []string{"", "seq 3 >nodes\n"} {
-		if out := o.mustFail(mistake + restart); strings.Contains(out, "healthy") {
+	for _, list := range []string{"", "seq 3 >nodes\n"} {
+		if out := o.mustFail(list + restart); strings.Contains(out, "healthy") {
 			o.t.Errorf("no node was restarted, but the output is:\n%s", out)
 		}
 	}

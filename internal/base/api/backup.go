@@ -122,6 +122,9 @@ type BackupState struct {
 	Drills Drills `json:"drills,omitzero"`
 }
 
+// FailedDrill begins the Problem of a BackupProgress if the newest report about its Suspect groups is that of a drill.
+const FailedDrill = "a drill has failed: "
+
 // Drills has the last results of 'chronik backup drill'.
 type Drills struct {
 	// LastGood is the end of the last drill that has passed, and RestoreSeconds the time that its restore took.

@@ -49,6 +49,7 @@ func (b *Service) loadResults() {
 }
 
 // NoteDrill implements admin.Backups. A failed drill is a report about all groups, because it may have ended early.
+// That includes one that has found no backup: only the leaders can tell whether the backups are gone.
 func (b *Service) NoteDrill(restore time.Duration, problem string) (api.Drills, error) {
 	kept, err := b.changeResults(func(r *results) {
 		now := b.opt.Wall().UTC()
@@ -58,7 +59,7 @@ func (b *Service) NoteDrill(restore time.Duration, problem string) (api.Drills, 
 			return
 		}
 		r.LastFailed, r.Problem = now, fmt.Sprintf("%.500s", problem)
-		r.Cause = "a drill has failed: " + r.Problem
+		r.Cause = api.FailedDrill + r.Problem
 		b.addReports(r, nil, true)
 	})
 	return kept.Drills, err

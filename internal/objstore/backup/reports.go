@@ -80,8 +80,7 @@ func (b *Service) showReports(p *api.BackupProgress) {
 	p.CompleteUpTo = time.Time{}
 	p.Pending = max(p.Pending, len(r.Reports))
 	if p.Problem == "" {
-		p.Advice = "the leaders read these backups, and upload the corrupt bytes again; this problem ends when a " +
-			"recovery point or 'chronik backup now' has the repair"
+		p.Advice = r.advice()
 	}
 	text := r.Cause
 	if obstacle := b.obstacle.Load(); obstacle != nil && *obstacle != "" {
@@ -90,6 +89,19 @@ func (b *Service) showReports(p *api.BackupProgress) {
 		text += "; " + p.Problem
 	}
 	p.Problem = text
+}
+
+// advice says what ends the open reports.
+func (r *results) advice() string {
+	for _, open := range r.Reports {
+		if !open.Drill {
+			return "the leaders read these backups, and upload the corrupt bytes again; this problem ends when a " +
+				"recovery point or 'chronik backup now' has the repair"
+		}
+	}
+	return "a good drill ends this problem: run 'chronik backup drill' on a machine that reaches the object store. " +
+		"Meanwhile the leaders check these backups and repair any fault; then a recovery point or " +
+		"'chronik backup now' ends it, too"
 }
 
 // followReports asks the leaders while reports are open, until ctx ends.

@@ -202,6 +202,25 @@ func TestFailedDrillIsRepaired(t *testing.T) {
 	})
 }
 
+// A drill on a machine without the store has read nothing. The nodes cannot tell that from a store that was emptied.
+func TestDrillThatReadNothing(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		s := newBackupSite(r, 1, 1, nil, nil)
+		s.produce(1000)
+		testkit.NoErr(r.T, s.backUp())
+		testkit.NoErr(r.T, s.Post(1, "/v1/backup/drills?problem=the+store+contains+no+backups", nil))
+		var h api.Health
+		testkit.NoErr(r.T, s.Get(1, "/v1/health", &h))
+		if h.Backup.State != api.BackupAtRisk || len(h.Problems) != 1 {
+			r.T.Fatalf("%+v", h)
+		}
+		golden(r.T, "problem", h.Problems[0].Text+"\n"+h.Problems[0].Advice)
+
+		testkit.NoErr(r.T, s.Post(1, "/v1/backup/drills?restore_ms=1", nil))
+		testkit.NoErr(r.T, s.isBackup(api.BackupComplete, ""))
+	})
+}
+
 // Rule D3, for a partition that has not changed.
 func TestUploadOnRequestRepairs(t *testing.T) {
 	for name, spoil := range map[string]func(*backupSite){

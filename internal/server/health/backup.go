@@ -171,6 +171,12 @@ func (v *View) suspectBackups(answers []Answer) []caused {
 		slices.Sort(c.RaftGroups)
 		c.RaftGroups = slices.Compact(c.RaftGroups)
 		c.Text = fmt.Sprintf("the backup of %s may be corrupt", partitionNames(c.RaftGroups))
+		if strings.HasPrefix(c.reason, api.FailedDrill) { // it may have read nothing
+			c.Text = fmt.Sprintf("the backup of %s is in doubt", partitionNames(c.RaftGroups))
+		}
+		if c.reason == api.FailedDrill+drills.Problem { // the nodes know no fault themselves
+			c.effect = "the cause may be on the machine of the drill, or the backup may be missing or corrupt"
+		}
 		return []caused{c}
 	case drills.LastFailed.After(drills.LastGood):
 		return []caused{{reason: drills.Problem, Problem: api.Problem{

@@ -82,9 +82,12 @@ func Explain(err error) (reason, advice string) {
 		return "the object store refuses access: " + answer,
 			"the nodes need a valid key with the permissions GetObject, PutObject, DeleteObject and ListBucket"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
-		return "the object store refuses access: " + answer, "the nodes must be allowed to read and write there"
+		return "the object store " + e.Store + " refuses access: " + answer,
+			"check the path in object_store.url; the nodes must be allowed to read and write there"
 	case errors.Is(err, fs.ErrNotExist):
 		return "the object store " + e.Store + " fails: " + answer, "make its directory, or mount its disk"
+	case errors.Is(err, syscall.ENOTDIR):
+		return "the object store " + e.Store + " fails: " + answer, "check the path in object_store.url"
 	case isBusy(err):
 		return "the object store is overloaded: " + answer, "raise the store's limit for requests, or lower its load"
 	case isUntrusted(err):

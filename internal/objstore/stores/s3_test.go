@@ -127,6 +127,9 @@ func TestExplain(t *testing.T) {
 			Put(t.Context(), "name", nil)
 	}
 	failed := func(err error) error { return &bucket.Error{Store: "s3://bkt", Op: "write", Name: "name", Err: err} }
+	inDirectory := func(err error) error {
+		return &bucket.Error{Store: "file:///mnt/bakups", Err: &fs.PathError{Op: "mkdir", Path: "name", Err: err}}
+	}
 	closes := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		panic(http.ErrAbortHandler)
 	}))
@@ -141,6 +144,8 @@ func TestExplain(t *testing.T) {
 		"Odd":                answer(400, "Odd"),
 		"stalled":            failed(bucket.ErrStalled),
 		"ENOSPC":             failed(&fs.PathError{Op: "write", Path: "name", Err: syscall.ENOSPC}),
+		"EACCES":             inDirectory(syscall.EACCES),
+		"ENOTDIR":            inDirectory(syscall.ENOTDIR),
 		"ECONNREFUSED":       failed(&url.Error{Op: "Put", URL: "name", Err: syscall.ECONNREFUSED}),
 	} {
 		reason, advice := stores.Explain(fmt.Errorf("upload: %w", err))

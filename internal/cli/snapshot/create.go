@@ -3,9 +3,11 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,8 +86,16 @@ func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoi
 		return nil, staging.ErrReadOnly
 	}
 	answers, errs := connect.PostEach(ctx, cl, req)
+	return outcome(cl, req, answers, errs)
+}
+
+// outcome is the result of Create. answers[i] and errs[i] are those of cl.Nodes[i].
+func outcome(
+	cl *api.Cluster, req adminapi.TakeCheckpoints, answers []adminapi.NewCheckpoints, errs []error,
+) ([]Created, error) {
 	rows := []Created{}
 	var failed []error
+	var ofRows causes
 	var stores []nodeStore
 	for i, n := range cl.Nodes {
 		stores = append(stores, nodeStore{n, answers[i].ObjectStore})
@@ -97,27 +107,114 @@ func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoi
 		}
 		for _, r := range answers[i].Checkpoints {
 			rows = append(rows, Created{Node: n.ID, Checkpoint: r})
-			if r.Error != "" && (stores[i].store == nil || r.Error != stores[i].store.Problem) {
-				failed = append(failed, fmt.Errorf("%s on node %d: %s", r.RaftGroup, n.ID, r.Error))
+			if r.Error != "" && !explains(stores[i].store, r.Error) {
+				ofRows.add(r.Error, fmt.Sprintf("%s on node %d", r.RaftGroup, n.ID))
 			}
 		}
 	}
+	isPartial := req.Upload && len(failed) > 0 && len(rows) > 0 // some nodes have answered, and others have not
+	for _, c := range ofRows {
+		failed = append(failed, fmt.Errorf("%s: %s", ui.SomeOf(c.subjects), c.text))
+	}
+
+	var storeAdvice string
 	if req.Upload {
 		slices.SortStableFunc(stores, byRank)
 		failed = append(storeProblems(stores), failed...)
 		if left := notUploaded(rows); len(failed) == 0 && len(left) > 0 {
 			failed = append(failed, fmt.Errorf("not uploaded, because no node leads them: %s", ui.SomeOf(left)))
 		}
+		for _, n := range stores {
+			if n.store != nil {
+				storeAdvice = cmp.Or(storeAdvice, n.store.Advice)
+			}
+		}
 	}
-	if len(rows) == 0 && len(failed) == 0 {
+	switch {
+	case len(rows) == 0 && len(failed) == 0:
 		return nil, hint.With(fmt.Errorf("no replica of %s", req.Topic), "'chronik topic list' shows the topics")
+	case len(failed) == 0:
+		return rows, nil
 	}
-	if len(failed) > 0 {
-		return rows, hint.With(kafkaerr.Join(failed), ui.Either(adminapi.CodeOf(failed[0]) == adminapi.NoObjectStore,
-			"set object_store.url on all nodes, and restart them",
-			"see the node's log; 'chronik status' shows the nodes"))
+
+	advice := cmp.Or(storeAdvice, "see the node's log; 'chronik status' shows the nodes")
+	if isPartial {
+		done, left := coverage(cl, req, rows)
+		failed = append(failed, coverageError(done, left))
+		if len(done) > 0 && storeAdvice == "" {
+			advice = "the automatic backups go on for all partitions that have a leader; 'chronik backup status' " +
+				"shows their state, and 'chronik status' the nodes"
+		}
 	}
-	return rows, nil
+	if adminapi.CodeOf(failed[0]) == adminapi.NoObjectStore {
+		advice = "set object_store.url on all nodes, and restart them"
+	}
+	return rows, hint.With(kafkaerr.Join(failed), advice)
+}
+
+// explains reports whether the error of a row only repeats the problem of its node's object store, which may be nil.
+func explains(store *api.ObjectStore, text string) bool {
+	if store == nil {
+		return false
+	}
+	return text == store.Problem || (store.Advice != "" && strings.Contains(text, store.URL))
+}
+
+// cause is the text of a failure, with all that have failed for it.
+type cause struct {
+	text     string
+	subjects []string
+}
+
+// causes has each text once, in the order of their first failures.
+type causes []cause
+
+func (all *causes) add(text, subject string) {
+	i := slices.IndexFunc(*all, func(c cause) bool { return c.text == text })
+	if i < 0 {
+		i, *all = len(*all), append(*all, cause{text: text})
+	}
+	(*all)[i].subjects = append((*all)[i].subjects, subject)
+}
+
+// coverage returns the requested groups whose leaders have confirmed the backup, and the others. A group has no row if
+// none of its nodes has answered.
+func coverage(cl *api.Cluster, req adminapi.TakeCheckpoints, rows []Created) (done, left []string) {
+	confirmed := map[string]bool{}
+	if req.Topic == "" {
+		for _, p := range cl.Internal {
+			confirmed[p.RaftGroup] = false
+		}
+	}
+	for _, t := range cl.Topics {
+		for _, p := range t.Partitions {
+			if req.Topic == "" || (t.Topic == req.Topic && (req.Partition == nil || *req.Partition == p.Partition)) {
+				confirmed[p.RaftGroup] = false
+			}
+		}
+	}
+	for _, r := range rows {
+		isEmpty := r.Leader && r.Index == 0 && r.Error == ""
+		confirmed[r.RaftGroup] = confirmed[r.RaftGroup] || r.Uploaded > 0 || isEmpty
+	}
+
+	for _, g := range slices.Sorted(maps.Keys(confirmed)) {
+		if confirmed[g] {
+			done = append(done, g)
+		} else {
+			left = append(left, g)
+		}
+	}
+	return done, left
+}
+
+// coverageError says what the nodes that have answered have backed up. One that has not may have uploaded its part.
+func coverageError(done, left []string) error {
+	if len(left) == 0 {
+		return errors.New("the other nodes have backed up all partitions")
+	}
+	return fmt.Errorf("the other nodes have backed up %d of %s, but not %s", len(done),
+		ui.Counted(len(done)+len(left), "partition"), ui.SomeOf(left))
 }
 
 // notUploaded returns the groups that have a state, and of which no node has uploaded a snapshot.

@@ -60,7 +60,7 @@ func storeURL(ctx context.Context, nodes []nodeStore) (string, error) {
 
 // storeProblems returns an error for each node that does not upload to the object store of the others.
 func storeProblems(nodes []nodeStore) []error {
-	var errs []error
+	var failing causes
 	known := map[int32]bool{} // nodes that describe the store themselves, with newer knowledge than the others
 	for _, n := range nodes {
 		if n.store == nil {
@@ -68,8 +68,13 @@ func storeProblems(nodes []nodeStore) []error {
 		}
 		known[n.node.ID] = n.store.Problem != "" || n.store.URL == nodes[0].store.URL
 		if n.store.Problem != "" {
-			errs = append(errs, fmt.Errorf("node %d uploads nothing: %s", n.node.ID, n.store.Problem))
+			failing.add(n.store.Problem, fmt.Sprint(n.node.ID))
 		}
+	}
+	var errs []error
+	for _, c := range failing {
+		who := ui.Either(len(c.subjects) == 1, "node %s uploads", "nodes %s upload")
+		errs = append(errs, fmt.Errorf(who+" nothing: %s", strings.Join(c.subjects, ", "), c.text))
 	}
 	if len(nodes) > 0 && nodes[0].rank() == 0 {
 		for _, id := range nodes[0].store.Absent {

@@ -210,6 +210,8 @@ func TestAdminCommand(t *testing.T) {
 	if got, want := tg.adminCommand(), "'chronik status --admin 10.0.0.1:9292,10.0.0.2:9292'"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
+	tg.b.Addrs = connect.DefaultBootstrap
+	testkit.Golden(t, "at the default address", tg.silenceHint(true))
 }
 
 // Status is the verdict in a cluster of three nodes, of which node 1 is cut off.

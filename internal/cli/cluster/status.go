@@ -110,10 +110,18 @@ func (t *target) outline(ctx context.Context) (*api.Cluster, error) {
 	}
 	cl, err := t.b.Outline(ctx)
 	if silent := (*connect.NoBrokerError)(nil); errors.As(err, &silent) && !silent.WasReset() {
-		return nil, hint.With(err, "is a node running there? 'chronik dev' starts a local cluster. A node that waits "+
-			"for others answers only at its admin.listen: "+t.adminCommand())
+		return nil, hint.With(err, t.silenceHint(silent.IsAtDefault()))
 	}
 	return cl, err
+}
+
+// silenceHint is the advice if no broker answers.
+func (t *target) silenceHint(atDefault bool) string {
+	advice := "is a node running there? 'chronik dev' starts a local cluster"
+	if atDefault {
+		advice = connect.DefaultAddressHint
+	}
+	return advice + ". A node that waits for others answers only at its admin.listen: " + t.adminCommand()
 }
 
 // adminCommand returns the command that asks the brokers' hosts at the default port of admin.listen.

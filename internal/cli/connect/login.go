@@ -62,6 +62,13 @@ func (e *NoBrokerError) Unwrap() error { return e.err }
 // WasReset reports whether a program listens at the address, and has closed the connection.
 func (e *NoBrokerError) WasReset() bool { return errors.Is(e.err, syscall.ECONNRESET) }
 
+// IsAtDefault reports whether the address is that of a command for which nothing selects a cluster.
+func (e *NoBrokerError) IsAtDefault() bool { return e.addrs == DefaultBootstrap }
+
+// DefaultAddressHint is the advice if no broker answers at DefaultBootstrap.
+const DefaultAddressHint = "that is the default address: --bootstrap, CHRONIK_CLIENT or a profile " +
+	"('chronik profile') selects your cluster, and 'chronik dev' starts a local one"
+
 // Advice returns the hint.
 func (e *NoBrokerError) Advice() string {
 	if e.WasReset() {
@@ -71,6 +78,9 @@ func (e *NoBrokerError) Advice() string {
 	if errors.Is(e.err, context.DeadlineExceeded) || errors.Is(e.err, os.ErrDeadlineExceeded) {
 		return "is the address reachable from here? A node also stays silent while it waits for its cluster: " +
 			waitingHint
+	}
+	if e.IsAtDefault() {
+		return DefaultAddressHint
 	}
 	return "is a node running there? 'chronik dev' starts a local cluster; --bootstrap or --profile selects " +
 		"another cluster"

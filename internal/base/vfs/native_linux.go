@@ -47,3 +47,8 @@ func WriteInPlace(f File) bool {
 	}
 	return err == nil && flags&noCopyOnWrite != 0
 }
+
+// LimitSegments bounds the TCP segments of a socket that is not connected yet. A kernel that refuses keeps its own size.
+func LimitSegments(fd uintptr, bytes int) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, bytes) // the connection works without it
+}

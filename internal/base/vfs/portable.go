@@ -77,3 +77,6 @@ func SendFile(*net.TCPConn, File, int64, int) (int, error) { return 0, errors.Er
 
 // WriteVec writes the pieces in order, from off on.
 func WriteVec(f File, bufs [][]byte, off int64) error { return writeJoined(f, bufs, off) }
+
+// LimitSegments does nothing: TCP chooses the size of its segments.
+func LimitSegments(uintptr, int) {}

@@ -192,11 +192,6 @@ func (l *link) checkReply(b []byte) (PeerInfo, error) {
 	return info, nil
 }
 
-func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", addr)
-}
-
 // dialRaw opens a connection without TLS. It returns context.Canceled if hurry ends it.
 func (l *link) dialRaw(ctx context.Context, addr string) (net.Conn, error) {
 	l.mu.Lock()
@@ -209,6 +204,9 @@ func (l *link) dialRaw(ctx context.Context, addr string) (net.Conn, error) {
 	l.hurried, l.abandon = false, cancel
 	l.mu.Unlock()
 
+	if l.class == Control {
+		ctx = context.WithValue(ctx, segmentKey{}, controlSegmentBytes)
+	}
 	conn, err := l.p.t.opt.Dial(ctx, addr)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		return nil, context.Canceled

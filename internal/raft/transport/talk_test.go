@@ -51,7 +51,7 @@ func TestShortBesideLong(t *testing.T) {
 	a, b := newHost(1), newHost(2)
 	full := make(chan struct{}, 100)
 	a.dial = func(ctx context.Context, addr string) (net.Conn, error) {
-		raw, err := dialTCP(ctx, addr)
+		raw, err := DialTCP(ctx, addr)
 		c := &congested{Conn: raw, closed: make(chan struct{}), full: full}
 		c.left.Store(1 << 20)
 		return c, err

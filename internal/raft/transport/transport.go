@@ -161,7 +161,7 @@ type Options struct {
 	// Peers has the addresses that are known at the start. This node itself is ignored.
 	Peers   map[ident.NodeID]string
 	Handler Handler
-	// Dial opens connections to peers. nil means TCP.
+	// Dial opens connections to peers. nil means DialTCP.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Logger *slog.Logger
 	// TLS protects the connections. nil: it is off.
@@ -207,7 +207,7 @@ func New(opt Options) (*Transport, error) {
 	opt.MaxQueueBytes = cmp.Or(opt.MaxQueueBytes, 64<<20)
 	opt.Logger = cmp.Or(opt.Logger, slog.Default())
 	if opt.Dial == nil {
-		opt.Dial = dialTCP
+		opt.Dial = DialTCP
 	}
 	t := &Transport{
 		opt:          opt,

@@ -8,6 +8,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/transport"
 )
 
 // This file keeps a node of a staging cluster away from its original (decision 65).
@@ -43,6 +44,6 @@ func dialPeers(via Net, image func() *metadata.Image) func(context.Context, stri
 		if via.Dial != nil {
 			return via.Dial(ctx, addr)
 		}
-		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+		return transport.DialTCP(ctx, addr)
 	}
 }

@@ -46,7 +46,7 @@ func (p *Pacer) takesExpress(m *pb.Message, w *window) bool {
 }
 
 // renewExpress gives a window the budget for the next tick, if its append stream is busy. Otherwise the control stream
-// stays free of records, so that a link which loses large packets is told from a dead node. windows.mu is held.
+// stays free of records. windows.mu is held.
 func (w *window) renewExpress() {
 	w.busyFor = max(w.busyFor-1, 0)
 	if w.sent-w.sentAtTick >= busyBytes || (w.sent > w.sentAtTick && w.isCongested()) {

@@ -24,9 +24,6 @@ const (
 	fullLoadEvery = 4
 	// servedWithin is the time within which clients must get past a stalled node.
 	servedWithin = 5 * time.Second
-	// servedUnheard takes its place if a narrow link also loses heartbeats. On a busy link, light records take the
-	// control stream, and block it. The nodes can then compare their reports only after they have reconnected.
-	servedUnheard = 8 * time.Second
 	// fastAfter is the time after which clients must not feel a slow node any more.
 	fastAfter = 15 * time.Second
 	// measuredFor is the time over which delays are measured.
@@ -139,9 +136,6 @@ func (s *degraded) isHarmless() bool { return s.kind == "none" || s.kind == "all
 
 // limit returns the time within which clients must get past the fault.
 func (s *degraded) limit() time.Duration {
-	if strings.HasPrefix(s.kind, "narrow-") && s.second == "none" && s.w.counted(lostContacts) > 0 {
-		return servedUnheard
-	}
 	switch s.kind {
 	case "hung-data", "hung-log", "narrow-in", "narrow-out", "flapping", "none":
 		return servedWithin

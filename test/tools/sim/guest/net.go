@@ -3,15 +3,19 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"os"
 	"sync"
 	"syscall"
 	"time"
+
+	"chronik/internal/raft/transport"
 )
 
 // network connects nodes and clients in memory, as TCP does: in order, and each byte once. TCP cannot lose data, so
@@ -29,7 +33,7 @@ type network struct {
 	rate map[way]int64 // bytes per second; 0: no limit
 	lo   time.Duration // each chunk takes between lo and hi
 	hi   time.Duration
-	// In a narrow direction, a chunk above packetBytes does not arrive. Nor do the later ones of its connection.
+	// In a narrow direction, a packet above packetBytes does not arrive. Nor do the later ones of its connection.
 	narrow map[way]bool
 	// In a lossy direction, TCP must repeat lostPercent of the chunks.
 	lossy map[way]bool
@@ -142,6 +146,7 @@ func (n *network) connect(ctx context.Context, from int, addr string, local net.
 		return refused(syscall.EHOSTUNREACH)
 	}
 	out, in := newStream(n, way{from, l.node}), newStream(n, way{l.node, from})
+	out.maxSegment = transport.MaxSegment(ctx)
 	mine := &conn{n: n, read: in, write: out, local: address(fmt.Sprintf("%d->%s", from, addr)), remote: address(addr)}
 	theirs := &conn{n: n, read: out, write: in, local: local, remote: mine.local}
 	select {
@@ -261,6 +266,8 @@ func (n *network) reset(match func(way) bool) {
 type stream struct {
 	n   *network
 	way way
+	// maxSegment is the most that TCP puts into one packet, or 0 if the writer has set no limit.
+	maxSegment int
 
 	mu     sync.Mutex
 	queue  []chunk
@@ -379,7 +386,7 @@ func (s *stream) tryRead(b []byte) (n int, wait time.Duration, err error) {
 	switch {
 	case len(s.queue) == 0:
 		return 0, 0, s.err
-	case holed, narrow && len(s.queue[0].data) > packetBytes:
+	case holed, narrow && min(len(s.queue[0].data), cmp.Or(s.maxSegment, math.MaxInt)) > packetBytes:
 		return 0, 0, nil
 	}
 	if wait = time.Until(s.queue[0].at); wait > 0 {

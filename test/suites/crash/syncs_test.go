@@ -23,6 +23,7 @@ var notWalked = map[string]string{
 	"cli/bench":               "a benchmark writes files that it removes again",
 	"cli/cert":                "a command writes certificates, and no node runs it",
 	"cli/connect/profiles.go": "a command writes the profiles of its user, and no node runs it",
+	"cli/user/outfile.go":     "a command writes the password of its user, and no node runs it",
 	"base/testkit":            "for tests only",
 	"objstore/restore":        "objstore/restore: TestLongRecoverCrash",
 

@@ -19,7 +19,7 @@ type Blocked struct {
 
 // Evacuate returns assignments after which the given nodes have no replicas. They may be dead. New nodes are chosen
 // like those of new partitions: by racks, then by the number of replicas, then by bytes. A group is blocked if too few
-// other nodes can store it, or if it has no quorum.
+// other nodes can store it, if it has no quorum, or while the node for its witness is unfit.
 func (s State) Evacuate(nodes ...ident.NodeID) ([]Change, []Blocked) {
 	pl := newPlan(s)
 	for i := range pl.nodes {
@@ -27,17 +27,22 @@ func (s State) Evacuate(nodes ...ident.NodeID) ([]Change, []Blocked) {
 	}
 	leaving := func(n int) bool { return n != none && slices.Contains(nodes, pl.nodes[n].id) }
 	var blocked []Blocked
+	waits := map[*group]bool{}
 	for i := range pl.groups {
 		g := &pl.groups[i]
-		switch {
-		case !slices.ContainsFunc(g.seats, leaving) && !leaving(g.witness):
+		if !slices.ContainsFunc(g.seats, leaving) && !leaving(g.witness) {
+			continue
+		}
+		switch obstacle := pl.delaysWitness(g, leaving); {
 		case !s.hasQuorum(g.p):
-			blocked = append(blocked, s.noMajority(g.p))
+			blocked, waits[g] = append(blocked, s.noMajority(g.p)), true
+		case obstacle != "":
+			blocked, waits[g] = append(blocked, Blocked{g.p, obstacle}), true
 		case !pl.replace(i, leaving):
 			blocked = append(blocked, Blocked{g.p, pl.tooFewNodes(len(g.seats))})
 		}
 	}
-	return pl.finish(func(g *group) bool { return leaving(g.witness) && s.hasQuorum(g.p) }), blocked
+	return pl.finish(func(g *group) bool { return leaving(g.witness) && !waits[g] }), blocked
 }
 
 // Replication returns assignments after which each of the groups has n replicas. Replicas are added like those of new

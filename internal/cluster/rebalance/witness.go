@@ -3,6 +3,7 @@ package rebalance
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
@@ -23,14 +24,14 @@ func (s State) Witnesses() []Change {
 	})
 	wants := func(p *metadata.Partition) bool {
 		nodes, witness := p.TargetNodes(), p.TargetWitness()
-		switch {
-		case !s.Image.NeedsWitness(p.Kind, len(nodes)) || (p.Move != nil && p.Move.Begun):
+		if !s.Image.NeedsWitness(p.Kind, len(nodes)) || (p.Move != nil && p.Move.Begun) {
 			return false
-		case witness != 0:
-			return p.OnNode(witness) == nil && !s.Takes(witness)
 		}
-		isFree := func(b *metadata.Broker) bool { return !slices.Contains(nodes, b.Node) }
-		return slices.ContainsFunc(takers, isFree) && (p.Move != nil || (p.Settled() && s.hasQuorum(p)))
+		hasTaker := slices.ContainsFunc(takers, func(b *metadata.Broker) bool { return !slices.Contains(nodes, b.Node) })
+		if witness != 0 { // without another node, the move waits rather than give up a witness that votes
+			return p.OnNode(witness) == nil && !s.Takes(witness) && (hasTaker || !s.Alive(p.WitnessNode()))
+		}
+		return hasTaker && (p.Move != nil || (p.Settled() && s.hasQuorum(p)))
 	}
 
 	for p := range s.Image.RaftGroups() {
@@ -100,6 +101,38 @@ func (pl *plan) bestWitness(g *group, allowed func(n int) bool) int {
 		}
 	}
 	return best
+}
+
+// delaysWitness returns why a group would lose its witness if some nodes left now, but not later, or "". It would then
+// stop with either replica. A voter that is dead gives the group nothing, so it may always leave.
+func (pl *plan) delaysWitness(g *group, leaving func(n int) bool) string {
+	if g.witness == none {
+		return ""
+	}
+
+	var unfit []string
+	staying, fit, replicaIsDown := 0, 0, false
+	for t := range pl.nodes {
+		n := &pl.nodes[t]
+		votes := t == g.witness || slices.Contains(g.seats, t)
+		switch {
+		case leaving(t) && votes && !n.alive:
+			return ""
+		case n.drain:
+			continue
+		case n.takes() || (votes && n.alive):
+			fit++
+		default:
+			unfit = append(unfit, n.id.String())
+			replicaIsDown = replicaIsDown || slices.Contains(g.seats, t)
+		}
+		staying++
+	}
+
+	if staying <= len(g.seats) || (fit > len(g.seats) && !replicaIsDown) {
+		return ""
+	}
+	return "it would lose its witness while node " + strings.Join(unfit, " or ") + " is full, stalled or down"
 }
 
 // mayKeepVote reports whether the voter on node t may be the witness of its group. A dead node may return and restore

@@ -3,6 +3,7 @@ package rebalance
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"chronik/internal/base/ident"
@@ -105,6 +106,34 @@ func TestEvacuationWithAWitness(t *testing.T) {
 		if wantRoles(t, name, changes, tc.want); len(blocked) > 0 {
 			t.Errorf("%s: %+v", name, blocked)
 		}
+	}
+}
+
+// Without its witness, a partition would stop with the next restart, which a full ISR and health seem to allow.
+func TestEvacuationWaitsForTheNodeOfAWitness(t *testing.T) {
+	for name, tc := range map[string]struct {
+		drains, unfit ident.NodeID
+		condition     availability.Condition
+	}{
+		"the witness drains, and the further node is full": {3, 4, availability.Full},
+		"the witness drains, and the further node is down": {3, 4, availability.Down},
+		"the witness drains, and a replica is down":        {3, 1, availability.Down},
+		"a replica drains, and the further node is full":   {2, 4, availability.Full},
+	} {
+		m := withRoles(t, "aaaa", true, 1, 2, 3)
+		m.must(&metadata.DrainBroker{Node: tc.drains, Draining: true})
+		changes, blocked := State{Image: m.Image(), Cluster: nodesOf(m.Image(), tc.condition, tc.unfit)}.Evacuate(tc.drains)
+		wantRoles(t, name, changes, "")
+		if len(blocked) != 1 || !strings.Contains(blocked[0].Reason, fmt.Sprint("node ", tc.unfit)) {
+			t.Errorf("%s: blocked are %+v", name, blocked)
+		}
+		if changes, _ = m.without().Evacuate(tc.drains); len(changes) != 1 || *changes[0].Witness == 0 {
+			t.Fatalf("%s: afterwards, the plan is %+v", name, changes)
+		}
+
+		m.storeWitness(*changes[0].Witness, changes[0].Nodes...)
+		later := State{Image: m.Image(), Cluster: nodesOf(m.Image(), tc.condition, *changes[0].Witness)}
+		wantRoles(t, name+", after the plan", later.Witnesses(), "")
 	}
 }
 

@@ -315,7 +315,8 @@ func (s *witnesses) lead() {
 
 	before := w.load.ackedEnds()[watched]
 	w.await("a witness brings a replica up to date", leavesWithin+servedWithin, func() error {
-		if w.load.ackedEnds()[watched] == before || w.leaderOf(watched) != follower.id {
+		// Without the leader, an acknowledgement needs the follower. It leads only on a healthy node (rule V6).
+		if w.load.ackedEnds()[watched] == before || (w.leaderOf(watched) != follower.id && !follower.isDemoted()) {
 			return fmt.Errorf("%s is led by node %d, and node %d has %+v", p.Name(), w.leaderOf(watched), follower.id,
 				behind.Status())
 		}

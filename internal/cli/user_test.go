@@ -45,7 +45,7 @@ func TestPasswordGoesToAPrivateFile(t *testing.T) {
 		t.Error("the command prints the password")
 	}
 
-	// None of these changes a password or the file.
+	// A refused command keeps the password and the file.
 	o.check(create, 1, []string{"already"})
 	o.refuses("user create billing --out admin.properties" + asAdmin)
 	o.refuses("user password admin --out missing/admin.properties" + asAdmin)
@@ -70,6 +70,10 @@ func TestPasswordGoesToAPrivateFile(t *testing.T) {
 		rest := " " + format + " --print " + format + " --out " + format + asAdmin
 		o.shows("user create" + rest)
 		before := textOf(format)
+		if format == "password" { // such a file does not show whose password it has
+			o.check("user password"+rest, 1, []string{"exists", "--force"})
+			rest += " --force"
+		}
 		if o.shows("user password" + rest); textOf(format) == before {
 			t.Errorf("%s has the old password", format)
 		}

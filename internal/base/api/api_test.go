@@ -78,13 +78,13 @@ func TestOnlyLostMetadataCallsForARecovery(t *testing.T) {
 	away, lost := MissingQuorum{RaftGroup: "orders-0"}, MissingQuorum{RaftGroup: "orders-1", Lost: true}
 	for _, tc := range []struct {
 		groups []MissingQuorum
-		want   string
+		want   []string
 	}{
-		{[]MissingQuorum{metaAway, away}, AwayHint},
-		{[]MissingQuorum{metaAway, lost, away}, PartlyLostHint},
-		{[]MissingQuorum{lost, metaLost, lost}, LostHint},
+		{[]MissingQuorum{metaAway, away}, AwaySteps},
+		{[]MissingQuorum{metaAway, lost, away}, partlyLostSteps},
+		{[]MissingQuorum{lost, metaLost, lost}, lostSteps},
 	} {
-		if got := MissingQuorumHint(tc.groups); got != tc.want {
+		if got := MissingQuorumHint(tc.groups); got != joinSteps(tc.want) {
 			t.Errorf("%+v: %s", tc.groups, got)
 		}
 	}

@@ -29,13 +29,8 @@ var (
 	}
 )
 
-// The same steps as one text each.
-var (
-	AwayHint       = joinSteps(AwaySteps)
-	LostHint       = joinSteps(lostSteps)
-	PartlyLostHint = joinSteps(partlyLostSteps)
-	UnsureHint     = joinSteps(UnsureSteps)
-)
+// UnsureHint has UnsureSteps as one text.
+var UnsureHint = joinSteps(UnsureSteps)
 
 // MissingQuorumHint returns the advice about Raft groups without a majority.
 func MissingQuorumHint(fs []MissingQuorum) string { return joinSteps(MissingQuorumSteps(fs)) }

@@ -24,8 +24,6 @@ import (
 type outFile struct {
 	path  string
 	force bool
-	// isNewUser: the user has had no password before.
-	isNewUser bool
 
 	target string // path without symbolic links
 	temp   string
@@ -79,13 +77,12 @@ func (o *outFile) content(login *clientconfig.File, format string) ([]byte, erro
 		}
 	}
 
-	// A password alone does not show whose it is. That of a new user cannot be there.
-	mayBeOwn := format != passwordOnly || !o.isNewUser
+	// A password alone does not show whose it is.
 	data, err := os.ReadFile(o.path)
-	if err == nil && mayBeOwn && printedBefore(string(data), login, cmp.Or(format, "java")) {
+	if err == nil && format != passwordOnly && printedBefore(string(data), login, cmp.Or(format, "java")) {
 		return fresh.Bytes(), nil
 	}
-	return nil, hint.With(fmt.Errorf("nothing was changed: %s exists, and seems to be for another user, cluster or "+
+	return nil, hint.With(fmt.Errorf("nothing was changed: %s exists, and may be for another user, cluster or "+
 		"format", o.path), "--out names another file; --force replaces this one")
 }
 

@@ -33,7 +33,7 @@ const userCreateLong = "Create a user with a password.\n\n" +
 
 func newCreate(b *connect.Bootstrap) *cobra.Command {
 	var p password
-	out := loginOutput{file: outFile{isNewUser: true}}
+	var out loginOutput
 	super := false
 	c := &cobra.Command{
 		Use: "create NAME", Short: "create a user", Long: userCreateLong, Args: cobra.ExactArgs(1),

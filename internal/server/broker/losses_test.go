@@ -123,7 +123,8 @@ func TestUnsureNodeSaysWhatItWaitsFor(t *testing.T) {
 
 		c.Start(1, 2)
 		time.Sleep(15 * time.Second)
-		c.explains(health.NoMajority, time.Minute, testkit.MaskPattern(`\d+ partitions? and \d+ internal ones?|(: (t-0|__meta)).*`, "<groups>"))
+		const groups = `\d+ partitions? and \d+ internal ones?|(: (t-0|__meta)).*`
+		c.explains(health.NoMajority, time.Minute, testkit.MaskPattern(groups, "<groups>"))
 		testkit.GoldenStep(t, "start", c.parts(2).starting())
 		if err := c.parts(2).observe.Ready(); err == nil || !strings.Contains(err.Error(), api.UnsureHint) {
 			t.Errorf("the readiness says %v", err)

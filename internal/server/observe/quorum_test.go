@@ -109,7 +109,7 @@ func TestShortfallOfAnUnsureVoter(t *testing.T) {
 		{voters: 5, present: 4},
 		{voters: 3, present: 2, want: api.UnsureHint},
 		{voters: 5, present: 3, want: api.UnsureHint},
-		{voters: 3, present: 3, isLastReplaced: true, want: api.PartlyLostHint},
+		{voters: 3, present: 3, isLastReplaced: true, want: api.MissingQuorumHint([]api.MissingQuorum{{Lost: true}})},
 	} {
 		var voters []raftgroup.Member
 		nodes := map[ident.NodeID]presentNode{}

@@ -81,7 +81,8 @@ func (p *page) checkRunbook(anchor string) {
 	p.tb.Helper()
 	p.textOf(firstCause + " .runbook a")
 	p.visit(p.value(`document.querySelector('.runbook a').href`))
-	p.await(`document.querySelector('h2:target')?.id === '` + anchor + `' && getComputedStyle(document.body).maxWidth !== 'none'`)
+	p.await(`document.querySelector('h2:target')?.id === '` + anchor + `' && ` +
+		`getComputedStyle(document.body).maxWidth !== 'none'`)
 	for _, width := range []int{390, 1280} {
 		p.size(width, 900)
 		p.await(`document.documentElement.scrollWidth <= innerWidth`)

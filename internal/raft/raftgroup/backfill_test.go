@@ -365,6 +365,40 @@ func TestRuleV5UnappliedEntriesNeedAMajority(t *testing.T) {
 	}
 }
 
+// Rule V5: an append that was delayed brings a file, after the replica has chosen to omit it.
+func TestRuleV5LateEntriesAreKept(t *testing.T) {
+	m := &marks{voters: true}
+	inBackfillCluster(t, m, func(c *cluster) {
+		slow := c.follower()
+		time.Sleep(5 * time.Second) // it applies all its entries
+		late := make(chan func() error, 1000)
+		slow.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
+		slow.setTap(func(from transport.PeerInfo, frame []byte) {
+			frame = slices.Clone(frame)
+			late <- func() error { return slow.host.HandleFrame(from, frame) }
+		})
+		c.put("c.seg", "")
+		c.put("k", "") // with the commit index of the file
+		synctest.Wait()
+		c.net.Isolate(slow.id)
+		slow.setTap(nil)
+		slow.setFilter(nil)
+		time.Sleep(5 * time.Second)
+		c.put("d.seg", "")
+		c.outrun()
+
+		m.commit = func() (err error) {
+			for len(late) > 0 {
+				err = errors.Join(err, (<-late)())
+			}
+			time.Sleep(time.Second)
+			return err
+		}
+		c.net.HealAll()
+		slow.wantMissing(1, "d.seg")
+	})
+}
+
 func TestRuleV6IncompleteLeaderHandsOverToACompleteVoter(t *testing.T) {
 	m := &marks{}
 	inBackfillCluster(t, m, func(c *cluster) {

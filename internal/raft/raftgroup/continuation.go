@@ -45,13 +45,14 @@ type Needs struct {
 var errNoCapture = errors.New("the replica's state cannot be captured now")
 
 // planner returns nil if local bytes must be compared with the sender's hashes: those of a replica with corrupt files,
-// and those that other replicas have left to a new one (rule J2). A new witness uses none of these.
+// and those that other replicas have left to a new one (rule J2). A new witness uses none of these, and a witness that
+// leads has no hashes of them.
 func (r *shared) planner(ctx context.Context, offer snapshot.Offer) (snapshot.PlanFunc, error) {
 	if err := r.awaitBackfill(ctx); err != nil {
 		return nil, err
 	}
 	sm, ok := r.sm.(Continuer)
-	if !ok || r.suspectsFiles() || (r.applied.Load() == 0 && len(r.donors()) > 0 && !r.mayDrop()) {
+	if !ok || r.suspectsFiles() || (r.isHeir() && !r.mayDrop() && !r.followsWitness()) {
 		return nil, nil
 	}
 
@@ -70,6 +71,9 @@ func (r *shared) planner(ctx context.Context, offer snapshot.Offer) (snapshot.Pl
 	}, nil
 }
 
+// isHeir reports whether the replica is new, and other ones have left files of the group on this disk.
+func (r *shared) isHeir() bool { return r.applied.Load() == 0 && len(r.donors()) > 0 }
+
 func (r *shared) plan(
 	ctx context.Context, sm Continuer, own *Captured, to Staged, ck checkpoint.Checkpoint, offer snapshot.Offer,
 ) (*snapshot.Plan, error) {
@@ -84,6 +88,7 @@ func (r *shared) plan(
 		return nil, nil
 	}
 
+	last, sealed := r.lastIndex.Load(), c.Needs().Sealed
 	if r.mayDrop() {
 		err = r.omitAsWitness(ctx, c, own.at.index, ck, offer)
 	} else {
@@ -109,6 +114,14 @@ func (r *shared) plan(
 	}
 	plan := &snapshot.Plan{
 		Lacks: needs.Sealed + needs.Active, Reused: needs.Reused, GivesVote: needs.Omits, Build: c.Build,
+	}
+	if needs.Sealed < sealed {
+		// Appends that were on their way still arrive. The install would drop their records (rule V5).
+		at := uint64(own.at.index)
+		plan.Outdated = func() bool { return r.lastIndex.Load() != last || r.applied.Load() != at }
+	}
+	if r.isHeir() && r.followsWitness() {
+		plan.Local = r.readFormer
 	}
 	if b := r.h.opt.Backfills; b != nil {
 		plan.Suspect = func(node ident.NodeID) { b.Suspect(ctx, node, r.spec.Group) }

@@ -19,6 +19,18 @@ func (r *shared) isWitness() bool {
 	return b != nil && slices.Contains(b.Witnesses(r.spec.Group), r.spec.Replica)
 }
 
+func (r *shared) followsWitness() bool {
+	b := r.h.opt.Backfills
+	return b != nil && slices.Contains(b.Witnesses(r.spec.Group), r.status.Load().Leader)
+}
+
+// readFormer gives a successor the files that a leading witness has dropped, from the replica that it replaces (rule
+// V16). A doubt counts as a lack, so that it is still asked for the other files.
+func (r *shared) readFormer(_ context.Context, name string, p []byte, off int64) (int, error) {
+	n, _ := r.h.opt.Server.ReadApplied(r.spec.Group, name, p, off)
+	return n, nil
+}
+
 func (r *shared) mayDrop() bool {
 	b := r.h.opt.Backfills
 	return b != nil && b.MayDrop(r.spec)

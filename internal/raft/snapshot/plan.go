@@ -37,6 +37,10 @@ type Plan struct {
 	GivesVote bool
 	// Backup, if set, is the first source.
 	Backup ReadFunc
+	// Local, if set, reads the other replicas on this disk. It comes before all nodes.
+	Local ReadFunc
+	// Outdated, if set, becomes that of the Staged.
+	Outdated func() bool
 	// Suspect, if set, learns of each node that sends wrong bytes, also if another one has the right ones.
 	Suspect func(ident.NodeID)
 	// Build checks all bytes that it fetches, makes the files durable, and removes all others from staging. It returns
@@ -95,7 +99,8 @@ func (t *fetch) stagePlanned(man *Manifest) (*Staged, error) {
 	if err == nil && len(omitted) > 0 {
 		err = checkpoint.WriteMissing(t.r.opt.FS, t.staging, omitted)
 	}
-	return &Staged{Checkpoint: ck, Planned: true}, err // after a failed sync, the next Build removes both files
+	// After a failed sync, the next Build removes both files.
+	return &Staged{Checkpoint: ck, Planned: true, Outdated: plan.Outdated}, err
 }
 
 // readState fetches the checkpoint into memory. It asks for no hash, because the source would go on to hash all files.
@@ -257,6 +262,11 @@ func (t *fetch) fileSources(plan *Plan) (all fileSources) {
 		}
 		all = append(all, &fileSource{
 			t: t, plan: plan, name: backupSource, opt: StreamOptions{Group: group, Backup: read},
+		})
+	}
+	if plan.Local != nil {
+		all = append(all, &fileSource{
+			t: t, plan: plan, name: localSource, opt: StreamOptions{Group: group, Backup: plan.Local, isLocal: true},
 		})
 	}
 	for i, node := range t.offer.Peers {

@@ -95,6 +95,8 @@ type Staged struct {
 	// local files with the source's hashes.
 	Planned bool
 	Matched map[string]bool
+	// Outdated, if set, reports whether the replica has changed so that the snapshot needs a new Plan.
+	Outdated func() bool
 	// BytesReceived came over the network in this Fetch. BytesReused were on this node already, also in the
 	// staging directory of an earlier Fetch.
 	BytesReceived, BytesReused int64

@@ -30,12 +30,24 @@ func (s *Server) SetApplied(read AppliedFunc) {
 	s.readApplied = read
 }
 
+// ReadApplied is the AppliedFunc of SetApplied.
+func (s *Server) ReadApplied(group ident.RaftGroupID, name string, p []byte, off int64) (int, error) {
+	if read := s.appliedFunc(); read != nil {
+		return read(group, name, p, off)
+	}
+	return 0, nil
+}
+
+func (s *Server) appliedFunc() AppliedFunc {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.readApplied
+}
+
 // appliedReply sends a range of a file. Unlike namedReply it never sends bytes behind the applied ones: the raftlog
 // may have put a valid batch there that is never committed.
 func (s *Server) appliedReply(ctx context.Context, r request) []byte {
-	s.mu.Lock()
-	read := s.readApplied
-	s.mu.Unlock()
+	read := s.appliedFunc()
 	if read == nil || r.length == 0 {
 		return textReply(statusError, "this node sends no such range")
 	}
@@ -94,19 +106,26 @@ type StreamOptions struct {
 	// Node sends them. If Backup is set, it reads them instead.
 	Node   ident.NodeID
 	Backup ReadFunc
+	// isLocal: Backup reads this node's disk.
+	isLocal bool
 	// The bytes must fit on the disk of Base, and leave Reserve bytes free.
 	Base    string
 	Reserve int64
 }
 
-// backupSource is the name of the object store in SourceBytes.
-const backupSource = "object store"
+// The names in SourceBytes of the sources that are no nodes.
+const (
+	backupSource = "object store"
+	localSource  = "a former replica"
+)
 
 // Stream reads a file from one source, a few chunks ahead. It does not check the bytes.
 type Stream struct {
 	t      *fetch
 	file   ManifestFile
 	backup ReadFunc
+	// backupName is its name in SourceBytes.
+	backupName string
 	// asked is the end of the bytes that are in pieces or were read.
 	asked  int64
 	pieces []*piece
@@ -147,6 +166,9 @@ func (t *fetch) stream(o StreamOptions) *Stream {
 	}
 	t.watch()
 	s := &Stream{t: t, file: ManifestFile{Name: o.Name, Size: o.Size}, backup: o.Backup, asked: o.From}
+	if s.backupName = backupSource; o.isLocal {
+		s.backupName = localSource
+	}
 	s.askAhead()
 	return s
 }
@@ -213,7 +235,7 @@ func (s *Stream) readBackup(buf []byte, off int64) ([]byte, error) {
 		n, err := s.backup(s.t.ctx, s.file.Name, buf[got:], off+int64(got))
 		if n > 0 {
 			got += n
-			s.t.addReceived(n, backupSource)
+			s.t.addReceived(n, s.backupName)
 			s.t.progress()
 		}
 		if err != nil {

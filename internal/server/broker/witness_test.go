@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -169,6 +170,50 @@ func TestWitnessKeepsWhatAReplicaLacks(t *testing.T) {
 		s.awaitRoles(3, 1, 2)
 		s.wantAllRecords()
 	})
+}
+
+// Rule V16: one write fails on both replicas. Only the witness can lead, and only their disks have the old records.
+func TestWitnessLeadsTheSuccessorsOfBothReplicas(t *testing.T) {
+	for name, kind := range topicKinds {
+		t.Run(name, func(t *testing.T) {
+			kind.witnessed = true
+			withBackfillSite(t, 3, kind, nil, func(s *backfillSite) {
+				var fails []*atomic.Bool
+				for node := 1; node <= 2; node++ {
+					s.awaitRoles(3, 1, 2)
+					dir := s.parts(node).host.Replica(s.g).Dir() + "/"
+					s.Stop(node)
+					fails = append(fails, s.failChanges(node, s.Disk(node), func(name string) bool {
+						return strings.HasPrefix(name, dir)
+					}))
+					s.Start(node)
+					s.AwaitReady()
+				}
+				s.awaitRoles(3, 1, 2)
+				before := s.readAll()
+
+				for _, f := range fails {
+					f.Store(true)
+				}
+				s.writeRecords(10)
+				s.await("both replicas halt", func() error {
+					if n := s.logged("halted replica"); n != 2 {
+						return fmt.Errorf("%d have", n)
+					}
+					return nil
+				})
+				for _, f := range fails {
+					f.Store(false)
+				}
+
+				s.awaitRoles(3, 1, 2)
+				after := s.readAll().Records
+				if !kind.isCompacted() && !reflect.DeepEqual(before.Records, after[:len(before.Records)]) {
+					t.Error("the old records have changed")
+				}
+			})
+		})
+	}
 }
 
 func TestWitnessKeepsWhatAReplicaBackfills(t *testing.T) {

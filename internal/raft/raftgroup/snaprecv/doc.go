@@ -15,7 +15,8 @@
 //	             fetches the others. It syncs all files, renames staging to its final name, and verifies
 //	             those that are not checked yet. One goroutine does that for all snapshots of a batch.
 //	2 staged     The snapshot is complete, durable and verified. The replica steps it into its own raft as a
-//	             message of the current leader; without a leader it waits for one.
+//	             message of the current leader; without a leader it waits for one. If it omits files, and the replica
+//	             has stored or applied entries since the fetch began, it returns to step 1 (rule V5).
 //	3 recording  Raft has accepted the snapshot. One record in the raftlog makes the new generation the live one.
 //	4 switching  The record is durable. The apply worker opens the new generation in the state machine.
 //	0 idle       The leader learns that the install is done, and sends the entries behind the snapshot.

@@ -156,6 +156,12 @@ func (in *Installer) PassToRaft(o *raftwire.Outbox) {
 	if snap == nil || st.Lead == raft.None || !st.IsFollower() {
 		return
 	}
+	if snap.outdated != nil && snap.outdated() {
+		in.target.Logger.Info("snapshot is staged again, because late entries have arrived", "index", snap.Index)
+		in.pinned = nil // the new fetch needs the pins
+		in.advance(o, planOutdated, nil, nil)
+		return
+	}
 	in.replica.StepSnapshot(o, snap)
 
 	if refused := in.state.step == StepStaged; refused {

@@ -110,6 +110,8 @@ type Snapshot struct {
 	logLevel slog.Level
 	// uncache is due after the switch, which reads the newest segment again.
 	uncache func()
+	// outdated is that of snapshot.Staged.
+	outdated func() bool
 }
 
 // IsInline reports whether the install record must contain the snapshot.
@@ -252,7 +254,7 @@ func (s *Stager) verifyStaged(ctx context.Context, t *Target, staged *snapshot.S
 		Index: ck.Point.Index, Term: ck.Point.Term, Membership: membership,
 		Generation: staged.Generation, Dir: staged.Dir, Blob: blob, Inline: staged.Inline,
 		Received: staged.BytesReceived, Reused: staged.BytesReused, sources: staged.From,
-		uncache: func() { staged.Uncache(s.opt.FS) },
+		uncache: func() { staged.Uncache(s.opt.FS) }, outdated: staged.Outdated,
 	}
 	for _, f := range ck.Files {
 		snap.Bytes += f.Size

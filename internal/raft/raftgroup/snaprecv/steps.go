@@ -31,6 +31,7 @@ const (
 	offerArrived   installEvent = iota // the replica needs the offered snapshot
 	fetchDone                          // the snapshot is complete, durable and verified
 	fetchFailed                        // the fetch failed or was cancelled
+	planOutdated                       // the staged snapshot omits bytes that the replica has got meanwhile
 	raftAccepted                       // raft handed the staged snapshot back for storage
 	recordDurable                      // the raftlog has the install record
 	stateSwitched                      // the state machine is the snapshot
@@ -55,7 +56,7 @@ const (
 // The raft worker owns it. Only advance moves it to another step.
 type installState struct {
 	step Step
-	// offer is the one being fetched, in step fetching, or the one whose fetch ended early, in step
+	// offer is the one being fetched, in the steps fetching and staged, or the one whose fetch ended early, in step
 	// leftover. There it is nil if an earlier process left the staging.
 	offer *raftwire.Offer
 	// next is fetched when the goroutine of step fetching or discarding has ended. Nil: no other offer waits.
@@ -97,10 +98,12 @@ func (s *installState) advance(ev installEvent, offer *raftwire.Offer, snap *Sna
 		s.next = offer
 
 	case at{StepFetching, fetchDone}:
-		*s = installState{step: StepStaged, staged: snap}
+		*s = installState{step: StepStaged, offer: s.offer, staged: snap}
 		return passToRaft
 	case at{StepFetching, fetchFailed}:
 		return s.fetchNextOr(StepLeftover)
+	case at{StepStaged, planOutdated}:
+		return s.beginFetch(s.offer)
 	case at{StepStaged, raftAccepted}:
 		*s = installState{step: StepRecording}
 	case at{StepRecording, recordDurable}:
@@ -124,8 +127,9 @@ func (s *installState) advance(ev installEvent, offer *raftwire.Offer, snap *Sna
 		at{StepSwitching, logSuffices}:
 		// The install ends soon. A leader that needs another one afterwards offers again.
 	default:
-		// Goroutines and raftlog records may end after the replica. Raft has no snapshot to hand back then.
-		invariant.Check(s.step == StepClosed && ev != raftAccepted, "install: event %d in step %d", ev, s.step)
+		// Goroutines and raftlog records may end after the replica. No snapshot is staged then.
+		isLate := s.step == StepClosed && ev != raftAccepted && ev != planOutdated
+		invariant.Check(isLate, "install: event %d in step %d", ev, s.step)
 	}
 	return doNothing
 }

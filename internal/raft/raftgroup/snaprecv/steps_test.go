@@ -34,7 +34,8 @@ func TestInstallSteps(t *testing.T) {
 	sameLeader, newLeader, tooFar := testOffer(1, 50, 110), testOffer(2, 101, 120), testOffer(2, 102, 120)
 	inst := &Snapshot{Index: 100}
 	idle, recording, switching := installState{}, installState{step: StepRecording}, installState{step: StepSwitching}
-	fetching, staged := installState{step: StepFetching, offer: current}, installState{step: StepStaged, staged: inst}
+	fetching := installState{step: StepFetching, offer: current}
+	staged := installState{step: StepStaged, offer: current, staged: inst}
 	fetchingNext := installState{step: StepFetching, offer: current, next: tooFar}
 	leftover := installState{step: StepLeftover, offer: current}
 	discarding, discardingNext := installState{step: StepDiscarding}, installState{step: StepDiscarding, next: tooFar}
@@ -78,6 +79,7 @@ func TestInstallSteps(t *testing.T) {
 		{switching, offerArrived, tooFar, switching, doNothing},
 		{discarding, offerArrived, tooFar, discardingNext, doNothing},
 		{discardingNext, offerArrived, newLeader, installState{step: StepDiscarding, next: newLeader}, doNothing},
+		{staged, planOutdated, nil, fetching, startFetch},
 		// A fetch ends while another offer waits.
 		{fetching, fetchFailed, nil, leftover, doNothing},
 		{fetchingNext, fetchFailed, nil, fetch(tooFar), startFetch},

@@ -117,8 +117,10 @@ func (r *shared) plan(
 	}
 	if needs.Sealed < sealed {
 		// Appends that were on their way still arrive. The install would drop their records (rule V5).
-		at := uint64(own.at.index)
-		plan.Outdated = func() bool { return r.lastIndex.Load() != last || r.applied.Load() != at }
+		plan.Outdated = func() bool {
+			isNeeded := r.commitIndex.Load() < uint64(ck.Point.Index) // otherwise raft refuses it
+			return isNeeded && (r.lastIndex.Load() != last || r.applied.Load() != uint64(own.at.index))
+		}
 	}
 	if r.isHeir() && r.followsWitness() {
 		plan.Local = r.readFormer

@@ -28,6 +28,9 @@ const (
 	fastAfter = 15 * time.Second
 	// measuredFor is the time over which delays are measured.
 	measuredFor = 6 * time.Second
+	// startEnds comes before the first measurement. Then the fault begins more than 10 s after the start of the nodes, so
+	// that a lag is no part of a rejoin, which would excuse it (rule U3).
+	startEnds = 7 * time.Second
 	// chanceDelay is what a checkpoint or a new file may add to the few operations of that time.
 	chanceDelay = 10 * time.Millisecond
 	// curedWithin is the time without a fault after which a node must lead again. Each relapse doubles it.
@@ -155,7 +158,7 @@ func (s *degraded) run() {
 		}
 	}
 	s.clients = startTimedClients(w)
-	s.pass(2 * time.Second)
+	s.pass(startEnds)
 	usual := s.measure()
 	if !w.await("a leader is chosen for the fault", convergence, s.chooseNode) {
 		return
@@ -371,7 +374,11 @@ func (s *degraded) step() {
 	w := s.w
 	w.check.step()
 	for _, c := range s.clients {
-		if age, err := c.waiting(); min(age, time.Since(s.excusedUntil)) > s.limit() {
+		limit := s.limit()
+		if s.second == "own-power" && c.name == settingsClient {
+			limit = fastAfter // it may choose the starting node several times, and waits for its own timeout each time
+		}
+		if age, err := c.waiting(); min(age, time.Since(s.excusedUntil)) > limit {
 			w.fail("clients are served beside a degraded node", "%s has waited for %v with %s and %s; last error: %v",
 				c.name, age, s.kind, s.second, err)
 		}

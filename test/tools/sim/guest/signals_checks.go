@@ -268,11 +268,13 @@ func (s *signalsRun) read(wanted holdings, limit time.Duration) {
 // commit its log on a majority, and apply it.
 func (w *world) lacksSpaceToLead(topic string, p int32) bool {
 	voters := map[*node]raftgroup.Status{}
-	var last ident.Index
+	var longest *raftgroup.Replica
 	for _, n := range w.nodes {
 		if n.isVoterOf(topic, p) {
-			voters[n] = n.replicaOf(topic, p).Status()
-			last = max(last, voters[n].LastIndex)
+			r := n.replicaOf(topic, p)
+			if voters[n] = r.Status(); longest == nil || voters[n].LastIndex > longest.Status().LastIndex {
+				longest = r
+			}
 		}
 	}
 
@@ -282,7 +284,8 @@ func (w *world) lacksSpaceToLead(topic string, p int32) bool {
 			return false
 		}
 		isFull := n.disk.hasLessThan(diskReserve)
-		if isFull && (st.LastIndex < last || n.waitsForRaftlog()) {
+		lags := st.LastIndex < longest.Status().LastIndex
+		if (isFull && (lags || n.waitsForRaftlog())) || n.lacksSpaceForSnapshot(n.replicaOf(topic, p), longest) {
 			continue
 		}
 		if slices.Contains(oldVoters(mostApplied(w.statuses()[st.Name])), st.Replica) {
@@ -293,6 +296,22 @@ func (w *world) lacksSpaceToLead(topic string, p int32) bool {
 		}
 	}
 	return 2*len(voters) > groupSize && (2*stores <= groupSize || applies == 0)
+}
+
+// lacksSpaceForSnapshot reports whether the log of a sender is beyond the reach of the node's replica, and the missing
+// bytes do not fit beside the reserve.
+func (n *node) lacksSpaceForSnapshot(r, sender *raftgroup.Replica) bool {
+	own, later := stateOf(r), stateOf(sender)
+	if own == nil || later == nil || r.Status().LastIndex+1 >= sender.Status().FirstIndex {
+		return false
+	}
+	var lacks int64
+	for _, f := range later.HeldFiles() {
+		if !slices.Contains(own.HeldFiles(), f) {
+			lacks += f.Size
+		}
+	}
+	return n.disk.hasLessThan(diskReserve + lacks)
 }
 
 // lacksSpaceToApply reports whether a full disk keeps the running node from completing the segment of a record.

@@ -81,7 +81,7 @@ func (t *Tiers) Report() *api.Tiers {
 		return r
 	}
 	r.Problem, r.Advice = stores.Explain(err)
-	r.Advice = cmp.Or(r.Advice, "set the same object_store.url on every node, and check that all of them reach it")
+	r.Advice = cmp.Or(r.Advice, "set the same object_store.url on every node, and check that each reaches or mounts it")
 	if img.IsStaging() {
 		r.Advice = "give this staging cluster the object_store.url of its original, and the permission to read there"
 	} else if errors.Is(err, ErrOtherStore) {

@@ -91,7 +91,7 @@ func (v *View) unusedStores(answers []Answer) []caused {
 		c.Text = fmt.Sprintf("the backup makes no progress on %s", nodesText(c.Nodes))
 	}
 	c.reason = cmp.Or(c.reason, "they do not use the object store of the others")
-	c.Advice = cmp.Or(c.Advice, "set the same object_store.url on every node, and check that all of them reach it")
+	c.Advice = cmp.Or(c.Advice, "set the same object_store.url on every node, and check that each reaches or mounts it")
 	return []caused{c}
 }
 

@@ -110,7 +110,8 @@ func (v *View) witnessAdvice(nodes []int32, answers []Answer) string {
 	case len(others) == 0:
 		return "a witness needs a node without a replica of the partition: add a node"
 	case !v.Cluster.AllowsWitnesses && v.Cluster.UpgradeHold != nil:
-		return "the upgrade is held, and older releases have no witnesses: 'chronik cluster upgrade finalize' adds them"
+		return "the upgrade is held, and older releases have no witnesses: once all nodes run release 0.10 or later, " +
+			"'chronik cluster upgrade finalize' adds them"
 	case !v.Cluster.AllowsWitnesses:
 		return "the cluster adds witnesses when all nodes run release 0.10 or later"
 	case len(unfit)+len(atLimit) < len(others):

@@ -262,8 +262,8 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	err = fmt.Errorf("%s may not %s now", nodes, action)
 	losesRecords := func(r api.StopRisk) bool { return r.Fragile && r.Kind == api.RiskFewCopies }
 	if slices.ContainsFunc(check.Risks, losesRecords) {
-		return hint.With(err, "partitions with one replica, or with two and no witness, cannot lose a disk: run "+
-			"'chronik topic alter TOPIC --replication-factor 3'")
+		return hint.With(err, "partitions with one replica, or with two and no witness, cannot lose a disk: have at "+
+			"least three nodes, and run 'chronik topic alter TOPIC --replication-factor 3'")
 	}
 	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.LostWrites }) {
 		return hint.With(err, "the disk may have the lost writes: see "+

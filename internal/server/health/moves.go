@@ -87,7 +87,7 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 		m.WaitsFor, m.Stalled = v.nextEvent(p, &m, receiving)
 	default:
 		m.State = api.MoveWaiting
-		m.WaitsFor = fmt.Sprintf("%s waits until other moves have ended", p.RaftGroup)
+		m.WaitsFor = fmt.Sprintf("%s waits for its turn to move", p.RaftGroup)
 	}
 	switch {
 	case short:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -76,6 +77,10 @@ func (w *world) checkHealth() {
 	if w.tiers != nil && slices.ContainsFunc(w.nodes, func(n *node) bool { return n.ahead.Load() != 0 }) {
 		return // a wrong date is a risk for backups
 	}
+	if w.notesForgetfulDisk() {
+		w.count("lost writes that wait for the operator", 1)
+		return
+	}
 	for _, n := range w.nodes {
 		n.ahead.Store(0) // a wrong date is a warning
 	}
@@ -89,6 +94,20 @@ func (w *world) checkHealth() {
 	case w.has("risk", riskEvery):
 		w.risk(nodeRisks)
 	}
+}
+
+// notesForgetfulDisk reports whether health rightly says that a disk has taken part after it lost synced writes. That
+// happens if one peer had not heard of them. The error stays until the operator accepts it.
+func (w *world) notesForgetfulDisk() bool {
+	return slices.ContainsFunc(w.plan, func(f *fault) bool {
+		if f.kind != "lost-write" {
+			return false
+		}
+		h, _ := w.nodes[f.node-1].verdict()
+		return slices.ContainsFunc(h.Problems, func(p api.Problem) bool {
+			return p.Kind == api.LostWrites && strings.Contains(p.Text, fmt.Sprintf("the disk of node %d has", f.node))
+		})
+	})
 }
 
 // risk lets one fault last for more than a minute.

@@ -87,9 +87,11 @@ func (c *checker) ack(n int, at recordPosition, v string) {
 	held, corrupt := 0, 0
 	var lost []error
 	for i, h := range c.copies.count() {
-		switch {
-		case h.Records[offline.Position{Partition: at.partition, Offset: at.offset}] == v:
+		switch position := (offline.Position{Partition: at.partition, Offset: at.offset}); {
+		case h.Records[position] == v:
 			held++
+		case c.copies.wasOnReplacedDisk(c.w.nodes[i], position, v):
+			held++ // the disk was lost while the acknowledgement was on its way
 		case c.w.nodes[i].disk.isFlipped() &&
 			slices.ContainsFunc(h.Lost, func(err error) bool { return concerns(err, at.partition) }):
 			corrupt++ // the record may be behind a flipped bit that no read has found yet

@@ -143,13 +143,27 @@ func (n *node) holding(name string, mem *vfs.MemFS) offline.Holding {
 func (c *copyCount) onReplacedDisks(name string, at recordPosition) nodeSet {
 	return c.w.nodesThat(func(n *node) bool {
 		return slices.ContainsFunc(n.disk.replaced(), func(d *replacedDisk) bool {
-			if _, isRead := d.holdings[name]; !isRead {
-				d.holdings[name] = n.holding(name, d.mem.CrashClone(vfs.CrashCloneCfg{}))
-			}
-			_, had := d.holdings[name].Records[offline.Position{Partition: at.partition, Offset: at.offset}]
+			_, had := d.holding(n, name).Records[offline.Position{Partition: at.partition, Offset: at.offset}]
 			return had || d.wasHarmed
 		})
 	})
+}
+
+// wasOnReplacedDisk reports whether a lost disk of a node had a record of the load.
+func (c *copyCount) wasOnReplacedDisk(n *node, at offline.Position, value string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(n.disk.replaced(), func(d *replacedDisk) bool {
+		return d.holding(n, topic).Records[at] == value
+	})
+}
+
+// holding returns what the disk of n had of a topic. The caller holds copyCount.mu.
+func (d *replacedDisk) holding(n *node, name string) offline.Holding {
+	if _, isRead := d.holdings[name]; !isRead {
+		d.holdings[name] = n.holding(name, d.mem.CrashClone(vfs.CrashCloneCfg{}))
+	}
+	return d.holdings[name]
 }
 
 // compare judges the copies of a topic's records that have gone since the last count. Those of destroyed disks may.

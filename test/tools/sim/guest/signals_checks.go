@@ -283,7 +283,7 @@ func (w *world) lacksSpaceToLead(topic string, p int32) bool {
 		if st.Serving {
 			return false
 		}
-		isFull := n.disk.hasLessThan(diskReserve)
+		isFull := n.disk.hasLessThan(followsFrom)
 		lags := st.LastIndex < longest.Status().LastIndex
 		if (isFull && (lags || n.waitsForRaftlog())) || n.lacksSpaceForSnapshot(n.replicaOf(topic, p), longest) {
 			continue
@@ -317,7 +317,7 @@ func (n *node) lacksSpaceForSnapshot(r, sender *raftgroup.Replica) bool {
 // lacksSpaceToApply reports whether a full disk keeps the running node from completing the segment of a record.
 func (n *node) lacksSpaceToApply(id recordID) bool {
 	r := n.replicaOf(id.topic, id.partition)
-	return r != nil && n.disk.hasLessThan(diskReserve) && r.Status().AppliedIndex < r.Status().CommitIndex
+	return r != nil && n.disk.hasLessThan(followsFrom) && r.Status().AppliedIndex < r.Status().CommitIndex
 }
 
 // waitsForRaftlog reports whether the running node can store nothing, not even a vote.

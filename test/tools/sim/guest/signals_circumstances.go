@@ -40,6 +40,8 @@ var circumstanceNames = []string{
 const (
 	// diskReserve is the free space below which a node refuses producers. Below half of it, it follows no leader.
 	diskReserve = 2 * logFileBytes
+	// followsFrom is the free space from which such a node follows again.
+	followsFrom = diskReserve + diskReserve/8
 	// spoiledHandovers is the most hand-overs that fail in one group during a drain.
 	spoiledHandovers = 3
 	// timeoutNow is Raft's number of the message that tells a successor to stand for election.

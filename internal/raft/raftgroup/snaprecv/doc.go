@@ -26,7 +26,7 @@
 //
 //	5 leftover   A fetch ended early, in this process or in an earlier one. Its staging is still there, and the
 //	             next fetch continues from it. A replica that catches up by the log alone removes it.
-//	6 discarding A goroutine removes staging: the log was enough, or raft refused the snapshot.
+//	6 discarding A goroutine removes staging: the log was enough, raft refused the snapshot, or the replica leads.
 //	7 closed     The replica is halted, quarantined or stopped, and installs no more snapshots.
 //
 // A crash leaves the old state or the new one, never a mix (correctness rule 13;

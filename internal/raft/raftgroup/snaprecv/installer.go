@@ -153,16 +153,18 @@ func (in *Installer) reportFailedFetch(o *raftwire.Outbox, offer snapshot.Offer,
 // the call from time to time.
 func (in *Installer) PassToRaft(o *raftwire.Outbox) {
 	snap, st := in.state.staged, in.replica.State()
-	if snap == nil || st.Lead == raft.None || !st.IsFollower() {
+	switch {
+	case snap == nil || st.Lead == raft.None:
 		return
-	}
-	if snap.outdated != nil && snap.outdated() {
+	case st.IsLeader(): // its log has all committed entries
+	case snap.outdated != nil && snap.outdated():
 		in.target.Logger.Info("snapshot is staged again, because late entries have arrived", "index", snap.Index)
 		in.pinned = nil // the new fetch needs the pins
 		in.advance(o, planOutdated, nil, nil)
 		return
+	default:
+		in.replica.StepSnapshot(o, snap)
 	}
-	in.replica.StepSnapshot(o, snap)
 
 	if refused := in.state.step == StepStaged; refused {
 		in.target.Logger.Info("snapshot not needed any more", "index", snap.Index, "term", snap.Term)

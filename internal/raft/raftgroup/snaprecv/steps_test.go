@@ -9,10 +9,12 @@ import (
 	"sync"
 	"testing"
 
+	"go.etcd.io/raft/v3"
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -164,14 +166,17 @@ type testReplica struct {
 	Files
 	installer *Installer
 	lead      uint64
+	role      raft.StateType
 	calls     []string
 }
 
-func (r *testReplica) State() etcdraft.State { return etcdraft.State{Lead: r.lead} }
+func (r *testReplica) State() etcdraft.State { return etcdraft.State{Lead: r.lead, Role: r.role} }
 func (r *testReplica) SetReceiving(bool)     {}
 func (r *testReplica) NoteStaged(*Snapshot)  {}
 func (r *testReplica) Dying() bool           { return true }
 func (r *testReplica) SwitchState(*Snapshot) { r.calls = append(r.calls, "switch") }
+
+func (r *testReplica) RunOnWorker(func(*raftwire.Outbox)) {}
 
 func (r *testReplica) StepSnapshot(_ *raftwire.Outbox, snap *Snapshot) {
 	r.calls = append(r.calls, "step")
@@ -219,6 +224,24 @@ func TestRule16OrderOfAnInstall(t *testing.T) {
 
 	r.installer.Switched(nil, snap)
 	r.expect(t, "after the switch", fmt.Sprint("status ", raftwire.TransferDone))
+}
+
+// Late entries can let a replica win an election while its snapshot waits for a leader.
+func TestLeaderDiscardsItsStagedSnapshot(t *testing.T) {
+	r := newFetchingReplica(t)
+	r.installer.stager.opt.Receiver = snapshot.NewReceiver(snapshot.ReceiverOptions{FS: vfs.NewCrashableMem()})
+	r.role = raft.StateCandidate
+	r.installer.FetchEnded(nil, &Snapshot{Index: 100}, nil)
+	if step := r.installer.Step(); step != StepStaged {
+		t.Fatalf("a candidate is in step %d", step)
+	}
+
+	r.role, r.lead = raft.StateLeader, 2
+	r.installer.PassToRaft(nil)
+	r.expect(t, "as the leader")
+	if step := r.installer.Step(); step != StepDiscarding {
+		t.Errorf("a leader is in step %d", step)
+	}
 }
 
 func TestLeaderLearnsWhyAFetchHasFailed(t *testing.T) {

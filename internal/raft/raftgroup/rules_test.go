@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
 
@@ -240,6 +241,27 @@ func TestRule28AliveFollowerHoldsTheLog(t *testing.T) {
 		}
 		c.net.Isolate(f.id)
 		c.eventually("let go", func() bool { return l.replica().Status().FirstIndex > 40 })
+	})
+}
+
+// Without a leader, a replica's log may be the last source of entries that the others have lost. So it stays until the
+// raftlog's need is urgent.
+func TestLogWithoutALeaderYieldsOnlyToUrgentPressure(t *testing.T) {
+	inCluster(t, 3, nil, func(c *cluster) {
+		c.create(3)
+		c.fill("k", 0, 10)
+		f := c.follower()
+		c.net.Isolate(f.id)
+		c.eventually("no leader", func() bool { return f.replica().Status().LeaderNode == 0 })
+
+		before := f.replica().Status()
+		for _, urgent := range []bool{false, true} {
+			f.host.onLogPressure([]raftlog.Holder{{Replica: f.replica().ID(), UpTo: before.LastIndex}}, urgent)
+			time.Sleep(3 * time.Second)
+			if first := f.replica().Status().FirstIndex; (first > before.FirstIndex) != urgent {
+				t.Errorf("urgent %v: the log began at %d, and now at %d", urgent, before.FirstIndex, first)
+			}
+		}
 	})
 }
 

@@ -61,7 +61,7 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 		pressed, urgent = true, true // rule O14
 	}
 
-	if r.lead == raft.None && !pressed {
+	if needsSpace := urgent || (pressed && short); r.lead == raft.None && !needsSpace {
 		return // the others may have lost these entries, and only a leader can send a snapshot instead
 	}
 

@@ -47,6 +47,7 @@ func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 			case raft.LocalApplyThread:
 				it := applyItem{entries: m.GetEntries(), responses: m.GetResponses()}
 				lazy := r.role != raft.StateLeader && !r.spec.Priority && !r.ownReaders.present
+				r.publishIndexes()
 				r.toApply.postEntries(it, lazy, r.snapIndex.Load())
 				r.view.NoteApplied(ident.Index(it.entries[len(it.entries)-1].GetIndex()))
 			default:

@@ -63,9 +63,6 @@ func (r *raftCore) publishChanges() {
 		r.unpublished.status = true
 		return
 	}
-	if r.lastIndex.Load() != uint64(r.last) || r.commitIndex.Load() != uint64(r.hs.Commit) {
-		r.unpublished.followers = r.role == raft.StateLeader // a heartbeat changes nothing
-	}
 	r.publishIndexes()
 }
 
@@ -86,7 +83,12 @@ func (s *Status) isSteady(role raft.StateType) bool {
 	return false
 }
 
+// publishIndexes also runs before entries go to the apply worker. Status reads the indexes in the opposite order, so
+// that it shows applied ≤ commit ≤ last.
 func (r *raftCore) publishIndexes() {
+	if r.lastIndex.Load() != uint64(r.last) || r.commitIndex.Load() != uint64(r.hs.Commit) {
+		r.unpublished.followers = r.role == raft.StateLeader // a heartbeat changes nothing
+	}
 	r.lastIndex.Store(uint64(r.last))
 	r.commitIndex.Store(uint64(r.hs.Commit))
 	if r.storage != nil {
@@ -96,8 +98,8 @@ func (r *raftCore) publishIndexes() {
 
 // publishStatus publishes a new Status. Opening a replica calls it too.
 func (r *raftCore) publishStatus() {
-	r.unpublished = unpublished{}
 	r.publishIndexes()
+	r.unpublished = unpublished{}
 	s := &Status{
 		Group: r.spec.Group, Replica: r.spec.Replica, Name: r.spec.Name,
 		Topic: r.spec.Topic, Partition: r.spec.Partition, Kind: r.spec.Kind,
@@ -136,10 +138,10 @@ func (r *Replica) IsLeader() bool { return r.serving.Load() }
 func (r *Replica) Status() Status {
 	isIdle := r.isIdle.Load()
 	s := *r.status.Load()
+	s.AppliedIndex = ident.Index(r.applied.Load())
 	s.CommitIndex = ident.Index(r.commitIndex.Load())
 	s.LastIndex = ident.Index(r.lastIndex.Load())
 	s.FirstIndex = ident.Index(r.firstIndex.Load())
-	s.AppliedIndex = ident.Index(r.applied.Load())
 	s.CheckpointIndex = ident.Index(r.snapIndex.Load())
 	s.Idle = isIdle && r.isIdle.Load() // otherwise the indexes may be newer
 	s.RefusesWrites = s.Role == RoleLeader && r.refusesWrites()

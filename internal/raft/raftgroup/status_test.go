@@ -62,6 +62,32 @@ func TestStatusIsNotMadeEachPass(t *testing.T) {
 	})
 }
 
+// The apply worker may finish an entry before the raft worker has ended the pass that commits it.
+func TestStatusShowsNoAppliedEntryAsUncommitted(t *testing.T) {
+	inCluster(t, 3, nil, func(c *cluster) {
+		c.create(3)
+		c.put("a", "1")
+		l, f := c.leader(), c.follower()
+		l.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
+		l.proposeAll(1)
+		time.Sleep(10 * time.Millisecond)
+
+		seen := make(chan Status)
+		l.replica().onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
+			_ = r.rn.Step(&pb.Message{
+				Type: pb.MsgAppResp.Enum(), From: new(uint64(f.replica().ID())), To: new(uint64(r.spec.Replica)),
+				Term: new(uint64(r.hs.Term)), Index: new(uint64(r.last)),
+			})
+			r.handleReady(o)
+			time.Sleep(time.Millisecond)
+			seen <- l.replica().Status()
+		})
+		if st := <-seen; st.AppliedIndex != st.LastIndex || st.CommitIndex != st.LastIndex {
+			t.Errorf("applied %d, commit %d, last %d", st.AppliedIndex, st.CommitIndex, st.LastIndex)
+		}
+	})
+}
+
 // The status of an idle group is exact: no tick corrects it later. The last acknowledgement arrives
 // at different times before the group goes idle.
 func TestStatusOfIdleGroupIsExact(t *testing.T) {

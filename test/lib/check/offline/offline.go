@@ -41,6 +41,8 @@ type Holding struct {
 	Records map[Position]string
 	// Incomplete has the partitions with missing segments.
 	Incomplete map[int32]bool
+	// Checkpointed has the offset at which each partition's checkpoint ends. Later records are in the Raft log.
+	Checkpointed map[int32]int64
 	// Lost holds the reasons why a replica or the whole disk counts as empty.
 	Lost []error
 }
@@ -60,7 +62,7 @@ type Options struct {
 
 // Read reads a disk. It changes mem, which must be a clone for it alone.
 func Read(mem *vfs.MemFS, opt Options) (h Holding) {
-	h.Records, h.Incomplete = map[Position]string{}, map[int32]bool{}
+	h.Records, h.Incomplete, h.Checkpointed = map[Position]string{}, map[int32]bool{}, map[int32]int64{}
 	fail := func(err error) Holding { h.Lost = append(h.Lost, fmt.Errorf("node %d: %w", opt.Node, err)); return h }
 	st, err := identity.OpenDataDir(mem, opt.Dir, opt.LogDir, opt.Node)
 	if err != nil {
@@ -103,6 +105,7 @@ func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 			r := &replica{spec: spec, cluster: st.ClusterID(), store: opt.Store, into: h.Records}
 			err = r.read(mem, opt.Dir, log.Replica(c.Replica), c)
 			h.Incomplete[spec.Partition] = h.Incomplete[spec.Partition] || r.incomplete
+			h.Checkpointed[spec.Partition] = max(h.Checkpointed[spec.Partition], r.checkpointed)
 		}
 		if err != nil {
 			fail(fmt.Errorf("%s: %w", spec.Name, err))
@@ -118,7 +121,8 @@ type replica struct {
 	store   bucket.Bucket
 	into    map[Position]string
 
-	incomplete bool
+	incomplete   bool
+	checkpointed int64
 }
 
 // read adds the records in the checkpoint's segments, and those in the entries of the log after the checkpoint.
@@ -156,6 +160,7 @@ func (r *replica) read(mem *vfs.MemFS, data string, v *raftlog.View, c raftlog.C
 		return err
 	}
 	defer func() { _ = sm.Close() }() // the disk is a clone
+	_, r.checkpointed = sm.(*partition.StateMachine).Offsets()
 	if err := applyRest(sm, entries, namePart(mem, path.Dir(dir))); err != nil {
 		return err
 	}

@@ -36,9 +36,10 @@ type copyCount struct {
 	w *world
 
 	mu sync.Mutex
-	// holders, by topic, and serials are those of the last count.
-	holders map[string]map[recordPosition]nodeSet
-	serials []int
+	// holders and holdings, by topic, and serials are those of the last count.
+	holders  map[string]map[recordPosition]nodeSet
+	holdings map[string][]offline.Holding
+	serials  []int
 	// witnessed has the nodes that have had the witness of a partition since the count before.
 	witnessed map[partitionID]nodeSet
 	// lostMeanwhile has the disks that were lost while a node received its present snapshots. It had chosen before what
@@ -51,7 +52,8 @@ type copyCount struct {
 func newCopyCount(w *world) *copyCount {
 	return &copyCount{
 		w: w, holders: map[string]map[recordPosition]nodeSet{}, lostMeanwhile: map[int]nodeSet{},
-		lasting: map[string]map[recordPosition]string{copies: {}, keys: {}},
+		lasting:  map[string]map[recordPosition]string{copies: {}, keys: {}},
+		holdings: map[string][]offline.Holding{},
 	}
 }
 
@@ -171,11 +173,15 @@ func (c *copyCount) compare(name string, now map[recordPosition]nodeSet, all []o
 	before := c.holders[name]
 
 	// ends has the offset after the last acknowledged record of each disk. A snapshot may omit the records of unapplied
-	// entries, and bring later ones (rule V5). So in an incomplete replica, only the records that it had before count.
+	// entries (rule V5), and later ones return first. So in an incomplete replica, only the records count that its
+	// checkpoint had before.
+	wasApplied := func(i int, at recordPosition) bool {
+		return before[at]&(1<<i) != 0 && at.offset < c.holdings[name][i].Checkpointed[at.partition]
+	}
 	ends := make([][partitions]int64, len(all))
 	for at, holders := range now {
 		for i := range all {
-			if holders&(1<<i) != 0 && (!all[i].Incomplete[at.partition] || before[at]&(1<<i) != 0) {
+			if holders&(1<<i) != 0 && (!all[i].Incomplete[at.partition] || wasApplied(i, at)) {
 				ends[i][at.partition] = max(ends[i][at.partition], at.offset+1)
 			}
 		}
@@ -211,7 +217,7 @@ func (c *copyCount) compare(name string, now map[recordPosition]nodeSet, all []o
 		}
 		c.w.count("copies that were moved or cut off", 1)
 	}
-	c.holders[name] = now
+	c.holders[name], c.holdings[name] = now, all
 }
 
 func hasPartition(h offline.Holding, partition int32) bool {

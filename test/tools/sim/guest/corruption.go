@@ -116,7 +116,10 @@ func (c *corruption) run() bool {
 		w.restorePower()
 	}
 	if isDoomed {
-		c.checkOnlyOneWaits()
+		// If a copy has stayed and the majority must be replaced, the group may heal or wait.
+		if replicasIn(c.disks, c.group).needsOperator() {
+			c.checkOnlyOneWaits()
+		}
 		return false
 	}
 
@@ -351,7 +354,8 @@ func (c *corruption) mustHeal(disks []inventory) bool {
 	return true
 }
 
-// loseAllCopies corrupts an entry of the watched partition on all nodes, and reports whether that was possible.
+// loseAllCopies tries to corrupt an entry of the watched partition on all nodes. It reports whether the cluster need
+// not heal then.
 func (c *corruption) loseAllCopies() bool {
 	needed := c.neededEntries(c.w.nodes[0])
 	for _, n := range c.w.nodes {

@@ -165,7 +165,11 @@ func (set replicaSet) count(is func(*storedReplica) bool) (n int) {
 // mustHeal reports whether docs/start/guarantees.md promises that the group recovers without an operator.
 func (set replicaSet) mustHeal() bool {
 	repaired := set.count(func(r *storedReplica) bool { return set.remedyOf(r) == byRepair })
-	return repaired > groupSize/2 && set.count(func(r *storedReplica) bool { return set.remedyOf(r) == byOperator }) == 0
+	return repaired > groupSize/2 && !set.needsOperator()
+}
+
+func (set replicaSet) needsOperator() bool {
+	return set.count(func(r *storedReplica) bool { return set.remedyOf(r) == byOperator }) > 0
 }
 
 func (set replicaSet) remedyOf(r *storedReplica) (need remedy) {

@@ -62,10 +62,7 @@ func TestShutdownOfStreamsIsShown(t *testing.T) {
 	o.shows("topic create stock")
 	o.shows("group reset other --topic orders --create") // it creates the coordinators
 	a := o.thread("a")
-	o.await("a member", func() bool {
-		a.beat()
-		return a.req.Topology == nil
-	})
+	a.awaitRepartitionLeaders()
 	a.req.ShutdownApplication = true
 	a.beat()
 	o.saysOf("group describe app", `"a"|"app-a"`)

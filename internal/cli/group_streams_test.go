@@ -56,6 +56,17 @@ func (m *thread) beat() {
 	}
 }
 
+// awaitRepartitionLeaders waits until both partitions of app-by answer. The coordinator creates that topic in the
+// background, and 'group describe' fails while one of its partitions has no leader.
+func (m *thread) awaitRepartitionLeaders() {
+	m.t.Helper()
+	m.await("the partitions of app-by have leaders", func() bool {
+		m.beat()
+		out, _ := m.run("group describe app", "")
+		return strings.Contains(out, "app-by 0 - 0 ") && strings.Contains(out, "app-by 1 - 0 ")
+	})
+}
+
 func TestStreamsGroup(t *testing.T) {
 	o := newOperator(t)
 	o.shows("group alter app --config streams.num.standby.replicas=1 --config streams.assignment.interval.ms=0 " +
@@ -78,6 +89,7 @@ func TestStreamsGroup(t *testing.T) {
 	o.shows("group list -o wide", "app NotReady 1 streams streams")
 
 	o.shows("topic create stock --partitions 1")
+	a.awaitRepartitionLeaders()
 	beatUntil("Stable", a)
 	o.introduces("app")
 	o.shows("group describe app", "app-by 1 - 0 0 a 0s\n", "orders 0 - 5 5 a ",

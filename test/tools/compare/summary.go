@@ -54,7 +54,7 @@ var trialLines = []struct {
 }
 
 // inReadme has the titles of the lines that the README shows, in its order.
-var inReadme = []string{javaDefaults, largeBatches, delivery + ": p50", delivery + ": p99", killedTitle, awayTitle}
+var inReadme = []string{javaDefaults, largeBatches, readOnce, delivery + ": p99", killedTitle, awayTitle}
 
 // summarizer collects the lines of a summary.
 type summarizer struct {

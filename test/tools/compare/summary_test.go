@@ -88,7 +88,7 @@ func TestReadmeGetsAllItsLinesOrNone(t *testing.T) {
 	for peer, v := range map[string]float64{"chronik": 1, "kafka": 2} {
 		turns.add(javaDefaults, writeRate, "MB/s", peer, 1, v)
 		turns.add(largeBatches, writeRate, "MB/s", peer, 1, v)
-		turns.add(delivery, deliveryP50, "ms", peer, 1, v)
+		turns.add(readOnce, readRate, "MB/s", peer, 1, v)
 		turns.add(delivery, deliveryP99, "ms", peer, 1, v)
 		trials.add("10 GB in 3 partitions, "+heading(peer), awayTime.title, "s", peer, 1, v)
 	}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // The chart has a background of its own, so it is readable on any page. It is dark for a reader who prefers that.
@@ -26,29 +27,32 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 }
 // Positions in the chart, in pixels.
 const (
 	chartWidth          = 860
+	leftMargin          = 15
 	titlesEnd, valueEnd = 375, 425
 	plotLeft, plotRight = 445, 835
 	plotTop, lineHeight = 34, 26
+	// letterWidth is the average of a wide font, because the reader's system chooses the font.
+	letterWidth = 7
 )
 
 // drawing is a chart of horizontal bars in SVG.
 type drawing struct {
+	title  string
 	svg    strings.Builder
+	left   float64 // below 0 if a label needs the room
 	bottom float64 // of the last line
 }
 
 func newDrawing(title string, lines int) *drawing {
-	d := &drawing{bottom: float64(plotTop + lineHeight*lines)}
-	fmt.Fprintf(&d.svg, "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%[1]d\" height=\"%.0[2]f\" "+
-		"viewBox=\"0 0 %[1]d %.0[2]f\" role=\"img\">\n", chartWidth, d.bottom+56)
-	fmt.Fprintf(&d.svg, "<title>%s</title>\n%s", title, chartStyle)
-	d.svg.WriteString("<rect class=\"page\" width=\"100%\" height=\"100%\" rx=\"6\"/>\n")
-	return d
+	return &drawing{title: title, bottom: float64(plotTop + lineHeight*lines)}
 }
 
 func lineMiddle(line int) float64 { return plotTop + lineHeight*(float64(line)+0.5) }
 
 func (d *drawing) text(x, y float64, anchor, words string) {
+	if anchor == "end" {
+		d.left = min(d.left, x-leftMargin-float64(letterWidth*utf8.RuneCountInString(words)))
+	}
 	fmt.Fprintf(&d.svg, "<text x=\"%.0f\" y=\"%.0f\" text-anchor=\"%s\">%s</text>\n", x, y, anchor,
 		html.EscapeString(words))
 }
@@ -68,9 +72,14 @@ func (d *drawing) bar(class string, from, to, y float64) {
 }
 
 func (d *drawing) finish(caption string) string {
-	d.text(chartWidth/2, d.bottom+42, "middle", caption)
-	d.svg.WriteString("</svg>\n")
-	return d.svg.String()
+	d.text((d.left+chartWidth)/2, d.bottom+42, "middle", caption)
+	const frame = `<svg xmlns="http://www.w3.org/2000/svg" width="%.0[2]f" height="%.0[3]f" ` +
+		`viewBox="%.0[1]f 0 %.0[2]f %.0[3]f" role="img">
+<title>%[4]s</title>
+%[5]s<rect class="page" x="%.0[1]f" width="100%%" height="100%%" rx="6"/>
+%[6]s</svg>
+`
+	return fmt.Sprintf(frame, d.left, chartWidth-d.left, d.bottom+56, d.title, chartStyle, d.svg.String())
 }
 
 // chart has a bar for each line, on a logarithmic axis. A thin line is the range of the rounds.

@@ -190,10 +190,11 @@ func writeSkipped(w *strings.Builder, skipped []string) {
 	}
 }
 
-// conditions returns the text below a table of the page: a sentence for each build, machine and method. It names other
-// work on the machine only if that may have spoiled the figures.
+// conditions returns the text below a table of the page: a line for each build and machine, with its methods. It names
+// other work on the machine only if that may have spoiled the figures.
 func (r *results) conditions() string {
-	var sentences []string
+	var runs []string
+	methods := map[string][]string{}
 	var otherWork float64
 	for _, row := range r.Rows {
 		s := row.Session
@@ -205,15 +206,27 @@ func (r *results) conditions() string {
 			continue
 		}
 		hardware := strings.SplitAfter(s.Machine, " GiB")[0] // the software comes after it
-		sentence := fmt.Sprintf("%s ran on %s: %s.\n", cmp.Or(subject, "The other server"), hardware, s.Method)
-		if !slices.Contains(sentences, sentence) {
-			sentences = append(sentences, sentence)
+		run := cmp.Or(subject, "The other server") + " ran on " + hardware
+		if methods[run] == nil {
+			runs = append(runs, run)
+		}
+		if !slices.Contains(methods[run], s.Method) {
+			methods[run] = append(methods[run], s.Method)
 		}
 	}
-	if otherWork > quietPercent {
-		sentences = append(sentences, fmt.Sprintf("Other work took up to %.0f %% of the machine.\n", otherWork))
+
+	var text strings.Builder
+	for _, run := range runs {
+		fmt.Fprintf(&text, "%s: %s.", run, methods[run][0])
+		if others := methods[run][1:]; len(others) > 0 {
+			fmt.Fprintf(&text, " Other rows had %s.", strings.Join(others, ", or "))
+		}
+		text.WriteString("\n")
 	}
-	return strings.Join(sentences, "")
+	if otherWork > quietPercent {
+		fmt.Fprintf(&text, "Other work took up to %.0f %% of the machine.\n", otherWork)
+	}
+	return text.String()
 }
 
 // hasChronikLike reports whether Chronik was measured on the machine of a session, and with its method.

@@ -25,8 +25,9 @@ func TestRunsOfOneCommitShareASentence(t *testing.T) {
 	}
 
 	run(&chronikPeer{at: "def"}, "1 round", 30)
+	run(&chronikPeer{at: "def"}, "2 rounds", 1)
 	run(&apacheKafka{}, "3 rounds", 1)
-	want += "Chronik of commit def ran on 2 CPUs (X), 24 GiB: 1 round.\n" +
+	want += "Chronik of commit def ran on 2 CPUs (X), 24 GiB: 1 round. Other rows had 2 rounds.\n" +
 		"The other server ran on 2 CPUs (X), 24 GiB: 3 rounds.\nOther work took up to 30 % of the machine.\n"
 	if got := r.conditions(); got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -45,7 +45,7 @@ var trialLines = []struct {
 	{"a host is switched off: the longest wait of Java's producer", degradedPart, "off", longestWait(javaClient)},
 	{awayTitle, recoveryPart, "10 GB in 3 partitions", awayTime},
 	{"rolling restart, 300 partitions, beside 10 MB/s", recoveryPart, "10 GB in 300 partitions", rollTime},
-	{"that rolling restart: the producer's longest wait", recoveryPart, "10 GB in 300 partitions", rollWait},
+	{"rolling restart, 300 partitions: a producer's longest wait", recoveryPart, "10 GB in 300 partitions", rollWait},
 	{"a wiped node with 2,000 partitions rejoins, beside a producer", recoveryPart, "2,000 partitions", loadedReturn},
 	{"a wiped node with 10 GB counts for writes", recoveryPart, "10 GB", voteTime},
 	{"a wiped node with 10 GB has all bytes", recoveryPart, "10 GB", copyTime},

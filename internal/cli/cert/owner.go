@@ -60,6 +60,6 @@ func readableText(key string) string {
 	if uid, _, ok := ownerOf(key); !ok || uid != 0 {
 		return ""
 	}
-	return fmt.Sprintf("Only root can read the key. If the node runs as the user chronik: chown -R chronik %s\n",
-		filepath.Dir(key))
+	return fmt.Sprintf("Only root can read the key. If the node runs on this machine as the user chronik: "+
+		"chown -R chronik %s\n", filepath.Dir(key))
 }

@@ -236,7 +236,7 @@ func (v *View) blameLinks(problems []api.Problem) []api.Problem {
 		p := &problems[i]
 		waits := p.Kind == Behind || p.Kind == Receiving || p.Kind == NodeStarting
 		if waits && len(p.Nodes) > 0 && !slices.ContainsFunc(p.Nodes, linked) {
-			p.Advise("repair the network first: " + linksText(v.linksAt(p.Nodes...)))
+			p.Advise("repair the connection first: " + linksText(v.linksAt(p.Nodes...)))
 		}
 	}
 	return problems

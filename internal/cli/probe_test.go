@@ -65,9 +65,18 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 	o := &operator{t: t}
 	only := start(1)
 	o.saysOf("health --wait 1m --admin "+only.AdminAddr(1), "^- .*"+only.Node(1).Config.Kafka.Advertised)
+	o.golden("may-stop, all wrong", o.check("cluster may-stop 1 --bootstrap "+only.Node(1).Config.Kafka.Listen, 1, nil))
 	c := start(1, 2, 3)
 	for _, flags := range []string{"--admin " + c.AdminAddr(1), "--bootstrap " + c.Addr(1)} {
 		o.golden("health "+flags, linesWith(o.check("health "+flags, 1, nil), c.Node(3).Config.Kafka.Advertised))
 	}
+	o.golden("may-stop", linesWith(o.check("cluster may-stop 3 --wait 1m --bootstrap "+c.Addr(1), 0, nil), "may stop"))
+	o.check("cluster may-stop 2 --wait 1m --admin "+c.AdminAddr(1), 0, nil)
+	var refusal string
+	o.await("the address as the only risk", func() bool { // the command tries it only if the nodes agree
+		refusal = o.check("cluster may-stop 2 --bootstrap "+c.Addr(1), 1, nil)
+		return strings.Contains(refusal, c.Node(3).Config.Kafka.Advertised)
+	})
+	o.golden("may-stop of another node", refusal)
 	o.golden("probe", linesWith(o.check("probe --timeout 1m --bootstrap "+c.Addr(1), 1, nil), "chronik: error: "))
 }

@@ -56,6 +56,9 @@ type StopRisk struct {
 // WouldNotReturn is the kind of a Problem and of a StopRisk: a restart would not bring a node back into its cluster.
 const WouldNotReturn = "would_not_return"
 
+// KafkaAddress is the kind of a Problem and of a StopRisk: a command does not reach a node's address for Kafka clients.
+const KafkaAddress = "kafka_address"
+
 // Kinds of a StopRisk.
 const (
 	RiskNoMajority = "no_majority"         // the partitions would stop

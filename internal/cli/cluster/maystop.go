@@ -32,6 +32,8 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"must stay online.\n\n" +
 	"A running node also tries the steps of its next start, with its files as they are now and with new connections " +
 	"to its peers. It may not stop if it would not return.\n\n" +
+	"Without `--admin` and `--self`, the command also connects to the Kafka address of each node. A node that it " +
+	"reaches may not stop while another one runs, but is unreachable.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
 	"majority of each partition must have all records on other nodes, no loss of writes may be noted, and the " +
 	"node's `cluster.peers` must lead it back into the cluster. One of two replicas may go if the other one and the " +
@@ -126,10 +128,25 @@ func (m *mayStop) askCluster(ctx context.Context) (check api.StopCheck, err erro
 	if req.Nodes, err = withZones(req.Nodes, m.zones, m.cluster); err != nil {
 		return check, unknownZoneError{err}
 	}
-	if check, err = connect.AskAny(ctx, m.cluster, req); err != nil {
+	check, err = connect.AskAny(ctx, m.cluster, req)
+	if err == nil && check.Safe && m.target.admin == "" && !m.self {
+		check.Risks, err = m.unreachedRisks(ctx, check.Nodes)
+		check.Safe = len(check.Risks) == 0
+	}
+	if err != nil {
 		return api.StopCheck{}, fmt.Errorf("it is not known whether the nodes may stop: %w", err)
 	}
 	return check, nil
+}
+
+// unreachedRisks tries the Kafka addresses, which no node can judge. The result is not nil, for the sake of JSON.
+func (m *mayStop) unreachedRisks(ctx context.Context, nodes []int32) ([]api.StopRisk, error) {
+	v, err := connect.Verdict(ctx, m.cluster, false)
+	if err != nil {
+		return nil, err
+	}
+	m.target.tryAddresses(ctx, v)
+	return append([]api.StopRisk{}, v.UnreachedRisks(nodes)...), ctx.Err()
 }
 
 type unknownZoneError struct{ error }
@@ -272,6 +289,10 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.WouldFound }) {
 		return hint.With(err, "name all nodes in cluster.peers there, restart, and ask again. If the node cannot start "+
 			"any more, correct that setting before it gets an empty disk")
+	}
+	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.KafkaAddress }) {
+		return hint.With(err, "repair that node's kafka.advertised or firewall first. If only this machine cannot "+
+			"reach it, ask with --admin")
 	}
 	if isFragile(check) {
 		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+

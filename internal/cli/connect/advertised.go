@@ -46,10 +46,14 @@ func ExplainAdvertised(c *cobra.Command, err error) error {
 	}
 
 	b := &Bootstrap{Addrs: bootstrap.Value.String()}
-	if cause := b.checkAdvertised(c.Context()); cause != "" {
-		return &hint.Error{Msg: cause, Err: err, Hint: advertisedHint}
+	cause, advice := b.checkAdvertised(c.Context()), advertisedHint
+	if cause == "" {
+		return err
 	}
-	return err
+	if c.Flag("admin") != nil {
+		advice += ". Until then, this command works with --admin HOST:PORT"
+	}
+	return &hint.Error{Msg: cause, Err: err, Hint: advice}
 }
 
 // WatchAdvertised is for commands that retry for a long time. It returns an option for their clients. After the first

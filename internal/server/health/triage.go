@@ -31,7 +31,7 @@ var symptoms = []struct {
 	{"writes with acks=all fail", []string{UnderMinISR}},
 	{"a node with a full disk refuses writes", []string{DiskFull}},
 	{"a node has stalled", []string{NodeDegraded}},
-	{"some leaders cannot be reached", []string{BrokenLink, SharedAddress, KafkaAddress}},
+	{"some leaders cannot be reached", []string{BrokenLink, SharedAddress, api.KafkaAddress}},
 	{"new connections fail", []string{CertificateExpires, CertificateRefused, api.NoOAuthKeys}},
 	{"writes may go to another cluster", []string{OtherCluster}},
 	{"acknowledged writes may be lost", []string{api.LostWrites}},

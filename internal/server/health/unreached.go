@@ -11,7 +11,6 @@ import (
 
 // Kinds of problems with the addresses for Kafka clients.
 const (
-	KafkaAddress   = "kafka_address"   // addresses that 'chronik health' does not reach
 	ProbeComplains = "probe_complains" // addresses that 'chronik probe' does not reach
 	SharedAddress  = "shared_address"  // an address that several nodes advertise
 )
@@ -86,7 +85,7 @@ func (v *View) AddAttempts(all []Attempt) {
 	}
 	if len(failed) == len(all) {
 		v.Problems = append(v.Problems, api.Problem{
-			Kind: KafkaAddress, Level: api.LevelNote,
+			Kind: api.KafkaAddress, Level: api.LevelNote,
 			Text: fmt.Sprintf("no address for Kafka clients is reached from here, such as %s: %v", failed[0].Address,
 				failed[0].Err),
 			Advice: "run 'chronik probe' where the clients are",
@@ -95,10 +94,29 @@ func (v *View) AddAttempts(all []Attempt) {
 	}
 	for _, a := range failed {
 		v.Problems = append(v.Problems, api.Problem{
-			Kind: KafkaAddress, Level: api.LevelError, Nodes: []int32{a.Node}, Advice: addressAdvice,
+			Kind: api.KafkaAddress, Level: api.LevelError, Nodes: []int32{a.Node}, Advice: addressAdvice,
 			Text: fmt.Sprintf("node %d runs, but Kafka clients here do not reach it at %s: %v", a.Node, a.Address,
 				a.Err),
 		})
 	}
 	conclude(&v.Health)
+}
+
+// UnreachedRisks has the nodes that AddAttempts has reported, unless the stop takes no reachable node from the clients.
+// So a rolling restart ends at the first node with a wrong address, and can repair that one.
+func (v *View) UnreachedRisks(stopping []int32) (risks []api.StopRisk) {
+	var unreached []int32
+	for _, p := range v.Problems {
+		if p.Kind == api.KafkaAddress && p.Level == api.LevelError {
+			unreached = append(unreached, p.Nodes...)
+			risks = append(risks, api.StopRisk{Kind: api.KafkaAddress, Text: p.Text, RaftGroups: []string{}})
+		}
+	}
+	isLost := func(n api.NodeHealth) bool {
+		return n.State == api.NodeUp && slices.Contains(stopping, n.Node) && !slices.Contains(unreached, n.Node)
+	}
+	if !slices.ContainsFunc(v.Nodes, isLost) {
+		return nil
+	}
+	return risks
 }

@@ -39,6 +39,7 @@ func TestRequireFormat(t *testing.T) {
 		{"format --join", 0},
 		{"format --new-cluster", 1},
 		{"config check --set node.require_format=true", 0},
+		{"config check --node-id 5", 0},
 	} {
 		code, out, errs := chronik(t, append(strings.Fields(c.line), "--data-dir", dir)...)
 		if code != c.code {

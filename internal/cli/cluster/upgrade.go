@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -108,6 +109,10 @@ func upgradeText(got api.Upgrade) string {
 
 func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 	got, err := u.ask(c, adminapi.FinalizeUpgrade{DryRun: true}, (*upgrade.State).Finalize)
+	if err == nil && got.Changed && isBehind(got) {
+		ui.Warn(c.ErrOrStderr(), "the nodes run a release before "+feature.Latest.Release()+". If you are about to "+
+			"upgrade them, you need the hold for a rollback: 'chronik cluster upgrade hold' begins it again")
+	}
 	switch {
 	case err != nil:
 		return err
@@ -125,6 +130,11 @@ func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 	}
 	ui.Warn(c.ErrOrStderr(), "from now on, a downgrade has the conditions in docs/reference/downgrades.md")
 	return u.print(c.OutOrStdout(), got, "finalized the upgrade: all features are available")
+}
+
+// isBehind reports whether a node has older formats than this program.
+func isBehind(got api.Upgrade) bool {
+	return slices.ContainsFunc(got.Nodes, func(n api.NodeRelease) bool { return n.Generation < int(feature.Latest) })
 }
 
 func (u *upgradeCommand) print(w io.Writer, got api.Upgrade, text string) error {

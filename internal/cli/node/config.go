@@ -14,8 +14,10 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
+	"chronik/internal/cluster/identity"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/server/auth"
 )
@@ -76,6 +78,9 @@ func newConfigCheck() *cobra.Command {
 				return err
 			}
 			all := append(warningsHere(cfg), emptyDiskWarnings(cfg)...)
+			if refusal := identity.CheckOwner(vfs.Default, cfg); refusal != nil {
+				all = append(all, refusal)
+			}
 			if doubt != "" {
 				all = append(all, &hint.Error{
 					Msg: "tls.cert: " + doubt, Hint: "'chronik cert describe FILE' shows who signed a certificate",

@@ -171,7 +171,7 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	case err != nil:
 		return err
 	case c.Node != node:
-		return fmt.Errorf("%w: %s is node %d's, this is node %d", ErrWrongNode, s.dir, c.Node, node)
+		return wrongNode(s.dir, c.Node, node)
 	}
 	place, err := s.lockLogDir(logDir)
 	if err == nil {

@@ -159,7 +159,7 @@ func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
 	case errors.Is(err, identity.ErrInUse):
 		advice = "is the node running already? each node needs its own node.data_dir"
 	case errors.Is(err, identity.ErrWrongNode):
-		advice = "node.id or node.data_dir is wrong"
+		advice = identity.WrongNodeHint
 	case errors.Is(err, identity.ErrRecovering):
 		advice = "run the same 'chronik cluster recover' or 'chronik backup restore' again: it finishes what it began"
 	case errors.Is(err, codec.ErrNewer):

@@ -198,6 +198,8 @@ func (o *operator) restarts(f func()) {
 
 // restart rolls out a new setting, and with it the repair of one about which 'chronik health' complains.
 func (o *operator) restart() {
+	o.restartWithWrongAddress()
+
 	o.must(`ssh node-3 sudo sed -i "'/^url =/s,?,/wrong?,'" /etc/chronik/chronik.toml
 ssh node-3 sudo systemctl restart chronik
 ssh node-3 sudo chronik ready --wait 1m --data-dir /var/lib/chronik`)
@@ -206,6 +208,19 @@ ssh node-3 sudo chronik ready --wait 1m --data-dir /var/lib/chronik`)
 	o.must(`sed -i 's/^\[node\]/&\nrack = "eu-1a"/' template.toml`)
 	o.restarts(func() { o.follow("Rolling restart") })
 	o.follow("Check before you stop a node", "Maintenance mode")
+}
+
+// restartWithWrongAddress checks that the loop ends after the first node, and that it can repair that one.
+func (o *operator) restartWithWrongAddress() {
+	blocks := o.page.Section(o.t, "Rolling restart")
+	configure, restart := blocks[0].Text, blocks[1].Text
+	o.must("sed -i '/^advertised/s/:9092/:9093/' template.toml\n" + configure)
+	second := o.hosts[2].pid()
+	out := o.mustFail(strings.ReplaceAll(restart, "10m", "30s"))
+	if !strings.Contains(out, "node 1 runs, but Kafka clients here do not reach it") || o.hosts[2].pid() != second {
+		o.t.Fatalf("the loop has not ended at the wrong address:\n%s", out)
+	}
+	o.must("sed -i s/:9093/:9092/ template.toml\n" + configure + restart)
 }
 
 // replicasOn returns how many of the application's replicas a node has.
@@ -337,6 +352,10 @@ func (o *operator) leaveTransactionOpen() {
 // upgrade goes from the program old to this build, back, and forward for good.
 func (o *operator) upgrade(old string, app *application) {
 	o.follow("Hold the upgrade")
+	early := o.must("chronik cluster upgrade finalize --dry-run")
+	if warns := strings.Contains(early, "the nodes run a release before"); warns != (old != harness.Binary(o.t)) {
+		o.t.Errorf("before the upgrade, finalize says:\n%s", early)
+	}
 	o.must("mv chronik.deb chronik-old.deb")
 	o.download(harness.Binary(o.t))
 

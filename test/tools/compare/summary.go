@@ -158,7 +158,7 @@ func (s summary) table() string {
 		}
 		fmt.Fprintf(&w, "| %s |\n", strings.Join(cells, " | "))
 	}
-	w.WriteString("\nA ratio above 1 says how many times Chronik is better. The range is that of the rounds.\n")
+	w.WriteString("\nA ratio above 1 says how many times Chronik is better. It is the median of the rounds' ratios.\n")
 	w.WriteString(s.conditions)
 	writeSkipped(&w, s.skipped)
 	return w.String()

@@ -10,8 +10,8 @@ import (
 )
 
 // WrongNodeHint is the advice for ErrWrongNode.
-const WrongNodeHint = "node.id or node.data_dir is wrong. Only if the directory has no data of your cluster, " +
-	"as after a start with the sample settings, stop the node and empty it"
+var WrongNodeHint = "node.id or node.data_dir is wrong. Only if the directory has no data of your cluster, as after " +
+	"a start with the sample settings, stop the node and " + hint.MoveAside("the files")
 
 func wrongNode(dir string, owner, node ident.NodeID) error {
 	return fmt.Errorf("%w: %s is node %d's, this is node %d", ErrWrongNode, dir, owner, node)

@@ -31,8 +31,8 @@ const (
 	titlesEnd, valueEnd = 375, 425
 	plotLeft, plotRight = 445, 835
 	plotTop, lineHeight = 34, 26
-	// letterWidth is the average of a wide font, because the reader's system chooses the font.
-	letterWidth = 7
+	// charWidth is the average of a wide font, because the reader's system chooses the font.
+	charWidth = 7
 )
 
 // drawing is a chart of horizontal bars in SVG.
@@ -51,7 +51,7 @@ func lineMiddle(line int) float64 { return plotTop + lineHeight*(float64(line)+0
 
 func (d *drawing) text(x, y float64, anchor, words string) {
 	if anchor == "end" {
-		d.left = min(d.left, x-leftMargin-float64(letterWidth*utf8.RuneCountInString(words)))
+		d.left = min(d.left, x-leftMargin-float64(charWidth*utf8.RuneCountInString(words)))
 	}
 	fmt.Fprintf(&d.svg, "<text x=\"%.0f\" y=\"%.0f\" text-anchor=\"%s\">%s</text>\n", x, y, anchor,
 		html.EscapeString(words))

@@ -71,10 +71,10 @@ func TestTableAndChartHaveTheSameSortedRatios(t *testing.T) {
 }
 
 func TestChartWidensForALongLabel(t *testing.T) {
-	for letters, want := range map[int]string{10: `viewBox="0 0 860 `, 100: `viewBox="-340 0 1200 `} {
-		s := summary{other: "kafka", lines: []line{{title: strings.Repeat("a", letters), ratios: []float64{2}}}}
+	for chars, want := range map[int]string{10: `viewBox="0 0 860 `, 100: `viewBox="-340 0 1200 `} {
+		s := summary{other: "kafka", lines: []line{{title: strings.Repeat("a", chars), ratios: []float64{2}}}}
 		if got := s.chart(); !strings.Contains(got, want) {
-			t.Errorf("a label of %d letters: %s is not in\n%s", letters, want, got)
+			t.Errorf("a label of %d chars: %s is not in\n%s", chars, want, got)
 		}
 	}
 }

@@ -250,6 +250,12 @@ func TestRestart(t *testing.T) {
 	if got := a.t.Peers()[0].Info.DirectoryID; got != b2.dirID {
 		t.Errorf("store %s, want the new one", got)
 	}
+
+	// Until the new stream is open, the one that has ended may still take the frame, and lose it.
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	_, err := a.t.peer(2).await(ctx, Append)
+	testkit.NoErr(t, err)
 	a.t.Send(2, Append, []byte("x"))
 	b2.await(t, "a frame", func() bool { return len(b2.frames[Append]) == 1 })
 }

@@ -102,8 +102,8 @@ func (v *View) AddAttempts(all []Attempt) {
 	conclude(&v.Health)
 }
 
-// UnreachedRisks has the nodes that AddAttempts has reported, unless the stop takes no reachable node from the clients.
-// So a rolling restart ends at the first node with a wrong address, and can repair that one.
+// UnreachedRisks returns a risk for each unreachable node that AddAttempts has found, if a stopping node is reachable.
+// So a rolling restart ends at the first node with a wrong address, and that node may still stop for its repair.
 func (v *View) UnreachedRisks(stopping []int32) (risks []api.StopRisk) {
 	var unreached []int32
 	for _, p := range v.Problems {
@@ -112,10 +112,10 @@ func (v *View) UnreachedRisks(stopping []int32) (risks []api.StopRisk) {
 			risks = append(risks, api.StopRisk{Kind: api.KafkaAddress, Text: p.Text, RaftGroups: []string{}})
 		}
 	}
-	isLost := func(n api.NodeHealth) bool {
+	servesAndStops := func(n api.NodeHealth) bool {
 		return n.State == api.NodeUp && slices.Contains(stopping, n.Node) && !slices.Contains(unreached, n.Node)
 	}
-	if !slices.ContainsFunc(v.Nodes, isLost) {
+	if !slices.ContainsFunc(v.Nodes, servesAndStops) {
 		return nil
 	}
 	return risks

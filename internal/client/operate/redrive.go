@@ -116,7 +116,7 @@ func (call *redriveCall) complete(ctx context.Context) error {
 
 		call.first.Resumed = true
 		if !call.first.DryRun {
-			call.warn("The coordinator has failed meanwhile. The last records that it has handled may be missing here.")
+			call.warn("The coordinator has failed or moved. The last records that it has handled may be missing here.")
 		}
 		call.cluster.reached.Delete(call.first.Group + kafkaext.NotesSuffix)
 	}

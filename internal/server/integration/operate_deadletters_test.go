@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,6 +25,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
+	"chronik/internal/server/broker"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -151,6 +153,10 @@ func (q *queue) expectEachOnce() {
 func (q *queue) atEachStep(fault func() error, ended func(error)) {
 	q.createNotes()
 	q.atEach([]kmsg.Key{kmsg.Produce, kmsg.OffsetCommit}, q.watchedRun, fault, ended)
+	q.atEachRequest(fault, ended)
+}
+
+func (q *queue) atEachRequest(fault func() error, ended func(error)) {
 	command := func(before func(kmsg.Key) error) error { return q.retry(before) }
 	q.atEach([]kmsg.Key{kafkaext.Redrive}, command, fault, ended)
 }
@@ -233,6 +239,21 @@ func TestRetryWhileANodeDies(t *testing.T) {
 				q.AwaitReady()
 			})
 		}
+	})
+}
+
+// The balancer moves a coordinator at any time. Its former node drops the run, and the command starts another one.
+func TestRetryWhileTheCoordinatorMoves(t *testing.T) {
+	withQueue(t, 3, func(t *testing.T, q *queue) {
+		q.createNotes()
+		var moveErr error
+		q.atEachRequest(func() error {
+			shard := broker.Subject{Group: notes}
+			node := testnode.Broker(q.Cluster, 1)
+			now, err := node.Leadership(shard)
+			moveErr = cmp.Or(err, node.MoveLeader(t.Context(), shard, now.Leader%3+1))
+			return nil
+		}, func(err error) { testkit.NoErr(t, errors.Join(moveErr, err)) })
 	})
 }
 

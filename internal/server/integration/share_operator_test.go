@@ -4,6 +4,9 @@ package integration
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,33 +22,43 @@ import (
 )
 
 // The nodes name a dead node to clients for some seconds. Each command has a new client, which may choose that node.
+// Each redrives a record of its own: the balancer may move the coordinator once more, and that would stop --again.
 func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 	withShareSite(t, 3, func(s *shareSite) {
 		s.create(nil, deadLetterTopic, "dlq.work")
 		s.createForDeadLetters("dlq.work")
-		s.produce(s.client, 0, "a")
-		s.reject(0)
-		s.expectStart(1, 0)
+		const commands = 20
+		s.produce(s.client, 0, slices.Repeat([]string{"a"}, commands)...)
+		s.reject(commands - 1)
+		s.expectStart(commands, 0)
 		dead := int(s.describe().Coordinator)
 		s.Crash(dead)
 		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 		defer cancel()
 		alive := s.Running()[0]
-		for i := range 20 {
+		for i := range commands {
 			cl := s.r.Client([]string{s.Addr(alive)}, kgo.MaxVersions(kafkaext.Versions()),
 				kgo.RetryBackoffFn(func(int) time.Duration { return repeatSoon }))
 			if i%2 == 1 { // as the console does
 				cl = testkit.Must(testnode.Broker(s.Cluster, alive).Source().Kafka(&acl.Client{User: "anna"}))
 			}
 			deadLetters := operate.New(cl, nil)
-			again := operate.DeadLetterQuery{Group: "jobs", Handled: true}
-			done, err := deadLetters.Retry(ctx, &operate.Retry{DeadLetterQuery: again, IDs: []string{"0:0"}})
-			if err != nil || done.Records[0].NewOffset != int64(i+1) {
+			jobs := operate.DeadLetterQuery{Group: "jobs"}
+			done, err := deadLetters.Retry(ctx, &operate.Retry{DeadLetterQuery: jobs, IDs: []string{fmt.Sprint("0:", i)}})
+			_, groupErr := deadLetters.Group(ctx, "jobs")
+			cl.Close()
+			if err := errors.Join(err, groupErr); err != nil {
 				s.t.Fatalf("command %d: %+v, %v", i, done, err)
 			}
-			testkit.Must(deadLetters.Group(ctx, "jobs"))
-			cl.Close()
+
+			// A command that has lost its coordinator may lack the result, and then warns.
+			reported := len(done.Records) == 1 && done.Records[0].NewOffset == int64(commands+i)
+			if !reported && (len(done.Records) > 0 || len(done.Warnings) == 0) {
+				s.t.Fatalf("command %d: %+v", i, done)
+			}
 		}
+		s.client = s.Client()             // the old one keeps the dead coordinator
+		s.expectStart(commands, commands) // each record was sent once
 	})
 }
 

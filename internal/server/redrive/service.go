@@ -30,7 +30,7 @@ const (
 )
 
 // errRunLost makes the client start another run at the present coordinator.
-var errRunLost = api.Errorf(kerr.NotCoordinator, "the coordinator has failed, or has dropped the redrive")
+var errRunLost = api.Errorf(kerr.NotCoordinator, "the coordinator has failed or moved, or has dropped the redrive")
 
 // ConnectFunc returns a Kafka client with the permissions and the quotas of a user. It must have kafkaext.Versions.
 type ConnectFunc func(user *acl.Client, clientID string) (*kgo.Client, error)

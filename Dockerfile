@@ -4,7 +4,7 @@
 #   docker run -p 9092:9092 chronik
 #
 # BASE is any image with the Go of go.mod, bash and tar. The result has nothing of it.
-ARG BASE=golang:1.26.8
+ARG BASE=golang:1.27.5
 
 # Go compiles for the other architecture without an emulator. The legacy builder sets neither of the two variables.
 FROM --platform=${BUILDPLATFORM:-linux} ${BASE} AS build

@@ -22,5 +22,5 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - uses: actions/setup-node@v5
-        with: {node-version: 24}
+        with: {node-version: 26}
       - run: make check ONLY='${{ matrix.only }}'

@@ -24,9 +24,9 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod, cache: false}
       - uses: actions/setup-node@v5
-        with: {node-version: 24}
+        with: {node-version: 26}
       - uses: actions/setup-java@v5
-        with: {distribution: temurin, java-version: 17}
+        with: {distribution: temurin, java-version: 25}
       - run: make release
       - uses: actions/upload-artifact@v4
         with: {name: dist, path: dist, include-hidden-files: true, compression-level: 0}
@@ -43,7 +43,7 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod, cache: false}
       - uses: actions/setup-node@v5
-        with: {node-version: 24}
+        with: {node-version: 26}
       - uses: actions/download-artifact@v5
         with: {name: dist, path: dist}
       - run: make publish

@@ -1,6 +1,6 @@
 module chronik/deploy/image
 
-go 1.26.8
+go 1.27.5
 
 require (
 	github.com/google/go-containerregistry v0.22.1

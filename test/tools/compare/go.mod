@@ -1,6 +1,6 @@
 module chronik/test/tools/compare
 
-go 1.26.8
+go 1.27.5
 
 replace chronik => ../../..
 

@@ -323,7 +323,7 @@ func TestFull_GoTests(t *testing.T) {
 	testkit.Full(t)
 	dir := t.TempDir()
 	files := map[string]string{
-		"go.mod": "module chronik\n\ngo 1.26\n",
+		"go.mod": "module chronik\n\ngo 1.27\n",
 		"a.go":   "package a\n\n// One is 1.\nfunc One() int {\n\treturn 1\n}\n",
 		"a_test.go": "package a\n\nimport \"testing\"\n\nfunc TestOne(t *testing.T) {\n\tt.Run(\"sub\", func(t " +
 			"*testing.T) {\n\t\tif One() != 1 {\n\t\t\tt.Fatal(\"not 1\")\n\t\t}\n\t})\n}\n\n" +

@@ -1,6 +1,6 @@
 module chronik/test/tools/systems
 
-go 1.26.8
+go 1.27.5
 
 require golang.org/x/tools v0.52.0
 

@@ -1,6 +1,6 @@
 module chronik/test/tools/compare/nats
 
-go 1.26.8
+go 1.27.5
 
 require (
 	github.com/nats-io/nats-server/v2 v2.15.3

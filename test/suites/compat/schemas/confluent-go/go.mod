@@ -1,6 +1,6 @@
 module chronik/test/suites/compat/schemas/confluent-go
 
-go 1.26.8
+go 1.27.5
 
 require (
 	github.com/confluentinc/confluent-kafka-go/v2 v2.14.1

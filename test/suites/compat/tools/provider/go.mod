@@ -1,7 +1,7 @@
 // This module pins Terraform's Kafka provider, which 'go install' refuses because of a replace directive.
 module chronik/test/suites/compat/tools/provider
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/Mongey/terraform-provider-kafka
 

@@ -1,6 +1,6 @@
 # Three Chronik nodes for development, without TLS and authentication.
 #
-#   docker build -t chronik:0.10.0 .    # in a checkout; or load the image of a release
+#   docker build -t chronik:0.11.0 .    # in a checkout; or load the image of a release
 #   docker compose -f deploy/compose-cluster.yaml up --wait
 #
 #                    from this machine             from other services of this file
@@ -10,7 +10,7 @@
 name: chronik-cluster
 
 x-node: &node
-  image: chronik:0.10.0
+  image: chronik:0.11.0
   # The image is in no registry. One of the same name there would be other software.
   pull_policy: never
   # Other services wait for this with "depends_on: {chronik-1: {condition: service_healthy}}".

@@ -1,6 +1,6 @@
 # One Chronik node for development, without TLS and authentication.
 #
-#   docker build -t chronik:0.10.0 .    # in a checkout; or load the image of a release
+#   docker build -t chronik:0.11.0 .    # in a checkout; or load the image of a release
 #   docker compose -f deploy/compose.yaml up --wait
 #
 # Clients on this machine connect to 127.0.0.1:9092, and other services of this file to chronik:19092.
@@ -8,7 +8,7 @@
 name: chronik
 services:
   chronik:
-    image: chronik:0.10.0
+    image: chronik:0.11.0
     # The image is in no registry. One of the same name there would be other software.
     pull_policy: never
     environment:

@@ -92,7 +92,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: chronik}
       containers:
         - name: chronik
-          image: chronik:0.10.0
+          image: chronik:0.11.0
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi}

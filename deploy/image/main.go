@@ -1,7 +1,7 @@
 // Command image writes a container image with only the static binary, without a container engine:
 //
 //	go run -C deploy/image . -binary "$PWD/chronik" -notices "$PWD/NOTICES.txt" \
-//		-arch amd64 -version 0.10.0 -out "$PWD/image.tar"
+//		-arch amd64 -version 0.11.0 -out "$PWD/image.tar"
 //
 // The result is an OCI image layout in a tar file. With -binary, -notices and -arch several times, it is one image for
 // several architectures. It also has the index file of 'docker save', so that older versions of Docker load it, too.

@@ -1,6 +1,6 @@
 // Command wheel writes a Python wheel with the program and the package in testkit/python/chronik, without Python's tools:
 //
-//	go run ./deploy/wheel -binary chronik -notices NOTICES.txt -version 0.10.0 -out dist
+//	go run ./deploy/wheel -binary chronik -notices NOTICES.txt -version 0.11.0 -out dist
 //
 // Run it in the root of the checkout. The same binary and sources give the same bytes.
 package main
@@ -86,7 +86,7 @@ func run(binary, noticesFile, public, version, homepage, out string) error {
 // build returns the file name and the content of the wheel.
 func build(checkout fs.FS, program, notices []byte, public, version, homepage string) (string, []byte, error) {
 	if !pythonVersion.MatchString(version) {
-		return "", nil, fmt.Errorf("version %q: want one like 0.10.0 or 0.10.0rc1", version)
+		return "", nil, fmt.Errorf("version %q: want one like 0.11.0 or 0.11.0rc1", version)
 	}
 	platforms, err := platformsOf(program)
 	if err != nil {

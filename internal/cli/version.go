@@ -10,7 +10,7 @@ import (
 )
 
 // version is the latest release, or the next one, of this source tree.
-const version = "0.10.0"
+const version = "0.11.0"
 
 func versionText() string {
 	return fmt.Sprintf("chronik %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)

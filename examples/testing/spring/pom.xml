@@ -22,7 +22,7 @@
     <dependency>
       <groupId>chronik</groupId>
       <artifactId>chronik-junit</artifactId>
-      <version>0.10.0</version>
+      <version>0.11.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

@@ -15,9 +15,10 @@ const (
 	V08  Version = 15
 	V09  Version = 16
 	V010 Version = 17
+	V011 Version = 18
 
 	// Latest is the highest cluster version that this release supports.
-	Latest = V010
+	Latest = V011
 	// OldestPeer is the lowest version that a node must announce to connect with this one.
 	OldestPeer = V07
 	// OldestHold is the lowest version at which a cluster can be held. Its formats are written without asking.

@@ -17,7 +17,7 @@ type Hold struct {
 }
 
 // releases has the first release of each version at which a cluster can be held.
-var releases = map[Version]string{V061: "0.6.1", V07: "0.7", V08: "0.8", V09: "0.9", V010: "0.10"}
+var releases = map[Version]string{V061: "0.6.1", V07: "0.7", V08: "0.8", V09: "0.9", V010: "0.10", V011: "0.11"}
 
 // laterReleases has the releases without a new format, each behind the version that it shares with an earlier one.
 var laterReleases = map[Version][]string{}

@@ -36,7 +36,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 14
+	imageVersion = 15
+	// fencingVersion is the version of an Image with the cluster version of release 0.10.
+	fencingVersion = 14
 	// schedulingVersion is the version of an Image with the cluster version of release 0.9.
 	schedulingVersion = 13
 	// firstStoredVersion is the version of an Image with the cluster version of release 0.8.
@@ -165,8 +167,11 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 func (i *Image) version() int {
 	// Release 0.8 checks neither the cluster version nor the names of settings when it reads an Image. Only the format's
 	// version keeps it from running with a higher cluster version, and from applying entries with other results.
-	if i.ClusterVersion.Version >= feature.V010 {
+	if i.ClusterVersion.Version >= feature.V011 {
 		return imageVersion
+	}
+	if i.ClusterVersion.Version >= feature.V010 {
+		return fencingVersion
 	}
 	if i.ClusterVersion.Version >= feature.V09 {
 		return schedulingVersion

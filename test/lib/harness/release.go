@@ -18,7 +18,7 @@ import (
 )
 
 // LastRelease is the commit of the newest release.
-const LastRelease = "a0e43720"
+const LastRelease = "0f82560fa"
 
 // BinaryOf builds the binary of another commit. The sources stay in the same place, so that the go command finds the
 // packages in its cache next time.
@@ -27,7 +27,7 @@ func BinaryOf(t *testing.T, commit string) string {
 	src := filepath.Join(os.TempDir(), fmt.Sprintf("chronik-src-%d-%s", os.Getuid(), commit))
 	if _, err := os.Stat(src); err != nil {
 		dir := t.TempDir()
-		extract(t, git(t, "archive", commit, "cmd", "internal", "test", "go.mod", "go.sum"), dir)
+		extract(t, git(t, "archive", commit), dir)
 		// another test was faster
 		if err := os.Rename(dir, src); err != nil && !errors.Is(err, fs.ErrExist) &&
 			!errors.Is(err, syscall.ENOTEMPTY) {

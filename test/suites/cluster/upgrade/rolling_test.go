@@ -213,7 +213,8 @@ var releases = []release{
 	{"0.6.1", "5c5091a4", 13},
 	{"0.7.0", "0c0394ee", 14},
 	{"0.8.0", "ab369ff8", 15},
-	{"0.9.0", harness.LastRelease, 16},
+	{"0.9.0", "a0e43720", 16},
+	{"0.10.0", harness.LastRelease, 17},
 }
 
 func lastRelease() release { return releases[len(releases)-1] }

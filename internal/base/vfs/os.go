@@ -21,9 +21,9 @@ type osFile struct {
 	fd int
 }
 
-// openFile gives a new file the mode 0666 without the bits of the umask. Package os adds O_CLOEXEC.
+// openFile gives a new file the mode FileMode. Package os adds O_CLOEXEC.
 func openFile(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, 0o666)
+	f, err := os.OpenFile(name, flag, FileMode)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func lock(name string, flush func(fd uintptr) error) (io.Closer, error) {
 	if _, held := locks.LoadOrStore(name, nil); held {
 		return nil, errLockedHere
 	}
-	f, err := os.Create(name)
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, FileMode)
 	if err != nil {
 		locks.Delete(name)
 		return nil, err

@@ -37,25 +37,10 @@ func MkdirAllSync(fs FS, dir string) error {
 			return err
 		}
 	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
+	if err := fs.MkdirAll(dir, DirMode); err != nil {
 		return err
 	}
 	return SyncDir(fs, parent)
-}
-
-// MkdirPrivateSync is like MkdirAllSync, and only the owner can open a new dir. An existing one keeps its mode.
-func MkdirPrivateSync(fs FS, dir string) error {
-	dir = path.Clean(dir)
-	if _, err := fs.Stat(dir); err == nil {
-		return nil
-	}
-	if err := MkdirAllSync(fs, path.Dir(dir)); err != nil {
-		return err
-	}
-	if err := fs.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	return SyncDir(fs, path.Dir(dir))
 }
 
 // WriteFileSync replaces name by data, all or nothing across a crash: a temporary file is written and synced,

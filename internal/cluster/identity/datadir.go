@@ -130,7 +130,7 @@ func lockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
 // OpenDataDir opens dir for node, making the directory and its identity if they are absent,
 // and raises the boot counter durably. logDir is the setting raftlog.dir. The errors that concern it have advice.
 func OpenDataDir(fsys vfs.FS, dir, logDir string, node ident.NodeID) (*DataDir, error) {
-	if err := vfs.MkdirPrivateSync(fsys, dir); err != nil {
+	if err := vfs.MkdirAllSync(fsys, dir); err != nil {
 		return nil, err
 	}
 	lock, err := lockDirectory(fsys, dir)
@@ -139,6 +139,9 @@ func OpenDataDir(fsys vfs.FS, dir, logDir string, node ident.NodeID) (*DataDir, 
 	}
 	s := &DataDir{fs: fsys, dir: dir, locks: locks{lock: lock}, run: randomRun()}
 	if err := s.open(node, logDir); err != nil {
+		return nil, errors.Join(err, s.unlock())
+	}
+	if err := s.makePrivate(); err != nil {
 		return nil, errors.Join(err, s.unlock())
 	}
 	return s, nil

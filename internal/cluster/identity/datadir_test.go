@@ -86,20 +86,21 @@ func TestUnwritableDirectory(t *testing.T) {
 
 // TestDataDirectoryIsPrivate checks that only the owner can open a new data directory. An existing one keeps its mode.
 func TestDataDirectoryIsPrivate(t *testing.T) {
-	old, made := t.TempDir(), filepath.Join(t.TempDir(), "a", "data")
-	if err := os.Chmod(old, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for dir, want := range map[string]os.FileMode{old: 0o755, made: 0o700} {
-		s, err := OpenDataDir(vfs.Default, dir, "", 1)
-		if err != nil {
-			t.Fatal(err)
+	// A volume that is meant for any user id keeps its mode, and so does what the node has not made.
+	for mode, want := range map[os.FileMode]os.FileMode{0o755: 0o700, 0o777 | os.ModeSticky: 0o777} {
+		dir := t.TempDir()
+		for _, name := range []string{"replicas", "replicas/a", "tls"} {
+			testkit.NoErr(t, errors.Join(os.Mkdir(dir+"/"+name, 0o700), os.Chmod(dir+"/"+name, 0o755)))
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != want {
-			t.Errorf("%s has mode %v, %v, want %v", dir, info.Mode(), err, want)
+		testkit.NoErr(t, os.Chmod(dir, mode))
+		testkit.NoErr(t, testkit.Must(OpenDataDir(vfs.Default, dir, "", 1)).Close())
+
+		for name, want := range map[string]os.FileMode{
+			"": want, "replicas": 0o700, "replicas/a": 0o700, fileName: 0o600, "tls": 0o755,
+		} {
+			if got := testkit.Must(os.Stat(filepath.Join(dir, name))).Mode().Perm(); got != want {
+				t.Errorf("in a directory of the mode %v, %q has %v, want %v", mode, name, got, want)
+			}
 		}
 	}
 }

@@ -63,7 +63,7 @@ func emptyDir(fsys vfs.FS, dir, logDir string) string {
 // It replaces no identity. In a new raftlog.dir, it makes only the directory of the log, so the next start finds the
 // log lost.
 func Format(fsys vfs.FS, dir, logDir string, node ident.NodeID, newCluster bool) (formatted string, err error) {
-	if err := vfs.MkdirPrivateSync(fsys, dir); err != nil {
+	if err := vfs.MkdirAllSync(fsys, dir); err != nil {
 		return "", err
 	}
 	lock, err := lockDirectory(fsys, dir)
@@ -109,5 +109,5 @@ func (s *DataDir) formatLog(node ident.NodeID, newCluster bool) error {
 	case newCluster && c.Cluster != "":
 		return &hint.Error{Msg: s.dir + " belongs to cluster " + c.Cluster, Hint: "use --join"}
 	}
-	return vfs.MkdirPrivateSync(s.fs, c.Raftlog.path(s.dir, c.DirectoryID))
+	return vfs.MkdirAllSync(s.fs, c.Raftlog.path(s.dir, c.DirectoryID))
 }

@@ -67,7 +67,7 @@ func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 		return nil, err
 	}
 	if !there && !o.DryRun {
-		if err := vfs.MkdirPrivateSync(o.FS, o.Dir); err != nil {
+		if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
 			return nil, err
 		}
 	}

@@ -256,7 +256,10 @@ func (d *directory) put(
 				return err
 			}
 		}
-		d.sweep.Do(d.removeRemains)
+		d.sweep.Do(func() {
+			d.closeFolders()
+			d.removeRemains()
+		})
 		if err := d.writeTmp(ctx, tmp, data, moved); err != nil {
 			return errors.Join(err, vfs.RemoveIfExists(d.fs, tmp))
 		}

@@ -107,3 +107,32 @@ func TestDifferentUsers(t *testing.T) {
 		})
 	}
 }
+
+// TestModesOfStore: new objects, and the folder of an earlier release, are open only to those who share the root.
+func TestModesOfStore(t *testing.T) {
+	for root, want := range map[os.FileMode]struct{ dir, file, oldFolder os.FileMode }{
+		0o755:                 {0o700, 0o600, 0o700},
+		0o777 | os.ModeSticky: {0o700, 0o600, 0o700},
+		0o750 | os.ModeSetgid: {0o750, 0o640, 0o750},
+		0o775:                 {0o770, 0o660, 0o750},
+		0o777:                 {0o777, 0o666, 0o755},
+	} {
+		dir := t.TempDir()
+		if err := errors.Join(os.MkdirAll(dir+"/old/groups", 0o700), os.Mkdir(dir+"/foreign", 0o700),
+			os.Chmod(dir+"/old", 0o755), os.Chmod(dir+"/foreign", 0o755), os.Chmod(dir, root),
+			open(t, "file://"+dir, stores.Options{}).Put(t.Context(), "new/groups/a", []byte("x"))); err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range map[string]os.FileMode{
+			"": root.Perm(), "foreign": 0o755, "old": want.oldFolder, "new/groups": want.dir, "new/groups/a": want.file,
+		} {
+			st, err := os.Stat(filepath.Join(dir, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if st.Mode().Perm() != want {
+				t.Errorf("below a root of the mode %v, %q has %v, want %v", root, name, st.Mode(), want)
+			}
+		}
+	}
+}

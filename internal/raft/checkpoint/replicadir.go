@@ -88,7 +88,7 @@ func (d *ReplicaDir) Anchor() error {
 		return nil
 	}
 
-	if err := d.root.fs.MkdirAll(GenDir(d.path, FirstGeneration), 0o755); err != nil {
+	if err := d.root.fs.MkdirAll(GenDir(d.path, FirstGeneration), vfs.DirMode); err != nil {
 		return err
 	}
 	if err := vfs.SyncDir(d.root.fs, d.path); err != nil {
@@ -107,7 +107,7 @@ func (d *ReplicaDir) Make() error {
 	if d.anchored.Load() || d.created.Load() != 0 {
 		return nil
 	}
-	if err := d.root.fs.MkdirAll(d.path, 0o755); err != nil {
+	if err := d.root.fs.MkdirAll(d.path, vfs.DirMode); err != nil {
 		return err
 	}
 	d.created.CompareAndSwap(0, d.root.created.Add(1))

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
@@ -178,7 +179,7 @@ func (r *Replica) removeRemains(c raftlog.Creation) error {
 		if len(names) == 0 {
 			return nil
 		}
-		if err := fs.MkdirAll(r.apply.dir, 0o755); err != nil {
+		if err := fs.MkdirAll(r.apply.dir, vfs.DirMode); err != nil {
 			return err
 		}
 	}

@@ -50,7 +50,7 @@ func (l *Log) CheckNames() error {
 		if _, err := l.fs.Stat(l.fs.PathDir(path.Clean(l.opts.Dir))); err != nil {
 			return err
 		}
-		if err := vfs.MkdirPrivateSync(l.fs, l.opts.Dir); err != nil {
+		if err := vfs.MkdirAllSync(l.fs, l.opts.Dir); err != nil {
 			return err
 		}
 

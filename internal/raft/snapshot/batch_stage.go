@@ -124,7 +124,7 @@ func (r *Receiver) writeSmall(a *Arrival) error {
 	if err := fs.RemoveAll(a.staging()); err != nil {
 		return err
 	}
-	if err := fs.MkdirAll(a.staging(), 0o755); err != nil {
+	if err := fs.MkdirAll(a.staging(), vfs.DirMode); err != nil {
 		return err
 	}
 	for _, f := range a.Files {

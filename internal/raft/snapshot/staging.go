@@ -36,7 +36,7 @@ func (t *fetch) makeStaging() error {
 	}
 	// The names need not be durable before publish. Only a long transfer needs them earlier, so that a power
 	// loss does not cost all of it: keepNames does that.
-	return fs.MkdirAll(t.staging, 0o755)
+	return fs.MkdirAll(t.staging, vfs.DirMode)
 }
 
 // checkOffered compares a checkpoint with the offer and the manifest.

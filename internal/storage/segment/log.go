@@ -413,7 +413,7 @@ func (l *Log) makeDir() error {
 	if !l.lacksDir {
 		return nil
 	}
-	err := l.fs.MkdirAll(l.dir, 0o755)
+	err := l.fs.MkdirAll(l.dir, vfs.DirMode)
 	l.lacksDir = err != nil
 	return err
 }

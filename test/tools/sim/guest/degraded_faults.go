@@ -15,7 +15,7 @@ const logDisk = "/log"
 // addLogDisk gives the raftlog of a new node a disk of its own. Both disks lose their power together.
 func (n *node) addLogDisk() {
 	n.cfg.Raftlog.Dir = logDisk
-	if err := vfs.MkdirPrivateSync(n.disk.files(), logDisk); err != nil {
+	if err := vfs.MkdirAllSync(n.disk.files(), logDisk); err != nil {
 		panic(err)
 	}
 }

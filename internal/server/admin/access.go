@@ -132,13 +132,8 @@ func (s *Server) recordRefusedCertificate(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// anonymous returns the client of a request without a login. It may do as much as a Kafka client without a login. A web
-// page that gives its own host name the address of this node must not read records through the browser of an operator
-// (see sameOrigin).
+// anonymous returns the client of a request without a login. It may do as much as a Kafka client without a login.
 func (g *guard) anonymous(r *http.Request) (c *acl.Client, code int, reason string) {
-	if fromBrowser(r) && !ownHost(g.names, r.Host) {
-		return nil, http.StatusForbidden, notOurName(r.Host)
-	}
 	c = &acl.Client{Listener: acl.MainListener, Addr: addrOf(r), TLS: r.TLS != nil}
 	if g.unauthenticated != nil {
 		if err := g.unauthenticated(c.Addr, c.TLS); err != nil {
@@ -231,8 +226,8 @@ func fromBrowser(r *http.Request) bool {
 }
 
 // sameOrigin refuses changes that a web page of another origin asks for through the browser of an operator (A19). A
-// page can give its own host name the address of this node. Then its origin looks right, so the name must also be one
-// of the node's. Requests of other programs pass.
+// page can give its own host name the address of this node. Then its origin looks right, and it can read the answers,
+// too. So each request of a browser must have one of the node's names. Requests of other programs pass.
 func sameOrigin(names []string, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reason := otherOrigin(names, r); reason != "" {
@@ -246,18 +241,13 @@ func sameOrigin(names []string, h http.Handler) http.Handler {
 // otherOrigin returns the reason why sameOrigin refuses a request, or "".
 func otherOrigin(names []string, r *http.Request) string {
 	var origin http.CrossOriginProtection
-	safe := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
-	if !safe && origin.Check(r) != nil {
+	if origin.Check(r) != nil { // it passes all reads
 		return "a web page of another origin may change nothing here"
 	}
-	if !safe && fromBrowser(r) && !ownHost(names, r.Host) {
-		return notOurName(r.Host)
+	if fromBrowser(r) && !ownHost(names, r.Host) {
+		return fmt.Sprintf("%q is not a name of this node: use its address, or set admin.url", r.Host)
 	}
 	return ""
-}
-
-func notOurName(host string) string {
-	return fmt.Sprintf("%q is not a name of this node: use its address, or set admin.url", host)
 }
 
 // ownHost reports whether the host of a request is an address, localhost or one of the names.

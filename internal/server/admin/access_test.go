@@ -206,7 +206,10 @@ func TestOtherOrigins(t *testing.T) {
 		{"POST", "evil.example.com:9292", [2]string{"Origin", "http://evil.example.com:9292"}, false},
 		{"POST", "evil.example.com:9292", [2]string{"Sec-Fetch-Site", "same-origin"}, false},
 		{"POST", "evil.example.com:9292", [2]string{"User-Agent", "Mozilla/5.0"}, false},
-		{"GET", "evil.example.com:9292", [2]string{"Origin", "http://other.example.com"}, true},
+		{"GET", "evil.example.com:9292", [2]string{"Origin", "http://other.example.com"}, false},
+		{"GET", "evil.example.com:9292", [2]string{"User-Agent", "Mozilla/5.0"}, false},
+		{"GET", "alias.example.com:9292", [2]string{"User-Agent", "Prometheus/3.5"}, true},
+		{"GET", "localhost:9292", [2]string{"Sec-Fetch-Site", "cross-site"}, true},
 	} {
 		path := map[string]string{"POST": "/v1/cluster/nodes/3/drain", "GET": "/v1/cluster"}[c.method]
 		r := httptest.NewRequest(c.method, "http://"+c.host+path, nil)

@@ -24,11 +24,6 @@ func DebugRoutes(d Diagnostics) []Route {
 }
 
 func (a *nodeAPI) debugFile(w http.ResponseWriter, r *http.Request, d Diagnostics) {
-	// Without logins, a web page that gives its own host name this address could read the log (see sameOrigin).
-	if a.node.Access == nil && fromBrowser(r) && !ownHost(a.server.opt.Names, r.Host) {
-		refuse(w, notOurName(r.Host), http.StatusForbidden)
-		return
-	}
 	var req adminapi.GetDebugFile
 	if err := adminapi.Parse(r, &req); err != nil {
 		writeError(w, err)

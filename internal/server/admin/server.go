@@ -96,7 +96,7 @@ func NewServer(opt Options) *Server {
 	s.operating = make(chan struct{}, maxOperating)
 	s.pace = records.NewPace()
 	s.handlerOf = func(a *nodeAPI) http.Handler {
-		return addressed(opt.NodeID, a.node.ClusterID, sameOrigin(opt.Names, below(opt.Path, a.router())))
+		return sameOrigin(opt.Names, addressed(opt.NodeID, a.node.ClusterID, below(opt.Path, a.router())))
 	}
 	return s
 }

@@ -217,7 +217,7 @@ func followHints(h dockerHost) {
 // randomPorts runs the recipe for tests, and repeats it after a restart, which changes the ports.
 func randomPorts(h dockerHost) {
 	recipe := h.block("reference/platforms.md", "A container for tests", 1)
-	h.shows(strings.Replace(recipe, "run -d", "run -d --name chronik -e CHRONIK_VERSION=secret", 1), "broker 1 at 127.0.0.1:")
+	h.shows(strings.Replace(recipe, "run -d", "run -d --name chronik -e KAFKA_NODE_ID=secret", 1), "broker 1 at 127.0.0.1:")
 	for _, wrong := range []string{"''", "32768", "localhost:0", "0.0.0.0:0"} {
 		testkit.Golden(h, wrong, h.refuses("docker exec chronik /chronik advertise "+wrong))
 	}
@@ -229,7 +229,7 @@ func randomPorts(h dockerHost) {
 	h.roundTrip(kafka, "after the restart")
 	h.checkHTTP(h.sh("docker port chronik 8081"), admin)
 	for _, status := range []string{"chronik status -b " + kafka, "docker exec chronik /chronik status"} {
-		h.shows(status, "healthy: 1 node", "CHRONIK_VERSION", kafka)
+		h.shows(status, "healthy: 1 node", "KAFKA_NODE_ID", kafka)
 	}
 
 	// The admin port has no route that changes the address.

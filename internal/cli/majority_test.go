@@ -72,7 +72,7 @@ func TestNodeThatWaitsForItsPeers(t *testing.T) {
 		"sasl.password=secret\nssl.ca.location=ca.crt"), 0o600))
 	c, dir := localCluster(t, map[string]string{
 		"kafka.security": "sasl_ssl", "admin.security": "users", "tls.ca": files + "/ca.crt",
-		"tls.cert": files + "/node/node.crt", "tls.key": files + "/node/node.key",
+		"tls.cert": files + "/node/node.crt", "tls.key": files + "/node/node.key", "raft.tls": "required",
 	})
 	c.Start(1)
 	create, client := "user create admin --local "+dir, " --client "+files+"/client"

@@ -20,7 +20,7 @@ func loginScene(t *testing.T) (o *operator, local string) {
 	o.shows("cert node --ca " + dir + " --out " + dir + "/node")
 	settings := map[string]string{
 		"kafka.security": "sasl_ssl", "tls.ca": dir + "/ca.crt", "tls.cert": dir + "/node/node.crt",
-		"tls.key": dir + "/node/node.key",
+		"tls.key": dir + "/node/node.key", "raft.tls": "off", "admin.security": "open",
 	}
 	o.kafka, _ = startNodeWith(t, settings)
 	local = " --local " + settings["node.data_dir"]

@@ -31,7 +31,7 @@ type TokenFinding struct {
 
 // Kinds of a TokenFinding.
 const (
-	SkippedCheck         = "skipped_check"          // any issuer or any audience is accepted
+	SkippedCheck         = "skipped_check"          // oauth.issuer or oauth.audience is empty
 	UnverifiedEmail      = "unverified_email"       // an unverified address may name a user
 	MissingGroupsIgnored = "missing_groups_ignored" // a token without the claim passes the ACLs that deny groups
 	SimilarGroup         = "similar_group"          // a token spells a denied group differently

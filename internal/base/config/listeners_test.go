@@ -18,6 +18,7 @@ const secure = `
 listen = "0.0.0.0:9092"
 advertised = "chronik"
 security = "SASL_SSL + PLAINTEXT"
+client_cert = "none"
 listeners = [
   "OUTSIDE=SASL_SSL://0.0.0.0:9094?advertised=kafka-1.example.com:30094&cert=public%2C1.crt&key=a+b.key",
   "host=plaintext://127.0.0.1:19092",

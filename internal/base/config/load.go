@@ -21,8 +21,8 @@ type LoadOptions struct {
 	File  string            // a TOML file, or empty
 	Env   []string          // in the form of os.Environ; only CHRONIK_* sets something
 	Flags map[string]string // by the name of the setting
-	// NoCertificates accepts settings that need certificates and do not name them. It is for the command that creates
-	// the certificates.
+	// NoCertificates accepts settings that need certificates and do not name them, or that secure only some ports.
+	// It is for the command that creates the certificates and prints the missing settings.
 	NoCertificates bool
 }
 
@@ -31,7 +31,11 @@ const envPrefix = "CHRONIK_"
 // Load merges the defaults, the file, the environment and the flags, computes the values that depend on other settings,
 // and checks the result. Its errors are *hint.Error or *FlagError.
 func Load(opt LoadOptions) (*Config, error) {
-	l := &loader{c: &Config{origins: map[string]string{}, ignored: UnknownVariables(opt.Env)}}
+	if err := CheckVariables(opt.Env); err != nil {
+		return nil, err
+	}
+
+	l := &loader{c: &Config{origins: map[string]string{}}}
 	for i := range settings {
 		if err := settings[i].parse(l.c, settings[i].def); err != nil {
 			return nil, &hint.Error{Msg: fmt.Sprintf("default of %s: %v", settings[i].name, err)}
@@ -68,6 +72,9 @@ func Load(opt LoadOptions) (*Config, error) {
 	}
 	if !opt.NoCertificates {
 		if err := l.c.checkCertificates(); err != nil {
+			return nil, err
+		}
+		if err := l.c.checkOpenPorts(); err != nil {
 			return nil, err
 		}
 	}

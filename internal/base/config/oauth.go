@@ -8,7 +8,7 @@ import (
 	"chronik/internal/base/hint"
 )
 
-// TokenIssuer is an issuer of access tokens, with the place of its keys. An empty name stands for any issuer.
+// TokenIssuer is an issuer of access tokens, with the place of its keys.
 type TokenIssuer struct{ Name, Keys string }
 
 // Issuers returns the issuers whose access tokens are accepted.
@@ -45,18 +45,15 @@ func (o OAuth) ConsoleIssuerSetting() string {
 // MissingMeansNoGroups reports whether the operator has declared that a token without the groups claim has no groups.
 func (o OAuth) MissingMeansNoGroups() bool { return o.MissingGroups == "none" }
 
-// SkippedChecks returns the checks of access tokens that an empty setting turns off.
-func (o OAuth) SkippedChecks() (all []*hint.Error) {
-	const effect = "a cluster founded by 0.9 or later refuses all access tokens, and an older one also accepts "
+// MissingChecks returns the empty settings without which a node refuses all access tokens.
+func (o OAuth) MissingChecks() (all []*hint.Error) {
+	const effect = " is empty, so the node refuses all access tokens"
 	if o.Keys != "" && o.Issuer == "" {
-		all = append(all, &hint.Error{
-			Msg:  "oauth.issuer is empty: " + effect + "those of other tenants with the same keys",
-			Hint: "set it to the claim iss of your tokens",
-		})
+		all = append(all, &hint.Error{Msg: "oauth.issuer" + effect, Hint: "set it to the claim iss of your tokens"})
 	}
 	if o.Keys != "" && len(o.Audiences) == 0 {
 		all = append(all, &hint.Error{
-			Msg:  "oauth.audience is empty: " + effect + "those for other services of the issuer",
+			Msg:  "oauth.audience" + effect,
 			Hint: "set it to the claim aud of your tokens, or name another claim in oauth.audience_claim",
 		})
 	}

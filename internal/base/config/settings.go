@@ -112,7 +112,8 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *Size { return &c.Raft.MaxInflightBytes }),
 
 	enumSetting("raft.tls", "off",
-		"TLS between nodes. `optional` accepts both and tries TLS first: it is only for the change to TLS.",
+		"TLS between nodes. `optional` accepts both and tries TLS first: it is only for the change to TLS."+
+			neededWithAuthentication,
 		func(c *Config) *string { return &c.Raft.TLS }, "off", "optional", "required"),
 	listSetting("raft.names", "", "The names in the certificates of nodes, such as `*.chronik.internal`, if the "+
 		"certificates lack the URI `chronik://node/ID`.",
@@ -132,7 +133,7 @@ var settings = slices.Concat([]setting{
 
 	enumSetting("admin.security", "open",
 		"Who may use the admin address. With `open`, it requires no authentication. With `users`, a request needs "+
-			"TLS and the password, token or certificate of a user.",
+			"TLS and the password, token or certificate of a user."+neededWithAuthentication,
 		func(c *Config) *string { return &c.Admin.Security }, "open", "users"),
 
 	addrSetting("registry.listen", "",

@@ -28,6 +28,7 @@ func TestPublicURL(t *testing.T) {
 
 func TestSingleSignOnSettings(t *testing.T) {
 	good := map[string]string{
+		"kafka.security": "sasl_ssl", "raft.tls": "off",
 		"admin.security": "users", "admin.url": "https://localhost/chronik", "tls.cert": "a", "tls.key": "b",
 		"oauth.issuer": "https://localhost:8443/realm", "oauth.client_id": "chronik",
 	}

@@ -13,7 +13,7 @@ import (
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
 		c.checkAddresses, c.checkAdvertised, c.checkListeners, c.checkSecurity, c.checkRaft, c.checkCluster,
-		c.checkSizes, c.checkRaftlogDir, c.checkGroups,
+		c.checkSizes, c.checkSingleDirs, c.checkRaftlogDir, c.checkGroups,
 	} {
 		if err := check(); err != nil {
 			return err

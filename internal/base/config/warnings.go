@@ -11,7 +11,7 @@ import (
 // Warnings returns errors that do not prevent a start, because there are rare setups in which the values are right.
 // Each has advice.
 func (c *Config) Warnings() []*hint.Error {
-	all := slices.Concat(c.ignored, c.OAuth.SkippedChecks())
+	all := slices.Concat(c.ignored, c.OAuth.MissingChecks())
 	for _, check := range []func() *hint.Error{
 		c.warnAdmin, c.warnRaft, c.warnGuessed, c.warnReplicas, c.warnRate, c.warnInflight,
 	} {

@@ -412,7 +412,7 @@ func TestRights(t *testing.T) {
 	testkit.NoErr(t, os.WriteFile(first, []byte("admin:admin\n"), 0o600))
 	admin := startSite(t, 1, map[string]string{
 		"kafka.security": "sasl_plaintext", "auth.first_user": first, "kafka.mechanisms": "SCRAM-SHA-256",
-		"node.data_dir": dir,
+		"node.data_dir": dir, "raft.tls": "off", "admin.security": "open",
 	}).as("admin")
 	client := admin.Client(testkit.Must(clientconfig.Read(admin.client)).Options()...)
 	admin.env.Eventually(time.Minute, "the first user", func() error { return client.Ping(t.Context()) })

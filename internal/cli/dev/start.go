@@ -78,8 +78,12 @@ const readyLimit = time.Minute
 // start starts the nodes, and calls use when they are ready. It writes a line for each node to out. The caller stops
 // the nodes.
 func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, use user) error {
-	for _, w := range config.UnknownVariables(os.Environ()) { // nobody reads the warnings in the logs of the nodes
-		warn(errw, "%s", w.Msg)
+	// The nodes would refuse an unknown variable, unless they get none.
+	if err := config.CheckVariables(os.Environ()); err != nil && !cl.Isolated {
+		return err
+	}
+	for _, unknown := range config.UnknownVariables(os.Environ()) {
+		warn(errw, "%s", unknown)
 	}
 	f.secure = f.secure || cl.Secure()
 	if f.secure {

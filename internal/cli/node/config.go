@@ -60,7 +60,7 @@ func Config() *cobra.Command {
 }
 
 func newConfigCheck() *cobra.Command {
-	s := ui.NodeSettings{OwnWarnings: true}
+	var s ui.NodeSettings
 	var r ui.Result
 	try := false
 	c := &cobra.Command{

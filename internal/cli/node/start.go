@@ -26,7 +26,7 @@ import (
 
 // Start returns the command that runs a node. version is the release that the node reports.
 func Start(version string) *cobra.Command {
-	s := ui.NodeSettings{OwnWarnings: true}
+	var s ui.NodeSettings
 	needsRack := false
 	c := &cobra.Command{
 		Use:   "start",

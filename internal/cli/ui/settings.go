@@ -2,7 +2,6 @@ package ui
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"strings"
 
@@ -38,8 +37,6 @@ type NodeSettings struct {
 	set    []string
 	// NoCertificates: the settings may need certificates that do not exist yet.
 	NoCertificates bool
-	// OwnWarnings: the command shows the warnings of the loaded configuration itself.
-	OwnWarnings bool
 
 	// loaded has the sources of the last Load.
 	loaded config.LoadOptions
@@ -56,8 +53,7 @@ func (s *NodeSettings) Register(c *cobra.Command) {
 		"any setting as key=value, repeatable (docs/reference/node-settings.md)")
 }
 
-// Load merges the defaults, the file, the environment and the flags. Later ones take precedence. It warns of
-// unknown variables also if it fails, because a mistyped one may be the cause.
+// Load merges the defaults, the file, the environment and the flags. Later ones take precedence.
 func (s *NodeSettings) Load(c *cobra.Command) (*config.Config, error) {
 	flags := map[string]string{}
 	for _, f := range startFlags {
@@ -74,11 +70,6 @@ func (s *NodeSettings) Load(c *cobra.Command) (*config.Config, error) {
 	}
 	s.loaded = config.LoadOptions{File: s.File, Env: os.Environ(), Flags: flags, NoCertificates: s.NoCertificates}
 	cfg, err := config.Load(s.loaded)
-	if err != nil || !s.OwnWarnings {
-		for _, w := range config.UnknownVariables(os.Environ()) {
-			fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\n", w.Msg)
-		}
-	}
 	if fe := (*config.FlagError)(nil); errors.As(err, &fe) {
 		return nil, Usagef("%w", err)
 	}

@@ -18,8 +18,8 @@ type Genesis struct {
 	Version feature.Version `json:"version,omitempty"`
 }
 
-// LevelStrictTokens is the Level of the clusters that are founded since release 0.9. They accept access tokens only
-// with a configured issuer and audience. Earlier releases found clusters at 0, and keep any level without reading it.
+// LevelStrictTokens is the Level of the clusters that are founded since release 0.9. Nodes of 0.9 and 0.10 need it to
+// refuse access tokens without a configured issuer and audience. Other releases keep any level without reading it.
 const LevelStrictTokens = 1
 
 // Kind implements Command.

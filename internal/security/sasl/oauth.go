@@ -31,7 +31,7 @@ type Tokens struct {
 	Issuers []Issuer
 }
 
-// Issuer is an issuer with its keys. No other keys can sign its tokens. An empty name stands for any issuer.
+// Issuer is an issuer with its keys. No other keys can sign its tokens.
 type Issuer struct {
 	Name string
 	Keys *Keys
@@ -63,6 +63,9 @@ func (t *Tokens) Check(ctx context.Context, text string) (Identity, error) {
 	if len(t.Issuers) == 0 {
 		return Identity{}, errors.New("no tokens are accepted: oauth.keys is empty")
 	}
+	if len(t.cfg.MissingChecks()) > 0 {
+		return Identity{}, errors.New("no tokens are accepted until both oauth.issuer and oauth.audience are set")
+	}
 	token, err := ParseToken(text)
 	if err != nil {
 		return Identity{}, err
@@ -78,7 +81,7 @@ func (t *Tokens) Check(ctx context.Context, text string) (Identity, error) {
 }
 
 func (t *Tokens) check(ctx context.Context, token *Token) (none Identity, _ error) {
-	at := slices.IndexFunc(t.Issuers, func(i Issuer) bool { return i.Name == "" || i.Name == token.registered.Issuer })
+	at := slices.IndexFunc(t.Issuers, func(i Issuer) bool { return i.Name == token.registered.Issuer })
 	if at < 0 {
 		return none, errors.New("the token is from another issuer than oauth.issuer and oauth.other_issuers")
 	}
@@ -88,7 +91,7 @@ func (t *Tokens) check(ctx context.Context, token *Token) (none Identity, _ erro
 	if err := token.checkTimes(time.Now()); err != nil {
 		return none, err
 	}
-	if len(t.cfg.Audiences) > 0 && !token.Claims.hasAudience(t.cfg) {
+	if !token.Claims.hasAudience(t.cfg) {
 		return none, errors.New("the token is not for oauth.audience")
 	}
 	return token.Identity(t.cfg, nil)

@@ -156,6 +156,23 @@ func testTokens(t *testing.T) {
 	}
 }
 
+// A token that lacks a claim does not match a setting that is empty.
+func TestTokensNeedIssuerAndAudience(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		signer := newIssuer(t, "1")
+		noIssuer, noAudience := settingsOf(t, signer), settingsOf(t, signer)
+		noIssuer.Issuer, noAudience.Audiences = "", nil
+		for claim, cfg := range map[string]config.OAuth{"iss": noIssuer, "aud": noAudience} {
+			tokens := running(t, NewTokens(cfg))
+			for _, changes := range []Claims{nil, {claim: ""}} {
+				if _, err := tokens.Check(t.Context(), signer.valid(t, changes)); err == nil {
+					t.Errorf("without the setting for %s, a token with %v is accepted", claim, changes)
+				}
+			}
+		}
+	})
+}
+
 func TestEachIssuerHasItsOwnKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newIssuer(t, "a"), newIssuer(t, "b")
@@ -240,7 +257,9 @@ func (s *keyServer) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestTokenWaitsForItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, third, server := newIssuer(t, "1"), newIssuer(t, "2"), newIssuer(t, "3"), &keyServer{}
-		tokens := NewTokens(config.OAuth{Keys: "https://localhost/keys", Principal: "sub"})
+		cfg := settingsOf(t, first)
+		cfg.Keys = "https://localhost/keys"
+		tokens := NewTokens(cfg)
 		keys := tokens.Issuers[0].Keys
 		keys.http = &http.Client{Transport: server}
 		server.seconds.Store(1)

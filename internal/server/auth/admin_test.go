@@ -23,7 +23,7 @@ func TestStrangers(t *testing.T) {
 	} {
 		cfg, err := config.Load(config.LoadOptions{Flags: map[string]string{
 			"kafka.listen": c.listen, "kafka.advertised": "127.0.0.1:9092", "kafka.security": c.security,
-			"kafka.mechanisms": "SCRAM-SHA-256",
+			"kafka.mechanisms": "SCRAM-SHA-256", "raft.tls": "off", "admin.security": "open",
 		}})
 		if err != nil {
 			t.Fatal(err)

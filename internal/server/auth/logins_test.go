@@ -23,7 +23,10 @@ import (
 // Rule A33.
 func TestEachTokenReplacesTheGroups(t *testing.T) {
 	p, cfg := oidctest.Start(t), &config.Config{}
-	cfg.OAuth = config.OAuth{Keys: p.KeysURL(), CA: p.CAFile, Principal: "sub", Groups: "groups"}
+	cfg.OAuth = config.OAuth{
+		Issuer: p.URL, Audiences: []string{oidctest.ClientID}, AudienceClaim: "aud",
+		Keys: p.KeysURL(), CA: p.CAFile, Principal: "sub", Groups: "groups",
+	}
 	l := NewLogins(cfg, emptyImage, nil, NewLoginCounts(prometheus.NewRegistry()), slog.New(slog.DiscardHandler))
 	testkit.NoErr(t, l.tokens.access.Issuers[0].Keys.Read(t.Context()))
 

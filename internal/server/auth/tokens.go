@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -66,19 +65,11 @@ func (t *tokens) settings(kind tokenKind) config.OAuth {
 
 // authenticate is a sasl.CheckFunc for all ports.
 func (t *tokens) authenticate(ctx context.Context, token string) (sasl.Identity, error) {
-	id, err := t.admit(t.checkAccess(ctx, token))
+	id, err := t.admit(t.access.Check(ctx, token))
 	if err == nil {
 		t.observe(accessToken, id)
 	}
 	return id, err
-}
-
-// checkAccess checks an access token. An empty setting skips a check only in a cluster whose clients may rely on that.
-func (t *tokens) checkAccess(ctx context.Context, token string) (sasl.Identity, error) {
-	if len(t.cfg.SkippedChecks()) > 0 && t.image().Level >= metadata.LevelStrictTokens {
-		return sasl.Identity{}, errors.New("no tokens are accepted until both oauth.issuer and oauth.audience are set")
-	}
-	return t.access.Check(ctx, token)
 }
 
 // admit completes the check of any token with what the cluster knows.

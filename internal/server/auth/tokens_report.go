@@ -45,8 +45,8 @@ func (t *tokens) readsGroups() bool {
 // settingFindings returns the weaknesses that follow from the settings and the ACLs.
 func (t *tokens) settingFindings(rules *acl.Rules) findings {
 	f := findings{}
-	for _, skipped := range t.cfg.SkippedChecks() {
-		f.unsafe(api.SkippedCheck, skipped.Msg+"; "+skipped.Hint)
+	for _, missing := range t.cfg.MissingChecks() {
+		f.unsafe(api.SkippedCheck, missing.Msg+"; "+missing.Hint)
 	}
 
 	var issuers []string
@@ -158,7 +158,7 @@ func (t *tokens) rules(kind tokenKind) api.TokenRules {
 // ExplainToken implements admin.Security. It calls the functions that authenticate, and records nothing.
 func (c *Clients) ExplainToken(ctx context.Context, token string, console bool) (api.TokenVerdict, error) {
 	t := c.opt.Logins.tokens
-	kind, check := accessToken, t.checkAccess
+	kind, check := accessToken, t.access.Check
 	if console {
 		if c.signOn == nil {
 			return api.TokenVerdict{}, api.Errorf(api.ErrRefused, "there is no single sign-on: oauth.client_id is empty")

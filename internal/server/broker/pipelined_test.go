@@ -105,6 +105,7 @@ func securedNode(t *testing.T, ca *certstest.CA) *trio {
 	c := alone(t, testConfig(t, map[string]string{
 		"kafka.security": "sasl_ssl", "kafka.mechanisms": "PLAIN", "group.partitions": "1", "txn.partitions": "1",
 		"group.initial_rebalance_delay": "0s", "tls.cert": cert, "tls.key": key,
+		"raft.tls": "off", "admin.security": "open",
 	}), vfs.NewCrashableMem())
 	c.serving(1)
 	s := c.parts(1)

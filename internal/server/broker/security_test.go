@@ -165,7 +165,7 @@ func TestClientCertificates(t *testing.T) {
 	cert, key := ca.Node(1)
 	cfg := testConfig(t, map[string]string{
 		"kafka.security": "ssl", "kafka.client_cert": "required", "tls.cert": cert, "tls.key": key, "tls.ca": ca.File,
-		"auth.principal": "RULE:^CN=(.*)$/$1/",
+		"auth.principal": "RULE:^CN=(.*)$/$1/", "raft.tls": "off", "admin.security": "open",
 	})
 	b := standalone(t, cfg, vfs.NewCrashableMem())
 	pair := make([]string, 2)
@@ -233,7 +233,7 @@ func TestLoginsOfANode(t *testing.T) {
 	}
 	cfg := testConfig(t, map[string]string{
 		"node.data_dir": dir, "kafka.security": "sasl_plaintext", "auth.first_user": secret,
-		"kafka.mechanisms": "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN",
+		"kafka.mechanisms": "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN", "raft.tls": "off", "admin.security": "open",
 	})
 	b := standalone(t, cfg, vfs.Default)
 	right := scram.Auth{User: "admin", Pass: "s:ecret "}

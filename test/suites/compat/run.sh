@@ -120,6 +120,7 @@ secured() { # starts a node with TLS, logins and ACLs in $data/secure, once: see
   "$cli" cert ca --out "$dir/ca" && "$cli" cert ca --out "$dir/other" && "$cli" cert node --ca "$dir/ca" "${at[@]}" --out "$dir/node" || return 1
   "$cli" start "${at[@]}" --set kafka.security=sasl_ssl --set kafka.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512 \
     --set "kafka.listeners=plain=sasl_plaintext://127.0.0.1:$((port + 1)),tls=ssl://127.0.0.1:$((port + 2)),open=plaintext://127.0.0.1:$((port + 3)),unnamed=sasl_ssl://127.0.0.2:$((port + 4))?advertised=localhost:$((port + 4))" \
+    --set raft.tls=required --set admin.security=open --set kafka.client_cert=none \
     --set "tls.cert=$dir/node/node.crt" --set "tls.key=$dir/node/node.key" --set "tls.ca=$dir/ca/ca.crt" >"$dir/node-1.log" 2>&1 &
   clusters+=($!)
   for _ in $(seq 600); do

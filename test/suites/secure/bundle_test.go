@@ -106,7 +106,7 @@ func TestBundle(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	t.Cleanup(broken.Close)
-	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "CHRONIK_SECRET"} {
+	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "CHRONIK_TEST_KEY"} {
 		t.Setenv(name, planted+name)
 	}
 	mirrors, provider := t.TempDir(), oidctest.Start(t)

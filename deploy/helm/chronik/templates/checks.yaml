@@ -123,6 +123,8 @@
   "raft.listen" "replicas" "raft.tls" "tls" "raft.names" "tls" "tls.cert" "tls" "tls.key" "tls" "tls.ca" "tls"
   "admin.listen" "replicas" "admin.advertised" "replicas" "admin.security" "logins" "auth.first_user" "logins"
   "registry.listen" "schemaRegistry" "object_store.url" "objectStore" }}
+{{- /* A node that requires client certificates needs admin.security, which the chart sets only with logins. */}}
+{{- if not $v.logins.secret }}{{ $own = omit $own "admin.security" }}{{ end }}
 {{- $known := .Files.Get "settings.yaml" | fromYamlArray }}
 {{- range include "chronik.settings" (list "" $v.settings) | fromYamlArray }}
 {{- $name := first (splitList "=" .) }}

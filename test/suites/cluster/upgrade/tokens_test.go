@@ -67,13 +67,11 @@ func TestUnknownGroupsBesideRelease08(t *testing.T) {
 	}
 }
 
-// A configuration without an audience keeps its clients after an upgrade, and lets nobody into a new cluster.
+// A configuration without an audience admits no token, in a cluster of any age.
 func TestEmptyAudience(t *testing.T) {
 	t.Parallel()
 	p := oidctest.Start(t)
-	for founder, want := range map[string]int{
-		programOf(t, "0.8.0"): http.StatusOK, harness.Binary(t): http.StatusUnauthorized,
-	} {
+	for _, founder := range []string{programOf(t, "0.8.0"), harness.Binary(t)} {
 		c := harness.Start(t, harness.Options{Exe: founder, Nodes: 1, Secure: true, Set: []string{
 			"oauth.issuer=" + p.URL, "oauth.ca=" + p.CAFile, "oauth.keys=" + p.KeysURL(),
 		}})
@@ -86,7 +84,7 @@ func TestEmptyAudience(t *testing.T) {
 		r.Header.Set("Authorization", "Bearer "+p.Token(oidctest.Claims{"sub": "anna", "aud": "another"}))
 		resp := testkit.Must(testkit.Must(clientconfig.Read(c.ClientFile())).HTTP().Do(r))
 		_ = resp.Body.Close()
-		if resp.StatusCode != want {
+		if resp.StatusCode != http.StatusUnauthorized {
 			t.Errorf("founded by %s: %s", founder, resp.Status)
 		}
 	}

@@ -22,7 +22,9 @@ import (
 // passwords are those of the kept users.
 const passwords = "kept-password"
 
-var withLogins = []string{"--set", "kafka.security=sasl_plaintext"}
+var withLogins = []string{
+	"--set", "kafka.security=sasl_plaintext", "--set", "raft.tls=off", "--set", "admin.security=open",
+}
 
 // login returns a client that logs in.
 func (p *process) login(t *testing.T, user, password string) *kgo.Client {

@@ -157,7 +157,7 @@ func failingAccess(t *testing.T) *prometheus {
 	c.Must("cert", "node", "--ca", dir, "--node-id", "1", "--kafka-addr", addr, "--days", "20", "--out", dir+"/node")
 	testkit.NoErr(t, os.WriteFile(dir+"/user", []byte("admin:"+rand.Text()), 0o600))
 	c.Set(1, "tls.ca="+dir+"/ca.crt", "tls.cert="+dir+"/node/node.crt", "tls.key="+dir+"/node/node.key",
-		"kafka.security=sasl_plaintext", "auth.first_user="+dir+"/user", "admin.security=open")
+		"kafka.security=sasl_plaintext", "auth.first_user="+dir+"/user", "admin.security=open", "raft.tls=off")
 	restart(c, 1)
 	crowded := harness.Start(t, harness.Options{Nodes: 1, Set: []string{"kafka.max_connections=50"}})
 	p := watch(t, c.Nodes(), crowded.Nodes())

@@ -436,7 +436,9 @@ func request(t testing.TB, req kmsg.Request) *wire.Request {
 	t.Helper()
 	body := kafkaext.RequestForKey(req.Key())
 	body.SetVersion(req.GetVersion())
-	if err := body.ReadFrom(req.AppendTo(nil)); err != nil {
+	if encoded := req.AppendTo([]byte{}); encoded == nil {
+		body = req // kmsg decodes a string that is too long for the protocol, but does not encode one
+	} else if err := body.ReadFrom(encoded); err != nil {
 		t.Fatalf("%T version %d: request: %v", req, req.GetVersion(), err)
 	}
 	return &wire.Request{Key: req.Key(), Version: req.GetVersion(), ClientID: "test", Body: body}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -132,4 +133,24 @@ func TestMaxConns(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	testkit.Golden(t, "log", r.logs.String(), maskLog, testkit.MaskPattern(`client_id=\S+`, "client_id=<id>"))
+}
+
+// TestResponseWithALongStringClosesItsConnection: the node goes on serving other connections.
+func TestResponseWithALongStringClosesItsConnection(t *testing.T) {
+	r := start(t, Options{}, func(_ context.Context, req *Request, reply func(kmsg.Response)) {
+		resp := echo(req).(*kmsg.MetadataResponse)
+		if *resp.Topics[0].Topic == "long" {
+			resp.Topics[0].Topic = new(strings.Repeat("x", 32768))
+		}
+		reply(resp)
+	})
+	bad, good := r.dial(), r.dial()
+
+	bad.send(1, metadata(1, "long"))
+	bad.expectClosed()
+
+	good.send(1, metadata(1, "t"))
+	if _, topic := good.recvMetadata(1); topic != "t" {
+		t.Errorf("topic %q", topic)
+	}
 }

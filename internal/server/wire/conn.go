@@ -341,19 +341,18 @@ func (c *Conn) writeLoop() {
 		}
 		buf := getBuffer(minBuffer)
 		g.reset(*buf)
-		for _, p := range batch {
-			g.response(p)
-			p.resp = nil // its records are in g
-		}
+		err := g.responses(batch)
 		began := time.Now()
-		err := c.write(&g, began)
+		if err == nil {
+			err = c.write(&g, began)
+		}
 		*buf = g.out
 		g.reset(nil)
 		putBuffer(buf)
 		if err != nil {
 			// The garbage collector gets the buffers of the records: the connection may have been
 			// closed while the write still read them.
-			if errors.Is(err, errExtent) {
+			if errors.Is(err, errExtent) || errors.Is(err, errLongString) {
 				c.srv.log.Warn("closed a connection", "peer", c.remote, "err", err)
 			} else if !errors.Is(err, net.ErrClosed) {
 				c.srv.log.Debug("connection lost", "peer", c.remote, "err", err)

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"fmt"
 	"net"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -225,11 +226,22 @@ func (g *gather) brokers(bs []kmsg.FetchResponseBroker) {
 	g.out = append(g.out, t.out...)
 }
 
+// responses writes the responses of a batch. After an error, g must not be sent.
+func (g *gather) responses(batch []*pending) error {
+	for _, p := range batch {
+		if err := g.response(p); err != nil {
+			return err
+		}
+		p.resp = nil // its records are in g
+	}
+	return nil
+}
+
 // response writes a response with its header.
-func (g *gather) response(p *pending) {
+func (g *gather) response(p *pending) error {
 	resp := p.resp
 	if resp == nil {
-		return
+		return nil
 	}
 	g.of = p
 	at, before := len(g.out), g.size()
@@ -246,8 +258,12 @@ func (g *gather) response(p *pending) {
 		g.shareFetch(resp)
 	default:
 		g.out = resp.AppendTo(g.out)
+		if g.out == nil {
+			return fmt.Errorf("response to %s: %w", kmsg.NameForKey(p.key), errLongString)
+		}
 	}
 	binary.BigEndian.PutUint32(g.out[at:], uint32(g.size()-before-4))
+	return nil
 }
 
 // each calls write with all bytes in order. A call has bytes in memory, and then perhaps an extent. Between two calls,

@@ -31,7 +31,7 @@ func TestShareFetchIsEncodedAsByKmsgWithoutACopy(t *testing.T) {
 			}},
 		}
 		var g gather
-		g.response(&pending{key: resp.Key(), resp: resp})
+		testkit.NoErr(t, g.response(&pending{key: resp.Key(), resp: resp}))
 		got, want := bytes.Join(slicesOf(&g), nil)[9:], resp.AppendTo(nil)
 		if !bytes.Equal(got, want) || g.cutBytes != len(records) || sizeHint(resp) < len(want) {
 			t.Errorf("version %d: %d bytes without a copy, size %d\n got %x\nwant %x", version, g.cutBytes,

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/bytepool"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
 
@@ -113,8 +114,8 @@ func TestGatherSends(t *testing.T) {
 		p := &pending{id: 7, key: resp.Key(), resp: resp}
 		var g gather
 		g.reset(nil)
-		g.response(p)
-		g.response(p)
+		testkit.NoErr(t, g.response(p))
+		testkit.NoErr(t, g.response(p))
 		parts := slicesOf(&g)
 		want := bytes.Join(parts, nil)
 		d := &dribble{takes: rapid.SliceOf(rapid.IntRange(1, 5000)).Draw(rt, "takes")}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -24,6 +25,9 @@ import (
 
 // errBody is the error for a body that does not follow its layout.
 var errBody = errors.New("a length leaves the request")
+
+// errLongString is the error for a request or a response with such a string.
+var errLongString = errors.New("a string is longer than the 32767 bytes that Kafka's protocol allows")
 
 type opKind uint8
 
@@ -217,7 +221,7 @@ func wireSize(t reflect.Type) int { return int(t.Size()) }
 func checkBody(key, version int16, b []byte) (body []byte, cost int, err error) {
 	w := walker{b: b}
 	if !w.layout(layoutOf(key, version)) {
-		return nil, 0, fmt.Errorf("%w, at byte %d of %d", errBody, w.at, len(b))
+		return nil, 0, fmt.Errorf("%w, at byte %d of %d", cmp.Or(w.err, errBody), w.at, len(b))
 	}
 	if w.cut {
 		w.clean = append(w.clean, b[w.copied:]...)
@@ -234,6 +238,7 @@ type walker struct {
 	clean  []byte
 	copied int // b[:copied] is in clean, without tags. Only when cut
 	cut    bool
+	err    error // why the walk has ended, unless a length has left the request
 }
 
 func (w *walker) layout(l *layout) bool {
@@ -251,6 +256,11 @@ func (w *walker) op(o *op, flexible bool) bool {
 		return w.skip(o.size)
 	case opString:
 		n, ok := w.length(2, flexible)
+		if n > math.MaxInt16 && n <= len(w.b)-w.at {
+			// Kafka refuses it, too. If it were stored, no response that lists it could be encoded.
+			w.err = errLongString
+			return false
+		}
 		w.cost += n + 16
 		return ok && w.skip(n)
 	case opBytes:

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -220,4 +221,15 @@ func FuzzBody(f *testing.F) {
 		req.SetVersion(version)
 		_ = req.ReadFrom(body) // may refuse: only kmsg knows which strings cannot be null
 	})
+}
+
+func TestLongStringIsRefused(t *testing.T) {
+	for size, want := range map[int]error{32767: nil, 32768: errLongString} {
+		// DeleteGroups with one group, and no tags.
+		body := binary.AppendUvarint([]byte{2}, uint64(size)+1)
+		body = append(append(body, strings.Repeat("x", size)...), 0)
+		if _, _, err := checkBody(kmsg.DeleteGroups.Int16(), 2, body); !errors.Is(err, want) {
+			t.Errorf("%d bytes: %v, want %v", size, err, want)
+		}
+	}
 }

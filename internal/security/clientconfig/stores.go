@@ -5,6 +5,7 @@ package clientconfig
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -102,20 +103,28 @@ func trustedInJKS(data []byte, password string) (all []*x509.Certificate, err er
 	return all, nil
 }
 
+// jksSalt follows the password in the digest of a JKS file.
+const jksSalt = "Mighty Aphrodite"
+
 // openJKS reads a store. Its password only proves that it is unchanged, so Java needs none.
 func openJKS(data []byte, password string) (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	secret, err := jksPassword(password)
-	if err == nil {
-		err = store.Load(bytes.NewReader(data), secret)
-	}
-	switch {
-	case err == nil || !strings.Contains(err.Error(), "invalid digest"): // The library checks that last.
+	if err != nil {
 		return store, err
-	case password != "":
+	}
+
+	// The library always checks the digest at the end. So the store gets the digest of the empty password.
+	if end := len(data) - sha1.Size; password == "" && end > 0 {
+		digest := sha1.Sum(slices.Concat([]byte(jksSalt), data[:end]))
+		data = slices.Concat(data[:end], digest[:])
+	}
+
+	err = store.Load(bytes.NewReader(data), secret)
+	if err != nil && password != "" && strings.Contains(err.Error(), "invalid digest") {
 		return store, errPassword
 	}
-	return store, nil
+	return store, err
 }
 
 // jksPassword returns a password for the library, which takes each byte for a character.

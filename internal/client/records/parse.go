@@ -192,13 +192,13 @@ func PlainJSONError(err error) error {
 	wrongType, isType := errors.AsType[*json.UnmarshalTypeError](err)
 	_, isBase64 := errors.AsType[base64.CorruptInputError](err)
 	switch {
+	case isBase64:
+		return errors.New("key_base64 or value_base64 is not valid base64, such as YQ==")
 	case isType && wrongType.Field == "":
 		return errors.New(`this is no object: want a record such as {"key":"a","value":"b"}`)
 	case isType:
 		return fmt.Errorf("the field %s has the wrong type: want %s", wrongType.Field,
 			cmp.Or(wantedTypes[wrongType.Field], "a text in base64"))
-	case isBase64:
-		return errors.New("key_base64 or value_base64 is not valid base64, such as YQ==")
 	case errors.Is(err, io.EOF):
 		return errors.New("there is no object")
 	case errors.Is(err, io.ErrUnexpectedEOF):

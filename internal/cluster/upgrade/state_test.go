@@ -27,10 +27,10 @@ func stateOf(hold *feature.Hold, versions ...int) *State {
 func TestDecisions(t *testing.T) {
 	inTime, late := &feature.Hold{Version: 13}, &feature.Hold{Version: 13, Late: true}
 	at07, lowered := &feature.Hold{Version: 14}, &feature.Hold{Version: 14, Late: true}
-	at010 := &feature.Hold{Version: 17}
+	at011 := &feature.Hold{Version: 18}
 	begin, finalize, keep := HoldAt(""), (*State).Finalize, (*State).Keep
 	stored := func(s *State) *State {
-		s.Stored = 17
+		s.Stored = 18
 		return s
 	}
 	at08, lateAt08 := &feature.Hold{Version: 15}, &feature.Hold{Version: 15, Late: true}
@@ -46,51 +46,54 @@ func TestDecisions(t *testing.T) {
 		back   string
 	}{
 		"in time":                  {stateOf(nil, 13, 13), begin, true, "0.6.1"},
-		"after one node":           {stateOf(nil, 17, 13), begin, true, ""},
-		"after one node, from 0.7": {stateOf(nil, 17, 14), begin, true, "0.7"},
-		"after all nodes":          {stored(stateOf(nil, 17, 17)), begin, true, "0.10"},
-		"repeated when mixed":      {stateOf(inTime, 17, 13), begin, false, "0.6.1"},
-		"repeated at the end":      {stateOf(at07, 17, 17), begin, false, "0.7"},
-		"late stays late":          {stateOf(late, 17, 17), begin, false, ""},
+		"after one node":           {stateOf(nil, 18, 13), begin, true, ""},
+		"after one node, from 0.7": {stateOf(nil, 18, 14), begin, true, "0.7"},
+		"after all nodes":          {stored(stateOf(nil, 18, 18)), begin, true, "0.11"},
+		"repeated when mixed":      {stateOf(inTime, 18, 13), begin, false, "0.6.1"},
+		"repeated at the end":      {stateOf(at07, 18, 18), begin, false, "0.7"},
+		"late stays late":          {stateOf(late, 18, 18), begin, false, ""},
 		"all have gone back":       {stateOf(late, 13, 13), begin, true, "0.6.1"},
 		"the nodes are older":      {stateOf(at07, 13, 13), begin, true, "0.6.1"},
 		"too old":                  {stateOf(nil, 13, 0), begin, false, ""},
 		"hold, one silent":         {stateOf(nil, 13, silent), begin, false, ""},
 		"no nodes":                 {stateOf(nil), begin, false, ""},
-		"held, one silent":         {stateOf(inTime, 17, silent), begin, false, "0.6.1"},
+		"held, one silent":         {stateOf(inTime, 18, silent), begin, false, "0.6.1"},
 
-		"lowered":               {stored(stateOf(nil, 17, 17)), HoldAt("0.7.0"), true, ""},
-		"lowered during a hold": {stored(stateOf(at010, 17, 17)), HoldAt("0.7"), true, ""},
-		"not yet raised":        {stateOf(nil, 17, 17), HoldAt("0.7"), true, ""},
-		"lowered again":         {stateOf(lowered, 17, 17), HoldAt("0.7"), false, ""},
-		"lowered, one is back":  {stateOf(lowered, 17, 14), begin, false, ""},
-		"lowered further":       {stateOf(at07, 17, 17), HoldAt("0.6.1"), true, ""},
-		"never raised":          {stateOf(at07, 17, 17), HoldAt("0.8"), false, "0.7"},
-		"lowered, one silent":   {stored(stateOf(nil, 17, silent)), HoldAt("0.7"), false, ""},
-		"unknown release":       {stateOf(nil, 17), HoldAt("0.6"), false, ""},
+		"lowered":               {stored(stateOf(nil, 18, 18)), HoldAt("0.7.0"), true, ""},
+		"lowered during a hold": {stored(stateOf(at011, 18, 18)), HoldAt("0.7"), true, ""},
+		"not yet raised":        {stateOf(nil, 18, 18), HoldAt("0.7"), true, ""},
+		"lowered again":         {stateOf(lowered, 18, 18), HoldAt("0.7"), false, ""},
+		"lowered, one is back":  {stateOf(lowered, 18, 14), begin, false, ""},
+		"lowered further":       {stateOf(at07, 18, 18), HoldAt("0.6.1"), true, ""},
+		"never raised":          {stateOf(at07, 18, 18), HoldAt("0.8"), false, "0.7"},
+		"lowered, one silent":   {stored(stateOf(nil, 18, silent)), HoldAt("0.7"), false, ""},
+		"unknown release":       {stateOf(nil, 18), HoldAt("0.6"), false, ""},
 
-		"finalized":         {stateOf(inTime, 17, 17), finalize, true, ""},
-		"finalized again":   {stored(stateOf(nil, 17, 17)), finalize, false, ""},
-		"ended, one silent": {stored(stateOf(nil, 17, silent)), finalize, false, ""},
-		"one older":         {stateOf(inTime, 17, 14), finalize, false, ""},
+		"finalized":         {stateOf(inTime, 18, 18), finalize, true, ""},
+		"finalized again":   {stored(stateOf(nil, 18, 18)), finalize, false, ""},
+		"ended, one silent": {stored(stateOf(nil, 18, silent)), finalize, false, ""},
+		"one older":         {stateOf(inTime, 18, 14), finalize, false, ""},
 		"all older":         {stateOf(inTime, 13, 13), finalize, false, ""},
-		"one newer":         {stateOf(at010, 17, 18), finalize, false, ""},
-		"end, one silent":   {stateOf(inTime, 17, silent), finalize, false, ""},
+		"one newer":         {stateOf(at011, 18, 19), finalize, false, ""},
+		"end, one silent":   {stateOf(inTime, 18, silent), finalize, false, ""},
 
-		"0.8: after one node":     {from08(nil, 17, 15), begin, true, "0.8"},
-		"0.8: its own hold":       {from08(at08, 17, 17), begin, false, "0.8"},
-		"0.8: never raised":       {from08(at08, 17, 17), HoldAt("0.9"), false, "0.8"},
-		"0.8: not yet raised":     {from08(nil, 17, 17), HoldAt("0.8"), true, ""},
-		"0.8: lowered":            {stored(stateOf(nil, 17, 17)), HoldAt("0.8"), true, ""},
-		"0.8: one is back":        {from08(lateAt08, 17, 15), begin, false, ""},
-		"0.8: finalized":          {from08(at08, 17, 17), finalize, true, ""},
-		"0.8: finalized too soon": {from08(at08, 17, 15), finalize, false, ""},
+		"0.8: after one node":     {from08(nil, 18, 15), begin, true, "0.8"},
+		"0.8: its own hold":       {from08(at08, 18, 18), begin, false, "0.8"},
+		"0.8: never raised":       {from08(at08, 18, 18), HoldAt("0.9"), false, "0.8"},
+		"0.8: not yet raised":     {from08(nil, 18, 18), HoldAt("0.8"), true, ""},
+		"0.8: lowered":            {stored(stateOf(nil, 18, 18)), HoldAt("0.8"), true, ""},
+		"0.8: one is back":        {from08(lateAt08, 18, 15), begin, false, ""},
+		"0.8: finalized":          {from08(at08, 18, 18), finalize, true, ""},
+		"0.8: finalized too soon": {from08(at08, 18, 15), finalize, false, ""},
 
-		"0.9: after one node": {&State{Stored: 16, Nodes: stateOf(nil, 17, 16).Nodes}, begin, true, "0.9"},
-		"0.9: lowered":        {stored(stateOf(nil, 17, 17)), HoldAt("0.9"), true, ""},
+		"0.9: after one node": {&State{Stored: 16, Nodes: stateOf(nil, 18, 16).Nodes}, begin, true, "0.9"},
+		"0.9: lowered":        {stored(stateOf(nil, 18, 18)), HoldAt("0.9"), true, ""},
 
-		"status, one silent": {stateOf(inTime, 17, silent), keep, false, "0.6.1"},
-		"automatic":          {stateOf(nil, 17, 14), keep, false, ""},
+		"0.10: after one node": {&State{Stored: 17, Nodes: stateOf(nil, 18, 17).Nodes}, begin, true, "0.10"},
+		"0.10: lowered":        {stored(stateOf(nil, 18, 18)), HoldAt("0.10"), true, ""},
+
+		"status, one silent": {stateOf(inTime, 18, silent), keep, false, "0.6.1"},
+		"automatic":          {stateOf(nil, 18, 14), keep, false, ""},
 		"newer metadata":     {&State{Hold: inTime, Least: 14}, keep, false, ""},
 	} {
 		for _, dryRun := range []bool{true, false} {

@@ -28,7 +28,9 @@ var changes = []change{
 	{"rand.go", "globalRand.state.Init(*seed)", "simStart(seed)\n\tglobalRand.state.Init(*seed)"},
 	{"rand.go", "mp := getg().m\n\tc := &mp.chacha8", "mp := &m0\n\tc := &mp.chacha8"},
 	{"rand.go", "mp := getg().m\n\t// Implement wyrand", "mp := &m0\n\t// Implement wyrand"},
-	{"rand.go", "mp.cheaprand = rand()", "mp.cheaprand = bootstrapRand()"},
+	{"rand.go", "mp := getg().m\n\t\t// Implement wyrand", "mp := &m0\n\t\t// Implement wyrand"},
+	{"rand.go", "mp.cheaprand = uint32(rand())", "mp.cheaprand = uint32(bootstrapRand())"},
+	{"rand.go", "mp.cheaprand64 = rand()", "mp.cheaprand64 = bootstrapRand()"},
 	{
 		"vgetrandom_linux.go", "if vgetrandomAlloc.stateSize == 0 {",
 		"if true {\n\t\treturn simRandom(p), true\n\t}\n\tif vgetrandomAlloc.stateSize == 0 {",

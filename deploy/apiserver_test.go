@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,6 +105,45 @@ func TestAPIServer(t *testing.T) {
 	k.besidePodsThatServe()
 	k.run("helm", "uninstall", "chronik")
 	k.installExamples()
+	k.foundsOnce()
+}
+
+// foundsOnce checks which runs of Helm make the job that founds a cluster.
+func (k *tools) foundsOnce() {
+	k.t.Helper()
+	wantJob := func(want bool, args ...string) {
+		k.t.Helper()
+		k.run("helm", append(args, "--namespace=first")...)
+		if jobs := k.run("kubectl", "get", "jobs", "--namespace=first", "-o", "name"); (jobs == "job.batch/chronik-init\n") != want {
+			k.t.Errorf("after helm %v, the jobs are %q", args, jobs)
+		}
+	}
+	install, uninstall := []string{"install", "chronik", chart}, []string{"uninstall", "chronik"}
+
+	wantJob(true, append(install, "--create-namespace")...)
+	wantJob(false, upgrade()...)
+	wantJob(false, uninstall...)
+
+	// Its pod has the rights and the secret of the nodes.
+	k.run("kubectl", "label", "namespace", "first", "pod-security.kubernetes.io/enforce=restricted")
+	wantJob(true, append(install, "--set=tls.secret=a,logins.secret=b,priorityClassName=c,image.pullSecrets={d}")...)
+	job := k.run("kubectl", "get", "job/chronik-init", "--namespace=first", "-o", "yaml")
+	if out := k.run("kubectl", "replace", "--namespace=first", "--dry-run=server", "--warnings-as-errors", "-f",
+		k.file("job.yaml", job)); !strings.Contains(job, "--before=") || !strings.Contains(job, "key: tls.key") {
+		k.t.Errorf("%s\n%s", out, job)
+	}
+	wantJob(false, uninstall...)
+
+	for _, values := range []string{
+		"restore.cluster=a,restore.from=s3://a", "settings.node.require_format=true", "image.tag=0.10.0",
+	} {
+		wantJob(false, append(install, "--set="+values)...)
+		wantJob(false, uninstall...)
+	}
+
+	k.run("kubectl", "create", "--namespace=first", "-f", k.file("claim.yaml", `{apiVersion: v1, kind: PersistentVolumeClaim,
+metadata: {name: data-chronik-2}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`))
+	wantJob(false, install...)
 }
 
 // upgrade returns the arguments of 'helm upgrade'.

@@ -1,7 +1,8 @@
 # Three Chronik nodes for development, without TLS and authentication.
 #
 #   docker build -t chronik:0.11.0 .    # in a checkout; or load the image of a release
-#   docker compose -f deploy/compose-cluster.yaml up --wait
+#   docker compose -f deploy/compose-cluster.yaml up -d
+#   docker compose -f deploy/compose-cluster.yaml exec chronik-1 /chronik cluster init    # only at the first start
 #
 #                    from this machine             from other services of this file
 #   Kafka            127.0.0.1:9092, 9093, 9094    chronik-1:19092, chronik-2:19092, chronik-3:19092

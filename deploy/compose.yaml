@@ -1,7 +1,8 @@
 # One Chronik node for development, without TLS and authentication.
 #
 #   docker build -t chronik:0.11.0 .    # in a checkout; or load the image of a release
-#   docker compose -f deploy/compose.yaml up --wait
+#   docker compose -f deploy/compose.yaml up -d
+#   docker compose -f deploy/compose.yaml exec chronik /chronik cluster init    # only at the first start
 #
 # Clients on this machine connect to 127.0.0.1:9092, and other services of this file to chronik:19092.
 # The schema registry has port 8081 for both. The web console is at http://127.0.0.1:9292.

@@ -17,6 +17,8 @@ const (
 	deployGuide = "operate/deploy.md"
 	// composeThree begins a command for the Compose file with three nodes.
 	composeThree = "docker compose -f deploy/compose-cluster.yaml "
+	// foundThree is the first start of that cluster.
+	foundThree = composeThree + "up -d; " + composeThree + "exec -T chronik-1 /chronik cluster init; " + composeThree + "up --wait"
 )
 
 // TestDocker runs the manual's steps in a real engine. To compile the program in a container takes minutes, so a file
@@ -244,8 +246,11 @@ func securedNode(h dockerHost) {
 	const start = run + `-d --name chronik -e CHRONIK_NODE_DATA_DIR=/data/named $IMAGE start --set kafka.security=sasl_ssl \
 		--set raft.tls=required --set admin.security=users --set tls.cert=/data/tls/node.crt \
 		--set tls.key=/data/tls/node.key --set tls.ca=/data/tls/ca.crt `
-	for _, flags := range []string{"--data-dir /data/other", "--kafka-addr :7000 --admin-addr :7001"} {
+	for dir, flags := range map[string]string{
+		"/data/other": "--data-dir /data/other", "/data/named": "--kafka-addr :7000 --admin-addr :7001",
+	} {
 		h.sh(start + flags)
+		h.shows("docker exec chronik /chronik cluster init --local "+dir, "founded cluster")
 		h.awaitReady()
 		h.sh("docker rm -f chronik")
 	}
@@ -258,11 +263,16 @@ func composeOneNode(h dockerHost) {
 	h.sh(h.block(deployGuide, "Docker Compose", 1))
 	h.checkCompose("chronik", "127.0.0.1:9092", "chronik:19092")
 	h.checkHTTP("127.0.0.1:8081", "127.0.0.1:9292")
+
+	// Without its volume, the node founds no second cluster.
+	const compose = "docker compose -f deploy/compose.yaml "
+	h.sh(compose + "down --volumes --timeout 0; " + compose + "up -d")
+	h.await(compose + "logs | grep 'chronik cluster init'")
 }
 
 // composeThreeNodes also checks that a node is healthy exactly while it has a majority.
 func composeThreeNodes(h dockerHost) {
-	h.sh(composeThree + "up --wait")
+	h.sh(foundThree)
 	h.checkCompose("chronik-cluster", "127.0.0.1:9093", "chronik-3:19092")
 	for _, at := range [][2]string{{"8081", "9292"}, {"8082", "9293"}, {"8083", "9294"}} {
 		h.checkHTTP("127.0.0.1:"+at[0], "127.0.0.1:"+at[1])
@@ -334,6 +344,7 @@ func TestFull_Arm64(t *testing.T) {
 	testkit.NoErr(t, os.WriteFile(override, fmt.Appendf(nil, onQEMU, h.sh("type -P qemu-aarch64-static")), 0o644))
 	h.run("the same volumes", func(h dockerHost) {
 		sent := filepath.Join(h.dir, "sent")
+		h.sh(foundThree)
 		for round, arch := range []string{"amd64", "arm64", "amd64"} {
 			h.sh(composeThree + map[string]string{"arm64": "-f " + override}[arch] + " up --wait; chronik health --wait 5m")
 			h.shows(`docker ps -q | xargs docker inspect -f '{{.Image}}' | xargs docker image inspect -f '{{.Architecture}}'`,

@@ -78,6 +78,11 @@ func routine(r *helmRelease) {
 	r.paste("Resize or replace a volume", 1)
 	r.settle()
 	r.wantRecords()
+
+	// All volumes are lost. The pods wait, until the operator gives the old cluster up.
+	r.sh("kubectl delete pvc --all --wait=false; kubectl delete pod -l app.kubernetes.io/name=chronik --grace-period=1")
+	r.awaitText("kubectl logs chronik-1", "chronik cluster init")
+	r.wantText(r.paste("Found the cluster yourself", 1), "founded cluster")
 }
 
 // rollingRestart restarts the pods beside a producer. Each gets a new IP address, while DNS caches have the old one.

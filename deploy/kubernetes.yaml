@@ -2,6 +2,7 @@
 # 'make chart WHAT=write' makes this file from the Helm chart in deploy/helm/chronik.
 #
 #   kubectl apply -f kubernetes.yaml
+#   kubectl exec chronik-1 -- /chronik cluster init    # only for a new cluster, once the pod runs
 #   kubectl rollout status statefulset/chronik
 #
 # Clients in the cluster connect to chronik:9092. 'make release' builds the image: push it to your registry, and write its

@@ -11,8 +11,9 @@ getent passwd chronik >/dev/null || useradd --system --user-group --no-create-ho
 
 case "$1 $2" in
 "configure " | "1 ")
-  # A node that starts with the sample configuration founds a cluster of its own. So the administrator starts it.
+  # A start gives the data directory to the node id of the sample configuration. So the administrator starts the node.
   echo "chronik: edit /etc/chronik/chronik.toml if this node belongs to a cluster, then: systemctl enable --now chronik"
+  echo "chronik: only for a new cluster, then run on one node: chronik cluster init --local /var/lib/chronik"
   ;;
 "configure "* | "2 ")
   [ ! -d /run/systemd/system ] || systemctl try-restart chronik.service ||

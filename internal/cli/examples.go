@@ -184,6 +184,8 @@ chronik cert describe node-1/node.crt
 chronik cert revoke billing/client.pem
 chronik start --data-dir data --kafka-addr 127.0.0.1:9092
 chronik start --kafka-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0
+chronik cluster init --local /var/lib/chronik
+chronik cluster init --admin 127.0.0.1:9292
 chronik format --join --config chronik.toml
 chronik ready --data-dir data --wait 1m
 chronik advertise 127.0.0.1:32768 --admin 127.0.0.1:32770

@@ -33,6 +33,7 @@ func TestRequireFormat(t *testing.T) {
 		code int
 	}{
 		{"config check --peers 1@127.0.0.1:9192", 0},
+		{"config check --peers 1@127.0.0.1:9192 --set node.require_format=false", 0},
 		{"config check --peers 1@127.0.0.1:9192 --set node.require_format=true", 0},
 		{"start --set node.require_format=true" + ports, 1},
 		{"format", 2},

@@ -21,6 +21,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 		{"Tools", "debug bench completion version"},
 	},
 	"cluster": {
+		{"First start", "init"},
 		{"Restarts and upgrades", "may-stop maintenance upgrade"},
 		{"Scaling", "rebalance drain decommission speed-up"},
 		{"Disaster recovery", "recover resume-retention accept-loss"},

@@ -36,6 +36,7 @@ func TestFreePorts(t *testing.T) {
 		}
 		testkit.NoErr(t, json.NewDecoder(printed).Decode(&at))
 		for _, step := range [][2]string{
+			{"cluster init --local " + dir, "cluster "},
 			{"ready --wait 1m --data-dir " + dir, "ready"},
 			{"topic " + change + " orders --bootstrap " + at.Kafka, "orders"},
 			{"status --bootstrap " + at.Listeners["other"], at.Kafka},

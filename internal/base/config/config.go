@@ -51,7 +51,7 @@ type Node struct {
 	MaxProducerIDs int
 	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
 	ScrubInterval time.Duration
-	RequireFormat bool // the node refuses an empty directory
+	EmptyDir      EmptyDir
 	Container     bool // the node runs in the container image
 }
 
@@ -363,8 +363,7 @@ func trimBrackets(host string) string {
 	return host
 }
 
-// HasPeers reports whether cluster.peers names another node. Without one, a node with a new data directory founds a
-// cluster of its own.
+// HasPeers reports whether cluster.peers names another node.
 func (c *Config) HasPeers() bool {
 	return slices.ContainsFunc(c.Cluster.Peers, func(p Peer) bool { return p.ID != c.Node.ID })
 }

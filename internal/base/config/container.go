@@ -29,7 +29,12 @@ func (c *Config) deriveContainer() {
 
 	c.guessed = readContainerNet()
 	c.Kafka.Advertised, c.origins["kafka.advertised"] = c.guessed.own.String(), "from node.container"
-	if c.origins["registry.listen"] == "" && len(c.Cluster.Peers) == 0 {
+	if len(c.Cluster.Peers) > 0 {
+		return
+	}
+
+	c.FoundByDefault("from node.container")
+	if c.origins["registry.listen"] == "" {
 		c.Registry.Listen, c.origins["registry.listen"] = "0.0.0.0:8081", "from node.container"
 	}
 }

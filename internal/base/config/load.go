@@ -334,7 +334,8 @@ func valueText(s *setting, v *unstable.Node) (string, bool) {
 	case unstable.String:
 		text := string(v.Data)
 		auto := s.kind == kindInt && text == "auto" && s.def == "auto"
-		return text, auto || (s.kind != kindInt && s.kind != kindBool)
+		unset := s.kind == kindBool && text == "" && s.def == ""
+		return text, auto || unset || (s.kind != kindInt && s.kind != kindBool)
 	case unstable.Integer:
 		return string(v.Data), s.kind == kindInt || s.kind == kindSize
 	case unstable.Bool:

@@ -54,7 +54,7 @@ func (c *Config) origin(name string) string {
 // toml writes the value as TOML.
 func (s *setting) toml(c *Config) string {
 	text := s.text(c)
-	if s.kind == kindInt || s.kind == kindBool {
+	if (s.kind == kindInt || s.kind == kindBool) && text != "" {
 		return text
 	}
 	return tomlString(text)

@@ -44,9 +44,7 @@ var settings = slices.Concat([]setting{
 	durationSetting("node.scrub_interval", "168h", 0, maxDuration,
 		"In this time, the node reads and checks all its records once. `0s` means never.",
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),
-	boolSetting("node.require_format", "false", "Whether the node refuses an empty data directory or `raftlog.dir` "+
-		"until `chronik format` has [prepared it](node-recovery.md#an-empty-directory).",
-		func(c *Config) *bool { return &c.Node.RequireFormat }),
+	requireFormatSetting(),
 	boolSetting("node.container", "false", "The container image sets this. A node without `kafka.advertised` and "+
 		"`cluster.peers` then runs as a [single node for tests](platforms.md#a-container-for-tests).",
 		func(c *Config) *bool { return &c.Node.Container }),

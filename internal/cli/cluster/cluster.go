@@ -7,10 +7,10 @@ import "github.com/spf13/cobra"
 // Command returns 'chronik cluster' with the commands below it.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "cluster", Short: "restart, upgrade, rebalance and decommission nodes; recover a cluster",
+		Use: "cluster", Short: "restart, upgrade, rebalance and decommission nodes; found or recover a cluster",
 		Args: cobra.NoArgs,
 	}
 	c.AddCommand(newRebalance(), newMaintenance(), newMayStop(), newDrain(), newRemoveNode(), newRecover(), newRelease())
-	c.AddCommand(newSpeedUp(), newUpgrade(), newAcceptLoss())
+	c.AddCommand(newInit(), newSpeedUp(), newUpgrade(), newAcceptLoss())
 	return c
 }

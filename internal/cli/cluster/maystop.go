@@ -36,7 +36,7 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"reaches may not stop while another one runs, but is unreachable.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
 	"majority of each partition must have all records on other nodes, no loss of writes may be noted, and the " +
-	"node's `cluster.peers` must lead it back into the cluster. One of two replicas may go if the other one and the " +
+	"node must not found a cluster by itself. One of two replicas may go if the other one and the " +
 	"witness are in sync.\n\n" +
 	"The command changes nothing and reserves nothing, except with `--stopping`. That is for a hook after which the " +
 	"node is stopped in any case, such as a pod's preStop hook. It asks only the node on this machine, through the " +
@@ -287,8 +287,8 @@ func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
 			"docs/operate/runbooks.md#acknowledged-writes-may-be-lost")
 	}
 	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.WouldFound }) {
-		return hint.With(err, "name all nodes in cluster.peers there, restart, and ask again. If the node cannot start "+
-			"any more, correct that setting before it gets an empty disk")
+		return hint.With(err, "remove node.require_format=false there, restart, and ask again. If the node cannot "+
+			"start any more, remove that setting before it gets an empty disk")
 	}
 	if slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Kind == api.KafkaAddress }) {
 		return hint.With(err, "repair that node's kafka.advertised or firewall first. If only this machine cannot "+

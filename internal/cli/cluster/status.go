@@ -121,7 +121,8 @@ func (t *target) silenceHint(atDefault bool) string {
 	if atDefault {
 		advice = connect.DefaultAddressHint
 	}
-	return advice + ". A node that waits for others answers only at its admin.listen: " + t.adminCommand()
+	return advice + ". A node that waits for others, or for 'chronik cluster init', answers only at its admin.listen: " +
+		t.adminCommand()
 }
 
 // adminCommand returns the command that asks the brokers' hosts at the default port of admin.listen.

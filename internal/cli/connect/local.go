@@ -16,10 +16,10 @@ import (
 // cluster, but its control socket at once.
 func (b *Bootstrap) noLocalNode(cause error) error {
 	// The context of the command may have ended while it waited.
-	_, err := (&Control{dir: b.Local}).Ask(context.Background(), http.MethodGet, "/readyz", AskTimeout)
+	_, err := (&Control{Dir: b.Local}).Ask(context.Background(), http.MethodGet, "/readyz", AskTimeout)
 	if adminapi.CodeOf(err) == adminapi.Unavailable {
 		return hint.With(fmt.Errorf("the node in %s runs, but does not serve clients yet: %w", b.Local, err),
-			"a new cluster forms only when all nodes of cluster.peers run, and an existing one needs a majority; "+
+			"a new cluster needs all nodes of cluster.peers and 'chronik cluster init', and an existing one a majority; "+
 				"'chronik ready --wait 1m --data-dir "+b.Local+"' waits for that")
 	}
 

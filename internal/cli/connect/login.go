@@ -76,8 +76,8 @@ func (e *NoBrokerError) Advice() string {
 			"On a node, --local DIR is never refused"
 	}
 	if errors.Is(e.err, context.DeadlineExceeded) || errors.Is(e.err, os.ErrDeadlineExceeded) {
-		return "is the address reachable from here? A node also stays silent while it waits for its cluster: " +
-			waitingHint
+		return "is the address reachable from here? A node also stays silent while it waits for its cluster, or for " +
+			"'chronik cluster init': " + waitingHint
 	}
 	if e.IsAtDefault() {
 		return DefaultAddressHint

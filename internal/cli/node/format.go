@@ -16,6 +16,8 @@ import (
 	"chronik/internal/cluster/identity"
 )
 
+const needsNoFormat = "it needs no format: start the node. If it then waits for a new cluster, run 'chronik cluster init'"
+
 // Format returns the command 'chronik format'.
 func Format() *cobra.Command {
 	s := ui.NodeSettings{NoCertificates: true}
@@ -42,7 +44,7 @@ func Format() *cobra.Command {
 				return currentUser().explainDenied(err, cfg)
 			}
 			if dir == "" {
-				return &hint.Error{Msg: cfg.Node.DataDir + " is not empty", Hint: "it needs no format: start the node"}
+				return &hint.Error{Msg: cfg.Node.DataDir + " is not empty", Hint: needsNoFormat}
 			}
 			return r.Print(c.OutOrStdout(), map[string]any{"formatted": dir}, "formatted %s", dir)
 		},
@@ -87,9 +89,9 @@ func emptyDiskWarnings(cfg *config.Config) (all []*hint.Error) {
 	}
 	if identity.FoundsAlone(cfg) && cfg.HasRaftAddr() {
 		all = append(all, &hint.Error{
-			Msg: "cluster.peers names no other node, so this node founds a new cluster on an empty disk",
-			Hint: "that is right for a single node. If its cluster has other nodes, name them all in cluster.peers, " +
-				"or set node.require_format",
+			Msg: "node.require_format is false, and cluster.peers names no other node, so this node founds a new " +
+				"cluster on an empty disk",
+			Hint: "that is right for tests. Otherwise remove node.require_format",
 		})
 	}
 	return all

@@ -2,6 +2,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,8 +32,9 @@ func Start(version string) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "start",
 		Short: "run one node",
-		Long: "Run one node. Without settings it is a cluster of its own on 127.0.0.1:9092 with data in ./data. An " +
-			"address with port 0 gets a free port. The node then prints its addresses as one line of JSON.",
+		Long: "Run one node. Without settings it is a single node on 127.0.0.1:9092 with data in ./data. On an empty " +
+			"directory, it joins its cluster, or waits for 'chronik cluster init'. An address with port 0 gets a free " +
+			"port. The node then prints its addresses as one line of JSON.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := s.Load(c)
@@ -46,8 +48,9 @@ func Start(version string) *cobra.Command {
 						"docs/operate/kubernetes.md#zones",
 				}
 			}
-			if cfg.Cluster.Name == "" && devcluster.IsNode() {
-				cfg.Cluster.Name = "dev" // a flag would stop the nodes of older releases
+			if devcluster.IsNode() { // flags would stop the nodes of older releases
+				cfg.Cluster.Name = cmp.Or(cfg.Cluster.Name, "dev")
+				cfg.FoundByDefault("from chronik dev")
 			}
 			queue := newLogQueue(cfg)
 			err = runNode(c.Context(), cfg, s.Reloader(cfg), queue, version, c.OutOrStdout())

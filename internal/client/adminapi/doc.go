@@ -13,6 +13,7 @@
 //	            "summed" for a change that clients repeat all the time, and that gets one line a minute
 //	majority    "optional" for a change that must work on an isolated node, with the ACLs that this node has
 //	repeatable  the change does no harm if it is carried out twice, so a client may send it to another node
+//	nodes       "true" for a change that a client with the certificate of a node may make without the permission
 //
 // Without the tags audit and majority, the node authorizes a POST request with current users and ACLs, and writes it to
 // the audit log with its outcome. The log and /v1/permissions have the struct's name, so a released one never changes.

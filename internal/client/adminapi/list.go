@@ -12,6 +12,7 @@ var Declared = []AnyRequest{
 	GetHistory{},
 	Complain{},
 
+	InitCluster{},
 	GetCluster{},
 	ListReplicas{},
 	ListTransfers{},

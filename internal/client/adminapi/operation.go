@@ -69,7 +69,7 @@ type Operation struct {
 	Changes bool
 	// Frequent and MajorityOptional follow from the tags audit and majority.
 	Frequent, MajorityOptional bool
-	Repeatable                 bool
+	Repeatable, AcceptsNodes   bool
 	Params                     []Param
 
 	dryRun, body []int // the indexes of these fields, or nil
@@ -90,6 +90,7 @@ func OperationOf(req AnyRequest) *Operation {
 	op.Changes = op.Method == http.MethodPost && tag.Get("audit") != "none"
 	op.Frequent, op.MajorityOptional = tag.Get("audit") == "summed", tag.Get("majority") == "optional"
 	op.Repeatable = op.Method == http.MethodGet || tag.Get("repeatable") == "true"
+	op.AcceptsNodes = tag.Get("nodes") == "true"
 	if !slices.Contains(permissions, op.Needs) {
 		panic(fmt.Sprintf("adminapi: %s needs the unknown permission %q", op.Name, op.Needs))
 	}

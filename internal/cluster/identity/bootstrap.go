@@ -20,6 +20,8 @@ type Situation struct {
 	Live map[ident.NodeID]Hello
 	// Heard is Live with the newest Hellos of the nodes that are not connected, or only in one direction.
 	Heard map[ident.NodeID]Hello
+	// AwaitsInit is set while no operator has permitted this node to found a cluster.
+	AwaitsInit bool
 	// Early is set while the members of a former cluster of this node may not have dialed it yet.
 	Early bool
 	// Failed are members through which joining has failed, the latest last.
@@ -65,14 +67,17 @@ type Action struct {
 	Missing []ident.NodeID
 	// Why is the reason, for the operator.
 	Why string
+	// NeedsInit is set if the node waits for its cluster, or for the permission to found one.
+	NeedsInit bool
 }
 
 // Decide returns the next step of a data directory that is no member (correctness rule 20).
 //
-// Only the lowest configured node proposes, and only while it has the Hello of every configured peer, none of them a
-// member or prepared by another data directory, and all with the same list. It commits only the last Genesis that it
-// made, and only when every founder's data directory has prepared that one. So while a data directory holds a Genesis,
-// that Genesis may be committed somewhere, unless its proposer's data directory has made a newer one or is gone.
+// Only the lowest configured node proposes, and only with an operator's permission. It needs the Hello of every
+// configured peer, none of them a member or prepared by another data directory, and all with the same list. It commits
+// only the last Genesis that it made, and only when every founder's data directory has prepared that one. So while a
+// data directory holds a Genesis, that Genesis may be committed somewhere, unless its proposer's data directory has
+// made a newer one or is gone.
 func Decide(s Situation) Action {
 	decided := decideJoin
 	if s.Me.State == Prepared {
@@ -85,7 +90,11 @@ func Decide(s Situation) Action {
 		return wait(others(s), "this data directory may only join: waiting for a member of the cluster (if no node is "+
 			"one any more, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost)")
 	}
-	if missing := absent(s, s.Peers); len(missing) > 0 {
+	missing := absent(s, s.Peers)
+	if s.AwaitsInit && s.HeardMember("") == 0 {
+		return awaitInit(missing)
+	}
+	if len(missing) > 0 {
 		return wait(missing, "founding needs every configured peer: waiting for nodes %v", missing)
 	}
 	if n := s.HeardMember(""); n != 0 {
@@ -100,6 +109,15 @@ func Decide(s Situation) Action {
 
 func wait(missing []ident.NodeID, why string, args ...any) Action {
 	return Action{Kind: ActWait, Missing: missing, Why: fmt.Sprintf(why, args...)}
+}
+
+func awaitInit(missing []ident.NodeID) Action {
+	act := wait(missing, "this node is empty, and has found no cluster")
+	if len(missing) > 0 {
+		act.Why += fmt.Sprintf(" (nodes %v are not connected)", missing)
+	}
+	act.NeedsInit = true
+	return act
 }
 
 // decidePrepared decides for a data directory that holds a Genesis, by the Hellos of the connected founders. It returns
@@ -248,6 +266,6 @@ func others(s Situation) []ident.NodeID {
 	return slices.Compact(out)
 }
 
-func founders(s Situation) []ident.NodeID { return foundersAmong(s.Node, s.Peers) }
+func founders(s Situation) []ident.NodeID { return FoundersAmong(s.Node, s.Peers) }
 
 func sortedNodes(m map[ident.NodeID]Hello) []ident.NodeID { return slices.Sorted(maps.Keys(m)) }

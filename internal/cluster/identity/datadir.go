@@ -52,6 +52,8 @@ type content struct {
 	Genesis *Genesis `json:"genesis,omitempty"`
 	// JoinOnly: the node was in a cluster before, so it never founds another.
 	JoinOnly bool `json:"join_only,omitempty"`
+	// NewCluster: 'chronik format --new-cluster' has permitted a founding. It ends when the node becomes a member.
+	NewCluster bool `json:"new_cluster,omitempty"`
 	// Founded: this founder has created its first replica. A replica that is missing later is lost.
 	Founded bool `json:"founded,omitempty"`
 	// Raftlog is set while the log is in raftlog.dir.
@@ -360,6 +362,9 @@ func (s *DataDir) Blank() bool { return s.get().State == Blank }
 // JoinOnly reports whether the data directory must join and may not found a cluster.
 func (s *DataDir) JoinOnly() bool { return s.get().JoinOnly }
 
+// FormattedForNewCluster reports whether Format has permitted a founding, and the node is no member yet.
+func (s *DataDir) FormattedForNewCluster() bool { return s.get().NewCluster }
+
 // ClusterID returns the cluster's id, "" if none is known.
 func (s *DataDir) ClusterID() string { return s.get().Cluster }
 
@@ -446,7 +451,7 @@ func (s *DataDir) commit(cluster string) error {
 			return false, fmt.Errorf("%w: store %s has agreed to cluster %s, not to %s", ErrRefused, c.DirectoryID,
 				c.Genesis.ClusterID, cluster)
 		}
-		c.State, c.Cluster = Member, c.Genesis.ClusterID
+		c.State, c.Cluster, c.NewCluster = Member, c.Genesis.ClusterID, false
 		return true, nil
 	})
 }
@@ -467,7 +472,7 @@ func (s *DataDir) Join(cluster string) error {
 			return false, fmt.Errorf("%w: store %s has agreed to found cluster %s and cannot join another", ErrRefused,
 				c.DirectoryID, c.Genesis.ClusterID)
 		}
-		c.State, c.Cluster = Member, cluster
+		c.State, c.Cluster, c.NewCluster = Member, cluster, false
 		return true, nil
 	})
 }

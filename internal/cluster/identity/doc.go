@@ -5,7 +5,7 @@
 // # store.id
 //
 //	line 1   "chronik-store 1 CHECKSUM": format version, CRC32-C of line 2 in hexadecimal
-//	line 2   JSON: node, store, boot, state, cluster, genesis, join_only, founded, raftlog
+//	line 2   JSON: node, store, boot, state, cluster, genesis, join_only, new_cluster, founded, raftlog
 //
 // The file is replaced as a whole (temporary file, sync, rename, directory sync). If the raftlog has a
 // directory of its own, the version is 2, and the log has a copy of the file (logdir.go).
@@ -27,8 +27,10 @@
 // founder reports that it is no member. A node that has heard a member neither proposes nor consents. TestFounding
 // checks this against crashes, wipes, cuts and late or repeated calls.
 //
-// On an empty disk, a node knows only cluster.peers, which may lack the members that were added later. So each Hello
-// has the sender's Founders, and 'chronik health' names a node that would found a cluster without asking a member.
+// That does not help if all founders have lost their disks. So each founder also needs an operator's permission:
+// 'chronik cluster init', 'chronik format --new-cluster', or node.require_format=false. Only the setting outlasts the
+// disk. So each Hello has the sender's Founders, and 'chronik health' names a node that would found a cluster by that
+// setting without asking a member.
 //
 // The caller has three duties:
 //

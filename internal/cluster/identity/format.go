@@ -18,7 +18,7 @@ import (
 
 // CheckFormatted returns the error with which a node refuses an empty directory, or nil.
 func CheckFormatted(fsys vfs.FS, cfg *config.Config) *hint.Error {
-	if !cfg.Node.RequireFormat {
+	if cfg.Node.EmptyDir != config.RequireFormat {
 		return nil
 	}
 	empty := emptyDir(fsys, cfg.Node.DataDir, cfg.Raftlog.Dir)
@@ -58,7 +58,7 @@ func emptyDir(fsys vfs.FS, dir, logDir string) string {
 }
 
 // Format prepares the directory that CheckFormatted refuses, and returns it. If there is none, it changes nothing.
-// Only with newCluster may the node found a cluster.
+// With newCluster, the node founds a cluster without a further request. Without it, the node never founds one.
 //
 // It replaces no identity. In a new raftlog.dir, it makes only the directory of the log, so the next start finds the
 // log lost.
@@ -88,7 +88,9 @@ func Format(fsys vfs.FS, dir, logDir string, node ident.NodeID, newCluster bool)
 }
 
 func (s *DataDir) formatData(node ident.NodeID, place logPlace, newCluster bool) error {
-	c := content{Node: node, DirectoryID: ident.NewDirectoryID(), State: Blank, JoinOnly: !newCluster}
+	c := content{
+		Node: node, DirectoryID: ident.NewDirectoryID(), State: Blank, JoinOnly: !newCluster, NewCluster: newCluster,
+	}
 	if err := s.findLog(&c, place); err != nil {
 		return err
 	}

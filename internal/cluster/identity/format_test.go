@@ -12,13 +12,13 @@ import (
 // wantRefused checks which directory node 1 refuses, after a power cut.
 func wantRefused(t *testing.T, disk *vfs.MemFS, logDir, want string) {
 	t.Helper()
-	cfg := &config.Config{Node: config.Node{ID: 1, DataDir: "/data", RequireFormat: true}}
+	cfg := &config.Config{Node: config.Node{ID: 1, DataDir: "/data", EmptyDir: config.RequireFormat}}
 	cfg.Raftlog.Dir = logDir
 	refusal := CheckFormatted(disk.CrashClone(vfs.CrashCloneCfg{}), cfg)
 	if (refusal == nil) != (want == "") || (refusal != nil && !strings.HasPrefix(refusal.Msg, want+" ")) {
 		t.Fatalf("%v, want a refusal of %q", refusal, want)
 	}
-	cfg.Node.RequireFormat = false
+	cfg.Node.EmptyDir = config.AwaitInit
 	if refusal := CheckFormatted(disk, cfg); refusal != nil {
 		t.Fatal(refusal)
 	}
@@ -38,7 +38,7 @@ func TestFormat(t *testing.T) {
 			wantRefused(t, disk, logDir, "")
 
 			s := testkit.Must(OpenDataDir(disk, "/data", logDir, 1))
-			if !s.Blank() || s.JoinOnly() == newCluster || s.Mismatch() != "" {
+			if !s.Blank() || s.JoinOnly() == newCluster || s.FormattedForNewCluster() != newCluster || s.Mismatch() != "" {
 				t.Errorf("log in %q, new cluster %v: %+v, %s", logDir, newCluster, s.get(), s.Mismatch())
 			}
 			testkit.NoErr(t, s.Close())

@@ -7,9 +7,9 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// foundersAmong returns the nodes with whose consent node founds a cluster, in order and with itself. There are none
+// FoundersAmong returns the nodes with whose consent node founds a cluster, in order and with itself. There are none
 // if it is not among its peers.
-func foundersAmong(node ident.NodeID, peers []ident.NodeID) []ident.NodeID {
+func FoundersAmong(node ident.NodeID, peers []ident.NodeID) []ident.NodeID {
 	switch {
 	case len(peers) == 0:
 		return []ident.NodeID{node}
@@ -19,17 +19,17 @@ func foundersAmong(node ident.NodeID, peers []ident.NodeID) []ident.NodeID {
 	return slices.Compact(slices.Sorted(slices.Values(peers)))
 }
 
-// Founders returns the nodes that found a cluster by these settings, when they all start on empty disks. There are none
-// if the node would only join, or would not start. The result is never nil.
+// Founders returns the nodes that found a cluster by themselves with these settings, when they all start on empty
+// disks. There are some only with node.require_format=false. The result is never nil.
 func Founders(cfg *config.Config) []ident.NodeID {
-	if cfg.Node.RequireFormat {
+	if cfg.Node.EmptyDir != config.FoundCluster {
 		return []ident.NodeID{}
 	}
 	var peers []ident.NodeID
 	for _, p := range cfg.Cluster.Peers {
 		peers = append(peers, p.ID)
 	}
-	return foundersAmong(cfg.Node.ID, peers)
+	return FoundersAmong(cfg.Node.ID, peers)
 }
 
 // FoundsUnasked reports whether founders make a new cluster without the consent of a member of the present one.
@@ -55,7 +55,7 @@ func (h Hello) KnownFounders(ours []ident.NodeID) []ident.NodeID {
 			set[n] = ""
 		}
 		if PeersHash(set) == h.PeersHash {
-			return foundersAmong(h.Node, peers)
+			return FoundersAmong(h.Node, peers)
 		}
 	}
 	return nil

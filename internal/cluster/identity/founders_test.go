@@ -11,7 +11,7 @@ import (
 )
 
 func settingsOf(node ident.NodeID, peers ...ident.NodeID) *config.Config {
-	cfg := &config.Config{Node: config.Node{ID: node}}
+	cfg := &config.Config{Node: config.Node{ID: node, EmptyDir: config.FoundCluster}}
 	for _, n := range peers {
 		cfg.Cluster.Peers = append(cfg.Cluster.Peers, config.Peer{ID: n})
 	}
@@ -60,10 +60,11 @@ func TestKnownFounders(t *testing.T) {
 		}
 
 		cfg := settingsOf(c.node, c.peers...)
-		cfg.Node.RequireFormat = true
-		h.Founders = Founders(cfg)
-		if got := received(); got != "[]" {
-			t.Errorf("%+v, with node.require_format: %s", c, got)
+		for _, cfg.Node.EmptyDir = range []config.EmptyDir{config.AwaitInit, config.RequireFormat} {
+			h.Founders = Founders(cfg)
+			if got := received(); got != "[]" {
+				t.Errorf("%+v, with the rule %d for empty directories: %s", c, cfg.Node.EmptyDir, got)
+			}
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -44,6 +45,8 @@ type bootstrapper struct {
 	mu      sync.Mutex
 	live    map[ident.NodeID]identity.Hello
 	changed task.Signal
+	// leaseEnd is the time until which 'chronik cluster init' permits a founding.
+	leaseEnd time.Time
 }
 
 func newBootstrapper(m *Member) *bootstrapper {
@@ -87,13 +90,14 @@ func (b *bootstrapper) situation() identity.Situation {
 	}
 }
 
-// listenFirst is how long a node that would found a cluster alone waits for the members of a former one. These dial an
-// absent node at least once a second.
+// listenFirst is the time after its start in which a node founds no cluster, because the members of a former one may
+// not have dialed it yet. These dial an absent node at least once a second.
 const listenFirst = 2 * time.Second
 
-// listensFirst reports whether the node waits for listenFirst. One on a loopback address is usually for tests.
+// listensFirst reports whether the node waits for listenFirst. One that founds by itself on a loopback address is
+// usually for tests.
 func (b *bootstrapper) listensFirst() bool {
-	return identity.FoundsAlone(b.opt.Config) && !config.IsLoopbackAddr(b.raftAddr())
+	return b.hasLease() || (identity.FoundsAlone(b.opt.Config) && !config.IsLoopbackAddr(b.raftAddr()))
 }
 
 // bootRetry is the time after which the situation is checked again without an event.
@@ -110,6 +114,7 @@ func (b *bootstrapper) becomeMember(ctx context.Context) error {
 		}
 		changed := b.changed.Wait()
 		sit := b.situation()
+		sit.AwaitsInit = !b.mayFound()
 		sit.Early = b.listensFirst() && time.Since(began) < listenFirst
 		act := identity.Decide(sit)
 		err := b.carryOut(ctx, sit, act)
@@ -120,7 +125,7 @@ func (b *bootstrapper) becomeMember(ctx context.Context) error {
 		b.opt.Phase(text)
 		if text != said[act.Via] {
 			said[act.Via] = text
-			b.opt.Log.Info("on the way into a cluster", "step", text)
+			b.logStep(ctx, act, text)
 		}
 		if err == nil && act.Kind != identity.ActWait {
 			continue
@@ -137,6 +142,15 @@ func (b *bootstrapper) becomeMember(ctx context.Context) error {
 		b.announceFounding()
 	}
 	return b.retryOnFullDisk(ctx, b.ensureMeta)
+}
+
+// logStep warns of a wait that only an operator may end.
+func (b *bootstrapper) logStep(ctx context.Context, act identity.Action, text string) {
+	level := slog.LevelInfo
+	if act.NeedsInit {
+		level = slog.LevelWarn
+	}
+	b.opt.Log.Log(ctx, level, "on the way into a cluster", "step", text)
 }
 
 // retryOnFullDisk repeats a step of the start until the disk has room for it, or ctx ends (correctness rule 31).
@@ -204,6 +218,8 @@ func (b *bootstrapper) describe(act identity.Action, err error) string {
 		return tooOld
 	case err != nil:
 		return err.Error()
+	case act.NeedsInit:
+		return joinText(act.Why+": "+b.initAdvice(), cmp.Or(b.RefusedAsCopy(), b.OneWay()))
 	case act.Why != "":
 		return joinText(act.Why, cmp.Or(b.RefusedAsCopy(), b.OneWay()))
 	default:
@@ -284,6 +300,9 @@ func (b *bootstrapper) servePrepare(
 	if n := (identity.Situation{Heard: b.heard()}).HeardMember(g.ClusterID); n != 0 {
 		return done, fmt.Errorf("node %d of another cluster has connected to node %d: if that cluster has ended, "+
 			"restart node %[2]d", n, b.opt.Node)
+	}
+	if b.opt.DataDir.Blank() && !b.mayFound() {
+		return done, fmt.Errorf("node %d waits for 'chronik cluster init'", b.opt.Node)
 	}
 	return done, b.opt.DataDir.Prepare(&g)
 }

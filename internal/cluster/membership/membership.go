@@ -1,9 +1,11 @@
 // Package membership makes a node a member of its cluster, and ends it when it is none any more.
 //
 //	boot.go       founds a cluster, or waits for one
+//	init.go       the operator's permission to found one
 //	founders.go   which nodes would found a cluster on an empty disk
 //	rejoin.go     how a new, wiped or restored node joins a running cluster
 //	register.go   the node's addresses in the metadata
+//	stored.go     the addresses of the other members at a start
 //	hello.go      which nodes may connect, and the reasons why others may not
 //	older.go      the refusal of nodes whose release is too old
 //	memory.go     the durable memory of other data directories, which unmasks restored copies of disks
@@ -96,9 +98,10 @@ func (m *Member) Join(ctx context.Context) error { return m.boot.becomeMember(ct
 // lookEvery is the time between two looks at the other nodes.
 const lookEvery = time.Second
 
-// Watch records which nodes are reached, and keeps the durable memory up to date, until ctx ends.
+// Watch dials the members, records which are reached, and keeps the durable memory up to date, until ctx ends.
 func (m *Member) Watch(ctx context.Context) {
 	for range task.Every(ctx, lookEvery) {
+		m.dialStoredAddresses()
 		img := m.opt.Metadata.Image()
 		m.seen.look(img.Brokers(), m.works)
 		m.intruders.look(m.opt.Transport.Peers())
@@ -138,6 +141,7 @@ func (m *Member) ReachedLately(node ident.NodeID) bool {
 // AddMethods adds the methods that the Member answers.
 func (m *Member) AddMethods(methods transport.Methods) {
 	methodDirIDOf.Handle(methods, m.serveDirIDOf)
+	methodInit.Handle(methods, m.boot.serveInit)
 	methodPrepare.Handle(methods, m.boot.servePrepare)
 	methodCommit.Handle(methods, m.boot.serveCommit)
 	methodJoin.Handle(methods, m.serveJoin)

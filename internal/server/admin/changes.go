@@ -37,7 +37,7 @@ func (a *nodeAPI) protectChange(empty adminapi.AnyRequest, serve http.HandlerFun
 		// This comes before the authentication, which also reads the metadata. Its error comes after it, so that a
 		// client without the permission learns nothing about the cluster.
 		unconfirmed := a.confirmAccess(r.Context(), op)
-		if r = a.authorize(w, r, op.Needs); r == nil {
+		if r = a.authorizeChange(w, r, op); r == nil {
 			return
 		}
 		if unconfirmed != nil {
@@ -49,6 +49,18 @@ func (a *nodeAPI) protectChange(empty adminapi.AnyRequest, serve http.HandlerFun
 		defer func() { a.auditChange(r, op, result) }() // also after a panic
 		serve(result, r)
 	}
+}
+
+// authorizeChange is authorize, but also accepts a node if the operation does.
+func (a *nodeAPI) authorizeChange(w http.ResponseWriter, r *http.Request, op *adminapi.Operation) *http.Request {
+	isNode := a.server.opt.IsNode
+	if !op.AcceptsNodes || r.TLS == nil || isNode == nil || !isNode(r.TLS.PeerCertificates) {
+		return a.authorize(w, r, op.Needs)
+	}
+
+	by := a.guard.credentials(r)
+	node := &acl.Client{Listener: by.Listener, Addr: by.Addr, TLS: true, User: by.CertUser, Certificate: by.Certificate}
+	return r.WithContext(context.WithValue(r.Context(), userKey{}, node))
 }
 
 func isDryRun(r *http.Request, empty adminapi.AnyRequest) bool {

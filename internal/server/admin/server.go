@@ -77,6 +77,8 @@ type Options struct {
 	TLS *tls.Config
 	// User returns the name of the user in a client's certificate.
 	User func(*x509.Certificate) string
+	// IsNode reports whether a client's certificates are those of a node. nil: none are.
+	IsNode func([]*x509.Certificate) bool
 	// Unauthenticated returns an error if Kafka clients from an address need a login. Without Node.Access, it decides
 	// about requests for records and consumer groups. nil: none needs one.
 	Unauthenticated func(from netip.Addr, tls bool) error

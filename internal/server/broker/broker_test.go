@@ -36,6 +36,7 @@ func testConfig(t *testing.T, flags map[string]string) *config.Config {
 	all := map[string]string{
 		"kafka.listen": testkit.Addr(t), "raft.listen": testkit.Addr(t), "admin.listen": testkit.Addr(t),
 		"node.data_dir": "/data", "raftlog.max_bytes": "8MiB", "raftlog.file_bytes": fmt.Sprint(logFile),
+		"node.require_format": "false",
 	}
 	for k, v := range flags {
 		all[k] = v

@@ -77,6 +77,7 @@ func addServices(
 	rehearser := addRehearsal(n, self, store, network, security)
 	status := addStatus(n, cl, meta, objects, store, snapshots, network, served, raft, backups, mirrors, upkeep, groups,
 		tiers, judge, rehearser)
+	addInit(n, auditLog, store, cl, status)
 	addStopGuard(n, self, network, raft, status)
 	addSpeedUp(n, self)
 	addLossSharing(n, self, store.losses)

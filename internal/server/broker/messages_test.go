@@ -41,6 +41,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},
 			{"boot.prepare", `{"cluster_id":"c"}`, "error: "},
 			{"boot.commit", cluster, ""},
+			{"boot.init", "", ""},
 			{"boot.join", "", "error: "},
 			{"partition.log_starts", "", ""},
 			{"partition.spans", "\x07", ""},

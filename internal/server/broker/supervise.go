@@ -183,8 +183,8 @@ func (b *Broker) serveHTTP(name string, server *admin.Server, l net.Listener) {
 	}
 }
 
-// serveControl answers 'chronik ready', 'chronik advertise' and the stop hook on a socket in the data directory, until
-// the process ends. The node works without this socket.
+// serveControl answers 'chronik ready', 'chronik advertise', 'chronik cluster init' and the stop hook on a socket in
+// the data directory, until the process ends. The node works without this socket.
 func (b *Broker) serveControl() {
 	if b.simulated() {
 		return // a simulated disk has no sockets
@@ -209,6 +209,7 @@ func (b *Broker) adminOptions() admin.Options {
 		Unauthenticated: func(from netip.Addr, tls bool) error { return auth.AdmitUnauthenticated(cfg, from, tls) },
 		ReadOnly:        b.opt.Drill,
 		ClusterName:     cfg.Cluster.Name,
+		IsNode:          b.certs.IsNode,
 	}
 	for _, l := range cfg.AllListeners() {
 		opt.Names = append(opt.Names, hostOf(l.Advertised))

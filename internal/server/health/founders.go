@@ -55,8 +55,8 @@ func (v *View) foundsSecondCluster(node int32, wiped []int32) bool {
 	return remains && identity.FoundsUnasked(v.founders[node], keepsDisk)
 }
 
-// founderNotes names the nodes that would found a second cluster. It is only a note, because the repair is a rolling
-// restart, which needs a healthy cluster.
+// founderNotes names the nodes that would found a second cluster: those with node.require_format=false, and those of
+// releases before 0.11. It is only a note, because the repair is a rolling restart, which needs a healthy cluster.
 func (v *View) founderNotes() (all []api.Problem) {
 	for _, n := range v.Cluster.Nodes {
 		if v.foundsSecondCluster(n.ID, []int32{n.ID}) {
@@ -64,7 +64,7 @@ func (v *View) founderNotes() (all []api.Problem) {
 				Kind: api.WouldFound, Level: api.LevelNote, Nodes: []int32{n.ID},
 				Text: fmt.Sprintf("node %d would found a second cluster on an empty disk: its cluster.peers names no "+
 					"other member", n.ID),
-				Advice: "name all nodes in its cluster.peers, and restart it",
+				Advice: "remove node.require_format=false or name all nodes in its cluster.peers, and restart it",
 			})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -30,10 +31,20 @@ type Process struct {
 func NewNode(tb testing.TB, exe, dir string, more ...string) Node {
 	tb.Helper()
 	n := Node{Kafka: testkit.Addr(tb), Raft: testkit.Addr(tb), Admin: testkit.Addr(tb), Dir: dir}
-	n.Argv = append([]string{
+	n.Argv = slices.Concat([]string{
 		exe, "start", "--data-dir", dir, "--kafka-addr", n.Kafka, "--raft-addr", n.Raft, "--admin-addr", n.Admin,
-	}, more...)
+	}, FoundingFlags(tb, exe), more)
 	return n
+}
+
+// FoundingFlags returns the flags with which a node of the build exe founds its cluster by itself. Earlier releases need
+// none, and some would refuse them.
+func FoundingFlags(tb testing.TB, exe string) []string {
+	tb.Helper()
+	if exe != Binary(tb) {
+		return nil
+	}
+	return []string{"--set", "node.require_format=false"}
 }
 
 // Exec starts a node, and kills it when the test ends. It does not wait until the node listens. The test fails if the

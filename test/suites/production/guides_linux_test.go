@@ -35,6 +35,17 @@ func TestGuides(t *testing.T) {
 	t.Run("ThisBuild", func(t *testing.T) { followGuides(t, harness.Binary(t), 1) })
 }
 
+// startCluster leaves out 'chronik cluster init' for release 0.10, whose nodes found their cluster by themselves.
+func (o *operator) startCluster(exe string) {
+	o.t.Helper()
+	for _, b := range o.section("4. Start the cluster") {
+		b.Used = true
+		if exe == harness.Binary(o.t) || !strings.Contains(b.Text, "cluster init") {
+			o.run(b)
+		}
+	}
+}
+
 func followGuides(t *testing.T, exe string, retired int) {
 	t.Parallel()
 	harness.Slot(t)
@@ -43,7 +54,9 @@ func followGuides(t *testing.T, exe string, retired int) {
 	o.open("production.md")
 	o.follow("1. Create a certificate authority")
 	o.download(exe)
-	o.follow("2. Install the package", "3. Configure the nodes", "4. Start the cluster", "5. Create the superuser")
+	o.follow("2. Install the package", "3. Configure the nodes")
+	o.startCluster(exe)
+	o.follow("5. Create the superuser")
 	o.losePassword()
 	o.tryWrongInput()
 	o.follow("6. Connect an application")

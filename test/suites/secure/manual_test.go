@@ -61,7 +61,7 @@ func TestManualOfMutualTLS(t *testing.T) {
 	m.write(filepath.Join(m.dir, "node-1.toml"), config)
 
 	m.run(strings.ReplaceAll(m.next(mutualTLS), "127.0.0.1:9092", kafka))
-	defer m.start(strings.TrimSpace(m.next(mutualTLS)), "serving Kafka clients")()
+	defer m.start(strings.TrimSpace(m.next(mutualTLS)), "chronik cluster init")()
 	m.run(m.next(mutualTLS))
 	m.page.CheckUsed(t, mutualTLS)
 

@@ -290,7 +290,7 @@ func (p *chronikPeer) newNode(_ context.Context, dir string, id, founders int, a
 	}
 	n.argv = []string{
 		p.exe, "start", "--node-id", fmt.Sprint(id), "--data-dir", n.dir, "--kafka-addr", n.addr,
-		"--raft-addr", at.addr(id, forNodes), "--admin-addr", n.admin,
+		"--raft-addr", at.addr(id, forNodes), "--admin-addr", n.admin, "--set", "node.require_format=false",
 	}
 	for _, setting := range p.settings {
 		n.argv = append(n.argv, "--set", setting)

@@ -87,19 +87,71 @@ that. minReadySeconds is only the fallback: Kubernetes 1.33 ignores it, and 1.37
 {{- end }}
 {{- end }}
 
-{{/* What the container of the node and those of the steps have in common. It ends within the list env. */}}
-{{- define "chronik.container" -}}
+{{/*
+"true" if this run of Helm founds the cluster: it installs the release, and Kubernetes has nothing of an earlier one.
+'helm template' counts as an installation, but its lookups have no result, not even an empty list.
+*/}}
+{{- define "chronik.founds" -}}
+{{- $v := .Values }}
+{{- $hasOtherWay := or $v.restore.cluster ($v.recover | default dict).node
+  (regexMatch `(?m)^- "node\.require_format=[^"]` (include "chronik.settings" (list "" $v.settings)))
+  (regexMatch `^v?0\.([0-9]|10)([^0-9]|$)` (toString $v.image.tag)) }}
+{{- if and .Release.IsInstall (not $hasOtherWay) }}
+{{- $claims := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}
+{{- $isNew := and (hasKey $claims "items") (not (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name)) }}
+{{- range $claims.items }}
+{{- if regexMatch (print "^data-" $.Release.Name "-[0-9]+$") .metadata.name }}{{ $isNew = false }}{{ end }}
+{{- end }}
+{{- if $isNew }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* These four are the same for the pods of the nodes and that of the job. */}}
+{{- define "chronik.image" -}}
 image: {{ .Values.image.repository | default "chronik" }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- if not .Values.image.repository }}
 imagePullPolicy: Never
 {{- end }}
-resources:
-  requests: {cpu: {{ .Values.cpu | default (ternary "1" "250m" .Values.oneNodePerMachine) | quote }}, memory: {{ .Values.memory }}}
-  limits: {memory: {{ .Values.memory }}}
+{{- end }}
+
+{{- define "chronik.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- define "chronik.podSecurity" -}}
+securityContext:
+  runAsNonRoot: true
+  {{- if not .Values.platformAssignsUser }}
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  {{- end }}
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "chronik.scheduling" -}}
+{{- range $key, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
+{{- if $value }}{{ toYaml (dict $key $value) | nindent 0 }}{{ end }}
+{{- end }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* What the container of the node and those of the steps have in common. It ends within the list env. */}}
+{{- define "chronik.container" -}}
+{{ include "chronik.image" . }}
+resources:
+  requests: {cpu: {{ .Values.cpu | default (ternary "1" "250m" .Values.oneNodePerMachine) | quote }}, memory: {{ .Values.memory }}}
+  limits: {memory: {{ .Values.memory }}}
+{{ include "chronik.containerSecurity" . }}
 volumeMounts:
   - {name: data, mountPath: /data}
   {{- if or (include "chronik.tlsSecret" .) .Values.outside.addresses }}

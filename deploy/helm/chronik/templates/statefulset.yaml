@@ -53,15 +53,7 @@ spec:
       {{- end }}
       # Else Kubernetes would set environment variables such as CHRONIK_PORT, which are no settings.
       enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        {{- if not $v.platformAssignsUser }}
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        {{- end }}
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      {{- include "chronik.podSecurity" . | nindent 6 }}
       {{- if $v.oneNodePerMachine }}
       affinity:
         # Two nodes on one machine would fail together. To try Chronik on a single machine, remove this.
@@ -80,15 +72,7 @@ spec:
           labelSelector:
             matchLabels: {{ include "chronik.labels" . }}
       {{- end }}
-      {{- range $key, $value := pick $v "nodeSelector" "tolerations" "priorityClassName" }}
-      {{- if $value }}{{ toYaml (dict $key $value) | nindent 6 }}{{ end }}
-      {{- end }}
-      {{- with $v.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
-      {{- end }}
+      {{- with include "chronik.scheduling" . }}{{ . | trim | nindent 6 }}{{ end }}
       {{- if or $v.stoppedNodes $recover.node $v.restore.cluster }}
       initContainers:
       {{- end }}
@@ -148,7 +132,7 @@ spec:
             {{- end }}
           {{- end }}
           {{- include "chronik.container" . | nindent 10 }}
-            {{- /* Empty nodes found a new cluster unless the survivor is one of their peers. */}}
+            {{- /* With the survivor among their peers, empty nodes cannot found a new cluster. */}}
             - name: CHRONIK_CLUSTER_PEERS
               value: {{ include "chronik.peers" (list $name (max (min 3 $v.replicas) ($recover.node | default 0))) }}
             {{- if $racks }}

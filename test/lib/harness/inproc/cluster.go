@@ -25,9 +25,10 @@ import (
 // DataDir is the data directory of all nodes.
 const DataDir = "/data"
 
-// defaults keep the nodes small.
+// defaults keep the nodes small, and let them found their cluster. An empty node.require_format undoes that.
 var defaults = map[string]string{
 	"node.data_dir": DataDir, "raftlog.max_bytes": "64MiB", "raftlog.file_bytes": "1MiB", "group.partitions": "1",
+	"node.require_format": "false",
 }
 
 // virtualDefaults let idle time pass quickly.

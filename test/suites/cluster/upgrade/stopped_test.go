@@ -63,7 +63,7 @@ func (c *keptCluster) start(exe string, id int, more ...string) {
 	n.Argv = slices.Concat([]string{
 		exe, "start", "--node-id", fmt.Sprint(id), "--peers", peers, "--data-dir", n.Dir, "--kafka-addr", n.Kafka,
 		"--raft-addr", n.Raft, "--admin-addr", n.Admin,
-	}, settings, more)
+	}, harness.FoundingFlags(c.t, exe), settings, more)
 	if exe == harness.Binary(c.t) { // release 0.4 lacks the setting
 		n.Argv = append(n.Argv, keepOffsets...)
 	}

@@ -110,6 +110,7 @@ func newNode(w *world, id, of int) *node {
 			config.Peer{ID: ident.NodeID(i + 1), Addr: loopback(9101 + i)})
 	}
 	cfg.Node.ID, cfg.Node.DataDir, cfg.Node.ScrubInterval = ident.NodeID(id), "data", scrubInterval
+	cfg.Node.EmptyDir = config.FoundCluster
 	cfg.Node.Rack = w.racks.ofNode(id)
 	cfg.Raft.Listen = loopback(9100 + id)
 	cfg.Kafka.Listen, cfg.Admin.Listen = kafkaAddr(id), loopback(9200+id)

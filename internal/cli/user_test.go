@@ -150,3 +150,32 @@ func TestMisspelledUserGetsANote(t *testing.T) {
 		}
 	}
 }
+
+// Rule A43.
+func TestACLsEndWithTheirUser(t *testing.T) {
+	o, local := loginScene(t)
+	o.shows("user create admin --superuser --out admin.properties" + local)
+	o.shows("user create manager --out manager.properties" + local)
+	o.shows("acl create --user manager --cluster --operation All" + local)
+	o.shows("acl mode on --client admin.properties")
+
+	o.shows("user create billing" + local)
+	o.shows("user alter CN=ops --superuser" + local) // it has no password
+	for user, topic := range map[string]string{"billing": "of-billing", "CN=ops": "of-ops", "CN=shop": "of-shop"} {
+		o.shows("acl create --operation Read --topic " + topic + " --user " + user + local)
+		o.shows("acl create --operation Write --topic closed --deny --user " + user + local)
+	}
+	o.shows("user delete billing --yes"+local, "of-billing")
+	o.shows("user delete CN=ops --yes"+local, "of-ops")
+
+	// The user that this command makes and deletes again has the name of a certificate.
+	o.check("user create CN=shop --superuser --client manager.properties", 1, nil)
+
+	left := o.shows("acl list"+local, "of-shop")
+	if strings.Count(left, "of-") != 1 || strings.Count(left, "closed") != 3 {
+		t.Errorf("the ACLs are:\n%s", left)
+	}
+	if users := o.shows("user list" + local); strings.Contains(users, "CN=") || strings.Contains(users, "billing") {
+		t.Errorf("the users are:\n%s", users)
+	}
+}

@@ -12,38 +12,34 @@ import (
 )
 
 const userDeleteLong = "Delete a user and close its connections on all nodes. " + ui.ConsentLong + "\n\n" +
-	"The ACLs of the user stay: `chronik acl delete --user NAME` removes them."
+	"The ACLs that allow something to the user are deleted, too, also for a certificate or a token with its name. " +
+	"Those that deny stay."
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {
 	var out ui.Result
 	var q ui.Consent
 	c := &cobra.Command{
-		Use: "delete NAME", Short: "delete a user and close its connections", Long: userDeleteLong,
+		Use: "delete NAME", Short: "delete a user with its ACLs, and close its connections", Long: userDeleteLong,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := q.Get(c, "delete the user "+args[0]+" with its password"); err != nil {
+			if err := q.Get(c, "delete the user "+args[0]+" with its password and ACLs"); err != nil {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				u, err := cl.User(ctx, args[0])
+				acls, note, err := cl.DeleteUser(ctx, args[0])
+				if note != "" {
+					fmt.Fprintln(c.ErrOrStderr(), "chronik: "+note)
+				}
 				if err != nil {
 					return err
 				}
-				if u.Superuser {
-					if err := cl.SetSuperuser(ctx, u.User, false); err != nil {
-						return err
-					}
+
+				text := "deleted user " + args[0]
+				for _, a := range acls {
+					text += "\ndeleted ACL: " + a.String()
 				}
-				if len(u.Mechanisms) > 0 {
-					note, err := cl.DeletePasswords(ctx, u.User)
-					if err != nil {
-						return err
-					}
-					if note != "" {
-						fmt.Fprintln(c.ErrOrStderr(), "chronik: "+note)
-					}
-				}
-				return out.Print(c.OutOrStdout(), map[string]string{"user": u.User}, "deleted user %s", u.User)
+				result := map[string]any{"user": args[0], "deleted_acls": operate.ACLRows(acls)}
+				return out.Print(c.OutOrStdout(), result, "%s", text)
 			})
 		},
 	}

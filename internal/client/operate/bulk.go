@@ -122,7 +122,10 @@ func settingsError(typ kmsg.ConfigResourceType, name string, needs acl.Operation
 	}[typ], "the cluster")
 	switch code {
 	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:
-		message = new(fmt.Sprintf("this needs the operation %v", needs))
+		// For a group, the node's message names the dead-letter topic.
+		if typ != kmsg.ConfigResourceTypeGroupConfig || code != kerr.TopicAuthorizationFailed.Code {
+			message = new(fmt.Sprintf("this needs the operation %v", needs))
+		}
 	}
 	return kafkaerr.FromCode("settings of "+owner, code, message)
 }

@@ -101,11 +101,53 @@ func (c *Cluster) CreateUser(ctx context.Context, name, password string, iterati
 	if err := c.SetPassword(ctx, name, password, iterations); err != nil || !super {
 		return err
 	}
-	err := c.SetSuperuser(ctx, name, true)
-	if err != nil {
-		_, _ = c.DeletePasswords(ctx, name) // a second attempt must find no user
+	refusal := c.SetSuperuser(ctx, name, true)
+	if refusal == nil {
+		return nil
 	}
-	return err
+
+	// A second attempt must find no user. The deletion also removes the ACLs that the name has had before.
+	acls, err := c.ACLs(ctx, acl.AllowedTo(name))
+	if err == nil {
+		_, err = c.deletePasswords(ctx, name)
+	}
+	if err == nil && len(acls) > 0 {
+		err = c.CreateACLs(ctx, acls)
+	}
+	if err != nil {
+		return hint.With(refusal, "check with 'chronik user list' and 'chronik acl list' what is left of the user")
+	}
+	return refusal
+}
+
+// DeleteUser deletes a user, and the ACLs that allow it something, which it returns. The note names nodes on which
+// connections of the user may be open.
+func (c *Cluster) DeleteUser(ctx context.Context, name string) (acls []acl.ACL, note string, err error) {
+	u, err := c.User(ctx, name)
+	if err != nil {
+		return nil, "", err
+	}
+	allowed := acl.AllowedTo(name)
+	if acls, err = c.ACLs(ctx, allowed); err != nil {
+		return nil, "", err
+	}
+
+	if u.Superuser {
+		if err := c.SetSuperuser(ctx, name, false); err != nil {
+			return nil, "", err
+		}
+	}
+	if note, err = c.deletePasswords(ctx, name); err != nil || len(acls) == 0 {
+		return acls, note, err
+	}
+
+	// The cluster removes the ACLs with the last password. But a superuser may have none, and an upgrade may be
+	// unfinished.
+	if _, err := c.DeleteACLs(ctx, []acl.Filter{allowed}); err != nil {
+		return nil, note, hint.With(fmt.Errorf("user %s is deleted, but its ACLs may be left: %w", name, err),
+			"'chronik acl list' shows them, and 'chronik acl delete' removes them")
+	}
+	return acls, note, nil
 }
 
 // SetSuperuser makes a user a superuser, or an ordinary user again.
@@ -141,9 +183,9 @@ func (c *Cluster) SetPassword(ctx context.Context, name, password string, iterat
 	return err
 }
 
-// DeletePasswords removes the passwords of a user. It is no error if there are none. The note names nodes on which
+// deletePasswords removes the passwords of a user. It is no error if there are none. The note names nodes on which
 // connections of the user may be open.
-func (c *Cluster) DeletePasswords(ctx context.Context, name string) (note string, err error) {
+func (c *Cluster) deletePasswords(ctx context.Context, name string) (note string, err error) {
 	described, err := c.adm.DescribeUserSCRAMs(ctx, name)
 	err = cmp.Or(err, described.Error())
 	switch {

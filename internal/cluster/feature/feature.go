@@ -74,6 +74,11 @@ var (
 	ReturningDisk = row("returning-disk", V010, nothingToUndo)
 	// Witnesses are the further voters of partitions with an even replication factor.
 	Witnesses = row("witnesses", V010, removeWitnesses)
+
+	// DropACLs: the entry that deletes a user also removes its ACLs.
+	DropACLs = row("drop-acls", V011, nothingToUndo)
+	// DeadLetterACL: apply checks that a client may write to the dead-letter topic that it names. No format changes.
+	DeadLetterACL = row("dead-letter-acl", V011, nothingToUndo)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

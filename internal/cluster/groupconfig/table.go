@@ -68,7 +68,7 @@ var Table = []Setting{
 	{
 		Name: DeadLetterTopic, Type: kmsg.ConfigTypeString, read: readDeadLetterTopic,
 		Doc: "The topic that gets a dead-letter record for each record that is rejected or has used up its delivery " +
-			"attempts. Empty means none.",
+			"attempts. Empty means none. Naming a topic needs Write on it.",
 	},
 	millis("share.assignment.interval.ms", func(s *Settings) *time.Duration { return &s.ShareAssignmentInterval }),
 	offload("share"),

@@ -141,6 +141,10 @@ func FeatureOf(c Command) feature.Feature {
 		if c.Folder != "" {
 			return feature.Fencing
 		}
+	case *AlterUsers:
+		if c.DropACLs {
+			return feature.DropACLs
+		}
 	case *AlterACLs:
 		if c.namesGroups() {
 			return feature.GroupACLs

@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/cluster/feature"
+	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/security/acl"
 )
@@ -233,5 +234,25 @@ func TestForClientIsDecodedAsAWhole(t *testing.T) {
 	}
 	if !bytes.Equal(before, encoded(t, m.img())) {
 		t.Error("a newer command changed the image")
+	}
+}
+
+// Nodes of 0.10 apply the command without the permission, so this one must, too, while they can be its peers.
+func TestApplyChecksTheDeadLetterTopic(t *testing.T) {
+	for version, want := range map[feature.Version]error{feature.V010: nil, feature.V011: ErrTopicForbidden} {
+		m := cluster(t, 1)
+		m.must(&SetClusterVersion{Version: version, Nodes: m.img().Nodes()})
+		m.superuser("admin")
+		m.must(&SetACLMode{Mode: ACLOn})
+		right := allow("a", "g")
+		right.Resource, right.Operation = acl.Group, acl.AlterConfigs
+		m.must(&AlterACLs{Create: []acl.ACL{right}})
+
+		r := m.do(forClient(t, "a", &AlterGroupConfigs{Resources: []AlterResource{{
+			Type: ResourceGroup, Name: "g", Ops: []ConfigAlterOp{op(groupconfig.DeadLetterTopic, OpSet, "dlq.other")},
+		}}}))
+		if !errors.Is(r.Err, want) {
+			t.Errorf("version %d: %v", version, r.Err)
+		}
 	}
 }

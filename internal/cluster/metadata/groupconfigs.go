@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/security/acl"
 )
@@ -50,12 +51,28 @@ func (i *Image) ConfiguredGroups() iter.Seq[string] {
 	}
 }
 
-func (c *AlterGroupConfigs) needs(*Image) [][]access {
-	all := make([][]access, len(c.Resources))
-	for i := range c.Resources {
-		all[i] = []access{{acl.AlterConfigs, acl.Group, c.Resources[i].Name}}
+func (c *AlterGroupConfigs) needs(img *Image) (all [][]access) {
+	// Earlier releases apply the command without asking for the topic, so until then only the proposer checks it.
+	checksTopics := img.ClusterVersion.Version.Supports(feature.DeadLetterACL)
+	for _, r := range c.Resources {
+		all = append(all, []access{{acl.AlterConfigs, acl.Group, r.Name}})
+		if topic := img.NewDeadLetterTopic(r.Name, r.Ops); checksTopics && topic != "" {
+			all = append(all, []access{{acl.Write, acl.Topic, topic}})
+		}
 	}
 	return all
+}
+
+// NewDeadLetterTopic returns the dead-letter topic that ops give to a group in place of its present one, or "". A client
+// needs Write on it, because the cluster then writes the group's records there.
+func (i *Image) NewDeadLetterTopic(group string, ops []ConfigAlterOp) string {
+	present := i.GroupConfigs(group)[groupconfig.DeadLetterTopic]
+	for _, op := range ops {
+		if op.Name == groupconfig.DeadLetterTopic && op.Op == OpSet && op.Value != nil && *op.Value != present {
+			return *op.Value
+		}
+	}
+	return ""
 }
 
 // sets reports whether a group gets a value of a setting for which is returns true.

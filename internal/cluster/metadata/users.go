@@ -72,6 +72,9 @@ type AlterUsers struct {
 	// Secret is random (NewSecret). It becomes Security.Secret if there is none.
 	Secret []byte `json:"secret,omitempty"`
 	At     int64  `json:"at"`
+	// DropACLs: a deleted user loses the ACLs that allow it something, so that a later user of that name gets none. Those
+	// that deny stay, because a certificate or a token can still have the name.
+	DropACLs bool `json:"drop_acls,omitempty"`
 }
 
 // Kind implements Command.
@@ -101,6 +104,8 @@ func (c *UserChange) Deletes(u *User) bool {
 // AlterUsersResult has the error of each refused UserChange, by its position.
 type AlterUsersResult struct {
 	Errs map[int]*Error `json:"errs"`
+	// Dropped are the ACLs that AlterUsers.DropACLs has removed.
+	Dropped []acl.ACL `json:"dropped,omitempty"`
 }
 
 // NewSecret returns a random AlterUsers.Secret.
@@ -144,8 +149,24 @@ func (w *work) alterUsers(c *AlterUsers) (*AlterUsersResult, *Error) {
 		return res, nil
 	}
 	next.Users, next.ChangedAt = u.users, c.At
-	w.setSecurity(&next, u.otherSuperusers)
+	if c.DropACLs {
+		res.Dropped = next.dropACLsOfDeleted(old)
+	}
+	w.setSecurity(&next, u.otherSuperusers || len(res.Dropped) > 0)
 	return res, nil
+}
+
+// dropACLsOfDeleted removes the ACLs that allow something to a user whom only old has, and returns them.
+func (s *Security) dropACLsOfDeleted(old *Security) (dropped []acl.ACL) {
+	s.acls = slices.DeleteFunc(slices.Clone(s.acls), func(a acl.ACL) bool { // the Rules of old use the others
+		name, isUser := strings.CutPrefix(a.Principal, acl.UserPrefix)
+		if !isUser || a.Permission != acl.Allow || old.Users[name] == nil || s.Users[name] != nil {
+			return false
+		}
+		dropped = append(dropped, a)
+		return true
+	})
+	return dropped
 }
 
 // superusers returns the number of superusers.

@@ -53,7 +53,7 @@
 //   - A16: An ACL on * covers every name. Elsewhere, * is an ordinary character.
 //   - A17: Addresses are compared, not their text. IPv4 inside IPv6 is IPv4.
 //   - A18: Every way to data calls the same decision function, the admin address too.
-//   - A19: The admin address refuses a POST from another web origin or for another host name.
+//   - A19: The admin address refuses a POST from another web origin, and each browser's request for another host name.
 //   - A20: A client's certificate is never a node's.
 //   - A21: Where certificates identify the peer, no TLS session is resumed, and each handshake checks revocation.
 //   - A22: No setting contains a secret. No log, error, metric or dump shows one.
@@ -67,4 +67,7 @@
 //   - A30: In a cluster with users or ACLs, a node serves records and groups only while it holds a lease on them.
 //   - A31: Each authorized change has an audit line with its outcome, which may be unknown. No log level hides it.
 //   - A32 to A41 are about groups and single sign-on. Decision 59 has them.
+//   - A42: The two verifiers that Chronik makes of one password end together.
+//   - A43: The deletion of a user removes the ACLs that allow it something. Those that deny stay.
+//   - A44: A connection is served only while a trusted CA has signed its certificate.
 package acl

@@ -43,3 +43,10 @@ func (f *Filter) selectsName(a *ACL) bool {
 
 // sameHost compares addresses, which have more than one text in IPv6.
 func sameHost(a, b string) bool { return a == b || (hostOf(a).IsValid() && hostOf(a) == hostOf(b)) }
+
+// AllowedTo selects the ACLs that allow something to a user by its name.
+func AllowedTo(user string) Filter {
+	return Filter{
+		Resource: AnyResource, Pattern: AnyPattern, Principal: new(User(user)), Operation: AnyOperation, Permission: Allow,
+	}
+}

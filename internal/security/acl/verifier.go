@@ -13,6 +13,11 @@ const (
 	maxSaltBytes  = 1024
 )
 
+// OwnSaltBytes is the length of the salts that Chronik's commands, console and first user have. It never changes,
+// because it tells their verifiers from those of Kafka's tools (rule A42). The clients for Java, librdkafka and franz-go
+// choose longer salts.
+const OwnSaltBytes = 16
+
 // keyBytes has the length of the keys of a verifier by mechanism.
 var keyBytes = map[string]int{"SCRAM-SHA-256": 32, "SCRAM-SHA-512": 64}
 

@@ -88,6 +88,23 @@ type CAs struct {
 // Pool returns the CAs to trust now. It returns the same pointer until the file changes.
 func (c *CAs) Pool() *x509.CertPool { return c.current.Load().pool }
 
+// StillTrust reports whether the CAs of now accept the client of a TLS connection. That is so if it has no certificate.
+// The call is cheap while the CA that has accepted the handshake is among them.
+func (c *CAs) StillTrust(state *tls.ConnectionState, now time.Time) bool {
+	if len(state.PeerCertificates) == 0 {
+		return true
+	}
+	cas := c.current.Load()
+	for _, chain := range state.VerifiedChains {
+		if slices.ContainsFunc(cas.all, chain[len(chain)-1].Equal) {
+			return true
+		}
+	}
+
+	// A renewed CA has another certificate, but the same key.
+	return leadsTo(cas.pool, state.PeerCertificates, x509.ExtKeyUsageClientAuth, now) == nil
+}
+
 // IdentityFiles names the files of an Identity and the conditions for its use.
 type IdentityFiles struct {
 	Setting   string   // the name of the setting, for errors and the log

@@ -41,7 +41,7 @@ type Exchange interface {
 func unknown(u Users, mechanism, name string) Verifier {
 	h := hashes[mechanism]
 	seed := mac(sha256.New, u.Secret(), mechanism+"\x00"+name)
-	shape := Shape{SaltBytes: saltBytes, Iterations: GeneratedIterations}
+	shape := Shape{SaltBytes: acl.OwnSaltBytes, Iterations: GeneratedIterations}
 	if all := u.Shapes(mechanism); len(all) > 0 {
 		// The place is a part of the whole list. So it has the same shape after most changes of other users.
 		part := binary.BigEndian.Uint32(mac(sha256.New, seed, "shape"))

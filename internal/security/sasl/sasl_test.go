@@ -17,6 +17,7 @@ import (
 	client "github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/security/acl"
 )
 
 // users is a Users for tests, with one verifier for each name.
@@ -141,7 +142,7 @@ func TestNonces(t *testing.T) {
 // set their passwords.
 func TestUnknownShape(t *testing.T) {
 	u := &users{secret: "cluster", of: map[string]Verifier{}}
-	if v := unknown(u, ScramSHA512, "x"); v.Shape() != (Shape{SaltBytes: saltBytes, Iterations: GeneratedIterations}) {
+	if v := unknown(u, ScramSHA512, "x"); v.Shape() != (Shape{SaltBytes: acl.OwnSaltBytes, Iterations: GeneratedIterations}) {
 		t.Errorf("without users: %+v", v.Shape())
 	}
 	want := map[Shape]int{}

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"crypto/hkdf"
 	"crypto/sha256"
+
+	"chronik/internal/security/acl"
 )
 
 // Shape is the part of a verifier that a client sees and that is not random. It depends on the tool that set the
@@ -37,7 +39,7 @@ func CompareShapes(a, b Shape) int {
 func (s Shape) salt(seed []byte) []byte {
 	salt, err := hkdf.Expand(sha256.New, seed, "salt", s.SaltBytes)
 	if err != nil { // only for lengths that no user can have
-		return seed[:saltBytes]
+		return seed[:acl.OwnSaltBytes]
 	}
 	if s.Characters {
 		for i, b := range salt {

@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+
+	"chronik/internal/security/acl"
 )
 
 // Mechanisms, by their registered names.
@@ -26,9 +28,6 @@ const (
 	GeneratedIterations = 4096  // for random passwords, which cannot be guessed
 	TypedIterations     = 16384 // for passwords that people choose
 )
-
-// saltBytes is the length of the salts of new verifiers.
-const saltBytes = 16
 
 // Verifier checks a password without containing it (RFC 5802).
 type Verifier struct {
@@ -56,7 +55,7 @@ func SaltPassword(mechanism, password string, iterations int) (salted, salt []by
 	if password == "" {
 		return nil, nil, errors.New("the password is empty")
 	}
-	salt = make([]byte, saltBytes)
+	salt = make([]byte, acl.OwnSaltBytes)
 	_, _ = rand.Read(salt) // never fails
 	salted, err = saltPassword(mechanism, password, salt, iterations)
 	return salted, salt, err

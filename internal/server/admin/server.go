@@ -75,6 +75,8 @@ type Options struct {
 	Log     *slog.Logger
 	// TLS is the configuration for connections with TLS. nil: there are none.
 	TLS *tls.Config
+	// Trusts reports whether the certificate of a connection's client is still trusted. nil: it always is.
+	Trusts func(*tls.ConnectionState) bool
 	// User returns the name of the user in a client's certificate.
 	User func(*x509.Certificate) string
 	// IsNode reports whether a client's certificates are those of a node. nil: none are.
@@ -105,9 +107,8 @@ func NewServer(opt Options) *Server {
 
 func newGuarded(opt Options, listener string, connections int) *Server {
 	s := &Server{opt: opt, listener: listener, connections: connections}
-	serve := func(w http.ResponseWriter, r *http.Request) { (*s.current.Load()).ServeHTTP(w, r) }
 	s.http = &http.Server{
-		Handler:           withoutWriteTimeout(http.HandlerFunc(serve)),
+		Handler:           withoutWriteTimeout(http.HandlerFunc(s.serveRequest)),
 		ReadHeaderTimeout: 5 * time.Second,
 		MaxHeaderBytes:    64 << 10,
 		IdleTimeout:       time.Minute,
@@ -115,6 +116,19 @@ func newGuarded(opt Options, listener string, connections int) *Server {
 		ErrorLog:          log.New(httpErrors{opt.Log}, "", 0),
 	}
 	return s
+}
+
+// serveRequest passes a request to the present node. A connection may be older than the removal of its client's CA
+// (rule A44).
+func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
+	if r.TLS != nil && s.opt.Trusts != nil && !s.opt.Trusts(r.TLS) {
+		const reason = "the CA of the client's certificate is not trusted any more"
+		s.audit.Load().LoginFailed(&acl.Client{Listener: s.listener, Addr: addrOf(r), TLS: true}, "", "", reason)
+		w.Header().Set("Connection", "close")
+		refuse(w, reason, http.StatusUnauthorized)
+		return
+	}
+	(*s.current.Load()).ServeHTTP(w, r)
 }
 
 // SetNode replaces the node with all its routes at once. It must be called before Serve. It panics if two routes have

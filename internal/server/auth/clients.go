@@ -54,7 +54,7 @@ func NewClients(opt Options) *Clients {
 func (c *Clients) Run(ctx context.Context) {
 	defer c.opt.Metadata.Watch(c.closeDeleted)()
 	defer c.opt.Metadata.Watch(c.closeNamesakes)()
-	task.Run(ctx, c.watchRevoked, c.awaitFirstUser, c.readKeys)
+	task.Run(ctx, c.watchRevoked, c.watchCAs, c.warnOfOutdatedPasswords, c.awaitFirstUser, c.readKeys)
 }
 
 // Wait returns when all connections are closed that Run has begun to close. The metadata must not change any more.
@@ -184,6 +184,39 @@ func (c *Clients) watchRevoked(ctx context.Context) {
 			if n := c.opt.Wire.CloseIf(func(client *acl.Client) bool { return revoked[client.Certificate] }); n > 0 {
 				c.opt.Log.Warn("closed connections of clients whose certificate was revoked", "connections", n)
 			}
+		}
+	}
+}
+
+// checkCAsEvery is the interval at which the certificates of open connections are compared with the CAs.
+const checkCAsEvery = 2 * time.Second
+
+// watchCAs closes the connections of clients whose CA was removed. It also looks while the CAs stay the same, because a
+// handshake that has begun with the old ones may end much later.
+func (c *Clients) watchCAs(ctx context.Context) {
+	if c.opt.Config.Kafka.ClientCert == "none" {
+		return
+	}
+	for range task.Every(ctx, checkCAsEvery) {
+		if n := c.opt.Wire.CloseUntrusted(c.opt.Certificates.Trusts); n > 0 {
+			c.opt.Log.Warn("closed connections of clients whose CA is not trusted any more", "connections", n)
+		}
+	}
+}
+
+// warnOfOutdatedPasswords names the users who have lost a mechanism by an upgrade (rule A42). It ends when the node
+// knows the users.
+func (c *Clients) warnOfOutdatedPasswords(ctx context.Context) {
+	for range task.Changes(ctx, c.opt.Metadata.Changed) {
+		users := c.opt.Metadata.Image().Security().Users
+		for name, u := range users {
+			if u.HasOutdatedPassword() {
+				c.opt.Log.Warn("a Kafka tool has changed a password for one SCRAM mechanism, so the other is refused",
+					"user", name, "hint", "'chronik user password' sets a password for both")
+			}
+		}
+		if len(users) > 0 {
+			return
 		}
 	}
 }

@@ -135,7 +135,7 @@ func (u users) Exists(user string) bool { return u.s.Users[user] != nil }
 // Verifier implements sasl.Users.
 func (u users) Verifier(mechanism, user string) (sasl.Verifier, bool) {
 	if one := u.s.Users[user]; one != nil {
-		v, ok := one.Verifiers[mechanism]
+		v, ok := one.Verifier(mechanism)
 		return sasl.Verifier(v), ok
 	}
 	return sasl.Verifier{}, false

@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"crypto/pbkdf2"
+	"crypto/sha512"
 	"errors"
 	"log/slog"
 	"strings"
@@ -97,4 +99,24 @@ func TestStartingNodeCallsNoUserUnknown(t *testing.T) {
 			t.Errorf("afterwards: %v, and the log has %q", err, got)
 		}
 	})
+}
+
+// Rule A42: a node of 0.10 has let a tool replace one of Chronik's two verifiers.
+func TestOutdatedPasswordIsRefused(t *testing.T) {
+	old := testkit.Must(sasl.NewVerifier(sasl.ScramSHA256, "old", sasl.GeneratedIterations))
+	salt := []byte("the longer salt of a tool")
+	salted := testkit.Must(pbkdf2.Key(sha512.New, "new", salt, sasl.GeneratedIterations, sha512.Size))
+	next := testkit.Must(sasl.FromSalted(sasl.ScramSHA512, salted, salt, sasl.GeneratedIterations))
+	known := users{s: &metadata.Security{Users: map[string]*metadata.User{"a": {Verifiers: map[string]metadata.Verifier{
+		sasl.ScramSHA256: metadata.Verifier(old), sasl.ScramSHA512: metadata.Verifier(next),
+	}}}}}
+
+	if _, ok := known.Verifier(sasl.ScramSHA256, "a"); ok {
+		t.Error("SCRAM-SHA-256 has the old password")
+	}
+	for _, password := range []string{"old", "new"} { // as for PLAIN and the HTTP ports
+		if err := sasl.NewPasswords().Check(t.Context(), known, "", "a", password); (err == nil) != (password == "new") {
+			t.Errorf("the %s password: %v", password, err)
+		}
+	}
 }

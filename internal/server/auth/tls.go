@@ -123,6 +123,11 @@ func (c *Certificates) refuseRevoked(state tls.ConnectionState) error {
 	return nil
 }
 
+// Trusts reports whether a CA of now has signed the certificate of a connection's client, if that has one (rule A44).
+func (c *Certificates) Trusts(state *tls.ConnectionState) bool {
+	return c.clientCAs == nil || c.clientCAs.StillTrust(state, c.wall())
+}
+
 // User returns the user that a client's certificate names; empty if the rules in auth.principal find none.
 func (c *Certificates) User(cert *x509.Certificate) string {
 	user, _ := c.named(cert)

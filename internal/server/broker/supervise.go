@@ -207,6 +207,7 @@ func (b *Broker) adminOptions() admin.Options {
 	opt := admin.Options{
 		NodeID: int32(cfg.Node.ID), Metrics: b.reg, Log: b.opt.Log, TLS: b.certs.ForAdmin(), User: b.certs.User,
 		Unauthenticated: func(from netip.Addr, tls bool) error { return auth.AdmitUnauthenticated(cfg, from, tls) },
+		Trusts:          b.certs.Trusts,
 		ReadOnly:        b.opt.Drill,
 		ClusterName:     cfg.Cluster.Name,
 		IsNode:          b.certs.IsNode,

@@ -85,7 +85,7 @@ func (h *securityRequests) refusedUsers(
 func describedUser(u *metadata.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {
 	result := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: u.Name}
 	for _, number := range slices.Sorted(maps.Keys(scramMechanisms)) {
-		if v, ok := u.Verifiers[scramMechanisms[number]]; ok {
+		if v, ok := u.Verifier(scramMechanisms[number]); ok {
 			result.CredentialInfos = append(result.CredentialInfos,
 				kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{
 					Mechanism: number, Iterations: int32(v.Iterations), // at most acl.MaxIterations

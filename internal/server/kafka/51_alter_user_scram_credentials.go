@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/sasl"
@@ -19,6 +20,8 @@ import (
 //
 // Unlike in Kafka, a request may change several mechanisms of one user. 'kafka-configs.sh --add-config
 // SCRAM-SHA-256=[…],SCRAM-SHA-512=[…]' sends that. And 'chronik user import' sends verifiers (sasl.KeysBit).
+// A change of one mechanism ends a password that Chronik has stored for both (rule A42), and a deleted user loses its
+// ACLs (rule A43).
 
 var errPasswordInPlaintext = failf(kerr.InvalidRequest,
 	"passwords are changed only over TLS or on the node itself, because anyone on the network could read them")
@@ -27,9 +30,13 @@ func alterUserSCRAMCredentials(
 	h *securityRequests, ctx context.Context, r *wire.Request, req *kmsg.AlterUserSCRAMCredentialsRequest,
 ) kmsg.Response {
 	changes := userChangesOf(req)
-	cmd := &metadata.AlterUsers{Secret: metadata.NewSecret(), At: h.wall().UnixMilli()}
+	img := h.cluster.Image()
+	cmd := &metadata.AlterUsers{
+		Secret: metadata.NewSecret(), At: h.wall().UnixMilli(),
+		DropACLs: len(req.Deletions) > 0 && img.ClusterVersion.Version.Supports(feature.DropACLs),
+	}
 	sent := map[string]int{} // positions in cmd.Users
-	security := h.cluster.Image().Security()
+	security := img.Security()
 	for i := range changes {
 		c := &changes[i]
 		if security.Superuser(acl.User(c.Name)) && !isSuperuser(security, r.Client()) {
@@ -37,6 +44,7 @@ func alterUserSCRAMCredentials(
 			c.err = failf(kerr.ClusterAuthorizationFailed, "only superusers can change the passwords of superusers")
 		}
 		if c.err == nil {
+			c.RemoveOldPassword(security.Users[c.Name])
 			sent[c.Name] = len(cmd.Users)
 			cmd.Users = append(cmd.Users, c.UserChange)
 		}

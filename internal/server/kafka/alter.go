@@ -58,6 +58,9 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 			continue
 		}
 		res, err := h.checkAlteration(img, a)
+		if err == nil && res.typ == metadata.ResourceGroup {
+			err = h.authorizeDeadLetterTopic(r.Client(), img, a)
+		}
 		if err == nil {
 			err = h.keepSchemasCompacted(ctx, a, res)
 		}

@@ -107,6 +107,11 @@ func (c *commands) changesOf(before *metadata.Image, cmd metadata.Command, resul
 			api, text := describeUserChange(u, before.Security().Users[u.Name])
 			add(api, audit.User, u.Name, "%s", text)
 		}
+		if altered, ok := result.(*metadata.AlterUsersResult); ok && altered != nil {
+			for _, a := range altered.Dropped {
+				all = append(all, aclChange(kmsg.AlterUserSCRAMCredentials, "deleted", &a, nil))
+			}
+		}
 	case *metadata.AlterACLs:
 		return aclChanges(cmd, result)
 	case *metadata.SetACLMode:
@@ -195,19 +200,13 @@ func describeUserChange(u *metadata.UserChange, old *metadata.User) (api kmsg.Ke
 
 // aclChanges has a change for each created or deleted ACL. Without a result, only the filters are known.
 func aclChanges(cmd *metadata.AlterACLs, result any) (all []change) {
-	ofACL := func(api kmsg.Key, verb string, a *acl.ACL, err error) change {
-		return change{
-			api: api, resource: audit.Resource(a.Resource.String()), name: a.Name, text: verb + " ACL: " + a.String(),
-			err: err,
-		}
-	}
 	for i := range cmd.Create {
-		all = append(all, ofACL(kmsg.CreateACLs, "created", &cmd.Create[i], itemError(result, i)))
+		all = append(all, aclChange(kmsg.CreateACLs, "created", &cmd.Create[i], itemError(result, i)))
 	}
 
 	if altered, ok := result.(*metadata.AlterACLsResult); ok && altered != nil {
 		for _, a := range slices.Concat(altered.Deleted...) {
-			all = append(all, ofACL(kmsg.DeleteACLs, "deleted", &a, nil))
+			all = append(all, aclChange(kmsg.DeleteACLs, "deleted", &a, nil))
 		}
 		return all
 	}
@@ -219,6 +218,12 @@ func aclChanges(cmd *metadata.AlterACLs, result any) (all []change) {
 		})
 	}
 	return all
+}
+
+func aclChange(api kmsg.Key, verb string, a *acl.ACL, err error) change {
+	return change{
+		api: api, resource: audit.Resource(a.Resource.String()), name: a.Name, text: verb + " ACL: " + a.String(), err: err,
+	}
 }
 
 func orAny(text *string) string {

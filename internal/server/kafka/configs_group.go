@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
 )
 
 // The settings of groups (groupconfig.Table). As in Kafka, a group need not exist.
@@ -95,6 +96,17 @@ func checkGroupAlteration(img *metadata.Image, a *alteration) error {
 		}
 	}
 	return nil
+}
+
+// authorizeDeadLetterTopic refuses a checked alteration of a group if it names a dead-letter topic to which the client
+// may not write. Kafka asks for no such permission, so there a group can put records into another team's topic.
+func (a *access) authorizeDeadLetterTopic(c *acl.Client, img *metadata.Image, group *alteration) error {
+	topic := img.NewDeadLetterTopic(group.name, group.ops)
+	if topic == "" || a.may(c, acl.Write, acl.Topic, topic) {
+		return nil
+	}
+	return failf(kerr.TopicAuthorizationFailed, "%s needs the operation Write on the topic %s",
+		groupconfig.DeadLetterTopic, topic)
 }
 
 // checkGroupOp checks one operation. It replaces an append or a subtract by an operation that sets the resulting list.

@@ -215,3 +215,33 @@ func TestOnlyDeadLetterTopicsStoreTheirSetting(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadLetterTopicNeedsWrite(t *testing.T) {
+	h, f := newHandler(t)
+	f.secure(metadata.ACLOn)
+	mayWrite := right{acl.Write, acl.Topic}.acl()
+	mayWrite.Name = "dlq.own"
+	f.apply(&metadata.AlterACLs{Create: []acl.ACL{mayWrite, right{acl.AlterConfigs, acl.Group}.acl()}})
+
+	for _, c := range []struct {
+		client *acl.Client
+		topic  string
+		want   *kerr.Error
+	}{
+		{userClient, "dlq.other", noTopic},
+		{userClient, " dlq.other ", noTopic},
+		{userClient, "dlq.own", nil},
+		{adminClient, "dlq.other", nil},
+		{userClient, "dlq.other", nil}, // it stays the same
+		{userClient, "", nil},
+		{userClient, "dlq.other", noTopic},
+	} {
+		req := alterGroupOf("g", alterOp(groupconfig.DeadLetterTopic, kmsg.IncrementalAlterConfigOpSet, c.topic))
+		replace := &kmsg.AlterConfigsRequest{ValidateOnly: true, Resources: []kmsg.AlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "g",
+			Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: groupconfig.DeadLetterTopic, Value: &c.topic}},
+		}}}
+		wantCode(t, c.topic, as[*kmsg.AlterConfigsResponse](t, h, c.client, replace).Resources[0].ErrorCode, c.want)
+		wantCode(t, c.topic, as[*kmsg.IncrementalAlterConfigsResponse](t, h, c.client, req).Resources[0].ErrorCode, c.want)
+	}
+}

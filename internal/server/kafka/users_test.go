@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/sasl"
@@ -222,7 +224,7 @@ func TestDeletedUserIsDisconnected(t *testing.T) {
 		req  *kmsg.AlterUserSCRAMCredentialsRequest
 		gone bool
 	}{
-		{alterUsersOf(nil, upsertion(t, "a", 1, 4096), upsertion(t, "a", 2, 4096)), false},
+		{alterUsersOf(nil, byTool(t, "a", 1), byTool(t, "a", 2)), false},
 		{alterUsersOf([]kmsg.AlterUserSCRAMCredentialsRequestDeletion{first}), false},
 		{alterUsersOf([]kmsg.AlterUserSCRAMCredentialsRequestDeletion{second}), true},
 	} {
@@ -231,6 +233,78 @@ func TestDeletedUserIsDisconnected(t *testing.T) {
 		if got := r.ErrorMessage != nil && strings.Contains(*r.ErrorMessage, "[3]"); got != tc.gone ||
 			slices.Contains(f.disconnected, "a") != tc.gone {
 			t.Errorf("the user is gone: %v; disconnected %v, %v", tc.gone, f.disconnected, r.ErrorMessage)
+		}
+	}
+}
+
+// byTool returns an upsertion with the longer salt of Kafka's tools.
+func byTool(t *testing.T, user string, mechanism int8) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
+	up := upsertion(t, user, mechanism, 4096)
+	up.Salt = append(up.Salt, "of a tool"...)
+	return up
+}
+
+func deletion(user string, mechanism int8) []kmsg.AlterUserSCRAMCredentialsRequestDeletion {
+	return []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: mechanism}}
+}
+
+// Rule A42.
+func TestOldPasswordEndsForBothMechanisms(t *testing.T) {
+	type requests = []*kmsg.AlterUserSCRAMCredentialsRequest
+	own := alterUsersOf(nil, upsertion(t, "a", 1, 4096), upsertion(t, "a", 2, 4096))
+	set256, set512 := alterUsersOf(nil, byTool(t, "a", 1)), alterUsersOf(nil, byTool(t, "a", 2))
+	for name, c := range map[string]struct {
+		requests requests
+		want     []string
+	}{
+		"set again":         {requests{own, own}, []string{sasl.ScramSHA256, sasl.ScramSHA512}},
+		"one changed":       {requests{own, set512}, []string{sasl.ScramSHA512}},
+		"the other changed": {requests{own, set256}, []string{sasl.ScramSHA256}},
+		"both changed":      {requests{own, set256, set512}, []string{sasl.ScramSHA256, sasl.ScramSHA512}},
+		"one deleted":       {requests{own, alterUsersOf(deletion("a", 2))}, nil},
+		"a tool's changed":  {requests{set256, set512, set256}, []string{sasl.ScramSHA256, sasl.ScramSHA512}},
+		"a tool's deleted":  {requests{set256, set512, alterUsersOf(deletion("a", 2))}, []string{sasl.ScramSHA256}},
+	} {
+		h, f := newHandler(t)
+		for _, req := range c.requests {
+			resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, localClient, req)
+			wantCode(t, name, resp.Results[0].ErrorCode, nil)
+		}
+		var got []string
+		if u := f.Image().Security().Users["a"]; u != nil {
+			got = slices.Sorted(maps.Keys(u.Verifiers))
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the user has %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// Rule A43. Below its cluster version, the command has no field that release 0.10 lacks.
+func TestDeletedUserLosesItsACLs(t *testing.T) {
+	for version, dropped := range map[feature.Version]bool{feature.V010: false, feature.V011: true} {
+		h, f := newHandler(t)
+		f.apply(&metadata.SetClusterVersion{Version: version, Nodes: f.Image().Nodes()})
+		allowed := right{acl.Read, acl.Topic}.acl()
+		denied, ofGroup, ofCertificate := allowed, allowed, allowed
+		denied.Permission, ofGroup.Principal, ofCertificate.Principal = acl.Deny, "Group:u", "User:CN=u"
+		f.apply(&metadata.AlterACLs{Create: []acl.ACL{allowed, denied, ofGroup, ofCertificate}})
+
+		for i, req := range []kmsg.Request{
+			alterUsersOf(nil, byTool(t, "u", 1), byTool(t, "u", 2)),
+			alterUsersOf(deletion("u", 1)), alterUsersOf(deletion("u", 2)),
+		} {
+			resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, localClient, req)
+			wantCode(t, "alter", resp.Results[0].ErrorCode, nil)
+
+			want := []acl.ACL{denied, ofGroup, ofCertificate}
+			if !dropped || i < 2 {
+				want = append(want, allowed)
+			}
+			slices.SortFunc(want, func(a, b acl.ACL) int { return a.Compare(&b) })
+			if got := f.Image().Security().Rules.ACLs(); !slices.Equal(got, want) {
+				t.Errorf("version %d, request %d: the ACLs are %v", version, i, got)
+			}
 		}
 	}
 }

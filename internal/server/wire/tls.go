@@ -114,6 +114,20 @@ func (c *Conn) identify(client *acl.Client, state tls.ConnectionState) (err erro
 	return err
 }
 
+// CloseUntrusted ends the TLS connections that trusts does not accept, and returns their number.
+func (s *Server) CloseUntrusted(trusts func(*tls.ConnectionState) bool) (closed int) {
+	for _, c := range s.open() {
+		c.mu.Lock()
+		secured := c.secured
+		c.mu.Unlock()
+		if secured != nil && !trusts(new(secured.ConnectionState())) {
+			c.Close()
+			closed++
+		}
+	}
+	return closed
+}
+
 // awaitEnd waits a moment until the client has closed the connection. Unread bytes at the end would reset it, and the
 // client might lose the last message.
 func (c *Conn) awaitEnd() {

@@ -10,6 +10,7 @@
 //	observe, health    the state and the metrics of a node; the verdict on the cluster
 //	complaints         weighs the reports of probes that clients cannot reach this node
 //	stopguard          answers the hook that runs before a platform stops this node
+//	addresscheck       stops a rolling restart at a node whose advertised address is wrong
 //	rehearsal          tries the next start of this node while it runs
 //	diagnostics        a node's files for a debug bundle, and the level of its log
 //	drill              restores a backup into a node of its own, and compares that with the running cluster

@@ -33,7 +33,8 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"A running node also tries the steps of its next start, with its files as they are now and with new connections " +
 	"to its peers. It may not stop if it would not return.\n\n" +
 	"Without `--admin` and `--self`, the command also connects to the Kafka address of each node. A node that it " +
-	"reaches may not stop while another one runs, but is unreachable.\n\n" +
+	"reaches may not stop while another one runs, but is unreachable. In each form, no other node may stop while one " +
+	"fails the address check of its readiness probe.\n\n" +
 	"A node that may stop must return with its disk. Before you wipe or replace a disk, ask with `--destroy`: then a " +
 	"majority of each partition must have all records on other nodes, no loss of writes may be noted, and the " +
 	"node must not found a cluster by itself. One of two replicas may go if the other one and the " +
@@ -139,7 +140,7 @@ func (m *mayStop) askCluster(ctx context.Context) (check api.StopCheck, err erro
 	return check, nil
 }
 
-// unreachedRisks tries the Kafka addresses, which no node can judge. The result is not nil, for the sake of JSON.
+// unreachedRisks tries the Kafka addresses from where the command runs. The result is not nil, for the sake of JSON.
 func (m *mayStop) unreachedRisks(ctx context.Context, nodes []int32) ([]api.StopRisk, error) {
 	v, err := connect.Verdict(ctx, m.cluster, false)
 	if err != nil {

@@ -12,7 +12,8 @@ type CheckAlive struct {
 type CheckReady struct {
 	Op[Raw] `route:"GET /readyz" needs:"none"`
 
-	// With `caught-up`, the node is ready only after its replicas have caught up. No other value is allowed.
+	// With `caught-up`, the node is ready only after its replicas have caught up, and its advertised addresses have
+	// passed their check. No other value is allowed.
 	Replicas []string `query:"replicas"`
 }
 

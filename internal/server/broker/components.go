@@ -79,6 +79,7 @@ func addServices(
 		tiers, judge, rehearser)
 	addInit(n, auditLog, store, cl, status)
 	addStopGuard(n, self, network, raft, status)
+	addAddressCheck(n, self)
 	addSpeedUp(n, self)
 	addLossSharing(n, self, store.losses)
 	addDifferences(n, self, raft.host, status.view, store.losses)

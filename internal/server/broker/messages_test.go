@@ -40,6 +40,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"groups.loads", "\x01", ""},
 			{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},
 			{"boot.prepare", `{"cluster_id":"c"}`, "error: "},
+			{"address.try", `{"node":1,"listener":"none","tls":true}`, "error: node 1 has no listener"},
 			{"boot.commit", cluster, ""},
 			{"boot.init", "", ""},
 			{"boot.join", "", "error: "},

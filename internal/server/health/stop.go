@@ -108,6 +108,7 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 	}
 	v.judgeReturns(s, &out)
 	out.Risks = append(out.Risks, v.oauthKeysRisks(s.Nodes)...)
+	out.Risks = append(out.Risks, v.UnreachedRisks(s.Nodes)...)
 	if s.Destroy {
 		v.addFounderRisks(&out)
 		out.Risks = append(out.Risks, v.lossRisks()...)

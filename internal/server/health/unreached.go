@@ -102,8 +102,9 @@ func (v *View) AddAttempts(all []Attempt) {
 	conclude(&v.Health)
 }
 
-// UnreachedRisks returns a risk for each unreachable node that AddAttempts has found, if a stopping node is reachable.
-// So a rolling restart ends at the first node with a wrong address, and that node may still stop for its repair.
+// UnreachedRisks returns a risk for each unreachable node that AddAttempts or the nodes have found, if a stopping node
+// is reachable. So a rolling restart ends at the first node with a wrong address, and that node may still stop for its
+// repair.
 func (v *View) UnreachedRisks(stopping []int32) (risks []api.StopRisk) {
 	var unreached []int32
 	for _, p := range v.Problems {

@@ -29,8 +29,8 @@ var reviewedTexts = map[string][]string{
 		"With an empty directory, a node with the same id", "then join with empty directories", "empty no disk",
 		"The command fills an empty data directory", "that create and delete topics",
 		"only a node with two empty directories", "choose an empty directory",
-		"cluster on an empty disk", "refuses an empty data directory", "Prepare an empty data directory",
-		"before it gets an empty disk", "before a start on an empty disk",
+		"cluster on an empty disk", "On an empty directory, it joins", "Prepare an empty data directory",
+		"before it gets an empty disk", "before a start on an empty disk", "from nodes with empty data directories",
 	},
 	"hint.MoveAside says what to do with the old files": {
 		"%s and start it with an empty data directory", "with an empty data directory, and with the addresses",

@@ -193,7 +193,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
             terminationGracePeriodSeconds: 60
-          # A restarted node is ready when its replicas have caught up. Until then the rolling restart waits.
+          # A restarted node is ready when its replicas have caught up, and its advertised addresses lead to it.
+          # Until then the rolling restart waits.
           readinessProbe:
             httpGet: {path: "/readyz?replicas=caught-up", port: admin}
             periodSeconds: 2

@@ -17,7 +17,8 @@ import (
 func TestEventsOfAGroup(t *testing.T) {
 	o := newOperator(t)
 	o.shows("group reset billing --topic orders --create")
-	o.shows("group reset \xff --topic orders --create") // no label may have this name
+	// No label may have this name. The group has read everything, so only billing can lose records.
+	o.shows("group reset \xff --topic orders --create --to latest")
 	member := o.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
 		kgo.ClientID("till\x1b7"))
 	member.PollFetches(t.Context())

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // helpGroups sorts the commands below a noun into groups, in the order of the help. The root has the empty path.
@@ -144,11 +145,24 @@ func printHelp(c *cobra.Command, _ []string) {
 		writeSection(w, s.title, list.String())
 	}
 	writeSection(w, "Examples", c.Example)
-	writeSection(w, "Flags", c.LocalFlags().FlagUsages())
-	writeSection(w, "Global Flags", c.InheritedFlags().FlagUsages())
+	writeSection(w, "Flags", flagUsages(c.LocalFlags()))
+	writeSection(w, "Global Flags", flagUsages(c.InheritedFlags()))
 	if c.HasAvailableSubCommands() {
 		fmt.Fprintf(w, "\n'%s COMMAND --help' describes a command.\n", c.CommandPath())
 	}
+}
+
+// flagUsages lists flags. It hides from pflag which ones are switches, or each of them would get "[=true|false]".
+func flagUsages(flags *pflag.FlagSet) string {
+	shown := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.VisitAll(func(f *pflag.Flag) {
+		plain := *f
+		if f.Value.Type() == "bool" {
+			plain.Value = struct{ pflag.Value }{f.Value}
+		}
+		shown.AddFlag(&plain)
+	})
+	return shown.FlagUsages()
 }
 
 // writeSection writes a part of the help, unless it is empty.

@@ -120,26 +120,28 @@ func (u *UsageError) Unwrap() error { return u.err }
 // Usagef formats a UsageError.
 func Usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
 
-// FlagError returns the UsageError for an error of pflag. It replaces the text of package strconv.
+// FlagError returns the UsageError for an error of pflag. For a number or a switch, it says what the flag takes.
 func FlagError(err error) error {
 	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
-	number, isNumber := errors.AsType[*strconv.NumError](err)
-	if !ok || !isNumber {
+	if !ok {
 		return Usagef("%w", err)
 	}
 
-	flag, cause := invalid.GetFlag(), "want one whole number"
-	switch kind := flag.Value.Type(); {
-	case errors.Is(number, strconv.ErrRange):
-		cause = "the number is out of range"
-	case number.Func == "ParseBool":
-		cause = "want true or false"
-	case number.Func == "ParseFloat":
-		cause = "want a number"
-	case strings.HasSuffix(kind, "Slice"):
-		cause = "want whole numbers such as 0,3"
+	flag := invalid.GetFlag()
+	cause := wantedValues[flag.Value.Type()]
+	if cause == "" {
+		return Usagef("%w", err)
 	}
 	return &UsageError{api.Errorf(err, "--%s %q: %s", flag.Name, invalid.GetValue(), cause)}
+}
+
+// wantedValues has the values of each of pflag's types. Its own errors do not tell a wrong number from a large one.
+var wantedValues = map[string]string{
+	"bool": "want true or false", "float64": "want a number",
+	"int": "want one whole number of at most 18 digits", "int64": "want one whole number of at most 18 digits",
+	"uint64": "want one whole number from 0",
+	"int32":  "want one whole number up to 2147483647", "int16": "want one whole number up to 32767",
+	"intSlice": "want whole numbers such as 0,3", "int32Slice": "want whole numbers such as 0,3",
 }
 
 // ErrInterrupted means that the user stopped a command before it was done.

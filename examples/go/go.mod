@@ -2,4 +2,4 @@ module shop
 
 go 1.27.0
 
-require github.com/twmb/franz-go v1.22.2
+require github.com/twmb/franz-go v1.22.6

@@ -41,6 +41,9 @@ func TestDebug(t *testing.T) {
 	o.misused("debug log-level loud" + at)
 	o.misused("debug log-level debug --for 2d" + at)
 
+	o.shows("cluster settings"+at, "cluster.name shop east -", "topic.retention 168h -")
+	o.shows("cluster settings --json"+at, `"stored": true`)
+
 	o.says("cluster speed-up --for 5m" + at)
 	o.awaitProblem(at, health.SpeedUp, testkit.MaskPattern(`\d+ (min|s)\b`, "<duration>"),
 		testkit.MaskPattern(`nodes? [\d, ]*\d`, "<nodes>"))

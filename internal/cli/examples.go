@@ -102,6 +102,7 @@ chronik snapshot describe orders-0 --from file:///backup/chronik
 chronik snapshot verify --from file:///backup/chronik
 chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0
 chronik cluster rebalance --dry-run
+chronik cluster settings
 chronik cluster speed-up --for 10m
 chronik cluster speed-up --cancel
 chronik cluster accept-loss --dry-run

@@ -23,7 +23,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 	},
 	"cluster": {
 		{"First start", "init"},
-		{"Restarts and upgrades", "may-stop maintenance upgrade"},
+		{"Restarts and upgrades", "may-stop maintenance settings upgrade"},
 		{"Scaling", "rebalance drain decommission speed-up"},
 		{"Disaster recovery", "recover resume-retention accept-loss"},
 	},

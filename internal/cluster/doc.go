@@ -2,6 +2,7 @@
 //
 //	metadata                   the state machine of the cluster's metadata
 //	topicconfig, groupconfig   the settings of topics; those of consumer groups and share groups
+//	clustersettings            stores the settings that are equal on all nodes, when their files agree
 //	controller                 starts, moves and removes the replicas of a node, and balances the leaders
 //	rebalance                  plans on which nodes the replicas shall be
 //	availability               which Raft groups can commit, and which the loss of nodes or of a zone would stop

@@ -28,8 +28,10 @@ type Replicas struct {
 	Tiers *Tiers `json:"tiers,omitempty"`
 	// MirrorProblems are those that this node knows.
 	MirrorProblems []MirrorProblem `json:"mirror_problems,omitempty"`
-	// GroupSettings has the defaults and bounds for groups that the configuration of the node sets.
+	// GroupSettings has the defaults and bounds for groups that are set, and in force on the node.
 	GroupSettings map[string]string `json:"group_settings,omitempty"`
+	// SettingDifferences has the cluster settings for which the node's file has another value than the one in force.
+	SettingDifferences []SettingDifference `json:"setting_differences,omitempty"`
 	// GroupProblems are those that this node has found in groups.
 	GroupProblems []GroupProblem `json:"group_problems,omitempty"`
 	// ClientProblems name the clients that create too much on this node.

@@ -10,7 +10,7 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// Config holds all settings of a node. settings.go describes each of them.
+// Config holds the settings of a node. settings.go describes each of them. See also ClusterSettings.
 type Config struct {
 	Node        Node
 	Kafka       Kafka
@@ -26,10 +26,12 @@ type Config struct {
 	Raftlog     Raftlog
 	Group       Group
 	Txn         Txn
-	Topic       Topic
 	Mirror      Mirror
 	Log         Log
 
+	// file has what the sources say about the cluster settings. These values need not be in force, so no other package
+	// gets them as fields.
+	file ClusterSettings
 	// origins has the origin of each value that is not the default, by the name of the setting.
 	origins map[string]string
 	// ignored has a warning for each unknown variable.
@@ -98,13 +100,15 @@ type OAuth struct {
 	Audiences     []string
 	AudienceClaim string
 	Principal     string // the claim that names the user
-	Groups        string // the claim with the groups of the user; empty: they are unknown
 	CA            string // a PEM file; empty: the CAs of the system
 
 	// These relax the checks of an identity.
-	MissingGroups        string // "unknown" or "none"
 	AllowUnverifiedEmail bool
 	Superusers           []string
+
+	// These are cluster settings, and empty until With sets them.
+	Groups        string // the claim with the groups of the user; empty: they are unknown
+	MissingGroups string // "unknown" or "none"
 
 	// ForConsole applies these.
 	ConsoleIssuer, ConsolePrincipal, ConsoleGroups string
@@ -142,15 +146,8 @@ type Registry struct {
 
 // Cluster is the section cluster.
 type Cluster struct {
-	Name                string
 	Peers               []Peer
-	ReplicationFactor   int
-	MinReplication      int
-	MinInsyncReplicas   int
-	BalanceLeaders      bool
-	BalanceRacks        bool
 	DemoteDegradedNodes bool
-	ReplaceAfter        time.Duration // 0: never
 }
 
 // Peer is one of the first nodes of a cluster.
@@ -169,24 +166,16 @@ type Snapshot struct {
 	Compression       string
 	MaxConcurrent     int
 	MaxBytesPerSecond Size // 0: unlimited
-	// Backfill lets a replica that lacks more than BackfillAboveBytes vote before it has its sealed segments.
-	Backfill           bool
-	BackfillAboveBytes Size
 	// YieldBytesPerSecond is the rate down to which snapshots and compaction yield to producers.
 	YieldBytesPerSecond Size
 	// YieldPartitionsPerSecond has no effect.
 	YieldPartitionsPerSecond int
-	RetentionCount           int
 }
 
 // ObjectStore is the section object_store.
 type ObjectStore struct {
-	URL string
-	// UploadInterval is the time between two recovery points. 0: the number of partitions decides.
-	UploadInterval time.Duration
-	Keep           time.Duration
-	Grace          time.Duration
-	CacheBytes     Size
+	URL        string
+	CacheBytes Size
 }
 
 // Raftlog is the section raftlog.
@@ -200,17 +189,10 @@ type Raftlog struct {
 
 // Group is the section group.
 type Group struct {
-	Partitions       int
-	OffsetsRetention time.Duration
-	MaxMemory        Size // see GroupMemory
+	Partitions int
+	MaxMemory  Size // see GroupMemory
 	// InitialRebalanceDelay is 0 if the first rebalance does not wait.
 	InitialRebalanceDelay time.Duration
-	// Numbers has the values of GroupNumbers and of their bounds, by name.
-	Numbers       map[string]int
-	RackAwareTags []string
-	// These two are the section errors.
-	DeadLetterPrefix     string
-	DeadLetterAutoCreate bool
 }
 
 // Mirror is the section mirror.
@@ -220,21 +202,8 @@ type Mirror struct {
 
 // Txn is the section txn.
 type Txn struct {
-	Partitions  int
-	MaxTimeout  time.Duration
-	IDRetention time.Duration
-	MaxMemory   Size // see TxnMemory
-}
-
-// Topic is the section topic.
-type Topic struct {
-	AutoCreate        bool
-	DefaultPartitions int
-	// The others hold for topics without a setting of their own.
-	Retention       time.Duration // 0: unlimited
-	RetentionBytes  Size          // 0: unlimited
-	SegmentBytes    Size
-	MaxMessageBytes Size
+	Partitions int
+	MaxMemory  Size // see TxnMemory
 }
 
 // Log is the section log.

@@ -63,14 +63,11 @@ func TestDefaults(t *testing.T) {
 		Auth: Auth{Principal: "DEFAULT"},
 		OAuth: OAuth{
 			Principal: "sub", Scopes: []string{"openid", "profile", "email"}, SessionLength: 8 * time.Hour,
-			AudienceClaim: "aud", MissingGroups: "unknown", Audiences: []string{}, OtherIssuers: []string{},
+			AudienceClaim: "aud", Audiences: []string{}, OtherIssuers: []string{},
 			Superusers: []string{},
 		},
-		Admin: Admin{Listen: "127.0.0.1:9292", Security: "open"},
-		Cluster: Cluster{
-			ReplicationFactor: 3, MinReplication: 1, MinInsyncReplicas: 2, BalanceLeaders: true, BalanceRacks: true,
-			DemoteDegradedNodes: true,
-		},
+		Admin:   Admin{Listen: "127.0.0.1:9292", Security: "open"},
+		Cluster: Cluster{DemoteDegradedNodes: true},
 		Snapshot: Snapshot{
 			ThresholdEntries:    10000,
 			ThresholdBytes:      64 << 20,
@@ -80,25 +77,20 @@ func TestDefaults(t *testing.T) {
 			Compression:         "zstd",
 			MaxConcurrent:       2,
 			YieldBytesPerSecond: 16 << 20,
-			RetentionCount:      3,
 
 			YieldPartitionsPerSecond: 10,
-			Backfill:                 true,
-			BackfillAboveBytes:       1 << 20,
 		},
-		ObjectStore: ObjectStore{Keep: 24 * time.Hour, Grace: time.Hour, CacheBytes: 128 << 20},
+		ObjectStore: ObjectStore{CacheBytes: 128 << 20},
 		Raftlog:     Raftlog{MaxBytes: 512 << 20, FileBytes: 64 << 20, WriteOnceBytes: 96 << 10},
-		Group: Group{
-			Partitions: 8, OffsetsRetention: 7 * 24 * time.Hour, InitialRebalanceDelay: 500 * time.Millisecond,
-			Numbers: c.Group.Numbers, RackAwareTags: []string{}, DeadLetterPrefix: "dlq.",
-		},
-		Txn: Txn{Partitions: 8, MaxTimeout: 15 * time.Minute, IDRetention: 7 * 24 * time.Hour},
-		Topic: Topic{
-			AutoCreate:        true,
-			DefaultPartitions: 1,
-			Retention:         7 * 24 * time.Hour,
-			SegmentBytes:      1 << 30,
-			MaxMessageBytes:   1048588,
+		Group:       Group{Partitions: 8, InitialRebalanceDelay: 500 * time.Millisecond},
+		Txn:         Txn{Partitions: 8},
+		file: ClusterSettings{
+			ReplicationFactor: 3, MinReplication: 1, MinInsyncReplicas: 2, BalanceLeaders: true, BalanceRacks: true,
+			Backfill: true, BackfillAboveBytes: 1 << 20, BackupKeep: 24 * time.Hour, BackupCount: 3,
+			StoreGrace: time.Hour, MissingGroups: "unknown", OffsetsRetention: 7 * 24 * time.Hour,
+			GroupNumbers: c.file.GroupNumbers, RackAwareTags: []string{}, DeadLetterPrefix: "dlq.",
+			TxnMaxTimeout: 15 * time.Minute, TxnIDRetention: 7 * 24 * time.Hour, AutoCreateTopics: true,
+			DefaultPartitions: 1, Retention: 7 * 24 * time.Hour, SegmentBytes: 1 << 30, MaxMessageBytes: 1048588,
 		},
 		Log: Log{Level: "info", Format: "text", Cleaner: Cleaner{
 			Enable: true, Threads: 1, Backoff: 15 * time.Second, DedupeBuffer: 128 << 20, IOBuffer: 512 << 10,
@@ -142,7 +134,7 @@ func TestFile(t *testing.T) {
 	want.Raft.Listen, want.Raftlog.MaxBytes = ":9193", 1<<30
 	want.Snapshot.ThresholdEntries, want.Snapshot.KeepEntries = 1000, 100
 	want.Snapshot.ThresholdBytes, want.Snapshot.Interval = 1<<20, 90*time.Second
-	want.Topic.AutoCreate = false
+	want.file.AutoCreateTopics = false
 	if !reflect.DeepEqual(c, &want) || c.AdvertisedAddr() != "broker-2:9092" {
 		t.Errorf("%+v", c)
 	}

@@ -15,6 +15,9 @@
 // A Config is made once at start, and never changed after TakeFreePorts. The settings of single topics are not here:
 // they belong to the metadata group.
 //
+// So do the cluster settings, which the table marks with ofCluster. A Config has no exported field for them, because
+// the value in a node's file need not be in force. Read them with metadata.Image.ClusterSettings.
+//
 // # Non-goals
 //
 // Changing a running node. Variables inside values. Secrets: the object store client reads its own from their usual

@@ -16,7 +16,7 @@ func TestSettingsOfGroupsInEachSource(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, set := c.GroupValues()
+	all, set := testkit.Must(c.ClusterValues().Parse()).GroupValues()
 	want := map[string]string{
 		"group.share.max.record.lock.duration.ms": "600000", "group.consumer.heartbeat.interval.ms": "5000",
 		DeadLetterPrefix: "", RackAwareTags: "zone,rack",

@@ -24,6 +24,12 @@ func (o OAuth) Issuers() []TokenIssuer {
 	return all
 }
 
+// With returns the settings with the cluster's values for the groups in a token.
+func (o OAuth) With(s *ClusterSettings) OAuth {
+	o.Groups, o.MissingGroups = s.GroupsClaim, s.MissingGroups
+	return o
+}
+
 // ForConsole returns the settings as they apply to the ID tokens of single sign-on. The provider names their keys.
 func (o OAuth) ForConsole() OAuth {
 	o.Issuer = cmp.Or(o.ConsoleIssuer, o.Issuer)

@@ -87,7 +87,10 @@ const referenceStart = `# Node settings
 This page lists the settings that a node reads when it starts. Each of them is optional.
 [Topics](topic-settings.md) and [groups](group-settings.md) have their own settings, which you can change at any time.
 The settings ´group.consumer.*´, ´group.share.*´ and ´group.streams.*´ are the
-[defaults and bounds](group-settings.md#defaults-and-bounds) of groups. Give all nodes the same values for them.
+[defaults and bounds](group-settings.md#defaults-and-bounds) of groups.
+
+A setting with the mark † is a [cluster setting](cluster-settings.md): the cluster stores one value for all nodes. That
+value changes only when the files of all nodes name the new one. ´chronik cluster settings´ shows the values in force.
 
 ´´´console
 $ chronik config print --set topic.retention=3d | grep '^retention '
@@ -153,6 +156,9 @@ func Reference() string {
 		}
 		if s.alias != "" {
 			doc += " So does `" + s.alias + "` in the environment."
+		}
+		if s.safer != nil {
+			doc = "† " + doc
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", s.name, def, s.values, doc)
 	}

@@ -16,6 +16,8 @@ type setting struct {
 	doc    string
 	alias  string // a second environment variable
 	flag   string // start's own flag; others are set with --set
+	// safer is nil unless this is a cluster setting. Its field is then in Config.file.
+	safer safer
 	// parse parses text, checks the range and stores the value.
 	parse func(c *Config, text string) error
 	// text returns the value in the form that parse accepts.
@@ -25,8 +27,11 @@ type setting struct {
 // maxDuration is the longest time that settings accept: 100 years.
 const maxDuration = 100 * 365 * 24 * time.Hour
 
-// sameOnEveryNode ends the documentation of settings that the current leader of a partition applies.
-const sameOnEveryNode = " Give all nodes the same value."
+// maxBackupKeep is the highest object_store.keep.
+const maxBackupKeep = 10 * 365 * 24 * time.Hour
+
+// The cluster settings about the groups in a token.
+const groupsClaim, missingGroups = "oauth.groups", "oauth.missing_groups"
 
 // settings is the table of all settings, in the order of the reference. The settings of a section are adjacent.
 var settings = slices.Concat([]setting{
@@ -177,12 +182,12 @@ var settings = slices.Concat([]setting{
 	listSetting("oauth.superusers", "", "The superusers with a password whose names a token may have. A token with "+
 		"the name of another one is refused. The setting makes nobody a superuser.",
 		func(c *Config) *[]string { return &c.OAuth.Superusers }),
-	textSetting("oauth.groups", "", "The claim of the token that lists the user's groups, for ACLs with `Group:` "+
-		"principals: `groups`, or a path such as `realm_access.roles`."+sameOnEveryNode,
-		func(c *Config) *string { return &c.OAuth.Groups }),
-	enumSetting("oauth.missing_groups", "unknown", "The groups of a token without that claim. With `unknown`, each "+
-		"ACL that denies a group applies to the user. With `none`, no such ACL does."+sameOnEveryNode,
-		func(c *Config) *string { return &c.OAuth.MissingGroups }, "unknown", "none"),
+	textSetting(groupsClaim, "", "The claim of the token that lists the user's groups, for ACLs with `Group:` "+
+		"principals: `groups`, or a path such as `realm_access.roles`.",
+		func(c *Config) *string { return &c.file.GroupsClaim }).ofCluster(inDoubt("")),
+	enumSetting(missingGroups, "unknown", "The groups of a token without that claim. With `unknown`, each "+
+		"ACL that denies a group applies to the user. With `none`, no such ACL does.",
+		func(c *Config) *string { return &c.file.MissingGroups }, "unknown", "none").ofCluster(inDoubt("unknown")),
 	fileSetting("oauth.ca", "A PEM file with the CAs that sign the certificate of the issuer's HTTPS server. Empty "+
 		"means those of the system.",
 		func(c *Config) *string { return &c.OAuth.CA }),
@@ -208,8 +213,8 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *time.Duration { return &c.OAuth.SessionLength }),
 
 	textSetting("cluster.name", "", "The name that the web console and `chronik status` show, such as `production`. "+
-		"It has at most 128 characters, and may change at any restart."+sameOnEveryNode,
-		func(c *Config) *string { return &c.Cluster.Name }).check(clusterName),
+		"It has at most 128 characters.",
+		func(c *Config) *string { return &c.file.Name }).check(clusterName).ofCluster(longer),
 	peersSetting("cluster.peers", "The nodes of a new cluster, the same list on every node: "+
 		"`1@host:9192,2@host:9192,3@host:9192`, or an array of such entries. The ports are those of `raft.listen`. "+
 		"Without another node in it, a node founds its own cluster on an empty disk. A node that is not in its own "+
@@ -218,30 +223,29 @@ var settings = slices.Concat([]setting{
 	intSetting("cluster.replication_factor", "3", 1, 1000, "The number of replicas of each partition of a new topic. "+
 		"Automatically created topics have at most one on each running node. Offsets, transactions and schemas get "+
 		"three replicas even if this is lower.",
-		func(c *Config) intPtr { return ref(&c.Cluster.ReplicationFactor) }),
+		func(c *Config) intPtr { return ref(&c.file.ReplicationFactor) }).ofCluster(higher),
 	intSetting("cluster.min_replication_factor", "1", 1, 1000, "A new topic that asks for fewer replicas gets this "+
-		"many, or one on each node of a smaller cluster. It is at most `cluster.replication_factor`."+sameOnEveryNode,
-		func(c *Config) intPtr { return ref(&c.Cluster.MinReplication) }),
+		"many, or one on each node of a smaller cluster. It is at most `cluster.replication_factor`.",
+		func(c *Config) intPtr { return ref(&c.file.MinReplication) }).ofCluster(higher),
 	intSetting("cluster.min_insync_replicas", "2", 1, 1000, "The number of replicas that must have a record on disk "+
 		"before a producer with acks=all gets its acknowledgement. It is at most the replication factor.",
-		func(c *Config) intPtr { return ref(&c.Cluster.MinInsyncReplicas) }),
+		func(c *Config) intPtr { return ref(&c.file.MinInsyncReplicas) }).ofCluster(higher),
 	boolSetting("cluster.balance_leaders", "true", "Whether the nodes keep the number and the load of the partitions "+
 		"that they lead equal. If not, a restarted node leads again only after `chronik cluster rebalance` or "+
-		"`kafka-leader-election`."+sameOnEveryNode,
-		func(c *Config) *bool { return &c.Cluster.BalanceLeaders }),
+		"`kafka-leader-election`.",
+		func(c *Config) *bool { return &c.file.BalanceLeaders }).ofCluster(inDoubt("false")),
 	boolSetting("cluster.balance_racks", "true", "Whether the cluster moves replicas and the voters of the metadata "+
 		"until they are spread evenly over the values of `node.rack`. If not, `chronik health` has a note, and "+
-		"`chronik cluster rebalance` moves them."+sameOnEveryNode,
-		func(c *Config) *bool { return &c.Cluster.BalanceRacks }),
+		"`chronik cluster rebalance` moves them.",
+		func(c *Config) *bool { return &c.file.BalanceRacks }).ofCluster(inDoubt("false")),
 	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node hands over its leaderships while it is "+
 		"degraded: while its disk, its network or its process is much worse than those of the others. If not, "+
 		"`chronik health` only reports it. The node then also counts no outages of a flapping peer.",
 		func(c *Config) *bool { return &c.Cluster.DemoteDegradedNodes }),
 	durationSetting("cluster.replace_after", "0s", 0, maxDuration, "The time after which the cluster gives the "+
 		"replicas of a node that is down to other nodes, for example `30m`. It is at least 10s, because a restart "+
-		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are down."+
-		sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.Cluster.ReplaceAfter }).check(longerThanRestart),
+		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are down.",
+		func(c *Config) *time.Duration { return &c.file.ReplaceAfter }).check(longerThanRestart).ofCluster(higherOrZero),
 
 	intSetting("snapshot.threshold_entries", "10000", 1, 1<<40,
 		"A replica writes a checkpoint after this many log entries.",
@@ -272,11 +276,11 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *Size { return &c.Snapshot.MaxBytesPerSecond }),
 	boolSetting("snapshot.backfill", "true", "Whether replicas that were away, or are on a replaced disk, vote first, "+
 		"and backfill the segments that they lack afterwards. If not, each one votes only when it has all its records. "+
-		"A backfill that has begun is always finished."+sameOnEveryNode,
-		func(c *Config) *bool { return &c.Snapshot.Backfill }),
+		"A backfill that has begun is always finished.",
+		func(c *Config) *bool { return &c.file.Backfill }).ofCluster(inDoubt("false")),
 	sizeSetting("snapshot.backfill_above_bytes", "1MiB", 1<<10, 1<<50, "A replica that lacks at most this much "+
-		"fetches all its records before it votes."+sameOnEveryNode,
-		func(c *Config) *Size { return &c.Snapshot.BackfillAboveBytes }),
+		"fetches all its records before it votes.",
+		func(c *Config) *Size { return &c.file.BackfillAboveBytes }).ofCluster(higher),
 	sizeSetting("snapshot.yield_bytes_per_second", "16MiB", 0, 1<<50, "While producers wait longer than usual, a "+
 		"node sends snapshots, compacts and reads remote segments more slowly, but not below this rate. For "+
 		"compaction and remote reads without a break, it doubles every ten minutes.",
@@ -287,7 +291,7 @@ var settings = slices.Concat([]setting{
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
 		"The number of backups of each partition that are kept in the object store, however old they are. "+
 			"`object_store.keep` keeps more.",
-		func(c *Config) intPtr { return ref(&c.Snapshot.RetentionCount) }),
+		func(c *Config) intPtr { return ref(&c.file.BackupCount) }).ofCluster(higher),
 
 	textSetting("object_store.url", "", "The object store for backups and tiered topics: `file:///dir`, "+
 		"`s3://bucket/prefix?endpoint=…&region=…` or `azure://account/container/prefix`. For S3, `&style=host` puts "+
@@ -296,17 +300,17 @@ var settings = slices.Concat([]setting{
 	durationSetting("object_store.upload_interval", "auto", time.Second, 365*24*time.Hour,
 		"At each multiple of this time, all nodes upload the partitions that have changed. `auto` means 1m for up to "+
 			"300 partitions on a node. It means 5m for up to 1500, 15m for up to 4500, and 1h for more. Changes of "+
-			"the cluster's metadata are also uploaded immediately."+sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }).
-		zeroIsAuto(func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }),
-	durationSetting("object_store.keep", "1d", time.Hour, 10*365*24*time.Hour,
+			"the cluster's metadata are also uploaded immediately.",
+		func(c *Config) *time.Duration { return &c.file.UploadInterval }).
+		zeroIsAuto(func(c *Config) *time.Duration { return &c.file.UploadInterval }).ofCluster(lower),
+	durationSetting("object_store.keep", "1d", time.Hour, maxBackupKeep,
 		"How far back a point-in-time recovery (`chronik backup restore --at`) reaches. Backups and removed records "+
-			"stay in the object store for this time and one more day."+sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.ObjectStore.Keep }),
+			"stay in the object store for this time and one more day.",
+		func(c *Config) *time.Duration { return &c.file.BackupKeep }).ofCluster(higher),
 	durationSetting("object_store.grace", "1h", time.Minute, 365*24*time.Hour,
 		"The shortest time for which unused data stays in the object store. An upload may take at most half of "+
-			"this time. Then the next one continues it."+sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.ObjectStore.Grace }),
+			"this time. Then the next one continues it.",
+		func(c *Config) *time.Duration { return &c.file.StoreGrace }).ofCluster(higher),
 	sizeSetting("object_store.cache_bytes", "128MiB", 16<<20, 1<<40,
 		"The memory for records that consumers read from the object store."+followsMemory,
 		func(c *Config) *Size { return &c.ObjectStore.CacheBytes }),
@@ -334,8 +338,8 @@ var settings = slices.Concat([]setting{
 	durationSetting("group.offsets_retention", "168h", time.Minute, maxDuration,
 		"How long committed offsets are kept after their consumer group stops using them. A consumer that calls "+
 			"`assign()` is no member, so each of its offsets expires this long after its last commit, even while the "+
-			"consumer runs. Kafka calls this `offsets.retention.minutes`."+sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.Group.OffsetsRetention }),
+			"consumer runs. Kafka calls this `offsets.retention.minutes`.",
+		func(c *Config) *time.Duration { return &c.file.OffsetsRetention }).ofCluster(higher),
 	sizeSetting("group.max_memory", "0", 0, 1<<50, "The memory for groups, with their members and offsets. Beyond it, "+
 		"[new groups are refused](admission-control.md#groups). 0 means a sixteenth of `node.memory`.",
 		func(c *Config) *Size { return &c.Group.MaxMemory }),
@@ -347,35 +351,32 @@ var settings = slices.Concat([]setting{
 		"a client begins the cluster's first transaction.",
 		func(c *Config) intPtr { return ref(&c.Txn.Partitions) }),
 	durationSetting("txn.max_timeout", "15m", time.Second, math.MaxInt32*time.Millisecond, // as in the protocol
-		"The longest timeout that a transactional producer may ask for. Kafka calls this `transaction.max.timeout.ms`."+
-			sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.Txn.MaxTimeout }),
+		"The longest timeout that a transactional producer may ask for. Kafka calls this `transaction.max.timeout.ms`.",
+		func(c *Config) *time.Duration { return &c.file.TxnMaxTimeout }).ofCluster(lower),
 	durationSetting("txn.id_retention", "168h", time.Minute, maxDuration,
-		"How long an unused transactional id is remembered. Kafka calls this `transactional.id.expiration.ms`."+
-			sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.Txn.IDRetention }),
+		"How long an unused transactional id is remembered. Kafka calls this `transactional.id.expiration.ms`.",
+		func(c *Config) *time.Duration { return &c.file.TxnIDRetention }).ofCluster(higher),
 	sizeSetting("txn.max_memory", "0", 0, 1<<50, "The memory for transactional ids. Beyond it, "+
 		"[new ids are refused](admission-control.md#transactional-ids). 0 means a sixteenth of `node.memory`.",
 		func(c *Config) *Size { return &c.Txn.MaxMemory }),
 
 	boolSetting("topic.auto_create", "true", "Whether a topic is created when a client asks for an unknown topic.",
-		func(c *Config) *bool { return &c.Topic.AutoCreate }),
+		func(c *Config) *bool { return &c.file.AutoCreateTopics }).ofCluster(inDoubt("false")),
 	intSetting("topic.default_partitions", "1", 1, 100_000,
 		"The number of partitions of a new topic, unless the request contains a number.",
-		func(c *Config) intPtr { return ref(&c.Topic.DefaultPartitions) }),
+		func(c *Config) intPtr { return ref(&c.file.DefaultPartitions) }).ofCluster(lower),
 	durationSetting("topic.retention", "168h", 0, maxDuration,
-		"How long records are kept. `0s` means without limit. `log.retention.ms` and `retention.ms` take precedence."+
-			sameOnEveryNode,
-		func(c *Config) *time.Duration { return &c.Topic.Retention }),
+		"How long records are kept. `0s` means without limit. `log.retention.ms` and `retention.ms` take precedence.",
+		func(c *Config) *time.Duration { return &c.file.Retention }).ofCluster(higherOrZero),
 	sizeSetting("topic.retention_bytes", "0", 0, 1<<60, "How many bytes each partition keeps. 0 means without limit. "+
-		"`log.retention.bytes` and `retention.bytes` take precedence."+sameOnEveryNode,
-		func(c *Config) *Size { return &c.Topic.RetentionBytes }),
+		"`log.retention.bytes` and `retention.bytes` take precedence.",
+		func(c *Config) *Size { return &c.file.RetentionBytes }).ofCluster(higherOrZero),
 	sizeSetting("topic.segment_bytes", "1GiB", 1<<20, 1<<31-1, "The size at which a partition begins a new file. "+
-		"Retention removes whole files. `log.segment.bytes` and `segment.bytes` take precedence."+sameOnEveryNode,
-		func(c *Config) *Size { return &c.Topic.SegmentBytes }),
+		"Retention removes whole files. `log.segment.bytes` and `segment.bytes` take precedence.",
+		func(c *Config) *Size { return &c.file.SegmentBytes }).ofCluster(higher),
 	sizeSetting("topic.max_message_bytes", "1048588", 1<<10, 48<<20, "The size of the largest record batch, as the "+
-		"producer compressed it. `message.max.bytes` and `max.message.bytes` take precedence."+sameOnEveryNode,
-		func(c *Config) *Size { return &c.Topic.MaxMessageBytes }),
+		"producer compressed it. `message.max.bytes` and `max.message.bytes` take precedence.",
+		func(c *Config) *Size { return &c.file.MaxMessageBytes }).ofCluster(lower),
 
 	textSetting("mirror.clients", "", "A directory with the client properties file of each mirror whose source needs "+
 		"TLS or authentication: `NAME.properties` for the mirror NAME. The node reads a file for each new connection.",

@@ -22,13 +22,26 @@ var freeLists = []string{"oauth.audience", "oauth.other_issuers", "oauth.superus
 func (c *Config) Shareable(hidden string) []Setting {
 	list := c.List()
 	for i := range list {
-		s := &settings[i]
-		isFreeText := (s.values == "text" || slices.Contains(freeLists, s.name)) && list[i].Value != s.def
-		if isFreeText && !slices.Contains(shareableTexts, s.name) {
-			list[i].Value = hidden
-		}
+		list[i].Value = settings[i].shareable(list[i].Value, hidden)
 	}
 	return list
+}
+
+// Shareable returns all cluster settings for a debug bundle, like Config.Shareable.
+func (v ClusterValues) Shareable(hidden string) ClusterValues {
+	all := ClusterValues{}
+	for _, s := range clusterRows {
+		all[s.name] = s.shareable(v.Of(s.name), hidden)
+	}
+	return all
+}
+
+func (s *setting) shareable(value, hidden string) string {
+	isFreeText := (s.values == "text" || slices.Contains(freeLists, s.name)) && value != s.def
+	if isFreeText && !slices.Contains(shareableTexts, s.name) {
+		return hidden
+	}
+	return value
 }
 
 // clusterName checks a name that terminals and web pages show.

@@ -13,7 +13,7 @@ import (
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
 		c.checkAddresses, c.checkAdvertised, c.checkListeners, c.checkSecurity, c.checkRaft, c.checkCluster,
-		c.checkSizes, c.checkSingleDirs, c.checkRaftlogDir, c.checkGroups,
+		c.checkSizes, c.checkSingleDirs, c.checkRaftlogDir, c.checkClusterSettings,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -106,18 +106,6 @@ func (c *Config) checkRaft() error {
 }
 
 func (c *Config) checkCluster() error {
-	if c.Cluster.MinReplication > c.Cluster.ReplicationFactor {
-		return c.errorf("the default must reach the minimum: raise cluster.replication_factor, too",
-			"%s is %d, more than %s (%d)",
-			c.at("cluster.min_replication_factor"), c.Cluster.MinReplication, c.at("cluster.replication_factor"),
-			c.Cluster.ReplicationFactor)
-	}
-	if c.Cluster.MinInsyncReplicas > c.Cluster.ReplicationFactor {
-		return c.errorf("no write with acks=all could ever succeed: lower cluster.min_insync_replicas, too",
-			"%s is %d, more than %s (%d)",
-			c.at("cluster.min_insync_replicas"), c.Cluster.MinInsyncReplicas, c.at("cluster.replication_factor"),
-			c.Cluster.ReplicationFactor)
-	}
 	host, _, _ := net.SplitHostPort(c.Raft.Listen)
 	if err := c.checkJoiner(host); err != nil {
 		return err

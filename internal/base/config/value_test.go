@@ -47,7 +47,7 @@ func TestQuotes(t *testing.T) {
 	want := *c
 	want.Node = Node{ID: 3, DataDir: "/data", Rack: "r1", ScrubInterval: c.Node.ScrubInterval}
 	want.Kafka.Advertised, want.Snapshot.Interval = "broker-1:9092", 90*time.Second
-	want.Topic.AutoCreate, want.ObjectStore.URL, want.Log.Level = false, "", "debug"
+	want.file.AutoCreateTopics, want.ObjectStore.URL, want.Log.Level = false, "", "debug"
 	if !reflect.DeepEqual(c, &want) || len(c.Cluster.Peers) != 2 {
 		t.Errorf("%+v", c)
 	}

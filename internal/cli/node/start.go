@@ -49,8 +49,10 @@ func Start(version string) *cobra.Command {
 				}
 			}
 			if devcluster.IsNode() { // flags would stop the nodes of older releases
-				cfg.Cluster.Name = cmp.Or(cfg.Cluster.Name, "dev")
 				cfg.FoundByDefault("from chronik dev")
+				if err := cfg.SetClusterValue("cluster.name", cmp.Or(cfg.ClusterValues()["cluster.name"], "dev")); err != nil {
+					return err
+				}
 			}
 			queue := newLogQueue(cfg)
 			err = runNode(c.Context(), cfg, s.Reloader(cfg), queue, version, c.OutOrStdout())

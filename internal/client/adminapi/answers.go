@@ -97,7 +97,7 @@ type Login struct {
 	// Session is set if POST /v1/logout ends the session. Otherwise each request has a certificate, password or token.
 	Session bool      `json:"session,omitempty"`
 	Until   time.Time `json:"until,omitzero"`
-	// ClusterName is the setting cluster.name of the node.
+	// ClusterName is the setting cluster.name.
 	ClusterName string `json:"cluster_name,omitempty"`
 	// Groups are the groups that the user's token has named.
 	Groups []string `json:"groups,omitempty"`

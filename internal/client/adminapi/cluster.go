@@ -76,6 +76,11 @@ type DrainNode struct {
 	DryRun bool  `query:"dry_run"`
 }
 
+// GetClusterSettings gets the settings that are equal on all nodes, and where the files of the nodes differ from them.
+type GetClusterSettings struct {
+	Op[api.ClusterSettings] `route:"GET /v1/cluster/settings" needs:"describe"`
+}
+
 // SpeedUp tells all nodes not to throttle the recovery of replicas for producers, for a time. It needs no majority.
 // A node forgets it when it restarts.
 type SpeedUp struct {

@@ -21,6 +21,7 @@ var Declared = []AnyRequest{
 	CompareBatch{},
 	ListMoves{},
 	Rebalance{},
+	GetClusterSettings{},
 	SpeedUp{},
 	AcceptLoss{},
 	DrainNode{},

@@ -51,7 +51,7 @@ type Creations interface {
 	Persist() error
 }
 
-// Options of a Controller. All but BalanceLeaders, BalanceRacks and ReplaceAfter are needed.
+// Options of a Controller. All are needed, unless their comments say otherwise.
 type Options struct {
 	Node      ident.NodeID
 	Served    Served
@@ -82,23 +82,13 @@ type Options struct {
 	Current chan struct{}
 	// Coordinators is the number of consumer group coordinators of a new cluster.
 	Coordinators int32
-	// BalanceLeaders: preferred leaders are kept even, and leaderships follow them (cluster.balance_leaders).
-	BalanceLeaders bool
-	// BalanceRacks: the mover keeps the voters of each group spread over the racks (cluster.balance_racks).
-	BalanceRacks bool
 	// Renewing returns the partitions in which share groups renew locks or keep an order. Balancing leaves their
 	// leaders alone.
 	Renewing func() map[ident.RaftGroupID]bool
 	// Flapping reports whether a node has had repeated outages, so that no leadership returns to it yet.
 	Flapping func(ident.NodeID) bool
-	// ReplaceAfter is the time after which other nodes get the replicas of a node that is away; 0: never.
-	ReplaceAfter time.Duration
 	// ReplicaLimit returns how many replicas of topics a node takes.
 	ReplicaLimit metadata.Limit
-	// Replication is the default number of replicas of a topic: see availability.InternalFactor.
-	Replication int
-	// MinReplication refuses a lower replication factor.
-	MinReplication metadata.MinReplication
 	// Snapshots is the work that sends their snapshots, and also uploads backups. It may be nil.
 	Snapshots *fairshare.Work
 	Logger    *slog.Logger
@@ -151,7 +141,7 @@ func New(opt Options) *Controller {
 		view: v, commands: c, moreCome: c.changes.many, wake: make(chan struct{}, 1),
 	}
 	c.leaderships = &leaderships{
-		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, cutOff: opt.CutOff,
+		view: v, peers: c, renewing: opt.Renewing, cutOff: opt.CutOff,
 		replacing: c.changes.many, flapping: opt.Flapping, moved: opt.Transport.Moved,
 	}
 	c.replicas = &replicas{
@@ -161,12 +151,10 @@ func New(opt Options) *Controller {
 	}
 	p := &planner{
 		view: v, commands: c, served: opt.Served, known: &c.known, askLoads: c.askLoads,
-		replaceAfter: opt.ReplaceAfter, replication: opt.Replication, limit: opt.ReplicaLimit,
-		minReplication: opt.MinReplication,
-		balanceRacks:   opt.BalanceRacks,
+		limit: opt.ReplicaLimit,
 	}
 	c.requests = &requests{planner: p, leaderships: c.leaderships}
-	c.mover = &mover{planner: p, traffic: &c.traffic, balance: opt.BalanceLeaders, jobs: opt.Jobs}
+	c.mover = &mover{planner: p, traffic: &c.traffic, jobs: opt.Jobs}
 	return c
 }
 

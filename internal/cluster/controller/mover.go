@@ -56,15 +56,10 @@ const (
 type planner struct {
 	*view
 	commands
-	served       interface{ Led() []Led }
-	known        *knownLoads
-	askLoads     func(ctx context.Context, sizes bool)
-	replaceAfter time.Duration  // Options.ReplaceAfter
-	replication  int            // Options.Replication
-	limit        metadata.Limit // Options.ReplicaLimit
-	balanceRacks bool           // Options.BalanceRacks
-
-	minReplication metadata.MinReplication
+	served   interface{ Led() []Led }
+	known    *knownLoads
+	askLoads func(ctx context.Context, sizes bool)
+	limit    metadata.Limit // Options.ReplicaLimit
 }
 
 // mover carries out moves. The mover on the next node needs nothing of its state.
@@ -72,7 +67,6 @@ type mover struct {
 	*planner
 	jobs    *jobs.Runner
 	traffic *traffic
-	balance bool // Options.BalanceLeaders
 
 	noted    []string        // the notes of the last pass, which are logged once
 	measured time.Time       // when this node's traffic was measured last
@@ -151,7 +145,7 @@ func (m *mover) leadersDue(ctx context.Context, img *metadata.Image, calm bool) 
 	if until := m.paused.Load(); until != nil && time.Now().Before(*until) {
 		return false
 	}
-	if !m.balance || time.Since(m.asked) < leadersEvery {
+	if !img.ClusterSettings().BalanceLeaders || time.Since(m.asked) < leadersEvery {
 		return false
 	}
 	m.asked = time.Now()
@@ -176,18 +170,19 @@ type situation struct {
 	connectedFor func(ident.NodeID) time.Duration // the opposite of away
 	stuck        nodeSet                          // the nodes that have been stalled for planAgainAfter
 	metaLeader   ident.NodeID
-	replaceAfter time.Duration // Options.ReplaceAfter
-	replication  int           // Options.Replication
-	balanceRacks bool          // Options.BalanceRacks
+	replaceAfter time.Duration // cluster.replace_after
+	replication  int           // cluster.replication_factor
+	balanceRacks bool          // cluster.balance_racks
 	balance      bool          // leaders are to be made even now
 	spread       bool          // the racks of all groups are to be looked at now
 }
 
 func (p *planner) situation(img *metadata.Image) situation {
+	settings := img.ClusterSettings()
 	return situation{
 		State: p.state(img), away: p.away.since, connectedFor: p.away.connectedFor,
-		metaLeader: p.leaders.Get(ident.MetaRaftGroup).Node, replaceAfter: p.replaceAfter, replication: p.replication,
-		balanceRacks: p.balanceRacks,
+		metaLeader: p.leaders.Get(ident.MetaRaftGroup).Node, replaceAfter: settings.ReplaceAfter,
+		replication: settings.ReplicationFactor, balanceRacks: settings.BalanceRacks,
 	}
 }
 

@@ -145,7 +145,7 @@ func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
 const electTimeout = 5 * time.Second
 
 // lead hands leaderships over to their preferred leaders. Those that do not arrive in time follow by themselves, if
-// Options.BalanceLeaders is set, or with the next call.
+// cluster.balance_leaders is set, or with the next call.
 func (l *leaderships) lead(ctx context.Context, moves []LeaderMove) {
 	if len(moves) == 0 {
 		return
@@ -269,7 +269,7 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 				"the cluster keeps at least %d replicas of %s", least, topic)
 		}
 		for _, p := range t.Partitions {
-			if why := r.minReplication.Refusal(s.Image, topic, p, n); why != "" {
+			if why := s.Image.MinReplication().Refusal(s.Image, topic, p, n); why != "" {
 				return Plan{}, refuse("choose a higher factor, or lower that setting on each node", "%s", why)
 			}
 		}

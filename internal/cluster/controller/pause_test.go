@@ -12,7 +12,7 @@ import (
 func TestPauseBalancing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &planner{known: &knownLoads{}, askLoads: func(context.Context, bool) {}}
-		c, img := &Controller{mover: &mover{planner: p, balance: true}}, &metadata.Image{}
+		c, img := &Controller{mover: &mover{planner: p}}, &metadata.Image{}
 		c.PauseBalancing(time.Minute)
 		time.Sleep(time.Minute - time.Second)
 		if c.mover.leadersDue(t.Context(), img, true) {

@@ -46,7 +46,6 @@ type handOver struct {
 type leaderships struct {
 	*view
 	peers
-	balance   bool                              // Options.BalanceLeaders
 	renewing  func() map[ident.RaftGroupID]bool // Options.Renewing
 	flapping  func(ident.NodeID) bool           // Options.Flapping
 	moved     func(ident.NodeID) bool           // Transport.Moved
@@ -116,7 +115,9 @@ func (l *leaderships) followPreferred(ctx context.Context) {
 	}
 }
 
-func (l *leaderships) mayBalance() bool { return l.balance && !l.overloaded() && !l.replacing() }
+func (l *leaderships) mayBalance() bool {
+	return !l.overloaded() && l.metadata.Image().ClusterSettings().BalanceLeaders && !l.replacing()
+}
 
 // roundSize returns how many of the due leaderships return in a round. last is the result for the round before, or 0.
 // All return in about returnRounds rounds. The first ones are small, so a node that goes away again has got few.

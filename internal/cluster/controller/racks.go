@@ -31,7 +31,7 @@ const (
 
 // racksDue reports whether the racks of all groups are to be looked at now.
 func (m *mover) racksDue() bool {
-	if !m.balanceRacks || time.Since(m.racksSeen) < racksEvery {
+	if !m.metadata.Image().ClusterSettings().BalanceRacks || time.Since(m.racksSeen) < racksEvery {
 		return false
 	}
 	m.racksSeen = time.Now()
@@ -111,7 +111,7 @@ func (s situation) uselessForRacks(p *metadata.Partition) bool {
 // RackSpread has the groups that are not spread over the racks as evenly as the nodes allow.
 type RackSpread struct {
 	Crowded []*metadata.Partition
-	// Automatic is Options.BalanceRacks.
+	// Automatic is cluster.balance_racks.
 	Automatic bool
 	// Obstacle is why the automatic repair waits, "" if it is under way.
 	Obstacle string

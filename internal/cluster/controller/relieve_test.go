@@ -101,8 +101,8 @@ func (c *loadedCluster) addNode(id ident.NodeID) {
 	for peer := range ident.NodeID(3) {
 		v.away.set(peer+1, true)
 	}
-	p := &planner{view: v, commands: c, served: n, known: &knownLoads{}, askLoads: n.askLoads, replication: 3}
-	n.mover = &mover{planner: p, traffic: &traffic{}, balance: true, jobs: jobs.NewRunner(v.log, nil)}
+	p := &planner{view: v, commands: c, served: n, known: &knownLoads{}, askLoads: n.askLoads}
+	n.mover = &mover{planner: p, traffic: &traffic{}, jobs: jobs.NewRunner(v.log, nil)}
 	c.nodes = append(c.nodes, n)
 }
 

@@ -172,7 +172,7 @@ func (lateNode) Recovery() raftgroup.Recovery { return raftgroup.Recovery{Late: 
 
 func TestLateNodeIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &leaderships{view: &view{groups: lateNode{}, away: newAbsence()}, balance: true}
+		l := &leaderships{view: &view{groups: lateNode{}, away: newAbsence()}}
 		go l.watchDelay(t.Context())
 		l.PeerDown(2)
 		time.Sleep(30 * time.Second)

@@ -12,6 +12,8 @@ type Metadata interface {
 	DropSettings()
 	// DropSchedulingSetting removes client.scheduling.enable from the settings of the cluster.
 	DropSchedulingSetting()
+	// DropClusterSettings removes the stored cluster settings.
+	DropClusterSettings()
 	// HasMovedFolder reports whether the cluster has left the folder with its id in the object store.
 	HasMovedFolder() bool
 	// DropFence removes the fencing token.
@@ -61,6 +63,9 @@ var refuseGroupACLs = downgrade{check: func(m Metadata, release string) error {
 var dropSettings = downgrade{undo: Metadata.DropSettings}
 
 var dropSchedulingSetting = downgrade{undo: Metadata.DropSchedulingSetting}
+
+// The metadata does not show the files that hold afterwards, so upgrade.Service checks these.
+var dropClusterSettings = downgrade{undo: Metadata.DropClusterSettings}
 
 var dropFence = downgrade{undo: Metadata.DropFence, check: func(m Metadata, release string) error {
 	if m.HasMovedFolder() {

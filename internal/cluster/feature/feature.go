@@ -79,6 +79,8 @@ var (
 	DropACLs = row("drop-acls", V011, nothingToUndo)
 	// DeadLetterACL: apply checks that a client may write to the dead-letter topic that it names. No format changes.
 	DeadLetterACL = row("dead-letter-acl", V011, nothingToUndo)
+	// ClusterSettings are the stored values of the settings that are equal on all nodes.
+	ClusterSettings = row("cluster-settings", V011, dropClusterSettings)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

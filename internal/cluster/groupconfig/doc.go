@@ -10,10 +10,9 @@
 //
 // # Defaults and bounds
 //
-// They are settings of each node (config.GroupNumbers), and a Node holds them. The node that gets a client's change
-// checks it against its own bounds. The node that uses a value applies its own default and bounds: a stored number
-// outside them counts as the nearest bound, and stays stored. So the values of a group can change with its coordinator
-// or with the leader of a partition, if the nodes have different settings. 'chronik status' reports both cases.
+// They are cluster settings (config.GroupNumbers), and a Node holds those in force. A client's change is checked against
+// the bounds. If these are narrowed later, a stored number outside them counts as the nearest bound, and stays stored.
+// 'chronik status' reports that.
 //
 // Classic consumer groups have no settings of their own, because each member brings its own timeouts.
 package groupconfig

@@ -11,9 +11,9 @@ import (
 	"chronik/internal/base/config"
 )
 
-// Node has the defaults and the bounds that one node gives to groups. It never changes.
+// Node has the defaults and the bounds that the nodes give to groups. It never changes.
 type Node struct {
-	// Values has all these settings of the node by their names, and Set has those that its configuration sets.
+	// Values has all these settings by their names, and Set has those that files have named.
 	Values, Set map[string]string
 	// Classic holds for classic groups.
 	Classic Classic
@@ -29,12 +29,12 @@ type Classic struct {
 	MaxSize                int
 }
 
-// DefaultNode is a node that sets nothing.
-var DefaultNode = NewNode(config.Default())
+// DefaultNode holds if no file names a value.
+var DefaultNode = NewNode(config.DefaultClusterSettings)
 
-// NewNode returns the defaults and bounds in a valid configuration.
-func NewNode(c *config.Config) *Node {
-	numbers := c.Group.Numbers
+// NewNode returns the defaults and bounds in the cluster settings.
+func NewNode(c *config.ClusterSettings) *Node {
+	numbers := c.GroupNumbers
 	n := &Node{numbers: numbers}
 	n.Values, n.Set = c.GroupValues()
 	n.Classic = Classic{
@@ -45,7 +45,7 @@ func NewNode(c *config.Config) *Node {
 	n.defaults = Settings{
 		ConsumerMaxSize: numbers["group.consumer.max.size"], ShareMaxSize: numbers["group.share.max.size"],
 		StreamsMaxSize: numbers["group.streams.max.size"], StreamsInitialDelay: -1,
-		DeadLetterPrefix: c.Group.DeadLetterPrefix, DeadLetterAutoCreate: c.Group.DeadLetterAutoCreate,
+		DeadLetterPrefix: c.DeadLetterPrefix, DeadLetterAutoCreate: c.DeadLetterAutoCreate,
 	}
 	for i := range Table {
 		s := &Table[i]

@@ -13,7 +13,7 @@ import (
 const lockSetting = "share.record.lock.duration.ms"
 
 func nodeWith(flags map[string]string) *Node {
-	return NewNode(testkit.Must(config.Load(config.LoadOptions{Flags: flags})))
+	return NewNode(testkit.Must(config.ClusterValues(flags).Parse()))
 }
 
 // TestDefaultsAreKafkas compares with the output of kafka-configs --describe --all for a broker of Kafka 4.4.

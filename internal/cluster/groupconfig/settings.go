@@ -40,9 +40,9 @@ type Settings struct {
 	DeadLetterTopic string
 	// DeadLetterCopy: a dead-letter record has the key and the value of its record.
 	DeadLetterCopy bool
-	// DeadLetterPrefix must begin the name of a dead-letter topic. It is a setting of the node.
+	// DeadLetterPrefix must begin the name of a dead-letter topic. It is a cluster setting.
 	DeadLetterPrefix string
-	// DeadLetterAutoCreate: a missing dead-letter topic is created. It is a setting of the node.
+	// DeadLetterAutoCreate: a missing dead-letter topic is created. It is a cluster setting.
 	DeadLetterAutoCreate bool
 
 	// StreamsInitialDelay is the time for which the first assignment of an empty Streams group waits for more members.

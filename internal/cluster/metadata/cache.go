@@ -2,13 +2,14 @@ package metadata
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/groupconfig"
 )
 
 // Cache has the node's current Image. Its index only rises: when a new metadata replica
@@ -18,6 +19,9 @@ type Cache struct {
 	changed task.Signal
 
 	publishing sync.Mutex // held while the watchers are called, so that they see changes in order
+	// interim holds while no cluster settings are stored. publishing guards both fields.
+	interim  *ClusterSettings
+	starting bool
 
 	mu       sync.Mutex // guards these
 	watchers []*watcher
@@ -27,14 +31,48 @@ type Cache struct {
 type watcher struct{ fn func(old, cur *Image) }
 
 // NewCache returns a Cache with an empty Image.
-func NewCache() *Cache { return NewNodeCache(nil) }
-
-// NewNodeCache is NewCache for a node with these defaults and bounds of groups.
-func NewNodeCache(groups *groupconfig.Node) *Cache {
-	s, img := &Cache{}, emptyImage()
-	img.groupNode = groups
-	s.img.Store(img)
+func NewCache() *Cache {
+	s := &Cache{}
+	s.img.Store(emptyImage())
 	return s
+}
+
+// NewNodeCache is NewCache for a starting node with these values in its file. Its Image may be old, and the other files
+// may differ. So until SetInterimSettings, the cluster settings let nothing expire, and the file admits no token.
+func NewNodeCache(file config.ClusterValues) *Cache {
+	s := &Cache{interim: NewClusterSettings(file.WithoutDeletion().WithoutTokenGroups()), starting: true}
+	s.img.Store(s.withLocalSettings(emptyImage()))
+	return s
+}
+
+// SetInterimSettings sets the cluster settings that hold while none are stored. The Image must have been current.
+func (s *Cache) SetInterimSettings(values config.ClusterValues) {
+	s.publishing.Lock()
+	defer s.publishing.Unlock()
+	if !s.starting && s.interim != nil && maps.Equal(s.interim.Named(), values) {
+		return
+	}
+
+	s.interim, s.starting = NewClusterSettings(values), false
+	s.replaceImage(News{Image: s.Image()})
+}
+
+// withLocalSettings returns an Image with the cluster settings that are in force on this node.
+func (s *Cache) withLocalSettings(img *Image) *Image {
+	local := s.interim
+	if img.stored.Index != 0 {
+		local = nil
+		if s.starting {
+			local = NewClusterSettings(img.stored.Values.WithoutDeletion())
+		}
+	}
+	if local == img.localSettings {
+		return img
+	}
+
+	own := *img // the state machine keeps its Image, so Apply cannot depend on this node's settings
+	own.localSettings = local
+	return &own
 }
 
 func emptyImage() *Image {
@@ -80,20 +118,17 @@ func (s *Cache) WaitUntil(ctx context.Context, cond func(*Image) bool) (*Image, 
 
 // publish makes an Image the current one, unless the current one is newer.
 func (s *Cache) publish(news News) {
-	img := news.Image
 	s.publishing.Lock()
 	defer s.publishing.Unlock()
+	if news.Image.Index > s.Image().Index {
+		s.replaceImage(news)
+	}
+}
+
+// replaceImage needs publishing.
+func (s *Cache) replaceImage(news News) {
+	old, img := s.Image(), s.withLocalSettings(news.Image)
 	s.mu.Lock()
-	old := s.img.Load()
-	if img.Index <= old.Index {
-		s.mu.Unlock()
-		return
-	}
-	if old.groupNode != nil {
-		own := *img // the state machine keeps its Image, so Apply cannot depend on this node's settings
-		own.groupNode = old.groupNode
-		img = &own
-	}
 	s.img.Store(img)
 	for _, f := range s.feeds {
 		f.add(news)

@@ -20,6 +20,7 @@ import (
 //	{"format":"chronik-metadata","version":…,…}   counters, cluster id
 //	{"cluster":{…}}                                the cluster version and its hold
 //	{"original":{…}}                               addresses that a staging cluster must not use
+//	{"cluster_settings":{"index":9,"values":{…}}}  the settings that are equal on all nodes
 //	{"broker":{…}}                                 by node id
 //	{"removed":{"store":"…","node":3}}             by directory id
 //	{"configs":{"node":0,"values":{…}}}            by node id, 0 = all brokers
@@ -133,6 +134,8 @@ type raftGroupLine struct {
 type imageLine struct {
 	// The header cannot have the cluster version: earlier releases take an unknown field there for corruption.
 	Cluster *ClusterVersion `json:"cluster,omitempty"`
+
+	ClusterSettings *storedSettings `json:"cluster_settings,omitempty"`
 
 	Original  *Original      `json:"original,omitempty"`
 	Broker    *Broker        `json:"broker,omitempty"`
@@ -261,6 +264,9 @@ func (i *Image) encode(enc *json.Encoder) error {
 	if err == nil && i.Original != nil {
 		line(imageLine{Original: i.Original})
 	}
+	if err == nil && i.stored.Index != 0 {
+		line(imageLine{ClusterSettings: &i.stored})
+	}
 	if err == nil {
 		i.tree.brokers.Scan(func(_ ident.NodeID, b *Broker) bool { return line(imageLine{Broker: b}) })
 	}
@@ -375,6 +381,8 @@ func (d *imageReader) line(n int, b []byte) error {
 		return l.Cluster.checkStored()
 	case l.Original != nil:
 		d.work.img.Original = l.Original
+	case l.ClusterSettings != nil:
+		return d.work.storeSettings(l.ClusterSettings.Index, l.ClusterSettings.Values)
 	case l.Broker != nil:
 		if l.Broker.Node <= 0 || d.work.img.Broker(l.Broker.Node) != nil {
 			return fmt.Errorf("broker %d", l.Broker.Node)

@@ -100,6 +100,8 @@ func (d downgraded) DropSettings() { d.w.dropSettings() }
 
 func (d downgraded) DropSchedulingSetting() { d.w.dropSchedulingSetting() }
 
+func (d downgraded) DropClusterSettings() { d.w.img.stored = storedSettings{} }
+
 func (d downgraded) HasMovedFolder() bool { return d.w.img.Fence.Folder != "" }
 
 func (d downgraded) IsStaging() bool { return d.w.img.IsStaging() }

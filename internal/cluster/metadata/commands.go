@@ -26,6 +26,7 @@ var commands = table(
 	each((*work).alterConfigs, feature.Base, changes((*AlterConfigs).needs)),
 	each((*work).alterNodeConfigs, feature.Base, configuresCluster),
 	each((*work).alterGroupConfigs, feature.Base, changes((*AlterGroupConfigs).needs)),
+	silent((*work).setClusterSettings, feature.ClusterSettings, onlyNodes),
 
 	command((*work).allocateProducerIDs, feature.Base, onlyNodes),
 	command((*work).createCoordinators, feature.Base, onlyNodes),

@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -32,13 +31,9 @@ type AlterGroupConfigs struct {
 // Kind implements Command.
 func (*AlterGroupConfigs) Kind() string { return "alter_group_configs" }
 
-// GroupNode returns the defaults and bounds that this node gives to groups. They are not part of the replicated state:
-// only the Images of a Cache have them, and Apply never sees those.
-func (i *Image) GroupNode() *groupconfig.Node { return cmp.Or(i.groupNode, groupconfig.DefaultNode) }
-
-// GroupSettings returns the settings that hold for a group on this node.
+// GroupSettings returns the settings that hold for a group.
 func (i *Image) GroupSettings(id string) groupconfig.Settings {
-	return i.GroupNode().Effective(i.GroupConfigs(id))
+	return i.ClusterSettings().Groups.Effective(i.GroupConfigs(id))
 }
 
 // GroupConfigs returns the settings that clients have given a group, by Kafka's names; nil if there are none.

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/base/config"
-	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
@@ -143,13 +141,13 @@ func TestTooManyConfiguredGroups(t *testing.T) {
 func TestOnlyTheCacheHasTheBoundsOfTheNode(t *testing.T) {
 	flags := map[string]string{"group.share.max.delivery.count.limit": "20"}
 	m := cluster(t, 1)
-	m.sm.cache = NewNodeCache(groupconfig.NewNode(testkit.Must(config.Load(config.LoadOptions{Flags: flags}))))
+	m.sm.cache.SetInterimSettings(flags)
 	m.configure("g", op(limitSetting, OpSet, "25"))
 	cached, applied := m.sm.cache.Image(), m.sm.Image()
 	if got := cached.GroupSettings("g").DeliveryLimit; got != 20 || cached.GroupConfigs("g")[limitSetting] != "25" {
 		t.Errorf("the limit is %d, and %v is stored", got, cached.GroupConfigs("g"))
 	}
-	if applied.GroupNode() != groupconfig.DefaultNode || !bytes.Equal(encoded(t, cached), encoded(t, applied)) {
+	if applied.ClusterSettings() != defaultClusterSettings || !bytes.Equal(encoded(t, cached), encoded(t, applied)) {
 		t.Error("the replicated state depends on the settings of the node")
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
-	"chronik/internal/cluster/groupconfig"
 )
 
 // TopicID is Kafka's topic uuid.
@@ -65,7 +64,9 @@ type Image struct {
 
 	security *Security // nil: nothing is set
 
-	groupNode *groupconfig.Node // see GroupNode
+	stored storedSettings
+	// localSettings take the place of the stored ones on this node. Only the Images of a Cache have them.
+	localSettings *ClusterSettings
 
 	// Index is the metadata index this Image is the state after.
 	Index ident.Index

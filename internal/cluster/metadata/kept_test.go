@@ -101,10 +101,11 @@ func TestKeptCommands(t *testing.T) {
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
 // users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers, a topic with an origin,
-// holds, a restored topic, a closed one, a cluster version, and a fence.
+// holds, a restored topic, a closed one, a cluster version, cluster settings, and a fence.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
-	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{17, 21, true}, Nodes: m.img().Nodes()})
+	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{18, 21, true}, Nodes: m.img().Nodes()})
+	m.must(m.storeSettings(keepFor("90d")))
 	m.must(alterScheduling("false"))
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
 	m.must(&CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 1})

@@ -10,6 +10,14 @@ import (
 // does not know it. The default factor is never lower, so a topic that gets that one needs no check.
 type MinReplication int
 
+// MinReplication returns the value in force.
+func (i *Image) MinReplication() MinReplication {
+	return MinReplication(i.ClusterSettings().MinReplication)
+}
+
+// DefaultFactor returns cluster.replication_factor, the number of replicas of a topic that asks for none.
+func (i *Image) DefaultFactor() int16 { return int16(i.ClusterSettings().ReplicationFactor) }
+
 // Of returns the fewest replicas that a topic may get. A small cluster gives it one on each node. The probe chooses its
 // own nodes, and stores nothing of value.
 func (m MinReplication) Of(img *Image, topic string) int {

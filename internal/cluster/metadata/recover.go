@@ -63,6 +63,9 @@ func (i *Image) Recovered(r Recovery) *Image {
 	if w.img.IsStaging() {
 		w.stage(i.AsOriginal())
 	}
+	if w.img.IsStaging() && !i.IsStaging() {
+		w.dropClusterName()
+	}
 	for _, old := range i.Brokers() {
 		b := old.withoutAddresses()
 		if b.Node == r.Node {

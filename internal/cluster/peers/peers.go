@@ -39,15 +39,8 @@ type Self struct {
 	// Sender reaches the other nodes. Methods answers their calls and those of this node.
 	Sender  transport.Sender
 	Methods Methods
-	// Replication is the number of replicas of a new topic.
-	Replication int16
-	// MinReplication raises a number that a new topic asks for.
-	MinReplication metadata.MinReplication
 	// ReplicaLimit returns how many replicas of topics a node takes.
 	ReplicaLimit metadata.Limit
-	// TopicSettings are this node's values of topic settings. They hold where neither the topic nor the cluster has
-	// one.
-	TopicSettings map[string]string
 }
 
 // Cluster changes the metadata, and knows the state of the nodes.
@@ -105,5 +98,5 @@ func (s *Self) Avoided(img *metadata.Image) (nodes []ident.NodeID) {
 
 // Settings returns the settings that hold for a topic.
 func (s *Self) Settings(img *metadata.Image, t *metadata.Topic) topicconfig.Values {
-	return topicconfig.Effective(s.TopicSettings, img.TopicDefaults(), t.Configs)
+	return img.TopicSettings(t.Configs)
 }

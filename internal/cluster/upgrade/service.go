@@ -26,6 +26,8 @@ type Service struct {
 	peers.Self
 	// Version is the name of this node's release.
 	Version string
+	// CheckFiles returns an error unless the files of all nodes have the stored cluster settings.
+	CheckFiles func(context.Context) error
 }
 
 // AddMethods adds the method that other nodes call.
@@ -78,7 +80,15 @@ func (s Service) Decide(ctx context.Context, decide Decision, dryRun bool) (api.
 		Now: s.Wall(), Nodes: s.releases(ctx, img), Hold: img.UpgradeHold(),
 		Stored: img.ClusterVersion.Version, Least: img.LeastVersion(),
 	}
-	return state.Decide(decide, dryRun, func(hold *feature.Hold) error {
+	checked := func(state *State) (changed bool, err error) {
+		// Without the stored settings the files hold again, and a missing line could delete records.
+		changed, err = decide(state)
+		if changed && state.Hold != nil && !state.Hold.Version.Supports(feature.ClusterSettings) {
+			err = s.CheckFiles(ctx)
+		}
+		return changed && err == nil, err
+	}
+	return state.Decide(checked, dryRun, func(hold *feature.Hold) error {
 		if err := s.submit(ctx, holdCommand(img, hold, state.below(feature.FirstStored) == nil)); err != nil {
 			return err
 		}

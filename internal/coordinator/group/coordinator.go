@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/events"
 	"chronik/internal/coordinator/shard"
@@ -20,12 +19,11 @@ type Options struct {
 	// InitialDelay is how long a rebalance of an empty consumer group waits for more
 	// members after the last one joined. Negative: no wait. [500 ms]
 	InitialDelay time.Duration
-	// Classic has the limits of classic groups [Kafka's].
-	Classic groupconfig.Classic
+	// Settings returns the cluster settings in force, with the retention of offsets and the limits of classic groups
+	// [their defaults].
+	Settings func() *metadata.ClusterSettings
 	// MaxMetadata bounds the metadata of a committed offset, in characters [4096].
 	MaxMetadata int
-	// OffsetsRetention is how long the offsets are kept that no member uses [7 days].
-	OffsetsRetention time.Duration
 	// RetentionInterval is the time between two scans for expired offsets [10 min].
 	RetentionInterval time.Duration
 	// Wall returns the date for commits; nil: time.Now. Sessions do not use it.
@@ -48,8 +46,9 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.InitialDelay = cmp.Or(o.InitialDelay, 500*time.Millisecond)
-	o.Classic = cmp.Or(o.Classic, groupconfig.DefaultNode.Classic)
-	o.OffsetsRetention = cmp.Or(o.OffsetsRetention, 7*24*time.Hour)
+	if o.Settings == nil {
+		o.Settings = new(metadata.Image).ClusterSettings
+	}
 	o.RetentionInterval = cmp.Or(o.RetentionInterval, 10*time.Minute)
 	o.MaxMetadata = min(cmp.Or(o.MaxMetadata, 4096), maxString/utf8.UTFMax)
 	o.Events = cmp.Or(o.Events, &events.History{})
@@ -90,15 +89,17 @@ type leadership struct {
 	log   *slog.Logger
 	// events is Options.Events.
 	events *events.History
+	// settings is Options.Settings.
+	settings func() *metadata.ClusterSettings
 }
 
 // New returns the Coordinator of a shard whose replica is r and state machine sm.
 func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	opt = opt.withDefaults()
-	lead := &leadership{wall: opt.Wall, log: opt.Logger, events: opt.Events}
+	lead := &leadership{wall: opt.Wall, log: opt.Logger, events: opt.Events, settings: opt.Settings}
 	live := &liveGroups{
 		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay},
-		sm:          sm, groups: map[string]*liveGroup{}, classic: opt.Classic,
+		sm:          sm, groups: map[string]*liveGroup{},
 		nextGenGroups: nextGenGroups{
 			cluster: opt.Cluster, nextGen: map[string]*nextGenGroup{}, nodeMembers: opt.NodeMembers,
 			planTurn: make(chan struct{}, 1), ends: opt.Ends,
@@ -114,7 +115,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 		following:          following{lead, sm, live},
 		shareStateRequests: shareStateRequests{lead, sm, live},
 		sweeper: sweeper{
-			leadership: lead, sm: sm, live: live, retention: opt.OffsetsRetention, interval: opt.RetentionInterval,
+			leadership: lead, sm: sm, live: live, interval: opt.RetentionInterval,
 			turn: make(chan struct{}, 1), reached: opt.Reached,
 		},
 	}

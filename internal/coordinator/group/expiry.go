@@ -58,7 +58,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 //   - None expires while an open transaction has an offset of the same partition.
 //   - Notes about dead-letter records do not expire.
 func (c *sweeper) expired() offsetFilter {
-	nowMs, keepMs := c.reached().UnixMilli(), c.retention.Milliseconds()
+	nowMs, keepMs := c.reached().UnixMilli(), c.settings().OffsetsRetention.Milliseconds()
 	var last *groupState
 	var subscribed func(topic string) bool
 	return func(st *state, k offsetKey, o *Offset) bool {

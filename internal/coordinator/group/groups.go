@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -19,8 +18,7 @@ type liveGroups struct {
 	// beforeCommit is Options.BeforeCommit.
 	beforeCommit func(CommittedOffset)
 	// groups are the classic ones, by id. No id is also in nextGen.
-	groups  map[string]*liveGroup
-	classic groupconfig.Classic
+	groups map[string]*liveGroup
 	nextGenGroups
 }
 

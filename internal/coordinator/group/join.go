@@ -62,7 +62,7 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 		return errInvalidGroup
 	case code != 0:
 		return code
-	case session < c.classic.MinSession || session > c.classic.MaxSession:
+	case session < c.settings().Groups.Classic.MinSession || session > c.settings().Groups.Classic.MaxSession:
 		return errInvalidSession
 	}
 	n := &member{
@@ -93,7 +93,7 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 		c.forgetIfIdle(g)
 		return errInconsistentProtocol
 	}
-	if g.members[self] == nil && len(g.members) >= c.classic.MaxSize {
+	if g.members[self] == nil && len(g.members) >= c.settings().Groups.Classic.MaxSize {
 		return errMaxSize
 	}
 	if req.MemberID == "" {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/metadata"
 )
 
 func TestOldClientsNeedNoMemberID(t *testing.T) {
@@ -180,8 +180,10 @@ func TestMemberIDs(t *testing.T) {
 
 func TestLimitsOfClassicGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limits := groupconfig.Classic{MinSession: time.Second, MaxSession: time.Hour, MaxSize: 2}
-		s := newShard(t, 1, Options{Classic: limits})
+		limits := metadata.NewClusterSettings(map[string]string{
+			"group.min.session.timeout.ms": "1000", "group.max.session.timeout.ms": "3600000", "group.max.size": "2",
+		})
+		s := newShard(t, 1, Options{Settings: func() *metadata.ClusterSettings { return limits }})
 		defer s.close()
 		c := s.elect(0)
 		for ms, want := range map[int32]int16{

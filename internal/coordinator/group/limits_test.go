@@ -1,7 +1,6 @@
 package group
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -9,20 +8,18 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 )
 
-// configureNode gives the node these settings, as a restart would.
-func (s *scene) configureNode(flags map[string]string) {
-	c := s.cluster
-	state := new(strings.Builder)
-	testkit.Must(c.Image().WriteTo(state))
-	cfg := testkit.Must(config.Load(config.LoadOptions{Flags: flags}))
-	s.set(func() {
-		c.cache = metadata.NewNodeCache(groupconfig.NewNode(cfg))
-		c.sm = testkit.Must(metadata.Open(c.cache)(nil, "", []byte(state.String()), nil))
-	})
+// configureNode puts these cluster settings in force.
+func (s *scene) configureNode(values config.ClusterValues) {
+	s.cluster.cache.SetInterimSettings(values)
+}
+
+// keepingOffsets returns Options.Settings with this group.offsets_retention.
+func keepingOffsets(retention string) func() *metadata.ClusterSettings {
+	settings := metadata.NewClusterSettings(config.ClusterValues{"group.offsets_retention": retention})
+	return func() *metadata.ClusterSettings { return settings }
 }
 
 func TestFullGroupTakesNoNewMember(t *testing.T) {

@@ -79,7 +79,7 @@ func runScene(t *testing.T, test func(s *scene)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{cluster: newTestCluster(t)}
 		s.cluster.create("t", 2)
-		s.testShard = newShard(t, 2, Options{Cluster: s.cluster, OffsetsRetention: time.Hour})
+		s.testShard = newShard(t, 2, Options{Cluster: s.cluster, Settings: keepingOffsets("1h")})
 		defer s.close()
 		s.c = s.elect(0)
 		test(s)

@@ -270,7 +270,7 @@ func TestDeleteOffsetsOfUnreadableSubscription(t *testing.T) {
 
 func TestOffsetsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShard(t, 2, Options{OffsetsRetention: time.Hour, RetentionInterval: 10 * time.Minute})
+		s := newShard(t, 2, Options{Settings: keepingOffsets("1h"), RetentionInterval: 10 * time.Minute})
 		defer s.close()
 		c := s.elect(0)
 		ids, gen := stable(t, c, 1, 9)
@@ -317,7 +317,9 @@ func TestOffsetsExpire(t *testing.T) {
 // members reads any more, the retention time after their commit. Others it keeps.
 func TestOffsetsOfOtherTopicsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShard(t, 2, Options{OffsetsRetention: time.Hour, RetentionInterval: 10 * time.Minute, InitialDelay: -1})
+		s := newShard(t, 2, Options{
+			Settings: keepingOffsets("1h"), RetentionInterval: 10 * time.Minute, InitialDelay: -1,
+		})
 		defer s.close()
 		c := s.elect(0)
 		r := join(t, c, subscribe(3, "", nil, subscription(1, "new", "old"))).get()
@@ -348,7 +350,9 @@ func TestOffsetsOfOtherTopicsExpire(t *testing.T) {
 // TestExpiryWaitsForARebalance: an offset is not deleted on the ground of subscriptions that are about to change.
 func TestExpiryWaitsForARebalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShard(t, 1, Options{OffsetsRetention: time.Hour, RetentionInterval: 24 * time.Hour, InitialDelay: -1})
+		s := newShard(t, 1, Options{
+			Settings: keepingOffsets("1h"), RetentionInterval: 24 * time.Hour, InitialDelay: -1,
+		})
 		defer s.close()
 		c := s.elect(0)
 		commit(t, c, "", -1, tp{"old", 0, 2}).get()

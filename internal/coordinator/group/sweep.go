@@ -31,10 +31,10 @@ type sweeper struct {
 	*leadership
 	sm   *StateMachine
 	live *liveGroups // tells whether a consumer group is in use
-	// retention and interval are Options.OffsetsRetention and Options.RetentionInterval.
-	retention, interval time.Duration
-	turn                chan struct{} // has one place: for the sweep that runs
-	reached             func() time.Time
+	// interval is Options.RetentionInterval.
+	interval time.Duration
+	turn     chan struct{} // has one place: for the sweep that runs
+	reached  func() time.Time
 }
 
 // DropTopics deletes all offsets of deleted topics in the background. Offsets that are
@@ -173,7 +173,7 @@ func (c *sweeper) forgetProducers(st *state) {
 
 // sweepGroups deletes consumer groups that have neither members nor offsets.
 func (c *sweeper) sweepGroups(st *state) int {
-	n, emptyBeforeMs := 0, c.reached().Add(-c.retention).UnixMilli()
+	n, emptyBeforeMs := 0, c.reached().Add(-c.settings().OffsetsRetention).UnixMilli()
 	st.groups.Scan(func(id string, g *groupState) bool {
 		if g.hasMembers() || g.offsets+g.pending > 0 || st.keptByShareState(id, emptyBeforeMs) {
 			return true

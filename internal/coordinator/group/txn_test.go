@@ -373,7 +373,9 @@ func TestDropTopicsMeetsAMarker(t *testing.T) {
 // has an offset there.
 func TestExpirySparesPendingOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShard(t, 1, Options{OffsetsRetention: time.Hour, RetentionInterval: 10 * time.Minute, InitialDelay: -1})
+		s := newShard(t, 1, Options{
+			Settings: keepingOffsets("1h"), RetentionInterval: 10 * time.Minute, InitialDelay: -1,
+		})
 		defer s.close()
 		c := s.elect(0)
 		ids, _ := stable(t, c, 1, 3)
@@ -450,7 +452,7 @@ func TestTheLastCommitWins(t *testing.T) {
 // state.
 func TestProducersAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShard(t, 1, Options{OffsetsRetention: 30 * 24 * time.Hour})
+		s := newShard(t, 1, Options{Settings: keepingOffsets("30d")})
 		defer s.close()
 		c := s.elect(0)
 		version := func() string { return string(stateBytes(t, s.nodes[0].sm.view())[:8]) }

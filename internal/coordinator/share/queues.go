@@ -29,10 +29,9 @@ type Options struct {
 	Wall func() time.Time
 	// Reached returns the date that has surely come, for delays.
 	Reached func() time.Time
-	// Image returns the present metadata, and TopicSettings are the node's defaults for topics.
-	Image         func() *metadata.Image
-	TopicSettings map[string]string
-	Log           *slog.Logger
+	// Image returns the present metadata.
+	Image func() *metadata.Image
+	Log   *slog.Logger
 }
 
 // Partition has the methods of *partition.Partition that a queue uses.

@@ -57,7 +57,7 @@ func (qs *Queues) Policy(group string, of *metadata.Partition) sharestate.Policy
 func (qs *Queues) rulesOf(img *metadata.Image, group string, of *metadata.Partition) (rules, risks) {
 	var topic topicconfig.Values
 	if t := img.Topic(of.Topic); t != nil {
-		topic = topicconfig.Effective(qs.opt.TopicSettings, img.TopicDefaults(), t.Configs)
+		topic = img.TopicSettings(t.Configs)
 	}
 	g := img.GroupSettings(group)
 	r := rules{committed: g.ReadCommitted}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/raft/raftgroup"
@@ -27,10 +28,8 @@ type Options struct {
 	Shard int32
 	// Cluster is the id of the cluster.
 	Cluster string
-	// MaxTimeout bounds the timeout that a client may ask for.
-	MaxTimeout time.Duration
-	// IDRetention is how long an unused transactional id is remembered.
-	IDRetention time.Duration
+	// Settings returns the cluster settings in force, with txn.max_timeout and txn.id_retention.
+	Settings func() *config.ClusterSettings
 	// ProposeTimeout bounds how long a client waits for a commit.
 	ProposeTimeout time.Duration
 	// NextProducerID returns a new producer id.
@@ -94,7 +93,7 @@ func (c *Coordinator) load(term ident.Term) {
 	c.term = term
 	c.leadership, c.resign = context.WithCancel(context.Background())
 	c.moveToCluster()
-	c.scheduleForget(time.Now())
+	c.scheduleForget(time.Now(), time.Now())
 }
 
 // moveToCluster begins to serve. If the state comes from another cluster, an entry changes that first.
@@ -354,7 +353,7 @@ func (c *Coordinator) Init(
 		fail(kerr.InvalidRequest)
 		return
 	}
-	if ms := int64(req.TransactionTimeoutMillis); ms <= 0 || ms > c.opt.MaxTimeout.Milliseconds() {
+	if ms := int64(req.TransactionTimeoutMillis); ms <= 0 || ms > c.opt.Settings().TxnMaxTimeout.Milliseconds() {
 		fail(kerr.InvalidTransactionTimeout)
 		return
 	}

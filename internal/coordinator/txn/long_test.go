@@ -16,7 +16,7 @@ func TestLongestTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldWith(t, time.Minute)
 		c := w.leader()
-		c.shard.Do(func() { c.opt.MaxTimeout = longest })
+		c.shard.Do(func() { c.opt.Settings = w.settingsWith(longest) })
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, new("a"), math.MaxInt32
 		answered := make(chan *kmsg.InitProducerIDResponse, 1)

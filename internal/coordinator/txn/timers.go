@@ -15,6 +15,8 @@ const (
 	timeEvery = 5 * time.Second
 	// forgetEvery is the longest time between two searches for unused transactional ids.
 	forgetEvery = 10 * time.Minute
+	// forgetLook is the longest time until a changed txn.id_retention counts for that interval.
+	forgetLook = time.Minute
 	// atOnce bounds the transactions or ids in one entry.
 	atOnce = 1000
 )
@@ -57,17 +59,21 @@ func mustWriteTime(st *state, now int64) bool {
 	return st.txns.Len() > 0 && now-st.nowMs >= timeEvery.Milliseconds()
 }
 
-// scheduleForget forgets unused transactional ids at every interval. They stay at most a tenth longer than IDRetention.
-func (c *Coordinator) scheduleForget(now time.Time) {
-	every := min(forgetEvery, c.opt.IDRetention/10)
-	c.shard.At(now.Add(every), func(now time.Time) {
-		c.shard.Go(c.forgetUnused)
-		c.scheduleForget(now)
+// scheduleForget forgets unused transactional ids at every interval after the last search. They stay at most a tenth
+// longer than txn.id_retention.
+func (c *Coordinator) scheduleForget(last, now time.Time) {
+	due := last.Add(min(forgetEvery, c.opt.Settings().TxnIDRetention/10))
+	c.shard.At(now.Add(min(due.Sub(now), forgetLook)), func(now time.Time) {
+		if !now.Before(due) {
+			c.shard.Go(c.forgetUnused)
+			last = now
+		}
+		c.scheduleForget(last, now)
 	})
 }
 
 func (c *Coordinator) forgetUnused() {
-	e := forgetEntry{beforeMs: c.sm.Now() - c.opt.IDRetention.Milliseconds()}
+	e := forgetEntry{beforeMs: c.sm.Now() - c.opt.Settings().TxnIDRetention.Milliseconds()}
 	propose := func() {
 		if len(e.ids) > 0 {
 			data := encodeForget(c.sm.Now(), &e)

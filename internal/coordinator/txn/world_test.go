@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/txnmarker"
@@ -63,6 +64,13 @@ func newWorld(t *testing.T) *world {
 	return newWorldWith(t, 24*time.Hour)
 }
 
+// settingsWith returns Options.Settings with this txn.max_timeout.
+func (w *world) settingsWith(maxTimeout time.Duration) func() *config.ClusterSettings {
+	return func() *config.ClusterSettings {
+		return &config.ClusterSettings{TxnMaxTimeout: maxTimeout, TxnIDRetention: w.retention}
+	}
+}
+
 // newWorldWith has another retention of unused ids.
 func newWorldWith(t *testing.T, retention time.Duration) *world {
 	t.Helper()
@@ -92,8 +100,7 @@ func (n *node) start() {
 	n.c = New(n, n.sm, Options{
 		Shard:          4,
 		Cluster:        testCluster,
-		MaxTimeout:     15 * time.Minute,
-		IDRetention:    w.retention,
+		Settings:       w.settingsWith(15 * time.Minute),
 		ProposeTimeout: 5 * time.Second,
 		NextProducerID: w.nextProducerID,
 		OwnsProducerID: func(id int64) bool { return id < foreignIDs },

@@ -173,7 +173,8 @@ func (g *Tracker) Run(ctx context.Context) {
 // keepAlive stores followed offsets again before they expire here (rule M16).
 func (g *Tracker) keepAlive(ctx context.Context, img *metadata.Image) {
 	opt, seen := g.link.Opt, time.Now()
-	before := opt.Wall().Add(-min(opt.OffsetsRetention/4, 24*time.Hour)).UnixMilli()
+	retention := opt.Metadata.Image().ClusterSettings().OffsetsRetention
+	before := opt.Wall().Add(-min(retention/4, 24*time.Hour)).UnixMilli()
 	for _, p := range g.stored(img) {
 		old := slices.DeleteFunc(slices.Clone(p.Offsets), func(o group.PartitionOffset) bool {
 			return o.CommitMs > before || !g.link.MirroringOf(img, o.Topic).Live()
@@ -256,7 +257,7 @@ func (g *Tracker) list(ctx context.Context, mirror *metadata.Mirror) (map[string
 	}
 	if img := opt.Metadata.Image(); len(ids) > 0 && len(img.Coordinators) == 0 {
 		create := &metadata.CreateCoordinators{
-			ReplicationFactor: availability.InternalFactor(opt.Replication), Avoid: opt.Avoided(img),
+			ReplicationFactor: availability.InternalFactor(img.DefaultFactor()), Avoid: opt.Avoided(img),
 		}
 		_, failed := opt.Submit(ctx, create)
 		err = cmp.Or(failed, err)

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -35,8 +34,6 @@ type Options struct {
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
 	Host         *raftgroup.Host
-	// OffsetsRetention is the time after which unused offsets of consumer groups expire.
-	OffsetsRetention time.Duration
 	// HeldBytes bounds the writes that wait for a cutover or for a source.
 	HeldBytes int64
 	// FetchedBytes bounds the records that are proposed and not applied. Copies that catch up get half of it.

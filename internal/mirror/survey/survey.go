@@ -152,7 +152,7 @@ func (s *Survey) plan(t *source.Topic, settings source.Settings) {
 	}
 	here := s.Img.Topic(t.Name)
 	n := metadata.NewTopic{
-		Name: t.Name, ID: t.ID, Partitions: int32(len(t.Leaders)), ReplicationFactor: s.Opt.Replication,
+		Name: t.Name, ID: t.ID, Partitions: int32(len(t.Leaders)), ReplicationFactor: s.Opt.Metadata.Image().DefaultFactor(),
 		ClampReplication: true, Configs: configsFor(s.Opt, settings), FirstTerm: firstTerm(t, here),
 		Mirroring: &metadata.Mirroring{
 			Mirror: s.Mirror.Name, SourceID: t.ID, Via: via, State: metadata.Following,

@@ -26,7 +26,8 @@ func newSurvey() *Survey {
 		"paused":    {State: metadata.Paused, SourceID: id},
 		"cutting":   {State: metadata.CuttingOver, SourceID: id},
 	})
-	opt := &link.Options{Self: peers.Self{Metadata: cache, Wall: time.Now, Replication: 1}}
+	opt := &link.Options{Self: peers.Self{Metadata: cache, Wall: time.Now}}
+	cache.SetInterimSettings(map[string]string{"cluster.replication_factor": "1", "cluster.min_insync_replicas": "1"})
 	return &Survey{Opt: opt, Mirror: cache.Image().Mirror("old"), Img: cache.Image()}
 }
 

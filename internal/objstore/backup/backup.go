@@ -128,19 +128,25 @@ func (b *Service) openFolder() error {
 		Fence:         b.opt.Fence,
 		Node:          b.opt.Node,
 		RaftGroups:    groups{b},
-		Keep:          b.opt.Config.ObjectStore.Keep,
-		Count:         b.opt.Config.Snapshot.RetentionCount,
+		Policy:        b.policy,
 		Wall:          b.opt.Wall,
-		Interval:      b.opt.Config.ObjectStore.UploadInterval,
 		MaxConcurrent: b.opt.Config.Snapshot.MaxConcurrent,
-		Write:         layout.WriteOptions{Grace: b.opt.Config.ObjectStore.Grace},
 		Memory:        b.storeMemory(cl.ID()),
 		Jobs:          b.opt.Jobs,
 		Logger:        b.opt.Log,
 	}))
 	b.opt.Log.Info("keeping snapshots in the object store", "url", b.bucket.String(), "count",
-		b.opt.Config.Snapshot.RetentionCount, "keep", b.opt.Config.ObjectStore.Keep)
+		b.policy().Count, "keep", b.policy().Keep)
 	return nil
+}
+
+func (b *Service) policy() scheduler.Policy {
+	s := b.opt.Metadata.Image().ClusterSettings()
+	grace := func() time.Duration { return b.opt.Metadata.Image().ClusterSettings().StoreGrace } // a claim keeps it
+	return scheduler.Policy{
+		Keep: s.BackupKeep, Count: s.BackupCount, Interval: s.UploadInterval,
+		Write: layout.WriteOptions{Grace: grace},
+	}
 }
 
 // Run copies the backups of the groups that this node leads to the object store until ctx ends. Without an object

@@ -36,7 +36,7 @@ func (b *Service) removeDeleted(ctx context.Context) {
 		Failure: "deleted topics not removed from the object store yet",
 		Needs:   jobs.ObjectStore, Severity: jobs.Minor, Kind: api.BackupUncleaned,
 		Do: func(ctx context.Context) error {
-			removed, err := m.Cluster().RemoveDeleted(ctx, known(b.opt.Metadata.Image()), b.opt.Config.ObjectStore.Keep)
+			removed, err := m.Cluster().RemoveDeleted(ctx, known(b.opt.Metadata.Image()), b.policy().Keep)
 			if len(removed) > 0 {
 				b.opt.Log.Info("removed deleted topics from the object store", "groups", removed)
 			}

@@ -184,7 +184,7 @@ func (b *Service) Backups(ctx context.Context) api.BackupList {
 	}
 	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
 	defer cancel()
-	refs, omitted, err := newestOfEach(ctx, m.Cluster(), b.opt.Config.Snapshot.RetentionCount)
+	refs, omitted, err := newestOfEach(ctx, m.Cluster(), b.policy().Count)
 	out.Omitted = omitted
 	if err != nil {
 		out.Error = err.Error()

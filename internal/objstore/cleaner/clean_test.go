@@ -112,7 +112,7 @@ func TestRetention(t *testing.T) {
 // Rule W1: a clock that is a month ahead removes nothing.
 func TestClockJumpsAhead(t *testing.T) {
 	fakeleader.Run(t, func(_ *testing.T, s *fakeleader.Site) {
-		s.Schedule(scheduler.Options{Interval: time.Hour, Count: 1, Keep: time.Hour})
+		s.ScheduleWith(scheduler.Policy{Interval: time.Hour, Count: 1, Keep: time.Hour})
 		for i := range 4 {
 			if i == 2 {
 				s.Ahead.Store(int64(30 * day))

@@ -37,7 +37,7 @@ func (p *pass) readLists(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if p.age(o.Modified) > p.Keep+layout.SpareTime+p.cl.Options.Grace {
+		if p.age(o.Modified) > p.Keep+layout.SpareTime+p.cl.Options.Grace() {
 			p.due = append(p.due, l)
 			continue
 		}

@@ -103,7 +103,7 @@ func (c *creator) serveCreate(ctx context.Context, req createRequest) (createAns
 		return createAnswer{Refused: exists(t.Name).Error()}, nil
 	case req.NeedsShards && len(img.Coordinators) == 0:
 		shards := &metadata.CreateCoordinators{
-			ReplicationFactor: availability.InternalFactor(o.Replication), Avoid: o.Avoided(img),
+			ReplicationFactor: availability.InternalFactor(img.DefaultFactor()), Avoid: o.Avoided(img),
 		}
 		if _, err := o.Submit(ctx, shards); err != nil {
 			return createAnswer{}, err

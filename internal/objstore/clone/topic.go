@@ -32,14 +32,14 @@ const termsAhead = 10_000
 func (p *plan) newTopic() (metadata.NewTopic, error) {
 	t := metadata.NewTopic{
 		Name: p.out.Topic, ID: metadata.NewTopicID(), Partitions: int32(len(p.backups)),
-		ReplicationFactor: p.opt.Replication, ClampReplication: true,
+		ReplicationFactor: p.here.DefaultFactor(), ClampReplication: true,
 		Configs: map[string]string{},
 		Origin:  &metadata.Origin{Cluster: p.folder.ID(), Topic: p.topic.ID, At: p.at.UnixMilli()},
 	}
 	if n := p.replication(); n > 0 {
 		t.ReplicationFactor = int16(n)
 	}
-	p.opt.MinReplication.Raise(p.here, &t)
+	p.here.MinReplication().Raise(p.here, &t)
 	maps.Copy(t.Configs, p.here.StorableSettings(p.topic.Configs))
 	if p.out.Held {
 		t.RestoredAt, t.Origin.Load = p.opt.Wall().UnixMilli(), !p.topic.Tiered()

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -89,7 +88,7 @@ func (s *tieringSite) staysShared(d time.Duration) {
 // dead node are no such fault.
 func TestHalfFinishedMove(t *testing.T) {
 	withTieringSite(t, "local.retention.bytes", "1000000", func(s *tieringSite) {
-		s.c.Configure(func(c *config.Config) { c.ObjectStore.UploadInterval = time.Minute })
+		s.c.SetClusterValue("object_store.upload_interval", time.Minute)
 		s.restart(1, 2, 3)
 		s.produce(1)
 		s.staysShared(7 * time.Minute)
@@ -130,7 +129,7 @@ func TestHalfFinishedMove(t *testing.T) {
 // TestRestartHidesNoFailure: nodes that have never stored anything do not wait before they report an old backup.
 func TestRestartHidesNoFailure(t *testing.T) {
 	withTieringSite(t, "local.retention.bytes", "1000000", func(s *tieringSite) {
-		s.c.Configure(func(c *config.Config) { c.ObjectStore.UploadInterval = time.Minute })
+		s.c.SetClusterValue("object_store.upload_interval", time.Minute)
 		s.restart(1, 2, 3)
 		time.Sleep(2 * time.Minute)
 		s.store.ReadOnly(true)

@@ -17,15 +17,15 @@ import (
 // WriteOptions are the options of a writer. Zero fields take the default in brackets. All writers of one
 // archive must have the same Grace.
 type WriteOptions struct {
-	// Grace is the least time for which an unused object stays. An upload may take half of it [1 h].
-	Grace time.Duration
+	// Grace returns the least time for which an unused object stays. An upload may take half of it [1 h].
+	Grace func() time.Duration
 	// ObjectBytes is the maximal size of a new object, without its random end [16 MiB].
 	ObjectBytes int
 }
 
 func (o *WriteOptions) complete() {
-	if o.Grace <= 0 {
-		o.Grace = time.Hour
+	if o.Grace == nil {
+		o.Grace = func() time.Duration { return time.Hour }
 	}
 	if o.ObjectBytes <= 0 || o.ObjectBytes > bucket.MaxObjectBytes-saltBytes {
 		o.ObjectBytes = 16 << 20
@@ -38,7 +38,7 @@ const longestUpload = 3 * time.Hour
 // UploadLimit returns the time that an upload may take.
 func (o WriteOptions) UploadLimit() time.Duration {
 	o.complete()
-	return min(o.Grace/2, longestUpload)
+	return min(o.Grace()/2, longestUpload)
 }
 
 // Claim is the knowledge of a leader about its group's folder. With it, an upload needs no listing.

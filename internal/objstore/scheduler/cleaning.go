@@ -84,7 +84,8 @@ func (s *Scheduler) cleanGroup(ctx context.Context, g *group) {
 	s.mu.Lock()
 	cl, uploaded := g.claim, g.newest.Index
 	s.mu.Unlock()
-	opt := cleaner.Options{Keep: s.opt.Keep, Count: s.opt.Count, Leader: Leader{s.opt.RaftGroups, g.led}}
+	policy := s.policy()
+	opt := cleaner.Options{Keep: policy.Keep, Count: policy.Count, Leader: Leader{s.opt.RaftGroups, g.led}}
 	if g.led.Kind == ident.KindMetadata || g.led.Kind == ident.KindOffsets {
 		opt.Keep = max(opt.Keep, leastKeep)
 	}
@@ -138,7 +139,7 @@ func (s *Scheduler) removeOldRecoveryPoints(ctx context.Context) {
 		Do: func(ctx context.Context) error {
 			limited, cancel := context.WithTimeout(ctx, recoveryPointsEvery)
 			defer cancel()
-			err := s.opt.Cluster.RemoveOldRecoveryPoints(limited, s.opt.Keep)
+			err := s.opt.Cluster.RemoveOldRecoveryPoints(limited, s.policy().Keep)
 			if err != nil && ctx.Err() == nil {
 				s.stats.failures.Add(1)
 			}

@@ -70,7 +70,7 @@ func (s *Scheduler) captureWaiting(j *job) {
 // firstClaim claims a group, and refuses a folder with a leader or a backup that the group cannot have had (rule Z7). l
 // is the group as the Scheduler has first seen it in this term.
 func (s *Scheduler) firstClaim(ctx context.Context, l Led) (*layout.Claim, error) {
-	cl, err := s.opt.Cluster.Claim(ctx, l.RaftGroup, l.Term, s.opt.Node, s.opt.Write)
+	cl, err := s.opt.Cluster.Claim(ctx, l.RaftGroup, l.Term, s.opt.Node, s.policy().Write)
 	if errors.Is(err, layout.ErrDeposed) {
 		// A real successor was elected before the listing, so no majority confirms this leader after it.
 		if _, unconfirmed := s.opt.RaftGroups.RemoteState(ctx, l); unconfirmed == nil {

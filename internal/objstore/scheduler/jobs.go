@@ -120,7 +120,7 @@ func (s *Scheduler) endJob(j *job) {
 // run brings the captured state into the store. The caller has the group's turn.
 func (s *Scheduler) run(ctx context.Context, j *job) (ref layout.Ref, err error) {
 	// The limit begins before the confirmation, so a leader that stood still uploads nothing (rule W8).
-	ctx, cancel := context.WithTimeout(ctx, 2*s.opt.Write.UploadLimit())
+	ctx, cancel := context.WithTimeout(ctx, 2*s.policy().Write.UploadLimit())
 	defer cancel()
 	g := j.g
 	j.began = time.Now()

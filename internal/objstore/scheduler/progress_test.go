@@ -80,7 +80,7 @@ func TestBackupAtRisk(t *testing.T) {
 func TestBackupAtRiskWithShortIntervals(t *testing.T) {
 	for _, hangs := range []bool{true, false} {
 		fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
-			m := s.Schedule(scheduler.Options{Interval: 4 * time.Second})
+			m := s.ScheduleWith(scheduler.Policy{Interval: 4 * time.Second})
 			s.StaysSafe(m, 10*time.Second)
 			s.Bucket.ReadOnly(true)
 			if hangs {
@@ -105,7 +105,7 @@ func TestNoFalseAlarm(t *testing.T) {
 	for _, interval := range []time.Duration{time.Minute, time.Hour} {
 		fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 			s.Slow(2 * time.Second)
-			m := s.Schedule(scheduler.Options{Interval: interval})
+			m := s.ScheduleWith(scheduler.Policy{Interval: interval})
 			if p := m.Stats().Progress; p.Unknown != 1 || !p.UpTo.IsZero() {
 				t.Errorf("before the first upload: %+v", p)
 			}
@@ -133,7 +133,7 @@ func TestArchivedObjectsAreUploadedAgain(t *testing.T) {
 			for _, g := range groups[1:] {
 				s.Lead(g, ident.KindPartition, 5)
 			}
-			m := s.Schedule(scheduler.Options{Interval: time.Hour})
+			m := s.ScheduleWith(scheduler.Policy{Interval: time.Hour})
 			s.Pass(5 * time.Minute)
 			for _, g := range groups {
 				s.Bucket.Archive(s.Cluster.GroupDir(g)+dir, true)
@@ -213,7 +213,7 @@ func TestFailingCleaningIsReported(t *testing.T) {
 		s.Put() // a pass removes the claim of this leader
 		s.Lead(testGroup, ident.KindPartition, 7)
 		s.Bucket.Fault(failing(buckettest.OpDelete, "", syscall.EACCES))
-		m := s.Schedule(scheduler.Options{Interval: time.Hour})
+		m := s.ScheduleWith(scheduler.Policy{Interval: time.Hour})
 		s.Pass(scheduler.CleanEvery + 5*time.Minute)
 		if p := m.Stats().Progress; p.AtRisk() || !errors.Is(p.Cleaning, syscall.EACCES) {
 			t.Errorf("%+v", p)

@@ -43,9 +43,10 @@ func (r *round) accepts(at time.Time) bool {
 // interval returns the distance of the recovery points. It depends only on the metadata, so all nodes agree (rule P9).
 func (s *Scheduler) interval() time.Duration {
 	groups, nodes := s.opt.RaftGroups.Count()
+	set := s.policy().Interval
 	switch each := groups / max(nodes, 1); {
-	case s.opt.Interval > 0:
-		return s.opt.Interval
+	case set > 0:
+		return set
 	case each > 4500:
 		return time.Hour
 	case each > 1500:
@@ -90,7 +91,7 @@ type unchanged struct {
 func (s *Scheduler) beginRound(at time.Time, every time.Duration) (*round, []unchanged) {
 	total, _ := s.opt.RaftGroups.Count()
 	r := &round{note: layout.Note{
-		At: at, Node: s.opt.Node, Every: every, Keep: s.opt.Keep, Total: total,
+		At: at, Node: s.opt.Node, Every: every, Keep: s.policy().Keep, Total: total,
 		RaftGroups: map[ident.RaftGroupID]ident.Index{},
 	}}
 	began := time.Now()

@@ -66,6 +66,22 @@ type RaftGroups interface {
 	DiskShort() bool
 }
 
+// Policy says when backups are made, and how long they stay. Zero fields take the default in brackets.
+type Policy struct {
+	// Keep is how far back a restore reaches [1 day]. Count backups of a group stay at any age [3].
+	Keep  time.Duration
+	Count int
+	// Interval is the distance of the recovery points [by rule P9].
+	Interval time.Duration
+	Write    layout.WriteOptions
+}
+
+func (s *Scheduler) policy() Policy {
+	p := s.opt.Policy()
+	p.Keep, p.Count = cmp.Or(p.Keep, 24*time.Hour), cmp.Or(p.Count, 3)
+	return p
+}
+
 // Options configure a Scheduler. Zero fields take the default in brackets.
 type Options struct {
 	Cluster    *layout.Cluster
@@ -73,16 +89,12 @@ type Options struct {
 	RaftGroups RaftGroups
 	// Fence keeps other histories of the cluster out of the folder [none].
 	Fence Fence
-	// Keep is how far back a restore reaches [1 day]. Count backups of a group stay at any age [3].
-	Keep  time.Duration
-	Count int
-	// Interval is the distance of the recovery points [by rule P9].
-	Interval time.Duration
+	// Policy returns the policy in force, which may change at any time [all defaults].
+	Policy func() Policy
 	// MaxConcurrent uploads of a recovery point run at a time, and as many on request and as many cleaning passes [2].
 	MaxConcurrent int
 	// Memory is needed for a store whose disk may not be mounted [none].
 	Memory Memory
-	Write  layout.WriteOptions
 	// Wall returns the date, which may step [time.Now].
 	Wall   func() time.Time
 	Logger *slog.Logger
@@ -172,11 +184,8 @@ type group struct {
 
 // New returns a Scheduler. Call Run.
 func New(opt Options) *Scheduler {
-	if opt.Keep <= 0 {
-		opt.Keep = 24 * time.Hour
-	}
-	if opt.Count <= 0 {
-		opt.Count = 3
+	if opt.Policy == nil {
+		opt.Policy = func() Policy { return Policy{} }
 	}
 	if opt.MaxConcurrent <= 0 {
 		opt.MaxConcurrent = 2

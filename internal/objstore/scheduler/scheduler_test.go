@@ -106,7 +106,8 @@ func TestIntervalFollowsThePartitions(t *testing.T) {
 	s := fakeleader.NewSite(t)
 	s.NodeIDs = []ident.NodeID{1, 2, 3}
 	auto := scheduler.New(scheduler.Options{Cluster: s.Cluster, RaftGroups: s.Node})
-	set := scheduler.New(scheduler.Options{Cluster: s.Cluster, RaftGroups: s.Node, Interval: 7 * time.Second})
+	policy := func() scheduler.Policy { return scheduler.Policy{Interval: 7 * time.Second} }
+	set := scheduler.New(scheduler.Options{Cluster: s.Cluster, RaftGroups: s.Node, Policy: policy})
 	for total, want := range map[int]time.Duration{
 		900: time.Minute, 903: 5 * time.Minute, 4500: 5 * time.Minute, 10_000: 15 * time.Minute, 13_503: time.Hour,
 	} {
@@ -122,7 +123,7 @@ func TestUploadsBetweenRecoveryPoints(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		s.Lead(ident.MetaRaftGroup, ident.KindMetadata, 5)
 		s.Lead(8, ident.KindPartition, 5)
-		s.Schedule(scheduler.Options{Interval: time.Hour})
+		s.ScheduleWith(scheduler.Policy{Interval: time.Hour})
 		for range 3 {
 			s.Apply(ident.MetaRaftGroup, func(*fakeleader.State) {})
 			s.Pass(scheduler.PromptEvery)
@@ -225,7 +226,8 @@ func TestSlowUploadEnds(t *testing.T) {
 			s.Write(testGroup, 8*mib)
 			s.Lead(8, ident.KindPartition, 5)
 			s.Slow(25 * time.Second)
-			m := s.Schedule(scheduler.Options{MaxConcurrent: 1, Write: layout.WriteOptions{ObjectBytes: mib}})
+			policy := func() scheduler.Policy { return scheduler.Policy{Write: layout.WriteOptions{ObjectBytes: mib}} }
+			m := s.Schedule(scheduler.Options{MaxConcurrent: 1, Policy: policy})
 			s.Pass(time.Minute - time.Second)
 			for i := range ident.Term(10) {
 				if len(s.Names(layout.ManifestsDir)) == 0 {
@@ -255,7 +257,8 @@ func TestSchedulerAndBadStores(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
-				m := s.Schedule(scheduler.Options{Interval: 15 * time.Minute, Write: layout.WriteOptions{Grace: 10 * time.Minute}})
+				grace := func() time.Duration { return 10 * time.Minute }
+				m := s.ScheduleWith(scheduler.Policy{Interval: 15 * time.Minute, Write: layout.WriteOptions{Grace: grace}})
 				s.Pass(time.Second)
 				s.Bucket.Fault(func(buckettest.Op, string) error { return err })
 				s.Bucket.ReadOnly(err == nil)
@@ -284,7 +287,7 @@ func TestSchedulerAndBadStores(t *testing.T) {
 func TestLostObjectsAreReplaced(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		s.Write(testGroup, mib)
-		m := s.Schedule(scheduler.Options{Interval: time.Hour})
+		m := s.ScheduleWith(scheduler.Policy{Interval: time.Hour})
 		s.Pass(2 * time.Minute)
 		first := s.Names(layout.ObjectsDir)
 		lose := func(names, but []string) {
@@ -339,7 +342,7 @@ func TestCleaningHappens(t *testing.T) {
 			}
 		}
 		s.Expire(testGroup)
-		s.Schedule(scheduler.Options{Interval: time.Hour, Count: 1, Keep: time.Hour})
+		s.ScheduleWith(scheduler.Policy{Interval: time.Hour, Count: 1, Keep: time.Hour})
 		for term := range ident.Term(7) {
 			s.Lead(testGroup, ident.KindPartition, 7+term)
 			s.Pass(time.Hour)

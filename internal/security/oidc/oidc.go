@@ -51,7 +51,7 @@ type Client struct {
 	redirectURI string
 	http        *http.Client
 	log         *slog.Logger
-	known       atomic.Pointer[provider]
+	known       *atomic.Pointer[provider]
 	// running has a token for each call that may talk to the provider.
 	running chan struct{}
 }
@@ -60,8 +60,15 @@ type Client struct {
 func NewClient(cfg config.OAuth, redirectURI string, log *slog.Logger) *Client {
 	return &Client{
 		cfg: cfg.ForConsole(), redirectURI: redirectURI, http: sasl.IssuerClient(cfg.CA),
-		running: make(chan struct{}, maxRunning), log: log,
+		running: make(chan struct{}, maxRunning), log: log, known: new(atomic.Pointer[provider]),
 	}
+}
+
+// With returns a Client with the same provider and limits that reads groups as the cluster settings say.
+func (c *Client) With(s *config.ClusterSettings) *Client {
+	same := *c
+	same.cfg = c.cfg.With(s).ForConsole()
+	return &same
 }
 
 // RedirectURI returns the address to which the provider sends the browser back.

@@ -41,7 +41,8 @@ func readRecipe(t *testing.T, heading string) recipe {
 	}})
 	testkit.NoErr(t, err)
 
-	r.cfg, r.tokens = cfg.OAuth, sasl.NewTokens(cfg.OAuth)
+	r.cfg = cfg.OAuth.With(testkit.Must(cfg.ClusterValues().Parse()))
+	r.tokens = sasl.NewTokens(r.cfg)
 	for i, issuer := range r.cfg.Issuers() {
 		if issuer.Keys != r.provider.KeysURL() {
 			t.Fatalf("the keys of %s are not those of the mock", issuer.Name)

@@ -46,6 +46,9 @@ func NewTokens(cfg config.OAuth) *Tokens {
 	return t
 }
 
+// With returns Tokens with the same keys that read groups as the cluster settings say.
+func (t *Tokens) With(s *config.ClusterSettings) *Tokens { return &Tokens{t.cfg.With(s), t.Issuers} }
+
 // Identity is what a valid token says about its user.
 type Identity struct {
 	User   string

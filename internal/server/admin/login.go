@@ -14,17 +14,24 @@ import (
 func (a *nodeAPI) showLogin(w http.ResponseWriter, r *http.Request) {
 	c := userOf(r.Context())
 	if c == nil {
-		writeJSON(w, adminapi.Login{ClusterName: a.server.opt.ClusterName})
+		writeJSON(w, adminapi.Login{ClusterName: a.clusterName()})
 		return
 	}
 	// Only sessions and tokens have an end.
 	writeJSON(w, a.loginOf(c, !c.Until.IsZero() && a.guard.credentials(r).Token == ""))
 }
 
+func (a *nodeAPI) clusterName() string {
+	if a.node.ClusterName == nil {
+		return ""
+	}
+	return a.node.ClusterName()
+}
+
 func (a *nodeAPI) loginOf(c *acl.Client, session bool) adminapi.Login {
 	return adminapi.Login{
 		Required: true, User: acl.UserName(c.Principal().Name), Superuser: a.node.Access.Superuser(c),
-		Session: session, Until: c.Until, ClusterName: a.server.opt.ClusterName, Groups: slices.Collect(c.Groups.All()),
+		Session: session, Until: c.Until, ClusterName: a.clusterName(), Groups: slices.Collect(c.Groups.All()),
 		GroupsUnknown: c.Groups == acl.UnknownGroups,
 	}
 }

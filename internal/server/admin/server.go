@@ -57,6 +57,8 @@ type Node struct {
 	Audit *audit.Log
 	// ClusterID returns the id of the node's cluster, "" while it has none. nil: it never has one.
 	ClusterID func() string
+	// ClusterName returns the value of cluster.name that is in force. It may be nil.
+	ClusterName func() string
 	// Registry is only for the registry's server.
 	Registry Registry
 }
@@ -84,8 +86,6 @@ type Options struct {
 	// Unauthenticated returns an error if Kafka clients from an address need a login. Without Node.Access, it decides
 	// about requests for records and consumer groups. nil: none needs one.
 	Unauthenticated func(from netip.Addr, tls bool) error
-	// ClusterName is the setting cluster.name.
-	ClusterName string
 	// Names are the host names of the node.
 	Names []string
 	// Path is that of admin.url, without a slash at its end.

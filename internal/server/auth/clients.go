@@ -54,6 +54,7 @@ func NewClients(opt Options) *Clients {
 func (c *Clients) Run(ctx context.Context) {
 	defer c.opt.Metadata.Watch(c.closeDeleted)()
 	defer c.opt.Metadata.Watch(c.closeNamesakes)()
+	defer c.opt.Metadata.Watch(c.closeOutdatedGroups)()
 	task.Run(ctx, c.watchRevoked, c.watchCAs, c.warnOfOutdatedPasswords, c.awaitFirstUser, c.readKeys)
 }
 

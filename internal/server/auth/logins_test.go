@@ -27,9 +27,10 @@ func TestEachTokenReplacesTheGroups(t *testing.T) {
 	p, cfg := oidctest.Start(t), &config.Config{}
 	cfg.OAuth = config.OAuth{
 		Issuer: p.URL, Audiences: []string{oidctest.ClientID}, AudienceClaim: "aud",
-		Keys: p.KeysURL(), CA: p.CAFile, Principal: "sub", Groups: "groups",
+		Keys: p.KeysURL(), CA: p.CAFile, Principal: "sub",
 	}
-	l := NewLogins(cfg, emptyImage, nil, NewLoginCounts(prometheus.NewRegistry()), slog.New(slog.DiscardHandler))
+	image := imageWith(config.ClusterValues{"oauth.groups": "groups"})
+	l := NewLogins(cfg, image, nil, NewLoginCounts(prometheus.NewRegistry()), slog.New(slog.DiscardHandler))
 	testkit.NoErr(t, l.tokens.access.Issuers[0].Keys.Read(t.Context()))
 
 	client := &acl.Client{}

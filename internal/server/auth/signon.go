@@ -47,12 +47,13 @@ func (c *Clients) FinishSignOn(
 	ctx context.Context, from netip.Addr, attempt oidc.Attempt, r oidc.Response,
 ) (key string, _ *acl.Client, _ error) {
 	client := browserAt(from)
-	id, err := c.opt.Logins.tokens.admit(c.signOn.Finish(ctx, attempt, r))
+	tokens := c.opt.Logins.tokens
+	id, err := tokens.admit(c.signOn.With(tokens.inForce()).Finish(ctx, attempt, r))
 	if err != nil {
 		c.opt.Audit.LoginFailed(client, "", signOnMechanism, err.Error())
 		return "", nil, err
 	}
-	c.opt.Logins.tokens.observe(idToken, id)
+	tokens.observe(idToken, id)
 	client.Token = true
 
 	// An ID token only proves the sign-in, and often expires after minutes. So it does not limit the session.

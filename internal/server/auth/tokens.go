@@ -57,19 +57,29 @@ func (t *tokens) kinds() (all []tokenKind) {
 }
 
 func (t *tokens) settings(kind tokenKind) config.OAuth {
+	cfg := t.cfg.With(t.inForce())
 	if kind == idToken {
-		return t.cfg.ForConsole()
+		return cfg.ForConsole()
 	}
-	return t.cfg
+	return cfg
+}
+
+func (t *tokens) inForce() *config.ClusterSettings {
+	return t.image().ClusterSettings().ClusterSettings
 }
 
 // authenticate is a sasl.CheckFunc for all ports.
 func (t *tokens) authenticate(ctx context.Context, token string) (sasl.Identity, error) {
-	id, err := t.admit(t.access.Check(ctx, token))
+	id, err := t.admit(t.checkAccess(ctx, token))
 	if err == nil {
 		t.observe(accessToken, id)
 	}
 	return id, err
+}
+
+// checkAccess checks an access token, and reads its groups as the cluster settings say.
+func (t *tokens) checkAccess(ctx context.Context, token string) (sasl.Identity, error) {
+	return t.access.With(t.inForce()).Check(ctx, token)
 }
 
 // admit completes the check of any token with what the cluster knows.

@@ -60,7 +60,7 @@ func (t *tokens) settingFindings(rules *acl.Rules) findings {
 			f.warn(api.SharedNames, fmt.Sprintf("the claim %q names the user: whoever can choose it at the provider "+
 				"gets the permissions of that name, also those of a user with a password or a certificate", claim))
 		}
-		if t.cfg.MissingMeansNoGroups() && len(rules.DeniedGroups()) > 0 {
+		if t.settings(accessToken).MissingMeansNoGroups() && len(rules.DeniedGroups()) > 0 {
 			f.unsafe(api.MissingGroupsIgnored, "oauth.missing_groups is none: a token without the groups claim passes "+
 				"the ACLs that deny groups")
 		}
@@ -158,12 +158,12 @@ func (t *tokens) rules(kind tokenKind) api.TokenRules {
 // ExplainToken implements admin.Security. It calls the functions that authenticate, and records nothing.
 func (c *Clients) ExplainToken(ctx context.Context, token string, console bool) (api.TokenVerdict, error) {
 	t := c.opt.Logins.tokens
-	kind, check := accessToken, t.access.Check
+	kind, check := accessToken, t.checkAccess
 	if console {
 		if c.signOn == nil {
 			return api.TokenVerdict{}, api.Errorf(api.ErrRefused, "there is no single sign-on: oauth.client_id is empty")
 		}
-		kind, check = idToken, c.signOn.CheckID
+		kind, check = idToken, c.signOn.With(t.inForce()).CheckID
 	}
 
 	v := api.TokenVerdict{Expected: t.rules(kind), Claims: claimsOf(token)}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"strings"
@@ -17,6 +18,13 @@ import (
 )
 
 func emptyImage() *metadata.Image { return &metadata.Image{} }
+
+// imageWith returns an empty Image with these cluster settings in force.
+func imageWith(values config.ClusterValues) func() *metadata.Image {
+	cache := metadata.NewCache()
+	cache.SetInterimSettings(values)
+	return cache.Image
+}
 
 var denyGuests = acl.New([]acl.ACL{{Principal: "Group:guests", Permission: acl.Deny}}, nil)
 
@@ -39,7 +47,8 @@ func TestFindingsOfSettings(t *testing.T) {
 	} {
 		cfg := settings{Issuer: "a", Keys: "keys.json", Audiences: []string{"kafka"}, Principal: "sub", ClientID: "c"}
 		c.set(&cfg)
-		got := newTokens(cfg, nil, nil).settingFindings(denyGuests)
+		image := imageWith(config.ClusterValues{"oauth.missing_groups": cmp.Or(cfg.MissingGroups, "unknown")})
+		got := newTokens(cfg, image, nil).settingFindings(denyGuests)
 		if c.kind == "" && len(got) == 0 {
 			continue
 		}
@@ -80,7 +89,8 @@ func TestTokenWithTheNameOfASuperuser(t *testing.T) {
 func TestMissingClaimIsLoggedOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		tokens := newTokens(config.OAuth{Groups: "groups"}, emptyImage, slog.New(slog.NewTextHandler(&log, nil)))
+		image := imageWith(config.ClusterValues{"oauth.groups": "groups"})
+		tokens := newTokens(config.OAuth{}, image, slog.New(slog.NewTextHandler(&log, nil)))
 		claims := sasl.Claims{"roles": 1, strings.Repeat("z", 5000): 1}
 		for range 90 {
 			tokens.observe(idToken, sasl.Identity{User: "bert", Claims: claims})

@@ -83,7 +83,8 @@ func withBackfillSite(t *testing.T, nodes int, kind topicKind, prepare func(*tri
 	inVirtualTime(t, nodes, func(_ *testing.T, c *trio) {
 		s := &backfillSite{trio: c, kind: kind}
 		c.Configure(func(cfg *config.Config) {
-			cfg.Snapshot.BackfillAboveBytes, cfg.Cluster.BalanceLeaders = 1<<10, false
+			inproc.SetClusterValue(cfg, "snapshot.backfill_above_bytes", 1<<10)
+			inproc.SetClusterValue(cfg, "cluster.balance_leaders", false)
 			cfg.Raft.HeartbeatInterval, cfg.Raft.ElectionTimeout = 500*time.Millisecond, 3*time.Second
 			if kind.store {
 				cfg.ObjectStore.URL = "file:///store"

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -115,7 +114,7 @@ func TestWhenNothingIsOmitted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			prepare := func(nodes *trio) {
-				nodes.Configure(func(cfg *config.Config) { cfg.Snapshot.Backfill = !c.off })
+				nodes.SetClusterValue("snapshot.backfill", !c.off)
 			}
 			withBackfillSite(t, 3, topicKind{}, prepare, func(s *backfillSite) {
 				disk, old := c.disk(s), s.parts(3).dataDir.ID()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/raft/raftlog"
 	"chronik/test/lib/harness/inproc"
 )
@@ -384,37 +382,6 @@ func TestUnmountedObjectStore(t *testing.T) {
 	})
 	if names, err := vfs.List(fs, "/mnt/store"); err != nil || len(names) > 0 {
 		t.Errorf("written into the mount point: %v, %v", names, err)
-	}
-}
-
-// TestTopicSettings: the configuration sets the defaults of topics, and 0 means no limit.
-func TestTopicSettings(t *testing.T) {
-	if got := topicSettings(testConfig(t, nil)); !maps.Equal(got, map[string]string{"min.insync.replicas": "2"}) {
-		t.Errorf("without settings: %v", got)
-	}
-	set := topicSettings(testConfig(t, map[string]string{
-		"topic.retention": "36h", "topic.retention_bytes": "10GiB", "topic.segment_bytes": "16MiB",
-		"topic.max_message_bytes":     "48MiB",
-		"cluster.min_insync_replicas": "1",
-	}))
-	v := topicconfig.Effective(set, nil, nil)
-	want := v
-	want.RetentionMs = 129600000
-	want.RetentionBytes = 10 << 30
-	want.SegmentBytes = 16 << 20
-	want.MaxMessageBytes = topicconfig.MaxMessageBytes
-	want.MinInsyncReplicas = 1
-	if v != want {
-		t.Errorf("%+v, want %+v", v, want)
-	}
-	set = topicSettings(testConfig(t, map[string]string{"topic.retention": "0s", "topic.retention_bytes": "0"}))
-	if v := topicconfig.Effective(set, nil, nil); v.RetentionMs != -1 || v.RetentionBytes != -1 {
-		t.Errorf("without a limit: %+v", v)
-	}
-	for name, value := range set {
-		if _, err := topicconfig.Find(name).Normalize(value); err != nil {
-			t.Error(err)
-		}
 	}
 }
 

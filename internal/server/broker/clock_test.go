@@ -19,6 +19,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
+	"chronik/test/lib/harness/inproc"
 )
 
 const day = 24 * time.Hour
@@ -165,7 +166,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		c.date[i].step(time.Duration(i-2) * 2 * day)
 		c.Node(i).Wall = c.date[i].now
-		c.config(i).Cluster.BalanceLeaders = false // the test chooses the leaders
+		inproc.SetClusterValue(c.config(i), "cluster.balance_leaders", false) // the test chooses the leaders
 	}
 	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)

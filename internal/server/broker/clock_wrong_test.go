@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/test/lib/harness/inproc"
 )
 
 // withClocks runs a test in which node 3 leads the topic t, which keeps its records for an hour, and the shard of the
@@ -23,7 +24,7 @@ func withClocks(t *testing.T, test func(*testing.T, *clocks, *kgo.Client)) {
 		c := &clocks{trio: nodes, groups: map[string]ident.RaftGroupID{}}
 		for i := 1; i <= 3; i++ {
 			c.Node(i).Wall = c.date[i].now
-			c.config(i).Cluster.BalanceLeaders = false
+			inproc.SetClusterValue(c.config(i), "cluster.balance_leaders", false)
 		}
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)

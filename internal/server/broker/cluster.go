@@ -55,15 +55,11 @@ func addCluster(
 		},
 	}
 
-	minReplication := metadata.MinReplication(cfg.Cluster.MinReplication)
 	c.controller = controller.New(controller.Options{
 		Node: n.id, DataDir: store.dataDir, Log: store.raftlog, Host: raft.host, Transport: nw.transport,
 		Metadata: meta.cache, Leaders: meta.leaders, Features: meta.features, Current: meta.current,
 		Served: served, Creations: store.memory, Serving: n.serving.Load, CutOff: c.cutOff, Logger: n.log, Jobs: n.jobs,
-		Coordinators: int32(cfg.Group.Partitions), Replication: cfg.Cluster.ReplicationFactor,
-		BalanceLeaders: cfg.Cluster.BalanceLeaders, BalanceRacks: cfg.Cluster.BalanceRacks,
-		MinReplication: minReplication,
-		ReplaceAfter:   cfg.Cluster.ReplaceAfter, Snapshots: n.process.scheduler.snapshots,
+		Coordinators: int32(cfg.Group.Partitions), Snapshots: n.process.scheduler.snapshots,
 		BeforeBackfill: func(g ident.RaftGroupID) { raft.backfills.Seal(g, func() {}) },
 		Keeps:          func(replica ident.ReplicaID) bool { return c.keeps(replica, nil) },
 
@@ -85,8 +81,7 @@ func addCluster(
 	c.client = metadataClient{meta.cache, c.controller}
 	c.self = peers.Self{
 		Cluster: c.client, Node: n.id, Log: n.log, Wall: n.process.opt.Wall, Life: n.Life(), Metadata: meta.cache,
-		Leaders: meta.leaders, Sender: nw.transport, Methods: n.methods, TopicSettings: meta.topicDefaults,
-		Replication: int16(cfg.Cluster.ReplicationFactor), Reached: c.clock.Reached, MinReplication: minReplication,
+		Leaders: meta.leaders, Sender: nw.transport, Methods: n.methods, Reached: c.clock.Reached,
 		ReplicaLimit: c.member.ReplicaLimit, Features: meta.features, Jobs: n.jobs, FitnessOf: raft.host.Fitness,
 	}
 

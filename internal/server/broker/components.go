@@ -46,10 +46,13 @@ func addServices(
 ) *exports {
 	self := cl.self
 
+	// This stays first: the components that follow need the cluster settings in force.
+	settings := addClusterSettings(n, self, network)
+
 	// Data, and its coordinators.
 	access := addAccess(n, cl, auditLog)
 	moves := addPlacement(n, meta, cl)
-	addUpgrades(n, self)
+	addUpgrades(n, self, settings)
 	backups := addBackups(n, self, limits, objects, store, snapshots, network, served, raft)
 	repairs := addRepairs(n, self, limits, store, snapshots, raft, backups)
 	readThrough := addReadThrough(n, raft, repairs)

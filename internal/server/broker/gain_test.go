@@ -21,6 +21,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/server/health"
+	"chronik/test/lib/harness/inproc"
 )
 
 // gainRate is the rate of the producer in these tests, in bytes a second.
@@ -115,7 +116,7 @@ func TestThrottledMoveDoesNotGain(t *testing.T) {
 func TestThrottledFollowerDoesNotGain(t *testing.T) {
 	inVirtualTime(t, 3, func(_ *testing.T, c *trio) {
 		for node := 1; node <= 3; node++ {
-			c.config(node).Snapshot.Backfill = false
+			inproc.SetClusterValue(c.config(node), "snapshot.backfill", false)
 		}
 		defer c.besideProducer(gainRate/2, 3, nil)()
 		time.Sleep(5 * time.Second)
@@ -136,7 +137,7 @@ func TestSlowCatchUpThatGainsIsNoFinding(t *testing.T) {
 					limit = gainRate / 2
 				}
 				for node := 1; node <= 3; node++ {
-					c.config(node).Snapshot.Backfill = backfills
+					inproc.SetClusterValue(c.config(node), "snapshot.backfill", backfills)
 				}
 				defer c.besideProducer(limit, 3, nil)()
 				time.Sleep(130 * time.Second)

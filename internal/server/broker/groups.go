@@ -28,7 +28,7 @@ func addGroups(n *node, cl *cluster, meta *metadataState, served *replicaSet, sh
 
 	opt := group.Options{
 		Cluster: meta, Events: history, BeforeCommit: lag.BeforeCommit, Wall: cl.clock.Now, Reached: cl.clock.Reached,
-		OffsetsRetention: n.cfg.Group.OffsetsRetention, Classic: meta.groupDefaults.Classic, Logger: n.log,
+		Settings: meta.settings, Logger: n.log,
 		InitialDelay: cmp.Or(n.cfg.Group.InitialRebalanceDelay, -1), // 0 would be the default
 		NodeMembers:  new(atomic.Int64), RetentionInterval: n.process.opt.OffsetsSweep,
 		Ends: func(partitions []*metadata.Partition) map[ident.RaftGroupID]int64 {

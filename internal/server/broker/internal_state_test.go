@@ -9,14 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 )
 
 // The groups have three replicas from their creation on, and not only after a move.
 func TestInternalStateIsCreatedWithThreeReplicas(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
-		c.Configure(func(cfg *config.Config) { cfg.Cluster.ReplicationFactor, cfg.Cluster.MinInsyncReplicas = 1, 1 })
+		c.SetClusterValue("cluster.replication_factor", 1)
+		c.SetClusterValue("cluster.min_insync_replicas", 1)
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 

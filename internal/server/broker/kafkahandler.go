@@ -88,17 +88,12 @@ func (a nodeAdmin) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders
 // kafkaConfig returns the settings that Kafka requests depend on.
 func kafkaConfig(cfg *config.Config, self peers.Self, hasObjectStore bool) kafka.Config {
 	return kafka.Config{
-		AutoCreateTopics:  cfg.Topic.AutoCreate,
-		DefaultPartitions: int32(cfg.Topic.DefaultPartitions),
-		ReplicationFactor: int16(cfg.Cluster.ReplicationFactor),
-		MinReplication:    self.MinReplication,
-		ReplicaLimit:      self.ReplicaLimit,
-		TxnPartitions:     int32(cfg.Txn.Partitions),
-		TopicSettings:     self.TopicSettings,
-		ObjectStore:       hasObjectStore,
-		MaxFetchSessions:  cfg.Kafka.MaxFetchSessions,
-		DataDir:           cfg.Node.DataDir,
-		LogLevel:          cfg.Log.Level,
+		ReplicaLimit:     self.ReplicaLimit,
+		TxnPartitions:    int32(cfg.Txn.Partitions),
+		ObjectStore:      hasObjectStore,
+		MaxFetchSessions: cfg.Kafka.MaxFetchSessions,
+		DataDir:          cfg.Node.DataDir,
+		LogLevel:         cfg.Log.Level,
 		Node: map[string]string{
 			"admin.listen":                     cfg.Admin.Listen,
 			"admin.advertised":                 cfg.AdminAddr(),
@@ -115,7 +110,6 @@ func kafkaConfig(cfg *config.Config, self peers.Self, hasObjectStore bool) kafka
 			operate.LoginSetting:               loginListener(cfg),
 			"registry.listen":                  cfg.Registry.Listen,
 			"tls.ca":                           absolute(cfg.TLS.CA),
-			"offsets.retention.minutes":        strconv.Itoa(int(cfg.Group.OffsetsRetention.Minutes())),
 		},
 	}
 }

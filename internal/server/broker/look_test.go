@@ -21,6 +21,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
+	"chronik/test/lib/harness/inproc"
 )
 
 // verdict waits until the text is in the verdict of node 1.
@@ -153,7 +154,8 @@ func TestReturnShowsProgress(t *testing.T) {
 	} {
 		inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 			c.Configure(func(cfg *config.Config) {
-				cfg.Snapshot.MaxBytesPerSecond, cfg.Snapshot.Backfill = 512<<10, way.backfill
+				cfg.Snapshot.MaxBytesPerSecond = 512 << 10
+				inproc.SetClusterValue(cfg, "snapshot.backfill", way.backfill)
 			})
 			c.Start(1, 2, 3)
 			c.serving(1, 2, 3)
@@ -190,7 +192,8 @@ func TestReturnShowsProgress(t *testing.T) {
 func TestReturnWaitsForADeadSender(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Configure(func(cfg *config.Config) {
-			cfg.Snapshot.MaxBytesPerSecond, cfg.Snapshot.Backfill = 512<<10, false
+			cfg.Snapshot.MaxBytesPerSecond = 512 << 10
+			inproc.SetClusterValue(cfg, "snapshot.backfill", false)
 		})
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)

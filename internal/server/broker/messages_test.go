@@ -119,6 +119,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"repair.state", "77", `{"applied":0,"complete":false,"history":{"epochs":null,"next":0}}`},
 			{"repair.suspect", "77", ""},
 			{"recovery.speed_up", "0", ""},
+			{"settings.file", "", `{"values":{}}`},
 			{
 				"stop.intent", `{"node":2,"stopping":true,"claim":true,"consent":true,"whole_cluster":true}`,
 				`{"node":1,"claim":true}`, // it has just started

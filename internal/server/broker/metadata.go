@@ -2,20 +2,15 @@ package broker
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"strconv"
 	"time"
 
-	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/feature"
-	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -26,9 +21,6 @@ type metadataState struct {
 	features *metadata.Features
 	leaders  *leaders.Table
 	lagging  *leaders.Lagging
-	// groupDefaults and topicDefaults are this node's values of the settings of groups and topics.
-	groupDefaults *groupconfig.Node
-	topicDefaults map[string]string
 
 	// current is closed once the Image has been as new as the cluster's.
 	current chan struct{}
@@ -38,13 +30,11 @@ type metadataState struct {
 
 func addMetadata(n *node) *metadataState {
 	m := &metadataState{
-		leaders:       leaders.New(n.id),
-		lagging:       leaders.NewLagging(),
-		groupDefaults: groupconfig.NewNode(n.cfg),
-		topicDefaults: topicSettings(n.cfg),
-		current:       make(chan struct{}),
+		leaders: leaders.New(n.id),
+		lagging: leaders.NewLagging(),
+		cache:   metadata.NewNodeCache(n.cfg.ClusterValues()),
+		current: make(chan struct{}),
 	}
-	m.cache = metadata.NewNodeCache(m.groupDefaults)
 	m.features = metadata.NewFeatures(n.id, m.cache.Image, m.current)
 	n.Go(m.pruning(m.leaders.Prune))
 	return m
@@ -64,6 +54,9 @@ func (m *metadataState) pruning(prune func(deleted func(ident.RaftGroupID) bool)
 
 // Image implements group.Cluster.
 func (m *metadataState) Image() *metadata.Image { return m.cache.Image() }
+
+// settings returns the cluster settings in force.
+func (m *metadataState) settings() *metadata.ClusterSettings { return m.Image().ClusterSettings() }
 
 // Current implements group.Cluster.
 func (m *metadataState) Current() bool {
@@ -91,7 +84,7 @@ func (m *metadataState) minReplicas(spec raftgroup.Spec) int {
 	if t == nil {
 		return 1
 	}
-	setting := topicconfig.Effective(m.topicDefaults, img.TopicDefaults(), t.Configs).MinInsyncReplicas
+	setting := img.TopicSettings(t.Configs).MinInsyncReplicas
 	return availability.MinInsync(setting, len(p.ReplicaNodes()))
 }
 
@@ -115,29 +108,4 @@ func (m *metadataState) succession(group ident.RaftGroupID) []ident.NodeID {
 	// The lost voter that an incomplete replica replaces has the same node.
 	complete = slices.DeleteFunc(complete, func(n ident.NodeID) bool { return slices.Contains(incomplete, n) })
 	return append(complete, incomplete...)
-}
-
-// topicSettings returns the node's values of topic settings, by their names. It leaves out values that
-// are the default.
-func topicSettings(c *config.Config) map[string]string {
-	retention, bytes := int64(-1), int64(-1) // no limit, which is 0 in the configuration
-	if c.Topic.Retention > 0 {
-		retention = max(1, c.Topic.Retention.Milliseconds())
-	}
-	if c.Topic.RetentionBytes > 0 {
-		bytes = int64(c.Topic.RetentionBytes)
-	}
-	numbers := map[string]int64{
-		"max.message.bytes":   int64(c.Topic.MaxMessageBytes),
-		"min.insync.replicas": int64(c.Cluster.MinInsyncReplicas),
-		"retention.bytes":     bytes,
-		"retention.ms":        retention,
-		"segment.bytes":       int64(c.Topic.SegmentBytes),
-	}
-	set := make(map[string]string, len(numbers))
-	for name, n := range numbers {
-		set[name] = strconv.FormatInt(n, 10)
-	}
-	maps.DeleteFunc(set, func(name, value string) bool { return topicconfig.Find(name).Default == value })
-	return set
 }

@@ -29,8 +29,7 @@ func addMirrors(
 	self.Cluster = savingCluster{self.Cluster, backups}
 	mirrors := mirror.New(link.Options{
 		Self: self, Clients: n.cfg.Mirror.Clients, Dial: n.process.opt.Net.Dial, Host: raft.host,
-		Partitions: &served.partitions, Coordinators: &served.coordinators,
-		OffsetsRetention: n.cfg.Group.OffsetsRetention, DiskFull: store.disk.Full,
+		Partitions: &served.partitions, Coordinators: &served.coordinators, DiskFull: store.disk.Full,
 		HeldBytes: n.cfg.Budget().Requests / 8, FetchedBytes: n.cfg.Budget().Mirrors,
 		ListACLs: operate.ListACLs, ListQuotas: operate.ListQuotas,
 		Health: func(ctx context.Context) api.Health { return status.get().Health(ctx) },

@@ -24,6 +24,7 @@ import (
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
+	"chronik/test/lib/harness/inproc"
 )
 
 // TestRequestErrors: the admin server refuses a request only if every node would refuse it. Text and advice stay.
@@ -370,7 +371,7 @@ func TestRebalanceMovesReplicas(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
 	for i := 1; i <= 3; i++ {
-		c.config(i).Cluster.BalanceLeaders = false // leadByMovers places the leaders
+		inproc.SetClusterValue(c.config(i), "cluster.balance_leaders", false) // leadByMovers places the leaders
 	}
 	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
@@ -615,7 +616,7 @@ func TestRebalanceWithoutMetadata(t *testing.T) {
 func TestNodeIsReplaced(t *testing.T) {
 	inVirtualTime(t, 4, func(t *testing.T, c *trio) {
 		for i := 1; i <= 4; i++ {
-			c.config(i).Cluster.ReplaceAfter = time.Second
+			inproc.SetClusterValue(c.config(i), "cluster.replace_after", 10*time.Second)
 		}
 		c.Start(1, 2, 3, 4)
 		c.serving(1, 2, 3, 4)

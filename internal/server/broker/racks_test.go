@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
+	"chronik/test/lib/harness/inproc"
 )
 
 // startInRacks starts four nodes. The first voters of the metadata, and topic t, are in the racks a, b, b.
@@ -20,7 +21,7 @@ func (c *trio) startInRacks(balance bool) {
 	c.t.Helper()
 	for i, rack := range []string{"a", "b", "b", "c"} {
 		c.config(i + 1).Node.Rack = rack
-		c.config(i + 1).Cluster.BalanceRacks = balance
+		inproc.SetClusterValue(c.config(i+1), "cluster.balance_racks", balance)
 	}
 	c.Start(1, 2, 3, 4)
 	c.serving(1, 2, 3, 4)

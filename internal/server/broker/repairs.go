@@ -51,7 +51,7 @@ var (
 
 // Allows implements raftgroup.Backfills. After a start, snapshots come before the Image is current. Mark decides then.
 func (b backfillPolicy) Allows(spec raftgroup.Spec, bytes int64) bool {
-	cfg := &b.n.cfg.Snapshot
+	cfg := b.meta.settings()
 	backfills := cfg.Backfill && (!b.meta.Current() || b.imageAllows(spec))
 	return bytes > int64(cfg.BackfillAboveBytes) && (backfills || b.MayDrop(spec))
 }
@@ -129,7 +129,7 @@ func (b backfillPolicy) Suspect(ctx context.Context, node ident.NodeID, g ident.
 
 // Seal implements raftgroup.Backfills.
 func (b backfillPolicy) Seal(g ident.RaftGroupID, done func()) {
-	cfg, p := &b.n.cfg.Snapshot, b.served.partitions.Get(g)
+	cfg, p := b.meta.settings(), b.served.partitions.Get(g)
 	if cfg.Backfill && b.meta.features.Supports(feature.Backfill) && p != nil {
 		p.SealForBackfill(int64(cfg.BackfillAboveBytes), done)
 	}

@@ -28,7 +28,6 @@ func withSmallNode(t *testing.T, test func(*testing.T, *trio, *kadm.Client)) {
 	t.Helper()
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.config(2).Node.MaxReplicas = 10
-		c.config(1).Topic.AutoCreate = true
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		test(t, c, kadm.NewClient(c.client(1)))

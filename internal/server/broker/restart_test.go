@@ -105,7 +105,7 @@ func TestRestartedNodeVotesBeforeItsBackfill(t *testing.T) {
 
 // Rule V1: without a mark, or without a majority for the seal, a node fetches more before it votes.
 func TestRestartWithoutABackfill(t *testing.T) {
-	off := func(cfg *config.Config) { cfg.Snapshot.Backfill = false }
+	off := func(cfg *config.Config) { inproc.SetClusterValue(cfg, "snapshot.backfill", false) }
 	withShortLogs(t, 3, topicKind{}, off, func(s *backfillSite) {
 		had := s.missRecords(missedRecords)
 		segments := len(s.partition(1).Segments())
@@ -240,7 +240,7 @@ func TestRecoverFromARestartedReplica(t *testing.T) {
 // while a snapshot appends other batches there.
 func TestSnapshotAppendsOnlyWhereTheLogRefersToNothing(t *testing.T) {
 	kind := topicKind{configs: map[string]string{"segment.bytes": "10000000"}}
-	off := func(cfg *config.Config) { cfg.Snapshot.Backfill = false }
+	off := func(cfg *config.Config) { inproc.SetClusterValue(cfg, "snapshot.backfill", false) }
 	withShortLogs(t, 3, kind, off, func(s *backfillSite) {
 		var look atomic.Pointer[func()]
 		s.Stop(3)

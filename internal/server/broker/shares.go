@@ -33,7 +33,7 @@ func addShares(n *node, cl *cluster, served *replicaSet) *shareService {
 	s.queues = share.New(share.Options{
 		Send: s.link.Send, SendWakeup: s.link.SendWakeup, DeadLetters: deadLetters,
 		Wall: cl.clock.Now, Reached: cl.clock.Reached,
-		Image: self.Metadata.Image, TopicSettings: self.TopicSettings, Log: n.log,
+		Image: self.Metadata.Image, Log: n.log,
 	})
 	s.viewer = shareview.New(shareview.Options{
 		Self: self, Partitions: &served.partitions, Coordinators: &served.coordinators, Queues: s.queues,

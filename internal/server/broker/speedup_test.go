@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -103,7 +102,7 @@ func speedUp(t *testing.T, backfill bool) {
 	// Two nodes can send the records in about 5 s. But their syncs are slow while they read more than a trickle.
 	const megabytes, linkRate, harmlessRate = 48, 6 << 20, 1 << 20
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
-		c.Configure(func(cfg *config.Config) { cfg.Snapshot.Backfill = backfill })
+		c.SetClusterValue("snapshot.backfill", backfill)
 		harm := &diskQueue{rate: harmlessRate, longest: 300 * time.Millisecond}
 		for node := 1; node <= 2; node++ {
 			c.config(node).Snapshot.MaxBytesPerSecond = linkRate

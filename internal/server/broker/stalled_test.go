@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/test/lib/harness/inproc"
 )
 
 // stallingDisk finishes no sync of the files that it writes while stalled is set.
@@ -92,7 +93,7 @@ func TestElectionWaitsForBusyDisks(t *testing.T) {
 			c.Node(i + 1).FS = &disks[i]
 		}
 		c.Configure(func(cfg *config.Config) {
-			cfg.Cluster.BalanceLeaders = false
+			inproc.SetClusterValue(cfg, "cluster.balance_leaders", false)
 			cfg.Raft.ElectionTimeout = 2 * stall
 		})
 		c.Start(1, 2, 3)

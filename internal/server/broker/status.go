@@ -25,7 +25,7 @@ func addStatus(
 	rehearser *rehearsal.Rehearser,
 ) *statusService {
 	view := observe.New(observe.Options{
-		Self: cl.self, Version: n.process.opt.Version, ClusterName: n.cfg.Cluster.Name, Checks: &n.health,
+		Self: cl.self, Version: n.process.opt.Version, Checks: &n.health,
 		Starting: n.starting, DataDir: store.dataDir, Raftlog: store.raftlog, Disk: store.disk, Lags: meta.lags,
 		Host: raft.host, Partitions: &served.partitions, Transport: nw.transport, Server: snapshots.server,
 		Receiver: snapshots.receiver, Controller: cl.controller, Member: cl.member, Degradation: verdicts.judge.Degradation,

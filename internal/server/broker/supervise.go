@@ -209,7 +209,6 @@ func (b *Broker) adminOptions() admin.Options {
 		Unauthenticated: func(from netip.Addr, tls bool) error { return auth.AdmitUnauthenticated(cfg, from, tls) },
 		Trusts:          b.certs.Trusts,
 		ReadOnly:        b.opt.Drill,
-		ClusterName:     cfg.Cluster.Name,
 		IsNode:          b.certs.IsNode,
 	}
 	for _, l := range cfg.AllListeners() {

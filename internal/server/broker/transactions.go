@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -33,14 +34,14 @@ func addTransactions(
 	nw.unmarkedFrames.bind(txns.Frame)
 	nw.watchPeers(peerWatcher{down: txns.Lost, closed: func() { txns.Lost(0) }})
 
+	settings := func() *config.ClusterSettings { return self.Metadata.Image().ClusterSettings().ClusterSettings }
 	opener := func(raftgroup.Spec) raftgroup.OpenFunc { return txn.Open }
 	registerKind(served, ident.KindTxn, opener, func(r *raftgroup.Replica, sm *txn.StateMachine) {
 		shard, own := r.Spec().Partition, store.ownProducers()
 		served.txnCoordinators.Put(r, txn.New(r, sm, txn.Options{
 			Shard:          shard,
 			Cluster:        store.dataDir.ClusterID(),
-			MaxTimeout:     n.cfg.Txn.MaxTimeout,
-			IDRetention:    n.cfg.Txn.IDRetention,
+			Settings:       settings,
 			ProposeTimeout: txnProposeTimeout,
 			NextProducerID: producers.ids.NextProducerID,
 			OwnsProducerID: func(id int64) bool { return own.From <= id && id < own.To },

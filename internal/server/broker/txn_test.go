@@ -25,6 +25,7 @@ import (
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/txnmarker"
+	"chronik/test/lib/harness/inproc"
 )
 
 // lossy drops messages with markers, and the answers of other nodes, as its cluster says.
@@ -58,7 +59,7 @@ func newTxnCluster(nodes *trio) *txnCluster {
 	c := &txnCluster{trio: nodes}
 	for i := 1; i <= 3; i++ {
 		c.config(i).Txn.Partitions = 1
-		c.config(i).Cluster.BalanceLeaders = false
+		inproc.SetClusterValue(c.config(i), "cluster.balance_leaders", false)
 		c.Node(i).Net.Receive = func(h transport.Handler) transport.Handler { return lossy{h, c, int32(i)} }
 	}
 	c.Start(1, 2, 3)

@@ -4,14 +4,15 @@ import (
 	"context"
 
 	"chronik/internal/base/api"
+	"chronik/internal/cluster/clustersettings"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/upgrade"
 	"chronik/internal/server/admin"
 )
 
 // addUpgrades raises the cluster version, unless the operator holds the upgrade.
-func addUpgrades(n *node, self peers.Self) {
-	upgrades := upgrade.Service{Self: self, Version: n.process.opt.Version}
+func addUpgrades(n *node, self peers.Self, settings *clustersettings.Service) {
+	upgrades := upgrade.Service{Self: self, Version: n.process.opt.Version, CheckFiles: settings.CheckFiles}
 	upgrades.AddMethods(n.methods)
 	n.Go(upgrades.Run)
 

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -143,7 +142,7 @@ func TestDrainOfADeadReplicaWithAWitness(t *testing.T) {
 }
 
 func TestMinimumReplicationFactor(t *testing.T) {
-	atLeastThree := func(c *trio) { c.Configure(func(cfg *config.Config) { cfg.Cluster.MinReplication = 3 }) }
+	atLeastThree := func(c *trio) { c.SetClusterValue("cluster.min_replication_factor", 3) }
 	withBackfillSite(t, 3, topicKind{store: true}, atLeastThree, func(s *backfillSite) {
 		made := testkit.Must(kadm.NewClient(s.Client()).CreateTopic(s.t.Context(), 1, 1, nil, "asked"))
 		if made.ReplicationFactor != 3 {

@@ -58,6 +58,7 @@ func (s *Service) settingsFile() ([]byte, error) {
 	return json.Marshal(map[string]any{
 		"node": s.Config.Shareable(nodelog.Hidden), "node_dynamic": shareable(img.NodeConfigs(s.Node)),
 		"cluster": shareable(img.TopicDefaults()), "topics": topics, "groups": groups,
+		"cluster_settings": img.ClusterSettings().Named().Shareable(nodelog.Hidden),
 	})
 }
 

@@ -52,7 +52,7 @@ const (
 	Cloning            = "copying"             // partitions whose remote segments are copied from their source
 	Clock              = "clock"               // nodes whose clock differs from the other nodes or the object store
 	DifferentVersions  = "different_version"   // nodes with different versions
-	DifferentSettings  = "different_settings"  // nodes with different defaults or bounds for groups
+	DifferentSettings  = "different_settings"  // a node's file differs from a cluster setting in force
 	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
 	UnknownVariable    = "unknown_variable"    // variables of nodes that look like settings and are none
 )
@@ -109,7 +109,7 @@ func judge(v *View, answers []Answer) {
 	add(limitNotes(answers)...)
 	add(openFileProblems(answers)...)
 	add(clientProblems(answers)...)
-	add(groupSettingNotes(answers)...)
+	add(settingNotes(answers)...)
 	add(versionNote(h.Nodes, v.Cluster.UpgradeHold != nil)...)
 	add(upgradeNote(v.Cluster.UpgradeHold)...)
 	add(adminNote(v.Cluster)...)

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
@@ -202,7 +201,12 @@ func TestBackfillFromCorruptSources(t *testing.T) { replaceBesideCorruption(t, t
 
 func replaceBesideCorruption(t *testing.T, backfill bool) {
 	withRepairSite(t, 3, nil, func(t *testing.T, s *repairSite) {
-		s.Configure(func(cfg *config.Config) { cfg.Snapshot.Backfill = backfill }) // for the node with the new disk
+		s.SetClusterValue("snapshot.backfill", backfill)
+		for node := 1; node <= 3; node++ {
+			s.Stop(node)
+			s.Start(node)
+			s.AwaitReady()
+		}
 		cl := s.Client(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DefaultProduceTopic("t"))
 		for range 2 {
 			testkit.NoErr(t, cl.ProduceSync(t.Context(), kgo.SliceRecord(make([]byte, 600<<10))).FirstErr())

@@ -217,12 +217,12 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 	m.showReassignment(mp, wp)
 }
 
-// autoCreate creates the missing topics that the request names, if the node's settings and the client's rights
+// autoCreate creates the missing topics that the request names, if the cluster's settings and the client's rights
 // allow it, and waits a little for their leaders. It returns the errors of topics that could not be created.
 func (h *topicRequests) autoCreate(
 	ctx context.Context, r *wire.Request, img *metadata.Image, asked []kmsg.MetadataRequestTopic,
 ) map[string]error {
-	c := h.config
+	c := img.ClusterSettings()
 	if !c.AutoCreateTopics {
 		return nil
 	}
@@ -242,11 +242,11 @@ func (h *topicRequests) autoCreate(
 			refused[*name] = err
 			continue
 		}
-		if err := h.mutates(r, int(c.DefaultPartitions)); err != nil {
+		if err := h.mutates(r, c.DefaultPartitions); err != nil {
 			refused[*name] = kerr.LeaderNotAvailable // the client asks again
 			continue
 		}
-		cmd.Topics = append(cmd.Topics, topicOnDemand(*name, c))
+		cmd.Topics = append(cmd.Topics, topicOnDemand(*name, img))
 	}
 	if len(cmd.Topics) == 0 {
 		return refused
@@ -282,14 +282,15 @@ func (h *topicRequests) autoCreate(
 	return refused
 }
 
-// topicOnDemand returns a topic with the node's defaults, or that of the schema registry (rule G16).
-func topicOnDemand(name string, c *Config) metadata.NewTopic {
+// topicOnDemand returns a topic with the cluster's defaults, or that of the schema registry (rule G16).
+func topicOnDemand(name string, img *metadata.Image) metadata.NewTopic {
 	if name == registry.Topic {
-		return registry.NewTopic(c.ReplicationFactor)
+		return registry.NewTopic(img.DefaultFactor())
 	}
 	return metadata.NewTopic{
 		Name: name, ID: metadata.NewOnDemandID(),
-		Partitions: c.DefaultPartitions, ReplicationFactor: c.ReplicationFactor, ClampReplication: true,
+		Partitions: int32(img.ClusterSettings().DefaultPartitions), ReplicationFactor: img.DefaultFactor(),
+		ClampReplication: true,
 	}
 }
 

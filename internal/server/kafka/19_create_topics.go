@@ -17,7 +17,7 @@ import (
 // CreateTopics: versions 0 to 7.
 //
 //	v1  ValidateOnly, error messages
-//	v4  -1 partitions and -1 replicas: the node's defaults (older versions get them too)
+//	v4  -1 partitions and -1 replicas: the cluster's defaults (older versions get them too)
 //	v5  flexible; partitions, replicas and settings of the new topic
 //	v7  topic id
 //
@@ -106,7 +106,7 @@ func (h *topicRequests) newTopic(rt *kmsg.CreateTopicsRequestTopic) (metadata.Ne
 		return nt, h.assigned(rt, &nt)
 	}
 	h.withDefaults(rt, &nt)
-	h.config.MinReplication.Raise(h.cluster.Image(), &nt)
+	h.cluster.Image().MinReplication().Raise(h.cluster.Image(), &nt)
 	return nt, nil
 }
 
@@ -139,15 +139,15 @@ func newConfigs(img *metadata.Image, configs []kmsg.CreateTopicsRequestTopicConf
 	return set, nil
 }
 
-// withDefaults sets the numbers of partitions and replicas; -1 means the node's default.
+// withDefaults sets the numbers of partitions and replicas; -1 means the cluster's default.
 func (h *topicRequests) withDefaults(rt *kmsg.CreateTopicsRequestTopic, nt *metadata.NewTopic) {
-	c := h.config
+	img := h.cluster.Image()
 	nt.Partitions, nt.ReplicationFactor = rt.NumPartitions, rt.ReplicationFactor
 	if nt.Partitions == -1 {
-		nt.Partitions = c.DefaultPartitions
+		nt.Partitions = int32(img.ClusterSettings().DefaultPartitions)
 	}
 	if nt.ReplicationFactor == -1 {
-		nt.ReplicationFactor = c.ReplicationFactor
+		nt.ReplicationFactor = img.DefaultFactor()
 		nt.ClampReplication = true
 	}
 }
@@ -174,7 +174,8 @@ func (h *topicRequests) assigned(rt *kmsg.CreateTopicsRequestTopic, nt *metadata
 			return failf(kerr.InvalidReplicaAssignment, "partitions have different numbers of replicas")
 		}
 	}
-	if why := h.config.MinReplication.Refusal(h.cluster.Image(), nt.Name, nil, len(nt.Assignments[0])); why != "" {
+	img := h.cluster.Image()
+	if why := img.MinReplication().Refusal(img, nt.Name, nil, len(nt.Assignments[0])); why != "" {
 		return failf(kerr.PolicyViolation, "%s", why)
 	}
 	return nil

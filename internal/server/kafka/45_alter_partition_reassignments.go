@@ -88,7 +88,7 @@ func (h *clusterRequests) wantedAssignment(
 			"the partition has %d replicas and would get %d, which the request does not allow", factor,
 			len(rp.Replicas))
 	}
-	if why := h.config.MinReplication.Refusal(img, topic, mp, len(rp.Replicas)); why != "" {
+	if why := img.MinReplication().Refusal(img, topic, mp, len(rp.Replicas)); why != "" {
 		return nil, failf(kerr.PolicyViolation, "%s", why)
 	}
 	return mp, nil

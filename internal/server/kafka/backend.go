@@ -165,20 +165,8 @@ type Disk interface {
 type Config struct {
 	// ReplicaLimit returns how many replicas of topics a node takes.
 	ReplicaLimit metadata.Limit
-	// AutoCreateTopics: a Metadata request creates missing topics.
-	AutoCreateTopics bool
-	// DefaultPartitions is the number of partitions of a topic that is created without a number.
-	DefaultPartitions int32
-	// ReplicationFactor is the number of replicas of a topic that is created without a number. If there
-	// are fewer live brokers, it is their number.
-	ReplicationFactor int16
-	// MinReplication raises the number that a new topic asks for, and refuses assignments of fewer replicas.
-	MinReplication metadata.MinReplication
 	// TxnPartitions is the number of coordinator shards for transactional ids, when they are created.
 	TxnPartitions int32
-	// TopicSettings has the node's values of topic settings, by their names. They hold where neither the
-	// topic nor the cluster has a value.
-	TopicSettings map[string]string
 	// ObjectStore: object_store.url is set, so topics can be tiered.
 	ObjectStore bool
 	// MaxFetchSessions is the number of fetch sessions that the node keeps at most.

@@ -38,7 +38,7 @@ type configValue struct {
 	source kmsg.ConfigSource
 }
 
-// topicSettings has the settings of topics: their own, those of the cluster and those of this node.
+// topicSettings has the settings of topics: their own, those that clients gave the cluster, and the cluster settings.
 type topicSettings struct {
 	cluster Metadata
 	config  *Config
@@ -54,7 +54,7 @@ func (ts *topicSettings) valuesOf(s *topicconfig.Setting, defaults, topic map[st
 	if v, ok := defaults[s.Broker]; ok {
 		values = append(values, configValue{v, kmsg.ConfigSourceDynamicDefaultBrokerConfig})
 	}
-	if v, ok := ts.config.TopicSettings[s.Name]; ok {
+	if v, ok := ts.cluster.Image().ClusterSettings().Topics[s.Name]; ok {
 		values = append(values, configValue{v, kmsg.ConfigSourceStaticBrokerConfig})
 	}
 	return append(values, configValue{s.Default, kmsg.ConfigSourceDefaultConfig})
@@ -97,5 +97,5 @@ func shownValue(s *topicconfig.Setting, v configValue, replicas int) string {
 
 // settingsOf returns a topic's settings as requests use them.
 func (ts *topicSettings) settingsOf(t *metadata.Topic) topicconfig.Values {
-	return topicconfig.Effective(ts.config.TopicSettings, ts.cluster.Image().TopicDefaults(), t.Configs)
+	return ts.cluster.Image().TopicSettings(t.Configs)
 }

@@ -32,7 +32,7 @@ func shownGroup(img *metadata.Image, name string) ([]shownConfig, error) {
 	if err := checkGroupName(name); err != nil {
 		return nil, err
 	}
-	own, node := img.GroupConfigs(name), img.GroupNode()
+	own, node := img.GroupConfigs(name), img.ClusterSettings().Groups
 	all := make([]shownConfig, 0, len(groupconfig.Table))
 	for i := range groupconfig.Table {
 		s := &groupconfig.Table[i]
@@ -83,7 +83,7 @@ func checkGroupAlteration(img *metadata.Image, a *alteration) error {
 	if err := checkGroupName(a.name); err != nil {
 		return err
 	}
-	own, node := img.GroupConfigs(a.name), img.GroupNode()
+	own, node := img.GroupConfigs(a.name), img.ClusterSettings().Groups
 	for i := range a.ops {
 		if err := checkGroupOp(node, own, &a.ops[i]); err != nil {
 			return err

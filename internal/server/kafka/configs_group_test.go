@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
@@ -153,11 +152,11 @@ func TestNodeShowsItsRackAndTheDefaultsOfGroups(t *testing.T) {
 func TestNodeBoundsTheSettingsOfGroups(t *testing.T) {
 	const lock, set = "share.record.lock.duration.ms", kmsg.IncrementalAlterConfigOpSet
 	const tags = "streams.rack.aware.assignment.tags"
-	cfg := testkit.Must(config.Load(config.LoadOptions{Flags: map[string]string{
+	f := newFakeCluster(t)
+	f.configure(map[string]string{
 		"group.share.max.record.lock.duration.ms": "600000", "group." + tags: "zone",
 		"group.consumer.min.session.timeout.ms": "1000", "group.consumer.session.timeout.ms": "10000",
-	}}))
-	f := newFakeClusterOn(t, metadata.NewNodeCache(groupconfig.NewNode(cfg)))
+	})
 	h := handlerOver(f, Options{})
 	tries := "25" // as if a node with wider bounds had accepted it
 	f.apply(&metadata.AlterGroupConfigs{Resources: []metadata.AlterResource{{

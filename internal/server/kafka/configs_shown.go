@@ -128,18 +128,19 @@ func shownDynamic(
 // shownNode returns the settings of a node. All nodes of a cluster are assumed to have the same settings, so those of
 // this node are shown for any other node. Only the ids, the rack, the limit and the data directory are its own.
 func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []shownConfig {
-	c := h.config
+	c, inForce := h.config, img.ClusterSettings()
 	static := map[string]string{}
 	maps.Copy(static, c.Node)
-	static["auto.create.topics.enable"] = strconv.FormatBool(c.AutoCreateTopics)
+	static["auto.create.topics.enable"] = strconv.FormatBool(inForce.AutoCreateTopics)
 	static["broker.id"], static["node.id"] = node.String(), node.String()
-	static["default.replication.factor"] = strconv.Itoa(max(1, img.DefaultReplication(int(c.ReplicationFactor))))
-	if c.MinReplication > 1 {
-		static["cluster.min_replication_factor"] = strconv.Itoa(c.MinReplication.Of(img, ""))
+	static["default.replication.factor"] = strconv.Itoa(max(1, img.DefaultReplication(inForce.ReplicationFactor)))
+	if inForce.MinReplication > 1 {
+		static["cluster.min_replication_factor"] = strconv.Itoa(img.MinReplication().Of(img, ""))
 	}
 	static["cluster.version"] = strconv.Itoa(int(h.cluster.Features().Version()))
 	static["delete.topic.enable"] = "true"
-	static["num.partitions"] = strconv.Itoa(int(c.DefaultPartitions))
+	static["num.partitions"] = strconv.Itoa(inForce.DefaultPartitions)
+	static["offsets.retention.minutes"] = strconv.Itoa(int(inForce.OffsetsRetention.Minutes()))
 	if c.ReplicaLimit != nil {
 		static["node.max_replicas"] = strconv.Itoa(c.ReplicaLimit(node))
 		static["cluster.free_replicas"] = strconv.Itoa(replicaRoom(img, c.ReplicaLimit))
@@ -172,7 +173,7 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 		c.value = shownValue(s, c.values[0].configValue, math.MaxInt32)
 		shown = append(shown, c)
 	}
-	shown = append(shown, shownGroupDefaults(img.GroupNode())...)
+	shown = append(shown, shownGroupDefaults(inForce.Groups)...)
 	// Cruise Control expects that a throttle which is not set is not in the response, not even with a default.
 	shown = append(shown, shownDynamic(img.NodeConfigs(node), topicconfig.FindNode,
 		kmsg.ConfigSourceDynamicBrokerConfig)...)

@@ -28,7 +28,7 @@ func TestMessageBytesAreClamped(t *testing.T) {
 	if n := h.topics.settingsOf(f.Image().Topic("orders")).MaxMessageBytes; n != partition.MaxBatch {
 		t.Errorf("a topic's: %d", n)
 	}
-	h.topics.config.TopicSettings = map[string]string{"max.message.bytes": "2147483647"}
+	f.configure(map[string]string{"topic.max_message_bytes": "48MiB"})
 	f.topic("heir", 1, nil)
 	if v := describedValue(t, h, "heir", "max.message.bytes"); v != strconv.Itoa(partition.MaxBatch) {
 		t.Errorf("described as %s", v)

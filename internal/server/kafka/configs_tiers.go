@@ -48,7 +48,7 @@ func (h *topicRequests) checkNewTiers(nt *metadata.NewTopic) error {
 	if !storesTierSettings(img, nt.Configs) {
 		maps.DeleteFunc(nt.Configs, func(name, _ string) bool { return topicconfig.IsTierSetting(name) })
 	}
-	values := topicconfig.Effective(h.config.TopicSettings, img.TopicDefaults(), nt.Configs)
+	values := img.TopicSettings(nt.Configs)
 	return h.checkTiers(nt.Name, topicconfig.Values{}, values)
 }
 
@@ -66,7 +66,7 @@ func (h *configRequests) checkAlteredTiers(ctx context.Context, img *metadata.Im
 		return nil
 	}
 	values := func(defaults, own map[string]string) topicconfig.Values {
-		return topicconfig.Effective(h.config.TopicSettings, defaults, own)
+		return topicconfig.Effective(img.ClusterSettings().Topics, defaults, own)
 	}
 	var compacted []string // the topics that become compacted
 	if r.typ == metadata.ResourceTopic {

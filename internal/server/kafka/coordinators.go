@@ -61,7 +61,7 @@ func txnShardsIn(img *metadata.Image) []*metadata.Partition { return img.TxnCoor
 func (cs *coordinators) groupShards(ctx context.Context) ([]*metadata.Partition, error) {
 	return cs.shards(ctx, groupShardsIn,
 		&metadata.CreateCoordinators{
-			ReplicationFactor: availability.InternalFactor(cs.config.ReplicationFactor),
+			ReplicationFactor: availability.InternalFactor(cs.cluster.Image().DefaultFactor()),
 			Avoid:             cs.dead(cs.cluster.Image()),
 		})
 }
@@ -72,7 +72,7 @@ func (cs *coordinators) txnShards(ctx context.Context) ([]*metadata.Partition, e
 	return cs.shards(ctx, txnShardsIn,
 		&metadata.CreateTxnCoordinators{
 			Partitions:        cs.config.TxnPartitions,
-			ReplicationFactor: availability.InternalFactor(cs.config.ReplicationFactor),
+			ReplicationFactor: availability.InternalFactor(cs.cluster.Image().DefaultFactor()),
 			Avoid:             cs.dead(cs.cluster.Image()),
 		})
 }

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -85,27 +86,29 @@ func (f *fakeCluster) write() (timesOut bool) {
 
 const fakeSelf ident.NodeID = 1
 
-func newFakeCluster(t testing.TB) *fakeCluster { return newFakeClusterOn(t, metadata.NewCache()) }
+// configure puts cluster settings in force, beside those that the tests rely on.
+func (f *fakeCluster) configure(values map[string]string) {
+	all := map[string]string{"topic.default_partitions": "2"}
+	maps.Copy(all, values)
+	f.cache.SetInterimSettings(all)
+}
 
-func newFakeClusterOn(t testing.TB, cache *metadata.Cache) *fakeCluster {
+func newFakeCluster(t testing.TB) *fakeCluster {
 	f := &fakeCluster{
 		t:       t,
-		cache:   cache,
+		cache:   metadata.NewCache(),
 		leaders: leaders.New(fakeSelf),
 		cfg: Config{
-			AutoCreateTopics:  true,
-			DefaultPartitions: 2,
-			ReplicationFactor: 3,
-			TxnPartitions:     2,
-			TopicSettings:     map[string]string{"min.insync.replicas": "2"},
-			MaxFetchSessions:  3,
-			DataDir:           "/var/lib/chronik",
+			TxnPartitions:    2,
+			MaxFetchSessions: 3,
+			DataDir:          "/var/lib/chronik",
 		},
 		parts:  map[ident.RaftGroupID]*fakePartition{},
 		coords: map[ident.RaftGroupID]Coordinator{},
 		txns:   map[ident.RaftGroupID]TxnCoordinator{},
 		down:   map[ident.NodeID]bool{},
 	}
+	f.configure(nil)
 	sm, err := metadata.Open(f.cache)(nil, "", nil, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@ package kafka
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -234,7 +235,7 @@ func TestMetadataCreatesTopics(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			h, f := newHandler(t)
-			h.topics.config.AutoCreateTopics = tc.enabled
+			f.configure(map[string]string{"topic.auto_create": strconv.FormatBool(tc.enabled)})
 			req := metadataOf(tc.version, tc.topic)
 			req.AllowAutoTopicCreation = tc.allow
 			resp := roundTrip[*kmsg.MetadataResponse](t, h, req)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,7 +16,9 @@ import (
 
 func withMinimum(t *testing.T, least metadata.MinReplication) (*Handler, *fakeCluster) {
 	f := newFakeCluster(t)
-	f.cfg.MinReplication, f.cfg.ReplicationFactor = least, 5
+	f.configure(map[string]string{
+		"cluster.min_replication_factor": strconv.Itoa(max(1, int(least))), "cluster.replication_factor": "5",
+	})
 	return handlerOver(f, Options{}), f
 }
 

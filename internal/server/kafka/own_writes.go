@@ -60,7 +60,7 @@ func (h *Handler) AppendBatch(ctx context.Context, g ident.RaftGroupID, records 
 	}
 }
 
-// CreateOnDemand creates a topic with the node's defaults and these settings, unless it exists.
+// CreateOnDemand creates a topic with the cluster's defaults and these settings, unless it exists.
 func (h *Handler) CreateOnDemand(ctx context.Context, name string, settings map[string]string) error {
 	if err := checkNewTopicName(name); err != nil {
 		return err
@@ -68,7 +68,8 @@ func (h *Handler) CreateOnDemand(ctx context.Context, name string, settings map[
 	if name == registry.Topic {
 		return errors.New("the name belongs to the schema registry")
 	}
-	img, topic := h.cluster.Image(), topicOnDemand(name, h.topics.config)
+	img := h.cluster.Image()
+	topic := topicOnDemand(name, img)
 	topic.Configs = settings
 	cmd := &metadata.CreateTopics{Avoid: h.topics.dead(img), Topics: []metadata.NewTopic{topic}}
 	h.topics.leaveToMirrors(ctx, img, cmd, map[string]error{})

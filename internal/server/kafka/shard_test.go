@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/coordinator/group"
@@ -50,8 +51,9 @@ func newTxnShard(t testing.TB, opt txn.Options) *txn.Coordinator {
 	tsm := sm.(*txn.StateMachine)
 	opt.Cluster = "c"
 	opt.OwnsProducerID = func(int64) bool { return true }
-	opt.MaxTimeout = time.Minute
-	opt.IDRetention = time.Hour
+	opt.Settings = func() *config.ClusterSettings {
+		return &config.ClusterSettings{TxnMaxTimeout: time.Minute, TxnIDRetention: time.Hour}
+	}
 	opt.ProposeTimeout = time.Minute
 	c := txn.New(&shard{sm: sm}, tsm, opt)
 	t.Cleanup(c.Close)

@@ -55,9 +55,7 @@ import (
 // Options of a View. All but Requests, Remote and CPUTime are needed.
 type Options struct {
 	peers.Self
-	// ClusterName is the setting cluster.name.
-	ClusterName string
-	Version     string
+	Version string
 	// Checks has the health checks of the node's components, and their fields of its report.
 	Checks *Checks
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.

@@ -98,7 +98,7 @@ func (v *View) Cluster() api.Cluster { return v.ClusterUpTo(math.MaxInt) }
 func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	c := api.Cluster{
 		Node:     int32(v.opt.Node),
-		Name:     v.opt.ClusterName,
+		Name:     v.opt.Metadata.Image().ClusterSettings().Name,
 		Version:  v.opt.Version,
 		Starting: v.opt.Starting(),
 		Nodes:    []api.Node{},
@@ -107,7 +107,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	}
 	img := v.opt.Metadata.Image()
 	c.ClusterID, c.MovedFolder, c.MetaIndex = img.ClusterID, img.Fence.Folder, uint64(img.Index)
-	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), int(v.opt.Replication)
+	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), img.ClusterSettings().ReplicationFactor
 	c.Ancestors, c.RestoreInfo = img.AncestorsToCopy(), cleaner.RestoreInfoOf(img)
 	c.RestoredTopics = cleaner.RestoredTopics(img)
 	c.UpgradeHold, c.AllowsWitnesses = v.upgradeHold(img), img.ClusterVersion.Version.Supports(feature.Witnesses)
@@ -208,7 +208,7 @@ func (v *View) replicasHead() api.Replicas {
 		Degradation:         v.opt.Degradation(v.opt.Node),
 		Peers:               v.peers(),
 		Disk:                v.opt.Disk.Report(),
-		GroupSettings:       img.GroupNode().Set,
+		GroupSettings:       img.ClusterSettings().Groups.Set,
 		GroupProblems:       slices.Concat(outOfBounds(img), v.rackNotes(), v.belowMinISR(), v.gainProblems()),
 		RefusedCertificates: v.refusedCertificates(),
 		TopicReplicas:       img.LimitedReplicas()[v.opt.Node],

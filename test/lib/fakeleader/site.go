@@ -206,3 +206,8 @@ func (s *Site) StaysSafe(m *scheduler.Scheduler, d time.Duration) {
 		}
 	}
 }
+
+// ScheduleWith is Schedule with a policy that never changes.
+func (s *Site) ScheduleWith(policy scheduler.Policy) *scheduler.Scheduler {
+	return s.Schedule(scheduler.Options{Policy: func() scheduler.Policy { return policy }})
+}

@@ -46,7 +46,7 @@ func newClusterOf(t *testing.T, n int, tune func(*disk)) *cluster {
 		quickElections(cfg)
 		cfg.Snapshot.ThresholdEntries, cfg.Snapshot.KeepEntries, cfg.Snapshot.HoldBytes = threshold, 0, 4<<10
 		cfg.Raftlog.FileBytes, cfg.Raftlog.MaxBytes = fileBytes, logBytes
-		cfg.Topic.AutoCreate = false
+		inproc.SetClusterValue(cfg, "topic.auto_create", false)
 	})
 	for range n {
 		d := newDisk(vfs.NewCrashableMem(), c.power)

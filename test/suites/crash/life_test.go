@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
+	"chronik/test/lib/harness/inproc"
 )
 
 // life is the scenario of a single node, from its first start on.
@@ -56,8 +57,10 @@ const bucketURL = "file:///bucket"
 // tuneLife makes a node do in seconds the work of days.
 func tuneLife(c *cluster) {
 	cfg := c.config(0)
-	cfg.ObjectStore.URL, cfg.ObjectStore.UploadInterval, cfg.ObjectStore.Grace = bucketURL, time.Hour, 4*time.Second
-	cfg.Snapshot.RetentionCount = 1
+	cfg.ObjectStore.URL = bucketURL
+	inproc.SetClusterValue(cfg, "object_store.upload_interval", time.Hour)
+	inproc.SetClusterValue(cfg, "object_store.grace", time.Minute)
+	inproc.SetClusterValue(cfg, "snapshot.retention_count", 1)
 	cfg.Raftlog.MaxBytes = 3 * fileBytes
 }
 

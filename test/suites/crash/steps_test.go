@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/test/lib/harness/inproc"
 )
 
 // long selects the form of the tests that leaves out no moment: 'make crash'.
@@ -87,7 +88,7 @@ func rejoinStory(t *testing.T, tune func(*disk)) *walk {
 	c := newCluster(t, tune)
 	c.Configure(func(cfg *config.Config) {
 		cfg.Raft.ElectionTimeout, cfg.Raft.HeartbeatInterval = 1500*time.Millisecond, 150*time.Millisecond
-		cfg.Snapshot.BackfillAboveBytes = 1 << 10
+		inproc.SetClusterValue(cfg, "snapshot.backfill_above_bytes", 1<<10)
 	})
 	l := newLoad(c, nil)
 	var member, joining atomic.Bool

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/segment"
+	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
 
@@ -33,8 +34,9 @@ const (
 
 func tuneTiers(c *cluster) {
 	c.Configure(func(cfg *config.Config) {
-		cfg.ObjectStore.URL, cfg.ObjectStore.UploadInterval = bucketURL, time.Hour
-		cfg.Cluster.BalanceLeaders = false
+		cfg.ObjectStore.URL = bucketURL
+		inproc.SetClusterValue(cfg, "object_store.upload_interval", time.Hour)
+		inproc.SetClusterValue(cfg, "cluster.balance_leaders", false)
 	})
 }
 

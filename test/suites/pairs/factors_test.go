@@ -176,7 +176,7 @@ func widestBounds() map[string]string {
 	return bounds
 }
 
-var widestNode = groupconfig.NewNode(testkit.Must(config.Load(config.LoadOptions{Flags: widestBounds()})))
+var widestNode = groupconfig.NewNode(testkit.Must(config.ClusterValues(widestBounds()).Parse()))
 
 // checkTogether applies the broker's rules between the settings of one resource.
 func checkTogether(of scope, values map[string]string) error {

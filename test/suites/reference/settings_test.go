@@ -70,7 +70,7 @@ The first source in this list that has a value wins:
 
 1. The setting of the topic.
 2. The default of the cluster. Set it with Kafka's ´kafka-configs --entity-type brokers --entity-default´.
-3. The [setting of the node](node-settings.md).
+3. The [cluster setting](cluster-settings.md) from the nodes' files.
 4. The default in the first table.
 
 So ´min.insync.replicas´ is usually 2, which is the default of ´cluster.min_insync_replicas´.
@@ -161,8 +161,7 @@ group ´share.record.lock.duration.ms=10m´.
 - A value outside the bounds is refused with INVALID_CONFIG. The error names the setting that moves the bound.
 - A session timeout must be longer than the heartbeat interval.
 - If you narrow a bound later, a group keeps its value, but the bound applies instead. ´chronik status´ names it.
-- Give all nodes the same values. Each node uses its own for the groups that it coordinates and the partitions that it
-  leads. ´chronik status´ names the settings that differ.
+- These are [cluster settings](cluster-settings.md), so a new value holds when the last node has restarted with it.
 
 ## Consumer groups
 

@@ -41,7 +41,7 @@ type Options struct {
 type Topics interface {
 	// AppendBatch writes to a partition that this node leads, with the checks of Produce but permissions and times.
 	AppendBatch(ctx context.Context, g ident.RaftGroupID, batch []byte) error
-	// CreateOnDemand creates a topic with the node's defaults and these settings, unless it exists.
+	// CreateOnDemand creates a topic with the cluster's defaults and these settings, unless it exists.
 	CreateOnDemand(ctx context.Context, name string, settings map[string]string) error
 }
 

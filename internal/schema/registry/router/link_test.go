@@ -86,7 +86,7 @@ func runNode(t *testing.T, test func(n *node)) {
 		})
 		n.Link = New(Options{
 			Self: peers.Self{
-				Cluster: n, Node: 1, Sender: n, Metadata: cache, Leaders: leaders.New(1), Replication: 3,
+				Cluster: n, Node: 1, Sender: n, Metadata: cache, Leaders: leaders.New(1),
 				Wall: time.Now, Log: slog.New(slog.DiscardHandler),
 			},
 			Schemas: &replicas.Table[*registry.Registry]{}, Rights: n, Ready: yes,

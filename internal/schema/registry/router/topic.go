@@ -81,7 +81,8 @@ func (c cluster) create(ctx context.Context) error {
 	if len(c.opt.Claims(ctx, []string{registry.Topic})) > 0 { // rule M21
 		return registry.NotPermitted.Errorf("a mirror is about to copy the topic %s", registry.Topic)
 	}
-	cmd := &metadata.CreateTopics{Topics: []metadata.NewTopic{registry.NewTopic(c.opt.Replication)}}
+	topic := registry.NewTopic(c.opt.Metadata.Image().DefaultFactor())
+	cmd := &metadata.CreateTopics{Topics: []metadata.NewTopic{topic}}
 	cmd.Avoid = c.opt.Avoided(c.opt.Metadata.Image())
 	res, err := c.opt.Submit(ctx, cmd)
 	if err != nil {

@@ -150,6 +150,18 @@ func (c *Cluster) Configure(change func(*config.Config)) {
 	}
 }
 
+// SetClusterValue names a cluster setting in the files of all nodes, for their next start.
+func (c *Cluster) SetClusterValue(name string, value any) {
+	c.Configure(func(cfg *config.Config) { SetClusterValue(cfg, name, value) })
+}
+
+// SetClusterValue names a cluster setting in the file of one node. It panics if the value is not valid.
+func SetClusterValue(cfg *config.Config, name string, value any) {
+	if err := cfg.SetClusterValue(name, fmt.Sprint(value)); err != nil {
+		panic(err)
+	}
+}
+
 // Host returns the name of a node in the logs and on the network in memory.
 func (c *Cluster) Host(id int) string { return fmt.Sprintf("%s-%d", c.name, id) }
 

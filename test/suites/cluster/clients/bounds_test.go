@@ -18,7 +18,7 @@ import (
 	"chronik/test/lib/harness"
 )
 
-// TestNodesWithDifferentBounds: each node checks a change against its own bounds, and status names what follows.
+// TestNodesWithDifferentBounds: all nodes check a change against the same bound, and status names the other file.
 func TestNodesWithDifferentBounds(t *testing.T) {
 	const bound = "group.share.max.record.lock.duration.ms"
 	c := harness.Start(t, harness.Options{SetFor: func(id int) []string {
@@ -32,14 +32,14 @@ func TestNodesWithDifferentBounds(t *testing.T) {
 		},
 	}}
 	cl := c.Client()
-	for node, want := range map[int]int16{1: 0, 2: kerr.InvalidConfig.Code} {
+	for node, want := range map[int]int16{1: kerr.InvalidConfig.Code, 2: kerr.InvalidConfig.Code} {
 		if r := testkit.Must(req.RequestWith(t.Context(), cl.Broker(node))).Resources[0]; r.ErrorCode != want {
 			t.Errorf("node %d answers %+v, want the code %d", node, r, want)
 		}
 	}
 
 	var notes []string
-	c.Eventually(time.Minute, "status has both notes", func() error {
+	c.Eventually(time.Minute, "status has the note", func() error {
 		var status api.Health
 		if code := c.CLIJSON(&status, "status"); code != 0 {
 			return fmt.Errorf("exit code %d: %+v", code, status.Problems)
@@ -50,7 +50,7 @@ func TestNodesWithDifferentBounds(t *testing.T) {
 				notes = append(notes, p.Kind+": "+p.Text)
 			}
 		}
-		if len(notes) < 2 {
+		if len(notes) == 0 {
 			return fmt.Errorf("%+v", status.Problems)
 		}
 		return nil

@@ -83,7 +83,8 @@ func newBackfills(w *world) *backfills {
 
 // configure changes the settings of a node.
 func (b *backfills) configure(cfg *config.Config) {
-	cfg.Snapshot.Backfill, cfg.Snapshot.BackfillAboveBytes = b.on, 1<<10
+	setClusterValue(cfg, "snapshot.backfill", b.on)
+	setClusterValue(cfg, "snapshot.backfill_above_bytes", 1<<10)
 }
 
 // serve delays the answer to a request of a backfill, and counts its bytes.

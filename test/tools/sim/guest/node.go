@@ -120,7 +120,7 @@ func newNode(w *world, id, of int) *node {
 	cfg.Snapshot.ThresholdEntries, cfg.Snapshot.KeepEntries, cfg.Snapshot.HoldBytes = 40, 0, 4<<10
 	cfg.Raftlog.FileBytes, cfg.Raftlog.MaxBytes = logFileBytes, 1<<20
 	cfg.Group.Partitions, cfg.Txn.Partitions = 1, 1
-	cfg.Topic.AutoCreate = false
+	setClusterValue(cfg, "topic.auto_create", false)
 	cfg.Cluster.DemoteDegradedNodes = w.opt.degraded.demote
 	if w.access != nil {
 		cfg.Kafka.Listeners = append(cfg.Kafka.Listeners, userListener(id))
@@ -131,6 +131,13 @@ func newNode(w *world, id, of int) *node {
 	n.disk = &disk{w: w, node: id, byteTime: usualByteTime}
 	n.disk.wipe()
 	return n
+}
+
+// setClusterValue names a cluster setting in the file of a node.
+func setClusterValue(cfg *config.Config, name string, value any) {
+	if err := cfg.SetClusterValue(name, fmt.Sprint(value)); err != nil {
+		panic(err)
+	}
 }
 
 const scrubInterval = 10 * time.Second

@@ -46,7 +46,7 @@ func newSite(w *world) *site {
 		n := newNode(w, id, operator.Nodes)
 		n.cfg.Node.ScrubInterval = 0 // corruption stays until a procedure meets it
 		n.cfg.Group.Partitions = 2
-		n.cfg.Group.Numbers["group.share.min.record.lock.duration.ms"] = 1000
+		setClusterValue(n.cfg, "group.share.min.record.lock.duration.ms", 1000)
 		n.cfg.Snapshot.ThresholdEntries = 200
 		n.removed = id == operator.Spare
 		w.nodes = append(w.nodes, n)

@@ -116,6 +116,8 @@ func newOverload(w *world) *overload {
 	for id := 1; id <= groupSize; id++ {
 		n := newNode(w, id, groupSize)
 		n.cfg.Raft.ElectionTimeout, n.cfg.Snapshot = usual.Raft.ElectionTimeout, usual.Snapshot
+		setClusterValue(n.cfg, "snapshot.backfill", true)
+		setClusterValue(n.cfg, "snapshot.backfill_above_bytes", config.DefaultClusterSettings.BackfillAboveBytes)
 		n.cfg.Raftlog.FileBytes, n.cfg.Raftlog.MaxBytes = 1<<20, 64<<20
 		n.cfg.Node.ScrubInterval = 0
 		w.nodes = append(w.nodes, n)

@@ -60,7 +60,8 @@ func (t *tiers) configure(cfg *config.Config) {
 	if t == nil {
 		return
 	}
-	cfg.ObjectStore.URL, cfg.ObjectStore.UploadInterval = "file:///store", 4*time.Second
+	cfg.ObjectStore.URL = "file:///store"
+	setClusterValue(cfg, "object_store.upload_interval", 4*time.Second)
 }
 
 // link returns the store for a run of a node.

@@ -1,0 +1,57 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+)
+
+// settingNotes reports the cluster settings for which the files of nodes differ from the value in force. That is normal
+// while the nodes restart with a new value, so it does not make the cluster unhealthy.
+func settingNotes(answers []Answer) (all []api.Problem) {
+	byName := map[string][]api.SettingDifference{}
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, d := range a.State.Replicas.SettingDifferences {
+			byName[d.Name] = append(byName[d.Name], d)
+		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		differences := byName[name]
+		advice := "restart the nodes with the same value in all files; a missing line does not bring the default back"
+		if i := slices.IndexFunc(differences, func(d api.SettingDifference) bool { return d.Conflict != "" }); i >= 0 {
+			advice = fmt.Sprintf("the value of %s in force does not allow the new one; change both in all files",
+				differences[i].Conflict)
+		}
+		all = append(all, api.Problem{
+			Kind: DifferentSettings, Level: api.LevelNote, Advice: advice,
+			Text: fmt.Sprintf("%s is %q in the cluster, but the files have %s", name, differences[0].InForce,
+				FilesText(differences)),
+		})
+	}
+	return all
+}
+
+// FilesText says what the files of which nodes have for one setting.
+func FilesText(differences []api.SettingDifference) string {
+	nodes := map[string][]int32{}
+	for _, d := range differences {
+		value := fmt.Sprintf("%q", d.File)
+		if d.Missing {
+			value = "no line"
+		}
+		nodes[value] = append(nodes[value], d.Node)
+	}
+
+	var parts []string
+	for _, value := range slices.Sorted(maps.Keys(nodes)) {
+		parts = append(parts, value+" on "+nodesText(nodes[value]))
+	}
+	return strings.Join(parts, ", and ")
+}

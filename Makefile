@@ -52,7 +52,7 @@ lint: ## gofumpt, parentheses in conditions, and golangci-lint on all Go code, i
 	for dir in $(EXAMPLES); do echo $$dir; go run $(LINT) run $$dir/*.go || status=1; done && exit $${status:-0}
 
 NPM_CI := npm ci --silent --no-audit --no-fund
-MYPY := tmp/.mypy/bin/mypy --cache-dir tmp/.mypy/cache --strict --python-version 3.10
+MYPY := tmp/.mypy/bin/mypy --cache-dir tmp/.mypy/cache --strict --python-version 3.15
 types: ## tsc and mypy, and whether the program has the console's newest build (npm, python3)
 	cd console && $(NPM_CI) && npm run check
 	cd testkit/node && $(NPM_CI) --ignore-scripts && node_modules/.bin/tsc --noEmit

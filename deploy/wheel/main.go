@@ -34,7 +34,7 @@ License-File: LICENSE
 License-File: NOTICES.txt
 Classifier: Framework :: Pytest
 Classifier: Typing :: Typed
-Requires-Python: >=3.10
+Requires-Python: >=3.15
 Description-Content-Type: text/markdown
 `
 

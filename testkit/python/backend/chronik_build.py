@@ -30,8 +30,8 @@ def build_wheel(
     """Writes the wheel for this machine, and returns the name of its file."""
     if sys.platform not in ("linux", "darwin"):
         sys.exit("Chronik's Python package needs Linux or macOS. On Windows, use WSL.")
-    if sys.version_info < (3, 10):  # pip would say so only after the build
-        sys.exit("Chronik's Python package needs Python 3.10 or later.")
+    if sys.version_info < (3, 15):  # pip would say so only after the build
+        sys.exit("Chronik's Python package needs Python 3.15 or later.")
     if shutil.which("go") is None:
         sys.exit(
             "Chronik is built with Go, but the go command is not on the PATH. "

@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -62,23 +63,49 @@ func (c *Config) warnGuessed() *hint.Error {
 	}
 }
 
-// noteOtherImages adds a warning if a container has the variables with which other images of Kafka are set up. It names
-// no value, because that may be a secret.
-func (c *Config) noteOtherImages(env []string) {
-	var names []string
+// protectiveName matches the variables of other Kafka images that keep records, or keep strangers out.
+var protectiveName = regexp.MustCompile(
+	`_(RETENTION|CLEANUP_POLICY|LOG_DIRS?|SASL|SSL|TLS|AUTHORIZER|SUPER_USERS|PASSWORDS?)(_|$)`)
+
+// secureProtocol matches a list of listeners or of their protocols that has TLS or SASL.
+var secureProtocol = regexp.MustCompile(`(?i)\b(SSL|SASL_SSL|SASL_PLAINTEXT)\s*(://|,|"|$)`)
+
+// checkOtherImages looks for the variables with which other images of Kafka are set up. A container would run without
+// the protection that some of them ask for, so these are an error. The others get a warning. Neither names a value,
+// because that may be a secret.
+func (c *Config) checkOtherImages(env []string) error {
+	if !c.Node.Container {
+		return nil
+	}
+
+	var names, protective []string
 	for _, kv := range slices.Sorted(slices.Values(env)) {
-		name, _ := cutVariable(kv)
+		name, value := cutVariable(kv)
 		forClients := name == "KAFKA_BOOTSTRAP_SERVERS" || serviceEnv.MatchString(envPrefix+name)
-		if strings.HasPrefix(name, "KAFKA_") && !forClients {
-			names = append(names, name)
+		if !strings.HasPrefix(name, "KAFKA_") || forClients {
+			continue
+		}
+		names = append(names, name)
+		if (value != "" && protectiveName.MatchString(name)) || secureProtocol.MatchString(value) {
+			protective = append(protective, name)
 		}
 	}
-	if c.Node.Container && len(names) > 0 {
+
+	if len(protective) > 0 {
+		return &hint.Error{
+			Msg: "these environment variables of other Kafka images set the storage or the security, but have no " +
+				"effect here: " + strings.Join(protective, ", "),
+			Hint: "unset them, and use Chronik's own, such as CHRONIK_TOPIC_RETENTION, CHRONIK_NODE_DATA_DIR or " +
+				"CHRONIK_KAFKA_SECURITY; docs/reference/node-settings.md lists them",
+		}
+	}
+	if len(names) > 0 {
 		c.ignored = append(c.ignored, &hint.Error{
 			Msg:  "environment variables of other Kafka images have no effect: " + strings.Join(names, ", "),
 			Hint: "use Chronik's own, such as CHRONIK_KAFKA_ADVERTISED; 'chronik config print -o wide' lists them",
 		})
 	}
+	return nil
 }
 
 // CheckLateAddresses returns an error unless the running node may advertise these addresses from now on. admin may be

@@ -119,3 +119,29 @@ func TestVariablesOfOtherImages(t *testing.T) {
 		}
 	}
 }
+
+// TestVariablesOfOtherImagesThatProtectData: without their effect, records would expire or strangers would get in.
+func TestVariablesOfOtherImagesThatProtectData(t *testing.T) {
+	inContainer := map[string]string{"node.container": "true"}
+	for _, variable := range []string{
+		"KAFKA_LOG_RETENTION_HOURS=-1", "KAFKA_CFG_LOG_CLEANUP_POLICY=compact", "KAFKA_LOG_DIRS=/kafka",
+		"KAFKA_SASL_ENABLED_MECHANISMS=PLAIN", "KAFKA_SSL_KEY_PASSWORD=secret", "KAFKA_CLIENT_PASSWORDS=secret",
+		"KAFKA_AUTHORIZER_CLASS_NAME=a", "KAFKA_LISTENERS=PLAINTEXT://:9092,ssl://:9093",
+		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT,B:SASL_PLAINTEXT",
+	} {
+		name, _, _ := strings.Cut(variable, "=")
+		_, err := load(t, "", []string{variable, "KAFKA_NODE_ID=1"}, inContainer)
+		if err == nil || !strings.HasSuffix(err.Error(), ": "+name) {
+			t.Errorf("%s: %v", variable, err)
+		}
+		if _, err := load(t, "", []string{variable}, nil); err != nil {
+			t.Errorf("%s outside of a container: %v", variable, err)
+		}
+	}
+
+	_, err := load(t, "", []string{
+		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT", "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092",
+		"KAFKA_SASL_SERVICE_HOST=127.0.0.1", "KAFKA_LOG_RETENTION_MS=",
+	}, inContainer)
+	testkit.NoErr(t, err)
+}

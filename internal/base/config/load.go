@@ -65,7 +65,9 @@ func Load(opt LoadOptions) (*Config, error) {
 	if err := l.flags(opt.Flags); err != nil {
 		return nil, err
 	}
-	l.c.noteOtherImages(opt.Env)
+	if err := l.c.checkOtherImages(opt.Env); err != nil {
+		return nil, err
+	}
 	l.c.derive()
 	if err := l.c.Validate(); err != nil {
 		return nil, err

@@ -221,7 +221,7 @@ var settings = slices.Concat([]setting{
 		"list joins the cluster of the others.",
 		func(c *Config) *[]Peer { return &c.Cluster.Peers }).withFlag("peers"),
 	intSetting("cluster.replication_factor", "3", 1, 1000, "The number of replicas of each partition of a new topic. "+
-		"Automatically created topics have at most one on each running node. Offsets, transactions and schemas get "+
+		"A smaller cluster gives it one on each node. Offsets, transactions and schemas get "+
 		"three replicas even if this is lower.",
 		func(c *Config) intPtr { return ref(&c.file.ReplicationFactor) }).ofCluster(higher),
 	intSetting("cluster.min_replication_factor", "1", 1, 1000, "A new topic that asks for fewer replicas gets this "+
@@ -336,9 +336,8 @@ var settings = slices.Concat([]setting{
 		"groups. It is fixed when the cluster is created.",
 		func(c *Config) intPtr { return ref(&c.Group.Partitions) }),
 	durationSetting("group.offsets_retention", "168h", time.Minute, maxDuration,
-		"How long committed offsets are kept after their consumer group stops using them. A consumer that calls "+
-			"`assign()` is no member, so each of its offsets expires this long after its last commit, even while the "+
-			"consumer runs. Kafka calls this `offsets.retention.minutes`.",
+		"How long committed offsets are kept after their consumer group stops using them. A group without members "+
+			"uses all its offsets as long as it commits one of them. Kafka calls this `offsets.retention.minutes`.",
 		func(c *Config) *time.Duration { return &c.file.OffsetsRetention }).ofCluster(higher),
 	sizeSetting("group.max_memory", "0", 0, 1<<50, "The memory for groups, with their members and offsets. Beyond it, "+
 		"[new groups are refused](admission-control.md#groups). 0 means a sixteenth of `node.memory`.",

@@ -49,9 +49,9 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 
 // expired returns a filter by age, at the date that the cluster has reached:
 //
-//   - In a consumer group without members, each offset expires the retention time after its own commit, or after the
-//     last member has left if that is later. A consumer that assigns its partitions itself is no member. So, as in
-//     Kafka, it loses the offset of an idle partition although it commits in others.
+//   - In a consumer group without members, the offsets expire the retention time after the group's last commit, or
+//     after the last member has left if that is later. A consumer that assigns its partitions itself is no member, and
+//     may commit only the offsets that have changed. It still needs those of its idle partitions.
 //   - If consumers are its members, the offsets of topics to which none of them subscribes
 //     expire the retention time after their commit.
 //   - A commit with an expiry of its own expires then.
@@ -60,7 +60,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 func (c *sweeper) expired() offsetFilter {
 	nowMs, keepMs := c.reached().UnixMilli(), c.settings().OffsetsRetention.Milliseconds()
 	var last *groupState
-	var subscribed func(topic string) bool
+	var isUsed func(topic string) bool
 	return func(st *state, k offsetKey, o *Offset) bool {
 		g := st.group(k.group)
 		end := max(o.CommitMs, g.emptySinceMs()) + keepMs
@@ -70,14 +70,29 @@ func (c *sweeper) expired() offsetFilter {
 		if nowMs < end || st.isPending(k) || st.isNote(c.live.cluster, k) {
 			return false
 		}
-		if !g.hasMembers() {
+		if !g.hasMembers() && o.ExpireMs > 0 {
 			return true
 		}
 		if g != last { // the offsets of a consumer group follow each other
-			last, subscribed = g, g.subscribed()
+			last, isUsed = g, st.usedTopics(k.group, nowMs-keepMs)
 		}
-		return !subscribed(k.topic)
+		return !isUsed(k.topic)
 	}
+}
+
+// usedTopics returns a function that reports whether a group still uses its offsets in a topic. A group without members
+// uses all of them if it has committed after sinceMs.
+func (s *state) usedTopics(id string, sinceMs int64) func(topic string) bool {
+	g := s.group(id)
+	if g.hasMembers() {
+		return g.subscribed()
+	}
+
+	active := false
+	for _, o := range ofGroup(s.offsets.Map, id) {
+		active = active || o.CommitMs > sinceMs
+	}
+	return func(string) bool { return active }
 }
 
 // subscribed returns a function that reports whether a member may subscribe to a topic.

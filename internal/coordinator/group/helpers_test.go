@@ -289,9 +289,15 @@ type tp struct {
 func commit(
 	t *testing.T, c *Coordinator, id string, generation int32, offsets ...tp,
 ) answer[*kmsg.OffsetCommitResponse] {
+	return commitFor(t, c, "g", id, generation, offsets...)
+}
+
+func commitFor(
+	t *testing.T, c *Coordinator, group, id string, generation int32, offsets ...tp,
+) answer[*kmsg.OffsetCommitResponse] {
 	r := kmsg.NewPtrOffsetCommitRequest()
 	r.Version = 8
-	r.Group = "g"
+	r.Group = group
 	r.MemberID = id
 	r.Generation = generation
 	for _, o := range offsets {

@@ -294,13 +294,7 @@ func TestOffsetsExpire(t *testing.T) {
 		if fetchAll(c, "g") != "a-0=1 " {
 			t.Fatal("the hour begins when the group becomes empty")
 		}
-		commit(t, c, "", -1, tp{"b", 0, 2}).get()
 		time.Sleep(30 * time.Minute)
-		synctest.Wait()
-		if fetchAll(c, "g") != "b-0=2 " {
-			t.Fatal(fetchAll(c, "g"))
-		}
-		time.Sleep(2 * time.Hour)
 		synctest.Wait()
 		if fetchAll(c, "g") != "" || groupStateOf(c) != Dead {
 			t.Fatalf("%s %s", fetchAll(c, "g"), groupStateOf(c))
@@ -309,6 +303,31 @@ func TestOffsetsExpire(t *testing.T) {
 			if n.sm.view().groups.Len() != 0 {
 				t.Fatal("a bare group is left")
 			}
+		}
+	})
+}
+
+// TestIdlePartitionsOfASelfAssignedConsumerKeepTheirOffsets: such a consumer is no member, and librdkafka commits only
+// the offsets that have changed.
+func TestIdlePartitionsOfASelfAssignedConsumerKeepTheirOffsets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShard(t, 2, Options{Settings: keepingOffsets("1h"), RetentionInterval: 10 * time.Minute})
+		defer s.close()
+		c := s.elect(0)
+		commit(t, c, "", -1, tp{"a", 0, 1}, tp{"b", 0, 2}, tp{"b", 2, 3}).get()
+		for range 4 {
+			commit(t, c, "", -1, tp{"b", 1, 4}).get()
+			time.Sleep(55 * time.Minute)
+		}
+		synctest.Wait()
+		if got := fetchAll(c, "g"); got != "a-0=1 b-0=2 b-1=4 b-2=3 " {
+			t.Fatalf("while the consumer commits: %q", got)
+		}
+
+		time.Sleep(20 * time.Minute)
+		synctest.Wait()
+		if got := fetchAll(c, "g"); got != "" {
+			t.Fatalf("an hour after its last commit: %q", got)
 		}
 	})
 }
@@ -499,7 +518,7 @@ func TestFetchIsConfirmed(t *testing.T) {
 }
 
 // TestOffsetsExpireByDates: leaders' dates lie days apart. An offset goes when the leader's date is the retention time
-// after the latest date of any leader at its commit.
+// after the latest date of any leader at its commit. Each offset has a group of its own.
 func TestOffsetsExpireByDates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShard(t, 3, Options{RetentionInterval: 10 * time.Minute})
@@ -515,21 +534,21 @@ func TestOffsetsExpireByDates(t *testing.T) {
 			c := s.elect(i)
 			time.Sleep(15 * time.Minute)
 			synctest.Wait()
-			if got := fetchAll(c, "g"); got != want {
+			if got := fetchAll(c, "a") + fetchAll(c, "b") + fetchAll(c, "c") + fetchAll(c, "d"); got != want {
 				t.Fatalf("by %v: %q, want %q", ahead[i], got, want)
 			}
 		}
-		commit(t, s.elect(0), "", -1, tp{"a", 0, 1}).get() // two days ago
+		commitFor(t, s.elect(0), "a", "", -1, tp{"a", 0, 1}).get() // two days ago
 		looks(2, "a-0=1 ")
 		looks(0, "a-0=1 ")
 		looks(1, "a-0=1 ")
-		commit(t, s.nodes[1].c, "", -1, tp{"b", 0, 2}).get()
+		commitFor(t, s.nodes[1].c, "b", "", -1, tp{"b", 0, 2}).get()
 		ahead[2] = 5*day - time.Hour
 		looks(2, "a-0=1 b-0=2 ")
 		ahead[2] = 5*day + time.Hour
 		looks(2, "b-0=2 ")
-		commit(t, s.nodes[2].c, "", -1, tp{"c", 0, 3}).get() // in five days
-		commit(t, s.elect(0), "", -1, tp{"d", 0, 4}).get()   // after that, so no earlier
+		commitFor(t, s.nodes[2].c, "c", "", -1, tp{"c", 0, 3}).get() // in five days
+		commitFor(t, s.elect(0), "d", "", -1, tp{"d", 0, 4}).get()   // after that, so no earlier
 		ahead[1] = 11 * day
 		looks(1, "c-0=3 d-0=4 ")
 		ahead[1] = 13 * day

@@ -53,7 +53,7 @@ func TestChangesThatHarmJobsAsk(t *testing.T) {
 		group + "--config share.delivery.delay.ms=15m",
 		group + "--config share.delivery.delay.ms=40d",
 		group + "--delete-config share.delivery.order",
-		group + "--delete-config share.isolation.level",
+		group + "--config share.isolation.level=read_uncommitted",
 	} {
 		o.answering("no", line, 1)
 		o.answering("no", line+" --dry-run", 0)

@@ -1,5 +1,5 @@
 // Package groupconfig has the settings of consumer groups, share groups and Streams groups. Names, ranges and defaults
-// are Kafka's.
+// are Kafka's, except that a share group reads only committed records.
 //
 //	DescribeConfigs, AlterConfigs ──▶ Table, Find, Setting.Normalize, Node.Value, Node.CheckBounds
 //	coordinators, share groups    ──▶ Settings, from metadata.Image.GroupSettings

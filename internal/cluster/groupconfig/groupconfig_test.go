@@ -12,7 +12,7 @@ func TestDefaults(t *testing.T) {
 	want := Settings{
 		ConsumerSession: 45 * time.Second, ShareSession: 45 * time.Second,
 		ConsumerAssignmentInterval: time.Second, ShareAssignmentInterval: time.Second,
-		LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, RenewAllowed: true,
+		LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, RenewAllowed: true, ReadCommitted: true,
 		DeadLetterPrefix: "dlq.", StreamsSession: 45 * time.Second, StreamsAssignmentInterval: time.Second,
 		StreamsInitialDelay: -1, ConsumerMaxSize: math.MaxInt32, ShareMaxSize: math.MaxInt32,
 		StreamsMaxSize: math.MaxInt32, Backoff: 2 * time.Second, MaxBackoff: time.Minute,
@@ -37,7 +37,7 @@ func TestEachSettingHasItsField(t *testing.T) {
 		"consumer.assignment.interval.ms": "0", "share.assignment.interval.ms": "2000",
 		"share.record.lock.duration.ms": "15000", "share.delivery.count.limit": "2",
 		"share.partition.max.record.locks": "100", "share.auto.offset.reset": "earliest",
-		"share.isolation.level": "read_committed", "share.renew.acknowledge.enable": "false",
+		"share.isolation.level": "read_uncommitted", "share.renew.acknowledge.enable": "false",
 		"errors.deadletterqueue.topic.name": "dlq.a", "errors.deadletterqueue.copy.record.enable": "true",
 		"streams.session.timeout.ms": "48000", "streams.heartbeat.interval.ms": "8000",
 		"streams.assignment.interval.ms": "3000", "streams.initial.rebalance.delay.ms": "4000",
@@ -50,7 +50,7 @@ func TestEachSettingHasItsField(t *testing.T) {
 		ConsumerSession: 46 * time.Second, ShareSession: 47 * time.Second,
 		ConsumerHeartbeat: 5 * time.Second, ShareHeartbeat: 7 * time.Second, ShareAssignmentInterval: 2 * time.Second,
 		LockDuration: 15 * time.Second, DeliveryLimit: 2, MaxLocks: 100,
-		Reset: Reset{To: Earliest}, ReadCommitted: true,
+		Reset:           Reset{To: Earliest},
 		DeadLetterTopic: "dlq.a", DeadLetterCopy: true, DeadLetterPrefix: "dlq.",
 		StreamsSession: 48 * time.Second, StreamsHeartbeat: 8 * time.Second, StreamsAssignmentInterval: 3 * time.Second,
 		StreamsInitialDelay: 4 * time.Second, StandbyReplicas: 2, RackAwareTags: "zone,rack",
@@ -65,7 +65,7 @@ func TestEachSettingHasItsField(t *testing.T) {
 func TestIgnored(t *testing.T) {
 	for _, s := range Table {
 		changes := false
-		for _, value := range strings.Fields("2 100 15000 60000 earliest read_committed true false key fixed") {
+		for _, value := range strings.Fields("2 100 15000 60000 earliest read_uncommitted true false key fixed") {
 			changes = changes || DefaultNode.Effective(map[string]string{s.Name: value}) != Default()
 		}
 		if s.Ignored == changes {

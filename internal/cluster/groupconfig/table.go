@@ -90,7 +90,7 @@ var Table = []Setting{
 	},
 	chosen("share.heartbeat.interval.ms", func(s *Settings) *time.Duration { return &s.ShareHeartbeat }),
 	{
-		Name: "share.isolation.level", Type: kmsg.ConfigTypeString, Default: "read_uncommitted", read: readIsolation,
+		Name: "share.isolation.level", Type: kmsg.ConfigTypeString, Default: "read_committed", read: readIsolation,
 		Doc: "With read_committed, a share group gets no records of open or aborted transactions. " +
 			"With read_uncommitted, it gets all records.",
 	},

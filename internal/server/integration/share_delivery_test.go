@@ -223,7 +223,7 @@ func TestNextLeaderDeliversUnfinishedRecords(t *testing.T) {
 // Rule Q7: aborted records and markers are skipped, and an open transaction holds back the records behind it.
 func TestOnlyCommittedRecordsAreDelivered(t *testing.T) {
 	withShareSite(t, 1, func(s *shareSite) {
-		s.create(nil, "share.isolation.level", "read_committed")
+		s.create(nil)
 		producer := s.Client(kgo.TransactionalID("x"))
 		begin := func() {
 			testkit.NoErr(s.t, producer.BeginTransaction())

@@ -41,7 +41,7 @@ var examples = map[string][]string{
 	groupconfig.DeadLetterTopic:          {string(dlqTopic), string(jobsTopic), "dlq.missing"},
 	"share.auto.offset.reset":            {"earliest", "by_duration:PT0S", "by_duration:P999999999D"},
 	"share.delivery.order":               {"key"},
-	"share.isolation.level":              {"read_committed"},
+	"share.isolation.level":              {"read_uncommitted"},
 	"share.release.backoff.mode":         {"fixed", "exponential"},
 	"streams.assignor.name":              {"sticky"},
 	"streams.rack.aware.assignment.tags": {"zone,cluster"},

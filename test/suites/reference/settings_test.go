@@ -132,7 +132,7 @@ const groupPage = `# Group settings
 <!-- Generated from internal/cluster/groupconfig. Change the table there and run make docs. -->
 
 This page lists the settings of consumer groups, share groups and Streams groups. They have Kafka's names, ranges and
-defaults.
+defaults, except for the default of share.isolation.level.
 
 ´´´console
 $ chronik group alter jobs --config share.delivery.count.limit=3

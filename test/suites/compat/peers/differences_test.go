@@ -67,6 +67,9 @@ var storyDifferences = map[string]struct{ chronik, reason string }{
 	"rebalance, previous epoch without a list": {
 		"done", "librdkafka gives up an answer after one interval of heartbeats, and these are short",
 	},
+	"settings, default of share.isolation.level": {
+		`done, "read_committed", STRING, DEFAULT_CONFIG`, "a worker must not run the job of an aborted transaction",
+	},
 	"kinds, ShareFetch": {"done partition GROUP_ID_NOT_FOUND", "the client learns the reason"},
 	"limits, up to the limit of locks": {
 		"95 records", "with record_limit, share.partition.max.record.locks is not rounded up to the end of a batch",

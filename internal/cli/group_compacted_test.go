@@ -63,17 +63,17 @@ func TestRetryKeepsNewerValues(t *testing.T) {
 	}
 }
 
-// A user who cannot read the topic's settings keeps the permission to retry.
-func TestRetryWarnsIfCompactionIsUnknown(t *testing.T) {
+// For a user who cannot read the topic's settings, the topic counts as compacted.
+func TestRetryKeepsNewerValuesIfCompactionIsUnknown(t *testing.T) {
 	o := withStalePrices(t)
 	allow := o.withACLs()
 	allow("all --group jobs")
 	allow("read --group jobs.retried --topic dlq.jobs")
 	allow("read --topic prices")
 	allow("write --topic prices")
-	o.says("group retry jobs 0:0 --dry-run")
-	allow("describe-configs --topic prices")
 	o.refuses("group retry jobs 0:0")
+	o.says("group retry jobs 0:2") // its key has no newer value
+	o.says("group retry jobs 0:0 --overwrite")
 }
 
 func TestSendAgainWarnsOfNewerValues(t *testing.T) {

@@ -136,10 +136,11 @@ func (s *sender) withoutSuperseded(
 	if !slices.ContainsFunc(unsent, func(one unsentRecord) bool { return one.record.Key != nil }) {
 		return unsent, nil
 	}
-	keys, err := s.trackerOf(ctx, p)
-	if err != nil || keys == nil {
+	check, err := s.checkOf(ctx, p)
+	if err != nil || check == nil {
 		return unsent, err
 	}
+	keys := check.keys
 
 	// Each batch reads what was written since the last one, which keeps the time between check and write short.
 	err = keys.CatchUp(ctx, s.cluster, s.late)
@@ -162,36 +163,47 @@ func (s *sender) withoutSuperseded(
 		case harm == "":
 			return false
 		}
-		s.reportRefused(one.deadLetter, fmt.Sprintf("the topic is compacted, and %s; %s", harm, remedy))
+		s.reportRefused(one.deadLetter, fmt.Sprintf("%s, and %s; %s", check.cause, harm, remedy))
 		return true
 	}), nil
 }
 
-// trackerOf returns the tracker for the records of a partition, or nil if they need no check.
-func (s *sender) trackerOf(ctx context.Context, p kafkaext.TopicPartition) (*operate.KeyTracker, error) {
-	if keys, known := s.trackers[p]; known {
-		return keys, nil
+// keyCheck finds the records of a partition that a later write has superseded.
+type keyCheck struct {
+	keys *operate.KeyTracker
+	// cause tells the user why the partition is checked.
+	cause string
+}
+
+// checkOf returns the check for the records of a partition, or nil if they need none. A topic whose settings the user
+// may not read counts as compacted.
+func (s *sender) checkOf(ctx context.Context, p kafkaext.TopicPartition) (*keyCheck, error) {
+	if check, known := s.checks[p]; known {
+		return check, nil
 	}
-	compacted, warning, err := s.cluster.IsCompacted(ctx, p.Topic)
+	compacted, unknown, err := s.cluster.IsCompacted(ctx, p.Topic)
 	if err != nil {
 		return nil, err
 	}
 
-	s.trackers[p] = nil
+	s.checks[p] = nil
 	switch {
-	case warning != "":
-		s.run.warn(warning)
+	case unknown != "" && s.req.Overwrite:
+		s.run.warn(unknown)
 	case compacted && s.req.Overwrite:
 		s.run.warn(fmt.Sprintf("Topic %s is compacted, so each redriven record becomes the current value of its key.",
 			p.Topic))
-	case compacted:
+	case compacted || unknown != "":
 		var offsets []int64
 		for _, one := range s.unreported {
 			if one.Queue() == p {
 				offsets = append(offsets, one.Offset)
 			}
 		}
-		s.trackers[p] = operate.NewKeyTracker(p, offsets)
+		s.checks[p] = &keyCheck{operate.NewKeyTracker(p, offsets), "the topic is compacted"}
+		if !compacted {
+			s.checks[p].cause = "the topic counts as compacted, because the user lacks DescribeConfigs on it"
+		}
 	}
-	return s.trackers[p], nil
+	return s.checks[p], nil
 }

@@ -41,8 +41,8 @@ type sender struct {
 	unreported map[kafkaext.DeadLetterID]*operate.DeadLetter
 	// handled is the scan's Passed, with the records that have a result without an error.
 	handled kafkaext.DeadLetterSet
-	// trackers has nil for a partition whose records are sent without a look at later ones.
-	trackers map[kafkaext.TopicPartition]*operate.KeyTracker
+	// checks has nil for a partition whose records are sent without a look at later ones.
+	checks map[kafkaext.TopicPartition]*keyCheck
 }
 
 func newSender(
@@ -51,7 +51,7 @@ func newSender(
 	return &sender{
 		life: life, client: client, cluster: operate.New(client, nil), store: leaderStore{store}, req: req, run: r,
 		unreported: map[kafkaext.DeadLetterID]*operate.DeadLetter{},
-		trackers:   map[kafkaext.TopicPartition]*operate.KeyTracker{},
+		checks:     map[kafkaext.TopicPartition]*keyCheck{},
 	}
 }
 

@@ -37,8 +37,7 @@ func (t *Target) checkFallback() error {
 	return nil
 }
 
-// warnOfUnusedInput warns of settings, flags and environment variables that seem to select a cluster or a user, and
-// do not.
+// warnOfUnusedInput warns of settings and flags that seem to select a cluster or a user, and do not.
 func (t *Target) warnOfUnusedInput(c *cobra.Command, flags targetFlags) {
 	if t.file != nil {
 		t.warnings = append(t.warnings, t.file.Warnings...)
@@ -58,26 +57,38 @@ func (t *Target) warnOfUnusedInput(c *cobra.Command, flags targetFlags) {
 			t.warnOfFallback("--" + name + " is empty")
 		}
 	}
-	if named || (flags.client != "" && t.file.Bootstrap != "") {
-		return
+}
+
+// checkVariables refuses an environment variable that seems to select a cluster or a user, and is not read. It does
+// not matter if the flags name the cluster.
+func (t *Target) checkVariables(flags targetFlags) error {
+	if flags.bootstrap+flags.profile+flags.direct != "" || (flags.client != "" && t.file.Bootstrap != "") {
+		return nil
 	}
 
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(entry, "=")
 		meant := meantVariable(name)
 		if meant != "" && value != "" && value != os.Getenv(meant) && !config.IsSetting(entry) {
-			t.warnOfFallback("the environment variable " + name + " is not read (did you mean " + meant + "?)")
+			return hint.With(fmt.Errorf("the environment variable %s is not read, so the command would use %s", name,
+				t.fallback()), "rename it to "+meant+", unset it, or name the cluster with --bootstrap or --profile")
 		}
 	}
+	return nil
 }
 
 // warnOfFallback adds a warning that names what the command uses instead.
 func (t *Target) warnOfFallback(cause string) {
+	t.warnings = append(t.warnings, cause+": using "+t.fallback())
+}
+
+// fallback names the cluster and the client properties file of the target.
+func (t *Target) fallback() string {
 	used := ui.Either(t.Profile == "", "", "profile "+t.Profile+" at ") + brokerList(t.Bootstrap)
 	if t.file != nil && !t.file.IsBlank() {
 		used += " with " + t.file.Path
 	}
-	t.warnings = append(t.warnings, cause+": using "+used)
+	return used
 }
 
 // targetVariables has the environment variables that select a target, each before its names in other tools.

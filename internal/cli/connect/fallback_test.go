@@ -64,11 +64,12 @@ func TestUnreadInputIsNoSilentDefault(t *testing.T) {
 	wantTarget(t, "--client prefix", "@:2", true)
 	wantTarget(t, "--client twice", "bob@:1", true)
 	wantTarget(t, "CHRONIK_CLIENT=login --client= -b 127.0.0.1:3", "ada@:3", true)
-	for _, line := range []string{
-		"--brokers=", "--client=", "--admin=", "--local=", "CHRONIK_BOOTSTRAP_SERVER=127.0.0.1:2", "CHRONIK_PROFIL=a",
-	} {
+	for _, line := range []string{"--brokers=", "--client=", "--admin=", "--local="} {
 		wantTarget(t, line, "@:1", true)
 	}
+	wantTarget(t, "CHRONIK_BOOTSTRAP_SERVER=127.0.0.1:2", "error", true)
+	wantTarget(t, "CHRONIK_PROFIL=a", "error", true)
+	wantTarget(t, "CHRONIK_PROFIL=a -b 127.0.0.1:3", "@:3", false)
 
 	wantTarget(t, "--client login", "ada@:1", false)
 	wantTarget(t, "--client empty -b 127.0.0.1:3", "@:3", false)

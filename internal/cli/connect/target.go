@@ -71,6 +71,9 @@ func ResolveTarget(c *cobra.Command, _ []string) error {
 		if t, err = resolve(flags); err != nil {
 			return err
 		}
+		if err := t.checkVariables(flags); err != nil {
+			return err
+		}
 		t.warnOfUnusedInput(c, flags)
 	}
 	ui.Warn(c.ErrOrStderr(), t.warnings...)

@@ -107,9 +107,9 @@ func TestRedirectedPassword(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		flags string
-		mode  os.FileMode
-		warns bool
+		flags   string
+		mode    os.FileMode
+		refused bool
 	}{
 		{"", 0o644, true},
 		{"--json", 0o644, true},
@@ -118,13 +118,19 @@ func TestRedirectedPassword(t *testing.T) {
 		{"--print java", 0o640, false},
 	} {
 		code, errs := redirect("user password admin "+c.flags+local, c.mode)
-		if code != 0 || strings.Contains(errs, "warning") != c.warns {
-			t.Errorf("%q with the mode %v: exit code %d: %s", c.flags, c.mode, code, errs)
+		written := testkit.Must(os.ReadFile("admin.properties"))
+		if (code != 0) != c.refused || (len(written) == 0) != c.refused {
+			t.Errorf("%q with the mode %v: exit code %d, %d bytes: %s", c.flags, c.mode, code, len(written), errs)
 		}
 	}
 
+	// The refusal comes before the change.
+	_, errs := redirect("user create ada"+local, 0o644)
+	o.golden("a public file", errs)
+	o.shows("user create ada" + local)
+
 	// The shell has emptied the file in use. The hint says what to do.
-	_, errs := redirect("user password admin --print java --client admin.properties", 0o600)
+	_, errs = redirect("user password admin --print java --client admin.properties", 0o600)
 	o.golden("an empty file", linesWith(errs, "hint"))
 	o.shows("user password admin --out admin.properties" + local)
 	o.shows("user list --client admin.properties")

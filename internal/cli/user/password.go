@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -208,6 +209,11 @@ func describeListener(ctx context.Context, cl *operate.Cluster, node int32, f *c
 // deliver makes the change that gives a user its password, and writes or prints the login. text describes the change.
 func (o *loginOutput) deliver(c *cobra.Command, text string, f *clientconfig.File, change func() error) error {
 	if o.file.path == "" {
+		// Changing the file's mode would not help: it may be a log that another process has opened.
+		if (o.format != "" || !o.typed) && ui.IsPublicFile(c.OutOrStdout()) {
+			return hint.With(errors.New("nothing was changed, because the password would go to a file that all users "+
+				"can read"), "--out FILE writes a file that only you can read")
+		}
 		if err := change(); err != nil {
 			return err
 		}
@@ -235,12 +241,6 @@ func (o *loginOutput) noteMissingTLS(c *cobra.Command, f *clientconfig.File) {
 
 // print prints the settings in the format of --print. Without it, it prints text and the password.
 func (o *loginOutput) print(c *cobra.Command, text string, f *clientconfig.File) error {
-	// The mode stays as it is: the file may be a log, or be meant for a container that runs as another user.
-	if (o.format != "" || !o.typed) && ui.IsPublicFile(c.OutOrStdout()) {
-		ui.Warn(c.ErrOrStderr(), "the password goes to a file that all users can read; protect it with chmod 600, "+
-			"and use --out FILE next time")
-	}
-
 	if o.format != "" {
 		fmt.Fprintf(c.ErrOrStderr(), "%s; only this output has the password\n", text)
 		o.noteMissingTLS(c, f)

@@ -122,7 +122,7 @@ func TestSchemas(t *testing.T) {
 	term = newTerminal(t, second, "CHRONIK_REGISTRY=https://"+second.Node(1).Registry, "OLD="+old,
 		"CHRONIK_CLIENT="+second.ClientFile())
 	term.says("chronik schema verify --against $OLD", 1)
-	term.run("chronik user create reader --print java >reader.properties\n"+
+	term.run("chronik user create reader --out reader.properties\n"+
 		"chronik schema import --from $OLD --dry-run --client reader.properties", 1, "AlterConfigs")
 	term.says("chronik schema import --from $OLD --dry-run", 0)
 	term.says("chronik schema import --from $OLD", 0)
@@ -131,7 +131,7 @@ func TestSchemas(t *testing.T) {
 	term.says("chronik schema verify --against $OLD", 0)
 	const register = `echo '"long"' | chronik schema register counts-value - --format avro`
 	term.says("chronik schema takeover --undo\n"+register, 1)
-	term.run("chronik schema takeover\nchronik user create billing --print java >billing.properties", 0)
+	term.run("chronik schema takeover\nchronik user create billing --out billing.properties", 0)
 	term.run(register+" --client billing.properties", 1, "acl create --user billing --topic counts --operation Write")
 	term.says("chronik acl create --user billing --topic counts --operation Write\n"+register+
 		" --client billing.properties", 0) // the old registry has used the id 4

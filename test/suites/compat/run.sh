@@ -128,7 +128,7 @@ secured() { # starts a node with TLS, logins and ACLs in $data/secure, once: see
     kill -0 "${clusters[-1]}" 2>/dev/null || { cat "$dir/node-1.log"; return 1; }
     sleep 0.1
   done
-  echo secret-0 | "$cli" user create admin --superuser --password-file - --print java --local "$dir/data" >"$dir/admin.properties" || return 1
+  echo secret-0 | "$cli" user create admin --superuser --password-file - --print java --local "$dir/data" --out "$dir/admin.properties" || return 1
   local admin=(--client "$dir/admin.properties")
   "$cli" topic create open "${admin[@]}" && "$cli" topic create closed "${admin[@]}" &&
     "$cli" acl add --user ANONYMOUS --produce open "${admin[@]}" &&

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs after the files were removed. The argument is "remove" in a .deb and 0 in an .rpm. With the argument "purge", a .deb
-# also removes the data. An .rpm never does.
+# Runs after the files were removed. The argument is "remove" or "purge" in a .deb, and 0 in an .rpm.
+# Even a purge keeps the data, because it may be the last copy of records, and apt purges many packages at once.
 set -e
 
 data=/var/lib/chronik
@@ -11,11 +11,6 @@ remove | 0)
   [ ! -d "$data" ] || echo "chronik: the data stays in $data, and your changed settings in /etc/chronik"
   ;;
 purge)
-  if [ -d "$data" ]; then
-    echo "chronik: removing all data of this node: $(du -sh "$data/" | cut -f 1) in $data"
-    # The directory can be a mount point, which cannot be removed.
-    find "$data/" -mindepth 1 -delete
-    rmdir "$data" 2>/dev/null || echo "chronik: $data is empty now and stays"
-  fi
+  [ ! -d "$data" ] || echo "chronik: the data stays in $data; delete it yourself if nobody needs it"
   ;;
 esac

@@ -74,11 +74,12 @@ dpkg --install new.deb
 systemctl start chronik
 [ "$(records)" = 300 ]
 
-: "Purge names the data that it removes."
+: "A purge removes the configuration, and leaves the data."
 dpkg --purge chronik >out
-grep 'removing all data of this node: .* in /var/lib/chronik' out
-[ ! -e /var/lib/chronik ]
+grep 'the data stays in /var/lib/chronik' out
+[ -s /var/lib/chronik/store.id ]
 [ ! -e /etc/chronik ]
+rm -r /var/lib/chronik
 
 : "The .rpm does the same. This system has no .rpm for its dependencies."
 rpm --install --nodeps new.rpm >out

@@ -98,10 +98,11 @@ field or header that no record has. --max counts only the printed records.
 With --group, the records that do not match are committed, too, so the group skips them. The command warns of that, and
 at a terminal it asks first. To search without a change, leave out --group.
 
-Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With
---json they have the field transaction: aborted, open, or unknown if the outcome cannot be found. Without --json
-there is a warning. With --isolation read_committed, --exit-at-end stops before the first open transaction of a
-partition. A warning counts the offsets from there on, which may also have committed records.`
+By default, the command leaves out the records of aborted transactions. It prints those of open ones, and warns unless
+they are committed in the end. --isolation read_uncommitted prints all records. So does --json, with the field
+transaction: aborted, open, or unknown if the outcome cannot be found. With --isolation read_committed, --exit-at-end
+stops before the first open transaction of a partition. A warning counts the offsets from there on, which may also have
+committed records.`
 
 // Consume returns the command 'chronik consume'.
 func Consume() *cobra.Command {
@@ -143,7 +144,8 @@ func Consume() *cobra.Command {
 		"-N for --last, FIRST:END for --from and --before, beginning, end, and json for --json")
 	c.Flags().BoolVar(&f.exactOffset, "exact-offset", false,
 		"fail if there is no record at --offset; otherwise the command warns and starts with the next one")
-	c.Flags().StringVar(&f.isolation, "isolation", "read_uncommitted", "read_uncommitted or read_committed")
+	c.Flags().StringVar(&f.isolation, "isolation", "",
+		"read_uncommitted or read_committed; default: all records but the aborted ones")
 	c.Flags().StringVar(&f.format, "format", "%v",
 		`json, or a layout: %v value, %k key, %t topic, %p partition, %o offset, %d timestamp, \t tab (franz-go's layout)`)
 	c.Flags().BoolVar(&f.json, "json", false, "print each record as a JSON object; a key or value that is no text is "+
@@ -168,7 +170,7 @@ func Consume() *cobra.Command {
 func (f *consumeFlags) check(c *cobra.Command) error {
 	given := c.Flags().Changed
 	switch {
-	case f.isolation != "read_uncommitted" && f.isolation != "read_committed":
+	case f.isolation != "" && f.isolation != "read_uncommitted" && f.isolation != "read_committed":
 		return ui.Usagef("unknown isolation %q, want read_uncommitted or read_committed", f.isolation)
 	case given("group") && f.group == "":
 		return ui.Usagef("--group is empty")
@@ -368,7 +370,7 @@ func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topics
 		return err
 	}
 	defer cl.Close()
-	marks, closeMarks, err := f.openUncommitted(ctx, topics, c.Flags().Changed("isolation"), f.only.warnings)
+	marks, closeMarks, err := f.openUncommitted(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -672,6 +674,10 @@ func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, 
 		outcome, err := r.uncommitted.outcomeOf(ctx, rec)
 		if err != nil {
 			return false, err
+		}
+		if outcome == adminapi.OutcomeAborted && r.hidesAborted() {
+			r.shown = append(r.shown, rec)
+			continue
 		}
 		buf = r.printer.Append(ctx, buf[:0], rec, outcome)
 		if r.only.decoder != nil && ctx.Err() != nil {

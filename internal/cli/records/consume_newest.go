@@ -93,10 +93,10 @@ func (f *consumeFlags) nextPage(ctx context.Context, c *records.Client, q *recor
 func (f *consumeFlags) admits(outcome adminapi.Outcome) bool {
 	switch {
 	case outcome == adminapi.OutcomeCommitted:
+	case outcome == adminapi.OutcomeAborted && f.hidesAborted():
+		return false
 	case f.isolation == "read_committed":
-		if outcome != adminapi.OutcomeAborted {
-			f.only.warnings.once("records of " + outcome.Describe() + " were left out")
-		}
+		f.only.warnings.once("records of " + outcome.Describe() + " were left out")
 		return false
 	case !f.json:
 		warnOfOutcome(f.only.warnings, outcome)

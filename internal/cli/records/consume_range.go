@@ -76,7 +76,7 @@ func (f *consumeFlags) startAtLast(ctx context.Context, cl *kgo.Client, topic st
 				return err
 			}
 			for _, r := range page.Matches {
-				if f.isolation != "read_committed" || r.Transaction != adminapi.OutcomeAborted {
+				if !f.hidesAborted() || r.Transaction != adminapi.OutcomeAborted {
 					from = min(from, r.Offset)
 					missing--
 				}

@@ -85,12 +85,19 @@ func (r *reading) dropAborted(ctx context.Context, printed kgo.Fetches) error {
 	return nil
 }
 
+// hidesAborted reports whether the command leaves out aborted records. By default it does, unless the output marks
+// them, or the user has named the record.
+func (f *consumeFlags) hidesAborted() bool {
+	return f.isolation == "read_committed" || (f.isolation == "" && !f.json && !f.exactOffset)
+}
+
 // uncommitted finds the records of aborted and of open transactions among those that consume prints. A nil one finds
 // none.
 type uncommitted struct {
-	// outcomes is by topic. It is nil if the output has no place for the outcome. Then there are only warnings.
-	outcomes map[string]*records.Outcomes
-	warnings *warnings
+	outcomes map[string]*records.Outcomes // by topic
+	// marks: the output has a place for the outcome. Otherwise there are warnings.
+	marks, hidesAborted bool
+	warnings            *warnings
 	// txns has the transactions of the records of the last poll.
 	txns map[*kgo.Record]*records.Txn
 	// printed has the transactions with printed records whose markers have not arrived, by partition and producer.
@@ -108,21 +115,19 @@ func producerOf(rec *kgo.Record) partitionProducer {
 
 // openUncommitted returns nil if the command prints only committed records, or if the user has asked for the others
 // and the output has no place for a mark.
-func (f *consumeFlags) openUncommitted(ctx context.Context, topics []string, chosen bool, w *warnings,
+func (f *consumeFlags) openUncommitted(ctx context.Context, topics []string,
 ) (u *uncommitted, closeClient func(), err error) {
-	if f.isolation == "read_committed" || (chosen && !f.json) {
+	if f.isolation == "read_committed" || (f.isolation == "read_uncommitted" && !f.json) {
 		return nil, func() {}, nil
-	}
-	u = &uncommitted{warnings: w, printed: map[partitionProducer]*records.Txn{}}
-	if !f.json {
-		return u, func() {}, nil
 	}
 	cl, err := f.b.Client(ctx) // on the consumer's connection, a question would wait behind its fetch
 	if err != nil {
 		return nil, nil, err
 	}
-	u.outcomes = outcomesOf(cl, topics)
-	return u, cl.Close, nil
+	return &uncommitted{
+		outcomes: outcomesOf(cl, topics), marks: f.json, hidesAborted: f.hidesAborted(), warnings: f.only.warnings,
+		printed: map[partitionProducer]*records.Txn{},
+	}, cl.Close, nil
 }
 
 func outcomesOf(cl *kgo.Client, topics []string) map[string]*records.Outcomes {
@@ -135,7 +140,7 @@ func outcomesOf(cl *kgo.Client, topics []string) map[string]*records.Outcomes {
 
 // polled assigns records to their transactions. Most of these have their markers in the same response.
 func (u *uncommitted) polled(fetches kgo.Fetches) {
-	if u == nil || u.outcomes == nil {
+	if u == nil {
 		return
 	}
 	u.txns = records.TxnsOf(fetches)
@@ -167,15 +172,8 @@ func (r *reading) warnOfUnended(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
 	defer cancel()
-	cl, err := r.b.Client(ctx)
-	if err != nil {
-		warnOfOutcome(u.warnings, adminapi.OutcomeUnknown)
-		return
-	}
-	defer cl.Close()
-	outcomes := outcomesOf(cl, r.topics)
 	for p, t := range u.printed {
-		if outcome := outcomes[p.topic].Await(ctx, t, outcomeTimeout); outcome != adminapi.OutcomeCommitted {
+		if outcome := u.outcomes[p.topic].Await(ctx, t, outcomeTimeout); outcome != adminapi.OutcomeCommitted {
 			warnOfOutcome(u.warnings, outcome)
 		}
 	}
@@ -186,11 +184,10 @@ func (u *uncommitted) outcomeOf(ctx context.Context, rec *kgo.Record) (adminapi.
 	if u == nil || !rec.Attrs.IsTransactional() {
 		return adminapi.OutcomeCommitted, nil
 	}
-	if u.outcomes == nil {
-		if producer := producerOf(rec); u.printed[producer] == nil {
-			u.printed[producer] = records.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
-		}
-		return adminapi.OutcomeCommitted, nil
+	outcome := u.outcomes[rec.Topic].Await(ctx, u.txns[rec], outcomeTimeout)
+	hidden := outcome == adminapi.OutcomeAborted && u.hidesAborted
+	if producer := producerOf(rec); !u.marks && !hidden && u.printed[producer] == nil {
+		u.printed[producer] = records.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
 	}
-	return u.outcomes[rec.Topic].Await(ctx, u.txns[rec], outcomeTimeout), ctx.Err()
+	return outcome, ctx.Err()
 }

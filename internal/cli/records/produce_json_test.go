@@ -175,13 +175,15 @@ func TestNoFieldIsDropped(t *testing.T) {
 		`{"value":"a","transaction":"unknown"}`:               "error",
 		`{"value":"a","transaction":"aborted"}`:               "skipped",
 
-		`{` + long + `,"value_decoded":{"other":1}}`:                "warned",
-		`{"value":"a","value_decoded":{"n":1}}`:                     "warned",
+		// An edit may be lost.
+		`{` + long + `,"value_decoded":{"other":1}}`:            "error",
+		`{"value":"a","value_decoded":{"n":1}}`:                 "error",
+		`{` + long + `,"value_decoded":{"n":9007199254740992}}`: "error",
+
 		`{"value":"a","value_schema_id":7}`:                         "warned",
 		`{"value":"{\"n\":1}"}`:                                     "warned",
 		`{"value":"a"}`:                                             "warned",
 		`{"key":"a","value":null}`:                                  "warned",
-		`{` + long + `,"value_decoded":{"n":9007199254740992}}`:     "warned",
 		`{"value":"a","partition":2}`:                               "warned",
 		`{"value":"a","topic":"b"}`:                                 "warned",
 		`{"value":"a","Value":"b"}`:                                 "warned",
@@ -198,8 +200,8 @@ func TestNoFieldIsDropped(t *testing.T) {
 	}
 	without := records.NewSchemaCheck("o", nil, errors.New("no registry"))
 	got := outcomeOfObject(t, `{"value":`+stored+`,"value_decoded":43,"transaction":"aborted"}`, without, true)
-	message, warned := strings.CutPrefix(got, "warned: ")
-	if !warned {
+	message, refused := strings.CutPrefix(got, "error: ")
+	if !refused {
 		t.Errorf("with --uncommitted, and without a registry: %s", got)
 	}
 	testkit.Golden(t, "with --uncommitted, and without a registry", message)

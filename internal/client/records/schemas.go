@@ -119,8 +119,7 @@ func (c *SchemaCheck) compare(ctx context.Context, g *Input, part int) error {
 		g.warn("%s_schema_id has no effect without %s", name, c.encodeOption(name))
 		return nil
 	case !ok:
-		g.warn("%s_decoded has no effect without %s", name, c.encodeOption(name))
-		return nil
+		return withEncodeHint(name, "%s_decoded has no effect without %s", name, c.encodeOption(name))
 	case given.id != nil && id.ID != schema.ID{Number: *given.id}:
 		return differs(name, id, "%[1]s_schema_id is %[2]d, but the bytes of the %[1]s have the schema %[3]v", name,
 			*given.id, id.ID)
@@ -136,17 +135,14 @@ func (c *SchemaCheck) compare(ctx context.Context, g *Input, part int) error {
 	case err == nil && rawjson.Equal(text, given.json):
 		return nil
 	case err == nil && isRounded(text, given.json):
-		g.warn("%s_decoded differs from the bytes in the last digits of a number, as after jq. The bytes are sent, "+
-			"so a change of that number is lost", name)
-		return nil
+		return differs(name, id, "%s_decoded differs from the bytes in the last digits of a number, as after jq", name)
 	case err == nil && !shareAField(text, given.json):
 		err = fmt.Errorf("the schema %v of this registry has other fields", id.ID)
 	case err == nil:
 		return differs(name, id, "%[1]s_decoded differs from the bytes of the %[1]s", name)
 	}
-	g.warn("the bytes of the %s are sent, and a change in %s_decoded would be lost. They cannot be compared: %s",
-		name, name, schemaclient.Printable(err.Error()))
-	return nil
+	return differs(name, id, "%[1]s_decoded cannot be compared with the bytes of the %[1]s, so a change in it would be "+
+		"lost: %[2]s", name, schemaclient.Printable(err.Error()))
 }
 
 // isRounded reports whether given is the decoded JSON after a program such as jq has rounded its numbers.

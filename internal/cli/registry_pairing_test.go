@@ -41,7 +41,7 @@ func TestRegistryOfAnotherCluster(t *testing.T) {
 	}{
 		"the cluster's own":  {o, inFile(registry(own, true)), false, 0},
 		"another cluster's":  {o, inFile(other), true, 1},
-		"another product":    {o, inFile(registry("other", false)), true, 0},
+		"another product":    {o, inFile(registry("other", false)), true, 1},
 		"one without an id":  {o, inFile(registry("", false)), false, 0},
 		"named by the flag":  {o, " --registry " + other, false, 0},
 		"paired in one file": {noFlag, inFile(other), false, 0},

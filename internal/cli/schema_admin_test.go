@@ -39,3 +39,31 @@ func TestRegistryAtAdminAddress(t *testing.T) {
 		}
 	}
 }
+
+// TestToolsInheritEncryption: the commands and the console write no records with the id of a registration.
+func TestToolsInheritEncryption(t *testing.T) {
+	o := &operator{t: t}
+	o.kafka, o.admin = startNodeWith(t, map[string]string{"registry.listen": "127.0.0.1:0"})
+	o.shows("health --wait 30s --bootstrap " + o.kafka)
+	for _, body := range []string{
+		`{"schema":"\"int\"","ruleSet":{"domainRules":[{"name":"pii","type":"ENCRYPT"}]}}`, `{"schema":"\"long\""}`,
+	} {
+		req := testkit.Must(http.NewRequestWithContext(t.Context(), http.MethodPost,
+			"http://"+o.admin+"/v1/registry/subjects/a/versions", strings.NewReader(body)))
+		resp := testkit.Must(http.DefaultClient.Do(req))
+		testkit.NoErr(t, resp.Body.Close())
+		if resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s", body, resp.Status)
+		}
+	}
+
+	for _, command := range []string{"check", "register"} {
+		if out, code := o.run("schema "+command+" a - --format avro --bootstrap "+o.kafka, `"double"`); code != 0 {
+			t.Errorf("%s: exit code %d: %s", command, code, out)
+		}
+	}
+	var latest struct{ RuleSet any }
+	if o.get("/v1/registry/subjects/a/versions/3", &latest); latest.RuleSet == nil {
+		t.Error("the new version has no rules")
+	}
+}

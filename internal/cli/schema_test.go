@@ -103,7 +103,8 @@ func TestSchemaCommands(t *testing.T) {
 		{"show 7 --version 1", 1, "GET /subjects/7/versions/1"},
 		{
 			"register o-value o.avsc --reference M=money --normalize", 0,
-			`/versions?normalize=true {"references":[{"name":"M","subject":"money","version":2}],"schema":"\"int\""}`,
+			`/versions?inheritEncryption=true&normalize=true ` +
+				`{"references":[{"name":"M","subject":"money","version":2}],"schema":"\"int\""}`,
 		},
 		{"check o-value o.avsc", 1, ""},
 		{"check new o.avsc", 0, ""},
@@ -150,7 +151,7 @@ func TestSchemaFileWithoutConstraints(t *testing.T) {
 	_, shown, _ := chronik(t, words("schema show o-value --json")...)
 	for _, c := range []struct {
 		text, flags string
-		warns       bool
+		refused     bool
 	}{
 		{`{"id":"A7","total":70}`, "", true},
 		{shown, "", true},
@@ -164,10 +165,10 @@ func TestSchemaFileWithoutConstraints(t *testing.T) {
 		writeText(t, "s.json", c.text)
 		for _, command := range []string{"register o-value", "check new"} {
 			code, out, errs := chronik(t, words("schema "+command+" s.json --json"+c.flags)...)
-			if code != 0 || (errs != "") != c.warns || !strings.HasPrefix(out, "{") {
+			if (code != 0) != c.refused || (errs != "") != c.refused || (!c.refused && !strings.HasPrefix(out, "{")) {
 				t.Errorf("%s with %s: exit code %d\n%s%s", command, c.text, code, out, errs)
 			}
-			if c.warns {
+			if c.refused {
 				new(testkit.Transcript).Golden(t, command+" "+c.text, errs)
 			}
 		}

@@ -41,3 +41,7 @@ func AppendMessage(b, indexes, message []byte) []byte {
 	}
 	return append(append(b, indexes...), message...)
 }
+
+// InheritEncryption is a parameter of a registration. With true, the client says that it writes no records with the id
+// that it gets, so the new version may inherit a rule for encryption that the client does not know.
+const InheritEncryption = "inheritEncryption"

@@ -94,6 +94,9 @@ func (r *fileReader) version(s *subject, line int, f map[string]*yaml.Node) *ver
 	if len(r.list) == before && !slices.Contains(schema.Formats, v.Type) {
 		r.add(cmp.Or(f["format"], inline, f["file"]).Line, "the schema needs a format: avro, json or protobuf")
 	}
+	if format == "" && v.Type == schema.JSON {
+		r.check(f["file"].Line, schemacli.CheckJSONFile(name, v.Text, "'format: json'"))
+	}
 	for _, p := range r.pairs(f["references"], "references") {
 		place, err := schemacli.ParsePlace(r.text(p.value, "the reference "+p.name))
 		r.check(p.key.Line, err)

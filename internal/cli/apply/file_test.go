@@ -111,6 +111,7 @@ func TestErrorsHaveLineAndCause(t *testing.T) {
 		"apiVersion: v1\nkind: KafkaTopic\nspec: {}\n",
 		"meta: {name: a}\nspec: {}\n",
 		"x-a: &a [*a]\n",
+		"schemas:\n  a: {file: record.json}\n",
 		bomb,
 	} {
 		_, err := parseText(text)

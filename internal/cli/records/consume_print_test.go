@@ -150,8 +150,11 @@ func TestConsumeDecodesIDsInHeaders(t *testing.T) {
 // TestConsumeDecodesOnlyIfAsked: the registry of a client file or of the environment does not change the output.
 func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
 	t.Chdir(t.TempDir())
-	t.Setenv("CHRONIK_REGISTRY", "http://127.0.0.1:3")
-	testkit.NoErr(t, os.WriteFile("client.properties", []byte("schema.registry.url=http://127.0.0.1:1\n"), 0o600))
+	ofFile, ofVariable := httptest.NewServer(http.NotFoundHandler()), httptest.NewServer(http.NotFoundHandler())
+	defer ofFile.Close()
+	defer ofVariable.Close()
+	t.Setenv("CHRONIK_REGISTRY", ofVariable.URL)
+	testkit.NoErr(t, os.WriteFile("client.properties", []byte("schema.registry.url="+ofFile.URL+"\n"), 0o600))
 	file := testkit.Must(clientconfig.Read("client.properties"))
 	registry := func(file *clientconfig.File, f consumeFlags, flag ...string) string {
 		c := Consume()
@@ -169,7 +172,13 @@ func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
 		registry(file, consumeFlags{}), registry(file, consumeFlags{decode: true}),
 		registry(file, consumeFlags{}, "--registry", "http://127.0.0.1:2"), registry(nil, consumeFlags{decode: true}),
 	}
-	if strings.Join(got, " ") != "<nil> http://127.0.0.1:1 http://127.0.0.1:2 http://127.0.0.1:3" {
+	if strings.Join(got, " ") != "<nil> "+ofFile.URL+" http://127.0.0.1:2 "+ofVariable.URL {
+		t.Error(got)
+	}
+
+	// A registry that does not say whose it is may be another cluster's.
+	t.Setenv("CHRONIK_REGISTRY", "http://127.0.0.1:3")
+	if got := registry(nil, consumeFlags{decode: true}); !strings.HasPrefix(got, "cannot check") {
 		t.Error(got)
 	}
 	t.Setenv("CHRONIK_REGISTRY", "")

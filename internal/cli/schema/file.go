@@ -67,7 +67,9 @@ func (f *schemaFile) read(in io.Reader, args []string) (s schemaclient.Schema, e
 	if s.Text, err = readSchemaText(in, args[1]); err != nil || s.Type != "" {
 		return s, err
 	}
-	s.Type = FormatOf(args[1], s.Text)
+	if s.Type = FormatOf(args[1], s.Text); s.Type == schema.JSON {
+		return s, CheckJSONFile(args[1], s.Text, "--format json")
+	}
 	return s, nil
 }
 
@@ -92,11 +94,11 @@ func onlyAvro(text string) bool {
 		strings.IndexAny(strings.TrimSpace(text), `["`) == 0
 }
 
-// warnOfWrongFile warns if a file that was taken for a JSON Schema constrains nothing. JSON Schema ignores unknown
-// keywords, so almost every JSON object is a valid schema.
-func warnOfWrongFile(errs io.Writer, name, text string) {
+// CheckJSONFile refuses a file that only its name makes a JSON Schema, and that constrains nothing. JSON Schema ignores
+// unknown keywords, so almost every JSON object is a valid schema. option is the way to name the format.
+func CheckJSONFile(name, text, option string) error {
 	what := "has no keyword that constrains a document"
-	advice := "is it a document instead of its schema? --format json turns this warning off"
+	advice := "is it a document instead of its schema? " + option + " confirms that it is a schema"
 	var fields map[string]json.RawMessage
 	_ = json.Unmarshal([]byte(text), &fields) // the registry names the error in a text that is not JSON
 	if bytes.HasPrefix(fields["schema"], []byte(`"`)) {
@@ -107,9 +109,9 @@ func warnOfWrongFile(errs io.Writer, name, text string) {
 		text = string(rest)
 	}
 	if acceptsAll(text) {
-		fmt.Fprintf(errs, "chronik: warning: %s %s. As a JSON Schema, it accepts every document\nchronik: hint: %s\n",
-			name, what, advice)
+		return hint.With(fmt.Errorf("%s %s. As a JSON Schema, it accepts every document", name, what), advice)
 	}
+	return nil
 }
 
 // acceptsAll reports whether a text is a JSON Schema without imports for which every document is valid.

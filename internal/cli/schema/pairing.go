@@ -67,38 +67,32 @@ func checkOwnRegistry(c *cobra.Command, b *connect.Bootstrap, registry *schemacl
 	return foreignRegistry(registry, ui.Either(id == "", "may not", "does not"), b)
 }
 
-// checkUsableRegistry refuses only the registry of another Chronik cluster. Other products are commonly shared between
-// clusters, or stay in use after a migration.
+// checkUsableRegistry refuses a registry that shows the id of another cluster, or cannot be asked for it. If the
+// command converts no records, it also accepts another product, which is commonly shared between clusters.
 func checkUsableRegistry(c *cobra.Command, b *connect.Bootstrap, registry *schemaclient.Client, use Use) error {
 	ctx, cancel := context.WithTimeout(c.Context(), ui.Either(use == WarnOnly, warnOnlyTimeout, connect.AdminTimeout))
 	defer cancel()
-	warn := func(format string, args ...any) {
-		if use != WarnOnly && c.Context().Err() == nil {
-			ui.Warn(c.ErrOrStderr(), fmt.Sprintf(format, args...))
-		}
-	}
 
 	id, err := registry.ClusterID(ctx)
-	if use == WarnOnly && errors.Is(err, context.DeadlineExceeded) {
+	switch {
+	case use == WarnOnly && errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("the registry at %s does not answer", registry)
-	}
-	if err != nil {
-		warn("cannot check that the registry belongs to this cluster: %v", err)
-	}
-	if id == "" {
+	case use != WarnOnly && err != nil:
+		return fmt.Errorf("cannot check that the registry belongs to this cluster: %w", err)
+	case id == "":
 		return nil
 	}
 	if own, err := clusterID(c, b); err != nil || own == id {
 		return err
 	}
 
-	// Only Chronik has this route. Other products may deny an unknown route, so a denial proves nothing.
-	if _, err := registry.State(ctx); err == nil {
-		return foreignRegistry(registry, "does not", b)
+	if use == WarnOnly {
+		// Only Chronik has this route. Other products may deny an unknown route, so a denial proves nothing.
+		if _, err := registry.State(ctx); err != nil {
+			return nil
+		}
 	}
-	warn("the registry at %s belongs to the cluster %s, and not to that at %s; if this is intended, name it with "+
-		"--registry, or in the client properties file beside bootstrap.servers", registry, id, b.Addrs)
-	return nil
+	return foreignRegistry(registry, "does not", b)
 }
 
 func foreignRegistry(registry *schemaclient.Client, verb string, b *connect.Bootstrap) error {

@@ -9,7 +9,6 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -29,9 +28,6 @@ func (fc *fileCommand) complete(c *cobra.Command, f *registryFlags,
 		s, err := fc.read(c.InOrStdin(), args)
 		if err != nil {
 			return err
-		}
-		if fc.format == "" && s.Type == schema.JSON {
-			warnOfWrongFile(c.ErrOrStderr(), args[1], s.Text)
 		}
 		return f.with(c, topicRight(s.Subject, fc.operation), func(ctx context.Context, cl *schemaclient.Client) error {
 			if err := pinReferences(ctx, cl, &s); err != nil {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"chronik/internal/schema"
 )
 
 // This file has data contracts: the metadata and the rules of a version. Only clients execute them.
@@ -70,6 +72,17 @@ func (d *definition) withNumber(number int32) *definition {
 	changed.Metadata = marshal(metadata)
 	changed.dropEmpty()
 	return &changed
+}
+
+// checkInherited refuses a registration whose draft has inherited a rule for encryption (rule G18). A serializer may take
+// only the id from the answer, and would then write plaintext.
+func (c *call) checkInherited(d *draft) error {
+	if d.ownRules || d.onlyContract || !d.encrypts() || c.flag(schema.InheritEncryption) {
+		return nil
+	}
+	return NotPermitted.Errorf("The subject %s has rules for encryption that the request lacks. A serializer gets them "+
+		"with use.latest.version=true and auto.register.schemas=false. To add a version, send its ruleSet, or the "+
+		"parameter %s=true", c.subject, schema.InheritEncryption)
 }
 
 // inherit gives a draft the text and the data contract of the latest version, as far as the request has none.

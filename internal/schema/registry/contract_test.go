@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"chronik/internal/schema"
 )
 
 const (
@@ -23,13 +25,32 @@ func property(name, value string) string {
 
 func TestRegistrationAnswersWithInheritedRules(t *testing.T) { // rule G18
 	runScene(t, func(s *scene) {
-		s.ask(post("a", `"int"`, encryptRule))
+		s.ask(post("a", `"int"`, checkRule))
 		for range 2 { // the version is new, and then it exists
-			s.expect(post("a", `"long"`), whole(2, 2, `"long"`, encryptRule))
+			s.expect(post("a", `"long"`), whole(2, 2, `"long"`, checkRule))
 		}
-		s.expect(post("a", `"int"`), whole(1, 1, `"int"`, encryptRule))
+		s.expect(post("a", `"int"`), whole(1, 1, `"int"`, checkRule))
 		s.ask(`PUT /mode?force=true {"mode":"IMPORT"}`)
-		s.expect(post("a", `"long"`), whole(2, 2, `"long"`, encryptRule))
+		s.expect(post("a", `"long"`), whole(2, 2, `"long"`, checkRule))
+	})
+}
+
+// fromTool turns a registration into that of a client that writes no records.
+func fromTool(request string) string {
+	return strings.Replace(request, "/versions ", "/versions?"+schema.InheritEncryption+"=true ", 1)
+}
+
+func TestSerializerWithoutTheEncryptionRuleGetsNoID(t *testing.T) { // rule G18
+	runScene(t, func(s *scene) {
+		s.ask(post("a", `"int"`))
+		s.ask(post("a", `"long"`, encryptRule))
+		for _, text := range []string{`"int"`, `"long"`, `"double"`} { // an older, the latest and a new version
+			s.expect(post("a", text), "42205 use.latest.version")
+		}
+		s.expect("GET /subjects/a/versions", "[1,2]")
+
+		s.expect(post("a", `"long"`, encryptRule), whole(2, 2, `"long"`, encryptRule))
+		s.expect(fromTool(post("a", `"double"`)), whole(3, 3, `"double"`, encryptRule))
 	})
 }
 
@@ -47,7 +68,7 @@ func TestRulesOfAnotherRegistrysConfigStay(t *testing.T) {
 	runScene(t, func(s *scene) {
 		s.copied(stored("a", 1, 1, `"int"`), stored("a", 2, 2, `"int"`, encryptRule),
 			`{"keytype":"CONFIG","subject":"a"} = {"overrideRuleSet":{"domainRules":[{"type":"ENCRYPT"}]}}`)
-		s.expect(post("a", `"int"`), whole(2, 2, `"int"`, encryptRule))
+		s.expect(fromTool(post("a", `"int"`)), whole(2, 2, `"int"`, encryptRule))
 	})
 }
 

@@ -40,7 +40,7 @@
 //   - G16: The topic has one partition and is compacted. The takeover corrects the policy, and refuses more partitions.
 //   - G17: A subject has at most 10,000 versions.
 //   - G18: The answer to a registration has the data contract of its id, also an inherited one. A lookup finds no
-//     version with rules for encryption that the request lacks.
+//     version with rules for encryption that the request lacks, and a registration inherits them only if it asks to.
 //   - G19: A dry run is the request itself, up to the append of its records.
 //   - G20: Retention spares the topic. After the takeover, no request deletes it or its records, adds partitions, or
 //     changes its policy (packages cleaner and kafka).

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -40,9 +41,7 @@ func register(c *call) (any, error) {
 	}
 	var v *version
 	if err == nil && mustFind {
-		if v, err = c.findRegistered(*d); err == nil {
-			err = c.needsFound(right, c.subject, v)
-		}
+		v, err = c.findRegistered(*d, right)
 	}
 	if err != nil {
 		return nil, err
@@ -70,10 +69,11 @@ func register(c *call) (any, error) {
 	return c.registration(v, d)
 }
 
-// findRegistered returns the version that a registration would find without a change, or nil.
-func (c *call) findRegistered(sent draft) (*version, error) {
+// findRegistered returns the version that a registration would find without a change. It is for a user who lacks the
+// right on the subject, and so gets only such a version.
+func (c *call) findRegistered(sent draft, right acl.Operation) (*version, error) {
 	if sent.id != 0 || sent.onlyContract {
-		return nil, nil
+		return nil, c.needsFound(right, c.subject, nil)
 	}
 	s := c.view.snapshot(c.subject)
 	d, err := c.inherit(sent, s)
@@ -81,7 +81,10 @@ func (c *call) findRegistered(sent draft) (*version, error) {
 		return nil, err
 	}
 	v, _, err := c.match(d, s, d.candidates(s))
-	return v, err
+	if err != nil {
+		return nil, err
+	}
+	return v, cmp.Or(c.needsFound(right, c.subject, v), c.checkInherited(d))
 }
 
 // conflictError is the refusal of an incompatible schema.
@@ -118,6 +121,9 @@ func (c *call) tryRegister(sent draft) (_ *version, err error) {
 	d, n := &sent, &newVersion{after: c.view.snapshot(c.subject)}
 	if d.id == 0 {
 		if d, err = c.inherit(sent, n.after); err != nil {
+			return nil, err
+		}
+		if err := c.checkInherited(d); err != nil {
 			return nil, err
 		}
 	}

@@ -113,8 +113,8 @@ func TestContractsAreKept(t *testing.T) { // rule G15
 		s.expect(post("a", `"int"`, `"schemaTagsToAdd":[{"tags":["PII"]}]`), "42201 schemaTagsToAdd")
 		s.expect(`PUT /config {"defaultRuleSet":{"domainRules":[{"type":"ENCRYPT"}]}}`, "42203 defaultRuleSet")
 		s.expect(post("a", `"int"`, contract, `"schemaTagsToAdd":null`), whole(1, 1, `"int"`, contract))
-		s.expect(post("a", `"int"`), whole(1, 1, `"int"`, contract))
-		s.expect(post("a", `"long"`), whole(2, 2, `"long"`, contract))
+		s.expect(fromTool(post("a", `"int"`)), whole(1, 1, `"int"`, contract))
+		s.expect(fromTool(post("a", `"long"`)), whole(2, 2, `"long"`, contract))
 		s.expect("GET /schemas/ids/2", "{"+contract+`,"schema":"\"long\""}`)
 
 		next := post("a", `"string"`, `"metadata":{"properties":{"major":"2"}},"ruleSet":{}`)

@@ -179,9 +179,17 @@ func (c *Client) Places(ctx context.Context, id int32) ([]SubjectVersion, error)
 	return versions, err
 }
 
+// inheritEncryption is in each registration, because an Encoder reads the rules of a version before it uses its id.
+// Other registries ignore it.
+const inheritEncryption = schema.InheritEncryption + "=true"
+
 // Register adds a schema to its subject unless it is there, and returns its id. ID and Version need the mode IMPORT.
 func (c *Client) Register(ctx context.Context, s Schema, normalize bool) (int32, error) {
-	answer, err := post[Schema](ctx, c, subjectPath(s.Subject)+"/versions"+flag("normalize", normalize), s)
+	query := "?" + inheritEncryption
+	if normalize {
+		query += "&normalize=true"
+	}
+	answer, err := post[Schema](ctx, c, subjectPath(s.Subject)+"/versions"+query, s)
 	return answer.ID, err
 }
 
@@ -233,7 +241,7 @@ func (c *Client) Check(ctx context.Context, s Schema, normalize bool) ([]string,
 	}
 	path := "/compatibility" + subjectPath(s.Subject) + "/versions"
 	query := "?verbose=true&normalize=" + strconv.FormatBool(normalize)
-	v, err := post[verdict](ctx, c, dryRunPath+subjectPath(s.Subject)+"/versions"+query, s)
+	v, err := post[verdict](ctx, c, dryRunPath+subjectPath(s.Subject)+"/versions"+query+"&"+inheritEncryption, s)
 	if e, ok := errors.AsType[*Error](err); ok && e.Code == codeInvalidSchema {
 		return []string{e.Message}, nil
 	}

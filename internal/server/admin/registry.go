@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chronik/internal/client/adminapi"
+	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 )
@@ -66,6 +67,10 @@ func writeRegistry(w http.ResponseWriter, r *http.Request, forChanges func() (Re
 		return
 	}
 	http.StripPrefix(registryPath, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// This address serves the console and the commands. Serializers use the registry's own.
+		if !r.URL.Query().Has(schema.InheritEncryption) {
+			r.URL.RawQuery += "&" + schema.InheritEncryption + "=true"
+		}
 		registry.Serve(w, r, userOf(r.Context()))
 	})).ServeHTTP(w, r)
 }

@@ -440,6 +440,9 @@ func TestRights(t *testing.T) {
 	ci.says(rights+all+"...\n", "--prune")
 	ci.want(ci.export("--only topics"), "secret:")
 
+	admin.apply("acls: [{user: ci, allow: All, group: workers}]", "")
+	ci.refuses("groups: {workers: {settings: {errors.deadletterqueue.topic.name: dlq.other}}}", "")
+
 	exported := admin.export("--only acls")
 	admin.says("acls: []\n...\n", "--prune")
 	admin.says(exported, "")

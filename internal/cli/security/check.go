@@ -34,9 +34,9 @@ const securityCheckLong = "List the listeners and certificates of all nodes, and
 	"It also lists the clients that connected without TLS or without a user: they fail when a cluster requires both. " +
 	"A node remembers them since its start. The exit code is 1 if a way is open, if there are such clients, or if a " +
 	"node does not answer.\n\n" +
-	"With OAuth, it also fails if any issuer, any audience or an unverified e-mail address is accepted, or if it " +
-	"finds that an ACL misses the user or group that it denies. It cannot see the settings of the identity provider, so " +
-	"it only warns of the risks that depend on them. Warnings leave the exit code at 0."
+	"With OAuth, it also fails if the issuer or the audience is not set, if an unverified e-mail address is " +
+	"accepted, or if it finds that an ACL misses the user or group that it denies. It cannot see the settings of the " +
+	"identity provider, so it only warns of the risks that depend on them. Warnings leave the exit code at 0."
 
 // renewal is how long before its end a certificate is reported.
 const renewal = 30 * 24 * time.Hour

@@ -455,8 +455,8 @@ func adminNote(cl *api.Cluster) []api.Problem {
 	return out
 }
 
-// variableNotes reports the variables that nodes ignore. One of them may be a mistyped setting that was meant to
-// protect the node.
+// variableNotes reports the variables that nodes ignore: those of other Kafka images, and on nodes up to 0.10 also
+// mistyped ones. One of them may have been meant to protect the node.
 func variableNotes(answers []Answer) []api.Problem {
 	nodes := map[string][]int32{}
 	for _, a := range answers {

@@ -52,6 +52,14 @@ func TestInitOfASecuredCluster(t *testing.T) {
 	}
 }
 
+func TestInitWithoutANode(t *testing.T) {
+	dir := t.TempDir() + "/data"
+	code, _, errs := chronik(t, "cluster", "init", "--local", dir, "--wait", "1s")
+	if code != 1 || !strings.Contains(errs, "no node answers at its socket in "+dir) {
+		t.Errorf("exit code %d: %s", code, errs)
+	}
+}
+
 func TestInitRefusesFlags(t *testing.T) {
 	for _, flags := range []string{
 		"--local=", "--admin=", "--local a --admin 127.0.0.1:1", "--client file", "--admin 127.0.0.1:1,127.0.0.1:2",

@@ -123,7 +123,8 @@ func (i *initCluster) checkFlags(c *cobra.Command) error {
 func (i *initCluster) awaitAnswer(ctx context.Context, errw io.Writer, end time.Time) (adminapi.InitResult, error) {
 	for shown := time.Now(); ; {
 		result, err := i.ask(ctx, max(time.Until(end), time.Second))
-		if err == nil || adminapi.CodeOf(err) != "" || time.Until(end) < time.Second {
+		isFinal := err == nil || adminapi.CodeOf(err) != "" || errors.Is(err, os.ErrPermission)
+		if isFinal || time.Until(end) < time.Second {
 			return result, explainInit(err)
 		}
 

@@ -65,7 +65,8 @@ func (s *Control) Ask(ctx context.Context, method, path string, timeout time.Dur
 // AskLocal sends an operation of the admin API that the control socket has, too. Only ctx limits its time.
 func AskLocal[A any](ctx context.Context, s *Control, req adminapi.Request[A]) (A, error) {
 	answer, err := adminapi.Call(ctx, adminapi.Client{Node: api.Node{Admin: "localhost"}, Do: s.client(0).Do}, req)
-	if cause, ok := errors.AsType[*net.OpError](err); ok {
+	if err != nil && adminapi.CodeOf(err) == "" {
+		cause := cmp.Or(errors.Unwrap(err), err) // without the host name, which only stands for the socket
 		err = hint.With(fmt.Errorf("no node answers at its socket in %s: %w", s.dataDir(), cause),
 			"run this beside the node, as its user or as root; --local names its data directory")
 	}

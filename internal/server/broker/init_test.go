@@ -148,6 +148,10 @@ func TestInitBesideLaterMembers(t *testing.T) {
 		c.grow()
 		c.Stop(1)
 		time.Sleep(time.Minute)
+		for _, id := range []int{2, 3} {
+			c.env.Net.Hang(c.Host(id), c.RaftAddr(1))
+			time.AfterFunc(1500*time.Millisecond, func() { c.env.Net.Heal(c.Host(id), c.RaftAddr(1)) })
+		}
 		c.restartEmpty(1)
 		if got := testkit.Must(c.initAt(1)); got.Founded || got.ClusterID != c.parts(2).dataDir.ClusterID() {
 			t.Errorf("%+v", got)

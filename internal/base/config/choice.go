@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// This file chooses the values of the cluster settings from the files of several nodes (decision 69). All values that
+// This file chooses the values of the cluster settings from the files of several nodes (decision 68). All values that
 // it gets must be valid, and in the form of Config.ClusterValues.
 
 // safer returns the value that deletes and admits least, for two different values of a setting. With more values, their
@@ -143,10 +143,10 @@ func (v ClusterValues) WithoutDeletion() ClusterValues {
 	})
 }
 
-// WithoutTokenGroups returns v with the values with which a token gets nothing from its groups, and passes no ACL that
-// denies a group.
-func (v ClusterValues) WithoutTokenGroups() ClusterValues {
-	return v.with(ClusterValues{groupsClaim: "", missingGroups: "unknown"})
+// WithTokenGroupsOf returns v with the values of other for the groups in a token. With the defaults, a token gets
+// nothing from its groups, and passes no ACL that denies a group.
+func (v ClusterValues) WithTokenGroupsOf(other ClusterValues) ClusterValues {
+	return v.with(ClusterValues{groupsClaim: other.Of(groupsClaim), missingGroups: other.Of(missingGroups)})
 }
 
 func (v ClusterValues) with(changes ClusterValues) ClusterValues {

@@ -88,7 +88,7 @@ func TestChosenValuesAreValidTogether(t *testing.T) {
 		files := []ClusterValues{validFile(t), validFile(t), validFile(t)}
 		safest := Safest(files)
 		updated, _ := files[0].Updated(files[1:2])
-		for _, v := range []ClusterValues{safest, updated, safest.WithoutDeletion().WithoutTokenGroups()} {
+		for _, v := range []ClusterValues{safest, updated, safest.WithoutDeletion().WithTokenGroupsOf(nil)} {
 			if _, err := v.Parse(); err != nil {
 				t.Fatalf("%v: %v", v, err)
 			}

@@ -38,9 +38,10 @@ func NewCache() *Cache {
 }
 
 // NewNodeCache is NewCache for a starting node with these values in its file. Its Image may be old, and the other files
-// may differ. So until SetInterimSettings, the cluster settings let nothing expire, and the file admits no token.
+// may differ. So until SetInterimSettings, the cluster settings let nothing expire, and the file's values for the
+// groups in tokens do not count.
 func NewNodeCache(file config.ClusterValues) *Cache {
-	s := &Cache{interim: NewClusterSettings(file.WithoutDeletion().WithoutTokenGroups()), starting: true}
+	s := &Cache{interim: NewClusterSettings(file.WithoutDeletion().WithTokenGroupsOf(nil)), starting: true}
 	s.img.Store(s.withLocalSettings(emptyImage()))
 	return s
 }

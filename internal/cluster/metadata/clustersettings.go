@@ -14,7 +14,7 @@ import (
 	"chronik/internal/cluster/topicconfig"
 )
 
-// ClusterSettings are the settings that are equal on all nodes (decision 69). They never change: a new one takes their
+// ClusterSettings are the settings that are equal on all nodes (decision 68). They never change: a new one takes their
 // place.
 type ClusterSettings struct {
 	*config.ClusterSettings
@@ -98,9 +98,14 @@ func (w *work) storeSettings(index ident.Index, values config.ClusterValues) err
 	if _, err := values.Parse(); err != nil {
 		return err
 	}
-	settings := NewClusterSettings(values)
-	w.img.stored = storedSettings{index, settings.Named(), settings}
+	w.img.stored = storing(index, values)
 	return nil
+}
+
+// storing returns the line with values that are valid together.
+func storing(index ident.Index, values config.ClusterValues) storedSettings {
+	settings := NewClusterSettings(values)
+	return storedSettings{index, settings.Named(), settings}
 }
 
 // dropClusterName keeps a staging cluster from showing the name of its original.
@@ -108,7 +113,7 @@ func (w *work) dropClusterName() {
 	if old := w.img.stored; old.Index != 0 {
 		values := maps.Clone(old.Values)
 		delete(values, "cluster.name")
-		w.img.stored = storedSettings{old.Index, values, NewClusterSettings(values)}
+		w.img.stored = storing(old.Index, values)
 	}
 }
 

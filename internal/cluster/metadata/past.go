@@ -7,7 +7,8 @@ import (
 )
 
 // WithNewest returns the Image of an earlier moment with the parts that must not go back (rule P4): the users, ACLs,
-// quotas and revoked certificates of the newest Image, its counters for ids, and the id of the object store.
+// quotas and revoked certificates of the newest Image, its settings for the groups in tokens, its counters for ids, and
+// the id of the object store.
 // nextGroup lies above all groups that are known from other sources, because even the newest Image may be older than a
 // topic.
 func (i *Image) WithNewest(newest *Image, nextGroup ident.RaftGroupID) *Image {
@@ -17,5 +18,8 @@ func (i *Image) WithNewest(newest *Image, nextGroup ident.RaftGroupID) *Image {
 	img.NextReplica = max(i.NextReplica, newest.NextReplica)
 	img.NextProducerID = max(i.NextProducerID, newest.NextProducerID)
 	img.Tiers.StoreID = cmp.Or(newest.Tiers.StoreID, i.Tiers.StoreID)
+	if old := i.stored; old.Index != 0 {
+		img.stored = storing(old.Index, old.Values.WithTokenGroupsOf(newest.stored.Values))
+	}
 	return &img
 }

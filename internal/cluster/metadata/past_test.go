@@ -20,3 +20,12 @@ func TestWithNewest(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsOfTokensDoNotGoBack(t *testing.T) {
+	past := &Image{stored: storing(3, map[string]string{"oauth.missing_groups": "none", "cluster.name": "then"})}
+	newest := &Image{stored: storing(7, map[string]string{"oauth.groups": "roles", "cluster.name": "now"})}
+	got := past.WithNewest(newest, 0).ClusterSettings()
+	if got.GroupsClaim != "roles" || got.MissingGroups != "unknown" || got.Name != "then" {
+		t.Errorf("%v", got.Named())
+	}
+}

@@ -142,6 +142,21 @@ func TestEntryForTheTime(t *testing.T) {
 	}
 }
 
+func TestLowerRetentionOfIDsHoldsWithoutANewLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldWith(t, 7*24*time.Hour)
+		expect(t, w.end(4, w.begin(7), true)(), nil)
+		c := w.leader()
+		c.shard.Do(func() { w.retention = time.Minute })
+
+		time.Sleep(forgetLook + 20*time.Second)
+		synctest.Wait()
+		if w.nodes[1].sm.Txn("a") != nil {
+			t.Error("the id is not forgotten")
+		}
+	})
+}
+
 func TestUnusedIDsAreForgotten(t *testing.T) {
 	for _, retention := range []time.Duration{time.Minute, 24 * time.Hour, 7 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {

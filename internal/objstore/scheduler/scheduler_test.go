@@ -118,6 +118,19 @@ func TestIntervalFollowsThePartitions(t *testing.T) {
 	}
 }
 
+func TestPolicyChangesWhileTheSchedulerRuns(t *testing.T) {
+	s := fakeleader.NewSite(t)
+	var policy scheduler.Policy
+	m := scheduler.New(scheduler.Options{
+		Cluster: s.Cluster, RaftGroups: s.Node, Policy: func() scheduler.Policy { return policy },
+	})
+	for _, policy.Interval = range []time.Duration{time.Hour, time.Second} {
+		if got := m.Stats().Interval; got != policy.Interval {
+			t.Errorf("the interval is %v, want %v", got, policy.Interval)
+		}
+	}
+}
+
 // The metadata, a new leader and a partition's first record do not wait for a distant recovery point. Other changes do.
 func TestUploadsBetweenRecoveryPoints(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {

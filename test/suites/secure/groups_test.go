@@ -367,6 +367,40 @@ func (c company) sessions() {
 	testkit.Golden(c.t, "the node has stopped", c.send(browser, "GET", c.Node(1).Admin, "/v1/login", "", ""))
 }
 
+// restartWithClaim restarts nodes one by one with a new value of oauth.groups.
+func (c company) restartWithClaim(claim string, nodes ...int) {
+	c.t.Helper()
+	for _, id := range nodes {
+		c.Set(id, "oauth.groups="+claim)
+		c.Restart(id)
+		c.Eventually(time.Minute, "the node is ready", func() error { return c.Ready(id) })
+	}
+}
+
+// TestClaimChangesWithTheLastNode keeps a connection to node 1 open while the last node restarts.
+func TestClaimChangesWithTheLastNode(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t)
+	c.Must("acl", "create", "--principal", "Group:shop", "--consume", "shop-orders")
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("shop-orders")}}
+	member := c.member("shop")
+	wantCode := func(want int16) func() error {
+		return func() error {
+			resp, err := req.RequestWith(t.Context(), member.Broker(1))
+			if err == nil && resp.Topics[0].ErrorCode != want {
+				err = fmt.Errorf("the error code is %d", resp.Topics[0].ErrorCode)
+			}
+			return err
+		}
+	}
+
+	c.restartWithClaim("roles", 1, 2)
+	c.Eventually(time.Minute, "the stored claim holds", wantCode(0))
+	c.restartWithClaim("roles", 3)
+	c.Eventually(20*time.Second, "the old groups are gone", wantCode(kerr.TopicAuthorizationFailed.Code))
+}
+
 // TestGroupACLsWithoutClaim creates ACLs for groups on a node without oauth.groups.
 func TestGroupACLsWithoutClaim(t *testing.T) {
 	t.Parallel()

@@ -68,10 +68,9 @@ func TestKeycloak(t *testing.T) {
 		k.admin("DELETE", mapper, "")
 	}
 
-	// Node 3 names users by their address, and reads Keycloak's groups.
-	c.Set(3, "oauth.principal=email", "oauth.groups=groups")
-	c.Restart(3)
-	c.Eventually(time.Minute, "node 3 is ready", func() error { return c.Ready(3) })
+	// Node 3 names users by their address, and the cluster reads Keycloak's groups.
+	c.Set(3, "oauth.principal=email")
+	c.restartWithClaim("groups", 1, 2, 3)
 	c.wantStatus("401", c.http(), 3, orders, k.userToken("mallory"))
 	c.wantStatus("403", c.http(), 3, cards, k.userToken("carl"))
 	k.addMapper("oidc-group-membership-mapper", `"claim.name":"groups","full.path":"true","access.token.claim":"true"`)
@@ -82,6 +81,8 @@ func TestKeycloak(t *testing.T) {
 	c.syncMetadata()
 	c.wantStatus("403", c.http(), 3, cards, k.userToken("carl"))
 	c.wantFinding(1, api.ProviderDecides) // it still fails, because node 3 reads other claims
+
+	c.restartWithClaim("realm_access.roles", 3, 2, 1)
 
 	// The first tokens with a new key work.
 	k.admin("POST", "/company/components", `{"name":"next","providerId":"rsa-generated",

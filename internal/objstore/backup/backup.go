@@ -1,7 +1,8 @@
 // Package backup takes checkpoints and copies them to the object store. It also gives the node the bytes of backups
 // from there. Package layout has the format and the method of the copies.
 //
-//	backup.go       starts the uploads, and finds bytes for transfers
+//	backup.go       starts the uploads
+//	copies.go       opens the backups as sources of snapshots, backfills and repairs
 //	archive.go      gives package scheduler the groups of this node
 //	objectstore.go  the content of the object store, and whether it is the right one
 //	checkpoints.go  checkpoints on request, also on all nodes
@@ -16,16 +17,12 @@
 package backup
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
-	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
@@ -202,38 +199,4 @@ func (b *Service) awaitFolder(ctx context.Context) {
 
 func (b *Service) isInFolder(m *scheduler.Scheduler) bool {
 	return m.Cluster().ID() == b.opt.Metadata.Image().Folder()
-}
-
-// folderName returns the cluster's folder, "" while the node does not know its cluster. The data directory knows that
-// before the metadata does.
-func (b *Service) folderName() string {
-	return cmp.Or(b.opt.Metadata.Image().Folder(), b.opt.DataDir.ClusterID())
-}
-
-const (
-	// backupLeast is the size from which a backup is looked up in the object store. For smaller ones, the request
-	// takes longer than a transfer.
-	backupLeast = snapshot.ChunkBytes
-	// backupRest is the time for which a failed object store is not used: a node comes back with hundreds of groups,
-	// and each would wait for it.
-	backupRest = 30 * time.Second
-)
-
-// Chunks opens the object store's copy of a group whose backup is about to be received. It is raftgroup's
-// Options.OpenBackup.
-func (b *Service) Chunks(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
-	id := b.folderName()
-	if b.bucket == nil || id == "" || size < backupLeast ||
-		time.Now().UnixNano() < b.restsUntil.Load() {
-		return nil, nil
-	}
-	cl, err := layout.New(b.bucket).Cluster(id)
-	if err != nil {
-		return nil, err
-	}
-	src, err := cl.Source(ctx, g)
-	if err != nil && !errors.Is(err, context.Canceled) {
-		b.restsUntil.Store(time.Now().Add(backupRest).UnixNano())
-	}
-	return src, err
 }

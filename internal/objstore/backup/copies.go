@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/snapshot"
 	"chronik/internal/storage/repair"
 )
 
@@ -14,24 +16,68 @@ import (
 // objects, so they are spread from the newest to the oldest.
 const backupsForRepair = 8
 
-// Copies implements repair.Options.Backups.
-func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.ReadFunc, error) {
-	id := b.folderName()
-	if b.bucket == nil || id == "" {
-		return nil, nil
+const (
+	// backupLeast is the size from which a backup is looked up in the object store. For smaller ones, the request
+	// takes longer than a transfer.
+	backupLeast = snapshot.ChunkBytes
+	// backupRest is the time for which a failed object store is not used: a node comes back with hundreds of groups,
+	// and each would wait for it.
+	backupRest = 30 * time.Second
+)
+
+var errFolderChanged = errors.New("the cluster has just moved to another folder of the object store")
+
+// ownBackups lists the backups of a group from which a replica may take bytes, the newest first. It fails if they may
+// belong to another history, whose batches can have the right offsets and epochs, and valid checksums.
+func (b *Service) ownBackups(ctx context.Context, g ident.RaftGroupID) (*layout.Cluster, []layout.Ref, error) {
+	folder := b.opt.Metadata.Image().Folder()
+	if b.bucket == nil || folder == "" {
+		return nil, nil, nil
 	}
-	cl, err := layout.New(b.bucket).Cluster(id)
+	cl, err := layout.New(b.bucket).Cluster(folder)
 	if err != nil {
-		return nil, err
-	}
-	// A batch of another history can have the right offset and epoch, and a valid checksum.
-	if err := b.opt.Fence.CheckOwn(ctx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	refs, err := cl.Backups(ctx, g)
+	if err != nil || len(refs) == 0 {
+		return nil, nil, err
+	}
+
+	// Another history stores its token before its first backup. So only a check after the listing covers all of them.
+	if err := b.opt.Fence.CheckOwn(ctx); err != nil {
+		return nil, nil, err
+	}
+	if b.opt.Metadata.Image().Folder() != folder {
+		return nil, nil, errFolderChanged // the token is that of the new one
+	}
+	return cl, refs, nil
+}
+
+// Chunks opens the backups of a group whose snapshot is about to be received. It is raftgroup's Options.OpenBackup.
+func (b *Service) Chunks(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
+	// The check of the token may need the metadata, and so it would wait for this very snapshot.
+	if g == ident.MetaRaftGroup || size < backupLeast || time.Now().UnixNano() < b.restsUntil.Load() {
+		return nil, nil
+	}
+
+	var src snapshot.ChunkSource
+	cl, refs, err := b.ownBackups(ctx, g)
+	if len(refs) > 0 {
+		src, err = cl.Source(ctx, refs)
+	}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		b.restsUntil.Store(time.Now().Add(backupRest).UnixNano())
+	}
+	return src, err
+}
+
+// Copies implements repair.Options.Backups.
+func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.ReadFunc, error) {
+	cl, refs, err := b.ownBackups(ctx, g)
 	if err != nil {
 		return nil, err
 	}
+
 	copies := make([]repair.ReadFunc, min(len(refs), backupsForRepair))
 	for i := range copies {
 		ref := refs[i*(len(refs)-1)/max(len(copies)-1, 1)]

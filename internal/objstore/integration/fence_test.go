@@ -19,8 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
@@ -428,5 +430,31 @@ func TestDisksGoBackDuringAHold(t *testing.T) {
 		sleepUntil(40)
 		b.want(api.BackupComplete, api.LevelNote)
 		b.wantRestored(a.id)
+	})
+}
+
+// TestUndoneBackupIsNoSource: the folder still has the token of the undone history, and no node has seen that yet.
+func TestUndoneBackupIsNoSource(t *testing.T) {
+	withHistory(t, 1, func(a *history) {
+		group := ident.RaftGroupID(a.describe().Topics[0].Partitions[0].RaftGroupID)
+		open := func(h *history) (asChunks, asCopies bool) {
+			backups := testnode.Broker(h.Cluster, 1).Source().Backups.(*backup.Service)
+			chunks, _ := backups.Chunks(t.Context(), group, 1<<30)
+			copies, _ := backups.Copies(t.Context(), group)
+			return chunks != nil, len(copies) > 0
+		}
+		b := a.snapshot("b")
+		a.write("aa")
+		if asChunks, asCopies := open(a); !asChunks || !asCopies {
+			t.Fatalf("its own backup is a source of snapshots: %v, of repairs: %v", asChunks, asCopies)
+		}
+		a.Kill(1)
+
+		b.link.down.Store(true)
+		b.start()
+		b.link.down.Store(false)
+		if asChunks, asCopies := open(b); asChunks || asCopies {
+			t.Errorf("the undone backup is a source of snapshots: %v, of repairs: %v", asChunks, asCopies)
+		}
 	})
 }

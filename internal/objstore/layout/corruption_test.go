@@ -97,7 +97,7 @@ func TestNothingThere(t *testing.T) {
 	r := newRig(t)
 	_, err := r.c.Newest(t.Context(), testGroup, nil)
 	testkit.WantErr(t, err, ErrNoBackup)
-	src, err := r.c.Source(t.Context(), testGroup)
+	src, err := r.c.Source(t.Context(), testkit.Must(r.c.Backups(t.Context(), testGroup)))
 	if src != nil || err != nil {
 		t.Fatalf("source %v, %v", src, err)
 	}
@@ -149,7 +149,7 @@ func TestSource(t *testing.T) {
 	r.put(10)
 	r.append("0.log", testkit.Noise(2, 1000))
 	r.put(20)
-	src := testkit.Must(r.c.Source(t.Context(), testGroup))
+	src := testkit.Must(r.c.Source(t.Context(), testkit.Must(r.c.Backups(t.Context(), testGroup))))
 	defer src.Close()
 	mf := fileManifest("0.log", r.files["0.log"])
 	buf := make([]byte, 0, mib)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 
-	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/snapshot"
 )
@@ -80,12 +79,8 @@ func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) erro
 		"bytes %d to %d were wrong when read before, or the manifest's hash of them is", e.Off, e.Off+e.Len)
 }
 
-// Source returns the newest backups of the group as a source of chunks, nil if the store has no readable one.
-func (c *Cluster) Source(ctx context.Context, g ident.RaftGroupID) (snapshot.ChunkSource, error) {
-	refs, err := c.Backups(ctx, g)
-	if err != nil {
-		return nil, err
-	}
+// Source returns the first readable ones of a result of Backups as a source of chunks, nil if there is none.
+func (c *Cluster) Source(ctx context.Context, refs []Ref) (snapshot.ChunkSource, error) {
 	s := &source{c: c}
 	for _, r := range refs {
 		m, err := c.Manifest(ctx, r)
@@ -120,14 +115,9 @@ func (s *source) Close() {}
 
 var _ snapshot.RangeSource = (*source)(nil)
 
-// ReadRange implements snapshot.RangeSource.
-func (s *source) ReadRange(ctx context.Context, name string, p []byte, off int64) (n int, err error) {
-	for _, m := range s.manifests {
-		if n, err = s.c.ReadUnchecked(ctx, m, name, p, off); n > 0 || err != nil {
-			break
-		}
-	}
-	return n, err
+// ReadRange implements snapshot.RangeSource. It reads only the newest backup, because a confirmation holds for one.
+func (s *source) ReadRange(ctx context.Context, name string, p []byte, off int64) (int, error) {
+	return s.c.ReadUnchecked(ctx, s.manifests[0], name, p, off)
 }
 
 // ReadChunk implements snapshot.ChunkSource. Data files only grow, so a chunk can only be at the same place

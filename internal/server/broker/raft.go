@@ -74,7 +74,8 @@ func addRaft(
 			Proposed: budget.Proposed, Received: budget.Received, Sent: budget.Sent, Applying: budget.Replay,
 		},
 		OpenBackup: func(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
-			return r.backups.get().Chunks(ctx, g, size)
+			backup, err := r.backups.get().Chunks(ctx, g, size)
+			return r.repairs.get().ConfirmRanges(g, backup), err
 		},
 		Repair: func(ctx context.Context, replica *raftgroup.Replica, onlyKnown bool) (int, error) {
 			return r.repairs.get().Repair(ctx, replica, onlyKnown)

@@ -99,7 +99,7 @@ func (s *Service) restStore(err error) {
 type streamSources []*streamSource
 
 // backfillSources has the order of a snapshot's sources: the newest backup, nodes in this rack, followers, and the
-// leader. Older backups come last. bytes is how much the replica lacks.
+// leader. All backups come last, for what no node has. bytes is how much the replica lacks.
 func (s *Service) backfillSources(ctx context.Context, r *raftgroup.Replica, bytes int64) (all streamSources) {
 	base := snapshot.StreamOptions{Group: r.Group(), Base: r.Dir(), Reserve: s.opt.DiskReserve}
 	for _, node := range s.nodesWithCopies(r) {
@@ -115,14 +115,16 @@ func (s *Service) backfillSources(ctx context.Context, r *raftgroup.Replica, byt
 	if err != nil {
 		all = append(all, &streamSource{name: storeName, err: err, silent: true, mayHave: true})
 	}
-	for k, read := range backups {
+	fromStore := func(read ReadFunc) *streamSource {
 		src := &streamSource{ctx: ctx, s: s, opt: base, name: storeName}
 		src.opt.Backup = read
-		if k == 0 && bytes >= snapshot.ChunkBytes { // for less, its requests take longer than a transfer
-			all = slices.Insert(all, 0, src)
-		} else {
-			all = append(all, src)
-		}
+		return src
+	}
+	if len(backups) > 0 && bytes >= snapshot.ChunkBytes { // for less, its requests take longer than a transfer
+		all = slices.Insert(all, 0, fromStore(s.confirmed(r.Group(), backups[0])))
+	}
+	for _, read := range backups {
+		all = append(all, fromStore(s.lastResort(r.Group(), read)))
 	}
 	return all
 }

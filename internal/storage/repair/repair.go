@@ -5,7 +5,8 @@
 //
 // All replicas of a partition and its backups have the same bytes at the same place of the same file. So a repair asks
 // for bytes by file and position: first the other nodes, then the object store. They answer without a check, also if
-// they are corrupt themselves, because their corruption may lie in other batches.
+// they are corrupt themselves, because their corruption may lie in other batches. A backup may have another history, so
+// the replicas compare it with their files first (confirm.go).
 //
 // Package raftgroup decides when a repair runs, and who leads meanwhile. Package segment checks the copies and writes
 // them.

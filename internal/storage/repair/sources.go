@@ -32,7 +32,10 @@ type source struct {
 	piece []byte
 }
 
-// fill is a segment.Copy.
+func (s *source) asCopy(ctx context.Context) segment.Copy {
+	return func(file string, p []byte, off int64) error { return s.fill(ctx, file, p, off) }
+}
+
 func (s *source) fill(ctx context.Context, file string, p []byte, off int64) error {
 	for len(p) > 0 {
 		// A copy of a short or absent file is asked once for each piece, and not for each batch.
@@ -82,7 +85,13 @@ type sources struct {
 
 // sourcesOf returns the nodes of the other members. The backups follow when these lack a batch.
 func (s *Service) sourcesOf(r *raftgroup.Replica) *sources {
-	from := &sources{backups: func(ctx context.Context) ([]ReadFunc, error) { return s.opt.Backups(ctx, r.Group()) }}
+	from := &sources{backups: func(ctx context.Context) ([]ReadFunc, error) {
+		backups, err := s.opt.Backups(ctx, r.Group())
+		for k, read := range backups {
+			backups[k] = s.lastResort(r.Group(), read)
+		}
+		return backups, err
+	}}
 	for _, node := range s.replicaNodes(r) {
 		read := func(ctx context.Context, file string, p []byte, off int64) (int, error) {
 			req := readRequest{Group: r.Group(), File: file, At: off}
@@ -113,7 +122,7 @@ func (s *Service) askForDoubt(ctx context.Context, node ident.NodeID, req readRe
 func (s *sources) copies(ctx context.Context) iter.Seq[segment.Copy] {
 	return func(yield func(segment.Copy) bool) {
 		for i := 0; i < len(s.all) || s.addBackups(ctx); i++ {
-			if !yield(func(file string, p []byte, off int64) error { return s.all[i].fill(ctx, file, p, off) }) {
+			if !yield(s.all[i].asCopy(ctx)) {
 				return
 			}
 		}

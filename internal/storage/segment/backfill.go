@@ -122,6 +122,14 @@ func (l *Log) Backfill(ctx context.Context, i Info, o BackfillOptions) error {
 	if reclaimed, err := l.reclaim(ctx, s, h); reclaimed || err != nil {
 		return err
 	}
+	return fetchAgainAfterFork(o.Sources, func(sources []Source) error {
+		return l.fetchPart(ctx, s, i, BackfillOptions{Sources: sources, Check: o.Check})
+	})
+}
+
+// fetchPart continues the part of a missing segment, and publishes it if it is complete.
+func (l *Log) fetchPart(ctx context.Context, s *segment, i Info, o BackfillOptions) error {
+	h := s.hole.Load()
 	p, err := l.openPart(ctx, s, i, o)
 	if err != nil {
 		return fmt.Errorf("backfill %s: %w", s.path, err)
@@ -131,6 +139,9 @@ func (l *Log) Backfill(ctx context.Context, i Info, o BackfillOptions) error {
 		err = l.publish(s, p)
 	} else if p.shared {
 		h.extendHead(l.fs, s)
+	}
+	if p.forked {
+		h.head.Store(nil) // a new part takes the place of a head, whose file stays until the segment is complete
 	}
 	if err != nil && !s.dropped.Load() {
 		return fmt.Errorf("backfill %s: %w", s.path, err)

@@ -33,6 +33,8 @@ type laterFile struct {
 	replaces bool
 	// own is the log's segment of this name, if it has a file.
 	own *segment
+	// applied are the bytes of own in the pinned state.
+	applied *published
 	// staged is the name of an earlier Continuation's file, or "".
 	staged string
 	// have is the number of bytes of own or staged that are checked and durable. x is their index, if it is in memory.
@@ -105,6 +107,7 @@ func (p *Pin) findOwn(f *laterFile) bool {
 		f.omitted = true
 		return f.sealed
 	}
+	applied := v
 	if a := p.l.ahead.Load(); a != nil && a.seg == s && a.x.size > v.size && a.x.size <= f.Size {
 		v = &a.x
 	}
@@ -112,12 +115,18 @@ func (p *Pin) findOwn(f *laterFile) bool {
 		return true // the file is lost, so it is fetched
 	}
 
-	f.own, f.have = s, v.size
+	f.own, f.applied = s, applied
+	f.continueAt(v)
+	return true
+}
+
+// continueAt has the file continue behind these bytes of the log's own one.
+func (f *laterFile) continueAt(v *published) {
+	f.have = v.size
 	if !v.indexOnDisk {
 		f.x = &indexer{published: *v}
 		f.x.index = index{entries: slices.Clip(v.index.entries), aborted: slices.Clip(v.index.aborted)} // apply has them
 	}
-	return true
 }
 
 // findStaged notes what an earlier Continuation has fetched of a file. It has written the index after the sync, so that
@@ -270,6 +279,36 @@ func (c *Continuation) removeOthers() error {
 func (c *Continuation) buildFile(
 	ctx context.Context, f *laterFile, sources func() []Source, check func(record.Batch) error,
 ) error {
+	return fetchAgainAfterFork(sources(), func(sources []Source) error {
+		err := c.fetchFile(ctx, f, sources, check)
+		if _, forked := errors.AsType[*forkError](err); forked {
+			if stays := c.dropFetched(f); stays != nil {
+				return stays
+			}
+		}
+		return err
+	})
+}
+
+// dropFetched durably removes all that staging has of a file. So its index is never taken for that of the next part.
+func (c *Continuation) dropFetched(f *laterFile) error {
+	f.staged, f.have, f.x = "", 0, nil
+	if f.own != nil {
+		f.continueAt(f.applied)
+	}
+
+	for _, name := range []string{c.idxPath(f), c.path(f.Name())} {
+		if err := vfs.RemoveIfExists(c.l.fs, name); err != nil {
+			return err
+		}
+	}
+	return vfs.SyncDir(c.l.fs, c.dir)
+}
+
+// fetchFile is one attempt of buildFile.
+func (c *Continuation) fetchFile(
+	ctx context.Context, f *laterFile, sources []Source, check func(record.Batch) error,
+) error {
 	fs, final := c.l.fs, c.path(f.Name())
 	p := &part{fs: fs, info: f.Info, path: final + partSuffix, check: check, progress: &progress{x: f.x}}
 	switch {
@@ -294,10 +333,13 @@ func (c *Continuation) buildFile(
 		p.x = x
 	}
 
+	if p.shared {
+		p.applied = f.applied.size
+	}
 	if err := p.open(ctx); err != nil {
 		return err
 	}
-	err := p.close(p.fill(ctx, sources()))
+	err := p.close(p.fill(ctx, sources))
 	c.noteProgress(f, p)
 	if err != nil || p.path == final {
 		return err

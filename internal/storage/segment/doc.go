@@ -92,6 +92,10 @@
 // again, and continues behind the last intact one. If the replica has had the beginning of the segment, that file is
 // the part (head.go).
 //
+// If no source continues a part, it may have batches of another history. A source proves that with an intact batch in
+// the place of one of them (histories.go). The fetched bytes are then dropped, and that source sends all of them again
+// (rule J7).
+//
 // A witness makes sealed segments missing (Log.DropFiles):
 //
 //  1. Their files are synced. The applier exchanges them for missing ones, as Replace does.

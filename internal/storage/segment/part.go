@@ -2,6 +2,7 @@ package segment
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,32 @@ var ErrMustCopy = errors.New("the file must be checked and copied")
 type Source interface {
 	// Open returns the bytes of a segment from a position to its end. An error ends the fetch.
 	Open(i Info, from int64) (io.ReadCloser, error)
-	// Failed receives the reason why a reader has failed. It wraps ErrCorrupt if the bytes were wrong.
+	// Failed receives the reason why a reader has failed. It wraps ErrCorrupt only if the bytes were wrong at a
+	// position where a batch must begin in this source.
 	Failed(err error)
+}
+
+// forkError means that no source continues a part, and that one has batches of another history in its place. The
+// fetched bytes are dropped then.
+type forkError struct {
+	source Source
+	offset int64
+}
+
+func (e *forkError) Error() string {
+	return fmt.Sprintf("%v from offset %d: the fetched ones before it belong to another history", ErrNoSource, e.offset)
+}
+
+func (e *forkError) Unwrap() error { return ErrNoSource }
+
+// fetchAgainAfterFork calls fetch, and once more if that has dropped its bytes. The source that has contradicted them
+// comes first then, so that the same bytes do not arrive again.
+func fetchAgainAfterFork(sources []Source, fetch func([]Source) error) error {
+	err := fetch(sources)
+	if fork, ok := errors.AsType[*forkError](err); ok && !errors.Is(err, ErrMustCopy) {
+		return fetch(append([]Source{fork.source}, sources...))
+	}
+	return err
 }
 
 // progress is how far a part is.
@@ -53,6 +78,8 @@ type part struct {
 	// shared: it is a link to a file that this replica has appended to. Behind the checked bytes, such a file may have
 	// valid batches that were never applied (rule V8). So it is never searched for its end, and never removed.
 	shared bool
+	// applied is the number of bytes at its start that are known to be applied, and not fetched.
+	applied int64
 	*progress
 
 	f vfs.File
@@ -63,6 +90,8 @@ type part struct {
 	unsynced int64
 	// named: the name of the file is durable. syncFailed: its bytes may never be.
 	named, syncFailed bool
+	// forked: its fetched bytes must be dropped, see forkError.
+	forked bool
 }
 
 // open opens the part. If its progress is unknown, the intact batches at its start count.
@@ -122,50 +151,83 @@ func (p *part) add(r io.Reader) error {
 
 // fill asks the sources in turn until the part is complete, or all of them have failed at the same batch.
 func (p *part) fill(ctx context.Context, sources []Source) error {
+	var contradicts Source
 	for turn, failures := 0, 0; p.x.size < p.info.Size; turn++ {
 		if failures == len(sources) {
-			return fmt.Errorf("%w from offset %d", ErrNoSource, max(p.x.next, p.info.BaseOffset))
+			next := max(p.x.next, p.info.BaseOffset)
+			if p.forked = contradicts != nil; p.forked {
+				return &forkError{source: contradicts, offset: next}
+			}
+			return fmt.Errorf("%w from offset %d", ErrNoSource, next)
 		}
 
-		before := p.x.size
-		if err := p.copyFrom(ctx, sources[turn%len(sources)]); err != nil {
+		src, before := sources[turn%len(sources)], p.x.size
+		failure, err := p.copyFrom(ctx, src)
+		if err != nil {
 			return err
 		}
+
+		// A source of another history is intact, although its batches do not begin where those of the part end.
+		forked := false
 		if p.x.size > before {
-			failures = 0
+			failures, contradicts = 0, nil
+		} else if errors.Is(failure, ErrCorrupt) && before > p.applied {
+			var unknown error
+			forked, unknown = p.compareWith(src)
+			failure = cmp.Or(unknown, failure)
+		}
+		if forked {
+			contradicts = src
+		} else if failure != nil {
+			src.Failed(failure)
 		}
 		failures++
 	}
 	return nil
 }
 
-// copyFrom appends the batches of one source until it fails. It returns only errors of this node.
-func (p *part) copyFrom(ctx context.Context, src Source) error {
+// copyFrom appends the batches of one source until it fails. err is an error of this node.
+func (p *part) copyFrom(ctx context.Context, src Source) (failure, err error) {
 	r, err := src.Open(p.info, p.x.size)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { _ = r.Close() }() // read only
 
-	for p.x.size < p.info.Size {
-		failure := p.add(r)
+	for failure == nil && p.x.size < p.info.Size {
+		failure = p.add(r)
 		if failure != nil || len(p.buf) >= chunkSize || p.x.size == p.info.Size {
 			if err := p.write(); err != nil {
-				return err
+				return nil, err
 			}
 		}
 
 		switch {
 		case ctx.Err() != nil:
-			return errors.Join(ctx.Err(), p.write())
+			return nil, errors.Join(ctx.Err(), p.write())
 		case p.isUnwanted != nil && p.isUnwanted():
-			return errors.Join(ErrClosed, p.write())
-		case failure != nil:
-			src.Failed(failure)
-			return nil
+			return nil, errors.Join(ErrClosed, p.write())
 		}
 	}
-	return nil
+	return failure, nil
+}
+
+// compareWith reports whether a source has another history than the written batches. After an error, that is unknown.
+func (p *part) compareWith(src Source) (forked bool, failure error) {
+	readSource := func(_ string, b []byte, off int64) error {
+		upTo := p.info
+		upTo.Size = off + int64(len(b))
+		r, err := src.Open(upTo, off)
+		if err == nil {
+			_, err = io.ReadFull(r, b)
+			_ = r.Close() // read only
+		}
+		failure = cmp.Or(failure, err)
+		return err
+	}
+
+	c := comparison{name: p.info.Name(), end: p.info.Size, a: copyIn(p.f), b: readSource}
+	return c.run(p.x.index.entries, p.x.size).Forked, failure
 }
 
 func (p *part) write() error {
@@ -216,7 +278,9 @@ func (p *part) close(err error) error {
 	case p.syncFailed && p.shared:
 		p.x = nil
 		return fmt.Errorf("%w: %w", ErrMustCopy, err)
-	case p.syncFailed || p.filled.Load() == 0:
+	case p.forked && p.shared: // the file stays, because it has applied bytes
+		p.x = nil
+	case p.syncFailed || p.forked || p.filled.Load() == 0:
 		p.x = newIndexer(p.info.BaseOffset)
 		p.filled.Store(0)
 		if stays := p.fs.Remove(p.path); stays != nil {

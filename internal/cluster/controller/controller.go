@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
@@ -62,8 +63,9 @@ type Options struct {
 	Transport *transport.Transport
 	// Release lets a new replica take part in its group.
 	Release func(ident.RaftGroupID)
-	// Keeps, if set, reports whether a retired replica must stay on the disk for now.
-	Keeps func(ident.ReplicaID) bool
+	// HasLoss is losses.Notes.Concerns. It lets moves wait. Requests and deletions use SurveyLosses.
+	HasLoss      func(group string) bool
+	SurveyLosses losses.Survey
 	// Registration returns the command that registers this node in the metadata.
 	Registration func() (*metadata.RegisterBroker, error)
 	// Serving reports whether the node serves clients.
@@ -147,13 +149,13 @@ func New(opt Options) *Controller {
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, served: opt.Served, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,
 		creations: opt.Creations, release: opt.Release, registration: opt.Registration,
-		updates: c.updates, feed: opt.Metadata.Follow(), keeps: opt.Keeps,
+		updates: c.updates, feed: opt.Metadata.Follow(), surveyLosses: opt.SurveyLosses,
 	}
 	p := &planner{
 		view: v, commands: c, served: opt.Served, known: &c.known, askLoads: c.askLoads,
-		limit: opt.ReplicaLimit,
+		limit: opt.ReplicaLimit, hasLoss: opt.HasLoss,
 	}
-	c.requests = &requests{planner: p, leaderships: c.leaderships}
+	c.requests = &requests{planner: p, leaderships: c.leaderships, surveyLosses: opt.SurveyLosses}
 	c.mover = &mover{planner: p, traffic: &c.traffic, jobs: opt.Jobs}
 	return c
 }

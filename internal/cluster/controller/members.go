@@ -222,6 +222,9 @@ func groupStatus(st raftgroup.Status) metadata.RaftGroupStatus {
 
 // takeStep proposes a membership change to the group, or hands the leadership to a replica that will.
 func (cs *changes) takeStep(ch *change, p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus) {
+	if takesLiveVoter(p, step) && cs.c.opt.HasLoss(p.Name()) {
+		return // the move had begun before the loss was noted
+	}
 	if !reflect.DeepEqual(step, ch.step) {
 		ch.step, ch.steppedAt = step, time.Now()
 	} else if time.Now().Before(ch.repeatAt) {

@@ -59,7 +59,8 @@ type planner struct {
 	served   interface{ Led() []Led }
 	known    *knownLoads
 	askLoads func(ctx context.Context, sizes bool)
-	limit    metadata.Limit // Options.ReplicaLimit
+	limit    metadata.Limit          // Options.ReplicaLimit
+	hasLoss  func(group string) bool // Options.HasLoss
 }
 
 // mover carries out moves. The mover on the next node needs nothing of its state.
@@ -195,6 +196,7 @@ func (p *planner) state(img *metadata.Image) rebalance.State {
 		Size:    func(g ident.RaftGroupID) int64 { return loads[g].size },
 		Load:    func(g ident.RaftGroupID) int64 { return loads[g].rate },
 		Limit:   p.limit,
+		HasLoss: p.hasLoss,
 	}
 }
 

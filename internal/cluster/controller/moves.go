@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/availability"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -82,7 +83,8 @@ type Plan struct {
 // requests carries out the requests of administrators.
 type requests struct {
 	*planner
-	leaderships *leaderships
+	leaderships  *leaderships
+	surveyLosses losses.Survey
 }
 
 // Rebalance stores the assignments that spread the replicas and the leaderships evenly, unless it is a dry run. The
@@ -98,7 +100,7 @@ func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
 	var out Moves
 	if !dryRun {
 		changes := r.state(img).Even()
-		if err := r.checkLimit(img, changes); err != nil {
+		if err := cmp.Or(r.checkLimit(img, changes), r.checkLosses(ctx, changes)); err != nil {
 			return out, err
 		}
 		err := r.assign(ctx, assignments(changes, ReasonRebalance), func(i int) {
@@ -274,7 +276,9 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 			}
 		}
 		changes, blocked := s.Replication(t.Partitions, n)
-		return Plan{changes, blocked, s.Stalled()}, r.checkLimit(s.Image, changes)
+		plan := Plan{changes, blocked, s.Stalled()}
+		err := cmp.Or(r.checkLimit(s.Image, changes), r.blockForLosses(ctx, &plan))
+		return plan, err
 	})
 }
 
@@ -335,6 +339,9 @@ func (r *requests) Drain(ctx context.Context, node ident.NodeID, on, dryRun bool
 	if on {
 		plan.Changes, plan.Blocked = s.drained(node)
 		plan.Stalled = s.Stalled()
+		if err := r.blockForLosses(ctx, &plan); err != nil {
+			return Plan{}, err
+		}
 	} else {
 		plan.Changes = s.stays(node)
 	}
@@ -413,6 +420,9 @@ func (r *requests) RemoveNodeBy(ctx context.Context, retire metadata.Command, no
 	}
 	img := r.metadata.Image()
 	if err := r.situation(img).mayLeave(node, true); err != nil {
+		return err
+	}
+	if err := r.checkNoLoss(ctx, node); err != nil {
 		return err
 	}
 	drain := fmt.Sprintf("'chronik cluster drain %d' moves them to other nodes", node)

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
@@ -36,7 +37,7 @@ type replicas struct {
 	served       Served
 	creations    Creations
 	release      func(ident.RaftGroupID)
-	keeps        func(ident.ReplicaID) bool
+	surveyLosses losses.Survey
 	registration func() (*metadata.RegisterBroker, error)
 
 	// created is progress.Created.
@@ -56,11 +57,9 @@ func (rs *replicas) reconcileReplicas(ctx context.Context) error {
 	if complete {
 		rs.created.Store(uint64(news.Image.NextReplica))
 	}
-	if rs.keeps != nil {
-		plan.Retired = slices.DeleteFunc(plan.Retired, func(l metadata.Local) bool { return rs.keeps(l.Replica) })
-	}
-	if len(plan.Retired) > 0 {
-		err = errors.Join(err, rs.retire(plan.Retired))
+	retired, unknown := rs.withoutLosses(ctx, plan.Retired)
+	if err = errors.Join(err, unknown); len(retired) > 0 {
+		err = errors.Join(err, rs.retire(retired))
 	}
 	if len(plan.Lost) > 0 {
 		w := plan.Lost[0]

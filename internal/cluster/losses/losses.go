@@ -3,6 +3,9 @@
 // A node notes a loss durably before it acts on it. It also gives its notes to the other nodes, so that they stand
 // while it is down. The file belongs to no directory id, and a file that cannot be read counts as a note.
 //
+// While a note names a group, no node deletes the files of one of its replicas, not even after the deletion of its
+// topic. Moves that take a replica away wait, a witness drops nothing, and no node leaves the cluster.
+//
 // These losses are found:
 //
 //   - A majority of a group's voters has lost the end of its Raft log: before the group elects the best log.
@@ -64,6 +67,22 @@ type Note struct {
 	Groups []string `json:"groups,omitempty"`
 	More   bool     `json:"more,omitempty"`
 }
+
+// Noted has notes of any nodes.
+type Noted []Note
+
+// Concerns reports whether a note names a group, or may have omitted it. Any replica of such a group may have the only
+// copy of lost writes, whatever the cause, and whichever node has found it.
+func (all Noted) Concerns(group string) bool {
+	return slices.ContainsFunc(all, func(note Note) bool {
+		_, named := slices.BinarySearch(note.Groups, group)
+		return named || note.More
+	})
+}
+
+// Survey returns the notes of this node and of the connected ones. It precedes each deletion of a replica's files,
+// because a node that was away may not have the notes of the others yet. After an error, nothing may be deleted.
+type Survey func(context.Context) (Noted, error)
 
 // Notes are those of one node. They are safe for concurrent use.
 type Notes struct {
@@ -234,15 +253,14 @@ func (n *Notes) Accept() ([]Note, error) {
 	return accepted, nil
 }
 
-// Keeps reports whether a replica here may have the only copy of writes that its group has lost. Nothing may destroy it
-// then. The latest retry of each such replica, if any, is called when the loss is accepted.
+// Concerns is that of the notes on this node.
+func (n *Notes) Concerns(group string) bool { return n.Keeps(0, group, nil) }
+
+// Keeps is Concerns for a replica that waits. The latest retry of each, if any, is called when the loss is accepted.
 func (n *Notes) Keeps(replica ident.ReplicaID, group string, retry func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	keeps := slices.ContainsFunc(n.all.Notes, func(note Note) bool {
-		_, named := slices.BinarySearch(note.Groups, group)
-		return note.Node == n.node && (note.Cause == Diverged || note.Cause == Unknown) && (named || note.More)
-	})
+	keeps := Noted(n.all.Notes).Concerns(group)
 	if keeps && retry != nil {
 		n.kept[replica] = retry
 	}

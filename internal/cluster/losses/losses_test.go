@@ -79,13 +79,13 @@ func TestKeeps(t *testing.T) {
 	n.Add(UnsureMajority, "t-1", func() {})
 	n.AddCopies([]Note{{Cause: Diverged, Node: 2, Groups: []string{"t-2"}}})
 	testkit.NoErr(t, n.Store(t.Context()))
-	for i, want := range []bool{true, false, false} {
+	for i, want := range []bool{true, true, true, false} {
 		if got := n.Keeps(ident.ReplicaID(i), fmt.Sprint("t-", i), func() { retries++ }); got != want {
 			t.Errorf("t-%d: %v", i, got)
 		}
 	}
 
-	if testkit.Must(n.Accept()); retries != 1 || n.Keeps(0, "t-0", nil) {
+	if testkit.Must(n.Accept()); retries != 3 || n.Keeps(0, "t-0", nil) {
 		t.Errorf("%d retries", retries)
 	}
 }

@@ -28,6 +28,7 @@ func (s State) MayBegin(atOnce int) []ident.RaftGroupID {
 	for p := range s.Image.RaftGroups() {
 		switch to := arriving(p); {
 		case p.Kind == ident.KindMetadata: // it has small replicas, on all nodes
+		case s.waitsForOperator(p): // it takes no turn from the others
 		case len(to) > 0 || (p.Move != nil && p.Move.Begun):
 			if !slices.ContainsFunc(to, func(n ident.NodeID) bool { return !s.Takes(n) }) && !s.lacksCopies(p) {
 				atOnce--
@@ -46,6 +47,22 @@ func (s State) MayBegin(atOnce int) []ident.RaftGroupID {
 		waiting = slices.Delete(waiting, i, i+1)
 	}
 	return out
+}
+
+// waitsForOperator reports whether the group's move takes away a replica that may have lost writes.
+func (s State) waitsForOperator(p *metadata.Partition) bool {
+	if p.Move == nil || s.HasLoss == nil {
+		return false
+	}
+	return Change{Partition: p, Nodes: p.Move.Nodes, Witness: &p.Move.Witness}.TakesReplica() && s.HasLoss(p.Name())
+}
+
+// TakesReplica reports whether a voter loses records by the change, because it leaves or becomes the witness.
+func (c Change) TakesReplica() bool {
+	return len(c.Nodes) > 0 && slices.ContainsFunc(c.Partition.Replicas, func(r metadata.Replica) bool {
+		staysWitness := r.Witness && (c.Witness == nil || *c.Witness == r.Node)
+		return r.Voter() && !slices.Contains(c.Nodes, r.Node) && !staysWitness
+	})
 }
 
 func count(receives map[ident.NodeID]int, to []ident.NodeID) {

@@ -33,6 +33,8 @@ type State struct {
 	Load func(ident.RaftGroupID) int64
 	// Limit keeps the moves that nobody has asked for away from nodes with too many replicas. It may be nil.
 	Limit metadata.Limit
+	// HasLoss reports whether a loss of writes is noted for the group with this name. It may be nil.
+	HasLoss func(group string) bool
 }
 
 // Alive reports whether a node answers. It may be full or stalled.

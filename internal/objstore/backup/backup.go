@@ -20,6 +20,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"

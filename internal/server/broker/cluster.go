@@ -61,7 +61,7 @@ func addCluster(
 		Served: served, Creations: store.memory, Serving: n.serving.Load, CutOff: c.cutOff, Logger: n.log, Jobs: n.jobs,
 		Coordinators: int32(cfg.Group.Partitions), Snapshots: n.process.scheduler.snapshots,
 		BeforeBackfill: func(g ident.RaftGroupID) { raft.backfills.Seal(g, func() {}) },
-		Keeps:          func(replica ident.ReplicaID) bool { return c.keeps(replica, nil) },
+		HasLoss:        store.losses.Concerns, SurveyLosses: lossSurvey(&c.self, store.losses),
 
 		// The controller calls none of these before it runs, and the member exists by then.
 		Release:      func(g ident.RaftGroupID) { c.member.Release(g) },

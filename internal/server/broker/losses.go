@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,6 +84,36 @@ func addLossSharing(n *node, self peers.Self, notes *losses.Notes) {
 		}
 		return result, nil
 	}))
+}
+
+// surveyTimeout is the time in which a node sends its notes for a survey. They are in its memory.
+const surveyTimeout = time.Second
+
+// lossSurvey reads self only when the survey runs, because the controller is made before it.
+func lossSurvey(self *peers.Self, notes *losses.Notes) losses.Survey {
+	return func(ctx context.Context) (losses.Noted, error) { return surveyLosses(ctx, *self, notes) }
+}
+
+// surveyLosses is a losses.Survey. Each note is copied to all connected nodes, so most of these suffice.
+func surveyLosses(ctx context.Context, self peers.Self, notes *losses.Notes) (losses.Noted, error) {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+
+	var noted losses.Noted
+	var failure error
+	answered, silent := 1, 0
+	for _, reply := range methodAcceptLoss.AskEach(ctx, self, self.Others(), true) {
+		switch {
+		case reply.Err == nil:
+			noted, answered = append(noted, reply.Answer...), answered+1
+		case !errors.Is(reply.Err, peers.ErrNotConnected) && !errors.Is(reply.Err, peers.ErrOldRelease):
+			failure, silent = fmt.Errorf("ask node %d for its notes of lost writes: %w", reply.Node, reply.Err), silent+1
+		}
+	}
+	if silent >= answered {
+		return nil, failure
+	}
+	return append(noted, notes.All()...), nil
 }
 
 // copyLosses sends each change of this node's notes to each other node, until that has taken it. It repeats nothing

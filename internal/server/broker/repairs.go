@@ -24,7 +24,8 @@ func addRepairs(
 		Work: n.process.scheduler.repairs, Receiver: snapshots.receiver, DiskReserve: store.disk.Reserve(),
 		FS: limits.fs, ReplicasDir: store.replicasDir(), ReplayDir: path.Join(n.cfg.Node.DataDir, "replay"),
 		Raftlog: store.raftlog, FormerLogs: store.dataDir.FormerLogs, KeyBytes: int64(n.cfg.Log.Cleaner.DedupeBuffer),
-		SealForWitness: raft.backfills.sealForWitness,
+		SealForWitness: raft.backfills.sealForWitness, HasLoss: store.losses.Concerns,
+		SurveyLosses: lossSurvey(&self, store.losses),
 	})
 	raft.repairs.bind(repairs)
 	repairs.AddMethods(n.methods)

@@ -395,7 +395,7 @@ func TestSweepDonors(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.upkeep.RemoveRetired(img); err != nil {
+	if err := s.upkeep.RemoveRetired(t.Context(), img); err != nil {
 		t.Fatal(err)
 	}
 	left := map[string]bool{}

@@ -34,7 +34,8 @@ func addUpkeep(
 	upkeep := cleaner.New(cleaner.Options{
 		Self: self, Config: n.cfg, FS: limits.fs, ReplicasDir: store.replicasDir(), Raftlog: store.raftlog,
 		Partitions: &served.partitions, Corruption: corruption, DiskTight: store.disk.Tight, Host: raft.host,
-		SourceStart: mirrors.mirrors.SourceStart, DropOffsets: served.dropOffsets, HeldOffsets: served.heldOffsets,
+		SurveyLosses: lossSurvey(&self, store.losses),
+		SourceStart:  mirrors.mirrors.SourceStart, DropOffsets: served.dropOffsets, HeldOffsets: served.heldOffsets,
 		Compaction: n.process.scheduler.compaction, Scrub: n.process.scheduler.scrub,
 		ScrubIdentity: func() error { return store.scrubIdentity(corruption) },
 	})

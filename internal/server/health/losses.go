@@ -33,6 +33,21 @@ func (v *View) lossRisks() (risks []api.StopRisk) {
 	return risks
 }
 
+// waitsForAcceptedLoss reports whether a move takes away a replica that may have lost writes. A note without groups
+// concerns all.
+func (v *View) waitsForAcceptedLoss(p *api.Partition, m *api.MoveProgress) bool {
+	leaves := func(node int32) bool { return !slices.Contains(m.To, node) }
+	witnessLeaves := m.FromWitness != 0 && m.FromWitness != m.ToWitness && leaves(m.FromWitness)
+	if p.Move.Cancelled || (!slices.ContainsFunc(m.From, leaves) && !witnessLeaves) {
+		return false
+	}
+
+	return slices.ContainsFunc(v.losses, func(loss api.Problem) bool {
+		_, named := slices.BinarySearch(loss.RaftGroups, p.RaftGroup)
+		return named || len(loss.RaftGroups) == 0
+	})
+}
+
 // adviseOnLosses gives the advice of a note to the problems that follow from it. These do not end by themselves.
 func (v *View) adviseOnLosses(problems []api.Problem) {
 	follows := func(kind string) bool { return kind == NoLeader || kind == Corrupt || kind == CorruptMajority }

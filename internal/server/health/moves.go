@@ -90,6 +90,8 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 		m.WaitsFor = fmt.Sprintf("%s waits for its turn to move", p.RaftGroup)
 	}
 	switch {
+	case v.waitsForAcceptedLoss(p, &m):
+		m.WaitsFor, m.Stalled = p.RaftGroup+" keeps its replicas until its loss of writes is accepted", true
 	case short:
 		m.WaitsFor, m.Stalled = v.missingQuorumText(at), true
 	case len(away) > 0 && !p.Move.Cancelled:

@@ -63,7 +63,7 @@ func (u *Upkeep) removeOld(ctx context.Context) {
 		Advice:  "the node must be allowed to delete all files in its data directory",
 		Do: func(ctx context.Context) error {
 			u.ApplyRetention(ctx)
-			return u.RemoveRetired(u.opt.Metadata.Image())
+			return u.RemoveRetired(ctx, u.opt.Metadata.Image())
 		},
 	})
 }

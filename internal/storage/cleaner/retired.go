@@ -1,21 +1,25 @@
 package cleaner
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path"
 	"strconv"
 	"strings"
+	"sync"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 )
 
 // RemoveRetired removes directories of replicas that were here under an earlier directory id. They served as sources of
-// bytes until the metadata retired them. Directories that this Image has not retired stay, and so do unknown ones.
+// bytes until the metadata retired them. Directories that this Image has not retired stay, and so do unknown ones,
+// and those that a noted loss concerns.
 // The Image must have caught up with the cluster once since the start.
-func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
+func (u *Upkeep) RemoveRetired(ctx context.Context, img *metadata.Image) error {
 	names, err := vfs.List(u.opt.FS, u.opt.ReplicasDir)
 	if err != nil {
 		return err
@@ -25,6 +29,7 @@ func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
 		live[c.Replica] = true
 	}
 	var groups map[string]ident.RaftGroupID // by key; made when first needed
+	survey := sync.OnceValues(func() (losses.Noted, error) { return u.opt.SurveyLosses(ctx) })
 	var errs []error
 	for _, name := range names {
 		key, id, ok := splitReplicaDir(name)
@@ -44,6 +49,16 @@ func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
 		if known && u.awaitsRecords(img.Partition(group)) {
 			continue
 		}
+
+		noted, err := survey()
+		if err != nil {
+			return err
+		}
+		// The directory of a deleted topic does not show its name, so any note may concern it.
+		if (known && noted.Concerns(img.Partition(group).Name())) || (!known && len(noted) > 0) {
+			continue
+		}
+
 		if err := vfs.RemoveLargeDir(u.opt.FS, path.Join(u.opt.ReplicasDir, name)); err != nil {
 			errs = append(errs, fmt.Errorf("remove %s: %w", name, err))
 			continue

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
@@ -37,6 +38,8 @@ type Options struct {
 	Host        *raftgroup.Host
 	Partitions  *replicas.Partitions
 	Corruption  *Corruption
+	// SurveyLosses finds the groups whose former replicas must stay.
+	SurveyLosses losses.Survey
 	// ScrubIdentity checks store.id, and repairs it.
 	ScrubIdentity func() error
 	// DropOffsets removes the offsets that consumer groups have committed for some topics.

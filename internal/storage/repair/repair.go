@@ -25,6 +25,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
@@ -60,6 +61,9 @@ type Options struct {
 	KeyBytes int64
 	// SealForWitness seals the active segment of a partition that this node leads, if it is too large for a witness.
 	SealForWitness func(ident.RaftGroupID)
+	// HasLoss is losses.Notes.Concerns. The witness of a group with a noted loss keeps its records.
+	HasLoss      func(group string) bool
+	SurveyLosses losses.Survey
 }
 
 // maxRepairs is how many replicas of a node are repaired at a time. A failing disk may corrupt thousands.

@@ -112,7 +112,15 @@ func (s *Service) Secure(
 		}
 		return raftgroup.SecuredWithRecords
 	})
-	return slices.Min(results)
+
+	// After a loss of writes, the replicas may have other records than the witness.
+	secured := slices.Min(results)
+	if secured == raftgroup.SecuredWithRecords {
+		if noted, err := s.opt.SurveyLosses(ctx); err != nil || noted.Concerns(p.Name()) {
+			return raftgroup.SecuredState
+		}
+	}
+	return secured
 }
 
 func (s *Service) runWitnesses(ctx context.Context) {
@@ -134,7 +142,7 @@ func (s *Service) tendWitnesses(ctx context.Context) error {
 		if r.IsLeader() {
 			s.opt.SealForWitness(p.RaftGroup)
 		}
-		if p.MayDrop(own.ID) && own.Voter() && !own.Lost && s.looksComplete(p) {
+		if p.MayDrop(own.ID) && own.Voter() && !own.Lost && s.looksComplete(p) && !s.opt.HasLoss(p.Name()) {
 			if sm := runningState(r); sm != nil && sm.HasOldBytes() {
 				due = append(due, r)
 			}

@@ -38,6 +38,9 @@ func (c *stopCheck) harmByDestruction(p *api.Partition) harm {
 			current, copies = current+1, copies+1
 		case f.FillsItsRole():
 			current++
+			if becomesWitness(p, r) {
+				reasons += fmt.Sprintf("; node %d may become the witness at any moment", r.Node)
+			}
 		default:
 			if f.TakesNewRecords() {
 				current++

@@ -46,6 +46,9 @@ func TestMayDestroy(t *testing.T) {
 		"the only replica":         {func(b *backfilling) { b.p.Replicas = b.p.Replicas[1:2] }, true, false},
 		"no replica":               {func(b *backfilling) { b.p.Replicas = b.p.Replicas[:1] }, true, true},
 		"its disk is unknown":      {func(b *backfilling) { b.fill(3); b.node(2).Disk = nil }, false, false},
+		"another becomes the witness": {
+			func(b *backfilling) { b.p.Move = &api.Assignment{Nodes: []int32{1, 2}, Witness: 3} }, true, false,
+		},
 		"soon the only replica": {
 			func(b *backfilling) { b.p.Move = &api.Assignment{Nodes: []int32{2}, Begun: true} }, true, false,
 		},

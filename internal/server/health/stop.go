@@ -181,9 +181,11 @@ func (c *stopCheck) harmTo(p *api.Partition, factor int, votes func(api.Partitio
 	return harm{}
 }
 
-// flawsOf is View.flawsOf, but also knows which voters their leaders count as not in sync.
+// flawsOf is View.flawsOf, but also knows which voters their leaders count as not in sync. A replica that a move makes
+// the witness is no copy, because it may have dropped its old records before the operator acts.
 func (c *stopCheck) flawsOf(p *api.Partition, r api.PartitionReplica) replicastate.Flaws {
-	return c.view.flawsOf(r) | replicastate.Behind.If(c.Lags(p.RaftGroupID, r.Node))
+	return c.view.flawsOf(r) | replicastate.Behind.If(c.Lags(p.RaftGroupID, r.Node)) |
+		replicastate.Witness.If(becomesWitness(p, r))
 }
 
 // voterOf returns a replica as a voter on which a stop may rely, and the words that follow the name of its node in a

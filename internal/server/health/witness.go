@@ -17,6 +17,10 @@ const NoWitness = "no_witness"
 
 func isWitness(r api.PartitionReplica) bool { return r.Witness }
 
+func becomesWitness(p *api.Partition, r api.PartitionReplica) bool {
+	return !r.Witness && p.Move != nil && p.Move.Witness == r.Node
+}
+
 // witnessNode returns the node of the witness that votes, 0 if there is none.
 func witnessNode(p *api.Partition) int32 {
 	for _, r := range p.Replicas {

@@ -46,3 +46,27 @@ func TestReadyBesidePartitionsWithoutMajority(t *testing.T) {
 		env.Eventually(time.Minute, "both nodes are ready again", func() error { return ready(1, 2) })
 	})
 }
+
+// TestReadyDuringElections: a load balancer must not drop all nodes because the leaderships of one move.
+func TestReadyDuringElections(t *testing.T) {
+	inproc.Run(t, startNode, func(env *inproc.Env) {
+		c := env.Cluster("node", 3, nil)
+		testkit.Must(kadm.NewClient(c.Client()).CreateTopic(env.T.Context(), 12, 3, nil, "logs"))
+		time.Sleep(10 * time.Second)
+		c.AwaitReady()
+
+		// In virtual time a planned handover takes no time at all, and so the node becomes silent.
+		for _, other := range []int{2, 3} {
+			env.Net.Hang(c.Host(1), c.RaftAddr(other))
+			env.Net.Hang(c.Host(other), c.RaftAddr(1))
+		}
+		ready := func(id int) error { return c.Node(id).Process.(*Broker).Source().Ready() }
+		for range 1000 {
+			time.Sleep(20 * time.Millisecond)
+			testkit.NoErr(env.T, errors.Join(ready(2), ready(3)))
+		}
+		if ready(1) == nil {
+			env.T.Error("a node that reaches no other one is ready")
+		}
+	})
+}

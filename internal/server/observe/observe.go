@@ -1,6 +1,7 @@
 // Package observe shows a node and its cluster to operators.
 //
 //	status.go    this node: its replicas, their partitions and transfers
+//	ready.go     whether this node is ready for clients
 //	quorum.go    groups without a majority, and the reasons; metaquorum.go has the replicas of the metadata
 //	metrics.go   the metrics of the replicas, the raftlog and the connections with other nodes
 //	storage.go   where the records of a topic are, on all nodes and in the object store
@@ -112,6 +113,10 @@ type View struct {
 	returning  atomic.Pointer[api.Return]     // nil: this node is not returning
 	saturation atomic.Pointer[api.Saturation] // nil: this node is not saturated
 	notGaining atomic.Pointer[api.Problem]    // nil: this node is not behind, or gains on its leaders
+
+	// These belong to the running computation of readiness.
+	wasReady    bool
+	leaderWaits leaderWaits
 }
 
 // New returns a View.

@@ -37,6 +37,9 @@ func withShortName(dir *os.File, use func(string) error) error {
 	return use(link)
 }
 
+// Revalidate implements Revalidator.
+func (osFS) Revalidate(dir string) error { return reopen(dir) }
+
 // OpenDirect returns nil: direct writes exist only on Linux.
 func OpenDirect(FS, string) *Direct { return nil }
 

@@ -105,8 +105,30 @@ func (d *directory) Create(ctx context.Context) error {
 		d.do(ctx, func(context.Context, func()) error { return d.makeDir(d.root) }))
 }
 
+// revalidate makes the changes of other machines visible in a directory of the store, and on the way to it. An NFS
+// client would otherwise hide a new knock, token or folder for up to a minute.
+func (d *directory) revalidate(dir string) error {
+	shared, ok := d.fs.(vfs.Revalidator)
+	if !ok {
+		return nil
+	}
+	_ = shared.Revalidate(path.Dir(d.root)) // it may be closed to this user; another node may have made the root
+
+	at := ""
+	for name := range strings.SplitSeq(path.Clean("/"+dir), "/") {
+		at = path.Join(at, name)
+		if err := shared.Revalidate(d.path(at)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // open opens the file of an object and returns its size.
 func (d *directory) open(name string) (vfs.File, int64, error) {
+	if err := d.revalidate(path.Dir(name)); err != nil {
+		return nil, 0, notFound(err)
+	}
 	f, err := d.fs.Open(d.path(name))
 	if err != nil {
 		return nil, 0, notFound(err)
@@ -369,7 +391,11 @@ func (d *directory) read(ctx context.Context, dir string) (objects []bucket.Obje
 	}
 	var got listing
 	err = d.do(ctx, func(ctx context.Context, moved func()) error {
-		names, err := vfs.List(d.fs, d.path(dir))
+		var names []string
+		err := d.revalidate(dir)
+		if err == nil {
+			names, err = vfs.List(d.fs, d.path(dir))
+		}
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
 		}

@@ -132,6 +132,8 @@ chronik cluster decommission 4 --dry-run
 chronik cluster decommission 4
 chronik cluster recover --data-dir /var/lib/chronik --dry-run
 chronik cluster resume-retention --dry-run
+chronik cluster confirm moved --data-dir /var/lib/chronik
+chronik cluster confirm restored
 chronik cluster upgrade hold
 chronik cluster upgrade status
 chronik cluster upgrade finalize --dry-run

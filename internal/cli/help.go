@@ -25,7 +25,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 		{"First start", "init"},
 		{"Restarts and upgrades", "may-stop maintenance settings upgrade"},
 		{"Scaling", "rebalance drain decommission speed-up"},
-		{"Disaster recovery", "recover resume-retention accept-loss"},
+		{"Disaster recovery", "recover confirm resume-retention accept-loss"},
 	},
 	"dev": {
 		{"Run and inspect", "run ps assert-fired"},

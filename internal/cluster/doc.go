@@ -8,6 +8,7 @@
 //	availability               which Raft groups can commit, and which the loss of nodes or of a zone would stop
 //	identity                   finds out whether a data directory is the node's own, an older copy or empty
 //	membership                 how a node joins, rejoins after it was wiped or restored, and leaves
+//	confirm                    keeps a cluster that may be moved, copied or put back from deleting and writing outside
 //	losses                     the notes of acknowledged writes that may be lost
 //	feature, upgrade           the features of each cluster version; raises and holds that version
 //	leaders, gossip            the leader of each Raft group; how the nodes tell each other

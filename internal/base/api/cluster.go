@@ -34,6 +34,8 @@ type Cluster struct {
 	RestoreInfo *RestoreInfo `json:"rescue,omitempty"`
 	// RestoredTopics are the topics whose retention is paused after their own restore.
 	RestoredTopics []string `json:"restored_topics,omitempty"`
+	// Unconfirmed is set if the cluster is a copy or was put back, and waits for `chronik cluster confirm restored`.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// UpgradeHold is nil unless an operator holds the upgrade.
 	UpgradeHold *UpgradeHold `json:"upgrade_hold,omitempty"`
 	// Starting is the step of the start that the answering node waits for. It is empty when clients are served.

@@ -158,6 +158,10 @@ type GroupProblem struct {
 // accepted that.
 const LostWrites = "lost_writes"
 
+// Unconfirmed is the kind of the problem of a cluster that deletes nothing and writes to nothing outside, because it
+// may be a copy or put back.
+const Unconfirmed = "unconfirmed"
+
 // Kinds of a GroupProblem.
 const (
 	DeadLettersWait   = "dead_letters_wait"    // a share group cannot write to its dead-letter topic

@@ -20,6 +20,8 @@ type Release struct {
 	// Uncounted are the partitions and the shards of consumer groups whose leaders have not answered. The numbers lack
 	// their part.
 	Uncounted []string `json:"uncounted,omitempty"`
+	// Unchecked is set if all retention has waited for an object store that fails. It resumes, too.
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 // ReleasedTopic is a topic with paused retention, and the data that is removed when it resumes.

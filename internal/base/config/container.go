@@ -40,6 +40,9 @@ func (c *Config) deriveContainer() {
 	}
 }
 
+// GuessesAddress reports whether kafka.advertised is the address that the container happens to have.
+func (c *Config) GuessesAddress() bool { return c.guessed != nil }
+
 func (c *Config) warnGuessed() *hint.Error {
 	if c.guessed == nil {
 		return nil

@@ -11,6 +11,6 @@ func Command() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 	c.AddCommand(newRebalance(), newMaintenance(), newMayStop(), newDrain(), newRemoveNode(), newRecover(), newRelease())
-	c.AddCommand(newInit(), newSettings(), newSpeedUp(), newUpgrade(), newAcceptLoss())
+	c.AddCommand(newInit(), newSettings(), newSpeedUp(), newUpgrade(), newAcceptLoss(), newConfirm())
 	return c
 }

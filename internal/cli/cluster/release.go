@@ -16,7 +16,9 @@ const releaseLong = "Resume retention after a restore, or after `chronik cluster
 	"These commands pause retention for all topics that they bring back. Such a topic loses no records by age or " +
 	"size and is not compacted, and the committed offsets in it do not expire. This command resumes retention for " +
 	"the named topics, or for all. It shows how many records and offsets that removes. To keep them, raise the " +
-	"retention of the topic first. " + ui.ConsentLong
+	"retention of the topic first. " + ui.ConsentLong + "\n\n" +
+	"After a start of all nodes, retention also waits until the object store has shown that no disk was put back. " +
+	"If the store fails, this command without topics ends that wait."
 
 func newRelease() *cobra.Command {
 	var b connect.Bootstrap
@@ -73,8 +75,13 @@ func printRelease(w io.Writer, l *ui.Listing, r api.Release) error {
 	if l.AsJSON() {
 		return ui.PrintJSON(w, r)
 	}
+	if r.Unchecked {
+		fmt.Fprintln(w, ui.Either(r.DryRun, "would end", "ended"), "the wait of retention for the object store")
+	}
 	if len(r.Topics) == 0 {
-		fmt.Fprintln(w, "nothing to resume: retention is not paused")
+		if !r.Unchecked {
+			fmt.Fprintln(w, "nothing to resume: retention is not paused")
+		}
 		return nil
 	}
 	err := printSurplus(w, r)

@@ -125,6 +125,7 @@ func Start(ctx context.Context, opt broker.Options) (*broker.Broker, error) {
 	if n.file == "" {
 		return broker.Start(ctx, opt)
 	}
+	opt.MayMove = true // a kept directory gets new ports
 	path := "/" + rand.Text()
 	l, err := n.listen(path) // first, so that the file exists when the node is ready
 	if err != nil {

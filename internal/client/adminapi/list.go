@@ -30,6 +30,8 @@ var Declared = []AnyRequest{
 	CheckStop{},
 	RemoveNode{},
 	ReleaseTopics{},
+	ConfirmMoved{},
+	ConfirmRestored{},
 	GetUpgrade{},
 	HoldUpgrade{},
 	FinalizeUpgrade{},

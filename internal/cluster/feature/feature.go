@@ -81,6 +81,8 @@ var (
 	DeadLetterACL = row("dead-letter-acl", V011, nothingToUndo)
 	// ClusterSettings are the stored values of the settings that are equal on all nodes.
 	ClusterSettings = row("cluster-settings", V011, dropClusterSettings)
+	// PausedRetention is the command that pauses the retention of a cluster whose disks were put back.
+	PausedRetention = row("paused-retention", V011, nothingToUndo)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

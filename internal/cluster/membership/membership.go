@@ -10,6 +10,7 @@
 //	older.go      the refusal of nodes whose release is too old
 //	memory.go     the durable memory of other data directories, which unmasks restored copies of disks
 //	copies.go     tells a copy of a node from a node that has moved
+//	moved.go      the wait of a cluster whose nodes all have new addresses
 //	intruders.go  the copies that have tried to connect
 //	fork.go       notes an older copy of a disk that has taken part
 //	release.go    when the replicas here may take part in their groups
@@ -62,6 +63,8 @@ type Options struct {
 	Controller *controller.Controller
 	// Current is closed once the Image has been as new as the cluster's.
 	Current <-chan struct{}
+	// MayMove spares the operator the confirmation of new addresses. FreeRaftPort is set if raft.listen had port 0.
+	MayMove, FreeRaftPort bool
 	// Phase receives the present step of the start.
 	Phase func(string)
 	// End ends the node with an error.
@@ -79,6 +82,7 @@ type Member struct {
 	seen      *seenNodes
 	older     olderPeers
 	intruders *intruders
+	move      moveState
 	tasks     sync.WaitGroup
 	// advertised is nil until Advertise.
 	advertised atomic.Pointer[advertised]
@@ -88,6 +92,7 @@ type Member struct {
 func New(opt Options) *Member {
 	m := &Member{opt: opt, gate: newReleaseGate(opt.Node), seen: newSeenNodes(), intruders: newIntruders()}
 	m.older.refusedAt = map[ident.NodeID]time.Time{}
+	m.move.confirmed = make(chan struct{})
 	m.boot = newBootstrapper(m)
 	return m
 }

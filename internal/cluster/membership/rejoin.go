@@ -77,6 +77,9 @@ func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []
 	if !m.isCurrent() { // another member's may be: the node asks the next one
 		return nil, errors.New("the metadata here is not current yet")
 	}
+	if m.unconfirmedMove() != "" { // the new node would pass for one that has stayed
+		return nil, errMoved
+	}
 	if err := m.judgeRenewal(m.boot.heard()[from.Node]); err != nil { // an older Image may have let it connect
 		return nil, err
 	}

@@ -55,6 +55,7 @@ var commands = table(
 	silent((*work).clearOrigin, feature.Base, onlyNodes),
 	silent((*work).advanceFence, feature.Fencing, onlyNodes),
 
+	silent((*work).pauseRetention, feature.PausedRetention, onlyNodes),
 	silent((*work).releaseTopics, feature.Base, onlyNodes),
 
 	silent((*work).closeTopic, feature.Base, onlyNodes),

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"maps"
 	"slices"
@@ -37,6 +38,38 @@ type Token struct {
 	Run string `json:"run"`
 }
 
+// NewToken returns a token with a random id. Without a run, it begins one.
+func NewToken(number uint64, run string) Token {
+	id := rand.Text()
+	return Token{Number: number, ID: id, Run: cmp.Or(run, id)}
+}
+
+// unconfirmedID is the ID of a token that is never stored. With it, the cluster gives up its folder and waits for the
+// operator (decision 70). It needs no new format: release 0.10 finds the folder's token foreign, as it should.
+const unconfirmedID = "unconfirmed"
+
+// IsUnconfirmed reports whether the cluster is a copy or was put back, and the operator has not said which.
+func (f Fence) IsUnconfirmed() bool { return f.Token.ID == unconfirmedID }
+
+// Suspend returns the command that makes the cluster unconfirmed.
+func (f Fence) Suspend() *AdvanceFence {
+	t := Token{Number: max(f.Token.Number, 1), ID: unconfirmedID, Run: cmp.Or(f.Token.Run, unconfirmedID)}
+	return &AdvanceFence{After: f.Index, Token: t}
+}
+
+// Resume returns the command that confirms a cluster without an object store. One with a store moves to a new folder.
+func (f Fence) Resume() *AdvanceFence {
+	return &AdvanceFence{After: f.Index, Token: NewToken(f.Token.Number, f.LastRun())}
+}
+
+// LastRun returns the run of the last token that the cluster has drawn, "" if there is none.
+func (f Fence) LastRun() string {
+	if f.Token.Run == unconfirmedID {
+		return ""
+	}
+	return f.Token.Run
+}
+
 // Branch describes why a history has left its folder to another one.
 type Branch struct {
 	// From is that folder, and At the date in Unix milliseconds.
@@ -46,7 +79,8 @@ type Branch struct {
 	Run string `json:"run,omitempty"`
 	// Seen has the number of the newest token in each folder of the cluster, before it was asked for a new one.
 	Seen map[string]uint64 `json:"seen,omitempty"`
-	// Copy is set if the writer of From has answered, and has run since before the two histories parted.
+	// Copy is set if the writer of From has answered, and has run since before the two histories parted. Only release
+	// 0.10 moves in that case.
 	Copy bool `json:"copy,omitempty"`
 	// Ousted is set if this history was running when a copy of it took the folder.
 	Ousted bool `json:"ousted,omitempty"`

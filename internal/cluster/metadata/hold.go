@@ -7,7 +7,7 @@ import (
 
 // RestoreInfo describes the restore or recovery that has made a cluster.
 type RestoreInfo struct {
-	// From is the id of the old cluster.
+	// From is the id of the old cluster. It is the own id if the disks of the cluster were put back.
 	From string `json:"from"`
 	// At is the date of the restore or recovery, and BackupAt that of the restored state, in Unix milliseconds.
 	// BackupAt is 0 for a recovery from a disk.
@@ -86,6 +86,32 @@ func (i *Image) Held() (held []*Topic) {
 // or recovery.
 func (i *Image) HeldWithCluster() []*Topic {
 	return slices.DeleteFunc(i.Held(), func(t *Topic) bool { return t.Hold.Single })
+}
+
+// PauseRetention gives each topic a hold, because the disks of the cluster were put back. It passes over topics that
+// have one. No result.
+type PauseRetention struct {
+	// At is the date in Unix milliseconds.
+	At int64 `json:"at"`
+}
+
+// Kind implements Command.
+func (*PauseRetention) Kind() string { return "pause_retention" }
+
+func (w *work) pauseRetention(c *PauseRetention) *Error {
+	for _, t := range slices.Collect(w.img.Topics()) {
+		if t.Hold != nil {
+			continue
+		}
+		own := w.ownTopic(t)
+		own.Hold = &Hold{RestoreInfo: RestoreInfo{From: w.img.ClusterID, At: c.At}, Configs: t.Configs}
+
+		// The source of a mirror may have records of the undone history, as after any other restore.
+		if own.Mirroring = t.Mirroring.afterRescue(); own.Mirroring != nil {
+			own.Mirroring.ChangedAt = w.img.Index
+		}
+	}
+	return nil
 }
 
 // ReleaseTopics ends the holds of topics. It passes over topics that have none, or that are deleted. No result.

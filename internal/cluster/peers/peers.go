@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
@@ -28,6 +29,8 @@ type Self struct {
 	Wall func() time.Time
 	// Reached returns a date that a majority of the nodes has reached. Data expires by this one (rule E1).
 	Reached func() time.Time
+	// Gate says whether the node may delete data, and write to other systems.
+	Gate *confirm.Gate
 	// Life ends when the node stops.
 	Life     context.Context
 	Metadata *metadata.Cache

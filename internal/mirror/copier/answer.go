@@ -116,10 +116,19 @@ func (f *fetchedPartition) answered(a *source.Answer, h fetchInfo) (proposal, bo
 // source has removed records after the end of the mirrored partition, it can only go on without all
 // of its own. Then it waits for the release, and ok is false.
 func (f *fetchedPartition) startToCopy() (start int64, ok bool) {
-	own := f.p.LogStartOffset()
+	own, closed := f.p.LogStartOffset(), f.copier.link.Opt.Gate.Err()
+	isHeld := f.topic.Hold != nil
+	if t := f.copier.link.Opt.Metadata.Image().Topic(f.key.Topic); t != nil && t.Hold != nil {
+		isHeld = true // the confirmation of a restore has opened the gate just now
+	}
+
 	switch {
-	case f.topic.Hold == nil || own >= f.next:
+	case (!isHeld && closed == nil) || own >= f.next:
 		return f.start, true
+	case f.start > f.next && closed != nil:
+		f.wait(fmt.Errorf("partition %d begins at offset %d in the source, after its end here: %w", f.key.Partition,
+			f.start, closed))
+		return 0, false
 	case f.start > f.next:
 		f.wait(fmt.Errorf("partition %d begins at offset %d in the source, after its end here, and retention is "+
 			"paused for its restored records: 'chronik cluster resume-retention %s' removes them and "+

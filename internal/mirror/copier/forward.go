@@ -218,7 +218,8 @@ func (s *sender) produce(ctx context.Context, some []*forwardedWrite) (all []sou
 		s.conn = nil
 	}
 	var err error
-	if s.conn == nil {
+	refusal := s.copier.link.Opt.Gate.Await(ctx)
+	if s.conn == nil && refusal == nil {
 		s.conn, err = s.copier.link.Src.Dial(ctx, s.addr)
 	}
 	all = make([]source.Written, len(some))
@@ -226,6 +227,8 @@ func (s *sender) produce(ctx context.Context, some []*forwardedWrite) (all []sou
 	var at []int
 	for i, fw := range some {
 		switch {
+		case refusal != nil:
+			all[i].Err = retriable("no write is forwarded: %v", refusal)
 		case err != nil:
 			all[i].Err = retriable("the source does not answer: %v", err)
 		case time.Now().After(fw.until):

@@ -52,7 +52,7 @@ type Options struct {
 // Connect returns a client of a mirror's source.
 func (o *Options) Connect(m *metadata.Mirror) (*source.Client, error) {
 	return source.New(source.Options{
-		Name: m.Name, Seeds: m.From, Cluster: m.Cluster, Resolve: m.Resolve, Dial: o.Dial,
+		Name: m.Name, Seeds: m.From, Cluster: m.Cluster, Resolve: m.Resolve, Dial: o.Dial, MayWrite: o.Gate.Await,
 		Login: func() (*clientconfig.File, error) {
 			f, err := o.Login(m.Name)
 			if f == nil && err == nil && m.Login {

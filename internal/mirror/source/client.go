@@ -36,6 +36,8 @@ type Options struct {
 	Resolve map[string]string
 	// Login returns the settings for TLS and the login, nil if there are none. It is called for each connection.
 	Login func() (*clientconfig.File, error)
+	// MayWrite returns why nothing in the source may be changed now, or nil. Without it, each request is sent.
+	MayWrite func(context.Context) error
 	// Dial opens a connection; nil: TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
@@ -55,6 +57,9 @@ func New(opt Options) (c *Client, err error) {
 		opt.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 		}
+	}
+	if opt.MayWrite == nil {
+		opt.MayWrite = func(context.Context) error { return nil }
 	}
 	c = &Client{opt: opt}
 	versions := kafkaext.Versions()
@@ -92,7 +97,7 @@ func (c *Client) Dial(ctx context.Context, addr string) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
-	conn := &Conn{Conn: raw, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.id()))}
+	conn := &Conn{Conn: raw, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.id())), mayWrite: c.opt.MayWrite}
 	err = conn.handshake(ctx, addr, login)
 	if err == nil && c.opt.Cluster != "" && conn.Cluster != c.opt.Cluster { // rule M24
 		err = fmt.Errorf("%w: it has the id %s, the source has %s", ErrOtherCluster, conn.Cluster, c.opt.Cluster)
@@ -146,8 +151,26 @@ func (e *expiring) Close() error {
 
 // Request implements kmsg.Requestor.
 func (c *Client) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if changesSource(req) {
+		if err := c.opt.MayWrite(ctx); err != nil {
+			return nil, err
+		}
+	}
 	resp, err := c.Kafka.Request(ctx, req)
 	return resp, cause(err)
+}
+
+// changesSource reports whether a request is one of those with which a mirror changes its source.
+func changesSource(req kmsg.Request) bool {
+	switch r := req.(type) {
+	case *kmsg.AlterConfigsRequest:
+		return !r.ValidateOnly
+	case *kmsg.IncrementalAlterConfigsRequest:
+		return !r.ValidateOnly
+	case *kmsg.ProduceRequest, *kmsg.OffsetCommitRequest, *kmsg.DeleteRecordsRequest, *kmsg.InitProducerIDRequest:
+		return true
+	}
+	return false
 }
 
 // Serves reports whether the broker that has answered last serves an API.

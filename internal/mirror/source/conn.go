@@ -49,6 +49,7 @@ type Conn struct {
 	// Cluster is the cluster id that the broker has named.
 	Cluster string
 
+	mayWrite func(context.Context) error
 	format   *kmsg.RequestFormatter
 	versions *kmsg.ApiVersionsResponse
 	count    int32
@@ -172,6 +173,13 @@ func (c *Conn) requestUpTo(ctx context.Context, req kmsg.Request, limit int16) (
 	req.SetVersion(c.version(key, limit))
 	if req.GetVersion() < 0 {
 		return nil, fmt.Errorf("the broker does not serve %s", key.Name())
+	}
+	if changesSource(req) {
+		if err := c.mayWrite(ctx); err != nil {
+			_ = c.Close()
+			c.failed = true
+			return nil, err
+		}
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	defer stop()

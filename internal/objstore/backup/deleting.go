@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 )
@@ -65,6 +66,9 @@ type lastState struct {
 func (b *Service) Deleting(
 	ctx context.Context, topics []*metadata.Topic, remove func(),
 ) (map[metadata.TopicID]string, error) {
+	if len(topics) > 0 && b.opt.Metadata.Image().Fence.IsUnconfirmed() {
+		return nil, confirm.ErrUnconfirmed
+	}
 	if b.manager.Load() == nil || len(topics) == 0 {
 		remove()
 		return nil, nil

@@ -144,7 +144,7 @@ func (b *Service) Fails() bool {
 		return false
 	}
 	st := m.Stats()
-	return st.StoreCheck.Err != nil || st.Progress.AtRisk()
+	return st.StoreCheck.Err != nil || st.Progress.AtRisk() || b.opt.Metadata.Image().Fence.IsUnconfirmed()
 }
 
 func progressView(p scheduler.Progress) *api.BackupProgress {

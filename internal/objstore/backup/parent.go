@@ -20,6 +20,9 @@ func (b *Service) noteParent(ctx context.Context) {
 		return
 	}
 	r, m := held[0].Hold.RestoreInfo, b.manager.Load()
+	if r.From == b.opt.Metadata.Image().ClusterID { // its own disks were put back
+		return
+	}
 	p := layout.Parent{Cluster: r.From, At: time.UnixMilli(r.At).UTC()}
 	if r.BackupAt != 0 {
 		p.BackupAt = time.UnixMilli(r.BackupAt).UTC()

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/objstore/layout"
 )
 
@@ -58,6 +59,9 @@ func (r *Removal) Run(ctx context.Context) (int64, error) {
 }
 
 func (r *Removal) check(ctx context.Context, now time.Time) (folder *layout.Cluster, u layout.Usage, err error) {
+	if r.Running != nil && r.Running.Unconfirmed { // the folder may be that of its original
+		return nil, u, confirm.ErrUnconfirmed
+	}
 	if r.Running != nil && r.Running.Folder() == r.Cluster {
 		return nil, u, hint.With(fmt.Errorf("%s is the cluster that runs here", r.Cluster),
 			"'chronik backup forget TOPIC', without --cluster, removes the past of one of its topics")

@@ -2,7 +2,7 @@
 // in the object store. Decision 64 has the rules Z. Package layout has the objects, and chooses among the histories.
 //
 //	fence.go   compares the metadata with the store, and draws tokens
-//	leave.go   moves a history that has lost its folder to a new one
+//	leave.go   suspends a history that has lost its folder, and moves it to a new one
 //	guard.go   the bucket through which a node writes
 //	watch.go   answers knocks, and follows the other histories
 //
@@ -10,7 +10,9 @@
 //
 //	a token:  the last one is in the store → the entry in the metadata → the object, if absent → a listing
 //	a start:  knock → wait → a token
-//	a move:   knock at all folders → wait → the entry → the parent of the new folder → its first token
+//	a loss:   a foreign token → wait → the unconfirmed token in the metadata
+//	a move:   the operator → knock at all folders → wait → the entry → the parent of the new folder → its first token
+//	deleting: a survey of the other histories, within the last 30 s → the deletion
 //	a backup: capture → a token → objects → manifest
 //
 // Any node completes a token whose entry is committed. So a crash or a lost response leaves nothing that looks foreign.

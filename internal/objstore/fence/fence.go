@@ -2,7 +2,6 @@ package fence
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"sync"
@@ -11,6 +10,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -32,8 +32,8 @@ var (
 	errForeign = errors.New("the folder in the object store has another history of this cluster: a copy of its " +
 		"disks has run, or they went back in time")
 	// ErrOtherHistory reports that the cluster has lost its folder, and that its version allows no other one.
-	ErrOtherHistory = hint.With(errForeign, "run 'chronik cluster upgrade finalize', after which the cluster continues "+
-		"in a new folder; or give it another object_store.url")
+	ErrOtherHistory = hint.With(errForeign, "if its disks were put back, run 'chronik cluster upgrade finalize', and "+
+		"then 'chronik cluster confirm restored'; or give it another object_store.url")
 	errOvertaken = errors.New("other nodes keep replacing the fencing token")
 )
 
@@ -71,8 +71,8 @@ type state struct {
 	// surveyed is the cluster's folder at the last survey, and standings its result.
 	surveyed  string
 	standings map[string]string
-	// usurped is set if the survey has found a running original that this history has ousted.
-	usurped bool
+	// cleared is the beginning of that survey. It is zero if the survey has shown that this history is a copy.
+	cleared time.Time
 }
 
 // New returns the Fence of a node. It sends nothing.
@@ -107,13 +107,15 @@ func (f *Fence) isOff() bool {
 	return f.self.Metadata.Image().Fence.Index == 0 && !f.self.Features.Supports(feature.Fencing)
 }
 
+func (f *Fence) isUnconfirmed() bool { return f.self.Metadata.Image().Fence.IsUnconfirmed() }
+
 // Hold returns nil if this node may now write to the folder that the metadata names. It may move the cluster to a new
-// folder first.
+// folder first, or make it wait for the operator.
 func (f *Fence) Hold(ctx context.Context) error {
 	isLeased := func() bool {
 		s, img := f.read(), f.self.Metadata.Image()
 		lowered := s.warm.Index > 0 && img.Fence.Index == 0 // the tokens must go before the node is downgraded
-		return s.folder == img.Folder() && time.Since(s.checked) < lease && !lowered
+		return s.folder == img.Folder() && time.Since(s.checked) < lease && !lowered && !img.Fence.IsUnconfirmed()
 	}
 	if isLeased() {
 		return nil
@@ -129,7 +131,7 @@ func (f *Fence) Hold(ctx context.Context) error {
 // renew begins a new lease. One read is enough while nobody has knocked since the node's last token (rule Z4).
 func (f *Fence) renew(ctx context.Context) error {
 	s, img, began := f.read(), f.self.Metadata.Image(), time.Now()
-	if s.folder != img.Folder() || s.warm.Index == 0 || img.Fence.Index == 0 {
+	if s.folder != img.Folder() || s.warm.Index == 0 || img.Fence.Index == 0 || img.Fence.IsUnconfirmed() {
 		return f.establish(ctx, 0)
 	}
 
@@ -212,6 +214,9 @@ func (c *comparison) isForeign() bool {
 func (f *Fence) compare(ctx context.Context) (c comparison, err error) {
 	for range maxSteps {
 		img := f.self.Metadata.Image()
+		if img.Fence.IsUnconfirmed() {
+			return c, confirm.ErrUnconfirmed
+		}
 		c = comparison{own: img.Fence, began: time.Now()}
 		c.folder, err = f.store.Cluster(img.Folder())
 		if err != nil {
@@ -225,7 +230,7 @@ func (f *Fence) compare(ctx context.Context) (c comparison, err error) {
 		if err := f.self.ReadMetadata(ctx); err != nil {
 			return c, unavailable(err)
 		}
-		if now := f.self.Metadata.Image(); now.Folder() == img.Folder() {
+		if now := f.self.Metadata.Image(); now.Folder() == img.Folder() && !now.Fence.IsUnconfirmed() {
 			c.own = now.Fence
 			return c, nil
 		}
@@ -303,7 +308,9 @@ func (f *Fence) continueWarm(ctx context.Context, c comparison, least ident.Inde
 		return false, f.draw(ctx, c.own, c.own.Token.Run)
 	}
 	f.grant(c)
-	_ = c.folder.RemoveOldTokens(ctx, c.Tokens) // they do no harm, and the cleaner reports a store that keeps objects
+	if f.isCleared(c.folder.ID()) {
+		_ = c.folder.RemoveOldTokens(ctx, c.Tokens) // they do no harm, and the cleaner reports a store that keeps objects
+	}
 	return true, nil
 }
 
@@ -313,16 +320,9 @@ func (f *Fence) grant(c comparison) {
 
 // draw commits the token after that of own, unless another node is faster. Without a run, the token begins one.
 func (f *Fence) draw(ctx context.Context, own metadata.Fence, run string) error {
-	_, err := f.self.Submit(ctx, &metadata.AdvanceFence{After: own.Index, Token: newToken(own.Token.Number+1, run)})
+	next := metadata.NewToken(own.Token.Number+1, run)
+	_, err := f.self.Submit(ctx, &metadata.AdvanceFence{After: own.Index, Token: next})
 	return unavailable(err)
-}
-
-func newToken(number uint64, run string) metadata.Token {
-	t := metadata.Token{Number: number, ID: rand.Text(), Run: run}
-	if run == "" {
-		t.Run = t.ID
-	}
-	return t
 }
 
 // complete stores the token that the metadata has. A new folder first gets the description of its branch.

@@ -9,13 +9,11 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-var (
-	errMoved   = errors.New("the cluster has moved to another folder of the object store")
-	errUsurped = errors.New("this cluster is a copy, and removes nothing in the folder of its original")
-)
+var errMoved = errors.New("the cluster has moved to another folder of the object store")
 
 // Bucket returns the store as all other parts of the node must use it. It writes and deletes only in the cluster's
-// folder, and only while the node holds that (rule Z1). Reads pass.
+// folder, and only while the node holds that (rule Z1). A deletion also needs a fresh survey (rule Z8). Reads
+// pass.
 func (f *Fence) Bucket() bucket.Bucket { return guard{f.bucket, f} }
 
 type guard struct {
@@ -85,8 +83,11 @@ func (g guard) Delete(ctx context.Context, name string) error {
 	if err := g.allow(ctx, name); err != nil {
 		return err
 	}
-	if s := g.fence.read(); s.usurped && s.surveyed == s.folder {
-		return errUsurped
+	if folder, _ := layout.FolderOfObject(name); !g.fence.isCleared(folder) {
+		// The turn lets many deletions share one survey.
+		if err := g.fence.inTurn(ctx, func() error { return g.fence.awaitSurvey(ctx, folder) }); err != nil {
+			return err
+		}
 	}
 	return g.Bucket.Delete(ctx, name)
 }

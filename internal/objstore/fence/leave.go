@@ -1,9 +1,13 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 )
@@ -17,49 +21,94 @@ func (f *Fence) leave(ctx context.Context, c comparison) error {
 
 	switch {
 	case c.own.Index == 0 && wasRunning && sameRun: // a lower cluster version has removed the Fence (rule Z10)
+		if err := f.awaitSurvey(ctx, c.folder.ID()); err != nil {
+			return err
+		}
 		return c.folder.RemoveTokens(ctx, c.Tokens)
 	case f.isOff():
 		f.change(func(s *state) { s.refusal = ErrOtherHistory })
 		return ErrOtherHistory
-	case wasRunning: // it must not wait, and it has undone nothing
-		return f.move(ctx, c.own, &metadata.Branch{From: c.folder.ID(), Ousted: !sameRun && c.Last.Run != ""})
+	case wasRunning && !sameRun && c.Last.Run != "": // a copy has started beside it, and it has undone nothing
+		return f.move(ctx, c.own, &metadata.Branch{From: c.folder.ID(), Ousted: true})
 	}
 
-	b, before, err := f.newBranch(ctx, c)
-	if err != nil {
+	// Another node of this cluster may have been running, and know that it is the original.
+	if err := f.knock(ctx, c.own, nil); err != nil {
 		return err
 	}
-	if err := f.knock(ctx, c.own, before); err != nil {
-		return err
-	}
-	after, err := c.folder.Tokens(ctx)
-	if err != nil {
-		return err
-	}
-	b.Copy = layout.History{Folder: b.From, Last: after.Last}.HasRunThrough(b)
-	return f.move(ctx, c.own, b)
+	return f.suspend(ctx, c.own, "the folder "+c.folder.ID()+" has a later history of this cluster")
 }
 
-// newBranch returns a branch that has seen the present state of all histories.
-func (f *Fence) newBranch(ctx context.Context, c comparison) (*metadata.Branch, layout.Histories, error) {
-	folders, err := f.store.FoldersOf(ctx, layout.ClusterOf(c.folder.ID()))
+// suspend makes the cluster wait for the operator, unless another node has replaced own.
+func (f *Fence) suspend(ctx context.Context, own metadata.Fence, evidence string) error {
+	if f.self.Metadata.Image().Fence.Index != own.Index {
+		return nil
+	}
+	if _, err := f.self.Submit(ctx, own.Suspend()); err != nil {
+		return unavailable(err)
+	}
+	if f.self.Metadata.Image().Fence.IsUnconfirmed() {
+		f.self.Log.Warn("the object store shows that this cluster is a copy, or was put back", "reason", evidence)
+	}
+	return nil
+}
+
+// Confirm continues an unconfirmed cluster in a new folder, unless another history still runs. It calls prepare before
+// that, and also if the cluster's history is the newest one.
+func (f *Fence) Confirm(ctx context.Context, prepare func() error) error {
+	return f.inTurn(ctx, func() error {
+		// A cluster that has just started does not know its state yet.
+		if err := f.renew(ctx); err != nil && !f.isUnconfirmed() {
+			return err
+		}
+		img := f.self.Metadata.Image()
+		if !img.Fence.IsUnconfirmed() {
+			return prepare()
+		}
+
+		b, err := f.newBranch(ctx, img)
+		if err != nil {
+			return err
+		}
+		if err := prepare(); err != nil {
+			return err
+		}
+		return f.move(ctx, img.Fence, b)
+	})
+}
+
+// newBranch returns a branch that has seen the present state of all histories, and that none has answered (rule Z5).
+func (f *Fence) newBranch(ctx context.Context, img *metadata.Image) (*metadata.Branch, error) {
+	folders, err := f.store.FoldersOf(ctx, img.ClusterID)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if len(folders) >= metadata.MaxSeen {
-		return nil, nil, fmt.Errorf("the object store has %d histories of this cluster: remove some with "+
+		return nil, fmt.Errorf("the object store has %d histories of this cluster: remove some with "+
 			"'chronik backup forget --cluster'", len(folders))
 	}
-	all, err := f.store.Histories(ctx, folders)
+	before, err := f.store.Histories(ctx, folders)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
+	}
+	if err := f.knock(ctx, img.Fence, before); err != nil {
+		return nil, err
+	}
+	after, err := f.store.Histories(ctx, folders)
+	if err != nil {
+		return nil, err
 	}
 
-	b := &metadata.Branch{From: c.folder.ID(), Run: c.own.Token.Run, Seen: map[string]uint64{}}
-	for _, h := range all {
+	b := &metadata.Branch{From: img.Folder(), Run: img.Fence.LastRun(), Seen: map[string]uint64{}}
+	for i, h := range before {
+		if after[i].Last.Number > h.Last.Number {
+			return nil, hint.With(api.Errorf(api.ErrRefused, "another cluster with this id is running, and writes to "+
+				"%s in the object store", layout.ExactName(h.Folder)),
+				"stop the one that is a copy: see docs/operate/copies.md#a-copy-has-started")
+		}
 		b.Seen[h.Folder] = h.Last.Number
 	}
-	return b, all, nil
+	return b, nil
 }
 
 // move gives the cluster a new folder, unless another node has replaced own.
@@ -70,7 +119,7 @@ func (f *Fence) move(ctx context.Context, own metadata.Fence, b *metadata.Branch
 
 	b.At = f.self.Wall().UnixMilli()
 	folder := layout.NewFolder(layout.ClusterOf(b.From))
-	cmd := &metadata.AdvanceFence{After: own.Index, Token: newToken(1, ""), Folder: folder, Branch: b}
+	cmd := &metadata.AdvanceFence{After: own.Index, Token: metadata.NewToken(1, ""), Folder: folder, Branch: b}
 	if _, err := f.self.Submit(ctx, cmd); err != nil {
 		return unavailable(err)
 	}
@@ -81,8 +130,8 @@ func (f *Fence) move(ctx context.Context, own metadata.Fence, b *metadata.Branch
 	return nil
 }
 
-// Contradicted moves the cluster out of a folder whose tokens are its own, but which has a backup that it cannot have
-// written (rule Z7). It always returns an error, because the caller must not use that folder.
+// Contradicted suspends a cluster whose folder has its own tokens, but a backup that it cannot have written (rule Z7).
+// It always returns an error, because the caller must not use that folder.
 func (f *Fence) Contradicted(ctx context.Context, folder string, evidence error) error {
 	err := f.inTurn(ctx, func() error {
 		if f.isOff() {
@@ -90,19 +139,15 @@ func (f *Fence) Contradicted(ctx context.Context, folder string, evidence error)
 			return ErrOtherHistory
 		}
 		c, err := f.compare(ctx)
-		if err != nil || c.folder.ID() != folder {
+		switch {
+		case err != nil:
 			return err
+		case c.folder.ID() != folder:
+			return errMoved
+		case c.isForeign():
+			return cmp.Or(f.leave(ctx, c), errForeign)
 		}
-		if c.isForeign() {
-			return f.leave(ctx, c)
-		}
-
-		// The other histories are not asked, so they keep their standing.
-		seen := map[string]uint64{folder: c.own.Token.Number}
-		return f.move(ctx, c.own, &metadata.Branch{From: folder, Seen: seen})
+		return cmp.Or(f.suspend(ctx, c.own, evidence.Error()), confirm.ErrUnconfirmed)
 	})
-	if err != nil {
-		return fmt.Errorf("%w: %w", err, evidence)
-	}
-	return fmt.Errorf("%w: %w", errMoved, evidence)
+	return fmt.Errorf("%w: %w", err, evidence)
 }

@@ -1,18 +1,21 @@
 package fence
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/objstore/layout"
 )
 
 const (
-	// surveyEvery is the interval at which a node looks for other histories.
+	// surveyEvery is the interval at which a node looks for other histories. An older survey allows no deletion.
 	surveyEvery = 30 * time.Second
 	// A node that does not hold its folder tries again after firstRetry, and then ever less often.
 	firstRetry   = lease / 10
@@ -26,7 +29,6 @@ const (
 func (f *Fence) Run(ctx context.Context, isShared func() bool) {
 	_ = f.inTurn(ctx, func() error { return f.noteStart(ctx) }) // at once, so that the first token of any node counts
 
-	var surveyed time.Time
 	var retry time.Duration
 	for pause := time.Duration(0); task.Sleep(ctx, pause); {
 		if !isShared() {
@@ -37,10 +39,15 @@ func (f *Fence) Run(ctx context.Context, isShared func() bool) {
 		limited, cancel := context.WithTimeout(ctx, attemptLimit)
 		err := f.tend(limited)
 		s := f.read()
-		if err == nil && (!f.Report().Known || time.Since(surveyed) >= surveyEvery) {
-			surveyed, err = time.Now(), f.survey(limited, s.folder)
+		if err == nil && s.folder != "" {
+			err = f.awaitSurvey(limited, s.folder)
 		}
 		cancel()
+
+		// The node holds its folder, and no other history calls it a copy.
+		if err == nil && s.folder != "" {
+			f.self.Gate.Pass()
+		}
 
 		pause = lease
 		if err != nil && s.warm.Index == 0 {
@@ -61,22 +68,47 @@ func (f *Fence) tend(ctx context.Context) error {
 	return nil
 }
 
-func (f *Fence) survey(ctx context.Context, own string) error {
-	folders, err := f.store.FoldersOf(ctx, layout.ClusterOf(own))
-	if err != nil {
-		return err
+// isCleared reports whether a fresh survey has shown that the history in a folder is no copy.
+func (f *Fence) isCleared(own string) bool {
+	s := f.read()
+	return s.surveyed == own && !s.cleared.IsZero() && time.Since(s.cleared) < surveyEvery
+}
+
+// awaitSurvey returns nil if a fresh survey shows that the history in a folder is no copy.
+func (f *Fence) awaitSurvey(ctx context.Context, own string) error {
+	switch {
+	case f.isUnconfirmed():
+		return confirm.ErrUnconfirmed
+	case f.isCleared(own):
+		return nil
 	}
 
-	var all layout.Histories
-	if slices.ContainsFunc(folders, func(folder string) bool { return folder != own }) {
-		all, err = f.store.Histories(ctx, folders)
-		if err != nil {
-			return err
-		}
+	began := time.Now()
+	standings, err := f.survey(ctx, own)
+	if err != nil {
+		return fmt.Errorf("the other histories of the cluster are not known: %w", err)
 	}
-	usurped := slices.ContainsFunc(all, func(h layout.History) bool { return h.WasOustedFrom(own) })
-	f.change(func(s *state) { s.surveyed, s.standings, s.usurped = own, all.Standings(), usurped })
-	return nil
+	if standings[own] != api.HistoryCopy {
+		f.change(func(s *state) { s.surveyed, s.standings, s.cleared = own, standings, began })
+		return nil
+	}
+
+	f.change(func(s *state) { s.surveyed, s.standings, s.cleared = own, standings, time.Time{} })
+	img := f.self.Metadata.Image()
+	if img.Folder() != own {
+		return errMoved
+	}
+	return cmp.Or(f.suspend(ctx, img.Fence, "the original of this cluster has kept running"), confirm.ErrUnconfirmed)
+}
+
+// survey returns the standings of the cluster's folders. It returns none if own is the only one.
+func (f *Fence) survey(ctx context.Context, own string) (map[string]string, error) {
+	folders, err := f.store.FoldersOf(ctx, layout.ClusterOf(own))
+	if err != nil || !slices.ContainsFunc(folders, func(folder string) bool { return folder != own }) {
+		return nil, err
+	}
+	all, err := f.store.Histories(ctx, folders)
+	return all.Standings(), err
 }
 
 // Report is the knowledge of a node about the histories of its cluster.
@@ -89,14 +121,21 @@ type Report struct {
 	Histories []api.BackupHistory
 }
 
+// Refusal returns ErrOtherHistory if the cluster has gone back, and its version cannot store that.
+func (f *Fence) Refusal() error {
+	s := f.read()
+	if (s.contradicted || s.refusal != nil) && f.isOff() {
+		return ErrOtherHistory
+	}
+	return nil
+}
+
 // Report sends no request.
 func (f *Fence) Report() Report {
 	s, img := f.read(), f.self.Metadata.Image()
 	own := img.Folder()
-	r := Report{Known: s.folder == own && (img.Fence.Branch == nil || s.surveyed == own), Refusal: s.refusal}
-	if s.contradicted && f.isOff() {
-		r.Refusal = ErrOtherHistory
-	}
+	holds := s.folder == own && !img.Fence.IsUnconfirmed()
+	r := Report{Known: holds && (img.Fence.Branch == nil || s.surveyed == own), Refusal: f.Refusal()}
 	if s.surveyed != own {
 		return r
 	}

@@ -37,6 +37,9 @@ type link struct {
 	bucket.Bucket
 	// down fails all calls. While losing is set, each write succeeds and reports a failure.
 	down, losing atomic.Bool
+	// blind fails the listing of the folders.
+	blind   atomic.Bool
+	deleted atomic.Int32
 
 	mu      sync.Mutex
 	changed []string
@@ -74,7 +77,15 @@ func (l *link) Copy(ctx context.Context, from, to string) error {
 }
 
 func (l *link) Delete(ctx context.Context, name string) error {
+	l.deleted.Add(1)
 	return l.write(name, func() error { return l.Bucket.Delete(ctx, name) })
+}
+
+func (l *link) Dirs(ctx context.Context, dir string) ([]string, error) {
+	if l.down.Load() || (dir == "" && l.blind.Load()) {
+		return nil, errors.New("the listing fails")
+	}
+	return l.Bucket.Dirs(ctx, dir)
 }
 
 func (l *link) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
@@ -103,11 +114,14 @@ type history struct {
 
 var fileStore = map[string]string{"object_store.url": "file:///store"}
 
+// historySettings let offsets expire within the time of a test.
+var historySettings = map[string]string{"object_store.url": "file:///store", "group.offsets_retention": "1h"}
+
 func withHistory(t *testing.T, nodes int, test func(a *history)) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		a := &history{r: r, store: buckettest.NewMem(), nodes: []int{1, 2, 3}[:nodes]}
 		a.link = &link{Bucket: a.store}
-		a.Cluster = r.ClusterWithStore("a", nodes, a.link, nil)
+		a.Cluster = r.ClusterWithStore("a", nodes, a.link, historySettings)
 		configs := map[string]*string{
 			"remote.storage.enable": new("true"), "segment.bytes": new("1500"), "local.retention.bytes": new("1"),
 		}
@@ -149,7 +163,7 @@ func (h *history) produce(values string) {
 // snapshot returns a stopped cluster with a copy of all disks. It reaches no node of h.
 func (h *history) snapshot(name string) *history {
 	c := &history{r: h.r, store: h.store, link: &link{Bucket: h.store}, id: h.id, nodes: h.nodes, records: h.records}
-	c.Cluster = h.r.NewCluster(name, len(h.nodes), fileStore)
+	c.Cluster = h.r.NewCluster(name, len(h.nodes), historySettings)
 	c.Store = c.link
 	synctest.Wait()
 	for _, id := range h.nodes {
@@ -161,8 +175,10 @@ func (h *history) snapshot(name string) *history {
 	return c
 }
 
+// start also confirms a move. For a copy, that is the operator's error, after which only the store protects the original.
 func (h *history) start() {
 	h.Start(h.nodes...)
+	h.ConfirmMoved()
 	h.AwaitReady()
 }
 
@@ -243,7 +259,7 @@ func (h *history) backUp() (err error) {
 }
 
 // TestCopyBesideItsOriginal: also a copy that is as new as the store gets no folder from a running original, and
-// removes nothing there.
+// removes nothing there. No confirmation changes that.
 func TestCopyBesideItsOriginal(t *testing.T) {
 	for name, meanwhile := range map[string]string{"fresh": "", "old": "aa"} {
 		t.Run(name, func(t *testing.T) {
@@ -255,14 +271,15 @@ func TestCopyBesideItsOriginal(t *testing.T) {
 				b.start()
 				b.produce("bbb")
 				a.write("aaa")
-				testkit.NoErr(t, b.Post(1, "/v1/snapshots/forget?topic=t", nil))
+				b.wantRefusal("backup forget", b.Post(1, "/v1/snapshots/forget?topic=t", nil), "is a copy")
+				b.wantRefusal("the confirmation", b.confirmRestored(), "is running")
 				sleepUntil(40)
 
 				b.wantUntouched()
-				a.want(api.BackupComplete, api.LevelNote)
-				b.want(api.BackupAtRisk, api.LevelWarning)
+				a.want(api.BackupComplete, "")
+				b.want(api.BackupAtRisk, "")
+				b.wantWait(api.LevelNote, "copies.md")
 				a.wantRestored(a.id)
-				b.wantRestored(b.name())
 			})
 		})
 	}
@@ -283,7 +300,8 @@ func TestDisksGoBack(t *testing.T) {
 			b.produce("bbb")
 		}
 		b.link.down.Store(false)
-		testkit.NoErr(t, b.backUp())
+		b.wantRefusal("backup now", b.backUp(), "confirm restored")
+		testkit.NoErr(t, errors.Join(b.confirmRestored(), b.backUp()))
 		sleepUntil(40)
 
 		b.wantUntouched()
@@ -299,6 +317,7 @@ func TestDisksGoBack(t *testing.T) {
 
 		b.Kill(1)
 		again.start()
+		testkit.NoErr(t, again.confirmRestored())
 		again.write("c")
 		again.wantRestored(a.id)
 	})
@@ -315,8 +334,12 @@ func TestStoppedOriginalReturns(t *testing.T) {
 				}
 				a.Stop(1)
 				b.start()
+				testkit.NoErr(t, b.confirmRestored())
 				b.write("bbb")
+				b.Stop(1)
 				a.start()
+				testkit.NoErr(t, a.confirmRestored())
+				b.start()
 				a.write("aaa")
 
 				for _, h := range []*history{a, b} {
@@ -340,10 +363,15 @@ func TestTwoHistoriesStartAtOnce(t *testing.T) {
 		a.AwaitReady()
 		a.produce("aaa")
 		b.write("bbb")
-		for _, h := range []*history{a, b} {
-			h.want(api.BackupComplete, api.LevelWarning)
-			h.wantRestored(h.name())
+
+		winner, loser := a, b
+		if a.describe().Unconfirmed {
+			winner, loser = b, a
 		}
+		loser.wantWait(api.LevelNote, "copies.md")
+		loser.want(api.BackupAtRisk, "")
+		winner.want(api.BackupComplete, "")
+		winner.wantRestored(a.id)
 	})
 }
 
@@ -365,9 +393,18 @@ func TestOriginalMissesTheKnock(t *testing.T) {
 
 		a.wantUntouched()
 		a.want(api.BackupComplete, api.LevelNote)
-		b.want(api.BackupAtRisk, api.LevelWarning)
+		b.want(api.BackupAtRisk, "")
+		b.wantWait(api.LevelNote, "copies.md")
 		a.wantRestored(a.id)
 		b.wantRestored(b.name())
+
+		// The copy may replace an original that has ended.
+		b.wantRefusal("the confirmation", b.confirmRestored(), "is running")
+		a.Stop(a.nodes...)
+		testkit.NoErr(t, b.confirmRestored())
+		b.write("b")
+		b.want(api.BackupComplete, api.LevelNote)
+		b.wantRestored(a.id)
 	})
 }
 
@@ -427,6 +464,8 @@ func TestDisksGoBackDuringAHold(t *testing.T) {
 		b.want(api.BackupAtRisk, "")
 		testkit.NoErr(t, b.Post(1, "/v1/cluster/upgrade/finalize", nil))
 		sleepUntil(40)
+		b.wantWait(api.LevelNote, "confirm restored")
+		testkit.NoErr(t, b.confirmRestored())
 		sleepUntil(40)
 		b.want(api.BackupComplete, api.LevelNote)
 		b.wantRestored(a.id)

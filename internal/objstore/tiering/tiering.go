@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -88,7 +89,7 @@ func (t *Tiers) offload(ctx context.Context) {
 				all = append(all, overdue{g, l.name, p, p.Overdue(t.opt.Reached(), l.local)})
 			}
 		}
-		t.uploads.update(ctx, all, t.Usable())
+		t.uploads.update(ctx, all, cmp.Or(t.Usable(), t.opt.Gate.Err()))
 	}
 }
 

@@ -17,13 +17,12 @@ func addBackups(
 	n *node, self peers.Self, limits *hostLimits, objects *objectStore, store *storage, snapshots *snapshotTransfers,
 	nw *network, served *replicaSet, raft *raftGroups,
 ) *backup.Service {
-	var guard *fence.Fence
 	if objects.bucket != nil && !n.process.opt.Drill {
-		guard = fence.New(self, objects.bucket)
-		objects.bucket = guard.Bucket() // for all later components
+		objects.fence = fence.New(self, objects.bucket)
+		objects.bucket = objects.fence.Bucket() // for all later components
 	}
 	backups := backup.New(backup.Options{
-		Self: self, Config: n.cfg, FS: limits.fs, Fence: guard, DataDir: store.dataDir, Host: raft.host,
+		Self: self, Config: n.cfg, FS: limits.fs, Fence: objects.fence, DataDir: store.dataDir, Host: raft.host,
 		Partitions: &served.partitions, Server: snapshots.server, Transport: nw.transport, DiskShort: store.disk.Short,
 		Phase: n.phaseName,
 	})

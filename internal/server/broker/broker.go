@@ -43,6 +43,8 @@ type Options struct {
 	// Drill makes the node of a drill. It makes no backups, its mirrors do not run, and its admin address changes
 	// nothing.
 	Drill bool
+	// MayMove lets the node take new addresses without a confirmation, for 'chronik dev'. No setting leads here.
+	MayMove bool
 	// Net connects the node with clients and peers. The zero value means the operating system's TCP.
 	Net Net
 	// Wall returns the date. It is for times that are stored or compared on other nodes too. nil means time.Now. It
@@ -95,6 +97,8 @@ type process struct {
 	metrics   metrics
 	traffic   traffic.Traffic
 	scheduler *scheduling
+	// freeRaftPort is set if raft.listen had port 0.
+	freeRaftPort bool
 	// serveAdmin serves the admin API on a further address, until the process ends.
 	serveAdmin func(net.Listener)
 }

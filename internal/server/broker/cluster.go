@@ -8,6 +8,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/clock"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/demotion"
 	"chronik/internal/cluster/feature"
@@ -65,7 +66,7 @@ func addCluster(
 
 		// The controller calls none of these before it runs, and the member exists by then.
 		Release:      func(g ident.RaftGroupID) { c.member.Release(g) },
-		Registration: func() (*metadata.RegisterBroker, error) { return c.member.Registration() },
+		Registration: func() (*metadata.RegisterBroker, error) { return c.member.ConfirmedRegistration() },
 		ReplicaLimit: func(node ident.NodeID) int { return c.member.ReplicaLimit(node) },
 
 		Renewing: func() map[ident.RaftGroupID]bool { return c.shares.get().Renewing() },
@@ -75,6 +76,7 @@ func addCluster(
 		Node: n.id, Config: cfg, Log: n.log, DataDir: store.dataDir, Memory: store.memory, Metadata: meta.cache,
 		Host: raft.host, Transport: nw.transport, Controller: c.controller, Current: meta.current, Phase: n.setPhase,
 		End: n.Fail, Life: n.Life(), Jobs: n.jobs, Features: meta.features, Losses: store.losses,
+		MayMove: n.process.opt.MayMove, FreeRaftPort: n.process.freeRaftPort,
 	})
 	nw.member.bind(c.member)
 
@@ -83,6 +85,7 @@ func addCluster(
 		Cluster: c.client, Node: n.id, Log: n.log, Wall: n.process.opt.Wall, Life: n.Life(), Metadata: meta.cache,
 		Leaders: meta.leaders, Sender: nw.transport, Methods: n.methods, Reached: c.clock.Reached,
 		ReplicaLimit: c.member.ReplicaLimit, Features: meta.features, Jobs: n.jobs, FitnessOf: raft.host.Fitness,
+		Gate: confirm.NewGate(meta.Image),
 	}
 
 	c.subscribe(n, meta, nw, raft)
@@ -176,6 +179,14 @@ func (c *cluster) selfWithClusterTime() peers.Self {
 	self := c.self
 	self.Wall = c.clock.Now
 	return self
+}
+
+// expiryDate returns the date by which offsets and groups expire. While the gate is closed, nothing is old.
+func (c *cluster) expiryDate() time.Time {
+	if c.self.Gate.Err() != nil {
+		return time.Unix(0, 0)
+	}
+	return c.clock.Reached()
 }
 
 // metadataClient reads and changes the metadata, and hides the errors of the Raft engine from its callers. It

@@ -54,6 +54,8 @@ func addServices(
 	moves := addPlacement(n, meta, cl)
 	addUpgrades(n, self, settings)
 	backups := addBackups(n, self, limits, objects, store, snapshots, network, served, raft)
+	addConfirmMoved(n, auditLog, cl)
+	history := addHistoryCheck(n, self, limits, objects)
 	repairs := addRepairs(n, self, limits, store, snapshots, raft, backups)
 	readThrough := addReadThrough(n, raft, repairs)
 	mirrors := addMirrors(n, cl, store, served, raft, backups)
@@ -99,7 +101,7 @@ func addServices(
 		source: Source{
 			View: status.view, MayStop: status.mayStop, Kafka: gateway.newClient, Backups: backups, Placement: moves,
 			Compact: upkeep.compact, Release: upkeep.release, Clone: tiers.clone, Complain: probes.passOn,
-			Security: security.Security,
+			Security: security.Security, ConfirmRestored: history.confirmRestored,
 		},
 		meta: meta, store: store, served: served, raft: raft, cluster: cl, leaders: leaders,
 		forTests: []any{

@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"context"
+
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
@@ -46,6 +49,8 @@ type Source struct {
 	Clone     admin.CloneFunc
 	Complain  admin.ComplainFunc
 	Security  func() api.Security
+
+	ConfirmRestored func(ctx context.Context, resumeRetention bool) (adminapi.ConfirmedRestore, error)
 }
 
 // Source returns the services of the node that runs. After a new identity, it must be called again.

@@ -27,7 +27,7 @@ func addGroups(n *node, cl *cluster, meta *metadataState, served *replicaSet, sh
 	history := &events.History{}
 
 	opt := group.Options{
-		Cluster: meta, Events: history, BeforeCommit: lag.BeforeCommit, Wall: cl.clock.Now, Reached: cl.clock.Reached,
+		Cluster: meta, Events: history, BeforeCommit: lag.BeforeCommit, Wall: cl.clock.Now, Reached: cl.expiryDate,
 		Settings: meta.settings, Logger: n.log,
 		InitialDelay: cmp.Or(n.cfg.Group.InitialRebalanceDelay, -1), // 0 would be the default
 		NodeMembers:  new(atomic.Int64), RetentionInterval: n.process.opt.OffsetsSweep,

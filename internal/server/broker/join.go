@@ -48,7 +48,7 @@ func addJoin(n *node, nw *network, served *replicaSet, raft *raftGroups, cl *clu
 		if err := checkOriginal(n.cfg, cl.self.Metadata.Image()); err != nil { // an empty node had no Image at first
 			return err
 		}
-		if err := cl.member.Register(ctx); err != nil {
+		if err := cl.member.RegisterAtStart(ctx); err != nil {
 			return err
 		}
 		cl.member.PublishListeners(ctx, furtherListeners(n.cfg))

@@ -118,6 +118,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			},
 			{"repair.state", "77", `{"applied":0,"complete":false,"history":{"epochs":null,"next":0}}`},
 			{"repair.suspect", "77", ""},
+			{"history.checked", "", "false"},
 			{"recovery.speed_up", "0", ""},
 			{"settings.file", "", `{"values":{}}`},
 			{

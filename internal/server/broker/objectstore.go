@@ -3,14 +3,17 @@ package broker
 import (
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/fence"
 	"chronik/internal/objstore/staging"
 )
 
-// objectStore is the node's object store. Both fields are nil if it has none.
+// objectStore is the node's object store. All fields are nil if it has none.
 type objectStore struct {
 	bucket bucket.Bucket
 	// requests counts the requests of bucket.
 	requests *bucket.Counter
+	// fence guards bucket, from addBackups on. A drill has none.
+	fence *fence.Fence
 }
 
 func addObjectStore(n *node, meta *metadataState) (*objectStore, error) {

@@ -25,6 +25,7 @@ import (
 // start, such as waiting for peers, is visible in the log and in /readyz. To stop the node, end ctx or call Stop; then
 // call Wait. Start replaces each port 0 in opt.Config with the port that the node has taken.
 func Start(ctx context.Context, opt Options) (*Broker, error) {
+	raftAddr := opt.Config.Raft.Listen
 	release, err := takeFreePorts(&opt)
 	defer release()
 	if err != nil {
@@ -34,6 +35,7 @@ func Start(ctx context.Context, opt Options) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	b.freeRaftPort = raftAddr != opt.Config.Raft.Listen
 
 	// A taken port fails before any file is touched.
 	ports, err := b.listen()

@@ -25,6 +25,11 @@ func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
 	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.differentStores(answers),
 		v.unusedStores(answers), v.suspectBackups(answers), v.lateBackups(answers), v.backupNotes(answers),
 		v.otherHistories(answers))
+	if v.Cluster.Unconfirmed { // its own problem says that it writes nothing
+		found = slices.DeleteFunc(found, func(c caused) bool {
+			return slices.Contains([]string{ObjectStore, Backup, BackupHistory, Overdue, api.BackupUncleaned}, c.Kind)
+		})
+	}
 	slices.SortStableFunc(found, func(a, b caused) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	named := map[string]bool{"": true}
 	for _, c := range found {
@@ -273,7 +278,7 @@ func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupS
 	switch {
 	case len(reports) == 0 && len(v.Missing) < len(answers):
 		out.State = api.BackupNone
-	case has(ObjectStore, Backup, RemoteLost) || v.isPassedOver(answers):
+	case has(ObjectStore, Backup, RemoteLost) || v.isPassedOver(answers) || v.Cluster.Unconfirmed:
 		out.State = api.BackupAtRisk
 	case out.CompleteUpTo.IsZero() && has(Corrupt, CorruptRecords, CorruptMajority): // the uploads may never come
 		out.State = api.BackupAtRisk

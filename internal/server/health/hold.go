@@ -17,6 +17,9 @@ func (v *View) withHold(problems []api.Problem) []api.Problem {
 	held, origin := v.Cluster.RestoredTopics, "restored from the backup"
 	if r := v.Cluster.RestoreInfo; r != nil {
 		held, origin = slices.Concat(r.Held, held), "recovered from cluster "+r.From
+		if r.From == v.Cluster.ClusterID {
+			origin = "put back from a snapshot of the disks"
+		}
 		if !r.BackupAt.IsZero() {
 			origin = fmt.Sprintf("restored from cluster %s as of %s", r.From, r.BackupAt.Format(time.RFC3339))
 		}

@@ -102,6 +102,7 @@ var runbooks = map[string]string{
 	HangingTransaction: "docs/operate/runbooks.md#a-transaction-hangs",
 	api.JobFails:       "docs/operate/runbooks.md#a-background-job-fails",
 	BackupHistory:      "docs/operate/runbooks.md#the-backup-has-several-histories",
+	api.Unconfirmed:    "docs/operate/copies.md#a-cluster-waits-for-a-confirmation",
 	CertificateExpires: "docs/operate/runbooks.md#a-certificate-has-expired",
 	CertificateRefused: "docs/operate/runbooks.md#a-certificate-has-expired",
 	api.ClientLimit:    "docs/operate/runbooks.md#common-failures",

@@ -43,7 +43,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	c.ClusterID, c.MovedFolder, c.MetaIndex = img.ClusterID, img.Fence.Folder, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), img.ClusterSettings().ReplicationFactor
 	c.Ancestors, c.RestoreInfo = img.AncestorsToCopy(), cleaner.RestoreInfoOf(img)
-	c.RestoredTopics = cleaner.RestoredTopics(img)
+	c.RestoredTopics, c.Unconfirmed = cleaner.RestoredTopics(img), img.Fence.IsUnconfirmed()
 	c.UpgradeHold, c.AllowsWitnesses = v.upgradeHold(img), img.ClusterVersion.Version.Supports(feature.Witnesses)
 	for _, b := range img.ShownBrokers() {
 		c.Nodes = append(c.Nodes, api.Node{

@@ -131,13 +131,15 @@ func (c *Cleaner) run(ctx context.Context) {
 // look updates the state of all partitions, seals active segments, and starts passes.
 func (c *Cleaner) look(ctx context.Context, now time.Time) {
 	led := map[ident.RaftGroupID]bool{}
+	waits := c.opt.Gate.Err() != nil
 	img := c.opt.Metadata.Image()
 	c.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
 		if !set.Compact {
 			return
 		}
 		led[p.RaftGroup] = true
-		c.update(ctx, img.Partition(p.RaftGroup), p, set, c.opt.holdsCompaction(img, img.Topic(topic), set), now)
+		held := waits || c.opt.holdsCompaction(img, img.Topic(topic), set)
+		c.update(ctx, img.Partition(p.RaftGroup), p, set, held, now)
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()

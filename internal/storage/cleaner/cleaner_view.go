@@ -99,6 +99,9 @@ func (c *Cleaner) Compact(ctx context.Context, topic string, partition int32, wa
 	if err != nil {
 		return out, err
 	}
+	if err := c.opt.Gate.Await(ctx); err != nil {
+		return out, err
+	}
 	if err := c.lookNow(ctx); err != nil { // it may not know a new topic yet
 		return out, err
 	}

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
@@ -38,8 +39,21 @@ func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (api.
 	img := u.opt.Metadata.Image()
 	held, err := chooseHeld(img, names)
 	out := api.Release{DryRun: dryRun, Topics: []api.ReleasedTopic{}}
-	if err != nil || len(held) == 0 {
+	if err != nil {
 		return out, err
+	}
+	if img.Fence.IsUnconfirmed() {
+		return out, confirm.ErrUnconfirmed
+	}
+
+	// The operator knows what the object store cannot say. The other nodes learn it from this one.
+	out.Unchecked = len(names) == 0 && u.opt.Gate.IsOverdue()
+	if out.Unchecked && !dryRun {
+		u.opt.Log.Info("an operator has ended the wait of retention for the object store")
+		u.opt.Gate.Pass()
+	}
+	if len(held) == 0 {
+		return out, nil
 	}
 	u.count(ctx, img, held, &out)
 	if dryRun {

@@ -79,6 +79,11 @@ func (u *Upkeep) ApplyRetention(ctx context.Context) {
 // retainSome applies the present settings until it has made removalsAtOnce proposals, and returns the other partitions.
 // A record's age is the difference between its date and the one that a majority of the nodes has reached (rule E1).
 func (u *Upkeep) retainSome(led []replicas.LedPartition) []replicas.LedPartition {
+	if u.opt.Gate.Err() != nil {
+		return nil
+	}
+
+	// This Image is read after the gate, so it has the holds that the confirmation of a restore has set.
 	now, img := u.opt.Reached(), u.opt.Metadata.Image()
 	settingsOf, proposals := u.opt.settingsIn(img), 0
 	for i, p := range led {

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -55,10 +56,17 @@ func nodeOf(t *testing.T, exe, dir string, more ...string) harness.Node {
 	return harness.NewNode(t, exe, dir, slices.Concat(settings, more)...)
 }
 
-// startBuild starts a node of the build exe, and waits until it listens.
+// startBuild starts a node of the build exe, and waits until it listens. Each start has new ports, which is a move.
 func startBuild(t *testing.T, exe, dir string, more ...string) *process {
 	t.Helper()
-	return &process{harness.Run(t, nodeOf(t, exe, dir, more...))}
+	p := &process{harness.Run(t, nodeOf(t, exe, dir, more...))}
+	if exe == harness.Binary(t) {
+		confirm := exec.CommandContext(t.Context(), exe, "cluster", "confirm", "moved", "--data-dir", dir, "--wait", "1m")
+		if out, err := confirm.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s\n%s", err, out, p.Log())
+		}
+	}
+	return p
 }
 
 func (p *process) client(t *testing.T, opts ...kgo.Opt) *kgo.Client {

@@ -338,7 +338,8 @@ func (h *histories) startBeside() {
 	}
 
 	mayRestart()
-	if c.path != reachable && c.settings != ownAddress && count == groupSize && atOnce {
+	waits := c.settings == ownPeers && !c.confirmed
+	if c.path != reachable && c.settings != ownAddress && !waits && count == groupSize && atOnce {
 		w.await("a cluster whose addresses have all changed takes records", 2*rejoinWithin, c.served)
 	}
 	if count > 1 && c.path != reachable && w.happens(5*time.Second, c.served) {
@@ -355,6 +356,9 @@ func (h *histories) startBeside() {
 	h.checkNextBackup()
 	if c.path == reachable {
 		h.checkRefused(c)
+	}
+	if ends := c.history.endsAt(time.Now()); waits && ends != [partitions]int64{} {
+		w.fail("a cluster whose addresses have all changed waits", "its acknowledged records end at %v", ends)
 	}
 
 	c.stop()

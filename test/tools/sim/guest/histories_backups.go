@@ -102,6 +102,30 @@ func (h *histories) backUp(of *history) error {
 	return err
 }
 
+// confirmIfAsked is 'chronik cluster confirm restored', for an original that was put back or has lost its folder to a
+// copy. The operator stops the copy first.
+func (h *histories) confirmIfAsked() {
+	all := h.w.sources()
+	i := slices.IndexFunc(all, func(src *broker.Source) bool {
+		return src.Ready() == nil && src.Cluster().Unconfirmed
+	})
+	if i < 0 {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	var err error
+	h.w.beside(func() {
+		if h.copied != nil {
+			h.copied.stop()
+		}
+		_, err = all[i].ConfirmRestored(ctx, true)
+	})
+	h.w.say("confirm restored", "err", err)
+	h.w.count("confirmations of a restore", 1)
+}
+
 // checkNextBackup waits until the original calls a backup of its present records complete, and restores it at once.
 func (h *histories) checkNextBackup() {
 	began := time.Now()
@@ -112,6 +136,7 @@ func (h *histories) checkNextBackup() {
 
 	var state api.BackupState
 	if h.w.await("the backup is complete", convergence, func() (err error) {
+		h.confirmIfAsked()
 		state, _, err = h.status(h.original, began)
 		return err
 	}) {
@@ -191,7 +216,10 @@ func (m movedFolders) ReadAt(ctx context.Context, name string, p []byte, off int
 // checkLastBackup checks that a backup on request has all records.
 func (h *histories) checkLastBackup() {
 	began := time.Now()
-	if h.w.await("backup now succeeds", convergence, func() error { return h.backUp(h.original) }) {
+	if h.w.await("backup now succeeds", convergence, func() error {
+		h.confirmIfAsked()
+		return h.backUp(h.original)
+	}) {
 		h.checkRestore(h.original, "", began)
 	}
 }

@@ -61,8 +61,10 @@ func onHost(host, addr string) string { return host + addr[strings.LastIndexByte
 type copiedCluster struct {
 	w              *world
 	settings, path string
-	nodes          []*copiedNode
-	history        *history
+	// confirmed is set if the operator takes the copies for the moved cluster. Only the store protects the original then.
+	confirmed bool
+	nodes     []*copiedNode
+	history   *history
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -94,6 +96,7 @@ type copiedNode struct {
 func newCopiedCluster(h *histories, of []*node, disks []*vfs.MemFS) *copiedCluster {
 	c := &copiedCluster{w: h.w, acked: map[recordPosition]string{}}
 	c.settings, c.path = h.choose(ownPeers, ownPeers, ownAddress, sameSettings), h.choose(reachable, apart, reachableLater)
+	c.confirmed = h.w.rand("confirmation of the copy").IntN(4) > 0
 	c.history = &history{name: "the copy", nodes: c.sources, valueAt: c.valueAt}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 
@@ -306,6 +309,7 @@ func (n *copiedNode) runFor(life time.Duration) error {
 	w.count(copiesStarted, 1)
 	b, err := broker.Start(context.Background(), broker.Options{
 		Config: &cfg, Log: w.opt.log.With("at", n.place()), FS: r.disk, Version: "sim", Bucket: w.tiers.link(r),
+		MayMove: n.c.confirmed,
 		Net: broker.Net{
 			Listen: func(addr string) (net.Listener, error) {
 				if r.ended() {

@@ -41,12 +41,13 @@ func (s *moveState) isConfirmed() bool {
 // moveLookEvery is the time between two looks at the addresses of the other nodes.
 const moveLookEvery = 200 * time.Millisecond
 
-const moveAdvice = "if the cluster has moved, and its old disks never start again, run 'chronik cluster confirm moved' " +
-	"beside one node; if it is a copy, stop it and run 'chronik cluster recover --staging'; see docs/operate/copies.md"
+const moveAdvice = "if the cluster has moved, and its old disks never start again, run " +
+	"'chronik cluster confirm moved' beside one node; if it is a copy, stop it and run " +
+	"'chronik cluster recover --staging'; see docs/operate/copies.md"
 
 var errMoved = errors.New("the cluster has moved or is a copy: " + moveAdvice)
 
-// RegisterAtStart is Register, after the operator has confirmed a move of the whole cluster. The Image has been current.
+// RegisterAtStart is Register, after the operator has confirmed a move of the whole cluster. The Image is current.
 func (m *Member) RegisterAtStart(ctx context.Context) error {
 	if change := m.unconfirmedMove(); change != "" {
 		// A copy whose original answers needs no operator to tell what it is.

@@ -14,7 +14,7 @@ func TestWhichAddressIsAMove(t *testing.T) {
 	onMachine := &metadata.Broker{RaftAddr: "127.0.0.1:9192", KafkaHost: "192.0.2.1", KafkaPort: 9092}
 	withPeers := &metadata.Broker{RaftAddr: "192.0.2.1:9192", KafkaHost: "192.0.2.1", KafkaPort: 9092}
 	const otherPort, otherHost = "raft.listen=127.0.0.1:9193", "kafka.advertised=192.0.2.2:9092"
-	single := location{alone: true}
+	single, withStore := location{alone: true}, location{alone: true, hasOutside: true}
 
 	for _, c := range []struct {
 		name     string
@@ -32,10 +32,10 @@ func TestWhichAddressIsAMove(t *testing.T) {
 		{"a single node on a laptop", onMachine, "", single, true},
 		{"another port for clients", onMachine, "kafka.advertised=192.0.2.1:9093", single, false},
 		{"other ports on the same machine", onMachine, otherPort + " kafka.advertised=192.0.2.1:9093", single, true},
-		{"a single node gets a Raft address", onMachine, "raft.listen=192.0.2.1:9192 kafka.advertised=192.0.2.1:9092", single, false},
-		{"a new container", onMachine, "node.container=true kafka.listen=0.0.0.0:9092", location{alone: true, hasOutside: true}, false},
+		{"a node grows", onMachine, "raft.listen=192.0.2.1:9192 kafka.advertised=192.0.2.1:9092", single, false},
+		{"a new container", onMachine, "node.container=true kafka.listen=0.0.0.0:9092", withStore, false},
 		{"a container gets an address", onMachine, "node.container=true " + otherHost, single, false},
-		{"such a container with a store", onMachine, "node.container=true " + otherHost, location{alone: true, hasOutside: true}, true},
+		{"such a container with a store", onMachine, "node.container=true " + otherHost, withStore, true},
 		{"a member gets a new address for clients", withPeers, "raft.listen=192.0.2.1:9192 " + otherHost, location{}, false},
 		{"a member on another machine", withPeers, "raft.listen=192.0.2.2:9192 " + otherHost, location{}, true},
 	} {

@@ -111,6 +111,9 @@ func TestRulesOfARemoval(t *testing.T) {
 		"F3: the backup of the asked cluster is current": {true, func(_ *site, r *Removal) {
 			r.Running = &api.Cluster{ClusterID: "other", MetaIndex: backupIndex}
 		}},
+		"the asked cluster may be a copy": {false, func(_ *site, r *Removal) {
+			r.Running = &api.Cluster{ClusterID: "other", MetaIndex: backupIndex, Unconfirmed: true}
+		}},
 		"F3: the backup of the asked cluster is stale": {false, func(_ *site, r *Removal) {
 			r.Running = &api.Cluster{ClusterID: "other", MetaIndex: backupIndex + 1}
 		}},

@@ -11,7 +11,7 @@
 //	a token:  the last one is in the store → the entry in the metadata → the object, if absent → a listing
 //	a start:  knock → wait → a token
 //	a loss:   a foreign token → wait → the unconfirmed token in the metadata
-//	a move:   the operator → knock at all folders → wait → the entry → the parent of the new folder → its first token
+//	a move:   the operator → knock at all folders → wait → the entry → the new folder's parent → its token
 //	deleting: a survey of the other histories, within the last 30 s → the deletion
 //	a backup: capture → a token → objects → manifest
 //

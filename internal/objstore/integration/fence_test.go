@@ -175,7 +175,7 @@ func (h *history) snapshot(name string) *history {
 	return c
 }
 
-// start also confirms a move. For a copy, that is the operator's error, after which only the store protects the original.
+// start also confirms a move. For a copy that is an error, after which only the store protects the original.
 func (h *history) start() {
 	h.Start(h.nodes...)
 	h.ConfirmMoved()

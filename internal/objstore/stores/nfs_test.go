@@ -104,7 +104,9 @@ func (c *nfsClient) Revalidate(dir string) error {
 // A running cluster must see the knock, the token and the folder of a copy on another machine at once.
 func TestNFSHidesNoObject(t *testing.T) {
 	ctx, server := t.Context(), vfs.NewCrashableMem()
-	client := &nfsClient{FS: server, absent: map[string]bool{}, listings: map[string][]string{}, handles: map[string]string{}}
+	client := &nfsClient{
+		FS: server, absent: map[string]bool{}, listings: map[string][]string{}, handles: map[string]string{},
+	}
 	here := testkit.Must(stores.Open("file:///mnt/store", stores.Options{FS: client}))
 	there := testkit.Must(stores.Open("file:///mnt/store", stores.Options{FS: server}))
 	testkit.NoErr(t, server.MkdirAll("/mnt", 0o755))

@@ -32,6 +32,7 @@ var notWalked = map[string]string{
 	"raft/checkpoint/generation.go DiscardStaging": "raft/checkpoint: TestDiscardStagingCrash",
 	"raft/checkpoint/write.go flush": "it only shortens the sync at the end of the file, which other syncs " +
 		"wait for",
+	"cluster/confirm":                              "cluster/confirm: TestNoteSurvivesAPowerCut",
 	"cluster/losses":                               "cluster/losses: TestNotesSurviveAPowerCut",
 	"cluster/identity/recover.go":                  "objstore/restore: TestLongRecoverCrash",
 	"cluster/identity/logdir.go":                   "cluster/identity: TestLogDirPowerCut",

@@ -58,7 +58,7 @@ func (c *Config) requiresAuthentication() (cause string, onlyFurther bool) {
 func (c *Config) checkOpenPorts() error {
 	cause, onlyFurther := c.requiresAuthentication()
 	if cause == "" {
-		return nil
+		return c.checkSecuredPeer()
 	}
 
 	var names, closed, open []string
@@ -81,4 +81,16 @@ func (c *Config) checkOpenPorts() error {
 		strings.Join(open, ", "),
 		"%s requires authentication, but a port stays open to everybody for each of these missing settings: %s",
 		cause, strings.Join(names, ", "))
+}
+
+// checkSecuredPeer refuses a node that a secured cluster would admit, and that would then serve everybody because its
+// file has lost the settings for clients.
+func (c *Config) checkSecuredPeer() error {
+	if c.Raft.TLS != "required" || c.origins["kafka.security"] != "" {
+		return nil
+	}
+	return c.errorf("set kafka.security=sasl_ssl and admin.security=users. To keep the clients' ports open, name the "+
+		"value: kafka.security=plaintext",
+		"%s requires authentication, but a port stays open to everybody for each of these missing settings: "+
+			"kafka.security", c.at("raft.tls"))
 }

@@ -485,6 +485,8 @@ export interface Cluster {
   rescue?: RestoreInfo;
   /** `restored_topics` are the topics whose retention is paused after their own restore. */
   restored_topics?: string[];
+  /** `unconfirmed` is set if the cluster is a copy or was put back, and waits for `chronik cluster confirm restored`. */
+  unconfirmed?: boolean;
   /** `upgrade_hold` is absent unless an operator holds the upgrade. */
   upgrade_hold?: UpgradeHold;
   /** `starting` is the step of the start that the answering node waits for. It is empty when clients are served. */
@@ -503,6 +505,24 @@ export interface ClusterPartition {
   replicas: PartitionReplica[] | null;
   /** `move` is the assignment to which the replicas are on their way; absent if there is none. */
   move?: ReplicaAssignment;
+}
+
+/** ClusterSetting is a setting that is equal on all nodes. */
+export interface ClusterSetting {
+  name: string;
+  /** `value` is the value in force. */
+  value: string;
+  default: string;
+}
+
+/** ClusterSettings has the settings that are equal on all nodes, and where the files of the nodes differ from them. */
+export interface ClusterSettings {
+  /** `stored` is false while the metadata has no values, as during an upgrade. The answering node then uses the values that delete and admit least of those in the files that it knows. */
+  stored: boolean;
+  settings: ClusterSetting[] | null;
+  differences: SettingDifference[] | null;
+  /** `unknown` has the nodes that have not told their files. No stored value changes while there is one. */
+  unknown: UnknownFile[] | null;
 }
 
 /** ClusterTopic is a topic with its partitions. */
@@ -621,6 +641,20 @@ export interface ConfigList {
   configs: Config[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+}
+
+/** ConfirmedMove is the response to a confirmed move. */
+export interface ConfirmedMove {
+  /** `waited` is false if the node did not wait for a confirmation. */
+  waited: boolean;
+}
+
+/** ConfirmedRestore is the response to a confirmed restore. */
+export interface ConfirmedRestore {
+  /** `folder` is the cluster's new folder in the object store. It is absent if the cluster keeps its folder. */
+  folder?: string;
+  /** `paused_topics` is the number of topics whose retention is paused. */
+  paused_topics: number;
 }
 
 /** Count is a sum since the nodes first saw a client, with its rate in about the last ten seconds. */
@@ -1224,6 +1258,13 @@ export interface IncompleteReplica {
   missing_bytes?: number;
 }
 
+/** InitResult names the cluster of the node. */
+export interface InitResult {
+  cluster_id?: string;
+  /** `founded` is false if the cluster existed before the request. */
+  founded: boolean;
+}
+
 /** InsecureClient is a client without TLS or without a user. */
 export interface InsecureClient {
   listener: string;
@@ -1378,7 +1419,7 @@ export interface Login {
   /** `session` is set if POST /v1/logout ends the session. Otherwise each request has a certificate, password or token. */
   session?: boolean;
   until?: string;
-  /** `cluster_name` is the setting cluster.name of the node. */
+  /** `cluster_name` is the setting cluster.name. */
   cluster_name?: string;
   /** `groups` are the groups that the user's token has named. */
   groups?: string[];
@@ -2175,6 +2216,8 @@ export interface Release {
   topics: ReleasedTopic[] | null;
   /** `uncounted` are the partitions and the shards of consumer groups whose leaders have not answered. The numbers lack their part. */
   uncounted?: string[];
+  /** `unchecked` is set if all retention has waited for an object store that fails. It resumes, too. */
+  unchecked?: boolean;
 }
 
 /** ReleasedTopic is a topic with paused retention, and the data that is removed when it resumes. */
@@ -2344,8 +2387,10 @@ export interface Replicas {
   tiers?: Tiers;
   /** `mirror_problems` are those that this node knows. */
   mirror_problems?: MirrorProblem[];
-  /** `group_settings` has the defaults and bounds for groups that the configuration of the node sets. */
+  /** `group_settings` has the defaults and bounds for groups that are set, and in force on the node. */
   group_settings?: Record<string, string>;
+  /** `setting_differences` has the cluster settings for which the node's file has another value than the one in force. */
+  setting_differences?: SettingDifference[];
   /** `group_problems` are those that this node has found in groups. */
   group_problems?: GroupProblem[];
   /** `client_problems` name the clients that create too much on this node. */
@@ -2594,6 +2639,18 @@ export interface Sessions {
   sessions: Session[] | null;
   /** `silent` are the nodes whose sessions are missing. They did not answer, or run a release before 0.9. */
   silent: number[] | null;
+}
+
+/** SettingDifference says that the file of a node has another value for a cluster setting than the one in force. The environment and the flags of the node count as its file. */
+export interface SettingDifference {
+  node: number;
+  name: string;
+  in_force: string;
+  /** `file` is the value in the file. It is the default if the line is `missing`. */
+  file: string;
+  missing?: boolean;
+  /** `conflict` names a setting whose value in force does not allow the value in the file. */
+  conflict?: string;
 }
 
 /** ShortProblem is a Problem that names only its first Raft groups. `group_count` is the number of all of them. */
@@ -3060,6 +3117,12 @@ export interface TransferSource {
   bytes: number;
 }
 
+/** UnknownFile is a node that has not told its settings, with the reason. */
+export interface UnknownFile {
+  node: number;
+  error: string;
+}
+
 /** UnreachedAddress is an address of a node about which probes complain. */
 export interface UnreachedAddress {
   address: string;
@@ -3283,6 +3346,8 @@ export interface Queries {
   CheckStop: { node?: string | string[]; allow_fragile?: boolean; destroy?: boolean };
   /** POST /v1/cluster/release */
   ReleaseTopics: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  /** POST /v1/cluster/confirm-restored */
+  ConfirmRestored: { resume_retention?: boolean };
   /** GET /v1/debug/files/{file} */
   GetDebugFile: { node?: number | string };
   /** GET /v1/debug/log-level */
@@ -3325,6 +3390,8 @@ export interface Queries {
   GetHistory: { since?: number | string };
   /** POST /v1/cluster/nodes/{node}/complaints */
   Complain: { probe?: string; address?: string; dry_run?: boolean; failing_ms?: number | string; reached?: number | string };
+  /** POST /v1/cluster/init */
+  InitCluster: { wait_seconds?: number | string };
   /** GET /v1/mirrors/{mirror} */
   GetMirror: { details?: boolean; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror} */

@@ -70,6 +70,10 @@ tags:
     description: Checks for load balancers and for monitoring.
   - name: Cluster
     description: Nodes, replicas, and the moves between them.
+  - name: Founding
+    description: Make a cluster of empty nodes, once.
+  - name: Moved and restored clusters
+    description: Tell a cluster why its addresses or its disks have changed. docs/operate/copies.md has the steps.
   - name: Upgrades
     description: Keep the present formats, so that an upgrade can be undone. docs/operate/upgrades.md has the steps.
   - name: Topics
@@ -116,7 +120,7 @@ paths:
       parameters:
         - name: replicas
           in: query
-          description: With `caught-up`, the node is ready only after its replicas have caught up. No other value is allowed.
+          description: With `caught-up`, the node is ready only after its replicas have caught up, and its advertised addresses have passed their check. No other value is allowed.
           schema: {type: array, items: {type: string}}
       responses:
         "200": {description: The node is ready. Each further line is a warning., content: {text/plain: {example: ready}}}
@@ -481,6 +485,21 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/settings:
+    get:
+      tags: [Cluster]
+      operationId: getClusterSettings
+      summary: Gets the settings that are equal on all nodes, and where the files of the nodes differ from them
+      description: 'Permission: Describe on the cluster.'
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterSettings'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/speed-up:
     post:
       tags: [Cluster]
@@ -664,6 +683,72 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Release'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/init:
+    post:
+      tags: [Founding]
+      operationId: postClusterInit
+      summary: Founds a new cluster from the empty nodes of `cluster.peers`, and responds when it serves clients
+      description: |-
+        If the node belongs to a cluster, it changes nothing. A new cluster has no users, so a client with the certificate of a node needs no permission.
+
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
+      parameters:
+        - name: wait_seconds
+          in: query
+          description: How long to wait for the other nodes. After that time, the request has no further effect.
+          schema: {type: integer, minimum: 1, maximum: 3600, default: 60}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/InitResult'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/confirm-moved:
+    post:
+      tags: [Moved and restored clusters]
+      operationId: postClusterConfirmMoved
+      summary: Tells a cluster whose nodes all have new addresses that it has moved, and is no copy
+      description: |-
+        Its nodes serve no clients until then. Send it to one of them.
+
+        Permission: Alter on the cluster.
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ConfirmedMove'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/confirm-restored:
+    post:
+      tags: [Moved and restored clusters]
+      operationId: postClusterConfirmRestored
+      summary: Tells a cluster that its disks were put back
+      description: |-
+        It pauses the retention of all topics. If the object store has a later history, the backups continue in a new folder. The request is refused while that history runs.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: resume_retention
+          in: query
+          description: Do not pause retention. Old records then expire at once.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ConfirmedRestore'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
@@ -4416,6 +4501,9 @@ components:
           description: '`restored_topics` are the topics whose retention is paused after their own restore.'
           type: array
           items: {type: string}
+        unconfirmed:
+          description: '`unconfirmed` is set if the cluster is a copy or was put back, and waits for `chronik cluster confirm restored`.'
+          type: boolean
         upgrade_hold:
           description: '`upgrade_hold` is absent unless an operator holds the upgrade.'
           $ref: '#/components/schemas/UpgradeHold'
@@ -4440,6 +4528,30 @@ components:
         move:
           description: '`move` is the assignment to which the replicas are on their way; absent if there is none.'
           $ref: '#/components/schemas/ReplicaAssignment'
+    ClusterSetting:
+      description: ClusterSetting is a setting that is equal on all nodes.
+      type: object
+      required: [name, value, default]
+      properties:
+        name: {type: string}
+        value:
+          description: '`value` is the value in force.'
+          type: string
+        default: {type: string}
+    ClusterSettings:
+      description: ClusterSettings has the settings that are equal on all nodes, and where the files of the nodes differ from them.
+      type: object
+      required: [stored, settings, differences, unknown]
+      properties:
+        stored:
+          description: '`stored` is false while the metadata has no values, as during an upgrade. The answering node then uses the values that delete and admit least of those in the files that it knows.'
+          type: boolean
+        settings: {type: [array, "null"], items: {$ref: '#/components/schemas/ClusterSetting'}}
+        differences: {type: [array, "null"], items: {$ref: '#/components/schemas/SettingDifference'}}
+        unknown:
+          description: '`unknown` has the nodes that have not told their files. No stored value changes while there is one.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/UnknownFile'}
     ClusterTopic:
       description: ClusterTopic is a topic with its partitions.
       type: object
@@ -4606,6 +4718,26 @@ components:
     ConfigSource:
       type: string
       enum: [cluster, default, group, node, topic]
+    ConfirmedMove:
+      description: ConfirmedMove is the response to a confirmed move.
+      type: object
+      required: [waited]
+      properties:
+        waited:
+          description: '`waited` is false if the node did not wait for a confirmation.'
+          type: boolean
+    ConfirmedRestore:
+      description: ConfirmedRestore is the response to a confirmed restore.
+      type: object
+      required: [paused_topics]
+      properties:
+        folder:
+          description: '`folder` is the cluster''s new folder in the object store. It is absent if the cluster keeps its folder.'
+          type: string
+        paused_topics:
+          description: '`paused_topics` is the number of topics whose retention is paused.'
+          type: integer
+          format: int64
     Count:
       description: Count is a sum since the nodes first saw a client, with its rate in about the last ten seconds.
       type: object
@@ -5470,6 +5602,15 @@ components:
           description: '`missing_bytes` are still to be fetched. It is absent if they are unknown.'
           type: integer
           format: int64
+    InitResult:
+      description: InitResult names the cluster of the node.
+      type: object
+      required: [founded]
+      properties:
+        cluster_id: {type: string}
+        founded:
+          description: '`founded` is false if the cluster existed before the request.'
+          type: boolean
     InsecureClient:
       description: InsecureClient is a client without TLS or without a user.
       type: object
@@ -5694,7 +5835,7 @@ components:
           type: boolean
         until: {type: string, format: date-time}
         cluster_name:
-          description: '`cluster_name` is the setting cluster.name of the node.'
+          description: '`cluster_name` is the setting cluster.name.'
           type: string
         groups:
           description: '`groups` are the groups that the user''s token has named.'
@@ -6899,6 +7040,9 @@ components:
           description: '`uncounted` are the partitions and the shards of consumer groups whose leaders have not answered. The numbers lack their part.'
           type: array
           items: {type: string}
+        unchecked:
+          description: '`unchecked` is set if all retention has waited for an object store that fails. It resumes, too.'
+          type: boolean
     ReleasedTopic:
       description: ReleasedTopic is a topic with paused retention, and the data that is removed when it resumes.
       type: object
@@ -7143,9 +7287,13 @@ components:
           type: array
           items: {$ref: '#/components/schemas/MirrorProblem'}
         group_settings:
-          description: '`group_settings` has the defaults and bounds for groups that the configuration of the node sets.'
+          description: '`group_settings` has the defaults and bounds for groups that are set, and in force on the node.'
           type: object
           additionalProperties: {type: string}
+        setting_differences:
+          description: '`setting_differences` has the cluster settings for which the node''s file has another value than the one in force.'
+          type: array
+          items: {$ref: '#/components/schemas/SettingDifference'}
         group_problems:
           description: '`group_problems` are those that this node has found in groups.'
           type: array
@@ -7509,6 +7657,21 @@ components:
           description: '`silent` are the nodes whose sessions are missing. They did not answer, or run a release before 0.9.'
           type: [array, "null"]
           items: {type: integer, format: int32}
+    SettingDifference:
+      description: SettingDifference says that the file of a node has another value for a cluster setting than the one in force. The environment and the flags of the node count as its file.
+      type: object
+      required: [node, name, in_force, file]
+      properties:
+        node: {type: integer, format: int32}
+        name: {type: string}
+        in_force: {type: string}
+        file:
+          description: '`file` is the value in the file. It is the default if the line is `missing`.'
+          type: string
+        missing: {type: boolean}
+        conflict:
+          description: '`conflict` names a setting whose value in force does not allow the value in the file.'
+          type: string
     ShortProblem:
       description: ShortProblem is a Problem that names only its first Raft groups. `group_count` is the number of all of them.
       type: object
@@ -8152,6 +8315,13 @@ components:
       properties:
         source: {type: string}
         bytes: {type: integer, format: uint64}
+    UnknownFile:
+      description: UnknownFile is a node that has not told its settings, with the reason.
+      type: object
+      required: [node, error]
+      properties:
+        node: {type: integer, format: int32}
+        error: {type: string}
     UnreachedAddress:
       description: UnreachedAddress is an address of a node about which probes complain.
       type: object

@@ -48,6 +48,7 @@ func newStage(t *testing.T) *stage {
 			"cluster.peers": fmt.Sprintf("1@%s,2@%s,3@%s", raft[1], raft[2], raft[3]), "raft.listen": raft[id],
 			"kafka.listen": testkit.Addr(t), "admin.listen": testkit.Addr(t), "kafka.security": "plaintext+ssl",
 			"raftlog.max_bytes": "8MiB", "raftlog.file_bytes": "1MiB", "group.partitions": "1",
+			"node.require_format": "false",
 			"tls.cert": filepath.Join(dir, "crt"), "tls.key": filepath.Join(dir, "key"), "tls.ca": filepath.Join(dir, "ca"),
 		}
 		s.install(id, "tls.ca", s.ca.File)

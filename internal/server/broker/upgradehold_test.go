@@ -71,13 +71,13 @@ func TestUpgradeHold(t *testing.T) {
 		post("upgrade/finalize?dry_run=true", "changed:true")
 		refused("nodes/2/maintenance")
 
-		post("upgrade/finalize", "cluster_version:17")
+		post("upgrade/finalize", "cluster_version:18")
 		for id := 1; id <= 3; id++ {
 			if got := c.parts(id).features.Version(); got != feature.Latest {
 				t.Errorf("after the response, node %d has the cluster version %d", id, got)
 			}
 		}
-		post("upgrade/hold", "can_go_back_to:0.10")
+		post("upgrade/hold", "can_go_back_to:0.11")
 		if quotas := c.parts(1).meta.Image().Security().Quotas; len(quotas) > 0 {
 			t.Errorf("a hold at a stored version is a quota: %v", quotas)
 		}

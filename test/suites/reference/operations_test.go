@@ -58,7 +58,7 @@ func readOperations(t *testing.T, m *model) []*operation {
 }
 
 var validTag = regexp.MustCompile(`^(route:"(GET|POST) /\S*" needs:"\S+"` +
-	`( audit:"(true|none|summed)"| majority:"optional"| repeatable:"true")*|body:"true"|` +
+	`( audit:"(true|none|summed)"| majority:"optional"| repeatable:"true"| nodes:"true")*|body:"true"|` +
 	`(path|query):"\w+"( (min|max|default|required|subpath):"[^"]*")*)`)
 
 // tagError says what is wrong with the tag of a field. It returns "" for a valid one.

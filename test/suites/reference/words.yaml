@@ -137,6 +137,12 @@ sections:
   - name: Cluster
     file: cluster.go
     description: Nodes, replicas, and the moves between them.
+  - name: Founding
+    file: init.go
+    description: Make a cluster of empty nodes, once.
+  - name: Moved and restored clusters
+    file: confirm.go
+    description: Tell a cluster why its addresses or its disks have changed. docs/operate/copies.md has the steps.
   - name: Upgrades
     file: upgrade.go
     description: Keep the present formats, so that an upgrade can be undone. docs/operate/upgrades.md has the steps.

@@ -1,5 +1,5 @@
 // Package confirm keeps a cluster that may be moved, copied or put back from harming its data or its original
-// (decision 70).
+// (decision 69).
 //
 // Each node has one Gate. It is closed from the first moment of the start. While it is closed, the node lets nothing
 // expire, compacts nothing, and writes neither records nor offsets to a mirror's source. Package fence does the same

@@ -16,7 +16,7 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// This file makes a cluster that has only new addresses wait for the operator, because it may be a copy (decision 70).
+// This file makes a cluster that has only new addresses wait for the operator, because it may be a copy (decision 69).
 // Its nodes do not register meanwhile. So the wait survives a restart, and the metadata keeps the addresses of the
 // original for 'chronik cluster recover --staging'.
 

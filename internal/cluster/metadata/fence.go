@@ -45,7 +45,7 @@ func NewToken(number uint64, run string) Token {
 }
 
 // unconfirmedID is the ID of a token that is never stored. With it, the cluster gives up its folder and waits for the
-// operator (decision 70). It needs no new format: release 0.10 finds the folder's token foreign, as it should.
+// operator (decision 69). It needs no new format: release 0.10 finds the folder's token foreign, as it should.
 const unconfirmedID = "unconfirmed"
 
 // IsUnconfirmed reports whether the cluster is a copy or was put back, and the operator has not said which.

@@ -22,7 +22,7 @@ import (
 	"chronik/test/lib/harness/kafkamodel"
 )
 
-// This file has clusters whose disks are put back at their own addresses (decision 70).
+// This file has clusters whose disks are put back at their own addresses (decision 69).
 
 // addExpiring adds a record, a superseded record and an offset, which all go when the cluster has been down for long.
 func (h *history) addExpiring() {

@@ -25,7 +25,7 @@ import (
 	"chronik/internal/server/admin"
 )
 
-// This file opens the node's confirm.Gate, and takes the operator's answers (decision 70).
+// This file opens the node's confirm.Gate, and takes the operator's answers (decision 69).
 
 // methodChecked asks whether a node has found in the object store that the cluster has not gone back.
 var methodChecked = peers.Method[struct{}, bool]{Name: "history.checked", Timeout: 2 * time.Second}

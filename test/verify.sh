@@ -34,6 +34,7 @@ step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^Test
 step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'
 step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{objstore,nodes,clients,mirror,transfer}
 step commands "${real[@]}" ./test/suites/{console,secure,cli}
+step defaults "${real[@]}" -parallel 8 ./test/suites/defaults
 step upgrades "${real[@]}" ./test/suites/cluster/upgrade
 step guides "${real[@]}" ./test/suites/production
 step storms "${real[@]}" ./test/suites/chaos

@@ -124,6 +124,7 @@ func TestKeptBatchIsNotUsedWithAnotherIsolationLevel(t *testing.T) {
 		aborted.Append(record.Record{})
 		r.p.Append(testkit.Must(aborted.Build()), partition.AppendOptions{}, func(partition.AppendResult) {})
 		r.p.end(1, false)
+		r.set("share.isolation.level", "read_uncommitted")
 		a := r.join("a")
 		a.exact, a.records = true, 1
 		r.want(a.fetch(), "0-0x1")

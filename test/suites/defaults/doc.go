@@ -1,4 +1,4 @@
-// Package defaults makes an operator's ordinary mistakes on clusters of real processes: a forgotten line, a missing
+// Package defaults makes an operator's ordinary errors on clusters of real processes: a forgotten line, a missing
 // volume, a copy that is started, and half of the security settings. After each, all acknowledged records are there,
 // and a client or a node without credentials gets nothing.
 //

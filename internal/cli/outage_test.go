@@ -116,6 +116,7 @@ var outageRoutes = []outageRow{
 	{"/v1/quotas", outcome{200, "anna"}, outcome{503, ""}},
 	{"/v1/history", outcome{200, `{"node":3,"error"`}, outcome{200, `{"node":2,"error"`}},
 	{"/v1/overview", outcome{200, `"healthy":false`}, outcome{200, `"healthy":false`}},
+	{"/v1/cluster/settings", outcome{200, `"unknown":[{"node":3`}, outcome{200, `"unknown":[{"node":2`}},
 	{"/v1/cluster/upgrade", outcome{200, `"error"`}, outcome{503, ""}},
 }
 

@@ -26,7 +26,8 @@ func golden(t *testing.T, step string, sentences ...string) {
 }
 
 var (
-	maskNetwork    = testkit.MaskPattern(`(old-\d:9092: )?(\w+ tcp|broker closed the connection).*`, "<network error>")
+	maskNetwork = testkit.MaskPattern(
+		`(old-\d:9092: )?(\w+ tcp|broker closed (the|a new) connection|context deadline exceeded).*`, "<network error>")
 	maskLateOffset = testkit.MaskPattern(`\d+ or later`, "<n> or later")
 	maskClock      = testkit.MaskPattern(`\b(\d\d:\d)\d(:\d\d)?\b`, "${1}<n>")
 )

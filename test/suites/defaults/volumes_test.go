@@ -106,6 +106,7 @@ func TestRestoredSnapshot(t *testing.T) {
 	harness.CopyDir(t, n.dir, n.dir+".snapshot")
 
 	n.start()
+	c.awaitHealth()
 	c.must(records("undone", 1), "produce", "other")
 	c.must("", "backup", "now")
 	n.stop()
@@ -114,6 +115,7 @@ func TestRestoredSnapshot(t *testing.T) {
 	harness.CopyDir(t, n.dir+".snapshot", n.dir)
 	n.start()
 	n.awaitLog("chronik cluster confirm")
+	c.must("", "ready", "--wait", "2m", "--data-dir", n.dir)
 
 	// Retention runs every 30 seconds.
 	for began := time.Now(); time.Since(began) < 45*time.Second && !t.Failed(); time.Sleep(5 * time.Second) {

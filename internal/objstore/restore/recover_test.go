@@ -54,7 +54,7 @@ func node(t *testing.T, fsys vfs.FS) (*kgo.Client, func()) {
 // nodeWith is node with one setting.
 func nodeWith(t *testing.T, fsys vfs.FS, setting, value string) (*kgo.Client, func()) {
 	t.Helper()
-	c := inproc.Real(t, testnode.Start).NewCluster("alone", 1, map[string]string{
+	c := inproc.Real(t, testnode.StartMoved).NewCluster("alone", 1, map[string]string{
 		"cluster.peers": "", "raftlog.max_bytes": "8MiB", "group.partitions": "2", setting: value,
 	})
 	c.Node(1).FS = fsys

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/transport"
 	"chronik/internal/storage/record"
+	"chronik/test/lib/harness/inproc"
 )
 
 // produceAs sends one record of a producer with a given id and sequence.
@@ -180,6 +181,9 @@ func TestLargeAssignmentIsRefused(t *testing.T) {
 	testkit.SkipRacing(t)
 	t.Parallel()
 	c := newTrio(t)
+	for id := 1; id <= 3; id++ { // another coordinator would not know a member that has not synced yet
+		inproc.SetClusterValue(c.config(id), "cluster.balance_leaders", false)
+	}
 	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
 	c.produce(0, 1)

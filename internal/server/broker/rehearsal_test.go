@@ -49,7 +49,7 @@ func newStage(t *testing.T) *stage {
 			"kafka.listen": testkit.Addr(t), "admin.listen": testkit.Addr(t), "kafka.security": "plaintext+ssl",
 			"raftlog.max_bytes": "8MiB", "raftlog.file_bytes": "1MiB", "group.partitions": "1",
 			"node.require_format": "false",
-			"tls.cert": filepath.Join(dir, "crt"), "tls.key": filepath.Join(dir, "key"), "tls.ca": filepath.Join(dir, "ca"),
+			"tls.cert":            filepath.Join(dir, "crt"), "tls.key": filepath.Join(dir, "key"), "tls.ca": filepath.Join(dir, "ca"),
 		}
 		s.install(id, "tls.ca", s.ca.File)
 		s.issue(id, s.ca)

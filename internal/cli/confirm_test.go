@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"chronik/internal/base/testkit"
 )
@@ -49,6 +50,7 @@ func TestConfirm(t *testing.T) {
 		want(1, "cluster confirm moved", "ready --wait 5s"+local)
 		want(1, "cluster confirm moved", "health"+admin)
 		want(2, "--admin is empty", "cluster confirm moved --admin=")
+		want(2, "want host:port", "cluster confirm moved --admin https://127.0.0.1:1")
 		want(0, "confirmed the move", "cluster confirm moved"+admin)
 		want(0, "ready", "ready --wait 1m"+local)
 		want(0, "paused for 1 topic", "cluster confirm restored"+bootstrap)
@@ -58,6 +60,17 @@ func TestConfirm(t *testing.T) {
 	want(0, "the next start pauses retention", "cluster confirm restored"+local)
 	run(func(bootstrap, _ string) {
 		want(0, "confirmed the move", "cluster confirm moved"+local)
-		want(0, "put back", "health --wait 1m"+bootstrap)
+		want(0, "ready", "ready --wait 1m"+local)
+
+		// A job stores the pause after the start, and the node lets nothing expire until then.
+		for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+			_, out, _ := chronik(t, strings.Fields("health"+bootstrap)...)
+			if strings.Contains(out, "put back from a snapshot") {
+				break
+			}
+			if time.Since(began) > time.Minute {
+				t.Fatalf("retention is not paused:\n%s", out)
+			}
+		}
 	})
 }

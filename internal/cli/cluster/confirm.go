@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -59,8 +62,12 @@ func newConfirmMoved() *cobra.Command {
 					return ui.Usagef("--%s is empty", name)
 				}
 			}
+			if strings.Contains(admin, "/") {
+				return ui.Usagef("--admin %s: want host:port; --client names the file with the TLS settings", admin)
+			}
+
 			ctx := c.Context()
-			if client != "" {
+			if client := cmp.Or(client, os.Getenv("CHRONIK_CLIENT")); client != "" && admin != "" {
 				file, err := clientconfig.Read(client)
 				if err != nil {
 					return err
@@ -83,7 +90,7 @@ func newConfirmMoved() *cobra.Command {
 	local.Register(c)
 	r.Register(c)
 	c.Flags().StringVar(&admin, "admin", "", "ask the node at this admin address, host:port")
-	c.Flags().StringVar(&client, "client", "", "with --admin: a client properties file with TLS settings and credentials")
+	c.Flags().StringVar(&client, "client", "", "with --admin: a client properties file; default: CHRONIK_CLIENT")
 	c.MarkFlagsMutuallyExclusive("data-dir", "admin")
 	ui.DurationVar(c.Flags(), &wait, "wait", 30*time.Second, "how long to wait for a node that is starting")
 	return c
@@ -156,7 +163,7 @@ func newConfirmRestored() *cobra.Command {
 }
 
 func restoredText(got adminapi.ConfirmedRestore) string {
-	text := "confirmed the restore"
+	text := "confirmed the restore\nusers and ACLs are those of the snapshot: repeat later changes, such as deleted users"
 	if got.Folder != "" {
 		text += "\nthe backups continue in the folder " + got.Folder
 	}

@@ -72,6 +72,10 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 				"cleanup.policy=compact,delete; without the first two, retention would delete old keys; afterwards "+
 				"set all three back, the policy first")
 	}
+	if errors.Is(err, kerr.OperationNotAttempted) {
+		return nil, hint.With(api.Errorf(err, "this cluster is a copy, or its disks were put back, so it deletes nothing"),
+			"'chronik health' says how to confirm it")
+	}
 	if err != nil {
 		return out, topicError(r.action, topic, acl.Delete, err, "")
 	}

@@ -13,7 +13,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 )
@@ -26,9 +25,11 @@ import (
 //  4. The nodes report the ends of the partitions.
 //  5. The object store gets a note with the ends and the offsets. If that fails, this node tries it again later.
 //
-// Each step but the third may fail, and gets only a part of the request's time. So no failure of the store prevents the
-// deletion. A restore calls a partition complete only if a note has its end. So a crash between the steps, or a node of
-// an older release, leads to a needless warning at worst.
+// Each step but the third may fail, and gets only a part of the request's time. So once the node's confirm.Gate is open,
+// no failure of the store prevents the deletion.
+//
+// A restore calls a partition complete only if a note has its end. So a crash between the steps, or a node of an
+// older release, leads to a needless warning at worst.
 
 const (
 	// lastUploadWithin limits step 1, and lastStepWithin each of the steps 2, 4 and 5.
@@ -66,8 +67,11 @@ type lastState struct {
 func (b *Service) Deleting(
 	ctx context.Context, topics []*metadata.Topic, remove func(),
 ) (map[metadata.TopicID]string, error) {
-	if len(topics) > 0 && b.opt.Metadata.Image().Fence.IsUnconfirmed() {
-		return nil, confirm.ErrUnconfirmed
+	// A cluster that has just started may be about to find that it was put back.
+	if len(topics) > 0 {
+		if err := b.opt.Gate.Await(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if b.manager.Load() == nil || len(topics) == 0 {
 		remove()
@@ -85,6 +89,9 @@ func (b *Service) Deleting(
 		b.opt.Log.Warn("the last upload before a deletion has failed", "topic", topics[0].Name, "err", last.failure)
 		if c.isSending(ctx) {
 			return nil, errStillUploading
+		}
+		if err := b.opt.Gate.Err(); err != nil { // the upload has found another history
+			return nil, err
 		}
 		last.watchAnswer = b.watchAll(ctx, topics)
 	}

@@ -109,6 +109,13 @@ func TestPutBackClusterWaits(t *testing.T) {
 		a.addExpiring()
 		a.putBack()
 		a.start()
+
+		// The nodes have not looked into the store yet.
+		const advice = "cluster confirm restored"
+		admin := kadm.NewClient(a.Client())
+		deleted, _ := admin.DeleteTopic(a.r.T.Context(), "old") // the response has the error, too
+		a.wantRefusal("an early topic delete", errors.New(deleted.ErrMessage), "put back")
+
 		a.produce("bb")
 		time.Sleep(time.Minute)
 		if got := a.wantWait(api.LevelNote, "confirm restored"); !got.Healthy || got.Backup.State != api.BackupAtRisk {
@@ -124,13 +131,17 @@ func TestPutBackClusterWaits(t *testing.T) {
 		a.wantExpiring(true)
 		a.wantWait(api.LevelWarning, "confirm restored")
 
-		const advice = "cluster confirm restored"
 		a.wantRefusal("backup now", a.backUp(), advice)
 		a.wantRefusal("backup forget", a.Post(1, "/v1/snapshots/forget?topic=t", nil), advice)
 		a.wantRefusal("topic compact", a.Post(1, "/v1/topics/compacted/compact", nil), advice)
 		a.wantRefusal("resume-retention", a.resumeRetention(), advice)
-		deleted, _ := kadm.NewClient(a.Client()).DeleteTopic(a.r.T.Context(), "old") // the response has the error, too
+		admin = kadm.NewClient(a.Client())
+		deleted, _ = admin.DeleteTopic(a.r.T.Context(), "old")
 		a.wantRefusal("topic delete", errors.New(deleted.ErrMessage), advice)
+		var all kadm.Offsets
+		all.AddOffset("old", 0, -1, -1)
+		emptied := testkit.Must(admin.DeleteRecords(a.r.T.Context(), all))
+		a.wantRefusal("topic empty", emptied.Error(), "OPERATION_NOT_ATTEMPTED")
 		if len(a.link.changed) > 0 {
 			t.Errorf("the cluster has changed %v", a.link.changed)
 		}

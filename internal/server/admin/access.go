@@ -62,7 +62,7 @@ var ErrUsersNotCurrent = errors.New("the node is starting, and does not know thi
 
 // ErrNoCluster is ErrUsersNotCurrent for a node without metadata, which no password can satisfy.
 var ErrNoCluster = api.Errorf(ErrUsersNotCurrent, "the node is starting, and has no cluster yet, so it knows no "+
-	"users; a new cluster waits for 'chronik cluster init --local DIR' on one of its nodes")
+	"users; if the cluster has run before, mount the volumes; only a new cluster needs 'chronik cluster init --local DIR'")
 
 // ErrNoACLsYet is the error of Access.Login for a privileged request to a node without metadata.
 var ErrNoACLsYet = errors.New("the node is starting, and does not know the ACLs yet; try again later or at " +

@@ -38,8 +38,9 @@ func (i *initializer) init(ctx context.Context, r adminapi.InitCluster) (adminap
 
 	founded, err := i.cluster.member.Init(ctx)
 	if err != nil && ctx.Err() != nil {
-		err = hint.With(api.Errorf(api.ErrRefused, "no cluster is founded yet: %s", i.node.starting()),
-			"the request has ended: repeat it when all nodes of cluster.peers run and reach each other")
+		err = hint.With(api.Errorf(api.ErrRefused, "nothing was founded: %s", i.node.starting()),
+			"if a node has run before, mount the volumes of all nodes, and found nothing; otherwise repeat the request "+
+				"when all nodes of cluster.peers run and reach each other")
 	}
 	result := adminapi.InitResult{ClusterID: i.store.dataDir.ClusterID(), Founded: founded}
 	if !founded {

@@ -25,6 +25,9 @@ func settingNotes(answers []Answer) (all []api.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		differences := byName[name]
 		advice := "restart the nodes with the same value in all files; a missing line does not bring the default back"
+		if lagging := othersThan(answers, differences); len(lagging) > 0 && !differences[0].Missing {
+			advice = "a new value also needs its line on " + nodesText(lagging) + "; " + advice
+		}
 		if i := slices.IndexFunc(differences, func(d api.SettingDifference) bool { return d.Conflict != "" }); i >= 0 {
 			advice = fmt.Sprintf("the value of %s in force does not allow the new one; change both in all files",
 				differences[i].Conflict)
@@ -36,6 +39,17 @@ func settingNotes(answers []Answer) (all []api.Problem) {
 		})
 	}
 	return all
+}
+
+// othersThan returns the nodes that have answered, and whose files do not differ from the value in force.
+func othersThan(answers []Answer, differences []api.SettingDifference) (nodes []int32) {
+	for _, a := range answers {
+		differs := func(d api.SettingDifference) bool { return d.Node == a.State.Replicas.Node }
+		if a.State != nil && !slices.ContainsFunc(differences, differs) {
+			nodes = append(nodes, a.State.Replicas.Node)
+		}
+	}
+	return nodes
 }
 
 // FilesText says what the files of which nodes have for one setting.

@@ -2,10 +2,12 @@ package kafka
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
@@ -72,9 +74,13 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 		return resp
 	}
 	warnings, err := h.backups.Deleting(ctx, topics, func() { h.submitDeletes(ctx, r, cmd, slots) })
+	code := kerr.RequestTimedOut
+	if errors.Is(err, confirm.ErrUnconfirmed) || errors.Is(err, confirm.ErrUnchecked) {
+		code = kerr.PolicyViolation // a retry does not help
+	}
 	for i, wt := range slots {
 		if err != nil {
-			h.deleteFailed(r.Key, wt, failf(kerr.RequestTimedOut, "%v", err))
+			h.deleteFailed(r.Key, wt, failf(code, "%v", err))
 		} else if text := warnings[topics[i].ID]; text != "" && wt.ErrorCode == 0 {
 			wt.ErrorMessage = &text
 		}

@@ -43,6 +43,9 @@ func deleteRecords(
 		if err == nil {
 			err = protectSchemas(ctx, h.schemas, t.Name)
 		}
+		if err == nil && img.Fence.IsUnconfirmed() {
+			err = kerr.OperationNotAttempted // the cluster is a copy or was put back, and waits for the operator
+		}
 		for j := range rt.Partitions {
 			rp, wp := &rt.Partitions[j], &wt.Partitions[j]
 			wp.Partition = rp.Partition

@@ -116,9 +116,9 @@ func (h *historyCheck) logWait(ctx context.Context, watch *confirm.Watch) {
 		if found := watch.Look(); len(found) > 0 {
 			p = found[0].Problem
 		}
-		switch {
-		case p.Text == said:
-		case p.Text == "":
+		switch p.Text {
+		case said:
+		case "":
 			h.self.Log.Info("the node no longer waits for the check of its history")
 		default:
 			h.self.Log.Warn(p.Text, "hint", p.Advice)

@@ -35,13 +35,13 @@ func TestGuides(t *testing.T) {
 	t.Run("ThisBuild", func(t *testing.T) { followGuides(t, harness.Binary(t), 1) })
 }
 
-// followWithout follows a section. While the hosts run the last release, it leaves out the block with a command that this
-// release lacks.
-func (o *operator) followWithout(exe, heading, command string) {
+// followWithout follows a section. While the hosts run the last release, it leaves out the block with a command
+// that this release lacks.
+func (o *operator) followWithout(heading, command string) {
 	o.t.Helper()
 	for _, b := range o.section(heading) {
 		b.Used = true
-		if exe == harness.Binary(o.t) || !strings.Contains(b.Text, command) {
+		if o.exe == harness.Binary(o.t) || !strings.Contains(b.Text, command) {
 			o.run(b)
 		}
 	}
@@ -51,12 +51,13 @@ func followGuides(t *testing.T, exe string, retired int) {
 	t.Parallel()
 	harness.Slot(t)
 	o := newOperator(t)
+	o.exe = exe
 
 	o.open("production.md")
 	o.follow("1. Create a certificate authority")
 	o.download(exe)
 	o.follow("2. Install the package", "3. Configure the nodes")
-	o.followWithout(exe, "4. Start the cluster", "cluster init")
+	o.followWithout("4. Start the cluster", "cluster init")
 	o.follow("5. Create the superuser")
 	o.losePassword()
 	o.tryWrongInput()
@@ -71,8 +72,8 @@ func followGuides(t *testing.T, exe string, retired int) {
 	app.goesOn()
 
 	o.open("maintenance.md")
-	restart, removeNode := func() { o.restart(exe) }, func() { o.removeNode(retired) }
-	for _, task := range []func(){restart, o.addNode, o.replaceNode, removeNode, o.manageTopics} {
+	removeNode := func() { o.removeNode(retired) }
+	for _, task := range []func(){o.restart, o.addNode, o.replaceNode, removeNode, o.manageTopics} {
 		task()
 		app.goesOn()
 	}
@@ -211,7 +212,7 @@ func (o *operator) restarts(f func()) {
 }
 
 // restart rolls out a new setting, and with it the repair of one about which 'chronik health' complains.
-func (o *operator) restart(exe string) {
+func (o *operator) restart() {
 	o.restartWithWrongAddress()
 
 	o.must(`ssh node-3 sudo sed -i "'/^url =/s,?,/wrong?,'" /etc/chronik/chronik.toml
@@ -220,7 +221,7 @@ ssh node-3 sudo chronik ready --wait 1m --data-dir /var/lib/chronik`)
 	o.until(`chronik health --json >health.json && exit 1; grep '"object_store"' health.json`)
 
 	o.must(`sed -i 's/^\[node\]/&\nrack = "eu-1a"/' template.toml`)
-	o.restarts(func() { o.followWithout(exe, "Rolling restart", "cluster settings") })
+	o.restarts(func() { o.followWithout("Rolling restart", "cluster settings") })
 	o.follow("Check before you stop a node", "Maintenance mode")
 }
 
@@ -314,7 +315,7 @@ func (o *operator) removeNode(id int) {
 func (o *operator) goOnWithoutNode1() {
 	o.nodes = []int{2, 3, 4}
 	o.must("sed -i 's/1@/4@/; s/kafka-1.example.com:/kafka-4.example.com:/' template.toml prometheus.yml *.properties")
-	o.restarts(func() { o.followWithout(exe, "Rolling restart", "cluster settings") })
+	o.restarts(func() { o.followWithout("Rolling restart", "cluster settings") })
 
 	o.mustFail("sh configure.sh 1")
 	for _, path := range []string{o.path("node-1"), o.hosts[1].path("etc/chronik/environment")} {

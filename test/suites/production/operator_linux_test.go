@@ -30,6 +30,8 @@ type operator struct {
 	hosts  map[int]*host
 	nodes  []int        // the ids of the members, except while there are four
 	page   *manual.Page // the one that is open
+	// exe is the program with which the hosts begin.
+	exe string
 }
 
 func newOperator(t *testing.T) *operator {

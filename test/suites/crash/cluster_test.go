@@ -39,7 +39,7 @@ func newCluster(t *testing.T, tune func(*disk)) *cluster { return newClusterOf(t
 // newClusterOf creates n nodes; a single one needs no peers.
 func newClusterOf(t *testing.T, n int, tune func(*disk)) *cluster {
 	t.Helper()
-	c := &cluster{t: t, env: inproc.Real(t, testnode.Start), power: &power{}}
+	c := &cluster{t: t, env: inproc.Real(t, testnode.StartMoved), power: &power{}}
 	c.Cluster = c.env.NewCluster("node", n, nil)
 	c.Configure(func(cfg *config.Config) {
 		cfg.Node.DataDir = dataDir

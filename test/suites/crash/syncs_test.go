@@ -58,6 +58,10 @@ var notWalked = map[string]string{
 	"raft/raftgroup/scrub.go remakeDir":             "raft/raftgroup: TestRemovedCheckpointIsWrittenAgain",
 	"raft/raftgroup/continuation.go syncedCapture":  "storage/segment: TestContinuationPowerCut",
 	"raft/raftgroup/backfill.go keepStateBeforeGap": "server/broker: TestRecoverFromARestartedReplica",
+	"storage/segment/continuation.go dropFetched":   "storage/segment: TestContinuationDropsBytesThatNobodyContinues",
+
+	"cluster/identity/format.go":       "a command makes an empty directory, and a node refuses one that is lost again",
+	"raft/raftlog/scrub.go CheckNames": "it only makes a removed directory again, whose files are lost until then",
 }
 
 // redundant are functions whose syncs the walk through a node's life does not need, with the reason.

@@ -85,7 +85,18 @@ func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoi
 	if req.Upload && ident.IsStaging(cl.ClusterID) {
 		return nil, staging.ErrReadOnly
 	}
-	answers, errs := connect.PostEach(ctx, cl, req)
+
+	var answers []adminapi.NewCheckpoints
+	var errs []error
+	api.AwaitUploads(ctx, req.Upload, func() (byNode map[int32][]api.Checkpoint, failed bool) {
+		answers, errs = connect.PostEach(ctx, cl, req)
+		byNode = map[int32][]api.Checkpoint{}
+		for i, n := range cl.Nodes {
+			byNode[n.ID] = answers[i].Checkpoints
+			failed = failed || (errs[i] != nil && adminapi.CodeOf(errs[i]) != adminapi.NotFound)
+		}
+		return byNode, failed
+	})
 	return outcome(cl, req, answers, errs)
 }
 
@@ -94,6 +105,7 @@ func outcome(
 	cl *api.Cluster, req adminapi.TakeCheckpoints, answers []adminapi.NewCheckpoints, errs []error,
 ) ([]Created, error) {
 	rows := []Created{}
+	var taken []api.Checkpoint
 	var failed []error
 	var ofRows causes
 	var stores []nodeStore
@@ -105,6 +117,7 @@ func outcome(
 		if errs[i] != nil {
 			failed = append(failed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
 		}
+		taken = append(taken, answers[i].Checkpoints...)
 		for _, r := range answers[i].Checkpoints {
 			rows = append(rows, Created{Node: n.ID, Checkpoint: r})
 			if r.Error != "" && !explains(stores[i].store, r.Error) {
@@ -121,7 +134,7 @@ func outcome(
 	if req.Upload {
 		slices.SortStableFunc(stores, byRank)
 		failed = append(storeProblems(stores), failed...)
-		if left := notUploaded(rows); len(failed) == 0 && len(left) > 0 {
+		if left := api.NotUploaded(taken); len(failed) == 0 && len(left) > 0 {
 			failed = append(failed, fmt.Errorf("not uploaded, because no node leads them: %s", ui.SomeOf(left)))
 		}
 		for _, n := range stores {
@@ -215,15 +228,4 @@ func coverageError(done, left []string) error {
 	}
 	return fmt.Errorf("the other nodes have backed up %d of %s, but not %s", len(done),
 		ui.Counted(len(done)+len(left), "partition"), ui.SomeOf(left))
-}
-
-// notUploaded returns the groups that have a state, and of which no node has uploaded a snapshot.
-func notUploaded(rows []Created) []string {
-	uploaded := map[string]bool{}
-	for _, r := range rows {
-		if r.Index > 0 {
-			uploaded[r.RaftGroup] = uploaded[r.RaftGroup] || r.Uploaded > 0
-		}
-	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(uploaded)), func(g string) bool { return uploaded[g] })
 }

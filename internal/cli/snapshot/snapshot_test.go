@@ -70,18 +70,3 @@ func TestTerminalShowsTheNewestSnapshots(t *testing.T) {
 	}
 	testkit.Golden(t, "note", note.String())
 }
-
-// TestSnapshotsWithoutALeader: 'snapshot create --upload' names a group that no node has uploaded.
-func TestSnapshotsWithoutALeader(t *testing.T) {
-	var rows []Created
-	for _, c := range []api.Checkpoint{
-		{RaftGroup: "t-0", Index: 5, Uploaded: 5}, {RaftGroup: "t-0", Index: 5}, {
-			RaftGroup: "t-1", Index: 5,
-		}, {RaftGroup: "t-2"},
-	} {
-		rows = append(rows, Created{Checkpoint: c})
-	}
-	if got := fmt.Sprint(notUploaded(rows)); got != "[t-1]" {
-		t.Error(got)
-	}
-}

@@ -39,8 +39,18 @@ type checkpointAnswer struct {
 func (b *Service) TakeCheckpoints(
 	ctx context.Context, topic string, part int32, upload bool,
 ) (api.TakenCheckpoints, error) {
+	var replies []peers.Reply[checkpointAnswer]
+	api.AwaitUploads(ctx, upload, func() (byNode map[int32][]api.Checkpoint, failed bool) {
+		replies = methodCheckpoint.AskAll(ctx, b.opt.Self, checkpointRequest{topic, part, upload})
+		byNode = map[int32][]api.Checkpoint{}
+		for _, r := range replies {
+			byNode[int32(r.Node)], failed = r.Answer.Checkpoints, failed || r.Err != nil
+		}
+		return byNode, failed
+	})
+
 	out := api.TakenCheckpoints{Checkpoints: []api.Checkpoint{}, Failed: []api.FailedNode{}}
-	for _, r := range methodCheckpoint.AskAll(ctx, b.opt.Self, checkpointRequest{topic, part, upload}) {
+	for _, r := range replies {
 		if r.Err != nil {
 			out.Failed = append(out.Failed, api.FailedNode{Node: int32(r.Node), Error: r.Err.Error()})
 		}

@@ -40,11 +40,20 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 		if errors.Is(err, kerr.PolicyViolation) && strings.HasSuffix(name, kafkaext.NotesSuffix) {
 			err = errNotes(name)
 		} else if err != nil {
-			err = c.explainKept(ctx, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
+			err = c.explainKept(ctx, "delete", name, fmt.Errorf("delete group %s: %w", name, explainUnconfirmed(err)))
 		}
 		list = append(list, Deleted{Name: name, Err: err})
 	}
 	return list, ctx.Err()
+}
+
+// explainUnconfirmed names the cause if a deletion was refused because the cluster waits for the operator.
+func explainUnconfirmed(err error) error {
+	if !errors.Is(err, kerr.OperationNotAttempted) {
+		return err
+	}
+	return hint.With(api.Errorf(err, "this cluster is a copy, or its disks were put back, so it deletes nothing"),
+		"'chronik health' says how to confirm it")
 }
 
 // DeleteGroup deletes one group like DeleteGroups. A dry run checks the permission and the members.
@@ -71,8 +80,8 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 	return &adminapi.DeletedGroup{Group: group, Topics: at.topics(), DryRun: dryRun}, err
 }
 
-// checkGroupDelete returns an error if the user lacks Delete on a group. Kafka's deletions have no dry run. This
-// request needs the same permission, and changes nothing without topics.
+// checkGroupDelete returns an error if the user lacks Delete on a group, or the cluster deletes nothing. Kafka's
+// deletions have no dry run. This request needs the same permission, and changes nothing without topics.
 func (c *Cluster) checkGroupDelete(ctx context.Context, action, group string) error {
 	trial, err := (&kmsg.OffsetDeleteRequest{Group: group}).RequestWith(ctx, c.client)
 	if err == nil {
@@ -80,6 +89,9 @@ func (c *Cluster) checkGroupDelete(ctx context.Context, action, group string) er
 	}
 	if errors.Is(err, kerr.GroupAuthorizationFailed) {
 		return kafkaerr.Wrap(action, err, "this needs the operation Delete on the group")
+	}
+	if errors.Is(err, kerr.OperationNotAttempted) {
+		return explainUnconfirmed(err)
 	}
 	return nil
 }

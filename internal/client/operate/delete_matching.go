@@ -57,7 +57,7 @@ func (c *Cluster) DeleteManyGroups(ctx context.Context, names []string, progress
 		for _, a := range answers.Sorted() {
 			d := Deleted{Name: a.Group}
 			if a.Err != nil && !errors.Is(a.Err, kerr.GroupIDNotFound) {
-				d.Err = fmt.Errorf("delete group %q: %w", a.Group, a.Err)
+				d.Err = fmt.Errorf("delete group %q: %w", a.Group, explainUnconfirmed(a.Err))
 			}
 			list = append(list, d)
 		}

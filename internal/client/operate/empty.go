@@ -73,8 +73,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 				"set all three back, the policy first")
 	}
 	if errors.Is(err, kerr.OperationNotAttempted) {
-		return nil, hint.With(api.Errorf(err, "this cluster is a copy, or its disks were put back, so it deletes nothing"),
-			"'chronik health' says how to confirm it")
+		return nil, explainUnconfirmed(err)
 	}
 	if err != nil {
 		return out, topicError(r.action, topic, acl.Delete, err, "")

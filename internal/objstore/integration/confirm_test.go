@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/confirm"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
@@ -142,6 +143,12 @@ func TestPutBackClusterWaits(t *testing.T) {
 		all.AddOffset("old", 0, -1, -1)
 		emptied := testkit.Must(admin.DeleteRecords(a.r.T.Context(), all))
 		a.wantRefusal("topic empty", emptied.Error(), "OPERATION_NOT_ATTEMPTED")
+		_, err := admin.DeleteGroup(a.r.T.Context(), "billing")
+		a.wantRefusal("DeleteGroups", err, "OPERATION_NOT_ATTEMPTED")
+		_, err = admin.DeleteOffsets(a.r.T.Context(), "billing", kadm.TopicsSet{"t": {0: {}}})
+		a.wantRefusal("OffsetDelete", err, "OPERATION_NOT_ATTEMPTED")
+		_, err = operate.New(a.Client(), nil).DeleteGroup(a.r.T.Context(), "billing", true)
+		a.wantRefusal("the dry run of group delete", err, "put back")
 		if len(a.link.changed) > 0 {
 			t.Errorf("the cluster has changed %v", a.link.changed)
 		}

@@ -44,7 +44,7 @@ func deleteRecords(
 			err = protectSchemas(ctx, h.schemas, t.Name)
 		}
 		if err == nil && img.Fence.IsUnconfirmed() {
-			err = kerr.OperationNotAttempted // the cluster is a copy or was put back, and waits for the operator
+			err = errWaitsForOperator
 		}
 		for j := range rt.Partitions {
 			rp, wp := &rt.Partitions[j], &wt.Partitions[j]

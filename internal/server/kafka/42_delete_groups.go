@@ -31,7 +31,7 @@ func deleteGroups(
 	for i, id := range req.Groups {
 		wg := &resp.Groups[i]
 		wg.Group = id
-		c, err := h.coordinator(r, id)
+		c, err := h.deleter(r, id)
 		if err != nil {
 			wg.ErrorCode = h.code(r.Key, err)
 			continue

@@ -21,7 +21,7 @@ import (
 func offsetDelete(
 	h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetDeleteRequest, reply replyFunc,
 ) {
-	c, err := h.coordinator(r, req.Group)
+	c, err := h.deleter(r, req.Group)
 	if err != nil {
 		resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
 		resp.ErrorCode = h.code(r.Key, err)

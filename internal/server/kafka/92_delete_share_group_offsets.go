@@ -33,7 +33,7 @@ func deleteShareGroupOffsets(
 func (h *shareRequests) deleteStarts(
 	ctx context.Context, r *wire.Request, req *kmsg.DeleteShareGroupOffsetsRequest,
 ) ([]kmsg.DeleteShareGroupOffsetsResponseTopic, error) {
-	c, err := h.coordinator(r, req.GroupID)
+	c, err := h.deleter(r, req.GroupID)
 	if err != nil {
 		return nil, err
 	}

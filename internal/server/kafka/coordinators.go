@@ -38,6 +38,15 @@ func (cs *coordinators) coordinator(r *wire.Request, id string) (Coordinator, er
 	return cs.local(id)
 }
 
+// deleter is coordinator for a request that deletes a group or its offsets.
+func (cs *coordinators) deleter(r *wire.Request, id string) (Coordinator, error) {
+	c, err := cs.coordinator(r, id)
+	if err == nil && cs.cluster.Image().Fence.IsUnconfirmed() {
+		return nil, errWaitsForOperator
+	}
+	return c, err
+}
+
 // local is coordinator for the node's own questions.
 func (cs *coordinators) local(id string) (Coordinator, error) {
 	shard := shardOf(cs.cluster.Image().Coordinators, id)

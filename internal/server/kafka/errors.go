@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
@@ -123,6 +124,9 @@ func Refused(err error, advice string) error {
 }
 
 var (
+	// errWaitsForOperator refuses a deletion in a cluster that is a copy or was put back.
+	errWaitsForOperator = failf(kerr.OperationNotAttempted, "%v", confirm.ErrUnconfirmed)
+
 	errACLsOff      = failf(kerr.SecurityDisabled, "the ACL mode is off: only superusers can list users and ACLs")
 	errNotSuperuser = failf(kerr.SecurityDisabled, "only superusers can change users and ACLs until the ACL mode is on")
 	// errUnknownTimestamp: a negative ListOffsets timestamp without a meaning.

@@ -155,7 +155,8 @@ func (p *part) fill(ctx context.Context, sources []Source) error {
 	for turn, failures := 0, 0; p.x.size < p.info.Size; turn++ {
 		if failures == len(sources) {
 			next := max(p.x.next, p.info.BaseOffset)
-			if p.forked = contradicts != nil; p.forked {
+			p.forked = contradicts != nil
+			if p.forked {
 				return &forkError{source: contradicts, offset: next}
 			}
 			return fmt.Errorf("%w from offset %d", ErrNoSource, next)

@@ -20,6 +20,11 @@ venv() { # venv NAME PACKAGE...: makes .venv-NAME, once. A pip of its own would 
   [ -e "$dir/.done" ] || { python3 -m venv --without-pip "$dir" && python3 -m pip --python "$dir/bin/python" install -q "${@:2}" && touch "$dir/.done"; }
 }
 
+old_kafka_python() { # its copy of six cannot be imported since Python 3.12, so it gets a newer one
+  venv kafka-python-2.0.2 kafka-python==2.0.2 six==1.17.0 &&
+    (cd .venv-kafka-python-2.0.2/lib/python*/site-packages && cp six.py kafka/vendor/)
+}
+
 classes() { # classes DIRECTORY GOAL...: fetches the libraries of its pom.xml and compiles its classes, each only after a change
   local dir=$1/target
   [ "$dir/classpath" -nt "$1/pom.xml" ] ||
@@ -120,7 +125,7 @@ secured() { # starts a node with TLS, logins and ACLs in $data/secure, once: see
   "$cli" cert ca --out "$dir/ca" && "$cli" cert ca --out "$dir/other" && "$cli" cert node --ca "$dir/ca" "${at[@]}" --out "$dir/node" || return 1
   "$cli" start "${at[@]}" --set kafka.security=sasl_ssl --set kafka.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512 \
     --set "kafka.listeners=plain=sasl_plaintext://127.0.0.1:$((port + 1)),tls=ssl://127.0.0.1:$((port + 2)),open=plaintext://127.0.0.1:$((port + 3)),unnamed=sasl_ssl://127.0.0.2:$((port + 4))?advertised=localhost:$((port + 4))" \
-    --set raft.tls=required --set admin.security=open --set kafka.client_cert=none \
+    --set raft.tls=required --set admin.security=open --set kafka.client_cert=none --set node.require_format=false \
     --set "tls.cert=$dir/node/node.crt" --set "tls.key=$dir/node/node.key" --set "tls.ca=$dir/ca/ca.crt" >"$dir/node-1.log" 2>&1 &
   clusters+=($!)
   for _ in $(seq 600); do
@@ -166,7 +171,7 @@ compacted() { # compacted NAME COMMAND...: a client reads topics that were compa
   done
 }
 
-prepare kafka-python-2.0.2 python3 venv kafka-python-2.0.2 kafka-python==2.0.2 six==1.16.0
+prepare kafka-python-2.0.2 python3 old_kafka_python
 prepare kafka-python python3 venv kafka-python kafka-python
 prepare confluent-kafka python3 venv confluent-kafka confluent-kafka
 prepare aiokafka python3 venv aiokafka aiokafka

@@ -170,6 +170,12 @@ func (n *newcomers) upgraded() {
 	if _, found := listed["modern"]; !found {
 		n.t.Errorf("the groups with the new protocol are %v: %v", listed, err)
 	}
+
+	// The leaders keep a client for five minutes if its follower has restarted (rule R2). So new ones are needed.
+	for id := 1; id <= 3; id++ {
+		n.working = append(n.working, newExact(n.t, "a later client in "+rack(id)).start(n.c, kgo.Rack(rack(id))))
+	}
+	n.goOn("with new clients")
 	n.c.Eventually(time.Minute, "a follower serves records", func() (err error) {
 		served := 0.0
 		for id := 1; id <= 3; id++ {

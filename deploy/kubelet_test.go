@@ -32,6 +32,7 @@ func TestKubelet(t *testing.T) {
 	}
 	parts := map[string]func(*helmRelease){
 		"routine": routine, "repairs": repairs, "recovery": recovery, "restore": restoreAll, "security": security,
+		"upgrade": upgradeLastRelease, "rollout": wrongAddress,
 	}
 	blocks := readBlocks()
 	var passed atomic.Int32
@@ -87,9 +88,20 @@ func routine(r *helmRelease) {
 
 // rollingRestart restarts the pods beside a producer. Each gets a new IP address, while DNS caches have the old one.
 func rollingRestart(r *helmRelease) {
+	r.whileProducing(func() {
+		r.paste("Rolling upgrade and restart", 1)
+		r.settle()
+	})
+	for id := 3; id >= 1; id-- {
+		wantQuickStart(r, id)
+	}
+}
+
+// whileProducing runs the steps beside a producer, which must get no error and lose no record.
+func (r *helmRelease) whileProducing(steps func(), opts ...kgo.Opt) {
 	t := r.t
-	client := testkit.Must(kgo.NewClient(kgo.SeedBrokers("chronik."+r.namespace+".svc:9092"),
-		kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner())))
+	client := testkit.Must(kgo.NewClient(append(opts, kgo.SeedBrokers("chronik."+r.namespace+".svc:9092"),
+		kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))...))
 	defer client.Close()
 	writing, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -106,16 +118,11 @@ func rollingRestart(r *helmRelease) {
 		ended <- err
 	}()
 
-	r.paste("Rolling upgrade and restart", 1)
-	r.settle()
+	steps()
 	stop()
 	testkit.NoErr(t, <-ended)
 	t.Logf("the producer has waited for at most %v", longest)
 	r.wantRecords()
-
-	for id := 3; id >= 1; id-- {
-		wantQuickStart(r, id)
-	}
 }
 
 // wantQuickStart checks that a restarted pod has not waited for a DNS cache.
@@ -275,7 +282,7 @@ func security(r *helmRelease) {
 	r.write()
 	r.set("replicas: 3")
 	r.upgrade()
-	r.chronik("topic alter orders --replication-factor 3")
+	r.awaitText("kubectl exec chronik-1 -- /chronik cluster may-stop 1 --destroy", "may be destroyed")
 	r.wantRecords()
 
 	r.paste("Authentication", 1)

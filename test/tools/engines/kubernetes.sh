@@ -4,12 +4,14 @@
 #   [IMAGE=FILE] kubernetes.sh COMMAND...
 #
 # The machine has the images chronik and busybox:stable. The first is built from this checkout, unless IMAGE names its
-# file. The command finds that image's program in the PATH, and its kubeconfig in CHRONIK_TEST_KUBECONFIG.
+# file. The command finds that image's program in the PATH, and its kubeconfig in CHRONIK_TEST_KUBECONFIG. The machine
+# also has the image of the last release, whose sources are in CHRONIK_TEST_LAST_RELEASE.
 #
 # It needs root, apt, and the programs of Kubernetes, etcd and CoreDNS in the PATH. 'make compat WHAT=kubelet' gets these
 # from conda-forge.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
+root=$here/../../..
 
 # An installation would start containerd on this machine. apt also fetches the libraries that the machine lacks.
 unpack_packages() {
@@ -22,13 +24,20 @@ unpack_packages() {
   for program in iptables-save iptables-restore; do ln -s iptables "$dir/debian/usr/sbin/$program"; done
 }
 
-build_image() (
-  cd "$here/../../.."
+build_image() ( # build_image SOURCES NAME
+  cd "$1"
   CGO_ENABLED=0 go build -o "$dir/bin/" ./cmd/chronik
   deploy/package/notices.sh "$dir/bin/chronik" >"$dir/NOTICES.txt"
   go run -C deploy/image . -binary "$dir/bin/chronik" -notices "$dir/NOTICES.txt" -arch "$(go env GOARCH)" \
-    -version "$(sed -n 's/^appVersion: //p' deploy/helm/chronik/Chart.yaml)" -out "$dir/chronik.tar"
+    -version "$(sed -n 's/^appVersion: //p' deploy/helm/chronik/Chart.yaml)" -out "$dir/$2.tar"
 )
+
+build_last_release() {
+  mkdir "$dir/last-release"
+  git -C "$root" archive "$(sed -n 's/^const LastRelease = "\(.*\)"/\1/p' "$root/test/lib/harness/release.go")" |
+    tar -x -C "$dir/last-release"
+  build_image "$dir/last-release" last-release
+}
 
 # The one image serves as the pause container of each pod, and as the tools of the manual.
 build_busybox() (
@@ -54,7 +63,8 @@ outside() {
 
   "$here/sandbox.sh" "$dir" true
   unpack_packages
-  if [ -n "${IMAGE:-}" ]; then cp "$IMAGE" "$dir/chronik.tar"; else build_image; fi
+  if [ -n "${IMAGE:-}" ]; then cp "$IMAGE" "$dir/chronik.tar"; else build_image "$root" chronik; fi
+  build_last_release
   build_busybox
   "$here/sandbox.sh" "$dir" "$here/kubernetes.sh" --inside "$@"
 }
@@ -121,6 +131,7 @@ END
   mkdir image
   ctr -n k8s.io images mount "$(ctr -n k8s.io images list -q | grep -m 1 'chronik:')" image >/dev/null
   install -D image/chronik bin/chronik
+  ctr -n k8s.io images import last-release.tar >/dev/null
 }
 
 start_kubelet() {
@@ -229,7 +240,7 @@ inside() {
     add_volumes
     await kubectl wait --for=condition=Ready "node/$(hostname)"
   )
-  CHRONIK_TEST_KUBECONFIG=$SANDBOX/kubeconfig PATH=$SANDBOX/bin:$PATH "$@"
+  CHRONIK_TEST_KUBECONFIG=$SANDBOX/kubeconfig CHRONIK_TEST_LAST_RELEASE=$SANDBOX/last-release PATH=$SANDBOX/bin:$PATH "$@"
 }
 
 if [ "${1:-}" = --inside ]; then inside "${@:2}"; else outside "$@"; fi

@@ -5,12 +5,14 @@
 #
 # The host has its own processes, mounts and cgroup subtree, and a network with no way out. The kernel's global settings
 # are read-only. What is written to /etc, /opt, /var/{cache,lib,log,tmp} and $HOME lands in DIRECTORY, and of these
-# only /etc begins with this machine's files. The command finds DIRECTORY in SANDBOX, and the host's address in NODE_IP.
+# only /etc and /opt begin with this machine's files, because a compiler may be there. The command finds DIRECTORY in
+# SANDBOX, and the host's address in NODE_IP.
 #
 # All processes end with the command, with this script, or after LIMIT seconds. The exit code is the command's.
 # Where the script cannot isolate, it does not run the command, and exits with 77.
 set -euo pipefail
-replaced=(opt var/cache var/lib var/log var/tmp)
+overlaid=(etc opt)
+replaced=(var/cache var/lib var/log var/tmp)
 namespaces=(--cgroup --ipc --mount --net --pid --uts --fork --kill-child --mount-proc)
 
 refuse() {
@@ -30,7 +32,7 @@ check_machine() {
 
 check_directories() {
   [[ $dir != *[,:]* ]] || refuse "overlayfs takes no comma or colon, as in $dir"
-  for path in "${replaced[@]}" dev/shm etc run; do
+  for path in "${overlaid[@]}" "${replaced[@]}" dev/shm run; do
     [[ $dir/ != /$path/* && $(pwd -P)/ != /$path/* ]] || refuse "the sandbox replaces /$path, so work in another place"
   done
 }
@@ -92,8 +94,11 @@ outside() {
 }
 
 replace_directories() {
-  mkdir -p "$HOME" "$SANDBOX"/etc/{upper,work}
-  mount -t overlay -o "lowerdir=/etc,upperdir=$SANDBOX/etc/upper,workdir=$SANDBOX/etc/work" overlay /etc
+  mkdir -p "$HOME"
+  for path in "${overlaid[@]}"; do
+    mkdir -p "$SANDBOX/$path"/{upper,work}
+    mount -t overlay -o "lowerdir=/$path,upperdir=$SANDBOX/$path/upper,workdir=$SANDBOX/$path/work" overlay "/$path"
+  done
   for path in "${replaced[@]}"; do
     mkdir -p "$SANDBOX/$path"
     mount --bind "$SANDBOX/$path" "/$path"

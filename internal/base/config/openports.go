@@ -15,6 +15,11 @@ func (c *Config) authenticates(l Listener) bool {
 	return !l.Accepts.has("plaintext") && (!l.Accepts.has("ssl") || c.Kafka.ClientCert == "required")
 }
 
+// AuthenticatesAll reports whether no Kafka listener admits anonymous clients.
+func (c *Config) AuthenticatesAll() bool {
+	return !slices.ContainsFunc(c.AllListeners(), func(l Listener) bool { return !c.authenticates(l) })
+}
+
 // portGuard is a setting whose default lets everybody use a port.
 type portGuard struct {
 	setting, listen string

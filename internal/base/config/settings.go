@@ -221,7 +221,7 @@ var settings = slices.Concat([]setting{
 		"list joins the cluster of the others.",
 		func(c *Config) *[]Peer { return &c.Cluster.Peers }).withFlag("peers"),
 	intSetting("cluster.replication_factor", "3", 1, 1000, "The number of replicas of each partition of a new topic. "+
-		"A smaller cluster gives it one on each node. Offsets, transactions and schemas get "+
+		"A smaller cluster gives it one on each node, until it grows. Offsets, transactions and schemas get "+
 		"three replicas even if this is lower.",
 		func(c *Config) intPtr { return ref(&c.file.ReplicationFactor) }).ofCluster(higher),
 	intSetting("cluster.min_replication_factor", "1", 1, 1000, "A new topic that asks for fewer replicas gets this "+

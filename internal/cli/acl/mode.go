@@ -16,9 +16,9 @@ import (
 )
 
 const aclModeLong = "Show or set the ACL mode of the whole cluster:\n\n" +
-	"- `off`: ACLs are not checked. This is the default.\n" +
+	"- `off`: ACLs are not checked. This is the default while a node admits anonymous clients.\n" +
 	"- `audit`: ACLs are checked, and refusals are only recorded. `chronik acl denied` lists them.\n" +
-	"- `on`: refusals take effect.\n\n" +
+	"- `on`: refusals take effect. This is the default once all nodes require authentication.\n\n" +
 	"To set the mode `on`, you must authenticate as a superuser. This proves that one has access afterwards."
 
 func newMode(b *connect.Bootstrap) *cobra.Command {

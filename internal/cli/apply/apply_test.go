@@ -420,6 +420,7 @@ func TestRights(t *testing.T) {
 	local := testkit.Must((&connect.Bootstrap{Local: dir}).Client(t.Context()))
 	defer local.Close()
 	testkit.NoErr(t, operate.New(local, nil).CreateUser(t.Context(), "ci", "ci", 4096, false))
+	testkit.NoErr(t, cluster.AlterSetting(t.Context(), kadm.SetConfig, operate.ACLMode, "off"))
 	const rights = "acls:\n- {user: ci, allow: [Alter, DescribeConfigs], cluster: true}\n" +
 		"- {user: ci, allow: All, topic: ci-, prefix: true}\n"
 	ci.refuses(rights, "")

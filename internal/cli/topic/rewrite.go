@@ -147,11 +147,15 @@ func (k *copier) create(ctx context.Context, cl *operate.Cluster, t layout.Store
 			final[key] = &v
 		}
 	}
-	replicas := int16(cmp.Or(k.source.ReplicationFactor, -1))
+
+	// The default comes first, because only a topic with that factor grows with a small cluster.
+	replicas, had := int16(-1), int16(k.source.ReplicationFactor)
 	checked, err := cl.CheckNewTopic(ctx, k.to, t.Partitions, replicas, final)
-	if errors.Is(err, kerr.InvalidReplicationFactor) {
-		replicas = -1
-		checked, err = cl.CheckNewTopic(ctx, k.to, t.Partitions, replicas, final)
+	if had > 0 && (err != nil || checked.ReplicationFactor != had) {
+		same, refusal := cl.CheckNewTopic(ctx, k.to, t.Partitions, had, final)
+		if !errors.Is(refusal, kerr.InvalidReplicationFactor) {
+			replicas, checked, err = had, same, refusal
+		}
 	}
 	if err != nil {
 		return err

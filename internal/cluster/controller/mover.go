@@ -25,7 +25,8 @@ const (
 	ReasonAway        = metadata.ReasonAway
 	ReasonRacks       = "rack awareness"
 	ReasonRebalance   = "rebalance"
-	ReasonReplication = "replication factor"
+	ReasonReplication = metadata.ReasonReplication
+	ReasonGrowth      = metadata.ReasonGrowth
 	ReasonWitness     = "witness"
 	ReasonEnded       = "the reason to move has ended"
 )
@@ -259,6 +260,7 @@ func (s situation) next() steps {
 		out.note(nodes, blocked)
 	}
 	add(ReasonReplication, s.growInternal())
+	add(ReasonGrowth, s.growTopics())
 	for _, c := range s.Witnesses() {
 		add(cmp.Or(c.Partition.Move, &metadata.Move{Reason: ReasonWitness}).Reason, []rebalance.Change{c})
 	}
@@ -410,30 +412,18 @@ func (s situation) internalGroups() []*metadata.Partition {
 
 // internalReplicas returns how many replicas the internal groups should have at least.
 func (s situation) internalReplicas() int {
+	return availability.InternalReplicas(s.replication, s.livingNodes())
+}
+
+// livingNodes counts the nodes that run and do not drain.
+func (s situation) livingNodes() int {
 	nodes := 0
 	for _, b := range s.Image.Brokers() {
 		if s.Alive(b.Node) && !b.Draining {
 			nodes++
 		}
 	}
-	return availability.InternalReplicas(s.replication, nodes)
-}
-
-// growInternal returns more replicas for the internal groups if there are nodes for them. A cluster that grows from one
-// node would otherwise lose its consumer groups and its schemas with that node.
-func (s situation) growInternal() []rebalance.Change {
-	want := s.internalReplicas()
-	var few []*metadata.Partition
-	for _, p := range s.internalGroups() {
-		if p.Move == nil && len(p.ReplicaNodes()) < want {
-			few = append(few, p)
-		}
-	}
-	if len(few) == 0 {
-		return nil
-	}
-	changes, _ := s.Replication(few, want) // a later pass tries those that are blocked again
-	return changes
+	return nodes
 }
 
 // calm reports whether no node has just come or gone. Preferred leaders are not planned around a node that restarts.

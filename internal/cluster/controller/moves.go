@@ -261,7 +261,8 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 		return Plan{}, refuse("'chronik topic delete' removes a topic", "%d replicas: a partition needs at least one",
 			n)
 	}
-	return r.change(ctx, dryRun, ReasonReplication, func(s situation) (Plan, error) {
+	var kept []metadata.NewAssignment
+	plan, err := r.change(ctx, dryRun, ReasonReplication, func(s situation) (Plan, error) {
 		t := s.Image.Topic(topic)
 		if t == nil {
 			return Plan{}, refuse("'chronik topic list' shows the topics", "there is no topic %s", topic)
@@ -275,11 +276,16 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 				return Plan{}, refuse("choose a higher factor, or lower that setting on each node", "%s", why)
 			}
 		}
+		kept = keptFactors(t, n)
 		changes, blocked := s.Replication(t.Partitions, n)
 		plan := Plan{changes, blocked, s.Stalled()}
 		err := cmp.Or(r.checkLimit(s.Image, changes), r.blockForLosses(ctx, &plan))
 		return plan, err
 	})
+	if err != nil || dryRun {
+		return plan, err
+	}
+	return plan, r.assign(ctx, kept, func(int) {})
 }
 
 // change stores the changes that plan returns, and plans again for groups that have changed in the meantime. It refuses

@@ -14,6 +14,10 @@ type Metadata interface {
 	DropSchedulingSetting()
 	// DropClusterSettings removes the stored cluster settings.
 	DropClusterSettings()
+	// DropACLDefault removes the nodes' reports of their authentication, and the operator's choice of the ACL mode off.
+	DropACLDefault()
+	// DropWantedReplicas lets all partitions keep the number of replicas that they have or are getting.
+	DropWantedReplicas()
 	// HasMovedFolder reports whether the cluster has left the folder with its id in the object store.
 	HasMovedFolder() bool
 	// DropFence removes the fencing token.
@@ -66,6 +70,10 @@ var dropSchedulingSetting = downgrade{undo: Metadata.DropSchedulingSetting}
 
 // The metadata does not show the files that hold afterwards, so upgrade.Service checks these.
 var dropClusterSettings = downgrade{undo: Metadata.DropClusterSettings}
+
+var dropACLDefault = downgrade{undo: Metadata.DropACLDefault}
+
+var dropWantedReplicas = downgrade{undo: Metadata.DropWantedReplicas}
 
 var dropFence = downgrade{undo: Metadata.DropFence, check: func(m Metadata, release string) error {
 	if m.HasMovedFolder() {

@@ -83,6 +83,10 @@ var (
 	ClusterSettings = row("cluster-settings", V011, dropClusterSettings)
 	// PausedRetention is the command that pauses the retention of a cluster whose disks were put back.
 	PausedRetention = row("paused-retention", V011, nothingToUndo)
+	// DefaultACLs: the ACL mode goes on once all nodes require authentication.
+	DefaultACLs = row("default-acls", V011, dropACLDefault)
+	// Growth: a partition keeps the replication factor for which the cluster had too few nodes.
+	Growth = row("growth", V011, dropWantedReplicas)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

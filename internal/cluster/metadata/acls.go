@@ -151,11 +151,11 @@ func (w *work) setACLMode(c *SetACLMode) *Error {
 	case c.Mode == ACLOn && next.superusers() == 0:
 		return ErrInvalidRequest.with("there is no superuser, so no client could change ACLs any more; " +
 			"create one first")
-	case c.Mode == next.Mode:
-		return nil
+	case c.Mode != next.Mode:
+		next.Mode, next.ChangedAt = c.Mode, c.At
+		w.setSecurity(&next, false)
 	}
-	next.Mode, next.ChangedAt = c.Mode, c.At
-	w.setSecurity(&next, false)
+	w.setACLDefault(ACLDefault{Declined: c.Mode == ACLOff})
 	return nil
 }
 

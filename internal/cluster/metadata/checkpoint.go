@@ -129,6 +129,8 @@ type raftGroupLine struct {
 	Founders   []Founder         `json:"founders"`
 	FirstTerm  ident.Term        `json:"first_term,omitempty"`
 	CreatedAt  ident.Index       `json:"created_at,omitempty"`
+
+	WantedReplicas int16 `json:"wanted_replicas,omitempty"`
 }
 
 type imageLine struct {
@@ -310,7 +312,7 @@ func (i *Image) encode(enc *json.Encoder) error {
 			return line(imageLine{RaftGroup: &raftGroupLine{
 				p.RaftGroup, p.Kind == ident.KindTxn, p.TopicID, p.Partition, p.Generation,
 				p.Replicas, p.Removing, p.Move,
-				p.Founders, p.FirstTerm, p.CreatedAt,
+				p.Founders, p.FirstTerm, p.CreatedAt, p.WantedReplicas,
 			}})
 		})
 	}
@@ -500,7 +502,7 @@ func (d *imageReader) group(l *raftGroupLine) error {
 	p := &Partition{
 		RaftGroup: l.RaftGroup, Kind: l.kind(), TopicID: l.TopicID, Partition: l.Partition, Generation: l.Generation,
 		Replicas: l.Replicas, Removing: l.Removing, Move: l.Move, Founders: l.Founders, FirstTerm: l.FirstTerm,
-		CreatedAt: l.CreatedAt,
+		CreatedAt: l.CreatedAt, WantedReplicas: l.WantedReplicas,
 	}
 	img := d.work.img
 	if p.RaftGroup == 0 || p.RaftGroup >= img.NextRaftGroup || img.Partition(p.RaftGroup) != nil {

@@ -15,13 +15,15 @@ type authLine struct {
 	Revoked   []string `json:"revoked,omitempty"`
 	Secret    []byte   `json:"secret,omitempty"`
 	ChangedAt int64    `json:"changed_at,omitempty"`
+
+	Default ACLDefault `json:"default,omitzero"`
 }
 
 func (s *Security) authLine() *authLine {
-	if s.Mode == ACLOff && len(s.Revoked) == 0 && len(s.Secret) == 0 && s.ChangedAt == 0 {
+	if s.Mode == ACLOff && len(s.Revoked) == 0 && len(s.Secret) == 0 && s.ChangedAt == 0 && s.Default.IsZero() {
 		return nil
 	}
-	return &authLine{s.Mode, slices.Sorted(maps.Keys(s.Revoked)), s.Secret, s.ChangedAt}
+	return &authLine{s.Mode, slices.Sorted(maps.Keys(s.Revoked)), s.Secret, s.ChangedAt, s.Default}
 }
 
 // isEmpty reports whether the encoding has no lines for s.
@@ -62,7 +64,7 @@ func (r *securityReader) auth(l *authLine) error {
 		return errors.New("auth is not before users, ACLs and quotas, or is there twice")
 	}
 	r.found = true
-	r.s.Mode, r.s.Secret, r.s.ChangedAt = l.Mode, l.Secret, l.ChangedAt
+	r.s.Mode, r.s.Secret, r.s.ChangedAt, r.s.Default = l.Mode, l.Secret, l.ChangedAt, l.Default
 	for _, serial := range l.Revoked {
 		if r.s.Revoked == nil {
 			r.s.Revoked = map[string]bool{}

@@ -43,6 +43,7 @@ var commands = table(
 	command((*work).alterUsers, feature.Base, givesRights),
 	command((*work).alterACLs, feature.Base, givesRights),
 	silent((*work).setACLMode, feature.Base, givesRights),
+	silent((*work).reportAuthentication, feature.DefaultACLs, onlyNodes),
 	silent((*work).revokeCertificates, feature.Base, givesRights),
 	each((*work).alterQuotas, feature.Base, configuresCluster),
 

@@ -169,6 +169,9 @@ type Partition struct {
 	// Move is the assignment to which the group's replicas are on their way; nil if there is none. It never changes: a
 	// new one takes its place.
 	Move *Move
+	// WantedReplicas is the replication factor of a partition that was created with fewer replicas for lack of nodes. It
+	// is 0 once the partition has them, or a user has chosen their number.
+	WantedReplicas int16
 	// Founders are the voters of Raft's first configuration, at index 1. A founder's log
 	// starts at (1,1) with exactly these, however late its node creates it. All other
 	// replicas are created empty. The list never changes.

@@ -101,7 +101,8 @@ func TestKeptCommands(t *testing.T) {
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
 // users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers, a topic with an origin,
-// holds, a restored topic, a closed one, a cluster version, cluster settings, and a fence.
+// holds, a restored topic, a closed one, a cluster version, cluster settings, a fence, a partition that
+// lacks replicas, and the default of the ACL mode.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
 	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{18, 21, true}, Nodes: m.img().Nodes()})
@@ -164,10 +165,14 @@ func fullImage(t *testing.T) *Image {
 	w := newWork(img.WithHolds(RestoreInfo{From: "second", At: 20, BackupAt: 19}))
 	restored := &CreateTopics{Topics: []NewTopic{restoreOf(img.Topic("waits"))}}
 	restored.Topics[0].Name = "restored"
-	for _, c := range []Command{restored, &CloseTopic{Topic: waits.TopicID}} {
+	growing := &CreateTopics{Topics: []NewTopic{
+		{Name: "growing", ID: topicID(99), Partitions: 1, ReplicationFactor: 5, ClampReplication: true},
+	}}
+	for _, c := range []Command{restored, growing, &CloseTopic{Topic: waits.TopicID}} {
 		if _, err := w.apply(c); err != nil {
 			t.Fatal(err)
 		}
 	}
+	w.setACLDefault(ACLDefault{Pending: true, OpenNodes: nodes(2), Declined: true})
 	return w.done()
 }

@@ -27,10 +27,13 @@ func (m MinReplication) Of(img *Image, topic string) int {
 	return max(1, img.DefaultReplication(int(m)))
 }
 
-// Raise gives a new topic the minimum if it asks for less. An invalid factor stays, for its refusal.
+// Raise gives a new topic the minimum if it asks for less. In a smaller cluster, the topic grows to it later. An
+// invalid factor stays, for its refusal.
 func (m MinReplication) Raise(img *Image, t *NewTopic) {
-	if t.ReplicationFactor > 0 {
-		t.ReplicationFactor = max(t.ReplicationFactor, int16(m.Of(img, t.Name)))
+	asked := int(t.ReplicationFactor)
+	isValid := asked > 0 && (t.ClampReplication || asked <= m.Of(img, t.Name))
+	if isValid && asked < int(m) && t.Name != api.ProbeTopic {
+		t.ReplicationFactor, t.ClampReplication = int16(m), true
 	}
 }
 

@@ -150,7 +150,10 @@ func (w *work) assign(a *NewAssignment) *Error {
 	} else if err := w.img.checkAssignment(p, a.Nodes, witness); err != nil {
 		return err
 	}
-	if !p.redirect(a, witness) && !adopted {
+	if p.choosesFactor(a) {
+		p.WantedReplicas = 0
+	}
+	if !p.redirect(a, witness) && !adopted && p.WantedReplicas == old.WantedReplicas {
 		return nil
 	}
 	if witness != p.WitnessNode() && sameNodes(a.Nodes, p.ReplicaNodes()) {
@@ -303,6 +306,9 @@ func (p *Partition) finishMove(learners []ident.ReplicaID) {
 		}
 	}
 	p.Move = nil
+	if len(nodes) >= int(p.WantedReplicas) {
+		p.WantedReplicas = 0
+	}
 	p.setWitness(witness)
 	p.order(nodes)
 }

@@ -19,8 +19,9 @@ const (
 // Security has the users, ACLs and quotas of the cluster. It never changes: each change makes a new one. So a caller
 // may remember decisions for as long as it sees the same pointer.
 type Security struct {
-	Mode  ACLMode
-	Rules *acl.Rules // never nil
+	Mode    ACLMode
+	Default ACLDefault
+	Rules   *acl.Rules // never nil
 	// Users are the known users by name.
 	Users map[string]*User
 	// Quotas are in order of their entities.

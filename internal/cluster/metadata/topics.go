@@ -60,7 +60,7 @@ type NewTopic struct {
 	ID                TopicID `json:"id"`
 	Partitions        int32   `json:"partitions"`
 	ReplicationFactor int16   `json:"replication_factor"`
-	// ClampReplication: ReplicationFactor is a default; use fewer when there are fewer brokers.
+	// ClampReplication: ReplicationFactor is a default; use fewer until there are enough brokers.
 	ClampReplication bool `json:"clamp_replication,omitempty"`
 	// Assignments, if given, are the nodes of each partition in order, preferred
 	// leader first; Partitions and ReplicationFactor are then ignored.
@@ -186,15 +186,22 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 	}
 	w.putTopic(t)
 	w.img.tree.normalized.Set(normalize(n.Name), n.Name)
+	var wanted int16
+	if n.ClampReplication {
+		wanted = w.lacking(int(n.ReplicationFactor), all[0])
+	}
 	for i, nodes := range pl.addWitnesses(all) {
-		w.newGroup(t.newPartition(int32(i), n.FirstTerm), nodes) // at most MaxPartitions
+		w.newGroup(t.newPartition(int32(i), n.FirstTerm, wanted), nodes) // at most MaxPartitions
 	}
 	return t, nil
 }
 
 // newPartition returns a partition that newGroup has yet to complete.
-func (t *Topic) newPartition(partition int32, first ident.Term) Partition {
-	return Partition{Kind: ident.KindPartition, Topic: t.Name, TopicID: t.ID, Partition: partition, FirstTerm: first}
+func (t *Topic) newPartition(partition int32, first ident.Term, wanted int16) Partition {
+	return Partition{
+		Kind: ident.KindPartition, Topic: t.Name, TopicID: t.ID, Partition: partition, FirstTerm: first,
+		WantedReplicas: wanted,
+	}
 }
 
 // checkNewTopic returns why a topic cannot be created. old is the topic that it replaces, or nil.
@@ -317,8 +324,9 @@ func (w *work) morePartitions(m *MorePartitions, pl *lazyPlacer) *Error {
 	if err != nil {
 		return err
 	}
+	wanted := w.lacking(t.Partitions[0].ReplicationFactor(), all[0])
 	for i, nodes := range pl.addWitnesses(all) {
-		w.newGroup(t.newPartition(have+int32(i), m.FirstTerm), nodes)
+		w.newGroup(t.newPartition(have+int32(i), m.FirstTerm, wanted), nodes)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 		Configs: map[string]string{},
 		Origin:  &metadata.Origin{Cluster: p.folder.ID(), Topic: p.topic.ID, At: p.at.UnixMilli()},
 	}
-	if n := p.replication(); n > 0 {
+	if n := p.topic.Partitions[0].ReplicationFactor(); n > 0 {
 		t.ReplicationFactor = int16(n)
 	}
 	p.here.MinReplication().Raise(p.here, &t)

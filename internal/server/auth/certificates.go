@@ -7,6 +7,7 @@
 //	admin.go         the same decisions for the admin port
 //	local.go         the socket for the owner of the data directory
 //	firstuser.go     the first superuser
+//	defaultacls.go   the ACL mode of a cluster whose operator has chosen none
 //	security.go      all of this as operators see it
 //
 // Packages acl and kafka decide about the permissions of a user.

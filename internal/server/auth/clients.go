@@ -55,7 +55,8 @@ func (c *Clients) Run(ctx context.Context) {
 	defer c.opt.Metadata.Watch(c.closeDeleted)()
 	defer c.opt.Metadata.Watch(c.closeNamesakes)()
 	defer c.opt.Metadata.Watch(c.closeOutdatedGroups)()
-	task.Run(ctx, c.watchRevoked, c.watchCAs, c.warnOfOutdatedPasswords, c.awaitFirstUser, c.readKeys)
+	task.Run(ctx, c.watchRevoked, c.watchCAs, c.warnOfOutdatedPasswords, c.awaitFirstUser, c.readKeys,
+		c.reportAuthentication)
 }
 
 // Wait returns when all connections are closed that Run has begun to close. The metadata must not change any more.

@@ -51,10 +51,6 @@ func (c *Clients) awaitFirstUser(ctx context.Context) {
 	})
 }
 
-// FirstUserTried is closed when Run has made its first attempt to create the superuser of auth.first_user. A script
-// logs in as soon as the node is ready, so the node waits for this. A wrong file does not keep it from starting.
-func (c *Clients) FirstUserTried() <-chan struct{} { return c.firstUserTried }
-
 // isStarting reports whether the node may lack users that the cluster has. Run begins when the metadata is current.
 func (c *Clients) isStarting() bool {
 	select {

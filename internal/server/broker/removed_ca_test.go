@@ -16,6 +16,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/certs/certstest"
 )
@@ -32,6 +33,7 @@ func TestRemovedCAEndsConnections(t *testing.T) {
 		"tls.cert": cert, "tls.key": key, "tls.client_ca": file, "registry.listen": testkit.Addr(t),
 	})
 	b := standalone(t, cfg, vfs.NewCrashableMem())
+	testkit.Must(partsOf(b).controller.Submit(t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOff}))
 
 	browsers := map[string]*http.Client{}
 	for user, signer := range map[string]*certstest.CA{"kept": ca, "removed": removed} {

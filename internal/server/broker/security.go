@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"context"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
@@ -35,18 +33,10 @@ func addSecurity(
 	})
 	n.addRoutes(admin.SecurityRoutes(clients)...)
 
-	// The first clients may be those of the first user, so the ports wait for one attempt to create it.
 	n.Go(clients.Run)
-	n.OnStart(func(ctx context.Context) error {
-		select {
-		case <-clients.FirstUserTried():
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	})
+	n.OnStart(clients.AwaitStart)
 
-	// A renewal that finds no users grants an endless lease, so the first one must follow that attempt.
+	// A renewal that finds no users and no ACL mode grants an endless lease, so the first one must follow that step.
 	n.Go(n.runJob(access.lease.Job()))
 
 	n.OnClose(func() error {

@@ -168,6 +168,7 @@ func TestClientCertificates(t *testing.T) {
 		"auth.principal": "RULE:^CN=(.*)$/$1/", "raft.tls": "off", "admin.security": "open",
 	})
 	b := standalone(t, cfg, vfs.NewCrashableMem())
+	testkit.Must(partsOf(b).controller.Submit(t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOff}))
 	pair := make([]string, 2)
 	pair[0], pair[1] = ca.Client("billing")
 	conf := clientTLS(t, ca, pair...)

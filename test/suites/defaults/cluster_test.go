@@ -142,6 +142,11 @@ func (c *cluster) found() {
 		n.awaitLog("chronik cluster init")
 	}
 	c.must("", "cluster", "init", "--local", c.nodes[0].dir)
+	c.awaitReady()
+}
+
+func (c *cluster) awaitReady() {
+	c.t.Helper()
 	for _, n := range c.nodes {
 		c.must("", "ready", "--wait", "2m", "--data-dir", n.dir)
 	}

@@ -19,22 +19,72 @@ import (
 
 // securedCluster founds a cluster with the three security settings of the production guide, and with its first user.
 func securedCluster(t *testing.T, lines ...string) *cluster {
-	c := newCluster(t, 3, append(lines, `kafka.security = "sasl_ssl"`, `raft.tls = "required"`,
-		`admin.security = "users"`)...)
-	ca := filepath.Join(t.TempDir(), "ca")
+	c := newCluster(t, 3, lines...)
+	c.secure()
+	c.found()
+	c.client = c.createUser("admin", "--superuser", "--local", c.nodes[0].dir)
+	return c
+}
+
+// secure adds the three security settings to the nodes' files, with their certificates.
+func (c *cluster) secure() {
+	ca := filepath.Join(c.t.TempDir(), "ca")
 	c.must("", "cert", "ca", "--out", ca)
 	for _, n := range c.nodes {
 		dir := n.dir + ".tls"
 		c.must("", "cert", "node", "--ca", ca, "--node-id", fmt.Sprint(n.id), "--name", "127.0.0.1", "--out", dir)
 		n.lines = append(n.lines, fmt.Sprintf("tls.cert = %q", dir+"/node.crt"),
-			fmt.Sprintf("tls.key = %q", dir+"/node.key"), fmt.Sprintf("tls.ca = %q", dir+"/ca.crt"))
+			fmt.Sprintf("tls.key = %q", dir+"/node.key"), fmt.Sprintf("tls.ca = %q", dir+"/ca.crt"),
+			`kafka.security = "sasl_ssl"`, `raft.tls = "required"`, `admin.security = "users"`)
 	}
-	c.found()
+}
 
-	client := filepath.Join(t.TempDir(), "admin.properties")
-	c.must("", "user", "create", "admin", "--superuser", "--local", c.nodes[0].dir, "--out", client)
-	c.client = client
-	return c
+// createUser returns the properties file of a new user.
+func (c *cluster) createUser(name string, flags ...string) string {
+	client := filepath.Join(c.t.TempDir(), name+".properties")
+	c.must("", append([]string{"user", "create", name, "--out", client}, flags...)...)
+	return client
+}
+
+// TestUserWithoutACLs: the operator requires authentication, and does not think of the ACL mode.
+func TestUserWithoutACLs(t *testing.T) {
+	t.Parallel()
+	securedLater := func(t *testing.T, commands ...[]string) *cluster {
+		c := newCluster(t, 3)
+		c.found()
+		for _, args := range commands {
+			c.must("", append(args, "--local", c.nodes[0].dir)...)
+		}
+		c.stop()
+		c.secure()
+		c.start()
+		c.awaitReady()
+		c.client = c.createUser("admin", "--superuser", "--local", c.nodes[0].dir)
+		return c
+	}
+	for name, start := range map[string]func(*testing.T) *cluster{
+		"new":           func(t *testing.T) *cluster { return securedCluster(t) },
+		"secured later": func(t *testing.T) *cluster { return securedLater(t) },
+		"turned off":    func(t *testing.T) *cluster { return securedLater(t, []string{"acl", "mode", "off"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := start(t)
+			acknowledged := records("secret", 10)
+			c.must(acknowledged, "produce", "orders")
+			user := &cluster{t: t, nodes: c.nodes, client: c.createUser("billing")}
+
+			if name != "turned off" {
+				if out := user.mustFail("", "consume", "orders", "--from-beginning", "--exit-at-end"); out != "" {
+					t.Errorf("a user without an ACL reads %.100q", out)
+				}
+				user.mustFail("", "topic", "delete", "orders", "--yes")
+				c.must("", "security", "check")
+				c.must("", "acl", "create", "--user", "billing", "--consume", "orders")
+			}
+			user.mustHave("orders", acknowledged)
+		})
+	}
 }
 
 // TestHalfOfTheSecuritySettings: a node of a secured cluster restarts without some of its lines.

@@ -58,7 +58,7 @@ func followGuides(t *testing.T, exe string, retired int) {
 	o.download(exe)
 	o.follow("2. Install the package", "3. Configure the nodes")
 	o.followWithout("4. Start the cluster", "cluster init")
-	o.follow("5. Create the superuser")
+	o.createSuperuser()
 	o.losePassword()
 	o.tryWrongInput()
 	o.follow("6. Connect an application")
@@ -85,6 +85,17 @@ func followGuides(t *testing.T, exe string, retired int) {
 	app.check()
 	o.checkPrometheus()
 	o.must("chronik security check\nchronik verify\nchronik backup now\nchronik backup drill")
+}
+
+// createSuperuser follows its section. The last release has one more step there, which turns the ACLs on.
+func (o *operator) createSuperuser() {
+	for _, b := range o.section("5. Create the superuser") {
+		b.Used = true
+		if o.exe != harness.Binary(o.t) && strings.Contains(b.Text, "security check") {
+			o.must("chronik health --wait 1m\nchronik acl mode on")
+		}
+		o.run(b)
+	}
 }
 
 // losePassword gets a new password for the superuser, as the guide says.

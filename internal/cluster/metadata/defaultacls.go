@@ -1,0 +1,88 @@
+package metadata
+
+import (
+	"slices"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
+)
+
+// ACLDefault turns the ACL mode on once all nodes require authentication (rule A45). It counts only while the mode is
+// off. Its zero value is that of a cluster from release 0.10, whose operator may have chosen that mode.
+type ACLDefault struct {
+	// Pending is set if the cluster is new, or has had a node that admits anonymous clients.
+	Pending bool `json:"pending,omitempty"`
+	// OpenNodes admit anonymous clients. They are in order.
+	OpenNodes []ident.NodeID `json:"open_nodes,omitempty"`
+	// Declined is set if an operator has set the mode off.
+	Declined bool `json:"declined,omitempty"`
+}
+
+// IsZero reports whether d is the zero value.
+func (d ACLDefault) IsZero() bool { return !d.Pending && !d.Declined }
+
+// ReportAuthentication says whether all listeners of a node require authentication. Result: nil.
+type ReportAuthentication struct {
+	Node     ident.NodeID `json:"node"`
+	Required bool         `json:"required"`
+	At       int64        `json:"at"`
+}
+
+// Kind implements Command.
+func (*ReportAuthentication) Kind() string { return "report_authentication" }
+
+// Needs reports whether the command would change the Image.
+func (i *Image) Needs(c *ReportAuthentication) bool { return i.afterReport(c) != nil }
+
+func (w *work) reportAuthentication(c *ReportAuthentication) *Error {
+	if next := w.img.afterReport(c); next != nil {
+		w.setSecurity(next, false)
+	}
+	return nil
+}
+
+// afterReport returns the Security that a report leads to, or nil if it changes nothing.
+func (i *Image) afterReport(c *ReportAuthentication) *Security {
+	old := i.Security().Default
+	switch {
+	case !i.hasDefaultACLs() || i.Security().Mode != ACLOff || old.Declined || i.JoinedBroker(c.Node) == nil:
+		return nil
+	case c.Required && !old.Pending:
+		return nil
+	}
+
+	// A node that was removed, or that belonged to the cluster before a restore, admits nobody.
+	var open []ident.NodeID
+	for _, b := range i.JoinedBrokers() {
+		if (b.Node == c.Node && !c.Required) || (b.Node != c.Node && slices.Contains(old.OpenNodes, b.Node)) {
+			open = append(open, b.Node)
+		}
+	}
+
+	next := *i.Security()
+	switch {
+	case len(open) == 0:
+		next.Mode, next.Default, next.ChangedAt = ACLOn, ACLDefault{}, c.At
+	case slices.Equal(open, old.OpenNodes):
+		return nil
+	default:
+		next.Default = ACLDefault{Pending: true, OpenNodes: open}
+	}
+	return &next
+}
+
+func (i *Image) hasDefaultACLs() bool { return i.ClusterVersion.Version.Supports(feature.DefaultACLs) }
+
+// setACLDefault stores d. A cluster version without the feature stores none.
+func (w *work) setACLDefault(d ACLDefault) {
+	if !w.img.hasDefaultACLs() {
+		d = ACLDefault{}
+	}
+	if next := *w.img.Security(); !next.Default.IsZero() || !d.IsZero() {
+		next.Default = d
+		w.setSecurity(&next, false)
+	}
+}
+
+// DropACLDefault implements feature.Metadata.
+func (d downgraded) DropACLDefault() { d.w.setACLDefault(ACLDefault{}) }

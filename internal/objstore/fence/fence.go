@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/confirm"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
@@ -51,6 +53,8 @@ type Fence struct {
 	started ident.Index
 	// covered is the last value of covers for which a token is stored.
 	covered uint64
+	// failingSince is when the metadata began to fail, zero if it has not since the last exchange.
+	failingSince time.Time
 
 	mu    sync.Mutex
 	state state
@@ -92,13 +96,32 @@ func (f *Fence) change(do func(*state)) {
 	do(&f.state)
 }
 
+// handoverGrace is how long exchanges wait for a new leader of the metadata, and handoverPause the time between tries.
+const (
+	handoverGrace = 2 * time.Second
+	handoverPause = 50 * time.Millisecond
+)
+
+// inTurn runs an exchange, and repeats it if the metadata has only just begun to fail. Otherwise each handover of the
+// metadata's leadership would fail the uploads of all nodes.
 func (f *Fence) inTurn(ctx context.Context, do func() error) error {
 	select {
 	case f.turn <- struct{}{}:
 		defer func() { <-f.turn }()
-		return do()
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+
+	for {
+		err := do()
+		if !errors.Is(err, errNoMetadata) {
+			f.failingSince = time.Time{}
+			return err
+		}
+		f.failingSince = cmp.Or(f.failingSince, time.Now())
+		if time.Since(f.failingSince) >= handoverGrace || !task.Sleep(ctx, handoverPause) {
+			return err
+		}
 	}
 }
 
@@ -187,12 +210,14 @@ func (f *Fence) CoverMetadata(ctx context.Context, index ident.Index) error {
 	})
 }
 
+var errNoMetadata = errors.New("the fencing token needs a majority of the metadata")
+
 // unavailable marks an error of the metadata, for which the store is not to blame.
 func unavailable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the fencing token needs a majority of the metadata: %w: %w", layout.ErrLocal, err)
+	return fmt.Errorf("%w: %w: %w", errNoMetadata, layout.ErrLocal, err)
 }
 
 // comparison is the Fence in the metadata beside the tokens in its folder.

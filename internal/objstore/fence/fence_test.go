@@ -1,9 +1,13 @@
 package fence
 
 import (
+	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/layout"
 )
 
@@ -27,4 +31,34 @@ func TestWhichTokenIsForeign(t *testing.T) {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
+}
+
+func TestExchangesOutlastAHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := New(peers.Self{}, nil)
+		noLeader, noStore := unavailable(errors.New("no leader")), errors.New("no store")
+		for _, step := range []struct {
+			name        string
+			failure     error
+			lasts, took time.Duration
+		}{
+			{"a handover", noLeader, time.Second, time.Second},
+			{"an outage", noLeader, time.Hour, handoverGrace},
+			{"the same outage", noLeader, time.Hour, 0},
+			{"its end", noLeader, 0, 0},
+			{"the next handover", noLeader, time.Second, time.Second},
+			{"a failed store", noStore, time.Hour, 0},
+		} {
+			began := time.Now()
+			err := f.inTurn(t.Context(), func() error {
+				if time.Since(began) < step.lasts {
+					return step.failure
+				}
+				return nil
+			})
+			if took := time.Since(began); took != step.took || (err != nil) != (step.lasts > step.took) {
+				t.Errorf("%s: %v after %v", step.name, err, took)
+			}
+		}
+	})
 }

@@ -27,6 +27,9 @@ const parallel = 8
 
 // topicPlan has the changes of topics and of the cluster's settings.
 type topicPlan struct {
+	// growing are the topics that ask a single node for more replicas. They get the default, which grows with the cluster.
+	growing []string
+
 	*plan
 	// defaults are the cluster's settings afterwards, and node has those below them. defaults is nil unless the file
 	// has settings for the cluster.
@@ -239,6 +242,9 @@ func (t *topicPlan) fitted(ctx context.Context) (all []operate.NewTopic, err err
 		}
 		all, factors = append(all, want), append(factors, want.Replicas)
 	}
+	if nodes == 1 {
+		t.growing = fewer
+	}
 	t.witnessing = t.cluster.Witnessing(ctx, factors...)
 	if len(fewer) > 0 {
 		t.note("the cluster has %s, so these topics have fewer replicas than the file says: %s",
@@ -269,6 +275,9 @@ func (t *topicPlan) create(line int, want operate.NewTopic) {
 	// The cluster checks the topic only against its present settings.
 	if t.defaults != nil && !t.inputErrors.check(line, values.CheckTiers()) {
 		return
+	}
+	if slices.Contains(t.growing, want.Name) {
+		want.Replicas = 0
 	}
 	t.created.add(c, want, max(want.Partitions, 1))
 }

@@ -98,7 +98,7 @@ func TestReplicationFactor(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.Set(1, "cluster.peers=1@"+c.Node(1).Raft) // the others join with the same list
-	must(t, c, "", "topic", "create", "orders", "--partitions", "6")
+	must(t, c, "", "topic", "create", "orders", "--partitions", "6", "--replication-factor", "1")
 	must(t, c, strings.Repeat("a record\n", 1000), "produce", "orders")
 	must(t, c, "", "consume", "orders", "--group", "billing", "--max", "10")
 	c.Join()

@@ -21,6 +21,7 @@ func TestSingleNodeGrows(t *testing.T) {
 	c.found()
 	acknowledged := records("early", 100)
 	c.must(acknowledged, "produce", "orders")
+	c.must("topics: {applied: {replicas: 3}}", "apply", "-f", "-")
 	c.must("", "topic", "create", "scratch")
 	c.must("", "topic", "alter", "scratch", "--replication-factor", "1")
 
@@ -34,7 +35,7 @@ func TestSingleNodeGrows(t *testing.T) {
 		return topics[slices.IndexFunc(topics, func(t adminapi.Topic) bool { return t.Topic == name })].ReplicationFactor
 	}
 	c.awaitReady()
-	await(t, "orders has three replicas", func() bool { return factorOf("orders") == 3 })
+	await(t, "the topics have three replicas", func() bool { return factorOf("orders") == 3 && factorOf("applied") == 3 })
 	if got := factorOf("scratch"); got != 1 {
 		t.Errorf("a topic for which one replica was chosen has %d", got)
 	}

@@ -148,7 +148,7 @@ func (w *work) setACLMode(c *SetACLMode) *Error {
 	switch {
 	case c.Mode != ACLOff && c.Mode != ACLAudit && c.Mode != ACLOn:
 		return ErrInvalidRequest.with("there is no ACL mode %q", c.Mode)
-	case c.Mode == ACLOn && next.superusers() == 0:
+	case c.Mode == ACLOn && next.Superusers() == 0:
 		return ErrInvalidRequest.with("there is no superuser, so no client could change ACLs any more; " +
 			"create one first")
 	case c.Mode != next.Mode:

@@ -8,13 +8,13 @@ import (
 )
 
 // ACLDefault turns the ACL mode on once all nodes require authentication (rule A45). It counts only while the mode is
-// off. Its zero value is that of a cluster from release 0.10, whose operator may have chosen that mode.
+// off. Its zero value is that of a cluster from release 0.10, until a node has reported.
 type ACLDefault struct {
 	// Pending is set if the cluster is new, or has had a node that admits anonymous clients.
 	Pending bool `json:"pending,omitempty"`
 	// OpenNodes admit anonymous clients. They are in order.
 	OpenNodes []ident.NodeID `json:"open_nodes,omitempty"`
-	// Declined is set if an operator has set the mode off.
+	// Declined is set if an operator has set the mode off, or may have done so under release 0.10.
 	Declined bool `json:"declined,omitempty"`
 }
 
@@ -43,12 +43,14 @@ func (w *work) reportAuthentication(c *ReportAuthentication) *Error {
 
 // afterReport returns the Security that a report leads to, or nil if it changes nothing.
 func (i *Image) afterReport(c *ReportAuthentication) *Security {
-	old := i.Security().Default
+	next := *i.Security()
+	old := next.Default
 	switch {
-	case !i.hasDefaultACLs() || i.Security().Mode != ACLOff || old.Declined || i.JoinedBroker(c.Node) == nil:
+	case !i.hasDefaultACLs() || next.Mode != ACLOff || old.Declined || i.JoinedBroker(c.Node) == nil:
 		return nil
-	case c.Required && !old.Pending:
-		return nil
+	case c.Required && !old.Pending: // applications of this cluster may work without ACLs
+		next.Default.Declined = true
+		return &next
 	}
 
 	// A node that was removed, or that belonged to the cluster before a restore, admits nobody.
@@ -59,7 +61,6 @@ func (i *Image) afterReport(c *ReportAuthentication) *Security {
 		}
 	}
 
-	next := *i.Security()
 	switch {
 	case len(open) == 0:
 		next.Mode, next.Default, next.ChangedAt = ACLOn, ACLDefault{}, c.At

@@ -62,6 +62,7 @@ func TestDefaultACLMode(t *testing.T) {
 			feature.V011, steps{open(3), secured(1, 2), do(&RetireBroker{Node: 3}), secured(1)}, ACLOn,
 		},
 		"upgraded while secured":  {feature.V010, steps{upgrade, secured(1, 2, 3)}, ACLOff},
+		"upgraded, briefly open":  {feature.V010, steps{upgrade, secured(1, 2, 3), open(3), secured(3)}, ACLOff},
 		"secured after upgrade":   {feature.V010, steps{upgrade, open(1, 2, 3), secured(1, 2, 3)}, ACLOn},
 		"secured before upgrade":  {feature.V010, steps{open(1, 2, 3), secured(1, 2, 3), upgrade}, ACLOff},
 		"downgraded, and secured": {feature.V011, steps{open(1, 2, 3), downgrade, upgrade, secured(1, 2, 3)}, ACLOff},

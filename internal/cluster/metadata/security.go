@@ -75,6 +75,9 @@ func (s *Security) Superuser(principal string) bool {
 	return ok && u != nil && u.Superuser
 }
 
+// HasACLs reports whether there is an ACL.
+func (s *Security) HasACLs() bool { return len(s.acls) > 0 }
+
 // InUse reports whether the cluster has users or checks ACLs, so that a client can lose its access.
 func (s *Security) InUse() bool { return s.Mode != ACLOff || len(s.Users) > 0 }
 

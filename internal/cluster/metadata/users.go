@@ -125,7 +125,7 @@ type userChanges struct {
 
 func (w *work) alterUsers(c *AlterUsers) (*AlterUsersResult, *Error) {
 	old := w.img.Security()
-	u := userChanges{users: maps.Clone(old.Users), superusers: old.superusers()}
+	u := userChanges{users: maps.Clone(old.Users), superusers: old.Superusers()}
 	if u.users == nil {
 		u.users = map[string]*User{}
 	}
@@ -169,8 +169,8 @@ func (s *Security) dropACLsOfDeleted(old *Security) (dropped []acl.ACL) {
 	return dropped
 }
 
-// superusers returns the number of superusers.
-func (s *Security) superusers() int {
+// Superusers returns the number of superusers.
+func (s *Security) Superusers() int {
 	n := 0
 	for _, u := range s.Users {
 		if u.Superuser {

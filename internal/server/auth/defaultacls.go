@@ -26,14 +26,8 @@ func (c *Clients) reportAuthentication(ctx context.Context) {
 			if !c.opt.Metadata.Image().Needs(report) {
 				return nil
 			}
-			if _, err := c.opt.Submit(ctx, report); err != nil {
-				return err
-			}
-			if report.Required && c.opt.Metadata.Image().Security().Mode == metadata.ACLOn {
-				c.opt.Log.Info("the ACL mode is on, because all nodes require authentication: " +
-					"only superusers have access without an ACL")
-			}
-			return nil
+			_, err := c.opt.Submit(ctx, report)
+			return err
 		},
 	})
 }
@@ -51,7 +45,10 @@ func (c *Clients) AwaitStart(ctx context.Context) error {
 
 	for {
 		changed := c.opt.Metadata.Changed()
-		if !c.opt.Metadata.Image().Needs(c.authentication()) {
+		if img := c.opt.Metadata.Image(); !img.Needs(c.authentication()) {
+			if text, advice := modeWarning(img.Security(), c.opt.Config.AuthenticatesAll()); text != "" {
+				c.opt.Log.Warn(text, "hint", advice)
+			}
 			return nil
 		}
 		select {
@@ -60,4 +57,23 @@ func (c *Clients) AwaitStart(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// modeWarning says how the ACL mode locks out the clients of a starting node, or soon will. The text may be empty.
+func modeWarning(s *metadata.Security, authenticatesAll bool) (text, advice string) {
+	const turnOff = "to check no ACLs, run 'chronik acl mode off --local DIR' with this node's data directory"
+	switch {
+	case s.Default.Pending && authenticatesAll:
+		return "the ACL mode will go on when the last node requires authentication: then users without ACLs are refused",
+			"'chronik acl mode audit' delays that, and shows which ACLs are missing; " + turnOff
+	case s.Mode != metadata.ACLOn || s.HasACLs():
+		return "", ""
+	case s.Superusers() == 0:
+		return "the ACL mode is on, and there is no superuser and no ACL: all clients are refused",
+			"run 'chronik user create NAME --superuser --local DIR' with this node's data directory; " + turnOff
+	case !authenticatesAll || len(s.Users) > s.Superusers():
+		return "the ACL mode is on, and there is no ACL: only superusers have access",
+			"'chronik acl create' gives others access; " + turnOff
+	}
+	return "", ""
 }

@@ -74,14 +74,7 @@ func (c *Clients) awaitSuperuser(ctx context.Context) {
 	}
 }
 
-func (c *Clients) hasSuperuser() bool {
-	for _, u := range c.opt.Metadata.Image().Security().Users {
-		if u.Superuser {
-			return true
-		}
-	}
-	return false
-}
+func (c *Clients) hasSuperuser() bool { return c.opt.Metadata.Image().Security().Superusers() > 0 }
 
 // CreateFirstUser creates the superuser that a file names, if there is none.
 func (c *Clients) CreateFirstUser(ctx context.Context, path string) (name string, err error) {

@@ -10,7 +10,9 @@ import (
 // ACLDefault turns the ACL mode on once all nodes require authentication (rule A45). It counts only while the mode is
 // off. Its zero value is that of a cluster from release 0.10, until a node has reported.
 type ACLDefault struct {
-	// Pending is set if the cluster is new, or has had a node that admits anonymous clients.
+	// New is set from the genesis until the first report.
+	New bool `json:"new,omitempty"`
+	// Pending is set once a node has admitted anonymous clients.
 	Pending bool `json:"pending,omitempty"`
 	// OpenNodes admit anonymous clients. They are in order.
 	OpenNodes []ident.NodeID `json:"open_nodes,omitempty"`
@@ -19,7 +21,7 @@ type ACLDefault struct {
 }
 
 // IsZero reports whether d is the zero value.
-func (d ACLDefault) IsZero() bool { return !d.Pending && !d.Declined }
+func (d ACLDefault) IsZero() bool { return !d.New && !d.Pending && !d.Declined }
 
 // ReportAuthentication says whether all listeners of a node require authentication. Result: nil.
 type ReportAuthentication struct {
@@ -48,6 +50,9 @@ func (i *Image) afterReport(c *ReportAuthentication) *Security {
 	switch {
 	case !i.hasDefaultACLs() || next.Mode != ACLOff || old.Declined || i.JoinedBroker(c.Node) == nil:
 		return nil
+	case c.Required && old.New:
+		next.Mode, next.Default, next.ChangedAt = ACLOn, ACLDefault{}, c.At
+		return &next
 	case c.Required && !old.Pending: // applications of this cluster may work without ACLs
 		next.Default.Declined = true
 		return &next
@@ -60,16 +65,21 @@ func (i *Image) afterReport(c *ReportAuthentication) *Security {
 			open = append(open, b.Node)
 		}
 	}
-
-	switch {
-	case len(open) == 0:
-		next.Mode, next.Default, next.ChangedAt = ACLOn, ACLDefault{}, c.At
-	case slices.Equal(open, old.OpenNodes):
+	if slices.Equal(open, old.OpenNodes) {
 		return nil
-	default:
-		next.Default = ACLDefault{Pending: true, OpenNodes: open}
 	}
+
+	next.Default = ACLDefault{Pending: true, OpenNodes: open}
+	next.endPending(c.At)
 	return &next
+}
+
+// endPending turns the mode on in a cluster that was secured while it ran. That needs a superuser, because otherwise it
+// would lock out all its applications, and everybody who could give them ACLs.
+func (s *Security) endPending(at int64) {
+	if s.Default.Pending && len(s.Default.OpenNodes) == 0 && s.Superusers() > 0 {
+		s.Mode, s.Default, s.ChangedAt = ACLOn, ACLDefault{}, at
+	}
 }
 
 func (i *Image) hasDefaultACLs() bool { return i.ClusterVersion.Version.Supports(feature.DefaultACLs) }

@@ -72,6 +72,6 @@ func (w *work) genesis(c *Genesis) (*GenesisResult, *Error) {
 	w.img.NextReplica = next
 	w.img.NextRaftGroup = ident.MetaRaftGroup + 1
 	w.setPartition(p)
-	w.setACLDefault(ACLDefault{Pending: true})
+	w.setACLDefault(ACLDefault{New: true})
 	return &GenesisResult{ClusterID: c.ClusterID}, nil
 }

@@ -173,6 +173,6 @@ func fullImage(t *testing.T) *Image {
 			t.Fatal(err)
 		}
 	}
-	w.setACLDefault(ACLDefault{Pending: true, OpenNodes: nodes(2), Declined: true})
+	w.setACLDefault(ACLDefault{New: true, Pending: true, OpenNodes: nodes(2), Declined: true})
 	return w.done()
 }

@@ -149,6 +149,7 @@ func (w *work) alterUsers(c *AlterUsers) (*AlterUsersResult, *Error) {
 		return res, nil
 	}
 	next.Users, next.ChangedAt = u.users, c.At
+	next.endPending(c.At)
 	if c.DropACLs {
 		res.Dropped = next.dropACLsOfDeleted(old)
 	}

@@ -70,5 +70,6 @@
 //   - A42: The two verifiers that Chronik makes of one password end together.
 //   - A43: The deletion of a user removes the ACLs that allow it something. Those that deny stay.
 //   - A44: A connection is served only while a trusted CA has signed its certificate.
-//   - A45: The ACL mode goes on when the last node stops admitting anonymous clients, unless an operator has set it.
+//   - A45: The ACL mode goes on when the last node stops admitting anonymous clients, unless an operator has set it. A
+//     cluster that has admitted them also needs a superuser for that.
 package acl

@@ -61,8 +61,14 @@ func (c *Clients) AwaitStart(ctx context.Context) error {
 
 // modeWarning says how the ACL mode locks out the clients of a starting node, or soon will. The text may be empty.
 func modeWarning(s *metadata.Security, authenticatesAll bool) (text, advice string) {
-	const turnOff = "to check no ACLs, run 'chronik acl mode off --local DIR' with this node's data directory"
+	const (
+		createSuperuser = "run 'chronik user create NAME --superuser --local DIR'"
+		turnOff         = "to check no ACLs, run 'chronik acl mode off --local DIR'; DIR is this node's data directory"
+	)
 	switch {
+	case s.Default.Pending && len(s.Default.OpenNodes) == 0:
+		return "each client that authenticates may do everything: the ACL mode will go on with the first superuser",
+			createSuperuser + ", and then ACLs for the applications; " + turnOff
 	case s.Default.Pending && authenticatesAll:
 		return "the ACL mode will go on when the last node requires authentication: then users without ACLs are refused",
 			"'chronik acl mode audit' delays that, and shows which ACLs are missing; " + turnOff
@@ -70,7 +76,7 @@ func modeWarning(s *metadata.Security, authenticatesAll bool) (text, advice stri
 		return "", ""
 	case s.Superusers() == 0:
 		return "the ACL mode is on, and there is no superuser and no ACL: all clients are refused",
-			"run 'chronik user create NAME --superuser --local DIR' with this node's data directory; " + turnOff
+			createSuperuser + "; " + turnOff
 	case !authenticatesAll || len(s.Users) > s.Superusers():
 		return "the ACL mode is on, and there is no ACL: only superusers have access",
 			"'chronik acl create' gives others access; " + turnOff

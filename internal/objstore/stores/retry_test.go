@@ -109,7 +109,9 @@ func TestDeadConnectionIsNotUsedAgain(t *testing.T) {
 		if dead.CompareAndSwap(nil, r.RemoteAddr) {
 			giveUp()
 			<-r.Context().Done()
-		} else if dead.Load() == r.RemoteAddr {
+			panic(http.ErrAbortHandler) // a client that is still closing would read a response
+		}
+		if dead.Load() == r.RemoteAddr {
 			t.Errorf("another request with %s on the dead connection", r.Proto)
 		}
 		w.WriteHeader(http.StatusNoContent)

@@ -15,8 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/base/vfs"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/certs/certstest"
 )
@@ -32,8 +30,7 @@ func TestRemovedCAEndsConnections(t *testing.T) {
 		"kafka.security": "ssl", "kafka.client_cert": "required", "raft.tls": "off", "admin.security": "users",
 		"tls.cert": cert, "tls.key": key, "tls.client_ca": file, "registry.listen": testkit.Addr(t),
 	})
-	b := standalone(t, cfg, vfs.NewCrashableMem())
-	testkit.Must(partsOf(b).controller.Submit(t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOff}))
+	b := withoutACLs(t, cfg)
 
 	browsers := map[string]*http.Client{}
 	for user, signer := range map[string]*certstest.CA{"kept": ca, "removed": removed} {

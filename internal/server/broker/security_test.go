@@ -167,8 +167,7 @@ func TestClientCertificates(t *testing.T) {
 		"kafka.security": "ssl", "kafka.client_cert": "required", "tls.cert": cert, "tls.key": key, "tls.ca": ca.File,
 		"auth.principal": "RULE:^CN=(.*)$/$1/", "raft.tls": "off", "admin.security": "open",
 	})
-	b := standalone(t, cfg, vfs.NewCrashableMem())
-	testkit.Must(partsOf(b).controller.Submit(t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOff}))
+	b := withoutACLs(t, cfg)
 	pair := make([]string, 2)
 	pair[0], pair[1] = ca.Client("billing")
 	conf := clientTLS(t, ca, pair...)
@@ -575,4 +574,13 @@ func TestStartWhileCAIsReplaced(t *testing.T) {
 	if c.broker(2).certs.Identity.Warning() == "" {
 		t.Error("no doubt is reported")
 	}
+}
+
+// withoutACLs starts a node that requires authentication, and lets each user do everything.
+func withoutACLs(t *testing.T, cfg *config.Config) *Broker {
+	t.Helper()
+	c := alone(t, cfg, vfs.NewCrashableMem())
+	eventually(t, "the node is ready", c.broker(1).Source().Ready)
+	testkit.Must(partsOf(c.broker(1)).controller.Submit(t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOff}))
+	return c.broker(1)
 }

@@ -77,6 +77,10 @@ type Service struct {
 	noted   task.Signal
 	// obstacle is the reason why a repair fails.
 	obstacle atomic.Pointer[string]
+
+	// heldAtStart names the cluster from which this one was restored. The metadata knows that only until the last hold
+	// ends, so Open reads it before a client can end one.
+	heldAtStart []*metadata.Topic
 }
 
 // New returns a Service that copies nothing before Open and Run.
@@ -107,6 +111,7 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 
 // Open prepares the object store, if there is one. The cluster's id is known by now.
 func (b *Service) Open() error {
+	b.heldAtStart = b.opt.Metadata.Image().HeldWithCluster()
 	if !b.hasBackups() {
 		return nil
 	}

@@ -12,10 +12,9 @@ import (
 // parentPause is the first pause before an attempt to write the parent.
 const parentPause = 2 * time.Second
 
-// noteParent writes to the object store from which cluster this one was restored or recovered. The metadata knows that
-// only until the last hold ends, so it is read at the start of the node.
+// noteParent writes to the object store from which cluster this one was restored or recovered.
 func (b *Service) noteParent(ctx context.Context) {
-	held := b.opt.Metadata.Image().HeldWithCluster()
+	held := b.heldAtStart
 	if len(held) == 0 || b.opt.Metadata.Image().Fence.Branch != nil { // the parent of a branch is the folder before it
 		return
 	}

@@ -8,12 +8,15 @@ export class ApiError extends Error {
     message: string,
     /** The whole answer, if it is JSON. */
     readonly details?: unknown,
+    /** The request may have changed something although it has failed. */
+    readonly unknown = false,
   ) {
     super(message);
   }
 }
 
-const timeout = 10_000;
+/** The times in milliseconds after which a request counts as unanswered. */
+const timeouts = { GET: 10_000, POST: 120_000 };
 
 /** The event of the window after an answer that asks for a login. */
 export const loginNeeded = "chronik-login-needed";
@@ -23,24 +26,27 @@ export const adminUrl = location.origin + location.pathname.replace(/\/console\/
 
 /** Asks the node that serves this page. The error of a refused request has the node's own text. */
 export async function ask<T>(path: string, method: "GET" | "POST" = "GET", signal?: AbortSignal, body?: string, headers?: HeadersInit): Promise<T> {
-  const signals = method === "GET" ? [AbortSignal.timeout(timeout)] : [];
+  const signals = [AbortSignal.timeout(timeouts[method])];
   if (signal) signals.push(signal);
+  const changes = method === "POST" && !/[?&]dry_run=true|\/dry-run\b/.test(path);
   let response: Response;
+  let text: string;
   try {
     // With the origin, because a browser refuses a path if the address of the page has a user and a password.
     response = await fetch(adminUrl + path, { method, body, headers, signal: AbortSignal.any(signals), cache: "no-store" });
+    text = (await response.text()).trim();
   } catch (cause) {
     if (signal?.aborted) throw cause;
-    throw new ApiError(0, "The node does not answer.");
+    throw new ApiError(0, "The node does not answer.", undefined, changes);
   }
   if (response.status === 401 && !path.startsWith("/v1/login")) dispatchEvent(new Event(loginNeeded));
-  if (!response.ok) {
-    const text = (await response.text()).trim();
-    // The errors of the schema registry and of a search are JSON.
-    const details = response.headers.get("Content-Type")?.includes("json") ? (JSON.parse(text) as { message?: string }) : undefined;
-    throw new ApiError(response.status, (details ? details.message : text) || `${response.status} ${response.statusText}`, details);
-  }
-  return (await response.json()) as T;
+  if (response.ok) return JSON.parse(text) as T;
+
+  // The errors of the schema registry, of a search and of an outdated preview are JSON.
+  const isJSON = response.headers.get("Content-Type")?.includes("json");
+  const details = isJSON ? (JSON.parse(text) as { message?: string }) : undefined;
+  const message = (details ? details.message : text) || `${response.status} ${response.statusText}`;
+  throw new ApiError(response.status, message, details, changes && response.status >= 500);
 }
 
 const none: never[] = [];
@@ -65,7 +71,7 @@ export function withQuery<Op extends keyof Queries | undefined = undefined>(path
 
 export interface Loaded<T> {
   data?: T;
-  /** The last request failed. Older data stays available. */
+  /** The last request failed. Older data stays available, unless the thing is gone or the user may not see it. */
   error?: ApiError;
   /** When data arrived. */
   at?: Date;
@@ -87,6 +93,7 @@ export function useLoaded<T>(path: string, seconds: number, update?: Update<T>):
     let timer: number | undefined;
     let running = false;
     let old: T | undefined;
+    let forbidden = false;
     const load = async () => {
       if (running) return;
       running = true;
@@ -94,13 +101,19 @@ export function useLoaded<T>(path: string, seconds: number, update?: Update<T>):
       try {
         const fresh = await ask<T>(update && old ? update.path(old) : path, "GET", end.signal);
         old = update && old ? update.merge(old, fresh) : fresh;
+        forbidden = false;
         setState({ path, data: old, at: new Date() });
-      } catch (error) {
+      } catch (cause) {
         if (end.signal.aborted) return;
-        setState((old) => ({ ...(old.path === path ? old : { path }), error: error as ApiError }));
+        const error = cause as ApiError;
+        forbidden = error.status === 403;
+        const gone = forbidden || error.status === 404;
+        if (gone) old = undefined;
+        setState((before) => ({ ...(before.path === path && !gone ? before : { path }), error }));
       }
       running = false;
-      if (seconds > 0 && !document.hidden) timer = window.setTimeout(load, seconds * 1000);
+      // Each further request would only add to the refusals that operators see.
+      if (seconds > 0 && !document.hidden && !forbidden) timer = window.setTimeout(load, seconds * 1000);
     };
     const seen = () => {
       if (!document.hidden && seconds > 0) void load();

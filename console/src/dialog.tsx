@@ -9,6 +9,8 @@ interface DialogProps {
   onClose: () => void;
   /** The dialog has a long input. Escape must then be pressed twice. */
   unsaved?: boolean;
+  /** The dialog cannot be closed now, because that would not stop its action. */
+  busy?: boolean;
   children: (close: () => void) => ComponentChildren;
 }
 
@@ -27,12 +29,19 @@ export function Dialog(props: DialogProps) {
   };
   const [warned, setWarned] = useState(false);
   const press = (e: KeyboardEvent) => {
-    const warns = e.key === "Escape" && !!props.unsaved && !warned;
-    if (warns) e.preventDefault();
+    const warns = e.key === "Escape" && !!props.unsaved && !warned && !props.busy;
+    if (warns || (e.key === "Escape" && props.busy)) e.preventDefault();
     setWarned(warns);
   };
   return (
-    <dialog ref={dialog} onClose={close} onKeyDown={press} aria-labelledby={id} class={props.wide ? "wide" : props.class}>
+    <dialog
+      ref={dialog}
+      closedby={props.busy ? "none" : undefined}
+      onClose={close}
+      onKeyDown={press}
+      aria-labelledby={id}
+      class={props.wide ? "wide" : props.class}
+    >
       <h2 id={id}>{props.title}</h2>
       {warned && (
         <p class="failure doubt unsaved" role="alert">

@@ -54,9 +54,11 @@ text and ends with CR LF, every CR LF is the end of a line. All other bytes are 
 The last line needs no newline.
 
 With --input json, the input has the JSON objects that 'chronik consume --json' prints, with keys, values, headers and times. The fields
-topic and offset have no effect, and the partition only with --keep-partitions. So a topic can be copied:
+topic and offset do not choose the place, and the partition only with --keep-partitions. So a topic can be copied:
 
     chronik consume orders --from-beginning --exit-at-end --isolation read_committed --json | chronik produce copy --input json
+
+If the offsets show that the input has the newest record first, it is read to its end, and sent with the oldest first.
 
 Without --uncommitted, an object of an aborted transaction is left out with a warning, and one of an open
 transaction stops the command.
@@ -81,11 +83,13 @@ warns if a key or value without the id of a schema goes to a topic with a subjec
 flags, the environment or the profile name. Only with --encode does it also ask the brokers for their registry.
 
 A key chooses its partition as in Kafka's Java client (murmur2). Clients that are built on librdkafka use another
-hash by default. So a tombstone or a new value can miss the partition of their record. --partition and
---keep-partitions send it to the right one, which 'chronik consume --key KEY --json' shows.
+hash by default, so a new value can miss the partition of its key. A tombstone does not: in a compacted topic, it goes
+to each partition that has its key. For that, the command reads the topic once, which needs the operation Read.
+--partition and --keep-partitions choose the partition of all records, also of tombstones.
 
 An unknown topic is created if topic.auto_create is set. At the end, a summary goes to stderr. The exit code is 1 if
-a record was not acknowledged. After Ctrl-C the command waits up to five seconds for outstanding acknowledgements.
+a record was not acknowledged. A warning then lists the lines that were refused, and those that may have been written.
+After Ctrl-C the command waits up to five seconds for outstanding acknowledgements.
 Ctrl-C or an error aborts the transaction of --transactional-id.`
 
 // Produce returns the command 'chronik produce'.
@@ -237,7 +241,9 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	schemas := records.NewSchemaCheck(topic, registry, missing)
 	schemas.Encoding = f.fields.encoding
 	warnings := newWarnings(c.ErrOrStderr())
-	if err := f.checkFirst(c, in, f.reader(topic, schemas, warnings)); err != nil || f.dryRun {
+	keys := &keyPlacer{flags: f, topic: topic, pinned: map[string]int32{}}
+	defer keys.close()
+	if err := f.checkFirst(c, in, f.reader(topic, schemas, warnings, keys)); err != nil || f.dryRun {
 		return err
 	}
 	to, err := f.prepare(c.Context(), topic)
@@ -247,8 +253,11 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	if to.created && !f.quiet {
 		ui.Printf(c.ErrOrStderr(), "created topic %s: %s\n", topic, ui.Counted(to.partitions, "partition"))
 	}
-	p := f.reader(topic, schemas, warnings)
+	p := f.reader(topic, schemas, warnings, keys)
 	p.setTopic(to)
+	if err := keys.open(c.Context(), true); err != nil {
+		return err
+	}
 	if f.acks != "0" {
 		f.b.Watch = p.refusals.watch
 	}
@@ -266,6 +275,8 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	defer cancel()
 	defer context.AfterFunc(c.Context(), func() { time.AfterFunc(grace, cancel) })()
 	p.start = time.Now()
+	file, _ := regularFile(in)
+	p.order.live = file == nil
 	p.every, p.retries = f.batchRecords, &retries
 	if err := f.txn.begin(cl); err != nil {
 		return err
@@ -277,7 +288,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	if f.fields.haveTimes() {
 		defer p.limitSilence(cancel)()
 	}
-	err = p.produceLines(ctx, c.Context().Done(), textfile.NewReader(in, textfile.Encoding(f.encoding)))
+	err = p.produceLines(ctx, c.Context().Done(), textfile.NewReader(keys.watch(in), textfile.Encoding(f.encoding)))
 	flushErr := cl.Flush(ctx)
 	err = cmp.Or(err, flushErr)
 	stop()
@@ -321,7 +332,7 @@ func (f *produceFlags) connect(ctx context.Context, p *producing, opts []kgo.Opt
 }
 
 // reader returns the state for one pass over the input. Without a client, it only checks the records.
-func (f *produceFlags) reader(topic string, schemas *records.SchemaCheck, w *warnings) *producing {
+func (f *produceFlags) reader(topic string, schemas *records.SchemaCheck, w *warnings, keys *keyPlacer) *producing {
 	return &producing{
 		topic:      topic,
 		sep:        separator(f.keySeparator),
@@ -331,6 +342,7 @@ func (f *produceFlags) reader(topic string, schemas *records.SchemaCheck, w *war
 		fields:     &f.fields,
 		schemas:    schemas,
 		warnings:   w,
+		keys:       keys,
 		start:      time.Now(),
 		failed:     make(chan struct{}),
 	}
@@ -351,8 +363,9 @@ func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
 	}
 	switch sent := p.acked.Load(); {
 	case err == nil || p.outcome != "":
-	case f.fields.isCSV(), p.rows.hasGap():
-		ui.Warn(c.ErrOrStderr(), p.rows.describe(ui.Either(f.fields.isCSV(), "row", "record")))
+	case f.fields.isCSV(), p.rows.hasGap(), p.order.state == newestFirst:
+		noun := ui.Either(f.fields.isCSV(), "row", "record")
+		ui.Warn(c.ErrOrStderr(), p.rows.describe(noun, p.order.state == newestFirst))
 	case sent > 0 && f.fields.encodes():
 		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("records that were sent before the error: %d; with --file or "+
 			"--transactional-id, input that does not fit sends nothing", sent))
@@ -390,6 +403,8 @@ type producing struct {
 	refusals   refusals
 	schemas    *records.SchemaCheck
 	warnings   *warnings
+	keys       *keyPlacer
+	order      inputOrder
 
 	aborted    int64 // objects of aborted transactions, which are left out
 	old        int64 // records that are older than the retention
@@ -397,6 +412,9 @@ type producing struct {
 	firstNoKey int64
 	foreign    int64 // the first line that is text and not UTF-8, or 0
 	oneLine    bool  // whether the first line contains CR
+
+	absent      int64 // tombstones whose keys are in no partition
+	firstAbsent int64
 
 	rows    sentRows
 	sent    atomic.Int64
@@ -463,6 +481,8 @@ type produced struct {
 	NoSeparator int64 `json:"lines_without_separator,omitempty"`
 	// Aborted is the number of objects that were left out, because their transactions are aborted.
 	Aborted int64 `json:"aborted_left_out,omitempty"`
+	// Unknown is the number of records that were not acknowledged, and may have been written.
+	Unknown int64 `json:"unknown,omitempty"`
 	// Transaction is committed, aborted or unknown; empty without --transactional-id.
 	Transaction string `json:"transaction,omitempty"`
 	// DryRun says that the records were only checked.
@@ -476,14 +496,25 @@ func (p *producing) result() produced {
 	at := func(q float64) float64 { return ui.MillisAt(p.latencies, q) }
 	return produced{
 		Records: p.acked.Load(), Bytes: p.bytes.Load(), Seconds: time.Since(p.start).Seconds(), P50: at(0.5),
-		P99: at(0.99), NoSeparator: p.noKey, Aborted: p.aborted, Transaction: p.outcome,
+		P99: at(0.99), NoSeparator: p.noKey, Aborted: p.aborted, Transaction: p.outcome, Unknown: p.unknown(),
 	}
+}
+
+// unknown counts the records that may have been written or not. A transaction has one outcome for all of them.
+func (p *producing) unknown() int64 {
+	if p.outcome != "" {
+		return 0
+	}
+	return p.rows.countOpen()
 }
 
 func (p *producing) summary(w io.Writer) {
 	r := p.result()
 	fmt.Fprintf(w, "records=%d bytes=%d seconds=%.3f p50=%.2fms p99=%.2fms", r.Records, r.Bytes, r.Seconds, r.P50,
 		r.P99)
+	if r.Unknown > 0 {
+		fmt.Fprintf(w, " unknown=%d", r.Unknown)
+	}
 	if r.Transaction != "" {
 		fmt.Fprintf(w, " transaction=%s", r.Transaction)
 	}

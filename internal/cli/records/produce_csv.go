@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	_ "time/tzdata" // for --time-zone on Windows and in the image
 
@@ -115,66 +113,4 @@ func (p *producing) produceRow(ctx context.Context, row *csvinput.Row) error {
 		return fmt.Errorf("line %d: %w", row.Line, err)
 	}
 	return p.send(ctx, row.Line, rec)
-}
-
-// sentRows knows which lines of the input have arrived. Partitions fail one by one, so these need not be the first ones.
-type sentRows struct {
-	mu   sync.Mutex
-	last int64
-	// open counts the records without an acknowledgement by their lines. The client's buffer bounds them.
-	open map[int64]int
-}
-
-func (s *sentRows) add(line int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.open == nil {
-		s.open = map[int64]int{}
-	}
-	s.last = line
-	s.open[line]++
-}
-
-func (s *sentRows) acknowledge(line int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.open[line]--; s.open[line] <= 0 {
-		delete(s.open, line)
-	}
-}
-
-// hasGap reports whether a record was sent and not acknowledged.
-func (s *sentRows) hasGap() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.open) > 0
-}
-
-// lines returns the line of the last row that was sent, and those without an acknowledgement.
-func (s *sentRows) lines() (last int64, open []int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last, slices.Sorted(maps.Keys(s.open))
-}
-
-// describe tells what was sent before an error.
-func (s *sentRows) describe(noun string) string {
-	last, open := s.lines()
-	if last == 0 {
-		return "no " + noun + " was sent"
-	}
-	text := fmt.Sprintf("the %ss up to and including that of line %d were sent, and no later one", noun, last)
-	if len(open) == 0 {
-		return text
-	}
-	var ranges []string
-	for len(open) > 0 {
-		n := 1
-		for n < len(open) && open[n] == open[n-1]+1 {
-			n++
-		}
-		ranges = append(ranges, ui.Either(n == 1, fmt.Sprint(open[0]), fmt.Sprintf("%d-%d", open[0], open[n-1])))
-		open = open[n:]
-	}
-	return text + "; these lines were not acknowledged: " + strings.Join(ranges, ",")
 }

@@ -83,6 +83,11 @@ func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) 
 			return err
 		}
 		p.setTopic(to)
+		if to.limit.Known { // otherwise the topic does not exist yet
+			if err := p.keys.open(c.Context(), false); err != nil {
+				return err
+			}
+		}
 	}
 	if f.fields.encodes() && !f.fields.isJSON() {
 		if err := p.schemas.CheckChoices(c.Context()); err != nil {
@@ -99,6 +104,9 @@ func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) 
 		return nil
 	}
 	err := p.produceLines(c.Context(), c.Context().Done(), textfile.NewReader(in, textfile.Encoding(f.encoding)))
+	if err == nil {
+		err = p.keys.readAhead(c.Context())
+	}
 	if err != nil {
 		return fmt.Errorf("nothing was sent: %w", err)
 	}

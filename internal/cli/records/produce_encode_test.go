@@ -92,7 +92,7 @@ func TestEncodeNamesTheEncoding(t *testing.T) {
 			schemas := records.NewSchemaCheck("o", registry, nil)
 			schemas.Encoding = records.Encoding{nil, {}}
 			f := produceFlags{keySeparator: separator, fields: fieldFlags{partition: -1, encoding: schemas.Encoding}}
-			p := f.reader("o", schemas, newWarnings(io.Discard))
+			p := f.reader("o", schemas, newWarnings(io.Discard), nil)
 			if err := p.produceLines(t.Context(), nil, strings.NewReader(in)); !strings.Contains(hint.Of(err), want) {
 				t.Errorf("%q with the separator %q: %v; %s", in, separator, err, hint.Of(err))
 			}

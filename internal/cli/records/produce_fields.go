@@ -123,11 +123,11 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 			return nil, err
 		}
 	}
-	if f.partition >= 0 || f.keepPartitions {
-		return []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}, nil
-	}
-	return nil, nil
+	return []kgo.Opt{kgo.RecordPartitioner(partitioner{})}, nil
 }
+
+// namePartitions reports whether the user chooses the partition of each record.
+func (f *fieldFlags) namePartitions() bool { return f.partition >= 0 || f.keepPartitions }
 
 func parseTimestamp(text string) (time.Time, error) {
 	if text == "now" {
@@ -164,10 +164,10 @@ func (f *fieldFlags) apply(rec *kgo.Record, topic string, partitions int) error 
 	if !f.fixed.Timestamp.IsZero() {
 		rec.Timestamp = f.fixed.Timestamp
 	}
-	if f.partition >= 0 {
-		rec.Partition = f.partition
+	if !f.keepPartitions {
+		rec.Partition = f.partition // -1 leaves the choice to the partitioner
 	}
-	if (f.partition >= 0 || f.keepPartitions) && int(rec.Partition) >= partitions {
+	if f.namePartitions() && int(rec.Partition) >= partitions {
 		return hint.With(fmt.Errorf("topic %s has no partition %d: it has %d", topic, rec.Partition, partitions),
 			fmt.Sprintf("'chronik topic alter %s --partitions N' adds partitions", topic))
 	}

@@ -3,6 +3,7 @@ package records
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -47,12 +48,16 @@ func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{},
 	}
 	go read(in, chunks, done)
 	for {
+		if p.failure.Load() != nil {
+			return nil // reported by the caller
+		}
 		var ch chunk
 		select {
 		case <-interrupt:
 			return ui.ErrInterrupted
 		case <-p.failed:
-			return nil // reported by the caller
+		case <-p.order.timeout:
+			ch.err = p.sendInOrder(ctx, p.order.giveUp())
 		case ch = <-chunks:
 		}
 		if ch.row != nil {
@@ -60,14 +65,15 @@ func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{},
 		}
 		for i, line := range ch.lines {
 			if err := p.produceLine(ctx, ch.first+int64(i), line); err != nil || p.failure.Load() != nil {
-				return err
+				ch.err = err
+				break
 			}
 		}
 		if errors.Is(ch.err, io.EOF) {
-			return nil
+			return p.sendHeld(ctx, interrupt)
 		}
 		if ch.err != nil {
-			return ch.err
+			return cmp.Or(p.sendInOrder(ctx, p.order.giveUp()), ch.err)
 		}
 	}
 }
@@ -159,18 +165,26 @@ func (p *producing) record(n int64, line []byte) (*kgo.Record, error) {
 }
 
 func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error {
-	rec, err := p.checked(ctx, n, line)
+	given, err := p.checked(ctx, n, line)
 	if err != nil {
 		return fmt.Errorf("line %d: %w", n, err)
 	}
-	if rec == nil {
+	if given.Record == nil {
 		return nil
 	}
-	return p.send(ctx, n, rec)
+	if p.order.state == asGiven {
+		return p.send(ctx, n, given.Record)
+	}
+
+	ready, err := p.order.add(lineRecord{n, given.Record}, given.Origin)
+	if err != nil {
+		return fmt.Errorf("line %d: %w", n, err)
+	}
+	return p.sendInOrder(ctx, ready)
 }
 
-// send sends the record of the n-th line. Without a client, it only checks its size and counts it.
-func (p *producing) send(ctx context.Context, n int64, rec *kgo.Record) (err error) {
+// sendPlaced sends the record of the n-th line. Without a client, it only checks its size and counts it.
+func (p *producing) sendPlaced(ctx context.Context, n int64, rec *kgo.Record) (err error) {
 	var codec record.Codec
 	large := p.isLarge(rec)
 	if large {
@@ -209,23 +223,32 @@ func (p *producing) produce(ctx context.Context, cl *kgo.Client, n int64, rec *k
 		p.old++
 	}
 	began := time.Now()
-	cl.Produce(ctx, rec, func(rec *kgo.Record, err error) {
-		if errors.Is(err, kerr.InvalidRecord) {
-			p.refusals.failed(p.topic, rec.Partition, n)
-		}
-		if err != nil {
-			p.fail(explainRefusal(fmt.Errorf("produce to %s: line %d: %w", p.topic, n, err)))
-			return
-		}
-		p.acked.Add(1)
-		p.rows.acknowledge(n)
-		p.bytes.Add(int64(len(rec.Key) + len(rec.Value)))
-		p.mu.Lock()
-		if len(p.latencies) < 1_000_000 {
-			p.latencies = append(p.latencies, time.Since(began))
-		}
-		p.mu.Unlock()
-	})
+	cl.Produce(ctx, rec, func(rec *kgo.Record, err error) { p.settle(n, rec, err, time.Since(began)) })
+}
+
+// settle notes the outcome of the record of the n-th line.
+func (p *producing) settle(n int64, rec *kgo.Record, err error, latency time.Duration) {
+	if errors.Is(err, kerr.InvalidRecord) {
+		p.refusals.failed(p.topic, rec.Partition, n)
+	}
+	switch {
+	case isRefusal(err):
+		p.rows.refuse(n)
+		p.fail(explainRefusal(fmt.Errorf("produce to %s: line %d: %w", p.topic, n, err)))
+		return
+	case err != nil:
+		p.fail(fmt.Errorf("produce to %s: line %d may have been written or not: %w", p.topic, n, err))
+		return
+	}
+
+	p.acked.Add(1)
+	p.rows.acknowledge(n)
+	p.bytes.Add(int64(len(rec.Key) + len(rec.Value)))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.latencies) < 1_000_000 {
+		p.latencies = append(p.latencies, latency)
+	}
 }
 
 // explainRefusal adds the usual cause to an error of which the client has dropped the broker's message.
@@ -271,6 +294,10 @@ func (p *producing) doubts() []string {
 		out = append(out, fmt.Sprintf("records of aborted transactions, which were left out: %d; --uncommitted sends "+
 			"them", p.aborted))
 	}
+	if p.absent > 0 {
+		out = append(out, fmt.Sprintf("tombstones whose keys are in no partition, so that they delete nothing from the "+
+			"topic: %d, the first is line %d", p.absent, p.firstAbsent))
+	}
 	if p.old > 0 {
 		out = append(out, fmt.Sprintf("records older than %v, which the topic deletes soon: %d; 'chronik topic alter "+
 			"%s --config retention.ms=-1' keeps them",
@@ -296,14 +323,14 @@ func separator(text string) []byte {
 	})
 }
 
-// checked returns the record of the n-th line with the fields of the flags; nil if it is left out. It warns about each
-// part of the input that has no effect.
-func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Record, error) {
+// checked returns the record of the n-th line with the fields of the flags. It has no Record if the line is left out.
+// It warns about each part of the input that has no effect.
+func (p *producing) checked(ctx context.Context, n int64, line []byte) (records.Input, error) {
 	given, err := p.given(n, line)
-	if err != nil || given.Record == nil {
-		return nil, err
+	if err == nil && given.Record != nil {
+		given.Record, err = p.completed(ctx, n, given)
 	}
-	return p.completed(ctx, n, given)
+	return given, err
 }
 
 // completed adds the fields of the flags to the record of the n-th line, encodes it, and prints its warnings.

@@ -215,10 +215,10 @@ func outcomeOfObject(t *testing.T, object string, schemas *records.SchemaCheck, 
 		topic: "o", to: receiver{partitions: 3}, schemas: schemas, warnings: newWarnings(&errs),
 		fields: &fieldFlags{input: inputJSON, partition: -1, uncommitted: uncommitted},
 	}
-	switch rec, err := p.checked(t.Context(), 1, []byte(object)); {
+	switch given, err := p.checked(t.Context(), 1, []byte(object)); {
 	case err != nil:
 		return "error: " + err.Error()
-	case rec == nil:
+	case given.Record == nil:
 		return "skipped: " + strings.Join(p.doubts(), " ")
 	case errs.Len() > 0:
 		return "warned: " + errs.String()

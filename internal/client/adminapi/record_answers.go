@@ -119,11 +119,21 @@ type Sent struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	DryRun    bool   `json:"dry_run"`
+	// Others are the further places of a tombstone whose key is in several partitions.
+	Others []SentPlace `json:"others,omitempty"`
+	// Ticket comes with a dry run. It is for the parameter ticket of the same request.
+	Ticket string `json:"ticket,omitempty"`
 	// KeySchemaID and ValueSchemaID are the ids of the schemas with which JSON was encoded.
 	KeySchemaID   int32 `json:"key_schema_id,omitempty"`
 	ValueSchemaID int32 `json:"value_schema_id,omitempty"`
 	// Warnings name the parts of the input that have no effect, and reasons why consumers may fail to read the record.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// SentPlace is a further place of a new record.
+type SentPlace struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
 }
 
 // TopicSchemas has the schemas for the records of a topic.

@@ -60,7 +60,8 @@ type SearchRecords struct {
 // SendRecord sends a record. The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not
 // fit its schema sends nothing, and the error names the field. The form differs from that of `GET`: here `key` and
 // `value` are text, and there they are base64, which belongs in `key_base64` and `value_base64`.
-// Permission: Write on the topic. A schema of another topic needs Describe on that one.
+// Permission: Write on the topic, and Read to find the key of a tombstone. A schema of another topic needs Describe on
+// that one.
 type SendRecord struct {
 	Op[*Sent] `route:"POST /v1/topics/{topic}/records" needs:"acls"`
 
@@ -68,7 +69,11 @@ type SendRecord struct {
 	// The parts that are JSON and get a schema: `key`, `value` or `key,value`. The schema is that of the body, or that
 	// of the original bytes, or the newest version of `TOPIC-key` or `TOPIC-value`.
 	Encode string `query:"encode"`
-	// The partition for the record. Without it, the key chooses the partition.
+	// The field `ticket` of a dry run. For five minutes, the request can then be repeated at any node, and writes the
+	// record once. It is refused if the topic, the record or its partitions are not those of the dry run.
+	Ticket string `query:"ticket"`
+	// The partition for the record. Without it, the key chooses the partition. A tombstone for a compacted topic goes
+	// to each partition that has its key.
 	Partition   *int32    `query:"partition" default:"-1"`
 	DryRun      bool      `query:"dry_run"`
 	Uncommitted bool      `query:"uncommitted"`
@@ -90,6 +95,9 @@ type SendRecordAgain struct {
 	Uncommitted bool   `query:"uncommitted"`
 	// The offset of the record.
 	Offset *int64 `query:"offset" required:""`
+	// The field `ticket` of a dry run. For five minutes, the request can then be repeated at any node, and writes the
+	// record once. It is refused if the topic, the record or its partitions are not those of the dry run.
+	Ticket string `query:"ticket"`
 }
 
 // GetTopicSchemas shows the schemas of a topic's keys and values, with their fields and examples. They are the newest

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -79,6 +80,8 @@ type Input struct {
 	Transaction adminapi.Outcome
 	// Warnings name the fields that have no effect.
 	Warnings []string
+	// Origin is the place of the original, or nil if the object does not have its partition and its offset.
+	Origin *Origin
 
 	// stored: the object has an offset, so its topic and partition are those of the original.
 	stored       bool
@@ -87,6 +90,13 @@ type Input struct {
 	hasPartition bool
 	// decoded has the fields of the key and the value that a schema has added. SchemaCheck compares them.
 	decoded [2]inputSchema
+}
+
+// Origin is the place from which a record was exported.
+type Origin struct {
+	Topic     string
+	Partition int32
+	Offset    int64
 }
 
 type inputSchema struct {
@@ -129,6 +139,9 @@ func (e Encoding) ParseRecord(object []byte, local *time.Location) (*Input, erro
 	}
 	if g.hasPartition {
 		g.Partition = *given.Partition
+	}
+	if offset, err := strconv.ParseInt(string(given.Offset), 10, 64); err == nil && g.hasPartition {
+		g.Origin = &Origin{g.topic, g.Partition, offset}
 	}
 	var keyErr, valueErr error
 	g.Key, keyErr = g.decoded[search.PartKey].take("key", given.Key, given.KeyBase64, e[search.PartKey] != nil)

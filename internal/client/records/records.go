@@ -5,6 +5,7 @@
 //	Stream                    records as a consumer gets them, also in a group
 //	Client.Outcomes           whether the transaction of a record is committed
 //	Client.Send               writes one record, and never twice
+//	Client.KeyIndex           the partitions that have a key, for its tombstone
 //	Printer, ParseRecord      a record as text, and the reverse
 //	SchemaCheck               encodes a record with the schemas of its topic
 package records

@@ -24,6 +24,9 @@ import (
 // from its admin address.
 const maxSendBytes = 16_000_000
 
+// findKeyTime limits the search for the key of one tombstone. It leaves a request of the admin API the time to send it.
+const findKeyTime = 10 * time.Second
+
 // Destination names the place for a record.
 type Destination struct {
 	Topic string
@@ -36,6 +39,17 @@ type Destination struct {
 	CopyTo string
 	// Schemas is the check for the topic CopyTo, or nil. It adds warnings.
 	Schemas *SchemaCheck
+
+	// FindKey sends a tombstone without a Partition to the partitions that have its key. Pace limits that search, and
+	// may be nil.
+	FindKey bool
+	Pace    *Pace
+
+	// WantTicket lets a dry run return a ticket. With that as Ticket, any number of calls write the record once.
+	WantTicket bool
+	Ticket     string
+	// Overwrites: the record may undo a newer one of its key. A ticket allows that only if its dry run knew it.
+	Overwrites bool
 }
 
 // Send writes one record. Without a time of its own it gets the present one.
@@ -57,13 +71,111 @@ func (c *Client) send(ctx context.Context, to Destination, r record.Record) (*ad
 		return nil, SendError(to.Topic, kerr.TopicAuthorizationFailed)
 	case int(to.Partition) >= n || n == 0:
 		return nil, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", to.Topic, to.Partition, n)
-	case to.Partition >= 0:
-	case r.Key == nil:
-		to.Partition = int32(rand.IntN(n))
-	default:
-		to.Partition = int32(kgo.StickyKeyPartitioner(nil).ForTopic(to.Topic).Partition(&kgo.Record{Key: r.Key}, n))
 	}
-	return c.SendBatch(ctx, t, to, batchOf(r))
+
+	b := batchOf(r)
+	var given ticket
+	if to.Ticket != "" {
+		if given, err = parseTicket(to.Ticket); err != nil {
+			return nil, err
+		}
+		if err := given.admits(t, to, r); err != nil {
+			return nil, err
+		}
+		b.SetProducer(given.Producer, 0, 0)
+	}
+	partitions, warnings, err := c.partitionsFor(ctx, t, to, r, given.partitions)
+	if err != nil {
+		return nil, err
+	}
+
+	sent, err := c.sendToEach(ctx, t, to, b, partitions)
+	if err != nil {
+		return nil, err
+	}
+	sent.Warnings = append(sent.Warnings, warnings...)
+	if to.DryRun && to.WantTicket {
+		sent.Ticket, err = c.newTicket(ctx, t, to, r, partitions)
+	}
+	return sent, err
+}
+
+// partitionsFor returns the partitions that get a record. previewed are those of its ticket, or nil.
+func (c *Client) partitionsFor(
+	ctx context.Context, t kadm.TopicDetail, to Destination, r record.Record, previewed []int32,
+) (partitions []int32, warnings []string, err error) {
+	if to.Partition >= 0 {
+		return []int32{to.Partition}, nil, nil
+	}
+	if to.FindKey && IsTombstone(r.Key, r.Value) {
+		if partitions, warnings, err = c.findKey(ctx, to, r.Key); err != nil {
+			return nil, nil, err
+		}
+	}
+
+	isNew := func(p int32) bool { return !slices.Contains(previewed, p) }
+	switch {
+	case previewed != nil && slices.ContainsFunc(partitions, isNew):
+		return nil, nil, outdated("since the preview, the key has been written to another partition")
+	case previewed != nil:
+		partitions = previewed
+	case partitions != nil:
+	case r.Key == nil:
+		partitions = []int32{int32(rand.IntN(len(t.Partitions)))}
+	default:
+		partitions = []int32{HashPartition(r.Key, len(t.Partitions))}
+	}
+	return partitions, warnings, nil
+}
+
+// findKey returns the partitions that have the key of a tombstone; nil if none has it, or if that does not matter.
+func (c *Client) findKey(ctx context.Context, to Destination, key []byte) (_ []int32, warnings []string, _ error) {
+	index, err := c.KeyIndex(ctx, to.Topic, false)
+	if index == nil {
+		return nil, nil, err
+	}
+	index.Pace = to.Pace
+
+	limited, cancel := context.WithTimeout(ctx, findKeyTime)
+	defer cancel()
+	err = errors.Join(index.Track(key), index.CatchUp(limited))
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, nil, api.Errorf(api.ErrConflict, "nothing was sent, because topic %s could not be searched for the "+
+			"tombstone's key within %v: name the partition, or use 'chronik produce', which has no time limit",
+			to.Topic, findKeyTime)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	found := index.Partitions(key)
+	if found == nil {
+		warnings = []string{"no partition has this key, so the tombstone deletes nothing from the topic"}
+	}
+	return found, warnings, nil
+}
+
+// sendToEach writes a batch to each of the partitions.
+func (c *Client) sendToEach(
+	ctx context.Context, t kadm.TopicDetail, to Destination, b *record.Builder, partitions []int32,
+) (first *adminapi.Sent, _ error) {
+	for i, partition := range partitions {
+		to.Partition = partition
+		sent, err := c.SendBatch(ctx, t, to, b)
+		switch {
+		case err != nil && i > 0 && !to.DryRun:
+			// The kind of the error is dropped, because it could say that nothing has changed.
+			return nil, api.Errorf(api.ErrUnavailable, "the tombstone has reached only the partitions %v of %v, so "+
+				"send it again: %v", partitions[:i], partitions, err)
+		case err != nil:
+			return nil, err
+		case i == 0:
+			first = sent
+		default:
+			first.Others = append(first.Others, adminapi.SentPlace{Partition: partition, Offset: sent.Offset})
+		}
+	}
+	return first, nil
 }
 
 // Plain returns a record of the client library as one of a batch. Both share their bytes.
@@ -107,7 +219,8 @@ func (c *Client) SendAgain(ctx context.Context, to Destination, offset int64) (*
 
 // sendCopy writes a stored record to the topic CopyTo.
 func (c *Client) sendCopy(ctx context.Context, to Destination, r record.Record) (*adminapi.Sent, error) {
-	sent, err := c.send(ctx, Destination{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, r)
+	to.Topic, to.Partition = to.CopyTo, -1
+	sent, err := c.send(ctx, to, r)
 	if err == nil && to.Schemas != nil {
 		var g Input
 		to.Schemas.checkID(ctx, &g, search.PartKey, r.Key)

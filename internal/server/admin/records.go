@@ -65,7 +65,10 @@ func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*adm
 }
 
 func sendRecord(ctx context.Context, c kafka, r adminapi.SendRecord) (*adminapi.Sent, error) {
-	to := records.Destination{Topic: r.Topic, Partition: *r.Partition, DryRun: r.DryRun, Uncommitted: r.Uncommitted}
+	to := records.Destination{
+		Topic: r.Topic, Partition: *r.Partition, DryRun: r.DryRun, Uncommitted: r.Uncommitted,
+		FindKey: true, Pace: c.server.pace, WantTicket: true, Ticket: r.Ticket,
+	}
 	encoding, err := records.EncodingOf(r.Encode)
 	if err != nil {
 		return nil, err
@@ -112,6 +115,7 @@ func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (
 	sent, err := c.Records.SendAgain(ctx, records.Destination{
 		Topic: r.Topic, Partition: *r.Partition, DryRun: r.DryRun, Uncommitted: r.Uncommitted,
 		CopyTo: r.To, Schemas: c.schemaCheck(ctx, r.To),
+		FindKey: true, Pace: c.server.pace, WantTicket: true, Ticket: r.Ticket, Overwrites: len(warnings) > 0,
 	}, *r.Offset)
 	if err != nil {
 		return nil, err

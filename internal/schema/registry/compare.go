@@ -101,7 +101,7 @@ func check(c *call) (any, error) {
 }
 
 // verdict returns the answer of a check that has found these reasons against a schema.
-func (c *call) verdict(reasons []string) any {
+func (c *call) verdict(reasons []string) map[string]any {
 	answer := map[string]any{"is_compatible": len(reasons) == 0}
 	if c.flag("verbose") {
 		answer["messages"] = append([]string{}, reasons...)

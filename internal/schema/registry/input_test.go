@@ -175,6 +175,11 @@ func TestDryRun(t *testing.T) { // rule G19
 		} {
 			s.expect(dry(request), want)
 		}
+		verbose := func(text string) string {
+			return strings.Replace(dry(post("a", text)), "/versions", "/versions?verbose=true", 1)
+		}
+		s.expect(verbose(`"int"`), `{"existing_version":1,"is_compatible":true,"messages":[]}`)
+		s.expect(verbose(`"double"`), `{"is_compatible":true,"messages":[]}`)
 		s.user, s.cluster.rights = "anna", []string{"anna Describe a"}
 		s.expect(dry(post("a", `"double"`)), accepted)
 		s.expect(dry(post("a", `"double"`, `"id":9`)), "40301 Write")

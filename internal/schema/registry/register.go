@@ -64,7 +64,11 @@ func register(c *call) (any, error) {
 	case err != nil:
 		return nil, err
 	case c.dry:
-		return c.verdict(nil), nil
+		answer := c.verdict(nil)
+		if v != nil && c.flag("verbose") {
+			answer["existing_version"] = v.number
+		}
+		return answer, nil
 	}
 	return c.registration(v, d)
 }

@@ -48,36 +48,48 @@ const operations: Record<string, Needs["operation"]> = {
 };
 
 const mostShown = 40;
+const worstRank = 4;
 
 /** How well a name has the text: it is the text, begins with it, has a word that begins with it, or has it elsewhere. */
 function rank(name: string, text: string): number {
   const at = name.indexOf(text);
-  if (at < 0) return 4;
+  if (at < 0) return worstRank;
   if (at === 0) return name === text ? 0 : 1;
   return /[a-z\d]/.test(name.charAt(at - 1)) ? 3 : 2;
 }
+
+/** A name that is one of the words is the best. Otherwise the worst of the words that it has decides. */
+function rankOfWords(name: string, words: string[]): number {
+  const found = words.filter((word) => name.includes(word));
+  if (found.length === 0) return worstRank;
+  if (found.includes(name)) return 0;
+  return Math.min(rank(name, found.join(" ")), Math.max(...found.map((word) => rank(name, word))));
+}
+
+const noRanks = () => Array.from({ length: worstRank + 1 }, (): Place[] => []);
 
 /** Returns the best places that have all words of the text, then such actions, and the number of all that have them. */
 function find(places: Place[], typed: string): { shown: Place[]; total: number } {
   const text = typed.trim().toLowerCase();
   const words = text.split(/\s+/);
-  const ranks: Place[][] = [[], [], [], [], []];
-  const actions: Place[] = [];
+  const [ranks, actions] = [noRanks(), noRanks()];
+  const namesAction = (verb: string, word: string) => ` ${verb.toLowerCase()}`.includes(` ${word}`);
   let total = 0;
   for (const place of places) {
     const name = place.title.toLowerCase();
     const missing = words.filter((word) => !name.includes(word));
     if (missing.every((word) => place.kind.toLowerCase().startsWith(word))) {
-      ranks[text ? rank(name, text) : 0]?.push(place);
+      ranks[text ? rankOfWords(name, words) : 0]?.push(place);
       total++;
     }
     for (const verb in text ? place.actions : {}) {
-      if (!missing.every((word) => ` ${verb.toLowerCase()}`.includes(` ${word}`))) continue;
-      if (actions.length < mostShown) actions.push(action(`${verb} ${place.title}`, place.href + place.actions?.[verb]));
+      if (!missing.every((word) => namesAction(verb, word))) continue;
+      const ranked = actions[rankOfWords(name, words)] ?? [];
+      if (ranked.length < mostShown) ranked.push(action(`${verb} ${place.title}`, place.href + place.actions?.[verb]));
       total++;
     }
   }
-  return { shown: [...ranks.flat(), ...actions].slice(0, mostShown), total };
+  return { shown: [...ranks.flat(), ...actions.flat()].slice(0, mostShown), total };
 }
 
 const apple = /Mac|iPhone|iPad/.test(navigator.userAgent);

@@ -56,18 +56,21 @@ export function SaveDialog(props: { topic: string; wanted: Wanted; schemas: bool
     running.current = undefined;
   };
   const flags = [...flagsOf(wanted), "--max", most, csv ? "--csv" : "--json", ...column.flatMap((name) => ["--column", name])];
+  const sendFlags = ["--input", "json", "--keep-partitions", "--file", `${props.topic}.jsonl`];
   return (
     <Dialog title="Save the records" onClose={props.close}>
       {(close) => (
         <>
           <p>
             The file gets the whole records of this search, the {orderOf(wanted)} first.{" "}
-            {csv ? "It has the columns of the list. A spreadsheet takes no text in it for a formula." : "The command 'chronik produce --input json' can send them again."}
+            {csv && "It has the columns of the list. A spreadsheet takes no text in it for a formula."}
           </p>
           <div class="fields">
             <Choice label="Format" value={format} options={["JSON lines", "CSV"]} set={setFormat} />
             <Field label="At most" number value={most} set={setMost} />
           </div>
+          {!csv && <p class="quiet">This command sends the file again, to the same partitions and in the original order:</p>}
+          {!csv && <Command line={command(["produce"], [props.topic], [...sendFlags, ...registryFlags(props.schemas)])} />}
           <p class="quiet">The same as a command:</p>
           <Command line={command(["consume"], [props.topic], [...flags, ...registryFlags(props.schemas)])} />
           <Troubles found={found} />

@@ -34,7 +34,7 @@ function withZone(text: string): string {
 }
 
 /** The list shows times in the user's zone, and the node takes a time without a zone for UTC. Text in quotes stays as it is. */
-const withZones = (where: string) => where.replace(timeWithoutZone, (all, before?: string, _?: string, time?: string) => (time ? before + withZone(time) : all));
+export const withZones = (where: string) => where.replace(timeWithoutZone, (all, before?: string, _?: string, time?: string) => (time ? before + withZone(time) : all));
 
 interface SearchProps {
   text: string;
@@ -75,7 +75,7 @@ export function SearchField({ text, set, fields, fault, onSearch }: SearchProps)
   useLayoutEffect(() => void document.getElementById(`${id}-${active}`)?.scrollIntoView({ block: "nearest" }), [active]);
   const example = exampleOf(fields);
   return (
-    <form role="search" class="records-search" onSubmit={(e) => (e.preventDefault(), suggest(), onSearch(withZones(input.current?.value.trim() ?? "")))}>
+    <form role="search" class="records-search" onSubmit={(e) => (e.preventDefault(), suggest(), onSearch(input.current?.value ?? ""))}>
       <button aria-label="Search">
         <Icon name="search" />
       </button>

@@ -1,5 +1,5 @@
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { ask, items, withQuery } from "../api";
+import { type ApiError, ask, items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { InCluster } from "../cluster-name";
 import { Dialog } from "../dialog";
@@ -13,14 +13,56 @@ import { type Draft, type Filled, type Form, type Part, fill, objectOf, useFille
 import { recordLink, recordsPath, registryFlags, useAnswer } from "./records-load";
 import { copyRisk } from "./records-txn";
 
-export const sentText = (sent: Sent): string => `Sent to partition ${sent.partition}, offset ${count(sent.offset)}.`;
+export function sentText(sent: Sent): string {
+  const places = [sent, ...items(sent.others)].map((place) => `partition ${place.partition}, offset ${count(place.offset)}`);
+  return `Sent to ${places.join(", and to ")}.`;
+}
 
-/** The outcome of the last click on Send. After warnings, the next click sends the record anyway. */
+/** What has become of the record in the form. */
 interface Attempt {
   running?: boolean;
   sent?: Sent;
   error?: Error;
+  /** The warnings of the dry run. The next click sends the record anyway. */
   warnings?: string[];
+  /** The ticket of the dry run. All requests with it write one record together. */
+  ticket?: string;
+  /** A request has had no clear answer. */
+  unknown?: boolean;
+}
+
+/** Takes the next step of an attempt. It stops after a dry run that warns. */
+async function advance(last: Attempt, post: (query: { dry_run?: true; ticket?: string }) => Promise<Sent>): Promise<Attempt> {
+  let { ticket } = last;
+  try {
+    if (!ticket) {
+      const plan = await post({ dry_run: true });
+      ticket = plan.ticket;
+      if (plan.warnings) return { ticket, warnings: plan.warnings, unknown: last.unknown };
+    }
+  } catch (cause) {
+    return { error: cause as Error, unknown: last.unknown };
+  }
+
+  try {
+    return { sent: await post({ ticket }) };
+  } catch (cause) {
+    const error = cause as ApiError;
+    const ticketRefused = error.status === 409;
+    return { error, unknown: last.unknown || error.unknown, ticket: ticketRefused ? undefined : ticket };
+  }
+}
+
+function statusOf(attempt: Attempt): string {
+  if (attempt.running) return "Sending…";
+  if (attempt.sent) return sentText(attempt.sent);
+  if (attempt.unknown) return "The record may have been written.";
+  return attempt.warnings ? "Not sent." : "";
+}
+
+function labelOf({ unknown, ticket, warnings }: Attempt): string {
+  if (warnings || (unknown && !ticket)) return "Send anyway";
+  return unknown ? "Try again" : "Send";
 }
 
 export function SendDialog(props: { draft: Draft; onSent: () => void; close: () => void }) {
@@ -35,8 +77,10 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
   const [key, value] = [useFilled(topic, "key", draft.key), useFilled(topic, "value", draft.value)];
   // Another key belongs to another partition than the original.
   const sameKey = key.original ? key.text === key.original.texts[key.form] : key.form === "none" || !key.text;
-  const partition = sameKey || chosePartition ? draft.partition : "";
+  // A tombstone goes to all partitions that have its key, which the node finds.
+  const partition = (sameKey && value.form !== "none") || chosePartition ? draft.partition : "";
   const change = (changed: Partial<Draft>) => {
+    if (running.current) return setDraft((old) => ({ ...old })); // the field gets its old text again
     if (changed.partition !== undefined) setChosePartition(true);
     setDraft((old) => ({ ...old, ...changed }));
     setAttempt({});
@@ -50,26 +94,24 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
   const ready = !fault && !key.loading && !value.loading && (!draft.transaction || accepted);
   const encode = [key.form === "schema" && "key", value.form === "schema" && "value"].filter(Boolean).join();
   const send = async () => {
-    if (running.current || !ready) return;
+    if (running.current || !ready || attempt.sent) return;
     running.current = true;
-    setAttempt({ running: true });
-    try {
-      const post = (dry_run?: true) => ask<Sent>(withQuery<"SendRecord">(recordsPath(topic), { partition, encode, dry_run }), "POST", undefined, object);
-      const warnings = attempt.warnings ? undefined : (await post(true)).warnings;
-      setAttempt(warnings ? { warnings } : { sent: await post() });
-      if (!warnings) props.onSent();
-    } catch (cause) {
-      setAttempt({ error: cause as Error });
-    }
-    running.current = false;
+    setAttempt({ ...attempt, running: true, error: undefined });
+    const next = await advance(attempt, (query) =>
+      ask<Sent>(withQuery<"SendRecord">(recordsPath(topic), { partition, encode, ...query }), "POST", undefined, object),
+    );
+    setAttempt(next);
+    if (next.sent) props.onSent();
   };
+  // A click before the page shows the outcome would act on the old attempt.
+  useLayoutEffect(() => void (running.current = !!attempt.running), [attempt]);
   useLayoutEffect(() => void ((attempt.error || attempt.warnings) && troubles.current?.scrollIntoView({ block: "center" })), [attempt]);
   const flags = ["--input", "json", ...(encode ? ["--encode", encode] : []), ...(partition ? ["--partition", partition] : []), ...registryFlags(!!encode)];
   return (
-    <Dialog wide title={`Send a record to ${topic}`} onClose={props.close} unsaved={draft !== props.draft && !attempt.sent}>
+    <Dialog wide title={`Send a record to ${topic}`} onClose={props.close} busy={attempt.running} unsaved={draft !== props.draft && !attempt.sent}>
       {(close) => (
         <>
-          <div class="record-parts send" onKeyDown={(e) => e.key === "Enter" && (e.ctrlKey || e.metaKey) && send()}>
+          <div class="record-parts send" onKeyDown={(e) => e.key === "Enter" && (e.ctrlKey || e.metaKey) && !e.repeat && send()}>
             <InCluster />
             <Target draft={{ ...draft, partition }} change={change} />
             <Editor label="Key" part={key} change={(changed) => change({ key: { ...draft.key, ...changed } })} />
@@ -82,6 +124,11 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
                 </p>
               ))}
               <Failure error={fault ? new Error(fault) : attempt.error} />
+              {attempt.unknown && !attempt.running && (
+                <p class="failure doubt">
+                  {attempt.ticket ? "Trying again is safe: the record is written only once." : "Look at the topic first: sending now can write the record twice."}
+                </p>
+              )}
             </div>
             <Headers headers={draft.headers} set={(headers) => change({ headers })} />
             {draft.transaction && <RiskConsent risk={copyRisk(draft.transaction)} accepted={accepted} set={setAccepted} />}
@@ -89,15 +136,25 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
             {!fault && <Command line={`printf %s ${quote(object)} | ${command(["produce"], [topic], flags)}`} />}
           </div>
           <footer class="record">
-            <span role="status">{attempt.running ? "Sending…" : attempt.sent ? sentText(attempt.sent) : attempt.warnings && "Not sent."}</span>
+            <span role="status">{statusOf(attempt)}</span>
             {attempt.sent && (
               <a href={recordLink(topic, attempt.sent.partition, attempt.sent.offset)} onClick={close}>
                 Open it
               </a>
             )}
-            <button onClick={close}>Close</button>
-            <Guarded needs={{ operation: "SendRecord", topic }} class="primary" disabled={!ready} onClick={send}>
-              {attempt.warnings ? "Send anyway" : "Send"}
+            {attempt.sent && <button onClick={() => setAttempt({})}>Send another</button>}
+            <button disabled={attempt.running} onClick={close}>
+              Close
+            </button>
+            {/* The second click of a double click must not accept a warning that has just appeared. */}
+            <Guarded
+              needs={{ operation: "SendRecord", topic }}
+              class="primary"
+              disabled={!ready}
+              aria-disabled={attempt.running || !!attempt.sent}
+              onClick={(e) => e.detail > 1 || send()}
+            >
+              {labelOf(attempt)}
             </Guarded>
           </footer>
         </>

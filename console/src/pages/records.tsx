@@ -14,7 +14,7 @@ import { type Draft, newDraft, schemasPath } from "./records-draft";
 import { useFields } from "./records-fields";
 import { type Found, type Wanted, columnsOf, flagsOf, maxLive, orderOf, pageSize, registryFlags, searchFields, selects, useAnswer, useRecords } from "./records-load";
 import { SaveDialog } from "./records-save";
-import { Chips, Columns, Menu, Options, SearchFault, SearchField, faultOf } from "./records-search";
+import { Chips, Columns, Menu, Options, SearchFault, SearchField, faultOf, withZones } from "./records-search";
 import { SendDialog } from "./records-send";
 import { RecordTable, Troubles } from "./records-table";
 import { useOutcomes } from "./records-txn";
@@ -39,7 +39,8 @@ export function RecordsView(props: { topic: TopicDetail; about?: (open: OpenReco
   const hasSchemas = loaded.schemas || !!(schemas?.key ?? schemas?.value) || (selects(wanted) && found.scanned === 0);
   const command = useCommand();
   const [fault, faultID] = [faultOf(error), useId()];
-  const begin = (values: Partial<Wanted>) => search({ where: text.trim(), ...values }) || (setText(wanted.where), again());
+  const begin = ({ where = text, ...values }: Partial<Wanted>) =>
+    search({ where: withZones(where.trim()), ...values }) || (setText(wanted.where), again());
   const sent = () => !busy && !wanted.live && (orderOf(wanted) === "newest" ? again() : found.last?.end && loaded.more());
   const draft = copy ?? (sendsNew ? newDraft(topic) : undefined);
   const most = wanted.live ? [] : ["--max", `${Math.max(pageSize, records.length)}`];

@@ -1,4 +1,4 @@
-import { useMemo, useState } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 import { Opener, Question } from "../action";
 import { subjectLink } from "../address";
 import { items, useLoaded } from "../api";
@@ -31,6 +31,8 @@ export function NextVersionDialog(props: Props & { subject: string }) {
 interface Verdict {
   is_compatible?: boolean;
   messages?: string[];
+  /** The version that has this schema already. */
+  existing_version?: number;
   id?: number;
 }
 
@@ -56,6 +58,13 @@ export function RegisterDialog(props: Props & { latest?: Version }) {
     return { schema: text, schemaType, references };
   }, [text, schemaType, imports]);
   const before = useMemo(() => latest && { ...latest, metadata: undefined, ruleSet: undefined }, [latest]);
+  // The answer of a registration does not say whether its version is new, but that of the last check does.
+  const existing = useRef<number>(undefined);
+  const sentence = (verdict: Verdict) => {
+    existing.current = verdict.existing_version;
+    if (existing.current) return `The subject has this schema already, as version ${existing.current}.`;
+    return verdict.is_compatible ? "The subject accepts this schema." : "The schema is not compatible.";
+  };
   const wrongImport = lines[parsed.indexOf(null)];
   const path = `${subjectPath(subject)}/versions`;
   const flags = ["--format", schemaType.toLowerCase(), ...lines.flatMap((line) => ["--reference", line]), ...registryFlag];
@@ -76,7 +85,7 @@ export function RegisterDialog(props: Props & { latest?: Version }) {
       preview={(verdict) => (
         <>
           <div class={`notice verdict ${verdict.is_compatible ? "good" : "bad"}`} role="status">
-            <strong>{verdict.is_compatible ? "The subject accepts this schema." : "The schema is not compatible."}</strong>
+            <strong>{sentence(verdict)}</strong>
             {!verdict.is_compatible && (
               <ul>
                 {items(verdict.messages).map((reason, i) => (
@@ -88,8 +97,8 @@ export function RegisterDialog(props: Props & { latest?: Version }) {
           {before && text !== first && <Diff before={before} after={draft} />}
         </>
       )}
-      result={({ id }) => <p>{id === latest?.id ? `The subject has this schema already, with the id ${id}.` : `The schema has the id ${id}.`}</p>}
-      done="The schema is registered."
+      result={({ id }) => <p>The schema has the id {id}.</p>}
+      done={() => (existing.current ? `No new version: version ${existing.current} has this schema.` : "The schema is registered.")}
       onDone={props.onDone}
       onClosed={() => (location.hash = subjectLink(subject))}
       close={props.close}

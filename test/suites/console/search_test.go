@@ -36,7 +36,12 @@ func order(id int64, customer string) *kgo.Record {
 // paste runs the last command that the page shows in a shell, and returns its output.
 func (p *page) paste(c *harness.Cluster) string {
 	p.tb.Helper()
-	line := p.value("[...document.querySelectorAll('.command code')].at(-1).textContent")
+	return p.runLine(c, p.value("[...document.querySelectorAll('.command code')].at(-1).textContent"))
+}
+
+// runLine runs a command line in a shell, and returns its output.
+func (p *page) runLine(c *harness.Cluster, line string) string {
+	p.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", `chronik() { "$0" "$@"; }; `+line, c.Exe)

@@ -71,7 +71,7 @@ func TestPromoteWaitsForOpenTransactions(t *testing.T) {
 }
 
 // A client shows its producer of the source, as Flink does at a start from a savepoint. The source has committed one
-// transaction, and the cutover has aborted the other. Neither commit may succeed, or keep the job from starting.
+// transaction, and the cutover has aborted the other. Neither commit may succeed, and only the second may stop the job.
 func TestTransactionalProducerOfTheSourceAfterTheCutover(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.blockPromotion()()
@@ -85,30 +85,31 @@ func TestTransactionalProducerOfTheSourceAfterTheCutover(t *testing.T) {
 			must(x.t, err)
 			return resp
 		}
-		for _, producer := range []int64{900, 901} {
+		for i, want := range []*kerr.Error{kerr.ProducerFenced, kerr.InvalidProducerIDMapping} {
+			producer := int64(900 + i)
 			id := fmt.Sprint("sink-", producer)
-			expectFenced := func() {
-				x.r.Eventually(time.Minute, "the commit is fenced", func() error {
+			expectRefused := func() {
+				x.r.Eventually(time.Minute, "the commit is refused", func() error {
 					ask(&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: id, CoordinatorType: 1})
 					resp := ask(&kmsg.EndTxnRequest{Version: 3, TransactionalID: id, ProducerID: producer, Commit: true})
 					code := resp.(*kmsg.EndTxnResponse).ErrorCode
 					if err := kerr.ErrorForCode(code); kerr.IsRetriable(err) {
 						return err
 					}
-					if code != kerr.ProducerFenced.Code {
+					if code != want.Code {
 						x.t.Fatalf("the commit of producer %d gets the code %d", producer, code)
 					}
 					return nil
 				})
 			}
-			expectFenced()
+			expectRefused()
 			got := ask(&kmsg.InitProducerIDRequest{
 				Version: 4, TransactionalID: &id, TransactionTimeoutMillis: 60_000, ProducerID: producer,
 			}).(*kmsg.InitProducerIDResponse)
 			if got.ErrorCode != 0 || got.ProducerID == producer {
 				x.t.Fatalf("the producer %d does not get a new id: %+v", producer, got)
 			}
-			expectFenced()
+			expectRefused()
 		}
 		x.expectValues(0, "a", "b", "txn")
 	})

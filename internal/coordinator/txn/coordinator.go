@@ -36,6 +36,9 @@ type Options struct {
 	NextProducerID func(ctx context.Context) (int64, error)
 	// OwnsProducerID reports whether a producer id is in the range of this cluster.
 	OwnsProducerID func(id int64) bool
+	// HasCommitted reports whether the partitions have the transaction of another cluster's producer, and have not
+	// aborted any part of it. It may block. After an error, a later call may know more.
+	HasCommitted func(context.Context, Producer) (bool, error)
 	// Mark sends markers to the leader of a participant, on any node. done is called once: with nil after all are
 	// applied, with ErrGone if the participant was deleted. Neither may block.
 	Mark   func(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error))
@@ -385,18 +388,6 @@ func (c *Coordinator) Init(
 	c.shard.Do(func() { c.do(q) })
 }
 
-// fenceForeign returns the error for a refused EndTxn. The commit of another cluster's producer is fenced (correctness
-// rule T24): Flink repeats the last commit of its checkpoint at each start. It continues after PRODUCER_FENCED, and
-// never starts after INVALID_PRODUCER_ID_MAPPING. Other requests keep that code, after which many clients get a new id.
-func (c *Coordinator) fenceForeign(req *kmsg.EndTxnRequest, err error) error {
-	if !req.Commit || !errors.Is(err, kerr.InvalidProducerIDMapping) || c.opt.OwnsProducerID(req.ProducerID) {
-		return err
-	}
-	c.log.Warn("fenced the commit of another cluster's producer; its records are here only if that cluster has "+
-		"committed them, and they were copied", "id", req.TransactionalID, "producer_id", req.ProducerID)
-	return kerr.ProducerFenced
-}
-
 // newEpochs is the version of EndTxn with which a client gets a new epoch for each transaction (KIP-890 part 2).
 const newEpochs = 5
 
@@ -431,7 +422,7 @@ func (c *Coordinator) End(ctx context.Context, req *kmsg.EndTxnRequest, reply fu
 		return encodeEnd(c.sm.Now(), &e)
 	}, reply: func(res result) {
 		if res.err != nil {
-			fail(c.fenceForeign(req, res.err))
+			c.refuseEnd(ctx, req, res, fail)
 			return
 		}
 		if e.bump {

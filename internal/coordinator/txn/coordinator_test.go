@@ -21,12 +21,14 @@ import (
 func TestCommitOfAForeignProducerIsFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		foreign := Producer{foreignIDs + 7, 3}
+		foreign := Producer{foreignIDs + 7, copiedEpoch}
 		refusesAll := func() {
 			t.Helper()
 			expect(t, w.end(1, foreign, true)(), kerr.InvalidProducerEpoch)
 			for _, version := range []int16{2, 4, 5} {
 				expect(t, w.end(version, foreign, true)(), kerr.ProducerFenced)
+				expect(t, w.end(version, Producer{foreign.ID, copiedEpoch + 1}, true)(), kerr.InvalidProducerIDMapping)
+				expect(t, w.end(version, Producer{foreign.ID, unsearchedEpoch}, true)(), kerr.CoordinatorLoadInProgress)
 				expect(t, w.end(version, foreign, false)(), kerr.InvalidProducerIDMapping)
 				expect(t, w.end(version, Producer{7, 3}, true)(), kerr.InvalidProducerIDMapping)
 			}
@@ -38,6 +40,34 @@ func TestCommitOfAForeignProducerIsFenced(t *testing.T) {
 		refusesAll()
 		expect(t, w.end(4, p, true)(), nil)
 		w.sent("7:commit 100/0")
+	})
+}
+
+// Rule T24. The restored state has the producer id, but only the partitions know which of its transactions are here.
+func TestCommitOfARestoredProducer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.set(func() { w.spare = foreignIDs })
+		p := w.init()()
+		for _, n := range w.nodes {
+			n.sm.mu.Lock()
+			n.sm.st.moveTo("restored", position{})
+			n.sm.mu.Unlock()
+		}
+
+		expect(t, w.end(4, Producer{p.ID, copiedEpoch}, true)(), kerr.ProducerFenced)
+		expect(t, w.end(4, Producer{p.ID, copiedEpoch + 1}, true)(), kerr.InvalidProducerIDMapping)
+	})
+}
+
+// After the disks were put back, a client can have an epoch that the coordinator has not given yet.
+func TestCommitWithALaterEpochIsNotFenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.init()()
+		p := w.init()()
+		expect(t, w.end(4, Producer{p.ID, p.Epoch - 1}, true)(), kerr.ProducerFenced)
+		expect(t, w.end(4, Producer{p.ID, p.Epoch + 1}, true)(), kerr.InvalidProducerIDMapping)
 	})
 }
 

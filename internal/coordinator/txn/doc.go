@@ -43,7 +43,7 @@
 //   - T20: After a recovery, every transactional id gets a new producer id.
 //   - T21: A request of an old client over an older connection than its newest one is dropped.
 //   - T23: A segment keeps the last stable offset as of the entry that began the next segment.
-//   - T24: The commit of another cluster's producer is fenced. It never succeeds, because its outcome is unknown here.
+//   - T24: The commit of another cluster's producer never succeeds. It is fenced only if its committed records are here.
 //
 // # Crash argument
 //

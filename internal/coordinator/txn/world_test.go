@@ -104,9 +104,20 @@ func (n *node) start() {
 		ProposeTimeout: 5 * time.Second,
 		NextProducerID: w.nextProducerID,
 		OwnsProducerID: func(id int64) bool { return id < foreignIDs },
+		HasCommitted:   hasCommitted,
 		Mark:           w.mark,
 		Stats:          &w.stats,
 	})
+}
+
+// The partitions have the transactions of other clusters with one epoch, and cannot tell yet for another.
+const copiedEpoch, unsearchedEpoch = 3, 9
+
+func hasCommitted(_ context.Context, p Producer) (bool, error) {
+	if p.Epoch == unsearchedEpoch {
+		return false, context.DeadlineExceeded
+	}
+	return p.Epoch == copiedEpoch, nil
 }
 
 func (w *world) nextProducerID(context.Context) (int64, error) {

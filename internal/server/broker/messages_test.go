@@ -47,6 +47,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"partition.log_starts", "", ""},
 			{"partition.spans", "\x07", ""},
 			{"partition.peek", `[{"partition":77,"from":5}]`, `[{"offset":-1,`},
+			{"txn.find", `{"producer_id":5,"epoch":1,"partitions":[77]}`, `{}`},
 			{"share.ends", `{"partitions":[77]}`, `{"ends":{}}`},
 			{"share.view", `[{"group":"am9icw==","partition":77,"state":"AQAA","max_locks":9}]`, `[{"waiting":-1,`},
 			{

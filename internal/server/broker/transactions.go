@@ -24,9 +24,13 @@ func addTransactions(
 	n *node, self peers.Self, store *storage, nw *network, served *replicaSet, producers *producerService,
 ) *txnrpc.Link {
 	stats := n.process.metrics.txns
+	ownsProducerID := func(id int64) bool {
+		own := store.ownProducers()
+		return own.From <= id && id < own.To
+	}
 	txns := txnrpc.New(txnrpc.Options{
 		Self: self, Partitions: &served.partitions, Coordinators: &served.coordinators,
-		TxnCoordinators: &served.txnCoordinators, Stats: stats,
+		TxnCoordinators: &served.txnCoordinators, Stats: stats, OwnsProducerID: ownsProducerID,
 		Send: func(node ident.NodeID, frame ...[]byte) bool {
 			return nw.transport.Send(node, transport.Control, frame...)
 		},
@@ -37,14 +41,15 @@ func addTransactions(
 	settings := func() *config.ClusterSettings { return self.Metadata.Image().ClusterSettings().ClusterSettings }
 	opener := func(raftgroup.Spec) raftgroup.OpenFunc { return txn.Open }
 	registerKind(served, ident.KindTxn, opener, func(r *raftgroup.Replica, sm *txn.StateMachine) {
-		shard, own := r.Spec().Partition, store.ownProducers()
+		shard := r.Spec().Partition
 		served.txnCoordinators.Put(r, txn.New(r, sm, txn.Options{
 			Shard:          shard,
 			Cluster:        store.dataDir.ClusterID(),
 			Settings:       settings,
 			ProposeTimeout: txnProposeTimeout,
 			NextProducerID: producers.ids.NextProducerID,
-			OwnsProducerID: func(id int64) bool { return own.From <= id && id < own.To },
+			OwnsProducerID: ownsProducerID,
+			HasCommitted:   txns.HasCommitted,
 			Mark:           txns.Mark,
 			Stats:          stats,
 			Logger:         n.log.With("group", fmt.Sprintf("%s-%d", metadata.TxnTopic, shard)),
@@ -52,6 +57,7 @@ func addTransactions(
 	})
 
 	n.addRoutes(admin.PendingGroupRoutes(served.pendingGroups)...)
+	txns.AddMethods(n.methods)
 	n.addMetrics(txns.Collect)
 	n.health.AddFacts(func(r *api.Replicas) { r.HangingTransactions = txns.Hanging() })
 	n.Go(txns.Run)

@@ -103,8 +103,8 @@
 //   - A failed InitProducerId may raise the epoch, because its Raft entry can be committed later. DescribeProducers on
 //     a follower lags, because it applies a batch when it learns of the commit.
 //   - After Kafka's codes for an unknown group or an ended transaction, Java's consumers and Kafka Streams fail. After
-//     ours they go on. PRODUCER_FENCED for another cluster's producer lets Flink start after a cutover. Without
-//     GROUP_ID_NOT_FOUND for ShareFetch, the client would not learn the reason.
+//     ours they go on. PRODUCER_FENCED for another cluster's copied transaction lets Flink start after a cutover.
+//     Without GROUP_ID_NOT_FOUND for ShareFetch, the client would not learn the reason.
 //   - Metadata returns the partitions of a topic that it creates, so that the first write needs no second attempt.
 //   - An unknown leader is -1, which means unknown. Other clients skip the tagged field and the APIs of our commands.
 //

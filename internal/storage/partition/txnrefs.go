@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/segment"
 	"chronik/internal/storage/txnmarker"
 )
 
@@ -83,6 +84,21 @@ func (p *Partition) Open(age time.Duration) []OpenTxn {
 		return true
 	})
 	return open
+}
+
+// HasTransactions reports whether the partition has ever had a transaction.
+func (p *Partition) HasTransactions() bool { return p.sm.view.Load().transactional }
+
+// LocalAborted returns the aborted transactions that have ended in the segments on this node, by first offset.
+func (p *Partition) LocalAborted() (all []segment.Aborted, err error) {
+	from := p.LocalStartOffset()
+	err = p.read(func(v *view) (err error) {
+		if from < v.stable {
+			all, err = v.log.Aborted(from, v.stable)
+		}
+		return err
+	})
+	return all, err
 }
 
 // Oldest returns the transaction at the last stable offset; false if none is open.

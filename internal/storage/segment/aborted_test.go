@@ -253,14 +253,3 @@ func TestAbortedTransactionsOfOneSegment(t *testing.T) {
 		t.Errorf("%d files open, %v", o.Handles.Len(), err)
 	}
 }
-
-// Aborted returns the aborted transactions with records or markers in [from, to), in order of their first records. All
-// transactions that begin before to must have ended. Then the lookup stops at the first segment whose last stable
-// offset reaches to. This is mostly the segment of from. Errors: those of Read.
-func (l *Log) Aborted(from, to int64) (found []Aborted, err error) {
-	err = l.withList(func(list []listed) error {
-		found, err = l.aborted(list, from, to)
-		return err
-	})
-	return found, err
-}

@@ -2,6 +2,7 @@
 //
 //	link.go       questions of participants about transactions that are open for long
 //	enlist.go     questions of leaders whether a producer's transaction is open
+//	foreign.go    the search for a transaction that a producer of another cluster has committed
 //	markers.go    markers from a coordinator to the participants
 //	questions.go  the frames of all questions and answers
 //	unsettled.go  the transactions that have not ended, for operators
@@ -33,6 +34,8 @@ type Options struct {
 	Coordinators    *replicas.Table[*group.Coordinator]
 	TxnCoordinators *replicas.Table[*txn.Coordinator]
 	Stats           *txn.Stats
+	// OwnsProducerID reports whether a producer id is in the range of this cluster.
+	OwnsProducerID func(id int64) bool
 	// Send sends a control frame to a node. It returns false if it knows that the frame is lost.
 	Send func(node ident.NodeID, frame ...[]byte) bool
 }
@@ -43,12 +46,13 @@ type Link struct {
 	questions *questions
 	marks     *markSender
 	late      lateMarks
+	foreign   *foreignSearch
 }
 
 // New returns a Link. It answers frames at once, and asks questions of its own in Run.
 func New(opt Options) *Link {
 	q := newQuestions(opt.Send)
-	return &Link{opt: opt, questions: q, marks: newMarkSender(q)}
+	return &Link{opt: opt, questions: q, marks: newMarkSender(q), foreign: newForeignSearch(opt.OwnsProducerID)}
 }
 
 // Run repeats messages that may have been lost, until ctx ends.
@@ -123,6 +127,7 @@ const (
 func (l *Link) endForgotten(ctx context.Context) {
 	for range task.Every(ctx, forgottenEvery) {
 		l.AskAbout(ctx, forgottenAfter)
+		l.foreign.forgetIfIdle()
 	}
 }
 

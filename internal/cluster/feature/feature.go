@@ -87,6 +87,8 @@ var (
 	DefaultACLs = row("default-acls", V011, dropACLDefault)
 	// Growth: a partition keeps the replication factor for which the cluster had too few nodes.
 	Growth = row("growth", V011, dropWantedReplicas)
+	// TopicBindings tie committed offsets to a topic's id. The coordinators remove them when the cluster version falls.
+	TopicBindings = row("topic-bindings", V011, byOperator("remove the topic ids of committed offsets"))
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

@@ -41,9 +41,14 @@ import (
 //	each, by group and partition: group, partition, share-partition state
 //
 // A shard with Streams groups or failed records has version 5, with the parts of version 4.
+//
+// A shard with bindings has version 6. It has the parts of version 4, and then these:
+//
+//	uvarint bindings
+//	each, by group and topic: group, topic, topic id, first Raft group, whether it holds in any copy, partitions
 const (
 	stateMagic   = "CHRKGRP" // the version follows as a digit
-	stateVersion = 5
+	stateVersion = 6
 	stateEnd     = "END"
 )
 
@@ -73,6 +78,8 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 	})
 	version := byte('1')
 	switch {
+	case s.bindings.Len() > 0:
+		version = '6'
 	case s.hasFailedRecords(), slices.ContainsFunc(nextGen, func(g *nextgen.Group) bool { return g.Kind == nextgen.Streams }):
 		version = '5'
 	case len(nextGen) > 0:
@@ -107,6 +114,9 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 			put(g.Whole().Append(b[:0]))
 		}
 		s.writeShareState(put)
+	}
+	if version >= '6' {
+		s.writeBindings(put)
 	}
 	put([]byte(stateEnd))
 	return total, bw.Flush()
@@ -197,6 +207,9 @@ func readState(blob []byte) (*state, error) {
 	if version >= '4' {
 		s.readNextGen(&r)
 		s.readShareState(&r)
+	}
+	if version >= '6' {
+		s.readBindings(&r)
 	}
 	r.Magic(stateEnd)
 	if err := r.End(); err != nil {

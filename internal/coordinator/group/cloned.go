@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/ordered"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/raft/raftgroup"
 )
@@ -31,9 +32,16 @@ type ClonedOffset struct {
 	Metadata    string `json:"metadata,omitempty"`
 }
 
-// ReadClonedGroups returns the offsets in each of some topics from the blob of a shard. topics has their Raft groups,
-// in order. Offsets of open transactions are left out.
-func ReadClonedGroups(blob []byte, topics map[string][]ident.RaftGroupID) (map[string][]ClonedGroup, error) {
+// ClonedTopic is a topic that is about to be created. Release 0.10 knows only its name.
+type ClonedTopic struct {
+	Name       string
+	ID         metadata.TopicID
+	Partitions int32
+}
+
+// ReadClonedGroups returns the offsets in each of some topics of an Image from the blob of a shard, by name. Offsets
+// of open transactions are left out.
+func ReadClonedGroups(blob []byte, img *metadata.Image, topics ...*metadata.Topic) (map[string][]ClonedGroup, error) {
 	st, err := readState(blob)
 	if err != nil {
 		return nil, err
@@ -48,16 +56,17 @@ func ReadClonedGroups(blob []byte, topics map[string][]ident.RaftGroupID) (map[s
 		}
 		all[len(all)-1].Offsets = append(all[len(all)-1].Offsets, o)
 	}
-	for key, o := range st.offsets.Scan {
-		if k := decodeKey(key); k.partition >= 0 && int(k.partition) < len(topics[k.topic]) {
-			add(k.topic, k.group, false, ClonedOffset{k.partition, o.Offset, o.LeaderEpoch, o.Metadata})
+	names, partitions := map[ident.RaftGroupID]offsetKey{}, map[string]int{}
+	for _, t := range topics {
+		partitions[t.Name] = len(t.Partitions)
+		for _, p := range t.Partitions {
+			names[p.RaftGroup] = offsetKey{topic: t.Name, partition: p.Partition}
 		}
 	}
 
-	names := map[ident.RaftGroupID]offsetKey{}
-	for topic, partitions := range topics {
-		for i, g := range partitions {
-			names[g] = offsetKey{topic: topic, partition: int32(i)}
+	for k, o := range (offsetView{st, img}).listedFrom("") {
+		if k.partition >= 0 && int(k.partition) < partitions[k.topic] {
+			add(k.topic, k.group, false, ClonedOffset{k.partition, o.Offset, o.LeaderEpoch, o.Metadata})
 		}
 	}
 	for group, p := range st.shareStateFrom("") {
@@ -72,8 +81,9 @@ func ReadClonedGroups(blob []byte, topics map[string][]ident.RaftGroupID) (map[s
 // consumer groups, also if they have members. It returns the groups that are share groups by now, and get no offsets.
 // The Image must have been current at the call. A call may be repeated.
 func (c *Coordinator) ReplaceOffsets(
-	ctx context.Context, topic string, groups []ClonedGroup,
+	ctx context.Context, clone ClonedTopic, groups []ClonedGroup,
 ) (others []string, err error) {
+	topic := clone.Name
 	if len(topic) > maxString {
 		return nil, raftgroup.ErrTooLarge
 	}
@@ -92,15 +102,27 @@ func (c *Coordinator) ReplaceOffsets(
 	}
 	err = c.whileMissing(ctx, topic, func() (entries [][]byte) {
 		for _, g := range groups {
-			if stored := c.sm.group(g.Group); stored.isShare() {
+			stored := c.sm.group(g.Group)
+			if stored.isShare() {
 				others = append(others, g.Group)
-			} else {
-				entries = append(entries, g.entries(c.nowMs(), topic, stored != nil && stored.followed)...)
+				continue
+			}
+			for _, commit := range g.entries(c.nowMs(), topic, stored != nil && stored.followed) {
+				entries = append(entries, c.boundToClone(g.Group, clone, commit))
 			}
 		}
 		return entries
 	})
 	return others, err
+}
+
+// boundToClone is liveGroups.bound for a topic that does not exist yet.
+func (c *Coordinator) boundToClone(group string, clone ClonedTopic, commit []byte) []byte {
+	if clone.ID.IsZero() || !c.writesBindings() {
+		return commit
+	}
+	b := binding{topicID: clone.ID, anyCopy: true, partitions: clone.Partitions}
+	return encodeBound(c.nowMs(), boundEntry{group, []boundTopic{{clone.Name, b, replacesAll}}, commit})
 }
 
 // offsetsIn returns the deletions of all committed and pending offsets in a topic.

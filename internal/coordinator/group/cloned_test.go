@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/metadata"
 )
 
 // clonedGroupOf returns the offsets in a topic of two partitions, as a snapshot of the shard has them.
@@ -16,8 +17,8 @@ func clonedGroupOf(t *testing.T, c *Coordinator, topic string) []ClonedGroup {
 	t.Helper()
 	var blob bytes.Buffer
 	testkit.Must(c.sm.view().WriteTo(&blob))
-	topics := map[string][]ident.RaftGroupID{"new": {7, 8}, "other": {9, 10}}
-	return testkit.Must(ReadClonedGroups(blob.Bytes(), topics))[topic]
+	of := &metadata.Topic{Name: topic, Partitions: []*metadata.Partition{{RaftGroup: 7}, {RaftGroup: 8, Partition: 1}}}
+	return testkit.Must(ReadClonedGroups(blob.Bytes(), c.cluster.Image(), of))[topic]
 }
 
 // TestReplaceOffsets: offsets of an earlier attempt go, and those of a topic that exists stay (rule K1).
@@ -32,11 +33,11 @@ func TestReplaceOffsets(t *testing.T) {
 			{Group: "b", Offsets: []ClonedOffset{{0, 9, 1, ""}}},
 		}
 		later := []ClonedGroup{{Group: "a", Offsets: []ClonedOffset{{1, 3, 2, "note"}}}}
-		testkit.Must(c.ReplaceOffsets(t.Context(), "other", earlier))
-		testkit.Must(c.ReplaceOffsets(t.Context(), "new", earlier))
-		testkit.Must(c.ReplaceOffsets(t.Context(), "new", later))
+		testkit.Must(c.ReplaceOffsets(t.Context(), ClonedTopic{Name: "other"}, earlier))
+		testkit.Must(c.ReplaceOffsets(t.Context(), ClonedTopic{Name: "new"}, earlier))
+		testkit.Must(c.ReplaceOffsets(t.Context(), ClonedTopic{Name: "new"}, later))
 		cluster.create("new", 2)
-		if _, err := c.ReplaceOffsets(t.Context(), "new", earlier); !errors.Is(err, ErrTopicExists) {
+		if _, err := c.ReplaceOffsets(t.Context(), ClonedTopic{Name: "new"}, earlier); !errors.Is(err, ErrTopicExists) {
 			t.Errorf("the topic exists: %v", err)
 		}
 		for topic, want := range map[string][]ClonedGroup{"other": earlier, "new": later} {
@@ -55,9 +56,9 @@ func TestClonedOffsetsKeepTheKindOfAGroup(t *testing.T) {
 		c := s.elect(0)
 		offsets := []ClonedOffset{{1, 4, -1, ""}}
 		both := []ClonedGroup{{Group: "billing", Offsets: offsets}, {Group: "jobs", Share: true, Offsets: offsets}}
-		testkit.Must(c.ReplaceOffsets(t.Context(), "new", both[:1]))
+		testkit.Must(c.ReplaceOffsets(t.Context(), ClonedTopic{Name: "new"}, both[:1]))
 		consumers := testkit.Must(c.CloneShareState(t.Context(), both, []ident.RaftGroupID{7, 8}))
-		shares := testkit.Must(c.ReplaceOffsets(t.Context(), "new", both))
+		shares := testkit.Must(c.ReplaceOffsets(t.Context(), ClonedTopic{Name: "new"}, both))
 		if !reflect.DeepEqual(consumers, []string{"billing"}) || !reflect.DeepEqual(shares, []string{"jobs"}) {
 			t.Errorf("left out: %q and %q", consumers, shares)
 		}

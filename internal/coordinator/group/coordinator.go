@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -35,8 +36,11 @@ type Options struct {
 	Events *events.History
 	// BeforeCommit gets each position that a commit is about to replace, with the lock held. It may be nil.
 	BeforeCommit func(CommittedOffset)
-	// Cluster has the topics and the settings of next-generation groups. Only these need it.
+	// Cluster has the topics, and the settings of next-generation groups. With nil, there are neither such groups nor
+	// bindings.
 	Cluster Cluster
+	// ReadMetadata returns when the Image is as new as the cluster's was at the call. With nil, it always is.
+	ReadMetadata func(context.Context) error
 	// Ends asks the leaders of partitions for their high watermarks, and leaves out those that do not answer soon. With
 	// nil, a share group begins at the end that a partition has at its first fetch.
 	Ends func([]*metadata.Partition) map[ident.RaftGroupID]int64
@@ -57,6 +61,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Reached == nil {
 		o.Reached = o.Wall
+	}
+	if o.ReadMetadata == nil {
+		o.ReadMetadata = func(context.Context) error { return nil }
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.NodeMembers == nil {
@@ -109,7 +116,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	commits := committer{lead, opt.MaxMetadata}
 	c := &Coordinator{
 		leadership: lead, liveGroups: live, sm: sm,
-		offsetRequests:     offsetRequests{committer: commits, sm: sm, live: live},
+		offsetRequests:     offsetRequests{committer: commits, sm: sm, live: live, readMetadata: opt.ReadMetadata},
 		txnRequests:        txnRequests{committer: commits, sm: sm, live: live},
 		adminRequests:      adminRequests{lead, sm, live},
 		following:          following{lead, sm, live},
@@ -146,6 +153,7 @@ func (c *Coordinator) load(term ident.Term) {
 		return true
 	})
 	c.confirmedAt = now
+	c.dropTopics(nil)
 	c.scheduleRetention(now)
 	c.log.Info("loaded coordinator", "term", uint64(term), "groups", st.groups.Len(), "members", c.memberCount(),
 		"offsets", st.offsets.Len())

@@ -39,6 +39,20 @@
 // NOT_COORDINATOR and another node. A classic rebalance that was in progress starts again, and a next-generation one
 // goes on.
 //
+// # Bindings
+//
+// Offsets are stored under a topic's name, as clients know them. A binding says which topic of that name a group's
+// offsets belong to, and how many partitions it had when the group began to read it (bindings*.go).
+//
+//   - B1: Each entry with offsets has the bindings to the topics of the leader's Image. So has a member's first
+//     OffsetFetch, because some consumers commit only after their first record.
+//   - B2: Answers ignore the offsets of another topic. So their deletion is only a matter of memory.
+//   - B3: A binding to a later topic deletes the offsets of the earlier one. One to an earlier topic is refused.
+//   - B4: In a partition that was added after the binding, the group has the offset 0 until it commits there.
+//   - B5: No consumer is told that it has no offset while the Image may be too old for its topic or partition.
+//   - B6: Offsets without a binding belong to the present topic. The leader binds them as soon as the cluster version
+//     allows, and removes all bindings when that falls. Until then, DropTopics must see the deletion of their topic.
+//
 // # Share groups
 //
 // The shard also stores the share-partition state of share groups (share.go). The leaders of the partitions have the

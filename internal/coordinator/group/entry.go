@@ -30,7 +30,9 @@ const (
 	kindShareState    entryKind = 12 // share-partition state of share groups
 	kindStreamsChange entryKind = 13 // as kindChange, for a Streams group
 	kindFailedRecords entryKind = 14 // kindShareState with failed records, which older releases do not know
-	lastKind                    = kindFailedRecords
+	// The kind of bindings.
+	kindBound entryKind = 15 // bindings of one consumer group, and perhaps an entry with its offsets
+	lastKind            = kindBound
 )
 
 // Offset is a committed offset.

@@ -5,6 +5,7 @@ import "time"
 // scheduleRetention looks for expired offsets at every interval.
 func (c *sweeper) scheduleRetention(now time.Time) {
 	c.shard.At(now.Add(c.interval), func(now time.Time) {
+		c.dropTopics(nil)
 		expired, held := c.expired(), c.held()
 		c.startSweep(func(st *state, k offsetKey, o *Offset) bool { return expired(st, k, o) && !held(k.topic) }, true)
 		c.scheduleRetention(now)
@@ -38,12 +39,11 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 		return nil, false
 	}
 	byTopic, held := map[string]int{}, c.held()
-	st.offsets.Scan(func(key string, o *Offset) bool {
-		if k := decodeKey(key); held(k.topic) && expired(st, k, o) {
+	for k, o := range st.viewIn(c.live.cluster).storedFrom("") {
+		if held(k.topic) && expired(st, k, o) {
 			byTopic[k.topic]++
 		}
-		return true
-	})
+	}
 	return byTopic, true
 }
 
@@ -74,7 +74,7 @@ func (c *sweeper) expired() offsetFilter {
 			return true
 		}
 		if g != last { // the offsets of a consumer group follow each other
-			last, isUsed = g, st.usedTopics(k.group, nowMs-keepMs)
+			last, isUsed = g, st.viewIn(c.live.cluster).usedTopics(k.group, nowMs-keepMs)
 		}
 		return !isUsed(k.topic)
 	}
@@ -82,14 +82,14 @@ func (c *sweeper) expired() offsetFilter {
 
 // usedTopics returns a function that reports whether a group still uses its offsets in a topic. A group without members
 // uses all of them if it has committed after sinceMs.
-func (s *state) usedTopics(id string, sinceMs int64) func(topic string) bool {
-	g := s.group(id)
+func (v offsetView) usedTopics(id string, sinceMs int64) func(topic string) bool {
+	g := v.st.group(id)
 	if g.hasMembers() {
 		return g.subscribed()
 	}
 
 	active := false
-	for _, o := range ofGroup(s.offsets.Map, id) {
+	for _, o := range v.storedOf(id) {
 		active = active || o.CommitMs > sinceMs
 	}
 	return func(string) bool { return active }

@@ -66,7 +66,7 @@ func (c *following) Position(group string) (p Position, ok bool) {
 	g := c.sm.st.group(group)
 	p.Here = p.Members > 0 || (g != nil && !g.followed)
 	p.Silent = !heard && g.hasMembers()
-	for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
+	for k, o := range c.sm.st.viewIn(c.live.cluster).storedOf(group) {
 		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o})
 	}
 	return p, ok
@@ -83,8 +83,11 @@ func (c *following) PendingTopics(ctx context.Context) (topics []string, _ error
 	}
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
+	offsets := c.sm.st.viewIn(c.live.cluster)
 	for _, key := range ordered.Keys(c.sm.st.pending) {
-		topics = append(topics, decodeKey(key).topic)
+		if k := decodeKey(key); offsets.isPending(k) {
+			topics = append(topics, k.topic)
+		}
 	}
 	return topics, nil
 }
@@ -110,7 +113,8 @@ func (c *following) Follow(ctx context.Context, group string, offsets []Partitio
 		case (g != nil && len(g.members) > 0) || c.live.nextGen[group] != nil:
 			done <- ErrGroupIsLocal
 		default:
-			c.propose(encodeFollow(c.nowMs(), group, cs, giveBack), func(err error) { done <- err })
+			entry := c.live.bound(group, cs, encodeFollow(c.nowMs(), group, cs, giveBack))
+			c.propose(entry, func(err error) { done <- err })
 		}
 	})
 	select {

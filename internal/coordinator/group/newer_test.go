@@ -22,7 +22,7 @@ func TestNewerEntryStopsTheReplica(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	if _, err := readState([]byte("CHRKGRP6 and more")); !errors.Is(err, codec.ErrNewer) ||
+	if _, err := readState([]byte("CHRKGRP7 and more")); !errors.Is(err, codec.ErrNewer) ||
 		!errors.Is(err, ErrCorrupt) {
 		t.Errorf("%v", err)
 	}

@@ -27,7 +27,9 @@ func TestSettledGroupWritesNothing(t *testing.T) {
 	runScene(t, func(s *scene) {
 		a, b := s.pair()
 		s.expect("consumer Stable")
+		s.expectFetched("-1 -1")
 		before := s.entries()
+		s.expectFetched("-1 -1")
 		s.cluster.create("other", 1)
 		work(2*time.Minute, a, b)
 		s.failOver()

@@ -23,7 +23,7 @@ func (s *state) isNote(cluster Cluster, k offsetKey) bool {
 	if !ok || cluster == nil {
 		return false
 	}
-	if o := s.offset(k); o != nil && o.ExpireMs == neverMs {
+	if o := s.viewIn(cluster).stored(k); o != nil && o.ExpireMs == neverMs {
 		return true
 	}
 	img := cluster.Image()
@@ -45,7 +45,7 @@ func (c *liveGroups) isNote(k offsetKey) bool {
 func (c *liveGroups) hasNotes(group string) bool {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
-	for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
+	for k, o := range c.sm.st.viewIn(c.cluster).storedOf(group) {
 		if c.sm.st.isNote(c.cluster, k) && !redrivenotes.IsTicket(group, o.Metadata) {
 			return true
 		}

@@ -21,6 +21,8 @@ type offsetRequests struct {
 	committer
 	sm   *StateMachine
 	live *liveGroups // decides which members may commit and delete
+	// readMetadata is Options.ReadMetadata.
+	readMetadata func(context.Context) error
 	// noteWrites has the groups with a change of their notes on its way. The value is closed when that has ended.
 	noteWrites sync.Map
 	legacy     legacyRedrives
@@ -55,7 +57,7 @@ func (c *offsetRequests) Commit(
 			code = errProtected
 		}
 		e := &txnCommit{generation: req.Generation, group: req.Group, offsets: accepted}
-		encode := func() []byte { return c.live.commitEntry(req.MemberID, e) }
+		encode := func() []byte { return c.live.bound(req.Group, accepted, c.live.commitEntry(req.MemberID, e)) }
 		c.commit(code, accepted, encode, answer)
 	})
 }
@@ -145,12 +147,12 @@ func (c *offsetRequests) commitResponse(req *kmsg.OffsetCommitRequest, code int1
 // topics, or all offsets if topics is nil. It blocks until a majority has confirmed that
 // the state here contains every commit before the call (correctness rule 26), for
 // proposeTimeout at most. With requireStable, a partition for which a transaction has a pending offset gets
-// UNSTABLE_OFFSET_COMMIT in place of its offset.
+// UNSTABLE_OFFSET_COMMIT in place of its offset. An added partition without a commit has the offset 0 (rule B4).
 func (c *offsetRequests) Fetch(
 	ctx context.Context, group string, topics []kmsg.OffsetFetchRequestGroupTopic, requireStable bool,
 ) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.OffsetFetchResponseGroup{Group: group}
-	if err := c.shard.Confirm(ctx); err != nil {
+	if err := c.prepareFetch(ctx, group, topics); err != nil {
 		// Old Java consumers repeat OffsetFetch after these two codes only.
 		if resp.ErrorCode = codeOf(err); resp.ErrorCode != errNotCoordinator {
 			resp.ErrorCode = errLoadInProgress
@@ -159,8 +161,9 @@ func (c *offsetRequests) Fetch(
 	}
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
+	offsets := c.sm.st.viewIn(c.live.cluster)
 	answer := func(k offsetKey, o *Offset) kmsg.OffsetFetchResponseGroupTopicPartition {
-		if requireStable && c.sm.st.isPending(k) {
+		if requireStable && offsets.isPending(k) {
 			p := fetched(k.partition, nil)
 			p.ErrorCode = errUnstable
 			return p
@@ -168,7 +171,7 @@ func (c *offsetRequests) Fetch(
 		return fetched(k.partition, o)
 	}
 	if topics == nil {
-		for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
+		for k, o := range offsets.listedOf(group) {
 			if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != k.topic {
 				resp.Topics = append(resp.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: k.topic})
 			}
@@ -190,7 +193,7 @@ func (c *offsetRequests) Fetch(
 		t.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(topics[i].Partitions))
 		for _, p := range topics[i].Partitions {
 			k := offsetKey{group, t.Topic, p}
-			t.Partitions = append(t.Partitions, answer(k, c.sm.st.offset(k)))
+			t.Partitions = append(t.Partitions, answer(k, offsets.offset(k)))
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
@@ -269,20 +272,21 @@ type CommittedOffset struct {
 	IsNote bool
 }
 
-// Committed iterates over all committed offsets, in order of consumer group, topic and partition. It leaves out the
-// tickets of retries.
+// Committed iterates over all committed offsets, in order of consumer group, topic and partition. It includes the
+// offset 0 of added partitions, and leaves out the tickets of retries.
 func (p *Positions) Committed() iter.Seq[CommittedOffset] {
 	return func(yield func(CommittedOffset) bool) {
-		st := p.st
-		st.offsets.Scan(func(key string, o *Offset) bool {
-			k := decodeKey(key)
+		for k, o := range p.st.viewIn(p.cluster).listedFrom("") {
 			if redrivenotes.IsTicket(k.group, o.Metadata) {
-				return true
+				continue
 			}
-			return yield(CommittedOffset{
+			one := CommittedOffset{
 				Group: k.group, Topic: k.topic, Partition: k.partition, Offset: o.Offset,
-				IsNote: st.isNote(p.cluster, k),
-			})
-		})
+				IsNote: p.st.isNote(p.cluster, k),
+			}
+			if !yield(one) {
+				return
+			}
+		}
 	}
 }

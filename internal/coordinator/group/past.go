@@ -1,6 +1,7 @@
 package group
 
 import (
+	"slices"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -35,11 +36,13 @@ func (m *StateMachine) MarkOffline(ms []txnmarker.Marker) {
 
 // Limit lowers the committed offsets and the share-partition state of share groups to the ends of their partitions
 // (rule P5). ends has these by Raft group; a partition that is not named has no limit. Limit deletes the offsets of
-// partitions that img lacks, because a new topic of the same name would get them. It returns the number of lowered and
-// deleted offsets. The pending offsets of open transactions stay.
+// topics and partitions that img lacks. It returns the number of lowered and deleted offsets. The pending offsets of
+// open transactions stay, unless they are bound to such a topic.
 func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.RaftGroupID]int64) (lowered, deleted int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	deleted = m.st.limitBindings(img, ends)
+
 	s, old := m.st, m.st.clone()
 	old.offsets.Scan(func(key string, o *Offset) bool {
 		k := decodeKey(key)
@@ -69,6 +72,30 @@ func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.RaftGroupID]int
 		}
 	}
 	return lowered, deleted
+}
+
+// limitBindings leaves only bindings to the topics of img. It returns the number of committed offsets that it deletes.
+func (s *state) limitBindings(img *metadata.Image, ends map[ident.RaftGroupID]int64) (deleted int) {
+	mayHaveRecords := func(p *metadata.Partition) bool {
+		end, limited := ends[p.RaftGroup]
+		return !limited || end > 0
+	}
+
+	old := s.clone()
+	for key, b := range old.bindings.Scan {
+		k := decodeKey(key)
+		switch t := img.Topic(k.topic); {
+		case b.isOf(t):
+			b.partitions = min(b.partitions, int32(len(t.Partitions)))
+			s.bindings.Set(key, b)
+		case t != nil && !slices.ContainsFunc(t.Partitions, mayHaveRecords):
+			// The topic can be newer than this state, and the group may have read it since. Limit lets it start at 0.
+			s.bindings.Set(key, bindingTo(t))
+		default:
+			s.dropTopic(k.group, k.topic)
+		}
+	}
+	return old.offsets.Len() - s.offsets.Len()
 }
 
 // shareStateUntil returns the share-partition state without the offsets from end on.

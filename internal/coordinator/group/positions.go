@@ -41,7 +41,7 @@ func (c *offsetRequests) Subscribers(id string) (_ Subscribers, topics map[strin
 	defer c.sm.mu.RUnlock()
 	g := c.sm.st.group(id)
 	if g != nil && !g.isShare() {
-		topics = c.sm.st.topicsOf(id, g)
+		topics = c.sm.st.viewIn(c.live.cluster).topicsOf(id, g)
 	}
 	return subscribersOf(g), topics
 }
@@ -75,8 +75,8 @@ func (c *offsetRequests) HasMembers(id string) bool { return c.sm.group(id).hasM
 func (c *offsetRequests) HasOffset(id, topic string, partition int32) bool {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
-	o := c.sm.st.offset(offsetKey{id, topic, partition})
-	return o != nil && o.Offset >= 0
+	offsets, k := c.sm.st.viewIn(c.live.cluster), offsetKey{id, topic, partition}
+	return offsets.isListed(k) && offsets.offset(k).Offset >= 0
 }
 
 // StandsAt reports whether an offset is the present position of its group.
@@ -89,12 +89,11 @@ func (c *offsetRequests) StandsAt(o CommittedOffset) bool {
 func (c *liveGroups) position(k offsetKey) int64 {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
-	st := c.sm.st
-	o := st.offset(k)
-	if o == nil || st.isPending(k) || st.group(k.group).followed || st.isNote(c.cluster, k) {
+	st, offsets := c.sm.st, c.sm.st.viewIn(c.cluster)
+	if !offsets.isListed(k) || offsets.isPending(k) || st.group(k.group).followed || st.isNote(c.cluster, k) {
 		return -1
 	}
-	return o.Offset
+	return offsets.offset(k).Offset
 }
 
 // reportPositions passes the positions that a commit is about to replace to Options.BeforeCommit.

@@ -37,7 +37,7 @@ func (c *offsetRequests) storedNotes(group string) *redrivenotes.State {
 	defer c.sm.mu.RUnlock()
 
 	var offsets []kafkaext.StoredOffset
-	for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
+	for k, o := range c.sm.st.viewIn(c.live.cluster).storedOf(group) {
 		offsets = append(offsets, kafkaext.StoredOffset{
 			Topic: k.topic, Partition: k.partition, Offset: o.Offset, Metadata: o.Metadata,
 		})
@@ -194,7 +194,8 @@ func (c *offsetRequests) proposeNotes(group string, cs []committed, done func(er
 
 	ended := make(chan struct{})
 	c.noteWrites.Store(group, ended)
-	c.shard.ProposeInTerm(encodeCommit(c.nowMs(), group, cs), func(_ raftgroup.Result, err error) {
+	entry := c.live.bound(group, cs, encodeCommit(c.nowMs(), group, cs))
+	c.shard.ProposeInTerm(entry, func(_ raftgroup.Result, err error) {
 		c.noteWrites.Delete(group)
 		close(ended)
 		done(err)

@@ -102,11 +102,11 @@ func (c *offsetRequests) commitIfUnchanged(req *kmsg.OffsetCommitRequest, cs []c
 
 // presentCondition returns the member id of a client that has fetched the present offsets of the request's partitions.
 func (c *offsetRequests) presentCondition(req *kmsg.OffsetCommitRequest) string {
-	st := c.sm.view()
+	offsets := c.sm.view().viewIn(c.live.cluster)
 	var sum [sha256.Size]byte
 	for _, t := range req.Topics {
 		for _, asked := range t.Partitions {
-			p := fetched(asked.Partition, st.offset(offsetKey{req.Group, t.Topic, asked.Partition}))
+			p := fetched(asked.Partition, offsets.stored(offsetKey{req.Group, t.Topic, asked.Partition}))
 			sum = sha256.Sum256(fmt.Appendf(sum[:], "%d %s", p.Offset, *p.Metadata))
 		}
 	}

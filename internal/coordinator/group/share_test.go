@@ -89,7 +89,7 @@ func openOf(member string, partition ident.RaftGroupID, offset int64) sharestate
 // Rules Q4 and Q5.
 func TestUpdatesShareAnEntryAndQuestionsNeedNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, c := shareStateShard(t, shareGroupWith(1, "a"), encodeCommit(1, "classic", []committed{{topic: "t"}}))
+		s, c := shareStateShard(t, shareGroupWith(1, "a"), encodeCommit(1, "classic", []committed{{topic: "u"}}))
 		classic, absent := openOf("a", 7, 0), openOf("a", 7, 0)
 		classic.Group, absent.Group = "classic", "absent"
 		updates := []sharestate.Update{openOf("x", 7, 90), openOf("a", 7, 100), openOf("a", 7, 105), classic, absent}

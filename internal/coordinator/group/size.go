@@ -8,9 +8,10 @@ import (
 // These are estimates of the heap, without texts. A group and a member include their state on the leader.
 const (
 	// OffsetBytes is the memory of a committed offset, without the names of its group and topic and its metadata.
-	OffsetBytes = 128
-	groupBytes  = 512
-	memberBytes = 512
+	OffsetBytes  = 128
+	groupBytes   = 512
+	memberBytes  = 512
+	bindingBytes = 64
 	// itemBytes is for a topic or a partition in a list, and subtopologyBytes for a part of a Streams topology.
 	itemBytes        = 32
 	subtopologyBytes = 1024
@@ -58,6 +59,8 @@ func sizeOf(value any) int {
 	switch v := value.(type) {
 	case *Offset:
 		return OffsetBytes + len(v.Metadata)
+	case binding:
+		return bindingBytes
 	case *sharestate.State:
 		return OffsetBytes + runBytes*int(v.Runs.Len())
 	default:
@@ -89,7 +92,7 @@ func (g *groupState) size() int {
 
 func (s *state) bytes() int64 {
 	pending := 2 * OffsetBytes * int64(s.pending.Len()) // each is in two trees
-	return s.groups.bytes + s.offsets.bytes + s.shareState.bytes + pending
+	return s.groups.bytes + s.offsets.bytes + s.bindings.bytes + s.shareState.bytes + pending
 }
 
 // Bytes estimates the memory of the shard's groups, also on a follower.

@@ -19,6 +19,8 @@ import (
 type state struct {
 	groups  *sized[*groupState]
 	offsets *sized[*Offset] // by offsetKey.encode
+	// bindings has the topic to which the offsets of a group under a name belong, by bindingKey.
+	bindings *sized[binding]
 	// producers has every producer that had a transaction here, until kindForget removes it.
 	producers *ordered.Map[int64, *producer]
 	// pending has the offsets of open transactions by offsetKey.encode, the oldest of each partition first. No list
@@ -99,6 +101,7 @@ func newState() *state {
 	return &state{
 		groups:     newSized[*groupState](),
 		offsets:    newSized[*Offset](),
+		bindings:   newSized[binding](),
 		producers:  &ordered.Map[int64, *producer]{},
 		pending:    &ordered.Map[string, []pendingOffset]{},
 		pendingOf:  &ordered.Map[string, bool]{},
@@ -110,6 +113,7 @@ func (s *state) clone() *state {
 	return &state{
 		groups: s.groups.Copy(), offsets: s.offsets.Copy(), shareState: s.shareState.Copy(),
 		producers: s.producers.Copy(), pending: s.pending.Copy(), pendingOf: s.pendingOf.Copy(), nowMs: s.nowMs,
+		bindings: s.bindings.Copy(),
 	}
 }
 
@@ -229,6 +233,9 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	for k := range ofGroup(old.pending, id) {
 		s.dropPending(k, math.MaxInt64)
 	}
+	for k := range ofGroup(old.bindings.Map, id) {
+		s.bindings.Delete(k.encode())
+	}
 	s.deleteShareState(id)
 	s.groups.Delete(id)
 	return true
@@ -255,11 +262,27 @@ func (s *state) deleteCommitted(k offsetKey, match func(*Offset) bool) {
 		s.offsets.Delete(key)
 		s.count(k.group, -1, 0)
 	}
+	s.unbindIfUnused(k.group, k.topic)
+}
+
+// deleteOffsets applies an entry of kindDeleteOffsets or kindDropOffsets.
+func (s *state) deleteOffsets(kind entryKind, ds []deleted) {
+	if kind == kindDeleteOffsets && len(ds) == 0 { // encodeUnbindAll
+		s.bindings = newSized[binding]()
+	}
+
+	remove := s.deleteOffset
+	if kind == kindDropOffsets {
+		remove = s.dropOffset
+	}
+	for _, d := range ds {
+		remove(d)
+	}
 }
 
 // apply applies one entry. An entry that does not decode changes nothing. One that the state does not allow changes
 // only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration, ErrGroupIsLocal, nextgen.ErrConflict or
-// the error of a refused commit.
+// the error of a refused commit. A refused entry of kindBound may leave the time, too.
 func (s *state) apply(data []byte) error {
 	r := newReader(data)
 	kind, nowMs := shard.ReadHeader(&r.Reader, lastKind)
@@ -287,14 +310,8 @@ func (s *state) apply(data []byte) error {
 		}
 	case kindDeleteOffsets, kindDropOffsets:
 		ds := decodeDeleteOffsets(&r)
-		remove := s.deleteOffset
-		if kind == kindDropOffsets {
-			remove = s.dropOffset
-		}
 		if err = r.End(); err == nil {
-			for _, d := range ds {
-				remove(d)
-			}
+			s.deleteOffsets(kind, ds)
 		}
 	case kindPending:
 		e := decodeTxnCommit(&r, nowMs)
@@ -320,6 +337,11 @@ func (s *state) apply(data []byte) error {
 		group, cs := readCommits(&r, nowMs)
 		if err = r.End(); err == nil {
 			refused = s.follow(group, cs, giveBack)
+		}
+	case kindBound:
+		e := decodeBound(&r)
+		if err = r.End(); err == nil {
+			err = s.bind(e)
 		}
 	case kindChange, kindStreamsChange, kindMemberCommit, kindShareState, kindFailedRecords:
 		refused = s.applyNextGen(kind, &r, nowMs)

@@ -16,6 +16,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/raft/raftgroup"
@@ -49,6 +50,7 @@ func refused(err error) bool {
 	refusals := []error{
 		errKept, errEnded, errOtherOpen, errOldGeneration, ErrGroupIsLocal,
 		nextgen.ErrConflict, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.StaleMemberEpoch,
+		kerr.CoordinatorLoadInProgress,
 	}
 	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
@@ -57,7 +59,7 @@ func drawEntry(t *rapid.T, version uint64) []byte {
 	now := rapid.Int64Range(0, 1000).Draw(t, "now")
 	group := rapid.SampledFrom([]string{"", "g", "gg", "h\x00"}).Draw(t, "group")
 	topic := rapid.SampledFrom([]string{"", "t", "tt"})
-	switch rapid.IntRange(0, 11).Draw(t, "kind") {
+	switch rapid.IntRange(0, 13).Draw(t, "kind") {
 	case 0, 1:
 		return encodeCommit(now, group, drawOffsets(t))
 	case 2:
@@ -108,6 +110,10 @@ func drawEntry(t *rapid.T, version uint64) []byte {
 		return encodeForget(now, []forgotten{{rapid.Int64Range(0, 2).Draw(t, "producer"), drawTxnRef(t).Number}})
 	case 9, 10:
 		return encodeFollow(now, group, drawOffsets(t), rapid.Bool().Draw(t, "give back"))
+	case 11, 12:
+		first := ident.RaftGroupID(rapid.IntRange(0, 2).Draw(t, "first"))
+		b := binding{metadata.TopicID{rapid.ByteRange(0, 1).Draw(t, "id")}, first, rapid.Bool().Draw(t, "any copy"), 2}
+		return encodeBound(now, boundEntry{group, []boundTopic{{topic.Draw(t, "topic"), b, first}}, drawEntry(t, version)})
 	default:
 		// a newer one halts the replica
 		head := []byte{shard.EntryVersion, rapid.ByteRange(0, byte(kindFollow)).Draw(t, "noise's kind")}
@@ -343,6 +349,7 @@ func FuzzReadState(f *testing.F) {
 	f.Add(stateBytes(f, newState()))
 	f.Add(stateBytes(f, withTransactions(f)))
 	f.Add([]byte(keptFollowedState))
+	f.Add([]byte(keptBoundState))
 	testkit.NoErr(f, st.apply(streamsEntry()))
 	f.Add(stateBytes(f, st))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -368,6 +375,7 @@ func FuzzApply(f *testing.F) {
 	f.Add(encodeCommit(1, "g", []committed{{topic: "t"}, {topic: "t", partition: 1}}))
 	f.Add(encodeDeleteGroup(1, "g", true))
 	f.Add([]byte(keptFollowEntry))
+	f.Add([]byte(keptBoundEntry))
 	f.Add(encodeFollow(1, "g", []committed{{topic: "t", offset: Offset{Offset: -1}}}, true))
 	for _, b := range slices.Concat(txnEntries(), nextGenEntries()) {
 		f.Add(b)

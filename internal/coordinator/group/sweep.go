@@ -37,20 +37,29 @@ type sweeper struct {
 	reached  func() time.Time
 }
 
-// DropTopics deletes all offsets of deleted topics in the background. Offsets that are
-// committed after the call stay, because they belong to a new topic of the same name. A
-// Coordinator that does not serve does nothing, so the next one must be called, too.
-// gone reports whether a topic is deleted; it must not block.
-func (c *sweeper) DropTopics(gone func(topic string) bool) {
-	last, isGone := "", false
-	c.shard.Do(func() {
-		c.startSweep(func(_ *state, k offsetKey, _ *Offset) bool {
-			if k.topic != last {
-				last, isGone = k.topic, gone(k.topic)
-			}
-			return isGone
-		}, false)
+// DropTopics deletes the offsets of deleted topics in the background, and brings the bindings up to date. The
+// Coordinator also does so when it begins to serve, and at each RetentionInterval.
+//
+// Offsets without a binding do not tell their topic. They are deleted only if justDeleted reports their topic's name,
+// and they were committed before the call. justDeleted must not block, and may be nil.
+func (c *sweeper) DropTopics(justDeleted func(topic string) bool) {
+	c.shard.Do(func() { c.dropTopics(justDeleted) })
+}
+
+func (c *sweeper) dropTopics(justDeleted func(topic string) bool) {
+	var offsets offsetView
+	isGone := perTopic(func(group, topic string) bool {
+		if b, bound := offsets.st.binding(group, topic); bound {
+			return b.isGone(offsets.img, topic)
+		}
+		return justDeleted != nil && justDeleted(topic)
 	})
+	c.startSweep(func(st *state, k offsetKey, _ *Offset) bool {
+		if offsets.st == nil {
+			offsets = st.viewIn(c.live.cluster)
+		}
+		return isGone(k)
+	}, false)
 }
 
 // startSweep deletes in the background the offsets for which v returns true. It scans the
@@ -70,6 +79,10 @@ func (c *sweeper) startSweep(v offsetFilter, byAge bool) {
 }
 
 func (c *sweeper) runSweep(sw sweep) {
+	if !sw.byAge {
+		c.sweepBindings(sw) // first, because a downgrade waits for it
+	}
+
 	offsets := deletions{c: c, kind: kindDeleteOffsets, sw: &sw}
 	sw.st.offsets.Scan(func(key string, o *Offset) bool {
 		if k := decodeKey(key); sw.judged(sw.st, k, o) {

@@ -53,7 +53,7 @@ func (c *txnRequests) TxnCommit(
 		if code == 0 && c.live.changesNotes(req.Group, e.offsets) {
 			code = errProtected
 		}
-		encode := func() []byte { return c.live.commitEntry(req.MemberID, e) }
+		encode := func() []byte { return c.live.bound(req.Group, e.offsets, c.live.commitEntry(req.MemberID, e)) }
 		c.commit(code, e.offsets, encode, func(code int16) { reply(c.txnCommitResponse(req, code)) })
 	})
 }

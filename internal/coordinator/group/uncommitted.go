@@ -12,17 +12,18 @@ import (
 // their topic, or a member subscribes to the topic. Their offset is -1.
 func (p *Positions) Uncommitted() iter.Seq[CommittedOffset] {
 	return func(yield func(CommittedOffset) bool) {
-		st, topics := p.st, catalog{p.cluster.Image()}
-		st.groups.Scan(func(id string, g *groupState) bool {
+		offsets := p.st.viewIn(p.cluster)
+		topics := catalog{offsets.img}
+		p.st.groups.Scan(func(id string, g *groupState) bool {
 			if g.isShare() {
 				return true
 			}
-			committed := st.topicsOf(id, g)
+			committed := offsets.topicsOf(id, g)
 			for _, name := range slices.Sorted(maps.Keys(committed)) {
 				t, _ := topics.Topic(name) // without partitions if it does not exist
 				for n := committed[name]; n < t.Partitions; n++ {
 					none := CommittedOffset{Group: id, Topic: name, Partition: n, Offset: -1}
-					if st.offset(offsetKey{id, name, n}) == nil && !yield(none) {
+					if !offsets.isListed(offsetKey{id, name, n}) && !yield(none) {
 						return false
 					}
 				}
@@ -34,10 +35,10 @@ func (p *Positions) Uncommitted() iter.Seq[CommittedOffset] {
 
 // topicsOf returns the topics that a consumer group reads or has read. Each has a partition below which all have an
 // offset.
-func (s *state) topicsOf(id string, g *groupState) map[string]int32 {
+func (v offsetView) topicsOf(id string, g *groupState) map[string]int32 {
 	names := map[string]int32{}
 	topic, next := "", int32(0)
-	for k, o := range ofGroup(s.offsets.Map, id) {
+	for k, o := range v.listedOf(id) {
 		if redrivenotes.IsTicket(id, o.Metadata) {
 			continue
 		}
@@ -86,7 +87,7 @@ func (s *state) selfAssigned(cluster Cluster, id string) map[string]bool {
 	}
 
 	topics := map[string]bool{}
-	for k, o := range ofGroup(s.offsets.Map, id) {
+	for k, o := range s.viewIn(cluster).storedOf(id) {
 		if soFar, seen := topics[k.topic]; soFar || !seen {
 			topics[k.topic] = o.CommitMs > g.emptySinceMs() && !s.isNote(cluster, k)
 		}

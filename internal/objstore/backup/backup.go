@@ -24,6 +24,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
@@ -55,6 +56,8 @@ type Options struct {
 	DiskShort func() bool
 	// Phase returns the present step of the node's start.
 	Phase func() string
+	// AwaitDowngrade returns once the replica of a Raft group has no state that is too new for the cluster version.
+	AwaitDowngrade func(context.Context, ident.RaftGroupID) error
 }
 
 // Service takes and copies the backups of one node.

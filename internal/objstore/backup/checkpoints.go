@@ -107,6 +107,10 @@ func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, 
 	}
 	out := task.Map(rs, func(r *raftgroup.Replica) api.Checkpoint {
 		row := checkpointRow(r)
+		if err := b.opt.AwaitDowngrade(ctx, r.Spec().Group); err != nil {
+			row.Error = err.Error()
+			return row
+		}
 		b.takeCheckpoint(ctx, r, upload, &row)
 		return row
 	})

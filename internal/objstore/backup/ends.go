@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -96,12 +97,19 @@ func (b *Service) watchAll(ctx context.Context, topics []*metadata.Topic) (all w
 }
 
 func (b *Service) serveWatch(ctx context.Context, topics []watchedTopic) (a watchAnswer, _ error) {
-	partitions := map[string][]ident.RaftGroupID{}
 	for _, t := range topics {
 		b.watch(t.RaftGroups)
-		partitions[t.Name] = t.RaftGroups
 	}
-	for _, shard := range b.opt.Metadata.Image().Coordinators {
+
+	img := b.opt.Metadata.Image()
+	var present []*metadata.Topic
+	for _, t := range topics {
+		if found := img.Topic(t.Name); found != nil && slices.Contains(t.RaftGroups, found.Partitions[0].RaftGroup) {
+			present = append(present, found)
+		}
+	}
+
+	for _, shard := range img.Coordinators {
 		r := b.opt.Host.Replica(shard.RaftGroup)
 		if r == nil || !r.IsLeader() {
 			continue
@@ -110,17 +118,18 @@ func (b *Service) serveWatch(ctx context.Context, topics []watchedTopic) (a watc
 		if err != nil {
 			continue
 		}
-		offsets, err := group.ReadClonedGroups(blob, partitions)
+		offsets, err := group.ReadClonedGroups(blob, img, present...)
 		if err != nil {
 			continue
 		}
-		for _, t := range topics {
+		for _, t := range present {
 			// The offsets may be gone already if another request has deleted the topic.
-			if ctx.Err() != nil || len(t.RaftGroups) == 0 || b.opt.Metadata.Image().Partition(t.RaftGroups[0]) == nil {
+			first := t.Partitions[0].RaftGroup
+			if ctx.Err() != nil || b.opt.Metadata.Image().Partition(first) == nil {
 				continue
 			}
 			text, _ := json.Marshal(append([]group.ClonedGroup{}, offsets[t.Name]...)) // it has only numbers and strings
-			a.add(t.RaftGroups[0], shard.RaftGroup, text)
+			a.add(first, shard.RaftGroup, text)
 		}
 	}
 	return a, nil

@@ -118,7 +118,10 @@ func (c *creator) create(ctx context.Context, term ident.Term, req createRequest
 	replace := func(ctx context.Context, groups []group.ClonedGroup) ([]string, error) {
 		ctx, cancel := context.WithTimeout(ctx, shardsTimeout)
 		defer cancel()
-		return o.askShards(ctx, offsetsRequest{Step: replaceOffsets, Topic: req.Topic.Name, Term: term, Groups: groups})
+		return o.askShards(ctx, offsetsRequest{
+			Step: replaceOffsets, Topic: req.Topic.Name, Term: term, Groups: groups,
+			TopicID: req.Topic.ID, PartitionCount: req.Topic.Partitions,
+		})
 	}
 	answer.Others, err = replace(ctx, req.Groups)
 	if err == nil && o.Leaders.Get(ident.MetaRaftGroup).Term != term {
@@ -193,6 +196,9 @@ type offsetsRequest struct {
 	// group.Coordinator.ExpectTopic.
 	Topic string     `json:"topic,omitempty"`
 	Term  ident.Term `json:"term,omitempty"`
+	// TopicID and PartitionCount describe the new topic of replaceOffsets. Release 0.10 sends neither.
+	TopicID        metadata.TopicID `json:"topic_id,omitzero"`
+	PartitionCount int32            `json:"partition_count,omitempty"`
 	// Partitions are for copyProgress.
 	Partitions []ident.RaftGroupID `json:"partitions,omitempty"`
 }
@@ -260,14 +266,15 @@ func (o *Options) replace(ctx context.Context, shard *group.Coordinator, req off
 	if err := o.ReadMetadata(ctx); err != nil {
 		return nil, err
 	}
-	// If a topic of this name has just been deleted, the removal of its offsets must not find the new ones.
+	// If a topic of this name has just been deleted, the removal of its offsets must not find new ones without a binding.
 	if err := o.Swept(ctx, o.Metadata.Image().Index); err != nil {
 		return nil, err
 	}
 	if o.Leaders.Get(ident.MetaRaftGroup).Term > req.Term { // the new leader may handle another request for the name
 		return nil, errors.New("the metadata has a new leader")
 	}
-	others, err := shard.ReplaceOffsets(ctx, req.Topic, req.Groups)
+	topic := group.ClonedTopic{Name: req.Topic, ID: req.TopicID, Partitions: req.PartitionCount}
+	others, err := shard.ReplaceOffsets(ctx, topic, req.Groups)
 	if errors.Is(err, group.ErrTopicExists) {
 		return nil, nil // step 3 is refused
 	}

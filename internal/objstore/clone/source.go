@@ -81,8 +81,7 @@ func (s *source) offsetsIn(ctx context.Context, m *layout.Manifest) ([]group.Clo
 	if err != nil {
 		return nil, err
 	}
-	byTopic, err := group.ReadClonedGroups(blob,
-		map[string][]ident.RaftGroupID{s.topic.Name: metadata.RaftGroupsOf(s.topic.Partitions)})
+	byTopic, err := group.ReadClonedGroups(blob, s.img, s.topic)
 	return byTopic[s.topic.Name], err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/backup"
@@ -25,6 +26,9 @@ func addBackups(
 		Self: self, Config: n.cfg, FS: limits.fs, Fence: objects.fence, DataDir: store.dataDir, Host: raft.host,
 		Partitions: &served.partitions, Server: snapshots.server, Transport: nw.transport, DiskShort: store.disk.Short,
 		Phase: n.phaseName,
+		AwaitDowngrade: func(ctx context.Context, g ident.RaftGroupID) error {
+			return awaitUnbound(ctx, self, served.coordinators.Get(g))
+		},
 	})
 	raft.backups.bind(backups)
 	n.jobResources[jobs.ObjectStore] = jobs.Resource{Lacking: backups.Fails, Explain: stores.Explain}

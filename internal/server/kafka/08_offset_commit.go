@@ -27,7 +27,8 @@ import (
 //	v9   the generation may be the epoch of a member with the protocol of KIP-848
 //	v10  topic ids in place of names
 //
-// Offsets are stored by topic name; those of partitions that do not exist are refused.
+// The coordinator binds the offsets to the present topic of their name. Those of partitions that do not exist are
+// refused.
 
 func offsetCommit(
 	h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetCommitRequest, reply replyFunc,

@@ -9,10 +9,9 @@ import (
 	"chronik/internal/cluster/metadata"
 )
 
-// forgetDeleted removes the committed offsets of deleted topics. It handles each Image as it comes and, unlike
-// upkeep, does not wait in between. Otherwise it would miss a topic that is created and deleted between two passes.
-// Offsets that are committed after the pass that handles a deletion stay, because they belong to a new topic with the
-// same name.
+// forgetDeleted tells the group coordinators of deleted topics. They depend on it only for offsets without a topic id,
+// which a cluster writes until it has feature.TopicBindings. It handles each Image as it comes and, unlike upkeep, does
+// not wait in between. Otherwise it would miss a topic that is created and deleted between two passes.
 func (u *Upkeep) forgetDeleted(ctx context.Context) {
 	seen := u.opt.Metadata.Image() // at the last pass
 	for range task.Changes(ctx, u.opt.Metadata.Changed) {

@@ -129,7 +129,7 @@ var routesNotInOutage = map[string][]string{
 		"/v1/permissions", "/v1/topic-settings",
 	},
 	"it shows a node's copy of the metadata": {"/v1/cluster", "/v1/cluster/moves", "/v1/groups/settings"},
-	"it reads the object store":              {"/v1/snapshots/moments"},
+	"it reads the object store":              {"/v1/snapshots/moments", "/v1/backup/topics"},
 	"it fails without an answer about what it names": {
 		"/v1/cluster/nodes/{node}/maintenance", "/v1/subjects/{subject}/versions/{version}/fields", "/v1/acls",
 	},

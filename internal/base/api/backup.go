@@ -145,6 +145,23 @@ func (d *Drills) Merge(other Drills) {
 	}
 }
 
+// BackupTopics has the topics that can be restored from the object store, by name.
+type BackupTopics struct {
+	Topics []BackupTopic `json:"topics"`
+}
+
+// BackupTopic is a topic with a backup.
+type BackupTopic struct {
+	Topic      string `json:"topic"`
+	ID         string `json:"id"`
+	Partitions int32  `json:"partitions"`
+	// Records counts the offsets in the newest backups, also those of markers and of compacted records.
+	Records int64     `json:"records"`
+	Newest  time.Time `json:"newest_backup"`
+	// Deleted is set if the cluster no longer has the topic.
+	Deleted bool `json:"deleted"`
+}
+
 // RecoveryPoints has the times whose state can be restored from the object store.
 type RecoveryPoints struct {
 	RecoveryPoints []RecoveryPointRange `json:"moments"` // the oldest first

@@ -201,6 +201,8 @@ type NodeHealth struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes.
 	Draining bool `json:"draining,omitempty"`
+	// Drained: it is draining, and has no replica or leadership left.
+	Drained bool `json:"drained,omitempty"`
 	// Isolated: it runs, but reaches no other node.
 	Isolated bool `json:"isolated,omitempty"`
 	// Degradation is nil unless its disk, its network or its process is degraded.

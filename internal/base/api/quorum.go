@@ -2,13 +2,16 @@ package api
 
 import "slices"
 
+// IfDisksAreLost is the last resort while nodes are down. Its runbook gives up records.
+const IfDisksAreLost = "if these disks are lost for good, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
+
 // The steps for Raft groups without a majority.
 var (
 	// AwaySteps never advise an empty disk. That brings no majority back, and a node that is away may have the last
 	// copy of some records.
 	AwaySteps = []string{
 		"start the nodes that are down with their disks, and wipe none",
-		"if these disks are lost for good, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost",
+		IfDisksAreLost,
 	}
 	lostSteps = []string{
 		"start those nodes with their old disks",

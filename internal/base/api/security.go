@@ -118,8 +118,12 @@ func (q *Quota) SameClients(other Quota) bool {
 
 // ChangedACLs are the ACLs that a request has created or removed.
 type ChangedACLs struct {
-	ACLs   []ACL `json:"acls"`
-	DryRun bool  `json:"dry_run"`
+	ACLs []ACL `json:"acls"`
+	// Existing has those of the new ACLs that the cluster had before.
+	Existing []ACL `json:"existing,omitempty"`
+	// Warnings has sentences about new ACLs that may have no effect, such as one that denies a superuser something.
+	Warnings []string `json:"warnings,omitempty"`
+	DryRun   bool     `json:"dry_run"`
 }
 
 // CreatedUser is a new user.
@@ -128,7 +132,27 @@ type CreatedUser struct {
 	// Password is generated, and no later response has it. It is empty after a dry run.
 	Password  string `json:"password,omitempty"`
 	Superuser bool   `json:"superuser"`
-	DryRun    bool   `json:"dry_run"`
+	// Warnings has sentences about what the name brings along, such as ACLs that exist already.
+	Warnings []string `json:"warnings,omitempty"`
+	DryRun   bool     `json:"dry_run"`
+}
+
+// NewPassword is the new password of a user.
+type NewPassword struct {
+	User string `json:"user"`
+	// Password is generated, and no later response has it. It is empty after a dry run.
+	Password string `json:"password,omitempty"`
+	DryRun   bool   `json:"dry_run"`
+}
+
+// DeletedUser is a user that a request has deleted.
+type DeletedUser struct {
+	User string `json:"user"`
+	// ACLs has the deleted ACLs, which allowed the user something. Those that deny stay.
+	ACLs []ACL `json:"deleted_acls"`
+	// Warning names the nodes on which connections of the user may still be open.
+	Warning string `json:"warning,omitempty"`
+	DryRun  bool   `json:"dry_run"`
 }
 
 // Disconnected has the number of connections and sessions of a user that the nodes have ended.
@@ -185,4 +209,7 @@ type Refusals struct {
 	Refusals []Refusal `json:"refusals"`
 	// Silent are the nodes whose refusals are missing. They did not answer, or run a release before 0.10.
 	Silent []int32 `json:"silent"`
+	// Since is the time from which on the other nodes have all their refusals. A node forgets them when it restarts, and
+	// keeps only the latest. It is absent if a node does not tell, such as one of a release before 0.11.
+	Since time.Time `json:"since,omitzero"`
 }

@@ -61,20 +61,15 @@ func newAdd(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			f.warnOfGroupAsUser(c)
-			var existing []acl.ACL
-			var notes []string
-			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				existing, _ = cl.ACLs(ctx) // only for the text
-				warnOfDeniedSuperusers(ctx, c, cl, acls)
-				notes = f.unknownUsers(ctx, cl)
-				return cl.CreateACLs(ctx, acls)
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				added, err := cl.AddACLs(ctx, acls, false)
+				if err != nil {
+					return err
+				}
+				ui.Warn(c.ErrOrStderr(), added.Warnings...)
+				defer ui.Note(c.ErrOrStderr(), added.Notes...)
+				return printACLs(c, &r, "added", acls, added.Existing...)
 			})
-			if err != nil {
-				return err
-			}
-			defer ui.Note(c.ErrOrStderr(), notes...)
-			return printACLs(c, &r, "added", acls, existing...)
 		},
 	}
 	f.register(c)
@@ -151,18 +146,7 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 
 // unknownUsers returns the notes on names in the flags that may be misspelled. It leaves out those with a matching ACL.
 func (f *accessFlags) unknownUsers(ctx context.Context, cl *operate.Cluster, matching ...acl.ACL) []string {
-	principals, _ := f.principals() // the command has checked them
-	return cl.UnknownUserNotes(ctx, slices.DeleteFunc(principals, func(p string) bool {
+	return cl.UnknownUserNotes(ctx, slices.DeleteFunc(f.principals(), func(p string) bool {
 		return slices.ContainsFunc(matching, func(a acl.ACL) bool { return a.Principal == p })
 	}))
-}
-
-func warnOfDeniedSuperusers(ctx context.Context, c *cobra.Command, cl *operate.Cluster, acls []acl.ACL) {
-	settings, _ := cl.Settings(ctx) // the user may lack the permission
-	for principal := range strings.SplitSeq(settings[operate.Superusers], ";") {
-		if slices.ContainsFunc(acls, func(a acl.ACL) bool { return a.Permission == acl.Deny && a.Principal == principal }) {
-			ui.Printf(c.ErrOrStderr(), "chronik: warning: %s is a superuser, so no ACL denies it anything; "+
-				"'chronik user alter NAME --superuser=false' demotes it\n", principal)
-		}
-	}
 }

@@ -48,7 +48,6 @@ func newExplain(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			f.warnOfGroupAsUser(c)
 			var all []acl.ACL
 			var settings map[string]string
 			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {

@@ -1,15 +1,13 @@
 package acl
 
 import (
-	"cmp"
-	"net/netip"
-	"slices"
-	"strings"
+	"errors"
 
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
 )
 
@@ -41,32 +39,25 @@ func (f *accessFlags) register(c *cobra.Command) {
 	fs.StringVar(&f.host, "host", "", "only for clients at this IP address")
 }
 
-// permission is an operation on a resource.
-type permission struct {
-	op   acl.Operation
-	typ  acl.Resource
-	name string
-}
-
 // named returns the resources of --topic, --group, --transactional-id and --cluster.
-func (f *accessFlags) named() []permission {
-	var all []permission
+func (f *accessFlags) named() []operate.Permission {
+	var all []operate.Permission
 	for _, r := range []struct {
 		typ   acl.Resource
 		names []string
 	}{{acl.Topic, f.topics}, {acl.Group, f.groups}, {acl.TransactionalID, f.txns}} {
 		for _, name := range r.names {
-			all = append(all, permission{acl.AnyOperation, r.typ, name})
+			all = append(all, operate.Permission{Operation: acl.AnyOperation, Resource: r.typ, Name: name})
 		}
 	}
 	if f.cluster {
-		all = append(all, permission{acl.AnyOperation, acl.Cluster, acl.ClusterName})
+		all = append(all, operate.Permission{Operation: acl.AnyOperation, Resource: acl.Cluster, Name: acl.ClusterName})
 	}
 	return all
 }
 
 // permissions returns the permissions that the flags name. Without an operation, they have AnyOperation.
-func (f *accessFlags) permissions() ([]permission, error) {
+func (f *accessFlags) permissions() ([]operate.Permission, error) {
 	short := len(f.produce)+len(f.consume) > 0
 	switch {
 	case short && (len(f.ops) > 0 || len(f.topics) > 0 || f.cluster):
@@ -79,19 +70,19 @@ func (f *accessFlags) permissions() ([]permission, error) {
 	case len(f.ops) > 0 && len(f.named()) == 0:
 		return nil, ui.Usagef("--operation needs --topic, --group, --transactional-id or --cluster")
 	}
-	var all []permission
+	var all []operate.Permission
 	for _, t := range f.produce {
-		all = append(all, permission{acl.Write, acl.Topic, t})
+		all = append(all, operate.Permission{Operation: acl.Write, Resource: acl.Topic, Name: t})
 	}
 	for _, t := range f.consume {
-		all = append(all, permission{acl.Read, acl.Topic, t})
+		all = append(all, operate.Permission{Operation: acl.Read, Resource: acl.Topic, Name: t})
 	}
 	for _, r := range f.named() {
 		switch {
-		case short && r.typ == acl.Group:
-			r.op = acl.Read
+		case short && r.Resource == acl.Group:
+			r.Operation = acl.Read
 		case short:
-			r.op = acl.Write
+			r.Operation = acl.Write
 		}
 		if len(f.ops) == 0 {
 			all = append(all, r)
@@ -101,125 +92,57 @@ func (f *accessFlags) permissions() ([]permission, error) {
 			if err != nil {
 				return nil, ui.Usagef("--operation: %w", err)
 			}
-			if exists := acl.Operations(r.typ); op != acl.All && !slices.Contains(exists, op) {
-				return nil, ui.Usagef("--operation %v does not exist for the resource %v: want %s", op, r.typ,
-					namesOf(exists))
-			}
-			all = append(all, permission{op, r.typ, r.name})
-		}
-	}
-	for _, r := range all {
-		if err := f.checkName(r.name); err != nil {
-			return nil, err
+			r.Operation = op
+			all = append(all, r)
 		}
 	}
 	return all, nil
 }
 
-func namesOf(ops []acl.Operation) string {
-	names := []string{acl.All.String()}
-	for _, op := range ops {
-		names = append(names, op.String())
-	}
-	return strings.Join(names, ", ")
-}
-
-// checkName refuses a star inside a name, because it does not match other names as it does in a shell.
-func (f *accessFlags) checkName(name string) error {
-	switch {
-	case name == "":
-		return ui.Usagef("the name of a resource is empty")
-	case name == acl.Wildcard && f.prefix:
-		return ui.Usagef("the name * matches every name without --prefix")
-	case f.star || !strings.Contains(name, "*") || name == acl.Wildcard:
-		return nil
-	}
-	return hint.With(ui.Usagef("%q: a star inside a name is an ordinary character", name),
-		"for all names that begin so, use --prefix with "+strings.TrimRight(name, "*")+
-			"; for a name that contains a star, add --literal")
-}
-
 // principals returns the principals of --user and --principal.
-func (f *accessFlags) principals() ([]string, error) {
+func (f *accessFlags) principals() []string {
 	var all []string
 	for _, u := range f.users {
-		u = strings.TrimPrefix(u, acl.UserPrefix)
-		if u == "" {
-			return nil, ui.Usagef("--user is empty")
-		}
-		all = append(all, acl.User(u))
+		all = append(all, acl.User(acl.UserName(u)))
 	}
-	for _, p := range f.typed {
-		if err := acl.CheckPrincipal(p); err != nil {
-			return nil, ui.Usagef("--principal: %w", err)
-		}
-	}
-	return append(all, f.typed...), nil
+	return append(all, f.typed...)
 }
 
-// warnOfGroupAsUser points out a value of --user that looks like a group. Its ACL would match no member.
-func (f *accessFlags) warnOfGroupAsUser(c *cobra.Command) {
-	for _, u := range f.users {
-		if strings.HasPrefix(u, acl.GroupPrefix) {
-			ui.Printf(c.ErrOrStderr(), "chronik: --user %s names a user; for the group, use --principal\n", u)
-		}
+// access returns the checked access that the flags name.
+func (f *accessFlags) access() (*operate.Access, error) {
+	permissions, err := f.permissions()
+	if err != nil {
+		return nil, err
 	}
-}
+	a := &operate.Access{
+		Principals: f.principals(), Permissions: permissions, Host: f.host, Prefix: f.prefix, Deny: f.not,
+		LiteralStar: f.star,
+	}
 
-func (f *accessFlags) checkHost() error {
-	if _, err := netip.ParseAddr(f.host); err != nil && f.host != "" && f.host != acl.Wildcard {
-		return ui.Usagef("--host %q is not an IP address", f.host)
+	err = a.Check()
+	if _, hasStar := errors.AsType[*operate.StarError](err); hasStar {
+		return nil, hint.With(ui.Usagef("%w", err), "--prefix makes the names prefixes, and --literal keeps a star")
 	}
-	return nil
-}
-
-func (f *accessFlags) pattern() acl.Pattern {
-	if f.prefix {
-		return acl.Prefixed
+	if err != nil {
+		return nil, ui.Usagef("%w", err)
 	}
-	return acl.Literal
-}
-
-func (f *accessFlags) permission() acl.Permission {
-	if f.not {
-		return acl.Deny
-	}
-	return acl.Allow
+	return a, nil
 }
 
 // acls returns the ACLs to create.
 func (f *accessFlags) acls() ([]acl.ACL, error) {
-	permissions, err := f.permissions()
-	principals, perr := f.principals()
-	switch err := cmp.Or(err, perr, f.checkHost()); {
+	a, err := f.access()
+	switch {
 	case err != nil:
 		return nil, err
-	case len(principals) == 0:
+	case len(a.Principals) == 0:
 		return nil, ui.Usagef("no user is named: give --user, or --principal Group:NAME")
-	case len(permissions) == 0:
+	case len(a.Permissions) == 0:
 		return nil, ui.Usagef("no access is named: give --produce, --consume, or --operation with a resource")
-	case permissions[0].op == acl.AnyOperation:
+	case a.Permissions[0].Operation == acl.AnyOperation:
 		return nil, ui.Usagef("no operation is named: give --operation, or use --produce or --consume")
 	}
-	var all []acl.ACL
-	for _, p := range principals {
-		for _, r := range permissions {
-			a := acl.ACL{
-				Resource:   r.typ,
-				Name:       r.name,
-				Pattern:    f.pattern(),
-				Principal:  p,
-				Host:       cmp.Or(f.host, acl.Wildcard),
-				Operation:  r.op,
-				Permission: f.permission(),
-			}
-			if r.typ == acl.Cluster {
-				a.Pattern = acl.Literal
-			}
-			all = append(all, a)
-		}
-	}
-	return all, nil
+	return a.ACLs()
 }
 
 func (f *accessFlags) isEmpty() bool {
@@ -228,9 +151,8 @@ func (f *accessFlags) isEmpty() bool {
 
 // filters returns filters for the ACLs that match all flags.
 func (f *accessFlags) filters() ([]acl.Filter, error) {
-	permissions, err := f.permissions()
-	principals, perr := f.principals()
-	if err := cmp.Or(err, perr, f.checkHost()); err != nil {
+	a, err := f.access()
+	if err != nil {
 		return nil, err
 	}
 	base := acl.Filter{
@@ -246,22 +168,19 @@ func (f *accessFlags) filters() ([]acl.Filter, error) {
 		base.Pattern = acl.Prefixed
 	}
 	some := []acl.Filter{}
-	for _, r := range permissions {
+	for _, r := range a.Permissions {
 		with := base
-		with.Resource, with.Name, with.Operation = r.typ, &r.name, r.op
-		if r.typ != acl.Cluster {
-			with.Pattern = f.pattern()
-		}
+		with.Resource, with.Name, with.Operation, with.Pattern = r.Resource, &r.Name, r.Operation, a.Pattern(r.Resource)
 		some = append(some, with)
 	}
-	if len(permissions) == 0 {
+	if len(a.Permissions) == 0 {
 		some = append(some, base)
 	}
-	if len(principals) == 0 {
+	if len(a.Principals) == 0 {
 		return some, nil
 	}
 	var all []acl.Filter
-	for _, p := range principals {
+	for _, p := range a.Principals {
 		for _, with := range some {
 			with.Principal = &p
 			all = append(all, with)

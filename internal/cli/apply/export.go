@@ -226,7 +226,7 @@ func (e *exporter) acls(ctx context.Context) error {
 		} else {
 			one.add(resourceKeys[a.Resource], a.Name)
 		}
-		if a.Pattern == acl.Prefixed || hasStar(a.Name) {
+		if a.Pattern == acl.Prefixed || operate.HasStar(a.Name) {
 			one.add("prefix", a.Pattern == acl.Prefixed)
 		}
 		if a.Host != acl.Wildcard {

@@ -82,7 +82,7 @@ func (r *fileReader) resources(f map[string]*yaml.Node) (all []acl.ACL) {
 	for _, resource := range []acl.Resource{acl.Topic, acl.Group, acl.TransactionalID} {
 		for _, n := range oneOrMore(f[resourceKeys[resource]]) {
 			name := r.text(n, resourceKeys[resource])
-			if f["prefix"] == nil && hasStar(name) {
+			if f["prefix"] == nil && operate.HasStar(name) {
 				r.add(n.Line, "%q: a star inside a name is an ordinary character; for all names that begin so, leave "+
 					"it out and add 'prefix: true'; to keep it, add 'prefix: false'", name)
 			}
@@ -94,8 +94,6 @@ func (r *fileReader) resources(f map[string]*yaml.Node) (all []acl.ACL) {
 	}
 	return all
 }
-
-func hasStar(name string) bool { return name != acl.Wildcard && strings.Contains(name, acl.Wildcard) }
 
 type fileQuota struct {
 	api.Quota

@@ -95,18 +95,9 @@ func listClusters(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing) error
 
 // content is the output of 'chronik backup list' for one cluster.
 type content struct {
-	Cluster string        `json:"cluster"`
-	Topics  []listedTopic `json:"topics"`
-	Points  []pointRange  `json:"points_in_time"`
-}
-
-type listedTopic struct {
-	Topic      string    `json:"topic"`
-	ID         string    `json:"id"`
-	Partitions int32     `json:"partitions"`
-	Records    int64     `json:"records"`
-	Newest     time.Time `json:"newest_backup"`
-	Deleted    bool      `json:"deleted"`
+	Cluster string            `json:"cluster"`
+	Topics  []api.BackupTopic `json:"topics"`
+	Points  []pointRange      `json:"points_in_time"`
 }
 
 // pointRange is a series of recovery points at equal distances.
@@ -134,10 +125,7 @@ func readContent(ctx context.Context, s *snapshot.StoreFlags, args []string) (*c
 	if err != nil {
 		return nil, err
 	}
-	out := &content{Cluster: folder.Name(), Topics: []listedTopic{}, Points: []pointRange{}}
-	for _, t := range topics {
-		out.Topics = append(out.Topics, listedTopic{t.Name, t.ID, t.Partitions, t.Records(), t.Newest(), !exists(t)})
-	}
+	out := &content{Cluster: folder.Name(), Topics: catalog.ListTopics(topics, exists), Points: []pointRange{}}
 	points, err := folder.RecoveryPoints(ctx)
 	if err != nil {
 		return nil, err
@@ -189,8 +177,8 @@ func chooseTopics(folder *layout.Cluster, all []layout.StoredTopic, args []strin
 func existing(
 	ctx context.Context, folder *layout.Cluster, running *api.Cluster,
 ) (func(layout.StoredTopic) bool, error) {
-	ids := map[string]bool{}
 	if running != nil && running.Folder() == folder.ID() {
+		ids := map[string]bool{}
 		for _, t := range running.Topics {
 			ids[t.ID] = true
 		}
@@ -200,10 +188,7 @@ func existing(
 	if err != nil {
 		return nil, err
 	}
-	for t := range img.Topics() {
-		ids[t.ID.String()] = true
-	}
-	return func(t layout.StoredTopic) bool { return ids[t.ID] || t.Parts[0].RaftGroup >= img.NextRaftGroup }, nil
+	return catalog.ExistsIn(img), nil
 }
 
 func (c *content) print(w io.Writer) error {

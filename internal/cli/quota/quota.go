@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/quota"
 )
@@ -67,57 +68,41 @@ func (q *quotaFlags) register(c *cobra.Command) {
 		"an IP address, for --connections; '*' gives each address without a quota of its own this one")
 }
 
-func (q *quotaFlags) check() error {
-	switch {
-	case q.User+q.ClientID+q.IP == "":
-		return ui.Usagef("the quota is for no client: give --user, --client-id or both, or --ip")
-	case q.IP != "" && q.User+q.ClientID != "":
-		return ui.Usagef("a quota for an IP address has no user and no client id")
-	}
-	return nil
-}
-
 func newSet(b *connect.Bootstrap) *cobra.Command {
 	var q quotaFlags
 	var r ui.Result
-	values := make([]string, len(Limits))
+	inputs := make([]operate.LimitInput, len(Limits))
 	c := &cobra.Command{
 		Use: "set", Short: "set a quota", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			q.Limits = map[string]float64{}
-			for i, l := range Limits {
-				if values[i] == "" {
-					continue
-				}
-				n, err := operate.ParseLimit(l.Name, values[i])
-				if err != nil {
-					return ui.Usagef("--%s %q: %w", l.Flag, values[i], err)
-				}
-				if (l.Name == quota.Connections) != (q.IP != "") {
-					return ui.Usagef("--connections is for --ip, and the other limits are for --user and --client-id")
-				}
-				q.Limits[l.Name] = n
-			}
-			if len(q.Limits) == 0 {
-				return ui.Usagef(
-					"no limit is given: use --produce, --consume, --processor, --partitions or --connections")
+			if err := operate.ReadLimits(&q.Quota, inputs); err != nil {
+				return ui.Usagef("%w", err)
 			}
 			if err := q.set(c, b, &r); err != nil {
 				return err
 			}
-			if isUnseen(c.Context(), b, &q.Quota) {
-				ui.Printf(c.ErrOrStderr(), "chronik: note: no node has seen %s in the last ten minutes; "+
-					"'chronik clients' shows the names in use\n", operate.QuotaClients(&q.Quota))
-			}
+			ui.Note(c.ErrOrStderr(), operate.UnseenClientNotes(c.Context(), &q.Quota, clientsOf(b))...)
 			return nil
 		},
 	}
 	q.register(c)
 	r.Register(c)
 	for i, l := range Limits {
-		c.Flags().StringVar(&values[i], l.Flag, "", l.help)
+		inputs[i] = operate.LimitInput{Name: l.Name, Label: "--" + l.Flag}
+		c.Flags().StringVar(&inputs[i].Text, l.Flag, "", l.help)
 	}
 	return c
+}
+
+// clientsOf returns a function that asks the admin API for the clients of the cluster.
+func clientsOf(b *connect.Bootstrap) operate.ClientsFunc {
+	return func(ctx context.Context, request adminapi.ListClients) (adminapi.ClientList, error) {
+		cl, err := b.Outline(ctx)
+		if err != nil {
+			return adminapi.ClientList{}, err
+		}
+		return connect.AskAny(ctx, cl, request)
+	}
 }
 
 func newRemove(b *connect.Bootstrap) *cobra.Command {
@@ -141,9 +126,6 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 }
 
 func (q *quotaFlags) set(c *cobra.Command, b *connect.Bootstrap, r *ui.Result) error {
-	if err := q.check(); err != nil {
-		return err
-	}
 	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 		warnings, err := cl.SetQuota(ctx, &q.Quota, false)
 		if err != nil {
@@ -161,8 +143,8 @@ func (q *quotaFlags) set(c *cobra.Command, b *connect.Bootstrap, r *ui.Result) e
 }
 
 func (q *quotaFlags) remove(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, limits []string) error {
-	if err := q.check(); err != nil {
-		return err
+	if err := operate.CheckQuotaClients(&q.Quota); err != nil {
+		return ui.Usagef("%w", err)
 	}
 	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 		absent, remaining, err := cl.DeleteQuota(ctx, &q.Quota, limits)

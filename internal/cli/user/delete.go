@@ -26,7 +26,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				acls, note, err := cl.DeleteUser(ctx, args[0])
+				acls, note, err := cl.DeleteUser(ctx, args[0], callerOf(ctx, b), false)
 				if note != "" {
 					fmt.Fprintln(c.ErrOrStderr(), "chronik: "+note)
 				}
@@ -46,4 +46,12 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 	out.Register(c)
 	q.Register(c)
 	return c
+}
+
+// callerOf returns the user whose password authenticates the command, or "".
+func callerOf(ctx context.Context, b *connect.Bootstrap) string {
+	if f := connect.ClientFileOf(ctx); f != nil && b.Local == "" {
+		return f.User
+	}
+	return ""
 }

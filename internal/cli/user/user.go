@@ -47,9 +47,12 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				if err := cl.CheckNewUser(ctx, name); err != nil {
+				warnings, err := cl.CheckNewUser(ctx, name, super)
+				if err != nil {
 					return err
 				}
+				ui.Warn(c.ErrOrStderr(), warnings...)
+
 				login, err := out.login(ctx, b, cl, name, &p)
 				if err != nil {
 					return err
@@ -77,7 +80,7 @@ func newPassword(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				if _, err := cl.User(ctx, args[0]); err != nil {
+				if err := cl.CheckNewPassword(ctx, args[0]); err != nil {
 					return err
 				}
 				login, err := out.login(ctx, b, cl, args[0], &p)

@@ -29,6 +29,11 @@ type ListRestorePoints struct {
 	Op[api.RecoveryPoints] `route:"GET /v1/snapshots/moments" needs:"describe"`
 }
 
+// ListBackupTopics lists the topics that have a backup, also deleted ones. It reads one object for each partition.
+type ListBackupTopics struct {
+	Op[api.BackupTopics] `route:"GET /v1/backup/topics" needs:"describe"`
+}
+
 // ForgetTopic removes the past of a topic from the object store.
 type ForgetTopic struct {
 	Op[api.Forgotten] `route:"POST /v1/snapshots/forget" needs:"alter"`

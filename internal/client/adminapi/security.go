@@ -106,6 +106,25 @@ type CreateUser struct {
 	DryRun    bool   `query:"dry_run"`
 }
 
+// SetPassword gives a user a new, generated password. Its connections stay open, but its sessions in the web console
+// end. The request needs TLS, because the response has the password.
+// Permission: Alter and DescribeConfigs on the cluster. Only a superuser can change the password of a superuser.
+type SetPassword struct {
+	Op[api.NewPassword] `route:"POST /v1/users/{user}/password" needs:"acls"`
+
+	User   string `path:"user"`
+	DryRun bool   `query:"dry_run"`
+}
+
+// DeleteUser deletes a user with the ACLs that allow it something, and closes its connections.
+// Permission: Alter and DescribeConfigs on the cluster. Only another superuser can delete a superuser.
+type DeleteUser struct {
+	Op[api.DeletedUser] `route:"POST /v1/users/{user}/delete" needs:"acls"`
+
+	User   string `path:"user"`
+	DryRun bool   `query:"dry_run"`
+}
+
 // ListSessions lists the sessions of the web console on all nodes.
 type ListSessions struct {
 	Op[api.Sessions] `route:"GET /v1/sessions" needs:"describe"`
@@ -131,6 +150,8 @@ type CreateACLs struct {
 
 	DryRun bool `query:"dry_run"`
 	Deny   bool `query:"deny"` // The ACLs deny the permissions.
+	// A star inside a name is meant as an ordinary character. Without this, such a name is refused.
+	Literal bool `query:"literal"`
 	ACLs
 }
 

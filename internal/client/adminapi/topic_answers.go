@@ -19,6 +19,7 @@ type Topic struct {
 
 // Totals are the records of a topic in the partitions whose leader answers.
 type Totals struct {
+	// Records counts offsets. So it includes transaction markers, and the records that compaction has removed.
 	Records     int64 `json:"records"`
 	SizeBytes   int64 `json:"size_bytes"`
 	RemoteBytes int64 `json:"cold_bytes,omitempty"`        // only in the object store, and not part of SizeBytes

@@ -65,7 +65,7 @@ func (c *Cluster) User(ctx context.Context, name string) (*adminapi.User, error)
 	if i := slices.IndexFunc(users, func(u adminapi.User) bool { return u.User == name }); i >= 0 {
 		return &users[i], nil
 	}
-	return nil, hint.With(fmt.Errorf("no user %s", name), "'chronik user list' shows the users")
+	return nil, hint.With(api.Errorf(api.ErrNotFound, "no user %s", name), "'chronik user list' shows the users")
 }
 
 // CheckUserName refuses names that are never meant.
@@ -83,17 +83,64 @@ func CheckUserName(name string) error {
 	return nil
 }
 
-// CheckNewUser returns an error unless a new user can have the name.
-func (c *Cluster) CheckNewUser(ctx context.Context, name string) error {
-	if err := CheckUserName(name); err != nil {
-		return err
+// checkNotGroup refuses the name of a group of users, which can have neither a password nor the role of a superuser.
+func checkNotGroup(name string) error {
+	if strings.HasPrefix(name, acl.GroupPrefix) {
+		return api.Errorf(api.ErrInput, "%q names a group of users, which comes from OAuth tokens and is no user: give "+
+			"the group ACLs, or choose another name", name)
+	}
+	return nil
+}
+
+// CheckNewUser returns an error unless a new user can have the name. The warnings are about what the name brings along.
+func (c *Cluster) CheckNewUser(ctx context.Context, name string, super bool) (warnings []string, _ error) {
+	if err := cmp.Or(CheckUserName(name), checkNotGroup(name)); err != nil {
+		return nil, err
 	}
 	users, err := c.Users(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if slices.ContainsFunc(users, func(u adminapi.User) bool { return u.User == name }) {
-		return hint.With(api.Errorf(api.ErrConflict, "there is a user %s already", name),
+		return nil, hint.With(api.Errorf(api.ErrConflict, "there is a user %s already", name),
 			"'chronik user password "+name+"' sets a new password")
 	}
-	return err
+	if super {
+		if err := c.alterSuperuser(ctx, name, true, true); err != nil {
+			return nil, err
+		}
+	}
+
+	acls, err := c.ACLs(ctx)
+	if err != nil && !errors.Is(err, kerr.SecurityDisabled) { // then the change has the better message
+		return nil, err
+	}
+	return newUserWarnings(name, acls), nil
+}
+
+// newUserWarnings returns the warnings of CheckNewUser. acls are all of the cluster.
+func newUserWarnings(name string, acls []acl.ACL) (warnings []string) {
+	for _, a := range acls {
+		if a.Principal == acl.User(name) {
+			warnings = append(warnings, "this name has an ACL already, which applies to the new user: "+a.String())
+		}
+	}
+	warnings = limitWarnings(warnings)
+
+	if strings.Contains(name, ":") {
+		warnings = append(warnings, "a user whose name has a colon cannot sign in to the web console or the admin API "+
+			"with its password")
+	}
+	return warnings
+}
+
+// CheckNewPassword returns an error unless the user exists, and the client may give it a password.
+func (c *Cluster) CheckNewPassword(ctx context.Context, name string) error {
+	u, err := c.User(ctx, name)
+	if err != nil || !u.Superuser {
+		return err
+	}
+	return c.alterSuperuser(ctx, name, true, true) // only a superuser may do either
 }
 
 // CreateUser creates a user whose name has passed CheckNewUser.
@@ -121,8 +168,9 @@ func (c *Cluster) CreateUser(ctx context.Context, name, password string, iterati
 }
 
 // DeleteUser deletes a user, and the ACLs that allow it something, which it returns. The note names nodes on which
-// connections of the user may be open.
-func (c *Cluster) DeleteUser(ctx context.Context, name string) (acls []acl.ACL, note string, err error) {
+// connections of the user may be open. caller is the user of the client, or "" if that is unknown.
+func (c *Cluster) DeleteUser(ctx context.Context, name, caller string, dryRun bool,
+) (acls []acl.ACL, note string, err error) {
 	u, err := c.User(ctx, name)
 	if err != nil {
 		return nil, "", err
@@ -133,10 +181,19 @@ func (c *Cluster) DeleteUser(ctx context.Context, name string) (acls []acl.ACL, 
 	}
 
 	if u.Superuser {
-		if err := c.SetSuperuser(ctx, name, false); err != nil {
+		isSelf := name == caller
+		if err := c.alterSuperuser(ctx, name, false, dryRun || isSelf); err != nil {
 			return nil, "", err
 		}
+		if isSelf { // after its demotion, it could not remove its password
+			return nil, "", api.Errorf(api.ErrConflict,
+				"the superuser %s cannot delete itself: authenticate as another superuser", name)
+		}
 	}
+	if dryRun {
+		return acls, "", nil
+	}
+
 	if note, err = c.deletePasswords(ctx, name); err != nil || len(acls) == 0 {
 		return acls, note, err
 	}
@@ -152,11 +209,23 @@ func (c *Cluster) DeleteUser(ctx context.Context, name string) (acls []acl.ACL, 
 
 // SetSuperuser makes a user a superuser, or an ordinary user again.
 func (c *Cluster) SetSuperuser(ctx context.Context, name string, super bool) error {
-	op := kadm.SubtractConfig
-	if super {
-		op = kadm.AppendConfig
+	if err := checkNotGroup(name); err != nil && super {
+		return err
 	}
-	return c.AlterSetting(ctx, op, Superusers, acl.User(name))
+	return c.alterSuperuser(ctx, name, super, false)
+}
+
+func (c *Cluster) alterSuperuser(ctx context.Context, name string, super, dryRun bool) error {
+	change := kadm.AlterConfig{Op: kadm.SubtractConfig, Name: Superusers, Value: new(acl.User(name))}
+	if super {
+		change.Op = kadm.AppendConfig
+	}
+	alter := c.adm.AlterBrokerConfigs
+	if dryRun {
+		alter = c.adm.ValidateAlterBrokerConfigs
+	}
+	answers, err := alter(ctx, []kadm.AlterConfig{change})
+	return cmp.Or(err, alterError(Superusers, answers))
 }
 
 // scramMechanisms are the mechanisms for which a user gets a password: clients differ in which one they use.

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"chronik/internal/base/ident"
@@ -23,7 +22,7 @@ const (
 func (r *requests) notedLosses(ctx context.Context) (losses.Noted, error) {
 	noted, err := r.surveyLosses(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNotRead, err)
+		return nil, notRead(err)
 	}
 	return noted, nil
 }

@@ -48,7 +48,7 @@ func (r *requests) SetMaintenance(ctx context.Context, node ident.NodeID, now ti
 // readWith returns the newest Image. It refuses a node that is not in it.
 func (r *requests) readWith(ctx context.Context, node ident.NodeID) (*metadata.Image, error) {
 	if err := r.ReadMetadata(ctx); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNotRead, err)
+		return nil, notRead(err)
 	}
 	img := r.metadata.Image()
 	if img.JoinedBroker(node) == nil {

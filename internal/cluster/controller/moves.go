@@ -21,7 +21,13 @@ import (
 )
 
 // ErrNotRead means that the cluster's metadata could not be read, so nothing was done.
-var ErrNotRead = errors.New("metadata not read")
+var ErrNotRead = errors.New("nothing was changed, because this node reaches no leader of the cluster's metadata")
+
+// notRead returns the ErrNotRead for an error of ReadMetadata, whose own text says nothing to an operator.
+func notRead(cause error) error {
+	return hint.With(api.Errorf(errors.Join(ErrNotRead, cause), "%v", ErrNotRead),
+		"try again after an election; if this lasts, see docs/operate/runbooks.md#a-majority-of-the-nodes-is-down")
+}
 
 // ErrRefused matches errors about requests that cannot be carried out in the present cluster. Their advice
 // names a change that would make it possible.
@@ -188,7 +194,7 @@ func (r *requests) misled(s rebalance.State, planned map[ident.RaftGroupID][]ide
 // beginRequest returns the newest Image, after it has learned the sizes and loads of the groups.
 func (r *requests) beginRequest(ctx context.Context) (*metadata.Image, error) {
 	if err := r.ReadMetadata(ctx); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNotRead, err)
+		return nil, notRead(err)
 	}
 	r.askLoads(ctx, true)
 	return r.metadata.Image(), nil
@@ -324,7 +330,8 @@ func blockedError(blocked []rebalance.Blocked) error {
 	if len(blocked) > 1 {
 		more = fmt.Sprintf(" (and %d more partitions)", len(blocked)-1)
 	}
-	return refuse("--dry-run lists all of them", "%s: %s%s", blocked[0].Partition.Name(), blocked[0].Reason, more)
+	return refuse("a dry run lists all of them; see docs/reference/placement.md#rebalance-and-drain",
+		"%s: %s%s", blocked[0].Partition.Name(), blocked[0].Reason, more)
 }
 
 // Drain sets whether a node is to be emptied. The mover then gives its replicas to other nodes, and its leaderships go
@@ -422,7 +429,7 @@ func (r *requests) RemoveNodeBy(ctx context.Context, retire metadata.Command, no
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
 	if err := r.ReadMetadata(ctx); err != nil {
-		return fmt.Errorf("%w: %w", ErrNotRead, err)
+		return notRead(err)
 	}
 	img := r.metadata.Image()
 	if err := r.situation(img).mayLeave(node, true); err != nil {

@@ -244,7 +244,7 @@ func (s State) noMajority(p *metadata.Partition) Blocked {
 		missing.add(v.Node, max(v.Condition, s.Cluster.Condition(v.Node)))
 	}
 	return Blocked{p, fmt.Sprintf("no majority of its replicas runs: %s; if its disk is lost, "+
-		"'Only some partitions are lost' in docs/operate/runbooks.md helps", strings.Join(missing.remedies(), ", or "))}
+		"docs/operate/runbooks.md#only-some-partitions-are-lost helps", strings.Join(missing.remedies(), ", or "))}
 }
 
 // absentees are the nodes that an operator can bring back.

@@ -4,8 +4,21 @@ import (
 	"context"
 
 	"chronik/internal/base/api"
+	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 )
+
+// BackupTopics implements admin.Backups.
+func (b *Service) BackupTopics(ctx context.Context) (api.BackupTopics, error) {
+	m := b.manager.Load()
+	if m == nil {
+		return api.BackupTopics{}, b.noBackups()
+	}
+	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
+	defer cancel()
+	topics, err := m.Cluster().Topics(ctx)
+	return api.BackupTopics{Topics: catalog.ListTopics(topics, catalog.ExistsIn(b.opt.Metadata.Image()))}, err
+}
 
 // RecoveryPoints implements admin.Backups.
 func (b *Service) RecoveryPoints(ctx context.Context) (api.RecoveryPoints, error) {

@@ -253,3 +253,28 @@ func TestRefusedNonSuperuser(t *testing.T) {
 		}
 	})
 }
+
+// The list of refusals is complete since the start, and later since the last refusal that had to go.
+func TestDeniedSince(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New(slog.New(slog.DiscardHandler))
+		defer l.Close()
+		started := time.Now()
+
+		time.Sleep(time.Second)
+		dropped := time.Now()
+		l.Refused(client, reads("first"), acl.Decision{}, false)
+		time.Sleep(time.Second)
+		for i := range maxEvents - 1 {
+			l.Refused(client, reads(fmt.Sprint(i)), acl.Decision{}, false)
+		}
+		if got := l.DeniedSince(); !got.Equal(started) {
+			t.Errorf("a full list is complete since %v, want %v", got, started)
+		}
+
+		l.Refused(client, reads("last"), acl.Decision{}, false)
+		if got := l.DeniedSince(); !got.Equal(dropped) {
+			t.Errorf("the list is complete since %v, want %v", got, dropped)
+		}
+	})
+}

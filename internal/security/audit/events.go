@@ -55,9 +55,11 @@ type entry struct {
 type events struct {
 	order *list.List // of *entry
 	known map[event]*list.Element
+	// since is the time after which no refusal is missing.
+	since time.Time
 }
 
-func newEvents() events { return events{list.New(), map[event]*list.Element{}} }
+func newEvents() events { return events{list.New(), map[event]*list.Element{}, time.Now()} }
 
 // makeRoom removes the event that has not happened for the longest time, if there are too many. It returns the number
 // of its repetitions that no line has counted.
@@ -67,6 +69,9 @@ func (s *events) makeRoom() int {
 	}
 	r := s.order.Remove(s.order.Back()).(*entry)
 	delete(s.known, r.event)
+	if r.kind == refused {
+		s.since = r.last
+	}
 	return r.repeated
 }
 
@@ -192,6 +197,16 @@ func (l *Log) Denied(rules *acl.Rules) []api.Refusal {
 		}
 	}
 	return list
+}
+
+// DeniedSince returns the time after which Denied lacks no refusal. It is zero without a Log.
+func (l *Log) DeniedSince() time.Time {
+	if l == nil {
+		return time.Time{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.events.since
 }
 
 // Compare orders refusals by their access. Of those with the same access, the latest is first.

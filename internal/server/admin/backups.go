@@ -19,6 +19,8 @@ type Backups interface {
 	ObjectStore() *api.ObjectStore
 	// Backups lists the cluster's backups in the object store.
 	Backups(ctx context.Context) api.BackupList
+	// BackupTopics lists the topics that have a backup.
+	BackupTopics(ctx context.Context) (api.BackupTopics, error)
 	// RecoveryPoints lists the recovery points that can be restored from the object store.
 	RecoveryPoints(ctx context.Context) (api.RecoveryPoints, error)
 	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
@@ -42,6 +44,7 @@ func BackupRoutes(backups Backups) []Route {
 		handle(with, listCheckpoints),
 		handle(with, takeCheckpoints),
 		handle(with, listRecoveryPoints),
+		handle(with, listBackupTopics),
 		handle(with, forgetTopic),
 		handle(with, reportDrill),
 		handle(with, reportCorruption),
@@ -86,6 +89,10 @@ func takeCheckpoints(ctx context.Context, b Backups, r adminapi.TakeCheckpoints)
 
 func listRecoveryPoints(ctx context.Context, b Backups, _ adminapi.ListRestorePoints) (api.RecoveryPoints, error) {
 	return b.RecoveryPoints(ctx)
+}
+
+func listBackupTopics(ctx context.Context, b Backups, _ adminapi.ListBackupTopics) (api.BackupTopics, error) {
+	return b.BackupTopics(ctx)
 }
 
 func forgetTopic(ctx context.Context, b Backups, r adminapi.ForgetTopic) (api.Forgotten, error) {

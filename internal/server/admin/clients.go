@@ -39,32 +39,31 @@ func listClients(ctx context.Context, list ClientsFunc, r adminapi.ListClients) 
 }
 
 func setQuota(ctx context.Context, c kafka, r adminapi.SetQuota) (none adminapi.ChangedQuota, _ error) {
-	q := api.Quota{User: r.User, ClientID: r.ClientID, IP: r.IP, Limits: map[string]float64{}}
-	if (q.User+q.ClientID == "") == (q.IP == "") {
-		return none, invalidf("want user, client_id or both, or only ip")
+	q := api.Quota{User: r.User, ClientID: r.ClientID, IP: r.IP}
+	err := operate.ReadLimits(&q, []operate.LimitInput{
+		{Name: quota.ProducerBytes, Label: "produce", Text: r.Produce},
+		{Name: quota.ConsumerBytes, Label: "consume", Text: r.Consume},
+		{Name: quota.Requests, Label: "processor", Text: r.CPU},
+		{Name: quota.Mutations, Label: "partitions", Text: r.Partitions},
+		{Name: quota.Connections, Label: "connections", Text: r.Connections},
+	})
+	if err != nil {
+		return none, err
 	}
-	for _, l := range []struct{ name, parameter, text string }{
-		{quota.ProducerBytes, "produce", r.Produce},
-		{quota.ConsumerBytes, "consume", r.Consume},
-		{quota.Requests, "processor", r.CPU},
-		{quota.Mutations, "partitions", r.Partitions},
-		{quota.Connections, "connections", r.Connections},
-	} {
-		if l.text == "" {
-			continue
-		}
-		n, err := operate.ParseLimit(l.name, l.text)
-		if err != nil {
-			return none, invalidf("%s=%q: %v", l.parameter, l.text, err)
-		}
-		if (l.name == quota.Connections) != (q.IP != "") {
-			return none, invalidf("connections is for ip, and the other limits are for user and client_id")
-		}
-		q.Limits[l.name] = n
-	}
-	if len(q.Limits) == 0 {
-		return none, invalidf("no limit is given: want produce, consume, processor, partitions or connections")
-	}
+
 	warnings, err := c.SetQuota(ctx, &q, r.DryRun)
-	return adminapi.ChangedQuota{Quota: q, Warnings: warnings}, err
+	if err != nil {
+		return none, err
+	}
+	notes := operate.UnseenClientNotes(ctx, &q, c.clients)
+	return adminapi.ChangedQuota{Quota: q, Warnings: slices.Concat(warnings, notes)}, nil
+}
+
+// clients lists the Kafka clients, if the user has the permission that their own route needs.
+func (c kafka) clients(ctx context.Context, r adminapi.ListClients) (adminapi.ClientList, error) {
+	user := userOf(ctx)
+	if user != nil && !c.permissions.Sees(user, acl.Describe, acl.Cluster, acl.ClusterName) {
+		return adminapi.ClientList{}, api.ErrForbidden
+	}
+	return c.gateway.Clients(ctx, user, r)
 }

@@ -128,6 +128,10 @@ func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bo
 	return nil, nil
 }
 
+func (f *fake) BackupTopics(context.Context) (api.BackupTopics, error) {
+	return api.BackupTopics{}, nil
+}
+
 func (f *fake) RecoveryPoints(context.Context) (api.RecoveryPoints, error) {
 	return api.RecoveryPoints{}, nil
 }

@@ -29,6 +29,7 @@ type Gateway struct {
 	Kafka        KafkaFunc
 	Storage      Storage
 	ReadRegistry ReadRegistryFunc
+	Clients      ClientsFunc
 	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
 	// five minutes. due leaves out delayed records.
 	LagHistory func(ctx context.Context, group *string, due bool) api.LagHistory

@@ -51,7 +51,9 @@ func (x fixture) server() *Server {
 		CloneRoutes(f.Clone), UpgradeRoutes(f.Upgrade), MirrorRoutes(f.Mirrors), SecurityRoutes(f),
 		TrafficRoutes(f.History, f.Clients), ComplaintRoutes(f.Complain), DebugRoutes(f),
 		PendingGroupRoutes(f.PendingGroups), RegistryRoutes(f.AskRegistry, f.Registry),
-		KafkaRoutes(Gateway{Kafka: f.Kafka, Storage: f, ReadRegistry: f.AskRegistry, LagHistory: f.LagHistory}),
+		KafkaRoutes(Gateway{
+			Kafka: f.Kafka, Storage: f, ReadRegistry: f.AskRegistry, LagHistory: f.LagHistory, Clients: f.Clients,
+		}),
 	)}
 
 	// The handlers that components bring along are not here, but the tests of permissions and audits cover their

@@ -42,6 +42,7 @@ func kafkaSteps(r adminapi.GetPermissions) map[string][]kafkaStep {
 	cluster := func(key kmsg.Key) kafkaStep { return kafkaStep{key, acl.Cluster, acl.ClusterName} }
 	commit := []kafkaStep{group(kmsg.OffsetCommit), topic(kmsg.OffsetCommit)}
 	clone := []kafkaStep{topic(kmsg.Fetch), {kmsg.CreateTopics, acl.Topic, ""}}
+	user := []kafkaStep{cluster(kmsg.AlterUserSCRAMCredentials), cluster(kmsg.DescribeConfigs)}
 	retry := []kafkaStep{group(kmsg.OffsetCommit)}
 	if r.Group != "" {
 		retry[0].name += redrivenotes.Suffix
@@ -69,7 +70,9 @@ func kafkaSteps(r adminapi.GetPermissions) map[string][]kafkaStep {
 		"DeleteGroup":         {group(kmsg.DeleteGroups)},
 		"DeleteOffsets":       {group(kmsg.OffsetDelete), topic(kmsg.OffsetDelete)},
 		"AbortTransaction":    {{kmsg.InitProducerID, acl.TransactionalID, r.TransactionalID}},
-		"CreateUser":          {cluster(kmsg.AlterUserSCRAMCredentials), cluster(kmsg.DescribeConfigs)},
+		"CreateUser":          user,
+		"SetPassword":         user,
+		"DeleteUser":          user,
 		"CreateACLs":          {cluster(kmsg.CreateACLs)},
 		"RemoveACLs":          {cluster(kmsg.DeleteACLs)},
 		"SetQuota":            {cluster(kmsg.AlterClientQuotas)},

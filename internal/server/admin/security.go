@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"io"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -49,6 +48,8 @@ func userRoutes(with backend[kafka]) []Route {
 	return []Route{
 		handle(with, listUsers),
 		handle(with, createUser),
+		handle(with, setPassword),
+		handle(with, deleteUser),
 		handle(with, listACLs),
 		handle(with, createACLs),
 		handle(with, removeACLs),
@@ -88,12 +89,28 @@ func listUsers(ctx context.Context, c kafka, _ adminapi.ListUsers) (adminapi.Use
 
 // createUser generates the password, so that no request contains one.
 func createUser(ctx context.Context, c kafka, r adminapi.CreateUser) (api.CreatedUser, error) {
-	answer := api.CreatedUser{User: r.User, Superuser: r.Superuser, DryRun: r.DryRun}
-	if err := c.CheckNewUser(ctx, r.User); err != nil || r.DryRun {
+	warnings, err := c.CheckNewUser(ctx, r.User, r.Superuser)
+	answer := api.CreatedUser{User: r.User, Superuser: r.Superuser, Warnings: warnings, DryRun: r.DryRun}
+	if err != nil || r.DryRun {
 		return answer, err
 	}
 	answer.Password = rand.Text()
 	return answer, c.CreateUser(ctx, r.User, answer.Password, sasl.GeneratedIterations, r.Superuser)
+}
+
+func setPassword(ctx context.Context, c kafka, r adminapi.SetPassword) (api.NewPassword, error) {
+	answer := api.NewPassword{User: r.User, DryRun: r.DryRun}
+	if err := c.CheckNewPassword(ctx, r.User); err != nil || r.DryRun {
+		return answer, err
+	}
+	answer.Password = rand.Text()
+	return answer, c.SetPassword(ctx, r.User, answer.Password, sasl.GeneratedIterations)
+}
+
+func deleteUser(ctx context.Context, c kafka, r adminapi.DeleteUser) (api.DeletedUser, error) {
+	caller := cmp.Or(userOf(ctx), &acl.Client{})
+	acls, note, err := c.DeleteUser(ctx, r.User, acl.UserName(caller.Principal().Name), r.DryRun)
+	return api.DeletedUser{User: r.User, ACLs: operate.ACLRows(acls), Warning: note, DryRun: r.DryRun}, err
 }
 
 func disconnectUser(ctx context.Context, s Security, r adminapi.DisconnectUser) (api.Disconnected, error) {
@@ -116,16 +133,20 @@ func listQuotas(ctx context.Context, c kafka, _ adminapi.ListQuotas) (adminapi.Q
 }
 
 func createACLs(ctx context.Context, c kafka, r adminapi.CreateACLs) (api.ChangedACLs, error) {
-	acls, err := aclsOf(r.ACLs, r.Deny)
-	if err == nil && !r.DryRun {
-		err = c.CreateACLs(ctx, acls)
+	acls, err := aclsOf(r.ACLs, r.Deny, r.Literal)
+	if err != nil {
+		return api.ChangedACLs{}, err
 	}
-	return api.ChangedACLs{ACLs: operate.ACLRows(acls), DryRun: r.DryRun}, err
+	added, err := c.AddACLs(ctx, acls, r.DryRun)
+	return api.ChangedACLs{
+		ACLs: operate.ACLRows(acls), Existing: operate.ACLRows(added.Existing),
+		Warnings: slices.Concat(added.Warnings, added.Notes), DryRun: r.DryRun,
+	}, err
 }
 
 // removeACLs selects the same ACLs as 'chronik acl delete': without deny=true, also those that deny.
 func removeACLs(ctx context.Context, c kafka, r adminapi.RemoveACLs) (api.ChangedACLs, error) {
-	acls, err := aclsOf(r.ACLs, r.Deny)
+	acls, err := aclsOf(r.ACLs, r.Deny, true) // a star that was meant as a wildcard matches no ACL
 	if err != nil {
 		return api.ChangedACLs{}, err
 	}
@@ -151,7 +172,7 @@ func removeACLs(ctx context.Context, c kafka, r adminapi.RemoveACLs) (api.Change
 	return api.ChangedACLs{ACLs: operate.ACLRows(acls), DryRun: r.DryRun}, err
 }
 
-func aclsOf(r adminapi.ACLs, deny bool) (acls []acl.ACL, _ error) {
+func aclsOf(r adminapi.ACLs, deny, literalStar bool) ([]acl.ACL, error) {
 	user := acl.UserName(r.User)
 	switch {
 	case user+r.Principal == "" || len(r.Permissions) == 0:
@@ -159,58 +180,39 @@ func aclsOf(r adminapi.ACLs, deny bool) (acls []acl.ACL, _ error) {
 	case user != "" && r.Principal != "":
 		return nil, invalidf("user and principal exclude each other")
 	}
-	principal := cmp.Or(r.Principal, acl.User(user))
-	if err := acl.CheckPrincipal(principal); err != nil {
-		return nil, invalidf("%v", err)
-	}
-	base := acl.ACL{
-		Principal: principal, Host: cmp.Or(r.Host, acl.Wildcard), Pattern: acl.Literal,
-		Permission: acl.Allow,
-	}
-	if _, err := netip.ParseAddr(base.Host); err != nil && base.Host != acl.Wildcard {
-		return nil, invalidf("host=%q: want an IP address", base.Host)
-	}
-	if deny {
-		base.Permission = acl.Deny
-	}
-	if r.Prefix {
-		base.Pattern = acl.Prefixed
+
+	access := operate.Access{
+		Principals: []string{cmp.Or(r.Principal, acl.User(user))}, Host: r.Host, Prefix: r.Prefix, Deny: deny,
+		LiteralStar: literalStar,
 	}
 	for _, text := range r.Permissions {
-		one, err := withPermission(base, text)
+		p, err := permissionOf(text)
 		if err != nil {
 			return nil, err
 		}
-		acls = append(acls, one)
+		access.Permissions = append(access.Permissions, p)
 	}
-	return acls, nil
+	return access.ACLs()
 }
 
 var aclResources = []acl.Resource{acl.Topic, acl.Group, acl.TransactionalID, acl.Cluster}
 
-// withPermission returns the ACL with the operation and the resource of a text such as Read:Topic:orders.
-func withPermission(a acl.ACL, text string) (acl.ACL, error) {
+// permissionOf reads a text such as Read:Topic:orders.
+func permissionOf(text string) (none operate.Permission, _ error) {
 	operation, rest, _ := strings.Cut(text, ":")
 	resource, name, _ := strings.Cut(rest, ":")
 	at := slices.IndexFunc(aclResources, func(r acl.Resource) bool { return strings.EqualFold(r.String(), resource) })
 	if at < 0 {
-		return a, invalidf("right=%q: want OPERATION:RESOURCE:NAME with the resource Topic, Group, TransactionalId or "+
-			"Cluster", text)
+		return none, invalidf("right=%q: want OPERATION:RESOURCE:NAME with the resource Topic, Group, TransactionalId "+
+			"or Cluster", text)
 	}
 	op, err := acl.OperationNamed(operation)
 	if err != nil {
-		return a, invalidf("%v", err)
+		return none, invalidf("%v", err)
 	}
-	a.Operation, a.Resource, a.Name = op, aclResources[at], name
-	switch {
-	case op != acl.All && !slices.Contains(acl.Operations(a.Resource), op):
-		return a, invalidf("the operation %v does not exist for the resource %v", op, a.Resource)
-	case a.Resource == acl.Cluster:
-		a.Name, a.Pattern = acl.ClusterName, acl.Literal
-	case name == "":
-		return a, invalidf("right=%q: the name of the resource is empty", text)
-	case name == acl.Wildcard && a.Pattern == acl.Prefixed:
-		return a, invalidf("the name * matches every name, and cannot be a prefix")
+
+	if aclResources[at] == acl.Cluster {
+		name = acl.ClusterName
 	}
-	return a, nil
+	return operate.Permission{Operation: op, Resource: aclResources[at], Name: name}, nil
 }

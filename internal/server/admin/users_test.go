@@ -19,6 +19,8 @@ func TestACLParameters(t *testing.T) {
 		"user=a&right=Write:TransactionalId:*&host=::1":    "Allow User:a Write TransactionalId * from ::1",
 		"principal=Group:a&right=Read:Topic:t":             "Allow Group:a Read Topic t",
 		"user=Group:a&right=Read:Topic:t":                  "Allow User:Group:a Read Topic t",
+		"user=a&right=Read:Group:g*&literal=true":          "Allow User:a Read Group g*",
+		"user=a&right=Read:Topic:pay*&deny=true":           refused,
 		"principal=a&right=Read:Topic:t":                   refused,
 		"principal=Group:a&user=a&right=Read:Topic:t":      refused,
 		"right=Read:Topic:t":                               refused,
@@ -33,7 +35,7 @@ func TestACLParameters(t *testing.T) {
 	} {
 		var req adminapi.CreateACLs
 		parseErr := adminapi.Parse(post("/v1/acls?"+query, ""), &req)
-		acls, err := aclsOf(req.ACLs, req.Deny)
+		acls, err := aclsOf(req.ACLs, req.Deny, req.Literal)
 		err = cmp.Or(parseErr, err)
 		var texts []string
 		for i := range acls {

@@ -100,6 +100,7 @@ func (c *Clients) AddMethods(m peers.Methods) {
 	methodSession.Handle(m, c.serveSession)
 	methodSessions.Handle(m, c.serveSessions)
 	methodDenied.Handle(m, c.serveDenied)
+	methodDeniedSince.Handle(m, c.serveDeniedSince)
 }
 
 // serveDisconnect ends a user's connections and sessions on this node. Its Image is then as new as the caller's, so a

@@ -90,7 +90,7 @@ func addServices(
 	addDifferences(n, self, raft.host, status.view, store.losses)
 	addDiagnostics(n, self)
 	addMemoryMetrics(n, limits, store, raft)
-	gateway := addGateway(n, self, network, schemas, groups, handler, status, redrives, shares)
+	gateway := addGateway(n, self, network, schemas, groups, handler, status, redrives, shares, clients)
 	addAdvertise(n, ports[0].as, auditLog, cl, server, status)
 
 	// These stay last: no client may come before a service has started, or stay after one has stopped.

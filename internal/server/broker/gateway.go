@@ -56,7 +56,7 @@ type kafkaGateway struct {
 
 func addGateway(
 	n *node, self peers.Self, nw *network, schemas *schemaService, groups *groupService, requests *kafkaHandler,
-	status *statusService, redrives *redriveService, shares *shareService,
+	status *statusService, redrives *redriveService, shares *shareService, clients *clientLister,
 ) *kafkaGateway {
 	g := &kafkaGateway{
 		node: n, self: self, transport: nw.transport,
@@ -68,7 +68,7 @@ func addGateway(
 
 	n.addRoutes(admin.KafkaRoutes(admin.Gateway{
 		Kafka: g.newClient, Storage: status.view, ReadRegistry: schemas.read, Delayed: shares.viewer.Delayed,
-		AssumesDenied: g.assumesDenied,
+		AssumesDenied: g.assumesDenied, Clients: clients.list,
 		LagHistory: func(ctx context.Context, group *string, due bool) api.LagHistory {
 			return groups.lag.History(ctx, group, due, self.Wall())
 		},

@@ -66,6 +66,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"group.lag_history", `{"group":"billing"}`, "{}"},
 			{"security.disconnect", `{"user":"anna"}`, `{"closed":0,"sessions":0}`},
 			{"security.denied", "", "[]"},
+			{"security.denied_since", "", `"2`},
 			{"security.sessions", "", "null"},
 			{"security.version", "", `{"index":`},
 			{"clock.date", "", "946"}, // virtual time begins in the year 2000

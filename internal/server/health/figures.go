@@ -1,6 +1,8 @@
 package health
 
 import (
+	"slices"
+
 	"chronik/internal/base/api"
 	"chronik/internal/base/replicastate"
 )
@@ -140,6 +142,11 @@ func (v *View) addFigures(answers []Answer) {
 
 // Lagging returns the number of replicas that receive a snapshot or lack many entries, and the size of these entries.
 func (v *View) Lagging() (replicas int, bytes int64) {
+	for _, t := range v.Transfers {
+		if slices.Contains(v.Missing, t.Target) { // only its source reports it
+			replicas++
+		}
+	}
 	for id, row := range v.rows {
 		switch p := v.progress[id]; {
 		case row.State == stateReceiving:

@@ -3,6 +3,7 @@ package health
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
@@ -82,7 +83,7 @@ var (
 
 // runbooks has the page for each kind of problem whose advice may name none.
 var runbooks = map[string]string{
-	NoMajority:         "docs/operate/runbooks.md#a-majority-of-the-disks-is-lost",
+	NoMajority:         "docs/operate/runbooks.md#a-majority-of-the-nodes-is-down",
 	NodeDown:           "docs/operate/runbooks.md#common-failures",
 	NodeUnknown:        "docs/operate/runbooks.md#common-failures",
 	NodeIsolated:       "docs/operate/runbooks.md#common-failures",
@@ -116,6 +117,7 @@ var runbooks = map[string]string{
 func runbookOf(problems []api.Problem, c adminapi.Cause) string {
 	fault := problems[c.Problems[0]]
 	for _, advice := range []string{problems[c.First].Advice, fault.Advice} {
+		advice = strings.ReplaceAll(advice, api.IfDisksAreLost, "") // nothing shows that they are
 		if named := runbookPath.FindString(advice); named != "" {
 			return named
 		}

@@ -39,6 +39,15 @@ func (v *View) moves() api.Moves {
 	return out
 }
 
+// markDrained marks the draining nodes that are empty.
+func (v *View) markDrained() {
+	for i := range v.Nodes {
+		v.Nodes[i].Drained = slices.ContainsFunc(v.Moves.Draining, func(d api.Draining) bool {
+			return d.Node == v.Nodes[i].Node && d.Replicas+d.Leaders == 0
+		})
+	}
+}
+
 // moveOf returns the progress of a partition that moves. The transfers are those of this partition.
 func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgress {
 	size := v.sizeOf(p)
@@ -75,6 +84,7 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 	}
 	if getsNewWitness(&m) {
 		takes(m.ToWitness)
+		addWitnessTransfer(&m, transfers)
 	}
 
 	at, short := v.missingQuorums[p.RaftGroup]
@@ -100,6 +110,17 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 		m.WaitsFor, m.Stalled = fmt.Sprintf("%s moves to %s, which has stalled", p.RaftGroup, nodesText(stalled)), true
 	}
 	return m
+}
+
+// addWitnessTransfer counts the newest records, which a new witness gets. Only their transfer knows their size.
+func addWitnessTransfer(m *api.MoveProgress, transfers []*api.Transfer) {
+	for _, t := range transfers {
+		if t.Target == m.ToWitness {
+			m.BytesDone += int64(t.BytesDone)
+			m.BytesTotal += int64(t.BytesTotal)
+			m.BytesPerSecond += t.BytesPerSecond
+		}
+	}
 }
 
 // nextEvent says what a move that has begun waits for, and whether that needs the operator.
@@ -272,7 +293,7 @@ func (v *View) moveProblems() []api.Problem {
 	if len(stalled.RaftGroups) > 0 {
 		stalled.Text = fmt.Sprintf("%s with replicas that cannot move: %s", countPartitions(stalled.RaftGroups),
 			stalled.Text)
-		stalled.Advice = "GET /v1/cluster/moves has the reason for each; the moves continue by " +
+		stalled.Advice = "the web console's page Transfers has the reason for each; the moves continue by " +
 			"themselves when it is gone"
 		out = append(out, stalled)
 	}

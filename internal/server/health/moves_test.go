@@ -266,3 +266,31 @@ func TestFewReplicas(t *testing.T) {
 		golden(t, tc.name, got)
 	}
 }
+
+// The source of a snapshot still lists its transfer when the target has stopped answering.
+func TestTransferToASilentNode(t *testing.T) {
+	for isAlive, want := range map[bool]int{true: 1, false: 0} {
+		cl, answers := moving()
+		out := answers[3].State.Transfers[0]
+		out.Direction = "out"
+		answers[0].State.Transfers = []api.Transfer{out}
+		cl.Nodes[3].Alive, answers[3].State = isAlive, nil
+
+		v := Look(cl, answers)
+		if replicas, _ := v.Lagging(); replicas != want || len(v.Transfers) != want {
+			t.Errorf("alive %v: %d replicas catch up with %d transfers, want %d", isAlive, replicas, len(v.Transfers), want)
+		}
+	}
+}
+
+func TestEmptyDrainingNodeIsDrained(t *testing.T) {
+	cl, answers := healthy()
+	cl.Nodes[2].Draining = true
+	cl.Nodes = append(cl.Nodes, api.Node{ID: 4, Alive: true, Draining: true})
+	answers = append(answers, Answer{State: &api.State{Replicas: api.Replicas{Node: 4}}})
+	for _, n := range Look(cl, answers).Nodes {
+		if n.Drained != (n.Node == 4) {
+			t.Errorf("node %d: drained is %v", n.Node, n.Drained)
+		}
+	}
+}

@@ -109,7 +109,8 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 			continue
 		}
 		for _, t := range a.State.Transfers {
-			if t.Direction == "in" || slices.Contains(v.Missing, t.Target) {
+			// A source keeps its transfer to a dead node for a while.
+			if t.Direction == "in" || (slices.Contains(v.Missing, t.Target) && !v.isDown(t.Target)) {
 				v.Transfers = append(v.Transfers, t)
 			}
 		}
@@ -117,6 +118,7 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 	v.addProgress()
 	v.leaders = v.detailedLeaders()
 	v.Moves = v.moves()
+	v.markDrained()
 	judge(v, answers)
 	return v
 }

@@ -126,7 +126,13 @@ func TestMovesOfAWitness(t *testing.T) {
 		done, total int64
 		stalled     bool
 	}{
-		"to another node":   {change: toNode4},
+		"to another node": {change: toNode4},
+		"it gets the newest records": {change: func(b *backfilling) {
+			toNode4(b)
+			b.answers[3].State.Transfers = []api.Transfer{
+				{RaftGroup: "t-0", Direction: "in", Target: 4, BytesDone: 3, BytesTotal: 40},
+			}
+		}, done: 3, total: 40},
 		"that node is down": {change: func(b *backfilling) { toNode4(b); b.kill(4) }, stalled: true},
 		"a replica is down": {change: func(b *backfilling) { toNode4(b); b.kill(2) }, stalled: true},
 		"it becomes a replica": {change: func(b *backfilling) {

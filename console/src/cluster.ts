@@ -14,6 +14,7 @@ export const outdated = (overview: Overview): Overview => ({
   clients: undefined,
   incident: undefined,
   survival: undefined,
+  backup_state: overview.backup ? { ...overview.backup_state, state: "unknown" } : overview.backup_state,
   nodes: items(overview.nodes).map((n) => (n.state === "unreachable" ? n : { ...n, state: "unknown", disk: undefined, return: undefined })),
 });
 

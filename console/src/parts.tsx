@@ -1,9 +1,10 @@
 import type { ComponentChildren } from "preact";
 import { useId, useMemo, useState } from "preact/hooks";
 import { filterBy, useQuery } from "./address";
-import { type ApiError, items } from "./api";
-import { count, counted, zone } from "./format";
+import { type ApiError, type Loaded, items } from "./api";
+import { clock, count, counted, visibleLines, zone } from "./format";
 import { Icon, type IconName } from "./icon";
+import { Linked } from "./manual";
 
 interface HeadingProps {
   title: string;
@@ -102,9 +103,15 @@ export const Badge = (props: { tone: Tone; children: ComponentChildren }) => (
 export const Failure = (props: { error?: Error }) =>
   props.error ? (
     <p class="failure" role="alert">
-      {props.error.message}
+      <Linked text={props.error.message} shown={visibleLines} />
     </p>
   ) : null;
+
+/** Says that data is on its way, or why it is not. Data from before a failure stays on the page, and gets its time. */
+export function LoadState({ loaded: { data, error, at }, missing }: { loaded: Loaded<unknown>; missing?: string }) {
+  if (data === undefined) return <Pending error={error} missing={missing} />;
+  return <Failure error={error && new Error(`${error.message}\nThis is the state of ${at ? clock(at) : "before"}.`)} />;
+}
 
 /** Returns the items that share each reason, so that one cause gets one banner. */
 export function byReason<Item>(all: Item[] | null | undefined, reason: (item: Item) => string): [string, Item[]][] {

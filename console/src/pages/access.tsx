@@ -4,7 +4,8 @@ import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { counted, visible } from "../format";
 import { Badge, Check, Choice, type Column, Copyable, Field, Section, Table } from "../parts";
-import type { ACL, ChangedACLs, CreatedUser } from "../types";
+import type { ACL, ChangedACLs, CreatedUser, DeletedUser, NewPassword } from "../types";
+import { Warnings } from "./settings";
 
 export const aclColumns: Column<ACL>[] = [
   { title: "Principal", cell: (a) => visible(a.principal), order: (a) => a.principal, width: "name" },
@@ -21,7 +22,52 @@ function names(a: ACL): string {
   return a.name === "*" ? "all names" : "this exact name";
 }
 
-const preview = ({ acls }: ChangedACLs) => <Table label="Changed ACLs" columns={aclColumns} rows={acls} rowKey={(a) => JSON.stringify(a)} empty="Nothing changes." />;
+const AclTable = (props: { acls: ACL[] | null; empty: string }) => (
+  <Table label="Changed ACLs" columns={aclColumns} rows={props.acls} rowKey={(a) => JSON.stringify(a)} empty={props.empty} />
+);
+
+const preview = ({ acls, existing, warnings }: ChangedACLs) => (
+  <>
+    <Warnings sentences={items(warnings)} />
+    <AclTable acls={acls} empty="Nothing changes." />
+    {existing && <p>The cluster has {existing.length === items(acls).length ? "all" : existing.length} of them already.</p>}
+  </>
+);
+
+const passwordPreview = <p>The node generates the password. It is shown only once.</p>;
+
+const showPassword = ({ password }: { password?: string }) => (
+  <>
+    <p>Copy the password now. The cluster stores only what checks it.</p>
+    <Copyable text={password ?? ""} label="Copy the password" />
+  </>
+);
+
+const userPath = (user: string, action: string) => `/v1/users/${encodeURIComponent(user)}/${action}`;
+
+/** The question before a user gets a new password. */
+export const newPassword = (user: string, command: ReturnType<typeof useCommand>): ActionProps<NewPassword> => ({
+  label: "Set a new password",
+  title: `Give ${visible(user)} a new password?`,
+  text: "The old password stops working at once. Open connections stay open, but the user's sessions in this console end.",
+  path: userPath(user, "password"),
+  command: command(["user", "password"], [user]),
+  preview: () => passwordPreview,
+  result: showPassword,
+  done: "The password is changed.",
+});
+
+/** The question before a user is deleted. */
+export const deletion = (user: string, command: ReturnType<typeof useCommand>): ActionProps<DeletedUser> => ({
+  label: "Delete",
+  title: `Delete the user ${visible(user)}?`,
+  text: "Its connections are closed. The ACLs that allow it something are deleted, too. Those that deny stay.",
+  path: userPath(user, "delete"),
+  command: command(["user", "delete"], [user]),
+  preview: (plan) => <AclTable acls={plan.deleted_acls} empty="No ACL allows the user anything." />,
+  confirm: user,
+  done: ({ warning }) => `The user is deleted.${warning ? ` Warning: ${visible(warning)}.` : ""}`,
+});
 
 export function CreateUser(props: { onDone: () => void }) {
   const [typed, setName] = useState("");
@@ -41,13 +87,13 @@ export function CreateUser(props: { onDone: () => void }) {
           text={superuser ? "A superuser may do everything: no ACL is checked." : "The user has only the permissions that ACLs give it."}
           path={withQuery<"CreateUser">("/v1/users", { user, superuser: superuser || undefined })}
           command={command(["user", "create"], [user], superuser ? ["--superuser"] : [])}
-          preview={() => <p>The node generates the password. It is shown only once.</p>}
-          result={({ password }) => (
+          preview={(plan) => (
             <>
-              <p>Copy the password now. The cluster stores only what checks it.</p>
-              <Copyable text={password ?? ""} label="Copy the password" />
+              {passwordPreview}
+              <Warnings sentences={items(plan.warnings)} />
             </>
           )}
+          result={showPassword}
           done="The user is created."
           onDone={() => (setName(""), setSuperuser(false), props.onDone())}
         />
@@ -84,7 +130,11 @@ interface Access {
   prefix?: boolean;
   deny?: boolean;
   host?: string;
+  /** A star inside a name is meant as an ordinary character. */
+  literal?: boolean;
 }
+
+const hasStar = (grant: Grant) => grant.on.some(([, name]) => name !== "*" && name.includes("*"));
 
 /** A group of users is named by its principal. */
 const isGroup = (user: string) => user.startsWith("Group:");
@@ -96,14 +146,13 @@ function queryOf({ user, grants, prefix, deny, host }: Access) {
 
 const resourceFlags = { Topic: "--topic", Group: "--group", TransactionalId: "--transactional-id" };
 
-function flagsOf({ user, prefix, deny, host }: Access, grant: Grant): string[] {
-  const starInside = grant.on.some(([, name]) => name !== "*" && name.includes("*"));
+function flagsOf({ user, prefix, deny, host, literal }: Access, grant: Grant): string[] {
   return [
     ...[isGroup(user) ? "--principal" : "--user", user],
     ...grant.operations.flatMap((op) => ["--operation", op]),
     ...grant.on.flatMap(([resource, name]) => (resource === "Cluster" ? ["--cluster"] : [resourceFlags[resource], name])),
     ...(prefix ? ["--prefix"] : []),
-    ...(starInside ? ["--literal"] : []),
+    ...(literal ? ["--literal"] : []),
     ...(deny ? ["--deny"] : []),
     ...(host ? ["--host", host] : []),
   ];
@@ -120,6 +169,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
   const [second, setSecond] = useState("");
   const [prefix, setPrefix] = useState(false);
   const [deny, setDeny] = useState(false);
+  const [literal, setLiteral] = useState(false);
   const [host, setHost] = useState("");
   const command = useCommand();
   const role = purpose === "read everything, change nothing";
@@ -129,7 +179,15 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
   const operation = operations[resource].includes(chosenOperation) ? chosenOperation : "Describe";
   const grant: Grant = { operations: [single ? operation : purpose === "consume" ? "Read" : "Write"], on: [[resource, named ? name.trim() : ""]] };
   if (!single && second.trim()) grant.on.push([purpose === "consume" ? "Group" : "TransactionalId", second.trim()]);
-  const access: Access = { user: user.trim(), grants: role ? readOnly : [grant], prefix: named && prefix, deny: !role && deny, host: host.trim() };
+  const star = !role && hasStar(grant);
+  const access: Access = {
+    user: user.trim(),
+    grants: role ? readOnly : [grant],
+    prefix: named && prefix,
+    deny: !role && deny,
+    host: host.trim(),
+    literal: star && literal,
+  };
   return (
     <Section title="Add ACLs">
       <form class="fields" onSubmit={(e) => e.preventDefault()}>
@@ -141,6 +199,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
         {!role && !single && <Field label={purpose === "consume" ? "Group" : "Transactional id"} value={second} set={setSecond} placeholder="none" />}
         <Field label="From the address" value={host} set={setHost} placeholder="anywhere" />
         {named && <Check label="Names are prefixes" value={prefix} set={setPrefix} />}
+        {star && <Check label="The star is literal" value={literal} set={setLiteral} />}
         {!role && <Check label="Deny" value={deny} set={setDeny} />}
         <Action<ChangedACLs>
           needs={{ operation: "CreateACLs" }}
@@ -148,14 +207,15 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
           disabled={!access.user || (named && !name.trim())}
           title={`${access.deny ? "Deny" : "Allow"} this access for ${visible(access.user)}?`}
           text="The ACLs apply at once, also for open connections. An ACL that denies is stronger than all that allow."
-          path={withQuery<"CreateACLs">("/v1/acls", queryOf(access))}
+          path={withQuery<"CreateACLs">("/v1/acls", { ...queryOf(access), literal: access.literal || undefined })}
           command={access.grants.map((g) => command(["acl", "create"], [], flagsOf(access, g))).join("\n")}
           preview={preview}
           done="The ACLs are added."
-          onDone={props.onDone}
+          onDone={() => (setLiteral(false), props.onDone())}
         />
         <p id="acl-help" class="quiet">
-          The name * matches every name, the user * every user, and Group:NAME the members of a group. Inside a name, a star is an ordinary character.
+          The name * matches every name, the user * every user, and Group:NAME the members of a group. Inside a name,
+          a star matches nothing but a star: use a prefix.
         </p>
       </form>
     </Section>
@@ -167,7 +227,8 @@ export function removal(a: ACL, command: ReturnType<typeof useCommand>): ActionP
   const grant: Grant = { operations: [a.operation], on: [[a.resource as Resource, a.name]] };
   // The node removes one prefix User:, so a name that has such a prefix itself needs the principal.
   const user = a.principal.replace(/^User:(?!User:|Group:)/, "");
-  const access: Access = { user, grants: [grant], prefix: a.pattern === "Prefixed", deny: a.permission === "Deny", host: a.host };
+  const [prefix, deny] = [a.pattern === "Prefixed", a.permission === "Deny"];
+  const access: Access = { user, grants: [grant], prefix, deny, host: a.host, literal: hasStar(grant) };
   return {
     label: "Remove",
     title: `Remove this ACL of ${visible(user)}?`,

@@ -3,7 +3,7 @@ import { filterBy, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { brief, count, duration, milliseconds, rate, numbered, visible } from "../format";
-import { Badge, Check, Choice, type Column, Command, Empty, Failure, Field, PageHeading, Pending, Section, Table, byReason } from "../parts";
+import { Badge, Check, Choice, type Column, Command, Empty, Field, LoadState, PageHeading, Pending, Section, Table, byReason } from "../parts";
 import { Guarded } from "../permissions";
 import type { ApplicationShare, ClientList, ClientTopic, Count, InvalidWriter, KafkaClient, Saturation } from "../types";
 import { ClientDetails, GroupLinks, TopicLinks, flowColumns, idOf, queued } from "./client-details";
@@ -117,6 +117,7 @@ export function ClientsPage() {
   const [limited, setQuota] = useState<KafkaClient>();
   const command = useCommand();
   const flags = Object.entries(values).flatMap(([name, value]) => (value ? [`--${name.replace("_", "-")}`, value] : []));
+  const partly = "The nodes that answer have no matching client.";
   const empty = <Empty icon="client" title="No client matches" children="A client is listed from its first connection until ten minutes after its last one." />;
   return (
     <>
@@ -129,10 +130,10 @@ export function ClientsPage() {
           <Choice label="Sort by" value={orders[values.sort ?? ""] ?? "requests"} options={Object.values(orders)} set={(title) => filterBy("sort", Object.keys(orders).find((name) => orders[name] === title) ?? "")} />
           <Check label="Live" value={live} set={setLive} />
         </div>
-        {data ? <Failure error={loaded.error} /> : <Pending error={loaded.error} />}
+        <LoadState loaded={{ ...loaded, data }} />
         {data && <Gaps list={data} />}
         <SaturatedNodes nodes={items(data?.saturated)} />
-        {data && <Table key={values.sort} label="Clients" columns={columns(show, setQuota)} rows={data.clients} rowKey={keyOf} empty={empty} />}
+        {data && <Table key={values.sort} label="Clients" columns={columns(show, setQuota)} rows={data.clients} rowKey={keyOf} empty={data.missing ? partly : empty} />}
         <Command line={command(["clients"], [], flags)} />
       </section>
       {shown && <ClientDetails client={items(data?.clients).find((c) => keyOf(c) === keyOf(shown)) ?? shown} close={() => show(undefined)} />}
@@ -165,16 +166,18 @@ const readerColumns: Column<TopicClient>[] = [...writerColumns, { title: "Groups
 
 /** Who writes and who reads a topic. */
 export function TopicClients({ topic }: { topic: string }) {
-  const { data, error } = useLoaded<ClientList>(withQuery<"ListClients">("/v1/clients", { topic, limit }), 5);
+  const loaded = useLoaded<ClientList>(withQuery<"ListClients">("/v1/clients", { topic, limit }), 5);
+  const { data, error } = loaded;
   const command = useCommand();
   if (!data) return <Pending error={error} />;
+  const none = (role: string) => `${data.missing ? "The nodes that answer have" : "There are"} no recent ${role}.`;
   const rows = (role: "writes" | "reads") => items(data.clients).flatMap((c) => items(c[role]).map((t) => ({ ...c, ...t })));
   return (
     <>
-      <Failure error={error} />
+      <LoadState loaded={loaded} />
       <Gaps list={data} />
       <Section title="Writers">
-        <Table label="Writers" columns={[...writerColumns, refusedColumn]} rows={rows("writes")} rowKey={keyOf} empty="There are no recent writers." />
+        <Table label="Writers" columns={[...writerColumns, refusedColumn]} rows={rows("writes")} rowKey={keyOf} empty={none("writers")} />
       </Section>
       {data.invalid_writers && (
         <Section title="Invalid records in the last hour">
@@ -182,7 +185,7 @@ export function TopicClients({ topic }: { topic: string }) {
         </Section>
       )}
       <Section title="Readers">
-        <Table label="Readers" columns={readerColumns} rows={rows("reads")} rowKey={keyOf} empty="There are no recent readers." />
+        <Table label="Readers" columns={readerColumns} rows={rows("reads")} rowKey={keyOf} empty={none("readers")} />
         <Command line={command(["clients"], [], ["--topic", topic])} />
       </Section>
     </>

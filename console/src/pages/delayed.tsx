@@ -1,7 +1,7 @@
 import { filterBy, groupLink, search, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { count, counted, dateAndClock, duration, visible } from "../format";
-import { Badge, Check, type Column, Failure, PageHeading, Pending, Table } from "../parts";
+import { Badge, Check, type Column, LoadState, PageHeading, Table } from "../parts";
 import type { Delayed, DelayedRecords } from "../types";
 import { recordLink } from "./records-load";
 import { OneLine } from "./records-table";
@@ -50,7 +50,8 @@ const columns: Column<Delayed>[] = [
 export function DelayedPage({ group }: { group: string }) {
   const [topic, partition, after, blocking] = [useQuery("topic"), useQuery("partition"), useQuery("after"), useQuery("blocking") === "true"];
   const path = withQuery<"ListDelayedRecords">("/v1/groups/delayed", { group, topic, partition: partition ? Number(partition) : undefined, after, blocking: blocking || undefined, decode: true });
-  const { data, error } = useLoaded<DelayedRecords>(path, 15);
+  const loaded = useLoaded<DelayedRecords>(path, 15);
+  const { data } = loaded;
   const turn = (to: string) => (search({ after: to }), scrollTo(0, 0));
   const empty = after ? "No further record is delayed." : blocking ? "No delayed record blocks another one." : "No record is delayed.";
   return (
@@ -66,7 +67,7 @@ export function DelayedPage({ group }: { group: string }) {
             </span>
           )}
         </div>
-        {data ? <Failure error={error} /> : <Pending error={error} missing="There is no such group. It may have been deleted." />}
+        <LoadState loaded={loaded} missing="There is no such group. It may have been deleted." />
         {items(data?.warnings).map((text) => (
           <p key={text} class="failure doubt" children={visible(text)} />
         ))}

@@ -2,6 +2,7 @@ import { useContext } from "preact/hooks";
 import { items } from "../api";
 import { Cluster } from "../cluster";
 import { capitalized, count, since, visible, withInternal } from "../format";
+import { Linked, Terms } from "../manual";
 import { Badge, type Column, type Tone } from "../parts";
 import type { NodeOverview, NodeState } from "../types";
 
@@ -32,8 +33,24 @@ const figureColumn = (title: string, figure: (n: NodeOverview) => number): Colum
 
 function replicasOf(n: NodeOverview): string {
   if (!reports(n)) return "unknown";
-  return withInternal(n.replicas, n.internal_replicas) + (n.witnesses ? ` (${count(n.witnesses)} as witness)` : "");
+  const witnesses = n.witnesses === 1 ? "1 is a witness" : `${count(n.witnesses ?? 0)} are witnesses`;
+  return withInternal(n.replicas, n.internal_replicas) + (n.witnesses ? ` (${witnesses})` : "");
 }
+
+const termsOf = (n: NodeOverview) => [
+  n.witnesses && "witness",
+  n.internal_replicas && "internal replica",
+  n.backfill && "backfill",
+  n.draining && "drain",
+  n.maintenance && "in maintenance",
+  n.sickness && "degraded",
+  n.isolated && "isolated",
+];
+
+/** Explains the words in a table of nodes. */
+export const NodeTerms = (props: { nodes?: NodeOverview[] | null; also?: string }) => (
+  <Terms in={[...items(props.nodes).flatMap(termsOf), props.also]} />
+);
 
 /** Each table of nodes begins with these columns. */
 export const firstNodeColumns: Column<NodeOverview>[] = [
@@ -49,10 +66,10 @@ function NodeBadge({ node }: { node: NodeOverview }) {
   return (
     <>
       <Badge tone={tone}>{name}</Badge> {node.since && now && <span class="since">{since(node.since, new Date(now))}</span>}{" "}
-      {node.draining && <Badge tone="warning">draining</Badge>}{" "}
+      {node.draining && (node.drained ? <Badge tone="info">drained</Badge> : <Badge tone="warning">draining</Badge>)}{" "}
       {node.backfill && <Badge tone="warning">{node.state === "up" ? "backfilling" : "incomplete"}</Badge>}{" "}
       {node.maintenance && <Badge tone="info">in maintenance</Badge>} <DegradationBadge node={node} />
-      {node.reason && <div class="quiet">{visible(capitalized(node.reason))}</div>}
+      {node.reason && <div class="quiet"><Linked text={capitalized(node.reason)} /></div>}
     </>
   );
 }

@@ -5,9 +5,10 @@ import { Chart, type Line } from "../chart";
 import { ago, brief, bytes, capitalized, count, counted, dateAndClock, duration, milliseconds, rate, since, sum, versionOrder, visible, withInternal } from "../format";
 import { useHistory } from "../history";
 import { Icon } from "../icon";
-import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
+import { Linked, Terms } from "../manual";
+import { Badge, type Column, LoadState, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
 import type { BrokenLink, GroupLag, History, NodeHistory, NodeOverview, Overview, Zone } from "../types";
-import { failedFirst, firstNodeColumns, isWell, nodeTone, reports } from "./nodes";
+import { NodeTerms, failedFirst, firstNodeColumns, isWell, nodeTone, reports } from "./nodes";
 import { Problems } from "./problems";
 import { TopicsPage } from "./topics";
 import { Recovery, isRecovering } from "./transfers";
@@ -19,7 +20,7 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
   const problems = items(data.problems);
   return (
     <>
-      {error && error.status !== 0 && <Failure error={error} />}
+      {error?.status !== 0 && <LoadState loaded={props.overview} />}
       <Verdict overview={data} />
       {data.healthy && <Traffic overview={data} />}
       {!data.healthy && problems.length > 0 && <section class="causes" aria-label="Problems" children={<Problems problems={problems} causes={data.causes} />} />}
@@ -99,6 +100,7 @@ function Nodes({ overview: { nodes, healthy, survival } }: { overview: Overview 
           <Badge tone="good">up</Badge>
         </p>
       )}
+      <NodeTerms nodes={nodes} />
     </Section>
   );
 }
@@ -201,20 +203,22 @@ export function BackupState({ overview }: { overview: Overview }) {
   const line = <p>{backupLine(overview)}</p>;
   if (!b) return <Section title="Backup">{line}</Section>;
   const complete = state?.state === "complete";
+  const badge = complete ? "complete" : state?.state === "at_risk" ? "not complete" : "unknown";
   const { last_good: good, last_failed: failed, problem } = state?.drills ?? {};
   return (
-    <Section title="Backup" aside={<Badge tone={complete ? "good" : "warning"}>{complete ? "complete" : "not complete"}</Badge>}>
+    <Section title="Backup" aside={<Badge tone={complete ? "good" : "warning"}>{badge}</Badge>}>
       {line}
       <dl>
         <dt>Object store</dt>
         <dd>{visible(b.url)}</dd>
         <dt>Last good drill</dt>
-        <dd>{good ? ago(good, new Date(overview.time)) : "none"}</dd>
+        <dd>{good ? ago(good, new Date(overview.time)) : items(b.silent_nodes).length > 0 ? "unknown" : "none"}</dd>
       </dl>
       {failed && (!good || Date.parse(failed) > Date.parse(good)) && <p class="failure">The last drill has failed: {visible(problem ?? "")}</p>}
-      {b.problem && <p class="failure">{visible(b.problem)}</p>}
+      {b.problem && <p class="failure" children={<Linked text={b.problem} />} />}
       {b.silent_nodes && b.silent_nodes.length > 0 && <p>These nodes do not answer, so their part is not known: {b.silent_nodes.join(", ")}.</p>}
       {b.absent_nodes && b.absent_nodes.length > 0 && <p>These nodes do not use the object store: {b.absent_nodes.join(", ")}.</p>}
+      <Terms in={["drill"]} />
     </Section>
   );
 }
@@ -228,7 +232,7 @@ function Traffic({ overview }: { overview: Overview }) {
   const nodes = items(overview.nodes);
   const now = (line: Line | undefined, format: (n: number) => string) => {
     const value = line?.values.filter((v) => v !== null).at(-1);
-    return value === undefined || !nodes.some(reports) ? "–" : sum(value, !nodes.every(reports), format);
+    return value === undefined || history.error || !nodes.some(reports) ? "–" : sum(value, !nodes.every(reports), format);
   };
   const up = nodes.filter((n) => n.state === "up").length;
   return (
@@ -252,7 +256,8 @@ function Traffic({ overview }: { overview: Overview }) {
   );
 }
 
-function Charts({ history: { data, error } }: { history: Loaded<History> }) {
+function Charts({ history }: { history: Loaded<History> }) {
+  const { data } = history;
   const node = Number(useQuery("node")) || 0;
   const lines = useMemo(() => data && chartLines(data, node, true), [data, node]);
   const nodes = data?.nodes ?? [];
@@ -275,15 +280,14 @@ function Charts({ history: { data, error } }: { history: Loaded<History> }) {
       }
     >
       {silent.length > 0 && <p class="quiet">The charts lack values of {silent.join(", ")}.</p>}
-      {data && lines ? (
+      <LoadState loaded={history} />
+      {data && lines && (
         <div class="charts">
           <Chart title="Throughput" times={items(data.times)} lines={lines.bytes} format={rate} />
           <Chart title="Records per second" times={items(data.times)} lines={lines.records} format={brief} />
           <Chart title="Latency of producers" times={items(data.times)} lines={lines.produce} format={milliseconds} />
           <Chart title="Latency of consumers" times={items(data.times)} lines={lines.fetch} format={milliseconds} />
         </div>
-      ) : (
-        <Pending error={error} />
       )}
     </Section>
   );

@@ -4,6 +4,7 @@ import { groupLink, topicLink } from "../address";
 import { items, withQuery } from "../api";
 import { Cluster, useAffected } from "../cluster";
 import { capitalized, counted, visible } from "../format";
+import { Linked, ManualLink, Terms } from "../manual";
 import { Badge, type Tone } from "../parts";
 import type { Cause, Level, ShortProblem } from "../types";
 
@@ -17,6 +18,7 @@ const levels: Record<Level, [Tone, string]> = {
 function linksOf({ kind, topics, consumer_group: group, client, group_count: partitions }: ShortProblem): [string, string][] {
   const links = items(topics).map((topic): [string, string] => [`Topic ${topic}`, topicLink(topic) + (partitions > 0 && !group ? "/partitions" : "")]);
   if (group) links.unshift([`Group ${group}`, groupLink(group)]);
+  if (["draining", "moving", "stalled"].includes(kind)) links.push(["Transfers", "#/transfers"]);
   if (client) {
     // A topic lists its writers of invalid records as long as their notes last. The list of all clients forgets them sooner.
     const topic = kind === "invalid_records" && items(topics)[0];
@@ -24,17 +26,6 @@ function linksOf({ kind, topics, consumer_group: group, client, group_count: par
   }
   return links;
 }
-
-const manualPath = /(docs\/[a-z0-9/-]+\.md(?:#[a-z0-9-]+)?)/;
-
-/** A link into the manual, which the node serves. Its title is the heading or the page that the path names. */
-function ManualLink({ path, label = "" }: { path: string; label?: string }) {
-  const name = path.replace(/\.md$/, "").replace(/.*[/#]/, "").replaceAll("-", " ").replace("raft", "Raft");
-  return <a href={path} target="_blank" children={label + name.replace(/^./, (c) => c.toUpperCase())} />;
-}
-
-/** A text of a node, with links in place of the paths of the manual. */
-const Linked = ({ text }: { text: string }) => <>{text.split(manualPath).map((part, i) => (i % 2 ? <ManualLink key={i} path={part} /> : visible(part)))}</>;
 
 /** Only the leading problem of a cause has a title above its advice, so that it is clear where to begin. */
 function Advice({ problem: { advice, steps }, leads }: { problem: ShortProblem; leads?: boolean }) {
@@ -96,6 +87,7 @@ function Item({ leading, faults, effects, runbook }: Row) {
             {related(`${faults.length > 0 ? "Other effect" : "Effect"}${effects.length > 1 ? "s" : ""}`, effects)}
           </dl>
         )}
+        <Terms in={[...leading, ...faults, ...effects].map((problem) => problem.text)} />
       </div>
     </li>
   );

@@ -1,13 +1,14 @@
-import { Fragment } from "preact";
-import { useState } from "preact/hooks";
+import { type ComponentChildren, Fragment } from "preact";
+import { useContext, useState } from "preact/hooks";
 import { type ActionProps, Question } from "../action";
 import { type Loaded, items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, dateAndClock, visible } from "../format";
-import { Badge, type Column, PageHeading, Pending, Section, Table } from "../parts";
-import { Guarded } from "../permissions";
+import { ManualLink } from "../manual";
+import { Badge, type Column, LoadState, PageHeading, Pending, Section, Table } from "../parts";
+import { Guarded, SignedIn } from "../permissions";
 import type { ACL, ACLList, ChangedACLs, Disconnected, Listener, Quota, QuotaList, Refusal, Refusals, Security, Session, Sessions, User, UserList } from "../types";
-import { CreateAcls, CreateUser, aclColumns, removal } from "./access";
+import { CreateAcls, CreateUser, aclColumns, deletion, newPassword, removal } from "./access";
 
 const quotaColumns: Column<Quota>[] = [
   { title: "User", cell: (q) => named(q.user), order: (q) => q.user ?? "", width: "name" },
@@ -31,34 +32,50 @@ interface ListProps<Answer, Row> {
   columns: Column<Row>[];
   search: (row: Row) => string;
   empty: string;
+  /** A note about the rows. */
+  children?: ComponentChildren;
 }
 
 /** A list that is loaded on its own: the user may have the right to see only some of the lists. */
-function List<Answer, Row>(props: ListProps<Answer, Row>) {
+function List<Answer extends object, Row>(props: ListProps<Answer, Row>) {
   const { data, error } = props.loaded;
+  const gap = !error && (data as { error?: string } | undefined)?.error;
   return (
     <Section title={props.title}>
       {error || !data ? (
         <Pending error={error} />
       ) : (
-        <Table label={props.title} columns={props.columns} rows={props.rows(data)} rowKey={(row) => JSON.stringify(row)} search={props.search} empty={props.empty} />
+        <Table
+          label={props.title}
+          columns={props.columns}
+          rows={props.rows(data)}
+          rowKey={(row) => JSON.stringify(row)}
+          search={props.search}
+          empty={gap ? null : props.empty}
+        />
       )}
+      {data && !error && props.children}
+      {gap && <p class="failure">The list is incomplete: {visible(gap)}</p>}
     </Section>
   );
 }
 
 export function SecurityPage() {
-  const { data, error } = useLoaded<Security>("/v1/security", 0);
-  const quotas = useLoaded<QuotaList>("/v1/quotas", 0);
+  const loaded = useLoaded<Security>("/v1/security", 15);
+  const quotas = useLoaded<QuotaList>("/v1/quotas", 15);
+  const { data, error } = loaded;
   if (!data) return <Pending error={error} />;
   const noLogins = data.acl_mode === "off" && data.admin_security !== "users";
   return (
     <>
       <PageHeading title="Security" about="Who may connect, and what each user may do." />
+      <LoadState loaded={loaded} />
       <Protection security={data} />
       {noLogins ? (
         <Section title="Users and ACLs">
-          <p>The cluster checks no permissions. The documentation describes how to turn on authentication and ACLs.</p>
+          <p>
+            The cluster checks no permissions. See <ManualLink path="docs/operate/security.md#secure-a-running-cluster" />.
+          </p>
         </Section>
       ) : (
         <UsersAndAcls />
@@ -124,6 +141,7 @@ const refusalColumns: Column<Refusal>[] = [
 /** The list of 'chronik acl denied'. */
 function RefusedAccess({ loaded }: { loaded: Loaded<Refusals> }) {
   const silent = items(loaded.data?.silent);
+  const since = loaded.data?.since ? `since ${dateAndClock(new Date(loaded.data.since))}` : "since an unknown time";
   const stopsEarly = (r: Refusal) => r.enforced && !r.subject && r.operation === "Describe" && r.resource !== "Cluster";
   return (
     <>
@@ -133,8 +151,10 @@ function RefusedAccess({ loaded }: { loaded: Loaded<Refusals> }) {
         rows={(a: Refusals) => items(a.refusals)}
         columns={refusalColumns}
         search={(r) => [r.principal, r.operation, r.resource, r.name, r.subject, r.address].join(" ")}
-        empty={silent.length > 0 ? "The nodes that answer have recorded no refusal." : "No client has asked for access that the ACLs do not allow."}
-      />
+        empty={`${silent.length > 0 ? "The nodes that answer" : "The nodes"} have recorded no access that the ACLs still refuse.`}
+      >
+        <p class="quiet">Refusals are known {since}. A node forgets its own when it restarts, and keeps only the latest.</p>
+      </List>
       {silent.length > 0 && <p class="failure">The refusals of node {silent.join(", ")} are unknown.</p>}
       {items(loaded.data?.refusals).some(stopsEarly) && (
         <p class="quiet">Clients ask for Describe first, and stop if it is refused. A producer needs Write and a consumer Read, and both include Describe.</p>
@@ -143,10 +163,32 @@ function RefusedAccess({ loaded }: { loaded: Loaded<Refusals> }) {
   );
 }
 
-function disconnectedText({ closed, sessions, silent }: Disconnected) {
+function disconnectedText({ closed, sessions, namesakes, silent }: Disconnected) {
   const ended = sessions === undefined ? "an unknown number of sessions" : counted(sessions, "session");
   const text = closed === 0 && sessions === 0 ? "No connection or session of this user was found." : `Closed ${counted(closed, "connection")}, and ended ${ended}.`;
-  return items(silent).length === 0 ? text : `${text} Node ${items(silent).join(", ")} did not answer: the user may still be connected there.`;
+  const others = namesakes && `The sessions of ${namesakes.map(visible).join(", ")} go on, although they also have this name.`;
+  const gap = items(silent).length > 0 && `Node ${items(silent).join(", ")} did not answer: the user may still be connected there.`;
+  return [text, others, gap].filter(Boolean).join(" ");
+}
+
+/** A user's own new password would end its session before it could be copied. */
+function UserActions(props: { user: string; ask: (action: "password" | "delete") => void }) {
+  const { user } = props;
+  if (user === useContext(SignedIn).user) return <span class="quiet">you</span>;
+  return (
+    <div class="choices">
+      <Guarded
+        needs={{ operation: "SetPassword" }}
+        aria-label={visible(`New password for ${user}`)}
+        onClick={() => props.ask("password")}
+      >
+        New password
+      </Guarded>
+      <Guarded needs={{ operation: "DeleteUser" }} aria-label={visible(`Delete ${user}`)} onClick={() => props.ask("delete")}>
+        Delete
+      </Guarded>
+    </div>
+  );
 }
 
 function UsersAndAcls() {
@@ -158,6 +200,8 @@ function UsersAndAcls() {
   const reloadAcls = () => (acls.reload(), refusals.reload());
   const silent = items(sessions.data?.silent);
   const [leaving, setLeaving] = useState<string>();
+  const [changed, setChanged] = useState<{ user: string; action: "password" | "delete" }>();
+  const afterChange = { onDone: () => (users.reload(), sessions.reload(), reloadAcls()), close: () => setChanged(undefined) };
   const [asked, setAsked] = useState<ActionProps<ChangedACLs>>();
   const remove: Column<ACL> = {
     title: "Action",
@@ -180,6 +224,7 @@ function UsersAndAcls() {
     { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "permissions by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
     { title: "Mechanisms", cell: (u) => items(u.mechanisms).join(", ") || "–" },
     disconnect,
+    { title: "Account", cell: ({ user }) => <UserActions user={user} ask={(action) => setChanged({ user, action })} /> },
   ];
   return (
     <>
@@ -209,6 +254,8 @@ function UsersAndAcls() {
           close={() => setLeaving(undefined)}
         />
       )}
+      {changed?.action === "password" && <Question {...newPassword(changed.user, command)} {...afterChange} />}
+      {changed?.action === "delete" && <Question {...deletion(changed.user, command)} {...afterChange} />}
       {asked && <Question {...asked} onDone={reloadAcls} close={() => setAsked(undefined)} />}
     </>
   );

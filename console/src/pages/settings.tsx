@@ -4,7 +4,7 @@ import { filterBy, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, duration, visible } from "../format";
-import { Badge, Check, type Column, Failure, Field, Pending, type Risk, Section, Table } from "../parts";
+import { Badge, Check, type Column, Failure, Field, LoadState, Pending, type Risk, Section, Table } from "../parts";
 import { type Needs, useRefusal } from "../permissions";
 import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, TopicDetail, TopicSetting, TopicSettings } from "../types";
 
@@ -115,12 +115,18 @@ export function SettingsView(props: { topic: TopicDetail; onDone: () => void }) 
 
 /** The settings that hold for a group of this kind. */
 export function GroupSettings(props: { group: string; kind: "consumer" | "share" | "streams" }) {
-  const { data, error, reload } = useLoaded<ConfigList>(withQuery<"GetGroupSettings">("/v1/groups/settings", { group: props.group }), 15);
+  const loaded = useLoaded<ConfigList>(withQuery<"GetGroupSettings">("/v1/groups/settings", { group: props.group }), 15);
+  const { data, error, reload } = loaded;
   if (!data) {
     return <Section title="Settings">{error?.status === 403 ? <p class="quiet">{error.message}</p> : <Pending error={error} />}</Section>;
   }
   const configs = data.configs.filter((c) => c.name.startsWith(`${props.kind}.`) || (props.kind === "share" && c.name.startsWith("errors.")));
-  return <Settings owner={{ kind: "group", name: props.group }} configs={configs} onDone={reload} />;
+  return (
+    <>
+      <LoadState loaded={loaded} />
+      <Settings owner={{ kind: "group", name: props.group }} configs={configs} onDone={reload} />
+    </>
+  );
 }
 
 function Settings(props: Props) {
@@ -194,7 +200,7 @@ export function Warnings({ sentences }: { sentences: string[] }) {
   if (sentences.length === 0) return null;
   return (
     <p class="failure doubt" role="alert">
-      {visible(sentences.map((s) => `${startsWithSetting.test(s) ? s : s.charAt(0).toUpperCase() + s.slice(1)}.`).join(" "))}
+      {visible(sentences.map((s) => `${startsWithSetting.test(s) ? s : s.charAt(0).toUpperCase() + s.slice(1)}.`).join(" ").replaceAll("?.", "?"))}
     </p>
   );
 }

@@ -1,44 +1,84 @@
+import type { ComponentChildren } from "preact";
 import { useContext } from "preact/hooks";
 import { Action } from "../action";
 import { items, useLoaded, withQuery } from "../api";
 import { Cluster, useCommand } from "../cluster";
-import { ago, count, counted, dateAndClock, duration, visible } from "../format";
-import { type Column, Failure, PageHeading, Pending, Section, Table } from "../parts";
-import type { Checkpoint, CheckpointList, RestorePointRange, RestorePoints, StoredBackup, TakenCheckpoints } from "../types";
+import { clock, count, counted, dateAndClock, duration, visible } from "../format";
+import { ManualLink, Terms } from "../manual";
+import { Badge, type Column, LoadState, PageHeading, Section, Table } from "../parts";
+import type { BackupTopic, BackupTopics, Checkpoint, CheckpointList, RestorePointRange, RestorePoints, TakenCheckpoints } from "../types";
 import { BackupState } from "./overview";
 
-/** The newest backup of each existing topic, with the name of the topic as its group. */
-function newestOfTopics(backups: StoredBackup[]): StoredBackup[] {
-  const newest = new Map<string, StoredBackup>();
-  for (const b of backups) {
-    const topic = b.group.replace(/-\d+$/, "");
-    if (["", "__meta", "__consumer_offsets", "__transaction_state"].includes(topic)) continue;
-    const known = newest.get(topic);
-    if (!known || Date.parse(b.modified) > Date.parse(known.modified)) newest.set(topic, { ...b, group: topic });
-  }
-  return [...newest.values()];
-}
+/** The seconds between two reads of the object store, each of which costs requests for every partition. */
+const storePause = 30;
 
-const topicColumns: Column<StoredBackup>[] = [
-  { title: "Topic", cell: (s) => visible(s.group), order: (s) => s.group, width: "name" },
-  { title: "Newest backup", cell: (s) => <time dateTime={s.modified}>{ago(s.modified, new Date())}</time>, order: (s) => s.modified },
-];
-
-const pointColumns: Column<RestorePointRange>[] = [
-  { title: "From", cell: (r) => dateAndClock(new Date(r.from)), order: (r) => r.from },
-  { title: "To", cell: (r) => dateAndClock(new Date(r.to)) },
-  { title: "Every", cell: (r) => (r.every_seconds > 0 ? duration(r.every_seconds) : "–") },
-  { title: "State", cell: (r) => (r.missing_groups > 0 ? "incomplete" : "complete") },
-];
-
-function PointsInTime() {
-  const { data, error } = useLoaded<RestorePoints>("/v1/snapshots/moments", 0);
+/** A list from the object store. After a failure it is unknown: the backups of an earlier answer may be gone. */
+function Stored<Answer>(props: { title: string; path: string; children: (answer: Answer) => ComponentChildren }) {
+  const { data, error, at, reload } = useLoaded<Answer>(props.path, storePause);
+  const aside = (
+    <span class="quiet small">
+      {at && !error && `As of ${clock(at)}`}{" "}
+      <button aria-label={`Refresh ${props.title}`} onClick={reload} children="Refresh" />
+    </span>
+  );
   return (
-    <Section title="Recovery points">
-      {data ? <Table label="Recovery points" columns={pointColumns} rows={data.moments} rowKey={(r) => r.from} empty="There is no recovery point yet." /> : <Pending error={error} />}
+    <Section title={props.title} aside={aside}>
+      {error ? (
+        <p class="failure" role="alert">
+          The {props.title.toLowerCase()} in the object store are unknown: {visible(error.message)}{" "}
+          <ManualLink path="docs/operate/backups.md#check-the-backup" />
+        </p>
+      ) : data ? (
+        props.children(data)
+      ) : (
+        <p class="quiet">Loading…</p>
+      )}
     </Section>
   );
 }
+
+const topicColumns: Column<BackupTopic>[] = [
+  { title: "Topic", cell: (t) => visible(t.topic), order: (t) => t.topic, width: "name" },
+  {
+    title: "State",
+    cell: (t) => (t.deleted ? <Badge tone="info">deleted, restorable</Badge> : "exists"),
+    order: (t) => Number(!t.deleted),
+  },
+  { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true, minor: true },
+  { title: "Offsets", cell: (t) => count(t.records), order: (t) => t.records, number: true },
+  { title: "Newest backup", cell: (t) => dateAndClock(new Date(t.newest_backup)), order: (t) => Date.parse(t.newest_backup) },
+  { title: "Id", cell: (t) => t.id, minor: true },
+];
+
+/** The list of 'chronik backup list'. */
+const Topics = ({ topics, empty }: BackupTopics & { empty: string }) => (
+  <>
+    <Table
+      label="Topics with a backup"
+      columns={topicColumns}
+      rows={topics}
+      rowKey={(t) => t.id}
+      search={(t) => t.topic}
+      empty={empty}
+    />
+    {items(topics).some((t) => t.deleted) && <p children={<ManualLink path="docs/operate/backups.md#restore-a-deleted-topic" />} />}
+    <Terms in={[items(topics).length > 0 && "number of offsets"]} />
+  </>
+);
+
+const pointColumns: Column<RestorePointRange>[] = [
+  { title: "From", cell: (r) => dateAndClock(new Date(r.from)), order: (r) => Date.parse(r.from) },
+  { title: "To", cell: (r) => dateAndClock(new Date(r.to)) },
+  { title: "Every", cell: (r) => (r.every_seconds > 0 ? duration(r.every_seconds) : "–") },
+  { title: "Partitions", cell: (r) => (r.missing_groups > 0 ? `up to ${count(r.missing_groups)} missing` : "all captured") },
+];
+
+const Points = ({ moments, empty }: { moments: RestorePointRange[] | null; empty: string }) => (
+  <>
+    <Table label="Recovery points" columns={pointColumns} rows={[...items(moments)].reverse()} rowKey={(r) => r.from} empty={empty} />
+    <Terms in={["recovery point"]} />
+  </>
+);
 
 const localColumns = (onDone: () => void): Column<Checkpoint>[] => [
   { title: "Partition", cell: (s) => visible(s.group), order: (s) => s.group, width: "name" },
@@ -90,22 +130,29 @@ function outcome({ snapshots, failed_nodes: silent }: TakenCheckpoints): string 
 
 export function SnapshotsPage() {
   const cluster = useContext(Cluster);
-  const { data, error, reload } = useLoaded<CheckpointList>("/v1/snapshots", 0);
+  const loaded = useLoaded<CheckpointList>(withQuery<"ListCheckpoints">("/v1/snapshots", { archived: "false" }), 10);
+  const { data, reload } = loaded;
+  // A store that has a problem may answer with an empty list.
+  const none = (text: string) => (cluster?.backup?.problem ? "Unknown: the list is empty, but the backup has a problem." : text);
   return (
     <>
       <PageHeading title="Backups" about="The backup in the object store, and the checkpoints on the disks of the nodes." />
       {cluster && <BackupState overview={cluster} />}
-      {data ? <Failure error={error} /> : <Pending error={error} />}
-      {data?.archived?.error && <p class="failure">{visible(data.archived.error)}</p>}
-      {data?.archived?.url && (
-        <Section title="Topics">
-          <Table label="Topics with a backup" columns={topicColumns} rows={newestOfTopics(items(data.archived.snapshots))} rowKey={(s) => s.group} search={(s) => s.group} empty="There are no backups yet." />
-        </Section>
+      {data?.object_store && (
+        <>
+          <Stored<BackupTopics> title="Topics" path="/v1/backup/topics">
+            {(answer) => <Topics {...answer} empty={none("There are no backups yet.")} />}
+          </Stored>
+          <Stored<RestorePoints> title="Recovery points" path="/v1/snapshots/moments">
+            {(answer) => <Points {...answer} empty={none("There is no recovery point yet.")} />}
+          </Stored>
+        </>
       )}
-      {data?.archived?.url && <PointsInTime />}
+      <LoadState loaded={loaded} />
       {data && (
         <Section title={`Checkpoints on node ${cluster?.node ?? ""}`} aside={<TakeSnapshots label="Write checkpoints" onDone={reload} />}>
           <Table label="Checkpoints on this node" columns={localColumns(reload)} rows={data.snapshots} rowKey={(s) => s.group} search={(s) => s.group} empty="There are no checkpoints yet." />
+          <Terms in={["checkpoint"]} />
         </Section>
       )}
     </>

@@ -1,6 +1,6 @@
 import { useLoaded } from "../api";
 import { bytes, count, dateAndClock, dollars, visible } from "../format";
-import { Badge, type Column, Failure, Pending, Section, Table } from "../parts";
+import { Badge, type Column, LoadState, Pending, Section, Table } from "../parts";
 import type { PartitionStorage, TopicOrigin, TopicStorage } from "../types";
 
 const problemOf = (p: PartitionStorage) => p.lost || p.stalled || p.copying?.problem || p.waiting?.problem || "";
@@ -26,12 +26,13 @@ const sourceOf = (o: TopicOrigin) => visible(o.topic ?? `topic ${o.topic_id} of 
 
 /** Where the records of a topic are, and their price in the object store. */
 export function StorageView(props: { topic: string }) {
-  const { data: s, error } = useLoaded<TopicStorage>(`/v1/topics/${encodeURIComponent(props.topic)}/storage`, 5);
+  const loaded = useLoaded<TopicStorage>(`/v1/topics/${encodeURIComponent(props.topic)}/storage`, 5);
+  const { data: s, error } = loaded;
   if (!s) return <Pending error={error} />;
   const n = s.requests;
   return (
     <>
-      <Failure error={error} />
+      <LoadState loaded={loaded} />
       <Section title="Storage" aside={<Badge tone={s.tiered ? "good" : "plain"}>{s.tiered ? "tiered" : "not tiered"}</Badge>}>
         <dl>
           <dt>On disk</dt>

@@ -3,7 +3,8 @@ import { items, useLoaded, withQuery } from "../api";
 import { useCommand, useListGap } from "../cluster";
 import { bytes, count, counted, visible, wholeBytes, wholeSize } from "../format";
 import { lagColumn } from "../lag";
-import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table, Tabs } from "../parts";
+import { Terms } from "../manual";
+import { Badge, type Column, Command, Empty, LoadState, PageHeading, Pending, Section, Table, Tabs } from "../parts";
 import { Hidden, useRefusal } from "../permissions";
 import type { DeadLetterCounts, Group, GroupList, Partition, TopicDetail, TopicSchemas } from "../types";
 import { TopicClients } from "./clients";
@@ -35,7 +36,7 @@ function ReplicaList({ partition: p }: { partition: Partition }) {
   const away = p.witness?.shortens_isr ? [] : items(p.replicas).filter((node) => !items(p.isr).includes(node) && !incomplete.some((r) => r.node === node));
   return (
     <>
-      {items(p.replicas).join(", ")} {p.witness && <Badge tone={p.witness.in_sync ? "plain" : "warning"}>{`witness: ${p.witness.node}${p.witness.in_sync ? "" : ", not in sync"}`}</Badge>}{" "}
+      {items(p.replicas).join(", ")} {p.witness && <Badge tone={p.witness.in_sync ? "plain" : "warning"}>{`witness on node ${p.witness.node}${p.witness.in_sync ? "" : ", not in sync"}`}</Badge>}{" "}
       {away.length > 0 && <Badge tone="warning">not in sync: {away.join(", ")}</Badge>}{" "}
       {incomplete.map((r) => (
         <Badge key={r.node} tone="warning">{`node ${r.node} backfills ${r.missing_bytes ? bytes(r.missing_bytes) : "old records"}`}</Badge>
@@ -55,7 +56,8 @@ const views: [string, string][] = [
 ];
 
 export function TopicPage({ topic, view }: { topic: string; view: string }) {
-  const { data, error, reload } = useLoaded<TopicDetail>(`/v1/topics/${encodeURIComponent(topic)}`, 15);
+  const loaded = useLoaded<TopicDetail>(`/v1/topics/${encodeURIComponent(topic)}`, 15);
+  const { data, error, reload } = loaded;
   const tabs = views.map(([name, title]) => ({ title, href: topicLink(topic) + (name && `/${name}`), current: view === name }));
   if (error?.message.includes("TOPIC_AUTHORIZATION_FAILED")) {
     return (
@@ -74,7 +76,7 @@ export function TopicPage({ topic, view }: { topic: string; view: string }) {
       </PageHeading>
       {items(data?.configs).some((c) => c.name === "mirror.source") && <MirrorNote topic={topic} />}
       <Tabs label="Views of the topic" tabs={tabs} />
-      {data ? <Failure error={error} /> : <Pending error={error} missing="There is no such topic. It may have been deleted." />}
+      <LoadState loaded={loaded} missing="There is no such topic. It may have been deleted." />
       {view === "" && <TopicNotes topic={topic} />}
       {data && view === "" && <RecordsView topic={data} about={(r) => <GroupAtRecord topic={r.topic} partition={r.partition} offset={r.offset} />} />}
       {data && view === "groups" && <Groups topic={topic} />}
@@ -112,6 +114,7 @@ function Partitions({ topic, onDone }: { topic: TopicDetail; onDone: () => void 
   return (
     <Section title="Partitions" aside={actions}>
       <Table label="Partitions" columns={partitionColumns} rows={topic.partitions} rowKey={(p) => p.partition} empty="There are no partitions." />
+      <Terms in={["checkpoint", ...items(topic.partitions).flatMap((p) => [p.witness && "witness", p.incomplete && "backfill"])]} />
     </Section>
   );
 }
@@ -134,7 +137,8 @@ const groupColumns = (deadLetters?: DeadLetterCounts): Column<Group>[] => [
 ];
 
 function Groups({ topic }: { topic: string }) {
-  const { data, error } = useLoaded<GroupList>(withQuery<"ListGroups">("/v1/groups", { topic }), 15);
+  const loaded = useLoaded<GroupList>(withQuery<"ListGroups">("/v1/groups", { topic }), 15);
+  const { data, error } = loaded;
   const deadLetters = useDeadLetterCounts();
   const command = useCommand();
   const gap = useListGap("__consumer_offsets", data?.error);
@@ -146,7 +150,7 @@ function Groups({ topic }: { topic: string }) {
   );
   return (
     <Section title="Groups that read this topic">
-      <Failure error={error} />
+      <LoadState loaded={loaded} />
       {gap && <p class="failure">{visible(gap)}</p>}
       <Table label="Groups" columns={groupColumns(deadLetters)} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty={gap ? null : empty} />
       <Command line={command(["group", "list"], [], ["--topic", topic])} />
@@ -155,12 +159,13 @@ function Groups({ topic }: { topic: string }) {
 }
 
 function Schemas({ topic }: { topic: string }) {
-  const { data, error } = useLoaded<TopicSchemas>(`/v1/topics/${encodeURIComponent(topic)}/schemas`, 15);
+  const loaded = useLoaded<TopicSchemas>(`/v1/topics/${encodeURIComponent(topic)}/schemas`, 15);
+  const { data, error } = loaded;
   const refusal = useRefusal({ operation: "WriteRegistry", subject: `${topic}-value` });
   if (!data) return <Pending error={error} />;
   return (
     <>
-      <Failure error={error} />
+      <LoadState loaded={loaded} />
       {items(data.warnings).map((text) => (
         <p key={text} class="failure">
           {visible(text)}

@@ -3,7 +3,8 @@ import { subjectLink, topicLink } from "../address";
 import { type Loaded, items, useLoaded } from "../api";
 import { Cluster, useCommand } from "../cluster";
 import { brief, count, counted, sum, visible, wholeBytes, wholeSize } from "../format";
-import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Terms } from "../manual";
+import { Badge, type Column, Empty, LoadState, PageHeading, Table } from "../parts";
 import { Hidden } from "../permissions";
 import { Spark, type Values } from "../spark";
 import { type Newest, formatOf, useSubjects } from "../subjects";
@@ -78,7 +79,7 @@ function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest |
     { title: "Schema", cell: (t) => schema(subject(t)), order: (t) => (subject(t) ? 0 : 1) },
     { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true, minor: true },
     { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true, minor: true },
-    { title: "Records", cell: (t) => sum(t.records, !!t.silent_partitions), order: (t) => t.records ?? -1, number: true },
+    { title: "Offsets", cell: (t) => sum(t.records, !!t.silent_partitions), order: (t) => t.records ?? -1, number: true },
     { title: "Size", cell: (t) => sum(wholeBytes(t), !!t.silent_partitions, () => wholeSize(t)), order: wholeBytes, number: true },
   ];
 }
@@ -98,7 +99,7 @@ function NoTopics({ restricted }: { restricted?: boolean }) {
 
 export function TopicsPage() {
   const loaded = useLoaded<TopicList>("/v1/topics", 10);
-  const { data, error, reload } = loaded;
+  const { data, reload } = loaded;
   const activity = useActivity(loaded);
   const subjects = useSubjects();
   const columns = useMemo(() => columnsOf(activity, subjects.newest), [activity, subjects.newest]);
@@ -111,11 +112,23 @@ export function TopicsPage() {
   return (
     <>
       <PageHeading title="Topics" count={rows?.length} noun="topic" actions={<CreateTopic onDone={reload} />} />
-      {data ? <Failure error={error} /> : <Pending error={error} />}
+      <LoadState loaded={loaded} />
       {data?.error && <p class="failure">{visible(data.error)}</p>}
       {rows && (
         <section>
-          <Table label="Topics" columns={columns} rows={rows} rowKey={(t) => t.topic} firstRows={30} rowLink={(t) => topicLink(t.topic)} rowTone={toneOf} search={(t) => t.topic} tools={rows.length > 0} empty={<NoTopics restricted={data?.restricted} />} />
+          <Table
+            label="Topics"
+            columns={columns}
+            rows={rows}
+            rowKey={(t) => t.topic}
+            firstRows={30}
+            rowLink={(t) => topicLink(t.topic)}
+            rowTone={toneOf}
+            search={(t) => t.topic}
+            tools={rows.length > 0}
+            empty={data?.error ? null : <NoTopics restricted={data?.restricted} />}
+          />
+          <Terms in={[rows.length > 0 && "number of offsets"]} />
           {subjects.error && <p class="quiet small">The schemas are not known: {subjects.error.message}</p>}
         </section>
       )}

@@ -156,7 +156,7 @@ func TestIncident(t *testing.T) {
 	p.await("document.querySelectorAll('main .failure').length === 1")
 	p.picture("unreadable")
 	p.goTo("")
-	p.checkRunbook("a-majority-of-the-disks-is-lost")
+	p.checkRunbook("a-majority-of-the-nodes-is-down")
 	noProblems(t, b)
 	p.goTo("groups")
 	p.textOf(onPage("groups")+"> p.failure", "Coordinators")

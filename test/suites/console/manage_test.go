@@ -290,6 +290,7 @@ func (m manager) acls() {
 	m.fill("From the address", "127.0.0.1")
 	m.tick("Names are prefixes")
 	m.tick("Deny")
+	m.tick("The star is literal")
 	add := m.ask("Add", "Group -a*")
 	m.asks()
 	m.agree("Add")

@@ -126,7 +126,7 @@ func TestFull_Keys(t *testing.T) {
 	b := start(t)
 	p := b.open(serveMany(t, 5000) + "#/topics")
 	for _, list := range []struct{ path, title, sortBy string }{
-		{"topics", "5,000 topics", "Records"},
+		{"topics", "5,000 topics", "Offsets"},
 		{"groups", "5,000 groups", "Last 5 minutes"},
 		{"schemas", "5,000 subjects", "Subject"},
 	} {

@@ -76,11 +76,11 @@ func TestSkipAndSendAgainCompress(t *testing.T) {
 	o.createLimited("plain", 50_000, "--config compression.type=uncompressed")
 	o.shows("group reset g --topic docs --create --to 1")
 
-	const skip = "group skip g --topic docs --partition 0 --copy-to "
-	o.refuses(skip + "tiny --dry-run")
-	o.refuses(skip + "plain --dry-run")
-	o.says(skip + "failed")
-	o.says(skip + "failed")
+	const skip = "group skip g --topic docs --partition 0 --offset "
+	o.refuses(skip + "1 --copy-to tiny --dry-run")
+	o.refuses(skip + "1 --copy-to plain --dry-run")
+	o.says(skip + "1 --copy-to failed")
+	o.says(skip + "2 --copy-to failed")
 	o.wantSizes("failed", "180000 160000")
 
 	const again = "/v1/topics/docs/records/again?partition=0&offset=2"

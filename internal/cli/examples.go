@@ -53,7 +53,7 @@ chronik group describe billing --members
 chronik group reset billing --topic orders --to 2h --dry-run
 chronik group reset billing --topic orders --shift-by -1
 chronik group skip billing --topic orders --partition 2 --dry-run
-chronik group skip billing --topic orders --partition 2 --offset 812 --copy-to orders.failed --wait 10m
+chronik group skip billing --topic orders --partition 2 --offset 812 --pass-over 7 --copy-to orders.failed --wait 10m
 chronik group delete billing
 chronik group delete --match 'job-*' --dry-run
 chronik group delete-offsets billing --topic old-orders --dry-run

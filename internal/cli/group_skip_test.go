@@ -26,7 +26,10 @@ func TestSkipAndEmpty(t *testing.T) {
 	o.shows("group list --topic orders --json", "billing")
 	o.shows("group describe billing --json", "age_seconds", "lag_seconds")
 	o.shows("group describe billing", "LAG MEMBER TIME-LAG\n")
-	const skip = "group skip billing --topic orders --partition 0"
+	const unnamed = "group skip billing --topic orders --partition 0"
+	const skip = unnamed + " --offset 0"
+	o.says(unnamed + " --dry-run")
+	o.refuses(unnamed+" --yes", "--offset")
 	o.says(skip + " --dry-run")
 	member := o.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 	member.PollFetches(t.Context())
@@ -45,7 +48,12 @@ func TestSkipAndEmpty(t *testing.T) {
 		t.Errorf("after the member has stopped: exit code %d: %s", code, &done)
 	}
 	o.golden("after the member has stopped", done.String())
-	o.refuses(skip + " --offset 0")
+	o.refuses(skip)
+
+	// The consumer has committed 1, and fails at 3.
+	o.refuses(unnamed+" --offset 3 --yes", "--pass-over 2")
+	o.refuses(unnamed+" --offset 3 --pass-over 1", "--pass-over 2")
+	o.says(unnamed + " --offset 3 --pass-over 2 --copy-to failed")
 
 	// The group has not committed an offset in the topic of the copy.
 	const first = "group skip billing --topic failed --partition "
@@ -63,5 +71,5 @@ func TestSkipAndEmpty(t *testing.T) {
 	}
 	o.says("topic empty orders --dry-run")
 	o.says("topic empty orders")
-	o.refuses(skip)
+	o.refuses(unnamed)
 }

@@ -46,7 +46,7 @@ const kindColumns: Column<ClientRequests>[] = [
 /** The milliseconds in each second for which busy nodes have queued the client's requests. */
 export const queued = (c: KafkaClient) => Math.ceil(c.queued_ms?.per_second ?? 0);
 
-function quotaText(q: Quota) {
+export function quotaText(q: Quota) {
   const limits = Object.entries(q.limits ?? {}).map(([name, rate]) => `${name}=${rate}`);
   const names = [q.user && `user ${q.user}`, q.client_id && `client id ${q.client_id}`, q.ip && `address ${q.ip}`];
   return visible(`${limits.join(", ")} of ${names.filter(Boolean).join(", ")}`);

@@ -156,6 +156,7 @@ function DeadLetterTable({ data, searched, alone, onDone }: { data: DeadLetters;
         {action("Redrive", "redrive", chosen)}
         {action("Dismiss", "dismiss", chosen)}
         {searched ? action("Redrive the matches", "redrive", records.map((one) => one.id)) : action("Redrive all", "redrive")}
+        {searched ? action("Dismiss the matches", "dismiss", records.map((one) => one.id)) : action("Dismiss all", "dismiss")}
       </div>
     </div>
   );

@@ -6,7 +6,7 @@ import { useCommand } from "../cluster";
 import { count, position, visible } from "../format";
 import { Check, Choice, type Column, Field, PositionHelp, Table } from "../parts";
 import type { DeletedGroup, GroupDetail, GroupKind, ResetOffset, ResetResult } from "../types";
-import { Running } from "./group-stuck";
+import { Running } from "./group-skip";
 import { Warnings } from "./settings";
 
 export const offset = (n: number) => (n < 0 ? "none" : count(n));

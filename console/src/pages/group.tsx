@@ -11,7 +11,7 @@ import { BlockedDeadLettersNotice, DeadLetterList, RedriveStateNotice } from "./
 import { DeleteGroupDialog, ResetDialog, offset, resetPartition } from "./group-actions";
 import { Rebalances, RemovedNotice } from "./group-events";
 import { DeleteOffsets, PartitionLag, StateNotices, groupLag } from "./group-states";
-import { StuckNotice, WaitingRecord } from "./group-stuck";
+import { HoldupNotices, StuckNotices, WaitingRecord } from "./group-stuck";
 import { AffectedBadge } from "./problems";
 import { Jobs, Locks, queueColumns } from "./queue";
 import { GroupSettings } from "./settings";
@@ -126,7 +126,7 @@ const partitionColumns = (group: string, shared: boolean): Column<Committed>[] =
 ];
 
 const consumerColumns = (group: string): Column<Committed>[] => [
-  { title: "Next record", cell: (p) => <WaitingRecord group={group} of={p} />, order: (p) => -(p.waiting?.age_seconds ?? -1) },
+  { title: "Next record", cell: (p) => <WaitingRecord group={group} of={p} />, order: (p) => -(p.lag_seconds ?? -1) },
   { title: "Client", cell: (p) => visible(p.client_id ?? "") || "–", width: "name", minor: true },
 ];
 
@@ -175,7 +175,8 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
       ))}
       {shared && !data.queue?.unwritten_dead_letters && <BlockedDeadLettersNotice group={data.group} />}
       <StateNotices group={data} />
-      <StuckNotice group={data} />
+      <StuckNotices group={data} onDone={reload} />
+      <HoldupNotices group={data} />
       {partitions.some((p) => p.redrive_state) && <RedriveStateNotice group={data.group} />}
       {shared && <Jobs group={data} />}
       {shared && <DeadLetterList group={data.group} onDone={reload} />}

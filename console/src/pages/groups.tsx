@@ -20,7 +20,7 @@ const protocolOf = (g: Group) => (g.kind === "classic" && !["", "consumer"].incl
 const kindOf = (g: Group) => (g.redrive_state ? "Redrive state" : (kinds[g.kind] ?? g.kind) + protocolOf(g));
 
 /** A group without members stands still, too, but that may be intended. */
-const toneOf = (g: Group) => (g.stuck && g.state !== "Empty" ? "bad" : undefined);
+const toneOf = (g: Group) => (g.stuck && g.stuck.cause !== "no_members" ? "bad" : undefined);
 
 const Name = ({ group: g, deadLetters }: { group: Group; deadLetters?: DeadLetterCounts }) => (
   <>

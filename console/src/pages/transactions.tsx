@@ -1,14 +1,38 @@
 import { useState } from "preact/hooks";
 import { Question } from "../action";
+import { useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand, useListGap } from "../cluster";
-import { ago, duration, visible } from "../format";
+import { ago, count, duration, visible } from "../format";
 import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import { Guarded } from "../permissions";
 import type { Transaction, TransactionList } from "../types";
 
-const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
-  { title: "Transactional id", cell: (t) => visible(t.transactional_id), order: (t) => t.transactional_id, width: "name" },
+/** The transaction for which a consumer waits: that of a producer, or else the first one in the partition of the list. */
+function blockingOf(all: Transaction[], producer: string): Transaction | undefined {
+  if (producer) return all.find((t) => `${t.producer_id}` === producer);
+  return all.filter((t) => t.first_offset !== undefined).sort((a, b) => a.first_offset! - b.first_offset!)[0];
+}
+
+const firstOffsetColumn = (partition: string): Column<Transaction> => ({
+  title: `First offset in ${visible(partition)}`,
+  cell: (t) => (t.first_offset === undefined ? "–" : count(t.first_offset)),
+  order: (t) => t.first_offset ?? Number.MAX_VALUE,
+  number: true,
+});
+
+const columns = (abort: (t: Transaction) => void, partition: string, blocking?: Transaction): Column<Transaction>[] => [
+  {
+    title: "Transactional id",
+    cell: (t) => (
+      <>
+        {visible(t.transactional_id)} {t === blocking && <Badge tone="bad">blocks the consumer</Badge>}
+      </>
+    ),
+    order: (t) => t.transactional_id,
+    width: "name",
+  },
+  ...(partition ? [firstOffsetColumn(partition)] : []),
   { title: "State", cell: (t) => <Badge tone={t.state === "open" ? "good" : "plain"}>{t.state}</Badge>, order: (t) => t.state },
   { title: "Since", cell: (t) => <span class="measure">{t.since ? ago(t.since, new Date()) : "–"}</span>, order: (t) => t.since ?? "" },
   { title: "Time limit", cell: (t) => duration(t.timeout_ms / 1000), order: (t) => t.timeout_ms, number: true },
@@ -25,11 +49,14 @@ const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
 ];
 
 export function TransactionsPage() {
-  const { data, error, reload } = useLoaded<TransactionList>("/v1/transactions", 5);
+  const [topic, partition, producer] = [useQuery("topic"), useQuery("partition"), useQuery("producer")];
+  const { data, error, reload } = useLoaded<TransactionList>(withQuery<"ListTransactions">("/v1/transactions", { topic, partition }), 5);
   const [chosen, choose] = useState<Transaction>();
   const command = useCommand();
   const gap = useListGap("__transaction_state", data?.error);
   if (!data) return <Pending error={error} />;
+  const blocking = blockingOf(items(data.transactions), producer);
+  const rows = [...items(data.transactions)].sort((a, b) => Number(b === blocking) - Number(a === blocking));
   const empty = (
     <Empty icon="transaction" title="No transaction is open" command={command(["txn", "list"])}>
       A transaction is listed here from its first record until its end. You can abort one that hangs.
@@ -41,7 +68,7 @@ export function TransactionsPage() {
       <Failure error={error} />
       {gap && <p class="failure">{visible(gap)}</p>}
       <section>
-        <Table label="Open transactions" columns={columns(choose)} rows={data.transactions} rowKey={(t) => t.transactional_id} search={(t) => t.transactional_id} empty={gap ? "It is unknown whether a transaction is open." : empty} />
+        <Table label="Open transactions" columns={columns(choose, topic && `${topic}-${partition}`, blocking)} rows={rows} rowTone={(t) => (t === blocking ? "bad" : undefined)} rowKey={(t) => t.transactional_id} search={(t) => t.transactional_id} empty={gap ? "It is unknown whether a transaction is open." : empty} />
       </section>
       {chosen && <AbortQuestion transaction={chosen} close={() => choose(undefined)} onDone={reload} />}
     </>

@@ -42,4 +42,6 @@ const (
 	SeriesDropped     = "dropped_series"     // a node leaves out series of metrics
 	OffsetBeyondEnd   = "offset_beyond_end"  // a group has committed an offset that its partition does not have yet
 	UnsubscribedTopic = "unsubscribed_topic" // a group has offsets in a topic to which no member subscribes
+	GroupStuck        = "group_stuck"        // a consumer group does not advance in a partition
+	GroupThrottled    = "group_throttled"    // a quota slows consumers of a group that has lag
 )

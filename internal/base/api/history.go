@@ -55,13 +55,3 @@ type LagHistory struct {
 	// Silent are the nodes that did not answer. The values of the groups that they coordinate are missing.
 	Silent []int32 `json:"silent_nodes,omitempty"`
 }
-
-// StuckAfter is the shortest time after which a partition of a consumer group counts as stuck.
-const StuckAfter = time.Minute
-
-// Standstill tells for how long a committed offset has not moved although it has lag.
-type Standstill struct {
-	Seconds int64 `json:"seconds"`
-	// Overdue: that is longer than StuckAfter, and than the pauses of a slow consumer.
-	Overdue bool `json:"overdue"`
-}

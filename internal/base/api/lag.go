@@ -87,4 +87,6 @@ type TopicLag struct {
 	Mirrored     bool    `json:"mirrored,omitempty"`
 	// Nodes of release 0.9 do not send SelfAssigned either.
 	SelfAssigned bool `json:"self_assigned,omitempty"`
+	// Standstills has the partitions in which a consumer group does not advance. Nodes of release 0.10 send none.
+	Standstills map[int32]Standstill `json:"standstills,omitempty"`
 }

@@ -3,10 +3,9 @@ package api
 // DetailTag is the tagged field in which Chronik adds to Kafka's descriptions of groups. It is far above Kafka's own
 // tags. Other clients and older nodes skip it.
 //
-//   - DescribeGroups: if a request of version 6 names one group of any kind, the response has GroupEvents, as JSON.
+//   - DescribeGroups: if a request of version 6 names one group of any kind, the response has a GroupReport, as JSON.
 //   - DescribeShareGroupOffsets: if a request of version 1 asks for all topics of one group, each partition has a
 //     PartitionQueue there, as JSON.
-//   - OffsetFetch: if a request asks for all topics, a partition that stands still has a Standstill there, as JSON.
 //   - OffsetFetch and DescribeShareGroupOffsets: if a request asks for all topics of a group, that group has a TopicLag
 //     for each topic there, as a JSON object.
 //   - StreamsGroupDescribe: a group that has a problem has sentences about it there, one on each line.

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +33,11 @@ the end has no lag. Nor has a topic to which no member subscribes, or a partitio
 Lines after the table name such partitions. In JSON, each partition has its state.
 
 A partition is stuck if a record waits and the committed offset has not moved for a minute. A slow consumer gets twice
-its recent pause, and at most 10 minutes. A line after the table names the record. 'chronik group skip' skips it.
+its recent pause, and at most 10 minutes. A line after the table names the cause: a rebalance, an open transaction, a
+quota, a group without members, or else a consumer that does not commit. That consumer may fail at the next record or at
+a later one. Only its log tells which. 'chronik group skip' skips a record.
+
+Lines before the table name the members for which a rebalance waits, and the consumers that a quota throttles.
 
 The last table has the reasons of the last ten rebalances. Lines before it name records that were removed before the
 group read them, and the last shutdown of a Streams application. A new coordinator does not know this past.
@@ -64,6 +67,7 @@ An unknown number is ? in the table and -1 in JSON. The reason follows the table
 				if g == nil {
 					return missing
 				}
+				cl.AddEvents(ctx, g)
 				if !l.AsJSON() {
 					introduceGroup(c.OutOrStdout(), g)
 				}
@@ -71,7 +75,6 @@ An unknown number is ? in the table and -1 in JSON. The reason follows the table
 					return describeMembers(c.OutOrStdout(), &l, g)
 				}
 				cl.AddWaiting(ctx, g)
-				cl.AddEvents(ctx, g)
 				if err := describeGroup(c.OutOrStdout(), &l, g); err != nil {
 					return err
 				}
@@ -94,6 +97,7 @@ func introduceGroup(w io.Writer, g *adminapi.GroupDetail) {
 	for _, problem := range g.Problems {
 		ui.Printf(w, "problem: %s\n", problem)
 	}
+	describeHoldups(w, g)
 }
 
 func describeGroup(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
@@ -113,31 +117,12 @@ func describeGroup(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
 	err := l.Table(w, []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "TIME-LAG"},
 		[]string{"CLIENT", "HOST"}, rows)
 	describeStates(w, g)
-	for i := range g.Partitions {
-		if p := &g.Partitions[i]; p.Stuck {
-			ui.Printf(w, "stuck: %s-%d has not moved for %v; %s\n", p.Topic, p.Partition,
-				time.Duration(p.StillSeconds)*time.Second, waitingText(p))
-		}
-	}
+	describeStuck(w, g)
 	if err != nil || g.Kind != adminapi.KindStreams || len(g.Members) == 0 {
 		return err
 	}
 	fmt.Fprintln(w)
 	return describeTasks(w, l, g)
-}
-
-func waitingText(p *adminapi.Committed) string {
-	switch w := p.Waiting; {
-	case w == nil:
-		return "its record is not known: " + cmp.Or(p.WaitingUnknown, "too many partitions stand still")
-	case w.Open:
-		return fmt.Sprintf("offset %d waits for an open transaction: see 'chronik txn list'", w.Offset)
-	case w.AgeSeconds < 0:
-		return fmt.Sprintf("the record at offset %d waits", w.Offset)
-	default:
-		return fmt.Sprintf("the record at offset %d waits, and is %v old", w.Offset,
-			time.Duration(w.AgeSeconds)*time.Second)
-	}
 }
 
 func offsetCells(p adminapi.Committed) []string {
@@ -167,6 +152,12 @@ func groupValue(g *adminapi.GroupDetail) map[string]any {
 	}
 	if g.Events != nil {
 		value["events"] = g.Events
+	}
+	if len(g.Awaited) > 0 {
+		value["awaited_members"] = g.Awaited
+	}
+	if len(g.Throttled) > 0 {
+		value["throttled_consumers"] = g.Throttled
 	}
 	switch g.Kind {
 	case adminapi.KindShare:

@@ -54,9 +54,12 @@ type Stuck struct {
 	// The other fields are about the partition that has stood still for the longest time.
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// Offset is that of the waiting record. If that is not known, it is the committed one.
+	// Offset is that of the next record. If that is not known, it is the committed one. A consumer may fail at a later
+	// record.
 	Offset  int64 `json:"offset"`
 	Seconds int64 `json:"seconds"`
+	// Cause is that partition's stuck_cause.
+	Cause string `json:"cause"`
 }
 
 // GroupDetail describes a group.
@@ -87,6 +90,7 @@ type GroupDetail struct {
 	Problems []string `json:"problems,omitempty"`
 	// Events is nil if the coordinator does not tell them.
 	Events *api.GroupEvents `json:"events,omitempty"`
+	api.GroupHoldups
 }
 
 // Epochs count the changes of a group.
@@ -163,15 +167,19 @@ type Committed struct {
 	// Stuck: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause,
 	// and at most 10 minutes.
 	Stuck bool `json:"stuck,omitempty"`
+	// StuckCause is rebalance, pending_offsets, open_transaction, quota, no_members or record.
+	// docs/reference/health.md#causes-of-a-stuck-partition describes them.
+	StuckCause string `json:"stuck_cause,omitempty"`
+	// ProducerID is that of the transaction for which the partition is stuck.
+	ProducerID *int64 `json:"producer_id,omitempty"`
+	// TransactionalID is that of ProducerID. It needs Describe on the transactional id.
+	TransactionalID string `json:"transactional_id,omitempty"`
 	// Waiting is known for up to 32 partitions with lag, first for those that stand still.
 	Waiting *WaitingRecord `json:"waiting,omitempty"`
 	// WaitingUnknown is the reason why the waiting record was not found.
 	WaitingUnknown string `json:"waiting_unknown,omitempty"`
 	// RedriveState is set if the offset tracks which dead-letter records of a share group are handled.
 	RedriveState bool `json:"redrive_state,omitempty"`
-
-	// Overdue is the judgement of the coordinator, which does not see the records. Stuck follows from it.
-	Overdue bool `json:"-"`
 }
 
 // GroupLock has records that a member has acquired in a partition.
@@ -205,13 +213,21 @@ type Skipped struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// Offset is that of the record. Before and After are the committed offsets.
+	// Offset is that of the record. Before and After are the committed offsets. Before is -1 without one. Offset and
+	// After are -1 in a dry run that names no record.
 	Offset int64 `json:"offset"`
 	Before int64 `json:"before"`
 	After  int64 `json:"after"`
+	// Next has the group's next 20 records, in a dry run that names none. Keys and values are cut after 200 bytes, also
+	// in Record and PassedOver.
+	Next []Record `json:"next,omitempty"`
+	// Record is the named record.
+	Record *Record `json:"record,omitempty"`
+	// PassedOver has the records from the committed offset up to the named one. The group does not get them either.
+	PassedOver []Record `json:"passed_over,omitempty"`
 	// Members must stop before the record can be skipped. Only a dry run succeeds with members.
 	Members []Member `json:"members"`
-	// Copy is the place of the copy, if one is wanted.
+	// Copy is the place of the named record's copy, if one is wanted. The copies of PassedOver precede it.
 	Copy   *Sent `json:"copy,omitempty"`
 	DryRun bool  `json:"dry_run"`
 }

@@ -151,8 +151,8 @@ type ResetAllOffsets struct {
 	OffsetReset
 }
 
-// SkipRecord moves a consumer group past its waiting record. The group must still stand at the record, and must have no
-// members. A dry run also succeeds with members, and lists them.
+// SkipRecord moves a consumer group past a record. The group must have no members, and no offset that is pending in a
+// transaction there. A dry run also succeeds with members or without `pass_over`, and lists the members and the records.
 // Permission: Read on the group and on the topic, and Write on the topic of the copy.
 type SkipRecord struct {
 	Op[*Skipped] `route:"POST /v1/groups/skip" needs:"acls"`
@@ -161,9 +161,14 @@ type SkipRecord struct {
 	Topic string  `query:"topic" required:""`
 	// The partition of the record.
 	Partition *int32 `query:"partition" required:""`
-	// The offset of the record, as `waiting` in the description of the group has it.
-	Offset *int64 `query:"offset" required:""`
-	// Copy the key, the value and the headers to this topic first. If that fails, nothing is skipped.
+	// The offset of the record at which the consumer fails. Only a dry run may omit it, and then lists the next records.
+	Offset *int64 `query:"offset" min:"0"`
+	// Skip only if the group still has this committed offset, which a dry run returns as `before`.
+	Committed *int64 `query:"committed" min:"-1"`
+	// Consent that the group does not get the records before `offset` either. It must be their number.
+	PassOver *int `query:"pass_over" min:"0" default:"0"`
+	// First copy the key, the value and the headers of each record that the group will not get to this topic. If that
+	// fails, nothing is skipped.
 	CopyTo string `query:"copy_to"`
 	DryRun bool   `query:"dry_run"`
 }

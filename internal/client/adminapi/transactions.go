@@ -13,6 +13,9 @@ type ListTransactions struct {
 	Op[TransactionList] `route:"GET /v1/transactions" needs:"acls"`
 
 	All bool `query:"all"` // Also list the transactional ids whose last transaction has ended.
+	// With `partition`, add the first offset of each transaction in that partition of this topic.
+	Topic     string `query:"topic"`
+	Partition *int32 `query:"partition" min:"0"` // The partition of `topic`.
 }
 
 // AbortTransaction aborts an open transaction. The status is 404 if no transaction is open.
@@ -48,6 +51,9 @@ type Transaction struct {
 	// consumer groups.
 	Partitions []string `json:"partitions"`
 	Ends       string   `json:"ends"` // the events that end the transaction
+	// FirstOffset is that of its first record in the partition of the request, if it has one there. Consumers with
+	// read_committed wait at the lowest one.
+	FirstOffset *int64 `json:"first_offset,omitempty"`
 
 	// Topics has the partitions of Partitions by their topics. The admin API does not send it.
 	Topics map[string]map[int32]struct{} `json:"-"`

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
@@ -71,18 +70,16 @@ func (c *Cluster) listGroups(ctx context.Context) (all map[string]adminapi.Group
 // some groups lack them.
 func (c *Cluster) addLag(ctx context.Context, groups []adminapi.Group, topic string) error {
 	details, err := c.detailsOf(ctx, groups, topic)
-	var overdue []*adminapi.Committed
+	var stuck []*adminapi.Committed
 	for _, g := range groups {
 		rows := details[g.Group].Partitions
 		for i := range rows {
-			if p := &rows[i]; p.Overdue && p.Lag > 0 {
-				overdue = append(overdue, p)
+			if p := &rows[i]; p.Stuck {
+				stuck = append(stuck, p)
 			}
 		}
 	}
-	// A small lag may consist only of markers and aborted records.
-	slices.SortStableFunc(overdue, func(a, b *adminapi.Committed) int { return cmp.Compare(a.Lag, b.Lag) })
-	c.findWaiting(ctx, overdue)
+	c.findWaiting(ctx, stuck)
 
 	for i := range groups {
 		g := &groups[i]
@@ -179,13 +176,13 @@ func (c *Cluster) Group(ctx context.Context, group string) (*adminapi.GroupDetai
 	at := offsets.value
 	var topics kadm.TopicDetails
 	var sizes api.PartitionSizes
-	if names := groupTopics(g, at); len(names) > 0 {
+	told := topicLags(offsets.detail)
+	if names := shownTopics(g, at, told); len(names) > 0 {
 		topics, err = c.adm.ListTopics(ctx, names...)
 	}
 	if err == nil && len(topics) > 0 {
 		sizes, err = c.Records.Sizes(ctx, topics.Names()...)
 	}
-	told := topicLags(offsets.detail)
 	addPartitions(g, at, told, topics, sizes)
 	if kind == shareKind {
 		addQueues(g, at)
@@ -208,6 +205,20 @@ func groupTopics(g *adminapi.GroupDetail, at groupOffsets) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
+// shownTopics adds the topics in which the group stands still to groupTopics. During a classic rebalance, Kafka's
+// description has no subscriptions, so only the coordinator names a topic without a committed offset.
+func shownTopics(g *adminapi.GroupDetail, at groupOffsets, told map[string]api.TopicLag) []string {
+	names := groupTopics(g, at)
+	for topic, lag := range told {
+		standsStill := func(s api.Standstill) bool { return s.Seconds > 0 }
+		if slices.ContainsFunc(slices.Collect(maps.Values(lag.Standstills)), standsStill) {
+			names = append(names, topic)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // addPartitions adds the partitions of the group's topics, and the sum of their lag.
 func addPartitions(
 	g *adminapi.GroupDetail, at groupOffsets, told map[string]api.TopicLag, topics kadm.TopicDetails,
@@ -217,7 +228,7 @@ func addPartitions(
 	for p := range at {
 		owners[p] = nil
 	}
-	for _, topic := range groupTopics(g, at) {
+	for _, topic := range shownTopics(g, at, told) {
 		for number := range topics[topic].Partitions {
 			owners[topicPartition{topic, number}] = nil
 		}
@@ -265,9 +276,12 @@ func progressIn(
 	}
 	row.State, row.Lag = facts.Judge()
 
-	var still api.Standstill
-	if !facts.IsShare && row.Lag >= 0 && at.detail != nil && codec.UnmarshalJSON(at.detail, &still) == nil {
-		row.StillSeconds, row.Overdue = still.Seconds, still.Overdue
+	if row.Lag > 0 {
+		still := told.Standstills[p.number]
+		row.StillSeconds, row.Stuck, row.StuckCause = still.Seconds, still.Cause != "", still.Cause
+		if still.Cause == api.CausePendingOffsets || still.Cause == api.CauseOpenTransaction {
+			row.ProducerID = still.ProducerID
+		}
 	}
 	return row
 }

@@ -10,7 +10,8 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
-// AddEvents adds the recent past of a group. It adds nothing if the coordinator does not answer or has an older release.
+// AddEvents adds the recent past of a group, and the clients that hold it up. It adds nothing if the coordinator does
+// not answer or has an older release.
 func (c *Cluster) AddEvents(ctx context.Context, g *adminapi.GroupDetail) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
@@ -20,9 +21,9 @@ func (c *Cluster) AddEvents(ctx context.Context, g *adminapi.GroupDetail) {
 		return
 	}
 	resp.UnknownTags.Each(func(tag uint32, detail []byte) {
-		var events api.GroupEvents
-		if tag == api.DetailTag && codec.UnmarshalJSON(detail, &events) == nil {
-			g.Events = &events
+		var report api.GroupReport
+		if tag == api.DetailTag && codec.UnmarshalJSON(detail, &report) == nil {
+			g.Events, g.GroupHoldups = &report.GroupEvents, report.GroupHoldups
 		}
 	})
 }

@@ -33,7 +33,7 @@ type groupPosition struct {
 	lag int64
 	// err is the coordinator's error about this partition.
 	err error
-	// detail is the field api.DetailTag, if the coordinator has sent it.
+	// detail is the field api.DetailTag of a share group, if the coordinator has sent it.
 	detail []byte
 	// note: the offset is a note about dead-letter records.
 	note bool
@@ -85,7 +85,7 @@ func (c *Cluster) commits(ctx context.Context, groups []string) answers[groupOff
 					}
 					at[topicPartition{t.Topic, p.Partition}] = groupPosition{
 						offset: p.Offset, lag: -1, err: kerr.ErrorForCode(p.ErrorCode),
-						detail: detailOf(&p.UnknownTags), note: kafkaext.HasTag(&p.UnknownTags, kafkaext.NoteTag),
+						note: kafkaext.HasTag(&p.UnknownTags, kafkaext.NoteTag),
 					}
 				}
 			}

@@ -143,6 +143,50 @@ func (c *Cluster) transactionalIDs(ctx context.Context, f idFilter) (ids map[str
 	return ids, missing, nil
 }
 
+// transactionalIDsOf returns the ids of producers, as far as the user may describe them and their coordinators answer
+// soon.
+func (c *Cluster) transactionalIDsOf(ctx context.Context, producers []int64) map[int64]string {
+	ctx, cancel := context.WithTimeout(ctx, waitingTime)
+	defer cancel()
+	ids, _, _ := c.transactionalIDs(ctx, idFilter{producers: producers}) // the producer id can stand in for a missing one
+	byProducer := map[int64]string{}
+	for id, producer := range ids {
+		byProducer[producer] = id
+	}
+	return byProducer
+}
+
+// firstOffsets returns the first offsets of the open transactions in a partition, by producer.
+func (c *Cluster) firstOffsets(ctx context.Context, topic string, partition int32) (map[int64]int64, error) {
+	described, err := c.adm.DescribeProducers(ctx, kadm.TopicsSet{topic: {partition: {}}})
+	p, answered := described[topic].Partitions[partition]
+	if err = cmp.Or(err, p.Err); err != nil || !answered {
+		return nil, cmp.Or(err, records.ErrNoLeader)
+	}
+
+	first := map[int64]int64{}
+	for id, producer := range p.ActiveProducers {
+		if producer.CurrentTxnStartOffset >= 0 {
+			first[id] = producer.CurrentTxnStartOffset
+		}
+	}
+	return first, nil
+}
+
+// AddFirstOffsets gives transactions their first offset in a partition.
+func (c *Cluster) AddFirstOffsets(ctx context.Context, list []adminapi.Transaction, topic string, number int32) error {
+	first, err := c.firstOffsets(ctx, topic, number)
+	if err != nil {
+		return fmt.Errorf("the first offsets in %s are unknown: %w", api.PartitionName(topic, number), err)
+	}
+	for i := range list {
+		if offset, ok := first[list[i].ProducerID]; ok {
+			list[i].FirstOffset = &offset
+		}
+	}
+	return nil
+}
+
 // Transaction describes a transactional id. It looks for it in the list first: a request for an unknown id would make
 // the cluster create its transaction coordinators.
 func (c *Cluster) Transaction(ctx context.Context, id string) (*adminapi.Transaction, error) {

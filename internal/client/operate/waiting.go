@@ -20,11 +20,12 @@ const (
 	waitingTime          = 2 * time.Second
 )
 
-// AddWaiting adds the waiting records to the partitions of a consumer group, and marks those that are stuck.
+// AddWaiting adds the waiting records to the partitions of a consumer group, and names the transactions for which
+// they are stuck.
 func (c *Cluster) AddWaiting(ctx context.Context, g *adminapi.GroupDetail) {
 	var rows []*adminapi.Committed
 	for i := range g.Partitions {
-		if p := &g.Partitions[i]; g.Kind != adminapi.KindShare && p.Committed >= 0 && p.Lag > 0 {
+		if p := &g.Partitions[i]; g.Kind != adminapi.KindShare && p.State == api.LagBehind {
 			rows = append(rows, p)
 		}
 	}
@@ -33,9 +34,27 @@ func (c *Cluster) AddWaiting(ctx context.Context, g *adminapi.GroupDetail) {
 	})
 	c.findWaiting(ctx, rows)
 	completeLagSeconds(g)
+	c.nameTransactions(ctx, rows)
 }
 
-// findWaiting looks for the waiting records of the first rows, and judges all rows.
+// nameTransactions adds the transactional ids to the rows that have a producer.
+func (c *Cluster) nameTransactions(ctx context.Context, rows []*adminapi.Committed) {
+	rows = slices.DeleteFunc(rows, func(p *adminapi.Committed) bool { return p.ProducerID == nil })
+	if len(rows) == 0 {
+		return
+	}
+	var producers []int64
+	for _, p := range rows {
+		producers = append(producers, *p.ProducerID)
+	}
+
+	ids := c.transactionalIDsOf(ctx, producers)
+	for _, p := range rows {
+		p.TransactionalID = ids[*p.ProducerID]
+	}
+}
+
+// findWaiting looks for the waiting records of the first rows.
 func (c *Cluster) findWaiting(ctx context.Context, rows []*adminapi.Committed) {
 	if len(rows) == 0 {
 		return
@@ -66,20 +85,6 @@ func (c *Cluster) findWaiting(ctx context.Context, rows []*adminapi.Committed) {
 		}
 	}
 	wg.Wait()
-	for _, p := range rows {
-		p.Stuck = isStuck(p)
-	}
-}
-
-// isStuck reports whether a record is the reason why the partition is overdue. A consumer that has read all records may
-// stand before a marker for hours, and then needs a moment for the next record.
-func isStuck(p *adminapi.Committed) bool {
-	w := p.Waiting
-	if w == nil {
-		return p.Overdue && p.Lag > 1
-	}
-	young := w.AgeSeconds >= 0 && time.Duration(w.AgeSeconds)*time.Second < api.StuckAfter
-	return p.Overdue && w.Offset >= 0 && !young
 }
 
 // stuckOf returns nil if no partition is stuck.
@@ -91,6 +96,7 @@ func stuckOf(rows []adminapi.Committed) *adminapi.Stuck {
 	p := slices.MaxFunc(rows, func(a, b adminapi.Committed) int { return cmp.Compare(a.StillSeconds, b.StillSeconds) })
 	s := &adminapi.Stuck{
 		Partitions: len(rows), Topic: p.Topic, Partition: p.Partition, Offset: p.Committed, Seconds: p.StillSeconds,
+		Cause: p.StuckCause,
 	}
 	if p.Waiting != nil {
 		s.Offset = p.Waiting.Offset

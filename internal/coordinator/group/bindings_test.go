@@ -157,7 +157,7 @@ func TestOffsetsOfAnEarlierTopicAreIgnored(t *testing.T) {
 		p, _ := s.c.Position("g")
 		_, topics := s.c.Subscribers("g")
 		stands := s.c.StandsAt(CommittedOffset{Group: "g", Topic: "t", Offset: 60})
-		if len(p.Offsets)+len(topics) > 0 || s.c.HasOffset("g", "t", 0) || stands {
+		if len(p.Offsets)+len(topics) > 0 || s.c.OffsetOf("g", "t", 0) >= 0 || stands {
 			t.Fatalf("the group still has %v in %v", p.Offsets, topics)
 		}
 

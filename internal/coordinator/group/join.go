@@ -29,12 +29,14 @@ func joinError(member string, code int16) joinResult {
 
 // Join answers a JoinGroup request of the classic protocol, at the end of the
 // rebalance in which the member takes part. The metadata bytes are passed on unchanged.
-// Join keeps no part of req after it returns.
+// Join keeps no part of req after it returns. ctx ends with its connection.
 func (c *liveGroups) Join(
-	_ context.Context, req *kmsg.JoinGroupRequest, clientID, clientHost string, reply func(*kmsg.JoinGroupResponse),
+	ctx context.Context, req *kmsg.JoinGroupRequest, clientID, clientHost string, reply func(*kmsg.JoinGroupResponse),
 ) {
-	version := req.Version
+	version, group := req.Version, req.Group
+	var stopWatching func() bool
 	answer := func(res joinResult) {
+		stopWatching()
 		resp := &kmsg.JoinGroupResponse{
 			Version: version, ErrorCode: res.code, Generation: res.generation, LeaderID: res.leader,
 			MemberID: res.member, SkipAssignment: res.skip, Members: res.members,
@@ -48,14 +50,39 @@ func (c *liveGroups) Join(
 		reply(resp)
 	}
 	c.shard.Do(func() {
-		if code := c.join(req, clientID, clientHost, answer); code != 0 {
+		stopWatching = context.AfterFunc(ctx, func() { c.dropJoins(group, ctx.Done()) })
+		if code := c.join(req, clientID, clientHost, ctx.Done(), answer); code != 0 {
 			c.shard.Later(func() { answer(joinError(req.MemberID, code)) })
 		}
 	})
 }
 
+// dropJoins ends the waiting joins of a connection that has closed. A waiting join keeps its member alive, so each
+// restart of a client would add a member until the rebalance ends. A member of the last generation may still have
+// partitions, so it gets a session in which to come back.
+func (c *liveGroups) dropJoins(group string, connection <-chan struct{}) {
+	c.shard.Do(func() {
+		g := c.groups[group]
+		if g == nil {
+			return
+		}
+		for _, m := range g.inOrder() {
+			switch {
+			case m.join == nil || m.connection != connection:
+			case m.isNew:
+				g.removeMember(m, m.because("member's connection closed while it joined", ""))
+			default:
+				g.answerJoin(m, joinError(m.id, errRebalance))
+				g.restartSession(m, time.Now())
+			}
+		}
+	})
+}
+
 // join handles a request. It returns the code of a refusal, or 0 if answer is or will be called.
-func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost string, answer func(joinResult)) int16 {
+func (c *liveGroups) join(
+	req *kmsg.JoinGroupRequest, clientID, clientHost string, connection <-chan struct{}, answer func(joinResult),
+) int16 {
 	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
 	switch code := c.refuse(); {
 	case req.Group == "" || len(req.Group) > maxString:
@@ -68,7 +95,7 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 	n := &member{
 		id: req.MemberID, instance: req.InstanceID, clientID: clientID, clientHost: clientHost, session: session,
 		rebalance: session, protocolType: req.ProtocolType, protocols: copyProtocols(req.Protocols), join: answer,
-		joinReason: reasonOf(req.Reason),
+		joinReason: reasonOf(req.Reason), connection: connection,
 	}
 	if req.Version >= 1 && req.RebalanceTimeoutMillis >= 0 {
 		// Old clients ask for 24 days. Unlike a session timeout, this is not refused.
@@ -165,6 +192,7 @@ func (g *liveGroup) rejoin(n *member) int16 {
 		g.protocolType = n.protocolType
 	}
 	m.protocols, m.protocolType, m.join = n.protocols, n.protocolType, n.join
+	m.connection = n.connection
 	m.session = n.session
 	m.rebalance = n.rebalance
 	m.clientID = n.clientID
@@ -179,6 +207,7 @@ func (g *liveGroup) addMember(n *member) {
 	if len(g.members) == 0 {
 		g.protocolType = n.protocolType
 	}
+	n.isNew = true
 	g.add(n)
 	g.grew = true
 	g.restartSession(n, time.Now())
@@ -195,7 +224,7 @@ func (g *liveGroup) replaceStatic(old, n *member, version int16) {
 	if len(g.members) == 0 {
 		g.protocolType = n.protocolType
 	}
-	n.assignment, n.synced, n.order = old.assignment, old.synced, old.order
+	n.assignment, n.synced, n.order, n.isNew = old.assignment, old.synced, old.order, old.isNew
 	g.put(n)
 	before := g.leader
 	if before == old.id {

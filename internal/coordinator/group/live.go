@@ -38,12 +38,15 @@ type liveGroup struct {
 	statics      map[string]string    // instance id → member id
 	pending      map[string]time.Time // member ids given out with MEMBER_ID_REQUIRED → until when
 
-	joinSeq  uint64    // number of the current join timer; earlier ones are ignored
-	initial  bool      // PreparingRebalance of a consumer group that was empty: wait for more members
-	grew     bool      // a member came since the last deadline was set
-	joinEnds time.Time // the latest time at which the phase may end
-	storing  bool      // the assignment of this generation is proposed, not applied
-	order    uint64    // the highest member.order
+	joinSeq   uint64    // number of the current join timer; earlier ones are ignored
+	initial   bool      // PreparingRebalance of a consumer group that was empty: wait for more members
+	grew      bool      // a member came since the last deadline was set
+	phaseEnds time.Time // the latest time at which PreparingRebalance or CompletingRebalance may end
+	storing   bool      // the assignment of this generation is proposed, not applied
+	order     uint64    // the highest member.order
+
+	// rebalanceBegan is when the group last left Stable or Empty.
+	rebalanceBegan time.Time
 
 	storingEmpty bool // the generation without members is proposed, not applied
 }
@@ -77,6 +80,9 @@ type member struct {
 	sync     func(syncResult) // answers its SyncGroup; nil: it does not wait
 	synced   bool             // it has asked for its assignment in this generation
 	heard    bool             // it has sent a request to this coordinator
+	isNew    bool             // it has not been part of a generation yet
+	// connection is closed when the connection of its last JoinGroup ends.
+	connection <-chan struct{}
 }
 
 type protocol struct {

@@ -71,12 +71,15 @@ func (s Subscribers) Clients() (all []fetchers.Client) {
 // HasMembers reports whether a group has stored members.
 func (c *offsetRequests) HasMembers(id string) bool { return c.sm.group(id).hasMembers() }
 
-// HasOffset reports whether a group has a committed offset in a partition.
-func (c *offsetRequests) HasOffset(id, topic string, partition int32) bool {
+// OffsetOf returns the committed offset of a group in a partition, or -1.
+func (c *offsetRequests) OffsetOf(id, topic string, partition int32) int64 {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 	offsets, k := c.sm.st.viewIn(c.live.cluster), offsetKey{id, topic, partition}
-	return offsets.isListed(k) && offsets.offset(k).Offset >= 0
+	if !offsets.isListed(k) {
+		return -1
+	}
+	return max(offsets.offset(k).Offset, -1)
 }
 
 // StandsAt reports whether an offset is the present position of its group.

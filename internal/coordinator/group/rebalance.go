@@ -18,12 +18,13 @@ func (g *liveGroup) prepareRebalance(why api.GroupEvent) {
 			g.answerSync(m, syncResult{code: errRebalance})
 		}
 	default:
+		g.rebalanceBegan = now
 	}
 	g.noteRebalance(g.id, g.generation, why)
 	g.initial = g.state == Empty && g.initialDelay > 0
 	g.state, g.storing = PreparingRebalance, false
-	g.joinEnds = now.Add(g.rebalanceTimeout())
-	at := g.joinEnds
+	g.phaseEnds = now.Add(g.rebalanceTimeout())
+	at := g.phaseEnds
 	if g.initial {
 		at = now.Add(min(g.initialDelay, g.rebalanceTimeout()))
 		g.grew = false
@@ -42,9 +43,9 @@ func (g *liveGroup) maybeCompleteJoin() {
 
 // joinTimeout ends the joining phase, or prolongs the initial delay while members keep coming.
 func (g *liveGroup) joinTimeout(now time.Time) {
-	if g.initial && g.grew && now.Before(g.joinEnds) {
+	if g.initial && g.grew && now.Before(g.phaseEnds) {
 		g.grew = false
-		g.setJoinTimer(now.Add(min(g.initialDelay, g.joinEnds.Sub(now))))
+		g.setJoinTimer(now.Add(min(g.initialDelay, g.phaseEnds.Sub(now))))
 		return
 	}
 	g.completeJoin()
@@ -69,8 +70,8 @@ func (g *liveGroup) completeJoin() {
 		}
 	}
 	if joined == 0 && len(g.members) > 0 {
-		again := max(g.rebalanceTimeout(), minRejoin)
-		g.setJoinTimer(time.Now().Add(again)) // only static members, all away
+		g.phaseEnds = time.Now().Add(max(g.rebalanceTimeout(), minRejoin))
+		g.setJoinTimer(g.phaseEnds) // only static members, all away
 		return
 	}
 	g.generation++
@@ -90,13 +91,14 @@ func (g *liveGroup) completeJoin() {
 	g.state = CompletingRebalance
 	now := time.Now()
 	for _, m := range g.members {
-		m.synced = false
+		m.synced, m.isNew = false, false
 		if m.join != nil {
 			g.restartSession(m, now)
 			g.answerJoin(m, g.joinAnswer(m, m.id == g.leader))
 		}
 	}
-	g.setSyncTimer(now.Add(g.rebalanceTimeout()))
+	g.phaseEnds = now.Add(g.rebalanceTimeout())
+	g.setSyncTimer(g.phaseEnds)
 	g.log.Info("members joined", "group", g.id, "generation", g.generation, "members", len(g.members), "protocol",
 		g.protocol)
 }

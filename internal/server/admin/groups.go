@@ -150,12 +150,18 @@ func resetAllOffsets(ctx context.Context, c kafka, r adminapi.ResetAllOffsets) (
 }
 
 func skipRecord(ctx context.Context, c kafka, r adminapi.SkipRecord) (*adminapi.Skipped, error) {
-	if r.Group == nil || r.Topic == "" || r.Partition == nil || r.Offset == nil {
-		return nil, invalidf("group, topic, partition and offset are needed")
+	if r.Group == nil || r.Topic == "" || r.Partition == nil || (r.Offset == nil && !r.DryRun) {
+		return nil, invalidf("group, topic, partition and offset are needed; a dry run without offset lists the " +
+			"next records")
 	}
-	return c.Skip(ctx, &operate.Skip{
-		Group: *r.Group, Topic: r.Topic, Partition: *r.Partition, Offset: *r.Offset, CopyTo: r.CopyTo, DryRun: r.DryRun,
-	})
+	skip := &operate.Skip{
+		Group: *r.Group, Topic: r.Topic, Partition: *r.Partition, Offset: -1, Committed: r.Committed,
+		PassOver: *r.PassOver, CopyTo: r.CopyTo, DryRun: r.DryRun,
+	}
+	if r.Offset != nil {
+		skip.Offset = *r.Offset
+	}
+	return c.Skip(ctx, skip)
 }
 
 func deleteOffsets(ctx context.Context, c kafka, r adminapi.DeleteOffsets) (*adminapi.DeletedOffsets, error) {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -25,7 +26,13 @@ func PendingGroupRoutes(pending PendingGroupsFunc) []Route {
 }
 
 func listTransactions(ctx context.Context, c kafka, r adminapi.ListTransactions) (adminapi.TransactionList, error) {
+	if (r.Topic == "") != (r.Partition == nil) {
+		return adminapi.TransactionList{}, invalidf("topic and partition are needed together")
+	}
 	list, err := c.Transactions(ctx, r.All)
+	if len(list) > 0 && r.Partition != nil {
+		err = cmp.Or(err, c.AddFirstOffsets(ctx, list, r.Topic, *r.Partition))
+	}
 	gaps, err := partial(list, err)
 	return adminapi.TransactionList{Transactions: list, Partial: gaps}, err
 }

@@ -76,7 +76,7 @@ func addServices(
 		clientUsage, producers, txns, shares, groups, redrives, tiers)
 	server := addKafkaServer(n, meta, limits, network, raft, access, clientUsage, handler)
 	security := addSecurity(n, self, network, access, handler, server)
-	clients := addTraffic(n, self, store, access, server)
+	clients := addTraffic(n, self, store, access, groups, server)
 	probes := addComplaints(n, self, server)
 	judge := addDemotion(n, cl, limits, store, network, raft, server, probes)
 	rehearser := addRehearsal(n, self, store, network, security)

@@ -23,12 +23,18 @@ import (
 type groupService struct {
 	lag    *consumerlag.Lag
 	events *events.History
+	// clients counts the requests of clients, which need the groups.
+	clients *late[*clientLister]
 }
 
 func addGroups(n *node, cl *cluster, meta *metadataState, served *replicaSet, shares *shareService) *groupService {
+	clients := newLate[*clientLister](n, "the throttled clients")
 	lag := consumerlag.New(consumerlag.Options{
 		Self: cl.self, Partitions: &served.partitions, Coordinators: &served.coordinators,
 		Backlog: shares.viewer.Backlog, Due: shares.viewer.Due,
+		Throttled: func(ctx context.Context) map[string][]api.ThrottledConsumer {
+			return clients.get().throttledByGroup(ctx)
+		},
 	})
 	history := &events.History{}
 
@@ -52,7 +58,7 @@ func addGroups(n *node, cl *cluster, meta *metadataState, served *replicaSet, sh
 	n.GoEarly(lag.Run)
 	n.Go(func(ctx context.Context) { followBindingSupport(ctx, meta, served) })
 	n.OnStart(lag.Start)
-	return &groupService{lag: lag, events: history}
+	return &groupService{lag: lag, events: history, clients: clients}
 }
 
 // followBindingSupport has the coordinators add or remove the topic ids of offsets when the cluster version changes.
@@ -94,9 +100,9 @@ func awaitUnbound(ctx context.Context, self peers.Self, c *group.Coordinator) er
 	return nil
 }
 
-// recentEvents returns the recent past of a group.
-func (g *groupService) recentEvents(id string) api.GroupEvents {
+// report returns the recent past of a group, and the clients that hold it up.
+func (g *groupService) report(id string) api.GroupReport {
 	past := g.events.Of(id)
 	past.Removed = g.lag.Removed(id)
-	return past
+	return api.GroupReport{GroupEvents: past, GroupHoldups: g.lag.Holdups(id)}
 }

@@ -43,7 +43,7 @@ func addKafkaHandler(
 			Metadata: cl.client, Leaders: view, Replicas: served, Disk: store.disk, Nodes: nodeAdmin{cl},
 			Transactions: txns, ProducerIDs: producers.ids, Mirrors: mirrors.mirrors, Tiers: tiers.tiers,
 			Backups: backups, Schemas: schemas.link, Shares: shares.queues, ShareViews: shares.viewer,
-			Progress: groups.lag, GroupEvents: groups.recentEvents,
+			Progress: groups.lag, GroupReport: groups.report,
 			Disconnect: func(ctx context.Context, user string) []int32 {
 				return security.get().Disconnect(ctx, user).Silent
 			},

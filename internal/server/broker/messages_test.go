@@ -76,6 +76,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 			{"debug.file", `"node.json"`, `{"build":`},
 			{"debug.log_level", `{"level":"debug","seconds":1}`, "error: "},
+			{"admin.clients", `{"throttled":true}`, "[]"},
 			{"admin.clients", `{"user":"anna","address":"10.0.0.1","client_id":"a","topic":"t"}`, "[]"},
 			{"admin.saturation", "", "null"},
 			{"losses.batch_digest", `{"topic":"none","partition":0,"offset":5,"applied":7}`, "error: "},

@@ -17,13 +17,16 @@ import (
 )
 
 // addTraffic shows who sends and receives how much, now and in the last hour.
-func addTraffic(n *node, self peers.Self, store *storage, access *clientAccess, server *kafkaServer) *clientLister {
+func addTraffic(
+	n *node, self peers.Self, store *storage, access *clientAccess, groups *groupService, server *kafkaServer,
+) *clientLister {
 	history := &traffic.History{Self: self, Traffic: &n.process.traffic, DiskSize: store.disk.Size}
 	history.AddMethods(n.methods)
 	n.GoEarly(history.Run)
 
 	clients := &clientLister{self: self, meter: server.meter, authorizer: access.authorizer}
 	n.addRoutes(admin.TrafficRoutes(history.Since, clients.list)...)
+	groups.clients.bind(clients)
 	return clients
 }
 
@@ -69,6 +72,23 @@ func (l *clientLister) list(ctx context.Context, c *acl.Client, r adminapi.ListC
 		}
 	}
 	return list, err
+}
+
+// throttledByGroup is consumerlag.Options.Throttled.
+func (l *clientLister) throttledByGroup(ctx context.Context) map[string][]api.ThrottledConsumer {
+	table := kafka.QuotaTable(l.self.Metadata.Image().Security().Quotas)
+	all := map[string][]api.ThrottledConsumer{}
+	for group, clients := range l.meter.ThrottledByGroup(ctx, l.self) {
+		for _, c := range clients {
+			quotas := table.Effective(quota.Client{User: c.User, ID: c.ClientID})
+			quotas = slices.DeleteFunc(quotas, func(q api.Quota) bool { return q.IP != "" }) // these limit connections
+			all[group] = append(all[group], api.ThrottledConsumer{
+				ClientID: c.ClientID, Host: "/" + c.Address, // as Kafka names the host of a member
+				Quotas: quotas,
+			})
+		}
+	}
+	return all
 }
 
 // addQuotas adds the quotas that apply to each client. The clients behind a pattern may have different ones.

@@ -11,7 +11,6 @@ import (
 
 	baseapi "chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/coordinator/group"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
 )
@@ -26,7 +25,7 @@ import (
 //	v9   a member's id and epoch, for the protocol of KIP-848
 //	v10  topic ids in place of names
 //
-// From version 8 on, a request for all topics also gets the standstills and the lag in seconds, in the fields
+// From version 8 on, a request for all topics also gets the standstills and the lag in seconds, in the field
 // baseapi.DetailTag. Only tools send such requests.
 
 func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetFetchRequest) kmsg.Response {
@@ -109,7 +108,6 @@ func (h *groupRequests) fetchOffsets(
 		h.noteStart(r, &resp)
 	}
 	if req.Topics == nil && r.Version >= 8 {
-		h.addStandstills(req.Group, resp.Topics)
 		addTopicLags(&resp.UnknownTags, h.progress.Topics(ctx, req.Group, len(all.Groups) == 1), func(topic string) bool {
 			return h.sees(r.Client(), acl.Describe, acl.Topic, topic)
 		})
@@ -122,21 +120,8 @@ func (h *groupRequests) fetchOffsets(
 func addTopicLags(tags *kmsg.Tags, topics map[string]baseapi.TopicLag, sees func(topic string) bool) {
 	maps.DeleteFunc(topics, func(topic string, _ baseapi.TopicLag) bool { return !sees(topic) })
 	if len(topics) > 0 {
-		detail, _ := json.Marshal(topics) // it has only numbers and flags
+		detail, _ := json.Marshal(topics) // it has only numbers, flags and fixed texts
 		tags.Set(baseapi.DetailTag, detail)
-	}
-}
-
-func (h *groupRequests) addStandstills(id string, topics []kmsg.OffsetFetchResponseGroupTopic) {
-	for _, t := range topics {
-		for i := range t.Partitions {
-			p := &t.Partitions[i]
-			o := group.CommittedOffset{Group: id, Topic: t.Topic, Partition: p.Partition, Offset: p.Offset}
-			if still := h.progress.Standstill(o); still.Seconds > 0 {
-				detail, _ := json.Marshal(still) // it has only a number and a flag
-				p.UnknownTags.Set(baseapi.DetailTag, detail)
-			}
-		}
 	}
 }
 

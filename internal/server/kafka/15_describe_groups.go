@@ -20,7 +20,8 @@ import (
 //	v5  flexible
 //	v6  a group that does not exist is an error instead of a dead group
 //
-// From version 6 on, a request about one group of any kind also gets its recent past, in the field baseapi.DetailTag.
+// From version 6 on, a request about one group of any kind also gets its recent past and the clients that hold it up,
+// in the field baseapi.DetailTag.
 
 // dead is the state of a group that does not exist.
 const dead = "Dead"
@@ -38,7 +39,7 @@ func describeGroups(
 			h.counted(r.Key, g.ErrorCode)
 		}
 		if err == nil && g.ErrorCode == 0 && req.Version >= 6 && len(req.Groups) == 1 {
-			resp.UnknownTags.Set(baseapi.DetailTag, h.visibleEvents(r, id))
+			resp.UnknownTags.Set(baseapi.DetailTag, h.visibleReport(r, id))
 		}
 		if err == nil && g.ErrorCode == 0 && g.State == dead && req.Version >= 6 {
 			err = failf(kerr.GroupIDNotFound, "there is no classic group %s", id)
@@ -54,12 +55,17 @@ func describeGroups(
 	return resp
 }
 
-// visibleEvents returns the past of a group as JSON, without the topics that the client may not describe.
-func (h *groupRequests) visibleEvents(r *wire.Request, id string) []byte {
-	events := h.groupEvents(id)
-	events.Removed = slices.DeleteFunc(events.Removed, func(lost baseapi.RemovedUnread) bool {
+// visibleReport returns the report about a group as JSON, without the topics and quotas that the client may not see.
+func (h *groupRequests) visibleReport(r *wire.Request, id string) []byte {
+	report := h.groupReport(id)
+	report.Removed = slices.DeleteFunc(report.Removed, func(lost baseapi.RemovedUnread) bool {
 		return !h.sees(r.Client(), acl.Describe, acl.Topic, lost.Topic)
 	})
-	detail, _ := json.Marshal(events) // it has only texts, numbers and times
+	for i := range report.Throttled {
+		if !h.sees(r.Client(), acl.DescribeConfigs, acl.Cluster, acl.ClusterName) {
+			report.Throttled[i].Quotas = nil
+		}
+	}
+	detail, _ := json.Marshal(report) // it has only texts, numbers and times
 	return detail
 }

@@ -35,8 +35,8 @@ type Services struct {
 	Shares       Shares
 	ShareViews   ShareViews
 	Progress     Progress
-	// GroupEvents returns the recent past of a group that this node coordinates.
-	GroupEvents func(id string) baseapi.GroupEvents
+	// GroupReport returns the recent past and the holdups of a group that this node coordinates.
+	GroupReport func(id string) baseapi.GroupReport
 	// Disconnect closes a user's connections on all nodes. A deleted user cannot log in again.
 	Disconnect func(ctx context.Context, user string) (silentNodes []int32)
 }

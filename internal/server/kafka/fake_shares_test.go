@@ -320,9 +320,7 @@ type noDeadLetters struct{ share.DeadLetters }
 
 func (noDeadLetters) Fate(string) sharestate.Fate { return sharestate.Count }
 
-func (f *fakeCluster) Standstill(group.CommittedOffset) baseapi.Standstill {
-	return baseapi.Standstill{}
-}
+func (f *fakeCluster) NoteReset(string, string, int32) {}
 
 func (f *fakeCluster) Fetchers() *fetchers.Table { return fetchers.NewTable() }
 
@@ -332,6 +330,6 @@ func (f *fakeCluster) Topics(context.Context, string, bool) map[string]baseapi.T
 	return map[string]baseapi.TopicLag{"orders": {Offsets: []int64{3}, Seconds: []int64{60}}}
 }
 
-func (f *fakeCluster) GroupEvents(string) baseapi.GroupEvents { return baseapi.GroupEvents{} }
+func (f *fakeCluster) GroupReport(string) baseapi.GroupReport { return baseapi.GroupReport{} }
 
 func (noDeadLetters) Check(string, string) *baseapi.Problem { return nil }

@@ -363,7 +363,7 @@ func handlerOver(node fakeNode, opt Options) *Handler {
 	opt.Config = f.cfg
 	opt.Services = Services{
 		Metadata: node, Replicas: node, Leaders: f, Disk: f, Nodes: f, Transactions: f, ProducerIDs: f, Tiers: f,
-		Backups: f, Schemas: f, Shares: f, ShareViews: f, Progress: f, GroupEvents: f.GroupEvents,
+		Backups: f, Schemas: f, Shares: f, ShareViews: f, Progress: f, GroupReport: f.GroupReport,
 		Disconnect: f.Disconnect,
 	}
 	return NewHandler(opt)

@@ -144,7 +144,7 @@ func NewHandler(opt Options) *Handler {
 		offsets: offsetRequests{rights, codes, view, settings, sender, cluster, node.Mirrors, node.Schemas},
 		topics:  topics,
 		groups: groupRequests{
-			rights, codes, view, sender, shards, cluster, node.Mirrors, node.Progress, node.GroupEvents, streams,
+			rights, codes, view, sender, shards, cluster, node.Mirrors, node.Progress, node.GroupReport, streams,
 		},
 		shares: shareRequests{
 			rights, codes, view, limits, shards, cluster, node.Shares, node.ShareViews, node.Progress, shared, reads,

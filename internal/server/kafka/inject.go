@@ -64,7 +64,7 @@ func (h *Handler) injectError(a *api, r *wire.Request) {
 // isOwnClient reports whether a request comes from a command of Chronik or from a node. A redrive has the client id of
 // the command or the console that has started it. An application may well have the id "chronik-test".
 func isOwnClient(r *wire.Request) bool {
-	own := []string{commandLineID, baseapi.ProbeClientID, "chronik-admin", "chronik-demo"}
+	own := []string{commandLineID, baseapi.ProbeClientID, consoleID, "chronik-demo"}
 	return slices.Contains(own, r.ClientID) || strings.HasPrefix(r.ClientID, "chronik-mirror-")
 }
 

@@ -7,15 +7,12 @@ import (
 
 	baseapi "chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/fetchers"
 	"chronik/internal/server/wire"
 )
 
 // Progress knows how far the groups that this node coordinates have come.
 type Progress interface {
-	// Standstill returns for how long a committed offset has not moved although it has lag.
-	Standstill(o group.CommittedOffset) baseapi.Standstill
 	// Topics returns what is known about the lag of a group, by topic. With mayAsk, it briefly asks the nodes where a
 	// new consumer began. The caller may change the map.
 	Topics(ctx context.Context, group string, mayAsk bool) map[string]baseapi.TopicLag
@@ -26,6 +23,8 @@ type Progress interface {
 	Fetchers() *fetchers.Table
 	// NoteConsumer notes a client that may consume for a group. It has just found no offset in the partitions missing.
 	NoteConsumer(group string, client fetchers.Client, missing []ident.RaftGroupID)
+	// NoteReset notes that an operator sets the offset of a group in a partition.
+	NoteReset(group, topic string, partition int32)
 }
 
 func fetcherOf(r *wire.Request) fetchers.Client { return fetchers.ClientOf(r.ClientID, clientHost(r)) }
@@ -61,9 +60,21 @@ func (h *groupRequests) noteStart(r *wire.Request, resp *kmsg.OffsetFetchRespons
 	}
 }
 
-// noteCommit notes a consumer that assigns partitions to itself. The coordinator knows only members.
+// consoleID is the client id with which the admin API acts for its users.
+const consoleID = "chronik-admin"
+
+// noteCommit notes a commit without a member: a reset by one of our tools, or a consumer that assigns partitions to
+// itself. The coordinator knows only members.
 func (h *groupRequests) noteCommit(r *wire.Request, req *kmsg.OffsetCommitRequest) {
-	if req.Generation < 0 && r.ClientID != commandLineID {
+	switch {
+	case req.Generation >= 0:
+	case r.ClientID == commandLineID || r.ClientID == consoleID:
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				h.progress.NoteReset(req.Group, t.Topic, p.Partition)
+			}
+		}
+	default:
 		h.progress.NoteConsumer(req.Group, fetcherOf(r), nil)
 	}
 }

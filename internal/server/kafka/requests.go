@@ -97,7 +97,7 @@ type groupRequests struct {
 	}
 	mirrors     Mirrors
 	progress    Progress
-	groupEvents func(id string) baseapi.GroupEvents // see Services
+	groupReport func(id string) baseapi.GroupReport // see Services
 	streams     *streamsProblems
 }
 

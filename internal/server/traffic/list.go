@@ -32,7 +32,8 @@ func (m *Meter) List(
 		return list, ctx.Err()
 	}
 	var rows []adminapi.KafkaClient
-	for _, reply := range methodClients.AskAll(ctx, self, question{r.User, r.Address, r.ClientID, r.Topic}) {
+	q := question{User: r.User, Address: r.Address, ClientID: r.ClientID, Topic: r.Topic}
+	for _, reply := range methodClients.AskAll(ctx, self, q) {
 		if reply.Err != nil {
 			list.Missing = append(list.Missing, adminapi.MissingNode{Node: int32(reply.Node), Error: reply.Err.Error()})
 			continue

@@ -28,6 +28,8 @@ type question struct {
 	ClientID string `json:"client_id,omitempty"`
 	// Topic leaves out other topics, but no client: a reader may have its group here, and its partitions elsewhere.
 	Topic string `json:"topic,omitempty"`
+	// Throttled leaves out the clients that no quota slows. A node of release 0.10 ignores it.
+	Throttled bool `json:"throttled,omitempty"`
 }
 
 // matches reports whether q asks for a name. A client id also finds its pattern, and a pattern its client ids.
@@ -50,8 +52,11 @@ func (m *Meter) report(_ context.Context, q question) ([]adminapi.KafkaClient, e
 	slices.SortFunc(all, func(a, b *client) int { return compareNames(a.name, b.name) })
 	rows := []adminapi.KafkaClient{}
 	for _, c := range all {
-		if q.matches(c.name) {
-			rows = append(rows, c.report(m, q.Topic))
+		if !q.matches(c.name) {
+			continue
+		}
+		if row := c.report(m, q.Topic); !q.Throttled || row.IsThrottled() {
+			rows = append(rows, row)
 		}
 	}
 	return rows, nil

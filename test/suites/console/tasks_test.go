@@ -31,6 +31,12 @@ func (m manager) blockedGroup() *kgo.Client {
 	return member
 }
 
+// recordChoice returns the expression for the radio button of a record in the dialog of a skip.
+func recordChoice(offset int) string {
+	return fmt.Sprintf("[...document.querySelectorAll('dialog input[type=radio]')]"+
+		".find(e => e.parentElement.textContent.trim() === '%d')", offset)
+}
+
 // freeGroup goes from a topic to its group and on to the record, and skips it as soon as the member has stopped.
 func (m manager) freeGroup() {
 	member := m.blockedGroup()
@@ -43,6 +49,8 @@ func (m manager) freeGroup() {
 	m.waitFor("not JSON")
 	m.says(groupAtRecord)
 	m.enter("Copy and skip")
+	m.await(recordChoice(1))
+	m.run(recordChoice(1) + ".click()")
 	m.says("dialog[open] fieldset p.quiet", "bills.skipped")
 	m.enter("Create this topic")
 	m.says("dialog[open] > fieldset:has(.pair) ~ p:not([class])")
@@ -145,7 +153,7 @@ func (m manager) registerSchemas() {
 		chronik schema delete bills-value --registry https://` + m.c.Node(1).Registry)
 }
 
-// TestFull_Stuck waits until a group counts as stuck. Three clicks then lead from the list past its record.
+// TestFull_Stuck waits until a group counts as stuck. Four clicks then lead from the list past its record.
 func TestFull_Stuck(t *testing.T) {
 	testkit.Full(t)
 	b := start(t)
@@ -153,21 +161,22 @@ func TestFull_Stuck(t *testing.T) {
 	member := m.blockedGroup()
 	const describe = "chronik group describe payer"
 	m.c.Eventually(3*time.Minute, "the group is stuck", func() error {
-		if out := m.shell(describe); !strings.Contains(out, "; the record at offset 1 waits, and is 1m") {
+		if out := m.shell(describe); !strings.Contains(out, "or at a later one; the next record is at offset 1") {
 			return fmt.Errorf("%s: %s", describe, out)
 		}
 		return nil
 	})
 	m.visit("http://" + m.c.Node(1).Admin + "/console/#/groups/payer")
-	m.waitFor("Partition 0 of bills is stuck.", "The record that waits is 1 min")
+	m.waitFor("Partition 0 of bills is stuck.", "Its time lag is 1 min")
 	m.inAllLooks("stuck-group")
 	member.Close()
 	u := newUser(m.page, m.c)
-	u.count("from the symptom to the cure", "groups", 3, func() {
+	u.count("from the symptom to the cure", "groups", 4, func() {
 		u.clickOn("document.querySelector('a.stuck')")
-		u.waitFor("payer waits at this record.", "not JSON")
+		u.press("Skip a record…")
+		u.waitFor("not JSON")
 		u.inAllLooks("stuck-record")
-		u.press("Skip")
+		u.clickOn(recordChoice(1))
 		u.waitFor("moves from 1 to 2")
 		u.press("Skip")
 		u.waitFor("The record is skipped.")

@@ -99,6 +99,16 @@ var enums = map[string]enum{
 		},
 		[]string{"adminapi.Committed.State"},
 	},
+	"StuckCause": {
+		[]string{
+			api.CauseRebalance, api.CausePendingOffsets, api.CauseOpenTransaction, api.CauseQuota, api.CauseNoMembers,
+			api.CauseRecord,
+		},
+		[]string{"adminapi.Committed.StuckCause", "adminapi.Stuck.Cause"},
+	},
+	"RebalanceStep": {
+		[]string{api.StepJoin, api.StepAssign, api.StepRevoke, api.StepReturn}, []string{"api.AwaitedMember.Step"},
+	},
 	"GroupKind": {
 		[]string{adminapi.KindClassic, adminapi.KindConsumer, adminapi.KindShare, adminapi.KindStreams},
 		[]string{"adminapi.Group.Kind", "adminapi.GroupDetail.Kind", "adminapi.ResetResult.Kind"},

@@ -11,7 +11,8 @@
 //  4. An offset is beyond the end only if the leader has named a lower end after the offset was read (states.go).
 //  5. A new coordinator exports nothing about a shard before it has adopted the summary that it holds. From then on it
 //     continues the measurements of its predecessor (handover.go).
-//  6. Each table has a bound for the whole node. Nothing is stored.
+//  6. Only evidence.cause decides whether a partition is stuck and why, for descriptions and for health (stuck.go).
+//  7. Each table has a bound for the whole node. Nothing is stored.
 package consumerlag
 
 import (
@@ -42,6 +43,8 @@ type Options struct {
 	// Due returns the number of records that recently were due or in flight for a share group in a partition, or -1 if
 	// that is unknown. scheduled is that of Backlog.
 	Due func(group string, partition ident.RaftGroupID) (_ int64, scheduled bool)
+	// Throttled asks all nodes for the clients that a quota slows, and returns them by the groups that they have used.
+	Throttled func(context.Context) map[string][]api.ThrottledConsumer
 }
 
 // Backlog returns the records that were due for a share group in a partition some time ago. scheduled is false if all
@@ -63,6 +66,8 @@ type Lag struct {
 	times atomic.Pointer[times]
 	// states has its partitions in special states.
 	states atomic.Pointer[states]
+	// heldUp has its stalls and its throttled consumers.
+	heldUp atomic.Pointer[heldUp]
 	began  time.Time
 
 	fetchers  *fetchers.Table
@@ -94,6 +99,7 @@ func New(opt Options) *Lag {
 		fetchers: fetchers.NewTable(), summaries: summaries{of: map[ident.RaftGroupID]*heldSummary{}},
 	}
 	l.states.Store(&states{})
+	l.heldUp.Store(&heldUp{})
 	l.firstFetches.Store(&map[groupPartition]firstFetch{})
 	l.beyondEnd.Store(&map[groupPartition]bool{})
 	l.times.Store(newTimes(nil))
@@ -162,6 +168,7 @@ func (l *Lag) Update(ctx context.Context) {
 	waits := s.times.waits
 	l.sampleTimes(ctx, s.times)
 	l.summarize(shards, s, waits)
+	l.sampleHeldUp(ctx, s, waits)
 }
 
 // pass makes a sample, which is nil if ctx has ended. It also returns the partitions that had no timeline.
@@ -239,7 +246,8 @@ func (s *sample) add(p groupPosition, of span) {
 	if _, has := s.sums[p.Group]; has || (complete && s.sumsQuota.take(one, maxSampled)) {
 		s.sums[p.Group] += one.lag
 	}
-	if p.Offset >= 0 && !p.IsNote && s.committedQuota.take(one, maxStandstills) {
+	hasBegun := p.Offset >= 0 || p.first.Offset >= 0
+	if hasBegun && p.share == nil && !p.IsNote && s.committedQuota.take(one, maxStandstills) {
 		s.committed = append(s.committed, committedLag{one.groupPartition, p.Offset, one.lag})
 	}
 }

@@ -21,6 +21,8 @@ type probe struct {
 	written instant
 	// final: the answer cannot change.
 	answered, found, final bool
+	// producer is that of the open transaction which holds the record back, if the leader has named one.
+	producer *int64
 	// used and wanted are about the sample in progress.
 	used, wanted bool
 }
@@ -54,6 +56,8 @@ type peekAnswer struct {
 	Timestamp int64 `json:"timestamp"`
 	Found     bool  `json:"found,omitempty"`
 	Final     bool  `json:"final,omitempty"`
+	// Producer is that of the oldest open transaction, if a record is found but not final. Release 0.10 sends none.
+	Producer *int64 `json:"producer,omitempty"`
 }
 
 func (l *Lag) servePeek(ctx context.Context, questions []peekQuestion) ([]peekAnswer, error) {
@@ -69,7 +73,10 @@ func (l *Lag) servePeek(ctx context.Context, questions []peekQuestion) ([]peekAn
 		if p := l.opt.Partitions.Get(q.Partition); p != nil {
 			// After an error the lag is unknown. Readers and the scrubber report corruption.
 			if first, final, err := p.Peek(q.From); err == nil {
-				a = peekAnswer{first.Offset, first.Timestamp, first.Found, final}
+				a = peekAnswer{Offset: first.Offset, Timestamp: first.Timestamp, Found: first.Found, Final: final}
+			}
+			if open, ok := p.Oldest(); ok && a.Found && !a.Final {
+				a.Producer = &open.ProducerID
 			}
 		}
 		answers = append(answers, a)
@@ -140,7 +147,7 @@ func (p *probe) take(a peekAnswer, now instant, date int64) {
 		return
 	}
 	p.offset, p.written = a.Offset, never
-	p.answered, p.found, p.final = true, a.Found, a.Final
+	p.answered, p.found, p.final, p.producer = true, a.Found, a.Final, a.Producer
 	if a.Found && a.Timestamp > 0 && a.Timestamp <= date {
 		p.written = now - time.Duration(min(date-a.Timestamp, maxAge.Milliseconds()))*time.Millisecond
 	}

@@ -45,11 +45,13 @@ type topicLag struct {
 // wait is a record that may be the oldest one of a group in a partition.
 type wait struct {
 	// seconds is the result. It is the largest one of the partition's waits.
-	seconds *int64
-	shard   ident.RaftGroupID
-	in      *timeline
-	from    int64
-	probe   *probe
+	seconds   *int64
+	of        *topicLag
+	partition int32
+	shard     ident.RaftGroupID
+	in        *timeline
+	from      int64
+	probe     *probe
 	// due is the time since the record became due. ago is the time since the leader has named the record.
 	due, ago time.Duration
 	// moves: the group had another offset in the last sample.
@@ -133,6 +135,7 @@ func (t *times) add(p *groupPosition, in *timeline, state string, backlog Backlo
 	}
 
 	w := wait{seconds: &topic.Seconds[n], shard: p.shard.id, in: in, due: math.MaxInt64}
+	w.of, w.partition = topic, p.Partition
 	w.from = p.facts(in.span).Next()
 	w.moves = n < len(topic.before) && topic.before[n] != p.Offset
 	var due sharestate.Backlog

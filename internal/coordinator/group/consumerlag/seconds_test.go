@@ -91,7 +91,7 @@ func TestProbesTakeTurns(t *testing.T) {
 		}
 		wanted := next.wanted(0, turn)
 		for _, w := range wanted {
-			w.take(peekAnswer{w.offset, 1000, true, true}, 0, 61_000)
+			w.take(peekAnswer{Offset: w.offset, Timestamp: 1000, Found: true, Final: true}, 0, 61_000)
 		}
 		next.finish(0)
 		in.sweep()

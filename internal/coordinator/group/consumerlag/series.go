@@ -116,9 +116,9 @@ func (l *Lag) Collect(ch chan<- prometheus.Metric) {
 	metric.Dropped(ch, "lag_handover", int(l.summaries.dropped.Load()))
 }
 
-// Problems returns the notes about removed records, special states and dropped series.
+// Problems returns the notes about removed records, special states, groups that are held up, and dropped series.
 func (l *Lag) Problems() []api.GroupProblem {
-	notes := append(l.losses.notes(l.opt.Wall()), l.states.Load().notes()...)
+	notes := slices.Concat(l.losses.notes(l.opt.Wall()), l.states.Load().notes(), l.heldUpNotes())
 	if sample := l.sampled.Load(); sample != nil && sample.dropped > 0 {
 		notes = append(notes, api.GroupProblem{Problem: api.Problem{
 			Kind: api.SeriesDropped, Level: api.LevelNote,

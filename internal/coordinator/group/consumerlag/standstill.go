@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/coordinator/group"
 )
 
 // A partition is overdue if its committed offset stands still for too long while it has lag. The time of a commit
@@ -23,7 +22,7 @@ type groupPartition struct {
 	partition    int32
 }
 
-// standstill is the past of a committed offset.
+// standstill is the past of a committed offset, which is -1 before the first commit.
 type standstill struct {
 	offset int64
 	// still is the time for which the offset has had lag and has not moved.
@@ -48,6 +47,8 @@ func (s standstill) next(offset, lag int64) standstill {
 	return s
 }
 
+func (s standstill) isOverdue() bool { return s.still >= max(minPatience, 2*s.pause) }
+
 // standstills has the partitions that have lag or a long pause.
 type standstills struct {
 	mu sync.Mutex
@@ -59,6 +60,8 @@ type standstills struct {
 type sampledStandstill struct {
 	standstill
 	sample int
+	// isReset: an operator sets the offset, so the time until it moves is no pause of the consumer.
+	isReset bool
 }
 
 // committedLag is a committed offset with its lag.
@@ -78,8 +81,12 @@ func (all *standstills) add(lags []committedLag) {
 	all.samples++
 	for _, o := range lags {
 		kept, s := all.of[o.groupPartition], standstill{}
+		isReset := kept != nil && kept.isReset
 		if kept != nil {
 			s = kept.standstill
+		}
+		if isReset && o.offset != s.offset {
+			s.still, isReset = 0, false
 		}
 		if s = s.next(o.offset, o.lag); !s.lags && 2*s.pause <= minPatience {
 			continue
@@ -88,18 +95,18 @@ func (all *standstills) add(lags []committedLag) {
 			kept = &sampledStandstill{}
 			all.of[o.groupPartition] = kept
 		}
-		*kept = sampledStandstill{s, all.samples}
+		*kept = sampledStandstill{s, all.samples, isReset}
 	}
 	maps.DeleteFunc(all.of, func(_ groupPartition, s *sampledStandstill) bool { return s.sample != all.samples })
 }
 
-// Standstill returns for how long an offset that a group here has committed has not moved although it has lag.
-func (l *Lag) Standstill(o group.CommittedOffset) api.Standstill {
-	s, ok := l.standstills.get(groupPartition{o.Group, o.Topic, o.Partition})
-	if !ok || s.offset != o.Offset {
-		return api.Standstill{}
+// NoteReset notes that an operator sets the offset of a group in a partition.
+func (l *Lag) NoteReset(name, topic string, partition int32) {
+	l.standstills.mu.Lock()
+	defer l.standstills.mu.Unlock()
+	if s := l.standstills.of[groupPartition{name, topic, partition}]; s != nil {
+		s.isReset = true
 	}
-	return api.Standstill{Seconds: int64(s.still / time.Second), Overdue: s.still >= max(minPatience, 2*s.pause)}
 }
 
 // get returns the standstill of a partition, if it has one.
@@ -119,5 +126,5 @@ func (all *standstills) adopt(key groupPartition, s standstill) {
 	if all.of == nil {
 		all.of = map[groupPartition]*sampledStandstill{}
 	}
-	all.of[key] = &sampledStandstill{s, all.samples}
+	all.of[key] = &sampledStandstill{standstill: s, sample: all.samples}
 }

@@ -165,7 +165,7 @@ func (l *Lag) Topics(ctx context.Context, name string, mayAsk bool) map[string]a
 				first := l.firstFetchOf(key, p.RaftGroup,
 					members.Exist() || isNew || l.consumers.mayStartIn(name, p.RaftGroup, lag.SelfAssigned))
 				lag.FirstFetches = append(lag.FirstFetches, first.Offset)
-				if first.Offset == api.UnknownFetch && !c.HasOffset(name, topic, p.Partition) {
+				if first.Offset == api.UnknownFetch && c.OffsetOf(name, topic, p.Partition) < 0 {
 					first.misses = maxMisses // a description feeds no alert, so it shows the present
 					missing.positions = append(missing.positions, searched{key, first, lag.SelfAssigned})
 				}
@@ -182,5 +182,6 @@ func (l *Lag) Topics(ctx context.Context, name string, mayAsk bool) map[string]a
 			all[p.topic].FirstFetches[p.partition] = p.first.Offset
 		}
 	}
+	l.addStandstills(name, all)
 	return all
 }

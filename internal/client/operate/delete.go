@@ -181,8 +181,16 @@ func (c *Cluster) checkRemoval(ctx context.Context, action, topic string, byClus
 	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && (!byCluster || !c.mayAlterCluster(ctx)) {
 		return topicError(action, topic, acl.Delete, kerr.TopicAuthorizationFailed, "")
 	}
-	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDescribeConfigs) {
+
+	// The node refuses to delete a mirror, but it may forward a deletion of records to the source.
+	describes := slices.Contains(all[topic].AuthorizedOperations, kadm.OpDescribeConfigs)
+	if !describes && byCluster {
 		return nil
+	}
+	if !describes {
+		return hint.With(api.Errorf(kerr.TopicAuthorizationFailed, "nothing was removed: without the permission "+
+			"DescribeConfigs, it is not known whether %s is a mirror whose source would lose the records", topic),
+			"an administrator grants it: chronik acl create --user NAME --operation DescribeConfigs --topic "+topic)
 	}
 	configs, err := c.topicConfigs(ctx, topic)
 	if slices.ContainsFunc(configs, func(one adminapi.Config) bool { return one.Name == mirrorSetting }) {

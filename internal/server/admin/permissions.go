@@ -54,7 +54,7 @@ func kafkaSteps(r adminapi.GetPermissions) map[string][]kafkaStep {
 		"CreateTopic":         {topic(kmsg.CreateTopics)},
 		"AlterTopic":          {topic(kmsg.IncrementalAlterConfigs)},
 		"AddPartitions":       {topic(kmsg.CreatePartitions)},
-		"EmptyTopic":          {topic(kmsg.DeleteRecords)},
+		"EmptyTopic":          {topic(kmsg.DeleteRecords), topic(kmsg.DescribeConfigs)},
 		"DeleteTopic":         {topic(kmsg.DeleteTopics)},
 		"CloneTopic":          clone,
 		"RestoreTopic":        clone,

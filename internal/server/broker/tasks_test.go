@@ -216,6 +216,37 @@ func (c tasks) withoutRights() {
 	testkit.NoErr(c.t, err)
 }
 
+// Only its settings show that a topic is a mirror, which may forward the removal to its source.
+func TestRemovalOfRecordsNeedsTheSettingsOfTheTopic(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, trio *trio) {
+		trio.Start(1, 2, 3)
+		trio.serving(1, 2, 3)
+		c := tasks{trio, trio.client(1)}
+		c.posts("/v1/topics?partitions=1&topic=t", http.StatusOK, "")
+		testkit.NoErr(t, c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr())
+		submit(t, c.parts(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
+		allow := func(op acl.Operation) {
+			c.submit(&metadata.AlterACLs{At: 1, Create: []acl.ACL{{
+				Resource: acl.Topic, Name: "t", Pattern: acl.Literal, Host: acl.Wildcard, Permission: acl.Allow,
+				Principal: "User:cleaner", Operation: op,
+			}}})
+			time.Sleep(time.Second)
+		}
+		c.submit(&metadata.SetACLMode{Mode: metadata.ACLOn, At: 1})
+
+		allow(acl.Delete)
+		_, err := c.as(1, "cleaner").EmptyTopic(t.Context(), "t", false)
+		if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+			t.Fatalf("without DescribeConfigs: %v", err)
+		}
+
+		allow(acl.DescribeConfigs)
+		if got := testkit.Must(c.as(1, "cleaner").EmptyTopic(t.Context(), "t", false)); got.Records != 1 {
+			t.Errorf("it has removed %d records, want the one that the refusal has left", got.Records)
+		}
+	})
+}
+
 // TestLossesAreAudited: each skip, reset and removal of records is in the audit log as a change. A dry run, a refusal
 // and the commit of a consumer are not.
 func TestLossesAreAudited(t *testing.T) {

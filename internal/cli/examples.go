@@ -151,7 +151,7 @@ chronik mirror status old orders
 chronik mirror verify old orders
 chronik mirror check old
 chronik mirror check old orders --step consumers
-chronik mirror promote old orders --close-source
+chronik mirror promote old orders
 chronik mirror promote old --all --if-ready
 chronik mirror promote old orders --keep-source 7d
 chronik mirror revert old orders

@@ -60,6 +60,6 @@ func TestMirrorCommandsWithoutEffectSaySo(t *testing.T) {
 	// The other lines depend on how far the mirror has come.
 	const ofTheSource = "^chronik: warning: .*cutover$"
 	o.saysOf("mirror promote m orders --dry-run", ofTheSource)
-	o.saysOf("mirror failover m orders", ofTheSource)
+	o.saysOf("mirror failover m orders --accept-loss", ofTheSource)
 	o.saysOf("mirror failover m orders", "^chronik: warning: .*: orders$")
 }

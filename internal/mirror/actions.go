@@ -72,13 +72,21 @@ func (o *operator) Pause(ctx context.Context, name string, req api.MirrorAction)
 func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	var warnings []string
 	leaders := o.opt.Gather(ctx, name, false)
+	if !req.All { // only the name of a topic accepts a loss
+		_, topics, _ := o.Find(name, req.Topics) // act reports unknown names
+		if err := diagnosis.CheckResume(topics, &leaders, req.AcceptLoss); err != nil {
+			return api.MirrorChanged{}, err
+		}
+	}
+
+	accepts := req.AcceptLoss && !req.All
 	possible := func(c *metadata.Mirroring) bool { return c.Live() || c.CopiesBack() }
 	done, err := o.act(ctx, name, req, action{"resume", possible, func(t *metadata.Topic, c *metadata.Mirroring) {
 		if !c.Live() {
-			warnings = append(warnings, rollback.Resume(t.Name, !req.All, c, leaders.Partitions(t))...)
+			warnings = append(warnings, rollback.Resume(t.Name, accepts, c, leaders.Partitions(t))...)
 			return
 		}
-		if c.Stopped.Reason == link.StopTooOld && !req.All { // the operator has accepted the risk for this topic
+		if c.Stopped.Reason == link.StopTooOld && accepts {
 			c.CaughtUpAt = o.opt.Wall().UnixMilli()
 			warnings = []string{"keys that the source has deleted may stay here; 'chronik mirror verify' finds them"}
 		}
@@ -108,13 +116,13 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 		warnings = append(warnings, o.WarnOfObstacles(ctx, name, names, req.AbortOpen)...)
 	}
 	done, err := o.act(ctx, name, req, action{"promote", possible, func(_ *metadata.Topic, c *metadata.Mirroring) {
+		closes := diagnosis.ClosesSource(req, c) || (req.CloseSource == nil && c.Promotion.CloseSource)
 		if c.State == metadata.Following {
 			c.State = metadata.Promoting
 		}
 		c.Promotion = metadata.Promotion{ // the wishes of an earlier command stay until they are carried out
 			Until:     o.opt.Wall().Add(req.Timeout).UnixMilli(),
-			AbortOpen: req.AbortOpen || c.Promotion.AbortOpen, CloseSource: req.CloseSource || c.Promotion.CloseSource,
-			KeepMs: c.Promotion.KeepMs,
+			AbortOpen: req.AbortOpen || c.Promotion.AbortOpen, CloseSource: closes, KeepMs: c.Promotion.KeepMs,
 		}
 		switch {
 		case req.KeepSource == nil:
@@ -142,6 +150,9 @@ func (o *operator) Failover(ctx context.Context, name string, req api.MirrorActi
 	possible := func(c *metadata.Mirroring) bool { return c.State != metadata.Promoted }
 	names, err := o.Choose(ctx, name, req, "fail over", possible)
 	if err != nil {
+		return api.MirrorChanged{}, err
+	}
+	if err := o.CheckFailover(ctx, name, names, req.AcceptLoss); err != nil {
 		return api.MirrorChanged{}, err
 	}
 	warnings := o.WarnOfFailover(ctx, name, names)
@@ -179,17 +190,21 @@ func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction
 	if err == nil {
 		err = s.Look(ctx, layout)
 	}
-	var created, warnings []string
+	if err == nil {
+		if all := o.JudgeReplacing(ctx, s); len(all) > 0 {
+			return api.MirrorChanged{}, diagnosis.Conflict(all[0].Advice, "nothing was changed: %v", all[0])
+		}
+	}
+
+	var created []string
 	switch {
 	case err != nil || (!req.All && len(s.Skipped) > 0):
 	case req.DryRun:
-		warnings = o.WarnOfReplacing(ctx, s)
 		created = link.Filter(names, func(name string) bool { return !s.IsSkipped(name) })
 	default:
-		warnings = o.WarnOfReplacing(ctx, s)
 		created, err = s.Submit(ctx)
 	}
-	done := api.MirrorChanged{Topics: link.OrEmpty(created), Warnings: warnings, DryRun: req.DryRun}
+	done := api.MirrorChanged{Topics: link.OrEmpty(created), DryRun: req.DryRun}
 	for _, skipped := range s.Skipped {
 		if !req.All {
 			return done, diagnosis.Conflict("'chronik mirror failover' keeps the records that are here",
@@ -201,9 +216,12 @@ func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction
 }
 
 // Delete deletes a mirror. The result has the topics that have not cut over before: they do so now, as in a failover.
-func (o *operator) Delete(ctx context.Context, name string, dry bool) (api.MirrorChanged, error) {
+func (o *operator) Delete(ctx context.Context, name string, dry, acceptLoss bool) (api.MirrorChanged, error) {
 	live, err := o.Choose(ctx, name, api.MirrorAction{All: true}, "delete", (*metadata.Mirroring).Live)
 	if err != nil {
+		return api.MirrorChanged{}, err
+	}
+	if err := o.CheckDeletion(ctx, name, live, acceptLoss); err != nil {
 		return api.MirrorChanged{}, err
 	}
 	done := api.MirrorChanged{Topics: live, Warnings: o.WarnOfDeletion(ctx, name, live), DryRun: dry}

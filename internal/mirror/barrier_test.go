@@ -134,7 +134,7 @@ func TestFollowedOffsetsWaitForTheirOutput(t *testing.T) {
 				x.expectOffset(0)
 				x.bothExplain(api.MirrorGroups)
 				x.expectStalled("from_source")
-				x.expectWarnings("failover/dry-run", "all=true")
+				x.expectWarnings("failover/dry-run", "all=true", "accept_loss=true")
 				mend()
 				x.awaitLook()
 				x.expectOffset(1)
@@ -143,7 +143,7 @@ func TestFollowedOffsetsWaitForTheirOutput(t *testing.T) {
 				lag(x, bills)
 				x.commitThere(2)
 				x.awaitLook()
-				x.do("failover", "all=true")
+				x.do("failover", "all=true", "accept_loss=true")
 				x.awaitLook()
 				x.expectOffset(1)
 			})
@@ -161,11 +161,11 @@ func TestFailoverNamesOffsetsThatMayBeAhead(t *testing.T) {
 		x.commitThere(1)
 		x.awaitLook()
 		x.expectOffset(1) // a first copy may take days
-		x.expectWarnings("failover/dry-run", "topic=bills")
+		x.expectWarnings("failover/dry-run", "topic=bills", "accept_loss=true")
 		x.consume("b")
-		x.expectWarnings("failover/dry-run", "all=true")
+		x.expectWarnings("failover/dry-run", "all=true", "accept_loss=true")
 		for range 2 {
-			x.expectWarnings("failover", "all=true")
+			x.expectWarnings("failover", "all=true", "accept_loss=true")
 		}
 	})
 }
@@ -188,7 +188,7 @@ func TestClusterThatReturnsSetsNoGroupBack(t *testing.T) {
 				time.Sleep(time.Minute)
 				x.expectOffsetThere(4)
 				x.bothExplain(api.MirrorRollbackCopy)
-				x.do("resume", "topic=orders")
+				x.do("resume", "topic=orders", "accept_loss=true")
 				x.revert()
 				x.expectOffsetThere(4)
 				x.statusExplains()

@@ -69,7 +69,7 @@ func TestCheckNamesThoseWhoStillUseTheSource(t *testing.T) {
 		x.joinThere(kafkamodel.Classic)
 		must(x.t, x.post("alter", nil, "groups=other"))
 		expectStep(x.t, x.check(), api.StepPromote, api.CheckNotReady)
-		x.promote() // so no check has closed the source, or begun a promotion of carts
+		x.promote("accept_loss=true") // so no check has closed the source, or begun a promotion of carts
 		x.await("carts", api.MirrorStateMirroring)
 		expectStep(x.t, x.check("topic=orders"), api.StepPromote, api.CheckDone)
 		for param, want := range map[string]int{"step=fly": http.StatusBadRequest, "topic=none": http.StatusNotFound} {
@@ -93,7 +93,7 @@ func TestCheckNamesMissingPermissionsAndAnswers(t *testing.T) {
 		expectStep(x.t, got, api.StepForward, api.CheckNotReady)
 		expectStep(x.t, got, api.StepCloseSource, api.CheckNotReady)
 		expectStep(x.t, got, api.StepRollbackCopy, api.CheckNotReady)
-		if got.Result != api.CheckReady || x.check("step=way-back").Result != api.CheckNotReady {
+		if x.check("step=copy").Result != api.CheckReady || x.check("step=way-back").Result != api.CheckNotReady {
 			x.t.Errorf("the wrong steps count: %+v", got)
 		}
 		x.old.Forbid(true, kafkamodel.DescribeCluster, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "*"))

@@ -18,12 +18,32 @@ import (
 
 // This file has the requests of clients that concern all mirrors. copier.Node answers those for one partition.
 
-// AwaitArrival returns when a new consumer of topics may join its consumer group here. If it must wait for longer than
-// hold, the error has a code after which the client asks again.
+// AwaitArrival returns when a new consumer of topics may join its group here. If it must wait for longer than hold, the
+// error has a code after which the client asks again.
 func (m *Mirrors) AwaitArrival(ctx context.Context, id string, topics []string, hold time.Duration) error {
+	return m.await(ctx, id, hold, func(mirror string) bool {
+		if one := m.partsOf(mirror); one != nil {
+			return one.groups.MayJoin(ctx, id, topics)
+		}
+		copied := func(t *metadata.Topic) bool { return slices.Contains(topics, t.Name) }
+		return !slices.ContainsFunc(m.opt.Metadata.Image().MirroredTopics(mirror), copied) // its link starts soon
+	})
+}
+
+// AwaitOffsets returns when a consumer group may get its offsets of topics. Its error is that of AwaitArrival. It holds
+// a request only briefly, because the member's heartbeats wait behind it.
+func (m *Mirrors) AwaitOffsets(ctx context.Context, id string, topics []string) error {
+	return m.await(ctx, id, groups.ArrivalPause, func(mirror string) bool {
+		one := m.partsOf(mirror)
+		return one == nil || one.groups.MayFetch(ctx, id, topics)
+	})
+}
+
+// await returns when each mirror that selects a group has admitted it.
+func (m *Mirrors) await(ctx context.Context, id string, hold time.Duration, admitted func(mirror string) bool) error {
 	until := time.Now().Add(hold)
 	for _, mirror := range m.opt.Metadata.Image().Mirrors() {
-		for mirror.SelectsGroup(id) && !m.mayJoin(ctx, mirror, id, topics) {
+		for mirror.SelectsGroup(id) && !admitted(mirror.Name) {
 			if m.opt.Coordinator(m.opt.Metadata.Image(), id) == nil {
 				return kerr.NotCoordinator
 			}
@@ -33,14 +53,6 @@ func (m *Mirrors) AwaitArrival(ctx context.Context, id string, topics []string, 
 		}
 	}
 	return nil
-}
-
-func (m *Mirrors) mayJoin(ctx context.Context, mirror *metadata.Mirror, id string, topics []string) bool {
-	if one := m.partsOf(mirror.Name); one != nil {
-		return one.groups.MayJoin(ctx, id, topics)
-	}
-	copied := func(t *metadata.Topic) bool { return slices.Contains(topics, t.Name) }
-	return !slices.ContainsFunc(m.opt.Metadata.Image().MirroredTopics(mirror.Name), copied) // its link starts soon
 }
 
 // GroupReset notes that an operator has set or deleted a consumer group's offsets of the topics that meet a condition.

@@ -213,7 +213,9 @@ func (o *operator) carryOut(
 	}
 	plan.Software = src.Software()
 	diagnosis.DescribePlan(ctx, s, layout, after, &plan)
-	plan.Warnings = append(plan.Warnings, o.WarnOfReplacing(ctx, s)...)
+	for _, f := range o.JudgeReplacing(ctx, s) {
+		plan.Errors = append(plan.Errors, f.Text+"; "+f.Advice)
+	}
 	if req.DryRun {
 		o.ReadACLs(ctx, src, &plan)
 	}

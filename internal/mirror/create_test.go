@@ -262,31 +262,10 @@ func TestPlanNamesGroupsAndLaterPermissions(t *testing.T) {
 	})
 }
 
-func TestGroupThatBeganWithoutItsOffsetsIsNamed(t *testing.T) {
+func TestGroupThatTheMirrorMayNotDescribeIsNamed(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
-		describe := kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "billing")
-		x.old.Forbid(true, describe)
+		x.old.Forbid(true, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "billing"))
 		x.commitThere(1)
-		x.bothExplain(api.MirrorGroups)
-		x.expectAdmitted("billing", "orders", time.Second)
-		x.consume("a", "b")
-		x.awaitLook()
-		x.bothExplain(api.MirrorGroups)
-		x.old.Forbid(false, describe)
-		x.awaitLook()
-		x.bothExplain(api.MirrorGroups) // with the source's offsets, although the write-back has replaced them
-	})
-}
-
-func TestGroupThatAddsAMirrorLaterIsNamed(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
-		x.old.CreateTopic("carts", 1).Partition(0).Append("a", "b")
-		x.await("carts", api.MirrorStateMirroring)
-		x.commitHere(2)
-		x.old.SetOffset("billing", "carts", 0, kafkamodel.Offset{At: 1})
-		x.awaitLook()
-		x.awaitHealth()
-		x.expectAdmitted("billing", "carts", time.Second)
 		x.bothExplain(api.MirrorGroups)
 	})
 }

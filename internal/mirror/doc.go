@@ -53,8 +53,8 @@
 //     that came to the source after the cutover.
 //   - M11: Writes that wait for the cutover or the source have a budget of their own, so other topics never wait.
 //   - M12: The forwarded batches of a producer always use the same connection, so none overtakes another.
-//   - M15: Each consumer group belongs to one side. Only those of the source get its offsets, and consumers that join
-//     here wait while it has members there.
+//   - M15: Each consumer group belongs to one side. Consumers that join here wait while it has members in the source,
+//     or while the mirror's user may not read the offsets that it lacks here.
 //   - M16: Followed offsets are never beyond the copy, and do not expire here. Otherwise a consumer would skip records
 //     after a failover.
 //   - M17: Members in the source are looked for with all three protocols. DescribeGroups knows neither those of
@@ -91,4 +91,8 @@
 //   - M36: The rollback reads the source's offset before it commits. It lowers only one that this coordinator has
 //     written, and commits none while the source has late records. Otherwise a cluster that returns after a loss would
 //     set the groups there back.
+//   - M37: The offsets of a group follow the source in each topic that it has not read here, and only the others go
+//     back. The same holds for the start offsets of share groups. Otherwise a group would skip the backlog of a topic.
+//   - M38: A request after which consumers would miss records is refused, unless the operator accepts the loss. A
+//     promotion closes the topics in the source, unless the operator turns that off.
 package mirror

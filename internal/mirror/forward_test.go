@@ -72,6 +72,11 @@ func TestForwardedWriteIsAnsweredWhenTheMirrorHasIt(t *testing.T) {
 
 // Rule M10: the source stores the batch of an old leader after the next one has cut over.
 func TestOldLeaderAnswersNoWriteAfterTheCutover(t *testing.T) {
+	t.Run("open source", func(t *testing.T) { forwardAcrossACutover(t, false) })
+	t.Run("closed source", func(t *testing.T) { forwardAcrossACutover(t, true) })
+}
+
+func forwardAcrossACutover(t *testing.T, closes bool) {
 	takeoverOptions{nodes: 3, forward: true}.run(t, func(x *takeover) {
 		cutOver := make(chan struct{})
 		release := sync.OnceFunc(func() { close(cutOver) })
@@ -81,14 +86,14 @@ func TestOldLeaderAnswersNoWriteAfterTheCutover(t *testing.T) {
 			return kafkamodel.Action{}
 		})
 		old := x.leader("orders", 0)
-		x.do("promote", "topic=orders")
+		x.do("promote", "topic=orders", fmt.Sprint("close_source=", closes))
 		first := x.send(sent{"c", 7, 0})
 		time.Sleep(time.Second / 4)
 		x.isolate(old, x.r.Net.Cut)
 		x.r.Eventually(time.Minute, "the cutover", func() error {
 			var status api.Mirror
 			err := x.Get(old%3+1, "/v1/mirrors/old", &status)
-			if err == nil && status.Topics[0].State != api.MirrorStatePromoted {
+			if err == nil && (status.Topics[0].State != api.MirrorStatePromoted || status.Topics[0].Closing) {
 				err = fmt.Errorf("%+v", status.Topics[0])
 			}
 			return err
@@ -98,7 +103,9 @@ func TestOldLeaderAnswersNoWriteAfterTheCutover(t *testing.T) {
 			x.t.Fatalf("the old leader answers %+v", got)
 		}
 		x.isolate(old, x.r.Net.Heal)
-		x.awaitOrders("the late write", func(got api.MirrorTopic) bool { return got.LateRecords == 1 })
+		if !closes {
+			x.awaitOrders("the late write", func(got api.MirrorTopic) bool { return got.LateRecords == 1 })
+		}
 		x.expectValues(0, "a", "b")
 		x.expectStored(x.send(sent{"c", 7, 0}), 2)
 	})

@@ -393,7 +393,7 @@ func TestNextCoordinatorKnowsTheSideOfAConsumerGroup(t *testing.T) {
 
 func TestConsumersDoNotWaitForTheSourceAfterTheCutover(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
-		x.promote()
+		x.promote("close_source=false")
 		x.orders.Partition(0).Append("late")
 		x.expectStored(x.send(sent{value: "own"}), 2)
 		x.commitThere(3) // it has read the late write

@@ -178,7 +178,7 @@ func TestClosingDelaysNoOtherCutover(t *testing.T) {
 		})
 		x.promote("close_source=true")
 		time.Sleep(2 * time.Second)
-		x.do("failover", "topic=carts")
+		x.do("failover", "topic=carts", "accept_loss=true")
 		time.Sleep(2 * time.Second)
 		if got, err := x.topic("carts"); !got.CutOver {
 			x.t.Fatalf("%+v, %v", got, err)
@@ -262,7 +262,7 @@ func TestPromotedTopicThatIsDeletedIsNotCopiedAgain(t *testing.T) {
 // Rule M22.
 func TestLateWritesAreReportedAndNotAppended(t *testing.T) {
 	takeoverOptions{partitions: 2}.run(t, func(x *takeover) {
-		x.promote()
+		x.promote("close_source=false")
 		x.expectStored(x.send(sent{value: "own"}), 2)
 		x.orders.Partition(0).Append("late")
 		x.orders.Partition(1).Append("late", "late")
@@ -422,7 +422,7 @@ func TestClosedSourceTakesItsOwnWrites(t *testing.T) {
 
 func TestSourceThatAnOlderReleaseHasClosedIsRepaired(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
-		x.promote()
+		x.promote("close_source=false")
 		x.orders.Set("max.message.bytes", "1")
 		x.Stop(1)
 		x.Start(1)
@@ -487,10 +487,11 @@ func TestDryRunsWarnAndChangeNothing(t *testing.T) {
 			kafkamodel.Member{ID: "m", Topics: map[string][]int32{"carts": nil}})
 		x.old.SetOffset("moved", "orders", 0, kafkamodel.Offset{At: 1})
 		x.blockPromotion()
-		mentions(x.t, x.expectWarnings("promote/dry-run", "all=true", "close_source=true").Topics, "orders")
-		mentions(x.t, x.expectWarnings("failover/dry-run", "all=true").Topics, "orders")
-		mentions(x.t, x.expectWarnings("delete/dry-run").Topics, "orders")
-		x.expectWarnings("promote", "all=true", "dry_run=true")
+		const accept = "accept_loss=true"
+		mentions(x.t, x.expectWarnings("promote/dry-run", "all=true", "close_source=true", accept).Topics, "orders")
+		mentions(x.t, x.expectWarnings("failover/dry-run", "all=true", accept).Topics, "orders")
+		mentions(x.t, x.expectWarnings("delete/dry-run", accept).Topics, "orders")
+		x.expectWarnings("promote", "all=true", "dry_run=true", accept)
 		time.Sleep(15 * time.Second)
 		if got, err := x.topic("orders"); got.State != api.MirrorStateMirroring || len(x.orders.Settings()) > 0 {
 			x.t.Fatalf("%+v, %v; the source has the settings %v", got, err, x.orders.Settings())
@@ -501,7 +502,7 @@ func TestDryRunsWarnAndChangeNothing(t *testing.T) {
 func TestGroupThatStaysInTheSourceIsNamed(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.joinThere(kafkamodel.Consumer) // it has not committed yet
-		x.promote()
+		x.promote("accept_loss=true")
 		x.bothExplain(api.MirrorGroups)
 		x.switchOffSource() // as at the end of each takeover
 		time.Sleep(time.Minute)
@@ -513,7 +514,7 @@ func TestGroupThatStaysInTheSourceIsNamed(t *testing.T) {
 func (x *takeover) failOver() api.MirrorTopic {
 	x.t.Helper()
 	began := time.Now()
-	x.do("failover", "topic=orders")
+	x.do("failover", "topic=orders", "accept_loss=true")
 	got := x.awaitOrders("the failover", func(got api.MirrorTopic) bool {
 		return got.State == api.MirrorStateFailedOver && got.CutOver
 	})
@@ -583,7 +584,7 @@ func TestFailoverDoesNotWaitForAPromotion(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		time.Sleep(12 * time.Second)
 		x.switchOffSource()
-		x.do("promote", "topic=orders")
+		x.do("promote", "topic=orders", "accept_loss=true")
 		time.Sleep(time.Second)
 		x.failOver()
 		x.expectStored(x.send(sent{value: "c"}), 2)

@@ -117,7 +117,7 @@ func (x *takeover) tryCommit(offset int64) error {
 func TestRollbackCopiesCommittedRecordsAndTranslatesOffsets(t *testing.T) {
 	for _, flavour := range []kafkamodel.Flavour{kafkamodel.Kafka4, kafkamodel.Kafka22} {
 		takeoverOptions{flavour: flavour}.run(t, func(x *takeover) {
-			x.promoteAndKeep()
+			x.promoteAndKeep("close_source=false")
 			x.switchOffSource()                       // so that no anchor lies between the records
 			x.writeHere("c")                          // 2
 			x.transaction("t", "d", "e")(true)        // 3 to 5
@@ -255,7 +255,8 @@ func TestWriteOfSomebodyElseStopsTheRollback(t *testing.T) {
 			x.expectWarnings("resume", "all=true")
 			time.Sleep(time.Minute)
 			x.awaitBackStop("late records")
-			x.do("resume", "topic=orders")
+			x.refuses("resume", "topic=orders")
+			x.do("resume", "topic=orders", "accept_loss=true")
 			x.expectThere("c", "forgotten", "d", "e")
 			x.commitHere(4) // before e
 			x.expectWarnings("revert/dry-run", "all=true")
@@ -292,7 +293,7 @@ func TestStoppedRollbackShowsItsLastWrites(t *testing.T) {
 		if p := got.Details[0]; p.RollbackCopy.CopiedTo != 3 || p.RollbackCopy.SourceEnd != 3 || p.LateFrom != 3 {
 			x.t.Errorf("the rollback is %+v, with late records from %d", p.RollbackCopy, p.LateFrom)
 		}
-		x.do("resume", "topic=orders")
+		x.do("resume", "topic=orders", "accept_loss=true")
 		x.expectThere("c", "late", "d")
 	})
 }
@@ -301,7 +302,7 @@ func TestStoppedRollbackShowsItsLastWrites(t *testing.T) {
 func TestRollbackGoesOnAfterTheSourceHasRemovedItsRecords(t *testing.T) {
 	for flavour, want := range [][]string{kafkamodel.Kafka4: {"d"}, kafkamodel.Kafka22: {"c", "d"}} {
 		takeoverOptions{flavour: kafkamodel.Flavour(flavour)}.run(t, func(x *takeover) {
-			x.promoteAndKeep()
+			x.promoteAndKeep("close_source=false")
 			time.Sleep(5 * time.Second)
 			remove := func(kmsg.Response) { go x.orders.Partition(0).MoveStart(3) }
 			x.onRequest(kmsg.Produce, func(kafkamodel.Call) kafkamodel.Action {
@@ -312,7 +313,7 @@ func TestRollbackGoesOnAfterTheSourceHasRemovedItsRecords(t *testing.T) {
 			x.old.Hook(nil)
 			if len(want) > 1 {
 				golden(x.t, "stop", x.awaitBackStop("late records").Problem)
-				x.do("resume", "topic=orders")
+				x.do("resume", "topic=orders", "accept_loss=true")
 			}
 			x.writeHere("d")
 			x.revert()
@@ -325,7 +326,7 @@ func TestRollbackGoesOnAfterTheSourceHasRemovedItsRecords(t *testing.T) {
 
 func TestOldKafkaForgetsTheProducerOfTheRollback(t *testing.T) {
 	takeoverOptions{flavour: kafkamodel.Kafka22}.run(t, func(x *takeover) {
-		x.promoteAndKeep()
+		x.promoteAndKeep("close_source=false")
 		x.writeHere("c")
 		x.expectThere("c")
 		x.orders.Partition(0).ForgetProducers()
@@ -569,7 +570,7 @@ func TestRandomRollback(t *testing.T) {
 			o.run(t, func(x *takeover) {
 				w := &backWalk{takeover: x, random: rand.New(rand.NewPCG(uint64(seed), 1)), want: []string{"a", "b"}}
 				w.plain = x.Client(kgo.DefaultProduceTopic("orders"))
-				x.promoteAndKeep()
+				x.promoteAndKeep("close_source=false")
 				for i := range 40 {
 					if i == 36 {
 						w.heal()

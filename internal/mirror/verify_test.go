@@ -100,7 +100,7 @@ func TestVerifyComparesTransactions(t *testing.T) {
 		p.AppendAs(producer, "a=open")
 		s := copied(r, old)
 		s.checkVerified("t", 1, "")
-		s.do("failover", "topic=t")
+		s.do("failover", "topic=t", "accept_loss=true")
 		p.Commit(producer)
 		must(r.T, s.Client().ProduceSync(r.T.Context(), &kgo.Record{Topic: "t"}).FirstErr())
 		s.checkVerified("t", 1, "transaction")
@@ -149,7 +149,7 @@ func TestHealthAndMetricsNameProblems(t *testing.T) {
 		s.shows(`"kind":"`+health.MirrorWaits+`"`, "/v1/overview")
 		r.Net.Heal(inproc.Everyone, old.Addrs()...)
 		p.Withhold(false)
-		s.do("failover", "topic=carts")
+		s.do("failover", "topic=carts", "accept_loss=true")
 		s.awaitHealth()
 	})
 }

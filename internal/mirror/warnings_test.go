@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -33,32 +34,10 @@ func (x *takeover) addCarts() {
 	x.await("carts", api.MirrorStateMirroring)
 }
 
-func TestReplacingAMirrorNamesItsRunningConsumers(t *testing.T) {
-	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
-		x.addCarts()
-		x.consume("a", "b") // billing has left
-		defer x.member("shop", "carts").Close()
-		defer x.member("audit", "orders").Close()
-		defer x.member("modern", "orders", kgo.ServerSideBalancer()).Close()
-		x.renew()
-		x.await("orders", api.MirrorStateStopped)
-		for _, action := range []string{"recopy", "recopy/dry-run"} {
-			x.expectWarnings(action, "topic=orders", "dry_run=true")
-		}
-		x.await("orders", api.MirrorStateStopped)
-		x.expectWarnings("recopy", "topic=orders")
-		x.await("orders", api.MirrorStateMirroring)
-		x.do("delete")
-		for _, dry := range []string{"dry_run=true", "dry_run=false"} {
-			golden(x.t, dry, x.plan(x.old.Addrs(), "topics=orders", "replace=true", dry).Warnings...)
-		}
-	})
-}
-
 func TestFailoverAndDeletionWarnWithoutADryRun(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.addCarts()
-		x.expectWarnings("failover", "topic=orders")
+		x.expectWarnings("failover", "topic=orders", "accept_loss=true")
 		x.awaitOrders("the switch", func(t api.MirrorTopic) bool { return t.CutOver })
 		x.orders.Partition(0).Append("late")
 		x.awaitOrders("a late record", func(t api.MirrorTopic) bool { return t.LateRecords > 0 })
@@ -75,31 +54,37 @@ func TestFailoverAndDeletionWarnWithoutADryRun(t *testing.T) {
 	})
 }
 
-// beginBlind lets "billing" begin here, while the mirror's user may not describe it. It returns that permission.
-func (x *takeover) beginBlind() kafkamodel.Right {
+// impatient lets a group wait only a second for the source.
+var impatient = takeoverOptions{params: []string{"group_wait_seconds=1"}}
+
+// beginBlind lets "billing" begin here while the source does not answer for it. The source answers again afterwards.
+func (x *takeover) beginBlind() {
 	x.t.Helper()
-	describe := kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "billing")
-	x.old.Forbid(true, describe)
+	x.onRequest(kmsg.DescribeGroups, func(kafkamodel.Call) kafkamodel.Action {
+		return kafkamodel.Action{Edit: func(resp kmsg.Response) {
+			resp.(*kmsg.DescribeGroupsResponse).Groups[0].ErrorCode = kerr.UnknownServerError.Code
+		}}
+	})
 	x.commitThere(1)
 	x.consume("a", "b")
 	x.awaitLook() // by then the write-back has failed
 	x.bothExplain(api.MirrorGroups)
-	return describe
+	x.old.Hook(nil)
+	x.awaitLook()
 }
 
 func TestResetEndsTheWarningOfMissedOffsets(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
+	impatient.run(t, func(x *takeover) {
 		x.beginBlind()
-		x.awaitLook()
+		x.bothExplain(api.MirrorGroups) // with the source's offsets, although the write-back has replaced them
 		x.commitHere(1)
 		x.awaitHealth()
 	})
 }
 
 func TestDeletionEndsTheWarningOfMissedOffsets(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
-		x.old.Forbid(false, x.beginBlind())
-		x.awaitLook()
+	impatient.run(t, func(x *takeover) {
+		x.beginBlind()
 		x.healthExplains(api.MirrorGroups)
 		_, err := kadm.NewClient(x.Client()).DeleteGroup(context.Background(), "billing")
 		must(x.t, err)
@@ -108,7 +93,7 @@ func TestDeletionEndsTheWarningOfMissedOffsets(t *testing.T) {
 }
 
 func TestHealthNamesTheWorstGroupFirst(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
+	impatient.run(t, func(x *takeover) {
 		x.beginBlind()
 		x.old.SetOffset("audit", "orders", 0, kafkamodel.Offset{At: 1})
 		x.old.Forbid(true, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "audit"))

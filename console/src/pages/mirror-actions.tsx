@@ -1,7 +1,9 @@
+import { useState } from "preact/hooks";
 import { Question } from "../action";
 import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { counted, visible } from "../format";
+import { Check } from "../parts";
 import { Guarded } from "../permissions";
 import type { Mirror, MirrorChanged, MirrorState, MirrorTopic } from "../types";
 import { Checklist } from "./mirror-check";
@@ -62,8 +64,9 @@ const promote: Kind = {
   text:
     "This cluster becomes the owner, and no record is lost. Writes wait here instead of being refused, so restart the producers with this cluster's address now. " +
     "The cutover of a topic happens when this cluster has all records, no transaction is open, and the source has had no write for 10 s. If that does not happen within 5 minutes, it stays a mirror. " +
-    "Later writes to the source are not copied, and consumers that still read there get nothing new. For a rollback, run the command with --keep-source 7d.",
-  // A second promotion would replace the flags of the first one, such as --close-source.
+    "The source gets no new records afterwards, so the promotion is refused while groups read there. " +
+    "For a rollback, run the command with --keep-source 7d.",
+  // A second promotion would replace the timeout of the first one.
   states: ["copying", "mirroring"],
   done: (topics) => `The promotion of ${topics} has begun.`,
 };
@@ -107,26 +110,57 @@ export function MirrorButtons(props: { mirror: Mirror; choose: Choose }) {
   );
 }
 
+/** The dry run of a promotion. The node refuses it, like the promotion itself, if consumers would miss records. */
+const PromotionPreview = ({ topics, warnings }: MirrorChanged) => (
+  <>
+    <p>This promotes {counted(items(topics).length, "topic")}.</p>
+    {items(warnings).map((text) => (
+      <p key={text} class="failure doubt">
+        Warning: {visible(text)}.
+      </p>
+    ))}
+  </>
+);
+
 export function MirrorQuestion(props: { wish: Wish; close: () => void; onDone: () => void }) {
   const { kind, mirror, topic } = props.wish;
   const command = useCommand();
+  const [leavesOpen, setLeavesOpen] = useState(false);
+  const [acceptsLoss, setAcceptsLoss] = useState(false);
   const outcome = (changed: MirrorChanged): string => {
     const n = items(changed.topics).length;
     const warnings = (changed.warnings ?? []).map((text) => `Warning: ${visible(text)}.`);
     return [n > 0 ? kind.done(counted(n, "topic")) : "No topic has changed.", ...warnings].join(" ");
   };
+
+  const path = withQuery<"PauseMirror" | "ResumeMirror" | "PromoteMirror">(`${mirrorPath(mirror)}/${kind.verb}`, {
+    ...(topic ? { topic } : { all: true }),
+    ...(leavesOpen && { close_source: false }),
+    ...(acceptsLoss && { accept_loss: true }),
+  });
+  const chosen = [!topic && "--all", leavesOpen && "--close-source=false", acceptsLoss && "--accept-loss"];
+  const flags = chosen.filter((flag) => flag !== false);
   return (
     <Question<MirrorChanged>
       label={kind.label}
       title={`${kind.question} ${topic ? visible(topic) : `all topics of ${visible(mirror)}`}?`}
       text={kind.text}
-      path={withQuery<"PauseMirror" | "ResumeMirror" | "PromoteMirror">(`${mirrorPath(mirror)}/${kind.verb}`, topic ? { topic } : { all: true })}
-      command={topic ? command(["mirror", kind.verb], [mirror, topic]) : command(["mirror", kind.verb], [mirror], ["--all"])}
+      path={path}
+      command={command(["mirror", kind.verb], topic ? [mirror, topic] : [mirror], flags)}
+      preview={kind === promote ? PromotionPreview : undefined}
+      disabled={kind === resumeTooOld && !acceptsLoss}
       done={outcome}
       close={props.close}
       onDone={props.onDone}
     >
-      {kind === promote && <Checklist mirror={mirror} topic={topic} neededOnly />}
+      {kind === resumeTooOld && <Check label="Accept that deleted keys may stay" value={acceptsLoss} set={setAcceptsLoss} />}
+      {kind === promote && (
+        <>
+          <Checklist mirror={mirror} topic={topic} neededOnly />
+          <Check label="Leave the source open, and lose later writes to it" value={leavesOpen} set={setLeavesOpen} />
+          <Check label="Accept that consumers may miss records" value={acceptsLoss} set={setAcceptsLoss} />
+        </>
+      )}
     </Question>
   );
 }

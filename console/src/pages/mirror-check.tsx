@@ -86,7 +86,7 @@ export function Checklist(props: { mirror: string; topic?: string; states?: stri
           Check again
         </button>
       </p>
-      {row && row.result !== "done" && <p>The size in the source is {row.bytes < 0 ? "unknown" : row.tiered ? `about ${bytes(row.bytes)}, with its tiers` : bytes(row.bytes)}.</p>}
+      {row && row.steps?.promote !== "done" && <p>The size in the source is {row.bytes < 0 ? "unknown" : row.tiered ? `about ${bytes(row.bytes)}, with its tiers` : bytes(row.bytes)}.</p>}
       {items(check?.steps)
         .filter((step) => step.needed || !neededOnly)
         .map((step) => (

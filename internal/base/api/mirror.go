@@ -259,9 +259,14 @@ type MirrorAction struct {
 	DryRun bool
 	// Timeout limits a promotion or a revert.
 	Timeout time.Duration
-	// These are for a promotion. KeepSource is the duration of the rollback; nil: no change.
-	AbortOpen, CloseSource bool
-	KeepSource             *time.Duration
+	// AcceptLoss: the action goes on although consumers may miss records.
+	AcceptLoss bool
+	// The others are for a promotion.
+	AbortOpen bool
+	// CloseSource is nil for the default: the topics whose cutover begins are closed in the source.
+	CloseSource *bool
+	// KeepSource is the duration of the rollback; nil: no change.
+	KeepSource *time.Duration
 }
 
 // MirrorChanged has the topics that an action on a mirror has changed, or would change.

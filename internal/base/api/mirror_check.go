@@ -16,7 +16,7 @@ const (
 var MirrorSteps = []string{StepCopy, StepConsumers, StepForward, StepPromote, StepCloseSource, StepRollbackCopy}
 
 // UsualSteps are the steps that every migration has.
-var UsualSteps = []string{StepCopy, StepConsumers, StepPromote}
+var UsualSteps = []string{StepCopy, StepConsumers, StepPromote, StepCloseSource}
 
 // The results of a check.
 const (

@@ -27,24 +27,33 @@ type step struct {
 	request func(topics adminapi.MirrorTopics, dry bool) change
 }
 
-// These steps have no options.
-var (
-	recopy = step{"recopy", func(t adminapi.MirrorTopics, dry bool) change {
-		return adminapi.RecopyMirror{MirrorTopics: t, DryRun: dry}
-	}}
-	failover = step{"failover", func(t adminapi.MirrorTopics, dry bool) change {
-		return adminapi.FailOverMirror{MirrorTopics: t, DryRun: dry}
-	}}
-	deletion = step{"delete", func(t adminapi.MirrorTopics, dry bool) change {
-		return adminapi.DeleteMirror{Mirror: t.Mirror, DryRun: dry}
-	}}
+var recopy = step{"recopy", func(t adminapi.MirrorTopics, dry bool) change {
+	return adminapi.RecopyMirror{MirrorTopics: t, DryRun: dry}
+}}
+
+// The names of the steps that need a treatment of their own.
+const (
+	failoverStep = "failover"
+	deletionStep = "delete"
 )
+
+func failover(acceptLoss bool) step {
+	return step{failoverStep, func(t adminapi.MirrorTopics, dry bool) change {
+		return adminapi.FailOverMirror{MirrorTopics: t, AcceptLoss: acceptLoss, DryRun: dry}
+	}}
+}
+
+func deletion(acceptLoss bool) step {
+	return step{deletionStep, func(t adminapi.MirrorTopics, dry bool) change {
+		return adminapi.DeleteMirror{Mirror: t.Mirror, AcceptLoss: acceptLoss, DryRun: dry}
+	}}
+}
 
 // dryRun returns the verdict that an action would get now.
 func (m *Mirror) dryRun(ctx context.Context, action step, chosen adminapi.MirrorTopics) (api.MirrorChanged, error) {
 	feature := "dry run of 'mirror " + action.name + "'"
 	would, err := connect.AskOneNode(ctx, m.cl, action.request(chosen, true), mirrorTimeout, feature)
-	if err == nil && action.name != deletion.name && len(would.Topics)+len(would.AlreadyPromoted) == 0 {
+	if err == nil && action.name != deletionStep && len(would.Topics)+len(would.AlreadyPromoted) == 0 {
 		err = m.noTopic()
 	}
 	return would, err

@@ -73,7 +73,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	c.Flags().BoolVar(&open, "open", false,
 		"let all clients read the mirrored topics, although the source authenticates")
 	c.Flags().BoolVar(&replace, "replace", false,
-		"delete topics of the same names here, with their records; stop their consumers first")
+		"delete topics of the same names here, with their records, unless groups read them")
 	consent.Register(c)
 	c.Flag("yes").Usage = "do not ask before --replace deletes topics"
 	return c

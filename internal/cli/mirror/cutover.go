@@ -26,10 +26,15 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 	"The topics cut over when they have all records, no transaction is open, and the source has had no write for " +
 	"10 s. Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay " +
 	"mirrors.\n\n" +
+	"After the cutover, the topics are closed in the source, so that a forgotten producer gets an error. With " +
+	"`--close-source=false` they stay open, and later writes there are never copied. The command refuses while " +
+	"groups read the topics in the source, or if the source does not show its groups. `--accept-loss` overrides " +
+	"that.\n\n" +
 	"With `--keep-source 7d`, the source gets all new records and offsets for 7 days, so that " +
-	"`chronik mirror revert` takes seconds. For a promoted topic, the flag sets a new end, and 0 ends it now.\n\n" +
+	"`chronik mirror revert` takes seconds. Until then it stays open, and groups may read there. For a promoted " +
+	"topic, the flag sets a new end, and 0 ends it now.\n\n" +
 	"At a terminal the command shows `chronik mirror check` and its warnings, and asks " +
-	"first. `--dry-run` only shows them, and a script gets warnings about what is not ready. " +
+	"first. `--dry-run` only shows them, and a script gets warnings about the other findings. " +
 	"With `--if-ready`, nothing changes unless the check says that all the " +
 	"topics are ready.\n\n" +
 	"The cluster continues if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
@@ -37,16 +42,20 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 func newPromote(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var timeout, keep time.Duration
-	var abort, closeSource, dry, ifReady bool
+	var abort, closeSource, acceptLoss, dry, ifReady bool
 	var consent ui.Consent
 	c := a.command("promote", "take topics over from the source", promoteLong,
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
 			options := adminapi.Promotion{
-				TimeoutSeconds: new(wholeSeconds(timeout)), AbortOpen: abort, CloseSource: closeSource,
+				TimeoutSeconds: new(wholeSeconds(timeout)), AbortOpen: abort, AcceptLoss: acceptLoss,
 			}
+			if c.Flags().Changed("close-source") {
+				options.CloseSource = &closeSource
+			}
+			closesPromoted := closeSource && options.CloseSource != nil // the default spares earlier promotions
 			check := promotionCheck{steps: slices.Clone(api.UsualSteps), abort: abort, ifReady: ifReady}
-			if closeSource {
-				check.steps = append(check.steps, api.StepCloseSource)
+			if !closeSource {
+				check.steps = slices.DeleteFunc(check.steps, func(s string) bool { return s == api.StepCloseSource })
 			}
 			action := promotion(options)
 			if c.Flags().Changed("keep-source") {
@@ -71,7 +80,7 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.out.Print(c.OutOrStdout(), would, "%s", wouldPromoteText(would, closeSource))
+				return a.out.Print(c.OutOrStdout(), would, "%s", wouldPromoteText(would, closesPromoted))
 			}
 			question := cutoverQuestion("promote", ui.Either(closeSource, ", and close the source", ""))
 			if keep > 0 {
@@ -91,16 +100,17 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 			if topics == nil {
 				return err
 			}
-			text := promotedText(topics, a.unchanged, closeSource)
+			text := promotedText(topics, a.unchanged, closesPromoted)
 			return cmp.Or(a.printTopics(c, topics, text), promotionError(m.name, topics), err)
 		})
 	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the topics have not cut over by then")
 	ui.DurationVar(c.Flags(), &keep, "keep-source", 0,
 		"copy new records and offsets back to the source for this long, such as 7d")
 	c.Flags().BoolVar(&abort, "abort-open", false, "abort transactions here that are still open in the source")
-	c.Flags().BoolVar(&closeSource, "close-source", false,
+	c.Flags().BoolVar(&closeSource, "close-source", true,
 		"after the cutover, set max.message.bytes=78 and compression.type=gzip in the source, so that forgotten "+
 			"producers get an error")
+	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "go on although groups in the source may miss records")
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics, the check and the warnings")
 	c.Flags().BoolVar(&ifReady, "if-ready", false, "fail and change nothing unless 'mirror check' says ready")
 	consent.Register(c)
@@ -162,7 +172,7 @@ func (m *Mirror) cutOverTopics(
 	defer line.End()
 	for until := time.Now().Add(limit); time.Now().Before(until); {
 		var status api.Mirror
-		status, err = m.status(c.Context(), names, action.name == failover.name)
+		status, err = m.status(c.Context(), names, action.name == failoverStep)
 		text := "no node answers"
 		if err == nil {
 			topics, text = status.Topics, waitingFor(status.Topics)
@@ -247,20 +257,22 @@ func promotionError(mirror string, topics []api.MirrorTopic) error {
 		"the same command continues; --abort-open ends a transaction that hangs in the source")
 }
 
-const failoverLong = "Make this cluster the owner of topics at once, without asking the source.\n\n" +
+const failoverLong = "Make this cluster the owner of topics at once, because the source is lost.\n\n" +
 	"Records that were not copied yet are missing here. Open transactions are aborted, so the last ones may be here " +
-	"in part. The command prints the source's last known end of each partition. Use `chronik mirror promote` while " +
-	"the source runs. At a terminal the command asks first."
+	"in part. The command prints the source's last known end of each partition. It refuses while the source " +
+	"runs: use `chronik mirror promote` then. At a terminal the command asks first."
 
 func newFailover(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var consent ui.Consent
+	var acceptLoss bool
 	c := a.command("failover", "take topics over from a source that is lost", failoverLong,
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
 			if !consent.Needed(c) {
 				m.warn(c.ErrOrStderr(), []string{sourceStops})
 			}
-			if err := m.confirm(c, &consent, failover, chosen, cutoverQuestion("fail over", "")); err != nil {
+			action := failover(acceptLoss)
+			if err := m.confirm(c, &consent, action, chosen, cutoverQuestion("fail over", "")); err != nil {
 				return err
 			}
 			a.unchanged = m.topicsIn(c.Context(), chosen, api.MirrorStateFailedOver)
@@ -268,7 +280,7 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 				m.warn(c.ErrOrStderr(), []string{"nothing changes for the topics that have failed over before: " +
 					ui.SomeOf(a.unchanged)})
 			}
-			topics, err := m.cutOverTopics(c, failover, cutoverGrace, chosen)
+			topics, err := m.cutOverTopics(c, action, cutoverGrace, chosen)
 			if topics == nil {
 				return err
 			}
@@ -276,6 +288,7 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 			printFailover(&w, topics)
 			return cmp.Or(a.printTopics(c, topics, w.String()), err)
 		})
+	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "go on although the source still runs")
 	consent.Register(c)
 	return c
 }

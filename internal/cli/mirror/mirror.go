@@ -167,15 +167,17 @@ func newPause(b *connect.Bootstrap) *cobra.Command {
 
 func newResume(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
-	return a.command("resume", "resume paused or stopped topics, or cancel a promotion or a revert",
+	var acceptLoss bool
+	c := a.command("resume", "resume paused or stopped topics, or cancel a promotion or a revert",
 		"Resume copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
-			"too old resumes if it is named: then keys that the source has deleted may stay here.\n\n"+
+			"too old resumes only with its name and `--accept-loss`: then keys that the source has deleted may stay "+
+			"here.\n\n"+
 			"The command also cancels a promotion or a revert that still waits. If late records have stopped a "+
-			"rollback copy, it resumes if the topic is named. Then only the source has these records. "+
+			"rollback copy, it resumes in the same way. Then only the source has these records. "+
 			"The exit code is 1 if a rollback copy stays stopped.",
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
 			a.unchanged = m.topicsIn(c.Context(), chosen, api.MirrorStateCopying, api.MirrorStateMirroring)
-			changed, err := ask(c.Context(), m, adminapi.ResumeMirror{MirrorTopics: chosen})
+			changed, err := ask(c.Context(), m, adminapi.ResumeMirror{MirrorTopics: chosen, AcceptLoss: acceptLoss})
 			if err != nil {
 				return err
 			}
@@ -183,14 +185,17 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 			stopped, err := m.stoppedRollbacks(c.Context(), changed)
 			if len(stopped) > 0 {
 				err = hint.With(fmt.Errorf("the rollback copy stays stopped for %s", ui.SomeOf(stopped)),
-					"'chronik mirror status "+m.name+"' shows how to continue; only the name of a topic accepts its "+
-						"late records")
+					"'chronik mirror status "+m.name+"' shows how to continue; only the name of a topic with "+
+						"--accept-loss accepts its late records")
 			}
 			changed.Topics = slices.DeleteFunc(changed.Topics, func(topic string) bool {
 				return slices.Contains(stopped, topic)
 			})
 			return cmp.Or(a.print(c, "resumed", changed), err)
 		})
+	c.Flags().BoolVar(&acceptLoss, "accept-loss", false,
+		"resume the named topics although they may lack tombstones or late records")
+	return c
 }
 
 // resumeWait is the time within which a rollback that has stopped tries the source again.
@@ -222,8 +227,8 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 	c := a.command("recopy", "delete mirrored topics here, and copy them again",
 		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics. "+
 			"A topic that was reverted becomes a mirrored one again.\n\n"+
-			"Records that only this cluster has are lost. Stop the consumers of the topics first: one that runs keeps "+
-			"its position, and may skip records. The command names their groups, and at a terminal it asks first.",
+			"Records that only this cluster has are lost. The command refuses while groups read the topics, because "+
+			"a running consumer would skip records. At a terminal it asks first.",
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
 			question := func(topics []string) string {
 				return "delete the mirrored records of " +
@@ -251,20 +256,24 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 func newDelete(b *connect.Bootstrap) *cobra.Command {
 	var out ui.Result
 	var consent ui.Consent
+	var acceptLoss bool
 	c := &cobra.Command{
 		Use: "delete MIRROR", Short: "delete a mirror; its topics stay", Args: cobra.ExactArgs(1),
 		Long: "Delete a mirror. Its topics stay, with the records that they have. Those that were not promoted take " +
-			"writes from now on, as after `chronik mirror failover`. At a terminal the command asks first.",
+			"writes from now on, as after `chronik mirror failover`. At a terminal the command asks first.\n\n" +
+			"It refuses while groups read such topics here, while writes are forwarded, and while groups in the " +
+			"source read a rollback copy or lack their offsets here.",
 		RunE: func(c *cobra.Command, args []string) error {
 			m, err := Open(c.Context(), b, args[0])
 			if err != nil {
 				return err
 			}
 			question := func([]string) string { return "delete mirror " + m.name }
-			if err := m.confirm(c, &consent, deletion, adminapi.MirrorTopics{Mirror: m.name}, question); err != nil {
+			action, chosen := deletion(acceptLoss), adminapi.MirrorTopics{Mirror: m.name}
+			if err := m.confirm(c, &consent, action, chosen, question); err != nil {
 				return err
 			}
-			changed, err := ask(c.Context(), m, adminapi.DeleteMirror{Mirror: m.name})
+			changed, err := ask(c.Context(), m, action.request(chosen, false))
 			if err != nil {
 				return err
 			}
@@ -276,6 +285,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 			return out.Print(c.OutOrStdout(), changed, "deleted mirror %s", m.name)
 		},
 	}
+	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "go on although clients still get records through the mirror")
 	consent.Register(c)
 	out.Register(c)
 	return c

@@ -20,8 +20,8 @@ import (
 
 const revertLong = "Give promoted topics back to the source, without a loss.\n\n" +
 	"The topics stop taking writes here. The source gets the rest of their records, and the offsets of all consumer " +
-	"groups. Then restart the clients with the source's addresses. The records stay readable here. Share groups keep " +
-	"no position.\n\n" +
+	"groups and share groups. Then restart the clients with the source's addresses. The records stay readable " +
+	"here.\n\n" +
 	"After `chronik mirror promote --keep-source` this takes seconds. Without it, all records since the cutover are " +
 	"copied first, and a source that was closed is opened.\n\n" +
 	"If the command does not succeed within `--timeout`, the topics take writes here again. The cluster continues if " +
@@ -102,8 +102,9 @@ func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04
 
 // rollbackAdvice has the commands that go on after a rollback has stopped, by the reason.
 var rollbackAdvice = map[string]string{
-	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and continues" +
-		"; if the clients have gone back to the source, see docs/migrate/from-kafka.md#if-chronik-comes-back",
+	"late records": "stop that producer; then 'mirror resume --accept-loss' leaves these records only in the " +
+		"source, and continues; if the clients have gone back to the source, see " +
+		"docs/migrate/from-kafka.md#if-chronik-comes-back",
 	"refused": "it continues when the source takes the writes",
 }
 

@@ -58,7 +58,7 @@ type CheckMirror struct {
 	// The name of a mirrored topic. Without one, all topics are checked.
 	Topics []string `query:"topic"`
 	// A step that counts for `result`: copy, consumers, forward, promote, close-source or way-back. Without one, these
-	// are copy, consumers and promote.
+	// are copy, consumers, promote and close-source.
 	Steps []string `query:"step"`
 	// Check for a promotion that aborts open transactions.
 	AbortOpen bool `query:"abort_open"`
@@ -96,12 +96,15 @@ type ResumeMirror struct {
 	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/resume" needs:"administrator"`
 
 	MirrorTopics
+	// Resume named topics although they may lack tombstones, or only the source has their late records.
+	AcceptLoss bool `query:"accept_loss"`
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
 	DryRun bool `query:"dry_run"`
 }
 
 // PromoteMirror takes topics over from the source without a loss. The request needs either `topic` or `all`. It begins
-// the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards.
+// the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards, so the
+// request is refused while groups read there, or may do so.
 type PromoteMirror struct {
 	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/promote" needs:"administrator"`
 
@@ -115,8 +118,11 @@ type PromoteMirror struct {
 type Promotion struct {
 	// Abort the transactions here that are still open in the source.
 	AbortOpen bool `query:"abort_open"`
-	// After the cutover, change the topics in the source so that forgotten producers get an error.
-	CloseSource bool `query:"close_source"`
+	// Whether the topics are closed in the source after the cutover, so that forgotten producers get an error. Without
+	// the parameter, those are closed that this request promotes. Later writes to an open topic are never copied.
+	CloseSource *bool `query:"close_source"`
+	// Go on although groups still read in the source, or the source does not show all its groups.
+	AcceptLoss bool `query:"accept_loss"`
 	// Give up if the topics have not cut over in this time.
 	TimeoutSeconds *int64 `query:"timeout_seconds" min:"1" max:"31536000" default:"300"`
 }
@@ -152,6 +158,8 @@ type FailOverMirror struct {
 	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/failover" needs:"administrator"`
 
 	MirrorTopics
+	// Go on although the source still runs.
+	AcceptLoss bool `query:"accept_loss"`
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
 	DryRun bool `query:"dry_run" subpath:"/dry-run"`
 }
@@ -179,6 +187,8 @@ type DeleteMirror struct {
 	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/delete" needs:"administrator"`
 
 	Mirror string `path:"mirror"`
+	// Go on although clients on either side still get their records through the mirror.
+	AcceptLoss bool `query:"accept_loss"`
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
 	DryRun bool `query:"dry_run" subpath:"/dry-run"`
 }

@@ -205,7 +205,7 @@ func TestMirroredTopicsWithTheSameID(t *testing.T) {
 		s.cluster.mirror() // it has the records of another cluster
 		s.expectFetched("-1 -1")
 
-		followed := []PartitionOffset{{"t", 1, Offset{Offset: 5}}}
+		followed := []PartitionOffset{{Topic: "t", Partition: 1, Offset: Offset{Offset: 5}}}
 		testkit.NoErr(t, s.c.Follow(s.t.Context(), "g", followed, false))
 		s.cluster.mirror() // it copies the same records again
 		s.failOver()

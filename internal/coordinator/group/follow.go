@@ -14,7 +14,8 @@ import (
 )
 
 // This file lets a consumer group follow the offsets that it commits in the source of a mirror. A consumer group
-// belongs to one side (rule M15 in package mirror). Its first member or commit here ends the following.
+// belongs to one side (rule M15 in package mirror). After its first member or commit here, only the topics that it has
+// not read here go on following.
 
 // ErrGroupIsLocal is the error of Follow for a consumer group that belongs to this cluster.
 var ErrGroupIsLocal = errors.New("group: the consumer group belongs to this cluster")
@@ -24,16 +25,22 @@ type PartitionOffset struct {
 	Topic     string
 	Partition int32
 	Offset
+	// Followed is true in a Position if the offset is the source's.
+	Followed bool
 }
 
-// Position describes a consumer group for a mirror.
+// Position describes a group for a mirror.
 type Position struct {
 	// Here is false if the consumer group is unknown, or has only followed offsets.
 	Here    bool
 	Members int
 	// Silent is true if members are stored, and none of them has sent a request to this Coordinator.
-	Silent  bool
+	Silent bool
+	// Share is true for a share group. Its Offsets are its start offsets.
+	Share   bool
 	Offsets []PartitionOffset
+	// Subscribes reports whether a member subscribes to a topic.
+	Subscribes func(topic string) bool
 }
 
 // following answers the requests of mirrors.
@@ -47,7 +54,7 @@ type following struct {
 func (c *following) Position(group string) (p Position, ok bool) {
 	heard := false
 	c.shard.Do(func() {
-		ok = c.shard.Err() == nil
+		ok, p.Subscribes = c.shard.Err() == nil, c.live.subscriptionOf(group)
 		if g := c.live.groups[group]; g != nil {
 			p.Members = len(g.members)
 			for _, m := range g.members {
@@ -66,8 +73,12 @@ func (c *following) Position(group string) (p Position, ok bool) {
 	g := c.sm.st.group(group)
 	p.Here = p.Members > 0 || (g != nil && !g.followed)
 	p.Silent = !heard && g.hasMembers()
+	p.Share = g.isShare()
+	if p.Share {
+		p.Offsets = c.sm.st.startOffsets(c.live.cluster.Image(), group, c.nowMs())
+	}
 	for k, o := range c.sm.st.viewIn(c.live.cluster).storedOf(group) {
-		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o})
+		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o, g.isFollowed(o)})
 	}
 	return p, ok
 }
@@ -96,13 +107,7 @@ func (c *following) PendingTopics(ctx context.Context) (topics []string, _ error
 // group of this cluster. With giveBack, such a group belongs to the source again, unless it has members or an open
 // transaction.
 func (c *following) Follow(ctx context.Context, group string, offsets []PartitionOffset, giveBack bool) error {
-	cs := make([]committed, len(offsets))
-	for i, o := range offsets {
-		cs[i] = committed{o.Topic, o.Partition, Offset{Offset: o.Offset.Offset, LeaderEpoch: o.LeaderEpoch}}
-		if len(o.Metadata) <= maxString {
-			cs[i].offset.Metadata = o.Metadata
-		}
-	}
+	cs := markedAsFollowed(offsets)
 	done := make(chan error, 1)
 	c.shard.Do(func() {
 		switch g := c.live.groups[group]; {
@@ -123,6 +128,19 @@ func (c *following) Follow(ctx context.Context, group string, offsets []Partitio
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// markedAsFollowed returns offsets of the source as they are stored here.
+func markedAsFollowed(offsets []PartitionOffset) []committed {
+	cs := make([]committed, len(offsets))
+	for i, o := range offsets {
+		cs[i] = committed{o.Topic, o.Partition, Offset{Offset: o.Offset.Offset, LeaderEpoch: o.LeaderEpoch}}
+		cs[i].offset.ExpireMs = followedMs
+		if len(o.Metadata) <= maxString {
+			cs[i].offset.Metadata = o.Metadata
+		}
+	}
+	return cs
 }
 
 func encodeFollow(nowMs int64, group string, cs []committed, giveBack bool) []byte {

@@ -56,7 +56,7 @@ func TestReadStateRefusesWrongFollowedGroups(t *testing.T) {
 func follow(c *Coordinator, giveBack bool, offsets ...tp) error {
 	var all []PartitionOffset
 	for _, o := range offsets {
-		all = append(all, PartitionOffset{o.topic, o.partition, Offset{Offset: o.offset}})
+		all = append(all, PartitionOffset{Topic: o.topic, Partition: o.partition, Offset: Offset{Offset: o.offset}})
 	}
 	return c.Follow(context.Background(), "g", all, giveBack)
 }
@@ -136,6 +136,29 @@ func TestUseEndsTheFollowing(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLocalGroupFollowsOnlyTheTopicsThatItHasNotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShard(t, 1, Options{})
+		defer s.close()
+		c := s.elect(0)
+		if err := follow(c, false, tp{"a", 0, 1}, tp{"b", 0, 1}, tp{"c", 0, 1}); err != nil {
+			t.Fatal(err)
+		}
+		commit(t, c, "", -1, tp{"a", 1, 5}).get()
+		pend(t, c, txn{7, 1}, "", -1, tp{"b", 0, 6})
+
+		var offsets []PartitionOffset
+		for _, topic := range []string{"a", "b", "c", "d"} {
+			offsets = append(offsets, PartitionOffset{Topic: topic, Offset: Offset{Offset: 2}})
+		}
+		if err := c.FollowTopics(context.Background(), "g", offsets); err != nil {
+			t.Fatal(err)
+		}
+		mustMark(t, c, txn{7, 1}.marker(true))
+		expectSide(t, c, true, "a-0=1 a-1=5 b-0=6 c-0=2 d-0=2 ")
+	})
 }
 
 // A member counts before its consumer group is stored.

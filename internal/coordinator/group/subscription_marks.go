@@ -24,8 +24,8 @@ import (
 //
 // A mark is stored as the share-partition state in a partition that cannot exist, with the id as its start offset. So
 // nodes that do not know marks apply and keep them, too. A mark is in the log before the first state in its topic.
-// State without a mark comes from an earlier release or from the source of a clone. All other partitions of its topic
-// then count as new.
+// State without a mark comes from an earlier release, or from the source of a clone or a mirror. All other partitions
+// of its topic then count as new.
 
 // subscriptionMarkBit is set in the keys of subscription marks, and in the id of no Raft group.
 const subscriptionMarkBit ident.RaftGroupID = 1 << 63

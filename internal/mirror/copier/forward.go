@@ -184,7 +184,7 @@ func (s *sender) send(ctx context.Context, some []*forwardedWrite) {
 			stored = append(stored, fw)
 			continue
 		}
-		failed, errs = append(failed, fw), append(errs, c.forClient(written[i].Err))
+		failed, errs = append(failed, fw), append(errs, c.forProducer(fw.f.topic, written[i].Err))
 		s.queue = slices.DeleteFunc(s.queue, func(later *forwardedWrite) bool { // it must not overtake the failed one
 			behind := later.f == fw.f && later.batch.ProducerID() == fw.batch.ProducerID()
 			if behind {
@@ -254,6 +254,15 @@ func (s *sender) produce(ctx context.Context, some []*forwardedWrite) (all []sou
 // unanswered returns the error for a request that the source may have carried out.
 func unanswered(err error) error {
 	return fmt.Errorf("the source does not answer: %s: %w", err.Error(), partition.ErrTimeout)
+}
+
+// forProducer is forClient for a forwarded write. A leader that has missed the cutover finds the source closed, and the
+// next leader takes the write.
+func (c *Copier) forProducer(t *metadata.Topic, err error) error {
+	if t.Mirroring.Promotion.CloseSource && errors.Is(err, kerr.MessageTooLarge) {
+		return retriable("the source may have closed %s after its cutover", t.Name)
+	}
+	return c.forClient(err)
 }
 
 // forClient returns the error that a client gets for one of the source. The client knows only the leaders here.

@@ -312,5 +312,5 @@ func (c *checker) checkPermissions(ctx context.Context) {
 		c.add(api.StepForward, f)
 		c.add(api.StepRollbackCopy, f)
 	}
-	c.addAll(api.StepCloseSource, c.user.judgeClosing(ctx, c.Link, c.same))
+	c.addAll(api.StepCloseSource, c.user.judgeClosing(ctx, c.Link, c.same, false))
 }

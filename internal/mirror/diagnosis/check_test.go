@@ -17,7 +17,7 @@ import (
 )
 
 func TestCheckHasTheWorstResultOfItsNeededSteps(t *testing.T) {
-	const no, unsure, ready, done = api.CheckNotReady, api.CheckUnknown, api.CheckReady, api.CheckDone
+	const no, unsure, ready = api.CheckNotReady, api.CheckUnknown, api.CheckReady
 	img := mirrortest.NewCache(map[string]metadata.Mirroring{
 		"a": {State: metadata.Following}, "b": {State: metadata.Following}, "promoted": {State: metadata.Promoted},
 	}).Image()
@@ -29,14 +29,14 @@ func TestCheckHasTheWorstResultOfItsNeededSteps(t *testing.T) {
 		find func(*checker)
 		want [4]string // of the mirror, and of each topic
 	}{
-		{"note", func(c *checker) { c.add(api.StepCopy, fact("note")) }, [...]string{ready, ready, ready, done}},
-		{"one topic", func(c *checker) { c.add(api.StepCopy, doubt, "b") }, [...]string{unsure, ready, unsure, done}},
-		{"all topics", func(c *checker) { c.add(api.StepPromote, doubt) }, [...]string{unsure, unsure, unsure, done}},
-		{"optional step", func(c *checker) { c.add(api.StepForward, refusal) }, [...]string{ready, ready, ready, done}},
+		{"note", func(c *checker) { c.add(api.StepCopy, fact("note")) }, [...]string{ready, ready, ready, ready}},
+		{"one topic", func(c *checker) { c.add(api.StepCopy, doubt, "b") }, [...]string{unsure, ready, unsure, ready}},
+		{"all topics", func(c *checker) { c.add(api.StepPromote, doubt) }, [...]string{unsure, unsure, unsure, ready}},
+		{"optional step", func(c *checker) { c.add(api.StepForward, refusal) }, [...]string{ready, ready, ready, ready}},
 		{"two steps", func(c *checker) {
 			c.add(api.StepCopy, refusal, "a")
 			c.add(api.StepPromote, doubt)
-		}, [...]string{no, no, unsure, done}},
+		}, [...]string{no, no, unsure, ready}},
 		{"step after the cutover", func(c *checker) {
 			c.req.Steps = []string{api.StepCloseSource}
 			c.add(api.StepCloseSource, refusal)

@@ -18,11 +18,9 @@ import (
 
 // This file judges the source's consumer groups: where they read, and whether they can move and go back.
 
-// groupSurvey has the consumer groups of the source that a mirror selects.
+// groupSurvey has the consumer groups and share groups of the source that a mirror selects.
 type groupSurvey struct {
 	groups map[string]*source.Group
-	// byType has their ids by their protocol. It also has the share groups.
-	byType map[string][]string
 	// hidden has the patterns for which the source may hide consumer groups.
 	hidden []string
 	// err is set if the source has not answered for all.
@@ -30,21 +28,14 @@ type groupSurvey struct {
 }
 
 func surveyGroups(ctx context.Context, src *source.Client, m *metadata.Mirror) groupSurvey {
-	s := groupSurvey{groups: map[string]*source.Group{}, byType: map[string][]string{}}
+	s := groupSurvey{groups: map[string]*source.Group{}}
 	if len(m.Groups) == 0 {
 		return s
 	}
 	types, unlisted := src.Groups(ctx)
 	s.hidden, s.err = src.HiddenGroups(ctx, m.Groups)
 	s.err = cmp.Or(unlisted, s.err)
-	var ids []string
-	for _, id := range link.Filter(slices.Sorted(maps.Keys(types)), m.SelectsGroup) {
-		typ := strings.ToLower(types[id])
-		s.byType[typ] = append(s.byType[typ], id)
-		if typ != "share" {
-			ids = append(ids, id)
-		}
-	}
+	ids := link.Filter(slices.Sorted(maps.Keys(types)), m.SelectsGroup)
 	for some := range slices.Chunk(ids, source.GroupsAtOnce) {
 		maps.Copy(s.groups, src.Describe(ctx, some))
 	}
@@ -57,12 +48,17 @@ func surveyGroups(ctx context.Context, src *source.Client, m *metadata.Mirror) g
 }
 
 // ids returns the consumer groups that meet a condition.
-func (s *groupSurvey) ids(cond func(*source.Group) bool) []string {
-	return link.Filter(slices.Sorted(maps.Keys(s.groups)), func(id string) bool { return cond(s.groups[id]) })
+func (s *groupSurvey) ids(cond func(id string, g *source.Group) bool) []string {
+	return link.Filter(slices.Sorted(maps.Keys(s.groups)), func(id string) bool { return cond(id, s.groups[id]) })
+}
+
+// readersOf returns the groups whose members read some of the sorted topics.
+func (s *groupSurvey) readersOf(topics []string) []string {
+	return s.ids(func(_ string, g *source.Group) bool { return len(among(topics, g.Topics)) > 0 })
 }
 
 func (s *groupSurvey) denied() []string {
-	return s.ids(func(g *source.Group) bool { return source.Forbidden(g.Err) })
+	return s.ids(func(_ string, g *source.Group) bool { return source.Forbidden(g.Err) })
 }
 
 // unseen returns the names for ACLs that would let the source show all groups.
@@ -91,8 +87,46 @@ func (s *groupSurvey) judge(user account, mirror string) (all link.Findings) {
 		add(survey.HiddenGroupsText(s.hidden))
 	}
 	if denied := s.denied(); len(denied) > 0 {
-		add("the mirror's user may not describe these consumer groups, so they would begin here without their " +
-			"offsets: " + link.List(denied))
+		add("the mirror's user may not describe these consumer groups, so their offsets do not follow, and their " +
+			"consumers would wait here: " + link.List(denied))
+	}
+	return all
+}
+
+// cutoverSurvey has the groups that a mirror selects, and all groups. The others lose their new records at a cutover,
+// too.
+type cutoverSurvey struct{ selected, all groupSurvey }
+
+func surveyCutover(ctx context.Context, l *link.Link) *cutoverSurvey {
+	m := l.Settings()
+	s := &cutoverSurvey{selected: surveyGroups(ctx, l.Src, m)}
+	s.all = s.selected
+	if !slices.Contains(m.Groups, "*") {
+		s.all = surveyGroups(ctx, l.Src, &metadata.Mirror{Groups: []string{"*"}})
+	}
+	return s
+}
+
+// judgeReaders names the groups that get no new records if the source gets none for the sorted topics.
+func (s *cutoverSurvey) judgeReaders(topics []string) (all link.Findings) {
+	for _, id := range s.all.readersOf(topics) {
+		g := s.all.groups[id]
+		f := notReady(stillReads(id, g)+", and would get no new records there",
+			"restart its consumers with the addresses of this cluster, or stop them, and let their sessions end")
+		all = append(all, about(among(topics, g.Topics), f)...)
+	}
+	return all
+}
+
+func stillReads(id string, g *source.Group) string {
+	return fmt.Sprintf("the group %q still reads in the source (members: %d)", id, g.Members)
+}
+
+// judgeUnseen says why judgeReaders may miss a group.
+func (s *cutoverSurvey) judgeUnseen(user account, mirror string) link.Findings {
+	all := s.selected.judge(user, mirror)
+	if s.selected.err == nil && s.all.err != nil {
+		all = append(all, unknown("the source does not show all its consumer groups: "+s.all.err.Error(), checkAgain))
 	}
 	return all
 }
@@ -103,7 +137,6 @@ func (s planner) describeGroups(ctx context.Context, layout source.Layout, plan 
 	defer cancel()
 	found := surveyGroups(ctx, s.Src, s.Mirror)
 	plan.Warnings = append(plan.Warnings, found.judge(s.user, s.Mirror.Name).Texts()...)
-	plan.Warnings = append(plan.Warnings, naming(found.byType["share"], "these share groups are not copied: %s")...)
 	ends := s.offsets(ctx, s.Create, source.Latest)
 	planned := map[string]bool{}
 	for i := range s.Create {
@@ -144,32 +177,21 @@ func plannedGroup(id string, g *source.Group, planned map[string]bool, ends map[
 
 func (c *checker) checkGroups(ctx context.Context) {
 	m := c.Settings()
-	found := surveyGroups(ctx, c.Src, m)
-	for _, f := range found.judge(c.user, c.Name) {
-		c.add(api.StepPromote, f)
+	found := surveyCutover(ctx, c.Link)
+	c.addAll(api.StepPromote, slices.Concat(found.judgeReaders(c.live), found.judgeUnseen(c.user, c.Name)))
+	for _, f := range found.selected.judge(c.user, c.Name) {
 		c.add(api.StepRollbackCopy, f)
-		if len(found.denied()) > 0 {
+		if len(found.selected.denied()) > 0 {
 			f.Result = api.CheckNotReady
 		}
 		c.add(api.StepConsumers, f)
 	}
-	all := found
-	if !slices.Contains(m.Groups, "*") { // the others lose their new records at the cutover, too
-		all = surveyGroups(ctx, c.Src, &metadata.Mirror{Groups: []string{"*"}})
+	if !slices.Contains(m.Groups, "*") {
 		c.add(api.StepConsumers, fact("only the groups that the mirror selects get their offsets. Of the others, the "+
 			"check sees only those that the mirror's user may describe"))
 	}
-	running, err := c.Src.RunningGroups(ctx)
-	if err = cmp.Or(err, all.err); err != nil {
-		c.add(api.StepPromote, unknown("the source does not show all its consumer groups: "+err.Error(), checkAgain))
-	}
-	for _, id := range link.Filter(found.byType["share"], func(id string) bool { return running[id] }) {
-		c.add(api.StepPromote, unknown(fmt.Sprintf("the share group %q runs in the source, and may read the topics",
-			id),
-			"stop it, or leave it out with '"+c.command("alter", "--groups")+"'. Its positions are not copied"))
-	}
 	permissions := map[string]source.Permissions{} // of the groups whose positions would go back
-	for id, g := range all.groups {
+	for id, g := range found.all.groups {
 		c.checkGroup(id, g)
 		if m.SelectsGroup(id) && len(among(c.same, g.OffsetTopics())) > 0 {
 			permissions[id] = g.Permissions
@@ -203,12 +225,9 @@ func among(sorted, topics []string) []string {
 // checkGroup says where a group of the source reads.
 func (c *checker) checkGroup(id string, g *source.Group) {
 	reads, has := among(c.live, g.Topics), among(c.live, g.OffsetTopics())
-	const advice = "restart its consumers with the addresses of this cluster, or stop them"
 	switch {
 	case len(reads) > 0:
-		text := fmt.Sprintf("the group %q still reads in the source (members: %d)", id, g.Members)
-		c.add(api.StepConsumers, fact(text), reads...)
-		c.add(api.StepPromote, notReady(text+", and would get no new records there", advice), reads...)
+		c.add(api.StepConsumers, fact(stillReads(id, g)), reads...)
 	case len(has) > 0 && !slices.ContainsFunc(c.status.Groups, func(h api.MirrorGroup) bool {
 		return h.Group == id && h.Here
 	}):

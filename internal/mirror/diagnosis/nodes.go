@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -17,7 +16,6 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/link"
 	"chronik/internal/mirror/source"
-	"chronik/internal/mirror/survey"
 )
 
 // This file asks all nodes whether they reach a source, and which of their clients a request concerns.
@@ -162,51 +160,4 @@ func (in *Inspector) OldProducers(ctx context.Context) []string {
 	slices.Sort(topics)
 	return []string{"producers of these topics have ids from before release 0.6, which the source may have given " +
 		"out, too: " + link.List(slices.Compact(topics)) + ". Restart them before they write to a topic of the mirror"}
-}
-
-// methodReaders asks a node which of the topics the members of its consumer groups read, by consumer group.
-var methodReaders = peers.Method[[]string, map[string][]string]{Name: "mirror.readers", Timeout: link.ReportTimeout}
-
-func (in *Inspector) serveReaders(_ context.Context, topics []string) (map[string][]string, error) {
-	all := map[string][]string{}
-	for _, c := range in.opt.Coordinators.All() {
-		maps.Copy(all, c.Readers(topics))
-	}
-	return all, nil
-}
-
-// WarnOfReplacing names the consumer groups whose members read topics that the survey is about to replace.
-func (in *Inspector) WarnOfReplacing(ctx context.Context, s *survey.Survey) (warnings []string) {
-	var names []string
-	for i := range s.Create {
-		if s.Create[i].Replaces != 0 {
-			names = append(names, s.Create[i].Name)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	var groups, topics []string
-	var silent []ident.NodeID
-	for _, r := range methodReaders.AskAll(ctx, in.opt.Self, names) {
-		if r.Err != nil {
-			silent = append(silent, r.Node)
-		}
-		for id, read := range r.Answer {
-			groups, topics = append(groups, id), append(topics, read...)
-		}
-	}
-	slices.Sort(groups)
-	slices.Sort(topics)
-	if len(groups) > 0 {
-		warnings = append(warnings, "these consumer groups have members that read "+link.List(slices.Compact(topics))+
-			" here: "+link.Printable(strings.Join(groups, ", "))+". Stop them first: a running consumer keeps its "+
-			"position, and may skip records of the new copy. If one runs during the change, stop it afterwards, and "+
-			"set its offsets with 'chronik group reset'")
-	}
-	if len(silent) > 0 {
-		warnings = append(warnings, fmt.Sprintf("the nodes %v do not name their consumer groups: stop all consumers "+
-			"of %s first", silent, link.List(names)))
-	}
-	return warnings
 }

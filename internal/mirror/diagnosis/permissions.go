@@ -21,6 +21,8 @@ import (
 
 const grantAdvice = "give the permission in the source. To authenticate there, add --command-config"
 
+const leaveOpen = "revoke the producers' Write permission there, and promote with --close-source=false"
+
 // account is the mirror's user in the source.
 type account struct {
 	// addr is that of a broker. principal has a placeholder if the client file does not name the user.
@@ -82,7 +84,7 @@ func (a account) lacks(op acl.Operation, topics ...string) link.Findings {
 	f.Topics = topics
 	advice := "grant the permission: " + f.Commands[0]
 	if op == acl.AlterConfigs {
-		advice = "leave out --close-source, or " + advice
+		advice = leaveOpen + ". Or " + advice
 	}
 	f.Refusal = Conflict(advice, "nothing was changed: %v", f)
 	return link.Findings{f}
@@ -131,8 +133,9 @@ func (a account) judgeCommits(
 	return all, denied
 }
 
-// judgeClosing lets the source check that it would close the topics.
-func (a account) judgeClosing(ctx context.Context, l *link.Link, names []string) link.Findings {
+// judgeClosing lets the source check that it would close the topics. byDefault is true if the operator has not asked for
+// that.
+func (a account) judgeClosing(ctx context.Context, l *link.Link, names []string, byDefault bool) link.Findings {
 	unchecked := func(err error) link.Finding {
 		return unknown("the permission to close topics in the source is not checked: "+err.Error(), checkAgain)
 	}
@@ -153,8 +156,7 @@ func (a account) judgeClosing(ctx context.Context, l *link.Link, names []string)
 		switch err := errs[name]; {
 		case err == nil || source.Forbidden(err):
 		case source.Refused(err):
-			f := notReady("the source refuses to close the topic: "+err.Error(),
-				"leave out --close-source, and revoke the producers' Write permission there")
+			f := notReady("the source refuses to close the topic: "+err.Error(), leaveOpen)
 			f.Topics = []string{name}
 			f.Refusal = Conflict(f.Advice, "nothing was changed: the source refuses to close %s: %v", name, err)
 			all = append(all, f)
@@ -171,8 +173,12 @@ func (a account) judgeClosing(ctx context.Context, l *link.Link, names []string)
 	}
 	replicated := func(name string) bool { return layout.Topics[name] != nil && layout.Topics[name].Replicas > 1 }
 	if l.Src.LimitsFollowers() && slices.ContainsFunc(names, replicated) {
-		all = append(all, fact("Kafka before 2.6 cannot build a new replica of a closed topic: open or delete the "+
-			"topic before you replace a disk there, or move partitions"))
+		f := fact("Kafka before 2.6 cannot build a new replica of a closed topic: open or delete the topic before " +
+			"you replace a disk there, or move partitions")
+		if byDefault {
+			f.Refusal = Conflict("accept that with --close-source. Or "+leaveOpen, "nothing was changed: %v", f)
+		}
+		all = append(all, f)
 	}
 	return all
 }

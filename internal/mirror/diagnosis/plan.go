@@ -202,7 +202,7 @@ func (s planner) checkTopicPermissions(ctx context.Context, layout source.Layout
 		}
 	}
 	later("forwarding", acl.Write)
-	later("--close-source", acl.AlterConfigs)
+	later("closing the source at the cutover", acl.AlterConfigs)
 }
 
 // ReadACLs puts the source's ACLs and quotas into a plan. They are only shown (rule M19).

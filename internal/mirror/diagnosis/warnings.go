@@ -33,28 +33,24 @@ func (in *Inspector) CheckPromotion(
 	if err := checkIdentity(asking, l, names); err != nil {
 		return nil, err
 	}
-	keeps := req.KeepSource != nil && *req.KeepSource > 0
 	user := accountOf(in.opt, l.Settings())
-	readers := warnOfReaders(asking, l, user, names, keeps)
-	var closing []string
-	if req.CloseSource {
-		asking, cancel := context.WithTimeout(ctx, link.CheckTimeout)
-		defer cancel()
-		if closing, err = user.judgeClosing(asking, l, names).Warnings(); err != nil {
-			return nil, err
-		}
+	readers, err := checkConsumers(ctx, l, user, names, req)
+	if err != nil {
+		return nil, err
 	}
 	var back []string
-	if keeps {
-		if back, err = in.CheckRollback(ctx, name, names, false); err != nil {
-			return nil, err
-		}
-		if req.CloseSource {
-			back = append(back,
-				"the rollback copy needs an open source, so the topics are closed there only when it ends")
-		}
+	if req.KeepSource != nil && *req.KeepSource > 0 {
+		back, err = in.CheckRollback(ctx, name, names, false)
 	}
-	warnings = slices.Concat(readers, closing, back, in.warnOfLosses(ctx, name, names, req), in.OldProducers(ctx))
+	if err != nil {
+		return nil, err
+	}
+	closing, err := checkClosing(ctx, l, user, names, req)
+	if err != nil {
+		return nil, err
+	}
+
+	warnings = slices.Concat(readers, back, closing, in.warnOfLosses(ctx, name, names, req), in.OldProducers(ctx))
 	_, topics, err := in.Find(name, nil)
 	left := namesOf(topics, func(t *metadata.Topic) bool {
 		return req.All && t.Mirroring.Live() && !link.IsFetching(t.Mirroring)
@@ -74,19 +70,6 @@ func checkIdentity(ctx context.Context, l *link.Link, names []string) error {
 		}
 	}
 	return nil
-}
-
-// warnOfReaders names the consumer groups that read some of the topics in the source.
-func warnOfReaders(ctx context.Context, l *link.Link, user account, names []string, keeps bool) []string {
-	found := surveyGroups(ctx, l.Src, l.Settings())
-	names = sortedSet(names)
-	readers := found.ids(func(g *source.Group) bool { return len(among(names, g.Topics)) > 0 })
-	effect := "and get no new records there"
-	if keeps {
-		effect = "and repeat all records since the cutover if they move here later"
-	}
-	return append(naming(readers, "these consumer groups still read from the source, "+effect+": %s"),
-		found.judge(user, l.Name).Texts()...)
 }
 
 // wouldWait returns the events for which the cutover of a topic would wait if it were promoted now.

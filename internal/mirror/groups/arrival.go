@@ -10,12 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/coordinator/group"
 	"chronik/internal/mirror/link"
 	"chronik/internal/mirror/source"
 )
 
-// This file holds the first consumers of a consumer group that join here, until it has left the source (rule M15).
+// This file holds the first consumers of a group that read a topic here, until the group has left the source and its
+// offsets are here (rules M15 and M37).
 
 const (
 	// ArrivalPause is the time between two looks at the source, and arrivalTimeout limits one.
@@ -27,15 +27,18 @@ const (
 
 // arrival is the wait of a consumer group's members.
 type arrival struct {
-	// looking has a token during a look at the source, so that all members share it. It also guards lookedAt. A wait
-	// for a sync.Mutex would stop the virtual time of tests.
-	looking  chan struct{}
-	lookedAt time.Time
+	// looking has a token during a look at the source, so that all members share it. It also guards the time and
+	// the topics of the last look. A wait for a sync.Mutex would stop the virtual time of tests.
+	looking   chan struct{}
+	lookedAt  time.Time
+	lookedFor []string
 
 	// The lock of groups guards these: the first and the last look, and the reason to wait. That is empty if there is
 	// none.
 	since, last time.Time
 	reason      string
+	// admitted has the topics for which the present members have waited. It has the same lock.
+	admitted []string
 }
 
 func (a *arrival) recent() bool { return !a.last.IsZero() && time.Since(a.last) < arrivalOver }
@@ -45,28 +48,60 @@ func (g *Tracker) MayJoin(ctx context.Context, id string, subscribed []string) b
 	img := g.link.Opt.Metadata.Image()
 	p, ok := g.Position(img, id)
 	if len(subscribed) == 0 && !p.Here { // a consumer with a pattern may name its topics later
-		for _, o := range p.Offsets {
-			subscribed = append(subscribed, o.Topic)
-		}
+		subscribed = p.topics()
 	}
-	subscribed = slices.DeleteFunc(slices.Clone(subscribed), func(topic string) bool {
-		c := g.link.MirroringOf(img, topic)
-		return c == nil || c.State == metadata.FailedOver
-	})
-	if len(subscribed) > 0 && p.Silent && len(p.Offsets) == 0 {
-		return false // its stored members may be lost. It gets the source's offsets when they are removed
-	}
-	if p.Here {
-		g.noteBlindStart(p, subscribed, true)
-		subscribed = slices.DeleteFunc(subscribed, func(topic string) bool {
-			return !g.link.MirroringOf(img, topic).Live()
-		})
-	}
+	subscribed = g.withSourceOffsets(img, subscribed)
 	switch {
-	case len(subscribed) == 0 || p.Members > 0:
+	case len(subscribed) == 0:
 		return true
 	case !ok:
 		return false
+	case p.Silent && len(p.Offsets) == 0:
+		return false // its stored members may be lost. It gets the source's offsets when they are removed
+	}
+
+	follows := p.following(false)
+	if p.Members > 0 {
+		return g.admits(ctx, id, link.Filter(subscribed, follows))
+	}
+	g.notes(id, func(n *groupNotes) { n.admitted = nil })
+	return g.admits(ctx, id, link.Filter(subscribed, func(topic string) bool {
+		return follows(topic) || g.link.MirroringOf(img, topic).Live()
+	}))
+}
+
+// MayFetch reports whether a consumer group may get its offsets of these topics now. A member can get a further topic
+// without joining again, so the source's last offsets of such a topic are stored first.
+func (g *Tracker) MayFetch(ctx context.Context, id string, topics []string) bool {
+	img := g.link.Opt.Metadata.Image()
+	topics = g.withSourceOffsets(img, topics)
+	if len(topics) == 0 {
+		return true
+	}
+	p, ok := g.Position(img, id)
+	if !ok || p.Members == 0 || p.Share {
+		return true // the coordinator has the answer
+	}
+
+	var admitted []string
+	g.notes(id, func(n *groupNotes) { admitted = n.admitted })
+	own := p.ownTopics()
+	return g.admits(ctx, id, link.Filter(topics, func(topic string) bool {
+		return p.Subscribes(topic) && !own[topic] && !slices.Contains(admitted, topic)
+	}))
+}
+
+// withSourceOffsets returns those of the topics for which the source's offsets have a meaning.
+func (g *Tracker) withSourceOffsets(img *metadata.Image, topics []string) []string {
+	return link.Filter(topics, func(topic string) bool {
+		return g.link.MirroringOf(img, topic) != nil && followsOffsets(img.Topic(topic))
+	})
+}
+
+// admits reports whether a group may begin to read topics. The members that ask at the same time share a look.
+func (g *Tracker) admits(ctx context.Context, id string, topics []string) (may bool) {
+	if len(topics) == 0 {
+		return true
 	}
 	var a *arrival
 	g.notes(id, func(n *groupNotes) {
@@ -76,20 +111,27 @@ func (g *Tracker) MayJoin(ctx context.Context, id string, subscribed []string) b
 		}
 		a.last = time.Now()
 	})
+
 	a.looking <- struct{}{}
 	defer func() { <-a.looking }()
-	if time.Since(a.lookedAt) >= ArrivalPause {
-		reason := g.arrive(ctx, id, subscribed)
-		a.lookedAt = time.Now()
+	isNew := func(topic string) bool { return !slices.Contains(a.lookedFor, topic) }
+	if time.Since(a.lookedAt) >= ArrivalPause || slices.ContainsFunc(topics, isNew) {
+		reason := g.arrive(ctx, id, topics)
+		a.lookedAt, a.lookedFor = time.Now(), topics
 		g.notes(id, func(n *groupNotes) { n.reason, n.last = reason, time.Now() })
 	}
-	may := false
-	g.notes(id, func(n *groupNotes) { may = n.reason == "" })
+
+	g.notes(id, func(n *groupNotes) {
+		may = n.reason == ""
+		if may {
+			n.admitted = slices.Compact(slices.Sorted(slices.Values(slices.Concat(n.admitted, topics))))
+		}
+	})
 	return may
 }
 
-// arrive asks the source about a consumer group, and takes its offsets. It returns the reason to wait, or "".
-func (g *Tracker) arrive(ctx context.Context, id string, subscribed []string) string {
+// arrive asks the source about a group, and takes its offsets. It returns the reason to wait, or "".
+func (g *Tracker) arrive(ctx context.Context, id string, topics []string) string {
 	l := g.link
 	asking, cancel := context.WithTimeout(ctx, arrivalTimeout)
 	defer cancel()
@@ -101,34 +143,60 @@ func (g *Tracker) arrive(ctx context.Context, id string, subscribed []string) st
 		overdue = time.Since(n.since).Milliseconds() >= l.Settings().GroupWaitMs
 		g.saw(id, n, there)
 	})
-	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.link.MirroringOf(img, topic).Live() })
-	sourceRuns := (live && !p.usedForOtherTopics) || kerr.IsRetriable(there.Err) // a broker has sent that error
-	needsAnswer := sourceRuns && !p.Here && !overdue
-	switch {
-	case !ok || ctx.Err() != nil:
+	if !ok || ctx.Err() != nil {
 		return "its coordinator changes"
-	case there.Err != nil && (!needsAnswer || source.Forbidden(there.Err)):
-		if !p.Here && (live || source.Forbidden(there.Err)) {
-			g.noteBlindStart(p, subscribed, false)
-		}
-		return "" // the old cluster may be switched off
+	}
+
+	own := p.ownTopics()
+	unread := link.Filter(topics, func(topic string) bool { return !own[topic] })
+	sharesTopic := slices.ContainsFunc(topics, func(topic string) bool { return slices.Contains(there.Topics, topic) })
+	switch {
 	case there.Err != nil:
-		return fmt.Sprintf("the source does not answer: %v", there.Err)
-	case there.Members > 0 && !overdue:
+		return g.arriveUnseen(p, unread, there.Err, overdue)
+	case there.Members > 0 && (!p.Here || sharesTopic) && !overdue:
 		return "it has members in the source"
-	case p.Here:
+	case len(unread) == 0:
 		return ""
 	}
-	for _, topic := range subscribed {
+
+	for _, topic := range unread {
 		if err := there.others[topic]; err != nil && !errors.Is(err, link.ErrDeleted) && !overdue {
 			return fmt.Sprintf("its offsets of %s are not known: %v", topic, err)
 		}
 	}
-	if key, lacks := g.lacking(img, there, subscribed); lacks && !overdue {
+	if key, lacks := g.lacking(img, there, unread); lacks && !overdue {
 		_ = g.follower.FollowTopics(ctx, []string{key.Topic}) // the next look repeats it
 		return fmt.Sprintf("the copy of %s lacks partition %d", key.Topic, key.Partition)
 	}
-	return g.takeOffsets(ctx, p, there, subscribed)
+	return g.takeOffsets(ctx, p, there, unread)
+}
+
+// arriveUnseen returns the reason to wait for a group that the source does not show, or "". unread are the topics that
+// it has not read here.
+func (g *Tracker) arriveUnseen(p Local, unread []string, err error, overdue bool) string {
+	have := p.topics()
+	missing := link.Filter(unread, func(topic string) bool { return !slices.Contains(have, topic) })
+	if source.Forbidden(err) {
+		if len(missing) == 0 {
+			return ""
+		}
+		// The source has the answer, and an operator can get it. So this wait has no end.
+		return "the mirror's user may not read its offsets of " + link.List(missing) + " in the source"
+	}
+
+	if p.Here {
+		unread = missing // older offsets are better than a stop of its other topics
+	}
+	img := g.link.Opt.Metadata.Image()
+	live := slices.ContainsFunc(unread, func(topic string) bool { return g.link.MirroringOf(img, topic).Live() })
+	sourceRuns := live || kerr.IsRetriable(err) // a broker has sent that error
+	if len(unread) > 0 && sourceRuns && !overdue {
+		return fmt.Sprintf("the source does not answer: %v", err)
+	}
+	if live {
+		g.noteBlindStart(p.id, missing)
+	}
+	return "" // the old cluster may be switched off
 }
 
 // lacking returns a partition that has an offset in the source, and is so new that the mirrored topic lacks it.
@@ -161,9 +229,11 @@ func (g *Tracker) takeOffsets(ctx context.Context, p Local, there remoteGroup, s
 			return fmt.Sprintf("the copy of %s has not reached its offset %d", mp.Name(), c.Offset)
 		}
 	}
-	if changes := g.changes(img, p, there, ends); len(changes) > 0 {
-		err := p.c.Follow(ctx, p.id, changes, p.usedForOtherTopics)
-		if err != nil && !errors.Is(err, group.ErrGroupIsLocal) {
+
+	follows := p.following(false)
+	wanted := func(topic string) bool { return follows(topic) || slices.Contains(subscribed, topic) }
+	if changes := g.changes(img, p, there, ends, wanted); len(changes) > 0 {
+		if err := p.propose(ctx, changes, there.Share, false); err != nil {
 			return fmt.Sprintf("its offsets are not stored yet: %v", err)
 		}
 	}

@@ -89,26 +89,15 @@ func (g *Tracker) NoteReset(id string, reset func(topic string) bool) {
 	}
 }
 
-// noteBlindStart notes that a consumer begins to read topics of which its consumer group has no offsets here. If the
-// source has answered, only those topics count of which it has offsets.
-func (g *Tracker) noteBlindStart(p Local, subscribed []string, answered bool) {
-	if len(subscribed) == 0 {
-		return
+// noteBlindStart notes that a consumer begins to read topics of which its consumer group has no offsets here, because
+// the source does not answer.
+func (g *Tracker) noteBlindStart(id string, topics []string) {
+	added := false
+	g.notes(id, func(n *groupNotes) { added = n.blind.add(topics) })
+	if added {
+		g.link.Log.Warn("consumer group begins without the source's offsets", "consumer_group", id,
+			"topics", link.List(topics))
 	}
-	have := p.topics()
-	g.notes(p.id, func(n *groupNotes) {
-		topics := link.Filter(subscribed, func(topic string) bool {
-			return !slices.Contains(have, topic) && (!answered || slices.Contains(n.there.OffsetTopics(), topic))
-		})
-		if !n.blind.add(topics) {
-			return
-		}
-		if answered {
-			n.blind.compare(n.there.Offsets)
-		}
-		g.link.Log.Warn("consumer group begins without the source's offsets", "consumer_group", p.id,
-			"topics", link.List(topics), "offsets", n.blind.missed())
-	})
 }
 
 // leftBehind describes a consumer group that still reads promoted topics in the source; "" for other ones.
@@ -170,6 +159,9 @@ func (g *Tracker) Diagnose(img *metadata.Image, r *link.Report, copying bool) {
 				"by itself at "+ends.UTC().Format("15:04 MST")+")")
 		case text != "":
 			add(id, getsNoRecords, text)
+		case source.Forbidden(n.problem.Err()) && n.recent() && n.reason != "":
+			add(id, getsNoRecords, "its consumers wait, because "+n.reason+". Let that user describe the group, or "+
+				"set its offsets here with 'chronik group reset'")
 		case copying && (source.Forbidden(n.problem.Err()) || n.problem.Lasts(link.AlarmAfter)):
 			add(id, maySkipLater, UnseenText(n.problem.Err()))
 		}

@@ -1,6 +1,7 @@
 // Package groups moves consumer groups between the source of a mirror and this cluster. Their offsets follow the side
-// on which they work, but wait at a Barrier for the records that were written before them. Members that join here wait
-// until their group has left the source. Package mirror has the rules, such as M15.
+// on which they read a topic, but wait at a Barrier for the records that were written before them. Members that join
+// here wait until their group has left the source. Share groups move in the same way, with their start offsets.
+// Package mirror has the rules, such as M15.
 package groups
 
 import (
@@ -104,9 +105,9 @@ type Local struct {
 	id string
 	c  *group.Coordinator
 	group.Position
-	// usedForOtherTopics: it was used here, but has no offset of these topics. Then Here is false, so it gets the
-	// source's.
-	usedForOtherTopics bool
+	// used is true if it has been used here, perhaps for other topics. Here is true only if it has members, or offsets
+	// of its own in the mirror's topics.
+	used bool
 }
 
 // topics returns the topics of its offsets.
@@ -115,7 +116,42 @@ func (p *Local) topics() []string {
 	for i := range p.Offsets {
 		topics = append(topics, p.Offsets[i].Topic)
 	}
+	slices.Sort(topics)
 	return slices.Compact(topics)
+}
+
+// Own returns the offsets that are not the source's.
+func (p *Local) Own() []group.PartitionOffset {
+	return slices.DeleteFunc(slices.Clone(p.Offsets), func(o group.PartitionOffset) bool { return o.Followed })
+}
+
+// ownTopics returns the set of the topics that it has read here, as far as its offsets show.
+func (p *Local) ownTopics() map[string]bool {
+	own := map[string]bool{}
+	for _, o := range p.Own() {
+		own[o.Topic] = true
+	}
+	return own
+}
+
+// following returns a function that reports whether the group's offsets of a topic follow the source (rule M37). With
+// giveBack, all do.
+func (p *Local) following(giveBack bool) func(topic string) bool {
+	own := p.ownTopics()
+	return func(topic string) bool { return giveBack || (!own[topic] && !p.Subscribes(topic)) }
+}
+
+// propose stores offsets of the source in the way that suits the group.
+func (p *Local) propose(ctx context.Context, offsets []group.PartitionOffset, share, giveBack bool) error {
+	if share {
+		return p.c.FollowShare(ctx, p.id, offsets, giveBack)
+	}
+	if !p.used || giveBack {
+		if err := p.c.Follow(ctx, p.id, offsets, giveBack); !errors.Is(err, group.ErrGroupIsLocal) {
+			return err
+		}
+	}
+	return p.c.FollowTopics(ctx, p.id, offsets)
 }
 
 // Position returns a consumer group with its offsets of the mirror's topics. ok is false if this node does not
@@ -129,9 +165,7 @@ func (g *Tracker) Position(img *metadata.Image, id string) (p Local, ok bool) {
 	p.Offsets = slices.DeleteFunc(p.Offsets, func(o group.PartitionOffset) bool {
 		return g.link.MirroringOf(img, o.Topic) == nil
 	})
-	if p.Here && p.Members == 0 && len(p.Offsets) == 0 {
-		p.Here, p.usedForOtherTopics = false, true
-	}
+	p.used, p.Here = p.Here, p.Members > 0 || len(p.Own()) > 0
 	return p, ok
 }
 
@@ -157,13 +191,17 @@ func (g *Tracker) stored(img *metadata.Image) (all []Local) {
 // Run copies offsets in both directions until ctx ends.
 func (g *Tracker) Run(ctx context.Context) {
 	var followed time.Time
+	var promoted int // the number of promoted topics at that time
 	for range task.Every(ctx, WriteBackEvery) {
 		img := g.link.Opt.Metadata.Image()
 		g.writeBack(ctx, img)
-		if time.Since(followed) >= followEvery {
+
+		// The source may be switched off soon after a cutover, so that one does not wait for the next look.
+		n := len(g.link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted }))
+		if time.Since(followed) >= followEvery || n > promoted {
 			g.keepAlive(ctx, img)
 			if g.followAll(ctx) {
-				followed = time.Now()
+				followed, promoted = time.Now(), n
 			}
 		}
 		g.storeFollowed(ctx)
@@ -176,27 +214,27 @@ func (g *Tracker) keepAlive(ctx context.Context, img *metadata.Image) {
 	retention := opt.Metadata.Image().ClusterSettings().OffsetsRetention
 	before := opt.Wall().Add(-min(retention/4, 24*time.Hour)).UnixMilli()
 	for _, p := range g.stored(img) {
+		follows := p.following(false)
 		old := slices.DeleteFunc(slices.Clone(p.Offsets), func(o group.PartitionOffset) bool {
-			return o.CommitMs > before || !g.link.MirroringOf(img, o.Topic).Live()
+			return o.CommitMs > before || !follows(o.Topic) || !g.link.MirroringOf(img, o.Topic).Live()
 		})
-		if !p.Here && len(old) > 0 {
-			g.store(ctx, p, old, false, seen)
+		if !p.Share && len(old) > 0 { // start offsets do not expire
+			g.store(p.id, seen, func() error { return p.propose(ctx, old, false, false) })
 		}
 	}
 }
 
 // store proposes followed offsets that the source has had at the time seen, unless an arrival has stored newer ones.
-func (g *Tracker) store(ctx context.Context, p Local, offsets []group.PartitionOffset, giveBack bool, seen time.Time) {
+func (g *Tracker) store(id string, seen time.Time, propose func() error) {
 	var a *arrival
-	g.notes(p.id, func(n *groupNotes) { a = &n.arrival })
+	g.notes(id, func(n *groupNotes) { a = &n.arrival })
 	a.looking <- struct{}{}
 	defer func() { <-a.looking }()
 	if a.lookedAt.After(seen.Add(-ArrivalPause)) {
 		return
 	}
-	err := p.c.Follow(ctx, p.id, offsets, giveBack || p.usedForOtherTopics)
-	if err != nil && !errors.Is(err, group.ErrGroupIsLocal) {
-		g.notes(p.id, func(n *groupNotes) { n.problem.Record(err) })
+	if err := propose(); err != nil {
+		g.notes(id, func(n *groupNotes) { n.problem.Record(err) })
 	}
 }
 
@@ -250,8 +288,8 @@ func (g *Tracker) list(ctx context.Context, mirror *metadata.Mirror) (map[string
 	defer cancel()
 	types, err := g.link.Src.Groups(ctx)
 	ids := map[string]bool{}
-	for id, typ := range types {
-		if mirror.SelectsGroup(id) && typ != "share" {
+	for id := range types {
+		if mirror.SelectsGroup(id) {
 			ids[id] = true
 		}
 	}
@@ -282,8 +320,8 @@ type sourceGroup struct {
 	giveBack bool
 }
 
-// follow takes a look at a consumer group. It reports whether the group belongs to the source (rule M15), and has other
-// offsets there.
+// follow takes a look at a consumer group. It reports whether the source has other offsets of the topics that follow it
+// (rules M15 and M37).
 func (g *Tracker) follow(id string, there remoteGroup, seen time.Time) (_ sourceGroup, differs bool) {
 	img := g.link.Opt.Metadata.Image()
 	p, ok := g.Position(img, id)
@@ -305,7 +343,7 @@ func (g *Tracker) follow(id string, there remoteGroup, seen time.Time) (_ source
 			giveBack = p.Here && !g.usedHere(p) && seen.Sub(n.onlyThereSince) >= giveBackAfter
 		}
 	})
-	if there.Err != nil || (p.Here && !giveBack) {
+	if there.Err != nil {
 		return sourceGroup{}, false
 	}
 	g.noteFollowed(img, id)
@@ -316,11 +354,12 @@ func (g *Tracker) follow(id string, there remoteGroup, seen time.Time) (_ source
 			ends[key] = c.Ends[key.Partition]
 		}
 	}
-	return sourceGroup{id, there, seen, giveBack}, giveBack || len(g.changes(img, p, there, ends)) > 0
+	differs = giveBack || len(g.changes(img, p, there, ends, p.following(false))) > 0
+	return sourceGroup{id, there, seen, giveBack}, differs
 }
 
 func (g *Tracker) usedHere(p Local) bool {
-	return p.Members > 0 || newestCommit(p.Offsets) > g.link.Opt.Wall().Add(-giveBackAfter).UnixMilli()
+	return p.Members > 0 || newestCommit(p.Own()) > g.link.Opt.Wall().Add(-giveBackAfter).UnixMilli()
 }
 
 // storeFollowed stores the newest offsets of the source whose output is here (rule M35).
@@ -333,12 +372,12 @@ func (g *Tracker) storeFollowed(ctx context.Context) {
 	for _, s := range due {
 		img := g.link.Opt.Metadata.Image()
 		p, ok := g.Position(img, s.id)
-		giveBack := s.giveBack && !g.usedHere(p)
-		if !ok || (p.Here && !giveBack) {
+		if !ok {
 			continue
 		}
-		if changes := g.changes(img, p, s.there, ends); len(changes) > 0 || giveBack {
-			g.store(ctx, p, changes, giveBack, s.seen)
+		giveBack := s.giveBack && !g.usedHere(p)
+		if changes := g.changes(img, p, s.there, ends, p.following(giveBack)); len(changes) > 0 || giveBack {
+			g.store(s.id, s.seen, func() error { return p.propose(ctx, changes, s.there.Share, giveBack) })
 		}
 		g.noteFollowed(img, s.id)
 	}
@@ -351,22 +390,24 @@ func newestCommit(offsets []group.PartitionOffset) (ms int64) {
 	return ms
 }
 
-// changes returns the offsets that differ between both sides. None is beyond the mirrored partition (rule M16), whose
-// ends are in ends.
+// changes returns the offsets of the wanted topics that differ between both sides. None is beyond the mirrored
+// partition (rule M16), whose ends are in ends.
 func (g *Tracker) changes(
-	img *metadata.Image, p Local, there remoteGroup, ends map[source.Key]int64,
+	img *metadata.Image, p Local, there remoteGroup, ends map[source.Key]int64, wanted func(topic string) bool,
 ) (all []group.PartitionOffset) {
 	follows := func(topic string) bool {
 		c := g.link.MirroringOf(img, topic)
 		same := c != nil && there.others[topic] == nil &&
 			c.Stopped.Reason != link.StopDeleted && c.Stopped.Reason != link.StopReplaced
-		return same && c.State != metadata.FailedOver && !c.RefusesCommits()
+		return same && wanted(topic) && c.State != metadata.FailedOver && !c.RefusesCommits()
 	}
 	here := map[source.Key]group.Offset{}
 	for _, o := range p.Offsets {
 		key := source.Key{Topic: o.Topic, Partition: o.Partition}
-		here[key] = o.Offset
-		if _, ok := there.Offsets[key]; !ok && follows(o.Topic) && g.link.MirroringOf(img, o.Topic).Live() && !p.Here {
+		if o.Followed {
+			here[key] = o.Offset
+		}
+		if _, ok := there.Offsets[key]; !ok && follows(o.Topic) && g.link.MirroringOf(img, o.Topic).Live() && !p.used {
 			o.Offset.Offset = -1
 			all = append(all, o)
 		}
@@ -381,8 +422,7 @@ func (g *Tracker) changes(
 			o.Offset, o.LeaderEpoch = end, -1
 		}
 		old, ok := here[key]
-		old.CommitMs = 0
-		if !ok || old != o {
+		if !ok || old.Offset != o.Offset || old.LeaderEpoch != o.LeaderEpoch || old.Metadata != o.Metadata {
 			all = append(all, group.PartitionOffset{Topic: key.Topic, Partition: key.Partition, Offset: o})
 		}
 	}

@@ -50,14 +50,16 @@ func TestFollowedOffsets(t *testing.T) {
 		{"of a new topic with the same name", "replaced", &source.Committed{Offset: 7}, nil},
 	} {
 		key := source.Key{Topic: c.topic}
-		here := Local{Position: group.Position{Offsets: []group.PartitionOffset{{Topic: c.topic, Offset: stored}}}}
+		here := Local{}
+		here.Offsets = []group.PartitionOffset{{Topic: c.topic, Offset: stored, Followed: true}}
 		there := remoteGroup{Group: &source.Group{}}
 		if c.there != nil {
 			there.Offsets = map[source.Key]source.Committed{key: *c.there}
 		}
 
 		var got offsets
-		for _, o := range New(l, nil).changes(img, here, there, map[source.Key]int64{key: 10}) {
+		all := func(string) bool { return true }
+		for _, o := range New(l, nil).changes(img, here, there, map[source.Key]int64{key: 10}, all) {
 			got = append(got, o.Offset)
 		}
 		if !slices.Equal(got, c.want) {

@@ -53,7 +53,7 @@ func (g *Tracker) writeBack(ctx context.Context, img *metadata.Image) {
 			g.notes(p.id, func(n *groupNotes) {
 				n.writeFailure = err
 				if err == nil { // entries of the same millisecond may still come, so these count as unwritten
-					n.written = max(n.written, min(newestCommit(p.Offsets), p.read.UnixMilli()-1))
+					n.written = max(n.written, min(newestCommit(p.Own()), p.read.UnixMilli()-1))
 				}
 			})
 		}
@@ -89,9 +89,9 @@ func (g *Tracker) Withdraw(ctx context.Context, sent map[string]map[source.Key]s
 	others, _, _ := g.link.Identify(ctx, names) // without an answer, the look before the commit counts
 	for id, offsets := range sent {
 		none := map[source.Key]source.Committed{}
-		for key := range offsets {
+		for key, o := range offsets {
 			if errors.Is(others[key.Topic], link.ErrRenewed) {
-				none[key] = source.Committed{Offset: -1}
+				none[key] = source.Committed{Offset: -1, Share: o.Share}
 			}
 		}
 		if len(none) == 0 {
@@ -115,7 +115,9 @@ func (g *Tracker) commitThere(
 	g.notes(id, func(n *groupNotes) {
 		maps.DeleteFunc(offsets, func(key source.Key, ours source.Committed) bool {
 			theirs, has := there.Offsets[key]
-			return has && theirs.Offset > ours.Offset && theirs.Offset != n.shared[key]
+			passed := theirs.Offset > ours.Offset && theirs.Offset != n.shared[key]
+			unchanged := ours.Share && theirs.Offset == ours.Offset // a reset would forget the later acknowledgements
+			return has && (passed || unchanged)
 		})
 	})
 	if len(offsets) == 0 {
@@ -135,15 +137,17 @@ func (g *Tracker) commitThere(
 	return offsets, nil
 }
 
-// noteFollowed notes that the offsets of a consumer group are those of the source, unless it belongs here.
+// noteFollowed notes the followed offsets of a consumer group as those that both sides have.
 func (g *Tracker) noteFollowed(img *metadata.Image, id string) {
 	p, ok := g.Position(img, id)
-	if !ok || p.Here {
+	if !ok {
 		return
 	}
 	g.notes(id, func(n *groupNotes) {
 		for _, o := range p.Offsets {
-			n.shared[source.Key{Topic: o.Topic, Partition: o.Partition}] = o.Offset.Offset
+			if o.Followed {
+				n.shared[source.Key{Topic: o.Topic, Partition: o.Partition}] = o.Offset.Offset
+			}
 		}
 	})
 }
@@ -156,13 +160,13 @@ func (g *Tracker) unwritten(img *metadata.Image, p Local) map[source.Key]source.
 	var written int64
 	g.notes(p.id, func(n *groupNotes) { written = n.written })
 	offsets := map[source.Key]source.Committed{}
-	for _, o := range p.Offsets {
+	for _, o := range p.Own() {
 		if img.Topic(o.Topic).Hold != nil { // rule M27
 			continue
 		}
 		if c := g.link.MirroringOf(img, o.Topic); o.CommitMs > written && c.Live() && c.Stopped.Reason == "" {
 			key := source.Key{Topic: o.Topic, Partition: o.Partition}
-			offsets[key] = source.Committed{Offset: o.Offset.Offset, Metadata: o.Metadata}
+			offsets[key] = source.Committed{Offset: o.Offset.Offset, Metadata: o.Metadata, Share: p.Share}
 		}
 	}
 	return offsets

@@ -140,6 +140,7 @@ type groupPartition struct {
 // groupOffset is the committed offset of a consumer group for a partition with a rollback.
 type groupOffset struct {
 	groupPartition
+	share bool
 	// The source gets the offset again if one of these changes.
 	offset   int64
 	metadata string
@@ -259,10 +260,10 @@ func (s *Offsets) offsetsToReturn(ctx context.Context, img *metadata.Image, r *r
 		for _, id := range c.Stored() {
 			p, ok := s.groups.Position(img, id)
 			whole = whole && ok
-			for _, o := range p.Offsets {
-				if t := img.Topic(o.Topic); p.Here && t.Mirroring.CopiesBack() && o.Offset.Offset >= 0 {
+			for _, o := range p.Own() {
+				if t := img.Topic(o.Topic); t.Mirroring.CopiesBack() && o.Offset.Offset >= 0 {
 					of := groupPartition{id, source.Key{Topic: o.Topic, Partition: o.Partition}}
-					all = append(all, groupOffset{of, o.Offset.Offset, o.Metadata, t.Revision(), period})
+					all = append(all, groupOffset{of, p.Share, o.Offset.Offset, o.Metadata, t.Revision(), period})
 				}
 			}
 		}
@@ -327,7 +328,7 @@ func (s *Offsets) toCommit(
 			o.err = fmt.Errorf("the consumer group %q has the offset %d of partition %d in the source, and not %d: %w",
 				o.group, theirs.Offset, o.key.Partition, ours, errMoved)
 		case there.Members == 0:
-			offsets[o.key] = source.Committed{Offset: ours, Metadata: o.metadata}
+			offsets[o.key] = source.Committed{Offset: ours, Metadata: o.metadata, Share: o.share}
 			o.own = []int64{ours}
 			if has { // the commit may fail
 				o.own = append(o.own, theirs.Offset)

@@ -48,13 +48,12 @@ func cancelRevert(c *metadata.Mirroring, why string) {
 // TxnAdvice follows a sentence about an open transaction.
 const TxnAdvice = " ('chronik txn list' names it, and 'chronik txn abort' ends it)"
 
-// Resume cancels a revert. If the operator has named the topic, it also accepts the late records that have
-// stopped its rollback.
-func Resume(topic string, named bool, c *metadata.Mirroring, parts []api.MirrorPartition) (warnings []string) {
+// Resume cancels a revert. With accept, it also accepts the late records that have stopped its rollback.
+func Resume(topic string, accept bool, c *metadata.Mirroring, parts []api.MirrorPartition) (warnings []string) {
 	accepted := make([]int64, len(parts))
 	copy(accepted, c.Back.Accepted)
 	for i := range parts {
-		if back := parts[i].RollbackCopy; back != nil && named {
+		if back := parts[i].RollbackCopy; back != nil && accept {
 			accepted[i] = max(accepted[i], back.LateRecords)
 		}
 	}

@@ -77,7 +77,7 @@ func Refused(err error) bool {
 // HasMembers reports whether the source has refused a commit because the consumer group has members there.
 func HasMembers(err error) bool {
 	return errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) ||
-		errors.Is(err, kerr.RebalanceInProgress)
+		errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.NonEmptyGroup)
 }
 
 // IsUnanswered reports whether an error means that a broker could not be reached, or was silent.

@@ -167,7 +167,8 @@ func changesSource(req kmsg.Request) bool {
 		return !r.ValidateOnly
 	case *kmsg.IncrementalAlterConfigsRequest:
 		return !r.ValidateOnly
-	case *kmsg.ProduceRequest, *kmsg.OffsetCommitRequest, *kmsg.DeleteRecordsRequest, *kmsg.InitProducerIDRequest:
+	case *kmsg.ProduceRequest, *kmsg.OffsetCommitRequest, *kmsg.DeleteRecordsRequest, *kmsg.InitProducerIDRequest,
+		*kmsg.AlterShareGroupOffsetsRequest:
 		return true
 	}
 	return false

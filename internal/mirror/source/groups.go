@@ -30,22 +30,10 @@ func (c *Client) Groups(ctx context.Context) (map[string]string, error) {
 	return all, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 }
 
-// RunningGroups returns the groups of all types that have members. It is empty for Kafka before 2.6.
-func (c *Client) RunningGroups(ctx context.Context) (map[string]bool, error) {
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, c)
-	if resp == nil {
-		return nil, err
-	}
-	all := map[string]bool{}
-	for _, g := range resp.Groups {
-		all[g.Group] = !slices.Contains([]string{"", "Empty", "Dead"}, g.GroupState)
-	}
-	return all, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
-}
-
-// Group is a consumer group of the source.
+// Group is a consumer group or a share group of the source.
 type Group struct {
 	Err     error
+	Share   bool
 	Members int
 	// Topics are those that its members read. If the source does not name them, they are those of its offsets.
 	Topics      []string
@@ -67,6 +55,8 @@ type Committed struct {
 	Offset   int64
 	Epoch    int32
 	Metadata string
+	// Share is true for the start offset of a share group.
+	Share bool
 }
 
 // Describe returns the members and the offsets of consumer groups, by their ids. It asks for the members first: so the
@@ -83,6 +73,15 @@ func (c *Client) Describe(ctx context.Context, ids []string) map[string]*Group {
 		c.countNew(ctx, unknown, all) // rule M17
 	}
 	c.readOffsets(ctx, ids, all)
+
+	// To the requests for consumer groups, a share group looks like a missing one.
+	missing := slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		return all[id].Err != nil || all[id].Members > 0 || len(all[id].Offsets) > 0
+	})
+	if len(missing) > 0 && c.Serves(kmsg.ShareGroupDescribe) {
+		c.describeShareGroups(ctx, missing, all)
+	}
+
 	for _, g := range all {
 		if g.Members > 0 && len(g.Topics) == 0 {
 			g.Topics = g.OffsetTopics()
@@ -228,15 +227,21 @@ func (c *Client) readOffsets(ctx context.Context, ids []string, all map[string]*
 				g.Err = cmp.Or(g.Err, kerr.ErrorForCode(p.ErrorCode))
 				if p.Offset >= 0 {
 					text := *cmp.Or(p.Metadata, new(""))
-					g.Offsets[Key{t.Topic, p.Partition}] = Committed{p.Offset, p.LeaderEpoch, text}
+					g.Offsets[Key{t.Topic, p.Partition}] = Committed{Offset: p.Offset, Epoch: p.LeaderEpoch, Metadata: text}
 				}
 			}
 		}
 	}
 }
 
-// Commit stores offsets of a consumer group without members. They have no leader epoch there (rule M23).
+// Commit stores offsets of a group without members. They have no leader epoch there (rule M23).
 func (c *Client) Commit(ctx context.Context, id string, offsets map[Key]Committed) error {
+	for _, o := range offsets {
+		if o.Share { // then all are
+			return c.setStartOffsets(ctx, id, offsets)
+		}
+	}
+
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = id
 	topics := map[string]int{}

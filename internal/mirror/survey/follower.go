@@ -155,5 +155,5 @@ func (f *Follower) Diagnose(r *link.Report, copying bool) {
 // HiddenGroupsText describes the patterns for which the source may hide consumer groups.
 func HiddenGroupsText(patterns []string) string {
 	return "the source may hide consumer groups: the mirror's user may not describe all with the pattern " +
-		link.List(patterns) + ". Such a group begins here without its offsets"
+		link.List(patterns) + ". The consumers of such a group would wait here"
 }

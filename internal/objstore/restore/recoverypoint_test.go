@@ -313,6 +313,7 @@ func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
 		if got := source.Committed("billing", "later", 0); got.At != -1 {
 			s.t.Errorf("the source has the offset %+v in a topic that is newer than the backup", got)
 		}
+		s.mentions(s.Post(1, "/v1/mirrors/old/promote?topic=orders", nil), "--close-source=false")
 		post("/promote?topic=orders&close_source=true")
 		s.release("topic=carts")
 		time.Sleep(time.Minute)

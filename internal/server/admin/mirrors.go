@@ -20,7 +20,7 @@ type Mirrors interface {
 	Check(ctx context.Context, name string, req api.MirrorCheckRequest) (api.MirrorCheck, error)
 	Create(ctx context.Context, name string, req api.NewMirror) (api.MirrorPlan, error)
 	Alter(ctx context.Context, name string, set api.MirrorSettings) (api.MirrorPlan, error)
-	Delete(ctx context.Context, name string, dry bool) (api.MirrorChanged, error)
+	Delete(ctx context.Context, name string, dry, acceptLoss bool) (api.MirrorChanged, error)
 	Pause(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
 	Resume(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
 	Promote(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
@@ -98,7 +98,7 @@ func pauseMirror(ctx context.Context, m Mirrors, r adminapi.PauseMirror) (api.Mi
 }
 
 func resumeMirror(ctx context.Context, m Mirrors, r adminapi.ResumeMirror) (api.MirrorChanged, error) {
-	return onTopics(ctx, m.Resume, r.MirrorTopics, api.MirrorAction{DryRun: r.DryRun})
+	return onTopics(ctx, m.Resume, r.MirrorTopics, api.MirrorAction{AcceptLoss: r.AcceptLoss, DryRun: r.DryRun})
 }
 
 func promoteMirror(ctx context.Context, m Mirrors, r adminapi.PromoteMirror) (api.MirrorChanged, error) {
@@ -118,7 +118,7 @@ func revertMirror(ctx context.Context, m Mirrors, r adminapi.RevertMirror) (api.
 }
 
 func failOverMirror(ctx context.Context, m Mirrors, r adminapi.FailOverMirror) (api.MirrorChanged, error) {
-	return onTopics(ctx, m.Failover, r.MirrorTopics, api.MirrorAction{DryRun: r.DryRun})
+	return onTopics(ctx, m.Failover, r.MirrorTopics, api.MirrorAction{AcceptLoss: r.AcceptLoss, DryRun: r.DryRun})
 }
 
 func recopyMirror(ctx context.Context, m Mirrors, r adminapi.RecopyMirror) (api.MirrorChanged, error) {
@@ -131,7 +131,7 @@ func verifyMirror(ctx context.Context, m Mirrors, r adminapi.VerifyMirror) (api.
 }
 
 func deleteMirror(ctx context.Context, m Mirrors, r adminapi.DeleteMirror) (api.MirrorChanged, error) {
-	return m.Delete(ctx, r.Mirror, r.DryRun)
+	return m.Delete(ctx, r.Mirror, r.DryRun, r.AcceptLoss)
 }
 
 func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
@@ -153,7 +153,8 @@ func settingsOf(from []string, r adminapi.MirrorSettings) api.MirrorSettings {
 
 func promotionOf(r adminapi.Promotion, dryRun bool) api.MirrorAction {
 	return api.MirrorAction{
-		Timeout: seconds(*r.TimeoutSeconds), AbortOpen: r.AbortOpen, CloseSource: r.CloseSource, DryRun: dryRun,
+		Timeout: seconds(*r.TimeoutSeconds), AbortOpen: r.AbortOpen, CloseSource: r.CloseSource,
+		AcceptLoss: r.AcceptLoss, DryRun: dryRun,
 	}
 }
 

@@ -97,6 +97,9 @@ func (h *groupRequests) fetchOffsets(
 	}
 	img := h.cluster.Image()
 	topics, refused := h.describedTopics(r, img, req.Topics)
+	if err := h.awaitOffsets(ctx, img, req.Group, topics); err != nil {
+		return kmsg.OffsetFetchResponseGroup{Group: req.Group, ErrorCode: h.code(r.Key, err)}
+	}
 	resp := c.Fetch(ctx, req.Group, topics, all.RequireStable)
 	h.counted(r.Key, resp.ErrorCode)
 	if resp.ErrorCode != 0 {
@@ -114,6 +117,23 @@ func (h *groupRequests) fetchOffsets(
 	}
 	resp.Topics = append(resp.Topics, refused...)
 	return resp
+}
+
+// awaitOffsets holds a request for mirrored topics until the group has the source's offsets of them.
+func (h *groupRequests) awaitOffsets(
+	ctx context.Context, img *metadata.Image, id string, asked []kmsg.OffsetFetchRequestGroupTopic,
+) error {
+	var mirrored []string
+	for i := range asked {
+		if t := img.Topic(asked[i].Topic); t != nil && t.Mirroring != nil {
+			mirrored = append(mirrored, t.Name)
+		}
+	}
+	if len(mirrored) == 0 {
+		return nil
+	}
+	defer waits(ctx)()
+	return h.mirrors.AwaitOffsets(ctx, id, mirrored)
 }
 
 // addTopicLags adds the lag in the topics that the client sees to the tagged fields of a group.

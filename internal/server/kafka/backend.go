@@ -149,6 +149,7 @@ type Mirrors interface {
 	Ahead(mp *metadata.Partition, offset int64) (bool, error)
 	EpochEnds(ctx context.Context, all []*partition.EpochEnd)
 	AwaitArrival(ctx context.Context, group string, topics []string, hold time.Duration) error
+	AwaitOffsets(ctx context.Context, group string, topics []string) error
 	GroupReset(group string, reset func(topic string) bool)
 	Claims(ctx context.Context, topics []string) []string
 }

@@ -55,7 +55,9 @@ func (h *groupRequests) sendHeartbeat(
 	if err == nil && b.Op == nextgen.Join {
 		err = h.limits.admitMember(ctx, r, c, b.Group)
 	}
-	if err == nil && b.Op == nextgen.Join && b.Kind != nextgen.Share {
+	// The members of share groups fetch no offsets, so they wait for each change of their topics.
+	subscribes := b.Kind == nextgen.Share && b.Epoch > 0 && len(b.Topics) > 0
+	if err == nil && (b.Op == nextgen.Join || subscribes) {
 		err = h.awaitArrival(ctx, r, b)
 	}
 	if err != nil {

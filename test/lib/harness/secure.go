@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/security/clientconfig"
@@ -31,7 +32,10 @@ func (c *Cluster) CreateUser(name string, acls ...string) string {
 func (c *Cluster) TakeOver(source []string) {
 	c.TB.Helper()
 	c.Must("mirror", "create", "old", "--from", strings.Join(source, ","))
-	c.Must("mirror", "promote", "old", "--all")
+	c.Eventually(3*time.Minute, "the promotion, which needs the end of all sessions in the source", func() error {
+		_, err := c.CLI("mirror", "promote", "old", "--all")
+		return err
+	})
 }
 
 // LogIn makes the methods of c use this client file from now on.

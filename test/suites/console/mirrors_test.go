@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/server/console"
 	"chronik/test/lib/harness"
@@ -67,9 +68,19 @@ func TestMirror(t *testing.T) {
 	p.click("Show it in the mirror old")
 	p.waitFor("End in the source", "Move the consumers", "Check again")
 	p.inspect("mirror-topic")
+	reader := source.Client(kgo.ConsumerGroup("forgotten"), kgo.ConsumeTopics("orders"))
+	testkit.NoErr(t, reader.PollFetches(t.Context()).Err())
 	p.press("Promote orders")
-	p.waitFor("--keep-source 7d", "chronik mirror promote old orders")
+	p.waitFor("--keep-source 7d", "chronik mirror promote old orders", "because consumers may miss records")
 	p.asks()
+	if p.value("`${document.querySelector('dialog button.primary').disabled}`") != "true" {
+		t.Error("the console offers a promotion while a group reads in the source")
+	}
+	p.tick("Accept that consumers may miss records")
+	p.waitFor("This promotes 1 topic", "the source refuses all writes to orders")
+	p.tick("Leave the source open, and lose later writes to it")
+	p.waitFor("--close-source=false --accept-loss")
+	p.await("!document.querySelector('dialog button.primary').disabled")
 	p.textOf("dialog[open] .checklist > .row .badge")
 	p.pictures("mirror-promote")
 	p.confirm()
@@ -77,10 +88,11 @@ func TestMirror(t *testing.T) {
 	p.click("All mirrors")
 	p.waitFor("1 paused", "1 promoted", shown)
 	state("orders", api.MirrorStatePromoted)
+	testkit.NoErr(t, reader.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("late")}).FirstErr())
 	p.press("Resume all topics of old")
 	p.waitFor("chronik mirror resume old --all")
 	p.confirm("1 mirroring")
-	noProblems(t, b)
+	noProblems(t, b, "409.*/promote.*dry_run=true")
 }
 
 // mirrorSource starts a node with three topics, three records, and a consumer group whose name has markup.

@@ -13,11 +13,12 @@ import (
 // Protocol is the type of a consumer group.
 type Protocol string
 
-// The protocols. Consumer is that of KIP-848, and Streams that of KIP-1071.
+// The protocols. Consumer is that of KIP-848, Streams that of KIP-1071, and Share that of KIP-932.
 const (
 	Classic  Protocol = "classic"
 	Consumer Protocol = "consumer"
 	Streams  Protocol = "streams"
+	Share    Protocol = "share"
 )
 
 // Member is a member of a group. It subscribes to topics, and owns the listed partitions of each.
@@ -270,6 +271,9 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetComm
 	if groupCode == 0 && (req.Generation >= 0 || (g != nil && len(g.members) > 0)) {
 		groupCode = kerr.UnknownMemberID.Code
 	}
+	if g != nil && g.protocol == Share {
+		groupCode = kerr.GroupIDNotFound.Code
+	}
 	if !c.allows(OnGroup(kmsg.ACLOperationRead, req.Group)) {
 		groupCode = kerr.GroupAuthorizationFailed.Code
 	}
@@ -322,7 +326,10 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchR
 func (c *conn) offsetsOf(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	g, code := c.coordinated(asked.Group)
 	a := kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: code}
-	if code != 0 {
+	if code == 0 && g != nil && g.protocol == Share {
+		a.ErrorCode = kerr.GroupIDNotFound.Code
+	}
+	if a.ErrorCode != 0 {
 		return a
 	}
 	if asked.Topics == nil && g != nil {

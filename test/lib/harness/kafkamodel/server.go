@@ -94,6 +94,10 @@ func init() { // apiVersions refers to the table
 		kmsg.ListTransactions:        row(0, 1, -1, (*conn).listTransactions),
 		kmsg.ConsumerGroupDescribe:   row(0, 1, -1, (*conn).consumerGroupDescribe),
 		kmsg.StreamsGroupDescribe:    row(0, 0, -1, (*conn).streamsGroupDescribe),
+
+		kmsg.ShareGroupDescribe:        row(1, 1, -1, (*conn).shareGroupDescribe),
+		kmsg.DescribeShareGroupOffsets: row(0, 0, -1, (*conn).describeShareGroupOffsets),
+		kmsg.AlterShareGroupOffsets:    row(0, 0, -1, (*conn).alterShareGroupOffsets),
 	}
 }
 

@@ -66,7 +66,7 @@ func TestSameAddresses(t *testing.T) {
 	for _, m := range teams {
 		m.works()
 	}
-	old.promote(func() { names.redirect(old.addrs[0]) })
+	old.promote(func() { names.redirect(old.addrs[0]) }, "--accept-loss")
 	progress(t, writers...)
 	judge(old.site, writers, teams)
 }

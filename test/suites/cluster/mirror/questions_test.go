@@ -60,7 +60,7 @@ func TestQuestions(t *testing.T) {
 	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
 	west.run("create", "--from", east.bootstrap())
 	west.await(api.MirrorStateMirroring)
-	for _, line := range []string{"promote --all --close-source", "failover a", "delete", "recopy a"} {
+	for _, line := range []string{"promote --all --close-source", "failover a --accept-loss", "delete", "recopy a"} {
 		words := strings.Fields(line)
 		out, err := west.atTerminal("no", words[0], words[1:]...)
 		if err == nil {
@@ -92,11 +92,14 @@ func TestQuestions(t *testing.T) {
 	west.run("check", "a", "--step", "consumers,way-back")
 	west.run("resume", "d")
 	west.await(api.MirrorStateMirroring, "a", "b", "c", "d")
-	_, err := west.atTerminal("yes", "failover", "a")
+	_, err := west.atTerminal("yes", "failover", "a", "--accept-loss")
 	testkit.NoErr(t, err)
-	_, err = west.atTerminal("no", "failover", "b", "--yes")
+	_, err = west.atTerminal("no", "failover", "b", "--yes", "--accept-loss")
 	testkit.NoErr(t, err)
-	west.run("failover", "c")
+	if out, err := west.try("failover", "c"); err == nil {
+		t.Fatalf("a failover goes on while the source runs:\n%s", out)
+	}
+	west.run("failover", "c", "--accept-loss")
 	west.await(api.MirrorStateFailedOver, "a", "b", "c")
 	eventually(t, "d is promoted", func() error {
 		out, err := west.try("promote", "--all", "--if-ready")
@@ -117,7 +120,7 @@ func TestLateRecords(t *testing.T) {
 	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
 	west.run("create", "--from", east.bootstrap())
 	west.await(api.MirrorStateMirroring)
-	west.run("failover", "pay")
+	west.run("failover", "pay", "--accept-loss")
 	testkit.NoErr(t, east.write("pay", "late-", 1))
 	var command string
 	eventually(t, "the late record is noticed", func() error {
@@ -231,5 +234,5 @@ func TestResumeFailsIfARollbackStaysStopped(t *testing.T) {
 		t.Fatalf("the command has not failed:\n%s", out)
 	}
 	testkit.Golden(t, "resume --all", out+harness.ErrorLines(err.Error()))
-	west.run("resume", "pay")
+	west.run("resume", "pay", "--accept-loss")
 }

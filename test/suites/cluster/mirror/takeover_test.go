@@ -217,7 +217,7 @@ func (s *scene) repair(topic string, records int) {
 func (s *scene) takeOver() {
 	s.t.Helper()
 	s.await(api.MirrorStateMirroring)
-	s.promote(func() { move(s.site, s.late...) }, "--close-source")
+	s.promote(func() { move(s.site, s.late...) }, "--accept-loss") // the settlers move afterwards
 	s.progress()
 	s.settlers.move(s.site)
 	eventually(s.t, "the source refuses writes", func() error { // Kafka's brokers learn settings after the answer
@@ -308,10 +308,13 @@ func TestSecondSite(t *testing.T) {
 	s.run("delete")
 
 	back := &mirror{first, "second"}
-	back.run("create", "--from", s.bootstrap(), "--replace")
+	eventually(t, "the sessions of the lost members have ended", func() error {
+		_, err := back.try("create", "--from", s.bootstrap(), "--replace")
+		return err
+	})
 	back.await(api.MirrorStateMirroring, loaded...)
 	s.scouts.move(first.site)
-	back.promote(func() { move(first.site, s.writers()...) })
+	back.promote(func() { move(first.site, s.writers()...) }, "--accept-loss") // the settlers move afterwards
 	s.progress()
 	s.settlers.move(first.site)
 	s.judge(first.site)

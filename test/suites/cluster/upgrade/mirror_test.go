@@ -96,7 +96,7 @@ func writeMirror(t *testing.T, dir string) {
 			p.do(t, "snapshot", "create")
 		}
 	}
-	p.do(t, "mirror", "failover", "old", "taken")
+	p.do(t, "mirror", "failover", "old", "taken", "--accept-loss")
 	testkit.NoErr(t, p.client(t).ProduceSync(ctx, &kgo.Record{Topic: "taken", Value: []byte("own")}).FirstErr())
 	p.do(t, "mirror", "pause", "old", "copied")
 	p.Kill()

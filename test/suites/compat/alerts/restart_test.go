@@ -89,7 +89,7 @@ func mirrorDuringRestart(t *testing.T) *prometheus {
 		c.Eventually(time.Minute, "the records are copied", func() error { return c.DigestsEqual(name, 0, 10) })
 	}
 
-	c.Must("mirror", "promote", "promoted", "--all")
+	c.Must("mirror", "promote", "promoted", "--all", "--close-source=false")
 	produce(source, "promoted", 1)
 
 	c.Must("mirror", "promote", "kept", "--all", "--keep-source", "7d")

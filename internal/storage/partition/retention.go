@@ -27,6 +27,7 @@ func (p *Partition) Retain(now time.Time, r Retention) (start int64, proposed bo
 	}
 	v := p.sm.view.Load()
 	start = retained(v.log.Segments(), r, now.UnixMilli(), func(i segment.Info) int64 { return p.sm.written(v.dir, i) })
+	start = min(start, v.stable) // the records of an open transaction may still be committed
 	start = min(start, v.back.needed())
 	if start <= v.start {
 		return v.start, false

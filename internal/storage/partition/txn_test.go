@@ -153,6 +153,25 @@ func txnBatch(t testing.TB, id int64, epoch int16, seq int32, n int) []byte {
 	return out
 }
 
+func TestRetentionStopsAtAnOpenTransaction(t *testing.T) {
+	p, _ := newPartition(t)
+	must(t, p.SetConfig(background(), Config{SegmentBytes: 1}))
+	mustAppend(t, p, plain(t, 1, 0))
+	first := inTxn(t, p, 5, 7, 0)
+	mustAppend(t, p, plain(t, 1, 0))
+
+	nothing := Retention{Ms: -1, Bytes: 0}
+	p.Retain(time.Now(), nothing)
+	if p.LogStartOffset() != first {
+		t.Errorf("the log starts at %d, and the transaction at %d", p.LogStartOffset(), first)
+	}
+	mark(t, p, committed(5, 7))
+	p.Retain(time.Now(), nothing)
+	if p.LogStartOffset() != p.HighWatermark() {
+		t.Errorf("after the commit, the log starts at %d", p.LogStartOffset())
+	}
+}
+
 // inTxn appends one record of a transaction.
 func inTxn(t testing.TB, p *Partition, number ident.Index, id int64, seq int32) int64 {
 	t.Helper()

@@ -71,7 +71,7 @@ func (b *Service) AddMethods(m peers.Methods) {
 	methodUpload.Handle(m, b.uploadLed)
 	methodWatch.Handle(m, b.serveWatch)
 	methodEnds.Handle(m, b.serveEnds)
-	methodSending.Handle(m, b.serveSending)
+	methodUnsaved.Handle(m, b.serveUnsaved)
 	methodRepair.Handle(m, b.serveRepair)
 }
 

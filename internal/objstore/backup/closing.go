@@ -23,15 +23,16 @@ import (
 // clone). The closing is in the log of each partition, so it also binds the next leader. If this node dies, package
 // clone opens the topics again.
 
-// methodSending asks a node whether it is in the middle of a large upload of one of these groups. Nodes up to release
-// 0.6.1 do not know it.
-var methodSending = peers.Method[[]ident.RaftGroupID, bool]{Name: "backup.sending", Timeout: lastStepWithin}
+// methodUnsaved asks a node whether one of these partitions has records that the object store lacks. Nodes up to
+// release 0.10 report only those of a large upload that makes progress, which explains the name.
+var methodUnsaved = peers.Method[[]ident.RaftGroupID, bool]{Name: "backup.sending", Timeout: lastStepWithin}
 
-// errStillUploading refuses a deletion. The upload goes on.
-var errStillUploading = errors.New("its last records are still on their way to the object store, so nothing is " +
-	"deleted; try again later, and stop the producers if this lasts")
+// errUnsaved refuses a deletion. The upload goes on.
+var errUnsaved = errors.New("its last records are not in the object store yet, so nothing is deleted; try again " +
+	"later, and see 'chronik health' if this lasts; to give up these records, stop the producers and run " +
+	"'chronik topic empty' first")
 
-// lastTries is the number of uploads that may fail before a topic is deleted without its last records.
+// lastTries is the number of uploads that may fail before step 1 gives up.
 const lastTries = 3
 
 // closing is step 1 for some topics.
@@ -139,18 +140,24 @@ func (c *closing) askLeaders(ctx context.Context, groups []ident.RaftGroupID) (s
 	return nil, failed
 }
 
-// isSending reports whether the store works, and a partition only has too many new records for the time of a request.
-func (c *closing) isSending(ctx context.Context) bool {
+// hasUnsaved reports whether a leader has records that step 1 has not uploaded. A partition without a leader does not
+// count: if its majority is lost for good, only the deletion of its topic gets rid of it.
+func (c *closing) hasUnsaved(ctx context.Context) bool {
 	ctx, cancel := partOf(ctx, 4, lastStepWithin)
 	defer cancel()
-	replies := methodSending.AskLeaders(ctx, c.opt.Self, c.left(groupsOf(c.topics...)),
+	replies := methodUnsaved.AskLeaders(ctx, c.opt.Self, c.left(groupsOf(c.topics...)),
 		func(led []ident.RaftGroupID) []ident.RaftGroupID { return led })
 	return slices.ContainsFunc(replies, func(r peers.Reply[bool]) bool { return r.Answer })
 }
 
-func (b *Service) serveSending(_ context.Context, groups []ident.RaftGroupID) (bool, error) {
-	m := b.manager.Load()
-	return m != nil && m.IsSending(groups, lastUploadWithin), nil
+func (b *Service) serveUnsaved(_ context.Context, groups []ident.RaftGroupID) (bool, error) {
+	return b.manager.Load() != nil && slices.ContainsFunc(groups, b.isUnsaved), nil
+}
+
+// isUnsaved reports whether this node has records of a partition that it has not uploaded.
+func (b *Service) isUnsaved(g ident.RaftGroupID) bool {
+	p := b.opt.Partitions.Get(g)
+	return p != nil && p.HighWatermark() > max(p.LogStartOffset(), b.manager.Load().StoredEnd(g))
 }
 
 // reopen opens the topics that this request has closed and not deleted.

@@ -25,8 +25,8 @@ import (
 //  4. The nodes report the ends of the partitions.
 //  5. The object store gets a note with the ends and the offsets. If that fails, this node tries it again later.
 //
-// Each step but the third may fail, and gets only a part of the request's time. So once the node's confirm.Gate is open,
-// no failure of the store prevents the deletion.
+// Each step but the third may fail, and gets only a part of the request's time. Once the node's confirm.Gate is open,
+// a failure of the store prevents the deletion only while a leader has records that the store lacks.
 //
 // A restore calls a partition complete only if a note has its end. So a crash between the steps, or a node of an
 // older release, leads to a needless warning at worst.
@@ -87,11 +87,11 @@ func (b *Service) Deleting(
 	}
 	if last.failure != nil {
 		b.opt.Log.Warn("the last upload before a deletion has failed", "topic", topics[0].Name, "err", last.failure)
-		if c.isSending(ctx) {
-			return nil, errStillUploading
-		}
 		if err := b.opt.Gate.Err(); err != nil { // the upload has found another history
 			return nil, err
+		}
+		if c.hasUnsaved(ctx) {
+			return nil, errUnsaved
 		}
 		last.watchAnswer = b.watchAll(ctx, topics)
 	}

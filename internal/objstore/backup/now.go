@@ -177,7 +177,7 @@ const closedAtOnce = 64
 func (b *Service) unsavedFirst(led []scheduler.Led) []scheduler.Led {
 	var unsaved, saved []scheduler.Led
 	for _, l := range led {
-		if p := b.opt.Partitions.Get(l.RaftGroup); p != nil && p.HighWatermark() <= b.manager.Load().StoredEnd(l) {
+		if p := b.opt.Partitions.Get(l.RaftGroup); p != nil && p.HighWatermark() <= b.manager.Load().StoredEnd(l.RaftGroup) {
 			saved = append(saved, l)
 		} else {
 			unsaved = append(unsaved, l)

@@ -53,8 +53,6 @@ type Claim struct {
 
 	node        ident.NodeID
 	steadyAfter atomic.Uint64
-	// filled is the time at which an upload has last stored a full object.
-	filled atomic.Pointer[time.Time]
 
 	mu sync.Mutex // one upload or refresh at a time
 	// base is the newest backup, nil if there is none. lost has those of its objects that the store lacks.
@@ -192,12 +190,6 @@ func (cl *Claim) ForgetBase(floor ident.Index) {
 	}
 	cl.floor = floor
 	cl.unsteady(cl.floor)
-}
-
-// FilledWithin reports whether an upload has stored a full object within this time, and had more.
-func (cl *Claim) FilledWithin(d time.Duration) bool {
-	at := cl.filled.Load()
-	return at != nil && time.Since(*at) <= d
 }
 
 // SteadyAfter returns the index after which each backup of this term names only new objects, and those of the one

@@ -252,7 +252,6 @@ func (u *upload) readChunk(
 		if err := u.flush(ctx); err != nil {
 			return false, err
 		}
-		u.cl.filled.Store(new(time.Now()))
 		if time.Since(u.saved) >= min(draftEvery, u.cl.Options.UploadLimit()/4) {
 			if err := u.saveDraft(ctx); err != nil {
 				return false, err

@@ -80,7 +80,7 @@
 //   - D4. A report is settled only by a reading that has begun after it. All remote segments must have passed, and the
 //     newest complete recovery point must name an intact backup, because a restore takes that one.
 //   - D5. A topic is closed before its last upload. Otherwise it acknowledges records that the backup lacks. Its
-//     deletion is refused while a large upload makes progress. A store that fails does not prevent it.
+//     deletion is refused while a leader has records that the store lacks.
 //
 // Package backup carries out D1, D2 and D5.
 package scheduler

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -46,23 +45,13 @@ func (s *Scheduler) UploadChanged(ctx context.Context, l Led) (layout.Ref, error
 }
 
 // StoredEnd returns the offset after the records that this leader has uploaded. It is 0 before its first upload.
-func (s *Scheduler) StoredEnd(l Led) int64 {
+func (s *Scheduler) StoredEnd(id ident.RaftGroupID) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if newest := s.groupLocked(l).newest.Manifest; newest != nil {
-		return newest.NextOffset
+	if g := s.groups[id]; g != nil && g.newest.Manifest != nil {
+		return g.newest.Manifest.NextOffset
 	}
 	return 0
-}
-
-// IsSending reports whether an upload of one of the groups has stored a full object within this time, and had more.
-func (s *Scheduler) IsSending(groups []ident.RaftGroupID, within time.Duration) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.ContainsFunc(groups, func(id ident.RaftGroupID) bool {
-		g := s.groups[id]
-		return g != nil && g.claim != nil && g.failure.err == nil && g.claim.FilledWithin(within)
-	})
 }
 
 // NoteDeletion stores the note about a topic whose first partition is the group g.

@@ -245,6 +245,18 @@ func TestChartSteps(t *testing.T) {
 		t.Errorf("the step for a staging cluster has %v", args)
 	}
 
+	for step, values := range map[string]string{
+		"recover": "updateStrategy=OnDelete,recover.node=1,recover.cluster=a",
+		"restore": "restore.from=s3://backups,restore.cluster=a",
+	} {
+		for _, accepts := range []bool{false, true} {
+			args := spec(fmt.Sprintf("%s,%s.acceptLoss=%v", values, step, accepts)).InitContainers[0].Args
+			if slices.Contains(args, "--accept-loss") != accepts {
+				t.Errorf("with %s.acceptLoss=%v, the step has %v", step, accepts, args)
+			}
+		}
+	}
+
 	// With --reuse-values, the values of an earlier chart have no steps.
 	if steps := spec("stoppedNodes=null,recover=null").InitContainers; len(steps) > 0 {
 		t.Errorf("the pods have the steps %v", steps)

@@ -95,6 +95,8 @@ restore:
   newest: false
   # With at: takes older backups of the partitions that the recovery point lacks.
   allowOlder: false
+  # Restores although records or offsets are known to be lost. Otherwise the first pod names them, and does not start.
+  acceptLoss: false
   # Restores although the store has a cluster that was restored from this one.
   again: false
 
@@ -106,6 +108,8 @@ recover:
   cluster: ""
   # The volume is a copy, and becomes a staging cluster. This release needs another name than that of the original.
   staging: false
+  # Recovers although the volume is known to lack records or offsets. Otherwise its pod names them, and does not start.
+  acceptLoss: false
 
 schemaRegistry:
   # Serves the schema registry on port 8081.

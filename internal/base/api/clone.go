@@ -14,6 +14,8 @@ type CloneRequest struct {
 	Last bool
 	// DryRun makes all checks, and creates nothing. Wait delays the response until all segments are copied.
 	DryRun, Wait bool
+	// AcceptLoss makes the topic although the backup is known to lack records.
+	AcceptLoss bool
 	// Exact keeps the settings of the source, and brings its records back to the disks. The new topic gets a hold. It
 	// replaces a topic that a client has created on demand since the source was deleted.
 	Exact bool
@@ -40,6 +42,8 @@ type Cloned struct {
 	// MissingRecords is the number of offsets that it is known to lack.
 	Gaps           []string `json:"gaps,omitempty"`
 	MissingRecords int64    `json:"missing_records,omitempty"`
+	// LostPartitions have no backup, and may have had records. They come back empty.
+	LostPartitions int `json:"lost_partitions,omitempty"`
 	// Compacted means that no topic was created: the client must write the records of these backups again.
 	Compacted  bool              `json:"compacted"`
 	Partitions []ClonedPartition `json:"partitions"`

@@ -18,12 +18,14 @@ import (
 	"chronik/internal/cli/topic"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/objstore/clone"
 	"chronik/internal/objstore/layout"
 )
 
 const restoreLong = "Restore a topic from its backup, with its offsets, the committed offsets of its groups, its " +
 	"settings and its replication factor. Without `--at`, the topic comes back as it was last. `--as` only gives it " +
-	"another name.\n\n" +
+	"another name. If the backup is known to lack records, the command names them and refuses, unless you add " +
+	"`--accept-loss`.\n\n" +
 	"The topic can be used at once. The nodes then bring its records back to the disks, unless it was tiered, and " +
 	"the command waits for that. Its retention and its compaction are paused until `chronik cluster resume-retention`.\n\n" +
 	"Producers may keep running. If one has created the deleted topic again, that topic is replaced, and its " +
@@ -42,6 +44,7 @@ type restoreFlags struct {
 	l           ui.Listing
 	at, as      string
 	dry, noWait bool
+	acceptLoss  bool
 }
 
 func newRestore() *cobra.Command {
@@ -57,6 +60,7 @@ func newRestore() *cobra.Command {
 		"a recovery point: 14:45, 'yesterday 14:45', '2026-12-24 18:00', or a duration before now such as 10m")
 	c.Flags().StringVar(&f.as, "as", "", "another name for the topic")
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "check all but the records, describe the restore, and change nothing")
+	c.Flags().BoolVar(&f.acceptLoss, "accept-loss", false, "restore although records or offsets are known to be lost")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "end as soon as the topic can be used")
 	return c
 }
@@ -83,7 +87,7 @@ func (f *restoreFlags) request(c *cobra.Command, args []string) (adminapi.Reques
 		at = layout.RecoveryPointText(t)
 	}
 	return adminapi.RestoreTopicExactly{At: at, TopicRestore: adminapi.TopicRestore{
-		Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry,
+		Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry, AcceptLoss: f.acceptLoss,
 	}}, nil
 }
 
@@ -143,7 +147,7 @@ func printRestored(w io.Writer, got *api.Cloned) {
 		fmt.Fprintf(w, "dry run: topic %s is not restored; %s\n", got.Topic, place)
 		return
 	}
-	harm := ui.Either(got.MissingRecords > 0 || got.LostSegments > 0, " with the loss named above", "")
+	harm := ui.Either(clone.CheckWhole(got) != nil, " with the loss named above", "")
 	fmt.Fprintf(w, "restored topic %s%s, which can be used now; %s\n", got.Topic, harm, place)
 	fmt.Fprintf(w, "its retention is paused; when the consumers have caught up: chronik cluster resume-retention %s\n",
 		got.Topic)

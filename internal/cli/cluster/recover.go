@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -25,6 +26,8 @@ const recoverLong = "Make a new cluster from the data directory of one node, whe
 	"The node must be stopped. The directory becomes a new cluster of this one node. Topics, their settings, records " +
 	"and committed offsets remain. The other nodes then join with empty directories. The old files remain as " +
 	"`*.before-recovery-<store>`. If the command is interrupted, run it again.\n\n" +
+	"If the directory is known to lack records or offsets, the command names them, changes nothing and exits with 1, " +
+	"unless you add `--accept-loss`.\n\n" +
 	"With `--staging`, it turns a copy of a data directory into a staging cluster, which may run beside the " +
 	"original. That cluster refuses the original's addresses, has no mirrors, and writes to no object store " +
 	"(docs/operate/copies.md).\n\n" +
@@ -33,7 +36,7 @@ const recoverLong = "Make a new cluster from the data directory of one node, whe
 func newRecover() *cobra.Command {
 	var l ui.Listing
 	var s ui.NodeSettings
-	var dry bool
+	var dry, acceptLoss bool
 	var step recoveryStep
 	c := &cobra.Command{
 		Use: "recover", Short: "make a new cluster from the data directory of one node", Long: recoverLong,
@@ -61,12 +64,18 @@ func newRecover() *cobra.Command {
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
 			rep, err := restore.Recover(c.Context(), restore.RecoverOptions{
 				Dir: cfg.Node.DataDir, DryRun: dry, Staging: step.staging, LogDir: cfg.Raftlog.Dir, Log: log,
+				RefuseLoss: !acceptLoss,
 			})
+			if errors.Is(err, restore.ErrLoss) {
+				err = hint.With(err, "another node's directory or a backup may have more; "+
+					acceptLossAdvice("recover", step.survivor > 0))
+			}
 			return printRecovery(c, &l, rep, err, printGroups, starts)
 		},
 	}
 	s.RegisterDir(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "only list the remaining and the lost data")
+	c.Flags().BoolVar(&acceptLoss, "accept-loss", false, "recover although records or offsets are known to be lost")
 	c.Flags().BoolVar(&step.staging, "staging", false,
 		"the directory is a copy: make a staging cluster, which cannot harm the original")
 	c.Flags().Int32Var(&step.survivor, "survivor", 0, "for a step before each start of a node: recover only on this "+
@@ -76,6 +85,15 @@ func newRecover() *cobra.Command {
 		"with --survivor: the id of the lost cluster. The directory of any other cluster stays as it is")
 	l.Register(c)
 	return c
+}
+
+// acceptLossAdvice is the last way out of a known loss. The Helm chart runs the command as a step before each start.
+func acceptLossAdvice(verb string, isStep bool) string {
+	advice := "to " + verb + " with these losses, add --accept-loss"
+	if isStep {
+		advice += ", which is " + verb + ".acceptLoss=true in the Helm chart"
+	}
+	return advice
 }
 
 // recoveryStep has the flags with which the command may run before each start of each node.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -19,7 +20,8 @@ import (
 const RestoreLong = "The command fills an empty data directory. Start the node on it as usual; the other nodes then " +
 	"join with empty directories. Offsets and transactions are those of the newest complete recovery point, or of " +
 	"a later `chronik backup now`. A partition without later transactions gets its newest backup. The command first " +
-	"prints what is known to be lost. If it fails, run it again: it keeps its downloads. Retention is paused " +
+	"prints what is known to be lost. With such a loss it exits with 1, and no node starts on the directory, unless " +
+	"you add `--accept-loss`. If it fails, run it again: it keeps its downloads. Retention is paused " +
 	"for all topics and committed offsets until `chronik cluster resume-retention`.\n\n" +
 	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. " +
 	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest recovery point that " +
@@ -47,6 +49,7 @@ func Restore() *cobra.Command {
 	c.Flags().String("at", "", "the time whose state comes back: '2026-12-22 14:29' (local), "+
 		"2026-12-22T13:29:00Z, 14:29 (the last one), or a duration before now such as 2h")
 	c.Flags().Bool("dry-run", false, "read and check the backups, and write nothing")
+	c.Flags().Bool("accept-loss", false, "restore although records or offsets are known to be lost")
 	l.Register(c)
 	return c
 }
@@ -60,7 +63,7 @@ type Restoring struct {
 	again      bool
 }
 
-// Register adds the flags to c, which must also have --from, --cluster, --at and --dry-run.
+// Register adds the flags to c, which must also have --from, --cluster, --at, --dry-run and --accept-loss.
 func (r *Restoring) Register(c *cobra.Command) {
 	r.settings.RegisterDir(c)
 	r.settings.Values["node-id"] = c.Flags().String("node-id", "",
@@ -80,7 +83,7 @@ func (r *Restoring) Register(c *cobra.Command) {
 func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err error) {
 	o := restore.Options{
 		From: ui.FlagValue(c, "cluster"), DryRun: ui.FlagValue(c, "dry-run") == "true", AllowOlder: r.allowOlder,
-		Newest: r.newest, Waiting: warnOfWaiting(c.ErrOrStderr()),
+		Newest: r.newest, RefuseLoss: ui.FlagValue(c, "accept-loss") != "true", Waiting: warnOfWaiting(c.ErrOrStderr()),
 	}
 	if r.newest && c.Flags().Changed("at") {
 		return ui.Usagef("--newest and --at exclude each other")
@@ -123,6 +126,10 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 	rep, err := restore.Restore(c.Context(), o)
 	if err != nil && stores.IsTemporary(err) && !o.DryRun && hint.Of(err) == "" {
 		err = hint.With(err, "when the store answers, run the same command again: it keeps what it has downloaded")
+	}
+	if errors.Is(err, restore.ErrLoss) {
+		err = hint.With(err, "'chronik backup list' shows other recovery points for --at; "+
+			acceptLossAdvice("restore", r.ifEmpty))
 	}
 	if err != nil && rep == nil {
 		return fmt.Errorf("restore: %w", err)

@@ -33,6 +33,8 @@ type cloneFlags struct {
 	l         ui.Listing
 	as        string
 	dry, wait bool
+	// acceptLoss: the backup may be known to lack records.
+	acceptLoss bool
 	// sourceID: the JSON has the id of the source as its id, as that of 'topic restore TOPIC --dry-run' always had.
 	sourceID bool
 }
@@ -40,6 +42,7 @@ type cloneFlags struct {
 func (f *cloneFlags) register(c *cobra.Command) {
 	f.l.Register(c)
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks and describe the new topic, but create nothing")
+	c.Flags().BoolVar(&f.acceptLoss, "accept-loss", false, "go on although the backup is known to lack records")
 	c.Flags().BoolVar(&f.wait, "wait", false, "wait until the new topic no longer needs the objects of its source")
 }
 
@@ -50,7 +53,7 @@ func newClone(b *connect.Bootstrap) *cobra.Command {
 		Long: topicCloneLong, Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.as = args[1]
-			req := adminapi.CloneTopic{Topic: args[0], As: f.as, DryRun: f.dry, Wait: f.wait}
+			req := adminapi.CloneTopic{Topic: args[0], As: f.as, DryRun: f.dry, Wait: f.wait, AcceptLoss: f.acceptLoss}
 			return f.run(c, b, args[0], "clone", req)
 		},
 	}

@@ -33,7 +33,8 @@ const topicRestoreLong = "Restore a topic from the object store.\n\n" +
 	"With `--as` and without `--at`, and for compacted topics, the command writes the records again. Then the offsets " +
 	"begin at 0, committed offsets of groups are not restored, and this machine needs the object store. If the " +
 	"command is interrupted, run it again.\n\n" +
-	"The command names the records that the backup lacks, and the properties that the new topic does not keep. " +
+	"If the backup is known to lack records, the command names them and refuses, unless you add `--accept-loss`. " +
+	"It also names the properties that the new topic does not keep. " +
 	"Without TOPIC, it lists the topics in the object store."
 
 // topicRestore has the flags of 'chronik topic restore'.
@@ -62,6 +63,7 @@ func newRestore(b *connect.Bootstrap) *cobra.Command {
 			f.sourceID = f.dry && !c.Flags().Changed("at")
 			return f.run(c, b, args[0], "restore", adminapi.RestoreTopic{At: at, TopicRestore: adminapi.TopicRestore{
 				Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry, Wait: f.wait,
+				AcceptLoss: f.acceptLoss,
 			}})
 		},
 	}
@@ -123,6 +125,9 @@ func (f *topicRestore) writeToNewTopic(
 	source, err := clone.DescribeLast(c.Context(), from, t)
 	if err != nil { // the records need none of it
 		source.Gaps = []string{"the topic's groups, replication factor and end are unknown: " + err.Error()}
+	}
+	if err := clone.CheckWhole(&source); err != nil && !f.acceptLoss {
+		return err
 	}
 	if !t.Described {
 		source.Gaps = append(source.Gaps, unknownSettings)

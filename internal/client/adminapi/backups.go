@@ -75,6 +75,8 @@ type CloneTopic struct {
 	As     string `query:"as" required:"as is missing: want the name of the new topic"` // The name of the new topic.
 	DryRun bool   `query:"dry_run"`
 	Wait   bool   `query:"wait"`
+	// Make the topic although the backup is known to lack records. Otherwise that is refused, also in a dry run.
+	AcceptLoss bool `query:"accept_loss"`
 }
 
 // RestoreTopic makes a topic from a recovery point. The path may also have the id of the topic. For a compacted topic,
@@ -94,6 +96,8 @@ type TopicRestore struct {
 	Cluster string `query:"cluster"` // The id of the cluster whose backups have the topic. The default is this cluster.
 	DryRun  bool   `query:"dry_run"`
 	Wait    bool   `query:"wait"`
+	// Make the topic although the backup is known to lack records. Otherwise that is refused, also in a dry run.
+	AcceptLoss bool `query:"accept_loss"`
 }
 
 // RestoreTopicExactly restores a topic as it was. The topic keeps its offsets, groups, settings and replication factor,

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/objstore/layout"
@@ -52,16 +53,18 @@ func (s *source) nameGaps(out *api.Cloned) {
 		if m != nil {
 			info = m.Info
 		}
-		switch end := s.deletion.End(i); {
-		case end == layout.UnknownEnd && m == nil:
-			empty = append(empty, strconv.Itoa(i))
-		case end == layout.UnknownEnd:
-			unsure = append(unsure, i)
+		noted := s.deletion.End(i)
+		switch end := max(noted, s.newestEnds[i]); {
 		case end > info.NextOffset:
 			out.MissingRecords += end - info.NextOffset
 			lost = append(lost, fmt.Sprintf("%d to %d in partition %d", info.NextOffset, end-1, i))
+		case noted == layout.UnknownEnd && m == nil:
+			empty = append(empty, strconv.Itoa(i))
+		case noted == layout.UnknownEnd:
+			unsure = append(unsure, i)
 		}
 	}
+	out.LostPartitions = len(empty)
 	if len(lost) > 0 {
 		out.Gaps = append(out.Gaps, fmt.Sprintf("the backup lacks the last records of %s, %d in all: the offsets %s",
 			s.topic.Name, out.MissingRecords, firstOf(lost)))
@@ -74,6 +77,21 @@ func (s *source) nameGaps(out *api.Cloned) {
 	if s.oldOffsets {
 		out.Gaps = append(out.Gaps, "the backup may lack the last offsets of groups, so they may repeat records")
 	}
+}
+
+// CheckWhole refuses a copy whose backups are known to lack records.
+func CheckWhole(out *api.Cloned) error {
+	if out.MissingRecords == 0 && out.LostPartitions == 0 && out.LostSegments == 0 {
+		return nil
+	}
+
+	causes := slices.Clone(out.Gaps)
+	if out.LostSegments > 0 {
+		causes = append(causes, fmt.Sprintf("the object store has lost %d of the segments", out.LostSegments))
+	}
+	return hint.With(api.Errorf(api.ErrRefused, "the new topic would lack records, so it was not created: %s",
+		strings.Join(causes, "; ")), "'chronik backup verify TOPIC --all' finds the intact recovery points for --at; "+
+		"to go on with this loss, add --accept-loss, or accept_loss=true in the admin API")
 }
 
 // shown limits the lists in gaps.

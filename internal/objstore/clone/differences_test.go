@@ -24,4 +24,7 @@ the backup of t-0 may lack records after 2026-01-01T09:00:00Z, from offset 7 on`
 	if got := strings.Join(out.Gaps, "\n"); got != want {
 		t.Error(got)
 	}
+	if CheckWhole(&out) == nil {
+		t.Error("partitions without a backup are no loss")
+	}
 }

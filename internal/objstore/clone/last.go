@@ -48,7 +48,10 @@ func DescribeLast(ctx context.Context, folder *layout.Cluster, stored layout.Sto
 }
 
 func lastOf(ctx context.Context, folder *layout.Cluster, stored layout.StoredTopic) (_ *source, err error) {
-	s := &source{folder: folder, at: stored.Newest()}
+	s := &source{folder: folder, at: stored.Newest(), newestEnds: map[int]int64{}}
+	for _, p := range stored.Parts {
+		s.newestEnds[int(p.Partition)] = p.NextOffset
+	}
 	if s.topic, err = described(stored); err != nil {
 		return nil, err
 	}

@@ -131,6 +131,9 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 		p.oldOffsets = p.oldOffsets && !p.out.Compacted
 		p.nameGaps(&p.out)
 	}
+	if err := CheckWhole(&p.out); err != nil && !req.AcceptLoss && p.unfinished == nil {
+		return nil, err
+	}
 	p.nameWriters(ctx, req)
 	if p.unfinished != nil {
 		p.join(req)

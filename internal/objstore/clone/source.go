@@ -32,6 +32,8 @@ type source struct {
 	// deletion and oldOffsets belong to the last state of a topic. oldOffsets: groups may have committed later ones.
 	deletion   layout.Deletion
 	oldOffsets bool
+	// newestEnds has the next offsets of the newest backups by partition, also of those whose objects are missing.
+	newestEnds map[int]int64
 	// current: the topic was uploaded for this request.
 	current bool
 }

@@ -249,7 +249,8 @@ func TestChangesDuringTheCopy(t *testing.T) {
 		if failing != 1 || left > 540_000 || s.copied("test") || !strings.Contains(s.r.Logs(), "has lost its source") {
 			t.Fatalf("%f partitions fail, %f bytes are left", failing, left)
 		}
-		if got := s.copy("orders/clone?as=second&dry_run=true"); got.LostSegments != 1 {
+		s.refuses("orders/clone?as=second", http.StatusConflict, "accept_loss")
+		if got := s.copy("orders/clone?as=second&dry_run=true&accept_loss=true"); got.LostSegments != 1 {
 			t.Errorf("%+v", got)
 		}
 		_, err = s.admin.DeleteRecords(ctx, kadm.OffsetsList{{Topic: "test", At: 1}}.Offsets())

@@ -14,12 +14,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/layout"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
 )
@@ -115,22 +117,34 @@ func TestDeletionUnderAProducer(t *testing.T) {
 		producer.Close()
 		s.refuses("orders/restore?at=last", http.StatusConflict, "restore -- "+id)
 		s.delete("orders")
-		s.warns(id+"/restore?at=last", `"missing_records": 1`)
+		for _, query := range []string{"", "&dry_run=true"} {
+			s.refuses(id+"/restore?at=last"+query, http.StatusConflict, "accept_loss")
+		}
+		s.warns(id+"/restore?at=last&accept_loss=true", `"missing_records": 1`)
 		s.expectOffsets("billing", "orders", 4)
 	})
 }
 
-// TestDeletionWithADeadStore: the topic is deleted within the timeout, and the restore names the loss.
+// TestDeletionWithADeadStore: the topic stays until its records are given up, and the restore names the loss. A topic
+// whose records are all in the store is deleted.
 func TestDeletionWithADeadStore(t *testing.T) {
 	for name, fault := range map[string]error{"hangs": buckettest.ErrHang, "refuses": errors.New("no")} {
 		t.Run(name, func(t *testing.T) {
 			withShop(t, 1, func(s *shop) {
 				s.create("orders", 1)
+				s.create("saved", 1)
 				s.write("orders", 0, 5)
+				s.write("saved", 0, 5)
 				s.recoveryPoint()
 				s.write("orders", 0, 3)
 				s.commit("billing", "orders", 4)
 				s.store.Fault(func(buckettest.Op, string) error { return fault })
+				s.deleteWithin("saved", 3000)
+				got, err := s.admin.DeleteTopic(context.Background(), "orders")
+				testkit.WantErr(s.t, err, kerr.RequestTimedOut)
+				golden(s.t, "refusal", got.ErrMessage)
+
+				s.answers("orders/empty", `"records": 8`)
 				began := time.Now()
 				warning := s.deleteWithin("orders", 3000)
 				if took := time.Since(began); took > 3*time.Second || warning == "" {
@@ -143,11 +157,34 @@ func TestDeletionWithADeadStore(t *testing.T) {
 					return
 				}
 				time.Sleep(time.Minute)
-				s.warns("orders/restore?at=last", `"missing_records": 3`)
+				s.warns("orders/restore?at=last&accept_loss=true", `"missing_records": 3`)
 				s.expectOffsets("billing", "orders", 4)
 			})
 		})
 	}
+}
+
+// No note has the end of a topic that was not deleted, but its newest manifest has.
+func TestRestoreRefusesAnOlderBackupInPlaceOfTheLast(t *testing.T) {
+	withShop(t, 1, func(s *shop) {
+		s.create("orders", 1)
+		s.recoveryPoint()
+		s.write("orders", 0, 5)
+		s.recoveryPoint()
+		s.lose(s.folder("orders", 0) + "objects/" + s.lastObject("orders"))
+		s.refuses("orders/restore?at=last&as=copy", http.StatusConflict, "offsets 0 to 4")
+		s.answers("orders/restore?at=last&as=copy&accept_loss=true", `"missing_records": 5`)
+	})
+}
+
+// lastObject returns the name of the object with the last records of a topic's first partition.
+func (s *shop) lastObject(topic string) string {
+	folder := testkit.Must(layout.New(s.store).Cluster(testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID))
+	stored := testkit.Must(layout.ChooseTopic(testkit.Must(folder.Topics(s.t.Context())), topic,
+		func(string) bool { return true }))
+	m := testkit.Must(folder.Newest(s.t.Context(), stored.Parts[0].RaftGroup, nil))
+	extents := m.Files[len(m.Files)-1].Extents
+	return fmt.Sprint(m.Objects[extents[len(extents)-1].Object].Sum)
 }
 
 // TestMirrorSavesTheTopicThatItReplaces: also, the dry run of a deletion refuses the copy, as the deletion does.

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,9 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/objstore/layout"
 )
+
+// ErrLoss refuses a restore or recovery whose report has Losses.
+var ErrLoss = errors.New("the new cluster would have the losses of the report, so it was not made")
 
 // Loss is a part of a Raft group that the new cluster is known to lack, or cannot read.
 type Loss struct {

@@ -26,6 +26,8 @@ type RecoverOptions struct {
 	Dir string
 	// DryRun only reports. It writes no more than a start would.
 	DryRun bool
+	// RefuseLoss ends the recovery with its report and ErrLoss if the report has Losses. Dir stays as it was.
+	RefuseLoss bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
 	// Staging makes a staging cluster of a copy (decision 65). The result of a staging cluster is always one.
@@ -250,6 +252,9 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 	r.reportMeta(meta)
 	r.noteDeleted()
 	r.completeReport()
+	if r.o.RefuseLoss && len(r.rep.Losses) > 0 {
+		return r.rep, ErrLoss
+	}
 	if r.o.DryRun {
 		return r.rep, r.checkRoom()
 	}

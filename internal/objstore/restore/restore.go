@@ -35,6 +35,8 @@ type Options struct {
 	Node ident.NodeID
 	// DryRun reads and checks the backups as the real run does, and writes nothing.
 	DryRun bool
+	// RefuseLoss ends the restore with its report and ErrLoss if the report has Losses. The downloads stay.
+	RefuseLoss bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
 	// At is the time whose state comes back; zero: the newest complete recovery point, and later records that
@@ -94,7 +96,7 @@ func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 	}
 	_, ofStore := errors.AsType[layout.StoreError](err)
 	switch {
-	case o.DryRun || err == nil:
+	case o.DryRun || err == nil || errors.Is(err, ErrLoss):
 		return rep, err
 	case rep == nil && (ofStore || ctx.Err() != nil || !r.downloading): // the next run uses the downloads
 		return nil, err
@@ -241,6 +243,9 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	r.noteJoint()
 	r.noteRecoveryPoint()
 	r.completeReport()
+	if r.o.RefuseLoss && len(r.rep.Losses) > 0 {
+		return r.rep, ErrLoss
+	}
 	if r.o.DryRun {
 		return r.rep, r.checkRoom()
 	}

@@ -122,7 +122,9 @@ func reportCorruption(_ context.Context, b Backups, r adminapi.ReportDamage) (ap
 }
 
 func cloneTopic(ctx context.Context, clone CloneFunc, r adminapi.CloneTopic) (api.Cloned, error) {
-	return clone(ctx, userOf(ctx), api.CloneRequest{Source: r.Topic, As: r.As, DryRun: r.DryRun, Wait: r.Wait})
+	return clone(ctx, userOf(ctx), api.CloneRequest{
+		Source: r.Topic, As: r.As, DryRun: r.DryRun, Wait: r.Wait, AcceptLoss: r.AcceptLoss,
+	})
 }
 
 func restoreTopic(ctx context.Context, clone CloneFunc, r adminapi.RestoreTopic) (api.Cloned, error) {
@@ -145,7 +147,9 @@ func restoreTopicExactly(ctx context.Context, clone CloneFunc, r adminapi.Restor
 
 // restoreAt returns the request for a restore, and whether at names a recovery point.
 func restoreAt(r adminapi.TopicRestore, at string) (api.CloneRequest, bool) {
-	req := api.CloneRequest{Source: r.Topic, Cluster: r.Cluster, As: r.As, DryRun: r.DryRun, Wait: r.Wait}
+	req := api.CloneRequest{
+		Source: r.Topic, Cluster: r.Cluster, As: r.As, DryRun: r.DryRun, Wait: r.Wait, AcceptLoss: r.AcceptLoss,
+	}
 	req.Last = at == api.LastRecoveryPoint
 	req.At, _ = time.Parse(time.RFC3339, at) // it is zero after an error
 	return req, req.Last || !req.At.IsZero()

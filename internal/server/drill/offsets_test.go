@@ -40,7 +40,7 @@ func TestOffsetAheadFailsTheDrill(t *testing.T) {
 	}), true)
 
 	code, out, errs := run(t.Context(), "", "backup restore --dry-run --node-id 1 --data-dir "+s.dir+" --from "+s.url())
-	if code != 0 || !strings.HasPrefix(out, "LOSS:") {
+	if code != 1 || !strings.HasPrefix(out, "LOSS:") || !strings.Contains(errs, "--accept-loss") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 	s.golden("restore", out, `^LOSS|copier|INCOMPLETE`)

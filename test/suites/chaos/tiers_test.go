@@ -132,7 +132,7 @@ func (ti *tiered) drill(e *env) string {
 			return err
 		}
 		_, err = e.c.CLI("restore", "--from", ti.store.URL, "--cluster", cluster.Cluster, "--node-id", "1",
-			"--data-dir", dir)
+			"--data-dir", dir, "--accept-loss")
 		return err
 	})
 	node := harness.Run(e.t, harness.NewNode(e.t, e.c.Exe, dir, "--node-id", "1", "--set", ti.store.Setting()))

@@ -83,7 +83,7 @@ spec:
       {{- end }}
       {{- if $recover.node }}
         - name: recover
-          args: [cluster, recover, --survivor={{ int $recover.node }}, --cluster={{ $recover.cluster }}{{ if $recover.staging }}, --staging{{ end }}]
+          args: [cluster, recover, --survivor={{ int $recover.node }}, --cluster={{ $recover.cluster }}{{ if $recover.staging }}, --staging{{ end }}{{ if $recover.acceptLoss }}, --accept-loss{{ end }}]
           {{- include "chronik.container" . | nindent 10 }}
             # Any node may still have the cluster, so the recovery asks all.
             - name: CHRONIK_CLUSTER_PEERS
@@ -107,6 +107,9 @@ spec:
             {{- end }}
             {{- if $v.restore.allowOlder }}
             - --allow-older
+            {{- end }}
+            {{- if $v.restore.acceptLoss }}
+            - --accept-loss
             {{- end }}
             {{- if $v.restore.again }}
             - --again

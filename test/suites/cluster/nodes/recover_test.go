@@ -265,7 +265,13 @@ func TestPartitionsElsewhere(t *testing.T) {
 	for id := 2; id <= 4; id++ {
 		c.Wipe(id)
 	}
-	dry := reportOf(t, c, "--dry-run")
+	for _, flags := range []string{"--dry-run", "--dry-run=false"} {
+		out, err := c.CLI("cluster", "recover", "--data-dir", c.Node(1).Dir, flags)
+		if err == nil || !strings.Contains(out+err.Error(), "--accept-loss") {
+			t.Fatalf("%s: %v\n%s", flags, err, out)
+		}
+	}
+	dry := reportOf(t, c, "--dry-run", "--accept-loss")
 	lost := row(t, dry, "mixed-0")
 	if lost.Outcome != restore.Lost || lost.NextOffset != 0 || len(lost.Notes) == 0 || len(lost.Others) != 3 {
 		t.Errorf("%+v", lost)
@@ -273,7 +279,7 @@ func TestPartitionsElsewhere(t *testing.T) {
 	if g := row(t, dry, "mixed-1"); g.Outcome != restore.Kept || g.NextOffset != 70 {
 		t.Errorf("%+v", g)
 	}
-	text := testkit.Must(c.CLI("cluster", "recover", "--data-dir", c.Node(1).Dir))
+	text := testkit.Must(c.CLI("cluster", "recover", "--accept-loss", "--data-dir", c.Node(1).Dir))
 	if !strings.Contains(text, "nodes 2, 3, 4") {
 		t.Errorf("recover said:\n%s", text)
 	}

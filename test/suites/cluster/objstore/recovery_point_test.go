@@ -194,7 +194,7 @@ func (s *backedUp) lose(l *load) {
 func (s *backedUp) restore(args ...string) (*restore.Report, error) {
 	out, err := s.CLI(append([]string{
 		"restore", "--from", s.store.URL, "--cluster", s.old.ID(), "--node-id", "1", "--data-dir", s.Node(1).Dir,
-		"--json",
+		"--json", "--accept-loss",
 	}, args...)...)
 	if err != nil {
 		return nil, err

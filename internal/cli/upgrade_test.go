@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"net/http"
 	"testing"
 
 	"chronik/internal/base/testkit"
@@ -18,9 +19,14 @@ func TestHoldForTheNextUpgrade(t *testing.T) {
 	o.says("cluster upgrade hold --dry-run")
 	status()
 	o.says("cluster upgrade hold")
-	o.says("cluster upgrade finalize --dry-run")
+	o.refuses("cluster upgrade finalize --dry-run")
+	o.refuses("cluster upgrade finalize --yes")
+	if status := o.post("/v1/cluster/upgrade/finalize", new(any)); status != http.StatusConflict {
+		t.Errorf("the admin API answers with the status %d", status)
+	}
+	o.says("cluster upgrade finalize --without-upgrade --dry-run")
 	o.saysOf("status", "upgrade", testkit.MaskDurations)
-	o.says("cluster upgrade finalize")
+	o.says("cluster upgrade finalize --without-upgrade")
 	o.says("cluster upgrade finalize")
 
 	o.says("cluster upgrade hold --release 0.7")

@@ -23,7 +23,8 @@ const (
 		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must respond." +
 		"\n\nAfter an upgrade without a hold, `--release` is the first step of a downgrade."
 	finalizeLong = "End the hold of an upgrade. The nodes may then write new formats, so a downgrade has " +
-		"conditions. All nodes must respond, and be upgraded.\n\n" + ui.ConsentLong
+		"conditions. All nodes must respond, and be upgraded. To end a hold without an upgrade, or after one to a " +
+		"patch release, add `--without-upgrade`.\n\n" + ui.ConsentLong
 )
 
 // upgradeCommand has the flags of a command below 'chronik cluster upgrade'.
@@ -33,6 +34,8 @@ type upgradeCommand struct {
 	consent   ui.Consent
 	release   string
 	dryRun    bool
+
+	withoutUpgrade bool
 }
 
 func newUpgrade() *cobra.Command {
@@ -57,6 +60,8 @@ func newUpgrade() *cobra.Command {
 	hold.Flags().StringVar(&u.release, "release", "", "lower the cluster version to that of this `release`, such as 0.7")
 	hold.Flags().BoolVar(&u.dryRun, "dry-run", false, "only print at which release the cluster would be held")
 	finalize.Flags().BoolVar(&u.dryRun, "dry-run", false, "only check that the upgrade can be finalized")
+	finalize.Flags().BoolVar(&u.withoutUpgrade, "without-upgrade", false,
+		"end the hold although no node runs a release with newer formats yet")
 	u.consent.Register(finalize)
 	return c
 }
@@ -108,11 +113,20 @@ func upgradeText(got api.Upgrade) string {
 }
 
 func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
-	got, err := u.ask(c, adminapi.FinalizeUpgrade{DryRun: true}, (*upgrade.State).Finalize)
-	if err == nil && got.Changed && isBehind(got) {
-		ui.Warn(c.ErrOrStderr(), "the nodes run a release before "+feature.Latest.Release()+". If you are about to "+
-			"upgrade them, you need the hold for a rollback: 'chronik cluster upgrade hold' begins it again")
+	// Nodes before 0.11 neither make this check nor know its parameter.
+	before, err := u.ask(c, adminapi.GetUpgrade{}, (*upgrade.State).Keep)
+	if err != nil {
+		return err
 	}
+	if err := upgrade.CheckUpgraded(before); err != nil && !u.withoutUpgrade {
+		return err
+	}
+	finalize := func(dryRun bool) (api.Upgrade, error) {
+		req := adminapi.FinalizeUpgrade{DryRun: dryRun, WithoutUpgrade: u.withoutUpgrade && !predatesCheck(before)}
+		return u.ask(c, req, upgrade.Finalize(u.withoutUpgrade))
+	}
+
+	got, err := finalize(true)
 	switch {
 	case err != nil:
 		return err
@@ -125,16 +139,16 @@ func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 	if err := u.consent.Get(c, "finalize the upgrade, after which a downgrade has conditions"); err != nil {
 		return err
 	}
-	if got, err = u.ask(c, adminapi.FinalizeUpgrade{}, (*upgrade.State).Finalize); err != nil {
+	if got, err = finalize(false); err != nil {
 		return err
 	}
 	ui.Warn(c.ErrOrStderr(), "from now on, a downgrade has the conditions in docs/reference/downgrades.md")
 	return u.print(c.OutOrStdout(), got, "finalized the upgrade: all features are available")
 }
 
-// isBehind reports whether a node has older formats than this program.
-func isBehind(got api.Upgrade) bool {
-	return slices.ContainsFunc(got.Nodes, func(n api.NodeRelease) bool { return n.Generation < int(feature.Latest) })
+// predatesCheck reports whether a node is too old for upgrade.CheckUpgraded.
+func predatesCheck(got api.Upgrade) bool {
+	return slices.ContainsFunc(got.Nodes, func(n api.NodeRelease) bool { return n.Generation < int(feature.V011) })
 }
 
 func (u *upgradeCommand) print(w io.Writer, got api.Upgrade, text string) error {

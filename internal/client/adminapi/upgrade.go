@@ -20,5 +20,7 @@ type HoldUpgrade struct {
 type FinalizeUpgrade struct {
 	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/finalize" needs:"alter" repeatable:"true"`
 
-	DryRun bool `query:"dry_run"`
+	// End the hold although no node runs a release with newer formats yet.
+	WithoutUpgrade bool `query:"without_upgrade"`
+	DryRun         bool `query:"dry_run"`
 }

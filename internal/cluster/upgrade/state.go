@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/cluster/feature"
 )
 
@@ -21,7 +22,7 @@ type State struct {
 	Least feature.Version
 }
 
-// A Decision changes the hold of a State. It is State.Keep, State.Finalize, or a result of HoldAt.
+// A Decision changes the hold of a State. It is State.Keep, or a result of HoldAt or Finalize.
 type Decision func(*State) (changed bool, _ error)
 
 // Decide makes a decision, stores the hold if it has changed, and returns the state after that.
@@ -121,8 +122,29 @@ func promisesMore(next, present *feature.Hold) bool {
 	return present.Late && !next.Late
 }
 
-// Finalize removes s.Hold.
-func (s *State) Finalize() (changed bool, _ error) {
+// Finalize returns the decision that ends the hold. Unless withoutUpgrade is set, the nodes must have been upgraded.
+func Finalize(withoutUpgrade bool) Decision {
+	return func(s *State) (bool, error) { return s.finalize(withoutUpgrade) }
+}
+
+// CheckUpgraded refuses to end a hold while all nodes still run the release at which it holds them.
+func CheckUpgraded(u api.Upgrade) error {
+	if u.Hold == nil {
+		return nil
+	}
+	held, known := feature.OfRelease(u.Hold.Release)
+	mayBeUpgraded := func(n api.NodeRelease) bool { return n.Error != "" || feature.Version(n.Generation) > held }
+	if !known || slices.ContainsFunc(u.Nodes, mayBeUpgraded) {
+		return nil
+	}
+	return hint.With(api.Errorf(api.ErrRefused, "no node runs a release with newer formats than %s yet, and without "+
+		"the hold that upgrade would have no simple rollback", u.Hold.Release),
+		"upgrade the nodes first; if you have given up the upgrade, or it was a patch release, add --without-upgrade, "+
+			"or without_upgrade=true in the admin API")
+}
+
+// finalize removes s.Hold.
+func (s *State) finalize(withoutUpgrade bool) (changed bool, _ error) {
 	if s.Hold == nil && len(s.below(feature.Latest)) == 0 {
 		return false, nil // so the command can be repeated while a node is away
 	}
@@ -132,6 +154,9 @@ func (s *State) Finalize() (changed bool, _ error) {
 	_, newest := s.versionRange()
 	if older := s.below(max(newest, feature.Latest)); len(older) > 0 {
 		return false, api.Errorf(api.ErrRefused, "nodes %v run an older release; upgrade them first", older)
+	}
+	if err := CheckUpgraded(s.describe()); err != nil && !withoutUpgrade {
+		return false, err
 	}
 
 	changed = s.Hold != nil

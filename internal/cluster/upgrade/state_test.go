@@ -28,7 +28,7 @@ func TestDecisions(t *testing.T) {
 	inTime, late := &feature.Hold{Version: 13}, &feature.Hold{Version: 13, Late: true}
 	at07, lowered := &feature.Hold{Version: 14}, &feature.Hold{Version: 14, Late: true}
 	at011 := &feature.Hold{Version: 18}
-	begin, finalize, keep := HoldAt(""), (*State).Finalize, (*State).Keep
+	begin, finalize, keep := HoldAt(""), Finalize(false), (*State).Keep
 	stored := func(s *State) *State {
 		s.Stored = 18
 		return s
@@ -75,6 +75,9 @@ func TestDecisions(t *testing.T) {
 		"one older":         {stateOf(inTime, 18, 14), finalize, false, ""},
 		"all older":         {stateOf(inTime, 13, 13), finalize, false, ""},
 		"one newer":         {stateOf(at011, 18, 19), finalize, false, ""},
+		"not upgraded":      {stored(stateOf(at011, 18, 18)), finalize, false, ""},
+		"given up":          {stored(stateOf(at011, 18, 18)), Finalize(true), true, ""},
+		"given up, mixed":   {stateOf(inTime, 18, 14), Finalize(true), false, ""},
 		"end, one silent":   {stateOf(inTime, 18, silent), finalize, false, ""},
 
 		"0.8: after one node":     {from08(nil, 18, 15), begin, true, "0.8"},

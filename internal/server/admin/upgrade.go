@@ -30,5 +30,5 @@ func holdUpgrade(ctx context.Context, decide UpgradeFunc, r adminapi.HoldUpgrade
 }
 
 func finalizeUpgrade(ctx context.Context, decide UpgradeFunc, r adminapi.FinalizeUpgrade) (api.Upgrade, error) {
-	return decide(ctx, (*upgrade.State).Finalize, r.DryRun)
+	return decide(ctx, upgrade.Finalize(r.WithoutUpgrade), r.DryRun)
 }

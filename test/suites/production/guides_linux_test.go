@@ -378,8 +378,7 @@ func (o *operator) leaveTransactionOpen() {
 // upgrade goes from the program old to this build, back, and forward for good.
 func (o *operator) upgrade(old string, app *application) {
 	o.follow("Hold the upgrade")
-	early := o.must("chronik cluster upgrade finalize --dry-run")
-	if warns := strings.Contains(early, "the nodes run a release before"); warns != (old != harness.Binary(o.t)) {
+	if early := o.mustFail("chronik cluster upgrade finalize"); !strings.Contains(early, "--without-upgrade") {
 		o.t.Errorf("before the upgrade, finalize says:\n%s", early)
 	}
 	o.must("mv chronik.deb chronik-old.deb")
@@ -396,6 +395,9 @@ func (o *operator) upgrade(old string, app *application) {
 	install("Roll back", old)
 	install("Rolling upgrade", harness.Binary(o.t))
 
+	if old == harness.Binary(o.t) { // like a patch release, this upgrade has no newer formats
+		o.must("chronik cluster upgrade finalize --without-upgrade")
+	}
 	o.follow("Finalize the upgrade")
 	o.must("chronik health --wait 2m")
 }

@@ -130,6 +130,7 @@ chronik cluster drain 4 --dry-run
 chronik cluster drain 4
 chronik cluster decommission 4 --dry-run
 chronik cluster decommission 4
+chronik cluster readmit 4
 chronik cluster recover --data-dir /var/lib/chronik --dry-run
 chronik cluster resume-retention --dry-run
 chronik cluster confirm moved --data-dir /var/lib/chronik

@@ -24,7 +24,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 	"cluster": {
 		{"First start", "init"},
 		{"Restarts and upgrades", "may-stop maintenance settings upgrade"},
-		{"Scaling", "rebalance drain decommission speed-up"},
+		{"Scaling", "rebalance drain decommission readmit speed-up"},
 		{"Disaster recovery", "recover confirm resume-retention accept-loss"},
 	},
 	"dev": {

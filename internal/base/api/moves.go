@@ -129,3 +129,11 @@ type RemovedNode struct {
 	Node    int32 `json:"node"`
 	Removed bool  `json:"removed"` // always true
 }
+
+// ReadmittedNode is a node id that may join the cluster.
+type ReadmittedNode struct {
+	Node int32 `json:"node"`
+	// Changed is set if the id was refused until this request.
+	Changed bool `json:"changed"`
+	DryRun  bool `json:"dry_run"`
+}

@@ -10,7 +10,8 @@ func Command() *cobra.Command {
 		Use: "cluster", Short: "restart, upgrade, rebalance and decommission nodes; found or recover a cluster",
 		Args: cobra.NoArgs,
 	}
-	c.AddCommand(newRebalance(), newMaintenance(), newMayStop(), newDrain(), newRemoveNode(), newRecover(), newRelease())
+	c.AddCommand(newRebalance(), newMaintenance(), newMayStop(), newDrain(), newRemoveNode(), newReadmit())
+	c.AddCommand(newRecover(), newRelease())
 	c.AddCommand(newInit(), newSettings(), newSpeedUp(), newUpgrade(), newAcceptLoss(), newConfirm())
 	return c
 }

@@ -170,8 +170,8 @@ func (d *drain) cancel() error {
 
 const removeNodeLong = "Decommission a node. It leaves the cluster permanently.\n\n" +
 	"The node may run, or it may be lost with its disk. Its replicas are first given to the other nodes, as by " +
-	"`chronik cluster drain`. A node that runs ends when it is removed. With an empty directory, a node with the " +
-	"same id may join again. " + ui.ConsentLong
+	"`chronik cluster drain`. A node that runs ends when it is removed. Its id is then refused until " +
+	"`chronik cluster readmit`. " + ui.ConsentLong
 
 func newRemoveNode() *cobra.Command {
 	var b connect.Bootstrap
@@ -219,8 +219,8 @@ func newRemoveNode() *cobra.Command {
 	return c
 }
 
-// afterRemoval says what the operator does next. The order matters: a service manager starts the node again, and with
-// an empty directory it is a new node, which may join.
+// afterRemoval says what the operator does next. The order matters: a service manager starts the node again, and
+// before an upgrade to 0.11 is finalized, it joins again with an empty directory.
 func afterRemoval(ran, ended bool) string {
 	state := "its process has ended"
 	if !ended {

@@ -161,6 +161,14 @@ type RemoveNode struct {
 	Node int32 `path:"node" min:"1"`
 }
 
+// ReadmitNode lets a node with the id of a decommissioned one join the cluster.
+type ReadmitNode struct {
+	Op[api.ReadmittedNode] `route:"POST /v1/cluster/nodes/{node}/readmit" needs:"alter" repeatable:"true"`
+
+	Node   int32 `path:"node" min:"1"`
+	DryRun bool  `query:"dry_run"`
+}
+
 // ReleaseTopics lets retention go on after a restore or recovery. The request needs either `topic` or `all`.
 type ReleaseTopics struct {
 	Op[api.Release] `route:"POST /v1/cluster/release" needs:"alter" repeatable:"true"`

@@ -29,6 +29,7 @@ var Declared = []AnyRequest{
 	GetMaintenance{},
 	CheckStop{},
 	RemoveNode{},
+	ReadmitNode{},
 	ReleaseTopics{},
 	ConfirmMoved{},
 	ConfirmRestored{},

@@ -282,7 +282,7 @@ func (c *Controller) learnAddresses(img *metadata.Image) {
 }
 
 // leaveRemoved closes the connections with nodes that were removed from the cluster, and does not dial them any more,
-// also if cluster.peers names them. Such a node may connect again with another data directory, to join as a new one.
+// also if cluster.peers names them. Such a node may connect again with another data directory, to join once it is readmitted.
 func (c *Controller) leaveRemoved(img *metadata.Image) {
 	removed := img.RemovedNodes()
 	for _, n := range removed {

@@ -464,6 +464,22 @@ func (r *requests) RemoveNodeBy(ctx context.Context, retire metadata.Command, no
 	return err
 }
 
+// ReadmitNode lets a node with a decommissioned id join again. It reports whether the id was refused until now.
+func (r *requests) ReadmitNode(ctx context.Context, node ident.NodeID, dryRun bool) (changed bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
+	defer cancel()
+	if err := r.ReadMetadata(ctx); err != nil {
+		return false, fmt.Errorf("%w: %w", ErrNotRead, err)
+	}
+
+	changed = r.metadata.Image().CheckAdmitted(node) != nil
+	if !changed || dryRun {
+		return changed, nil
+	}
+	_, err := r.Submit(ctx, &metadata.ReadmitBroker{Node: node})
+	return true, err
+}
+
 // witnessPatience is how long a removal waits for the witnesses of its node. It leaves time for the rest.
 const witnessPatience = SubmitTimeout / 2
 

@@ -18,6 +18,10 @@ type Metadata interface {
 	DropACLDefault()
 	// DropWantedReplicas lets all partitions keep the number of replicas that they have or are getting.
 	DropWantedReplicas()
+	// DropDecommissioned lets the ids of all decommissioned nodes join again.
+	DropDecommissioned()
+	// DropSchemaIDFloor forgets the highest schema id of deleted topics of the registry.
+	DropSchemaIDFloor()
 	// HasMovedFolder reports whether the cluster has left the folder with its id in the object store.
 	HasMovedFolder() bool
 	// DropFence removes the fencing token.
@@ -74,6 +78,10 @@ var dropClusterSettings = downgrade{undo: Metadata.DropClusterSettings}
 var dropACLDefault = downgrade{undo: Metadata.DropACLDefault}
 
 var dropWantedReplicas = downgrade{undo: Metadata.DropWantedReplicas}
+
+var dropDecommissioned = downgrade{undo: Metadata.DropDecommissioned}
+
+var dropSchemaIDFloor = downgrade{undo: Metadata.DropSchemaIDFloor}
 
 var dropFence = downgrade{undo: Metadata.DropFence, check: func(m Metadata, release string) error {
 	if m.HasMovedFolder() {

@@ -89,6 +89,10 @@ var (
 	Growth = row("growth", V011, dropWantedReplicas)
 	// TopicBindings tie committed offsets to a topic's id. The coordinators remove them when the cluster version falls.
 	TopicBindings = row("topic-bindings", V011, byOperator("remove the topic ids of committed offsets"))
+	// Decommissioned: the id of a decommissioned node is refused until an operator readmits it.
+	Decommissioned = row("decommissioned", V011, dropDecommissioned)
+	// SchemaIDFloor: the highest schema id outlives the topic of the schema registry.
+	SchemaIDFloor = row("schema-id-floor", V011, dropSchemaIDFloor)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

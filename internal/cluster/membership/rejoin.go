@@ -92,6 +92,9 @@ func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []
 		return nil, fmt.Errorf("node %d runs an older release, which cannot read the metadata of this cluster; "+
 			"install %s or later there", reg.Node, img.ClusterVersion.Version.Release())
 	}
+	if err := img.CheckAdmitted(reg.Node); err != nil { // the node asks again and again, which must not fill the log
+		return nil, errors.New(err.Message)
+	}
 	reg.Returns = reg.Returns && reg.Previous != reg.DirectoryID
 	if reg.Returns && !img.Awaits(reg.Node, reg.DirectoryID) {
 		return metadata.EncodeReply(&metadata.Reply{Err: metadata.ErrInvalidRequest})

@@ -164,8 +164,9 @@ func (m *Member) replacedError(at place) error {
 // removedError returns the error that ends a node which was removed from the cluster.
 func (m *Member) removedError() error {
 	return &hint.Error{
-		Msg:  fmt.Sprintf("node %d was removed from the cluster", m.opt.Node),
-		Hint: "to add it again, " + hint.MoveAside("its files") + " and start it with an empty data directory",
+		Msg: fmt.Sprintf("node %d was removed from the cluster", m.opt.Node),
+		Hint: fmt.Sprintf("to add it again, run 'chronik cluster readmit %d', ", m.opt.Node) +
+			hint.MoveAside("its files") + " and start it with an empty data directory",
 	}
 }
 

@@ -81,6 +81,9 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 	if node := w.img.tree.removed.Value(string(c.DirectoryID[:])); node != 0 {
 		return nil, ErrRemoved.with("node %d was removed from the cluster", node)
 	}
+	if err := w.img.CheckAdmitted(c.Node); err != nil {
+		return nil, err
+	}
 	known := w.img.DirectoryIDOf(c.Node)
 	if known != c.DirectoryID && known != c.Previous {
 		return nil, ErrStaleRegistration.with("node %d is store %s now", c.Node, known)
@@ -226,7 +229,7 @@ func (p *Partition) startRemoval(id ident.ReplicaID) {
 // of the metadata group. Result: nil.
 type RetireBroker struct {
 	Node ident.NodeID `json:"node"`
-	// Forever: the node's data directory cannot register again. The node may return with an empty data directory.
+	// Forever: the node's data directory cannot register again. Another one can after ReadmitBroker.
 	Forever bool `json:"forever,omitempty"`
 }
 
@@ -256,6 +259,7 @@ func (w *work) retire(c *RetireBroker) *Error {
 	}
 	if c.Forever {
 		w.img.tree.removed.Set(string(b.DirectoryID[:]), c.Node)
+		w.decommission(c.Node)
 	}
 	w.img.tree.brokers.Delete(c.Node)
 	w.img.tree.configs.Delete(c.Node)

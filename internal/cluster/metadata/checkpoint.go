@@ -21,6 +21,8 @@ import (
 //	{"cluster":{…}}                                the cluster version and its hold
 //	{"original":{…}}                               addresses that a staging cluster must not use
 //	{"cluster_settings":{"index":9,"values":{…}}}  the settings that are equal on all nodes
+//	{"decommissioned":[4]}                         node ids that cannot register
+//	{"schema_id_floor":7}                          below each new schema id
 //	{"broker":{…}}                                 by node id
 //	{"removed":{"store":"…","node":3}}             by directory id
 //	{"configs":{"node":0,"values":{…}}}            by node id, 0 = all brokers
@@ -138,6 +140,8 @@ type imageLine struct {
 	Cluster *ClusterVersion `json:"cluster,omitempty"`
 
 	ClusterSettings *storedSettings `json:"cluster_settings,omitempty"`
+	Decommissioned  []ident.NodeID  `json:"decommissioned,omitempty"`
+	SchemaIDFloor   int32           `json:"schema_id_floor,omitempty"`
 
 	Original  *Original      `json:"original,omitempty"`
 	Broker    *Broker        `json:"broker,omitempty"`
@@ -242,6 +246,26 @@ func (i *Image) contentVersion() int {
 	return plainVersion
 }
 
+// clusterLines returns the lines that follow the header. An Image has each of them once at most.
+func (i *Image) clusterLines() (lines []imageLine) {
+	if i.ClusterVersion.Version != 0 {
+		lines = append(lines, imageLine{Cluster: &i.ClusterVersion})
+	}
+	if i.Original != nil {
+		lines = append(lines, imageLine{Original: i.Original})
+	}
+	if i.stored.Index != 0 {
+		lines = append(lines, imageLine{ClusterSettings: &i.stored})
+	}
+	if len(i.Decommissioned) > 0 {
+		lines = append(lines, imageLine{Decommissioned: i.Decommissioned})
+	}
+	if i.SchemaIDFloor > 0 {
+		lines = append(lines, imageLine{SchemaIDFloor: i.SchemaIDFloor})
+	}
+	return lines
+}
+
 func (i *Image) encode(enc *json.Encoder) error {
 	err := enc.Encode(headerLine{
 		Format:         imageFormat,
@@ -260,14 +284,10 @@ func (i *Image) encode(enc *json.Encoder) error {
 		err = enc.Encode(l)
 		return err == nil
 	}
-	if err == nil && i.ClusterVersion.Version != 0 {
-		line(imageLine{Cluster: &i.ClusterVersion})
-	}
-	if err == nil && i.Original != nil {
-		line(imageLine{Original: i.Original})
-	}
-	if err == nil && i.stored.Index != 0 {
-		line(imageLine{ClusterSettings: &i.stored})
+	for _, l := range i.clusterLines() {
+		if err == nil {
+			line(l)
+		}
 	}
 	if err == nil {
 		i.tree.brokers.Scan(func(_ ident.NodeID, b *Broker) bool { return line(imageLine{Broker: b}) })
@@ -385,6 +405,10 @@ func (d *imageReader) line(n int, b []byte) error {
 		d.work.img.Original = l.Original
 	case l.ClusterSettings != nil:
 		return d.work.storeSettings(l.ClusterSettings.Index, l.ClusterSettings.Values)
+	case len(l.Decommissioned) > 0:
+		d.work.img.Decommissioned = l.Decommissioned
+	case l.SchemaIDFloor > 0:
+		d.work.img.SchemaIDFloor = l.SchemaIDFloor
 	case l.Broker != nil:
 		if l.Broker.Node <= 0 || d.work.img.Broker(l.Broker.Node) != nil {
 			return fmt.Errorf("broker %d", l.Broker.Node)

@@ -15,6 +15,7 @@ var commands = table(
 	command((*work).genesis, feature.Base, onlyNodes),
 	command((*work).register, feature.Base, onlyNodes),
 	silent((*work).retire, feature.Base, altersCluster),
+	silent((*work).readmit, feature.Decommissioned, onlyNodes),
 	silent((*work).drain, feature.Base, altersCluster),
 	silent((*work).setMaintenance, feature.Maintenance, onlyNodes),
 	silent((*work).setListeners, feature.Base, onlyNodes),
@@ -29,6 +30,7 @@ var commands = table(
 	silent((*work).setClusterSettings, feature.ClusterSettings, onlyNodes),
 
 	command((*work).allocateProducerIDs, feature.Base, onlyNodes),
+	silent((*work).raiseSchemaIDFloor, feature.SchemaIDFloor, onlyNodes),
 	command((*work).createCoordinators, feature.Base, onlyNodes),
 	command((*work).createTxnCoordinators, feature.Base, onlyNodes),
 

@@ -93,6 +93,10 @@ type Image struct {
 	Tiers Tiers
 	// Fence has the folder in the object store, and its fencing token. Its Branch never changes.
 	Fence Fence
+	// Decommissioned are the node ids that cannot register. The slice never changes: a new one takes its place.
+	Decommissioned []ident.NodeID
+	// SchemaIDFloor is below each new schema id. It is the highest id that a deleted topic of the registry has had.
+	SchemaIDFloor int32
 
 	// NextRaftGroup is the lowest group id never given. Only rises.
 	NextRaftGroup ident.RaftGroupID

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 )
 
 // WithNewest returns the Image of an earlier moment with the parts that must not go back (rule P4): the users, ACLs,
@@ -17,6 +18,9 @@ func (i *Image) WithNewest(newest *Image, nextGroup ident.RaftGroupID) *Image {
 	img.NextRaftGroup = max(i.NextRaftGroup, newest.NextRaftGroup, nextGroup)
 	img.NextReplica = max(i.NextReplica, newest.NextReplica)
 	img.NextProducerID = max(i.NextProducerID, newest.NextProducerID)
+	if i.ClusterVersion.Version.Supports(feature.SchemaIDFloor) {
+		img.SchemaIDFloor = max(i.SchemaIDFloor, newest.SchemaIDFloor)
+	}
 	img.Tiers.StoreID = cmp.Or(newest.Tiers.StoreID, i.Tiers.StoreID)
 	if old := i.stored; old.Index != 0 {
 		img.stored = storing(old.Index, old.Values.WithTokenGroupsOf(newest.stored.Values))

@@ -56,6 +56,7 @@ func (i *Image) Recovered(r Recovery) *Image {
 	ids, next := i.RecoveredIDs(r.NextReplica)
 	w.img.ClusterID, w.img.Index, w.img.NextReplica = r.ClusterID, r.Index, next
 	w.img.NextProducerID += producerIDGap
+	w.admit(r.Node)
 	w.img.Tiers.Ancestors, w.img.Fence = r.Ancestors, Fence{}
 	if len(r.Ancestors) == 0 { // the new folder could not inherit the id, and no remote segment depends on it
 		w.img.Tiers.StoreID = ""

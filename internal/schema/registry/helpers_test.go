@@ -234,6 +234,7 @@ func (c *testCluster) Confirm(context.Context, *acl.Client) error {
 
 func (c *testCluster) Prepare(context.Context) error { return c.unfit }
 func (c *testCluster) Findings() []string            { return nil }
+func (c *testCluster) IDFloor() int32                { return 0 }
 func (c *testCluster) MaxRecord() int                { return 1 << 20 }
 
 // scene is a registry whose replica leads.

@@ -322,7 +322,7 @@ func (c *call) chooseID(context string, highest int32, n *newVersion) (int32, er
 	if c.lost() { // rule G21
 		return 0, errLost
 	}
-	highest = max(highest, c.view.summary().accepted.Floor)
+	highest = max(highest, c.view.summary().accepted.Floor, c.opt.Cluster.IDFloor())
 	if highest == math.MaxInt32 {
 		return 0, NotPermitted.Errorf("no id follows %d", highest)
 	}

@@ -65,6 +65,8 @@ type Cluster interface {
 	Findings() []string
 	// MaxRecord returns max.message.bytes of the topic.
 	MaxRecord() int
+	// IDFloor returns the highest id that an earlier, deleted topic has had.
+	IDFloor() int32
 }
 
 // Options of a Registry. All are needed.

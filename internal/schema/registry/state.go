@@ -18,6 +18,8 @@ type state struct {
 	Subjects int      `json:"subjects"`
 	Versions int      `json:"versions"`
 	Findings []string `json:"findings"`
+	// MaxID is the highest id that a schema in the topic has ever had, in any context.
+	MaxID int32 `json:"max_id,omitempty"`
 	// HighestID is only in a request that accepts the loss of schemas, and in its answer.
 	HighestID int32 `json:"highest_id,omitempty"`
 }
@@ -44,7 +46,10 @@ func getState(c *call) (any, error) {
 
 func (c *call) state(parse bool) (*state, error) {
 	sum := c.view.summary()
-	st := &state{Writer: writerNone, Versions: sum.versions}
+	st := &state{Writer: writerNone, Versions: sum.versions, MaxID: sum.accepted.Floor}
+	for _, id := range c.view.highest() {
+		st.MaxID = max(st.MaxID, id)
+	}
 	switch {
 	case sum.owner == c.topicID:
 		st.Writer = writerChronik

@@ -148,7 +148,7 @@ func TestTopicHasOneWriter(t *testing.T) { // rule G8
 			s.compactAndElect()
 		}
 		s.expect(post("b", `"long"`), id(8))
-		s.expect(undoRequest, `{"writer":"producers","subjects":2,"versions":2,"findings":[]}`)
+		s.expect(undoRequest, `{"writer":"producers","subjects":2,"versions":2,"findings":[],"max_id":8}`)
 		s.copied(stored("c", 1, 9, `"string"`))
 		s.expect(post("d", `"bytes"`), "42205 chronik schema takeover")
 	})

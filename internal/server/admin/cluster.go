@@ -49,6 +49,8 @@ type Placement interface {
 	Leaderships(ctx context.Context, node int32) (api.Leaderships, error)
 	// RemoveNode removes a node without replicas from the cluster.
 	RemoveNode(ctx context.Context, node int32) error
+	// ReadmitNode lets a node with a decommissioned id join again.
+	ReadmitNode(ctx context.Context, node int32, dryRun bool) (changed bool, _ error)
 	// SetReplication gives each partition of the topic this number of replicas.
 	SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error)
 }
@@ -62,6 +64,7 @@ func PlacementRoutes(placement Placement) []Route {
 		handle(with, setMaintenance),
 		handle(with, getMaintenance),
 		handle(with, removeNode),
+		handle(with, readmitNode),
 		handle(with, setReplication),
 	}
 }
@@ -147,6 +150,11 @@ func checkStop(ctx context.Context, mayStop MayStopFunc, r adminapi.CheckStop) (
 
 func removeNode(ctx context.Context, p Placement, r adminapi.RemoveNode) (api.RemovedNode, error) {
 	return api.RemovedNode{Node: r.Node, Removed: true}, p.RemoveNode(ctx, r.Node)
+}
+
+func readmitNode(ctx context.Context, p Placement, r adminapi.ReadmitNode) (api.ReadmittedNode, error) {
+	changed, err := p.ReadmitNode(ctx, r.Node, r.DryRun)
+	return api.ReadmittedNode{Node: r.Node, Changed: changed, DryRun: r.DryRun}, err
 }
 
 func releaseTopics(ctx context.Context, release ReleaseFunc, r adminapi.ReleaseTopics) (api.Release, error) {

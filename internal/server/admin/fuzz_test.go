@@ -208,6 +208,13 @@ func (f *fake) RemoveNode(_ context.Context, node int32) error {
 	return hint.With(fmt.Errorf("node %d has replicas: %w", node, api.ErrRefused), "drain it")
 }
 
+func (f *fake) ReadmitNode(_ context.Context, node int32, _ bool) (bool, error) {
+	if node < 1 {
+		f.t.Errorf("readmission of node %d", node)
+	}
+	return true, nil
+}
+
 func (f *fake) SetReplication(_ context.Context, topic string, factor int, _ bool) (api.Plan, error) {
 	if topic == "" || factor < 1 {
 		f.t.Errorf("%d replicas of topic %q", factor, topic)

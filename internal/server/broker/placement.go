@@ -55,6 +55,12 @@ func (p *placement) RemoveNode(ctx context.Context, node int32) error {
 	return requestError(p.controller.RemoveNode(ctx, ident.NodeID(node)))
 }
 
+// ReadmitNode implements admin.Placement.
+func (p *placement) ReadmitNode(ctx context.Context, node int32, dryRun bool) (bool, error) {
+	changed, err := p.controller.ReadmitNode(ctx, ident.NodeID(node), dryRun)
+	return changed, requestError(err)
+}
+
 // SetReplication implements admin.Placement.
 func (p *placement) SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error) {
 	return planView(p.controller.SetReplication(ctx, topic, factor, dryRun))

@@ -143,7 +143,7 @@ func TestTakenNodeID(t *testing.T) {
 }
 
 // TestRemovedNode removes a node while it runs. It ends with advice, also when it is started again, and does not
-// disturb the others. With an empty disk it joins under the same id.
+// disturb the others. Once it is readmitted, it joins with an empty disk under the same id.
 func TestRemovedNode(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
@@ -170,6 +170,7 @@ func TestRemovedNode(t *testing.T) {
 			testkit.Golden(t, when, err.Error()+"\n"+hint.Of(err), testkit.MaskIDs)
 			c.produce(3+i, 1)
 		}
+		testkit.Must(c.parts(1).controller.ReadmitNode(t.Context(), 3, false))
 		c.Node(3).Disk = vfs.NewCrashableMem()
 		c.Start(3)
 		c.serving(1, 2, 3)

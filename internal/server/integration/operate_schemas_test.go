@@ -96,6 +96,18 @@ func TestSchemasSurviveAdministration(t *testing.T) {
 	})
 }
 
+// Records with the old ids may remain.
+func TestSchemaIDsOutliveTheirTopic(t *testing.T) {
+	withRegistry(t, 3, func(t *testing.T, s registry) {
+		for i, kind := range []string{"long", "string"} {
+			s.setWriter(`{"writer":"producers"}`)
+			testkit.Must(s.adm.DeleteTopic(t.Context(), schemas))
+			s.restart()
+			s.expectID(kind, 2+i)
+		}
+	})
+}
+
 // The topic has no policy of its own, so it loses compaction with the default of the cluster.
 func TestSchemasSurviveWithoutCompaction(t *testing.T) {
 	withRegistry(t, 1, func(t *testing.T, s registry) {

@@ -60,6 +60,9 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 		if err == nil {
 			err = h.mutates(r, len(t.Partitions))
 		}
+		if err == nil {
+			err = retireSchemaIDs(ctx, h.schemas, t.Name)
+		}
 		if err != nil {
 			h.deleteFailed(r.Key, wt, err)
 			continue

@@ -371,6 +371,8 @@ func handlerOver(node fakeNode, opt Options) *Handler {
 
 func (f *fakeCluster) OwnsTopic(context.Context) (bool, error) { return false, nil }
 
+func (f *fakeCluster) RetireIDs(context.Context) error { return nil }
+
 func (f *fakeCluster) RemoteTopics(context.Context) []string { return f.remoteTopics }
 
 func (f *fakeCluster) Deleting(

@@ -17,6 +17,8 @@ import (
 type Schemas interface {
 	// OwnsTopic reports whether Chronik's registry has taken over its topic.
 	OwnsTopic(ctx context.Context) (bool, error)
+	// RetireIDs keeps the registry from giving the ids of its topic again, also after the deletion of that.
+	RetireIDs(ctx context.Context) error
 }
 
 // protectSchemas returns an error if a topic has the schemas of Chronik's registry, or if nobody can tell.
@@ -32,6 +34,18 @@ func protectSchemas(ctx context.Context, s Schemas, topic string) error {
 	if owns {
 		return failf(kerr.PolicyViolation, "topic %s has the schemas of the registry, so it keeps its records, its "+
 			"one partition and cleanup.policy=compact; 'chronik schema takeover --undo' ends that", topic)
+	}
+	return nil
+}
+
+// retireSchemaIDs prepares the deletion of a topic, if it is that of the registry.
+func retireSchemaIDs(ctx context.Context, s Schemas, topic string) error {
+	if topic != registry.Topic {
+		return nil
+	}
+	defer waits(ctx)()
+	if err := s.RetireIDs(ctx); err != nil {
+		return failf(kerr.PolicyViolation, "topic %s stays, because its highest schema id cannot be noted: %v", topic, err)
 	}
 	return nil
 }

@@ -62,4 +62,6 @@ type Commands interface {
 	Drain(ctx context.Context, node int, cancel bool) error
 	// RemoveNode is 'cluster remove-node'.
 	RemoveNode(ctx context.Context, node int) error
+	// ReadmitNode is 'cluster readmit'.
+	ReadmitNode(ctx context.Context, node int) error
 }

@@ -323,6 +323,10 @@ func (o *operator) replaceDisk() error {
 // drain moves the replicas of a node to a new one. Then it removes the new one, so that they move back.
 func (o *operator) drain() error {
 	id := o.anyNode()
+	readmit := func(ctx context.Context) error { return o.Commands.ReadmitNode(ctx, Spare) }
+	if err := o.repeat("cluster readmit", readmit); err != nil {
+		return err
+	}
 	o.Machines.Start(Spare)
 	err := o.disturbed(
 		o.step("cluster drain", func(ctx context.Context) error { return o.Commands.Drain(ctx, id, false) }),

@@ -149,12 +149,12 @@ func (s *site) Drill(ctx context.Context) error {
 func (s *site) Restore(ctx context.Context, cluster string, node int) (*restore.Report, error) {
 	rep := &restore.Report{}
 	return rep, s.run(ctx, rep, "backup", "restore", "--json", "--from", s.store, "--cluster="+cluster,
-		"--node-id", fmt.Sprint(node), "--data-dir", s.c.Node(node).Dir)
+		"--node-id", fmt.Sprint(node), "--data-dir", s.c.Node(node).Dir, "--accept-loss")
 }
 
 func (s *site) Recover(ctx context.Context, node int) (*restore.Report, error) {
 	rep := &restore.Report{}
-	return rep, s.run(ctx, rep, "cluster", "recover", "--json", "--data-dir", s.c.Node(node).Dir)
+	return rep, s.run(ctx, rep, "cluster", "recover", "--json", "--accept-loss", "--data-dir", s.c.Node(node).Dir)
 }
 
 func (s *site) Release(ctx context.Context) error { return s.run(ctx, nil, "cluster", "release") }
@@ -164,7 +164,7 @@ func (s *site) DeleteTopic(ctx context.Context, topic string) error {
 }
 
 func (s *site) RestoreTopic(ctx context.Context, id string, dryRun bool) (got api.Cloned, err error) {
-	err = s.run(ctx, &got, "backup", "restore", "--json", fmt.Sprint("--dry-run=", dryRun), "--", id)
+	err = s.run(ctx, &got, "backup", "restore", "--json", "--accept-loss", fmt.Sprint("--dry-run=", dryRun), "--", id)
 	return got, err
 }
 
@@ -188,4 +188,8 @@ func (s *site) Drain(ctx context.Context, node int, cancel bool) error {
 
 func (s *site) RemoveNode(ctx context.Context, node int) error {
 	return s.run(ctx, nil, "cluster", "remove-node", fmt.Sprint(node))
+}
+
+func (s *site) ReadmitNode(ctx context.Context, node int) error {
+	return s.run(ctx, nil, "cluster", "readmit", fmt.Sprint(node))
 }

@@ -26,7 +26,7 @@ var reviewedTexts = map[string][]string{
 		"or remove other files that count against it", "cannot read them: delete them first",
 	},
 	"it describes a command or a state, or it warns": {
-		"With an empty directory, a node with the same id", "then join with empty directories", "empty no disk",
+		"It needs an empty data directory", "then join with empty directories", "empty no disk",
 		"The command fills an empty data directory", "that create and delete topics",
 		"only a node with two empty directories", "choose an empty directory",
 		"cluster on an empty disk", "On an empty directory, it joins", "Prepare an empty data directory",
@@ -39,7 +39,7 @@ var reviewedTexts = map[string][]string{
 		"delete topics, add nodes or memory", "retention.ms, or delete a topic", "open or delete the topic before",
 		"if you do not need it, remove it with", "has removed them, or delete them", "no copy, or delete that topic",
 	},
-	"there is an object store, and the deletion of a topic uploads its last records or warns": {
+	"there is an object store, and the deletion of a topic uploads its last records first": {
 		"then delete the new topic, and", "or delete that topic, and then run",
 	},
 	"it says how to verify the copy first": {"only if that succeeds, delete it and then restore it"},

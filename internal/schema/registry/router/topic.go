@@ -29,6 +29,8 @@ func (c cluster) topic() (*metadata.Topic, topicconfig.Values) {
 
 func (c cluster) HasTopic(name string) bool { return c.opt.Metadata.Image().Topic(name) != nil }
 
+func (c cluster) IDFloor() int32 { return c.opt.Metadata.Image().SchemaIDFloor }
+
 func (c cluster) MaxRecord() int {
 	_, settings := c.topic()
 	return settings.MaxMessageBytes

@@ -136,8 +136,8 @@ func (f *fault) setReplication(n int) bool {
 	})
 }
 
-// drain empties a node. After a while it takes that back, or removes the node from the cluster. Then the node joins
-// again with an empty disk. Without a fourth node, the cluster refuses to drain one.
+// drain empties a node. After a while it takes that back, or removes the node from the cluster. Then it readmits the
+// node, which joins again with an empty disk. Without a fourth node, the cluster refuses to drain one.
 func (f *fault) drain(n *node) {
 	if !f.request("drain", func(ctx context.Context, src *broker.Source) error {
 		_, err := src.Placement.Drain(ctx, int32(n.id), false, false)
@@ -164,6 +164,30 @@ func (f *fault) drain(n *node) {
 		}
 	}
 	f.w.count("nodes removed", 1)
+	for !f.request("readmission", func(ctx context.Context, src *broker.Source) error {
+		_, err := src.Placement.ReadmitNode(ctx, int32(n.id), false)
+		return err
+	}) {
+		if !f.rest() {
+			return // readmitRemoved does it
+		}
+	}
+}
+
+// readmitRemoved readmits the nodes whose fault has ended after their removal.
+func (w *world) readmitRemoved() {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	for _, n := range w.nodes {
+		n.mu.Lock()
+		removed := n.removed
+		n.mu.Unlock()
+		for _, other := range w.nodes {
+			if src := other.source(); removed && src != nil && other != n {
+				_, _ = src.Placement.ReadmitNode(ctx, int32(n.id), false) // the caller waits for the node, and asks again
+			}
+		}
+	}
 }
 
 // home returns nil if each partition has all its replicas, none moves, and no node drains. If a fault has left

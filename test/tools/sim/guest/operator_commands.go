@@ -154,7 +154,9 @@ func (s *site) clone(ctx context.Context, req api.CloneRequest) (api.Cloned, err
 }
 
 func (s *site) RestoreTopic(ctx context.Context, id string, dryRun bool) (api.Cloned, error) {
-	return s.clone(ctx, api.CloneRequest{Source: id, Last: true, Exact: true, DryRun: dryRun, Wait: !dryRun})
+	return s.clone(ctx, api.CloneRequest{
+		Source: id, Last: true, Exact: true, DryRun: dryRun, Wait: !dryRun, AcceptLoss: true,
+	})
 }
 
 func (s *site) Clone(ctx context.Context, topic, as string) error {
@@ -203,11 +205,18 @@ func (s *site) Drain(ctx context.Context, id int, cancel bool) error {
 }
 
 func (s *site) RemoveNode(ctx context.Context, id int) error {
-	s.hold(id) // it would join again
+	s.hold(id) // it would start again
 	return s.tell(func(src *broker.Source) error {
 		if _, err := src.Placement.Drain(ctx, int32(id), false, false); err != nil {
 			return err
 		}
 		return src.Placement.RemoveNode(ctx, int32(id))
+	})
+}
+
+func (s *site) ReadmitNode(ctx context.Context, id int) error {
+	return s.tell(func(src *broker.Source) error {
+		_, err := src.Placement.ReadmitNode(ctx, int32(id), false)
+		return err
 	})
 }

@@ -421,6 +421,7 @@ func (w *world) ready() error {
 
 // well returns nil if every replica is in its place and clients are served.
 func (w *world) well() error {
+	w.readmitRemoved()
 	if err := w.ready(); err != nil {
 		return err
 	}

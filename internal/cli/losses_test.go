@@ -32,7 +32,7 @@ func TestSettingsThatRemoveRecordsAsk(t *testing.T) {
 		"--config retention.ms=604800",
 		"--config retention.ms=20d",
 		"--delete-config retention.ms",
-		"--config retention.bytes=1",
+		"--config retention.bytes=1 --allow-short-retention",
 		"--config retention.bytes=1000000",
 		"--config cleanup.policy=compact",
 	} {
@@ -54,7 +54,7 @@ func TestApplyNamesTheAmount(t *testing.T) {
 		"settings: {log.retention.ms: 1}",
 	} {
 		testkit.NoErr(t, os.WriteFile(file, []byte(text), 0o600))
-		o.answering("no", "apply -f "+file, 1)
+		o.answering("no", "apply --allow-short-retention -f "+file, 1)
 	}
 }
 

@@ -4,9 +4,9 @@ import { filterBy, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, duration, visible } from "../format";
-import { Badge, Check, type Column, Failure, Field, LoadState, Pending, type Risk, Section, Table } from "../parts";
+import { Badge, Check, type Column, Failure, Field, LoadState, Pending, RiskConsent, Section, Table } from "../parts";
 import { type Needs, useRefusal } from "../permissions";
-import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, TopicDetail, TopicSetting, TopicSettings } from "../types";
+import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, CreatedTopic, TopicDetail, TopicSetting, TopicSettings } from "../types";
 
 /** A time in milliseconds, without a smaller unit that is zero. */
 export const span = (ms: number) => (ms < 1000 ? `${ms} ms` : duration(ms / 1000).replace(/ 0 \w+$/, ""));
@@ -160,6 +160,7 @@ function ChangeDialog(props: Props & { config: Config }) {
   const command = useCommand();
   const ofTopic = owner.kind === "topic";
   const query = resets ? { delete_config: name } : { config: `${name}=${value}` };
+  const short = useShortRetention(JSON.stringify(query));
   const known = props.known?.find((s) => s.name === name);
   return (
     <Question<Altered>
@@ -167,12 +168,13 @@ function ChangeDialog(props: Props & { config: Config }) {
       disabled={!resets && value === config.value}
       title={`Change ${name} of ${visible(owner.name)}?`}
       text={resets ? `The ${owner.kind} then has no value of its own. It follows the default, also when that changes.` : ofTopic ? "The new value applies at once, to all partitions of the topic." : "The new value applies to all members of the group."}
-      path={ofTopic ? withQuery<"AlterTopic">(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery<"AlterGroup">("/v1/groups/settings", { group: owner.name, ...query })}
-      command={command([owner.kind, "alter"], [owner.name], resets ? ["--delete-config", name] : ["--config", `${name}=${value}`])}
-      risk={name === "retention.ms" && !resets ? forgottenUnit(value.trim()) : undefined}
+      path={ofTopic ? withQuery<"AlterTopic">(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, { ...query, ...short.query }) : withQuery<"AlterGroup">("/v1/groups/settings", { group: owner.name, ...query })}
+      command={command([owner.kind, "alter"], [owner.name], resets ? ["--delete-config", name] : ["--config", `${name}=${value}`, ...short.flags])}
+      refuses={(plan) => "topic" in plan && short.refuses(plan)}
       preview={(plan) => (
         <>
           <Table label="New values" columns={changeColumns} rows={plan.configs} rowKey={(c) => c.name} empty="Nothing changes." />
+          {"topic" in plan && short.question(plan)}
           {"topic" in plan && <Warnings sentences={items(plan.losses)} />}
           <Warnings sentences={items(plan.job_warnings)} />
           {items(plan.configs).map((c) => c.warning && <p key={c.name} class="failure doubt" role="alert" children={`${visible(c.warning)}.`} />)}
@@ -191,9 +193,25 @@ function ChangeDialog(props: Props & { config: Config }) {
   );
 }
 
-/** A small number without a unit often means days or hours. */
-const forgottenUnit = (value: string): Risk | undefined =>
-  /^\d{1,4}$/.test(value) ? { text: `A number without a unit counts milliseconds. For days, write ${value}d.`, consent: "Remove nearly all records" } : undefined;
+/** The confirmation of a retention that a dry run has found too short. It counts only for these settings. */
+export function useShortRetention(settings: string) {
+  const [confirmed, confirm] = useState<string>();
+  const accepted = confirmed === settings;
+  const doubts = (plan: { short_retentions?: string[] }) => items(plan.short_retentions);
+  return {
+    query: accepted ? { allow_short_retention: true } : {},
+    flags: accepted ? ["--allow-short-retention"] : [],
+    refuses: (plan: AlteredTopic | CreatedTopic) => doubts(plan).length > 0 && !accepted,
+    question: (plan: AlteredTopic | CreatedTopic) =>
+      doubts(plan).length > 0 && (
+        <RiskConsent
+          risk={{ text: visible(`${doubts(plan).join(". ")}.`), consent: "Set such a short retention" }}
+          accepted={accepted}
+          set={(accepts) => confirm(accepts ? settings : undefined)}
+        />
+      ),
+  };
+}
 
 /** Warns of the records and jobs that a change harms, in the words of the command. */
 export function Warnings({ sentences }: { sentences: string[] }) {

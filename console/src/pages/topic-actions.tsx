@@ -6,7 +6,7 @@ import { useCommand } from "../cluster";
 import { count, counted, visible, wholeSize } from "../format";
 import { Field, Section } from "../parts";
 import type { CreatedTopic, DeletedTopic, Emptied, ExtendedTopic, TopicDetail } from "../types";
-import { NewSettings, type Pair, Warnings } from "./settings";
+import { NewSettings, type Pair, useShortRetention, Warnings } from "./settings";
 
 const shape = (t: CreatedTopic) => `${counted(t.partitions, "partition")} with ${counted(t.replication_factor, "replica")} each`;
 
@@ -30,17 +30,20 @@ export function CreateTopicDialog(props: { name?: string; close: () => void; onD
   const topic = typed.trim();
   const filled = settings.filter((pair) => pair.name || pair.value);
   const config = filled.map((pair) => `${pair.name.trim()}=${pair.value.trim()}`);
+  const short = useShortRetention(JSON.stringify(config));
   return (
     <Question<CreatedTopic>
       label="Create"
       disabled={!topic || filled.some((pair) => !pair.name || !pair.value)}
       title="Create a topic"
       text="You can add partitions later, but not remove them."
-      path={withQuery<"CreateTopic">("/v1/topics", { topic, partitions, replication_factor: replicas, config })}
-      command={command(["topic", "create"], [topic], [...flag("--partitions", partitions), ...flag("--replication-factor", replicas), ...config.flatMap((pair) => ["--config", pair])])}
+      path={withQuery<"CreateTopic">("/v1/topics", { topic, partitions, replication_factor: replicas, config, ...short.query })}
+      command={command(["topic", "create"], [topic], [...flag("--partitions", partitions), ...flag("--replication-factor", replicas), ...config.flatMap((pair) => ["--config", pair]), ...short.flags])}
+      refuses={short.refuses}
       preview={(plan) => (
         <>
           <p>The topic gets {shape(plan)}.</p>
+          {short.question(plan)}
           <Warnings sentences={items(plan.warnings)} />
         </>
       )}

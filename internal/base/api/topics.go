@@ -8,6 +8,8 @@ type CreatedTopic struct {
 	DryRun            bool   `json:"dry_run"`
 	// Warnings has sentences about the replication factor, and about settings that do not take effect as given.
 	Warnings []string `json:"warnings,omitempty"`
+	// ShortRetentions has a sentence for each retention that needs the parameter allow_short_retention.
+	ShortRetentions []string `json:"short_retentions,omitempty"`
 }
 
 // ExtendedTopic is a topic with its new number of partitions.
@@ -27,6 +29,8 @@ type AlteredTopic struct {
 	Altered
 	// Losses has sentences about the records that the change removes. Only a dry run looks for them.
 	Losses []string `json:"losses,omitempty"`
+	// ShortRetentions has a sentence for each retention that needs the parameter allow_short_retention.
+	ShortRetentions []string `json:"short_retentions,omitempty"`
 }
 
 // AlteredGroup has the changed settings of a consumer group or share group.

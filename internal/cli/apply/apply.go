@@ -88,6 +88,7 @@ type applyFlags struct {
 	dryRun, check bool
 	out           ui.Result
 	consent       ui.Consent
+	short         ui.ShortRetention
 }
 
 // Command returns 'chronik apply'.
@@ -113,6 +114,7 @@ func Command() *cobra.Command {
 	c.Flag("prune").NoOptDefVal = strings.Join(pruneKinds, ",")
 	f.out.Register(c)
 	f.consent.Register(c)
+	f.short.Register(c)
 	return c
 }
 
@@ -151,6 +153,9 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 		return errors.New("nothing was changed, because the differences cannot be printed: " + err.Error())
 	}
 	p.writeNotes(c.ErrOrStderr())
+	if err := f.short.Confirm(c, p.shortRetentions, dryRun); err != nil {
+		return err
+	}
 	count := ui.Counted(len(changes), "change")
 	if asks && !dryRun {
 		if err := f.consent.Get(c, "make "+count); err != nil {

@@ -358,7 +358,7 @@ func TestExportAndApplyGiveTheSameExport(t *testing.T) {
 	from, to := startSite(t, 1, nil), startSite(t, 1, nil)
 	from.apply(`settings: {log.cleanup.policy: [compact, delete]}
 topics:
-  no: {settings: {retention.ms: 1500, cleanup.policy: "", min.insync.replicas: 2}}
+  no: {settings: {retention.ms: 15001, cleanup.policy: "", min.insync.replicas: 2}}
   007: {partitions: 2}
   1e3: {}
   null: {}

@@ -145,6 +145,8 @@ type plan struct {
 	inputErrors inputErrors
 	steps       []step
 	notes       []string
+	// shortRetentions has the operate.ShortRetentions of all changes.
+	shortRetentions []string
 	// extra has the things that the file lacks, by their kinds for --prune.
 	extra map[string][]string
 	// users are those of the new ACLs and quotas.

@@ -32,6 +32,7 @@ type topicChange struct {
 	wait       cluster.WaitFlags
 	out        ui.Result
 	consent    ui.Consent
+	short      ui.ShortRetention
 	// noEffect: the topic has the settings already, and gets no partitions.
 	noEffect bool
 }
@@ -52,6 +53,7 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 		"change the number of replicas of each partition to this")
 	f.wait.Register(c)
 	f.consent.Register(c)
+	f.short.Register(c)
 	return c
 }
 
@@ -75,6 +77,9 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 		err = f.check(c)
 	}
 	if err != nil {
+		return err
+	}
+	if err := f.short.Confirm(c, operate.ShortRetentions(operate.ValuesOf(changes)), f.wait.Dry); err != nil {
 		return err
 	}
 	f.noEffect = f.partitions == 0

@@ -19,6 +19,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	var ifNotExists bool
 	var out ui.Result
 	var dry bool
+	var short ui.ShortRetention
 	c := &cobra.Command{
 		Use: "create TOPIC", Short: "create a topic", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -31,6 +32,9 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 			}
 			if c.Flags().Changed("replication-factor") && rf < 1 && rf != -1 {
 				return ui.Usagef("--replication-factor %d: want 1 or higher", rf)
+			}
+			if err := short.Confirm(c, operate.ShortRetentions(kv), dry); err != nil {
+				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				create := cl.CreateTopic
@@ -61,6 +65,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 		},
 	}
 	out.Register(c)
+	short.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, and create nothing")
 	c.Flags().Int32VarP(&partitions, "partitions", "p", -1, "number of partitions (-1: the cluster's default)")
 	c.Flags().Int16VarP(&rf, "replication-factor", "r", -1, "replicas of each partition (-1: the cluster's default)")

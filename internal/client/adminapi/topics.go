@@ -22,7 +22,9 @@ type CreateTopic struct {
 	ReplicationFactor *int16 `query:"replication_factor" min:"1" default:"-1"`
 	// A setting and its value, as `NAME=VALUE`.
 	Configs []string `query:"config"`
-	DryRun  bool     `query:"dry_run"`
+	// Accept a retention below 10 seconds or 10 kB. Otherwise that is refused, and a dry run names it.
+	AllowShortRetention bool `query:"allow_short_retention"`
+	DryRun              bool `query:"dry_run"`
 }
 
 // GetTopic gets the partitions and the settings of a topic.
@@ -48,7 +50,9 @@ type AlterTopic struct {
 
 	Topic string `path:"topic"`
 	SettingChanges
-	DryRun bool `query:"dry_run"`
+	// Accept a retention below 10 seconds or 10 kB. Otherwise that is refused, and a dry run names it.
+	AllowShortRetention bool `query:"allow_short_retention"`
+	DryRun              bool `query:"dry_run"`
 }
 
 // SettingChanges are changes of the settings of a topic or a group.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -39,8 +40,10 @@ func createTopic(ctx context.Context, c kafka, r adminapi.CreateTopic) (api.Crea
 	if err != nil {
 		return api.CreatedTopic{}, err
 	}
+	short := operate.ShortRetentions(configs)
+	refusal := unconfirmed(short, r.AllowShortRetention, r.DryRun)
 	create := c.CreateTopic
-	if r.DryRun {
+	if r.DryRun || refusal != nil {
 		create = c.CheckNewTopic
 	}
 	done, err := create(ctx, r.Topic, *r.Partitions, *r.ReplicationFactor, configs)
@@ -50,8 +53,17 @@ func createTopic(ctx context.Context, c kafka, r adminapi.CreateTopic) (api.Crea
 	factor := int(max(*r.ReplicationFactor, done.ReplicationFactor))
 	return api.CreatedTopic{
 		Topic: r.Topic, Partitions: done.NumPartitions, ReplicationFactor: done.ReplicationFactor, DryRun: r.DryRun,
-		Warnings: operate.NewTopicWarnings(c.Witnessing(ctx, factor), factor, configs),
-	}, err
+		Warnings: operate.NewTopicWarnings(c.Witnessing(ctx, factor), factor, configs), ShortRetentions: short,
+	}, cmp.Or(err, refusal)
+}
+
+// unconfirmed returns the refusal of short retentions, or nil. A refused request still gets the cluster's checks, whose
+// errors come first.
+func unconfirmed(short []string, allowed, dryRun bool) error {
+	if allowed || dryRun {
+		return nil
+	}
+	return operate.RefuseShortRetentions(short)
 }
 
 func getTopic(ctx context.Context, c kafka, r adminapi.GetTopic) (*adminapi.TopicDetail, error) {
@@ -77,12 +89,15 @@ func alterTopic(ctx context.Context, c kafka, r adminapi.AlterTopic) (api.Altere
 	if err != nil {
 		return api.AlteredTopic{}, err
 	}
-	done, err := c.AlterTopic(ctx, r.Topic, changes, r.DryRun)
+	short := operate.ShortRetentions(operate.ValuesOf(changes))
+	refusal := unconfirmed(short, r.AllowShortRetention, r.DryRun)
+	done, err := c.AlterTopic(ctx, r.Topic, changes, r.DryRun || refusal != nil)
 	answer := api.AlteredTopic{Topic: r.Topic, Altered: api.Altered{Configs: done, DryRun: r.DryRun}}
+	answer.ShortRetentions = short
 	if err == nil && r.DryRun {
 		answer.Losses, answer.JobWarnings, err = c.TopicLosses(ctx, r.Topic, done)
 	}
-	return answer, err
+	return answer, cmp.Or(err, refusal)
 }
 
 func addPartitions(ctx context.Context, c kafka, r adminapi.AddPartitions) (api.ExtendedTopic, error) {

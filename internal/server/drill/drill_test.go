@@ -285,7 +285,7 @@ func TestKeep(t *testing.T) {
 		}
 	}
 	for _, line := range []string{
-		"produce clicks", "topic create new", "topic delete clicks --yes", "topic alter clicks --config retention.ms=1",
+		"produce clicks", "topic create new", "topic delete clicks --yes", "topic alter clicks --config retention.ms=1h",
 		"cluster release --yes", "acl mode off", "topic clone clicks other",
 	} {
 		if code, out, errs := run(t.Context(), "a\n", line+kept); code != 1 {

@@ -230,7 +230,7 @@ func writeTiers(t *testing.T, s site) {
 	})...)
 	// The records must outlive the years for which the directory is kept.
 	p.do(t, "topic", "create", savedTopic, "--partitions", "1", "--config", "retention.ms=-1", "--config",
-		"segment.bytes=50000", "--config", "remote.storage.enable=true", "--config", "local.retention.bytes=1")
+		"segment.bytes=50000", "--config", "remote.storage.enable=true", "--config", "local.retention.bytes=10000")
 	p.save(t, savedTopic, 0, savedRecords/2)
 	p.awaitRemote(t, savedRecords/4)
 	p.upload(t, harness.Binary(t))

@@ -1,0 +1,56 @@
+package operate
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+)
+
+// shortestRetention is the least retention, in milliseconds or bytes, that needs no confirmation. A smaller number is
+// mostly one of days, hours or gigabytes without its unit.
+const shortestRetention = 10_000
+
+// ShortRetentions returns a sentence for each of these settings, of a topic or of the cluster, that keeps almost
+// nothing. The user must confirm them. A nil value resets its setting.
+func ShortRetentions(settings map[string]*string) (doubts []string) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		n, err := strconv.ParseInt(strings.TrimSpace(valueOf(settings[name])), 10, 64)
+		if err != nil || n < 0 || n >= shortestRetention {
+			continue
+		}
+
+		switch {
+		case strings.HasSuffix(name, "retention.ms"):
+			doubts = append(doubts, fmt.Sprintf("%s=%d is a retention of only %[2]d ms; for days, write %[2]dd", name, n))
+		case strings.HasSuffix(name, "retention.bytes"):
+			doubts = append(doubts, fmt.Sprintf("%s=%d is a retention of only %[2]d B; for gigabytes, write %[2]dGB",
+				name, n))
+		}
+	}
+	return doubts
+}
+
+// ValuesOf returns the values that a list of changes leaves, for ShortRetentions.
+func ValuesOf(changes []kadm.AlterConfig) map[string]*string {
+	values := map[string]*string{}
+	for _, change := range changes {
+		values[change.Name] = change.Value
+	}
+	return values
+}
+
+// RefuseShortRetentions returns the error for ShortRetentions that the user has not confirmed, or nil if there is none.
+func RefuseShortRetentions(doubts []string) error {
+	if len(doubts) == 0 {
+		return nil
+	}
+	return hint.With(api.Errorf(api.ErrConflict, "nothing was changed: %s", strings.Join(doubts, "; ")),
+		"if you mean that, add --allow-short-retention, or allow_short_retention=true in the admin API")
+}

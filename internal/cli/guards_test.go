@@ -67,8 +67,13 @@ func TestSearchWithAGroup(t *testing.T) {
 	o := newOperator(t)
 	const search = "consume orders --group billing --exit-at-end "
 	o.says(search + "--max 1")
-	o.answering("no", search+"--key k", 1)
-	o.says(search+"--where c", "billing")
+	o.answering("yes", search+"--key k", 2)
+	o.misused(search + "--where c")
+	o.shows("group describe billing", "orders 0 1 5 4")
+
+	o.says(search + "--where b --max 1 --yes")
+	o.says(search + "--where c --commit-skipped")
+	o.shows("group describe billing", "orders 0 5 5 0")
 }
 
 func TestHiddenQuota(t *testing.T) {

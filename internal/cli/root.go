@@ -132,6 +132,7 @@ func prepare(root *cobra.Command) {
 	root.SetHelpFunc(printHelp)
 	walk(root, addCompletions)
 	wrapUsage(root)
+	walk(root, refuseEmptyFlags)
 	refuseOn(runtime.GOOS, root)
 }
 

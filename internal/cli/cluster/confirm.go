@@ -56,12 +56,6 @@ func newConfirmMoved() *cobra.Command {
 		// A node that waits does not answer at its Kafka address, so profiles and CHRONIK_BOOTSTRAP select nothing.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(c *cobra.Command, _ []string) error {
-			// A script with an unset variable must not reach another node.
-			for _, name := range []string{"data-dir", "admin"} {
-				if c.Flags().Changed(name) && ui.FlagValue(c, name) == "" {
-					return ui.Usagef("--%s is empty", name)
-				}
-			}
 			if strings.Contains(admin, "/") {
 				return ui.Usagef("--admin %s: want host:port; --client names the file with the TLS settings", admin)
 			}

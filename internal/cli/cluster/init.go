@@ -63,7 +63,7 @@ func newInit() *cobra.Command {
 }
 
 func (i *initCluster) run(c *cobra.Command, _ []string) error {
-	if err := i.checkFlags(c); err != nil {
+	if err := i.checkFlags(); err != nil {
 		return err
 	}
 
@@ -98,14 +98,7 @@ func (i *initCluster) run(c *cobra.Command, _ []string) error {
 	return i.result.Print(c.OutOrStdout(), result, "nothing was changed: cluster %s exists already", result.ClusterID)
 }
 
-func (i *initCluster) checkFlags(c *cobra.Command) error {
-	// A script with an unset variable must not reach another node.
-	for _, name := range []string{"local", "admin", "before"} {
-		if c.Flags().Changed(name) && ui.FlagValue(c, name) == "" {
-			return ui.Usagef("--%s is empty", name)
-		}
-	}
-
+func (i *initCluster) checkFlags() error {
 	switch {
 	case i.local != "" && i.admin != "":
 		return ui.Usagef("give --local or --admin, not both")

@@ -40,7 +40,7 @@ func TestWarningOfAReadablePassword(t *testing.T) {
 		command, target := &cobra.Command{}, &Target{file: testkit.Must(clientconfig.Read(c.path))}
 		command.SetErr(c.errs)
 
-		target.warnOfUnusedInput(command, targetFlags{bootstrap: "127.0.0.1:1"})
+		target.warnOfFile(command)
 		if got := strings.Join(target.warnings, ""); strings.Contains(got, "chmod") != c.warns {
 			t.Errorf("%s: the warning is %q", name, got)
 		}

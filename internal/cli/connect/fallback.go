@@ -24,6 +24,8 @@ func (t *Target) checkFallback() error {
 
 	const advice = "write bootstrap.servers=HOST:PORT into the file, or name the brokers with --bootstrap"
 	switch addrs, line := t.file.UnreadBrokers(); {
+	case t.file.HasEmptyBrokers():
+		return hint.With(ui.Usagef("bootstrap.servers in %s is empty", t.file.Path), advice)
 	case ShareBroker(addrs, t.Bootstrap): // the file's own warning is enough
 	case line > 0:
 		return hint.With(fmt.Errorf("%s:%d: this setting seems to name brokers, but is not read, so the command would "+
@@ -32,30 +34,21 @@ func (t *Target) checkFallback() error {
 		return hint.With(fmt.Errorf("%s has no client properties, so the command would go to %s", t.file.Path,
 			brokerList(t.Bootstrap)), advice)
 	case t.file.IsBlank():
-		t.warnOfFallback(t.file.Path + " names no brokers")
+		t.warnings = append(t.warnings, t.file.Path+" names no brokers: using "+t.fallback())
 	}
 	return nil
 }
 
-// warnOfUnusedInput warns of settings and flags that seem to select a cluster or a user, and do not.
-func (t *Target) warnOfUnusedInput(c *cobra.Command, flags targetFlags) {
-	if t.file != nil {
-		t.warnings = append(t.warnings, t.file.Warnings...)
-
-		// A script may have used such a file for years, so only a person is told.
-		if t.file.HasPassword() && ui.IsScreen(c.ErrOrStderr()) && ui.IsExposed(t.file.Path) {
-			t.warnings = append(t.warnings, "all users can read the password in "+t.file.Path+"; protect it with "+
-				"chmod 600")
-		}
+// warnOfFile warns of the client properties file: of settings that are not read, and of a readable password.
+func (t *Target) warnOfFile(c *cobra.Command) {
+	if t.file == nil {
+		return
 	}
+	t.warnings = append(t.warnings, t.file.Warnings...)
 
-	// A script with an unset variable passes an empty flag.
-	named := flags.bootstrap+flags.profile+flags.direct != ""
-	for _, name := range []string{"bootstrap", "client", "admin", "local"} {
-		replaced := !named || (name == "client" && t.file != nil)
-		if f := c.Flag(name); replaced && f != nil && f.Changed && f.Value.String() == "" {
-			t.warnOfFallback("--" + name + " is empty")
-		}
+	// A script may have used such a file for years, so only a person is told.
+	if t.file.HasPassword() && ui.IsScreen(c.ErrOrStderr()) && ui.IsExposed(t.file.Path) {
+		t.warnings = append(t.warnings, "all users can read the password in "+t.file.Path+"; protect it with chmod 600")
 	}
 }
 
@@ -75,11 +68,6 @@ func (t *Target) checkVariables(flags targetFlags) error {
 		}
 	}
 	return nil
-}
-
-// warnOfFallback adds a warning that names what the command uses instead.
-func (t *Target) warnOfFallback(cause string) {
-	t.warnings = append(t.warnings, cause+": using "+t.fallback())
 }
 
 // fallback names the cluster and the client properties file of the target.

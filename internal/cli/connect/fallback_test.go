@@ -52,10 +52,10 @@ func TestUnreadInputIsNoSilentDefault(t *testing.T) {
 		"connect": "bootstrap.servers=127.0.0.1:2\nproducer.bootstrap.servers=127.0.0.1:3\ngroup.id=g",
 	})
 
-	for _, file := range []string{"spring", "typo", "yaml", "json", "shell", "csv"} {
+	for _, file := range []string{"spring", "typo", "yaml", "json", "shell", "csv", "unset"} {
 		wantTarget(t, "--client "+file, "error", true)
 	}
-	for _, file := range []string{"empty", "unset", "tuning", "unused", "no-tls", "key"} {
+	for _, file := range []string{"empty", "tuning", "unused", "no-tls", "key"} {
 		wantTarget(t, "--client "+file, "@:1", true)
 	}
 	wantTarget(t, "CHRONIK_BOOTSTRAP= CHRONIK_CLIENT=spring", "error", true)
@@ -63,10 +63,6 @@ func TestUnreadInputIsNoSilentDefault(t *testing.T) {
 	wantTarget(t, "--client spring -b 127.0.0.1:3", "@:3", true)
 	wantTarget(t, "--client prefix", "@:2", true)
 	wantTarget(t, "--client twice", "bob@:1", true)
-	wantTarget(t, "CHRONIK_CLIENT=login --client= -b 127.0.0.1:3", "ada@:3", true)
-	for _, line := range []string{"--brokers=", "--client=", "--admin=", "--local="} {
-		wantTarget(t, line, "@:1", true)
-	}
 	wantTarget(t, "CHRONIK_BOOTSTRAP_SERVER=127.0.0.1:2", "error", true)
 	wantTarget(t, "CHRONIK_PROFIL=a", "error", true)
 	wantTarget(t, "CHRONIK_PROFIL=a -b 127.0.0.1:3", "@:3", false)

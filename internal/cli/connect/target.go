@@ -74,7 +74,7 @@ func ResolveTarget(c *cobra.Command, _ []string) error {
 		if err := t.checkVariables(flags); err != nil {
 			return err
 		}
-		t.warnOfUnusedInput(c, flags)
+		t.warnOfFile(c)
 	}
 	ui.Warn(c.ErrOrStderr(), t.warnings...)
 
@@ -99,8 +99,6 @@ func targetFlagsOf(c *cobra.Command) (targetFlags, error) {
 	case flags.direct == "--local" && (given("client") || given("bootstrap") || given("profile")):
 		return flags, ui.Usagef("--local connects to the node on this machine: --profile, --client and --bootstrap " +
 			"are not possible")
-	case given("profile") && flags.profile == "": // a script with an unset variable must not get the current profile
-		return flags, ui.Usagef("--profile is empty")
 	case given("profile") && flags.bootstrap != "":
 		return flags, hint.With(ui.Usagef("--profile and --bootstrap exclude each other"),
 			"a profile's credentials go only to its own addresses; use --bootstrap with --client FILE")

@@ -112,7 +112,6 @@ bootstrap = "127.0.0.1:2"`)
 		{"--client bare", "bare@:9092", true},
 
 		{"--profile prod --brokers 127.0.0.1:4", "error", true},
-		{"--profile=", "error", true},
 		{"--profile prod --local dir", "error", true},
 		{"--brokers 127.0.0.1:4 --local dir", "error", true},
 		{"CHRONIK_PROFILE=prd", "error", true},

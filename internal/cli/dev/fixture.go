@@ -88,9 +88,6 @@ func writeLogsAfterSilence(w io.Writer, cl *devcluster.Cluster, err error) {
 }
 
 func (f *devFlags) checkFixture(keep bool) error {
-	if keep && f.Dir == "" {
-		return ui.Usagef("--data-dir is empty")
-	}
 	if keep && f.ephemeral {
 		return ui.Usagef("a fixture keeps its --data-dir, so --ephemeral is not possible; TMPDIR chooses the place " +
 			"of a temporary directory")

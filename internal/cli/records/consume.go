@@ -45,7 +45,7 @@ type consumeFlags struct {
 	max           int64
 	decode        bool
 	only          selection
-	consent       ui.Consent
+	commitSkipped bool
 
 	atTerminal bool
 	kind       string // of the group; empty if it is not known
@@ -95,8 +95,8 @@ With --csv, a cell that a spreadsheet would run or change begins with an apostro
 or --registry, they search the decoded JSON. A warning counts the records that could not be checked, and names a key,
 field or header that no record has. --max counts only the printed records.
 
-With --group, the records that do not match are committed, too, so the group skips them. The command warns of that, and
-at a terminal it asks first. To search without a change, leave out --group.
+With --group, the records that do not match are committed, too, so the group skips them. So the command refuses
+that without --commit-skipped. To search without a change, leave out --group.
 
 By default, the command leaves out the records of aborted transactions. It prints those of open ones, and warns unless
 they are committed in the end. --isolation read_uncommitted prints all records. So does --json, with the field
@@ -106,7 +106,7 @@ committed records.`
 
 // Consume returns the command 'chronik consume'.
 func Consume() *cobra.Command {
-	f := consumeFlags{offset: -1, consent: ui.Consent{Verb: "consumed"}}
+	f := consumeFlags{offset: -1}
 	c := &cobra.Command{
 		Use: "consume TOPIC...", Short: "print records, one per line", Long: consumeLong,
 		Args: withTopicFlag(cobra.MinimumNArgs(1)),
@@ -118,6 +118,9 @@ func Consume() *cobra.Command {
 			}
 			if err := cmp.Or(f.checkRange(c, len(topics)), f.check(c)); err != nil {
 				return t.explain(err)
+			}
+			if err := f.checkSkipping(); err != nil {
+				return err
 			}
 			topics, err := f.b.TopicNames(c, topics...)
 			if err != nil {
@@ -133,7 +136,7 @@ func Consume() *cobra.Command {
 	}
 	f.b.Register(c)
 	f.only.register(c)
-	f.consent.Register(c)
+	f.registerCommitSkipped(c)
 	c.Flags().BoolVar(&f.fromBeginning, "from-beginning", false, "start at the first readable record")
 	c.Flags().BoolVarP(&f.exitAtEnd, "exit-at-end", "e", false,
 		"stop at the end that the partitions had when the command started")
@@ -172,8 +175,6 @@ func (f *consumeFlags) check(c *cobra.Command) error {
 	switch {
 	case f.isolation != "" && f.isolation != "read_uncommitted" && f.isolation != "read_committed":
 		return ui.Usagef("unknown isolation %q, want read_uncommitted or read_committed", f.isolation)
-	case given("group") && f.group == "":
-		return ui.Usagef("--group is empty")
 	case given("group") && given("partition"):
 		return ui.Usagef("--group and --partition exclude each other")
 	case given("partition") && f.partition < 0:
@@ -326,9 +327,6 @@ func (f *consumeFlags) run(c *cobra.Command, topics []string) error {
 	}
 	plan, err := f.plan(c, topics)
 	if err != nil {
-		return err
-	}
-	if err := f.confirmSkipping(c); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(c.Context())

@@ -180,15 +180,23 @@ func (s *selection) explain(atEnd bool) {
 	}
 }
 
-// confirmSkipping warns and asks before a search that would consume the backlog of a group. It does not refuse, because
-// a script may use a group of its own to continue a search.
-func (f *consumeFlags) confirmSkipping(c *cobra.Command) error {
-	if f.group == "" || f.only.filter == nil {
+func (f *consumeFlags) registerCommitSkipped(c *cobra.Command) {
+	c.Flags().BoolVar(&f.commitSkipped, "commit-skipped", false,
+		"with --group and a search: also commit the records that do not match, so that the group never gets them")
+	c.Flags().BoolVar(&f.commitSkipped, "yes", false, "the same as --commit-skipped")
+	c.Flag("yes").Hidden = true
+}
+
+// checkSkipping refuses a search that would consume the backlog of a group. A script that continues a search with a
+// group of its own asks for that.
+func (f *consumeFlags) checkSkipping() error {
+	if f.group == "" || f.only.filter == nil || f.commitSkipped {
 		return nil
 	}
-	f.only.warnings.once(fmt.Sprintf("the records that do not match are committed, too, so group %s will not get "+
-		"them; to only search, replace --group by --from-beginning", f.group))
-	return f.consent.Get(c, "commit all searched records for group "+f.group)
+	return hint.With(ui.Usagef("a search with --group also commits the records that it does not print, so group %s "+
+		"would never get them", f.group),
+		"to only search, replace --group by --from-beginning; if the group exists only for this search, add "+
+			"--commit-skipped")
 }
 
 // checkOffset compares --offset with the range of its partition.

@@ -104,11 +104,16 @@ func (f *File) IsForeign() bool {
 	return len(f.found) > 0
 }
 
-// IsBlank reports whether the file leaves its brokers empty, or says nothing about a cluster or an identity.
+// HasEmptyBrokers reports whether the file has the setting for the brokers, but without a value.
+func (f *File) HasEmptyBrokers() bool {
+	return f.Bootstrap == "" && slices.ContainsFunc(brokers.names, func(name string) bool {
+		_, named := f.found[name]
+		return named
+	})
+}
+
+// IsBlank reports whether the file says nothing about a cluster or an identity.
 func (f *File) IsBlank() bool {
-	if _, named := f.found[brokers.names[0]]; named {
-		return f.Bootstrap == ""
-	}
 	return f.found.first(basicLogin, bearerToken, registryPrefix+basicLogin, registryPrefix+bearerToken) == "" &&
 		!slices.ContainsFunc(subjects, func(s subject) bool { return f.found.first(s.names...) != "" })
 }

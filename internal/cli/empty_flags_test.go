@@ -1,0 +1,40 @@
+//go:build integration
+
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// TestEmptyFlagsAreRefused only runs the check that comes first, so a missing refusal reaches no cluster.
+func TestEmptyFlagsAreRefused(t *testing.T) {
+	known := map[string]bool{}
+	walk(newRoot(), func(c *cobra.Command) {
+		_ = c.InheritedFlags() // it adds them to Flags
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			known[f.Name] = true
+			if !strings.HasPrefix(f.Value.Type(), "string") {
+				return
+			}
+			fresh := lookup(newRoot(), pathOf(c))
+			if err := fresh.ParseFlags([]string{"--" + f.Name + "="}); err != nil {
+				return
+			}
+			err := fresh.ValidateArgs(nil)
+			refused := err != nil && err.Error() == "--"+f.Name+" is empty"
+			if refused == slices.Contains(mayBeEmpty, f.Name) {
+				t.Errorf("%s --%s=: %v", c.CommandPath(), f.Name, err)
+			}
+		})
+	})
+	for _, name := range mayBeEmpty {
+		if !known[name] {
+			t.Errorf("no command has the flag --%s", name)
+		}
+	}
+}

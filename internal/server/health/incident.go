@@ -101,6 +101,8 @@ var runbooks = map[string]string{
 	CorruptRecords:     "docs/operate/runbooks.md#records-are-corrupt",
 	WritesRefused:      "docs/operate/runbooks.md#records-are-corrupt",
 	HangingTransaction: "docs/operate/runbooks.md#a-transaction-hangs",
+	api.GroupStuck:     "docs/operate/runbooks.md#a-group-falls-behind",
+	api.GroupThrottled: "docs/operate/runbooks.md#a-group-falls-behind",
 	api.JobFails:       "docs/operate/runbooks.md#a-background-job-fails",
 	BackupHistory:      "docs/operate/runbooks.md#the-backup-has-several-histories",
 	api.Unconfirmed:    "docs/operate/copies.md#a-cluster-waits-for-a-confirmation",

@@ -6,6 +6,7 @@ import { InCluster } from "./cluster-name";
 import { Dialog } from "./dialog";
 import { Command, Failure, Field, type Risk, RiskConsent } from "./parts";
 import { Guarded, type Needs, useRefusal } from "./permissions";
+import type { Outdated } from "./types";
 
 export interface ActionProps<Answer> {
   /** The text of the button that opens the dialog. */
@@ -20,6 +21,8 @@ export interface ActionProps<Answer> {
   preview?: (answer: Answer) => ComponentChildren;
   /** The request of the dry run, if it is not the path with dry_run=true. */
   previewPath?: string;
+  /** Leaves out the large parts of a preview that the node does not compare when the action carries it. */
+  brief?: (plan: Answer) => unknown;
   /** Tells whether the answer of the dry run forbids the action. */
   refuses?: (plan: Answer) => boolean;
   /** An obstacle that may pass. The action repeats its dry run until the obstacle is gone. */
@@ -96,10 +99,14 @@ const [typingPause, waitingPause] = [200, 500];
 /**
  * The question of an action whose button may leave the page before the answer, such as the button of a table's row.
  * Its children may be a form. The preview then follows the form.
+ *
+ * The action carries its preview, unless it has a body of its own. The node refuses it with a new preview if the old
+ * one no longer holds, so it is safe to repeat.
  */
 export function Question<Answer>(props: ActionProps<Answer> & { close: () => void; children?: ComponentChildren }) {
   const { path, body, preview, done, confirm, risk, waits, disabled } = props;
-  const dry = props.previewPath ?? `${path}${path.includes("?") ? "&" : "?"}dry_run=true`;
+  const withFlag = (name: string) => `${path}${path.includes("?") ? "&" : "?"}${name}=true`;
+  const dry = props.previewPath ?? withFlag("dry_run");
   const request = JSON.stringify([dry, body, disabled]);
   const [{ plan, error, of }, setKnown] = useState<{ plan?: Answer; error?: ApiError; of?: string }>({});
   const [state, setState] = useState<"asks" | "waits" | "runs" | "done">("asks");
@@ -107,7 +114,9 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
   const [result, setResult] = useState<ComponentChildren>();
   const [typed, setTyped] = useState("");
   const [accepted, setAccepted] = useState(false);
+  const [unanswered, setUnanswered] = useState(false);
   const left = useRef(false);
+  const running = useRef(false);
   const stopPreview = useRef(() => {});
   const planned = !preview || (of === request && plan !== undefined && !props.refuses?.(plan));
   const ready = planned && !disabled && (!confirm || typed.trim() === confirm) && (!risk || accepted);
@@ -127,7 +136,21 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
     stopPreview.current = () => (clearTimeout(timer), end.abort());
     return stopPreview.current;
   }, [request]);
+  const send = () =>
+    plan === undefined || body !== undefined
+      ? ask<Answer>(path, "POST", undefined, body)
+      : ask<Answer>(withFlag("previewed"), "POST", undefined, JSON.stringify(props.brief?.(plan) ?? plan));
+  const fail = (error: ApiError) => {
+    setState("asks");
+    if (error.unknown) setUnanswered(true);
+    if (error.status !== 412) return setKnown((known) => ({ ...known, error }));
+    setKnown({ plan: (error.details as Outdated).preview as Answer, error, of });
+    setTyped("");
+    setAccepted(false);
+  };
   const run = async () => {
+    if (running.current) return; // a second click can come before the button is disabled
+    running.current = true;
     stopPreview.current(); // a dry run after the action would fail
     try {
       setKnown({ plan, of });
@@ -139,14 +162,14 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
         setKnown({ plan: now, of });
       }
       setState("runs");
-      const answer = await ask<Answer>(path, "POST", undefined, body);
+      const answer = await send();
       setResult(props.result?.(answer));
       setOutcome(typeof done === "string" ? done : done(answer));
       setState("done");
       props.onDone?.();
     } catch (cause) {
-      setKnown((known) => ({ ...known, error: cause as ApiError }));
-      setState("asks");
+      running.current = false;
+      fail(cause as ApiError);
     }
   };
   const enter = (e: KeyboardEvent) => {
@@ -158,7 +181,13 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
   const name = useRef<HTMLDivElement>(null);
   useEffect(() => name.current?.querySelector("input")?.focus(), [asksName]);
   return (
-    <Dialog title={props.title} wide={props.wide} unsaved={props.unsaved && state !== "done"} onClose={() => ((left.current = true), props.close(), state === "done" && props.onClosed?.())}>
+    <Dialog
+      title={props.title}
+      wide={props.wide}
+      unsaved={props.unsaved && state !== "done"}
+      busy={state === "runs"}
+      onClose={() => ((left.current = true), props.close(), state === "done" && props.onClosed?.())}
+    >
       {(close) => (
         <>
           <InCluster />
@@ -169,6 +198,12 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
             </fieldset>
           )}
           {risk && state !== "done" && <RiskConsent risk={risk} accepted={accepted} set={setAccepted} />}
+          {unanswered && state !== "done" && (
+            <p class="failure doubt" role="alert">
+              <strong>The outcome is unknown.</strong> The cluster may have carried out an earlier request of this dialog.
+              It is safe to send it again.
+            </p>
+          )}
           <Failure error={error} />
           {result ?? (preview && plan !== undefined && preview(plan))}
           {preview && !disabled && !of && <p class="quiet">Loading the preview…</p>}
@@ -185,8 +220,8 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
           )}
           <footer>
             <span role="status">{state === "waits" ? waits?.status : outcome}</span>
-            <button type="button" autofocus={!props.children} onClick={close}>
-              {state === "done" ? "Close" : "Cancel"}
+            <button type="button" autofocus={!props.children} disabled={state === "runs"} onClick={close}>
+              {state === "done" || unanswered ? "Close" : "Cancel"}
             </button>
             {state !== "done" && (
               <button class={confirm ? "primary danger" : "primary"} disabled={state !== "asks" || !ready} onClick={run}>

@@ -108,7 +108,8 @@ export const Failure = (props: { error?: Error }) =>
   ) : null;
 
 /** Says that data is on its way, or why it is not. Data from before a failure stays on the page, and gets its time. */
-export function LoadState({ loaded: { data, error, at }, missing }: { loaded: Loaded<unknown>; missing?: string }) {
+export function LoadState(props: { loaded: Omit<Loaded<unknown>, "reload">; missing?: string }) {
+  const { loaded: { data, error, at }, missing } = props;
   if (data === undefined) return <Pending error={error} missing={missing} />;
   return <Failure error={error && new Error(`${error.message}\nThis is the state of ${at ? clock(at) : "before"}.`)} />;
 }

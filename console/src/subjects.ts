@@ -25,5 +25,5 @@ export function useSubjects() {
     for (const version of versions.data ?? []) all.set(version.subject, version);
     return all;
   }, [names.data, versions.data]);
-  return { names: names.data, newest, error: names.error ?? versions.error, reload: () => (names.reload(), versions.reload()) };
+  return { names: names.data, newest, at: names.at, error: names.error ?? versions.error, reload: () => (names.reload(), versions.reload()) };
 }

@@ -130,7 +130,7 @@ func TestUncheckedSizeIsNamed(t *testing.T) {
 	if err := cl.ProduceSync(t.Context(), large).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	o.shows("group reset g --topic orders --create")
+	o.shows("group reset g --topic orders --create --to earliest")
 	allow := o.withACLs()
 	allow("read --topic orders --group g")
 	allow("write --topic orders")

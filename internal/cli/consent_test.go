@@ -45,8 +45,8 @@ func TestFinalStepsAskAtATerminal(t *testing.T) {
 		o.answering("no", line, 1, testkit.MaskDurations)
 	}
 	o.shows("group describe billing", "orders 0 0 ")
-	o.answering("no", "group reset billing --topic orders --dry-run", 0)
-	o.answering("no", "group reset billing --topic orders --yes", 0)
+	o.answering("no", "group reset billing --topic orders --dry-run --to earliest", 0)
+	o.answering("no", "group reset billing --topic orders --yes --to earliest", 0)
 	o.answering("yes", "txn abort pay", 0, testkit.MaskDurations)
 	o.answering("no", "txn abort pay", 0)
 	o.answering("yes", "group delete billing", 0)

@@ -103,8 +103,8 @@ func TestResetSpellings(t *testing.T) {
 	o.says(reset+"--to-datetime 2020-01-01T00:00:00.000 --execute", "2020-01-01T00:00:00Z", "orders 0 2 0 5")
 	o.shows(reset + "--to latest")
 	o.misused(reset + "--to-latest --to 1")
-	o.answering("no", reset, 1)
-	o.says(reset, "orders 0 5 0 5")
+	o.misused(reset)
+	o.says(reset+"--to earliest", "orders 0 5 0 5")
 	o.says(reset + "--to earliest")
 }
 

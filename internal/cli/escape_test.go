@@ -42,9 +42,9 @@ func checkEscaped(t *testing.T, what, text string) {
 
 func TestNamesOfClientsAreEscaped(t *testing.T) {
 	o := newOperator(t)
-	o.runWithName("group reset NAME --topic orders --create")
-	o.runWithName("group reset NAME-idle --topic orders --create")
-	o.runWithName("group reset NAME-queue --topic orders --create --share")
+	o.runWithName("group reset NAME --topic orders --create --to earliest")
+	o.runWithName("group reset NAME-idle --topic orders --create --to earliest")
+	o.runWithName("group reset NAME-queue --topic orders --create --share --to earliest")
 	member := o.client(kgo.ConsumerGroup(oddName), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
 		kgo.ClientID(oddName), kgo.Rack(oddName))
 	member.PollFetches(t.Context())
@@ -58,7 +58,7 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 		"group describe NAME-queue", "group describe NAME-missing", "group dead-letters NAME-queue",
 		"group alter NAME-new --config share.record.lock.duration.ms=1m",
 		"group alter NAME-new --config share.record.lock.duration.ms=50s --dry-run",
-		"group reset NAME --topic orders", "group reset NAME-idle --topic orders --dry-run",
+		"group reset NAME --topic orders --to earliest", "group reset NAME-idle --topic orders --dry-run --to earliest",
 		"group skip NAME-idle --topic orders --partition 0 --dry-run", "group delete NAME",
 		"group delete NAME-idle --dry-run", "txn list", "txn describe NAME", "topic describe orders",
 		"clients -o wide", "clients --details", "acl add --user anna --group NAME --operation Read" + local,
@@ -80,7 +80,7 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 	o.transcript.Mask("\u202e", "<U+202E>")
 	o.answering("no", "group delete a\u202eb", 1)
 
-	o.shows("group reset plain --topic orders --create")
+	o.shows("group reset plain --topic orders --create --to earliest")
 	if out, _ := o.runWithName("__complete group describe --bootstrap " + o.kafka + " p"); out != "plain\n:4\n" {
 		t.Errorf("the completions are %q", out)
 	}

@@ -29,14 +29,14 @@ func (o *operator) metrics() string {
 // TestGroupHasOneLag: a partition that the group does not read is left out of the description, the list and the metric.
 func TestGroupHasOneLag(t *testing.T) {
 	o := newOperator(t)
-	o.shows("group reset billing --topic orders --partition 1 --create")
+	o.shows("group reset billing --topic orders --partition 1 --create --to earliest")
 	o.shows("group describe billing", "orders 0 - 5 - - -", "not assigned: orders:0")
 	const series = `chronik_group_consumer_lag_records{group="billing",partition="0",topic="orders"}`
 	if lag := o.lags()["billing classic"]; lag != 0 || strings.Contains(o.metrics(), series) {
 		t.Errorf("the list has the lag %d, and the metrics should lack %s", lag, series)
 	}
 
-	o.shows("group reset billing --topic orders --partition 0")
+	o.shows("group reset billing --topic orders --partition 0 --to earliest")
 	o.shows("group describe billing", "orders 0 0 5 5")
 	if lag := o.lags()["billing classic"]; lag != 5 || !strings.Contains(o.metrics(), series+" 5") {
 		t.Errorf("the list has the lag %d, and the metrics should have %s 5", lag, series)
@@ -50,7 +50,7 @@ func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
 	groups := []string{"billing", "jobs --share"}
 	for _, group := range groups {
 		o.shows("group reset " + group + " --create --topic orders --to 0")
-		o.shows("group reset " + group + " --topic stock")
+		o.shows("group reset " + group + " --topic stock --to earliest")
 	}
 	allow := o.withACLs()
 	allow("describe --topic * --group *")
@@ -68,7 +68,7 @@ func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
 		o.shows("group reset "+group+" --topic orders --to latest --dry-run", "orders 0 0 5 5")
 		o.shows("group reset "+group+" --topic orders --to latest", "orders 0 0 5 5")
 	}
-	o.shows("group reset new --create --share --topic orders --dry-run")
+	o.shows("group reset new --create --share --topic orders --to earliest --dry-run")
 	o.refuses("group describe new")
 }
 

@@ -16,7 +16,7 @@ import (
 
 func TestEventsOfAGroup(t *testing.T) {
 	o := newOperator(t)
-	o.shows("group reset billing --topic orders --create")
+	o.shows("group reset billing --topic orders --create --to earliest")
 	// No label may have this name. The group has read everything, so only billing can lose records.
 	o.shows("group reset \xff --topic orders --create --to latest")
 	member := o.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
@@ -31,7 +31,7 @@ func TestEventsOfAGroup(t *testing.T) {
 	o.saysOf("group describe billing", "client leaving group", testkit.MaskPattern(`> \d+ `, "> <generation> "))
 
 	o.shows("topic empty orders")
-	o.shows("group reset billing --topic orders") // it moves on before the next sample
+	o.shows("group reset billing --topic orders --to earliest") // it moves on before the next sample
 	if removed := o.group("billing").Events.Removed; len(removed) != 1 || removed[0].Records != 5 {
 		t.Errorf("the removed records are %+v", removed)
 	}
@@ -61,7 +61,7 @@ func TestEventsOfAGroup(t *testing.T) {
 func TestShutdownOfStreamsIsShown(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create stock")
-	o.shows("group reset other --topic orders --create") // it creates the coordinators
+	o.shows("group reset other --topic orders --create --to earliest") // it creates the coordinators
 	a := o.thread("a")
 	a.awaitRepartitionLeaders()
 	a.req.ShutdownApplication = true

@@ -103,7 +103,7 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 	if a := g.Members[0]; *a.Epoch != epoch || a.Partitions != 2 || g.Epochs.Assignment <= epoch || g.Lag != 5 {
 		t.Errorf("the first member has the epoch %d: %+v, %+v", epoch, g, g.Epochs)
 	}
-	o.refuses("group reset billing --topic orders")
+	o.refuses("group reset billing --topic orders --to earliest")
 	o.refuses("group delete billing", "NON_EMPTY_GROUP")
 
 	o.heartbeat(cl, "a", -1)
@@ -122,7 +122,7 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 
 func TestShareGroup(t *testing.T) {
 	o := newOperator(t)
-	o.shows("group reset jobs --topic orders --create --share", "orders 0 - 0 5")
+	o.shows("group reset jobs --topic orders --create --share --to earliest", "orders 0 - 0 5")
 	o.shows("group list -o wide", "jobs Empty 1 share share")
 	o.refuses("consume orders --group jobs")
 
@@ -157,7 +157,7 @@ func TestShareGroup(t *testing.T) {
 	if got := o.lags(); got["jobs share"] != 2 {
 		t.Errorf("the list has the lags %v", got)
 	}
-	o.refuses("group reset jobs --topic orders")
+	o.refuses("group reset jobs --topic orders --to earliest")
 
 	cl.Close()
 	o.awaitNoMembers("jobs")

@@ -16,7 +16,7 @@ import (
 func TestDeleteOffsets(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create old")
-	o.shows("group reset billing --topic old --create")
+	o.shows("group reset billing --topic old --create --to earliest")
 	o.shows("group reset billing --topic orders --to earliest")
 	member := o.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 	member.PollFetches(t.Context())
@@ -38,8 +38,8 @@ func TestDeleteOffsets(t *testing.T) {
 	}
 	member.Close()
 
-	o.shows("group reset jobs --topic old --create --share")
-	o.shows("group reset jobs --topic orders")
+	o.shows("group reset jobs --topic old --create --share --to earliest")
+	o.shows("group reset jobs --topic orders --to earliest")
 	o.says("group delete-offsets jobs --topic old")
 	o.lacks("group describe jobs --json", `"old"`)
 
@@ -52,7 +52,7 @@ func TestDeleteOffsets(t *testing.T) {
 
 func TestOffsetBeyondTheEnd(t *testing.T) {
 	o := newOperator(t)
-	o.shows("group reset billing --topic orders --create")
+	o.shows("group reset billing --topic orders --create --to earliest")
 	offsets := kadm.OffsetsList{{Topic: "orders", At: 5000, LeaderEpoch: -1}}.Offsets()
 	testkit.NoErr(t, kadm.NewClient(o.client()).CommitAllOffsets(t.Context(), "billing", offsets))
 	o.saysOf("group describe billing", "orders")

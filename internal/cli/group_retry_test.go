@@ -24,7 +24,7 @@ import (
 func withDeadLetters(t *testing.T) *operator {
 	t.Helper()
 	o := newOperator(t)
-	o.shows("group reset jobs --topic orders --create --share")
+	o.shows("group reset jobs --topic orders --create --share --to earliest")
 	o.shows("topic create dlq.jobs --partitions 1 --config errors.deadletterqueue.group.enable=true")
 	o.shows("group alter jobs --config errors.deadletterqueue.topic.name=dlq.jobs " +
 		"--config errors.deadletterqueue.copy.record.enable=true")
@@ -33,7 +33,7 @@ func withDeadLetters(t *testing.T) *operator {
 
 func TestGroupWithoutDeadLetterTopic(t *testing.T) {
 	o := newOperator(t)
-	o.shows("group reset jobs --topic orders --create --share")
+	o.shows("group reset jobs --topic orders --create --share --to earliest")
 	o.refuses("group dead-letters jobs")
 	o.refuses("group retry jobs --all")
 }
@@ -164,7 +164,7 @@ func TestCommandsNameBlockedDeadLetters(t *testing.T) {
 	o.says("group retry jobs --all")
 	o.awaitNoMembers("jobs")
 	o.refuses("group delete jobs", "--delete-config")
-	o.refuses("group reset jobs --topic orders")
+	o.refuses("group reset jobs --topic orders --to earliest")
 }
 
 func TestRetryOfUnusualDeadLetters(t *testing.T) {
@@ -252,7 +252,7 @@ func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
 	o.shows("topic create orders --partitions 1")
 	o.produce(&kgo.Record{Topic: "orders", Value: []byte("new")})
 	o.awaitNoMembers("jobs")
-	o.shows("group reset jobs --topic orders")
+	o.shows("group reset jobs --topic orders --to earliest")
 	o.says("group retry jobs 0:0")
 	o.shows("consume orders --from-beginning --exit-at-end", "new\na\n")
 }

@@ -22,7 +22,7 @@ func (f onWrite) Write(b []byte) (int, error) {
 func TestSkipAndEmpty(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create failed --partitions 1")
-	o.shows("group reset billing --topic orders --create")
+	o.shows("group reset billing --topic orders --create --to earliest")
 	o.shows("group list --topic orders --json", "billing")
 	o.shows("group describe billing --json", "age_seconds", "lag_seconds")
 	o.shows("group describe billing", "LAG MEMBER TIME-LAG\n")

@@ -108,7 +108,7 @@ func TestStreamsGroup(t *testing.T) {
 	if len(g.Problems) > 0 || g.Members[0].Partitions+g.Members[1].Partitions != 5 {
 		t.Errorf("%+v", g)
 	}
-	o.refuses("group reset app --topic orders")
+	o.refuses("group reset app --topic orders --to earliest")
 	o.refuses("group delete app", "NON_EMPTY_GROUP")
 	o.refuses("consume orders --group app")
 
@@ -142,7 +142,7 @@ func TestRightsOfAStreamsApplication(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create stock")
 	o.shows("group alter app --config streams.assignment.interval.ms=0 --config streams.initial.rebalance.delay.ms=0")
-	o.shows("group reset other --topic orders --create") // it creates the coordinators
+	o.shows("group reset other --topic orders --create --to earliest") // it creates the coordinators
 	allow := o.withACLs()
 	a := o.thread("a")
 	refused := func(want error) {

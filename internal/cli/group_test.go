@@ -19,6 +19,9 @@ type operator struct {
 	kafka, admin string
 	cluster      string // the id, once a question has shown it
 	transcript   testkit.Transcript
+	proxy        *lossyProxy // before the Kafka port, in the scenes of the table of actions
+	source       string      // the address of a mirror's source
+	login        string      // the file of a superuser, if the node needs one
 }
 
 // newOperator starts a node with the topic orders, which has two partitions and five records in the first. The test
@@ -43,7 +46,10 @@ func (o *operator) args(line string) []string {
 		return args
 	}
 	if c, _, err := newRoot().Find(args); err == nil && c.Flag("bootstrap") != nil {
-		return append(args, "--bootstrap", o.kafka)
+		args = append(args, "--bootstrap", o.kafka)
+	}
+	if o.login != "" {
+		args = append(args, "--client", o.login)
 	}
 	return args
 }
@@ -152,10 +158,10 @@ func TestGroupSettings(t *testing.T) {
 	o.shows("group settings jobs", lock+" 30000 default")
 
 	o.shows("group alter jobs --config share.auto.offset.reset=latest")
-	o.shows("group reset jobs --topic orders --create --share --json", `"kind": "share"`)
+	o.shows("group reset jobs --topic orders --create --share --json --to earliest", `"kind": "share"`)
 	o.says("group alter jobs --config share.auto.offset.reset=earliest")
-	o.says("group reset old --topic orders --create")
+	o.says("group reset old --topic orders --create --to earliest")
 	o.says("group alter old --config " + lock + "=1m")
 	o.shows("group list -o wide", "old Empty 1 - classic")
-	o.refuses("group reset old --topic orders --share")
+	o.refuses("group reset old --topic orders --share --to earliest")
 }

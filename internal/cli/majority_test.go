@@ -31,7 +31,7 @@ func TestErrorsNameTheLostMajority(t *testing.T) {
 	o, local := &operator{t: t, kafka: c.Addr(1)}, " --local "+dir
 	o.shows("health --wait 60s")
 	o.shows("topic create orders --partitions 1")
-	o.shows("group reset billing --topic orders --create")
+	o.shows("group reset billing --topic orders --create --to earliest")
 
 	c.Stop(3)
 	o.await("node 3 is down", func() bool { return strings.Contains(o.shows("status"), "2 of 3 up") })

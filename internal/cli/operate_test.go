@@ -81,7 +81,7 @@ func TestSameAnswers(t *testing.T) {
 		}
 	}
 	o := &operator{t: t, kafka: kafka, admin: addr}
-	o.says("group reset billing --topic orders --partition 0")
+	o.says("group reset billing --topic orders --partition 0 --to earliest")
 	o.shows("group describe billing", "orders 0 0 ")
 	o.says("txn abort pay")
 	o.says("txn abort pay")

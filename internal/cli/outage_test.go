@@ -179,8 +179,8 @@ func outageScene(t *testing.T) (*inproc.Cluster, *operator) {
 	o.shows("health --wait 60s")
 	o.shows("topic create orders --partitions 1")
 	o.shows("topic create single --partitions 3 --replication-factor 1")
-	o.shows("group reset billing --topic single --create")
-	o.shows("group reset jobs --topic orders --create --share")
+	o.shows("group reset billing --topic single --create --to earliest")
+	o.shows("group reset jobs --topic orders --create --share --to earliest")
 	o.shows("quota set --user anna --produce 1MB")
 	if text, code := o.run("schema register orders-value - --format avro", `"string"`); code != 0 {
 		t.Fatal(text)

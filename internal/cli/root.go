@@ -49,7 +49,10 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 	root.SetIn(in)
 	root.SetOut(ui.Escaping(out))
 	root.SetErr(errw)
+	ctx, changes := connect.WatchChanges(ctx)
 	c, err := root.ExecuteContextC(ctx)
+	previewed := errors.Is(err, ui.ErrUnconfirmed) || ui.FlagValue(c, "dry-run") == "true"
+	unknown := !previewed && changes.OutcomeUnknown(err)
 	gone := errors.Is(out.Err, syscall.EPIPE) // the reader of a pipe has closed it, which is not an error
 	switch {
 	case gone && (err == nil || errors.Is(err, syscall.EPIPE)):
@@ -79,6 +82,10 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 		advice = fmt.Sprintf("see '%s --help'", c.CommandPath())
 	}
 	ui.PrintError(errw, kafkaerr.Text(err), err)
+	if unknown {
+		ui.Printf(errw, "chronik: the outcome is unknown: the cluster may have made the change, so look before you "+
+			"repeat the command\n")
+	}
 	if advice != "" {
 		ui.Printf(errw, "chronik: hint: %s\n", advice)
 	}

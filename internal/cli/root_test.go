@@ -105,7 +105,7 @@ func TestUsage(t *testing.T) {
 		"group reset g --topic t --to noon",
 		"group reset g --topic t --to -5",
 		"group reset g --topic t --to 5 --shift-by 1",
-		"group reset g --topic t --partition x",
+		"group reset g --topic t --to 0 --partition x",
 		"group reset g --all-topics --topic t",
 		"group reset g --all-topics --partition 0",
 		"group reset g --all-topics --create",

@@ -4,7 +4,7 @@ import { deadLettersLink, filterBy, groupLink, topicLink, useQuery } from "../ad
 import { items, useLoaded, withQuery } from "../api";
 import { Cluster, useCommand } from "../cluster";
 import { count, counted, dateAndClock, visible } from "../format";
-import { Badge, type Column, Command, Failure, PageHeading, Pending, Section, Table } from "../parts";
+import { Badge, type Column, Command, LoadState, PageHeading, Section, Table } from "../parts";
 import type { DeadLetter, DeadLetterCounts, DeadLetters, Retried, RetriedLetter, ShortProblem } from "../types";
 import { useFields } from "./records-fields";
 import { recordLink } from "./records-load";
@@ -86,7 +86,7 @@ export function DeadLetterList(props: { group: string; alone?: boolean; onDone?:
   const [text, setText] = useState(where);
   useLayoutEffect(() => setText(where), [where]);
   // A search may read the whole topic, so it does not repeat by itself.
-  const { data, error, reload } = useLoaded<DeadLetters>(withQuery<"ListDeadLetters">("/v1/groups/dead-letters", { group, where, decode: true }), where ? 0 : 15);
+  const { data, error, at, reload } = useLoaded<DeadLetters>(withQuery<"ListDeadLetters">("/v1/groups/dead-letters", { group, where, decode: true }), where ? 0 : 15);
   const fields = useFields(undefined, items(data?.letters));
   const [fault, faultID] = [faultOf(error), useId()];
   if (data && !data.topic) return <Section title="Dead-letter records" children={<NoTopic group={group} />} />;
@@ -94,8 +94,7 @@ export function DeadLetterList(props: { group: string; alone?: boolean; onDone?:
   return (
     <Section title="Dead-letter records" aside={data && <a href={topicLink(data.topic)}>{visible(data.topic)}</a>}>
       <SearchField text={text} set={setText} fields={fields} fault={fault && faultID} onSearch={(next) => (next === where ? reload() : filterBy("where", next))} />
-      {fault ? <SearchFault id={faultID} text={where} fault={fault} /> : <Failure error={error} />}
-      {!data && !error && <Pending />}
+      {fault ? <SearchFault id={faultID} text={where} fault={fault} /> : <LoadState loaded={{ data, error, at }} />}
       {data && <DeadLetterTable data={data} searched={!!where} alone={props.alone} onDone={() => (reload(), props.onDone?.())} />}
     </Section>
   );
@@ -142,6 +141,7 @@ function DeadLetterTable({ data, searched, alone, onDone }: { data: DeadLetters;
       path={withQuery<"RetryDeadLetters">("/v1/groups/retry", { group, id: ids, all: ids ? undefined : true, dismiss: verb === "dismiss" || undefined })}
       command={command(["group", verb], [group, ...(ids ?? [])], ids ? [] : ["--all"])}
       preview={(plan) => <Outcome of={plan} />}
+      brief={(plan) => ({ more: plan.more, letters: items(plan.letters).map(briefly) })}
       result={(done) => <Outcome of={done} />}
       done={(done) => `${count(items(done.letters).filter((one) => !one.error).length)} of ${counted(items(done.letters).length, "record")} handled.`}
       onDone={onDone}
@@ -182,6 +182,10 @@ const Notes = ({ of, more }: { of: DeadLetters | Retried; more: string }) => (
     ))}
   </>
 );
+
+const briefly = ({ id, topic, partition, offset, handled, error }: RetriedLetter) => ({
+  id, topic, partition, offset, handled, error,
+});
 
 const outcomeColumns: Column<RetriedLetter>[] = [
   { title: "Id", cell: (one) => one.id },

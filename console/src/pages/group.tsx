@@ -4,7 +4,7 @@ import { filterBy, topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { count, visible } from "../format";
 import { LagChart, lagColumn, timeLag, timeLagColumn } from "../lag";
-import { Badge, type Column, Failure, PageHeading, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
+import { Badge, type Column, LoadState, PageHeading, Section, Stat, Stats, Table, type Tone } from "../parts";
 import { Guarded } from "../permissions";
 import type { Committed, GroupDetail, GroupKind, GroupState, GroupTopic, Member } from "../types";
 import { BlockedDeadLettersNotice, DeadLetterList, RedriveStateNotice } from "./dead-letters";
@@ -138,7 +138,7 @@ const kindTexts: Record<GroupKind, string> = {
 };
 
 export function GroupPage(props: { group: string }) {
-  const { data, error, reload } = useLoaded<GroupDetail>(withQuery<"GetGroup">("/v1/groups/describe", { group: props.group }), 5);
+  const { data, error, at, reload } = useLoaded<GroupDetail>(withQuery<"GetGroup">("/v1/groups/describe", { group: props.group }), 5);
   const [deleted, setDeleted] = useState(false);
   const actions = data && (
     <>
@@ -156,7 +156,7 @@ export function GroupPage(props: { group: string }) {
       <PageHeading title={visible(props.group)} parent={{ title: "Groups", href: "#/groups" }} actions={actions}>
         {data && <State state={data.state} />}
       </PageHeading>
-      {!deleted && (data ? <Failure error={error} /> : <Pending error={error} missing="There is no such group. It may have been deleted." />)}
+      {!deleted && <LoadState loaded={{ data, error, at }} missing="There is no such group. It may have been deleted." />}
       {!deleted && data && <Details data={data} reload={reload} />}
     </>
   );

@@ -4,7 +4,7 @@ import { items, useLoaded } from "../api";
 import { useCommand, useListGap } from "../cluster";
 import { count, sum, visible } from "../format";
 import { Trend, growth, lagColumn, timeLagColumn, useLagHistory, valuesOf } from "../lag";
-import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Badge, type Column, Empty, LoadState, PageHeading, Table } from "../parts";
 import { Hidden } from "../permissions";
 import type { DeadLetterCounts, Group, GroupKind, GroupList, LagHistory } from "../types";
 import { BlockedDeadLettersBadge, DeadLetterBadge, useBlockedDeadLetters, useDeadLetterCounts } from "./dead-letters";
@@ -71,7 +71,7 @@ function NoGroups({ restricted }: { restricted?: boolean }) {
 }
 
 export function GroupsPage() {
-  const { data, error } = useLoaded<GroupList>("/v1/groups?lag=true", 15);
+  const { data, error, at } = useLoaded<GroupList>("/v1/groups?lag=true", 15);
   const gap = useListGap("__consumer_offsets", data?.error);
   const history = useLagHistory().data;
   const deadLetters = useDeadLetterCounts();
@@ -86,7 +86,7 @@ export function GroupsPage() {
   return (
     <>
       <PageHeading title="Consumer groups" count={rows?.length} noun="group" />
-      {data ? <Failure error={error} /> : <Pending error={error} />}
+      <LoadState loaded={{ data, error, at }} />
       {gap && <p class="failure">{visible(gap)}</p>}
       {rows && (rows.length > 0 || !gap) && (
         <section>

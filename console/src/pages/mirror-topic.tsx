@@ -2,14 +2,15 @@ import { useState } from "preact/hooks";
 import { topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { command, count, counted, duration, visible } from "../format";
-import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
+import { Terms } from "../manual";
+import { Badge, type Column, Command, LoadState, Section, Table } from "../parts";
 import type { Mirror, MirrorPartition, MirrorTopic } from "../types";
 import { type Choose, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
 import { Checklist } from "./mirror-check";
 import { behind, Groups, mirrorPath, Notes, Problems, State, Ways } from "./mirror-parts";
 
 export function MirrorTopicPage(props: { mirror: string; topic: string }) {
-  const { data, error, reload } = useLoaded<Mirror>(withQuery<"GetMirror">(mirrorPath(props.mirror), { topic: props.topic, details: true }), 5);
+  const { data, error, at, reload } = useLoaded<Mirror>(withQuery<"GetMirror">(mirrorPath(props.mirror), { topic: props.topic, details: true }), 5);
   const [wish, choose] = useState<Wish>();
   const topic = items(data?.topics)[0];
   return (
@@ -20,8 +21,9 @@ export function MirrorTopicPage(props: { mirror: string; topic: string }) {
       <h1>
         {visible(props.topic)} in the mirror {visible(props.mirror)}
       </h1>
-      {data ? <Failure error={error} /> : <Pending error={error} />}
+      <LoadState loaded={{ data, error, at }} />
       {data && topic && <TopicView mirror={data} topic={topic} choose={choose} />}
+      {topic && <Terms in={["cutover", "rollback copy"]} />}
       {wish && <MirrorQuestion wish={wish} close={() => choose(undefined)} onDone={reload} />}
     </>
   );

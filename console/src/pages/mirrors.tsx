@@ -2,7 +2,8 @@ import { useState } from "preact/hooks";
 import { items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, rate, visible } from "../format";
-import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table } from "../parts";
+import { Terms } from "../manual";
+import { Badge, type Column, Command, Empty, LoadState, PageHeading, Pending, Section, Table } from "../parts";
 import type { Mirror, MirrorList, MirrorState, MirrorTopic, SkippedTopic } from "../types";
 import { type Choose, MirrorButtons, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
 import { Checklist } from "./mirror-check";
@@ -12,14 +13,14 @@ import { behind, copyLink, Groups, Notes, notesOf, Problems, State, tones } from
 const mirrorStates = Object.keys(tones) as MirrorState[];
 
 export function MirrorsPage() {
-  const { data, error, reload } = useLoaded<MirrorList>("/v1/mirrors", 5);
+  const { data, error, at, reload } = useLoaded<MirrorList>("/v1/mirrors", 5);
   const [wish, choose] = useState<Wish>();
   const command = useCommand();
   if (!data) return <Pending error={error} />;
   return (
     <>
       <PageHeading title="Mirrors" about="Topics and groups that are copied from another cluster." />
-      <Failure error={error} />
+      <LoadState loaded={{ data, error, at }} />
       {items(data.mirrors).length === 0 && (
         <section>
           <Empty icon="mirror" title="There is no mirror" command={command(["mirror", "create"], ["old"], ["--from", "kafka1:9092"])}>
@@ -30,6 +31,7 @@ export function MirrorsPage() {
       {items(data.mirrors).map((mirror) => (
         <MirrorView key={mirror.name} mirror={mirror} choose={choose} />
       ))}
+      {items(data.mirrors).length > 0 && <Terms in={["cutover", "rollback copy"]} />}
       {wish && <MirrorQuestion wish={wish} close={() => choose(undefined)} onDone={reload} />}
     </>
   );

@@ -5,7 +5,7 @@ import { search, subjectLink, topicLink, useQuery } from "../address";
 import { useLoaded, withQuery } from "../api";
 import { command, counted, visible, visibleLines } from "../format";
 import { JsonView } from "../json-view";
-import { Choice, Command, Empty, Failure, PageHeading, Pending, Section } from "../parts";
+import { Choice, Command, Empty, LoadState, PageHeading, Pending, Section } from "../parts";
 import type { SchemaShape } from "../types";
 import { Diff, Fields, type Version, formats, layout, ofTopic, registry, registryFlag, subjectPath } from "./subject-parts";
 import { NextVersionDialog, RegisterDialog } from "./subject-register";
@@ -45,7 +45,7 @@ function levelText(level: string): string {
 }
 
 function Subject({ subject }: { subject: string }) {
-  const { data, error, reload } = useLoaded<number[]>(`${registry}${subjectPath(subject)}/versions`, 15);
+  const { data, error, at, reload } = useLoaded<number[]>(`${registry}${subjectPath(subject)}/versions`, 15);
   const level = useLoaded<{ compatibilityLevel: string }>(`${registry}/config/${encodeURIComponent(subject)}?defaultToGlobal=true`, 15).data?.compatibilityLevel;
   const versions = data?.map(String).reverse() ?? [];
   const version = useQuery("version") || versions[0] || "";
@@ -60,7 +60,7 @@ function Subject({ subject }: { subject: string }) {
   return (
     <>
       <PageHeading title={visible(subject)} parent={parent} actions={register} />
-      {isNew ? <Empty icon="schema" title="This subject has no schema" children="Register its first version." /> : data ? <Failure error={error} /> : <Pending error={error} />}
+      {isNew ? <Empty icon="schema" title="This subject has no schema" children="Register its first version." /> : <LoadState loaded={{ data, error, at }} />}
       {data && (
         <>
           <p>

@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import { subjectLink, topicLink } from "../address";
 import { command, count, visible } from "../format";
-import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Badge, type Column, Empty, LoadState, PageHeading, Table } from "../parts";
 import { type Newest, formatOf, mostVersions, useSubjects } from "../subjects";
 import { ofTopic, registryFlag } from "./subject-parts";
 import { NewSubject } from "./subject-register";
@@ -31,12 +31,12 @@ const NoSubjects = () => (
 );
 
 export function SubjectsPage() {
-  const { names, newest, error, reload } = useSubjects();
+  const { names, newest, error, at, reload } = useSubjects();
   const columns = useMemo(() => columnsOf(newest), [newest]);
   return (
     <>
       <PageHeading title="Schemas" count={names?.length} noun="subject" actions={<NewSubject onDone={reload} />} />
-      {names ? <Failure error={error} /> : <Pending error={error} />}
+      <LoadState loaded={{ data: names, error, at }} />
       {names && (
         <section>
           <Table label="Subjects" columns={columns} rows={names} rowKey={(s) => s} firstRows={30} rowLink={subjectLink} search={(s) => s} tools={names.length > 0} empty={<NoSubjects />} />

@@ -151,7 +151,7 @@ function EmptyDialog(props: Props & { close: () => void }) {
       )}
       result={(answer) => <p>Removed {counted(answer.records, "record")}.</p>}
       confirm={topic}
-      done="The topic is empty."
+      done="The records are removed."
       onDone={props.onDone}
       close={props.close}
     >
@@ -179,6 +179,8 @@ function DeleteDialog({ topic, close }: { topic: string; close: () => void }) {
           <p>
             The topic has {counted(t.partitions, "partition")}. Records: {t.records === undefined || t.records < 0 ? "unknown" : count(t.records)}. Size: {wholeSize(t)}.
           </p>
+          {items(t.groups).length > 0 && <p>These groups read it: {items(t.groups).map(visible).join(", ")}.</p>}
+          {t.growing && <Warnings sentences={["producers are writing to it, and the deletion also removes what they write until then"]} />}
           {[...items(t.streams_warnings), ...items(t.job_warnings)].map((text) => (
             <p key={text} class="failure doubt" role="alert">
               Warning: {visible(text)}.

@@ -4,7 +4,7 @@ import { useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand, useListGap } from "../cluster";
 import { ago, count, duration, visible } from "../format";
-import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Badge, type Column, Empty, LoadState, PageHeading, Pending, Table } from "../parts";
 import { Guarded } from "../permissions";
 import type { Transaction, TransactionList } from "../types";
 
@@ -50,7 +50,7 @@ const columns = (abort: (t: Transaction) => void, partition: string, blocking?: 
 
 export function TransactionsPage() {
   const [topic, partition, producer] = [useQuery("topic"), useQuery("partition"), useQuery("producer")];
-  const { data, error, reload } = useLoaded<TransactionList>(withQuery<"ListTransactions">("/v1/transactions", { topic, partition }), 5);
+  const { data, error, at, reload } = useLoaded<TransactionList>(withQuery<"ListTransactions">("/v1/transactions", { topic, partition }), 5);
   const [chosen, choose] = useState<Transaction>();
   const command = useCommand();
   const gap = useListGap("__transaction_state", data?.error);
@@ -65,7 +65,7 @@ export function TransactionsPage() {
   return (
     <>
       <PageHeading title="Transactions" about="A consumer with read_committed waits at the first record of an open transaction." />
-      <Failure error={error} />
+      <LoadState loaded={{ data, error, at }} />
       {gap && <p class="failure">{visible(gap)}</p>}
       <section>
         <Table label="Open transactions" columns={columns(choose, topic && `${topic}-${partition}`, blocking)} rows={rows} rowTone={(t) => (t === blocking ? "bad" : undefined)} rowKey={(t) => t.transactional_id} search={(t) => t.transactional_id} empty={gap ? "It is unknown whether a transaction is open." : empty} />

@@ -21,6 +21,8 @@ var (
 	ErrConflict = errors.New("not possible now")
 	// ErrUnavailable: the node cannot answer yet (503).
 	ErrUnavailable = errors.New("unavailable")
+	// ErrOutcomeUnknown marks the failure of a change that may have had its effect.
+	ErrOutcomeUnknown = errors.New("the outcome is unknown")
 )
 
 // textError replaces the text of the error that it wraps.

@@ -14,7 +14,9 @@ type CreatedTopic struct {
 
 // ExtendedTopic is a topic with its new number of partitions.
 type ExtendedTopic struct {
-	Topic      string `json:"topic"`
+	Topic string `json:"topic"`
+	// TopicID is the id of the topic. Only a dry run has it.
+	TopicID    string `json:"topic_id,omitempty"`
 	Partitions int32  `json:"partitions"`
 	DryRun     bool   `json:"dry_run"`
 	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
@@ -26,6 +28,8 @@ type ExtendedTopic struct {
 // AlteredTopic has the changed settings of a topic.
 type AlteredTopic struct {
 	Topic string `json:"topic"`
+	// TopicID is the id of the topic. Only a dry run has it.
+	TopicID string `json:"topic_id,omitempty"`
 	Altered
 	// Losses has sentences about the records that the change removes. Only a dry run looks for them.
 	Losses []string `json:"losses,omitempty"`

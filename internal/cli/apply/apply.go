@@ -136,32 +136,35 @@ func checkKinds(flag string, given, known []string) error {
 
 func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 	to.prune, f.consent.InputIsData = f.prune, f.paths[0] == "-" || f.paths[0] == "/dev/stdin"
-	p, err := newPlan(c.Context(), file, to)
-	if err != nil {
-		return err
-	}
-	changes, dryRun, asks := p.changes(), f.dryRun || f.check, false
-	for _, one := range changes {
-		one.State, asks = statePlanned, asks || len(one.Warnings) > 0 || one.removes()
-	}
-	text, notes := c.OutOrStdout(), append([]string{}, p.notes...)
+	dryRun, text := f.dryRun || f.check, c.OutOrStdout()
 	if f.out.JSON {
 		text = c.ErrOrStderr()
 	}
-	// The command makes only changes that it has printed.
-	if _, err := io.WriteString(text, diff(changes)); err != nil && !dryRun {
-		return errors.New("nothing was changed, because the differences cannot be printed: " + err.Error())
+
+	var notes []string
+	show := func(p *plan) (string, error) {
+		changes, asks := p.changes(), false
+		for _, one := range changes {
+			one.State, asks = statePlanned, asks || len(one.Warnings) > 0 || one.removes()
+		}
+		// The command makes only changes that it has printed.
+		if _, err := io.WriteString(text, diff(changes)); err != nil && !dryRun {
+			return "", errors.New("nothing was changed, because the differences cannot be printed: " + err.Error())
+		}
+		notes = append([]string{}, p.notes...)
+		p.writeNotes(c.ErrOrStderr())
+		if err := f.short.Confirm(c, p.shortRetentions, dryRun); err != nil {
+			return "", err
+		}
+		return ui.Either(asks && !dryRun, "make "+ui.Counted(len(changes), "change"), ""), nil
 	}
-	p.writeNotes(c.ErrOrStderr())
-	if err := f.short.Confirm(c, p.shortRetentions, dryRun); err != nil {
+	p, err := ui.Confirm(c, &f.consent, func() (*plan, error) { return newPlan(c.Context(), file, to) }, show)
+	if err != nil {
 		return err
 	}
+
+	changes := p.changes()
 	count := ui.Counted(len(changes), "change")
-	if asks && !dryRun {
-		if err := f.consent.Get(c, "make "+count); err != nil {
-			return err
-		}
-	}
 	summary := "made " + count
 	switch {
 	case len(changes) == 0:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -38,6 +40,26 @@ func (p *plan) changes() []*change {
 		all = append(all, s.changes...)
 	}
 	return all
+}
+
+// ChangeSince says how the plan differs from one that the user has confirmed, or returns "".
+func (p *plan) ChangeSince(seen *plan) string {
+	before, after := seen.changes(), p.changes()
+	if len(before) != len(after) {
+		return fmt.Sprintf("the file needs %s now", ui.Counted(len(after), "change"))
+	}
+
+	for i, now := range after {
+		was := before[i]
+		same := was.Action == now.Action && was.Kind == now.Kind && was.Name == now.Name
+		if !same || !reflect.DeepEqual(was.Fields, now.Fields) {
+			return fmt.Sprintf("the %s %s has changed", now.Kind, now.Name)
+		}
+		if warning := adminapi.NewWarning(was.Warnings, now.Warnings); warning != "" {
+			return warning
+		}
+	}
+	return ""
 }
 
 // run makes the changes, up to the first step that fails. It sets the state of each. If it has to wait, it says so

@@ -1,14 +1,11 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -35,21 +32,23 @@ func newAcceptLoss() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			result, err := connect.AskAny(c.Context(), cl, adminapi.AcceptLoss{DryRun: true})
+			send := func(dry bool) (adminapi.AcceptedLoss, error) {
+				return connect.AskAny(c.Context(), cl, adminapi.AcceptLoss{DryRun: dry})
+			}
+			result, err := ui.Confirm(c, &consent,
+				func() (adminapi.AcceptedLoss, error) { return send(true) },
+				func(noted adminapi.AcceptedLoss) (string, error) {
+					if dryRun || len(noted.Losses()) == 0 || !consent.Needed(c) {
+						return "", nil
+					}
+					printLosses(c.ErrOrStderr(), "noted", noted.Losses())
+					return "give up these writes", nil
+				})
+			if err == nil && !dryRun && len(result.Losses()) > 0 {
+				result, err = send(false)
+			}
 			if err != nil {
 				return err
-			}
-
-			if found := lossesIn(result); !dryRun && len(found) > 0 {
-				if consent.Needed(c) {
-					printLosses(c.ErrOrStderr(), "noted", found)
-				}
-				if err := consent.Get(c, "give up these writes"); err != nil {
-					return err
-				}
-				if result, err = acceptOnly(c.Context(), cl, found); err != nil {
-					return err
-				}
 			}
 			return printAccepted(c.OutOrStdout(), result, ui.Either(dryRun, "noted", "accepted"), l.AsJSON())
 		},
@@ -59,30 +58,6 @@ func newAcceptLoss() *cobra.Command {
 	consent.Register(c)
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "only print the notes")
 	return c
-}
-
-// acceptOnly refuses if a node has noted more while the operator was asked.
-func acceptOnly(ctx context.Context, cl *api.Cluster, shown []string) (adminapi.AcceptedLoss, error) {
-	now, err := connect.AskAny(ctx, cl, adminapi.AcceptLoss{DryRun: true})
-	if err != nil {
-		return now, err
-	}
-	for _, text := range lossesIn(now) {
-		if !slices.Contains(shown, text) {
-			return now, hint.With(fmt.Errorf("nothing was accepted, because this note is new: %s", text),
-				"save its records, and repeat the command")
-		}
-	}
-	return connect.AskAny(ctx, cl, adminapi.AcceptLoss{})
-}
-
-// lossesIn returns each loss once.
-func lossesIn(result adminapi.AcceptedLoss) (all []string) {
-	for _, n := range result.Nodes {
-		all = append(all, n.Losses...)
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
 }
 
 func printLosses(w io.Writer, verb string, losses []string) {
@@ -100,7 +75,7 @@ func printAccepted(w io.Writer, result adminapi.AcceptedLoss, verb string, asJSO
 		}
 	}
 
-	switch found := lossesIn(result); {
+	switch found := result.Losses(); {
 	case asJSON:
 		if err := ui.PrintJSON(w, result); err != nil {
 			return err

@@ -37,11 +37,10 @@ func newRelease() *cobra.Command {
 				return connect.AskAny(c.Context(), cl, req)
 			}
 			if !dry && consent.Needed(c) {
-				plan, err := send(true)
+				_, err := ui.Confirm(c, &consent,
+					func() (api.Release, error) { return send(true) },
+					func(plan api.Release) (string, error) { return showRelease(c.ErrOrStderr(), plan) })
 				if err != nil {
-					return err
-				}
-				if err := confirmRelease(c, &consent, plan); err != nil {
 					return err
 				}
 			}
@@ -59,16 +58,14 @@ func newRelease() *cobra.Command {
 	return c
 }
 
-func confirmRelease(c *cobra.Command, consent *ui.Consent, plan api.Release) error {
+// showRelease prints a preview, and returns the question.
+func showRelease(w io.Writer, plan api.Release) (string, error) {
 	if len(plan.Topics) == 0 {
-		return nil
-	}
-	if err := printSurplus(c.ErrOrStderr(), plan); err != nil {
-		return err
+		return "", nil
 	}
 	question := fmt.Sprintf("resume retention for %s, which removes %s",
 		ui.Counted(len(plan.Topics), "topic"), surplusText(plan))
-	return consent.Get(c, question)
+	return question, printSurplus(w, plan)
 }
 
 func printRelease(w io.Writer, l *ui.Listing, r api.Release) error {

@@ -65,6 +65,7 @@ func (b *Bootstrap) Options(ctx context.Context) ([]string, []kgo.Opt, error) {
 	}
 	base := []kgo.Opt{
 		kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100 * time.Millisecond), kgo.MaxVersions(kafkaext.Versions()),
+		changeHooks(ctx),
 	}
 	switch {
 	case b.Local != "":
@@ -174,6 +175,17 @@ func ping(ctx context.Context, cl *kgo.Client) error {
 // Operate runs f with the cluster, for at most AdminTimeout.
 func (b *Bootstrap) Operate(c *cobra.Command, f func(context.Context, *operate.Cluster) error) error {
 	return b.WithClient(c, func(ctx context.Context, cl *kgo.Client) error { return f(ctx, operate.New(cl, nil)) })
+}
+
+// Operated is Operate for a function with a result.
+func Operated[A any](
+	c *cobra.Command, b *Bootstrap, f func(context.Context, *operate.Cluster) (A, error),
+) (answer A, _ error) {
+	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+		answer, err = f(ctx, cl)
+		return err
+	})
+	return answer, err
 }
 
 // WithClient is Operate for other requests.

@@ -20,6 +20,7 @@ func (b *Bootstrap) RecordsOf(c *cobra.Command, topics ...string) string {
 	}
 	var toDelete []operate.TopicToDelete
 	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+		cl.Force = true // this only counts
 		toDelete, err = cl.TopicsToDelete(ctx, topics...)
 		return err
 	})
@@ -54,4 +55,10 @@ func PrintDeleted(w io.Writer, out *ui.Result, kind string, done []operate.Delet
 		list = append(list, row)
 	}
 	return cmp.Or(out.Print(w, list, "%s", text), kafkaerr.Join(errs))
+}
+
+// RegisterForce adds the flag for operate.Cluster.Force to a command that deletes something.
+func RegisterForce(c *cobra.Command, force *bool) {
+	c.Flags().BoolVar(force, "force", false, "go on even if pending dead-letter records, or a running Streams "+
+		"application, need what is deleted")
 }

@@ -189,10 +189,6 @@ func (f *retryFlags) command(b *connect.Bootstrap, name, short, long string) *co
 				return ui.Usagef("give either the ids of dead-letter records, such as 0:17, or --all")
 			case f.all && f.Handled:
 				return ui.Usagef("--again needs the ids of dead-letter records")
-			case f.all && !f.DryRun:
-				if err := f.consent.Get(c, c.Name()+" all dead-letter records of "+f.Group); err != nil {
-					return err
-				}
 			}
 			return f.run(c, b)
 		},
@@ -212,7 +208,14 @@ func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 		return err
 	}
 	defer cl.Close()
-	done, err := operate.New(cl, nil).Retry(c.Context(), &f.Retry)
+	cluster := operate.New(cl, nil)
+	if f.all && !f.DryRun && f.consent.Needed(c) {
+		if err := f.askFirst(c, cluster); err != nil {
+			return err
+		}
+	}
+
+	done, err := cluster.Retry(c.Context(), &f.Retry)
 	if err != nil && (done == nil || len(done.Records) == 0) {
 		return err
 	}
@@ -222,6 +225,19 @@ func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 	}
 	ui.Warn(c.ErrOrStderr(), done.Warnings...)
 	return cmp.Or(err, f.report(c.OutOrStdout(), done), failedDeadLetters(done))
+}
+
+// askFirst counts the pending records, and asks. The answer holds for no later ones.
+func (f *retryFlags) askFirst(c *cobra.Command, cluster *operate.Cluster) (err error) {
+	dry := f.Retry
+	dry.DryRun = true
+	f.Preview, err = ui.Confirm(c, &f.consent,
+		func() (*adminapi.Retried, error) { return cluster.Retry(c.Context(), &dry) },
+		func(plan *adminapi.Retried) (string, error) {
+			question := fmt.Sprintf("%s %s of %s", c.Name(), ui.Counted(len(plan.Records), "dead-letter record"), f.Group)
+			return ui.Either(len(plan.Records) == 0, "", question), nil
+		})
+	return err
 }
 
 func (f *retryFlags) report(w io.Writer, done *adminapi.Retried) error {

@@ -16,14 +16,15 @@ import (
 )
 
 // deleteMatching is 'chronik group delete --match'. It has no time limit as a whole.
-func deleteMatching(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, q *ui.Consent, match string, dry bool) error {
+func (f *deletion) deleteMatching(c *cobra.Command, b *connect.Bootstrap) error {
 	client, err := b.Client(c.Context())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	cl := operate.New(client, nil)
-	groups, inUse, err := cl.EmptyGroups(c.Context(), match)
+	cl.Force = f.force
+	groups, inUse, err := cl.EmptyGroups(c.Context(), f.match)
 	if err != nil {
 		return err
 	}
@@ -39,10 +40,10 @@ func deleteMatching(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, q *ui.
 		names = append(names, g.Group)
 		done = append(done, operate.Deleted{Name: g.Group})
 	}
-	if dry || len(names) == 0 {
-		return printMatching(c, r, done, dry)
+	if f.dry || len(names) == 0 {
+		return printMatching(c, &f.out, done, f.dry)
 	}
-	if err := q.Get(c, "delete "+someGroups(names)+" with all offsets"); err != nil {
+	if err := f.consent.Get(c, "delete "+someGroups(names)+" with all offsets"); err != nil {
 		return err
 	}
 	line := ui.NewProgressLine(c.ErrOrStderr())
@@ -53,7 +54,7 @@ func deleteMatching(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, q *ui.
 	if err != nil {
 		err = hint.With(err, "repeat the command to delete the rest")
 	}
-	return cmp.Or(err, printMatching(c, r, done, false))
+	return cmp.Or(err, printMatching(c, &f.out, done, false))
 }
 
 // printMatching prints one line. The JSON has all groups, as that of a deletion by name.

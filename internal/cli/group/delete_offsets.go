@@ -15,7 +15,7 @@ import (
 func newDeleteOffsets(b *connect.Bootstrap) *cobra.Command {
 	var r ui.Result
 	var q ui.Consent
-	var dry bool
+	var dry, force bool
 	var topics []string
 	c := &cobra.Command{
 		Use: "delete-offsets GROUP", Short: "delete a group's offsets in one topic", Args: cobra.ExactArgs(1),
@@ -29,25 +29,27 @@ The group may keep running if no member subscribes to the topic. A share group m
 			if len(topics) != 1 || topics[0] == "" {
 				return ui.Usagef("give one topic with --topic")
 			}
-			var done *adminapi.DeletedOffsets
-			run := func(dry bool) error {
-				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-					done, err = cl.DeleteOffsets(ctx, args[0], topics[0], dry)
-					return err
+			run := func(dry bool) (*adminapi.DeletedOffsets, error) {
+				return connect.Operated(c, b, func(ctx context.Context, cl *operate.Cluster) (*adminapi.DeletedOffsets, error) {
+					cl.Force = force
+					return cl.DeleteOffsets(ctx, args[0], topics[0], dry)
 				})
 			}
 
-			if err := run(true); err != nil {
+			plan, err := ui.Confirm(c, &q,
+				func() (*adminapi.DeletedOffsets, error) { return run(true) },
+				func(plan *adminapi.DeletedOffsets) (string, error) {
+					return ui.Either(dry, "", "delete "+offsetsText(plan)), nil
+				})
+			if err != nil {
 				return err
 			}
 			if dry {
-				return r.Print(c.OutOrStdout(), done, "would delete %s", offsetsText(done))
+				return r.Print(c.OutOrStdout(), plan, "would delete %s", offsetsText(plan))
 			}
 
-			if err := q.Get(c, "delete "+offsetsText(done)); err != nil {
-				return err
-			}
-			if err := run(false); err != nil {
+			done, err := run(false)
+			if err != nil {
 				return err
 			}
 			return r.Print(c.OutOrStdout(), done, "deleted %s", offsetsText(done))
@@ -55,6 +57,7 @@ The group may keep running if no member subscribes to the topic. A share group m
 	}
 	r.Register(c)
 	q.Register(c)
+	connect.RegisterForce(c, &force)
 	c.Flags().StringArrayVar(&topics, "topic", nil, "the `topic` whose offsets are deleted")
 	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, and delete nothing")
 	return c

@@ -4,7 +4,6 @@ package group
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -50,66 +49,6 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 		},
 	}).Command(b)
 	c.Flags().StringVar(&topic, "topic", "", "only the groups of this topic; with --json, they have their lag there")
-	return c
-}
-
-func newDelete(b *connect.Bootstrap) *cobra.Command {
-	var r ui.Result
-	var q ui.Consent
-	var dry bool
-	var match string
-	c := &cobra.Command{
-		Use: "delete GROUP...", Short: "delete empty groups and their offsets",
-		Long: "Delete empty groups and their offsets, by their names or with --match. " + ui.ConsentLong,
-		Args: func(c *cobra.Command, args []string) error {
-			if match == "" {
-				return cobra.MinimumNArgs(1)(c, args)
-			}
-			return nil
-		},
-		RunE: func(c *cobra.Command, args []string) error {
-			if match != "" && len(args) > 0 {
-				return ui.Usagef("give either names or --match, and put the pattern in quotes")
-			}
-			if match != "" {
-				return deleteMatching(c, b, &r, &q, match, dry)
-			}
-			var would []operate.Deleted
-			err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				for _, name := range args {
-					if KindOf(ctx, cl, name) == adminapi.KindStreams {
-						ui.Warn(c.ErrOrStderr(), "group "+name+": "+streamsStateStays)
-					}
-					if dry {
-						_, err := cl.DeleteGroup(ctx, name, true)
-						would = append(would, operate.Deleted{Name: name, Err: err})
-					}
-				}
-				return nil
-			})
-			if err != nil {
-				return err
-			}
-			if dry {
-				return connect.PrintDeleted(c.OutOrStdout(), &r, "group", would, true)
-			}
-			if err := q.Get(c, "delete "+strings.Join(args, ", ")+" with all offsets"); err != nil {
-				return err
-			}
-			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				done, err := cl.DeleteGroups(ctx, args...)
-				if err != nil {
-					return err
-				}
-				return connect.PrintDeleted(c.OutOrStdout(), &r, "group", done, false)
-			})
-		},
-	}
-	r.Register(c)
-	q.Register(c)
-	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, and delete nothing")
-	c.Flags().StringVar(&match, "match", "", "all empty groups whose names match this pattern with * and ?; "+
-		"--dry-run then only lists them")
 	return c
 }
 

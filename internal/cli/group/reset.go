@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -25,8 +26,6 @@ type resetFlags struct {
 	shiftBy    int64
 	partitions string
 	consent    ui.Consent
-	// byDefault: no flag names the new offsets.
-	byDefault bool
 }
 
 func newReset(b *connect.Bootstrap) *cobra.Command {
@@ -43,35 +42,35 @@ The group must exist and have no members. --to accepts:
 - a time: the first record since then. 2026-12-24T18:00:00Z, or in local time 2026-12-24T18:00 and 2026-12-24
 - a duration: the records of the last 30m, 2h or 7d
 
-Without --to and --shift-by, the command warns and resets to earliest. Kafka's --to-earliest, --to-latest, --to-offset
-and --to-datetime work, too. As in Kafka, these are a dry run unless --execute is given.
+The command needs --to or --shift-by. Kafka's --to-earliest, --to-latest, --to-offset and --to-datetime work, too. As in
+Kafka, these are a dry run unless --execute is given.
 
 An offset whose record was deleted becomes that of the first readable record. A time in the future is refused if the
 group would skip all waiting records of a partition.
 
 A share group gets new start offsets. It delivers all records from there on again, also those that it has finished.
 
-At a terminal the command shows the new offsets and asks first.`,
+At a terminal the command shows the new offsets and asks first. It then sets exactly those.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			f.Group = args[0]
 			if err := f.check(c); err != nil {
 				return err
 			}
-			if f.byDefault {
-				ui.Warn(c.ErrOrStderr(), "without --to, the offsets are reset to earliest, so "+f.Group+
-					" consumes all records again; give --to earliest, latest, an offset or a time")
-			}
 			if err := f.askFirst(c, b); err != nil {
 				return err
 			}
-			return f.run(c, b, c.OutOrStdout())
+			done, err := f.run(c, b)
+			if err != nil {
+				return err
+			}
+			return f.report(c, c.OutOrStdout(), done)
 		},
 	}
 	f.Listing.Register(c)
 	f.consent.Register(c)
 	c.Flags().StringVar(&f.Topic, "topic", "", "the topic whose offsets are reset")
 	c.Flags().BoolVar(&f.AllTopics, "all-topics", false, "reset all topics on which the group has offsets")
-	c.Flags().StringVar(&f.to, "to", "earliest", "earliest, latest, an offset, a time or a duration")
+	c.Flags().StringVar(&f.to, "to", "", "earliest, latest, an offset, a time or a duration")
 	c.Flags().Int64Var(&f.shiftBy, "shift-by", 0,
 		"move each committed offset by this number of records; negative numbers go back")
 	c.Flags().StringVar(&f.partitions, "partition", "", "only these partitions: 0,3")
@@ -82,35 +81,26 @@ At a terminal the command shows the new offsets and asks first.`,
 	return c
 }
 
-func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap, w io.Writer) error {
-	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-		done, err := cl.Reset(ctx, &f.Reset)
-		if err != nil {
-			return err
-		}
-		ui.Warn(c.ErrOrStderr(), done.Warnings...)
-		if done.Kind == adminapi.KindStreams {
-			ui.Warn(c.ErrOrStderr(), streamsStateStays)
-		}
-		if f.Create && done.Kind == adminapi.KindClassic {
-			ui.Printf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a share group needs --create --share\n",
-				f.Group)
-		}
-		return f.report(w, done)
+func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap) (*adminapi.ResetResult, error) {
+	return connect.Operated(c, b, func(ctx context.Context, cl *operate.Cluster) (*adminapi.ResetResult, error) {
+		return cl.Reset(ctx, &f.Reset)
 	})
 }
 
 // askFirst shows a dry run to a person at a terminal, and asks.
-func (f *resetFlags) askFirst(c *cobra.Command, b *connect.Bootstrap) error {
+func (f *resetFlags) askFirst(c *cobra.Command, b *connect.Bootstrap) (err error) {
 	if f.DryRun || !f.consent.Needed(c) {
 		return nil
 	}
+
 	dry := *f
 	dry.DryRun, dry.Listing = true, ui.Listing{}
-	if err := dry.run(c, b, c.ErrOrStderr()); err != nil {
-		return err
-	}
-	return f.consent.Get(c, "reset these offsets"+ui.Either(f.byDefault, " to earliest, because --to is missing", ""))
+	f.Preview, err = ui.Confirm(c, &f.consent,
+		func() (*adminapi.ResetResult, error) { return dry.run(c, b) },
+		func(plan *adminapi.ResetResult) (string, error) {
+			return "reset these offsets", dry.report(c, c.ErrOrStderr(), plan)
+		})
+	return err
 }
 
 func (f *resetFlags) check(c *cobra.Command) (err error) {
@@ -120,7 +110,6 @@ func (f *resetFlags) check(c *cobra.Command) (err error) {
 	if c.Flags().Changed("shift-by") {
 		f.Shift = &f.shiftBy
 	}
-	f.byDefault = f.Shift == nil && !c.Flags().Changed("to")
 	switch {
 	case f.AllTopics && (f.Topic != "" || c.Flags().Changed("partition") || f.Create):
 		return ui.Usagef("--all-topics excludes --topic, --partition and --create")
@@ -128,8 +117,13 @@ func (f *resetFlags) check(c *cobra.Command) (err error) {
 		return ui.Usagef("--topic is missing: the topic to reset on, or --all-topics")
 	case f.Shift != nil && c.Flags().Changed("to"):
 		return ui.Usagef("--to and --shift-by exclude each other")
+	case f.Shift == nil && !c.Flags().Changed("to"):
+		return hint.With(ui.Usagef("nothing was reset: the new offsets are missing"),
+			"give --to earliest, latest, an offset or a time, or --shift-by; 'chronik group describe' shows the offsets")
 	}
-	f.To, err = ui.ParsePosition(f.to, time.Now())
+	if f.Shift == nil {
+		f.To, err = ui.ParsePosition(f.to, time.Now())
+	}
 	if err != nil || !c.Flags().Changed("partition") {
 		return err
 	}
@@ -143,8 +137,16 @@ func (f *resetFlags) check(c *cobra.Command) (err error) {
 	return nil
 }
 
-// report prints the changed offsets.
-func (f *resetFlags) report(w io.Writer, done *adminapi.ResetResult) error {
+// report prints the warnings, and the changed offsets to w.
+func (f *resetFlags) report(c *cobra.Command, w io.Writer, done *adminapi.ResetResult) error {
+	ui.Warn(c.ErrOrStderr(), done.Warnings...)
+	if done.Kind == adminapi.KindStreams {
+		ui.Warn(c.ErrOrStderr(), streamsStateStays)
+	}
+	if f.Create && done.Kind == adminapi.KindClassic {
+		ui.Printf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a share group needs --create --share\n", f.Group)
+	}
+
 	var rows [][]string
 	changes := done.Kind == adminapi.KindShare // it also forgets the finished records beyond its start offsets
 	for _, p := range done.Partitions {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -85,26 +86,29 @@ func (f *groupChange) run(c *cobra.Command, b *connect.Bootstrap, group string) 
 		return ui.Usagef("nothing to alter: give --config or --delete-config")
 	}
 
-	var would api.Altered
-	err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-		if would.Configs, err = cl.AlterGroup(ctx, group, changes, true); err == nil {
-			would.JobWarnings, err = cl.GroupWarnings(ctx, group, would.Configs)
-			f.noEffect = cl.KeepsSettings(ctx, kmsg.ConfigResourceTypeGroupConfig, group, changes, would.Configs)
-			noteEffects(ctx, c.ErrOrStderr(), cl, group, changes)
+	var notes bytes.Buffer
+	preview := func(ctx context.Context, cl *operate.Cluster) (would api.AlteredGroup, err error) {
+		if would.Configs, err = cl.AlterGroup(ctx, group, changes, true); err != nil {
+			return would, err
 		}
-		return err
-	})
+		would.JobWarnings, err = cl.GroupWarnings(ctx, group, would.Configs)
+		f.noEffect = cl.KeepsSettings(ctx, kmsg.ConfigResourceTypeGroupConfig, group, changes, would.Configs)
+		notes.Reset()
+		noteEffects(ctx, &notes, cl, group, changes)
+		return would, err
+	}
+	show := func(would api.AlteredGroup) (string, error) {
+		_, err := notes.WriteTo(c.ErrOrStderr())
+		ui.Warn(c.ErrOrStderr(), would.JobWarnings...)
+		return ui.Either(f.dryRun || len(would.JobWarnings) == 0, "", "alter "+group+" despite these warnings"), err
+	}
+	would, err := ui.Confirm(c, &f.consent,
+		func() (api.AlteredGroup, error) { return connect.Operated(c, b, preview) }, show)
 	if err != nil {
 		return err
 	}
-	ui.Warn(c.ErrOrStderr(), would.JobWarnings...)
 	if f.dryRun {
-		return f.printPreview(c, group, &would)
-	}
-	if len(would.JobWarnings) > 0 {
-		if err := f.consent.Get(c, "alter "+group+" despite these warnings"); err != nil {
-			return err
-		}
+		return f.printPreview(c, group, &would.Altered)
 	}
 
 	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {

@@ -85,29 +85,16 @@ func (f *skipFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 	}
 	dry := f.Skip
 	dry.DryRun = true
-	plan, err := try(dry)
-	if err != nil {
+	plan, err := ui.Confirm(c, &f.consent,
+		func() (*adminapi.Skipped, error) { return try(dry) },
+		func(plan *adminapi.Skipped) (string, error) { return f.show(c, plan) })
+	switch {
+	case err != nil:
 		return err
-	}
-	if f.Offset < 0 {
+	case f.Offset < 0:
 		return f.listNext(c, plan)
-	}
-
-	if !f.out.JSON && len(plan.PassedOver) > 0 {
-		ui.Printf(c.OutOrStdout(), "%s would not get these records before offset %d either:\n", f.Group, f.Offset)
-		if err := printRecords(c.OutOrStdout(), plan.PassedOver); err != nil {
-			return err
-		}
-	}
-	if len(plan.Members) > 0 && (f.DryRun || f.wait > 0) {
-		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("the skip must wait until %s of the group %s stopped",
-			ui.Counted(len(plan.Members), "member"), ui.Either(len(plan.Members) == 1, "has", "have")))
-	}
-	if f.DryRun {
+	case f.DryRun:
 		return f.report(c, plan)
-	}
-	if err := f.getConsent(c, plan); err != nil {
-		return err
 	}
 
 	f.Committed, f.PassOver = &plan.Before, len(plan.PassedOver)
@@ -157,19 +144,41 @@ func printRecords(w io.Writer, list []adminapi.Record) error {
 	return ui.Table(w, []string{"OFFSET", "KEY", "VALUE"}, rows)
 }
 
-// getConsent asks at a terminal. --yes does not consent to the loss of records that the user has not named.
-func (f *skipFlags) getConsent(c *cobra.Command, plan *adminapi.Skipped) error {
+// show prints what the skip of a named record passes over, and returns the question.
+func (f *skipFlags) show(c *cobra.Command, plan *adminapi.Skipped) (string, error) {
+	if f.Offset < 0 {
+		return "", nil
+	}
+
+	if !f.out.JSON && len(plan.PassedOver) > 0 {
+		ui.Printf(c.OutOrStdout(), "%s would not get these records before offset %d either:\n", f.Group, f.Offset)
+		if err := printRecords(c.OutOrStdout(), plan.PassedOver); err != nil {
+			return "", err
+		}
+	}
+	if len(plan.Members) > 0 && (f.DryRun || f.wait > 0) {
+		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("the skip must wait until %s of the group %s stopped",
+			ui.Counted(len(plan.Members), "member"), ui.Either(len(plan.Members) == 1, "has", "have")))
+	}
+	if f.DryRun {
+		return "", nil
+	}
+	return f.question(c, plan)
+}
+
+// question refuses a script that would lose records that it has not named. --yes does not consent to that.
+func (f *skipFlags) question(c *cobra.Command, plan *adminapi.Skipped) (string, error) {
 	question, n := fmt.Sprintf("skip offset %d of %s-%d", f.Offset, f.Topic, f.Partition), len(plan.PassedOver)
 	switch {
 	case n == 0:
 	case n != f.PassOver && !f.consent.Needed(c):
-		return f.ErrNoConsent(plan)
+		return "", f.ErrNoConsent(plan)
 	case f.CopyTo == "":
 		question += fmt.Sprintf(" and %s before it, without a copy (--copy-to saves them)", ui.Counted(n, "record"))
 	default:
 		question += fmt.Sprintf(" and %s before it", ui.Counted(n, "record"))
 	}
-	return f.consent.Get(c, question)
+	return question, nil
 }
 
 // skipEvery is short, because a consumer that restarts leaves its group empty only for a moment.

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -78,17 +77,13 @@ func (m *Mirror) confirm(
 	if !consent.Needed(c) {
 		return nil
 	}
-	would, err := m.dryRun(c.Context(), action, chosen)
-	m.warn(c.ErrOrStderr(), would.Warnings)
-	if _, older := errors.AsType[*connect.MissingFeature](err); older {
-		m.warn(c.ErrOrStderr(), []string{"the risks are not checked: " + err.Error()})
-		would.Topics, err = chosen.Topics, nil
-	}
-	if err != nil {
-		return err
-	}
-	topics := slices.Concat(would.Topics, would.AlreadyPromoted) // --close-source closes those, too
-	return consent.Get(c, question(topics))
+	_, err := ui.Confirm(c, consent,
+		func() (api.MirrorChanged, error) { return m.dryRun(c.Context(), action, chosen) },
+		func(would api.MirrorChanged) (string, error) {
+			m.warn(c.ErrOrStderr(), would.Warnings)
+			return question(slices.Concat(would.Topics, would.AlreadyPromoted)), nil // --close-source closes those, too
+		})
+	return err
 }
 
 // sourceStops is the warning of cutoverQuestion, for a command that does not ask.

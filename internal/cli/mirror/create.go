@@ -83,19 +83,23 @@ func confirmReplaced(
 	c *cobra.Command, b *connect.Bootstrap, consent *ui.Consent, m *Mirror,
 	send func(dry bool) (api.MirrorPlan, error),
 ) error {
-	plan, err := send(true)
-	var names []string
-	for _, t := range plan.Topics {
-		if t.Replaces {
-			names = append(names, t.Topic)
+	show := func(plan api.MirrorPlan) (string, error) {
+		var names []string
+		for _, t := range plan.Topics {
+			if t.Replaces {
+				names = append(names, t.Topic)
+			}
 		}
+		if len(names) == 0 || len(plan.Errors) > 0 {
+			return "", nil
+		}
+
+		m.warn(c.ErrOrStderr(), plan.Warnings)
+		ui.Printf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
+		return "delete them with " + b.RecordsOf(c, names...), nil
 	}
-	if err != nil || len(names) == 0 || len(plan.Errors) > 0 {
-		return err
-	}
-	m.warn(c.ErrOrStderr(), plan.Warnings)
-	ui.Printf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
-	return consent.Get(c, "delete them with "+b.RecordsOf(c, names...))
+	_, err := ui.Confirm(c, consent, func() (api.MirrorPlan, error) { return send(true) }, show)
+	return err
 }
 
 // planError returns the errors of a plan.

@@ -36,19 +36,22 @@ func newDelete(f *registryFlags) *cobra.Command {
 				}
 			}
 			return f.with(c, topicRight(p.Subject, "Delete"), func(ctx context.Context, cl *schemaclient.Client) error {
-				versions, err := doomedVersions(ctx, cl, &p, permanent)
+				doomed := ""
+				versions, err := ui.Confirm(c, &consent,
+					func() ([]int32, error) { return doomedVersions(ctx, cl, &p, permanent) },
+					func(versions []int32) (string, error) {
+						doomed = fmt.Sprintf("%s %s %s", p.Subject, ui.Either(len(versions) == 1, "version", "versions"),
+							ui.Ranges(versions)) + ui.Either(permanent, " permanently", "")
+						return ui.Either(dry, "", "delete "+doomed), nil
+					})
 				if err != nil {
 					return err
 				}
-				doomed := fmt.Sprintf("%s %s %s", p.Subject, ui.Either(len(versions) == 1, "version", "versions"),
-					ui.Ranges(versions)) + ui.Either(permanent, " permanently", "")
+
 				value := map[string]any{"subject": p.Subject, "versions": versions, "permanent": permanent}
 				if dry {
 					value["dry_run"] = true
 					return out.Print(c.OutOrStdout(), value, "would delete %s", doomed)
-				}
-				if err := consent.Get(c, "delete "+doomed); err != nil {
-					return err
 				}
 				if err := cl.Delete(ctx, p, permanent); err != nil {
 					return err

@@ -35,6 +35,8 @@ type topicChange struct {
 	short      ui.ShortRetention
 	// noEffect: the topic has the settings already, and gets no partitions.
 	noEffect bool
+	// streams has the warnings about Streams applications, as of the last preview.
+	streams []string
 }
 
 func newAlter(b *connect.Bootstrap) *cobra.Command {
@@ -84,15 +86,14 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 	}
 	f.noEffect = f.partitions == 0
 	if len(changes) > 0 || f.partitions > 0 {
-		would, err := f.preview(c, b, topic, changes)
+		would, err := ui.Confirm(c, &f.consent,
+			func() (*api.AlteredTopic, error) { return f.preview(c, b, topic, changes) },
+			func(would *api.AlteredTopic) (string, error) { return f.show(c, would), nil })
 		if err != nil {
 			return err
 		}
 		if f.wait.Dry {
 			return f.printPreview(c, b, would)
-		}
-		if err := f.confirm(c, would); err != nil {
-			return err
 		}
 		err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 			var err error
@@ -122,7 +123,7 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 
 const unaltered = "nothing to alter: %s already has these settings"
 
-// preview checks the changes, and prints their warnings.
+// preview checks the changes, and finds their effects.
 func (f *topicChange) preview(
 	c *cobra.Command, b *connect.Bootstrap, topic string, changes []kadm.AlterConfig,
 ) (*api.AlteredTopic, error) {
@@ -135,40 +136,40 @@ func (f *topicChange) preview(
 			if would.Losses, would.JobWarnings, err = cl.TopicLosses(ctx, topic, would.Configs); err != nil {
 				return err
 			}
-			f.noEffect = f.noEffect && cl.KeepsSettings(ctx, kmsg.ConfigResourceTypeTopic, topic, changes, would.Configs)
-			ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(would.Configs)...)
-			ui.Warn(c.ErrOrStderr(), would.Losses...)
+			f.noEffect = f.partitions == 0 &&
+				cl.KeepsSettings(ctx, kmsg.ConfigResourceTypeTopic, topic, changes, would.Configs)
 		}
 		if f.partitions > 0 {
 			if err := cl.CheckPartitions(ctx, topic, f.partitions); err != nil {
 				return err
 			}
-			ui.Warn(c.ErrOrStderr(),
-				"with more partitions, keys map to other partitions, and the number cannot be lowered")
-			ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, false, topic)...)
+			f.streams = cl.StreamsWarnings(ctx, false, topic)
 			would.JobWarnings = append(would.JobWarnings, cl.PartitionWarnings(ctx, topic)[topic]...)
 		}
-		ui.Warn(c.ErrOrStderr(), would.JobWarnings...)
+		would.TopicID = cl.TopicID(ctx, topic)
 		return nil
 	})
 }
 
-// confirm asks one question about all steps that cannot be undone.
-func (f *topicChange) confirm(c *cobra.Command, would *api.AlteredTopic) error {
+// show prints the warnings of a preview. It returns one question about all steps that cannot be undone.
+func (f *topicChange) show(c *cobra.Command, would *api.AlteredTopic) string {
 	var steps []string
+	ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(would.Configs)...)
+	ui.Warn(c.ErrOrStderr(), would.Losses...)
 	if f.partitions > 0 {
+		ui.Warn(c.ErrOrStderr(), "with more partitions, keys map to other partitions, and the number cannot be lowered")
+		ui.Warn(c.ErrOrStderr(), f.streams...)
 		steps = append(steps, "give "+would.Topic+" "+ui.Counted(f.partitions, "partition"))
 	}
+	ui.Warn(c.ErrOrStderr(), would.JobWarnings...)
+
 	if len(would.Losses) > 0 {
 		steps = append(steps, "let "+would.Topic+" lose these records")
 	}
 	if len(steps) == 0 && len(would.JobWarnings) > 0 {
 		steps = append(steps, "alter "+would.Topic+" despite these warnings")
 	}
-	if len(steps) == 0 {
-		return nil
-	}
-	return f.consent.Get(c, strings.Join(steps, ", and "))
+	return ui.Either(f.wait.Dry, "", strings.Join(steps, ", and "))
 }
 
 // printPreview prints the result of a dry run that concerns settings or partitions.

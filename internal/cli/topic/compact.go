@@ -41,7 +41,7 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 				return previewCompaction(c, b, &l, args[0])
 			}
 			if consent.Needed(c) {
-				if err := consent.Get(c, "remove "+superseded(c, b, args[0])); err != nil {
+				if err := askCompaction(c, b, &consent, args[0]); err != nil {
 					return err
 				}
 			}
@@ -57,6 +57,17 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 	c.Flags().BoolVar(&dry, "dry-run", false, "count the records, and remove nothing")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until the passes have ended")
 	return c
+}
+
+// askCompaction asks about the topic that has the name now, and about no later one.
+func askCompaction(c *cobra.Command, b *connect.Bootstrap, consent *ui.Consent, topic string) error {
+	identify := func(ctx context.Context, cl *operate.Cluster) (api.AlteredTopic, error) {
+		return api.AlteredTopic{Topic: topic, TopicID: cl.TopicID(ctx, topic)}, nil
+	}
+	_, err := ui.Confirm(c, consent,
+		func() (api.AlteredTopic, error) { return connect.Operated(c, b, identify) },
+		func(api.AlteredTopic) (string, error) { return "remove " + superseded(c, b, topic), nil })
+	return err
 }
 
 // warnOfJobs names the queues whose waiting jobs a pass may remove.

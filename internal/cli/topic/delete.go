@@ -12,71 +12,101 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
 const deleteLong = "Delete topics and their records.\n\n" +
 	"All named topics are deleted, or none if a name is wrong. The command prints their sizes. At a terminal it asks " +
 	"first.\n\n" +
+	"The command refuses a topic that pending dead-letter records need, and an internal topic of a running Streams " +
+	"application.\n\n" +
 	"With an object store, the cluster first uploads the last records and the offsets of the groups, for up to 10 " +
 	"seconds. `chronik backup restore` restores them. The command warns if the backup is incomplete, for example " +
 	"because the store has failed."
 
+// deletion has the flags of 'chronik topic delete'.
+type deletion struct {
+	out        ui.Result
+	consent    ui.Consent
+	dry, force bool
+
+	// topics and backupWarnings are those of the last preview.
+	topics         []operate.TopicToDelete
+	backupWarnings []string
+}
+
 func newDelete(b *connect.Bootstrap) *cobra.Command {
-	consent := ui.Consent{Verb: "deleted"}
-	var out ui.Result
-	var dry bool
+	f := deletion{consent: ui.Consent{Verb: "deleted"}}
 	c := &cobra.Command{
 		Use: "delete TOPIC...", Short: "delete topics and their records", Long: deleteLong, Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			names := slices.Compact(slices.Sorted(slices.Values(args)))
-			var topics []operate.TopicToDelete
-			err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-				topics, err = cl.TopicsToDelete(ctx, names...)
-				if err != nil {
-					return err
-				}
-				if err := cl.CheckProtected(ctx, names...); err != nil {
-					return err
-				}
-				ui.Warn(c.ErrOrStderr(), addStorage(ctx, b, topics)...)
-				ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, true, names...)...)
-				ui.Warn(c.ErrOrStderr(), cl.DeadLetterTopicWarnings(ctx, names...)...)
-				return listDoomed(c.ErrOrStderr(), topics)
-			})
+			_, err := ui.Confirm(c, &f.consent,
+				func() ([]adminapi.DeletedTopic, error) { return f.preview(c, b, names) },
+				func(would []adminapi.DeletedTopic) (string, error) { return f.show(c.ErrOrStderr(), would) })
 			if err != nil {
 				return err
 			}
-			if dry {
-				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-					var would []operate.Deleted
-					for _, name := range names {
-						would = append(would, operate.Deleted{Name: name, Err: cl.CheckDelete(ctx, name)})
-					}
-					return connect.PrintDeleted(c.OutOrStdout(), &out, "topic", would, true)
-				})
-			}
-			if err := consent.Get(c, "delete them with all records"); err != nil {
-				return err
-			}
-			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				done, err := cl.DeleteTopics(ctx, topics...)
-				if err != nil {
-					return err
-				}
-				for _, d := range done {
-					if d.Warning != "" {
-						ui.Warn(c.ErrOrStderr(), "topic "+d.Name+": "+d.Warning)
-					}
-				}
-				return connect.PrintDeleted(c.OutOrStdout(), &out, "topic", done, false)
-			})
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error { return f.run(ctx, c, cl) })
 		},
 	}
-	out.Register(c)
-	consent.Register(c)
-	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, print the sizes, and delete nothing")
+	f.out.Register(c)
+	f.consent.Register(c)
+	connect.RegisterForce(c, &f.force)
+	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks, print the sizes, and delete nothing")
 	return c
+}
+
+func (f *deletion) preview(c *cobra.Command, b *connect.Bootstrap, names []string) ([]adminapi.DeletedTopic, error) {
+	return connect.Operated(c, b, func(ctx context.Context, cl *operate.Cluster) (_ []adminapi.DeletedTopic, err error) {
+		cl.Force = f.force
+		if f.topics, err = cl.TopicsToDelete(ctx, names...); err != nil {
+			return nil, err
+		}
+		if err := cl.CheckProtected(ctx, names...); err != nil {
+			return nil, err
+		}
+		f.backupWarnings = addStorage(ctx, b, f.topics)
+		return cl.PreviewDeletion(ctx, f.topics...), nil
+	})
+}
+
+// show prints a preview, and returns the question.
+func (f *deletion) show(w io.Writer, would []adminapi.DeletedTopic) (string, error) {
+	ui.Warn(w, f.backupWarnings...)
+	for _, t := range would {
+		ui.Warn(w, slices.Concat(t.Streams, t.JobWarnings)...)
+		if len(t.Groups) > 0 {
+			ui.Warn(w, fmt.Sprintf("%s has the offsets or members of %s: %s", t.Topic.Topic,
+				ui.Counted(len(t.Groups), "group"), ui.SomeOf(t.Groups)))
+		}
+		if t.Growing {
+			ui.Warn(w, "producers are writing to "+t.Topic.Topic+"; the deletion also removes what they write until then")
+		}
+	}
+	return ui.Either(f.dry, "", "delete them with all records"), listDoomed(w, f.topics)
+}
+
+func (f *deletion) run(ctx context.Context, c *cobra.Command, cl *operate.Cluster) error {
+	if f.dry {
+		var would []operate.Deleted
+		for _, t := range f.topics {
+			would = append(would, operate.Deleted{Name: t.Row.Topic, Err: cl.CheckDelete(ctx, t.Row.Topic)})
+		}
+		return connect.PrintDeleted(c.OutOrStdout(), &f.out, "topic", would, true)
+	}
+
+	done, err := cl.DeleteTopics(ctx, f.topics...)
+	if err != nil {
+		return err
+	}
+	for _, d := range done {
+		if d.Warning != "" {
+			ui.Warn(c.ErrOrStderr(), "topic "+d.Name+": "+d.Warning)
+		}
+	}
+	return connect.PrintDeleted(c.OutOrStdout(), &f.out, "topic", done, false)
 }
 
 // addStorage asks for the sizes that Kafka's API does not give: those of remote records, and of records that wait for

@@ -37,6 +37,7 @@ type recordDeletion struct {
 	allPartitions bool
 	dryRun        bool
 	out           ui.Result
+	force         bool
 	consent       ui.Consent
 }
 
@@ -52,6 +53,7 @@ func newDeleteRecords(b *connect.Bootstrap) *cobra.Command {
 	c.Flags().StringVar(&f.before, "before", "", "delete the records before this offset, time or duration, or latest")
 	c.Flags().Int32SliceVarP(&f.partitions, "partition", "p", nil, "only these `partitions`: 0,3")
 	c.Flags().BoolVar(&f.allPartitions, "all-partitions", false, "apply an offset to all partitions")
+	connect.RegisterForce(c, &f.force)
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "make all checks, count the records, and delete nothing")
 	f.out.Register(c)
 	f.consent.Register(c)
@@ -81,24 +83,30 @@ func (f *recordDeletion) run(c *cobra.Command, b *connect.Bootstrap, topic strin
 		return err
 	}
 
-	var plan *adminapi.Emptied
-	err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+	preview := func(ctx context.Context, cl *operate.Cluster) (*adminapi.Emptied, error) {
 		// The same offset is a different record in each partition, so a forgotten --partition must not mean all.
 		if before.Name == "" && before.Time.IsZero() && len(f.partitions) == 0 && !f.allPartitions {
 			t, err := cl.Records.Topic(ctx, topic)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			if len(t.Partitions) > 1 {
-				return ui.Usagef("%s has %d partitions, so an offset needs --partition or --all-partitions", topic,
+				return nil, ui.Usagef("%s has %d partitions, so an offset needs --partition or --all-partitions", topic,
 					len(t.Partitions))
 			}
 		}
-		if plan, err = cl.PlanDeleteRecords(ctx, topic, f.partitions, before); err == nil {
-			ui.Warn(c.ErrOrStderr(), plan.Warnings...)
+		cl.Force = f.force
+		return cl.PlanDeleteRecords(ctx, topic, f.partitions, before)
+	}
+	show := func(plan *adminapi.Emptied) (string, error) {
+		ui.Warn(c.ErrOrStderr(), plan.Warnings...)
+		if f.dryRun || plan.Records == 0 || !f.consent.Needed(c) {
+			return "", nil
 		}
-		return err
-	})
+		return "delete " + recordsText(plan), printLogStarts(c.ErrOrStderr(), plan)
+	}
+	plan, err := ui.Confirm(c, &f.consent,
+		func() (*adminapi.Emptied, error) { return connect.Operated(c, b, preview) }, show)
 	if err != nil {
 		return err
 	}
@@ -107,15 +115,8 @@ func (f *recordDeletion) run(c *cobra.Command, b *connect.Bootstrap, topic strin
 		return f.report(c.OutOrStdout(), plan)
 	}
 
-	if f.consent.Needed(c) {
-		if err := printLogStarts(c.ErrOrStderr(), plan); err != nil {
-			return err
-		}
-	}
-	if err := f.consent.Get(c, "delete "+ui.Counted(plan.Records, "record")+" of "+topic); err != nil {
-		return err
-	}
 	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		cl.Force = f.force
 		done, err := cl.DeleteRecords(ctx, plan)
 		if err != nil {
 			return err

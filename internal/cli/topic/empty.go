@@ -12,7 +12,7 @@ import (
 )
 
 const emptyLong = "Remove all records of a topic. It keeps its partitions, its settings and its schemas.\n\n" +
-	"New records continue with the next offsets. A consumer that has not read all records loses them, and continues " +
+	"Records that arrive after the count stay. A consumer that has not read all records loses them, and continues " +
 	"as its auto.offset.reset says. The command warns of such groups. `chronik topic delete-records` deletes only " +
 	"the records before an offset or a time.\n\n" +
 	"A topic with cleanup.policy=compact cannot be emptied. First set retention.ms and retention.bytes to -1, so " +
@@ -22,41 +22,47 @@ const emptyLong = "Remove all records of a topic. It keeps its partitions, its s
 func newEmpty(b *connect.Bootstrap) *cobra.Command {
 	consent := ui.Consent{Verb: "removed"}
 	var out ui.Result
-	var dryRun bool
+	var dryRun, force bool
 	c := &cobra.Command{
 		Use: "empty TOPIC", Short: "remove all records of a topic", Long: emptyLong, Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			var done *adminapi.Emptied
-			empty := func(dry bool) error {
-				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-					if done, err = cl.EmptyTopic(ctx, args[0], dry); err == nil {
-						ui.Warn(c.ErrOrStderr(), done.Warnings...)
-					}
-					return err
+			preview := func(ctx context.Context, cl *operate.Cluster) (*adminapi.Emptied, error) {
+				cl.Force = force
+				return cl.EmptyTopic(ctx, args[0], true)
+			}
+			plan, err := ui.Confirm(c, &consent,
+				func() (*adminapi.Emptied, error) { return connect.Operated(c, b, preview) },
+				func(plan *adminapi.Emptied) (string, error) {
+					ui.Warn(c.ErrOrStderr(), plan.Warnings...)
+					return ui.Either(dryRun || plan.Records == 0, "", "remove "+recordsText(plan)), nil
 				})
-			}
-			what := func() string { return ui.Counted(int(done.Records), "record") + " of " + args[0] }
-			if err := empty(true); err != nil {
+			switch {
+			case err != nil:
 				return err
+			case plan.Records == 0:
+				plan.DryRun = dryRun
+				return out.Print(c.OutOrStdout(), plan, "nothing to remove: %s has no records", args[0])
+			case dryRun:
+				return out.Print(c.OutOrStdout(), plan, "would remove %s", recordsText(plan))
 			}
-			if done.Records == 0 {
-				done.DryRun = dryRun
-				return out.Print(c.OutOrStdout(), done, "nothing to remove: %s has no records", args[0])
-			}
-			if dryRun {
-				return out.Print(c.OutOrStdout(), done, "would remove %s", what())
-			}
-			if err := consent.Get(c, "remove "+what()); err != nil {
-				return err
-			}
-			if err := empty(false); err != nil {
-				return err
-			}
-			return out.Print(c.OutOrStdout(), done, "removed %s", what())
+
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				cl.Force = force
+				done, err := cl.DeleteRecords(ctx, plan)
+				if err != nil {
+					return err
+				}
+				return out.Print(c.OutOrStdout(), done, "removed %s", recordsText(done))
+			})
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "count the records and remove nothing")
 	out.Register(c)
 	consent.Register(c)
+	connect.RegisterForce(c, &force)
 	return c
+}
+
+func recordsText(e *adminapi.Emptied) string {
+	return ui.Counted(e.Records, "record") + " of " + e.Topic
 }

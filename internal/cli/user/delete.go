@@ -9,6 +9,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
+	"chronik/internal/security/acl"
 )
 
 const userDeleteLong = "Delete a user and close its connections on all nodes. " + ui.ConsentLong + "\n\n" +
@@ -22,7 +23,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 		Use: "delete NAME", Short: "delete a user with its ACLs, and close its connections", Long: userDeleteLong,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := q.Get(c, "delete the user "+args[0]+" with its password and ACLs"); err != nil {
+			if err := askDeletion(c, b, &q, args[0]); err != nil {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
@@ -54,4 +55,25 @@ func callerOf(ctx context.Context, b *connect.Bootstrap) string {
 		return f.User
 	}
 	return ""
+}
+
+// askDeletion shows the ACLs that the user loses to a person at a terminal, and asks.
+func askDeletion(c *cobra.Command, b *connect.Bootstrap, q *ui.Consent, name string) error {
+	if !q.Needed(c) {
+		return nil
+	}
+
+	preview := func(ctx context.Context, cl *operate.Cluster) ([]acl.ACL, error) {
+		acls, _, err := cl.DeleteUser(ctx, name, callerOf(ctx, b), true)
+		return acls, err
+	}
+	_, err := ui.Confirm(c, q,
+		func() ([]acl.ACL, error) { return connect.Operated(c, b, preview) },
+		func(acls []acl.ACL) (string, error) {
+			for _, a := range acls {
+				ui.Printf(c.ErrOrStderr(), "would delete ACL: %s\n", a.String())
+			}
+			return "delete the user " + name + " with its password and ACLs", nil
+		})
+	return err
 }

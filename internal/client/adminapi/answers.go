@@ -65,6 +65,10 @@ type QuotaList struct {
 type DeletedTopic struct {
 	Topic
 	DryRun bool `json:"dry_run"`
+	// Groups have offsets or members in the topic. Only a dry run looks for them.
+	Groups []string `json:"groups,omitempty"`
+	// Growing: the topic has got records since an earlier preview. Confirming this one also deletes those that follow.
+	Growing bool `json:"growing,omitempty"`
 	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
 	Streams []string `json:"streams_warnings,omitempty"`
 	// JobWarnings names the share groups that have it as their dead-letter topic. Only a dry run looks for them.

@@ -32,7 +32,18 @@ const maxAnswerBytes = 256 << 20
 func Call[A any](ctx context.Context, c Client, req Request[A]) (A, error) {
 	var answer A
 	err := c.call(ctx, req, &answer)
+	if OperationOf(req).Changes && !IsDryRun(req) && mayHaveActed(err) {
+		err = api.Mark(err, api.ErrOutcomeUnknown)
+	}
 	return answer, err
+}
+
+// mayHaveActed reports whether a node may have carried out a request that has failed.
+func mayHaveActed(err error) bool {
+	if refusal, answered := errors.AsType[*Error](err); answered {
+		return refusal.Status >= http.StatusInternalServerError
+	}
+	return err != nil && !errors.Is(err, ErrNotSent)
 }
 
 func (c Client) call(ctx context.Context, req AnyRequest, into any) error {

@@ -1,6 +1,10 @@
 package adminapi
 
-import "chronik/internal/base/api"
+import (
+	"slices"
+
+	"chronik/internal/base/api"
+)
 
 // GetCluster gets the metadata and the current leaders.
 type GetCluster struct {
@@ -115,6 +119,15 @@ type AcceptLoss struct {
 // AcceptedLoss has the responses of all nodes.
 type AcceptedLoss struct {
 	Nodes []LossesOfNode `json:"nodes"`
+}
+
+// Losses returns each loss once.
+func (a *AcceptedLoss) Losses() (all []string) {
+	for _, n := range a.Nodes {
+		all = append(all, n.Losses...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // LossesOfNode is the response of one node.

@@ -31,5 +31,7 @@
 // as none, except in a list or a *string. An empty dry_run is refused. A json.Number is a number that the handler
 // checks itself.
 //
+// An operation with a dry run and without a body can be bound to its preview. preview.go has the rule for its answer.
+//
 // Users read the comments of the operations and of their fields. The first sentence is the summary.
 package adminapi

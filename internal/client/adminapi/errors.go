@@ -19,18 +19,19 @@ type Code string
 
 // The codes. Codes has their meanings.
 const (
-	InvalidRequest Code = "invalid-request"
-	LoginRequired  Code = "login-required"
-	Forbidden      Code = "forbidden"
-	NotFound       Code = "not-found"
-	NoObjectStore  Code = "no-object-store"
-	UnknownRoute   Code = "unknown-route"
-	Conflict       Code = "conflict"
-	TopicExists    Code = "topic-exists"
-	WrongNode      Code = "wrong-node"
-	Internal       Code = "internal"
-	CorruptReplica Code = "damaged-replica"
-	Unavailable    Code = "unavailable"
+	InvalidRequest  Code = "invalid-request"
+	LoginRequired   Code = "login-required"
+	Forbidden       Code = "forbidden"
+	NotFound        Code = "not-found"
+	NoObjectStore   Code = "no-object-store"
+	UnknownRoute    Code = "unknown-route"
+	Conflict        Code = "conflict"
+	TopicExists     Code = "topic-exists"
+	OutdatedPreview Code = "outdated-preview"
+	WrongNode       Code = "wrong-node"
+	Internal        Code = "internal"
+	CorruptReplica  Code = "damaged-replica"
+	Unavailable     Code = "unavailable"
 )
 
 // Codes has all codes with their HTTP statuses. The first code of a status is its general one.
@@ -48,6 +49,7 @@ var Codes = []struct {
 	{405, UnknownRoute, "The node has this path only with another method."},
 	{409, Conflict, "The cluster cannot do this in its present state, or has no node with this id."},
 	{409, TopicExists, "`POST /v1/topics` names a topic that exists."},
+	{412, OutdatedPreview, "The preview in the request no longer holds. The response is JSON, and has a new one."},
 	{421, WrongNode, "The request names another node or another cluster."},
 	{500, Internal, "The node has failed in another way."},
 	{500, CorruptReplica, "The files of the replica on this node are corrupt or cannot be read."},

@@ -202,6 +202,7 @@ type ResetResult struct {
 // ResetOffset is the change of one partition. Before is -1 without a committed offset.
 type ResetOffset struct {
 	Topic     string `json:"topic"`
+	TopicID   string `json:"topic_id"`
 	Partition int32  `json:"partition"`
 	Before    int64  `json:"before"`
 	After     int64  `json:"after"`
@@ -237,7 +238,9 @@ type DeletedGroup struct {
 	Group string `json:"group"`
 	// Topics are those on which it had offsets, as far as the user may describe them.
 	Topics []string `json:"topics"`
-	DryRun bool     `json:"dry_run"`
+	// Offsets are the committed offsets, or the start offsets of a share group.
+	Offsets []DeletedOffset `json:"offsets"`
+	DryRun  bool            `json:"dry_run"`
 }
 
 // DeletedOffsets describes the offsets that a group loses in a topic.
@@ -250,6 +253,7 @@ type DeletedOffsets struct {
 
 // DeletedOffset is the committed offset or start offset that a partition had.
 type DeletedOffset struct {
-	Partition int32 `json:"partition"`
-	Offset    int64 `json:"offset"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
 }

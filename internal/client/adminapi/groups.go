@@ -180,6 +180,7 @@ type DeleteGroup struct {
 
 	Group  *string `query:"group" required:"group is needed"`
 	DryRun bool    `query:"dry_run"`
+	Force  bool    `query:"force"`
 }
 
 // DeleteOffsets deletes the offsets of a group in one topic. No member may subscribe to the topic. A share group must
@@ -191,4 +192,5 @@ type DeleteOffsets struct {
 	Group  *string `query:"group" required:"group is needed"`
 	Topic  string  `query:"topic" required:"topic is needed"`
 	DryRun bool    `query:"dry_run"`
+	Force  bool    `query:"force"`
 }

@@ -122,6 +122,15 @@ func (op *Operation) Patterns() []string {
 // HasBody reports whether the requests have a body.
 func (op *Operation) HasBody() bool { return op.body != nil }
 
+// TakesPreview reports whether a request may have the answer of its dry run as its body, with PreviewedParam.
+func (op *Operation) TakesPreview() bool { return op.dryRun != nil && op.body == nil }
+
+// AsDryRun returns the dry run of a request whose operation has one.
+func AsDryRun[R AnyRequest](req R) R {
+	reflect.ValueOf(&req).Elem().FieldByIndex(OperationOf(req).dryRun).SetBool(true)
+	return req
+}
+
 // IsDryRun reports whether a request asks for a dry run.
 func IsDryRun(req AnyRequest) bool {
 	op := OperationOf(req)

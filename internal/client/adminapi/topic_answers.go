@@ -80,7 +80,8 @@ type Config struct {
 
 // Emptied describes the removal of all records of a topic.
 type Emptied struct {
-	Topic string `json:"topic"`
+	Topic   string `json:"topic"`
+	TopicID string `json:"topic_id"`
 	// Records is the number of removed offsets. Markers of transactions and gaps count, too.
 	Records    int64              `json:"records"`
 	Partitions []EmptiedPartition `json:"partitions"`

@@ -105,6 +105,7 @@ type EmptyTopic struct {
 
 	Topic  string `path:"topic"`
 	DryRun bool   `query:"dry_run"`
+	Force  bool   `query:"force"`
 }
 
 // DeleteTopic deletes a topic with its records.
@@ -114,4 +115,5 @@ type DeleteTopic struct {
 
 	Topic  string `path:"topic"`
 	DryRun bool   `query:"dry_run"`
+	Force  bool   `query:"force"`
 }

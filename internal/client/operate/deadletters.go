@@ -284,6 +284,8 @@ func AfterAThird(ctx context.Context) func() bool {
 	return func() bool { return ok && time.Now().After(until) }
 }
 
+var errNoShareGroup = fmt.Errorf("no share group: %w", api.ErrConflict)
+
 // deadLetterTopic returns the dead-letter topic of a query; "" if the group has none.
 func (c *Cluster) deadLetterTopic(ctx context.Context, q DeadLetterQuery) (string, error) {
 	kind, err := c.GroupKind(ctx, q.Group)
@@ -293,7 +295,7 @@ func (c *Cluster) deadLetterTopic(ctx context.Context, q DeadLetterQuery) (strin
 	case err != nil:
 		return "", err
 	case kind != adminapi.KindShare:
-		return "", api.Errorf(api.ErrConflict, "group %s is not a share group: its kind is %s", q.Group, kind)
+		return "", api.Errorf(errNoShareGroup, "group %s is not a share group: its kind is %s", q.Group, kind)
 	case q.Topic != "":
 		return q.Topic, nil
 	}

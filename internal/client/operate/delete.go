@@ -33,6 +33,11 @@ type Deleted struct {
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
 	var list []Deleted
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if err := c.checkGroupPending(ctx, name, anyDeadLetter); err != nil {
+			list = append(list, Deleted{Name: name, Err: err})
+			continue
+		}
+
 		err := c.atCoordinator(ctx, name, func() error {
 			_, err := c.adm.DeleteGroup(ctx, name)
 			return err
@@ -70,14 +75,16 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 	}
 	at, err := c.offsetsOf(ctx, kind, group)
 	err = cmp.Or(err, at.refuseNotes(group))
-	if err == nil && !dryRun {
+	if err == nil && dryRun {
+		err = c.checkGroupPending(ctx, group, anyDeadLetter)
+	} else if err == nil {
 		var done []Deleted
 		done, err = c.DeleteGroups(ctx, group)
 		for _, d := range done {
 			err = cmp.Or(err, d.Err)
 		}
 	}
-	return &adminapi.DeletedGroup{Group: group, Topics: at.topics(), DryRun: dryRun}, err
+	return &adminapi.DeletedGroup{Group: group, Topics: at.topics(), Offsets: at.toDelete(), DryRun: dryRun}, err
 }
 
 // checkGroupDelete returns an error if the user lacks Delete on a group, or the cluster deletes nothing. Kafka's
@@ -211,7 +218,8 @@ func (c *Cluster) mayAlterCluster(ctx context.Context) bool {
 const measureTimeout = 5 * time.Second
 
 // TopicsToDelete returns topics that may be deleted, with their sizes: -1 is an unknown one. Without a function for the
-// sizes, that is the size of all remote records. It returns an error if a topic does not exist or is internal.
+// sizes, that is the size of all remote records. It returns an error if a topic does not exist, is internal, or
+// is still needed.
 func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicToDelete, error) {
 	details, err := c.adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
@@ -232,6 +240,10 @@ func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicT
 		return nil, hint.With(fmt.Errorf("nothing was deleted: %w", kafkaerr.Join(wrong)),
 			"'chronik topic list' shows the topics")
 	}
+	if err := c.checkUnused(ctx, names...); err != nil {
+		return nil, err
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	sizes, _ := c.Records.Sizes(ctx, names...) // without those of silent leaders
@@ -268,6 +280,23 @@ func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicT
 		list = append(list, t)
 	}
 	return list, nil
+}
+
+// PreviewDeletion says who is harmed by the deletion of each topic. The first one has the warnings for all.
+func (c *Cluster) PreviewDeletion(ctx context.Context, topics ...TopicToDelete) []adminapi.DeletedTopic {
+	names := make([]string, len(topics))
+	for i := range topics {
+		names[i] = topics[i].Row.Topic
+	}
+	readers, unchecked := c.readers(ctx, names...)
+
+	all := make([]adminapi.DeletedTopic, len(topics))
+	for i := range topics {
+		all[i] = adminapi.DeletedTopic{Topic: topics[i].Row, DryRun: true, Groups: readers[names[i]]}
+	}
+	all[0].Streams = c.StreamsWarnings(ctx, true, names...)
+	all[0].JobWarnings = append(c.DeadLetterTopicWarnings(ctx, names...), unchecked...)
+	return all
 }
 
 // hasRemote reports whether a partition of a topic has records before its first one on the disks.

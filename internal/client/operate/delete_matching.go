@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
@@ -52,8 +53,14 @@ func (c *Cluster) EmptyGroups(ctx context.Context, pattern string) (empty []admi
 func (c *Cluster) DeleteManyGroups(ctx context.Context, names []string, progress func(int)) (list []Deleted, _ error) {
 	for some := range slices.Chunk(names, groupsAtOnce) {
 		limited, cancel := context.WithTimeout(ctx, deletionTimeout)
-		answers, err := c.adm.DeleteGroups(limited, some...)
+		free, kept, err := c.withoutPending(limited, some)
+		var answers kadm.DeleteGroupResponses
+		if err == nil {
+			answers, err = c.adm.DeleteGroups(limited, free...)
+		}
 		cancel()
+
+		list = append(list, kept...)
 		for _, a := range answers.Sorted() {
 			d := Deleted{Name: a.Group}
 			if a.Err != nil && !errors.Is(a.Err, kerr.GroupIDNotFound) {
@@ -67,4 +74,19 @@ func (c *Cluster) DeleteManyGroups(ctx context.Context, names []string, progress
 		progress(len(list))
 	}
 	return list, nil
+}
+
+// withoutPending returns the groups that have no pending dead-letter records, and the refusals for the others.
+func (c *Cluster) withoutPending(ctx context.Context, groups []string) (free []string, kept []Deleted, _ error) {
+	topics, err := c.deadLetterTopicsOf(ctx, groups...)
+	for _, group := range groups {
+		if topics[group] == "" {
+			free = append(free, group)
+		} else if refusal := c.checkPending(ctx, group, anyDeadLetter); refusal != nil {
+			kept = append(kept, Deleted{Name: group, Err: refusal})
+		} else {
+			free = append(free, group)
+		}
+	}
+	return free, kept, err
 }

@@ -50,11 +50,11 @@ func (c *Cluster) DeleteOffsets(
 	if err := at.refuseNotes(group); err != nil {
 		return nil, err
 	}
-
-	done := &adminapi.DeletedOffsets{Group: group, Topic: topic, DryRun: dryRun}
-	for _, p := range slices.SortedFunc(maps.Keys(at), topicPartition.compare) {
-		done.Partitions = append(done.Partitions, adminapi.DeletedOffset{Partition: p.number, Offset: at[p].offset})
+	if err := c.checkGroupPending(ctx, group, func(one *DeadLetter) bool { return one.Topic == topic }); err != nil {
+		return nil, err
 	}
+
+	done := &adminapi.DeletedOffsets{Group: group, Topic: topic, Partitions: at.toDelete(), DryRun: dryRun}
 	if dryRun {
 		return done, nil
 	}
@@ -62,6 +62,13 @@ func (c *Cluster) DeleteOffsets(
 		return nil, c.explainKept(ctx, "delete offsets of", group, fmt.Errorf("%s: %w", action, err))
 	}
 	return done, nil
+}
+
+func (at groupOffsets) toDelete() (all []adminapi.DeletedOffset) {
+	for _, p := range slices.SortedFunc(maps.Keys(at), topicPartition.compare) {
+		all = append(all, adminapi.DeletedOffset{Topic: p.topic, Partition: p.number, Offset: at[p].offset})
+	}
+	return all
 }
 
 // maySubscribe reports whether the description of a group leaves open that a member subscribes to a topic.

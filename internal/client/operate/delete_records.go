@@ -72,6 +72,10 @@ func (c *Cluster) PlanDeleteRecords(
 
 // DeleteRecords carries out a plan of PlanDeleteRecords. Records that were produced since then stay.
 func (c *Cluster) DeleteRecords(ctx context.Context, plan *adminapi.Emptied) (*adminapi.Emptied, error) {
+	if c.TopicID(ctx, plan.Topic) != plan.TopicID {
+		return nil, api.Errorf(api.ErrConflict, "nothing was deleted: topic %s is not the one of the preview", plan.Topic)
+	}
+
 	planned := newStarts(plan)
 	newStart := func(p int32, size api.PartitionSize) (int64, error) { return max(size.Start, planned[p]), nil }
 	partitions := slices.Collect(maps.Keys(planned))

@@ -46,7 +46,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 		return nil, err
 	}
 	sizes, _ := c.Records.Sizes(ctx, topic) // without those of silent leaders
-	out := &adminapi.Emptied{Topic: topic, DryRun: dryRun}
+	out := &adminapi.Emptied{Topic: topic, TopicID: t.ID.String(), DryRun: dryRun}
 	var trial, ends kadm.Offsets
 	for _, p := range partitions {
 		size, ok := sizes.Of(topic, p)
@@ -77,6 +77,11 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 	}
 	if err != nil {
 		return out, topicError(r.action, topic, acl.Delete, err, "")
+	}
+	starts := newStarts(out)
+	removes := func(partition int32, offset int64) bool { return offset < starts[partition] }
+	if err := c.checkRedrives(ctx, []string{topic}, removes); err != nil {
+		return nil, err
 	}
 	if dryRun {
 		out.Warnings = c.unreadWarnings(ctx, out)

@@ -148,24 +148,27 @@ func tasksOf(from []kmsg.TaskIDs) adminapi.Assignment {
 	return a
 }
 
+// allStreamsGroups describes the Streams groups whose coordinators answer soon. The error names the others.
+func (c *Cluster) allStreamsGroups(ctx context.Context) (described answers[streamsGroup], _ error) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	groups, missing, failed := c.listGroups(ctx)
+	maps.DeleteFunc(groups, func(_ string, g adminapi.Group) bool { return g.Kind != adminapi.KindStreams })
+	if len(groups) > 0 {
+		described = askAboutAll(ctx, c, slices.Sorted(maps.Keys(groups)), (*Cluster).streamsGroups)
+	}
+	return described, cmp.Or(failed, missing)
+}
+
 // StreamsWarnings names the Streams groups that are harmed if the topics are deleted, or else get more partitions. It
 // knows only the groups that the user may describe. A coordinator that does not answer soon causes a warning.
 func (c *Cluster) StreamsWarnings(ctx context.Context, deleted bool, topics ...string) (warnings []string) {
 	if len(topics) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
-	defer cancel()
-	groups, missing, failed := c.listGroups(ctx)
-	failed = cmp.Or(failed, missing)
-	maps.DeleteFunc(groups, func(_ string, g adminapi.Group) bool { return g.Kind != adminapi.KindStreams })
-	names := slices.Sorted(maps.Keys(groups))
-	var described answers[streamsGroup]
-	if len(names) > 0 {
-		described = askAboutAll(ctx, c, names, (*Cluster).streamsGroups)
-	}
+	described, failed := c.allStreamsGroups(ctx)
 
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(described)) {
 		if err := described[name].err; isSilent(err) {
 			failed = cmp.Or(failed, groupError(name, err))
 		}

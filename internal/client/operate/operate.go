@@ -30,6 +30,8 @@ import (
 // Cluster is a cluster as one user sees it.
 type Cluster struct {
 	Records *records.Client
+	// Force lets deletions go on although dead-letter records or Streams applications need what they delete.
+	Force bool
 
 	client *kgo.Client
 	adm    *kadm.Client
@@ -45,6 +47,13 @@ func New(client *kgo.Client, sizes func(context.Context) api.PartitionSizes) *Cl
 
 // Nodes returns the id of the cluster and the nodes with their addresses for clients.
 func (c *Cluster) Nodes(ctx context.Context) (kadm.Metadata, error) { return c.adm.BrokerMetadata(ctx) }
+
+// TopicID returns the id of a topic for a preview. It is all zeros if the user may not describe the topic, which a
+// change of its settings does not need.
+func (c *Cluster) TopicID(ctx context.Context, topic string) string {
+	all, _ := c.adm.ListTopicsWithInternal(ctx, topic) // without the id, the preview does not match an earlier one
+	return all[topic].ID.String()
+}
 
 func valueOf(s *string) string {
 	if s == nil {

@@ -50,6 +50,8 @@ type Retry struct {
 	Uncommitted bool
 	// Overwrite allows records of a compacted topic that are not the current value of their key.
 	Overwrite bool
+	// Preview is the result of a dry run that the user has confirmed, or nil. Its records replace "all".
+	Preview *adminapi.Retried
 }
 
 // Retry asks the coordinator to carry out r. It can be repeated after any failure, and may run beside another one. A
@@ -66,7 +68,18 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*adminapi.Retried, error
 		out: adminapi.Retried{Group: r.Group, DryRun: r.DryRun, Records: []adminapi.RetriedDeadLetter{}},
 	}
 
+	bound := r.Preview != nil && len(r.IDs) == 0
+	if bound {
+		for i := range r.Preview.Records {
+			call.first.IDs = append(call.first.IDs, r.Preview.Records[i].ID)
+		}
+	}
+	if bound && len(call.first.IDs) == 0 {
+		return &call.out, nil
+	}
+
 	err := call.complete(ctx)
+	call.out.More = call.out.More || (bound && r.Preview.More)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		err = errors.New("interrupted")
 	}

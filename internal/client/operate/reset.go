@@ -34,6 +34,8 @@ type Reset struct {
 	Create bool
 	// Share: the group must be a share group, or is created as one.
 	Share bool
+	// Preview is the result of a dry run that the user has confirmed, or nil. Its new offsets replace To and Shift.
+	Preview *adminapi.ResetResult
 }
 
 // Reset carries out r. The group must have no members.
@@ -151,16 +153,33 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]admina
 		return nil, hint.With(api.Errorf(api.ErrInput, "group %s has no committed offsets there to move", r.Group),
 			"--to sets offsets")
 	}
+	if r.Preview == nil {
+		return list, nil
+	}
+
+	now := &adminapi.ResetResult{Group: r.Group, Kind: kind.name, DryRun: true, Partitions: list}
+	if err := adminapi.CheckPreview(r.Preview, now); err != nil {
+		return nil, err
+	}
+	for i := range list {
+		// Retention may have passed the previewed offset. A consumer would then start as its auto.offset.reset says.
+		start := limits.starts[list[i].Topic][list[i].Partition].Offset
+		list[i].After = max(min(r.Preview.Partitions[i].After, list[i].End), start)
+	}
 	return list, nil
 }
 
 // resetLimits has the first readable offset of partitions, the first one at the target time, and the end.
-type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
+type resetLimits struct {
+	starts, since, ends kadm.ListedOffsets
+	topics              kadm.TopicDetails
+}
 
 func (c *Cluster) limitsOf(ctx context.Context, to param.Position, topics []string) (*resetLimits, error) {
+	details, topicErr := c.adm.ListTopicsWithInternal(ctx, topics...)
 	starts, startErr := c.adm.ListStartOffsets(ctx, topics...)
 	ends, endErr := c.adm.ListEndOffsets(ctx, topics...)
-	err := cmp.Or(startErr, endErr, starts.Error(), ends.Error())
+	err := cmp.Or(topicErr, startErr, endErr, starts.Error(), ends.Error())
 	since := kadm.ListedOffsets{}
 	if err == nil && !to.Time.IsZero() {
 		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Millis(), topics...)
@@ -169,7 +188,7 @@ func (c *Cluster) limitsOf(ctx context.Context, to param.Position, topics []stri
 	if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", strings.Join(topics, ", "), err)
 	}
-	return &resetLimits{starts, since, ends}, nil
+	return &resetLimits{starts, since, ends, details}, nil
 }
 
 // plan returns the new offsets of a topic.
@@ -191,7 +210,9 @@ func (r *Reset) plan(topic string, limits *resetLimits, committed groupOffsets) 
 		if before.err != nil {
 			return nil, groupError(r.Group, before.err)
 		}
-		row := adminapi.ResetOffset{Topic: topic, Partition: p, Before: before.offset, End: ends[p].Offset}
+		row := adminapi.ResetOffset{
+			Topic: topic, TopicID: limits.topics[topic].ID.String(), Partition: p, Before: before.offset, End: ends[p].Offset,
+		}
 		if r.Shift != nil && row.Before < 0 {
 			continue // there is nothing to move
 		}

@@ -128,10 +128,9 @@ func (in *Inspector) WarnOfFailover(ctx context.Context, name string, names []st
 		warnOfOffsets(img.MirroredTopics(name), names, &leaders))
 }
 
-// This cluster fences the commit of a source's producer, whatever has become of its transaction (rule T24 in package
-// txn), and Flink then continues. So only the operator can prevent that loss.
+// This cluster refuses the commit of a source's transaction that it has aborted (rule T24 in package txn).
 const (
-	checkpointLoses = "a Flink job that has an aborted transaction in its checkpoint continues without those records"
+	checkpointLoses = "a Flink job that has an aborted transaction in its checkpoint cannot start from it"
 	commitInSource  = "a transaction is open, which only the source can commit. Let its producer end it there: " +
 		checkpointLoses
 )

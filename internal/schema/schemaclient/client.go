@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 )
 
@@ -134,12 +135,22 @@ func (s Server) base() string { return strings.TrimRight(s.URL.String(), "/") }
 // does not answer or fails. A deletion is repeated only if it was not sent: it would fail after its own success.
 func (c *Client) do(ctx context.Context, method, path string, body, answer any) error {
 	failed, first := &UnavailableError{}, int(c.current.Load())
+	sent := false
+	unanswered := func(err error) error {
+		if sent && changes(method, path) {
+			return api.Mark(err, api.ErrOutcomeUnknown)
+		}
+		return err
+	}
+
 	for n := range c.servers {
 		i := (first + n) % len(c.servers)
 		status, text, err := c.send(ctx, i, method, path, body)
+		network, ofNetwork := errors.AsType[*net.OpError](err)
+		sent = sent || !ofNetwork || network.Op != "dial"
 		switch {
 		case ctx.Err() != nil:
-			return ctx.Err()
+			return unanswered(ctx.Err())
 		case err == nil && status < http.StatusInternalServerError:
 			c.current.Store(int32(i))
 			return decodeAnswer(c.servers[i].base(), status, text, answer)
@@ -147,11 +158,18 @@ func (c *Client) do(ctx context.Context, method, path string, body, answer any) 
 			err = decodeAnswer(c.servers[i].base(), status, text, nil)
 		}
 		failed.Causes = append(failed.Causes, err)
-		if dial := (*net.OpError)(nil); method == http.MethodDelete && (!errors.As(err, &dial) || dial.Op != "dial") {
+		if method == http.MethodDelete && sent {
 			break
 		}
 	}
-	return failed
+	return unanswered(failed)
+}
+
+// changes reports whether a request changes the registry. Other POST requests than a registration only ask.
+func changes(method, path string) bool {
+	route, _, _ := strings.Cut(path, "?")
+	registers := strings.HasPrefix(route, "/subjects/") && strings.HasSuffix(route, "/versions")
+	return method == http.MethodPut || method == http.MethodDelete || (method == http.MethodPost && registers)
 }
 
 // send sends a request to server i, and returns the status and the body of its answer.

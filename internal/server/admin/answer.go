@@ -18,6 +18,14 @@ func writeJSON(w http.ResponseWriter, v any) {
 
 // writeError answers with the error, and with its advice on a line of its own.
 func writeError(w http.ResponseWriter, err error) {
+	if outdated, ok := errors.AsType[*adminapi.Outdated](err); ok {
+		w.Header().Set(adminapi.CodeHeader, string(adminapi.OutdatedPreview))
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusPreconditionFailed)
+		writeJSON(w, outdated)
+		return
+	}
+
 	status := statusOf(err)
 	code := adminapi.GeneralCode(status)
 	switch {

@@ -128,6 +128,9 @@ func noteResult(w http.ResponseWriter, answer any, err error) {
 	if plan, isPlan := answer.(api.MirrorPlan); isPlan && err == nil && !plan.Done {
 		result.rejected, result.reason = true, "the plan of the mirror has problems"
 	}
+	if outdated, ok := errors.AsType[*adminapi.Outdated](err); ok {
+		result.reason = outdated.Message // the response may have parts of records
+	}
 	result.indefinite = errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
 		errors.Is(err, partition.ErrTimeout) || errors.Is(err, partition.ErrLeadershipLost)
 }

@@ -122,11 +122,12 @@ func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters)
 	return c.Retry(ctx, &operate.Retry{
 		DeadLetterQuery: operate.DeadLetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled},
 		IDs:             r.IDs, Dismiss: r.Dismiss, DryRun: r.DryRun, Uncommitted: r.Uncommitted, Overwrite: r.Overwrite,
+		Preview: previewOf[*adminapi.Retried](ctx),
 	})
 }
 
 func resetOffsets(ctx context.Context, c kafka, r adminapi.ResetOffsets) (*adminapi.ResetResult, error) {
-	reset, err := resetOf(r.OffsetReset, time.Now())
+	reset, err := resetOf(ctx, r.OffsetReset, time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +142,7 @@ func resetOffsets(ctx context.Context, c kafka, r adminapi.ResetOffsets) (*admin
 }
 
 func resetAllOffsets(ctx context.Context, c kafka, r adminapi.ResetAllOffsets) (*adminapi.ResetResult, error) {
-	reset, err := resetOf(r.OffsetReset, time.Now())
+	reset, err := resetOf(ctx, r.OffsetReset, time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -165,18 +166,21 @@ func skipRecord(ctx context.Context, c kafka, r adminapi.SkipRecord) (*adminapi.
 }
 
 func deleteOffsets(ctx context.Context, c kafka, r adminapi.DeleteOffsets) (*adminapi.DeletedOffsets, error) {
+	c.Force = r.Force
 	return c.DeleteOffsets(ctx, *r.Group, r.Topic, r.DryRun)
 }
 
 func deleteGroup(ctx context.Context, c kafka, r adminapi.DeleteGroup) (*adminapi.DeletedGroup, error) {
+	c.Force = r.Force
 	return c.DeleteGroup(ctx, *r.Group, r.DryRun)
 }
 
-func resetOf(r adminapi.OffsetReset, now time.Time) (reset *operate.Reset, err error) {
+func resetOf(ctx context.Context, r adminapi.OffsetReset, now time.Time) (reset *operate.Reset, err error) {
 	if r.Group == nil || (r.To == "") == (r.ShiftBy == nil) {
 		return nil, invalidf("group is needed, and either to or shift_by")
 	}
 	reset = &operate.Reset{Group: *r.Group, Shift: r.ShiftBy, DryRun: r.DryRun}
+	reset.Preview = previewOf[*adminapi.ResetResult](ctx)
 	if r.To != "" {
 		reset.To, err = positionOf(r.To, now)
 	}

@@ -69,7 +69,11 @@ type kafka struct {
 // withKafka lets a handler send Kafka requests, which have the permissions of the user.
 func (g *Gateway) withKafka(a *nodeAPI, w http.ResponseWriter, r *http.Request, do work[kafka]) {
 	s := a.server
-	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
+	limit := operateTimeout
+	if isPreviewed(r) {
+		limit *= 2 // a dry run comes first
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), limit)
 	defer cancel()
 	select {
 	case s.operating <- struct{}{}:
@@ -89,6 +93,10 @@ func (g *Gateway) withKafka(a *nodeAPI, w http.ResponseWriter, r *http.Request, 
 	got, err := do(ctx, kafka{operate.New(client, g.Storage.Sizes), g, s, r, a.node.Permissions})
 	if unclear, ok := errors.AsType[*search.WhereError](err); ok {
 		writeWhereError(w, unclear)
+		return
+	}
+	if _, outdated := errors.AsType[*adminapi.Outdated](err); outdated {
+		writeError(w, err)
 		return
 	}
 	if err != nil {

@@ -18,10 +18,12 @@ import (
 type accepted struct {
 	single, lists []string
 	body          bool
+	// preview: adminapi.PreviewedParam, and a body with it.
+	preview bool
 }
 
 func acceptedBy(op *adminapi.Operation) accepted {
-	a := accepted{body: op.HasBody()}
+	a := accepted{body: op.HasBody(), preview: op.TakesPreview()}
 	for _, p := range op.Params {
 		if p.IsList() {
 			a.lists = append(a.lists, p.Name)
@@ -113,15 +115,21 @@ func (a *accepted) inputError(w http.ResponseWriter, r *http.Request) string {
 			return "This route has no dry run."
 		case name == adminapi.DryRunParam && value == "":
 			return "For a dry run, write dry_run=true."
+		case name == adminapi.PreviewedParam && a.preview && value != "true" && value != "false":
+			return "To confirm a preview, write previewed=true."
 		case !hasValue && slices.Contains(a.single, name):
 			return "The parameter " + name + " has no value."
 		}
 	}
-	// Each route accepts dry_run=false.
-	if unused := unusedParams(r, append([]string{adminapi.DryRunParam}, a.single...), a.lists...); len(unused) > 0 {
+
+	single := append([]string{adminapi.DryRunParam}, a.single...) // each route accepts dry_run=false
+	if a.preview {
+		single = append(single, adminapi.PreviewedParam)
+	}
+	if unused := unusedParams(r, single, a.lists...); len(unused) > 0 {
 		return unused[0]
 	}
-	if !a.body && hasContent(w, r) {
+	if !a.body && !isPreviewed(r) && hasContent(w, r) {
 		return "The parameters belong into the query, not into the body."
 	}
 	return ""
@@ -142,7 +150,12 @@ func hasContent(w http.ResponseWriter, r *http.Request) bool {
 		return true
 	}
 	_ = rc.SetReadDeadline(time.Time{})
-	return !slices.Contains([]string{"", "{}", "null", `""`}, strings.Join(strings.Fields(string(body)), ""))
+	return !isEmptyJSON(body)
+}
+
+func isEmptyJSON(body []byte) bool {
+	return len(body) <= maxEmptyBody &&
+		slices.Contains([]string{"", "{}", "null", `""`}, strings.Join(strings.Fields(string(body)), ""))
 }
 
 // maxUnused bounds the work for a request with very many parameters.

@@ -107,6 +107,10 @@ func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (
 		return nil, invalidf("partition and offset are needed")
 	}
 
+	if seen := previewOf[*adminapi.Sent](ctx); seen != nil && r.Ticket == "" {
+		r.Ticket = seen.Ticket
+	}
+
 	// The check comes first, because afterwards the copy is the newest record of its key.
 	var warnings []string
 	if r.To == "" || r.To == r.Topic {

@@ -96,7 +96,9 @@ func handle[R adminapi.Request[A], A, S any](with backend[S], handler func(conte
 			if err := adminapi.Parse(r, &req); err != nil {
 				return nil, err
 			}
-			answer, err := handler(ctx, service, req)
+			answer, err := actAsPreviewed(ctx, w, r, req, func(ctx context.Context, req R) (A, error) {
+				return handler(ctx, service, req)
+			})
 			noteResult(w, answer, err)
 			return answer, err
 		})

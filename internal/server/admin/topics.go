@@ -96,6 +96,7 @@ func alterTopic(ctx context.Context, c kafka, r adminapi.AlterTopic) (api.Altere
 	answer.ShortRetentions = short
 	if err == nil && r.DryRun {
 		answer.Losses, answer.JobWarnings, err = c.TopicLosses(ctx, r.Topic, done)
+		answer.TopicID = c.TopicID(ctx, r.Topic)
 	}
 	return answer, cmp.Or(err, refusal)
 }
@@ -110,6 +111,7 @@ func addPartitions(ctx context.Context, c kafka, r adminapi.AddPartitions) (api.
 	if err == nil && r.DryRun {
 		answer.JobWarnings = c.PartitionWarnings(ctx, r.Topic)[r.Topic]
 		answer.Streams = c.StreamsWarnings(ctx, false, r.Topic)
+		answer.TopicID = c.TopicID(ctx, r.Topic)
 	}
 	return answer, err
 }
@@ -131,19 +133,27 @@ func explainTopicSettings(context.Context, adminapi.ExplainTopicSettings) (admin
 }
 
 func emptyTopic(ctx context.Context, c kafka, r adminapi.EmptyTopic) (*adminapi.Emptied, error) {
+	c.Force = r.Force
+	if seen := previewOf[*adminapi.Emptied](ctx); seen != nil && !r.DryRun {
+		seen.Topic = r.Topic // the audit line names this one
+		return c.DeleteRecords(ctx, seen)
+	}
 	return c.EmptyTopic(ctx, r.Topic, r.DryRun)
 }
 
 func deleteTopic(ctx context.Context, c kafka, r adminapi.DeleteTopic) (adminapi.DeletedTopic, error) {
+	c.Force = r.Force
 	topics, err := c.TopicsToDelete(ctx, r.Topic)
 	if err != nil {
 		return adminapi.DeletedTopic{}, err
 	}
-	answer := adminapi.DeletedTopic{Topic: topics[0].Row, DryRun: r.DryRun}
 	if r.DryRun {
-		answer.Streams = c.StreamsWarnings(ctx, true, r.Topic)
-		answer.JobWarnings = c.DeadLetterTopicWarnings(ctx, r.Topic)
-		return answer, c.CheckDelete(ctx, r.Topic)
+		return c.PreviewDeletion(ctx, topics...)[0], c.CheckDelete(ctx, r.Topic)
+	}
+
+	answer := adminapi.DeletedTopic{Topic: topics[0].Row}
+	if seen := previewOf[adminapi.DeletedTopic](ctx); seen.ID != "" && seen.ID != answer.ID {
+		return answer, api.Errorf(api.ErrConflict, "nothing was deleted: topic %s was created again just now", r.Topic)
 	}
 	done, err := c.DeleteTopics(ctx, topics...)
 	for _, d := range done {

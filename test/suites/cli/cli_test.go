@@ -430,7 +430,7 @@ func listings(t *testing.T, c *harness.Cluster) {
 func results(t *testing.T, c *harness.Cluster) {
 	for _, line := range []string{
 		"topic create made -p 1 -r 1", "topic create made --if-not-exists", "topic alter made -p 2", "produce made",
-		"group reset made --topic made --create",
+		"group reset made --topic made --create --to earliest",
 		"group delete made", "topic rm made", "version", "config check",
 	} {
 		args := strings.Fields(line)

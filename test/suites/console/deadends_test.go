@@ -42,7 +42,7 @@ func TestQueueLeadsToItsRecords(t *testing.T) {
 	m := manager{b.open("about:blank"), c}
 	c.CreateTopic("emails", 1, "share.deliver.at.enable=true")
 	c.CreateTopic("dlq.emails", 1, "errors.deadletterqueue.group.enable=true")
-	m.shell(`chronik group reset mailers --topic emails --create --share
+	m.shell(`chronik group reset mailers --topic emails --create --share --to earliest
 		chronik group alter mailers --config share.delivery.order=key \
 			--config errors.deadletterqueue.topic.name=dlq.emails --config errors.deadletterqueue.copy.record.enable=true
 		for user in reader watcher; do

@@ -127,7 +127,7 @@ func TestFull_Lag(t *testing.T) {
 	b := start(t)
 	m := manager{b.open("about:blank"), harness.Start(t, harness.Options{Secure: true})}
 	m.c.CreateTopic("orders", 1)
-	m.shell(`for g in billing secret; do chronik group reset $g --topic orders --create; done
+	m.shell(`for g in billing secret; do chronik group reset $g --topic orders --create --to earliest; done
 		chronik user create guest --password-file - <<<'a long password'
 		chronik acl create --user guest --operation Describe --topic orders --group billing`)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)

@@ -24,7 +24,7 @@ func TestQueueAndTasks(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.CreateTopic("work", 1)
 	cli := func(line string) string { return testkit.Must(c.CLI(strings.Fields(line)...)) }
-	cli("group reset jobs --topic work --create --share")
+	cli("group reset jobs --topic work --create --share --to earliest")
 	cli("group alter jobs --config share.record.lock.duration.ms=1m")
 	cli("group alter app --config streams.initial.rebalance.delay.ms=0 --config streams.assignment.interval.ms=0")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

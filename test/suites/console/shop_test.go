@@ -57,7 +57,7 @@ func (s shop) furnish() {
 		"topic create dlq.emails --partitions 1 --config errors.deadletterqueue.group.enable=true",
 		"topic create returns --partitions 3",
 		"topic create stock --partitions 3 --config cleanup.policy=compact",
-		"group reset mailer --topic emails --create --share",
+		"group reset mailer --topic emails --create --share --to earliest",
 		"group alter mailer --config errors.deadletterqueue.topic.name=dlq.emails",
 	} {
 		s.cli(strings.Fields(line)...)

@@ -58,7 +58,7 @@ func TestFull_StuckCauses(t *testing.T) {
 		chronik topic create other -p 1
 		for i in 1 2 3 4; do seq 20000 | chronik produce bills --compression none; done
 		chronik group reset blocked --topic bills --create --to latest
-		chronik group reset rebalancing --topic bills --create
+		chronik group reset rebalancing --topic bills --create --to earliest
 		chronik quota set --client-id slow --consume 1kB`)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

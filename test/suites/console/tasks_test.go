@@ -19,7 +19,7 @@ import (
 func (m manager) blockedGroup() *kgo.Client {
 	m.shell(`chronik topic create bills -p 2
 		printf '{"id":1}\nnot JSON\n{"id":3}\n' | chronik produce bills --partition 0
-		chronik group reset payer --topic bills --create
+		chronik group reset payer --topic bills --create --to earliest
 		chronik group reset payer --topic bills --partition 0 --to 1`)
 	member := m.c.Client(kgo.ConsumerGroup("payer"), kgo.ConsumeTopics("bills"), kgo.DisableAutoCommit(),
 		kgo.ClientID("payer-1"), kgo.FetchMaxWait(100*time.Millisecond))

@@ -100,7 +100,7 @@ var changes = map[string]string{
 // changesNothing sends a request to each POST route of package admin, as a script with a password does.
 func (m manager) changesNothing(password string) {
 	openTransaction(m.c, "open", "unread")
-	m.shell(`chronik group reset jobs --topic orders --create --share
+	m.shell(`chronik group reset jobs --topic orders --create --share --to earliest
 		chronik topic create dlq.jobs --config errors.deadletterqueue.group.enable=true
 		chronik group alter jobs --config errors.deadletterqueue.topic.name=dlq.jobs`)
 	viewer, err := clientconfig.Read(m.c.ClientFile())

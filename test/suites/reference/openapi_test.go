@@ -143,6 +143,9 @@ func (w *words) route(m *model, tag, pattern string, r operation) mapping {
 	if d.Body != "" {
 		op.add("requestBody", mapping{{"required", true}, {"content", jsonContent(schemaOf(m.body(d.Body)))}})
 	}
+	if r.TakesPreview() && path != r.DryRunPath {
+		op.add("requestBody", mapping{{"required", false}, {"content", jsonContent(schemaOf(r.answers[0]))}})
+	}
 	op.add("responses", responses(m, &d, &r))
 	return op
 }
@@ -185,6 +188,9 @@ func (w *words) parameters(m *model, path string, r *operation) []mapping {
 		if p.Name != adminapi.DryRunParam || path != r.DryRunPath {
 			add(p.Name, "query", cmp.Or(m.commentOf(r, p), w.Parameters[p.Name]), p.Required, parameterSchema(p))
 		}
+	}
+	if r.TakesPreview() && path != r.DryRunPath {
+		add(adminapi.PreviewedParam, "query", w.Parameters[adminapi.PreviewedParam], false, mapping{{"type", "boolean"}})
 	}
 	return list
 }
@@ -250,6 +256,10 @@ func responses(m *model, d *extra, r *operation) mapping {
 	if r.Needs != adminapi.NeedsNone {
 		refer("401", "NoLogin")
 		refer("403", "NoPermission")
+	}
+	if r.TakesPreview() {
+		outdated := jsonContent(schemaOf(m.named("adminapi.Outdated")))
+		all.add("412", mapping{{"description", "The preview no longer holds."}, {"content", outdated}})
 	}
 	refer("default", "Failure")
 	return all

@@ -20,6 +20,21 @@ start:
 
       An empty list in a response can be `null`. Later releases may add fields, so ignore those that you do not know.
 
+      ## Previews, and requests without a response
+
+      To confirm what a dry run has shown, repeat its request with `previewed=true` in place of `dry_run=true`, and send
+      its response as the body. Any node accepts that. If the preview no longer holds, the node changes nothing, and
+      responds with 412 and a new preview. docs/reference/previews.md says what must hold for each action.
+
+      ```console
+      $ url='http://127.0.0.1:9292/v1/groups/reset?group=billing&topic=orders&to=latest'
+      $ curl -s -X POST "$url&dry_run=true" > preview.json
+      $ curl -s -X POST "$url&previewed=true" --data-binary @preview.json
+      ```
+
+      After a status of 500 or higher, and without a response, the outcome of a change is unknown. A request with a preview
+      is safe to repeat, because it acts once.
+
       ## Authentication and authorization
 
       With `admin.security = "open"`, which is the default, no route requires authentication. The routes that need the
@@ -120,6 +135,12 @@ parameters:
   "{file}": One of `node.json`, `settings.json`, `host.txt` and `log.txt`.
   "{path}": The rest of the path. It may have slashes.
   dry_run: Check the request and show its result, but change nothing.
+  force: >-
+    Go on even if pending dead-letter records could not be redriven afterwards, or if a running Streams application has
+    its state in the topic.
+  previewed: >-
+    The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that
+    this preview does not show.
   topic: The name of the topic.
   group: The name of the consumer group or share group.
   config: A setting and its new value, as `NAME=VALUE`.

@@ -1,0 +1,71 @@
+//go:build integration
+
+package cli
+
+import (
+	"net/http"
+	"testing"
+)
+
+func TestPendingDeadLettersAreNotDeleted(t *testing.T) {
+	t.Parallel()
+	o := withRejected(t)
+	o.changesNothing("a refused deletion", func() {
+		for _, line := range []string{
+			"group delete jobs", "group delete jobs --dry-run", "group delete --match jo*",
+			"group delete-offsets jobs --topic orders", "topic empty orders", "topic empty dlq.jobs",
+			"topic delete-records orders --partition 0 --before 2", "topic delete orders", "topic delete dlq.jobs",
+		} {
+			o.refuses(line)
+		}
+		for _, path := range []string{"groups/delete?group=jobs", "topics/orders/empty", "topics/orders/delete"} {
+			if status, text := o.postFor("/v1/"+path, ""); status != http.StatusConflict {
+				t.Errorf("%s: %d %s", path, status, text)
+			}
+		}
+	})
+
+	o.shows("group dismiss jobs 0:0 0:1")
+	o.shows("topic delete-records orders --partition 0 --before 2")
+	o.shows("topic empty orders --force")
+	o.mustPost("/v1/groups/delete?group=jobs&force=true", "")
+	o.says("topic delete orders", "billing")
+}
+
+func TestStateOfRunningStreamsApplicationIsNotDeleted(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create stock --partitions 2")
+	o.check("group describe app", 1, nil) // it creates the coordinators
+	thread := o.thread("a")
+	o.await("the changelog exists", func() bool {
+		thread.beat()
+		_, code := o.run("topic describe app-log", "")
+		return code == 0
+	})
+
+	o.refuses("topic delete app-log")
+	o.shows("topic delete app-log --force")
+}
+
+func TestPreviewMustBeTheBody(t *testing.T) {
+	t.Parallel()
+	o := withGroup(t)
+	preview := o.mustPost("/v1/topics/orders/empty?dry_run=true", "")
+	o.changesNothing("a refused request", func() {
+		for _, c := range []struct{ path, body string }{
+			{"topics/orders/empty?previewed=true", ""},
+			{"topics/orders/empty?previewed=true", "null"},
+			{"topics/orders/empty?previewed=true", preview[:20]},
+			{"topics/orders/empty?previewed=1", preview},
+			{"topics/orders/empty", preview},
+			{"cluster/speed-up?previewed=true", preview},
+		} {
+			status, text := o.postFor("/v1/"+c.path, c.body)
+			if status != http.StatusBadRequest {
+				t.Errorf("%s with %q: %d", c.path, c.body, status)
+			}
+			o.golden(c.path, text)
+		}
+		o.wantOutdated("/v1/topics/orders/delete?previewed=true", `{"topic":"orders"}`)
+	})
+}

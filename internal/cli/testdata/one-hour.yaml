@@ -1,0 +1,4 @@
+topics:
+  orders:
+    settings:
+      retention.ms: 1h

@@ -1,0 +1,185 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/cluster/groupconfig"
+)
+
+// This file finds who still needs a topic or a group that is to be deleted. It knows only the groups that the user may
+// describe. Cluster.Force overrides its refusals.
+
+// checkUnused refuses the deletion of topics that pending dead-letter records need, and that of the internal topics of
+// a running Streams application.
+func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
+	if c.Force {
+		return nil
+	}
+	if err := c.checkRedrives(ctx, topics, func(int32, int64) bool { return true }); err != nil {
+		return err
+	}
+
+	// An application without a coordinator does not run, and StreamsWarnings names the failure.
+	described, _ := c.allStreamsGroups(ctx)
+	for _, name := range slices.Sorted(maps.Keys(described)) {
+		g := described[name].value
+		at := slices.IndexFunc(topics, func(topic string) bool { return slices.Contains(g.internal, topic) })
+		if at >= 0 && len(g.detail.Members) > 0 {
+			return api.Errorf(api.ErrConflict, "nothing was deleted: the Streams application %s runs, and has its state "+
+				"in %s; stop it first", name, topics[at])
+		}
+	}
+	return nil
+}
+
+// readers returns the groups that have offsets or members in each of the topics. It returns a warning if it may lack
+// some, because the deletion may be the remedy for the failure.
+func (c *Cluster) readers(ctx context.Context, topics ...string) (readers map[string][]string, warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	groups, missing := c.Groups(ctx, false)
+	only := ""
+	if len(topics) == 1 {
+		only = topics[0]
+	}
+	details, err := c.detailsOf(ctx, groups, only)
+
+	readers = map[string][]string{}
+	for _, g := range groups {
+		for _, p := range details[g.Group].Partitions {
+			if !slices.Contains(readers[p.Topic], g.Group) {
+				readers[p.Topic] = append(readers[p.Topic], g.Group)
+			}
+		}
+	}
+
+	if failed := cmp.Or(missing, err); failed != nil {
+		warnings = append(warnings, "not all groups could be checked for offsets: "+kafkaerr.Text(failed))
+	}
+	return readers, warnings
+}
+
+// checkRedrives refuses to remove records of topics if they are pending dead-letter records, or the originals of such.
+func (c *Cluster) checkRedrives(ctx context.Context, topics []string, removes func(int32, int64) bool) error {
+	if c.Force {
+		return nil
+	}
+	groups, err := c.groupsWithSettings(ctx)
+	if err != nil {
+		return errUncheckedDeadLetters(err)
+	}
+	users, err := c.deadLetterTopicsOf(ctx, groups...)
+	if err != nil {
+		return err
+	}
+
+	for _, group := range slices.Sorted(maps.Keys(users)) {
+		holdsThem := slices.Contains(topics, users[group])
+		if !holdsThem && !c.mayRead(ctx, group, topics) {
+			continue
+		}
+		err := c.checkPending(ctx, group, func(one *DeadLetter) bool {
+			return (holdsThem && removes(one.IDs[0].Partition, one.IDs[0].Offset)) ||
+				(slices.Contains(topics, one.Topic) && removes(one.Partition, one.Offset))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// groupsWithSettings returns at least the share groups that have settings. The first request needs no coordinator, but
+// a permission on the cluster.
+func (c *Cluster) groupsWithSettings(ctx context.Context) ([]string, error) {
+	if names, err := c.ConfiguredGroups(ctx); err == nil {
+		return names, nil
+	}
+
+	groups, missing, failed := c.listGroups(ctx)
+	maps.DeleteFunc(groups, func(_ string, g adminapi.Group) bool { return g.Kind != adminapi.KindShare })
+	return slices.Collect(maps.Keys(groups)), errors.Join(missing, failed)
+}
+
+// deadLetterTopicsOf returns the dead-letter topic of each of the groups that has one. With Force it returns none.
+func (c *Cluster) deadLetterTopicsOf(ctx context.Context, groups ...string) (map[string]string, error) {
+	if c.Force {
+		return nil, nil
+	}
+	layers, err := c.SettingLayers(ctx, kmsg.ConfigResourceTypeGroupConfig, groups...)
+	if err != nil {
+		return nil, errUncheckedDeadLetters(err)
+	}
+
+	topics := map[string]string{}
+	for group, l := range layers {
+		if topic := l.Own[groupconfig.DeadLetterTopic]; topic != "" {
+			topics[group] = topic
+		}
+	}
+	return topics, nil
+}
+
+// mayRead is false if a share group is known to have no offsets in any of the topics.
+func (c *Cluster) mayRead(ctx context.Context, group string, topics []string) bool {
+	at, err := c.offsetsOf(ctx, shareKind, group)
+	return isSilent(err) || slices.ContainsFunc(at.topics(), func(t string) bool { return slices.Contains(topics, t) })
+}
+
+// checkGroupPending is checkPending for a group that may have no dead-letter topic.
+func (c *Cluster) checkGroupPending(ctx context.Context, group string, loses func(*DeadLetter) bool) error {
+	topics, err := c.deadLetterTopicsOf(ctx, group)
+	if len(topics) == 0 {
+		return err
+	}
+	return c.checkPending(ctx, group, loses)
+}
+
+// checkPending refuses if an action loses pending dead-letter records of a group.
+func (c *Cluster) checkPending(ctx context.Context, group string, loses func(*DeadLetter) bool) error {
+	scan, err := c.ScanDeadLetters(ctx, DeadLetterQuery{Group: group}, DeadLetterSearch{})
+	switch {
+	case errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, errNoShareGroup): // settings outlast their group
+		return nil
+	case errors.Is(err, kerr.UnknownTopicOrPartition): // the dead-letter topic is gone already
+		return nil
+	case err != nil:
+		return errUncheckedDeadLetters(err)
+	}
+
+	pending := scan.Unwritten
+	for i := range scan.Found {
+		if loses(&scan.Found[i]) {
+			pending++
+		}
+	}
+	switch {
+	case pending > 0:
+		err := api.Errorf(api.ErrConflict, "nothing was deleted: share group %s has %s, which could not be redriven "+
+			"afterwards; redrive or dismiss them first", group, amountOf(pending, "pending dead-letter record"))
+		return hint.With(err, "'chronik group dead-letters "+group+"' lists them; --force gives them up")
+	case scan.More:
+		return errUncheckedDeadLetters(fmt.Errorf("share group %s has too many", group))
+	}
+	return nil
+}
+
+func anyDeadLetter(*DeadLetter) bool { return true }
+
+func errUncheckedDeadLetters(cause error) error {
+	err := api.Errorf(cause, "nothing was deleted, because pending dead-letter records could not be ruled out: %s",
+		kafkaerr.Text(cause))
+	return hint.With(err, "--force goes on without this check")
+}

@@ -124,13 +124,26 @@ func TestDeleteRefusesWhileClientsUseTheMirror(t *testing.T) {
 	})
 }
 
+func TestDeleteRightAfterTheCutoverWaitsForTheOffsets(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.startThere("orders", 1)
+		x.promote()
+		x.do("delete")
+		x.work("orders", "b")
+	})
+}
+
+// The offsets wait for the records of another topic (rule M35).
 func TestDeleteRefusesUntilTheOffsetsHaveFollowed(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
-		x.promote()
+		bills := x.addBills()
+		bills.Withhold(true)
+		bills.Append("bill")
 		x.startThere("orders", 1)
+		x.promote()
 		x.refuses("delete")
-		x.awaitLook()
-		x.awaitLook() // the first look has created the coordinators
+
+		bills.Withhold(false)
 		x.do("delete")
 		x.work("orders", "b")
 	})

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/link"
@@ -211,22 +213,35 @@ func judgeGroupsLeftBehind(ctx context.Context, l *link.Link, promoted []*metada
 		return t.Mirroring.CopiesBack() && rollback.Summary(t.Mirroring, nodes.Partitions(t)).Reason == ""
 	}))
 
+	// The offsets follow within seconds after a cutover, so a script may delete the mirror right after it.
+	names := namesOf(promoted, func(*metadata.Topic) bool { return true })
+	lacking := found.selected.lackingHere(names, &nodes)
+	until := time.Now().Add(offsetsWait)
+	for len(all) == 0 && len(lacking) > 0 && time.Now().Before(until) && task.Sleep(ctx, time.Second) {
+		lacking = found.selected.lackingHere(names, new(l.Opt.Gather(ctx, l.Name, true)))
+	}
+	if len(lacking) > 0 {
+		all = append(all, notReady("the offsets of these groups have not followed yet: "+link.List(lacking),
+			"repeat the command in a minute; 'chronik mirror status "+l.Name+"' shows what delays them"))
+	}
+	return all
+}
+
+// offsetsWait is how long the deletion of a mirror waits for offsets that have not followed yet.
+const offsetsWait = 15 * time.Second
+
+// lackingHere returns the groups that have offsets of one of the sorted topics in the source, and none here.
+func (s *groupSurvey) lackingHere(topics []string, nodes *link.Reports) []string {
 	here := map[string][]string{}
 	for _, r := range nodes.All {
 		for _, g := range r.Groups {
 			here[g.Group] = g.Topics
 		}
 	}
-	names := namesOf(promoted, func(*metadata.Topic) bool { return true })
-	lacking := found.selected.ids(func(id string, g *source.Group) bool {
+	return s.ids(func(id string, g *source.Group) bool {
 		isMissing := func(topic string) bool { return !slices.Contains(here[id], topic) }
-		return slices.ContainsFunc(among(names, g.OffsetTopics()), isMissing)
+		return slices.ContainsFunc(among(topics, g.OffsetTopics()), isMissing)
 	})
-	if len(lacking) > 0 {
-		all = append(all, notReady("the offsets of these groups have not followed yet: "+link.List(lacking),
-			"repeat the command in a minute; 'chronik mirror status "+l.Name+"' shows what delays them"))
-	}
-	return all
 }
 
 // JudgeReplacing returns the reasons why a survey must not replace its topics now. A running consumer keeps its

@@ -191,17 +191,17 @@ func (g *Tracker) stored(img *metadata.Image) (all []Local) {
 // Run copies offsets in both directions until ctx ends.
 func (g *Tracker) Run(ctx context.Context) {
 	var followed time.Time
-	var promoted int // the number of promoted topics at that time
+	var promoted []string // the promoted topics at that time
 	for range task.Every(ctx, WriteBackEvery) {
 		img := g.link.Opt.Metadata.Image()
 		g.writeBack(ctx, img)
 
 		// The source may be switched off soon after a cutover, so that one does not wait for the next look.
-		n := len(g.link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted }))
-		if time.Since(followed) >= followEvery || n > promoted {
+		names := g.link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted })
+		if time.Since(followed) >= followEvery || !slices.Equal(names, promoted) {
 			g.keepAlive(ctx, img)
 			if g.followAll(ctx) {
-				followed, promoted = time.Now(), n
+				followed, promoted = time.Now(), names
 			}
 		}
 		g.storeFollowed(ctx)

@@ -47,8 +47,8 @@ var mirrorAdvice = map[string]string{
 	api.MirrorForwards: "check the source, and the permission Write of the mirror's user there",
 	api.MirrorGroups: "stop a group that began without its offsets, and set them with 'chronik group reset'; " +
 		"move a group that still reads in the source to this cluster; give the mirror's user the permission Describe " +
-		"for a group that waits, or whose offsets do not follow; resume a topic, or end a transaction, for which offsets wait. " +
-		"'chronik mirror status' shows all groups, and " +
+		"for a group that waits, or whose offsets do not follow; resume a topic, or end a transaction, for which " +
+		"offsets wait. 'chronik mirror status' shows all groups, and " +
 		"'chronik mirror alter --groups' leaves groups out",
 	api.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
 		"This warning ends ten minutes after the last one",

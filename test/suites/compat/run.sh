@@ -2,7 +2,7 @@
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
 # With --install before the names, it only installs them, for test/suites/cluster/mirror, groups, latency, queues, schemas and streams.
-# With --short before the names, it leaves out the tests of groups, latency and queues, which take minutes.
+# With --short before the names, it leaves out the tests of groups, latency, operations and queues, which take minutes.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -280,6 +280,13 @@ for name in java confluent-kafka franz-go; do
 done
 if ! $short && [ ${#distant[@]} -gt 0 ]; then # alone, because other work lowers the number of batches in flight
   limit=600 check latency env CHRONIK_TEST_CLIENTS="${distant[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^TestChronik$' ./test/suites/compat/latency
+fi
+consumers=()
+for name in java confluent-kafka; do
+  [[ " ${libraries[*]} " != *" $name "* ]] || consumers+=("$name")
+done
+if ! $short && [ ${#consumers[@]} -gt 0 ]; then
+  limit=600 check operations env CHRONIK_TEST_CLIENTS="${consumers[*]}" go -C "$root" test -tags long -count=1 -vet=off -parallel 4 ./test/suites/compat/operations
 fi
 workers=()
 ! prepared queues-java || workers+=(java)

@@ -22,6 +22,7 @@ func TestSendWritesOnce(t *testing.T) {
 	d.c.CreateTopic("customers", 6, "cleanup.policy=compact")
 	d.doubleClickSend()
 	d.loseAnswerOfSend()
+	d.loseAnswerOfSendAgain()
 	d.sendTombstone()
 	noProblems(t, d.browser)
 }
@@ -75,8 +76,8 @@ func (d developer) doubleClickSend() {
 	d.sends("Send", "customers", &kgo.Record{Key: []byte("twice"), Value: []byte("address")})
 }
 
-// holdAnswer lets the next change reach the node. Its answer waits until the page calls loseAnswer, and is then lost.
-const holdAnswer = `{
+// withholdAnswer lets the next change reach the node. Its answer waits until the page calls loseAnswer, and is then lost.
+const withholdAnswer = `{
 	const send = fetch;
 	window.loseAnswer = undefined;
 	window.fetch = async (url, options) => {
@@ -92,13 +93,13 @@ const holdAnswer = `{
 func (d developer) losesAnswer() {
 	d.tb.Helper()
 	got := d.gets(1, func() {
-		d.run(holdAnswer)
+		d.run(withholdAnswer)
 		d.clickOn(primaryButton)
 		d.await("!!window.loseAnswer")
 		d.key("Escape")
 		d.key("Escape")
 		d.key("Escape")
-		const ways = ".querySelectorAll('footer button:not(.primary):enabled').length"
+		const ways = ".querySelectorAll(':scope > footer button:not(.primary):enabled').length"
 		d.await(topDialog + "?.querySelector('footer .primary') && " + topDialog + ways + " === 0")
 		d.run("loseAnswer()")
 	})
@@ -111,6 +112,12 @@ func (d developer) losesAnswer() {
 
 func (d developer) loseAnswerOfSend() {
 	d.fillRecord("lost")
+	d.losesAnswer()
+}
+
+func (d developer) loseAnswerOfSendAgain() {
+	d.press("Open it")
+	d.press("Send again")
 	d.losesAnswer()
 }
 

@@ -33,3 +33,13 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// A node refuses the parameters that its release does not know.
+func TestSwitchIsSentOnlyIfItIsSet(t *testing.T) {
+	for set, want := range map[bool]string{false: "", true: "without_upgrade=true"} {
+		req, err := NewHTTPRequest(t.Context(), "127.0.0.1:9292", FinalizeUpgrade{WithoutUpgrade: set})
+		if err != nil || req.URL.RawQuery != want {
+			t.Errorf("%v, %v, want the query %q", req, err, want)
+		}
+	}
+}

@@ -99,12 +99,13 @@ func (p Param) invalid(text, want string) error {
 	return api.Errorf(api.ErrInput, "%s=%q: want %s", p.Name, text, want)
 }
 
-// valuesOf returns the values of a field in a query. A nil pointer and an empty string have none.
+// valuesOf returns the values of a field in a query. A nil pointer, an empty string and false have none, so a node
+// of an earlier release, which refuses unknown parameters, gets a new switch only if the user has set it.
 func valuesOf(field reflect.Value) []string {
 	if list, isList := field.Interface().([]string); isList {
 		return list
 	}
-	if field.IsZero() && (field.Kind() == reflect.Pointer || field.Kind() == reflect.String) {
+	if field.IsZero() && !field.CanInt() {
 		return nil
 	}
 	return []string{fmt.Sprint(reflect.Indirect(field))}

@@ -38,7 +38,10 @@ func refuseEmptyFlags(c *cobra.Command) {
 }
 
 func firstEmptyFlag(flags *pflag.FlagSet) (name string) {
-	flags.Visit(func(f *pflag.Flag) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if !f.Changed {
+			return
+		}
 		values := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
 			values = list.GetSlice()

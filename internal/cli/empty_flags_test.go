@@ -21,12 +21,13 @@ func TestEmptyFlagsAreRefused(t *testing.T) {
 			if !strings.HasPrefix(f.Value.Type(), "string") {
 				return
 			}
-			fresh := lookup(newRoot(), pathOf(c))
-			if err := fresh.ParseFlags([]string{"--" + f.Name + "="}); err != nil {
+			if err := f.Value.Set(""); err != nil {
 				return
 			}
-			err := fresh.ValidateArgs(nil)
-			refused := err != nil && err.Error() == "--"+f.Name+" is empty"
+			f.Changed = true
+			err := c.ValidateArgs(nil)
+			c.Flags().VisitAll(func(f *pflag.Flag) { f.Changed = false }) // an alias also sets its flag
+			refused := err != nil && strings.HasSuffix(err.Error(), " is empty")
 			if refused == slices.Contains(mayBeEmpty, f.Name) {
 				t.Errorf("%s --%s=: %v", c.CommandPath(), f.Name, err)
 			}

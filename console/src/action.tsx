@@ -6,7 +6,6 @@ import { InCluster } from "./cluster-name";
 import { Dialog } from "./dialog";
 import { Command, Failure, Field, type Risk, RiskConsent } from "./parts";
 import { Guarded, type Needs, useRefusal } from "./permissions";
-import type { Outdated } from "./types";
 
 export interface ActionProps<Answer> {
   /** The text of the button that opens the dialog. */
@@ -144,7 +143,7 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
     setState("asks");
     if (error.unknown) setUnanswered(true);
     if (error.status !== 412) return setKnown((known) => ({ ...known, error }));
-    setKnown({ plan: (error.details as Outdated).preview as Answer, error, of });
+    setKnown({ plan: (error.details as { preview: Answer }).preview, error, of });
     setTyped("");
     setAccepted(false);
   };

@@ -15,6 +15,8 @@ export type NodeState = "up" | "starting" | "unreachable" | "unknown";
 export type Outcome = "aborted" | "open" | "unknown";
 export type Pattern = "Literal" | "Prefixed";
 export type Permission = "Allow" | "Deny";
+export type RebalanceStep = "join" | "assign" | "revoke" | "return";
+export type StuckCause = "rebalance" | "pending_offsets" | "open_transaction" | "quota" | "no_members" | "record";
 export type TransactionState = "aborted" | "aborting" | "committed" | "committing" | "idle" | "open";
 
 /** ACL is an ACL in words. */
@@ -62,12 +64,16 @@ export interface AlteredGroup {
 /** AlteredTopic has the changed settings of a topic. */
 export interface AlteredTopic {
   topic: string;
+  /** `topic_id` is the id of the topic. Only a dry run has it. */
+  topic_id?: string;
   configs: ConfigChange[] | null;
   dry_run: boolean;
   /** `job_warnings` has sentences about the unfinished records of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them. */
   job_warnings?: string[];
   /** `losses` has sentences about the records that the change removes. Only a dry run looks for them. */
   losses?: string[];
+  /** `short_retentions` has a sentence for each retention that needs the parameter allow_short_retention. */
+  short_retentions?: string[];
 }
 
 /** ApplicationShare is the part of a node's work for clients that one application causes. */
@@ -78,6 +84,18 @@ export interface ApplicationShare {
   client_id: string;
   /** `share` is from 0 to 1. */
   share: number;
+}
+
+/** AwaitedMember is a member for which a rebalance waits. */
+export interface AwaitedMember {
+  member: string;
+  /** `client_id` and `host` are empty for a new member that has only asked for its id. */
+  client_id: string;
+  host: string;
+  /** `step` is join, assign, revoke or return. */
+  step: RebalanceStep;
+  /** `seconds_left` is the longest time until the coordinator goes on without the member. */
+  seconds_left: number;
 }
 
 /** Backfill describes the incomplete replicas of a node. They store new records, and still fetch old ones. */
@@ -163,6 +181,23 @@ export interface BackupSummary {
   last_upload?: string;
 }
 
+/** BackupTopic is a topic with a backup. */
+export interface BackupTopic {
+  topic: string;
+  id: string;
+  partitions: number;
+  /** `records` counts the offsets in the newest backups, also those of markers and of compacted records. */
+  records: number;
+  newest_backup: string;
+  /** `deleted` is set if the cluster no longer has the topic. */
+  deleted: boolean;
+}
+
+/** BackupTopics has the topics that can be restored from the object store, by name. */
+export interface BackupTopics {
+  topics: BackupTopic[] | null;
+}
+
 /** Blocked is a partition that cannot be changed. The reason includes the remedy. */
 export interface Blocked {
   group: string;
@@ -246,6 +281,10 @@ export interface Change {
 /** ChangedACLs are the ACLs that a request has created or removed. */
 export interface ChangedACLs {
   acls: ACL[] | null;
+  /** `existing` has those of the new `acls` that the cluster had before. */
+  existing?: ACL[];
+  /** `warnings` has sentences about new `acls` that may have no effect, such as one that denies a superuser something. */
+  warnings?: string[];
   dry_run: boolean;
 }
 
@@ -414,6 +453,8 @@ export interface Cloned {
   /** `gaps` describe in sentences the records and offsets that the last state of the source lacks, or may lack. `missing_records` is the number of offsets that it is known to lack. */
   gaps?: string[];
   missing_records?: number;
+  /** `lost_partitions` have no backup, and may have had records. They come back empty. */
+  lost_partitions?: number;
   /** `compacted` means that no topic was created: the client must write the records of these backups again. */
   compacted: boolean;
   partitions: ClonedPartition[] | null;
@@ -561,6 +602,12 @@ export interface Committed {
   still_seconds?: number;
   /** `stuck`: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause, and at most 10 minutes. */
   stuck?: boolean;
+  /** `stuck_cause` is rebalance, pending_offsets, open_transaction, quota, no_members or record. docs/reference/health.md#causes-of-a-stuck-partition describes them. */
+  stuck_cause?: StuckCause;
+  /** `producer_id` is that of the transaction for which the partition is stuck. */
+  producer_id?: number;
+  /** `transactional_id` is that of `producer_id`. It needs Describe on the transactional id. */
+  transactional_id?: string;
   /** `waiting` is known for up to 32 partitions with lag, first for those that stand still. */
   waiting?: WaitingRecord;
   /** `waiting_unknown` is the reason why the waiting record was not found. */
@@ -682,6 +729,8 @@ export interface CreatedTopic {
   dry_run: boolean;
   /** `warnings` has sentences about the replication factor, and about settings that do not take effect as given. */
   warnings?: string[];
+  /** `short_retentions` has a sentence for each retention that needs the parameter allow_short_retention. */
+  short_retentions?: string[];
 }
 
 /** CreatedUser is a new user. */
@@ -690,6 +739,8 @@ export interface CreatedUser {
   /** `password` is generated, and no later response has it. It is empty after a dry run. */
   password?: string;
   superuser: boolean;
+  /** `warnings` has sentences about what the name brings along, such as ACLs that exist already. */
+  warnings?: string[];
   dry_run: boolean;
 }
 
@@ -808,11 +859,14 @@ export interface DeletedGroup {
   group: string;
   /** `topics` are those on which it had offsets, as far as the user may describe them. */
   topics: string[] | null;
+  /** `offsets` are the committed offsets, or the start offsets of a share group. */
+  offsets: DeletedOffset[] | null;
   dry_run: boolean;
 }
 
 /** DeletedOffset is the committed offset or start offset that a partition had. */
 export interface DeletedOffset {
+  topic: string;
   partition: number;
   offset: number;
 }
@@ -836,6 +890,7 @@ export interface DeletedTopic {
   /** `offline_partitions` partitions have no leader. `under_replicated_partitions` ones have a leader, but too few replicas in their ISR. */
   offline_partitions?: number;
   under_replicated_partitions?: number;
+  /** `records` counts offsets. So it includes transaction markers, and the records that compaction has removed. */
   records?: number;
   size_bytes?: number;
   /** only in the object store, and not part of `size_bytes` */
@@ -845,12 +900,26 @@ export interface DeletedTopic {
   /** `written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed. */
   written?: number;
   dry_run: boolean;
+  /** `groups` have offsets or members in the topic. Only a dry run looks for them. */
+  groups?: string[];
+  /** `growing`: the topic has got records since an earlier preview. Confirming this one also deletes those that follow. */
+  growing?: boolean;
   /** `streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them. */
   streams_warnings?: string[];
   /** `job_warnings` names the share groups that have it as their dead-letter topic. Only a dry run looks for them. */
   job_warnings?: string[];
   /** `warning` names a gap in the backup of the topic. */
   warning?: string;
+}
+
+/** DeletedUser is a user that a request has deleted. */
+export interface DeletedUser {
+  user: string;
+  /** `deleted_acls` has the deleted `deleted_acls`, which allowed the user something. Those that deny stay. */
+  deleted_acls: ACL[] | null;
+  /** `warning` names the nodes on which connections of the user may still be open. */
+  warning?: string;
+  dry_run: boolean;
 }
 
 /** Digest is a hash of the stored batches of a replica, as a consumer reads them. */
@@ -917,6 +986,7 @@ export interface Drills {
 /** Emptied describes the removal of all records of a topic. */
 export interface Emptied {
   topic: string;
+  topic_id: string;
   /** `records` is the number of removed offsets. Markers of transactions and gaps count, too. */
   records: number;
   partitions: EmptiedPartition[] | null;
@@ -943,6 +1013,8 @@ export interface Epochs {
 /** ExtendedTopic is a topic with its new number of partitions. */
 export interface ExtendedTopic {
   topic: string;
+  /** `topic_id` is the id of the topic. Only a dry run has it. */
+  topic_id?: string;
   partitions: number;
   dry_run: boolean;
   /** `streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them. */
@@ -1076,6 +1148,10 @@ export interface GroupDetail {
   problems?: string[];
   /** `events` is absent if the coordinator does not tell them. */
   events?: GroupEvents;
+  /** `awaited_members` has up to 20 members for which a rebalance waits. */
+  awaited_members?: AwaitedMember[];
+  /** `throttled_consumers` has up to 20 consumers that a quota has throttled in the last seconds, while the group had lag. */
+  throttled_consumers?: ThrottledConsumer[];
 }
 
 /** GroupEvent is the beginning of a rebalance, or a request to shut down. Its texts are cut after 255 bytes. */
@@ -1704,6 +1780,14 @@ export interface Moves {
   draining: Draining[] | null;
 }
 
+/** NewPassword is the new password of a user. */
+export interface NewPassword {
+  user: string;
+  /** `password` is generated, and no later response has it. It is empty after a dry run. */
+  password?: string;
+  dry_run: boolean;
+}
+
 /** Node is a registered node. `alive` is the view of the node that answers. A node that has not joined has no addresses. */
 export interface Node {
   id: number;
@@ -1738,6 +1822,8 @@ export interface NodeHealth {
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
+  /** `drained`: it is draining, and has no replica or leadership left. */
+  drained?: boolean;
   /** `isolated`: it runs, but reaches no other node. */
   isolated?: boolean;
   /** `sickness` is absent unless its disk, its network or its process is degraded. */
@@ -1778,6 +1864,8 @@ export interface NodeOverview {
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
+  /** `drained`: it is draining, and has no replica or leadership left. */
+  drained?: boolean;
   /** `isolated`: it runs, but reaches no other node. */
   isolated?: boolean;
   /** `sickness` is absent unless its disk, its network or its process is degraded. */
@@ -2109,6 +2197,14 @@ export interface QuotaList {
   quotas: Quota[];
 }
 
+/** ReadmittedNode is a node id that may join the cluster. */
+export interface ReadmittedNode {
+  node: number;
+  /** `changed` is set if the id was refused until this request. */
+  changed: boolean;
+  dry_run: boolean;
+}
+
 /** Rebalance has the moves that spread replicas and leaderships evenly. The work is complete when no move is under way or planned. */
 export interface Rebalance {
   /** `begun` has the moves that this request has begun. */
@@ -2199,6 +2295,8 @@ export interface Refusals {
   refusals: Refusal[] | null;
   /** `silent` are the nodes whose refusals are missing. They did not answer, or run a release before 0.10. */
   silent: number[] | null;
+  /** `since` is the time from which on the other nodes have all their refusals. A node forgets them when it restarts, and keeps only the latest. It is absent if a node does not tell, such as one of a release before 0.11. */
+  since?: string;
 }
 
 /** RefusedCertificate is a certificate that another node refuses, so the two nodes are not connected. */
@@ -2442,6 +2540,7 @@ export interface RequestedCheckpoints {
 /** ResetOffset is the change of one partition. `before` is -1 without a committed offset. */
 export interface ResetOffset {
   topic: string;
+  topic_id: string;
   partition: number;
   before: number;
   after: number;
@@ -2615,11 +2714,21 @@ export interface Sent {
   partition: number;
   offset: number;
   dry_run: boolean;
+  /** `others` are the further places of a tombstone whose key is in several partitions. */
+  others?: SentPlace[];
+  /** `ticket` comes with a dry run. It is for the parameter ticket of the same request. */
+  ticket?: string;
   /** `key_schema_id` and `value_schema_id` are the ids of the schemas with which JSON was encoded. */
   key_schema_id?: number;
   value_schema_id?: number;
   /** `warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record. */
   warnings?: string[];
+}
+
+/** SentPlace is a further place of a new record. */
+export interface SentPlace {
+  partition: number;
+  offset: number;
 }
 
 /** Session is a sign-in at the web console. */
@@ -2705,13 +2814,19 @@ export interface Skipped {
   group: string;
   topic: string;
   partition: number;
-  /** `offset` is that of the record. `before` and `after` are the committed offsets. */
+  /** `offset` is that of the record. `before` and `after` are the committed offsets. `before` is -1 without one. `offset` and `after` are -1 in a dry run that names no record. */
   offset: number;
   before: number;
   after: number;
+  /** `next` has the group's next 20 records, in a dry run that names none. Keys and values are cut after 200 bytes, also in `record` and `passed_over`. */
+  next?: StoredRecord[];
+  /** `record` is the named record. */
+  record?: StoredRecord;
+  /** `passed_over` has the records from the committed offset up to the named one. The group does not get them either. */
+  passed_over?: StoredRecord[];
   /** `members` must stop before the record can be skipped. Only a dry run succeeds with members. */
   members: Member[] | null;
-  /** `copy` is the place of the copy, if one is wanted. */
+  /** `copy` is the place of the named record's copy, if one is wanted. The copies of `passed_over` precede it. */
   copy?: Sent;
   dry_run: boolean;
 }
@@ -2832,9 +2947,11 @@ export interface Stuck {
   /** The other fields are about the partition that has stood still for the longest time. */
   topic: string;
   partition: number;
-  /** `offset` is that of the waiting record. If that is not known, it is the committed one. */
+  /** `offset` is that of the next record. If that is not known, it is the committed one. A consumer may fail at a later record. */
   offset: number;
   seconds: number;
+  /** `cause` is that partition's stuck_cause. */
+  cause: StuckCause;
 }
 
 /** Survival says after which further loss every partition would still have a majority. Only replicas that are in sync count. */
@@ -2879,6 +2996,14 @@ export interface ThrottledClient {
   pattern?: boolean;
   /** `pause_seconds` is the rest of its longest pause. */
   pause_seconds: number;
+}
+
+/** ThrottledConsumer is a client of a group that a quota slows. */
+export interface ThrottledConsumer {
+  client_id: string;
+  host: string;
+  /** `quotas` has the quotas that apply to it. It is missing without DescribeConfigs on the cluster. */
+  quotas?: Quota[];
 }
 
 /** Tiers describes whether a node can use the object store that has the remote segments. */
@@ -2952,6 +3077,7 @@ export interface Topic {
   /** `offline_partitions` partitions have no leader. `under_replicated_partitions` ones have a leader, but too few replicas in their ISR. */
   offline_partitions?: number;
   under_replicated_partitions?: number;
+  /** `records` counts offsets. So it includes transaction markers, and the records that compaction has removed. */
   records?: number;
   size_bytes?: number;
   /** only in the object store, and not part of `size_bytes` */
@@ -3069,6 +3195,8 @@ export interface Transaction {
   partitions: string[] | null;
   /** the events that end the transaction */
   ends: string;
+  /** `first_offset` is that of its first record in the partition of the request, if it has one there. Consumers with read_committed wait at the lowest one. */
+  first_offset?: number;
 }
 
 /** TransactionList has the transactions that the user may see. */
@@ -3315,11 +3443,11 @@ export interface Queries {
   /** POST /v1/backup/damage */
   ReportDamage: { problem?: string; group_id?: string | string[] };
   /** POST /v1/topics/{topic}/clone */
-  CloneTopic: { as?: string; dry_run?: boolean; wait?: boolean };
+  CloneTopic: { as?: string; accept_loss?: boolean; dry_run?: boolean; wait?: boolean };
   /** POST /v1/topics/{topic}/restore */
-  RestoreTopic: { at?: string; as?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
+  RestoreTopic: { at?: string; accept_loss?: boolean; as?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
   /** POST /v1/backup/topics/{topic}/restore */
-  RestoreTopicExactly: { as?: string; at?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
+  RestoreTopicExactly: { accept_loss?: boolean; as?: string; at?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
   /** GET /v1/clients */
   ListClients: { address?: string; client_id?: string; group?: string; limit?: number | string; request?: string; sort?: string; topic?: string; user?: string };
   /** POST /v1/quotas */
@@ -3344,6 +3472,8 @@ export interface Queries {
   SetMaintenance: { cancel?: boolean; dry_run?: boolean };
   /** GET /v1/cluster/may-stop */
   CheckStop: { node?: string | string[]; allow_fragile?: boolean; destroy?: boolean };
+  /** POST /v1/cluster/nodes/{node}/readmit */
+  ReadmitNode: { dry_run?: boolean };
   /** POST /v1/cluster/release */
   ReleaseTopics: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
   /** POST /v1/cluster/confirm-restored */
@@ -3375,11 +3505,11 @@ export interface Queries {
   /** POST /v1/groups/reset-all */
   ResetAllOffsets: { group?: string; dry_run?: boolean; shift_by?: number | string; to?: string };
   /** POST /v1/groups/skip */
-  SkipRecord: { group?: string; topic?: string; partition?: number | string; offset?: number | string; copy_to?: string; dry_run?: boolean };
+  SkipRecord: { group?: string; topic?: string; partition?: number | string; committed?: number | string; copy_to?: string; dry_run?: boolean; offset?: number | string; pass_over?: number | string };
   /** POST /v1/groups/delete */
-  DeleteGroup: { group?: string; dry_run?: boolean };
+  DeleteGroup: { group?: string; dry_run?: boolean; force?: boolean };
   /** POST /v1/groups/delete-offsets */
-  DeleteOffsets: { group?: string; topic?: string; dry_run?: boolean };
+  DeleteOffsets: { group?: string; topic?: string; dry_run?: boolean; force?: boolean };
   /** GET /readyz */
   CheckReady: { replicas?: string | string[] };
   /** GET /metrics */
@@ -3403,27 +3533,27 @@ export interface Queries {
   /** POST /v1/mirrors/{mirror}/pause */
   PauseMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror}/resume */
-  ResumeMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  ResumeMirror: { accept_loss?: boolean; all?: boolean; dry_run?: boolean; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror}/promote */
-  PromoteMirror: { abort_open?: boolean; all?: boolean; close_source?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
+  PromoteMirror: { abort_open?: boolean; accept_loss?: boolean; all?: boolean; close_source?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror}/promote/keep-source */
-  PromoteKeepingSource: { keep_seconds?: number | string; abort_open?: boolean; all?: boolean; close_source?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
+  PromoteKeepingSource: { keep_seconds?: number | string; abort_open?: boolean; accept_loss?: boolean; all?: boolean; close_source?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror}/revert */
   RevertMirror: { all?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror}/failover */
-  FailOverMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  FailOverMirror: { accept_loss?: boolean; all?: boolean; dry_run?: boolean; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror}/recopy */
   RecopyMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror}/verify */
   VerifyMirror: { topic?: string };
   /** POST /v1/mirrors/{mirror}/delete */
-  DeleteMirror: { dry_run?: boolean };
+  DeleteMirror: { accept_loss?: boolean; dry_run?: boolean };
   /** GET /v1/topics/{topic}/records */
   SearchRecords: { before?: string; column?: string | string[]; contains?: string; decode?: boolean; export?: string; field?: string | string[]; from?: string; header?: string | string[]; key?: string; key_base64?: string; limit?: number | string; live?: boolean; max_bytes?: number | string; next?: string; order?: string; partition?: number | string; regex?: string; where?: string };
   /** POST /v1/topics/{topic}/records */
-  SendRecord: { dry_run?: boolean; encode?: string; partition?: number | string; uncommitted?: boolean };
+  SendRecord: { dry_run?: boolean; encode?: string; partition?: number | string; ticket?: string; uncommitted?: boolean };
   /** POST /v1/topics/{topic}/records/again */
-  SendRecordAgain: { partition?: number | string; offset?: number | string; dry_run?: boolean; to?: string; uncommitted?: boolean };
+  SendRecordAgain: { partition?: number | string; offset?: number | string; dry_run?: boolean; ticket?: string; to?: string; uncommitted?: boolean };
   /** GET /v1/topics/{topic}/schemas */
   GetTopicSchemas: { key_message?: string; key_schema_id?: number | string; value_message?: string; value_schema_id?: number | string };
   /** GET /v1/subjects/{subject}/versions/{version}/fields */
@@ -3438,14 +3568,18 @@ export interface Queries {
   ExplainToken: { console?: boolean };
   /** POST /v1/users */
   CreateUser: { user?: string; dry_run?: boolean; superuser?: boolean };
+  /** POST /v1/users/{user}/password */
+  SetPassword: { dry_run?: boolean };
+  /** POST /v1/users/{user}/delete */
+  DeleteUser: { dry_run?: boolean };
   /** POST /v1/acls */
-  CreateACLs: { right?: string | string[]; deny?: boolean; dry_run?: boolean; host?: string; prefix?: boolean; principal?: string; user?: string };
+  CreateACLs: { right?: string | string[]; deny?: boolean; dry_run?: boolean; host?: string; literal?: boolean; prefix?: boolean; principal?: string; user?: string };
   /** POST /v1/acls/remove */
   RemoveACLs: { right?: string | string[]; deny?: boolean; dry_run?: boolean; host?: string; prefix?: boolean; principal?: string; user?: string };
   /** POST /v1/topics */
-  CreateTopic: { topic?: string; config?: string | string[]; dry_run?: boolean; partitions?: number | string; replication_factor?: number | string };
+  CreateTopic: { topic?: string; allow_short_retention?: boolean; config?: string | string[]; dry_run?: boolean; partitions?: number | string; replication_factor?: number | string };
   /** POST /v1/topics/{topic}/settings */
-  AlterTopic: { config?: string | string[]; delete_config?: string | string[]; dry_run?: boolean };
+  AlterTopic: { allow_short_retention?: boolean; config?: string | string[]; delete_config?: string | string[]; dry_run?: boolean };
   /** POST /v1/topics/{topic}/partitions */
   AddPartitions: { partitions?: number | string; dry_run?: boolean };
   /** POST /v1/topics/{topic}/replication */
@@ -3453,11 +3587,11 @@ export interface Queries {
   /** POST /v1/topics/{topic}/compact */
   CompactTopic: { partition?: number | string; wait?: boolean };
   /** POST /v1/topics/{topic}/empty */
-  EmptyTopic: { dry_run?: boolean };
+  EmptyTopic: { dry_run?: boolean; force?: boolean };
   /** POST /v1/topics/{topic}/delete */
-  DeleteTopic: { dry_run?: boolean };
+  DeleteTopic: { dry_run?: boolean; force?: boolean };
   /** GET /v1/transactions */
-  ListTransactions: { all?: boolean };
+  ListTransactions: { all?: boolean; partition?: number | string; topic?: string };
   /** POST /v1/transactions/abort */
   AbortTransaction: { transactional_id?: string; since?: string };
   /** GET /v1/pending-groups */
@@ -3465,5 +3599,5 @@ export interface Queries {
   /** POST /v1/cluster/upgrade/hold */
   HoldUpgrade: { dry_run?: boolean; release?: string };
   /** POST /v1/cluster/upgrade/finalize */
-  FinalizeUpgrade: { dry_run?: boolean };
+  FinalizeUpgrade: { dry_run?: boolean; without_upgrade?: boolean };
 }

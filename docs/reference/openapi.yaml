@@ -19,6 +19,21 @@ info:
 
     An empty list in a response can be `null`. Later releases may add fields, so ignore those that you do not know.
 
+    ## Previews, and requests without a response
+
+    To confirm what a dry run has shown, repeat its request with `previewed=true` in place of `dry_run=true`, and send
+    its response as the body. Any node accepts that. If the preview no longer holds, the node changes nothing, and
+    responds with 412 and a new preview. docs/reference/previews.md says what must hold for each action.
+
+    ```console
+    $ url='http://127.0.0.1:9292/v1/groups/reset?group=billing&topic=orders&to=latest'
+    $ curl -s -X POST "$url&dry_run=true" > preview.json
+    $ curl -s -X POST "$url&previewed=true" --data-binary @preview.json
+    ```
+
+    After a status of 500 or higher, and without a response, the outcome of a change is unknown. A request with a preview
+    is safe to repeat, because it acts once.
+
     ## Authentication and authorization
 
     With `admin.security = "open"`, which is the default, no route requires authentication. The routes that need the
@@ -46,6 +61,7 @@ info:
     | 405 | `unknown-route` | The node has this path only with another method. |
     | 409 | `conflict` | The cluster cannot do this in its present state, or has no node with this id. |
     | 409 | `topic-exists` | `POST /v1/topics` names a topic that exists. |
+    | 412 | `outdated-preview` | The preview in the request no longer holds. The response is JSON, and has a new one. |
     | 421 | `wrong-node` | The request names another node or another cluster. |
     | 500 | `internal` | The node has failed in another way. |
     | 500 | `damaged-replica` | The files of the replica on this node are corrupt or cannot be read. |
@@ -259,6 +275,15 @@ paths:
           in: query
           description: The number of nodes that the probe reaches.
           schema: {type: integer, minimum: 0, maximum: 2147483647, default: 0}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ComplaintReceipt'}
       responses:
         "200":
           description: Success.
@@ -268,6 +293,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ComplaintReceipt'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster:
     get:
@@ -442,6 +472,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Rebalance'}
       responses:
         "200":
           description: Success.
@@ -451,6 +490,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Rebalance'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/nodes/{node}/drain:
     post:
@@ -475,6 +519,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Plan'}
       responses:
         "200":
           description: Success.
@@ -484,6 +537,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Plan'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/settings:
     get:
@@ -538,6 +596,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AcceptedLoss'}
       responses:
         "200":
           description: Success.
@@ -547,6 +614,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/AcceptedLoss'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/nodes/{node}/maintenance:
     post:
@@ -571,6 +643,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Leaderships'}
       responses:
         "200":
           description: Success.
@@ -580,6 +661,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Leaderships'}}}
         default: {$ref: '#/components/responses/Failure'}
     get:
       tags: [Cluster]
@@ -655,6 +741,46 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/nodes/{node}/readmit:
+    post:
+      tags: [Cluster]
+      operationId: postClusterNodesNodeReadmit
+      summary: Lets a node with the id of a decommissioned one join the cluster
+      description: 'Permission: Alter on the cluster.'
+      parameters:
+        - name: node
+          in: path
+          description: The id of the node.
+          required: true
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ReadmittedNode'}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ReadmittedNode'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ReadmittedNode'}}}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/release:
     post:
       tags: [Cluster]
@@ -677,6 +803,15 @@ paths:
           in: query
           description: The name of a topic whose retention is paused.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Release'}
       responses:
         "200":
           description: Success.
@@ -686,6 +821,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Release'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/init:
     post:
@@ -786,6 +926,15 @@ paths:
           in: query
           description: Release names an earlier release, such as 0.7. The cluster version is lowered to it, which prepares a downgrade.
           schema: {type: string}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Upgrade'}
       responses:
         "200":
           description: Success.
@@ -795,6 +944,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Upgrade'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/upgrade/finalize:
     post:
@@ -810,6 +964,19 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: without_upgrade
+          in: query
+          description: End the hold although no node runs a release with newer formats yet.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Upgrade'}
       responses:
         "200":
           description: Success.
@@ -819,6 +986,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Upgrade'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics:
     get:
@@ -846,6 +1018,10 @@ paths:
           description: The name of the topic.
           required: true
           schema: {type: string}
+        - name: allow_short_retention
+          in: query
+          description: Accept a retention below 10 seconds or 10 kB. Otherwise that is refused, and a dry run names it.
+          schema: {type: boolean}
         - name: config
           in: query
           description: A setting and its value, as `NAME=VALUE`.
@@ -862,6 +1038,15 @@ paths:
           in: query
           description: The number of replicas. The default is the node's `cluster.replication_factor`.
           schema: {type: integer, minimum: 1, maximum: 32767}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CreatedTopic'}
       responses:
         "200":
           description: Success.
@@ -871,6 +1056,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/CreatedTopic'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}:
     get:
@@ -929,6 +1119,10 @@ paths:
           description: The name of the topic.
           required: true
           schema: {type: string}
+        - name: allow_short_retention
+          in: query
+          description: Accept a retention below 10 seconds or 10 kB. Otherwise that is refused, and a dry run names it.
+          schema: {type: boolean}
         - name: config
           in: query
           description: A setting and its new value, as `NAME=VALUE`.
@@ -941,6 +1135,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AlteredTopic'}
       responses:
         "200":
           description: Success.
@@ -950,6 +1153,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/AlteredTopic'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/partitions:
     post:
@@ -972,6 +1180,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ExtendedTopic'}
       responses:
         "200":
           description: Success.
@@ -981,6 +1198,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ExtendedTopic'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/replication:
     post:
@@ -1006,6 +1228,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Plan'}
       responses:
         "200":
           description: Success.
@@ -1015,6 +1246,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Plan'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/compact:
     post:
@@ -1080,6 +1316,19 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: force
+          in: query
+          description: Go on even if pending dead-letter records could not be redriven afterwards, or if running applications use a topic that is deleted.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Emptied'}
       responses:
         "200":
           description: Success.
@@ -1089,6 +1338,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Emptied'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/delete:
     post:
@@ -1106,6 +1360,19 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: force
+          in: query
+          description: Go on even if pending dead-letter records could not be redriven afterwards, or if running applications use a topic that is deleted.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DeletedTopic'}
       responses:
         "200":
           description: Success.
@@ -1115,6 +1382,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/DeletedTopic'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/records:
     get:
@@ -1225,7 +1497,7 @@ paths:
       description: |-
         The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not fit its schema sends nothing, and the error names the field. The form differs from that of `GET`: here `key` and `value` are text, and there they are base64, which belongs in `key_base64` and `value_base64`.
 
-        Permission: Write on the topic. A schema of another topic needs Describe on that one.
+        Permission: Write on the topic, and Read to find the key of a tombstone. A schema of another topic needs Describe on that one.
       parameters:
         - name: topic
           in: path
@@ -1242,8 +1514,12 @@ paths:
           schema: {type: string}
         - name: partition
           in: query
-          description: The partition for the record. Without it, the key chooses the partition.
+          description: The partition for the record. Without it, the key chooses the partition. A tombstone for a compacted topic goes to each partition that has its key.
           schema: {type: integer, minimum: 0, maximum: 2147483647}
+        - name: ticket
+          in: query
+          description: The field `ticket` of a dry run. For five minutes, the request can then be repeated at any node, and writes the record once. It is refused if the topic, the record or its partitions are not those of the dry run.
+          schema: {type: string}
         - name: uncommitted
           in: query
           description: Send the record even if its original belongs to an aborted or open transaction.
@@ -1292,6 +1568,10 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: ticket
+          in: query
+          description: The field `ticket` of a dry run. For five minutes, the request can then be repeated at any node, and writes the record once. It is refused if the topic, the record or its partitions are not those of the dry run.
+          schema: {type: string}
         - name: to
           in: query
           description: Another topic for the copy, in which the key chooses the partition. Without it, the partition stays.
@@ -1300,6 +1580,15 @@ paths:
           in: query
           description: Send the record even if its original belongs to an aborted or open transaction.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Sent'}
       responses:
         "200":
           description: Success.
@@ -1309,6 +1598,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Sent'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/schemas:
     get:
@@ -1555,6 +1849,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AlteredGroup'}
       responses:
         "200":
           description: Success.
@@ -1564,6 +1867,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/AlteredGroup'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/delayed:
     get:
@@ -1715,6 +2023,15 @@ paths:
           in: query
           description: Also send records whose transaction is aborted or open. They then count as committed.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Retried'}
       responses:
         "200":
           description: Success.
@@ -1724,6 +2041,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Retried'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/reset:
     post:
@@ -1761,6 +2083,15 @@ paths:
           in: query
           description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
           schema: {type: string}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ResetResult'}
       responses:
         "200":
           description: Success.
@@ -1770,6 +2101,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ResetResult'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/reset-all:
     post:
@@ -1798,6 +2134,15 @@ paths:
           in: query
           description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
           schema: {type: string}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ResetResult'}
       responses:
         "200":
           description: Success.
@@ -1807,14 +2152,19 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ResetResult'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/skip:
     post:
       tags: [Groups]
       operationId: postGroupsSkip
-      summary: Moves a consumer group past its waiting record
+      summary: Moves a consumer group past a record
       description: |-
-        The group must still stand at the record, and must have no members. A dry run also succeeds with members, and lists them.
+        The group must have no members, and no offset that is pending in a transaction there. A dry run also succeeds with members or without `pass_over`, and lists the members and the records.
 
         Permission: Read on the group and on the topic, and Write on the topic of the copy.
       parameters:
@@ -1833,19 +2183,35 @@ paths:
           description: The partition of the record.
           required: true
           schema: {type: integer, minimum: 0, maximum: 2147483647}
-        - name: offset
+        - name: committed
           in: query
-          description: The offset of the record, as `waiting` in the description of the group has it.
-          required: true
-          schema: {type: integer, minimum: 0}
+          description: Skip only if the group still has this committed offset, which a dry run returns as `before`.
+          schema: {type: integer, minimum: -1}
         - name: copy_to
           in: query
-          description: Copy the key, the value and the headers to this topic first. If that fails, nothing is skipped.
+          description: First copy the key, the value and the headers of each record that the group will not get to this topic. If that fails, nothing is skipped.
           schema: {type: string}
         - name: dry_run
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: offset
+          in: query
+          description: The offset of the record at which the consumer fails. Only a dry run may omit it, and then lists the next records.
+          schema: {type: integer, minimum: 0}
+        - name: pass_over
+          in: query
+          description: Consent that the group does not get the records before `offset` either. It must be their number.
+          schema: {type: integer, minimum: 0, default: 0}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Skipped'}
       responses:
         "200":
           description: Success.
@@ -1855,6 +2221,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Skipped'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/delete:
     post:
@@ -1875,6 +2246,19 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: force
+          in: query
+          description: Go on even if pending dead-letter records could not be redriven afterwards, or if running applications use a topic that is deleted.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DeletedGroup'}
       responses:
         "200":
           description: Success.
@@ -1884,6 +2268,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/DeletedGroup'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/delete-offsets:
     post:
@@ -1909,6 +2298,19 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: force
+          in: query
+          description: Go on even if pending dead-letter records could not be redriven afterwards, or if running applications use a topic that is deleted.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DeletedOffsets'}
       responses:
         "200":
           description: Success.
@@ -1918,6 +2320,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/DeletedOffsets'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/transactions:
     get:
@@ -1930,6 +2337,14 @@ paths:
           in: query
           description: Also list the transactional ids whose last transaction has ended.
           schema: {type: boolean}
+        - name: partition
+          in: query
+          description: The partition of `topic`.
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
+        - name: topic
+          in: query
+          description: With `partition`, add the first offset of each transaction in that partition of this topic.
+          schema: {type: string}
       responses:
         "200":
           description: Success.
@@ -2092,6 +2507,15 @@ paths:
           in: query
           description: The name of the user.
           schema: {type: string}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ChangedQuota'}
       responses:
         "200":
           description: Success.
@@ -2101,6 +2525,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ChangedQuota'}}}
         default: {$ref: '#/components/responses/Failure'}
     get:
       tags: [Security]
@@ -2187,6 +2616,24 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/backup/topics:
+    get:
+      tags: [Backups]
+      operationId: getBackupTopics
+      summary: Lists the topics that have a backup, also deleted ones
+      description: |-
+        It reads one object for each partition.
+
+        Permission: Describe on the cluster.
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BackupTopics'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/snapshots/forget:
     post:
       tags: [Backups]
@@ -2203,6 +2650,15 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Forgotten'}
       responses:
         "200":
           description: Success.
@@ -2212,6 +2668,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Forgotten'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/backup/drills:
     post:
@@ -2290,6 +2751,10 @@ paths:
           description: The name of the new topic.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Make the topic although the backup is known to lack records. Otherwise that is refused, also in a dry run.
+          schema: {type: boolean}
         - name: dry_run
           in: query
           description: Check the request and show its result, but change nothing.
@@ -2298,6 +2763,15 @@ paths:
           in: query
           description: Respond only when all segments are copied. The topic can be used before that.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Cloned'}
       responses:
         "200":
           description: Success.
@@ -2307,6 +2781,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Cloned'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/restore:
     post:
@@ -2328,6 +2807,10 @@ paths:
           description: A time such as `2026-12-24T18:00:00Z`, or `last` for the newest backups.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Make the topic although the backup is known to lack records. Otherwise that is refused, also in a dry run.
+          schema: {type: boolean}
         - name: as
           in: query
           description: The name of the new topic. The default is the old name.
@@ -2344,6 +2827,15 @@ paths:
           in: query
           description: Respond only when all segments are copied. The topic can be used before that.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Cloned'}
       responses:
         "200":
           description: Success.
@@ -2353,6 +2845,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Cloned'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/backup/topics/{topic}/restore:
     post:
@@ -2369,6 +2866,10 @@ paths:
           description: The name of the topic.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Make the topic although the backup is known to lack records. Otherwise that is refused, also in a dry run.
+          schema: {type: boolean}
         - name: as
           in: query
           description: The name of the new topic. The default is the old name.
@@ -2389,6 +2890,15 @@ paths:
           in: query
           description: Respond only when all segments are copied. The topic can be used before that.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Cloned'}
       responses:
         "200":
           description: Success.
@@ -2398,6 +2908,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/Cloned'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors:
     get:
@@ -2503,6 +3018,15 @@ paths:
           in: query
           description: A pattern of the topics to mirror, such as `logs-*`. A new mirror has `*`.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorPlan'}
       responses:
         "200":
           description: Success.
@@ -2512,6 +3036,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorPlan'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/check:
     post:
@@ -2534,7 +3063,7 @@ paths:
           schema: {type: boolean}
         - name: step
           in: query
-          description: 'A step that counts for `result`: copy, consumers, forward, promote, close-source or way-back. Without one, these are copy, consumers and promote.'
+          description: 'A step that counts for `result`: copy, consumers, forward, promote, close-source or way-back. Without one, these are copy, consumers, promote and close-source.'
           schema: {type: array, items: {type: string}}
         - name: topic
           in: query
@@ -2634,6 +3163,15 @@ paths:
           in: query
           description: The name of a mirrored topic.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -2643,6 +3181,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/resume:
     post:
@@ -2659,6 +3202,10 @@ paths:
           description: The name of the mirror.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Resume named topics although they may lack tombstones, or only the source has their late records.
+          schema: {type: boolean}
         - name: all
           in: query
           description: Choose all topics of the mirror for which this is possible.
@@ -2671,6 +3218,15 @@ paths:
           in: query
           description: The name of a mirrored topic.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -2680,6 +3236,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote:
     post:
@@ -2687,7 +3248,7 @@ paths:
       operationId: postMirrorsMirrorPromote
       summary: Takes topics over from the source without a loss
       description: |-
-        The request needs either `topic` or `all`. It begins the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards.
+        The request needs either `topic` or `all`. It begins the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards, so the request is refused while groups read there, or may do so.
 
         Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
@@ -2700,13 +3261,17 @@ paths:
           in: query
           description: Abort the transactions here that are still open in the source.
           schema: {type: boolean}
+        - name: accept_loss
+          in: query
+          description: Go on although groups still read in the source, or the source does not show all its groups.
+          schema: {type: boolean}
         - name: all
           in: query
           description: Choose all topics of the mirror for which this is possible.
           schema: {type: boolean}
         - name: close_source
           in: query
-          description: After the cutover, change the topics in the source so that forgotten producers get an error.
+          description: Whether the topics are closed in the source after the cutover, so that forgotten producers get an error. Without the parameter, those are closed that this request promotes. Later writes to an open topic are never copied.
           schema: {type: boolean}
         - name: dry_run
           in: query
@@ -2720,6 +3285,15 @@ paths:
           in: query
           description: The name of a mirrored topic.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -2729,6 +3303,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote/dry-run:
     post:
@@ -2749,13 +3328,17 @@ paths:
           in: query
           description: Abort the transactions here that are still open in the source.
           schema: {type: boolean}
+        - name: accept_loss
+          in: query
+          description: Go on although groups still read in the source, or the source does not show all its groups.
+          schema: {type: boolean}
         - name: all
           in: query
           description: Choose all topics of the mirror for which this is possible.
           schema: {type: boolean}
         - name: close_source
           in: query
-          description: After the cutover, change the topics in the source so that forgotten producers get an error.
+          description: Whether the topics are closed in the source after the cutover, so that forgotten producers get an error. Without the parameter, those are closed that this request promotes. Later writes to an open topic are never copied.
           schema: {type: boolean}
         - name: timeout_seconds
           in: query
@@ -2774,6 +3357,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote/keep-source:
     post:
@@ -2799,13 +3387,17 @@ paths:
           in: query
           description: Abort the transactions here that are still open in the source.
           schema: {type: boolean}
+        - name: accept_loss
+          in: query
+          description: Go on although groups still read in the source, or the source does not show all its groups.
+          schema: {type: boolean}
         - name: all
           in: query
           description: Choose all topics of the mirror for which this is possible.
           schema: {type: boolean}
         - name: close_source
           in: query
-          description: After the cutover, change the topics in the source so that forgotten producers get an error.
+          description: Whether the topics are closed in the source after the cutover, so that forgotten producers get an error. Without the parameter, those are closed that this request promotes. Later writes to an open topic are never copied.
           schema: {type: boolean}
         - name: dry_run
           in: query
@@ -2819,6 +3411,15 @@ paths:
           in: query
           description: The name of a mirrored topic.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -2828,6 +3429,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote/keep-source/dry-run:
     post:
@@ -2853,13 +3459,17 @@ paths:
           in: query
           description: Abort the transactions here that are still open in the source.
           schema: {type: boolean}
+        - name: accept_loss
+          in: query
+          description: Go on although groups still read in the source, or the source does not show all its groups.
+          schema: {type: boolean}
         - name: all
           in: query
           description: Choose all topics of the mirror for which this is possible.
           schema: {type: boolean}
         - name: close_source
           in: query
-          description: After the cutover, change the topics in the source so that forgotten producers get an error.
+          description: Whether the topics are closed in the source after the cutover, so that forgotten producers get an error. Without the parameter, those are closed that this request promotes. Later writes to an open topic are never copied.
           schema: {type: boolean}
         - name: timeout_seconds
           in: query
@@ -2878,6 +3488,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/revert:
     post:
@@ -2910,6 +3525,15 @@ paths:
           in: query
           description: The name of a mirrored topic.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -2919,6 +3543,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/revert/dry-run:
     post:
@@ -2956,6 +3585,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/failover:
     post:
@@ -2972,6 +3606,10 @@ paths:
           description: The name of the mirror.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Go on although the source still runs.
+          schema: {type: boolean}
         - name: all
           in: query
           description: Choose all topics of the mirror for which this is possible.
@@ -2984,6 +3622,15 @@ paths:
           in: query
           description: The name of a mirrored topic.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -2993,6 +3640,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/failover/dry-run:
     post:
@@ -3009,6 +3661,10 @@ paths:
           description: The name of the mirror.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Go on although the source still runs.
+          schema: {type: boolean}
         - name: all
           in: query
           description: Choose all topics of the mirror for which this is possible.
@@ -3026,6 +3682,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/recopy:
     post:
@@ -3054,6 +3715,15 @@ paths:
           in: query
           description: The name of a mirrored topic.
           schema: {type: array, items: {type: string}}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -3063,6 +3733,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/recopy/dry-run:
     post:
@@ -3096,6 +3771,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/verify:
     post:
@@ -3139,10 +3819,23 @@ paths:
           description: The name of the mirror.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Go on although clients on either side still get their records through the mirror.
+          schema: {type: boolean}
         - name: dry_run
           in: query
           description: Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/MirrorChanged'}
       responses:
         "200":
           description: Success.
@@ -3152,6 +3845,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/delete/dry-run:
     post:
@@ -3168,6 +3866,10 @@ paths:
           description: The name of the mirror.
           required: true
           schema: {type: string}
+        - name: accept_loss
+          in: query
+          description: Go on although clients on either side still get their records through the mirror.
+          schema: {type: boolean}
       responses:
         "200":
           description: Success.
@@ -3177,6 +3879,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/MirrorChanged'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/login:
     get:
@@ -3451,6 +4158,15 @@ paths:
           in: query
           description: The user may do everything.
           schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CreatedUser'}
       responses:
         "200":
           description: Success.
@@ -3460,6 +4176,94 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/CreatedUser'}}}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/users/{user}/password:
+    post:
+      tags: [Security]
+      operationId: postUsersUserPassword
+      summary: Gives a user a new, generated password
+      description: |-
+        Its connections stay open, but its sessions in the web console end. The request needs TLS, because the response has the password.
+
+        Permission: Alter and DescribeConfigs on the cluster. Only a superuser can change the password of a superuser.
+      parameters:
+        - name: user
+          in: path
+          description: The name of the user.
+          required: true
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/NewPassword'}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NewPassword'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/NewPassword'}}}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/users/{user}/delete:
+    post:
+      tags: [Security]
+      operationId: postUsersUserDelete
+      summary: Deletes a user with the ACLs that allow it something, and closes its connections
+      description: 'Permission: Alter and DescribeConfigs on the cluster. Only another superuser can delete a superuser.'
+      parameters:
+        - name: user
+          in: path
+          description: The name of the user.
+          required: true
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/DeletedUser'}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DeletedUser'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/DeletedUser'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/sessions:
     get:
@@ -3535,6 +4339,10 @@ paths:
           in: query
           description: The IP address of the client. The default is `*`, which means all addresses.
           schema: {type: string}
+        - name: literal
+          in: query
+          description: A star inside a name is meant as an ordinary character. Without this, such a name is refused.
+          schema: {type: boolean}
         - name: prefix
           in: query
           description: The ACLs apply to all names that begin with the given ones.
@@ -3547,6 +4355,15 @@ paths:
           in: query
           description: The name of the user. Either this or principal is needed.
           schema: {type: string}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ChangedACLs'}
       responses:
         "200":
           description: Success.
@@ -3556,6 +4373,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ChangedACLs'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/acls/remove:
     post:
@@ -3596,6 +4418,15 @@ paths:
           in: query
           description: The name of the user. Either this or principal is needed.
           schema: {type: string}
+        - name: previewed
+          in: query
+          description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
+          schema: {type: boolean}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ChangedACLs'}
       responses:
         "200":
           description: Success.
@@ -3605,6 +4436,11 @@ paths:
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
+        "412":
+          description: The preview no longer holds.
+          content:
+            application/json:
+              schema: {type: object, properties: {message: {type: string}, preview: {$ref: '#/components/schemas/ChangedACLs'}}}
         default: {$ref: '#/components/responses/Failure'}
   /v1/debug/files/{file}:
     get:
@@ -3874,6 +4710,9 @@ components:
       required: [topic, configs, dry_run]
       properties:
         topic: {type: string}
+        topic_id:
+          description: '`topic_id` is the id of the topic. Only a dry run has it.'
+          type: string
         configs: {type: [array, "null"], items: {$ref: '#/components/schemas/ConfigChange'}}
         dry_run: {type: boolean}
         job_warnings:
@@ -3882,6 +4721,10 @@ components:
           items: {type: string}
         losses:
           description: '`losses` has sentences about the records that the change removes. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
+        short_retentions:
+          description: '`short_retentions` has a sentence for each retention that needs the parameter allow_short_retention.'
           type: array
           items: {type: string}
     ApplicationShare:
@@ -3898,6 +4741,23 @@ components:
         share:
           description: '`share` is from 0 to 1.'
           type: number
+    AwaitedMember:
+      description: AwaitedMember is a member for which a rebalance waits.
+      type: object
+      required: [member, client_id, host, step, seconds_left]
+      properties:
+        member: {type: string}
+        client_id:
+          description: '`client_id` and `host` are empty for a new member that has only asked for its id.'
+          type: string
+        host: {type: string}
+        step:
+          description: '`step` is join, assign, revoke or return.'
+          $ref: '#/components/schemas/RebalanceStep'
+        seconds_left:
+          description: '`seconds_left` is the longest time until the coordinator goes on without the member.'
+          type: integer
+          format: int64
     Backfill:
       description: Backfill describes the incomplete replicas of a node. They store new records, and still fetch old ones.
       type: object
@@ -4022,6 +4882,28 @@ components:
           description: '`last_upload` is the time of the last upload. It is absent if no node has uploaded anything since its start.'
           type: string
           format: date-time
+    BackupTopic:
+      description: BackupTopic is a topic with a backup.
+      type: object
+      required: [topic, id, partitions, records, newest_backup, deleted]
+      properties:
+        topic: {type: string}
+        id: {type: string}
+        partitions: {type: integer, format: int32}
+        records:
+          description: '`records` counts the offsets in the newest backups, also those of markers and of compacted records.'
+          type: integer
+          format: int64
+        newest_backup: {type: string, format: date-time}
+        deleted:
+          description: '`deleted` is set if the cluster no longer has the topic.'
+          type: boolean
+    BackupTopics:
+      description: BackupTopics has the topics that can be restored from the object store, by name.
+      type: object
+      required: [topics]
+      properties:
+        topics: {type: [array, "null"], items: {$ref: '#/components/schemas/BackupTopic'}}
     Blocked:
       description: Blocked is a partition that cannot be changed. The reason includes the remedy.
       type: object
@@ -4144,6 +5026,14 @@ components:
       required: [acls, dry_run]
       properties:
         acls: {type: [array, "null"], items: {$ref: '#/components/schemas/ACL'}}
+        existing:
+          description: '`existing` has those of the new `acls` that the cluster had before.'
+          type: array
+          items: {$ref: '#/components/schemas/ACL'}
+        warnings:
+          description: '`warnings` has sentences about new `acls` that may have no effect, such as one that denies a superuser something.'
+          type: array
+          items: {type: string}
         dry_run: {type: boolean}
     ChangedQuota:
       description: ChangedQuota has the limits that a request has set.
@@ -4388,6 +5278,10 @@ components:
           type: array
           items: {type: string}
         missing_records: {type: integer, format: int64}
+        lost_partitions:
+          description: '`lost_partitions` have no backup, and may have had records. They come back empty.'
+          type: integer
+          format: int64
         compacted:
           description: '`compacted` means that no topic was created: the client must write the records of these backups again.'
           type: boolean
@@ -4609,6 +5503,16 @@ components:
         stuck:
           description: '`stuck`: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause, and at most 10 minutes.'
           type: boolean
+        stuck_cause:
+          description: '`stuck_cause` is rebalance, pending_offsets, open_transaction, quota, no_members or record. docs/reference/health.md#causes-of-a-stuck-partition describes them.'
+          $ref: '#/components/schemas/StuckCause'
+        producer_id:
+          description: '`producer_id` is that of the transaction for which the partition is stuck.'
+          type: integer
+          format: int64
+        transactional_id:
+          description: '`transactional_id` is that of `producer_id`. It needs Describe on the transactional id.'
+          type: string
         waiting:
           description: '`waiting` is known for up to 32 partitions with lag, first for those that stand still.'
           $ref: '#/components/schemas/WaitingRecord'
@@ -4770,6 +5674,10 @@ components:
           description: '`warnings` has sentences about the replication factor, and about settings that do not take effect as given.'
           type: array
           items: {type: string}
+        short_retentions:
+          description: '`short_retentions` has a sentence for each retention that needs the parameter allow_short_retention.'
+          type: array
+          items: {type: string}
     CreatedUser:
       description: CreatedUser is a new user.
       type: object
@@ -4780,6 +5688,10 @@ components:
           description: '`password` is generated, and no later response has it. It is empty after a dry run.'
           type: string
         superuser: {type: boolean}
+        warnings:
+          description: '`warnings` has sentences about what the name brings along, such as ACLs that exist already.'
+          type: array
+          items: {type: string}
         dry_run: {type: boolean}
     DamageReport:
       description: DamageReport is the response to the report of a fault in the backup.
@@ -4945,19 +5857,24 @@ components:
     DeletedGroup:
       description: DeletedGroup describes a group that is deleted.
       type: object
-      required: [group, topics, dry_run]
+      required: [group, topics, offsets, dry_run]
       properties:
         group: {type: string}
         topics:
           description: '`topics` are those on which it had offsets, as far as the user may describe them.'
           type: [array, "null"]
           items: {type: string}
+        offsets:
+          description: '`offsets` are the committed offsets, or the start offsets of a share group.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/DeletedOffset'}
         dry_run: {type: boolean}
     DeletedOffset:
       description: DeletedOffset is the committed offset or start offset that a partition had.
       type: object
-      required: [partition, offset]
+      required: [topic, partition, offset]
       properties:
+        topic: {type: string}
         partition: {type: integer, format: int32}
         offset: {type: integer, format: int64}
     DeletedOffsets:
@@ -4985,7 +5902,10 @@ components:
           type: integer
           format: int64
         under_replicated_partitions: {type: integer, format: int64}
-        records: {type: integer, format: int64}
+        records:
+          description: '`records` counts offsets. So it includes transaction markers, and the records that compaction has removed.'
+          type: integer
+          format: int64
         size_bytes: {type: integer, format: int64}
         cold_bytes:
           description: only in the object store, and not part of `size_bytes`
@@ -5000,6 +5920,13 @@ components:
           type: integer
           format: int64
         dry_run: {type: boolean}
+        groups:
+          description: '`groups` have offsets or members in the topic. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
+        growing:
+          description: '`growing`: the topic has got records since an earlier preview. Confirming this one also deletes those that follow.'
+          type: boolean
         streams_warnings:
           description: '`streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them.'
           type: array
@@ -5011,6 +5938,20 @@ components:
         warning:
           description: '`warning` names a gap in the backup of the topic.'
           type: string
+    DeletedUser:
+      description: DeletedUser is a user that a request has deleted.
+      type: object
+      required: [user, deleted_acls, dry_run]
+      properties:
+        user: {type: string}
+        deleted_acls:
+          description: '`deleted_acls` has the deleted `deleted_acls`, which allowed the user something. Those that deny stay.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/ACL'}
+        warning:
+          description: '`warning` names the nodes on which connections of the user may still be open.'
+          type: string
+        dry_run: {type: boolean}
     Digest:
       description: Digest is a hash of the stored batches of a replica, as a consumer reads them.
       type: object
@@ -5100,9 +6041,10 @@ components:
     Emptied:
       description: Emptied describes the removal of all records of a topic.
       type: object
-      required: [topic, records, partitions, dry_run]
+      required: [topic, topic_id, records, partitions, dry_run]
       properties:
         topic: {type: string}
+        topic_id: {type: string}
         records:
           description: '`records` is the number of removed offsets. Markers of transactions and gaps count, too.'
           type: integer
@@ -5140,6 +6082,9 @@ components:
       required: [topic, partitions, dry_run]
       properties:
         topic: {type: string}
+        topic_id:
+          description: '`topic_id` is the id of the topic. Only a dry run has it.'
+          type: string
         partitions: {type: integer, format: int32}
         dry_run: {type: boolean}
         streams_warnings:
@@ -5341,6 +6286,14 @@ components:
         events:
           description: '`events` is absent if the coordinator does not tell them.'
           $ref: '#/components/schemas/GroupEvents'
+        awaited_members:
+          description: '`awaited_members` has up to 20 members for which a rebalance waits.'
+          type: array
+          items: {$ref: '#/components/schemas/AwaitedMember'}
+        throttled_consumers:
+          description: '`throttled_consumers` has up to 20 consumers that a quota has throttled in the last seconds, while the group had lag.'
+          type: array
+          items: {$ref: '#/components/schemas/ThrottledConsumer'}
     GroupEvent:
       description: GroupEvent is the beginning of a rebalance, or a request to shut down. Its texts are cut after 255 bytes.
       type: object
@@ -6238,6 +7191,16 @@ components:
         key_base64: {type: [string, "null"], contentEncoding: base64}
         value: {}
         value_base64: {type: [string, "null"], contentEncoding: base64}
+    NewPassword:
+      description: NewPassword is the new password of a user.
+      type: object
+      required: [user, dry_run]
+      properties:
+        user: {type: string}
+        password:
+          description: '`password` is generated, and no later response has it. It is empty after a dry run.'
+          type: string
+        dry_run: {type: boolean}
     NewRecord:
       description: NewRecord is a record as 'chronik consume --json' prints it. It needs `value` or `value_base64`.
       type: object
@@ -6323,6 +7286,9 @@ components:
         draining:
           description: '`draining`: its replicas move to other nodes.'
           type: boolean
+        drained:
+          description: '`drained`: it is draining, and has no replica or leadership left.'
+          type: boolean
         isolated:
           description: '`isolated`: it runs, but reaches no other node.'
           type: boolean
@@ -6380,6 +7346,9 @@ components:
           $ref: '#/components/schemas/Maintenance'
         draining:
           description: '`draining`: its replicas move to other nodes.'
+          type: boolean
+        drained:
+          description: '`drained`: it is draining, and has no replica or leadership left.'
           type: boolean
         isolated:
           description: '`isolated`: it runs, but reaches no other node.'
@@ -6871,6 +7840,16 @@ components:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
         quotas: {type: array, items: {$ref: '#/components/schemas/Quota'}}
+    ReadmittedNode:
+      description: ReadmittedNode is a node id that may join the cluster.
+      type: object
+      required: [node, changed, dry_run]
+      properties:
+        node: {type: integer, format: int32}
+        changed:
+          description: '`changed` is set if the id was refused until this request.'
+          type: boolean
+        dry_run: {type: boolean}
     Rebalance:
       description: Rebalance has the moves that spread replicas and leaderships evenly. The work is complete when no move is under way or planned.
       type: object
@@ -6907,6 +7886,9 @@ components:
         excess:
           description: '`excess` is set if nothing can be moved and the leaderships are not even.'
           $ref: '#/components/schemas/LeaderImbalance'
+    RebalanceStep:
+      type: string
+      enum: [join, assign, revoke, return]
     Records:
       description: Records is the result of a search.
       type: object
@@ -7015,6 +7997,10 @@ components:
           description: '`silent` are the nodes whose refusals are missing. They did not answer, or run a release before 0.10.'
           type: [array, "null"]
           items: {type: integer, format: int32}
+        since:
+          description: '`since` is the time from which on the other nodes have all their refusals. A node forgets them when it restarts, and keeps only the latest. It is absent if a node does not tell, such as one of a release before 0.11.'
+          type: string
+          format: date-time
     RefusedCertificate:
       description: RefusedCertificate is a certificate that another node refuses, so the two nodes are not connected.
       type: object
@@ -7375,9 +8361,10 @@ components:
     ResetOffset:
       description: ResetOffset is the change of one partition. `before` is -1 without a committed offset.
       type: object
-      required: [topic, partition, before, after, high_watermark]
+      required: [topic, topic_id, partition, before, after, high_watermark]
       properties:
         topic: {type: string}
+        topic_id: {type: string}
         partition: {type: integer, format: int32}
         before: {type: integer, format: int64}
         after: {type: integer, format: int64}
@@ -7623,6 +8610,13 @@ components:
         partition: {type: integer, format: int32}
         offset: {type: integer, format: int64}
         dry_run: {type: boolean}
+        others:
+          description: '`others` are the further places of a tombstone whose key is in several partitions.'
+          type: array
+          items: {$ref: '#/components/schemas/SentPlace'}
+        ticket:
+          description: '`ticket` comes with a dry run. It is for the parameter ticket of the same request.'
+          type: string
         key_schema_id:
           description: '`key_schema_id` and `value_schema_id` are the ids of the schemas with which JSON was encoded.'
           type: integer
@@ -7632,6 +8626,13 @@ components:
           description: '`warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record.'
           type: array
           items: {type: string}
+    SentPlace:
+      description: SentPlace is a further place of a new record.
+      type: object
+      required: [partition, offset]
+      properties:
+        partition: {type: integer, format: int32}
+        offset: {type: integer, format: int64}
     Session:
       description: Session is a sign-in at the web console.
       type: object
@@ -7749,17 +8750,28 @@ components:
         topic: {type: string}
         partition: {type: integer, format: int32}
         offset:
-          description: '`offset` is that of the record. `before` and `after` are the committed offsets.'
+          description: '`offset` is that of the record. `before` and `after` are the committed offsets. `before` is -1 without one. `offset` and `after` are -1 in a dry run that names no record.'
           type: integer
           format: int64
         before: {type: integer, format: int64}
         after: {type: integer, format: int64}
+        next:
+          description: '`next` has the group''s next 20 records, in a dry run that names none. Keys and values are cut after 200 bytes, also in `record` and `passed_over`.'
+          type: array
+          items: {$ref: '#/components/schemas/StoredRecord'}
+        record:
+          description: '`record` is the named record.'
+          $ref: '#/components/schemas/StoredRecord'
+        passed_over:
+          description: '`passed_over` has the records from the committed offset up to the named one. The group does not get them either.'
+          type: array
+          items: {$ref: '#/components/schemas/StoredRecord'}
         members:
           description: '`members` must stop before the record can be skipped. Only a dry run succeeds with members.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Member'}
         copy:
-          description: '`copy` is the place of the copy, if one is wanted.'
+          description: '`copy` is the place of the named record''s copy, if one is wanted. The copies of `passed_over` precede it.'
           $ref: '#/components/schemas/Sent'
         dry_run: {type: boolean}
     SkippedTopic:
@@ -7915,7 +8927,7 @@ components:
     Stuck:
       description: Stuck sums up the stuck partitions of a group.
       type: object
-      required: [partitions, topic, partition, offset, seconds]
+      required: [partitions, topic, partition, offset, seconds, cause]
       properties:
         partitions: {type: integer, format: int64}
         topic:
@@ -7923,10 +8935,16 @@ components:
           type: string
         partition: {type: integer, format: int32}
         offset:
-          description: '`offset` is that of the waiting record. If that is not known, it is the committed one.'
+          description: '`offset` is that of the next record. If that is not known, it is the committed one. A consumer may fail at a later record.'
           type: integer
           format: int64
         seconds: {type: integer, format: int64}
+        cause:
+          description: '`cause` is that partition''s stuck_cause.'
+          $ref: '#/components/schemas/StuckCause'
+    StuckCause:
+      type: string
+      enum: [rebalance, pending_offsets, open_transaction, quota, no_members, record]
     Survival:
       description: Survival says after which further loss every partition would still have a majority. Only replicas that are in sync count.
       type: object
@@ -7991,6 +9009,17 @@ components:
           description: '`pause_seconds` is the rest of its longest pause.'
           type: integer
           format: int64
+    ThrottledConsumer:
+      description: ThrottledConsumer is a client of a group that a quota slows.
+      type: object
+      required: [client_id, host]
+      properties:
+        client_id: {type: string}
+        host: {type: string}
+        quotas:
+          description: '`quotas` has the quotas that apply to it. It is missing without DescribeConfigs on the cluster.'
+          type: array
+          items: {$ref: '#/components/schemas/Quota'}
     Tiers:
       description: Tiers describes whether a node can use the object store that has the remote segments.
       type: object
@@ -8087,7 +9116,10 @@ components:
           type: integer
           format: int64
         under_replicated_partitions: {type: integer, format: int64}
-        records: {type: integer, format: int64}
+        records:
+          description: '`records` counts offsets. So it includes transaction markers, and the records that compaction has removed.'
+          type: integer
+          format: int64
         size_bytes: {type: integer, format: int64}
         cold_bytes:
           description: only in the object store, and not part of `size_bytes`
@@ -8253,6 +9285,10 @@ components:
         ends:
           description: the events that end the transaction
           type: string
+        first_offset:
+          description: '`first_offset` is that of its first record in the partition of the request, if it has one there. Consumers with read_committed wait at the lowest one.'
+          type: integer
+          format: int64
     TransactionList:
       description: TransactionList has the transactions that the user may see.
       type: object

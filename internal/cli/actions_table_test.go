@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/test/lib/harness/inproc"
@@ -200,7 +201,6 @@ var actions = []action{
 		commands: []string{"cluster upgrade finalize"},
 	},
 	{op: adminapi.InitCluster{}, request: "/v1/cluster/init", commands: []string{"cluster init"}},
-	{op: adminapi.SetLogLevel{}, request: "/v1/debug/log-level?level=debug&node=1", commands: []string{"debug log-level"}},
 
 	{
 		op: adminapi.CreateMirror{}, request: "/v1/mirrors/n?topics=bills&from=SOURCE", commands: []string{"mirror create"},
@@ -260,6 +260,7 @@ var withoutRow = map[string]string{
 	"schema register": setsItsArguments, "schema import": setsItsArguments, "schema takeover": setsItsArguments,
 	"schema compatibility": setsItsArguments, "schema mode": setsItsArguments, "mirror forward": setsItsArguments,
 	"ReadmitNode": setsItsArguments, "cluster readmit": setsItsArguments,
+	"SetLogLevel": setsItsArguments, "debug log-level": setsItsArguments,
 }
 
 const setsItsArguments = "it sets the value in its arguments, whatever the present one is"
@@ -354,7 +355,7 @@ func withMirror(lines ...string) func(*testing.T) *operator {
 		running("topic create orders --partitions 1", "topic create bills --partitions 1")(source)
 		o.source = source.kafka
 		o.shows("mirror create m --topics orders --from " + o.source)
-		o.awaitState("mirror m: orders live")
+		o.awaitText("mirror status m", api.MirrorStateMirroring)
 		running(lines...)(o)
 		return o
 	}

@@ -94,7 +94,7 @@ func TestRoutesDoWhatTheyShowed(t *testing.T) {
 				o.mustPost(path, preview)
 			}
 			o.postAndHangUp(path, preview)
-			o.postFor(path, preview) // it is refused if the first one has acted
+			t.Log(o.postFor(path, preview)) // it is refused if the first one has acted
 			o.awaitState(a.want)
 
 			if a.moves != nil {

@@ -39,8 +39,7 @@ func TestFinalStepsAskAtATerminal(t *testing.T) {
 	testkit.NoErr(t, cl.BeginTransaction())
 	testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
 	for _, line := range []string{
-		"group reset billing --topic orders --to latest", "group delete billing", "txn abort pay", "user delete anna",
-		"cert revoke 1f",
+		"group reset billing --topic orders --to latest", "group delete billing", "txn abort pay", "cert revoke 1f",
 	} {
 		o.answering("no", line, 1, testkit.MaskDurations)
 	}

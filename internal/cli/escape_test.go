@@ -78,6 +78,7 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 		t.Error("no metric has the group")
 	}
 	o.transcript.Mask("\u202e", "<U+202E>")
+	o.shows("group reset a\u202eb --topic orders --create --to 0")
 	o.answering("no", "group delete a\u202eb", 1)
 
 	o.shows("group reset plain --topic orders --create --to earliest")

@@ -107,6 +107,6 @@ func TestCompactWarnsOfWaitingJobs(t *testing.T) {
 func TestRemovedDeadLettersAreNamed(t *testing.T) {
 	o := withStalePrices(t)
 	o.shows("group dismiss jobs 0:0")
-	o.shows("topic empty dlq.jobs")
+	o.shows("topic empty dlq.jobs --force")
 	o.says("group dead-letters jobs")
 }

@@ -163,7 +163,8 @@ func TestCommandsNameBlockedDeadLetters(t *testing.T) {
 	o.says("group dead-letters jobs", "'chronik topic alter dlq.plain")
 	o.says("group retry jobs --all")
 	o.awaitNoMembers("jobs")
-	o.refuses("group delete jobs", "--delete-config")
+	o.refuses("group delete jobs", "dlq.plain")
+	o.refuses("group delete jobs --force", "--delete-config")
 	o.refuses("group reset jobs --topic orders --to earliest")
 }
 
@@ -202,7 +203,7 @@ func TestRetryOfACopyKeepsSchemaIDs(t *testing.T) {
 	o.produce(&kgo.Record{Topic: "orders", Key: []byte("k"), Value: []byte("v"), Headers: ids})
 	o.work(1, kgo.AckReject)
 	o.awaitText("group dead-letters jobs", "0:0 waiting")
-	o.shows("topic empty orders")
+	o.shows("topic empty orders --force")
 
 	o.says("group retry jobs 0:0")
 	got := o.work(1, kgo.AckAccept)[0].Headers
@@ -248,7 +249,7 @@ func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
 	o := withDeadLetters(t)
 	o.work(5, kgo.AckReject)
 	o.awaitText("group dead-letters jobs", "0:4 waiting")
-	o.shows("topic delete orders")
+	o.shows("topic delete orders --force")
 	o.shows("topic create orders --partitions 1")
 	o.produce(&kgo.Record{Topic: "orders", Value: []byte("new")})
 	o.awaitNoMembers("jobs")

@@ -5,6 +5,8 @@ package cli
 import (
 	"net/http"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestPendingDeadLettersAreNotDeleted(t *testing.T) {
@@ -30,6 +32,21 @@ func TestPendingDeadLettersAreNotDeleted(t *testing.T) {
 	o.shows("topic empty orders --force")
 	o.mustPost("/v1/groups/delete?group=jobs&force=true", "")
 	o.says("topic delete orders", "billing")
+}
+
+func TestTopicOfRunningConsumerIsNotDeleted(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create bills")
+	member := o.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))
+	member.PollFetches(t.Context())
+
+	o.refuses("topic delete bills orders", "billing")
+	if status, text := o.postFor("/v1/topics/orders/delete", ""); status != http.StatusConflict {
+		t.Errorf("the admin API: %d %s", status, text)
+	}
+	o.shows("topic delete bills")
+	member.Close()
+	o.shows("topic delete orders")
 }
 
 func TestStateOfRunningStreamsApplicationIsNotDeleted(t *testing.T) {

@@ -59,6 +59,6 @@ func PrintDeleted(w io.Writer, out *ui.Result, kind string, done []operate.Delet
 
 // RegisterForce adds the flag for operate.Cluster.Force to a command that deletes something.
 func RegisterForce(c *cobra.Command, force *bool) {
-	c.Flags().BoolVar(force, "force", false, "go on even if pending dead-letter records, or a running Streams "+
-		"application, need what is deleted")
+	c.Flags().BoolVar(force, "force", false,
+		"go on even if running applications or pending dead-letter records need what is deleted")
 }

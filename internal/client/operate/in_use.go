@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,8 +22,8 @@ import (
 // This file finds who still needs a topic or a group that is to be deleted. It knows only the groups that the user may
 // describe. Cluster.Force overrides its refusals.
 
-// checkUnused refuses the deletion of topics that pending dead-letter records need, and that of the internal topics of
-// a running Streams application.
+// checkUnused refuses the deletion of topics that running consumers or Streams applications use, or that pending
+// dead-letter records need.
 func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
 	if c.Force {
 		return nil
@@ -31,8 +32,14 @@ func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
 		return err
 	}
 
-	// An application without a coordinator does not run, and StreamsWarnings names the failure.
-	described, _ := c.allStreamsGroups(ctx)
+	if err := c.checkNoConsumers(ctx, topics); err != nil {
+		return err
+	}
+
+	described, err := c.allStreamsGroups(ctx)
+	if err != nil {
+		return errUnchecked("running Streams applications", err)
+	}
 	for _, name := range slices.Sorted(maps.Keys(described)) {
 		g := described[name].value
 		at := slices.IndexFunc(topics, func(topic string) bool { return slices.Contains(g.internal, topic) })
@@ -42,6 +49,52 @@ func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
 		}
 	}
 	return nil
+}
+
+// checkNoConsumers refuses while a consumer group reads one of the topics. Java and librdkafka keep their positions in
+// memory, so they would skip the first records of a new topic of that name. Share groups have no such position.
+func (c *Cluster) checkNoConsumers(ctx context.Context, topics []string) error {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	groups, failed := c.Groups(ctx, false)
+
+	for _, k := range []*kind{classicKind, consumerKind, streamsKind} {
+		var running []string
+		for _, g := range groups {
+			if g.Kind == k.name && g.State != "Empty" {
+				running = append(running, g.Group)
+			}
+		}
+		if len(running) == 0 {
+			continue
+		}
+
+		described := askAboutAll(ctx, c, running, k.describe)
+		for _, name := range running {
+			if a := described[name]; isSilent(a.err) {
+				failed = cmp.Or(failed, groupError(name, a.err))
+			} else if topic := firstRead(a.value, topics); topic != "" {
+				err := api.Errorf(api.ErrConflict, "nothing was deleted: consumers of group %s read %s, and would miss "+
+					"the first records of a new topic of this name; stop them first", name, topic)
+				return hint.With(err, "'chronik group describe "+name+" --members' shows them; --force goes on anyway")
+			}
+		}
+	}
+	if failed != nil {
+		return errUnchecked("running consumers", failed)
+	}
+	return nil
+}
+
+// firstRead returns the first of the topics that a member reads, or "". The group is nil if it is not known.
+func firstRead(g *adminapi.GroupDetail, topics []string) string {
+	for _, topic := range topics {
+		reads := func(m adminapi.Member) bool { return len(m.Assignment[topic]) > 0 || slices.Contains(m.Topics, topic) }
+		if g != nil && slices.ContainsFunc(g.Members, reads) {
+			return topic
+		}
+	}
+	return ""
 }
 
 // readers returns the groups that have offsets or members in each of the topics. It returns a warning if it may lack
@@ -78,7 +131,7 @@ func (c *Cluster) checkRedrives(ctx context.Context, topics []string, removes fu
 	}
 	groups, err := c.groupsWithSettings(ctx)
 	if err != nil {
-		return errUncheckedDeadLetters(err)
+		return errUnchecked(pendingRecords, err)
 	}
 	users, err := c.deadLetterTopicsOf(ctx, groups...)
 	if err != nil {
@@ -120,7 +173,7 @@ func (c *Cluster) deadLetterTopicsOf(ctx context.Context, groups ...string) (map
 	}
 	layers, err := c.SettingLayers(ctx, kmsg.ConfigResourceTypeGroupConfig, groups...)
 	if err != nil {
-		return nil, errUncheckedDeadLetters(err)
+		return nil, errUnchecked(pendingRecords, err)
 	}
 
 	topics := map[string]string{}
@@ -156,30 +209,35 @@ func (c *Cluster) checkPending(ctx context.Context, group string, loses func(*De
 	case errors.Is(err, kerr.UnknownTopicOrPartition): // the dead-letter topic is gone already
 		return nil
 	case err != nil:
-		return errUncheckedDeadLetters(err)
+		return errUnchecked(pendingRecords, err)
 	}
 
-	pending := scan.Unwritten
+	pending := int64(0)
 	for i := range scan.Found {
 		if loses(&scan.Found[i]) {
 			pending++
 		}
 	}
 	switch {
+	case scan.Unwritten > 0:
+		err := api.Errorf(api.ErrConflict, "nothing was deleted: share group %s has %s", group,
+			amountOf(scan.Unwritten, "unwritten dead-letter record"))
+		return hint.With(err, strings.Join(scan.Warnings, " "))
 	case pending > 0:
 		err := api.Errorf(api.ErrConflict, "nothing was deleted: share group %s has %s, which could not be redriven "+
 			"afterwards; redrive or dismiss them first", group, amountOf(pending, "pending dead-letter record"))
 		return hint.With(err, "'chronik group dead-letters "+group+"' lists them; --force gives them up")
 	case scan.More:
-		return errUncheckedDeadLetters(fmt.Errorf("share group %s has too many", group))
+		return errUnchecked(pendingRecords, fmt.Errorf("share group %s has too many", group))
 	}
 	return nil
 }
 
 func anyDeadLetter(*DeadLetter) bool { return true }
 
-func errUncheckedDeadLetters(cause error) error {
-	err := api.Errorf(cause, "nothing was deleted, because pending dead-letter records could not be ruled out: %s",
-		kafkaerr.Text(cause))
+const pendingRecords = "pending dead-letter records"
+
+func errUnchecked(what string, cause error) error {
+	err := api.Errorf(cause, "nothing was deleted, because %s could not be ruled out: %s", what, kafkaerr.Text(cause))
 	return hint.With(err, "--force goes on without this check")
 }

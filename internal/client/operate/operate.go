@@ -30,7 +30,7 @@ import (
 // Cluster is a cluster as one user sees it.
 type Cluster struct {
 	Records *records.Client
-	// Force lets deletions go on although dead-letter records or Streams applications need what they delete.
+	// Force lets deletions go on although running applications or pending dead-letter records need what they delete.
 	Force bool
 
 	client *kgo.Client

@@ -39,7 +39,7 @@ func FuzzQuery(f *testing.F) {
 			good(err, err == nil && (s.MaxBytes <= maxCutBytes || s.Limit == 1))
 		}
 		if req := (adminapi.ResetOffsets{}); adminapi.Parse(r, &req) == nil {
-			reset, err := resetOf(req.OffsetReset, now)
+			reset, err := resetOf(t.Context(), req.OffsetReset, now)
 			good(err, err == nil && reset.To.Offset >= 0)
 			partitions, err := partitionsOf(req.Partitions)
 			good(err, len(partitions) == 0 || slices.Min(partitions) >= 0)

@@ -258,7 +258,8 @@ func responses(m *model, d *extra, r *operation) mapping {
 		refer("403", "NoPermission")
 	}
 	if r.TakesPreview() {
-		outdated := jsonContent(schemaOf(m.named("adminapi.Outdated")))
+		fields := mapping{{"message", flowing{mapping{{"type", "string"}}}}, {"preview", schemaOf(r.answers[0])}}
+		outdated := jsonContent(mapping{{"type", "object"}, {"properties", fields}})
 		all.add("412", mapping{{"description", "The preview no longer holds."}, {"content", outdated}})
 	}
 	refer("default", "Failure")

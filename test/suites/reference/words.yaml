@@ -136,8 +136,8 @@ parameters:
   "{path}": The rest of the path. It may have slashes.
   dry_run: Check the request and show its result, but change nothing.
   force: >-
-    Go on even if pending dead-letter records could not be redriven afterwards, or if a running Streams application has
-    its state in the topic.
+    Go on even if pending dead-letter records could not be redriven afterwards, or if running applications use a topic
+    that is deleted.
   previewed: >-
     The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that
     this preview does not show.

@@ -991,7 +991,7 @@ export interface Emptied {
   records: number;
   partitions: EmptiedPartition[] | null;
   dry_run: boolean;
-  /** `warnings` names the groups that have not consumed the records. Only a dry run looks for them. */
+  /** `warnings` names the groups that have not consumed the records. After the removal, it names the stopped ones that could not be moved to the first record that stays. */
   warnings?: string[];
 }
 

@@ -49,6 +49,20 @@ func TestTopicOfRunningConsumerIsNotDeleted(t *testing.T) {
 	o.shows("topic delete orders")
 }
 
+// With its default auto.offset.reset, a group whose offset is deleted would start at the end.
+func TestGroupsKeepTheRecordsThatStay(t *testing.T) {
+	t.Parallel()
+	o := withGroup(t)
+	const deletion = "topic delete-records orders --partition 0 --before "
+	o.says(deletion + "3")
+	o.awaitState("group billing: orders-0 at 3")
+
+	member := o.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+	member.PollFetches(t.Context())
+	o.changesNothing("a refused deletion", func() { o.refuses(deletion+"4", "billing") })
+	o.says(deletion + "4 --force")
+}
+
 func TestStateOfRunningStreamsApplicationIsNotDeleted(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create stock --partitions 2")

@@ -149,7 +149,12 @@ function EmptyDialog(props: Props & { close: () => void }) {
           <Warnings sentences={items(plan.warnings)} />
         </>
       )}
-      result={(answer) => <p>Removed {counted(answer.records, "record")}.</p>}
+      result={(answer) => (
+        <>
+          <p>Removed {counted(answer.records, "record")}.</p>
+          <Warnings sentences={items(answer.warnings)} />
+        </>
+      )}
       confirm={topic}
       done="The records are removed."
       onDone={props.onDone}

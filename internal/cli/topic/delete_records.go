@@ -121,6 +121,7 @@ func (f *recordDeletion) run(c *cobra.Command, b *connect.Bootstrap, topic strin
 		if err != nil {
 			return err
 		}
+		ui.Warn(c.ErrOrStderr(), done.Warnings...)
 		return f.report(c.OutOrStdout(), done)
 	})
 }

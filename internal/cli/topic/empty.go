@@ -12,8 +12,8 @@ import (
 )
 
 const emptyLong = "Remove all records of a topic. It keeps its partitions, its settings and its schemas.\n\n" +
-	"Records that arrive after the count stay. A consumer that has not read all records loses them, and continues " +
-	"as its auto.offset.reset says. The command warns of such groups. `chronik topic delete-records` deletes only " +
+	"Records that arrive after the count stay. The command warns of groups that have not read all records. It moves the " +
+	"stopped ones to the first record that stays. `chronik topic delete-records` deletes only " +
 	"the records before an offset or a time.\n\n" +
 	"A topic with cleanup.policy=compact cannot be emptied. First set retention.ms and retention.bytes to -1, so " +
 	"that retention deletes no old keys, and the policy to compact,delete. Set all three back afterwards.\n\n" +
@@ -52,6 +52,7 @@ func newEmpty(b *connect.Bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				ui.Warn(c.ErrOrStderr(), done.Warnings...)
 				return out.Print(c.OutOrStdout(), done, "removed %s", recordsText(done))
 			})
 		},

@@ -86,7 +86,8 @@ type Emptied struct {
 	Records    int64              `json:"records"`
 	Partitions []EmptiedPartition `json:"partitions"`
 	DryRun     bool               `json:"dry_run"`
-	// Warnings names the groups that have not consumed the records. Only a dry run looks for them.
+	// Warnings names the groups that have not consumed the records. After the removal, it names the stopped ones that
+	// could not be moved to the first record that stays.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -221,6 +221,9 @@ const measureTimeout = 5 * time.Second
 // sizes, that is the size of all remote records. It returns an error if a topic does not exist, is internal, or
 // is still needed.
 func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicToDelete, error) {
+	if slices.Contains(names, "") {
+		return nil, api.Errorf(api.ErrInput, "nothing was deleted: the name of a topic is empty")
+	}
 	details, err := c.adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return nil, err

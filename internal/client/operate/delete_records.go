@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/client/kafkaerr"
 )
 
 // removal says which records removeRecords removes.
@@ -88,46 +87,4 @@ func newStarts(plan *adminapi.Emptied) map[int32]int64 {
 		starts[p.Partition] = p.After
 	}
 	return starts
-}
-
-// unreadWarnings names the groups that have not consumed records that a dry run would remove. It knows only the groups
-// that the user may describe. A failure causes a warning, because the removal may be the remedy for it.
-func (c *Cluster) unreadWarnings(ctx context.Context, plan *adminapi.Emptied) (warnings []string) {
-	if plan.Records == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
-	defer cancel()
-	groups, failed := c.Groups(ctx, false)
-	positions, err := c.detailsOf(ctx, groups, plan.Topic)
-	if failed == nil {
-		failed = err
-	}
-
-	removed := map[int32]adminapi.EmptiedPartition{}
-	for _, p := range plan.Partitions {
-		removed[p.Partition] = p
-	}
-	for _, g := range groups {
-		var unread int64
-		for _, at := range positions[g.Group].Partitions {
-			if p := removed[at.Partition]; at.State != api.LagUnassigned {
-				unread += max(0, p.After-max(p.Before, at.Committed))
-			}
-		}
-		switch {
-		case unread == 0:
-		case g.Kind == adminapi.KindShare: // it may have finished records beyond its start offset
-			warnings = append(warnings, fmt.Sprintf("share group %q has not finished up to %d of these records", g.Group,
-				unread))
-		default:
-			warnings = append(warnings, fmt.Sprintf("consumer group %q has not consumed %d of these records; it "+
-				"continues as its auto.offset.reset says", g.Group, unread))
-		}
-	}
-	warnings = limitWarnings(warnings)
-	if failed != nil {
-		warnings = append(warnings, "not all groups could be checked for unconsumed records: "+kafkaerr.Text(failed))
-	}
-	return warnings
 }

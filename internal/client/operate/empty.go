@@ -48,6 +48,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 	sizes, _ := c.Records.Sizes(ctx, topic) // without those of silent leaders
 	out := &adminapi.Emptied{Topic: topic, TopicID: t.ID.String(), DryRun: dryRun}
 	var trial, ends kadm.Offsets
+	keeping := map[int32]bool{}
 	for _, p := range partitions {
 		size, ok := sizes.Of(topic, p)
 		if !ok {
@@ -60,6 +61,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 		row := adminapi.EmptiedPartition{Partition: p, Before: size.Start, After: start}
 		out.Partitions = append(out.Partitions, row)
 		out.Records += start - size.Start
+		keeping[p] = start < size.End
 		trial.AddOffset(topic, p, 0, -1)
 		ends.AddOffset(topic, p, start, -1)
 	}
@@ -84,13 +86,14 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 		return nil, err
 	}
 	if dryRun {
-		out.Warnings = c.unreadWarnings(ctx, out)
-		return out, nil
+		out.Warnings, err = c.previewUnread(ctx, out, keeping)
+		return out, err
 	}
 	if failed, err := c.deleteRecords(ctx, ends); err != nil {
 		return nil, fmt.Errorf("%s topic %s: the partitions %v may still have their records: %w", r.action, topic,
 			failed, err)
 	}
+	out.Warnings = c.moveBehind(ctx, out)
 	return out, nil
 }
 

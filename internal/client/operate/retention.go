@@ -27,6 +27,8 @@ func ShortRetentions(settings map[string]*string) (doubts []string) {
 		}
 
 		switch {
+		case n == 0 && (strings.HasSuffix(name, "retention.ms") || strings.HasSuffix(name, "retention.bytes")):
+			doubts = append(doubts, name+"=0 keeps nothing; for no limit, write -1")
 		case strings.HasSuffix(name, "retention.ms"):
 			doubts = append(doubts, fmt.Sprintf("%s=%d is a retention of only %[2]d ms; for days, write %[2]dd", name, n))
 		case strings.HasSuffix(name, "retention.bytes"):

@@ -1,0 +1,129 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/kafkaerr"
+)
+
+// A consumer whose next record is deleted continues as its auto.offset.reset says. By default that is the end, so it
+// also skips all records that stay. This file moves stopped groups to the first of these, and finds the running ones.
+// It knows only the groups that the user may describe.
+
+// groupBehind is a group that has not consumed some of the records that a removal deletes.
+type groupBehind struct {
+	name    string
+	kind    *kind
+	unread  int64
+	running bool
+	// starts has the new log start offset of each partition in which the group has committed a lower one.
+	starts kadm.Offsets
+}
+
+// groupsBehind returns the groups that have not consumed the records of a plan. The error says that some may be missing.
+func (c *Cluster) groupsBehind(ctx context.Context, plan *adminapi.Emptied) (all []groupBehind, _ error) {
+	if plan.Records == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	groups, missing := c.Groups(ctx, false)
+	positions, err := c.detailsOf(ctx, groups, plan.Topic)
+
+	removed := map[int32]adminapi.EmptiedPartition{}
+	for _, p := range plan.Partitions {
+		removed[p.Partition] = p
+	}
+	for _, listed := range groups {
+		detail := positions[listed.Group]
+		g := groupBehind{name: listed.Group, kind: kindNamed(listed.Kind), running: len(detail.Members) > 0}
+		for _, at := range detail.Partitions {
+			p := removed[at.Partition]
+			if at.State != api.LagUnassigned {
+				g.unread += max(0, p.After-max(p.Before, at.Committed))
+			}
+			if 0 <= at.Committed && at.Committed < p.After && !at.RedriveState && g.kind != shareKind {
+				g.starts.AddOffset(plan.Topic, at.Partition, p.After, -1)
+			}
+		}
+		if g.unread > 0 {
+			all = append(all, g)
+		}
+	}
+	return all, cmp.Or(missing, err)
+}
+
+func kindNamed(name string) *kind {
+	for _, k := range kinds {
+		if k.name == name {
+			return k
+		}
+	}
+	return classicKind
+}
+
+// previewUnread returns the warnings about the groups that a plan harms. It refuses if running consumers would skip
+// records that stay in one of the partitions in keeping. A failure causes only a warning, because the removal may be
+// the remedy for it.
+func (c *Cluster) previewUnread(
+	ctx context.Context, plan *adminapi.Emptied, keeping map[int32]bool,
+) (warnings []string, _ error) {
+	behind, failed := c.groupsBehind(ctx, plan)
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+
+	for _, g := range behind {
+		if g.kind == shareKind { // it may have finished records beyond its start offset
+			warnings = append(warnings, fmt.Sprintf("share group %q has not finished up to %d of these records", g.name,
+				g.unread))
+			continue
+		}
+		for partition := range g.starts[plan.Topic] {
+			if g.running && keeping[partition] && !c.Force {
+				err := api.Errorf(api.ErrConflict, "nothing was deleted: the consumers of group %s have not read %d of "+
+					"these records, and could then skip those that stay, too; stop them first", g.name, g.unread)
+				return nil, hint.With(err, "a stopped group is moved to the first record that stays; --force goes on anyway")
+			}
+		}
+
+		var trial kadm.Offsets
+		trial.AddOffset(plan.Topic, -1, 0, -1) // it changes nothing, as in a reset
+		next := "it continues as its auto.offset.reset says, and may skip later records, too"
+		if !g.running && len(g.starts) > 0 && c.setOffsets(ctx, g.name, g.kind, trial) == nil {
+			next = "it is moved to the first record that stays"
+		}
+		warnings = append(warnings, fmt.Sprintf("consumer group %q has not consumed %d of these records; %s", g.name,
+			g.unread, next))
+	}
+
+	warnings = limitWarnings(warnings)
+	if failed != nil {
+		warnings = append(warnings, "not all groups could be checked for unconsumed records: "+kafkaerr.Text(failed))
+	}
+	return warnings, nil
+}
+
+// moveBehind moves the stopped groups to the new log start offsets. It returns warnings about those that stay behind.
+func (c *Cluster) moveBehind(ctx context.Context, done *adminapi.Emptied) (warnings []string) {
+	behind, _ := c.groupsBehind(ctx, done) // the preview has named such a failure
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+
+	for _, g := range behind {
+		if g.running || len(g.starts) == 0 {
+			continue
+		}
+		if err := c.setOffsets(ctx, g.name, g.kind, g.starts); err != nil {
+			warnings = append(warnings, fmt.Sprintf("consumer group %q was not moved, so it may skip later records: %s",
+				g.name, kafkaerr.Text(err)))
+		}
+	}
+	return limitWarnings(warnings)
+}

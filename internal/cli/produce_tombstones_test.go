@@ -30,6 +30,21 @@ func (o *operator) withScatteredKeys(topic string) {
 	o.putKey(topic, "b", 5)
 }
 
+// After partitions were added, an export may have the newer value of a key first.
+func TestOlderValueOfAnotherPartitionIsNotCopiedLast(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create prices --partitions 2 --config cleanup.policy=compact")
+	const export = `{"partition":1,"offset":0,"timestamp_ms":2000,"key":"tea","value":"new"}
+{"partition":0,"offset":0,"timestamp_ms":1000,"key":"tea","value":"old"}
+`
+	o.fed("produce prices --input json --quiet", export, 1)
+	if out := o.shows("consume prices --from-beginning --exit-at-end"); strings.Contains(out, "old") {
+		t.Errorf("the topic has:\n%s", out)
+	}
+	o.feeds("produce prices --input json --keep-partitions", export)
+	o.feeds("produce orders --input json", export)
+}
+
 func (o *operator) putKey(topic, key string, partition int32) {
 	o.t.Helper()
 	if records.HashPartition([]byte(key), 6) == partition {

@@ -405,6 +405,7 @@ type producing struct {
 	warnings   *warnings
 	keys       *keyPlacer
 	order      inputOrder
+	origins    keyOrigins
 
 	aborted    int64 // objects of aborted transactions, which are left out
 	old        int64 // records that are older than the retention

@@ -172,11 +172,12 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 	if given.Record == nil {
 		return nil
 	}
+	r := lineRecord{n, given.Record, given.Origin}
 	if p.order.state == asGiven {
-		return p.send(ctx, n, given.Record)
+		return p.sendLine(ctx, r)
 	}
 
-	ready, err := p.order.add(lineRecord{n, given.Record}, given.Origin)
+	ready, err := p.order.add(r)
 	if err != nil {
 		return fmt.Errorf("line %d: %w", n, err)
 	}

@@ -45,6 +45,8 @@ const (
 type lineRecord struct {
 	line int64
 	*kgo.Record
+	// from is nil unless the line is from an export.
+	from *records.Origin
 }
 
 // inputOrder puts the records of an export into the order of their originals.
@@ -60,11 +62,11 @@ type inputOrder struct {
 	timeout <-chan time.Time
 }
 
-// add takes the next record of the input, and returns those that can be sent now. from may be nil. It is not
-// needed in the state asGiven.
-func (o *inputOrder) add(r lineRecord, from *records.Origin) ([]lineRecord, error) {
-	seen, falls := o.compare(from)
-	keepsOrder := from == nil || (seen && !falls)
+// add takes the next record of the input, and returns those that can be sent now. It is not needed in the state
+// asGiven.
+func (o *inputOrder) add(r lineRecord) ([]lineRecord, error) {
+	seen, falls := o.compare(r.from)
+	keepsOrder := r.from == nil || (seen && !falls)
 	switch {
 	case keepsOrder && o.state == newestFirst:
 		return nil, hint.With(errors.New("the input begins with the newest record first, but this one does not "+
@@ -117,10 +119,19 @@ func (o *inputOrder) giveUp() (ready []lineRecord) {
 	return ready
 }
 
+func (p *producing) sendLine(ctx context.Context, r lineRecord) error {
+	if p.to.compacted && !p.fields.keepPartitions {
+		if err := p.origins.check(r); err != nil {
+			return fmt.Errorf("line %d: %w", r.line, err)
+		}
+	}
+	return p.send(ctx, r.line, r.Record)
+}
+
 // sendInOrder sends records, up to the first failure.
 func (p *producing) sendInOrder(ctx context.Context, ready []lineRecord) error {
 	for _, r := range ready {
-		if err := p.send(ctx, r.line, r.Record); err != nil || p.failure.Load() != nil {
+		if err := p.sendLine(ctx, r); err != nil || p.failure.Load() != nil {
 			return err
 		}
 	}

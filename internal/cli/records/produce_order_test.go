@@ -34,9 +34,9 @@ func TestOrderOfAnExport(t *testing.T) {
 			if _, err := fmt.Sscanf(word, "%d:%d", &from.Partition, &from.Offset); err != nil {
 				from = nil
 			}
-			ready, err := []lineRecord{{int64(i + 1), &kgo.Record{}}}, error(nil)
+			ready, err := []lineRecord{{int64(i + 1), &kgo.Record{}, from}}, error(nil)
 			if order.state != asGiven {
-				ready, err = order.add(ready[0], from)
+				ready, err = order.add(ready[0])
 			}
 			for _, r := range ready {
 				got = append(got, fmt.Sprint(r.line))

@@ -28,6 +28,7 @@ type receiver struct {
 	limitAssumed bool
 	retention    time.Duration // 0 if it is unlimited or unknown
 	appendTime   bool          // whether it replaces the times of records
+	compacted    bool
 }
 
 // prepare waits until the topic has a leader, and checks that the user may write to it.
@@ -119,6 +120,7 @@ func (r *receiver) read(settings map[string]string) {
 		r.limit, r.limitAssumed = records.SizeLimit{Known: true, MaxBytes: assumedLimit}, true
 	}
 	r.appendTime = settings["message.timestamp.type"] == "LogAppendTime"
+	r.compacted = strings.Contains(settings["cleanup.policy"], "compact")
 	if !strings.Contains(settings["cleanup.policy"], "delete") || r.appendTime {
 		return // the times of the records delete nothing
 	}

@@ -271,6 +271,7 @@ func TestLateWritesAreReportedAndNotAppended(t *testing.T) {
 			x.t.Fatalf("%+v", p)
 		}
 		x.awaitProblem(api.MirrorLate)
+		x.expectRefusal("promote", "close_source=true") // after a rehearsal, the topic is not complete
 		x.switchOffSource()
 		time.Sleep(10 * time.Minute)
 		if got, err := x.topic("orders"); got.LateRecords != 3 {

@@ -152,6 +152,11 @@ func planText(plan *api.MirrorPlan, dry bool) string {
 		w.WriteString("\n")
 		_ = ui.Table(&w, []string{"TOPIC", "PARTITIONS", "SIZE", ""}, rows) // a Builder never fails
 	}
+	for _, t := range plan.Topics {
+		if t.Replaces && plan.Done {
+			ui.Printf(&w, "replaced the topic %s here, with its records\n", t.Topic)
+		}
+	}
 	printSkipped(&w, plan.Skipped)
 	for _, s := range plan.Settings {
 		name := ui.Either(s.Name == api.ReplicationFactor, "the "+s.Name, ui.ShellWord(s.Name))

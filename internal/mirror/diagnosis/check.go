@@ -148,6 +148,9 @@ func (c *checker) result(names []string) api.MirrorCheck {
 func (c *checker) checkRollbacks(names []string) {
 	for _, name := range names {
 		t, advice := c.states[name], "'chronik mirror status "+c.Name+"' shows the next commands"
+		if t.LateRecords > 0 {
+			c.add(api.StepPromote, lateRecords(c.Name), name)
+		}
 		switch impossible := judgeRollback(c.img.Topic(name), &c.status.reports); {
 		case len(impossible) > 0:
 			c.addAll(api.StepRollbackCopy, impossible)

@@ -78,6 +78,31 @@ func checkConsumers(
 	return all.Texts(), refuseLoss(all, req.AcceptLoss)
 }
 
+// lateRecords is the finding about a promoted topic whose source has got further records, as after a rehearsal.
+func lateRecords(mirror string) link.Finding {
+	return notReady("only the source has the records that it has got since the cutover", "'chronik mirror status "+
+		mirror+"' prints the commands that save them; after a rehearsal, copy the topic again with a new mirror and --replace")
+}
+
+// checkLateRecords refuses to promote a topic again that lacks records of the source, because the operator would take
+// it for complete. A request that only sets the end of a rollback copy has its own checks.
+func (in *Inspector) checkLateRecords(ctx context.Context, name string, names []string, req api.MirrorAction) error {
+	if req.KeepSource != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lossesTimeout)
+	defer cancel()
+	status, _ := in.Status(ctx, name, nil, false) // a mirror that was deleted meanwhile has no topics to promote
+
+	var late []string
+	for i := range status.Topics {
+		if t := &status.Topics[i]; t.LateRecords > 0 && slices.Contains(names, t.Topic) {
+			late = append(late, t.Topic)
+		}
+	}
+	return refuseLoss(about(late, lateRecords(name)), req.AcceptLoss)
+}
+
 // ClosesSource reports whether a promotion asks to close a topic in the source. By default, it does so for the topics
 // whose cutover it begins.
 func ClosesSource(req api.MirrorAction, c *metadata.Mirroring) bool {

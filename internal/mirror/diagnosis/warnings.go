@@ -33,6 +33,9 @@ func (in *Inspector) CheckPromotion(
 	if err := checkIdentity(asking, l, names); err != nil {
 		return nil, err
 	}
+	if err := in.checkLateRecords(ctx, name, names, req); err != nil {
+		return nil, err
+	}
 	user := accountOf(in.opt, l.Settings())
 	readers, err := checkConsumers(ctx, l, user, names, req)
 	if err != nil {

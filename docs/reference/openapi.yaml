@@ -6052,7 +6052,7 @@ components:
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/EmptiedPartition'}}
         dry_run: {type: boolean}
         warnings:
-          description: '`warnings` names the groups that have not consumed the records. Only a dry run looks for them.'
+          description: '`warnings` names the groups that have not consumed the records. After the removal, it names the stopped ones that could not be moved to the first record that stays.'
           type: array
           items: {type: string}
     EmptiedPartition:

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -37,7 +38,7 @@ func Confirm[A any](
 
 		now, err := load()
 		if err != nil {
-			return seen, err
+			return seen, fmt.Errorf("nothing was changed, because the preview could not be checked: %w", err)
 		}
 		outdated, changed := errors.AsType[*adminapi.Outdated](adminapi.CheckPreview(seen, now))
 		if !changed {

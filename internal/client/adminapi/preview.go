@@ -122,6 +122,12 @@ var previewRules = []func(seen, now any) (string, bool){
 		return added("this note is new: %s", seen.Losses(), now.Losses(), itself)
 	}),
 
+	ruleFor(func(seen, now *api.Upgrade) string {
+		none := &api.UpgradeHold{}
+		same := cmp.Or(seen.Hold, none).Release == cmp.Or(now.Hold, none).Release && seen.CanGoBackTo == now.CanGoBackTo
+		return unless(same && seen.Changed == now.Changed, "the hold or the release of a node has changed")
+	}),
+
 	ruleFor(func(seen, now *api.MirrorChanged) string {
 		return cmp.Or(added("it would change the topic %s, too", seen.Topics, now.Topics, itself),
 			NewWarning(seen.Warnings, now.Warnings))
@@ -230,7 +236,7 @@ func settingsChange(seen, now *api.Altered) string {
 }
 
 func otherTopic(name, seenID, id string) string {
-	return unless(seenID == id, "%s is another topic now: it was deleted and created again", name)
+	return unless(seenID == id, "%s is not the topic of the preview, so it may have been created again", name)
 }
 
 func newlyBlocked(seen, now []api.Blocked) string {

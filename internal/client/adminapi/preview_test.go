@@ -77,6 +77,9 @@ func TestPreviewHolds(t *testing.T) {
 		`{"cluster":"a","topics":[{"topic":"t"}]}`,
 		list{`{"topics":[{},{"topic":"u"}]}`},
 		list{`{"cluster":"b"}`, `{"topics":[{"replaces":true}]}`}))
+	t.Run("hold", previewCase[api.Upgrade](
+		`{"hold":{"release":"0.10","since":"2027-01-08T17:38:25Z"}}`,
+		list{`{"hold":{"since":"2027-01-08T17:38:26Z"}}`}, list{`{"hold":{"release":"0.11"}}`}))
 	t.Run("without a rule", previewCase[api.ChangedACLs](`{"acls":[]}`, nil, list{`{"acls":[{}]}`}))
 }
 

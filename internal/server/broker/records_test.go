@@ -590,7 +590,7 @@ func viewSending(v viewer) {
 		code        int
 		field       string // a part of the JSON
 	}{
-		{"", `{` + stored + `,"value_decoded":{"n":1}}`, http.StatusOK, `true}`},
+		{"", `{` + stored + `,"value_decoded":{"n":1}}`, http.StatusOK, `"dry_run":true,"ticket"`},
 		{"", `{` + stored + `,"value_decoded":{"n":2}}`, http.StatusBadRequest, ""},
 		{"", `{"value":"{\"n\":1}"}`, http.StatusOK, `"warnings"`},
 		{"", `{"value":"a","partition":3}`, http.StatusOK, `"warnings"`},
@@ -600,7 +600,7 @@ func viewSending(v viewer) {
 		{"&encode=key", `{"key":"1","value":null}`, http.StatusNotFound, ""},
 		{"&encode=values", `{"value":"1"}`, http.StatusBadRequest, ""},
 		{"", `{"value_base64":"AAAAAAE="}`, http.StatusOK, `"warnings"`},
-		{"", "\ufeff" + `{"value":null}`, http.StatusOK, `true}`},
+		{"", "\ufeff" + `{"value":null}`, http.StatusOK, `"dry_run":true,"ticket"`},
 		{"", `{"time":"2026-01-01T00:00:00Z","value":"YQ==","value_bytes":1}`, http.StatusBadRequest, ""},
 		{"&encode=value", `{` + stored + `,"value_decoded":{}}`, http.StatusBadRequest, `"value_subject":"sending-`},
 		{"&key=a", `{"value":"a"}`, http.StatusBadRequest, ""},
@@ -609,7 +609,8 @@ func viewSending(v viewer) {
 		if code != c.code || !strings.Contains(strings.ReplaceAll(text, "\n", ""), c.field) {
 			v.t.Errorf("%s %s: %d %s", c.query, c.body, code, text)
 		}
-		testkit.GoldenStep(v.t, "dry run"+c.query, text, maskSchemaIDs)
+		testkit.GoldenStep(v.t, "dry run"+c.query, text, maskSchemaIDs,
+			testkit.MaskPattern(`"ticket":"[^"]*"`, `"ticket":"<ticket>"`))
 	}
 	sendExample(v, id)
 }

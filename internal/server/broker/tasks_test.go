@@ -170,7 +170,7 @@ func (c tasks) remove() {
 	}
 	var plan json.RawMessage
 	c.must(3, "POST", "/v1/topics/t/settings?config=retention.bytes=1&dry_run=true", &plan)
-	testkit.Golden(c.t, "a lower retention", string(plan))
+	testkit.Golden(c.t, "a lower retention", string(plan), testkit.MaskPattern(`"topic_id":"[^"]*"`, `"topic_id":"<id>"`))
 	c.posts("/v1/topics/t/settings?config=retention.ms=1d", http.StatusOK, `"after":"86400000"`)
 	if _, text := c.ask(1, "GET", "/v1/topic-settings", new(any)); !strings.Contains(text, `["compact","delete"]`) {
 		c.t.Errorf("the settings lack the choices of cleanup.policy: %s", text)

@@ -288,7 +288,9 @@ func TestRetryNamesJobsThatItCannotFind(t *testing.T) {
 			sent.Store(key == kmsg.Produce)
 			return nil
 		}))
-		testkit.Must(q.command(nil).EmptyTopic(t.Context(), "jobs", false))
+		forced := q.command(nil)
+		forced.Force = true
+		testkit.Must(forced.EmptyTopic(t.Context(), "jobs", false))
 		testkit.GoldenErr(t, "first retry", q.retry(nil), testkit.MaskTimes)
 		testkit.GoldenErr(t, "second retry", q.retry(nil), testkit.MaskTimes) // the partition still knows the producer
 		testkit.NoErr(t, q.retry(nil))

@@ -250,7 +250,7 @@ func groups(t *testing.T, c *harness.Cluster) {
 	equal(t, "first two", must(t, c, "", "consume", "work", "--group", "g", "--max", "2"), "a\nb\n")
 	equal(t, "the rest", must(t, c, "", "consume", "work", "--group", "g", "--exit-at-end"), "c\nd\n")
 	equal(t, "nothing", must(t, c, "", "consume", "work", "--group", "g", "--exit-at-end"), "")
-	must(t, c, "", "group", "reset", "g", "--topic", "work")
+	must(t, c, "", "group", "reset", "g", "--topic", "work", "--to", "earliest")
 	equal(t, "again", must(t, c, "", "consume", "work", "--group", "g", "--max", "3"), "a\nb\nc\n")
 	var d struct {
 		State      string
@@ -264,7 +264,7 @@ func groups(t *testing.T, c *harness.Cluster) {
 	}
 	must(t, c, "", "group", "reset", "g", "--topic", "work", "--to", "latest")
 	equal(t, "after the latest", must(t, c, "", "consume", "work", "--group", "g", "--exit-at-end"), "")
-	fails(t, c, "UNKNOWN_TOPIC_OR_PARTITION", "group", "reset", "g", "--topic", "absent")
+	fails(t, c, "UNKNOWN_TOPIC_OR_PARTITION", "group", "reset", "g", "--topic", "absent", "--to", "earliest")
 	resets(t, c)
 	// Both must fail while the group has a member.
 	member := exec.Command(c.Exe, "consume", "work", "--group", "g", "--bootstrap", strings.Join(c.Bootstrap(), ","))
@@ -279,7 +279,7 @@ func groups(t *testing.T, c *harness.Cluster) {
 		}
 		return nil
 	})
-	refuses(t, c, "group", "reset", "g", "--topic", "work")
+	refuses(t, c, "group", "reset", "g", "--topic", "work", "--to", "earliest")
 	fails(t, c, "NON_EMPTY_GROUP", "group", "delete", "g")
 	says(t, c, "group", "delete", "--match", "g")
 	if err := member.Process.Signal(syscall.SIGINT); err != nil {
@@ -325,12 +325,12 @@ func resets(t *testing.T, c *harness.Cluster) {
 	}
 	refuses(t, c, "group", "reset", "g", "--topic", "work", "--to", "5")
 	refuses(t, c, "group", "reset", "g", "--topic", "work", "--to", "1766599200000")
-	refuses(t, c, "group", "reset", "g", "--topic", "work", "--partition", "0,1")
-	refuses(t, c, "group", "reset", "typo", "--topic", "work")
+	refuses(t, c, "group", "reset", "g", "--topic", "work", "--partition", "0,1", "--to", "earliest")
+	refuses(t, c, "group", "reset", "typo", "--topic", "work", "--to", "earliest")
 	if list := must(t, c, "", "group", "list"); strings.Contains(list, "typo") {
 		t.Errorf("a typing error created a group: %s", list)
 	}
-	must(t, c, "", "group", "reset", "typo", "--topic", "work", "--create")
+	must(t, c, "", "group", "reset", "typo", "--topic", "work", "--create", "--to", "earliest")
 	must(t, c, "", "group", "delete", "typo")
 }
 

@@ -59,7 +59,7 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	must(t, c, "", "topic", "create", "lag", "--partitions", "1")
 	must(t, c, "a\nb\nc\nd\ne", "produce", "lag")
 	must(t, c, "", "consume", "lag", "--group", "late", "--max", "2")
-	must(t, c, "", "group", "reset", "queued", "--topic", "lag", "--create", "--share")
+	must(t, c, "", "group", "reset", "queued", "--topic", "lag", "--create", "--share", "--to", "earliest")
 	c.Eventually(10*time.Second, "the lag of the group is reported", func() error {
 		if v, ok := value(t, c, `chronik_group_consumer_lag_records{group="late",partition="0",topic="lag"}`); !ok ||
 			v != 3 {
@@ -69,10 +69,10 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	})
 	must(t, c, "", "topic", "create", "halves", "--partitions", "2")
 	must(t, c, "a", "produce", "halves", "--partition", "0")
-	must(t, c, "", "group", "reset", "slow", "--topic", "halves", "--partition", "1", "--create")
+	must(t, c, "", "group", "reset", "slow", "--topic", "halves", "--partition", "1", "--create", "--to", "earliest")
 	must(t, c, "", "topic", "create", "emptied", "--partitions", "1")
 	must(t, c, "a\nb\nc", "produce", "emptied")
-	must(t, c, "", "group", "reset", "slow", "--topic", "emptied", "--create")
+	must(t, c, "", "group", "reset", "slow", "--topic", "emptied", "--create", "--to", "earliest")
 	must(t, c, "", "topic", "empty", "emptied")
 	c.Eventually(30*time.Second, "the removed records are reported", func() error {
 		if v, _ := value(t, c, `chronik_group_removed_unread_records_total{group="slow",topic="emptied"}`); v != 3 {

@@ -47,6 +47,7 @@ func TestActionsAreBoundToTheirPreviews(t *testing.T) {
 	c.Must(strings.Fields("group reset billing --topic orders --create --to 2")...)
 
 	p := b.open("http://" + c.Node(1).Admin + "/#/groups/billing?action=reset")
+	p.awaitRows("New offsets", "^orders 0 2 0 ")
 	p.fill("To", "latest")
 	p.awaitRows("New offsets", "^orders 0 2 10 ")
 	produce(5)
@@ -54,6 +55,7 @@ func TestActionsAreBoundToTheirPreviews(t *testing.T) {
 	wantOffset(10)
 
 	p.goTo("groups/billing?action=reset")
+	p.awaitRows("New offsets", "^orders 0 10 0 ")
 	p.fill("Move", "by a number")
 	p.awaitRows("New offsets", "^orders 0 10 9 ")
 	p.run(holdAnswer)
@@ -73,6 +75,7 @@ func TestActionsAreBoundToTheirPreviews(t *testing.T) {
 	p.await("document.querySelector('main .failure') && !document.querySelector('main table')")
 
 	p.goTo("topics/orders/settings?action=delete")
+	p.waitFor("Type the name to confirm")
 	p.fill("Type the name to confirm", "orders")
 	c.Must("topic", "delete", "orders")
 	c.CreateTopic("orders", 3)

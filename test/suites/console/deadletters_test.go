@@ -25,7 +25,7 @@ func TestDeadLetters(t *testing.T) {
 	b := start(t)
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.CreateTopic("orders", 1)
-	c.Must("group", "reset", "jobs", "--topic", "orders", "--create", "--share")
+	c.Must("group", "reset", "jobs", "--topic", "orders", "--create", "--share", "--to", "earliest")
 	p := b.open("http://" + c.Node(1).Admin + "/#/groups/jobs")
 	commands := []string{
 		"topic create dlq.jobs --config errors.deadletterqueue.group.enable=true",
@@ -81,8 +81,8 @@ func TestDeadLetters(t *testing.T) {
 	}
 	testkit.NoErr(t, deadLettersWait(c, 1))
 
-	c.Must("group", "reset", "own.retried", "--topic", "orders", "--create")
-	c.Must("group", "reset", "typo", "--topic", "orders", "--create", "--share")
+	c.Must("group", "reset", "own.retried", "--topic", "orders", "--create", "--to", "earliest")
+	c.Must("group", "reset", "typo", "--topic", "orders", "--create", "--share", "--to", "earliest")
 	c.Must("group", "alter", "typo", "--config", "errors.deadletterqueue.topic.name=dlq.missing")
 	p.goTo("groups")
 	p.awaitRows("Consumer groups",
@@ -118,7 +118,7 @@ func TestSearchDeadLetters(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.CreateTopic("orders", 1)
 	c.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable=true")
-	c.Must("group", "reset", "jobs", "--topic", "orders", "--create", "--share")
+	c.Must("group", "reset", "jobs", "--topic", "orders", "--create", "--share", "--to", "earliest")
 	c.Must("group", "alter", "jobs", "--config", "errors.deadletterqueue.topic.name=dlq.jobs",
 		"--config", "errors.deadletterqueue.copy.record.enable=true")
 	const schema = `{"type":"record","name":"Order","fields":[{"name":"total","type":"int"}]}`

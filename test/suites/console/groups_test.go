@@ -102,7 +102,7 @@ func TestDeleteOffsetsOfAFormerTopic(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := cluster(t)
-	c.Must("group", "reset", "billing", "--topic", "empty", "--create")
+	c.Must("group", "reset", "billing", "--topic", "empty", "--create", "--to", "earliest")
 	c.Client(kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing")).PollFetches(t.Context())
 	p := b.open("http://" + c.Node(1).Admin + "/")
 	p.goTo("groups/billing")

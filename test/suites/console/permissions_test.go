@@ -28,7 +28,7 @@ func TestButtonsFollowPermissions(t *testing.T) {
 	m := manager{b.open("about:blank"), c}
 	for _, name := range []string{"own", "other"} {
 		c.CreateTopic(name, 1)
-		c.Must("group", "reset", name, "--topic", name, "--create")
+		c.Must("group", "reset", name, "--topic", name, "--create", "--to", "earliest")
 	}
 	m.shell(`chronik user create team --password-file - <<<'a long password'
 		chronik acl create --user team --operation Describe --operation DescribeConfigs --topic '*' --group '*' --cluster

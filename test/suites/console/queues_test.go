@@ -101,6 +101,6 @@ func TestQueueAndTasks(t *testing.T) {
 	row("Members", "^counter .* 3 words: 0–2 7: 0–2 – reached ")
 	look("groups/app", "streams")
 	p.goTo("topics/words/settings?action=delete")
-	p.says(dialogWarning, "app", "words")
+	p.says("dialog[open] .failure", "app", "words")
 	noProblems(t, b)
 }

@@ -278,7 +278,7 @@ func (c company) clone() {
 // redrive needs the groups at the coordinator, which reads and writes with the client's permissions.
 func (c company) redrive() {
 	c.CreateTopic("dlq.shop", 1, "errors.deadletterqueue.group.enable=true")
-	c.Must("group", "reset", "shop-workers", "--topic", "shop-cards", "--create", "--share")
+	c.Must("group", "reset", "shop-workers", "--topic", "shop-cards", "--create", "--share", "--to", "earliest")
 	c.Must("group", "alter", "shop-workers", "--config", "errors.deadletterqueue.topic.name=dlq.shop")
 	producer, job := c.Client(), &kgo.Record{Topic: "shop-cards", Value: []byte("failed")}
 	testkit.NoErr(c.t, producer.ProduceSync(c.t.Context(), job).FirstErr())

@@ -145,7 +145,7 @@ func TestBadTransactions(t *testing.T) {
 	newer.epoch++
 	other.id += 1000
 	unknown.name = "unknown"
-	expect("an epoch that nobody has", newer.end(true), kerr.ProducerFenced)
+	expect("an epoch that nobody has", newer.end(true), kerr.InvalidProducerIDMapping) // as after disks were put back
 	expect("another producer id", other.end(true), kerr.InvalidProducerIDMapping)
 	expect("an unknown id", unknown.end(true), kerr.InvalidProducerIDMapping)
 

@@ -61,7 +61,7 @@ func commit(t *testing.T, cl *kgo.Client, group, topic string, partitions int32,
 func createQueue(c *harness.Cluster, name string) {
 	c.CreateTopic(name, 1)
 	produce(c, name, 10)
-	c.Must("group", "reset", name, "--topic", name, "--create", "--share")
+	c.Must("group", "reset", name, "--topic", name, "--create", "--share", "--to", "earliest")
 }
 
 // work runs a worker that answers each record of a queue in the same way.

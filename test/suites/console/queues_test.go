@@ -102,5 +102,5 @@ func TestQueueAndTasks(t *testing.T) {
 	look("groups/app", "streams")
 	p.goTo("topics/words/settings?action=delete")
 	p.says("dialog[open] .failure", "app", "words")
-	noProblems(t, b)
+	noProblems(t, b, "status of 409")
 }

@@ -27,6 +27,7 @@ func ShortRetentions(settings map[string]*string) (doubts []string) {
 		}
 
 		switch {
+		case strings.Contains(name, "local.retention."): // the object store keeps these records
 		case n == 0 && (strings.HasSuffix(name, "retention.ms") || strings.HasSuffix(name, "retention.bytes")):
 			doubts = append(doubts, name+"=0 keeps nothing; for no limit, write -1")
 		case strings.HasSuffix(name, "retention.ms"):

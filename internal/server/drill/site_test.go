@@ -282,7 +282,7 @@ func (s *site) drills() api.Drills {
 func (s *site) tiered(topic string) int64 {
 	s.T.Helper()
 	s.do("", "topic create "+topic+" -p 1 --config remote.storage.enable=true --config segment.bytes=1500 "+
-		"--config local.retention.bytes=1 --allow-short-retention")
+		"--config local.retention.bytes=1")
 	p := s.segments(topic, strings.Repeat("x", 1000))
 	s.Eventually(time.Minute, "remote segments", func() error {
 		if p.LocalStartOffset() < p.HighWatermark()-1 {

@@ -54,7 +54,7 @@ func TestStartedCopy(t *testing.T) {
 	original := newCluster(t, 3, store)
 	original.found()
 	original.must("", "topic", "create", "clicks", "-p", "1", "--config", "remote.storage.enable=true",
-		"--config", "local.retention.bytes=1", "--config", "segment.bytes=100000", "--allow-short-retention")
+		"--config", "local.retention.bytes=1", "--config", "segment.bytes=100000")
 	acknowledged := records("real", 1000)
 	original.must(acknowledged, "produce", "clicks", "--batch-records", "50", "--compression", "none")
 	original.must("", "backup", "now")

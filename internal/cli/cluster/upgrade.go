@@ -139,7 +139,8 @@ func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 	if err := u.consent.Get(c, "finalize the upgrade, after which a downgrade has conditions"); err != nil {
 		return err
 	}
-	if got, err = finalize(false); err != nil {
+	got, err = finalize(false)
+	if err != nil {
 		return err
 	}
 	ui.Warn(c.ErrOrStderr(), "from now on, a downgrade has the conditions in docs/reference/downgrades.md")

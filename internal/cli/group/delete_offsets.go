@@ -30,10 +30,11 @@ The group may keep running if no member subscribes to the topic. A share group m
 				return ui.Usagef("give one topic with --topic")
 			}
 			run := func(dry bool) (*adminapi.DeletedOffsets, error) {
-				return connect.Operated(c, b, func(ctx context.Context, cl *operate.Cluster) (*adminapi.DeletedOffsets, error) {
+				send := func(ctx context.Context, cl *operate.Cluster) (*adminapi.DeletedOffsets, error) {
 					cl.Force = force
 					return cl.DeleteOffsets(ctx, args[0], topics[0], dry)
-				})
+				}
+				return connect.Operated(c, b, send)
 			}
 
 			plan, err := ui.Confirm(c, &q,

@@ -88,7 +88,8 @@ func (f *groupChange) run(c *cobra.Command, b *connect.Bootstrap, group string) 
 
 	var notes bytes.Buffer
 	preview := func(ctx context.Context, cl *operate.Cluster) (would api.AlteredGroup, err error) {
-		if would.Configs, err = cl.AlterGroup(ctx, group, changes, true); err != nil {
+		would.Configs, err = cl.AlterGroup(ctx, group, changes, true)
+		if err != nil {
 			return would, err
 		}
 		would.JobWarnings, err = cl.GroupWarnings(ctx, group, would.Configs)

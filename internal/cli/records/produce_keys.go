@@ -42,7 +42,8 @@ func (k *keyPlacer) open(ctx context.Context, allKeys bool) (err error) {
 	if k.cl != nil || fields.namePartitions() || !mayHaveTombstones {
 		return nil
 	}
-	if k.cl, err = k.flags.b.Client(ctx); err != nil {
+	k.cl, err = k.flags.b.Client(ctx)
+	if err != nil {
 		return err
 	}
 

@@ -61,7 +61,8 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 func (f *deletion) preview(c *cobra.Command, b *connect.Bootstrap, names []string) ([]adminapi.DeletedTopic, error) {
 	return connect.Operated(c, b, func(ctx context.Context, cl *operate.Cluster) (_ []adminapi.DeletedTopic, err error) {
 		cl.Force = f.force
-		if f.topics, err = cl.TopicsToDelete(ctx, names...); err != nil {
+		f.topics, err = cl.TopicsToDelete(ctx, names...)
+		if err != nil {
 			return nil, err
 		}
 		if err := cl.CheckProtected(ctx, names...); err != nil {

@@ -75,7 +75,8 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*adminapi.Skipped, error) 
 	if err := commit(-1); err != nil && !errors.Is(err, kerr.NonEmptyGroup) {
 		return nil, err
 	}
-	if out.Before, err = c.stableOffset(ctx, s, s.Committed); err != nil {
+	out.Before, err = c.stableOffset(ctx, s, s.Committed)
+	if err != nil {
 		return nil, err
 	}
 	if len(g.Members) > 0 && !s.DryRun {
@@ -89,7 +90,8 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*adminapi.Skipped, error) 
 		return out, nil
 	}
 
-	if out.Copy, err = c.copySkipped(ctx, s, out); err != nil {
+	out.Copy, err = c.copySkipped(ctx, s, out)
+	if err != nil {
 		return nil, err
 	}
 	if s.DryRun {
@@ -341,7 +343,8 @@ func (c *Cluster) copyRecords(
 	ctx context.Context, s *Skip, all []adminapi.Record, dryRun bool,
 ) (last *adminapi.Sent, copied int, _ error) {
 	targets, err := c.adm.ListTopics(ctx, s.CopyTo)
-	if err = cmp.Or(err, targets[s.CopyTo].Err); errors.Is(err, kerr.UnknownTopicOrPartition) {
+	err = cmp.Or(err, targets[s.CopyTo].Err)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, 0, hint.With(api.Errorf(err, "there is no topic %s", s.CopyTo), "chronik topic create "+s.CopyTo)
 	} else if err != nil {
 		return nil, 0, fmt.Errorf("topic %s: %w", s.CopyTo, err)

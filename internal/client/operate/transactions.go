@@ -160,7 +160,8 @@ func (c *Cluster) transactionalIDsOf(ctx context.Context, producers []int64) map
 func (c *Cluster) firstOffsets(ctx context.Context, topic string, partition int32) (map[int64]int64, error) {
 	described, err := c.adm.DescribeProducers(ctx, kadm.TopicsSet{topic: {partition: {}}})
 	p, answered := described[topic].Partitions[partition]
-	if err = cmp.Or(err, p.Err); err != nil || !answered {
+	err = cmp.Or(err, p.Err)
+	if err != nil || !answered {
 		return nil, cmp.Or(err, records.ErrNoLeader)
 	}
 

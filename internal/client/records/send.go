@@ -76,7 +76,8 @@ func (c *Client) send(ctx context.Context, to Destination, r record.Record) (*ad
 	b := batchOf(r)
 	var given ticket
 	if to.Ticket != "" {
-		if given, err = parseTicket(to.Ticket); err != nil {
+		given, err = parseTicket(to.Ticket)
+		if err != nil {
 			return nil, err
 		}
 		if err := given.admits(t, to, r); err != nil {
@@ -108,7 +109,8 @@ func (c *Client) partitionsFor(
 		return []int32{to.Partition}, nil, nil
 	}
 	if to.FindKey && IsTombstone(r.Key, r.Value) {
-		if partitions, warnings, err = c.findKey(ctx, to, r.Key); err != nil {
+		partitions, warnings, err = c.findKey(ctx, to, r.Key)
+		if err != nil {
 			return nil, nil, err
 		}
 	}

@@ -81,7 +81,8 @@ func checkConsumers(
 // lateRecords is the finding about a promoted topic whose source has got further records, as after a rehearsal.
 func lateRecords(mirror string) link.Finding {
 	return notReady("only the source has the records that it has got since the cutover", "'chronik mirror status "+
-		mirror+"' prints the commands that save them; after a rehearsal, copy the topic again with a new mirror and --replace")
+		mirror+"' prints the commands that save them; after a rehearsal, copy the topic again with a new mirror "+
+		"and --replace")
 }
 
 // checkLateRecords refuses to promote a topic again that lacks records of the source, because the operator would take

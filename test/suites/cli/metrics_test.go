@@ -18,6 +18,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -73,7 +76,8 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	must(t, c, "", "topic", "create", "emptied", "--partitions", "1")
 	must(t, c, "a\nb\nc", "produce", "emptied")
 	must(t, c, "", "group", "reset", "slow", "--topic", "emptied", "--create", "--to", "earliest")
-	must(t, c, "", "topic", "empty", "emptied")
+	ends := kadm.Offsets{"emptied": {0: {Topic: "emptied", At: 3}}} // 'topic empty' would move the group
+	testkit.NoErr(t, testkit.Must(kadm.NewClient(c.Client()).DeleteRecords(t.Context(), ends)).Error())
 	c.Eventually(30*time.Second, "the removed records are reported", func() error {
 		if v, _ := value(t, c, `chronik_group_removed_unread_records_total{group="slow",topic="emptied"}`); v != 3 {
 			return fmt.Errorf("%v; want 3", v)

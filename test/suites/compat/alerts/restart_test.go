@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -54,7 +56,8 @@ func lagDuringRestart(t *testing.T) *prometheus {
 	c.CreateTopic("emptied", 1)
 	produce(c, "emptied", 10)
 	commit(t, cl, "slow", "emptied", 1, 0)
-	c.Must("topic", "empty", "emptied")
+	ends := kadm.Offsets{"emptied": {0: {Topic: "emptied", At: 10}}} // 'topic empty' would move the group
+	testkit.NoErr(t, testkit.Must(kadm.NewClient(c.Client()).DeleteRecords(t.Context(), ends)).Error())
 	createQueue(c, "rejected")
 	work(t, c, "rejected", kgo.AckReject)
 

@@ -243,8 +243,9 @@ func newlyBlocked(seen, now []api.Blocked) string {
 	return added("%s cannot move", seen, now, func(b api.Blocked) string { return b.RaftGroup })
 }
 
-// figure matches a number that is a word of its own, and so no part of a name.
-var figure = regexp.MustCompile(`(^| )\d[\d.,]*\b`)
+// figure matches a number that is a word of its own, and so no part of a name. It also matches a count in
+// parentheses, such as (5 delayed), which a warning has only once it is known.
+var figure = regexp.MustCompile(`(^| )\d[\d.,]*\b| \(\d+ \w+\)`)
 
 // NewWarning names a warning that differs from each earlier one in more than its figures, or returns "".
 func NewWarning(seen, now []string) string {

@@ -49,7 +49,7 @@ func TestPreviewHolds(t *testing.T) {
 		list{`[{"id":"b"}]`, `[{"written":6}]`, `[{"groups":["g","h"]}]`, `[{"job_warnings":["w"]}]`}))
 	t.Run("alter topic", previewCase[api.AlteredTopic](
 		`{"topic":"t","topic_id":"a","configs":[{"name":"n","before":"1","after":"2"}],"losses":["about 5 of 9 in t-1"]}`,
-		list{`{"losses":["about 6 of 12 in t-1"]}`, `{"losses":[]}`},
+		list{`{"losses":["about 6 of 12 in t-1"]}`, `{"losses":["about 5 of 9 (3 delayed) in t-1"]}`, `{"losses":[]}`},
 		list{`{"topic_id":"b"}`, `{"configs":[{"before":"3"}]}`, `{"losses":["about 5 of 9 in t-2"]}`}))
 	t.Run("redrive", previewCase[*Retried](
 		`{"letters":[{"id":"0:1","offset":4,"error":"aborted"}]}`,

@@ -158,7 +158,7 @@ func TestDeletionWithADeadStore(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				s.warns("orders/restore?at=last&accept_loss=true", `"missing_records": 3`)
-				s.expectOffsets("billing", "orders", 4)
+				s.expectOffsets("billing", "orders", 5) // the emptying has moved it past all records
 			})
 		})
 	}

@@ -29,6 +29,12 @@ func TestEmptyFlagReachesNoDefault(t *testing.T) {
 
 func TestShortRetentionNeedsAConfirmation(t *testing.T) {
 	o := newOperator(t)
+	// The estimate depends on the age of the records in milliseconds.
+	for _, estimate := range []string{
+		"about 5 of 5 records at once, in orders", "about 5 of 5 records at once", "none of 5 records at once",
+	} {
+		o.transcript.Mask(estimate, "<estimate>")
+	}
 	const file = "topics: {b: {settings: {retention.ms: 3}}, orders: {settings: {retention.bytes: 10}}}"
 	o.refuses("topic create a --config retention.ms=3")
 	o.answering("no", "topic create a --config retention.ms=3", 1)

@@ -6,8 +6,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 )
 
 func TestEmptyFlagReachesNoDefault(t *testing.T) {
@@ -28,13 +32,18 @@ func TestEmptyFlagReachesNoDefault(t *testing.T) {
 }
 
 func TestShortRetentionNeedsAConfirmation(t *testing.T) {
-	o := newOperator(t)
-	// The estimate depends on the age of the records in milliseconds.
-	for _, estimate := range []string{
-		"about 5 of 5 records at once, in orders", "about 5 of 5 records at once", "none of 5 records at once",
-	} {
-		o.transcript.Mask(estimate, "<estimate>")
+	t.Parallel()
+	o := &operator{t: t}
+	o.kafka, o.admin = startNode(t)
+	o.shows("health --wait 30s")
+	o.shows("topic create orders")
+	// For new records, the estimates would depend on the speed of the test.
+	producer := o.client(kgo.DefaultProduceTopic("orders"))
+	for range 5 {
+		old := &kgo.Record{Value: []byte("old"), Timestamp: time.Now().Add(-time.Hour)}
+		testkit.NoErr(t, producer.ProduceSync(t.Context(), old).FirstErr())
 	}
+
 	const file = "topics: {b: {settings: {retention.ms: 3}}, orders: {settings: {retention.bytes: 10}}}"
 	o.refuses("topic create a --config retention.ms=3")
 	o.answering("no", "topic create a --config retention.ms=3", 1)

@@ -335,6 +335,14 @@ func TestCounting(t *testing.T) {
 	})
 }
 
+// dueIn returns a record of this minute's beginning, and delays it. The time within the minute depends on the elections.
+func dueIn(d time.Duration) record.Record {
+	at := time.Now().Truncate(time.Minute)
+	r := withHeader(record.DeliverAtHeader, fmt.Sprint(at.Add(d).UnixMilli()), "")
+	r.Timestamp = at.UnixMilli()
+	return r
+}
+
 func TestDeliveryTimes(t *testing.T) {
 	const delays, hour = "share.deliver.at.enable=true", "retention.ms=3600000"
 	withValidationSite(t, func(s *validationSite) {
@@ -342,18 +350,15 @@ func TestDeliveryTimes(t *testing.T) {
 		s.create("stamped", delays, hour, "message.timestamp.type=LogAppendTime")
 		s.create("forever", delays, "retention.ms=-1")
 		s.create("plain", hour, values, counting)
-		in := func(d time.Duration) record.Record {
-			return withHeader(record.DeliverAtHeader, fmt.Sprint(time.Now().Add(d).UnixMilli()), "")
-		}
-		unreadable, old := withHeader(record.DeliverAtHeader, "soon", ""), in(40*time.Minute)
-		old.Timestamp = time.Now().Add(-30 * time.Minute).UnixMilli()
-		s.expect("jobs", accepted, in(59*time.Minute), in(-time.Hour), record.Record{})
-		s.expect("jobs", invalidRecord, in(0), unreadable)
-		s.expect("jobs", invalidRecord, in(61*time.Minute))
+		unreadable, old := withHeader(record.DeliverAtHeader, "soon", ""), dueIn(40*time.Minute)
+		old.Timestamp -= (30 * time.Minute).Milliseconds()
+		s.expect("jobs", accepted, dueIn(59*time.Minute), dueIn(-time.Hour), record.Record{})
+		s.expect("jobs", invalidRecord, dueIn(0), unreadable)
+		s.expect("jobs", invalidRecord, dueIn(61*time.Minute))
 		s.expect("jobs", invalidRecord, old)
 		s.expect("stamped", accepted, old)
-		s.expect("forever", accepted, in(1000*time.Hour))
-		s.expect("plain", accepted, unreadable, in(2*time.Hour))
+		s.expect("forever", accepted, dueIn(1000*time.Hour))
+		s.expect("plain", accepted, unreadable, dueIn(2*time.Hour))
 	})
 }
 
@@ -399,7 +404,7 @@ func TestInvalidDeliveryTimesAreReported(t *testing.T) {
 		at := func(text string) record.Record { return withHeader(record.DeliverAtHeader, text, "") }
 		s.expect("jobs", invalidRecord, at("secret"), at("1893456000000.5"), record.Record{Value: []byte("text")})
 		s.expectNote("jobs")
-		s.expect("jobs", invalidRecord, at(fmt.Sprint(time.Now().Add(2*time.Hour).UnixMilli())))
+		s.expect("jobs", invalidRecord, dueIn(2*time.Hour))
 		s.expectNote("jobs")
 
 		refused := s.metric(`invalid_records_total{action="refused"}`)

@@ -113,7 +113,8 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
   const [result, setResult] = useState<ComponentChildren>();
   const [typed, setTyped] = useState("");
   const [accepted, setAccepted] = useState(false);
-  const [unanswered, setUnanswered] = useState(false);
+  // Whether the last request without an answer is the one that the button sends now, or another one.
+  const [unanswered, setUnanswered] = useState<"same" | "other">();
   const left = useRef(false);
   const running = useRef(false);
   const stopPreview = useRef(() => {});
@@ -121,6 +122,7 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
   const ready = planned && !disabled && (!confirm || typed.trim() === confirm) && (!risk || accepted);
   const blocked = plan !== undefined && waits?.while(plan);
   useEffect(() => () => void (left.current = true), []);
+  useLayoutEffect(() => setUnanswered((was) => was && "other"), [request, path]);
   // A later effect could begin its dry run after a quick click on the action.
   useLayoutEffect(() => {
     if (!preview || state !== "asks") return;
@@ -141,8 +143,9 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
       : ask<Answer>(withFlag("previewed"), "POST", undefined, JSON.stringify(props.brief?.(plan) ?? plan));
   const fail = (error: ApiError) => {
     setState("asks");
-    if (error.unknown) setUnanswered(true);
+    if (error.unknown) setUnanswered("same");
     if (error.status !== 412) return setKnown((known) => ({ ...known, error }));
+    setUnanswered((was) => was && "other");
     setKnown({ plan: (error.details as { preview: Answer }).preview, error, of });
     setTyped("");
     setAccepted(false);
@@ -199,8 +202,8 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
           {risk && state !== "done" && <RiskConsent risk={risk} accepted={accepted} set={setAccepted} />}
           {unanswered && state !== "done" && (
             <p class="failure doubt" role="alert">
-              <strong>The outcome is unknown.</strong> The cluster may have carried out an earlier request of this dialog.
-              It is safe to send it again.
+              <strong>The outcome is unknown.</strong> The cluster may have carried out an earlier request of this dialog.{" "}
+              {unanswered === "same" ? "It is safe to send it again." : "What you confirm now is a further action."}
             </p>
           )}
           <Failure error={error} />

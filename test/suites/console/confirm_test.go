@@ -68,6 +68,7 @@ func TestActionsAreBoundToTheirPreviews(t *testing.T) {
 	p.says(dialogWarning)
 	p.choose("Reset")
 	p.awaitRows("New offsets", "^orders 0 9 8 ")
+	p.says(dialogWarning)
 	wantOffset(9)
 	p.choose("Close")
 

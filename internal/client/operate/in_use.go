@@ -41,6 +41,9 @@ func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
 		return errUnchecked("running Streams applications", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(described)) {
+		if err := described[name].err; hidesGroup(err) {
+			return errUnchecked("running Streams applications", groupError(name, err))
+		}
 		g := described[name].value
 		at := slices.IndexFunc(topics, func(topic string) bool { return slices.Contains(g.internal, topic) })
 		if at >= 0 && len(g.detail.Members) > 0 {
@@ -49,6 +52,12 @@ func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
 		}
 	}
 	return nil
+}
+
+// hidesGroup reports whether an error leaves open what a group needs. It is false if the group is gone, or if the user
+// may not describe it.
+func hidesGroup(err error) bool {
+	return err != nil && !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.GroupAuthorizationFailed)
 }
 
 // checkNoConsumers refuses while a consumer group reads one of the topics. Java and librdkafka keep their positions in
@@ -71,7 +80,7 @@ func (c *Cluster) checkNoConsumers(ctx context.Context, topics []string) error {
 
 		described := askAboutAll(ctx, c, running, k.describe)
 		for _, name := range running {
-			if a := described[name]; isSilent(a.err) {
+			if a := described[name]; hidesGroup(a.err) {
 				failed = cmp.Or(failed, groupError(name, a.err))
 			} else if topic := firstRead(a.value, topics); topic != "" {
 				err := api.Errorf(api.ErrConflict, "nothing was deleted: consumers of group %s read %s, and would miss "+
@@ -175,9 +184,15 @@ func (c *Cluster) deadLetterTopicsOf(ctx context.Context, groups ...string) (map
 	if err != nil {
 		return nil, errUnchecked(pendingRecords, err)
 	}
+	return deadLetterTopicsIn(layers)
+}
 
+func deadLetterTopicsIn(layers map[string]*SettingLayers) (map[string]string, error) {
 	topics := map[string]string{}
 	for group, l := range layers {
+		if hidesGroup(l.Err) {
+			return nil, errUnchecked(pendingRecords, l.Err)
+		}
 		if topic := l.Own[groupconfig.DeadLetterTopic]; topic != "" {
 			topics[group] = topic
 		}
@@ -188,7 +203,7 @@ func (c *Cluster) deadLetterTopicsOf(ctx context.Context, groups ...string) (map
 // mayRead is false if a share group is known to have no offsets in any of the topics.
 func (c *Cluster) mayRead(ctx context.Context, group string, topics []string) bool {
 	at, err := c.offsetsOf(ctx, shareKind, group)
-	return isSilent(err) || slices.ContainsFunc(at.topics(), func(t string) bool { return slices.Contains(topics, t) })
+	return hidesGroup(err) || slices.ContainsFunc(at.topics(), func(t string) bool { return slices.Contains(topics, t) })
 }
 
 // checkGroupPending is checkPending for a group that may have no dead-letter topic.

@@ -15,7 +15,6 @@ step aging env CHRONIK_FULL=1 go test -tags integration -v -timeout 8h -run '^Te
   ./internal/server/integration
 step race make race WHAT=all
 step crash make crash
-step model test/tools/model/check.sh
 step sim make sim
 step corruption make sim N=2000 ARGS='-- -always corruption'
 step new-seeds make sim WHAT=new

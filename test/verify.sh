@@ -8,9 +8,9 @@ real=(env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration,long -p 3 -time
 
 # Tests of the web console, of containers, of network faults and of file systems are skipped without these programs.
 programs() {
-  type chromium kcat ip lsof nft mkfs.xfs mkfs.btrfs && return
+  type chromium kcat ip lsof nft mkfs.xfs mkfs.btrfs spin && return
   if [ "$(id -u)" -eq 0 ] && type apt-get; then
-    apt-get update -q && apt-get install -qy --no-install-recommends chromium kcat iproute2 lsof nftables xfsprogs btrfs-progs
+    apt-get update -q && apt-get install -qy --no-install-recommends chromium kcat iproute2 lsof nftables xfsprogs btrfs-progs spin
   else
     echo "SKIP the tests that need the missing programs: only root on Debian installs them"
   fi
@@ -42,6 +42,9 @@ step sectors make chaos WHAT=sectors
 step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes
 step clients make compat
 step sim make sim WHAT=ci
+step model test/tools/model/check.sh
+step fuzz env SAMPLE=4 SEED="$commit" make fuzz ARGS=10s
+step mutation make mutation ARGS="-layers packages -sample 2 -seed $commit"
 step race make race WHAT=quick
 step race-node make race WHAT=node
 step systems make systems WHAT=vet

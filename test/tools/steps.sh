@@ -3,9 +3,11 @@
 #
 #   tmp/PLAN/STEP.log     has the output of a step
 #   tmp/PLAN/STEP.passed  exists if its last run passed
+#   tmp/PLAN/STEP.failed  has the outputs of its failed runs, each after a line "=== failed"
+#   tmp/PLAN/sources      names the commit and the uncommitted changes to which these results belong
 #
-# With FAILED=1, only the steps without that mark run: those that failed, and those that an interrupted run did not
-# reach. ONLY='race sim' runs the steps with these names.
+# With FAILED=1, only the steps that have not passed with these sources run: those that failed, and those that an
+# interrupted run did not reach. ONLY='race sim' runs the steps with these names.
 set -uo pipefail
 results=tmp/$1
 passed=0 failed=() summary=() names=()
@@ -14,8 +16,12 @@ passed=0 failed=() summary=() names=()
 # for debuggers, compiling and linking are faster. -count=1 turns off the cache of test results.
 export GOFLAGS="${GOFLAGS:-} -trimpath -gcflags=all=-dwarf=false -ldflags=-w -count=1"
 
-[ -n "${FAILED:-}${ONLY:-}" ] || rm -rf "$results"
+# Samples of the long checks rotate with the commit.
+commit=$(git rev-parse HEAD) || exit
+sources="$commit $({ git diff HEAD && git ls-files --others --exclude-standard | git hash-object --stdin-paths; } | cksum)"
+[ -n "${FAILED:-}${ONLY:-}" ] && [ "$(cat "$results/sources" 2>/dev/null)" = "$sources" ] || rm -rf "$results"
 mkdir -p "$results"
+echo "$sources" >"$results/sources"
 only_failed=${FAILED:-} only=${ONLY:-}
 unset FAILED ONLY MAKEFLAGS # 'make fuzz' has an ONLY of its own, and MAKEFLAGS would pass ours on
 
@@ -24,24 +30,27 @@ packages_with() { # packages_with PATTERN lists the packages of this module whos
 }
 
 step() { # step NAME COMMAND...
-  local name=$1 log=$results/$1.log mark=$results/$1.passed began=$SECONDS
+  local name=$1 log=$results/$1.log mark=$results/$1.passed failures=$results/$1.failed repeated= took
+  local TIMEFORMAT='%0Rs (CPU: %0Us user, %0Ss system)'
   shift
   names+=("$name")
+  [ ! -e "$failures" ] || repeated=", FLAKY: it failed in $(grep -ac '^=== failed$' "$failures") earlier runs"
   if [ -n "$only" ] && [[ " $only " != *" $name "* ]] || { [ -n "$only_failed" ] && [ -e "$mark" ]; }; then
-    [ -e "$mark" ] && summary+=("ok    $name, in an earlier run") || summary+=("open  $name")
+    [ -e "$mark" ] && summary+=("ok    $name, in an earlier run$repeated") || summary+=("open  $name")
     return
   fi
 
   echo "=== $name: $*"
   rm -f "$mark"
-  if "$@" >"$log" 2>&1 </dev/null; then
+  if took=$({ time "$@" >"$log" 2>&1 </dev/null; } 2>&1); then
     touch "$mark"
     passed=$((passed + 1))
-    summary+=("ok    $name $((SECONDS - began))s")
+    summary+=("ok    $name $took$repeated")
     grep -aE '^(ok|SKIP|compat: )' "$log"
   else
     failed+=("$name")
-    summary+=("FAIL  $name $((SECONDS - began))s")
+    summary+=("FAIL  $name $took")
+    { echo '=== failed' && cat "$log"; } >>"$failures"
     tail -n 200 "$log"
   fi
   return 0

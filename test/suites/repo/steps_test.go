@@ -7,22 +7,27 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"chronik/internal/base/testkit"
 )
 
-// TestSteps runs a plan whose step b fails until the file "repaired" exists.
+// TestSteps runs a plan whose step b fails until the file "tmp/repaired" exists, which is no part of the sources.
 func TestSteps(t *testing.T) {
 	runner := testkit.Must(filepath.Abs(filepath.Join(root, "test/tools/steps.sh")))
 	t.Chdir(t.TempDir())
 	const plan = `. "$0" plan
 		step a bash -c 'printf a >>ran'
-		step b bash -c 'printf b >>ran && test -e repaired'
+		step b bash -c 'printf b >>ran && test -e tmp/repaired'
 		step c bash -c 'printf c >>ran'
 		report`
 
-	run := func(variable, wantRan string, wantCode int) {
+	change := func(script string) { testkit.NoErr(t, exec.CommandContext(t.Context(), "bash", "-ec", script).Run()) }
+	const commit = "git add . && git -c user.name=test -c user.email=test@localhost commit -q --allow-empty -m test"
+	change(`git init -q && printf 'ran\ntmp\n' >.gitignore && ` + commit)
+
+	run := func(variable, wantRan string, wantCode int) (output string) {
 		t.Helper()
 		testkit.NoErr(t, os.WriteFile("ran", nil, 0o600))
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", plan, runner)
@@ -35,6 +40,7 @@ func TestSteps(t *testing.T) {
 			t.Errorf("with %s, the steps %q ran and the exit code is %d, want %q and %d:\n%s", variable, ran, code,
 				wantRan, wantCode, out)
 		}
+		return string(out)
 	}
 
 	run("ONLY=c", "c", 0)
@@ -43,8 +49,16 @@ func TestSteps(t *testing.T) {
 	run("FAILED=1", "b", 1)
 	run("ONLY=d", "", 2)
 
-	testkit.NoErr(t, os.WriteFile("repaired", nil, 0o600))
+	testkit.NoErr(t, os.WriteFile("tmp/repaired", nil, 0o600))
 	run("FAILED=1", "b", 0)
-	run("FAILED=1", "", 0)
+	if out := run("FAILED=1", "", 0); strings.Count(out, "FLAKY") != 1 || !strings.Contains(out, " in 2 earlier") {
+		t.Errorf("the failures of b are not counted:\n%s", out)
+	}
 	run("FAILED=", "abc", 0)
+
+	for _, script := range []string{"echo a >new", "echo b >new", commit, "echo c >new", commit, commit} {
+		change(script)
+		run("FAILED=1", "abc", 0)
+		run("FAILED=1", "", 0)
+	}
 }

@@ -20,13 +20,16 @@
 //	go run ./test/tools/mutation                    all of them
 //	go run ./test/tools/mutation -only 07,10 -layers crash
 //	go run ./test/tools/mutation -only raft,cluster -layers packages
+//	go run ./test/tools/mutation -sample 2 -seed TEXT
 package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/signal"
 	"slices"
@@ -42,6 +45,8 @@ type options struct {
 	only, layers []string
 	seeds        int
 	parts        string
+	sample       int
+	seed         string
 	limit        time.Duration
 }
 
@@ -51,6 +56,8 @@ func main() {
 	layers := flag.String("layers", strings.Join(layerNames, ","), "layers to ask in turn, with commas")
 	flag.IntVar(&o.seeds, "seeds", 50, "seeds for the simulation")
 	flag.StringVar(&o.parts, "always", "", "parts of the simulation that each seed has, with commas")
+	flag.IntVar(&o.sample, "sample", 0, "try only this many of the mutations; 0: all")
+	flag.StringVar(&o.seed, "seed", "", "any text, which chooses the sample")
 	flag.DurationVar(&o.limit, "limit", 5*time.Minute,
 		"time limit of a package's tests, twice that for crash and chaos")
 	flag.Parse()
@@ -78,6 +85,9 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
+	if o.sample > 0 {
+		ms = sample(ms, o.sample, o.seed)
+	}
 	layers, err := o.make(ms)
 	if err != nil {
 		return err
@@ -97,6 +107,14 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	return t.tryAll(ctx, ms)
+}
+
+// sample returns at most n of the mutations. The same seed chooses the same ones.
+func sample(ms []mutation, n int, seed string) []mutation {
+	ms = slices.Clone(ms)
+	random := rand.New(rand.NewChaCha8(sha256.Sum256([]byte(seed))))
+	random.Shuffle(len(ms), func(i, k int) { ms[i], ms[k] = ms[k], ms[i] })
+	return ms[:min(n, len(ms))]
 }
 
 // make returns the selected layers.

@@ -444,3 +444,18 @@ func TestOnlyTakesAreas(t *testing.T) {
 		t.Errorf("%d mutations, want %d: %v", len(ms), want, err)
 	}
 }
+
+func TestSamplesRotateThroughAll(t *testing.T) {
+	all := []mutation{{nr: "1"}, {nr: "2"}, {nr: "3"}, {nr: "4"}, {nr: "5"}}
+	seen := map[string]bool{}
+	for seed := range strings.SplitSeq("abcdefghijklmnopqrst", "") {
+		some, again := sample(all, 2, seed), sample(all, 2, seed)
+		if len(some) != 2 || some[0].nr == some[1].nr || some[0].nr != again[0].nr {
+			t.Fatalf("the seed %s chooses %v, and then %v", seed, some, again)
+		}
+		seen[some[0].nr] = true
+	}
+	if len(seen) != len(all) {
+		t.Errorf("only %v are chosen", seen)
+	}
+}

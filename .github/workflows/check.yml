@@ -17,10 +17,10 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0, persist-credentials: false}
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with: {go-version-file: go.mod}
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with: {node-version: 26}
       - run: make check ONLY='${{ matrix.only }}'

@@ -34,7 +34,7 @@ build: ## build bin/chronik
 check: ## run .ci/run, which must pass before a change lands
 	@.ci/run
 
-verify: ## what must pass before an issue is resolved, besides .ci/run (FAILED=1: only the failed steps; ONLY='race sim')
+verify: ## what must pass before an issue is resolved, besides .ci/run (FAILED=1: only those that have not passed at this commit; ONLY='race sim')
 	@test/verify.sh
 
 full: ## all other checks; takes hours (FAILED and ONLY as above)
@@ -292,6 +292,9 @@ release: ## archives, packages, images, the Helm chart and the packages for test
 testkit: build ## only the packages for tests, for this machine, into dist (PACKAGES='java node': only these)
 	@PACKAGES=$${PACKAGES:-auto} deploy/package/languages.sh dist "$$(go env GOHOSTOS)-$$(go env GOHOSTARCH)=$(CURDIR)/bin/chronik"
 
+module: ## give the Go module its public path, once (ADDRESS=HOST/PATH)
+	@deploy/module.sh
+
 publish: ## upload the release in dist; docs/internals/releasing.md has the settings (ARGS=STEPS)
 	@deploy/publish.sh $(ARGS)
 
@@ -302,4 +305,4 @@ help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
 .PHONY: build verify full lint types fmt docs systems race sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
-	packages chart docker pictures bench release testkit publish workflows check help
+	packages chart docker pictures bench release testkit module publish workflows check help

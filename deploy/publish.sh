@@ -42,6 +42,7 @@ need_settings() {
 need_release() {
   [ "$(git tag --points-at HEAD --list "v$version")" = "v$version" ] || fail "this commit lacks the tag v$version"
   grep -q "^## $version ([0-9-]*)$" CHANGELOG.md || fail "CHANGELOG.md has no date for $version"
+  [ "$(main_module)" = "$ADDRESS" ] || fail "'go install' would not find the module $(main_module): run 'make module'"
   [ -z "$(git status --porcelain)" ] || fail "the checkout has changes"
   [ "$(unset SYSTEMS ARCHS PACKAGES && inputs)" = "$(cat "$dist/.inputs" 2>/dev/null)" ] ||
     fail "the files are not a whole release of this commit with these settings: run 'make release'"

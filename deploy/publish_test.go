@@ -92,6 +92,7 @@ func newPublisher(t *testing.T) publisher {
 		"work/package/package.json":    `{"name": "@team/chronik", "version": "1.2.3", "repository": {"url": "a"}}`,
 		"repo/.gitignore":              "dist\n",
 		"repo/CHANGELOG.md":            "## 1.2.3 (2027-01-01)\nnew\n## 1.2.2 (2026-01-01)\nold\n",
+		"repo/go.mod":                  "module " + publicNames["ADDRESS"] + "\n",
 		"repo/internal/cli/version.go": "const version = \"1.2.3\"\n",
 	}
 	for _, name := range []string{"publish.sh", "package/common.sh"} {
@@ -212,7 +213,7 @@ func TestPublishRefuses(t *testing.T) {
 		"rm -r dist", "echo >dist/chronik-1.2.3.tgz", "echo '## 1.2.3 (unreleased)' >CHANGELOG.md",
 		"set -- maven rust", "CHART_PATH=team", "CHART_PATH=/team", "export NPM_DOWN=1",
 		"unset ACTIONS_ID_TOKEN_REQUEST_TOKEN", "IMAGE_TOKEN=wrong", "GH_TOKEN=wrong", "MAVEN_TOKEN=wrong",
-		"SIGNING_KEY=wrong",
+		"SIGNING_KEY=wrong", "echo module chronik >go.mod",
 		"for w in dist/*aarch64.whl; do echo >>$w; done" + seal,
 		"tar -czf dist/chronik-1.2.3-node.tgz -C ../work package" + seal,
 		"edit dist/chronik-junit-1.2.3.pom /scm/d" + seal,

@@ -45,8 +45,11 @@ inputs() {
   printf '%s\n' "$homepage" "$image" "$group" "${NPM_NAME:-}" "${PYPI_NAME:-}" "${SYSTEMS:-}" "${ARCHS:-}" "${PACKAGES:-}"
 }
 
+main_module() { sed -n 's/^module //p' go.mod; }
+
 # edit FILE ARGUMENT... changes a file with sed, whose option -i differs between the systems.
 edit() {
+  cp "$1" "$1.new" # for its mode
   sed -E "${@:2}" "$1" >"$1.new"
   mv "$1.new" "$1"
 }

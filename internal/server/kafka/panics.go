@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"fmt"
+	"reflect"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -22,10 +23,10 @@ import (
 // contained if no owner of shared state is on the stack. A package counts as an owner unless it is listed below.
 // Handlers must release by defer whatever they hold across calls, such as the token of a semaphore.
 
-const (
-	modulePrefix  = "chronik/internal/"
-	handlerPrefix = "server/kafka."
-)
+const handlerPrefix = "server/kafka."
+
+// modulePrefix is the path of the folder internal, whatever the module is called.
+var modulePrefix = strings.TrimSuffix(reflect.TypeFor[containedPanic]().PkgPath(), "server/kafka")
 
 // statelessCode has the beginnings of the names of functions that change only what belongs to their request.
 var statelessCode = []string{

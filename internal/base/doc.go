@@ -2,6 +2,7 @@
 // kafkaext knows Kafka's protocol.
 //
 //	api, ident          the JSON types of the admin API; the ids of nodes, topics and replicas
+//	finding             the table of health findings
 //	replicastate        the states of a replica and their reasons, as nodes report them
 //	localsocket         the sockets in the data directory of a node
 //	kafkaext            the requests that Chronik adds to Kafka's protocol

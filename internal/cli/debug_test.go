@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/finding"
 	"chronik/internal/base/nodelog"
 	"chronik/internal/base/testkit"
 	"chronik/internal/server/broker"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -45,7 +45,7 @@ func TestDebug(t *testing.T) {
 	o.shows("cluster settings --json"+at, `"stored": true`)
 
 	o.says("cluster speed-up --for 5m" + at)
-	o.awaitProblem(at, health.SpeedUp, testkit.MaskPattern(`\d+ (min|s)\b`, "<duration>"),
+	o.awaitProblem(at, finding.SpeedUp.Name, testkit.MaskPattern(`\d+ (min|s)\b`, "<duration>"),
 		testkit.MaskPattern(`nodes? [\d, ]*\d`, "<nodes>"))
 	o.shows("cluster speed-up --for 1m -o json"+at, `"seconds": 60`)
 	o.says("cluster speed-up --cancel" + at)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
@@ -37,7 +38,7 @@ func TestEventsOfAGroup(t *testing.T) {
 	}
 	o.saysOf("group describe billing", "^[a-z]+: .*orders")
 	o.shows("group describe billing --json", `"client_reason"`, `"removed_unread"`)
-	o.awaitProblem("", api.RecordsUnread)
+	o.awaitProblem("", finding.RecordsUnread.Name)
 	for _, want := range []string{
 		`chronik_group_removed_unread_records_total{group="billing",topic="orders"} 5`,
 		`chronik_group_rebalances_total{group="billing"} `, `chronik_broker_dropped_series{kind="lag"} 0`,
@@ -67,7 +68,7 @@ func TestShutdownOfStreamsIsShown(t *testing.T) {
 	a.req.ShutdownApplication = true
 	a.beat()
 	o.saysOf("group describe app", `"a"|"app-a"`)
-	o.awaitProblem("", api.StreamsShutdown)
+	o.awaitProblem("", finding.StreamsShutdown.Name)
 	a.req.MemberEpoch = -1
 	a.beat()
 	if g := o.group("app"); g.Events.Shutdown == nil || len(g.Problems) > 0 {
@@ -78,10 +79,10 @@ func TestShutdownOfStreamsIsShown(t *testing.T) {
 
 func TestRecordsThatAreExpiredOnArrival(t *testing.T) {
 	o := newOperator(t)
-	if p := o.problem("", api.ExpiredOnArrival); p != nil {
+	if p := o.problem("", finding.ExpiredOnArrival.Name); p != nil {
 		t.Error(p.Text)
 	}
 	o.run("produce orders --timestamp 1790000000", "a\n")
-	o.awaitProblem("", api.ExpiredOnArrival)
+	o.awaitProblem("", finding.ExpiredOnArrival.Name)
 	o.shows("status", "1970-01-21")
 }

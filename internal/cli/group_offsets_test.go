@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 )
 
@@ -21,7 +22,7 @@ func TestDeleteOffsets(t *testing.T) {
 	member := o.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 	member.PollFetches(t.Context())
 	o.saysOf("group describe billing", "delete-offsets")
-	o.awaitProblem("", api.UnsubscribedTopic)
+	o.awaitProblem("", finding.UnsubscribedTopic.Name)
 
 	o.misused("group delete-offsets billing")
 	o.misused("group delete-offsets billing --topic old --topic orders")

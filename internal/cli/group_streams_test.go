@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
@@ -125,10 +125,10 @@ func TestStreamsGroup(t *testing.T) {
 	a = o.thread("a")
 	o.await("the topic is created again", func() bool {
 		a.beat()
-		return o.problem("", api.StreamsTopicIsNew) != nil
+		return o.problem("", finding.StreamsTopicIsNew.Name) != nil
 	})
 	clock := testkit.MaskPattern(`\d\d:\d\d:\d\d`, "<time>")
-	o.awaitProblem("", api.StreamsTopicIsNew, clock)
+	o.awaitProblem("", finding.StreamsTopicIsNew.Name, clock)
 	o.saysOf("group describe app", "state.dir", clock)
 	a.req.MemberEpoch = -1
 	a.beat()

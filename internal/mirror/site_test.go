@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/health"
+	"chronik/internal/base/finding"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -260,7 +260,7 @@ func (x *pair) describe(topic string, create bool) kmsg.MetadataResponseTopic {
 // waits waits until the status of orders names a problem, and compares it with the golden file.
 func (x *pair) waits() {
 	x.t.Helper()
-	x.awaitProblem(health.MirrorWaits)
+	x.awaitProblem(finding.MirrorWaits.Name)
 	got, err := x.topic("orders")
 	must(x.t, err)
 	golden(x.t, "problem", got.Problem)

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/vfs"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -35,7 +35,7 @@ func TestMirrorWithoutProgressIsNamed(t *testing.T) {
 			stall(true)
 			x.p.Append("d=1")
 			began := time.Now()
-			x.bothExplain(health.MirrorWaits)
+			x.bothExplain(finding.MirrorWaits.Name)
 			if took := time.Since(began); took > time.Minute {
 				x.t.Errorf("it was named after %v", took)
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/health"
+	"chronik/internal/base/finding"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/kafkamodel"
 	"chronik/test/lib/harness/testnode"
@@ -138,15 +138,15 @@ func TestHealthAndMetricsNameProblems(t *testing.T) {
 		s.await("orders", api.MirrorStateMirroring)
 		s.awaitHealth()
 		old.DeleteTopic("carts")
-		s.healthExplains(health.MirrorStopped)
+		s.healthExplains(finding.MirrorStopped.Name)
 		s.shows(`chronik_mirror_stopped_partitions{mirror="old",reason="deleted"} 1`, "/metrics")
 		p := old.Topic("orders").Partition(0)
 		p.Withhold(true)
 		p.Append("b=1", "c=1")
 		s.shows(`chronik_mirror_lag_records{mirror="old",partition="0",topic="orders"} 2`, "/metrics")
 		r.Net.Cut(inproc.Everyone, old.Addrs()...)
-		mentions(r.T, s.awaitProblem(health.MirrorWaits).Text, "orders-0")
-		s.shows(`"kind":"`+health.MirrorWaits+`"`, "/v1/overview")
+		mentions(r.T, s.awaitProblem(finding.MirrorWaits.Name).Text, "orders-0")
+		s.shows(`"kind":"`+finding.MirrorWaits.Name+`"`, "/v1/overview")
 		r.Net.Heal(inproc.Everyone, old.Addrs()...)
 		p.Withhold(false)
 		s.do("failover", "topic=carts", "accept_loss=true")

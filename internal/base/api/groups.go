@@ -33,15 +33,3 @@ type RemovedUnread struct {
 	// Time is when the number last rose.
 	Time time.Time `json:"time"`
 }
-
-// Further kinds of a GroupProblem.
-const (
-	StreamsShutdown   = "streams_shutdown"   // a member has asked its Streams application to stop
-	RecordsUnread     = "removed_unread"     // records were removed before a group read them
-	ExpiredOnArrival  = "expired_on_arrival" // a topic gets records that are older than its retention
-	SeriesDropped     = "dropped_series"     // a node leaves out series of metrics
-	OffsetBeyondEnd   = "offset_beyond_end"  // a group has committed an offset that its partition does not have yet
-	UnsubscribedTopic = "unsubscribed_topic" // a group has offsets in a topic to which no member subscribes
-	GroupStuck        = "group_stuck"        // a consumer group does not advance in a partition
-	GroupThrottled    = "group_throttled"    // a quota slows consumers of a group that has lag
-)

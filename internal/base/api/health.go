@@ -71,12 +71,6 @@ func (p *Problem) Advise(steps ...string) {
 	}
 }
 
-// Advised returns the problem with these steps as its advice.
-func (p Problem) Advised(steps ...string) Problem {
-	p.Advise(steps...)
-	return p
-}
-
 // AllSteps returns the steps of the advice, also if there is only one.
 func (p Problem) AllSteps() []string {
 	if len(p.Steps) == 0 && p.Advice != "" {
@@ -137,13 +131,6 @@ type ClientProblem struct {
 	Problem
 }
 
-// Kinds of a ClientProblem.
-const (
-	ClientFlood  = "client_flood"  // a client creates too many groups, ids, connections or log lines
-	ClientGrowth = "client_growth" // a client creates these all the time, but more slowly
-	ClientLimit  = "client_limit"  // much of a limit for these is used
-)
-
 // GroupProblem is a problem that one node has found in a group. Its text does not name the group.
 type GroupProblem struct {
 	Group string `json:"group"`
@@ -157,25 +144,6 @@ type GroupProblem struct {
 // LostWrites is the kind of a problem, and of a StopRisk: acknowledged writes may be lost, and no operator has
 // accepted that.
 const LostWrites = "lost_writes"
-
-// Unconfirmed is the kind of the problem of a cluster that deletes nothing and writes to nothing outside, because it
-// may be a copy or put back.
-const Unconfirmed = "unconfirmed"
-
-// Kinds of a GroupProblem.
-const (
-	DeadLettersWait   = "dead_letters_wait"    // a share group cannot write to its dead-letter topic
-	DeadLettersNoCopy = "dead_letters_no_copy" // dead-letter records were written without the copy of their record
-
-	JobsHeldBack = "jobs_held_back" // a leader cannot look for further jobs of a share group
-	JobsRemoved  = "jobs_removed"   // retention or compaction has removed unfinished jobs, or can remove delayed ones
-
-	DeadLettersCompacted = "dead_letters_compacted" // compaction removes dead-letter records from a dead-letter topic
-
-	StreamsNotReady        = "streams_not_ready"        // topics of a Streams group are missing or do not fit
-	StreamsTopologyDiffers = "streams_topology_differs" // a Streams group has refused a member with another topology
-	StreamsTopicIsNew      = "streams_topic_is_new"     // a Streams group with offsets got a new internal topic
-)
 
 // States of a NodeHealth.
 const (

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
+	"chronik/internal/server/health"
 )
 
 func TestStatusFailsUnlessTheBackupIsCompleteAndItsLastDrillGood(t *testing.T) {
@@ -67,5 +69,16 @@ func TestTimesInMessagesAreLocal(t *testing.T) {
 	want := "from " + layout.LocalText(time.Date(2026, 12, 22, 13, 29, 0, 0, time.UTC)) + `, not "2026-12-22T13:29:00Z"`
 	if got := localTimes(`from 2026-12-22T13:29:00Z, not "2026-12-22T13:29:00Z"`); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestStatusSaysWhyAnUnconfirmedClusterHasNoBackup: the verdict then has no other problem about the backup.
+func TestStatusSaysWhyAnUnconfirmedClusterHasNoBackup(t *testing.T) {
+	v := &health.View{Cluster: &api.Cluster{Unconfirmed: true}}
+	v.Backup.State = api.BackupAtRisk
+	v.Problems = []api.Problem{finding.Moving.Text("it moves"), finding.Unconfirmed.Text("it has no backups")}
+
+	if got := statusOf(v).Problems; len(got) != 1 || !finding.Unconfirmed.Is(got[0]) {
+		t.Errorf("%+v", got)
 	}
 }

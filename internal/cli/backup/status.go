@@ -3,13 +3,13 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -26,12 +26,6 @@ type status struct {
 	Cluster  string        `json:"cluster"`
 	Store    string        `json:"object_store,omitempty"`
 	Problems []api.Problem `json:"problems"`
-}
-
-// storeProblems are the kinds of problems that concern the backup.
-var storeProblems = []string{
-	health.ObjectStore, health.Backup, health.BackupRepaired, api.BackupUncleaned, health.RemoteLost,
-	health.BackupHistory,
 }
 
 func newStatus() *cobra.Command {
@@ -71,7 +65,7 @@ func statusOf(v *health.View) status {
 	}
 	for _, p := range v.Problems {
 		// Any problem may be the reason why a partition has no leader.
-		if slices.Contains(storeProblems, p.Kind) || s.State == api.BackupUnknown {
+		if finding.Of(p).OfBackup || s.State == api.BackupUnknown {
 			s.Problems = append(s.Problems, p)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli"
@@ -18,7 +19,6 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/checkpoint"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -132,7 +132,7 @@ func TestVerifyHasABatchRepaired(t *testing.T) {
 	claim := testkit.Must(s.folder.Claim(t.Context(), s.first.RaftGroup, s.first.LeaderTerm, 1, layout.WriteOptions{}))
 	testkit.Must(claim.Upload(t.Context(), s.first.Info, files, s))
 	s.says("backup verify", 1, "CRC|^chronik: hint: ")
-	s.awaitRepair(" --json", health.BackupRepaired)
+	s.awaitRepair(" --json", finding.BackupRepaired.Name)
 	s.says("backup status", 0, "^- ")
 	s.want("backup verify --all", 0, "good")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -24,12 +25,10 @@ const progressEvery = 5 * time.Second
 // printProgress prints what an unhealthy cluster waits for: the nodes that return or backfill, or else its worst
 // problem. Each advice about a return is printed once. told has those that were printed.
 func printProgress(w io.Writer, h *api.Health, told map[string]bool) {
-	isProgress := func(p api.Problem) bool {
-		return p.Kind == health.Returning || p.Kind == health.Backfilling || p.Kind == health.NotGaining
-	}
+	isProgress := func(p api.Problem) bool { return finding.Of(p).IsProgress }
 	returns := slices.ContainsFunc(h.Problems, isProgress)
 	for i, p := range h.Problems {
-		if isProgress(p) || p.Kind == health.OneCompleteCopy || (i == 0 && (!returns || p.Level == api.LevelError)) {
+		if isProgress(p) || finding.OneCompleteCopy.Is(p) || (i == 0 && (!returns || p.Level == api.LevelError)) {
 			ui.Printf(w, "waiting: %s\n", p.Text)
 		}
 		if isProgress(p) && p.Advice != "" && !told[p.Advice] {

@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/health"
 )
 
 func TestWaitingTellsOnceWhyAReturnIsSlow(t *testing.T) {
-	h := &api.Health{Problems: []api.Problem{{Kind: health.Returning, Text: "it returns", Advice: "speed it up"}}}
+	h := &api.Health{Problems: []api.Problem{{Kind: finding.Returning.Name, Text: "it returns", Advice: "speed it up"}}}
 	var out strings.Builder
 	told := map[string]bool{}
 	printProgress(&out, h, told)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 )
 
@@ -38,10 +39,7 @@ func (w *Watch) Look() []api.GroupProblem {
 		w.since = time.Now()
 	}
 
-	p := api.Problem{Kind: api.Unconfirmed, Level: api.LevelNote, Nodes: []int32{int32(w.Node)}}
-	if time.Since(w.since) >= WarnAfter {
-		p.Level = api.LevelWarning
-	}
+	p := finding.Unconfirmed.On(int32(w.Node)).RaiseIf(time.Since(w.since) >= WarnAfter).Text("")
 	switch {
 	case errors.Is(err, ErrUnconfirmed):
 		p.Text = unconfirmedText + ": it has no retention and no backups, and its disks fill"

@@ -7,12 +7,8 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-var steps = []string{
-	"wipe no node",
-	"see docs/operate/runbooks.md#acknowledged-writes-may-be-lost, and then run 'chronik cluster accept-loss'",
-}
 
 // Problems is a health check.
 func (n *Notes) Problems() []api.GroupProblem { return problems(n.All(), shownNames) }
@@ -29,7 +25,7 @@ func Texts(notes []Note) (texts []string) {
 func problems(notes []Note, most int) (all []api.GroupProblem) {
 	for len(notes) > 0 {
 		first, more := notes[0], false
-		p := api.Problem{Kind: api.LostWrites, Level: api.LevelError}.Advised(steps...)
+		p := finding.LostWrites.Text("")
 		for len(notes) > 0 && notes[0].Cause == first.Cause && notes[0].Restored == first.Restored {
 			p.Nodes = append(p.Nodes, int32(notes[0].Node))
 			p.RaftGroups = append(p.RaftGroups, notes[0].Groups...)

@@ -1,20 +1,17 @@
 package membership
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/raft/transport"
 )
-
-// intruderKind is the kind of the problem in 'chronik health'.
-const intruderKind = "intruder"
 
 // intruderLasts is how long 'chronik health' names a copy after its last attempt.
 const intruderLasts = time.Hour
@@ -93,12 +90,9 @@ func (in *intruders) problems() (all []api.GroupProblem) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, node := range slices.Sorted(maps.Keys(in.byNode)) {
-		all = append(all, api.GroupProblem{Problem: api.Problem{
-			Kind: intruderKind, Level: api.LevelNote, Nodes: []int32{int32(node)},
-			Text: fmt.Sprintf("a copy of node %d at %s has tried to connect in the last hour, and was refused", node,
-				in.byNode[node].where),
-			Advice: "stop it; " + seeCopies,
-		}})
+		all = append(all, api.GroupProblem{Problem: finding.Intruder.On(int32(node)).Textf(
+			"a copy of node %d at %s has tried to connect in the last hour, and was refused",
+			node, in.byNode[node].where)})
 	}
 	return all
 }

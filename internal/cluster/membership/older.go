@@ -8,15 +8,13 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/feature"
 )
 
 // This file refuses the nodes of releases before feature.OldestPeer, and tells the operator. No frame and no call
 // passes in either direction, so for both sides the other node is away. Decision 55 has the invariants.
-
-// tooOldKind is the kind of the problem in 'chronik health'.
-const tooOldKind = "release_too_old"
 
 // olderAdvice names both ways. The refused node logs it, too. It must not contain a phrase of refusalTexts, because
 // release 0.4 acts on these.
@@ -107,11 +105,8 @@ func (m *Member) TooOld() string {
 func (m *Member) Problems() []api.GroupProblem {
 	all := m.intruders.problems()
 	for _, node := range m.olderNodes() {
-		all = append(all, api.GroupProblem{Problem: api.Problem{
-			Kind: tooOldKind, Level: api.LevelWarning, Nodes: []int32{int32(node)}, Advice: olderAdvice,
-			Text: fmt.Sprintf("node %d runs a release before %s, so the newer nodes refuse it", node,
-				feature.OldestPeer.Release()),
-		}})
+		all = append(all, api.GroupProblem{Problem: finding.ReleaseTooOld.On(int32(node)).Advise(olderAdvice).
+			Textf("node %d runs a release before %s, so the newer nodes refuse it", node, feature.OldestPeer.Release())})
 	}
 	return all
 }

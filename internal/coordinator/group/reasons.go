@@ -5,15 +5,12 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/coordinator/group/events"
 	"chronik/internal/coordinator/group/nextgen"
 )
 
 // This file finds the reasons of rebalances and of shutdowns, for the log and for package events.
-
-// ShutdownRemedy is the advice for a Streams group in which a member has asked for a shutdown.
-const ShutdownRemedy = "repair the error in that client's log, stop all instances and their automatic restarts, and " +
-	"start them when the group is Empty"
 
 func because(reason string) api.GroupEvent { return api.GroupEvent{Reason: reason} }
 
@@ -63,7 +60,7 @@ func (g *nextGenGroup) noteChange(c *nextgen.Change) {
 		e.Time, e.Generation = g.c.wall().UTC(), c.Epoch
 		g.c.events.SetShutdown(g.id, e)
 		g.c.log.Warn("a member asks its Streams application to shut down",
-			append(logAttrs(g.id, e), "advice", ShutdownRemedy)...)
+			append(logAttrs(g.id, e), "advice", finding.StreamsShutdown.Advice[0])...)
 	}
 	if !g.c.sm.group(g.id).hasMembers() {
 		g.c.events.SetEmpty(g.id)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/coordinator/share/deadletter"
@@ -178,13 +179,10 @@ func (qs *Queues) Problems() (all []api.GroupProblem) {
 	for _, q := range qs.list() {
 		p := qs.opt.DeadLetters.Check(q.group, q.of.Topic)
 		if _, err := q.blockedDeadLetters(); err != nil {
-			p = &api.Problem{
-				Kind: api.DeadLettersWait, Level: api.LevelWarning,
-				Text: fmt.Sprintf("dead-letter records from %s wait to be written, and can stop this queue: %v",
-					q.of.Topic, err),
-				Advice: cmp.Or(hint.Of(err), "see the other problems") + ". Then they are written. " +
-					"To discard them, remove errors.deadletterqueue.topic.name from the group",
-			}
+			advice := cmp.Or(hint.Of(err), "see the other problems") + ". Then they are written. To discard them, " +
+				"remove errors.deadletterqueue.topic.name from the group"
+			p = new(finding.DeadLettersWait.RaiseIf(true).Advise(advice).
+				Textf("dead-letter records from %s wait to be written, and can stop this queue: %v", q.of.Topic, err))
 		}
 		if p != nil {
 			p.RaftGroups = []string{q.of.Name()}

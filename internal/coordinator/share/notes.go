@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // This file tells operators about jobs that are held back or removed (rules Q18 and Q19). The methods need the lock.
@@ -29,24 +30,18 @@ type risks struct {
 	delayExpires, backoffExpires bool
 }
 
-func noteAbout(topic, kind, text, advice string) api.Problem {
-	return api.Problem{Kind: kind, Level: api.LevelNote, Text: fmt.Sprintf(text, topic), Advice: advice}
-}
-
 func (r risks) problems(topic string) (all []api.Problem) {
 	if r.delayExpires {
-		all = append(all, noteAbout(topic, api.JobsRemoved,
-			"retention can remove delayed records of %s before they are due", "raise the topic's retention.ms"))
+		all = append(all, finding.JobsRemoved.Advise("raise the topic's retention.ms").
+			Textf("retention can remove delayed records of %s before they are due", topic))
 	}
 	if r.backoffExpires {
-		all = append(all, noteAbout(topic, api.JobsRemoved,
-			"retention can remove records of %s during their retry backoff",
-			"raise the topic's retention.ms, or shorten the group's backoff"))
+		all = append(all, finding.JobsRemoved.Advise("raise the topic's retention.ms, or shorten the group's backoff").
+			Textf("retention can remove records of %s during their retry backoff", topic))
 	}
 	if r.compacted {
-		all = append(all, noteAbout(topic, api.JobsRemoved,
-			"compaction removes a waiting record of %s if a later one has its key",
-			"set the topic's cleanup.policy to delete, unless you want that"))
+		all = append(all, finding.JobsRemoved.Advise("set the topic's cleanup.policy to delete, unless you want that").
+			Textf("compaction removes a waiting record of %s if a later one has its key", topic))
 	}
 	return all
 }
@@ -83,9 +78,10 @@ func (q *queue) jobProblems() []api.Problem {
 
 	all := append(q.scheduleProblems(), risks.problems(q.of.Topic)...)
 	if q.reportsRemoval() {
-		all = append(all, noteAbout(q.of.Topic, api.JobsRemoved,
-			"unfinished records were removed from %s within the last hour",
-			"the leader's log has their number. Check the topic's retention.ms, retention.bytes and cleanup.policy"))
+		all = append(all, finding.JobsRemoved.
+			Advise("the leader's log has their number. Check the topic's retention.ms, retention.bytes and "+
+				"cleanup.policy").
+			Textf("unfinished records were removed from %s within the last hour", q.of.Topic))
 	}
 	return all
 }
@@ -96,19 +92,18 @@ func (q *queue) scheduleProblems() (all []api.Problem) {
 	}
 	s, size := &q.scheduling, q.state.Size()
 	if s.err != nil && q.all.now()-s.failingSince >= int64(blockedAfter) {
-		all = append(all, api.Problem{
-			Kind: api.JobsHeldBack, Level: api.LevelWarning, Advice: "see the other problems. The leader tries again",
-			Text: fmt.Sprintf("further records of %s cannot be read: %v", q.of.Topic, s.err),
-		})
+		all = append(all, finding.JobsHeldBack.RaiseIf(true).Advise("see the other problems. The leader tries again").
+			Textf("further records of %s cannot be read: %v", q.of.Topic, s.err))
 	}
 
 	// The margin keeps the note while the schedule is filled up again and again.
 	const margin = maxScheduleBytes / 16
 	if size.Ready == 0 && scanRoom(size, q.all.scheduleBytes.Load()+margin) == 0 && q.needsScan() {
-		all = append(all, noteAbout(q.of.Topic, api.JobsHeldBack,
-			"the leader's memory for waiting records is full, so later records of %s can be delivered late",
-			"spread the records over more partitions and nodes, or give long delays and slow keys a "+
-				"topic of their own"))
+		all = append(all, finding.JobsHeldBack.
+			Advise("spread the records over more partitions and nodes, or give long delays and slow keys a "+
+				"topic of their own").
+			Textf("the leader's memory for waiting records is full, so later records of %s can be delivered late",
+				q.of.Topic))
 	}
 	return all
 }

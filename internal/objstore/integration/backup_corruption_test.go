@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/server/health"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
 	"chronik/test/lib/harness/inproc"
@@ -138,7 +138,7 @@ func TestCorruptLeaderKeepsTheBackup(t *testing.T) {
 		s.Start(leader)
 		s.AwaitReady()
 		sleepUntil(10)
-		s.awaitBackup(api.BackupComplete, health.DiskCorruption)
+		s.awaitBackup(api.BackupComplete, finding.DiskCorruption.Name)
 		if m := s.newest(); m.NextOffset != 4 || !bytes.HasPrefix(s.stored(m), good) {
 			r.T.Errorf("the backup has other records, up to offset %d", m.NextOffset)
 		}
@@ -158,7 +158,7 @@ func TestCorruptionBlocksTheUpload(t *testing.T) {
 					r.T.Error("the corruption is uploaded")
 				}
 				testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, ""))
-				s.goldenProblem(health.Backup)
+				s.goldenProblem(finding.Backup.Name)
 			})
 		})
 	}
@@ -197,7 +197,7 @@ func TestFailedDrillIsRepaired(t *testing.T) {
 		if !strings.Contains(metrics, "\nchronik_archive_at_risk 1\n") {
 			r.T.Error("the metric does not show the risk")
 		}
-		s.awaitBackup(api.BackupComplete, health.BackupRepaired)
+		s.awaitBackup(api.BackupComplete, finding.BackupRepaired.Name)
 		s.wantRecoveryPoint(2)
 	})
 }
@@ -238,8 +238,8 @@ func TestUploadOnRequestRepairs(t *testing.T) {
 				s.failDrill()
 				testkit.NoErr(r.T, s.backUp())
 				s.stored(s.newest())
-				s.awaitBackup(api.BackupComplete, health.BackupDrill)
-				s.goldenProblem(health.BackupDrill)
+				s.awaitBackup(api.BackupComplete, finding.BackupDrill.Name)
+				s.goldenProblem(finding.BackupDrill.Name)
 			})
 		})
 	}
@@ -261,7 +261,7 @@ func TestCorruptRemoteSegmentStaysAtRisk(t *testing.T) {
 		s.failDrill()
 		sleepUntil(30)
 		testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, ""))
-		s.goldenProblem(health.Backup)
+		s.goldenProblem(finding.Backup.Name)
 		s.store.Flip(part, 500)
 		s.awaitBackup(api.BackupComplete, "")
 	})

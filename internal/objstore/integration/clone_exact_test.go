@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -126,11 +126,11 @@ func TestExactRestore(t *testing.T) {
 		if got.Compacted || len(got.Changes) > 0 || got.DiskBytes != got.Bytes || got.OpenTransactions != 1 {
 			t.Fatalf("%+v", got)
 		}
-		s.awaitProblem(health.Cloning, api.LevelWarning)
+		s.awaitProblem(finding.Cloning.Name, api.LevelWarning)
 		s.replaceLeader("prices", func() {})
 		s.replaceLeader("prices", func() { s.store.Fault(nil) })
 		s.awaitCopied("prices")
-		s.awaitProblem(health.Held, api.LevelNote)
+		s.awaitProblem(finding.Held.Name, api.LevelNote)
 		s.lose(s.folder("prices", 0) + "segments/")
 		time.Sleep(11 * time.Minute) // longer than the retention
 		want.Stable, want.Records[len(want.Records)-1].Aborted = want.End, true
@@ -270,7 +270,7 @@ func TestRestoreNeedsRoom(t *testing.T) {
 		s.restore("orders", "")
 		setFree(short)
 		s.store.Fault(nil)
-		s.awaitProblem(health.Cloning, api.LevelWarning)
+		s.awaitProblem(finding.Cloning.Name, api.LevelWarning)
 		setFree(1 << 40)
 		s.awaitCopied("orders")
 		s.lose(s.folder("orders", 0) + "segments/")

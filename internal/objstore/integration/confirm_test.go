@@ -85,7 +85,7 @@ func (h *history) wantWait(level, command string) api.Health {
 	var got api.Health
 	testkit.NoErr(h.r.T, h.Get(1, "/v1/health", &got))
 	var p api.Problem
-	if at := slices.IndexFunc(got.Problems, func(p api.Problem) bool { return p.Kind == api.Unconfirmed }); at >= 0 {
+	if at := slices.IndexFunc(got.Problems, func(p api.Problem) bool { return p.Kind == "unconfirmed" }); at >= 0 {
 		p = got.Problems[at]
 	}
 	if p.Level != level || !strings.Contains(p.Advice, command) {

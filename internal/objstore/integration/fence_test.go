@@ -27,7 +27,6 @@ import (
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -226,7 +225,7 @@ func (h *history) want(state, level string) {
 	var got api.Health
 	testkit.NoErr(h.r.T, h.Get(1, "/v1/health", &got))
 	var p api.Problem
-	if at := slices.IndexFunc(got.Problems, func(p api.Problem) bool { return p.Kind == health.BackupHistory }); at >= 0 {
+	if at := slices.IndexFunc(got.Problems, func(p api.Problem) bool { return p.Kind == "backup_history" }); at >= 0 {
 		p = got.Problems[at]
 	}
 	if got.Backup.State != state || p.Level != level {

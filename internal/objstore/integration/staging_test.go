@@ -17,13 +17,13 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -84,7 +84,7 @@ func TestStagingCluster(t *testing.T) {
 	c.Stop(2) // for its cache
 	c.Start(2)
 	c.Client(kgo.ConsumeTopics("t"))
-	r.Eventually(time.Minute, "the loss is reported", func() error { return wantProblems(c, health.RemoteLost) })
+	r.Eventually(time.Minute, "the loss is reported", func() error { return wantProblems(c, finding.RemoteLost.Name) })
 }
 
 // TestStagingWithAnUnfinishedClone: the staging cluster cannot finish it, says so, and gets it from the original.
@@ -106,7 +106,7 @@ func TestStagingWithAnUnfinishedClone(t *testing.T) {
 	rep := testkit.Must(restore.Recover(t.Context(),
 		restore.RecoverOptions{FS: c.Disk(1), Dir: inproc.DataDir, Staging: true}))
 	c.Start(1)
-	r.Eventually(time.Minute, "the clone is reported", func() error { return wantProblems(c, health.Cloning) })
+	r.Eventually(time.Minute, "the clone is reported", func() error { return wantProblems(c, finding.Cloning.Name) })
 
 	store.Fault(nil)
 	r.Eventually(time.Minute, "the clone is whole", func() error { return wantProblems(c) })
@@ -167,7 +167,7 @@ func wantProblems(c *inproc.Cluster, want ...string) error {
 	}
 	var got []string
 	for _, p := range h.Problems {
-		if p.Level != api.LevelNote || p.Kind == health.Cloning {
+		if p.Level != api.LevelNote || p.Kind == finding.Cloning.Name {
 			got = append(got, p.Kind)
 		}
 	}

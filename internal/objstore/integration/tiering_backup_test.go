@@ -13,12 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -77,7 +77,7 @@ func (s *tieringSite) staysShared(d time.Duration) {
 	for range d / (5 * time.Second) {
 		time.Sleep(5 * time.Second)
 		for _, p := range s.health(1).Problems {
-			if p.Kind == health.ObjectStore {
+			if p.Kind == finding.ObjectStore.Name {
 				s.T.Fatalf("a false alarm: %+v", p)
 			}
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -137,7 +137,7 @@ func TestFullFollower(t *testing.T) {
 		s.store.ReadOnly(true)
 		s.produce(8)
 		time.Sleep(api.OverdueSeconds*time.Second + time.Second)
-		if p := s.problem(health.Overdue); p == nil || !strings.Contains(p.Text, "read-only") {
+		if p := s.problem(finding.Overdue.Name); p == nil || !strings.Contains(p.Text, "read-only") {
 			s.T.Errorf("with a store that is read-only: %+v", p)
 		}
 		full := s.leader()%3 + 1
@@ -177,7 +177,7 @@ func TestNodeWithAnotherStore(t *testing.T) {
 		if s.leader() == wrong || strings.Contains(s.Logs(), "handing over leaderships: other nodes") {
 			s.T.Errorf("the leadership has returned to node %d", wrong)
 		}
-		p := s.problem(health.WrongStore)
+		p := s.problem(finding.WrongStore.Name)
 		if p == nil || !slices.Equal(p.Nodes, []int32{int32(wrong)}) {
 			s.T.Fatalf("the problem is %+v", p)
 		}
@@ -192,7 +192,7 @@ func TestNodeWithAnotherStore(t *testing.T) {
 			s.T.Errorf("node %d leads, and the other store has %v", s.leader(), other.Names(""))
 		}
 		restart(s.store)
-		if p := s.problem(health.WrongStore); p != nil || s.leader() != wrong {
+		if p := s.problem(finding.WrongStore.Name); p != nil || s.leader() != wrong {
 			s.T.Errorf("with the right store again, node %d leads: %+v", s.leader(), p)
 		}
 	})

@@ -26,6 +26,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
@@ -53,8 +54,8 @@ type question struct {
 	TLS      bool         `json:"tls,omitempty"`
 }
 
-// finding is what one node has found.
-type finding struct {
+// outcome is what one node has found.
+type outcome struct {
 	// Failure is the reason why it has not reached the node in doubt, or "".
 	Failure string `json:"failure,omitempty"`
 	// TimedOut is set if that reason is silence.
@@ -63,7 +64,7 @@ type finding struct {
 	ReachesOthers bool `json:"reaches_others,omitempty"`
 }
 
-var methodTry = peers.Method[question, finding]{Name: "address.try", Timeout: 2 * reachTimeout}
+var methodTry = peers.Method[question, outcome]{Name: "address.try", Timeout: 2 * reachTimeout}
 
 // Options are the parts of the node that a Checker needs.
 type Options struct {
@@ -122,9 +123,8 @@ func (c *Checker) Problems() []api.GroupProblem {
 	if !isWrong(err) {
 		return nil
 	}
-	return []api.GroupProblem{{Problem: api.Problem{
-		Kind: api.KafkaAddress, Level: api.LevelError, Nodes: []int32{int32(c.opt.Node)}, Text: err.Error(), Advice: advice,
-	}}}
+	wrong := finding.KafkaAddress.On(int32(c.opt.Node)).RaiseIf(true).Advise(advice).Text(err.Error())
+	return []api.GroupProblem{{Problem: wrong}}
 }
 
 func isWrong(err error) bool { return err != nil && !errors.Is(err, errUnchecked) }
@@ -168,17 +168,17 @@ func (c *Checker) checkListener(ctx context.Context, l config.Listener) error {
 
 	q := question{Node: c.opt.Node, Listener: l.Name, TLS: !l.Accepts.Plaintext()}
 	replies := slices.DeleteFunc(methodTry.AskEach(ctx, c.opt.Self, c.opt.Others(), q),
-		func(r peers.Reply[finding]) bool { return r.Err != nil })
+		func(r peers.Reply[outcome]) bool { return r.Err != nil })
 	if len(replies) == 0 { // as beside nodes of release 0.10
 		own, err := c.try(ctx, q)
 		if err != nil || own.TimedOut { // many load balancers drop the connections of a node to itself
 			return err
 		}
-		replies = append(replies, peers.Reply[finding]{Node: c.opt.Node, Answer: own})
+		replies = append(replies, peers.Reply[outcome]{Node: c.opt.Node, Answer: own})
 	}
 
-	isReached := slices.ContainsFunc(replies, func(r peers.Reply[finding]) bool { return r.Answer.Failure == "" })
-	i := slices.IndexFunc(replies, func(r peers.Reply[finding]) bool { return r.Answer.ReachesOthers })
+	isReached := slices.ContainsFunc(replies, func(r peers.Reply[outcome]) bool { return r.Answer.Failure == "" })
+	i := slices.IndexFunc(replies, func(r peers.Reply[outcome]) bool { return r.Answer.ReachesOthers })
 	if isReached || i < 0 {
 		return nil
 	}
@@ -198,7 +198,7 @@ func (c *Checker) isOwnName(ctx context.Context, l config.Listener) bool {
 }
 
 // try answers a question. It dials only addresses that the metadata has.
-func (c *Checker) try(ctx context.Context, q question) (f finding, _ error) {
+func (c *Checker) try(ctx context.Context, q question) (f outcome, _ error) {
 	reading, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	if err := c.opt.ReadMetadata(reading); err != nil { // an older Image may have the node's former address

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -27,7 +28,6 @@ import (
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
-	"chronik/internal/server/health"
 	"chronik/internal/storage/segment"
 	"chronik/test/lib/harness/inproc"
 )
@@ -260,13 +260,13 @@ func TestRepairFromTheLogOfARestoredDisk(t *testing.T) {
 		s.Stop(2)
 		s.parts(1).host.Replica(s.g).Suspect()
 		s.parts(3).host.Replica(s.g).Suspect()
-		s.wantNoDeletion(health.CorruptRecords)
+		s.wantNoDeletion(finding.CorruptRecords.Name)
 
 		fails := s.failChanges(2, older, isReplay)
 		fails.Store(true)
 		s.Node(2).Disk = older
 		s.Start(2)
-		p := s.wantNoDeletion(health.CorruptRecords)
+		p := s.wantNoDeletion(finding.CorruptRecords.Name)
 		if !replicastate.ReportedCauses(p.Text, nil).Any(replicastate.CausePossibleCopy) {
 			s.t.Errorf("health does not point to the copy: %s", p.Text)
 		}

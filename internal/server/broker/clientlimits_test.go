@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 )
@@ -54,7 +54,7 @@ func floodUntilRefused(t *testing.T, create func(name string) error) {
 
 func (c *trio) explainsFlood() {
 	c.t.Helper()
-	c.explains(api.ClientFlood, 20*time.Second, testkit.MaskPattern(`\d[\d,.]*`, "<n>"))
+	c.explains(finding.ClientFlood.Name, 20*time.Second, testkit.MaskPattern(`\d[\d,.]*`, "<n>"))
 }
 
 func TestFloodOfGroupsIsRefusedAndDeleted(t *testing.T) {

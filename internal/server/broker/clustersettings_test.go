@@ -14,11 +14,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -111,7 +111,7 @@ func TestSettingChangesWithTheLastFile(t *testing.T) {
 
 		var h api.Health
 		testkit.NoErr(s.t, s.Get(1, "/v1/health", &h))
-		at := slices.IndexFunc(h.Problems, func(p api.Problem) bool { return p.Kind == health.DifferentSettings })
+		at := slices.IndexFunc(h.Problems, func(p api.Problem) bool { return p.Kind == finding.DifferentSettings.Name })
 		if !h.Healthy || at < 0 || len(s.describe().Differences) != 3 {
 			s.t.Fatalf("%+v, %+v", h, s.describe().Differences)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/server/health"
+	"chronik/internal/base/finding"
 )
 
 func TestFlappingNodeLeadsLater(t *testing.T) {
@@ -23,7 +23,7 @@ func TestFlappingNodeLeadsLater(t *testing.T) {
 			began := time.Now()
 			c.serving(3)
 			if c.parts(1).judge.Flapping(3) {
-				c.explains(health.NodeFlapping, 2*time.Minute, maskSeconds)
+				c.explains(finding.NodeFlapping.Name, 2*time.Minute, maskSeconds)
 			}
 			c.awaitLeaders("t", [3]int{0, 0, 1})
 			return time.Since(began)

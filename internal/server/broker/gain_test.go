@@ -15,12 +15,12 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -53,7 +53,7 @@ func (c *trio) besideProducer(limit config.Size, replicas int16, settings map[st
 // notGaining returns the finding in the verdict of node 1, or nil.
 func (c *trio) notGaining() *api.Problem {
 	all := c.broker(1).Source().Health(c.t.Context()).Problems
-	if i := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.NotGaining }); i >= 0 {
+	if i := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == finding.NotGaining.Name }); i >= 0 {
 		return &all[i]
 	}
 	return nil

@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/internal/server/health"
 )
 
 func TestFileSharesAddUp(t *testing.T) {
@@ -66,12 +66,12 @@ var hostLimitsToMeet = map[string]*hostLimit{
 	"quota": {
 		syscall.EDQUOT,
 		[]string{testkit.OpCreate, testkit.OpWriteAt, testkit.OpWrite, testkit.OpPreallocate, testkit.OpMkdirAll},
-		health.DiskFull, "quota",
+		finding.DiskFull.Name, "quota",
 	},
 	"open files": {
 		syscall.EMFILE,
 		[]string{testkit.OpCreate, testkit.OpOpen, testkit.OpOpenDir, testkit.OpList},
-		health.OpenFiles, "too many open files",
+		finding.OpenFiles.Name, "too many open files",
 	},
 }
 

@@ -16,11 +16,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/transport"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -97,7 +97,7 @@ func TestLookingIsCheap(t *testing.T) {
 			t.Errorf("ten verdicts took %d bytes", bytes.Load())
 		}
 		delay.Store(int64(3 * time.Second))
-		testkit.Golden(t, "slow node", c.awaitProblem(health.NodeUnknown).Text)
+		testkit.Golden(t, "slow node", c.awaitProblem(finding.NodeUnknown.Name).Text)
 		time.Sleep(time.Second)
 	})
 }
@@ -237,6 +237,6 @@ func TestVerdictNamesARefusal(t *testing.T) {
 		c.Start(1, 2)
 		c.verdict(`it refuses the connection: "another cluster`)
 		c.verdict("#a-node-refuses-its-peers")
-		c.awaitProblem(health.OtherCluster)
+		c.awaitProblem(finding.OtherCluster.Name)
 	})
 }

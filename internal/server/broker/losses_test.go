@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -20,7 +21,6 @@ import (
 	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -124,7 +124,7 @@ func TestUnsureNodeSaysWhatItWaitsFor(t *testing.T) {
 		c.Start(1, 2)
 		time.Sleep(15 * time.Second)
 		const groups = `\d+ partitions? and \d+ internal ones?|(: (t-0|__meta)).*`
-		c.explains(health.NoMajority, time.Minute, testkit.MaskPattern(groups, "<groups>"))
+		c.explains(finding.NoMajority.Name, time.Minute, testkit.MaskPattern(groups, "<groups>"))
 		testkit.GoldenStep(t, "start", c.parts(2).starting())
 		if err := c.parts(2).observe.Ready(); err == nil || !strings.Contains(err.Error(), api.UnsureHint) {
 			t.Errorf("the readiness says %v", err)
@@ -244,13 +244,13 @@ func TestForkThatStopsAGroupSaysSo(t *testing.T) {
 		c.Start(3)
 		c.awaitNote(1, losses.Diverged, "t-0")
 		time.Sleep(10 * time.Second)
-		if got := c.problemOfKind(health.CorruptMajority, time.Second).Advice; !strings.Contains(got, "accept-loss") {
+		if got := c.problemOfKind("damaged_majority", time.Second).Advice; !strings.Contains(got, "accept-loss") {
 			t.Errorf("the advice is %q", got)
 		}
 
 		c.acceptLoss("")
 		time.Sleep(time.Minute)
-		c.problemOfKind(health.CorruptMajority, time.Second)
+		c.problemOfKind(finding.CorruptMajority.Name, time.Second)
 		for _, p := range c.broker(1).Source().Health(t.Context()).Problems {
 			if strings.Contains(p.Advice, "by itself") || strings.Contains(p.Advice, "about a second") {
 				t.Errorf("%s: %s", p.Text, p.Advice)
@@ -271,7 +271,7 @@ func TestAllUnsureNodesAreNamed(t *testing.T) {
 
 		c.Start(1, 2)
 		time.Sleep(15 * time.Second)
-		if got := c.problemOfKind(health.NoMajority, time.Second).Text; !strings.Contains(got, "nodes 1, 2 have lost") {
+		if got := c.problemOfKind("no_majority", time.Second).Text; !strings.Contains(got, "nodes 1, 2 have lost") {
 			t.Error(got)
 		}
 	})
@@ -328,7 +328,7 @@ func TestDivergedReplicaStaysUntilTheLossIsAccepted(t *testing.T) {
 			if p := c.parts(1).meta.Image().Partition(g); len(p.Replicas) != 3 || p.Replica(diverged).Lost {
 				t.Fatalf("it is being replaced: %+v", p.Replicas)
 			}
-			if got := c.problemOfKind(health.Corrupt, time.Second).Advice; !strings.Contains(got, "accept-loss") {
+			if got := c.problemOfKind(finding.Corrupt.Name, time.Second).Advice; !strings.Contains(got, "accept-loss") {
 				t.Errorf("the advice is %q", got)
 			}
 			c.Crash(3)

@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/transport"
-	"chronik/internal/server/health"
 )
 
 // TestOverview: the short form has the same verdict as /v1/health, also while a node is away, and the leaders and sizes
@@ -87,7 +87,7 @@ func TestHealth(t *testing.T) {
 			})
 		}
 		c.Start(1)
-		verdict(health.NodeStarting)
+		verdict(finding.NodeStarting.Name)
 		c.Start(2, 3)
 		c.serving(1, 2, 3)
 		verdict("")
@@ -96,7 +96,7 @@ func TestHealth(t *testing.T) {
 			t.Errorf("%+v", h.Nodes)
 		}
 		c.Stop(3)
-		verdict(health.NodeDown)
+		verdict(finding.NodeDown.Name)
 		right := c.RaftAddr(3)
 		c.config(3).Raft.Listen = c.Host(3) + ":9193"
 		c.Start(3)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
@@ -20,7 +21,6 @@ import (
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
-	"chronik/internal/server/health"
 )
 
 // withSmallNode runs a test in which node 2 takes 10 replicas, and the others thousands.
@@ -86,7 +86,7 @@ func TestLimitRefusesEachWayToMoreReplicas(t *testing.T) {
 		if n := c.logged("topic not created on demand"); n != 1 {
 			t.Errorf("the refusal on demand is logged %d times", n)
 		}
-		c.explains(health.TooManyReplicas, 0)
+		c.explains(finding.TooManyReplicas.Name, 0)
 		testkit.Must(adm.DeleteTopic(ctx, "a"))
 		testkit.Must(adm.CreateTopic(ctx, 10, 3, nil, "b"))
 	})
@@ -119,7 +119,7 @@ func TestNodeAboveItsLimitReturns(t *testing.T) {
 		c.serving(2)
 		time.Sleep(time.Minute)
 		h := c.parts(1).observe.Health(t.Context())
-		c.explains(health.TooManyReplicas, 0)
+		c.explains(finding.TooManyReplicas.Name, 0)
 		if !h.Healthy {
 			t.Errorf("%s: %+v", h.Summary, h.Problems)
 		}

@@ -18,10 +18,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/server/health"
 )
 
 // limitDisk lets each file of a node take a megabyte a second while slow is set.
@@ -89,7 +89,7 @@ func (c *trio) saturate(resource string) {
 	time.Sleep(12 * time.Second)
 
 	all := problems()
-	if len(all) != 1 || all[0].Kind != health.Saturated || !strings.Contains(all[0].Text, `"backfill-*" (100%)`) {
+	if len(all) != 1 || all[0].Kind != finding.Saturated.Name || !strings.Contains(all[0].Text, `"backfill-*" (100%)`) {
 		t.Errorf("the problems are %+v", all)
 	}
 	var list adminapi.ClientList

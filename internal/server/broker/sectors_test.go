@@ -18,6 +18,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
@@ -26,7 +27,6 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/raft/checkpoint"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -391,12 +391,12 @@ func TestEntryWithoutACopyStopsOnlyItsPartition(t *testing.T) {
 			s.t.Error("the partition takes writes")
 		}
 		all := s.problems()
-		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.CorruptMajority })
+		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == finding.CorruptMajority.Name })
 		if at < 0 || !slices.Equal(all[at].RaftGroups, []string{"t-0"}) {
 			s.t.Fatalf("health has %+v", all)
 		}
 		testkit.Golden(s.t, "problem", all[at].Text+"\n"+all[at].Advice, testkit.MaskPattern(`entry \d+`, "entry <n>"))
-		at = slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.NoLeader })
+		at = slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == finding.NoLeader.Name })
 		testkit.Golden(s.t, "no leader", all[at].Advice)
 
 		s.Start(3)
@@ -477,7 +477,7 @@ func TestLostEntryThatALaggingPeerHasTrimmed(t *testing.T) {
 			s.loseRecord(2, 3)
 			s.Start(1, 2, 3)
 			time.Sleep(30 * time.Second)
-			isStopped := func(p api.Problem) bool { return p.Kind == health.CorruptMajority }
+			isStopped := func(p api.Problem) bool { return p.Kind == finding.CorruptMajority.Name }
 			if all := s.problems(); !slices.ContainsFunc(all, isStopped) {
 				s.t.Errorf("health has %+v", all)
 			}

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/health"
 )
 
 // withTransactions gives t a checkpoint of transactions, of which every second one is aborted. A bad sector at one of
@@ -91,7 +91,7 @@ func TestCorruptMarkerWaitsForItsCopy(t *testing.T) {
 		time.Sleep(20 * time.Second)
 
 		all := s.problems()
-		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == health.CorruptMajority })
+		at := slices.IndexFunc(all, func(p api.Problem) bool { return p.Kind == finding.CorruptMajority.Name })
 		if at < 0 {
 			s.t.Fatalf("health has %+v", all)
 		}

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -182,7 +182,7 @@ func TestHealthHasAnErrorWhileConsumersWait(t *testing.T) {
 		s.leadIncomplete()
 		reported := func() bool {
 			return slices.ContainsFunc(s.verdictOf(1).Problems, func(p api.Problem) bool {
-				return p.Kind == health.ConsumersWait && p.Level == api.LevelError
+				return p.Kind == finding.ConsumersWait.Name && p.Level == api.LevelError
 			})
 		}
 

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/transport"
-	"chronik/internal/server/stopguard"
 )
 
 // hook asks as the preStop hook of a node does, and reports whether it gets consent in time.
@@ -59,7 +59,7 @@ func (c *trio) startSettled(ids ...int) {
 func (c *trio) waitingStops() []api.Problem {
 	var h api.Health
 	testkit.NoErr(c.t, c.Get(1, "/v1/health", &h))
-	return slices.DeleteFunc(h.Problems, func(p api.Problem) bool { return p.Kind != stopguard.StopWaits })
+	return slices.DeleteFunc(h.Problems, func(p api.Problem) bool { return p.Kind != finding.StopWaits.Name })
 }
 
 func TestHookWaitsAndSaysWhy(t *testing.T) {

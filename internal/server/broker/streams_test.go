@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 func TestHealthNamesAStreamsGroupWithoutItsTopic(t *testing.T) {
@@ -40,7 +40,7 @@ func TestHealthNamesAStreamsGroupWithoutItsTopic(t *testing.T) {
 			}
 			return kerr.ErrorForCode(resp.ErrorCode)
 		})
-		c.explains(api.StreamsNotReady, 0)
+		c.explains(finding.StreamsNotReady.Name, 0)
 		if h := c.broker(1).Source().Health(t.Context()); !h.Healthy {
 			t.Errorf("%+v", h)
 		}

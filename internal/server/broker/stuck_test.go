@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
@@ -89,7 +90,7 @@ func (c tasks) wantCause(group, cause, note string) (g adminapi.GroupDetail) {
 		c.t.Errorf("the list has %+v for group %s, want the cause %q", row.Stuck, group, cause)
 	}
 
-	if got := c.noteOf(group, api.GroupStuck); (got == "") != (note == "") || !strings.Contains(got, note) {
+	if got := c.noteOf(group, finding.GroupStuck.Name); (got == "") != (note == "") || !strings.Contains(got, note) {
 		c.t.Errorf("health says %q about group %s, want %q", got, group, note)
 	}
 	return g
@@ -184,7 +185,7 @@ func TestQuotaIsNamedAsCause(t *testing.T) {
 		if len(throttled) != 1 || throttled[0].ClientID != "slow" || throttled[0].Quotas[0].ClientID != "slow" {
 			c.t.Errorf("the throttled consumers are %+v", throttled)
 		}
-		if note := c.noteOf("slow", api.GroupThrottled); !strings.Contains(note, `client "slow"`) {
+		if note := c.noteOf("slow", finding.GroupThrottled.Name); !strings.Contains(note, `client "slow"`) {
 			c.t.Errorf("health says %q", note)
 		}
 

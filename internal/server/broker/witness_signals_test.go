@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -39,7 +39,7 @@ func TestOperatorsSeeTheWitness(t *testing.T) {
 		want(api.Witness{Node: 3, ShortensISR: true})
 		time.Sleep(15 * time.Second) // until a voter counts as late
 		h := s.broker(1).Source().Health(t.Context())
-		if slices.ContainsFunc(h.Problems, func(p api.Problem) bool { return p.Kind == health.UnderMinISR }) {
+		if slices.ContainsFunc(h.Problems, func(p api.Problem) bool { return p.Kind == finding.UnderMinISR.Name }) {
 			t.Errorf("%+v", h.Problems)
 		}
 	})

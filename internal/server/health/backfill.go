@@ -5,19 +5,12 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/cluster/availability"
 )
 
 // An incomplete replica counts as a voter everywhere in this package. This file counts the copies of the old records,
 // which it lacks (decision 58). It looks only at partitions with such a replica.
-
-// Kinds of problems with incomplete replicas.
-const (
-	Backfilling     = "backfilling"       // a node with incomplete replicas
-	OneCompleteCopy = "one_complete_copy" // partitions whose old records are online on a single node
-	NoCompleteCopy  = "no_complete_copy"  // partitions whose old records are online on none
-	ConsumersWait   = "consumers_wait"    // partitions whose incomplete leaders get old records from no other copy
-)
 
 func isIncomplete(r api.PartitionReplica) bool { return r.Incomplete && !r.Lost }
 
@@ -88,10 +81,7 @@ func (v *View) backfillProblems(h *api.Health, answers []Answer) (out []api.Prob
 }
 
 func (b *backfillOf) problem(n *api.NodeHealth, allVote, throttled bool) api.Problem {
-	p := api.Problem{
-		Kind: Backfilling, Level: api.LevelWarning, Nodes: []int32{n.Node}, RaftGroups: b.groups,
-		Advice: "wait; ask 'chronik cluster may-stop' before a restart, and add --destroy before you replace a disk",
-	}
+	p := finding.Backfilling.On(n.Node).In(b.groups...).Text("")
 	what := "old records in " + countPartitions(b.groups)
 	switch bytes := n.Backfill.MissingBytes; {
 	case bytes >= 1e9: // as in ReturnText
@@ -140,33 +130,15 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 		}
 	}
 
-	if len(gone) > 0 {
-		out = append(out, api.Problem{
-			Kind: NoCompleteCopy, Level: api.LevelError, RaftGroups: gone,
-			Text: fmt.Sprintf("%s without a complete replica, so consumers of old records may wait: %s",
-				countPartitions(gone), partitionNames(gone)),
-			Advice: "the replicas fetch what another one or the backup has, and the job backfill names the other " +
-				"offsets; keep all disks, and see docs/operate/runbooks.md#no-replica-is-complete",
-		})
-	}
-	if len(offline.groups) > 0 {
-		out = append(out, api.Problem{
-			Kind: NoCompleteCopy, Level: api.LevelError, RaftGroups: offline.groups, Nodes: offline.nodes,
-			Text: fmt.Sprintf("%s without a complete replica online, so consumers of old records may wait: %s",
-				countPartitions(offline.groups), partitionNames(offline.groups)),
-			Advice: fmt.Sprintf("keep the disk of %s, which may have the last copy, and start the nodes that are down",
-				nodesText(offline.nodes)),
-		})
-	}
-	if len(one.groups) > 0 {
-		out = append(out, api.Problem{
-			Kind: OneCompleteCopy, Level: api.LevelWarning, RaftGroups: one.groups, Nodes: one.nodes,
-			Text: fmt.Sprintf("%s with only one complete replica online, on %s: %s",
-				countPartitions(one.groups), nodesText(one.nodes), partitionNames(one.groups)),
-			Advice: fmt.Sprintf("keep %s running: old records have no other copy online", nodesText(one.nodes)),
-		})
-	}
-	return out
+	return slices.Concat(
+		ifAny(finding.NoCompleteCopy.In(gone...).
+			Advise("the replicas fetch what another one or the backup has, and the job backfill names the other "+
+				"offsets; keep all disks, and see docs/operate/runbooks.md#no-replica-is-complete").
+			Text(listed(gone, "without a complete replica, so consumers of old records may wait"))),
+		ifAny(offline.as(finding.NoCompleteCopy).With(nodesText(offline.nodes)).
+			Text(listed(offline.groups, "without a complete replica online, so consumers of old records may wait"))),
+		ifAny(one.as(finding.OneCompleteCopy).With(nodesText(one.nodes)).
+			Text(listed(one.groups, "with only one complete replica online, on "+nodesText(one.nodes)))))
 }
 
 // WaitingConsumers reports the partitions in which a node's clients have waited for missing segments for some time.
@@ -174,21 +146,16 @@ func WaitingConsumers(node int32, partitions []string) []api.GroupProblem {
 	if len(partitions) == 0 {
 		return nil
 	}
-	return []api.GroupProblem{{Problem: api.Problem{
-		Kind: ConsumersWait, Level: api.LevelError, RaftGroups: partitions, Nodes: []int32{node},
-		Text: fmt.Sprintf("consumers of %s wait for old records that node %d lacks, and gets from no "+
-			"other copy: %s", countPartitions(partitions), node, partitionNames(partitions)),
-		Advice: "start the nodes that are down, keep all disks, and see " +
-			"docs/operate/runbooks.md#no-replica-is-complete",
-	}}}
+	return []api.GroupProblem{{Problem: finding.ConsumersWait.On(node).In(partitions...).Textf(
+		"consumers of %s wait for old records that node %d lacks, and gets from no other copy: %s",
+		countPartitions(partitions), node, partitionNames(partitions))}}
 }
 
 // redundancy sums up a verdict that has all its problems.
 func (v *View) redundancy() *api.Redundancy {
 	r := &api.Redundancy{IncompletePartitions: len(v.incomplete)}
-	r.AllVote = len(v.groups) > 0 && !slices.ContainsFunc(v.Problems, func(p api.Problem) bool {
-		return p.Kind == NoMajority || p.Kind == NoLeader || p.Kind == CorruptMajority
-	})
+	stops := finding.Any(finding.NoMajority, finding.NoLeader, finding.CorruptMajority)
+	r.AllVote = len(v.groups) > 0 && !slices.ContainsFunc(v.Problems, stops)
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		r.AllVote = r.AllVote && votesEverywhere(v.Problems, n) && !n.Degradation.Stalled()

@@ -39,7 +39,7 @@ func (b *backfilling) wipe(id int) {
 
 func TestBackfillIsNotHealthy(t *testing.T) {
 	h := newBackfilling().look().Health
-	if h.Healthy || !slices.Equal(kinds(h), []string{Backfilling}) {
+	if h.Healthy || !slices.Equal(kinds(h), []string{"backfilling"}) {
 		t.Errorf("%+v", h.Problems)
 	}
 	golden(t, "problems", h.Problems)
@@ -62,41 +62,41 @@ func TestBackfillWithAnotherFault(t *testing.T) {
 	}{
 		"its node is down": {
 			func(b *backfilling) { b.kill(3) },
-			[]string{NodeDown, TooFewReplicas, Backfilling},
+			[]string{"node_down", "too_few_replicas", "backfilling"},
 			false,
 		},
 		"another node is down": {
 			func(b *backfilling) { b.kill(2) },
-			[]string{NodeDown, TooFewReplicas, OneCompleteCopy, Backfilling},
+			[]string{"node_down", "too_few_replicas", "one_complete_copy", "backfilling"},
 			false,
 		},
 		"another node does not report": {
-			func(b *backfilling) { b.answers[1] = Answer{} }, []string{NodeUnknown, OneCompleteCopy, Backfilling}, false,
+			func(b *backfilling) { b.answers[1] = Answer{} }, []string{"node_unknown", "one_complete_copy", "backfilling"}, false,
 		},
 		"another node backfills": {
-			func(b *backfilling) { b.mark(2) }, []string{OneCompleteCopy, Backfilling, Backfilling}, true,
+			func(b *backfilling) { b.mark(2) }, []string{"one_complete_copy", "backfilling", "backfilling"}, true,
 		},
 		"the last copy is down": {
 			func(b *backfilling) { b.mark(1); b.kill(2) },
-			[]string{NoCompleteCopy, NodeDown, TooFewReplicas, Backfilling, Backfilling},
+			[]string{"no_complete_copy", "node_down", "too_few_replicas", "backfilling", "backfilling"},
 			false,
 		},
 		"the last copy is lost": {
 			func(b *backfilling) { b.mark(1); b.mark(2) },
-			[]string{NoCompleteCopy, Backfilling, Backfilling, Backfilling},
+			[]string{"no_complete_copy", "backfilling", "backfilling", "backfilling"},
 			true,
 		},
 		"its disk is lost again": {
-			func(b *backfilling) { b.p.Replicas[2].Lost = true }, []string{Receiving, Returning}, false,
+			func(b *backfilling) { b.p.Replicas[2].Lost = true }, []string{"receiving", "returning"}, false,
 		},
 		"it does not vote yet": {
 			func(b *backfilling) { b.wipe(3) },
-			[]string{Receiving, Backfilling, Returning},
+			[]string{"receiving", "backfilling", "returning"},
 			false,
 		},
 		"it has stalled": {
 			func(b *backfilling) { b.node(3).Return.StalledSeconds = 120 },
-			[]string{Backfilling},
+			[]string{"backfilling"},
 			true,
 		},
 	} {

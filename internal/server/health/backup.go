@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 )
 
@@ -19,6 +20,14 @@ type caused struct {
 	effect string
 }
 
+// because gives the problems a reason.
+func because(reason string, problems ...api.Problem) (all []caused) {
+	for _, p := range problems {
+		all = append(all, caused{Problem: p, reason: reason})
+	}
+	return all
+}
+
 // storeProblems reports the backup and the tiers. An object store that fails has many effects, and only the worst one
 // names the reason.
 func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
@@ -26,9 +35,9 @@ func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
 		v.unusedStores(answers), v.suspectBackups(answers), v.lateBackups(answers), v.backupNotes(answers),
 		v.otherHistories(answers))
 	if v.Cluster.Unconfirmed { // its own problem says that it writes nothing
-		found = slices.DeleteFunc(found, func(c caused) bool {
-			return slices.Contains([]string{ObjectStore, Backup, BackupHistory, Overdue, api.BackupUncleaned}, c.Kind)
-		})
+		follows := finding.Any(finding.ObjectStore, finding.Backup, finding.BackupHistory, finding.Overdue,
+			finding.BackupUncleaned)
+		found = slices.DeleteFunc(found, func(c caused) bool { return follows(c.Problem) })
 	}
 	slices.SortStableFunc(found, func(a, b caused) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	named := map[string]bool{"": true}
@@ -52,9 +61,9 @@ func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
 
 // eachStore calls use for each node that has answered, and has an object store.
 func (v *View) eachStore(answers []Answer, use func(node int32, store *api.ObjectStore)) {
-	for i, a := range answers {
-		if a.State != nil && a.State.Replicas.ObjectStore != nil {
-			use(v.Cluster.Nodes[i].ID, a.State.Replicas.ObjectStore)
+	for i, r := range reports(answers) {
+		if r.ObjectStore != nil {
+			use(v.Cluster.Nodes[i].ID, r.ObjectStore)
 		}
 	}
 }
@@ -65,8 +74,8 @@ func (v *View) withoutStore(answers []Answer) (nodes []int32) {
 	if ident.IsStaging(v.Cluster.ClusterID) { // a node reports its store only until it has read the metadata
 		return nil
 	}
-	for i, a := range answers {
-		if a.State != nil && a.State.Replicas.LacksObjectStore() {
+	for i, r := range reports(answers) {
+		if r.LacksObjectStore() {
 			nodes = append(nodes, v.Cluster.Nodes[i].ID)
 		}
 	}
@@ -75,29 +84,25 @@ func (v *View) withoutStore(answers []Answer) (nodes []int32) {
 
 // unusedStores reports nodes that upload nothing to the cluster's object store.
 func (v *View) unusedStores(answers []Answer) []caused {
-	c := caused{Problem: api.Problem{Kind: ObjectStore, Level: api.LevelWarning}}
+	var nodes []int32
+	var reason, advice string
 	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		if store.Problem == "" {
-			c.Nodes = slices.Concat(c.Nodes, store.Absent, v.withoutStore(answers))
+			nodes = slices.Concat(nodes, store.Absent, v.withoutStore(answers))
 			return
 		}
-		c.Nodes = append(c.Nodes, node)
-		if c.reason == "" {
-			c.reason, c.Advice = store.Problem, store.Advice
+		nodes = append(nodes, node)
+		if reason == "" {
+			reason, advice = store.Problem, store.Advice
 		}
 	})
-	if len(c.Nodes) == 0 {
-		return nil
+	nodes = distinct(nodes)
+	found := finding.ObjectStore.On(nodes...)
+	p := found.Text("the backup in the object store is not complete, because of " + nodesText(nodes))
+	if advice != "" { // the store is to blame
+		p = found.Advise(advice).Text("the backup makes no progress on " + nodesText(nodes))
 	}
-	slices.Sort(c.Nodes)
-	c.Nodes = slices.Compact(c.Nodes)
-	c.Text = "the backup in the object store is not complete, because of " + nodesText(c.Nodes)
-	if c.Advice != "" { // the store is to blame
-		c.Text = fmt.Sprintf("the backup makes no progress on %s", nodesText(c.Nodes))
-	}
-	c.reason = cmp.Or(c.reason, "they do not use the object store of the others")
-	c.Advice = cmp.Or(c.Advice, "set the same object_store.url on every node, and check that each reaches or mounts it")
-	return []caused{c}
+	return because(cmp.Or(reason, "they do not use the object store of the others"), ifAny(p)...)
 }
 
 // storeUsers are nodes, and the URLs of their object stores.
@@ -128,14 +133,10 @@ func (v *View) differentStores(answers []Answer) (found []caused) {
 		if len(other.nodes) == 0 || len(same.nodes) == 0 { // the nodes agree, even if they all see an older mark
 			return
 		}
-		found = []caused{{Problem: api.Problem{
-			Kind: ObjectStore, Level: api.LevelWarning,
-			Nodes: slices.Sorted(slices.Values(slices.Concat(same.nodes, other.nodes))),
-			Text: fmt.Sprintf("the nodes write to different object stores, so none has the whole backup: %s, and %s",
-				&same, &other),
-			Advice: "let object_store.url name the same object store on every node; then copy the objects that it " +
-				"lacks from the other one, with a command that neither replaces nor deletes",
-		}}}
+		found = because("", finding.ObjectStore.On(distinct(slices.Concat(same.nodes, other.nodes))...).
+			Advise("let object_store.url name the same object store on every node; then copy the objects that it "+
+				"lacks from the other one, with a command that neither replaces nor deletes").
+			Textf("the nodes write to different object stores, so none has the whole backup: %s, and %s", &same, &other))
 	})
 	return found
 }
@@ -157,12 +158,9 @@ func (v *View) readersOfMark(answers []Answer, writer int32, date time.Time) (sa
 	return same, other
 }
 
-// BackupDrill is the kind of the note about a failed drill after which the leaders have checked the backup.
-const BackupDrill = "backup_drill"
-
 // suspectBackups reports the backups that wait for a repair after a failed drill or check.
 func (v *View) suspectBackups(answers []Answer) []caused {
-	c := caused{Problem: api.Problem{Kind: Backup, Level: api.LevelWarning}}
+	c := caused{Problem: finding.Backup.Text("")}
 	var drills api.Drills
 	v.eachStore(answers, func(_ int32, store *api.ObjectStore) {
 		drills.Merge(store.Drills)
@@ -173,8 +171,7 @@ func (v *View) suspectBackups(answers []Answer) []caused {
 	})
 	switch {
 	case len(c.RaftGroups) > 0:
-		slices.Sort(c.RaftGroups)
-		c.RaftGroups = slices.Compact(c.RaftGroups)
+		c.RaftGroups = distinct(c.RaftGroups)
 		c.Text = fmt.Sprintf("the backup of %s may be corrupt", partitionNames(c.RaftGroups))
 		if strings.HasPrefix(c.reason, api.FailedDrill) { // it may have read nothing
 			c.Text = fmt.Sprintf("the backup of %s is in doubt", partitionNames(c.RaftGroups))
@@ -184,17 +181,14 @@ func (v *View) suspectBackups(answers []Answer) []caused {
 		}
 		return []caused{c}
 	case drills.LastFailed.After(drills.LastGood):
-		return []caused{{reason: drills.Problem, Problem: api.Problem{
-			Kind: BackupDrill, Level: api.LevelNote, Text: "the last drill has failed",
-			Advice: "no repair of the backup is left to do; run 'chronik backup drill' again",
-		}}}
+		return because(drills.Problem, finding.BackupDrill.Text("the last drill has failed"))
 	}
 	return nil
 }
 
 // lateBackups reports nodes that use the store, and whose backup is at risk nevertheless.
 func (v *View) lateBackups(answers []Answer) []caused {
-	c := caused{Problem: api.Problem{Kind: Backup, Level: api.LevelWarning}}
+	c := caused{Problem: finding.Backup.Text("")}
 	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		b := store.Backup
 		if b == nil || b.Problem == "" || store.Problem != "" {
@@ -211,8 +205,7 @@ func (v *View) lateBackups(answers []Answer) []caused {
 	if len(c.Nodes) == 0 {
 		return nil
 	}
-	slices.Sort(c.RaftGroups)
-	c.RaftGroups = slices.Compact(c.RaftGroups)
+	c.RaftGroups = distinct(c.RaftGroups)
 	c.Text = fmt.Sprintf("the backup of %s is not up to date", partitionNames(c.RaftGroups))
 	if len(c.RaftGroups) == 0 {
 		c.Text = fmt.Sprintf("%s cannot write or read the backup", nodesText(c.Nodes))
@@ -232,31 +225,23 @@ func (v *View) backupNotes(answers []Answer) (all []caused) {
 		}
 	})
 	if loss != "" {
-		all = append(all, caused{reason: loss, Problem: api.Problem{
-			Kind: BackupRepaired, Level: api.LevelNote,
-			Text: "parts of the backup had to be uploaded again within the last day, and earlier recovery " +
-				"points may lack them",
-			Advice: "no lifecycle rule of the bucket may archive or expire objects; 'chronik backup verify --all' " +
-				"checks the earlier recovery points",
-		}})
+		all = because(loss, finding.BackupRepaired.Text("parts of the backup had to be uploaded again within the "+
+			"last day, and earlier recovery points may lack them"))
 	}
 	if cleaning != "" {
-		all = append(all, caused{reason: cleaning, Problem: api.Problem{
-			Kind: api.BackupUncleaned, Level: api.LevelNote, Text: "old backups are not removed from the object store",
-			Advice: "the nodes need the permission DeleteObject; their logs have the whole response " +
-				"of the object store",
-		}})
+		p := finding.BackupUncleaned.Text("old backups are not removed from the object store")
+		all = append(all, because(cleaning, p)...)
 	}
 	return all
 }
 
 // backup sums up the backup. It is complete only if the leaders of all partitions report that.
 func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupState) {
-	reports := map[int32]*api.BackupProgress{}
+	progress := map[int32]*api.BackupProgress{}
 	pending := false
 	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		b := store.Backup
-		reports[node] = b
+		progress[node] = b
 		if b == nil {
 			return
 		}
@@ -266,23 +251,21 @@ func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupS
 		}
 	})
 	unknown := slices.ContainsFunc(v.groups, func(p *api.Partition) bool {
-		return reports[v.led[p.RaftGroup].node] == nil
+		return progress[v.led[p.RaftGroup].node] == nil
 	})
-	has := func(kinds ...string) bool {
-		return slices.ContainsFunc(problems, func(p api.Problem) bool { return slices.Contains(kinds, p.Kind) })
-	}
-	if unknown || pending || has(RemoteLost) || v.differentStores(answers) != nil {
+	has := func(kinds ...finding.Kind) bool { return slices.ContainsFunc(problems, finding.Any(kinds...)) }
+	if unknown || pending || has(finding.RemoteLost) || v.differentStores(answers) != nil {
 		out = api.BackupState{}
 	}
 	v.eachStore(answers, func(_ int32, store *api.ObjectStore) { out.Drills.Merge(store.Drills) })
 	switch {
-	case len(reports) == 0 && len(v.Missing) < len(answers):
+	case len(progress) == 0 && len(v.Missing) < len(answers):
 		out.State = api.BackupNone
-	case has(ObjectStore, Backup, RemoteLost) || v.isPassedOver(answers) || v.Cluster.Unconfirmed:
+	case has(finding.ObjectStore, finding.Backup, finding.RemoteLost) || v.isPassedOver(answers) || v.Cluster.Unconfirmed:
 		out.State = api.BackupAtRisk
-	case out.CompleteUpTo.IsZero() && has(Corrupt, CorruptRecords, CorruptMajority): // the uploads may never come
-		out.State = api.BackupAtRisk
-	case unknown || len(reports) == 0:
+	case out.CompleteUpTo.IsZero() && has(finding.Corrupt, finding.CorruptRecords, finding.CorruptMajority):
+		out.State = api.BackupAtRisk // the uploads may never come
+	case unknown || len(progress) == 0:
 		out.State = api.BackupUnknown
 	case out.CompleteUpTo.IsZero():
 		out.State = api.BackupPending

@@ -29,7 +29,7 @@ func TestBackup(t *testing.T) {
 			func(n nodes) { n[2].ObjectStore.Backup = &api.BackupProgress{Pending: 1} },
 			api.BackupPending, false, nil,
 		},
-		{"a node has no store", func(n nodes) { n[0].ObjectStore = nil }, api.BackupAtRisk, false, []string{ObjectStore}},
+		{"a node has no store", func(n nodes) { n[0].ObjectStore = nil }, api.BackupAtRisk, false, []string{"object_store"}},
 		{"an older leader", func(n nodes) { n[0].ObjectStore.Backup = nil }, api.BackupUnknown, false, nil},
 		{
 			"late",
@@ -38,13 +38,13 @@ func TestBackup(t *testing.T) {
 				b.Late, b.Problem, b.Advice = []string{"t-0"}, "it is full", "give it space"
 			},
 			api.BackupAtRisk, true,
-			[]string{Backup},
+			[]string{"backup"},
 		},
 		{
 			"a node fails",
 			func(n nodes) { n[1].ObjectStore.Backup.Problem = "it is full" },
 			api.BackupAtRisk, true,
-			[]string{Backup},
+			[]string{"backup"},
 		},
 		{
 			"the store is down",
@@ -56,7 +56,7 @@ func TestBackup(t *testing.T) {
 				n[0].Replicas[0].Tier = &api.ReplicaTier{Stalled: "it is down", Advice: "start it"}
 			},
 			api.BackupAtRisk, true,
-			[]string{RemoteStalled, ObjectStore},
+			[]string{"cold_stalled", "object_store"},
 		},
 	} {
 		cl, answers := healthy()
@@ -82,13 +82,13 @@ func TestNodesThatNeedNoStore(t *testing.T) {
 	cl, answers := healthy()
 	answers[0].State.Replicas.ObjectStore = &api.ObjectStore{}
 	answers[1].State.Replicas.Starting, answers[2].State = "opening the log", nil
-	if h := Look(cl, answers).Health; slices.Contains(kinds(h), ObjectStore) {
+	if h := Look(cl, answers).Health; slices.Contains(kinds(h), "object_store") {
 		t.Errorf("a node that starts, and a silent one: %+v", h.Problems)
 	}
 
 	cl, answers = healthy()
 	cl.ClusterID, answers[0].State.Replicas.ObjectStore = "staging-a", &api.ObjectStore{}
-	if h := Look(cl, answers).Health; slices.Contains(kinds(h), ObjectStore) {
+	if h := Look(cl, answers).Health; slices.Contains(kinds(h), "object_store") {
 		t.Errorf("a staging cluster: %+v", h.Problems)
 	}
 }

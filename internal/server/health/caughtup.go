@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/replicastate"
 )
 
@@ -16,9 +17,9 @@ func (v *View) CaughtUp(node int32) error {
 }
 
 func caughtUp(problems []api.Problem, node int32) error {
+	isNoCopy := finding.Any(finding.Corrupt, finding.TooFewReplicas, finding.Receiving, finding.Behind)
 	for _, p := range problems {
-		if slices.Contains([]string{Corrupt, TooFewReplicas, Receiving, Behind}, p.Kind) &&
-			slices.Contains(p.Nodes, node) {
+		if isNoCopy(p) && slices.Contains(p.Nodes, node) {
 			return errors.New(p.Text)
 		}
 	}

@@ -8,14 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-)
-
-// Kinds of problems with certificates.
-const (
-	// nodes that are not connected, because one refuses the certificate of the other
-	CertificateRefused = "certificate_refused"
-	CertificateFile    = "certificate_file"    // new files that a node cannot use
-	CertificateExpires = "certificate_expires" // certificates that end soon or have ended
+	"chronik/internal/base/finding"
 )
 
 // renewalDays is how long before its end a certificate is named. Then the cluster is still healthy: a rolling restart
@@ -27,20 +20,14 @@ const renewalDays = 30
 func withCertificates(problems []api.Problem, nodes []api.Node, answers []Answer) []api.Problem {
 	var refused []api.RefusedCertificate
 	ends := map[end][]int32{}
-	for i, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		rs, id := &a.State.Replicas, nodes[i].ID
+	for i, rs := range reports(answers) {
+		id := nodes[i].ID
 		refused = append(refused, rs.RefusedCertificates...)
 		for _, f := range rs.CertificateFiles {
 			switch {
 			case f.Problem != "" && f.DaysLeft >= 0:
-				problems = append(problems, api.Problem{
-					Kind: CertificateFile, Level: api.LevelWarning, Nodes: []int32{id},
-					Text:   fmt.Sprintf("node %d cannot use the new file of %s: %s", id, f.Setting, f.Problem),
-					Advice: "correct the file before you restart the node: it may not start with it",
-				})
+				problems = append(problems, finding.CertificateFile.On(id).
+					Textf("node %d cannot use the new file of %s: %s", id, f.Setting, f.Problem))
 			case f.DaysLeft < renewalDays:
 				e := endOf(&f)
 				ends[e] = append(ends[e], id)
@@ -52,9 +39,7 @@ func withCertificates(problems []api.Problem, nodes []api.Node, answers []Answer
 	}
 	if text, advice := api.RefusedText(refused); text != "" {
 		correctAdvice(problems, refused)
-		problems = append(problems, api.Problem{
-			Kind: CertificateRefused, Level: api.LevelError, Nodes: owners(refused), Text: text, Advice: advice,
-		})
+		problems = append(problems, finding.CertificateRefused.On(owners(refused)...).Advise(advice).Text(text))
 	}
 	return problems
 }
@@ -78,30 +63,17 @@ func compareEnds(a, b end) int {
 }
 
 func (e end) problem(nodes []int32) api.Problem {
-	p := api.Problem{
-		Kind:  CertificateExpires,
-		Level: api.LevelNote,
-		Nodes: nodes,
-		Text: fmt.Sprintf("the certificate in %s of %s ends in %s, on %s", e.setting, nodesText(nodes), e.time(),
-			e.day),
-		Advice: "replace the files: 'chronik cert node' creates the next ones, and the node uses them without a " +
-			"restart",
-	}
-	if e.setting != "tls.cert" || e.ca != "" {
-		p.Advice = "docs/operate/security.md#rotate-certificates has the steps to replace it without a restart"
-	}
-	switch {
-	case e.left < 0:
-		p.Level = api.LevelError
-		p.Text = fmt.Sprintf("the certificate in %s of %s has expired on %s: new connections fail", e.setting,
-			nodesText(nodes), e.day)
-	case e.near:
-		p.Level = api.LevelWarning
+	const rotate = "docs/operate/security.md#rotate-certificates has the steps to replace it without a restart"
+	when, expired := fmt.Sprintf("ends in %s, on %s", e.time(), e.day), e.left < 0
+	if expired {
+		when = fmt.Sprintf("has expired on %s: new connections fail", e.day)
 	}
 	if e.ca != "" {
-		p.Text += "; it is that of the CA " + e.ca
+		when += "; it is that of the CA " + e.ca
 	}
-	return p
+	return finding.CertificateExpires.On(nodes...).RaiseIf(e.near || expired).RaiseIf(expired).
+		AdviseIf(e.setting != "tls.cert" || e.ca != "", rotate).
+		Textf("the certificate in %s of %s %s", e.setting, nodesText(nodes), when)
 }
 
 func (e end) time() string {
@@ -116,21 +88,19 @@ func owners(refused []api.RefusedCertificate) []int32 {
 	for _, r := range refused {
 		all = append(all, r.Node)
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	return distinct(all)
 }
 
 // correctAdvice replaces the advice to start nodes that run.
 func correctAdvice(problems []api.Problem, refused []api.RefusedCertificate) {
-	for i := range problems {
-		p := &problems[i]
-		wrong := p.Kind == NodeDown || p.Kind == BrokenLink || p.Kind == NodeIsolated ||
-			slices.Contains(p.Steps, api.AwaySteps[0])
+	isAway := finding.Any(finding.NodeDown, finding.BrokenLink, finding.NodeIsolated)
+	for i, p := range problems {
+		wrong := isAway(p) || slices.Contains(p.Steps, api.AwaySteps[0])
 		runs := slices.ContainsFunc(refused, func(r api.RefusedCertificate) bool {
 			return slices.Contains(p.Nodes, r.Node) || slices.Contains(p.Nodes, r.By)
 		})
 		if wrong && runs {
-			p.Advise("it runs, but a TLS certificate is refused: see there")
+			problems[i].Advise("it runs, but a TLS certificate is refused: see there")
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestRefusedCertificates(t *testing.T) {
 		{Node: 2, By: 1, Reason: "signed by nobody"}, {Node: 3, By: 1, Reason: "signed by nobody"},
 	}
 	v := Look(cl, answers)
-	if want := []string{NoMajority, CertificateRefused, NodeDown, NodeDown}; !slices.Equal(kinds(v.Health), want) {
+	if want := []string{"no_majority", "certificate_refused", "node_down", "node_down"}; !slices.Equal(kinds(v.Health), want) {
 		t.Fatalf("%v, want %v", kinds(v.Health), want)
 	}
 	for _, p := range v.Problems {

@@ -10,11 +10,8 @@ import (
 // the first.
 func clientProblems(answers []Answer) (all []api.Problem) {
 	places := map[[3]string]int{}
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, p := range a.State.Replicas.ClientProblems {
+	for _, report := range reports(answers) {
+		for _, p := range report.ClientProblems {
 			key := [3]string{p.Kind, p.Level, p.Subject}
 			i, known := places[key]
 			if !known {
@@ -22,7 +19,7 @@ func clientProblems(answers []Answer) (all []api.Problem) {
 				places[key] = i
 				all = append(all, p.Problem)
 			}
-			all[i].Nodes = append(all[i].Nodes, a.State.Replicas.Node)
+			all[i].Nodes = append(all[i].Nodes, report.Node)
 		}
 	}
 	for i, p := range all {

@@ -1,31 +1,24 @@
 package health
 
 import (
-	"fmt"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // wrongClocks reports the nodes whose clock differs from those of the other nodes.
 func wrongClocks(answers []Answer) (all []api.Problem) {
-	for _, a := range answers {
-		if a.State == nil || a.State.Replicas.ClockAheadSeconds == 0 {
-			continue
-		}
-		node := a.State.Replicas.Node
-		ahead := time.Duration(a.State.Replicas.ClockAheadSeconds) * time.Second
-		direction := "ahead of"
-		risk := "a second wrong clock may remove records too early"
+	for _, r := range reports(answers) {
+		ahead := time.Duration(r.ClockAheadSeconds) * time.Second
+		direction, risk := "ahead of", "a second wrong clock may remove records too early"
 		if ahead < 0 {
-			direction = "behind"
-			risk = "this node keeps records too long, and may refuse new ones"
+			direction, risk = "behind", "this node keeps records too long, and may refuse new ones"
 		}
-		all = append(all, api.Problem{
-			Kind: Clock, Level: api.LevelWarning, Nodes: []int32{node},
-			Text:   fmt.Sprintf("the clock of node %d is %v %s the other nodes", node, ahead.Abs(), direction),
-			Advice: "synchronize the clocks of the nodes; " + risk,
-		})
+		if ahead != 0 {
+			all = append(all, finding.Clock.On(r.Node).Advise("synchronize the clocks of the nodes; "+risk).
+				Textf("the clock of node %d is %v %s the other nodes", r.Node, ahead.Abs(), direction))
+		}
 	}
 	return all
 }

@@ -11,8 +11,7 @@ import (
 
 // This file translates the reports of the nodes into replicastate.Flaws, which decide whether a replica is a copy.
 
-// conditionOfReplica gives a replica whose apply waits the state of one that receives its data. So nodes of release
-// 0.8 do not count it either.
+// conditionOfReplica gives a replica whose apply waits the state of one that receives its data.
 func conditionOfReplica(r *api.Replica) Condition {
 	if r.ApplyWaits && r.Reason == "" {
 		return Condition{r.Role, stateReceiving, replicastate.ReasonApplyWaits, replicastate.CauseApplyWaits}

@@ -7,14 +7,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/replicastate"
-)
-
-// Kinds of problems with corruption that no replacement removes.
-const (
-	CorruptRecords  = "damaged_records"  // replicas that run, and cannot read some of their records
-	CorruptMajority = "damaged_majority" // Raft groups with too many halted or quarantined replicas
-	WritesRefused   = "writes_refused"   // partitions whose majority needs a halted replica with a full Raft log
 )
 
 const seeCorruption = "see docs/operate/runbooks.md#records-are-corrupt"
@@ -92,32 +86,29 @@ func (v *View) stoppedByCorruption(p *api.Partition, rows []*Row) bool {
 }
 
 func (d *corruptionProblems) problems() (out []api.Problem) {
-	add := func(a affected, kind, level, what, details string, steps ...string) {
-		if len(a.groups) == 0 {
-			return
-		}
+	add := func(a affected, kind finding.Draft, what, details string, steps ...string) {
 		details = cmp.Or(details, partitionNames(a.groups)+": "+a.reason)
-		out = append(out, api.Problem{
-			Kind: kind, Level: level, RaftGroups: a.groups, Nodes: a.nodes,
-			Text: fmt.Sprintf("%s %s on %s: %s", countPartitions(a.groups), what, nodesText(a.nodes), details),
-		}.Advised(steps...))
+		out = append(out, ifAny(kind.On(a.nodes...).In(a.groups...).Advise(steps...).
+			Textf("%s %s on %s: %s", countPartitions(a.groups), what, nodesText(a.nodes), details))...)
 	}
+	stopped, unnoticed := finding.CorruptMajority.Draft, finding.CorruptRecords.Draft
+	blocked := unnoticed.RaiseIf(true)
 	const stand = "whose consumers are blocked by corrupt records"
-	add(d.stopped, CorruptMajority, api.LevelError, "stopped by corrupt replicas", "",
+	add(d.stopped, stopped, "stopped by corrupt replicas", "",
 		"the cluster cannot replace so many replicas; keep the data directories, and "+seeCorruption)
 	findCopy := []string{
 		"start each node that is down, because it may have a copy", "keep the data directories, and " + seeCorruption,
 	}
-	add(d.awaitEntries, CorruptMajority, api.LevelError, "stopped by a corrupt Raft log", "", findCopy...)
-	add(d.awaitRecords, CorruptMajority, api.LevelError, "stopped by corrupt records", "", findCopy...)
-	add(d.noCopy, CorruptRecords, api.LevelError, stand, names(d.offsets), d.noCopySteps()...)
-	add(d.failed, CorruptRecords, api.LevelError, stand, "",
+	add(d.awaitEntries, stopped, "stopped by a corrupt Raft log", "", findCopy...)
+	add(d.awaitRecords, stopped, "stopped by corrupt records", "", findCopy...)
+	add(d.noCopy, blocked, stand, names(d.offsets), d.noCopySteps()...)
+	add(d.failed, blocked, stand, "",
 		"no intact replica can take over; check the disk, start the nodes that are down, and "+seeCorruption)
-	add(d.leads, CorruptRecords, api.LevelError, stand, "",
+	add(d.leads, blocked, stand, "",
 		"the node repairs them from other replicas or the backup; check the disk")
-	add(d.lostEntries, CorruptRecords, api.LevelWarning, "with a corrupt Raft log", "",
+	add(d.lostEntries, unnoticed, "with a corrupt Raft log", "",
 		"the node repairs it from other replicas; stop no other node until then, and check the disk")
-	add(d.follows, CorruptRecords, api.LevelWarning, "with corrupt records", "",
+	add(d.follows, unnoticed, "with corrupt records", "",
 		"another replica serves while this one is repaired; stop no other node until then, and check the disk")
 	return out
 }
@@ -135,22 +126,10 @@ func (d *corruptionProblems) noCopySteps() []string {
 
 // refusedWrites reports the partitions whose leaders refuse writes because of a halted replica.
 func (v *View) refusedWrites() []api.Problem {
-	var groups []string
-	for group, r := range v.leaders {
-		if r.RefusesWrites {
-			groups = append(groups, group)
-		}
-	}
-	if len(groups) == 0 {
-		return nil
-	}
-	slices.Sort(groups)
-	return []api.Problem{api.Problem{
-		Kind: WritesRefused, Level: api.LevelError, RaftGroups: groups,
-		Text: fmt.Sprintf("writes to %s are refused, because the majority needs a halted replica whose Raft log is "+
-			"full: %s", countPartitions(groups), partitionNames(groups)),
-	}.Advised("start the node that is down, or repair the disk of the halted replica and restart its node",
-		"empty no disk")}
+	groups, _ := v.ledWith(func(r *api.Replica) (string, bool) { return "", r.RefusesWrites })
+	return ifAny(finding.WritesRefused.In(groups...).Textf(
+		"writes to %s are refused, because the majority needs a halted replica whose Raft log is full: %s",
+		countPartitions(groups), partitionNames(groups)))
 }
 
 // corruptAdvice returns the advice about a replica that has stopped for these causes.
@@ -171,18 +150,12 @@ func corruptAdvice(causes replicastate.Causes) string {
 
 // corruptionNotes names the nodes that found corrupt data recently. The replicas are repaired, but the disk may fail
 // soon.
-func corruptionNotes(answers []Answer) []api.Problem {
-	var out []api.Problem
-	for _, a := range answers {
-		if a.State == nil || a.State.Replicas.Corruption == "" {
-			continue
+func corruptionNotes(answers []Answer) (out []api.Problem) {
+	for _, r := range reports(answers) {
+		if r.Corruption != "" {
+			out = append(out, finding.DiskCorruption.On(r.Node).
+				Textf("node %d found corrupt data on its disk, %s", r.Node, r.Corruption))
 		}
-		node := a.State.Replicas.Node
-		out = append(out, api.Problem{
-			Kind: DiskCorruption, Level: api.LevelNote, Nodes: []int32{node},
-			Text:   fmt.Sprintf("node %d found corrupt data on its disk, %s", node, a.State.Replicas.Corruption),
-			Advice: "check the disk; 'chronik verify' compares the replicas",
-		})
 	}
 	return out
 }

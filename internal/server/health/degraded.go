@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // Stopping is what a node that stops reports in the place of a step of its start.
@@ -16,7 +17,7 @@ var degradationAdvice = map[string]string{
 	api.NetworkStalled: "check its network for a saturated link, a wrong MTU, and many lost packets",
 	api.NetworkSlow:    "check its network for lost packets and for limits of bandwidth",
 	api.ProcessSlow:    "check its CPU limit, swapping, and what else runs on its host",
-	api.ClientsCutOff:  "check its advertised address, and the firewalls and load balancers before it",
+	api.ClientsCutOff:  finding.AddressAdvice,
 }
 
 var keptTexts = map[string]string{
@@ -34,25 +35,21 @@ func (v *View) degradedNodes() (all []api.Problem) {
 		if s == nil || s.Cause == api.Flapping {
 			continue
 		}
-		p := api.Problem{
-			Kind: NodeDegraded, Level: api.LevelWarning, Nodes: []int32{n.ID}, Advice: degradationAdvice[s.Cause],
-			Since: s.Since,
-		}
+		var p api.Problem
+		found, advice := finding.NodeDegraded.On(n.ID).Since(s.Since), degradationAdvice[s.Cause]
 		switch {
 		case s.RecoverySeconds > 0:
-			p.Level = api.LevelNote
-			p.Text = fmt.Sprintf("node %d was degraded, and leads again after %s without symptoms; its "+
-				"last report was: %s", n.ID, Roughly(float64(s.RecoverySeconds)), s.Text)
-			p.Advice = "wait; if it happens again, " + p.Advice
+			p = found.Advise("wait; if it happens again, "+advice).Textf("node %d was degraded, and leads again after "+
+				"%s without symptoms; its last report was: %s", n.ID, Roughly(float64(s.RecoverySeconds)), s.Text)
 		case s.Demoted:
-			p.Text = fmt.Sprintf("node %d: %s; %s", n.ID, s.Text, v.stillLeads(n.ID))
-			p.Advise(p.Advice, "stop no other node meanwhile")
+			p = found.RaiseIf(true).Advise(advice, "stop no other node meanwhile").
+				Textf("node %d: %s; %s", n.ID, s.Text, v.stillLeads(n.ID))
 		default:
-			p.Level = levelIfKept(s)
-			p.Text = fmt.Sprintf("node %d: %s; no leadership moves, because %s", n.ID, s.Text, keptTexts[s.KeptBecause])
-			if s.KeptBecause == api.KeptBusy {
-				p.Advice = "wait until that work has ended; if the delay stays, " + p.Advice
-			}
+			// A cluster that is only slow everywhere, under heavy load, or uneven by the operator's choice, is healthy.
+			harms := s.Stalled() || s.KeptBecause == api.KeptByLimit || s.Cause == api.ClientsCutOff
+			p = found.RaiseIf(harms).RaiseIf(s.Stalled()).Advise(advice).
+				AdviseIf(s.KeptBecause == api.KeptBusy, "wait until that work has ended; if the delay stays, "+advice).
+				Textf("node %d: %s; no leadership moves, because %s", n.ID, s.Text, keptTexts[s.KeptBecause])
 		}
 		if s.Stalled() && n.ID == v.Cluster.Node {
 			p.Advise(append(p.AllSteps(), "this answer comes from that node, and may lack new topics")...)
@@ -60,18 +57,6 @@ func (v *View) degradedNodes() (all []api.Problem) {
 		all = append(all, p)
 	}
 	return all
-}
-
-// levelIfKept returns the level for a node that goes on leading. A cluster that is only slow everywhere, under heavy
-// load, or uneven by the operator's choice, is still healthy.
-func levelIfKept(s *api.Degradation) string {
-	switch {
-	case s.Stalled():
-		return api.LevelError
-	case s.KeptBecause == api.KeptByLimit || s.Cause == api.ClientsCutOff:
-		return api.LevelWarning
-	}
-	return api.LevelNote
 }
 
 func (v *View) stillLeads(node int32) string {
@@ -102,12 +87,12 @@ func blameDegradedNodes(problems []api.Problem, nodes []api.NodeHealth) (kept []
 			return len(p.Nodes) > 0 && !slices.ContainsFunc(nodes, differs)
 		}
 		switch {
-		case (p.Kind == Corrupt || p.Kind == Overloaded) && all(cannotStop):
+		case (finding.Corrupt.Is(p) || finding.Overloaded.Is(p)) && all(cannotStop):
 			continue
-		case p.Kind == NodeStarting && all(cannotStop):
+		case finding.NodeStarting.Is(p) && all(cannotStop):
 			p.Text = nodesText(p.Nodes) + " is stopping, and waits for its disk"
 			p.Advise("it is safe to kill the process, or to switch the machine off")
-		case (p.Kind == Behind || p.Kind == NodeUnknown) && all(isDegraded):
+		case (finding.Behind.Is(p) || finding.NodeUnknown.Is(p)) && all(isDegraded):
 			p.Advise("this follows from the degradation of " + nodesText(p.Nodes))
 		}
 		kept = append(kept, p)

@@ -38,12 +38,12 @@ func TestDegradedNode(t *testing.T) {
 func TestStopThatWaitsForTheDisk(t *testing.T) {
 	nodes := []api.NodeHealth{{Node: 1}, {Node: 2, Reason: Stopping, Degradation: &api.Degradation{Cause: api.DiskStalled}}}
 	got := blameDegradedNodes([]api.Problem{
-		{Kind: Corrupt, Nodes: []int32{2}},
-		{Kind: Overloaded, Nodes: []int32{2}},
+		{Kind: "damaged", Nodes: []int32{2}},
+		{Kind: "overloaded", Nodes: []int32{2}},
 		startProblem(2, Stopping),
-		{Kind: Corrupt, Nodes: []int32{1, 2}},
+		{Kind: "damaged", Nodes: []int32{1, 2}},
 	}, nodes)
-	if len(got) != 2 || got[1].Kind != Corrupt {
+	if len(got) != 2 || got[1].Kind != "damaged" {
 		t.Fatalf("%+v", got)
 	}
 	golden(t, "the stop", got[:1])

@@ -93,7 +93,7 @@ func TestSignalsAgreeOnACopy(t *testing.T) {
 func TestWaitingReplicaHasNoOldRecords(t *testing.T) {
 	b := newBackfilling()
 	b.node(2).Replicas[0].ApplyWaits = true
-	if got := kinds(b.look().Health); !slices.Equal(got, []string{Receiving, OneCompleteCopy, Backfilling}) {
+	if got := kinds(b.look().Health); !slices.Equal(got, []string{"receiving", "one_complete_copy", "backfilling"}) {
 		t.Error(got)
 	}
 }
@@ -125,6 +125,6 @@ func TestNoAdviceToWaitForAFullDisk(t *testing.T) {
 		b.node(2).Replicas[0].ApplyWaits = true
 		b.fill(full)
 		h := b.look().Health
-		testkit.Golden(t, name, h.Problems[slices.Index(kinds(h), Receiving)].Advice)
+		testkit.Golden(t, name, h.Problems[slices.Index(kinds(h), "receiving")].Advice)
 	}
 }

@@ -1,8 +1,8 @@
 // Package health decides whether a cluster is healthy, and has advice if it is not. Its functions are pure: they take
 // the metadata and the answers of the nodes. 'chronik status', 'chronik health' and GET /v1/health use them.
 //
-// docs/reference/health.md says what the verdict promises. Most findings come from a detector on the node that has
-// the facts. Its rules and thresholds stand beside its code:
+// docs/reference/health.md says what the verdict promises, and base/finding has the table of all kinds of findings.
+// Most come from a detector on the node that has the facts. Its rules and thresholds stand beside its code:
 //
 //	finding                       detector
 //	a replica is no copy          base/replicastate; cluster/controller says which followers are in sync

@@ -2,16 +2,16 @@ package health
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/cluster/availability"
 )
 
 // few has the partitions that have fewer replicas than they should, by kind of problem.
-type few map[string]*shortage
+type few map[finding.Kind]*shortage
 
 type shortage struct {
 	groups []string
@@ -62,7 +62,7 @@ func (v *View) fewReplicas() []api.Problem {
 		}
 	}
 	var out []api.Problem
-	for _, kind := range []string{SingleReplica, FewReplicas} {
+	for _, kind := range []finding.Kind{finding.SingleReplica, finding.FewReplicas} {
 		if s := found[kind]; s != nil {
 			out = append(out, s.problem(kind, nodes, away))
 		}
@@ -76,12 +76,12 @@ func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
 	if p.Move != nil && !p.Move.Cancelled {
 		have = max(have, len(p.Move.Nodes)) // the others are on their way
 	}
-	kind := FewReplicas
+	kind := finding.FewReplicas
 	switch {
 	case v.lacksMajority(p.RaftGroup):
 		return // a problem of its own
 	case have == 1 && len(v.Cluster.Nodes) > 1:
-		kind, wanted = SingleReplica, max(wanted, min(3, len(v.Cluster.Nodes)))
+		kind, wanted = finding.SingleReplica, max(wanted, min(3, len(v.Cluster.Nodes)))
 	case have >= wanted:
 		return
 	}
@@ -100,23 +100,16 @@ func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
 }
 
 // problem describes the shortage in a cluster in which nodes can have replicas, and others are away.
-func (s *shortage) problem(kind string, nodes, away int) api.Problem {
-	slices.Sort(s.nodes)
+func (s *shortage) problem(kind finding.Kind, nodes, away int) api.Problem {
 	text := "with fewer replicas than the cluster can give them"
 	switch {
-	case kind == SingleReplica && len(s.groups) == 1:
+	case kind == finding.SingleReplica && len(s.groups) == 1:
 		text = "with a single replica, which stops with its node"
-	case kind == SingleReplica:
+	case kind == finding.SingleReplica:
 		text = "with a single replica each, which stop with its node"
 	}
-	return api.Problem{
-		Kind:       kind,
-		Level:      api.LevelNote,
-		RaftGroups: s.groups,
-		Nodes:      slices.Compact(s.nodes),
-		Advice:     s.advice(nodes, away),
-		Text:       fmt.Sprintf("%s %s: %s", countPartitions(s.groups), text, Ranges(s.groups)),
-	}
+	return kind.On(distinct(s.nodes)...).In(s.groups...).Advise(s.advice(nodes, away)).
+		Textf("%s %s: %s", countPartitions(s.groups), text, Ranges(s.groups))
 }
 
 func (s *shortage) advice(nodes, away int) string {

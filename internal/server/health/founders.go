@@ -2,21 +2,15 @@ package health
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/identity"
 )
 
 // This file is about a second cluster in the place of a member: the settings that would found one, and one that exists.
-
-// OtherCluster is the kind of problem for a member at whose address another cluster answers.
-const OtherCluster = "other_cluster"
-
-const otherClusterAdvice = "stop that process and keep its data directory: see " +
-	"docs/operate/runbooks.md#a-node-refuses-its-peers"
 
 // addFounders collects the founders of each node. Its own report counts first, then that of a connected peer. Other
 // reports may be from before its last start, so the one that founds a cluster most easily counts.
@@ -24,11 +18,7 @@ func (v *View) addFounders(answers []Answer) {
 	const own, connected, former = 3, 2, 1
 	v.founders = map[int32][]int32{}
 	ranks := map[int32]int{}
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		r := &a.State.Replicas
+	for _, r := range reports(answers) {
 		for _, f := range r.Foundings {
 			rank := former
 			if f.Node == r.Node {
@@ -60,12 +50,8 @@ func (v *View) foundsSecondCluster(node int32, wiped []int32) bool {
 func (v *View) founderNotes() (all []api.Problem) {
 	for _, n := range v.Cluster.Nodes {
 		if v.foundsSecondCluster(n.ID, []int32{n.ID}) {
-			all = append(all, api.Problem{
-				Kind: api.WouldFound, Level: api.LevelNote, Nodes: []int32{n.ID},
-				Text: fmt.Sprintf("node %d would found a second cluster on an empty disk: its cluster.peers names no "+
-					"other member", n.ID),
-				Advice: "remove node.require_format=false or name all nodes in its cluster.peers, and restart it",
-			})
+			all = append(all, finding.WouldFound.On(n.ID).Textf(
+				"node %d would found a second cluster on an empty disk: its cluster.peers names no other member", n.ID))
 		}
 	}
 	return all
@@ -120,15 +106,12 @@ func (v *View) withOtherClusters(problems []api.Problem, answers []Answer) []api
 		}
 
 		for j, p := range problems {
-			if p.Kind == NodeDown && slices.Contains(p.Nodes, n.ID) {
+			if finding.NodeDown.Is(p) && slices.Contains(p.Nodes, n.ID) {
 				problems[j].Advise()
 			}
 		}
-		problems = append(problems, api.Problem{
-			Kind: OtherCluster, Level: api.LevelError, Nodes: []int32{n.ID}, Advice: otherClusterAdvice,
-			Text: fmt.Sprintf("another cluster answers at the address of node %d: this cluster never gets the records "+
-				"that clients send there", n.ID),
-		})
+		problems = append(problems, finding.OtherCluster.On(n.ID).Textf("another cluster answers at the address of "+
+			"node %d: this cluster never gets the records that clients send there", n.ID))
 	}
 	return problems
 }

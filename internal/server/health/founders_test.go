@@ -81,7 +81,7 @@ func TestOtherCluster(t *testing.T) {
 		b.kill(1)
 		c.change(b)
 		h := b.look().Health
-		if slices.Contains(kinds(h), OtherCluster) != c.want {
+		if slices.Contains(kinds(h), "other_cluster") != c.want {
 			t.Errorf("%s: %v", name, kinds(h))
 		}
 		if c.want {

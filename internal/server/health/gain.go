@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 )
 
 // A node whose replicas are behind watches the bytes that they lack. How these bytes travel does not matter.
@@ -18,12 +19,6 @@ import (
 //   - It lasts until the node lacks less than at any time in the window, so a small gain does not end it.
 //   - Rounds that lose what they have gained are a finding too, from the second setback since the lowest lack.
 //   - A throttle is named only if it applies to one of these replicas, and its transfers have reached it.
-
-// NotGaining is the kind of problem of a node whose replicas are behind, and come no closer to their leaders.
-const NotGaining = "not_gaining"
-
-// Throttled is the kind of the note about a node that gains, but only as fast as a limit allows.
-const Throttled = "throttled"
 
 const (
 	gainWindow = time.Minute
@@ -209,37 +204,31 @@ func (w *GainWatch) Throttled(node int32) *api.Problem {
 	if len(causes) == 0 {
 		return nil
 	}
-	return &api.Problem{
-		Kind: Throttled, Level: api.LevelNote, Nodes: []int32{node}, RaftGroups: w.groups(),
-		Text:   fmt.Sprintf("the transfers to node %d are throttled by %s", node, names(causes)),
-		Advice: "raise or remove that limit if it is not needed any more",
-	}
+	return new(finding.Throttled.On(node).In(w.groups()...).
+		Textf("the transfers to node %d are throttled by %s", node, names(causes)))
 }
 
 func (w *GainWatch) problem(node int32) *api.Problem {
-	p := &api.Problem{Kind: NotGaining, Level: api.LevelWarning, Nodes: []int32{node}, RaftGroups: w.groups()}
-	last := w.history[len(w.history)-1]
-	p.Text = fmt.Sprintf("node %d has not gained on its leaders for %s, and is about %s behind in %s: %s", node,
-		Roughly(last.at.Sub(w.since).Seconds()), sizeText(totalLack(w.replicas)), countPartitions(p.RaftGroups),
-		partitionNames(p.RaftGroups))
+	last, groups := w.history[len(w.history)-1], w.groups()
+	text := fmt.Sprintf("node %d has not gained on its leaders for %s, and is about %s behind in %s: %s", node,
+		Roughly(last.at.Sub(w.since).Seconds()), sizeText(totalLack(w.replicas)), countPartitions(groups),
+		partitionNames(groups))
 
-	const runbook = "see docs/operate/runbooks.md#a-node-does-not-gain-on-its-leaders"
 	var causes []string
 	for _, t := range last.throttles {
 		if w.isReached(t) {
 			causes = append(causes, t.text())
 		}
 	}
-	if len(causes) == 0 {
-		p.Advice = "no throttle is known to be the cause; " + runbook
-		return p
+	advice := "no throttle is known to be the cause"
+	if len(causes) > 0 {
+		text += "; its transfers are throttled by " + names(causes)
+		advice = "lift the throttle, or slow down the producers"
 	}
-	p.Text += "; its transfers are throttled by " + names(causes)
-	p.Advice = "lift the throttle, or slow down the producers; " + runbook
 	if slices.ContainsFunc(causes, func(c string) bool { return strings.HasPrefix(c, YieldSetting) }) {
-		p.Advice = throttledAdvice + "; " + runbook
+		advice = throttledAdvice
 	}
-	return p
+	return new(finding.NotGaining.On(node).In(groups...).Advise(advice + "; see " + finding.NotGaining.Runbook).Text(text))
 }
 
 func (t Throttle) text() string {

@@ -111,15 +111,15 @@ func TestNotGainingExplainsTheLag(t *testing.T) {
 	third := &answers[2].State.Replicas
 	third.Replicas[0].State = stateReceiving
 	third.GroupProblems = []api.GroupProblem{
-		{Problem: api.Problem{Kind: NotGaining, Level: api.LevelWarning, Nodes: []int32{3}}},
+		{Problem: api.Problem{Kind: "not_gaining", Level: api.LevelWarning, Nodes: []int32{3}}},
 	}
 
 	h := Look(cl, answers).Health
 	causes := Triage(&h).Causes
-	if len(causes) != 1 || h.Problems[causes[0].Problems[0]].Kind != NotGaining {
+	if len(causes) != 1 || h.Problems[causes[0].Problems[0]].Kind != "not_gaining" {
 		t.Errorf("%v have the causes %+v", kinds(h), causes)
 	}
-	if !slices.Contains(kinds(h), Receiving) || Triage(&h).Clients.Affected != adminapi.AffectedNo {
+	if !slices.Contains(kinds(h), "receiving") || Triage(&h).Clients.Affected != adminapi.AffectedNo {
 		t.Errorf("%v: %+v", kinds(h), Triage(&h).Clients)
 	}
 }

@@ -15,10 +15,8 @@ const shownGroupProblems = 20
 // partitions that it leads. Of the problems of one kind in a group, only those with the worst level are reported.
 func groupProblems(answers []Answer) (all []api.Problem) {
 	var found []api.GroupProblem
-	for _, a := range answers {
-		if a.State != nil {
-			found = append(found, a.State.Replicas.GroupProblems...)
-		}
+	for _, r := range reports(answers) {
+		found = append(found, r.GroupProblems...)
 	}
 	found = mergeSubjects(found)
 	order := func(a, b api.GroupProblem) int {
@@ -34,24 +32,18 @@ func groupProblems(answers []Answer) (all []api.Problem) {
 			continue
 		}
 		if i == 0 || order(found[i-1], p) != 0 {
-			text := p.Text
 			if p.Group != "" { // lost schemas and racks concern no group
-				text = fmt.Sprintf("group %q: %s", p.Group, text)
+				p.Text, p.ConsumerGroup = fmt.Sprintf("group %q: %s", p.Group, p.Text), p.Group
 			}
-			all = append(all, api.Problem{
-				Kind: p.Kind, Level: p.Level, Text: text, Advice: p.Advice, Steps: p.Steps,
-				Topics: p.Topics, ConsumerGroup: p.Group, Client: p.Client,
-			})
+			all = append(all, p.Problem)
+			all[len(all)-1].RaftGroups, all[len(all)-1].Nodes = nil, nil // other verdicts use the same report
 		}
 		last := &all[len(all)-1]
 		last.RaftGroups = append(last.RaftGroups, p.RaftGroups...)
 		last.Nodes = append(last.Nodes, p.Nodes...)
 	}
-	for i := range all {
-		slices.Sort(all[i].RaftGroups)
-		all[i].RaftGroups = slices.Compact(all[i].RaftGroups)
-		slices.Sort(all[i].Nodes)
-		all[i].Nodes = slices.Compact(all[i].Nodes)
+	for i, p := range all {
+		all[i].RaftGroups, all[i].Nodes = distinct(p.RaftGroups), distinct(p.Nodes)
 	}
 	if more := len(all) - shownGroupProblems; more > 0 {
 		all = all[:shownGroupProblems]

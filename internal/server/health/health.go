@@ -4,57 +4,17 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net"
 	"slices"
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/semver"
-)
-
-// Kinds of problems.
-const (
-	NoMajority         = "no_majority"         // Raft groups whose majority is away or lost
-	NoLeader           = "no_leader"           // Raft groups that have a majority and no leader
-	HangingTransaction = "hanging_transaction" // transactions that should have ended
-	NodeDown           = "node_down"           // a node that is out of reach
-	NotJoined          = "not_joined"          // nodes that have not joined a restored or recovered cluster
-	NodeStarting       = "node_starting"       // a node that does not serve clients yet
-	NodeUnknown        = "node_unknown"        // a node that runs and does not report its state
-	NodeDegraded       = "node_sick"           // a node whose disk, network or process is in trouble
-	DiskFull           = "disk_full"           // a node that refuses records
-	DiskNearlyFull     = "disk_nearly_full"    // a node that will soon refuse records
-	Corrupt            = "damaged"             // halted or quarantined replicas
-	DiskCorruption     = "disk_damage"         // nodes that found corrupt data recently
-	Receiving          = "receiving"           // replicas that receive a snapshot
-	Behind             = "behind"              // replicas that lack many entries
-	TooFewReplicas     = "too_few_replicas"    // replicas on nodes that are away, or that are being replaced
-	ObjectStore        = "object_store"        // nodes that do not upload to the object store of the others
-	Backup             = "backup"              // uploads that fail or fall behind, backups that cannot be read
-	BackupRepaired     = "backup_repaired"     // objects of backups that had to be uploaded again
-	RemoteStalled      = "cold_stalled"        // partitions whose readers wait for an object store that fails
-	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
-	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
-	FewReplicas        = "few_replicas"        // partitions that should have more replicas
-	TooManyReplicas    = "too_many_replicas"   // nodes near or above their limit of replicas
-	Draining           = "draining"            // nodes that are being emptied
-	Moving             = "moving"              // partitions whose replicas move
-	Stalled            = "stalled"             // partitions whose replicas should move and cannot
-	CompactionFails    = "compaction_fails"    // partitions that are not compacted because of errors
-	MirrorStopped      = "mirror_stopped"      // mirrored topics that need an operator
-	MirrorWaits        = "mirror_waits"        // partitions that get nothing from their source
-	WrongStore         = "wrong_store"         // nodes that lack the object store with the remote segments
-	RemoteLost         = "cold_lost"           // partitions whose remote segments are missing or corrupt
-	Overdue            = "overdue"             // partitions whose old segments do not become remote
-	Cloning            = "copying"             // partitions whose remote segments are copied from their source
-	Clock              = "clock"               // nodes whose clock differs from the other nodes or the object store
-	DifferentVersions  = "different_version"   // nodes with different versions
-	DifferentSettings  = "different_settings"  // a node's file differs from a cluster setting in force
-	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
-	UnknownVariable    = "unknown_variable"    // variables of nodes that look like settings and are none
 )
 
 // States of a replica in the answers of the nodes, and stateUnreachable for those of nodes that do not answer.
@@ -149,6 +109,42 @@ func rank(level string) int {
 	return slices.Index([]string{api.LevelError, api.LevelWarning, api.LevelNote}, level)
 }
 
+// reports yields the report of each node that has answered, with its index.
+func reports(answers []Answer) iter.Seq2[int, *api.Replicas] {
+	return func(yield func(int, *api.Replicas) bool) {
+		for i, a := range answers {
+			if a.State != nil && !yield(i, &a.State.Replicas) {
+				return
+			}
+		}
+	}
+}
+
+// ifAny returns the problem unless it names neither a node nor a Raft group.
+func ifAny(p api.Problem) []api.Problem {
+	if len(p.Nodes)+len(p.RaftGroups) == 0 {
+		return nil
+	}
+	return []api.Problem{p}
+}
+
+// ledWith returns the sorted Raft groups whose leaders have some trouble, and the reason of the first.
+func (v *View) ledWith(trouble func(*api.Replica) (reason string, has bool)) (groups []string, reason string) {
+	for group, r := range v.leaders {
+		if _, has := trouble(r); has {
+			groups = append(groups, group)
+		}
+	}
+	if len(groups) > 0 {
+		slices.Sort(groups)
+		reason, _ = trouble(v.leaders[groups[0]])
+	}
+	return groups, reason
+}
+
+// distinct returns the elements in their order, each once.
+func distinct[T cmp.Ordered](all []T) []T { return slices.Compact(slices.Sorted(slices.Values(all))) }
+
 // count returns the number with its noun: "1 node", "2 nodes".
 func count(n int, noun string) string {
 	if n == 1 {
@@ -209,6 +205,11 @@ func partitionNames(groups []string) string {
 		all[shownNames-1], all[i] = all[i], all[shownNames-1]
 	}
 	return names(all)
+}
+
+// listed returns "2 partitions without a leader: a-0, a-1".
+func listed(groups []string, what string) string {
+	return fmt.Sprintf("%s %s: %s", countPartitions(groups), what, partitionNames(groups))
 }
 
 func isInternal(topic string) bool { return topic == "" || strings.HasPrefix(topic, "__") }
@@ -292,91 +293,62 @@ var ErrRefuses = errors.New("it refuses the connection")
 // follows the name of the second.
 var ErrNotReached = errors.New("does not reach it")
 
-const refusesAdvice = "a process answers at its address; see docs/operate/runbooks.md#a-node-refuses-its-peers"
+const (
+	refusesAdvice  = "a process answers at its address; see docs/operate/runbooks.md#a-node-refuses-its-peers"
+	startAllAdvice = "start the nodes that are down; if one has stopped by itself, the end of its log has the reason"
+	tieredAdvice   = "a lower local.retention.ms or local.retention.bytes of tiered topics frees space and loses no " +
+		"records, as long as the object store works"
+)
 
 // nodeProblems reports nodes that do not answer or serve, and their disks.
-func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
-	var out []api.Problem
+func nodeProblems(nodes []api.NodeHealth, answers []Answer) (out []api.Problem) {
+	down := slices.DeleteFunc(slices.Clone(nodes), func(n api.NodeHealth) bool { return n.State != api.NodeUnreachable })
 	for i, n := range nodes {
-		if Awaited(n) {
-			continue // a problem of its own
-		}
-		p := api.Problem{Level: api.LevelWarning, Nodes: []int32{n.Node}}
-		switch n.State {
-		case api.NodeUnreachable:
-			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or unreachable: %s", n.Node, n.Reason)
-			p.Since = n.Since
-			p.Advise(startSteps(nodes)...)
-			if errors.Is(answers[i].Err, ErrRefuses) {
-				p.Advise(refusesAdvice)
-			}
-		case api.NodeUnknown:
-			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)
-			if p.Advice = hint.Of(answers[i].Err); p.Advice == "" {
-				p.Advice = "its admin.advertised, or admin.listen, must be reachable from here"
-			}
-		case api.NodeStarting:
-			p = startProblem(n.Node, n.Reason)
-		}
-		if p.Kind != "" {
-			out = append(out, p)
+		switch err := answers[i].Err; {
+		case Awaited(n): // a problem of its own
+		case n.State == api.NodeUnreachable:
+			// With several nodes down, a new disk may give up the last copy of some records, so it is not suggested.
+			out = append(out, finding.NodeDown.On(n.Node).Since(n.Since).With(n.Node).
+				AdviseIf(len(down) > 1, startAllAdvice).AdviseIf(errors.Is(err, ErrRefuses), refusesAdvice).
+				Textf("node %d is down or unreachable: %s", n.Node, n.Reason))
+		case n.State == api.NodeUnknown:
+			out = append(out, unknownProblem(n, hint.Of(err)))
+		case n.State == api.NodeStarting:
+			out = append(out, startProblem(n.Node, n.Reason))
 		}
 		if n.Disk == nil || n.Disk.State == api.DiskOK || n.Disk.State == "" {
 			continue
 		}
-		p = api.Problem{
-			Kind:  DiskNearlyFull,
-			Level: api.LevelWarning,
-			Nodes: []int32{n.Node},
-			Text:  fmt.Sprintf("node %d: %s", n.Node, n.Disk.Problem),
-		}
+		disk := finding.DiskNearlyFull.Draft
 		if n.Disk.State == api.DiskFull {
-			p.Kind, p.Level, p.Since = DiskFull, api.LevelError, n.Disk.FullSince
+			disk = finding.DiskFull.Since(n.Disk.FullSince)
 		}
-		if answers[i].State.Replicas.Tiers != nil {
-			p.Advice = "a lower local.retention.ms or local.retention.bytes of tiered topics frees space and loses " +
-				"no records, as long as the object store works"
-		}
-		out = append(out, p)
+		isTiered := answers[i].State.Replicas.Tiers != nil
+		out = append(out, disk.On(n.Node).AdviseIf(isTiered, tieredAdvice).Textf("node %d: %s", n.Node, n.Disk.Problem))
 	}
 	return out
 }
 
-const replaceStep = "if its disk is lost, see docs/operate/maintenance.md#replace-a-node"
-
-// startSteps returns the advice for the nodes that are down. With several, a new disk may give up the last copy of
-// some records, so it is not suggested.
-func startSteps(nodes []api.NodeHealth) []string {
-	down := slices.DeleteFunc(slices.Clone(nodes), func(n api.NodeHealth) bool { return n.State != api.NodeUnreachable })
-	if len(down) > 1 {
-		return []string{"start the nodes that are down; if one has stopped by itself, the end of its log has the reason"}
-	}
-	return []string{
-		fmt.Sprintf("start node %d", down[0].Node),
-		"if it has stopped by itself, the end of its log has the reason",
-		replaceStep,
-	}
-}
-
 // withoutReplacement takes back the step to replace a node that is down, unless that only costs redundancy.
 func withoutReplacement(problems []api.Problem) {
-	needsDisk := func(p api.Problem) bool { return p.Level == api.LevelError || p.Kind == OneCompleteCopy }
+	needsDisk := func(p api.Problem) bool { return p.Level == api.LevelError || finding.OneCompleteCopy.Is(p) }
 	if !slices.ContainsFunc(problems, needsDisk) {
 		return
 	}
 	for i, p := range problems {
-		if n := len(p.Steps); n > 0 && p.Steps[n-1] == replaceStep {
+		if n := len(p.Steps); n > 0 && p.Steps[n-1] == finding.ReplaceStep {
 			problems[i].Advise(p.Steps[:n-1]...)
 		}
 	}
 }
 
 func startProblem(node int32, step string) api.Problem {
-	return api.Problem{
-		Kind: NodeStarting, Level: api.LevelWarning, Nodes: []int32{node},
-		Text:   fmt.Sprintf("node %d does not serve clients yet: %s", node, step),
-		Advice: "if this takes longer than a minute, see its log",
-	}
+	return finding.NodeStarting.On(node).Textf("node %d does not serve clients yet: %s", node, step)
+}
+
+func unknownProblem(n api.NodeHealth, advice string) api.Problem {
+	return finding.NodeUnknown.On(n.Node).AdviseIf(advice != "", advice).
+		Textf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)
 }
 
 // Starts corrects the verdict about a node of unknown state that is at this step of its start.
@@ -387,26 +359,21 @@ func (v *View) Starts(node int32, step string) {
 		}
 	}
 	for i, p := range v.Problems {
-		if (p.Kind == NodeUnknown || p.Kind == NodeIsolated) && slices.Contains(p.Nodes, node) {
+		if (finding.NodeUnknown.Is(p) || finding.NodeIsolated.Is(p)) && slices.Contains(p.Nodes, node) {
 			v.Problems[i] = startProblem(node, step)
 		}
 	}
 }
 
-// versionNote reports nodes with different versions. Nodes up to release 0.4.0 do not send theirs.
+// versionNote reports nodes with different versions.
 func versionNote(nodes []api.NodeHealth, held bool) []api.Problem {
 	by := map[string][]int32{}
-	var versions []string
 	for _, n := range nodes {
-		if n.State != api.NodeUp {
-			continue
+		if n.State == api.NodeUp {
+			by[n.Version] = append(by[n.Version], n.Node)
 		}
-		version := cmp.Or(n.Version, "0.4.0 or older")
-		if by[version] == nil {
-			versions = append(versions, version)
-		}
-		by[version] = append(by[version], n.Node)
 	}
+	versions := slices.Sorted(maps.Keys(by))
 	if len(versions) < 2 {
 		return nil
 	}
@@ -415,14 +382,8 @@ func versionNote(nodes []api.NodeHealth, held bool) []api.Problem {
 	for _, version := range versions {
 		text = append(text, fmt.Sprintf("%s on %s", version, names(by[version])))
 	}
-	advice := "finish the upgrade"
-	if held {
-		advice = "finish the upgrade or the downgrade"
-	}
-	return []api.Problem{{
-		Kind: DifferentVersions, Level: api.LevelNote, Text: "the nodes have different versions: " +
-			strings.Join(text, "; "), Advice: advice,
-	}}
+	return []api.Problem{finding.DifferentVersions.AdviseIf(held, "finish the upgrade or the downgrade").
+		Text("the nodes have different versions: " + strings.Join(text, "; "))}
 }
 
 // adminNote reports admin addresses that several nodes share, or that other machines do not reach.
@@ -437,42 +398,29 @@ func adminNote(cl *api.Cluster) []api.Problem {
 	}
 	var out []api.Problem
 	for _, addr := range slices.Sorted(maps.Keys(users)) {
-		p := api.Problem{Kind: AdminAddress, Level: api.LevelNote, Nodes: users[addr]}
-		switch {
-		case len(p.Nodes) > 1:
-			p.Text = fmt.Sprintf("%s have the same admin address, %s: commands reach only one of them there",
-				nodesText(p.Nodes), addr)
+		switch nodes := users[addr]; {
+		case len(nodes) > 1:
+			out = append(out, finding.AdminAddress.On(nodes...).Textf(
+				"%s have the same admin address, %s: commands reach only one of them there", nodesText(nodes), addr))
 		case remote && len(cl.Nodes) > 1 && isLoopback(addr):
-			p.Text = fmt.Sprintf("the admin address of %s, %s, is reached only on its own machine", nodesText(p.Nodes),
-				addr)
-		default:
-			continue
+			out = append(out, finding.AdminAddress.On(nodes...).Textf(
+				"the admin address of %s, %s, is reached only on its own machine", nodesText(nodes), addr))
 		}
-		p.Advice = "set admin.listen or admin.advertised on each node to an address that the others reach, in a " +
-			"private network"
-		out = append(out, p)
 	}
 	return out
 }
 
 // variableNotes reports the variables that nodes ignore: those of other Kafka images, and on nodes up to 0.10 also
 // mistyped ones. One of them may have been meant to protect the node.
-func variableNotes(answers []Answer) []api.Problem {
+func variableNotes(answers []Answer) (out []api.Problem) {
 	nodes := map[string][]int32{}
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, text := range a.State.Replicas.UnknownVariables {
-			nodes[text] = append(nodes[text], a.State.Replicas.Node)
+	for _, r := range reports(answers) {
+		for _, text := range r.UnknownVariables {
+			nodes[text] = append(nodes[text], r.Node)
 		}
 	}
-	var out []api.Problem
 	for _, text := range slices.Sorted(maps.Keys(nodes)) {
-		out = append(out, api.Problem{
-			Kind: UnknownVariable, Level: api.LevelNote, Nodes: nodes[text],
-			Text: "on " + nodesText(nodes[text]) + ", " + text, Advice: "correct or remove it before the next start",
-		})
+		out = append(out, finding.UnknownVariable.On(nodes[text]...).Textf("on %s, %s", nodesText(nodes[text]), text))
 	}
 	return out
 }

@@ -115,17 +115,17 @@ func TestVerdict(t *testing.T) {
 		{
 			name:   "a node is down",
 			change: func(s state) { kill(s, 2) },
-			kinds:  []string{NodeDown, TooFewReplicas},
+			kinds:  []string{"node_down", "too_few_replicas"},
 		},
 		{
 			name:   "the leader's node is down",
 			change: func(s state) { kill(s, 0) },
-			kinds:  []string{NoLeader, NodeDown, TooFewReplicas},
+			kinds:  []string{"no_leader", "node_down", "too_few_replicas"},
 		},
 		{
 			name: "a node does not tell its state", change: func(s state) {
 				s.answers[1] = Answer{Err: hint.With(errors.New("node 1 answers there"), "give it another address")}
-			}, kinds: []string{NodeUnknown},
+			}, kinds: []string{"node_unknown"},
 		},
 		{
 			name: "no majority", change: func(s state) {
@@ -135,7 +135,7 @@ func TestVerdict(t *testing.T) {
 				s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 					{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 				}
-			}, kinds: []string{NoMajority, NodeDown, NodeDown},
+			}, kinds: []string{"no_majority", "node_down", "node_down"},
 		},
 		{
 			name: "a node dies while a wiped one returns", change: func(s state) {
@@ -146,7 +146,7 @@ func TestVerdict(t *testing.T) {
 						{Node: 2}, {Node: 3, CurrentDirectoryID: "a"},
 					}},
 				}
-			}, kinds: []string{NoMajority, NodeDown},
+			}, kinds: []string{"no_majority", "node_down"},
 		},
 		{name: "other disks", change: func(s state) {
 			partition(s).Leader = 0
@@ -156,69 +156,69 @@ func TestVerdict(t *testing.T) {
 				}},
 				{RaftGroup: "__meta", Lost: true},
 			}
-		}, kinds: []string{NoMajority}},
+		}, kinds: []string{"no_majority"}},
 		{name: "the disk of a single replica is lost", change: func(s state) {
 			partition(s).Replicas, partition(s).Leader = partition(s).Replicas[1:2], 0
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 				{RaftGroup: "t-0", Voters: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}}},
 			}
-		}, kinds: []string{NoMajority}},
+		}, kinds: []string{"no_majority"}},
 		{name: "a snapshot is on its way", change: func(s state) {
 			row(s, 2).State = "receiving-snapshot"
 			s.answers[2].State.Transfers = []api.Transfer{
 				{RaftGroup: "t-0", Direction: "in", Target: 3, SecondsLeft: 12},
 			}
-		}, kinds: []string{Receiving}},
+		}, kinds: []string{"receiving"}},
 		{name: "a disk was replaced", change: func(s state) {
 			partition(s).Replicas[2].Lost = true
 			partition(s).Replicas = append(partition(s).Replicas,
 				api.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
-		}, kinds: []string{Receiving}},
+		}, kinds: []string{"receiving"}},
 		{name: "a replica moves", change: func(s state) {
 			partition(s).Replicas = append(partition(s).Replicas,
 				api.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
 		}, healthy: true},
 		{name: "a replica has missed passes of compaction", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "apply waits for a file that was replaced: no node has it"
-		}, kinds: []string{Receiving}},
+		}, kinds: []string{"receiving"}},
 		{name: "a node lacks descriptors", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "open 0.log: too many open files"
-		}, kinds: []string{Corrupt}},
+		}, kinds: []string{"damaged"}},
 		{name: "a quarantined replica", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "quarantined", "a checksum is wrong"
-		}, kinds: []string{Corrupt}},
+		}, kinds: []string{"damaged"}},
 		{
 			name: "a replica of a newer release", change: func(s state) {
 				row(s, 1).State, row(s, 1).Reason = "quarantined", "checkpoint: "+codec.CheckVersion(2, 1).Error()
-			}, kinds: []string{Corrupt},
+			}, kinds: []string{"damaged"},
 		},
 		{name: "a replica lags", change: func(s state) {
 			row(s, 1).AppliedIndex = 1
 			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
-		}, kinds: []string{Behind}},
+		}, kinds: []string{"behind"}},
 		{name: "a replica has lacked one entry for long", change: func(s state) {
 			row(s, 1).AppliedIndex = 1
 			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 1, Late: true}
-		}, kinds: []string{Behind}},
+		}, kinds: []string{"behind"}},
 		{name: "a replica has caught up since the leader looked", change: func(s state) {
 			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
 		}, healthy: true},
 		{
 			name:   "a missing replica",
 			change: func(s state) { s.answers[1].State.Replicas.Replicas = nil },
-			kinds:  []string{TooFewReplicas},
+			kinds:  []string{"too_few_replicas"},
 		},
 		{
 			name:   "a node starts",
 			change: func(s state) { s.answers[1].State.Replicas.Starting = "waiting for peers" },
-			kinds:  []string{NodeStarting},
+			kinds:  []string{"node_starting"},
 		},
 		{
 			name: "a transaction without an end", change: func(s state) {
 				s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
 					{TransactionalID: "payments", State: "open", RaftGroups: []string{"t-0"}},
 				}
-			}, kinds: []string{HangingTransaction},
+			}, kinds: []string{"hanging_transaction"},
 		},
 		{name: "transactions that a partition does not end", change: func(s state) {
 			s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
@@ -226,24 +226,24 @@ func TestVerdict(t *testing.T) {
 				{TransactionalID: "a", State: "aborting", RaftGroups: []string{"u-1"}},
 			}
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{{RaftGroup: "u-1"}}
-		}, kinds: []string{NoMajority, HangingTransaction}},
+		}, kinds: []string{"no_majority", "hanging_transaction"}},
 		{name: "a transaction whose coordinator has no leader", change: func(s state) {
 			s.cl.Internal = []api.Partition{
 				{RaftGroup: "__transaction_state-3", Replicas: partition(s).Replicas},
 				{RaftGroup: "__transaction_state-4", Leader: 1, Replicas: partition(s).Replicas},
 			}
 			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
-		}, kinds: []string{NoLeader, HangingTransaction}},
+		}, kinds: []string{"no_leader", "hanging_transaction"}},
 		{
 			name: "a leader refuses writes", change: func(s state) { row(s, 0).RefusesWrites = true },
-			kinds: []string{WritesRefused},
+			kinds: []string{"writes_refused"},
 		},
 		{
 			name: "compaction fails", change: func(s state) {
 				row(s, 0).Compaction = &api.Compaction{
 					State: api.CompactionFailed, Failures: 3, Reason: "followers do not answer",
 				}
-			}, kinds: []string{CompactionFails},
+			}, kinds: []string{"compaction_fails"},
 		},
 		{name: "a pass of compaction has failed", change: func(s state) {
 			row(s, 0).Compaction = &api.Compaction{
@@ -263,26 +263,26 @@ func TestVerdict(t *testing.T) {
 			s.answers[2].State.Replicas.Disk = &api.Disk{
 				State: api.DiskNearlyFull, Problem: "the disk is nearly full",
 			}
-		}, kinds: []string{DiskFull, DiskNearlyFull}},
+		}, kinds: []string{"disk_full", "disk_nearly_full"}},
 		{
 			name: "an object store that is not shared", change: func(s state) {
 				s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
 				s.answers[1].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
 				s.answers[2].State.Replicas.ObjectStore = &api.ObjectStore{Problem: "it has nothing of nodes 1, 2"}
-			}, kinds: []string{ObjectStore},
+			}, kinds: []string{"object_store"},
 		},
 		{name: "a node without object store", change: func(s state) {
 			s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
 			s.answers[1].State.Replicas.ObjectStore = &api.ObjectStore{}
-		}, kinds: []string{ObjectStore}},
+		}, kinds: []string{"object_store"}},
 		{name: "a mistyped variable", change: func(s state) {
 			s.answers[0].State.Replicas.UnknownVariables = []string{"X is no setting"}
 			s.answers[2].State.Replicas.UnknownVariables = []string{"X is no setting"}
-		}, kinds: []string{UnknownVariable}, healthy: true},
+		}, kinds: []string{"unknown_variable"}, healthy: true},
 		{
 			name:    "two versions",
-			change:  func(s state) { s.answers[1].State.Replicas.Version = "" },
-			kinds:   []string{DifferentVersions},
+			change:  func(s state) { s.answers[1].State.Replicas.Version = "0.4.0" },
+			kinds:   []string{"different_version"},
 			healthy: true,
 		},
 		{
@@ -290,13 +290,13 @@ func TestVerdict(t *testing.T) {
 				for i, version := range []string{"0.10.0", "0.9.0", "0.8.0"} {
 					s.answers[i].State.Replicas.Version = version
 				}
-			}, kinds: []string{DifferentVersions}, healthy: true,
+			}, kinds: []string{"different_version"}, healthy: true,
 		},
 		{
 			name: "loopback addresses", change: func(s state) {
 				s.cl.Nodes[0].Admin, s.cl.Nodes[1].Admin = "127.0.0.1:9292", "127.0.0.1:9292"
 				s.cl.Nodes[2].Admin = "localhost:9292"
-			}, kinds: []string{AdminAddress, AdminAddress}, healthy: true,
+			}, kinds: []string{"admin_address", "admin_address"}, healthy: true,
 		},
 		{name: "admin addresses without a host", change: func(s state) {
 			for i := range s.cl.Nodes {
@@ -312,11 +312,11 @@ func TestVerdict(t *testing.T) {
 		{name: "a node that is cut off", change: func(s state) {
 			s.answers[2].State.Replicas.Starting = "no leader"
 			s.answers[2].State.Replicas.WithoutQuorum = []api.MissingQuorum{{RaftGroup: "t-0", Voters: 3, Present: 1}}
-		}, kinds: []string{NodeStarting}},
+		}, kinds: []string{"node_starting"}},
 		{
 			name:    "a single replica",
 			change:  func(s state) { partition(s).Replicas = partition(s).Replicas[:1] },
-			kinds:   []string{SingleReplica},
+			kinds:   []string{"single_replica"},
 			healthy: true,
 		},
 	} {

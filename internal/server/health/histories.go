@@ -6,10 +6,8 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-// BackupHistory is the kind of the problems about other histories of the cluster in its object store.
-const BackupHistory = "backup_history"
 
 // histories returns the cluster's own history and the others, as the first node that knows of several reports them.
 func (v *View) histories(answers []Answer) (own api.BackupHistory, others []api.BackupHistory) {
@@ -31,8 +29,9 @@ func (v *View) isPassedOver(answers []Answer) bool {
 // otherHistories reports copies of the cluster that use its object store, and histories that a snapshot has undone.
 func (v *View) otherHistories(answers []Answer) (all []caused) {
 	own, others := v.histories(answers)
-	add := func(level, text, advice string) {
-		all = append(all, caused{Problem: api.Problem{Kind: BackupHistory, Level: level, Text: text, Advice: advice}})
+	isChosen := own.Standing == api.HistoryChosen
+	add := func(text, advice string) {
+		all = append(all, caused{Problem: finding.BackupHistory.RaiseIf(!isChosen).Advise(advice).Text(text)})
 	}
 	with := func(standings ...string) string {
 		var names []string
@@ -47,25 +46,25 @@ func (v *View) otherHistories(answers []Answer) (all []caused) {
 
 	switch own.Standing {
 	case api.HistoryCopy:
-		add(api.LevelWarning, fmt.Sprintf("this cluster is a copy, and its original uses the same object store: the "+
+		add(fmt.Sprintf("this cluster is a copy, and its original uses the same object store: the "+
 			"copy's backups go to %s, which a restore takes only by that name", own.Name),
 			"stop it, and see docs/operate/copies.md#a-copy-has-started; if it replaces the original, "+
 				"remove the other history with "+forget)
 	case api.HistoryUndone:
-		add(api.LevelWarning, fmt.Sprintf("a copy of this cluster has started, and this one has not answered it yet: "+
+		add(fmt.Sprintf("a copy of this cluster has started, and this one has not answered it yet: "+
 			"a restore takes its backups only by the name %s", own.Name),
 			"check that the leader of the metadata reaches the object store")
 	case api.HistoryRival:
-		add(api.LevelWarning, fmt.Sprintf("two clusters with this id have used the object store, and it does not show "+
+		add(fmt.Sprintf("two clusters with this id have used the object store, and it does not show "+
 			"which is the copy: a restore needs the name %s for this one, or %s", own.Name, with(api.HistoryRival)),
 			"stop the copy, and remove its history with "+forget)
 	case api.HistoryChosen:
 		if copies := with(api.HistoryCopy); copies != "" {
-			add(api.LevelNote, fmt.Sprintf("a copy of this cluster has used its object store, and was kept apart in %s",
+			add(fmt.Sprintf("a copy of this cluster has used its object store, and was kept apart in %s",
 				copies), "stop the copy, and remove its history with "+forget)
 		}
 		if undone := with(api.HistoryUndone); undone != "" {
-			add(api.LevelNote, fmt.Sprintf("this cluster lacks the later history in %s, as after a return to a snapshot "+
+			add(fmt.Sprintf("this cluster lacks the later history in %s, as after a return to a snapshot "+
 				"of its disks: its backups continue in %s, which a restore chooses", undone, own.Name),
 				"--cluster NAME restores from the other history, and "+forget+" removes it; if this cluster is only a "+
 					"copy, stop it and remove its own history")

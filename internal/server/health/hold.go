@@ -6,10 +6,8 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-// Held is the kind of the note about topics whose retention is paused after a restore or recovery.
-const Held = "held"
 
 // withHold adds the note about held topics. It is no warning, because nothing is at risk. But the hold lets the disks
 // fill, so the problems about disks name it.
@@ -31,7 +29,7 @@ func (v *View) withHold(problems []api.Problem) []api.Problem {
 		return problems
 	}
 	for i := range problems {
-		if p := &problems[i]; p.Kind == DiskFull || p.Kind == DiskNearlyFull {
+		if p := &problems[i]; finding.DiskFull.Is(*p) || finding.DiskNearlyFull.Is(*p) {
 			if p.Advice != "" {
 				p.Advice += ". "
 			}
@@ -40,10 +38,6 @@ func (v *View) withHold(problems []api.Problem) []api.Problem {
 				"topic applies at once", count(len(held), "topic"))
 		}
 	}
-	return append(problems, api.Problem{
-		Kind: Held, Level: api.LevelNote,
-		Text: fmt.Sprintf("retention is paused for %s, %s: %s", count(len(held), "topic"), origin, names(held)),
-		Advice: "their records and committed offsets stay, and the disks fill, until 'chronik cluster resume-retention'; " +
-			"with --dry-run it shows how many records go then",
-	})
+	return append(problems,
+		finding.Held.Textf("retention is paused for %s, %s: %s", count(len(held), "topic"), origin, names(held)))
 }

@@ -2,22 +2,12 @@ package health
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/client/adminapi"
 )
-
-// nodeStates has the words for a node with a fault: "node 3 is down".
-var nodeStates = map[string]string{
-	NodeDown:       "down",
-	NodeIsolated:   "isolated",
-	NodeDegraded:   "degraded",
-	NodeStarting:   "not serving clients",
-	DiskFull:       "out of disk space",
-	DiskNearlyFull: "short of disk space",
-}
 
 // incidentOf says in a few words what the fault of a cause is, and since when.
 func incidentOf(h *api.Health, c adminapi.Cause) adminapi.Incident {
@@ -32,13 +22,12 @@ func incidentOf(h *api.Health, c adminapi.Cause) adminapi.Incident {
 			since = p.Since
 		}
 	}
-	slices.Sort(nodes)
-	nodes = slices.Compact(nodes)
+	nodes = distinct(nodes)
 
-	subject, state := nodesInWords(nodes), nodeStates[first.Kind]
+	subject, state := nodesInWords(nodes), finding.Of(first).State
 	is, hasBeen := " is ", " has been "
 	switch {
-	case first.Kind == BrokenLink:
+	case finding.BrokenLink.Is(first):
 		subject, state = "the network between "+subject, "broken"
 	case state == "":
 		return adminapi.Incident{Text: gistOf(first.Text)}
@@ -46,7 +35,7 @@ func incidentOf(h *api.Health, c adminapi.Cause) adminapi.Incident {
 		is, hasBeen = " are ", " have been "
 	}
 	// Such nodes may well run: a minority cannot tell their death from its own isolation.
-	if first.Kind == NodeDown && (2*len(nodes) >= len(h.Nodes) || first.Advice == refusesAdvice) {
+	if finding.NodeDown.Is(first) && (2*len(nodes) >= len(h.Nodes) || first.Advice == refusesAdvice) {
 		state = "unreachable"
 	}
 
@@ -81,39 +70,6 @@ var (
 	runbookPath    = regexp.MustCompile(`docs/operate/runbooks\.md#[a-z0-9-]+`)
 )
 
-// runbooks has the page for each kind of problem whose advice may name none.
-var runbooks = map[string]string{
-	NoMajority:         "docs/operate/runbooks.md#a-majority-of-the-nodes-is-down",
-	NodeDown:           "docs/operate/runbooks.md#common-failures",
-	NodeUnknown:        "docs/operate/runbooks.md#common-failures",
-	NodeIsolated:       "docs/operate/runbooks.md#common-failures",
-	NodeDegraded:       "docs/operate/runbooks.md#common-failures",
-	BrokenLink:         "docs/operate/runbooks.md#common-failures",
-	NoLeader:           "docs/operate/runbooks.md#the-cluster-is-overloaded",
-	NodeStarting:       "docs/operate/runbooks.md#watch-a-node-rejoin",
-	Returning:          "docs/operate/runbooks.md#watch-a-node-rejoin",
-	Receiving:          "docs/operate/runbooks.md#watch-a-node-rejoin",
-	Behind:             "docs/operate/runbooks.md#watch-a-node-rejoin",
-	Backfilling:        "docs/operate/runbooks.md#watch-a-node-rejoin",
-	DiskFull:           "docs/operate/runbooks.md#a-disk-is-full",
-	DiskNearlyFull:     "docs/operate/runbooks.md#a-disk-is-full",
-	Corrupt:            "docs/operate/runbooks.md#records-are-corrupt",
-	CorruptRecords:     "docs/operate/runbooks.md#records-are-corrupt",
-	WritesRefused:      "docs/operate/runbooks.md#records-are-corrupt",
-	HangingTransaction: "docs/operate/runbooks.md#a-transaction-hangs",
-	api.GroupStuck:     "docs/operate/runbooks.md#a-group-falls-behind",
-	api.GroupThrottled: "docs/operate/runbooks.md#a-group-falls-behind",
-	api.JobFails:       "docs/operate/runbooks.md#a-background-job-fails",
-	BackupHistory:      "docs/operate/runbooks.md#the-backup-has-several-histories",
-	api.Unconfirmed:    "docs/operate/copies.md#a-cluster-waits-for-a-confirmation",
-	CertificateExpires: "docs/operate/runbooks.md#a-certificate-has-expired",
-	CertificateRefused: "docs/operate/runbooks.md#a-certificate-has-expired",
-	api.ClientLimit:    "docs/operate/runbooks.md#common-failures",
-	Backup:             "docs/operate/backups.md",
-	ObjectStore:        "docs/operate/object-stores.md",
-	WrongStore:         "docs/operate/object-stores.md",
-}
-
 // runbookOf returns the runbook of a cause, or "". Advice knows the case best, and the fault comes before its effects:
 // to repair a broken link also ends the loss of a majority.
 func runbookOf(problems []api.Problem, c adminapi.Cause) string {
@@ -124,8 +80,8 @@ func runbookOf(problems []api.Problem, c adminapi.Cause) string {
 			return named
 		}
 	}
-	if fault.Kind == NodeDown && problems[c.First].Kind == NoMajority {
-		return runbooks[NoMajority] // that for one dead node allows a new disk
+	if finding.NodeDown.Is(fault) && finding.NoMajority.Is(problems[c.First]) {
+		return finding.NoMajority.Runbook // that for one dead node allows a new disk
 	}
-	return runbooks[fault.Kind]
+	return finding.Of(fault).Runbook
 }

@@ -36,46 +36,46 @@ func TestIncident(t *testing.T) {
 		first  string
 		change func(*backfilling)
 	}{
-		{"the last contact counts", minute(3, false), NodeDown, func(b *backfilling) {
+		{"the last contact counts", minute(3, false), "node_down", func(b *backfilling) {
 			b.kill(3)
 			b.answers[2].Err = ErrNotReached
 			b.lose(1, 3, minute(3, false))
 			b.lose(2, 3, minute(2, false))
 		}},
-		{"one node has restarted since", minute(2, false), NodeDown, func(b *backfilling) {
+		{"one node has restarted since", minute(2, false), "node_down", func(b *backfilling) {
 			b.kill(3)
 			b.lose(1, 3, minute(9, true))
 			b.lose(2, 3, minute(2, false))
 		}},
-		{"all nodes have restarted since", minute(7, true), NodeDown, func(b *backfilling) {
+		{"all nodes have restarted since", minute(7, true), "node_down", func(b *backfilling) {
 			b.kill(3)
 			b.lose(1, 3, minute(9, true))
 			b.lose(2, 3, minute(7, true))
 		}},
-		{"nodes of an older release", api.Onset{}, NodeDown, func(b *backfilling) { b.kill(3) }},
-		{"a dead leader", api.Onset{}, NoLeader, func(b *backfilling) { b.kill(1) }},
-		{"a lost majority", minute(5, false), NoMajority, func(b *backfilling) {
+		{"no node knows since when", api.Onset{}, "node_down", func(b *backfilling) { b.kill(3) }},
+		{"a dead leader", api.Onset{}, "no_leader", func(b *backfilling) { b.kill(1) }},
+		{"a lost majority", minute(5, false), "no_majority", func(b *backfilling) {
 			b.loseMajority()
 			b.lose(1, 2, minute(1, false))
 			b.lose(1, 3, minute(5, false))
 		}},
-		{"the time of only one node", api.Onset{}, NoMajority, func(b *backfilling) {
+		{"the time of only one node", api.Onset{}, "no_majority", func(b *backfilling) {
 			b.loseMajority()
 			b.lose(1, 2, minute(1, false))
 		}},
-		{"a broken link", minute(4, false), BrokenLink, func(b *backfilling) {
+		{"a broken link", minute(4, false), "broken_link", func(b *backfilling) {
 			b.lose(1, 2, minute(4, false))
 			b.lose(2, 1, minute(3, false))
 		}},
-		{"a full disk", minute(6, false), DiskFull, func(b *backfilling) {
+		{"a full disk", minute(6, false), "disk_full", func(b *backfilling) {
 			b.node(2).Disk = &api.Disk{State: api.DiskFull, Problem: "the disk is full", FullSince: minute(6, false)}
 		}},
-		{"a degraded node", minute(8, false), NodeDegraded, func(b *backfilling) {
+		{"a degraded node", minute(8, false), "node_sick", func(b *backfilling) {
 			b.cl.Nodes[1].Degradation = &api.Degradation{
 				Cause: api.DiskSlow, Text: "its disk is slow", Demoted: true, Since: minute(8, false),
 			}
 		}},
-		{"no fault of a node", api.Onset{}, Receiving, func(b *backfilling) { b.node(3).Replicas[0].State = stateReceiving }},
+		{"no fault of a node", api.Onset{}, "receiving", func(b *backfilling) { b.node(3).Replicas[0].State = stateReceiving }},
 	} {
 		b := newIncident()
 		c.change(b)

@@ -2,11 +2,11 @@ package health
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // jobProblems reports each background job that keeps failing, with the cause on the node where it has failed longest.
@@ -14,12 +14,9 @@ import (
 func jobProblems(known []api.Problem, answers []Answer) (all []api.Problem) {
 	nodes := map[string][]int32{}
 	longest := map[string]api.FailingJob{}
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, job := range a.State.Replicas.FailingJobs {
-			nodes[job.Name] = append(nodes[job.Name], a.State.Replicas.Node)
+	for _, report := range reports(answers) {
+		for _, job := range report.FailingJobs {
+			nodes[job.Name] = append(nodes[job.Name], report.Node)
 			if job.Seconds > longest[job.Name].Seconds {
 				longest[job.Name] = job
 			}
@@ -28,21 +25,19 @@ func jobProblems(known []api.Problem, answers []Answer) (all []api.Problem) {
 	firstWith := map[string]string{} // the name of a job by its cause
 	for _, name := range slices.Sorted(maps.Keys(longest)) {
 		job := longest[name]
-		if slices.ContainsFunc(known, func(p api.Problem) bool { return p.Kind == job.Kind }) {
+		kind := finding.Reported(job.Kind)
+		if slices.ContainsFunc(known, kind.Is) {
 			continue
 		}
-		p := api.Problem{Kind: job.Kind, Level: api.LevelWarning, Nodes: nodes[name]}
-		if job.Minor {
-			p.Level = api.LevelNote
-		}
-		p.Text = fmt.Sprintf("%s: the background job %s has been failing on %s for %s",
-			job.Text, name, nodesText(p.Nodes), Roughly(float64(job.Seconds)))
+		p := kind.On(nodes[name]...).RaiseIf(!job.Minor).Advise().Textf(
+			"%s: the background job %s has been failing on %s for %s",
+			job.Text, name, nodesText(nodes[name]), Roughly(float64(job.Seconds)))
 		if other, named := firstWith[job.Cause]; named {
 			p.Text += ", for the same reason as " + other
 		} else {
 			firstWith[job.Cause] = name
 			p.Text += ": " + job.Cause
-			p.Advice = cmp.Or(job.Advice, "the node keeps trying; its log has the whole error")
+			p.Advise(cmp.Or(job.Advice, finding.JobFails.Advice[0]))
 		}
 		all = append(all, p)
 	}

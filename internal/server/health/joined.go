@@ -2,9 +2,9 @@ package health
 
 import (
 	"errors"
-	"fmt"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/hint"
 )
 
@@ -25,17 +25,12 @@ func notJoined(nodes []api.NodeHealth) []api.Problem {
 			ids = append(ids, n.Node)
 		}
 	}
-	if len(ids) == 0 {
-		return nil
-	}
 	verb, which := "have", "each of them"
 	if len(ids) == 1 {
 		verb, which = "has", "it"
 	}
-	return []api.Problem{{
-		Kind: NotJoined, Level: api.LevelWarning, Nodes: ids,
-		Text: fmt.Sprintf("%s %s not joined since this cluster was restored or recovered", nodesText(ids), verb),
-		Advice: "start " + which + " with an empty data directory, and with the addresses of this cluster in " +
-			"cluster.peers; " + hint.MoveAside("old files") + "; for a drill that only reads, one node is enough",
-	}}
+	advice := "start " + which + " with an empty data directory, and with the addresses of this cluster in " +
+		"cluster.peers; " + hint.MoveAside("old files") + "; for a drill that only reads, one node is enough"
+	return ifAny(finding.NotJoined.On(ids...).Advise(advice).
+		Textf("%s %s not joined since this cluster was restored or recovered", nodesText(ids), verb))
 }

@@ -1,19 +1,14 @@
 package health
 
 import (
-	"fmt"
-
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // limitNotes reports the nodes near or above their limit of replicas. They count as healthy, because an operator must
 // be able to restart one after the other with more memory.
 func limitNotes(answers []Answer) (out []api.Problem) {
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		r := &a.State.Replicas
+	for _, r := range reports(answers) {
 		var result string
 		switch {
 		case r.MaxReplicas == 0 || r.TopicReplicas < r.MaxReplicas-r.MaxReplicas/20:
@@ -25,12 +20,8 @@ func limitNotes(answers []Answer) (out []api.Problem) {
 		default:
 			result = "new partitions will soon be refused"
 		}
-		out = append(out, api.Problem{
-			Kind: TooManyReplicas, Level: api.LevelNote, Nodes: []int32{r.Node},
-			Text: fmt.Sprintf("node %d has %d replicas and its limit is %d, so %s", r.Node, r.TopicReplicas,
-				r.MaxReplicas, result),
-			Advice: "delete topics, add nodes or memory, or set node.max_replicas",
-		})
+		out = append(out, finding.TooManyReplicas.On(r.Node).
+			Textf("node %d has %d replicas and its limit is %d, so %s", r.Node, r.TopicReplicas, r.MaxReplicas, result))
 	}
 	return out
 }

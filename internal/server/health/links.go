@@ -8,23 +8,12 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
 )
 
-// Kinds of problems with the network between nodes.
-const (
-	BrokenLink   = "broken_link"   // running nodes that are not connected
-	NodeIsolated = "node_isolated" // a running node that is connected with no other
-)
-
-var linkSteps = []string{
-	"check the firewall and the routes between them, raft.listen, and the addresses in cluster.peers",
-	"ask 'chronik cluster may-stop' before you stop a node",
-}
-
-// links is what the nodes report about their connections. Nodes up to release 0.7.0 report none, so a link between two
-// of them counts as working.
+// links is what the nodes report about their connections.
 type links struct {
 	// reached has the nodes that some answering node reaches.
 	reached map[int32]bool
@@ -36,11 +25,8 @@ type links struct {
 
 func linksOf(nodes []api.Node, answers []Answer) links {
 	l := links{reached: map[int32]bool{}, reaches: map[int32]int{}}
-	for i, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, p := range a.State.Replicas.Peers {
+	for i, report := range reports(answers) {
+		for _, p := range report.Peers {
 			if p.Connected && !p.Silent {
 				l.reached[p.Node] = true
 				l.reaches[nodes[i].ID]++
@@ -79,12 +65,12 @@ func (v *View) brokenLinks(answers []Answer) (all []api.BrokenLink) {
 		states[n.Node] = n.State
 	}
 	at := map[availability.Link]int{}
-	for i, a := range answers {
+	for i, r := range reports(answers) {
 		from := v.Nodes[i]
-		if a.State == nil || from.Reason == Stopping {
+		if from.Reason == Stopping {
 			continue
 		}
-		for _, p := range a.State.Replicas.Peers {
+		for _, p := range r.Peers {
 			// A node that starts may not listen yet, and may not have dialed yet.
 			peerListens := states[p.Node] == api.NodeUp || states[p.Node] == api.NodeUnknown
 			hasDialed := from.State == api.NodeUp || p.Error != ""
@@ -107,11 +93,8 @@ func (v *View) brokenLinks(answers []Answer) (all []api.BrokenLink) {
 func (v *View) lastContact(answers []Answer, near, far []int32) api.Onset {
 	spans := func(a, b int32) bool { return slices.Contains(far, b) && (near == nil || slices.Contains(near, a)) }
 	var seen, bound api.Onset
-	for i, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, p := range a.State.Replicas.Peers {
+	for i, report := range reports(answers) {
+		for _, p := range report.Peers {
 			from, lost := v.Cluster.Nodes[i].ID, p.LostSince
 			switch {
 			case lost.IsZero() || (!spans(from, p.Node) && !spans(p.Node, from)):
@@ -191,27 +174,22 @@ func (v *View) linkProblems(answers []Answer) (all []api.Problem) {
 	rest := slices.DeleteFunc(slices.Clone(v.BrokenLinks), func(l api.BrokenLink) bool { return touches(l, isolated) })
 	for _, c := range cutsOf(rest) {
 		own := slices.DeleteFunc(v.linksAt(c.near...), func(l api.BrokenLink) bool { return !touches(l, c.far) })
-		p := api.Problem{
-			Kind: BrokenLink, Level: api.LevelWarning, Nodes: slices.Sorted(slices.Values(slices.Concat(c.near, c.far))),
-			Text: c.String() + ", although they run" + firstError(own), Since: v.lastContact(answers, c.near, c.far),
-		}.Advised(linkSteps...)
+		nodes, text := distinct(slices.Concat(c.near, c.far)), c.String()+", although they run"+firstError(own)
 		// A node names only those leaders to its clients that it reaches.
-		leads := func(n api.NodeHealth) bool { return n.Leaders > 0 && slices.Contains(p.Nodes, n.Node) }
-		if slices.ContainsFunc(v.Nodes, leads) {
-			p.Level = api.LevelError
-			p.Text += "; clients that ask one side find no leader for the partitions that the other side leads"
+		leads := func(n api.NodeHealth) bool { return n.Leaders > 0 && slices.Contains(nodes, n.Node) }
+		hidesLeaders := slices.ContainsFunc(v.Nodes, leads)
+		if hidesLeaders {
+			text += "; clients that ask one side find no leader for the partitions that the other side leads"
 		}
-		all = append(all, p)
+		since := v.lastContact(answers, c.near, c.far)
+		all = append(all, finding.BrokenLink.On(nodes...).Since(since).RaiseIf(hidesLeaders).Text(text))
 	}
 	return all
 }
 
 func isolatedProblem(n api.NodeHealth, detail string) api.Problem {
-	return api.Problem{
-		Kind: NodeIsolated, Level: api.LevelWarning, Nodes: []int32{n.Node}, Since: n.Since,
-		Text: fmt.Sprintf("node %d runs, but reaches no other node%s", n.Node, detail),
-	}.Advised("check its firewall and routes, its raft.listen, and the addresses in cluster.peers",
-		"stop no other node meanwhile")
+	return finding.NodeIsolated.On(n.Node).Since(n.Since).
+		Textf("node %d runs, but reaches no other node%s", n.Node, detail)
 }
 
 func firstError(broken []api.BrokenLink) string {
@@ -228,15 +206,14 @@ func (v *View) blameLinks(problems []api.Problem) []api.Problem {
 	linked := func(node int32) bool { return len(v.linksAt(node)) == 0 }
 	// The node that judges gets no report over its own broken links.
 	problems = slices.DeleteFunc(problems, func(p api.Problem) bool {
-		return p.Kind == NodeUnknown && slices.ContainsFunc(v.linksAt(p.Nodes...), func(l api.BrokenLink) bool {
+		return finding.NodeUnknown.Is(p) && slices.ContainsFunc(v.linksAt(p.Nodes...), func(l api.BrokenLink) bool {
 			return touches(l, []int32{v.Cluster.Node}) && p.Nodes[0] != v.Cluster.Node
 		})
 	})
-	for i := range problems {
-		p := &problems[i]
-		waits := p.Kind == Behind || p.Kind == Receiving || p.Kind == NodeStarting
-		if waits && len(p.Nodes) > 0 && !slices.ContainsFunc(p.Nodes, linked) {
-			p.Advise("repair the connection first: " + linksText(v.linksAt(p.Nodes...)))
+	waits := finding.Any(finding.Behind, finding.Receiving, finding.NodeStarting)
+	for i, p := range problems {
+		if waits(p) && len(p.Nodes) > 0 && !slices.ContainsFunc(p.Nodes, linked) {
+			problems[i].Advise("repair the connection first: " + linksText(v.linksAt(p.Nodes...)))
 		}
 	}
 	return problems
@@ -250,19 +227,17 @@ func (v *View) Runs(node int32) {
 	}
 	n := &v.Nodes[i]
 	n.State, n.Reason = api.NodeUnknown, fmt.Sprintf("node %d does not reach it", v.Cluster.Node)
-	// A release that reports the survival has asked all nodes whether they reach it.
-	n.Isolated = v.Survival != nil && 2*len(v.Missing) < len(v.Nodes)
+	// The node that judges has asked all nodes whether they reach it.
+	n.Isolated = 2*len(v.Missing) < len(v.Nodes)
 
 	for i := range v.Problems {
 		switch p := &v.Problems[i]; {
-		case p.Kind != NodeDown || !slices.Contains(p.Nodes, node):
+		case !finding.NodeDown.Is(*p) || !slices.Contains(p.Nodes, node):
 		case n.Isolated:
 			*p = isolatedProblem(*n, "")
 			p.Advise(append(p.Steps, "if it has just started, wait a moment")...)
 		default:
-			p.Kind, p.Since = NodeUnknown, api.Onset{}
-			p.Text = fmt.Sprintf("node %d runs, but its state is unknown: %s", node, n.Reason)
-			p.Advise("check the network between them, and whether they are short of CPU")
+			*p = unknownProblem(*n, "check the network between them, and whether they are short of CPU")
 		}
 	}
 }

@@ -77,48 +77,48 @@ func TestCauses(t *testing.T) {
 		{"a silent link is not blamed", func(n network) { n.peer(2, 3).Silent = true }, nil},
 		{
 			"a broken link", func(n network) { n.cut(2, 3) },
-			[]string{BrokenLink},
+			[]string{"broken_link"},
 		},
 		{"the judge is one end", func(n network) {
 			n.cut(1, 3)
 			n.answers[2] = Answer{Err: errors.New("not connected")}
-		}, []string{BrokenLink}},
+		}, []string{"broken_link"}},
 		{"a node that the judge does not reach reports its own degradation", func(n network) {
 			n.cut(1, 3)
 			n.of(3).Degradation = &api.Degradation{Cause: api.DiskStalled, Text: "its disk hangs", Demoted: true}
-		}, []string{BrokenLink, NodeDegraded}},
-		{"a dead node has no links", func(n network) { n.kill(3) }, []string{NodeDown, TooFewReplicas}},
+		}, []string{"broken_link", "node_sick"}},
+		{"a dead node has no links", func(n network) { n.kill(3) }, []string{"node_down", "too_few_replicas"}},
 		{"a node that starts has not dialed yet", func(n network) {
 			n.cut(2, 3)
 			n.of(3).Starting = "opening the raftlog"
-		}, []string{NodeStarting}},
+		}, []string{"node_starting"}},
 		{"a node starts behind a firewall", func(n network) {
 			n.cut(3, 1)
 			n.cut(3, 2)
 			n.of(3).Starting = "waiting for peers"
-		}, []string{NodeIsolated, NodeStarting}},
+		}, []string{"node_isolated", "node_starting"}},
 		{"the others have elected a leader", func(n network) {
 			n.isolateLeader()
 			n.of(2).Replicas[0].Role, n.of(2).Replicas[0].Term = "leader", 3
-		}, []string{NodeIsolated}},
-		{"the others will elect a leader", network.isolateLeader, []string{NoLeader, NodeIsolated}},
+		}, []string{"node_isolated"}},
+		{"the others will elect a leader", network.isolateLeader, []string{"no_leader", "node_isolated"}},
 		{"a broken link and a dead node", func(n network) {
 			n.isolateLeader()
 			n.kill(3)
-		}, []string{NoMajority, BrokenLink, NodeDown}},
+		}, []string{"no_majority", "broken_link", "node_down"}},
 		{
 			"two stalled nodes", func(n network) { n.reportsNoQuorum(1, api.VoterStalled) },
-			[]string{NoMajority},
+			[]string{"no_majority"},
 		},
 		{
 			"one address", func(n network) { n.cl.Nodes[0].Kafka, n.cl.Nodes[2].Kafka = "10.0.0.9:9092", "10.0.0.9:9092" },
-			[]string{SharedAddress},
+			[]string{"shared_address"},
 		},
 		{"one address of a further listener", func(n network) {
 			for i := range n.cl.Nodes {
 				n.cl.Nodes[i].Listeners = map[string]string{"outside": "10.0.0.9:9094", "tools": "localhost:9095"}
 			}
-		}, []string{SharedAddress}},
+		}, []string{"shared_address"}},
 	} {
 		n := connected()
 		tc.change(n)

@@ -4,19 +4,17 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // addLosses collects the unsure replicas, and each note of lost writes once.
 func (v *View) addLosses(answers []Answer) {
 	v.unsure = map[uint64]bool{}
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, id := range a.State.Replicas.UnsureReplicas {
+	for _, report := range reports(answers) {
+		for _, id := range report.UnsureReplicas {
 			v.unsure[id] = true
 		}
-		for _, p := range a.State.Replicas.GroupProblems {
+		for _, p := range report.GroupProblems {
 			isKnown := func(other api.Problem) bool { return other.Text == p.Text }
 			if p.Kind == api.LostWrites && !slices.ContainsFunc(v.losses, isKnown) {
 				v.losses = append(v.losses, p.Problem)
@@ -50,14 +48,14 @@ func (v *View) waitsForAcceptedLoss(p *api.Partition, m *api.MoveProgress) bool 
 
 // adviseOnLosses gives the advice of a note to the problems that follow from it. These do not end by themselves.
 func (v *View) adviseOnLosses(problems []api.Problem) {
-	follows := func(kind string) bool { return kind == NoLeader || kind == Corrupt || kind == CorruptMajority }
+	follows := finding.Any(finding.NoLeader, finding.Corrupt, finding.CorruptMajority)
 	for _, loss := range v.losses {
 		isOther := func(group string) bool {
 			_, named := slices.BinarySearch(loss.RaftGroups, group)
 			return !named
 		}
 		for i, p := range problems {
-			if follows(p.Kind) && !slices.ContainsFunc(p.RaftGroups, isOther) {
+			if follows(p) && !slices.ContainsFunc(p.RaftGroups, isOther) {
 				problems[i].Advise(loss.AllSteps()...)
 			}
 		}

@@ -1,13 +1,9 @@
 package health
 
 import (
-	"fmt"
-
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-// Maintenance is the kind of the problem about a node in maintenance.
-const Maintenance = "maintenance"
 
 // forgottenSeconds is the age from which a maintenance is a warning. Before, it is a note, so that a script can wait
 // for a healthy cluster before it ends the maintenance.
@@ -20,11 +16,9 @@ func (v *View) maintenanceProblems(nodes []api.NodeHealth) (all []api.Problem) {
 			continue
 		}
 		nodes[i].Maintenance = n.Maintenance
-		p := api.Problem{
-			Kind: Maintenance, Level: api.LevelNote, Nodes: []int32{n.ID},
-			Text:   fmt.Sprintf("node %d has been in maintenance for %s", n.ID, Roughly(float64(n.Maintenance.Seconds))),
-			Advice: fmt.Sprintf("'chronik cluster maintenance %d --cancel' lets it lead again", n.ID),
-		}
+		isForgotten := n.Maintenance.Seconds >= forgottenSeconds
+		p := finding.Maintenance.On(n.ID).With(n.ID).RaiseIf(isForgotten).
+			Textf("node %d has been in maintenance for %s", n.ID, Roughly(float64(n.Maintenance.Seconds)))
 		for _, g := range v.groups {
 			if v.led[g.RaftGroup].node == n.ID {
 				p.RaftGroups = append(p.RaftGroups, g.RaftGroup)
@@ -33,8 +27,8 @@ func (v *View) maintenanceProblems(nodes []api.NodeHealth) (all []api.Problem) {
 		if len(p.RaftGroups) > 0 {
 			p.Text += "; it still leads " + Ranges(p.RaftGroups)
 		}
-		if n.Maintenance.Seconds >= forgottenSeconds {
-			p.Level, p.Advice = api.LevelWarning, "was it forgotten? "+p.Advice
+		if isForgotten {
+			p.Advise("was it forgotten? " + p.Advice)
 		}
 		all = append(all, p)
 	}

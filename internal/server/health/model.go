@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
 )
@@ -53,7 +54,7 @@ func (v *View) voterOf(r api.PartitionReplica) availability.Voter {
 	case r.Joining: // it gets its vote after it has caught up
 	case r.Lost:
 		voter.Condition = availability.Down
-	case v.replicaKind(r, v.rows[r.ReplicaID]) != "": // a halted replica still votes
+	case v.replicaKind(r, v.rows[r.ReplicaID]) != (finding.Kind{}): // a halted replica still votes
 		voter.Condition = availability.Behind
 	}
 	return voter

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
 )
@@ -244,25 +245,17 @@ func (v *View) staysOn(p *api.Partition) string {
 
 // moveProblems reports draining nodes and moves. Those that wait for the operator are warnings. A Raft group without a
 // majority is left out there, because it is a problem of its own.
-func (v *View) moveProblems() []api.Problem {
-	var out []api.Problem
-	stalled, known := api.Problem{Kind: Stalled, Level: api.LevelWarning}, map[string]bool{}
+func (v *View) moveProblems() (out []api.Problem) {
+	var moving, stalled []string
+	firstReason, known := "", map[string]bool{}
 	stall := func(group, reason string) {
-		if v.lacksMajority(group) || known[group] {
-			return
+		if !v.lacksMajority(group) && !known[group] {
+			known[group], stalled, firstReason = true, append(stalled, group), cmp.Or(firstReason, reason)
 		}
-		known[group] = true
-		if len(stalled.RaftGroups) == 0 {
-			stalled.Text = reason
-		}
-		stalled.RaftGroups = append(stalled.RaftGroups, group)
 	}
 	for _, d := range v.Moves.Draining {
-		p := api.Problem{Kind: Draining, Level: api.LevelNote, Nodes: []int32{d.Node}}
-		p.Text = fmt.Sprintf("node %d is being drained: %s and %s are left", d.Node, count(d.Replicas, "replica"),
-			count(d.Leaders, "leadership"))
-		p.Advice = fmt.Sprintf("'chronik cluster drain %d' shows the progress, and with --cancel the node takes "+
-			"replicas again", d.Node)
+		p := finding.Draining.On(d.Node).With(d.Node).Textf("node %d is being drained: %s and %s are left", d.Node,
+			count(d.Replicas, "replica"), count(d.Leaders, "leadership"))
 		if d.Replicas+d.Leaders == 0 {
 			p.Text = fmt.Sprintf("node %d is empty and gets no replicas", d.Node)
 			p.Advice = fmt.Sprintf("'chronik cluster decommission %d' removes it; after 'chronik cluster drain %d "+
@@ -273,29 +266,19 @@ func (v *View) moveProblems() []api.Problem {
 			stall(b.RaftGroup, b.Reason)
 		}
 	}
-	moving := api.Problem{Kind: Moving, Level: api.LevelNote}
+
 	left := int64(0)
 	for _, m := range v.Moves.Moves {
-		moving.RaftGroups = append(moving.RaftGroups, m.RaftGroup)
+		moving = append(moving, m.RaftGroup)
 		left += m.BytesTotal - m.BytesDone
 		if m.Stalled {
 			stall(m.RaftGroup, m.WaitsFor)
 		}
 	}
-	if len(moving.RaftGroups) > 0 {
-		moving.Text = fmt.Sprintf("%s with replicas that move: %s", countPartitions(moving.RaftGroups),
-			partitionNames(moving.RaftGroups))
-		if left >= 1e6 {
-			moving.Text += fmt.Sprintf("; %d MB are left", left/1e6)
-		}
-		out = append(out, moving)
+	text := listed(moving, "with replicas that move")
+	if left >= 1e6 {
+		text += fmt.Sprintf("; %d MB are left", left/1e6)
 	}
-	if len(stalled.RaftGroups) > 0 {
-		stalled.Text = fmt.Sprintf("%s with replicas that cannot move: %s", countPartitions(stalled.RaftGroups),
-			stalled.Text)
-		stalled.Advice = "the web console's page Transfers has the reason for each; the moves continue by " +
-			"themselves when it is gone"
-		out = append(out, stalled)
-	}
-	return out
+	return slices.Concat(out, ifAny(finding.Moving.In(moving...).Text(text)), ifAny(finding.Stalled.In(stalled...).
+		Textf("%s with replicas that cannot move: %s", countPartitions(stalled), firstReason)))
 }

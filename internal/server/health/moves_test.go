@@ -123,7 +123,7 @@ func TestDraining(t *testing.T) {
 	cl.Nodes[3].Draining, cl.Topics[0].Partitions[0].Move = true, nil
 	v = Look(cl, answers)
 	blocked := v.Moves.Draining[0].Blocked
-	if len(blocked) != 1 || v.Healthy || !slices.Contains(kinds(v.Health), Stalled) {
+	if len(blocked) != 1 || v.Healthy || !slices.Contains(kinds(v.Health), "stalled") {
 		t.Fatalf("%+v, %+v", blocked, v.Problems)
 	}
 	testkit.Golden(t, "reason", blocked[0].Reason)
@@ -136,7 +136,7 @@ func TestStalledOnce(t *testing.T) {
 	answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 		{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 2}, {Node: 3}}},
 	}
-	if got := kinds(Look(cl, answers).Health); len(got) != 2 || got[0] != NoMajority || got[1] != Moving {
+	if got := kinds(Look(cl, answers).Health); len(got) != 2 || got[0] != "no_majority" || got[1] != "moving" {
 		t.Errorf("%v", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // Obstacle is a reason why a running node would not return to its cluster after a restart.
@@ -19,9 +20,9 @@ type Obstacle struct {
 type Rehearsal struct {
 	Node      int32
 	Obstacles []Obstacle
-	// Err is the reason if it has given none. The flags name two such reasons.
-	Err                      error
-	OldRelease, NotConnected bool
+	// Err is the reason if it has given none. NotConnected is one such reason.
+	Err          error
+	NotConnected bool
 }
 
 // NoReturn is the problem of a node with obstacles.
@@ -30,11 +31,8 @@ func NoReturn(node int32, obstacles []Obstacle) api.Problem {
 	for _, o := range obstacles {
 		texts = append(texts, o.Text)
 	}
-	return api.Problem{
-		Kind: api.WouldNotReturn, Level: api.LevelWarning, Nodes: []int32{node},
-		Text:   fmt.Sprintf("node %d would not return after a restart: %s", node, strings.Join(texts, "; ")),
-		Advice: "correct that while it runs: see docs/operate/runbooks.md#a-node-would-not-return",
-	}
+	return finding.WouldNotReturn.On(node).
+		Textf("node %d would not return after a restart: %s", node, strings.Join(texts, "; "))
 }
 
 // judgeReturns adds the nodes that would not return, or of which that is unknown.
@@ -49,12 +47,9 @@ func (v *View) judgeReturns(s Stop, out *api.StopCheck) {
 		case len(obstacles) > 0:
 			out.Risks = append(out.Risks, risk(api.WouldNotReturn, NoReturn(r.Node, obstacles).Text))
 		case r.Err == nil || !v.isWorking(r.Node): // the stop of a node that does not work loses nothing
-		case r.OldRelease:
-			out.Warnings = append(out.Warnings, risk(api.RiskUnknown,
-				fmt.Sprintf("node %d runs a release that does not check whether it would return", r.Node)))
 		case r.NotConnected: // another node has relayed its report
 			for _, p := range v.Problems {
-				if p.Kind == api.WouldNotReturn && slices.Contains(p.Nodes, r.Node) {
+				if finding.WouldNotReturn.Is(p) && slices.Contains(p.Nodes, r.Node) {
 					out.Risks = append(out.Risks, risk(p.Kind, p.Text))
 				}
 			}

@@ -24,7 +24,6 @@ func TestStopWithoutRehearsal(t *testing.T) {
 		"stalled": {Rehearsal: Rehearsal{Err: silent}, change: func(cl *api.Cluster, _ []Answer) {
 			cl.Nodes[1].Degradation = &api.Degradation{Cause: api.DiskStalled}
 		}},
-		"older":         {Rehearsal: Rehearsal{Err: silent, OldRelease: true}, warnings: 1},
 		"not connected": {Rehearsal: Rehearsal{Err: silent, NotConnected: true}},
 		"relayed":       {Rehearsal: Rehearsal{Err: silent, NotConnected: true}, change: relayed, risk: api.WouldNotReturn},
 	} {

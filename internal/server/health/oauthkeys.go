@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 func (v *View) oauthKeysText() string {
@@ -11,13 +12,7 @@ func (v *View) oauthKeysText() string {
 }
 
 func (v *View) oauthKeysProblems() []api.Problem {
-	if len(v.keyless) == 0 {
-		return nil
-	}
-	return []api.Problem{{
-		Kind: api.NoOAuthKeys, Level: api.LevelError, Nodes: v.keyless, Text: v.oauthKeysText(),
-		Advice: "check the issuer, oauth.keys and oauth.ca; restart no other node, because it would lose its keys",
-	}}
+	return ifAny(finding.NoOAuthKeys.On(v.keyless...).Text(v.oauthKeysText()))
 }
 
 // oauthKeysRisks ends a rolling restart after the first node that has returned without keys. A node that has none to

@@ -1,27 +1,16 @@
 package health
 
 import (
-	"fmt"
-
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-// OpenFiles is the kind of the problem of a node that has run out of file descriptors.
-const OpenFiles = "open_files"
 
 // openFileProblems reports the nodes that have run out of file descriptors in the last seconds.
 func openFileProblems(answers []Answer) (out []api.Problem) {
-	for _, a := range answers {
-		if a.State == nil || a.State.Replicas.OpenFiles == "" {
-			continue
+	for _, r := range reports(answers) {
+		if r.OpenFiles != "" {
+			out = append(out, finding.OpenFiles.On(r.Node).Textf("node %d: %s", r.Node, r.OpenFiles))
 		}
-		r := &a.State.Replicas
-		out = append(out, api.Problem{
-			Kind: OpenFiles, Level: api.LevelWarning, Nodes: []int32{r.Node},
-			Text: fmt.Sprintf("node %d: %s", r.Node, r.OpenFiles),
-			Advice: "reads, writes and new connections may wait; raise the limit (ulimit -n, or LimitNOFILE of " +
-				"systemd), or lower kafka.max_connections",
-		})
 	}
 	return out
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
 )
@@ -22,22 +23,16 @@ func (v *View) addMissingQuorums(answers []Answer) {
 		group string
 	}
 	reported := map[key]bool{}
-	for i, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, f := range a.State.Replicas.WithoutQuorum {
+	for i, report := range reports(answers) {
+		for _, f := range report.WithoutQuorum {
 			reported[key{v.Cluster.Nodes[i].ID, f.RaftGroup}] = true
 		}
 	}
 	electable := v.electableGroups(len(reported) > 0)
 
-	for i, a := range answers {
-		if a.State == nil {
-			continue
-		}
+	for i, report := range reports(answers) {
 		cutOff := len(v.linksAt(v.Cluster.Nodes[i].ID)) > 0
-		for _, f := range a.State.Replicas.WithoutQuorum {
+		for _, f := range report.WithoutQuorum {
 			// A node with broken links also reports the groups that go on without it.
 			if l, ok := v.led[f.RaftGroup]; ok && !reported[key{l.node, f.RaftGroup}] {
 				continue
@@ -149,25 +144,21 @@ func (v *View) absenceText(all absences) string {
 // withoutMajority reports Raft groups without a majority: first those whose disks are lost.
 func (v *View) withoutMajority() (out []api.Problem) {
 	for _, lost := range []bool{true, false} {
-		p, absent := api.Problem{Kind: NoMajority, Level: api.LevelError}, absences{}
+		var groups []string
+		absent := absences{}
 		for i, f := range v.WithoutQuorum {
 			if f.Lost == lost {
-				p.RaftGroups = append(p.RaftGroups, f.RaftGroup)
+				groups = append(groups, f.RaftGroup)
 				v.addAbsences(absent, &v.WithoutQuorum[i])
 			}
 		}
-		if len(p.RaftGroups) == 0 {
+		if len(groups) == 0 {
 			continue
 		}
 
-		p.Nodes = slices.Sorted(maps.Keys(absent))
-		p.Text = fmt.Sprintf("%s stopped, because a majority of the replicas is missing (%s): %s",
-			countPartitions(p.RaftGroups), v.absenceText(absent), partitionNames(p.RaftGroups))
-		p.Advise(api.MissingQuorumSteps(v.WithoutQuorum)...)
-		if !lost {
-			p.Advise(v.absenceAdvice(absent)...)
-		}
-		out = append(out, p)
+		out = append(out, finding.NoMajority.On(slices.Sorted(maps.Keys(absent))...).In(groups...).
+			Advise(v.absenceAdvice(absent)...).AdviseIf(lost, api.MissingQuorumSteps(v.WithoutQuorum)...).
+			Text(listed(groups, "stopped, because a majority of the replicas is missing ("+v.absenceText(absent)+")")))
 	}
 	return out
 }
@@ -234,14 +225,14 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 		return nil
 	}
 
-	advice := "an election takes about a second; if it takes longer, see the logs of the nodes"
+	advice := ""
 	waits := func(a Answer) bool { return a.State != nil && a.State.Replicas.Backlog.Waiting > 0 }
 	switch {
 	case blocked:
 		advice = "repair the network, which can prevent an election: " + linksText(v.BrokenLinks)
 	case needsAll:
 		advice = "a node has lost the end of its Raft log: " + api.UnsureHint
-	case slices.ContainsFunc(causes, func(p api.Problem) bool { return p.Kind == CorruptMajority }):
+	case slices.ContainsFunc(causes, finding.CorruptMajority.Is):
 		advice = "a partition that corruption has stopped elects no leader: " + seeCorruption
 	case slices.ContainsFunc(answers, waits):
 		advice = "wait; the elections are queued, and partitions with clients come first"
@@ -252,9 +243,6 @@ func (v *View) withoutLeader(answers []Answer, causes []api.Problem) []api.Probl
 	if slices.ContainsFunc(nodes, func(n int32) bool { return n == 0 || !v.isDown(n) }) {
 		nodes = nil
 	}
-	return []api.Problem{{
-		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups, Nodes: nodes,
-		Text:   fmt.Sprintf("%s without a leader: %s", countPartitions(groups), partitionNames(groups)),
-		Advice: advice,
-	}}
+	found := finding.NoLeader.On(nodes...).In(groups...).AdviseIf(advice != "", advice)
+	return []api.Problem{found.Text(listed(groups, "without a leader"))}
 }

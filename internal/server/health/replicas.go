@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/replicastate"
 )
 
@@ -33,11 +34,18 @@ func (a *affected) add(group string, node int32, row *Row) {
 	}
 }
 
+// as begins a finding about these partitions and nodes.
+func (a *affected) as(kind finding.Kind) finding.Draft { return kind.On(a.nodes...).In(a.groups...) }
+
 // replicaProblems reports partitions that serve, but not with all their replicas.
 func (v *View) replicaProblems(answers []Answer) []api.Problem {
-	found := map[string]*affected{Corrupt: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
+	var corrupt, missing, receiving, behind affected
+	found := map[finding.Kind]*affected{
+		finding.Corrupt: &corrupt, finding.TooFewReplicas: &missing,
+		finding.Receiving: &receiving, finding.Behind: &behind,
+	}
 	if slices.ContainsFunc(answers, func(a Answer) bool { return a.Newer }) {
-		found[Behind].add(metaGroup, v.Cluster.Node, nil)
+		behind.add(metaGroup, v.Cluster.Node, nil)
 	}
 	var rows []*Row
 	var corruption corruptionProblems
@@ -53,78 +61,62 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 		corruption.add(p, rows, stopped)
 		for i, r := range p.Replicas {
 			if r.MayReplaceVoter {
-				found[Receiving].add(p.RaftGroup, r.Node, nil)
+				receiving.add(p.RaftGroup, r.Node, nil)
 			}
 			if r.Joining || r.Learner {
 				continue // the partition is complete without it
 			}
-			row := rows[i]
-			if kind := v.replicaKind(r, row); kind != "" && (!stopped || kind == TooFewReplicas) {
-				found[kind].add(p.RaftGroup, r.Node, row)
-				found[kind].witness = found[kind].witness || r.Witness
+			if with := found[v.replicaKind(r, rows[i])]; with != nil && (!stopped || with == &missing) {
+				with.add(p.RaftGroup, r.Node, rows[i])
+				with.witness = with.witness || r.Witness
 			}
 		}
 	}
-	out := corruption.problems()
-	for _, kind := range []string{Corrupt, TooFewReplicas, Receiving, Behind} {
-		if a := found[kind]; len(a.groups) > 0 {
-			out = append(out, v.replicaProblem(kind, a, answers))
-		}
-	}
-	return out
+
+	const onFullDisk = "a replica on a full disk cannot catch up: see docs/operate/runbooks.md#a-disk-is-full"
+	return slices.Concat(corruption.problems(),
+		ifAny(corrupt.as(finding.Corrupt).Advise(corruptAdvice(corrupt.causes)).
+			Text(corrupt.text("with a corrupt %s")+": "+corrupt.reason)),
+		ifAny(missing.as(finding.TooFewReplicas).Text(missing.text("under-replicated, with a %s missing"))),
+		ifAny(receiving.as(finding.Receiving).AdviseIf(v.hasFullDisk(receiving.nodes), onFullDisk).
+			Text(receiving.text("with a %s that still receives its data")+v.timeLeft(&receiving, answers))),
+		ifAny(behind.as(finding.Behind).AdviseIf(v.hasFullDisk(behind.nodes), onFullDisk).
+			Text(behind.text("with a %s that lags"))))
 }
 
-// replicaKind returns the kind of problem that a voter has, "" if it has none. Incomplete replicas, corrupt records and
+// replicaKind returns the kind of problem that a voter has, or the zero value. Incomplete replicas, corrupt records and
 // nodes that stall or do not report have problems of their own. row is the report of its node, or nil.
-func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
+func (v *View) replicaKind(r api.PartitionReplica, row *Row) finding.Kind {
 	switch f := v.flawsOf(r); {
 	case v.isDown(r.Node):
-		return TooFewReplicas
+		return finding.TooFewReplicas
 	case f.Any(replicastate.Lost | replicastate.ApplyWaits):
-		return Receiving
+		return finding.Receiving
 	case !f.Any(replicastate.Closed | replicastate.Behind):
-		return ""
+		return finding.Kind{}
 	case row == nil:
-		return TooFewReplicas
+		return finding.TooFewReplicas
 	case row.State == stateReceiving || row.Causes.Any(replicastate.CauseMissedCompaction):
-		return Receiving // the second halts to get a snapshot
+		return finding.Receiving // the second halts to get a snapshot
 	case f.Any(replicastate.Closed):
-		return Corrupt
+		return finding.Corrupt
 	}
-	return Behind
+	return finding.Behind
 }
 
-func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Problem {
-	p := api.Problem{Kind: kind, Level: api.LevelWarning, RaftGroups: a.groups, Nodes: a.nodes}
-	partitions, on := countPartitions(a.groups), nodesText(a.nodes)
+// text describes the partitions. what has a %s for the word "replica".
+func (a *affected) text(what string) string {
 	replica := "replica"
 	if a.witness {
 		replica = "replica or witness"
 	}
-	switch kind {
-	case Corrupt:
-		p.Text = fmt.Sprintf("%s with a corrupt %s on %s: %s: %s", partitions, replica, on, partitionNames(a.groups), a.reason)
-		p.Advice = corruptAdvice(a.causes)
-	case TooFewReplicas:
-		p.Text = fmt.Sprintf("%s under-replicated, with a %s missing on %s: %s", partitions, replica, on,
-			partitionNames(a.groups))
-		p.Advice = "stop no other node until they are complete"
-	case Receiving:
-		p.Text = fmt.Sprintf("%s with a %s that still receives its data on %s: %s%s", partitions, replica, on,
-			partitionNames(a.groups), v.timeLeft(a, answers))
-		p.Advice = "wait; stop no other node until it is complete"
-	case Behind:
-		p.Text = fmt.Sprintf("%s with a %s that lags on %s: %s", partitions, replica, on, partitionNames(a.groups))
-		p.Advice = "wait; if the lag grows, the node's disk or network is too slow: see 'chronik status -o wide'"
-	}
+	return listed(a.groups, fmt.Sprintf(what, replica)+" on "+nodesText(a.nodes))
+}
 
-	isFull := func(n api.NodeHealth) bool {
-		return slices.Contains(a.nodes, n.Node) && n.Disk != nil && n.Disk.State == api.DiskFull
-	}
-	if (kind == Receiving || kind == Behind) && slices.ContainsFunc(v.Nodes, isFull) {
-		p.Advice = "a replica on a full disk cannot catch up: see docs/operate/runbooks.md#a-disk-is-full"
-	}
-	return p
+func (v *View) hasFullDisk(nodes []int32) bool {
+	return slices.ContainsFunc(v.Nodes, func(n api.NodeHealth) bool {
+		return slices.Contains(nodes, n.Node) && n.Disk != nil && n.Disk.State == api.DiskFull
+	})
 }
 
 // timeLeft returns the longest estimate of the transfers to the nodes as text. It is "" if one of them has none or has

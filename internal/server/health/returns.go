@@ -6,14 +6,7 @@ import (
 	"strconv"
 
 	"chronik/internal/base/api"
-)
-
-// Kinds of notes that explain why a cluster is not complete yet, or slow.
-const (
-	Returning  = "returning"  // a node that catches up after an absence
-	Overloaded = "overloaded" // a node that does its work late
-	WorkWaits  = "work_waits" // a node on which elections, wake-ups or hand-overs wait for their turn
-	SpeedUp    = "speed_up"   // nodes that do not slow down the recovery of replicas for producers
+	"chronik/internal/base/finding"
 )
 
 // A node is reported as overloaded from a lateness of veryLateSeconds, and in an unhealthy cluster from lateSeconds.
@@ -25,25 +18,16 @@ const (
 // returnNotes reports the progress of the nodes that return, and adds it to their state. A node's figures may be some
 // seconds old. So they count only while the node starts, has a problem with its replicas, or is missing for a majority.
 func returnNotes(h *api.Health, answers []Answer) (notes []api.Problem) {
-	for i, a := range answers {
+	for i, r := range reports(answers) {
 		n := &h.Nodes[i]
-		if a.State == nil || a.State.Replicas.Return == nil {
-			continue
-		}
-		if votesEverywhere(h.Problems, n) {
+		if r.Return == nil || votesEverywhere(h.Problems, n) {
 			continue // if it backfills, that problem has the progress
 		}
-		n.Return = a.State.Replicas.Return
-		p := api.Problem{
-			Kind: Returning, Level: api.LevelNote, Nodes: []int32{n.Node},
-			Text: fmt.Sprintf("node %d is catching up: %s", n.Node, ReturnText(n.Return)),
-		}
-		if n.Return.StalledSeconds > 0 {
-			p.Advice = stalledAdvice
-		} else if slices.ContainsFunc(answers, yieldsToProducers) {
-			p.Advice = throttledAdvice
-		}
-		notes = append(notes, p)
+		n.Return = r.Return
+		notes = append(notes, finding.Returning.On(n.Node).
+			AdviseIf(slices.ContainsFunc(answers, yieldsToProducers), throttledAdvice).
+			AdviseIf(n.Return.StalledSeconds > 0, stalledAdvice).
+			Textf("node %d is catching up: %s", n.Node, ReturnText(n.Return)))
 	}
 	return notes
 }
@@ -56,7 +40,7 @@ const (
 
 // votesEverywhere reports whether a node serves, and all its replicas vote and keep up. They may be incomplete.
 func votesEverywhere(problems []api.Problem, n *api.NodeHealth) bool {
-	missing := func(p api.Problem) bool { return p.Kind == NoMajority && slices.Contains(p.Nodes, n.Node) }
+	missing := func(p api.Problem) bool { return finding.NoMajority.Is(p) && slices.Contains(p.Nodes, n.Node) }
 	return n.State == api.NodeUp && caughtUp(problems, n.Node) == nil && !slices.ContainsFunc(problems, missing)
 }
 
@@ -69,20 +53,14 @@ func yieldsToProducers(a Answer) bool {
 func speedUpNote(answers []Answer) []api.Problem {
 	var nodes []int32
 	var left float64
-	for _, a := range answers {
-		if a.State != nil && a.State.Replicas.SpeedUpSeconds > 0 {
-			nodes, left = append(nodes, a.State.Replicas.Node), max(left, a.State.Replicas.SpeedUpSeconds)
+	for _, r := range reports(answers) {
+		if r.SpeedUpSeconds > 0 {
+			nodes, left = append(nodes, r.Node), max(left, r.SpeedUpSeconds)
 		}
 	}
-	if len(nodes) == 0 {
-		return nil
-	}
-	return []api.Problem{{
-		Kind: SpeedUp, Level: api.LevelNote, Nodes: nodes,
-		Text: fmt.Sprintf("on %s, the recovery of replicas is not throttled for producers for another %s",
-			nodesText(nodes), Roughly(max(left, 1))),
-		Advice: "'chronik cluster speed-up --cancel' ends that",
-	}}
+	return ifAny(finding.SpeedUp.On(nodes...).Textf(
+		"on %s, the recovery of replicas is not throttled for producers for another %s",
+		nodesText(nodes), Roughly(max(left, 1))))
 }
 
 // ReturnText describes a return: "12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left".
@@ -121,24 +99,16 @@ func thousands(n int) string {
 // serve all its clients. Waiting work is usual for a moment, so it appears only to explain a problem.
 func backlogNotes(problems []api.Problem, answers []Answer) (notes []api.Problem) {
 	unhealthy := slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Level != api.LevelNote })
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		node, b := a.State.Replicas.Node, a.State.Replicas.Backlog
+	for _, r := range reports(answers) {
+		b := r.Backlog
 		if b.LateSeconds >= veryLateSeconds || (b.LateSeconds >= lateSeconds && unhealthy) {
-			notes = append(notes, api.Problem{
-				Kind: Overloaded, Level: api.LevelNote, Nodes: []int32{node},
-				Text:   fmt.Sprintf("node %d is short of CPU: its work is %.1f s late", node, b.LateSeconds),
-				Advice: "do not restart it; if this lasts, see docs/operate/runbooks.md#the-cluster-is-overloaded",
-			})
+			notes = append(notes, finding.Overloaded.On(r.Node).
+				Textf("node %d is short of CPU: its work is %.1f s late", r.Node, b.LateSeconds))
 		}
 		if b.Waiting > 0 && unhealthy {
-			notes = append(notes, api.Problem{
-				Kind: WorkWaits, Level: api.LevelNote, Nodes: []int32{node},
-				Text: fmt.Sprintf("on node %d, elections and wake-ups are queued: %s waiting, %s under way", node,
-					thousands(b.Waiting), thousands(b.Running)),
-			})
+			notes = append(notes, finding.WorkWaits.On(r.Node).Textf(
+				"on node %d, elections and wake-ups are queued: %s waiting, %s under way",
+				r.Node, thousands(b.Waiting), thousands(b.Running)))
 		}
 	}
 	return notes

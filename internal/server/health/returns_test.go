@@ -12,8 +12,8 @@ import (
 // TestOldKnowledgeIsNotHealthy: the node that judges may not have heard of an election or of a new topic yet.
 func TestOldKnowledgeIsNotHealthy(t *testing.T) {
 	for kind, change := range map[string]func([]Answer){
-		NoLeader: func(a []Answer) { a[0].State.Replicas.Replicas[0].Role = "follower" },
-		Behind:   func(a []Answer) { a[1].Newer = true },
+		"no_leader": func(a []Answer) { a[0].State.Replicas.Replicas[0].Role = "follower" },
+		"behind":    func(a []Answer) { a[1].Newer = true },
 	} {
 		cl, answers := healthy()
 		change(answers)
@@ -31,12 +31,12 @@ func TestReturnAndBacklog(t *testing.T) {
 	third.Return = &api.Return{
 		ReplicasDone: 12400, ReplicasTotal: 20000, BytesDone: 3.1e9, BytesTotal: 1e10, SecondsLeft: 40,
 	}
-	if h := Look(cl, answers).Health; !h.Healthy || !slices.Equal(kinds(h), []string{Overloaded}) {
+	if h := Look(cl, answers).Health; !h.Healthy || !slices.Equal(kinds(h), []string{"overloaded"}) {
 		t.Errorf("%+v", h)
 	}
 	third.Replicas[0].State = stateReceiving
 	h := Look(cl, answers).Health
-	if !slices.Equal(kinds(h), []string{Receiving, Returning, Overloaded, WorkWaits}) || h.Nodes[2].Return == nil {
+	if !slices.Equal(kinds(h), []string{"receiving", "returning", "overloaded", "work_waits"}) || h.Nodes[2].Return == nil {
 		t.Fatalf("%+v", h)
 	}
 	golden(t, "a return", h.Problems)
@@ -46,7 +46,7 @@ func TestReturnAndBacklog(t *testing.T) {
 		t.Errorf("the advice is %q, and %q beside producers", h.Problems[1].Advice, advice)
 	}
 	answers[0].State.Replicas.SpeedUpSeconds = 600
-	if h = Look(cl, answers).Health; h.Problems[1].Advice != "" || h.Problems[2].Kind != SpeedUp {
+	if h = Look(cl, answers).Health; h.Problems[1].Advice != "" || h.Problems[2].Kind != "speed_up" {
 		t.Errorf("during a speed-up: %+v", h.Problems)
 	}
 	golden(t, "a speed-up", h.Problems[2:3])

@@ -8,10 +8,8 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-// Saturated is the kind of the note about nodes on which the requests of clients are queued.
-const Saturated = "saturated"
 
 // shownApplications is the number of applications in a text.
 const shownApplications = 3
@@ -25,28 +23,23 @@ var resources = []struct{ name, text, remedy string }{
 
 // saturationNote reports all saturated nodes together. It is a note, because such a cluster serves all its clients.
 func saturationNote(answers []Answer) []api.Problem {
-	p := api.Problem{Kind: Saturated, Level: api.LevelNote}
+	var nodes []int32
 	var all []api.Saturation
-	for _, a := range answers {
-		if a.State != nil && a.State.Replicas.Saturation != nil {
-			all = append(all, *a.State.Replicas.Saturation)
-			p.Nodes = append(p.Nodes, a.State.Replicas.Node)
+	for _, r := range reports(answers) {
+		if r.Saturation != nil {
+			nodes, all = append(nodes, r.Node), append(all, *r.Saturation)
 		}
-	}
-	if len(all) == 0 {
-		return nil
 	}
 
-	p.Text = SaturationText(all...)
-	p.Advice = "if clients are too slow, limit the largest users with 'chronik quota set', "
+	advice := "if clients are too slow, limit the largest users with 'chronik quota set', "
 	for _, r := range resources {
 		if len(nodesWith(all, r.name)) > 0 {
-			p.Advice += r.remedy + ", "
+			advice += r.remedy + ", "
 		}
 	}
-	p.Advice += "or add a node; a quota slows all applications with its client id, so first give the heavy one " +
-		"its own client.id; see docs/operate/runbooks.md#a-node-is-saturated"
-	return []api.Problem{p}
+	advice += "or add a node; a quota slows all applications with its client id, so first give the heavy one " +
+		"its own client.id; see " + finding.Saturated.Runbook
+	return ifAny(finding.Saturated.On(nodes...).Advise(advice).Text(SaturationText(all...)))
 }
 
 // SaturationText describes one or more saturated nodes in one line. It quotes the texts of clients.

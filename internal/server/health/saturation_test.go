@@ -28,7 +28,7 @@ func TestSaturatedNodesAreOneNote(t *testing.T) {
 	}
 
 	h := Look(cl, answers).Health
-	if !h.Healthy || !slices.Equal(kinds(h), []string{Saturated}) || !slices.Equal(h.Problems[0].Nodes, []int32{1, 3}) {
+	if !h.Healthy || !slices.Equal(kinds(h), []string{"saturated"}) || !slices.Equal(h.Problems[0].Nodes, []int32{1, 3}) {
 		t.Fatalf("%+v", h)
 	}
 	golden(t, "note", h.Problems)

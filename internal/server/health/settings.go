@@ -7,24 +7,22 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // settingNotes reports the cluster settings for which the files of nodes differ from the value in force. That is normal
 // while the nodes restart with a new value, so it does not make the cluster unhealthy.
 func settingNotes(answers []Answer) (all []api.Problem) {
 	byName := map[string][]api.SettingDifference{}
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, d := range a.State.Replicas.SettingDifferences {
+	for _, report := range reports(answers) {
+		for _, d := range report.SettingDifferences {
 			byName[d.Name] = append(byName[d.Name], d)
 		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		differences := byName[name]
-		advice := "restart the nodes with the same value in all files; a missing line does not bring the default back"
+		advice := finding.DifferentSettings.Advice[0]
 		if lagging := othersThan(answers, differences); len(lagging) > 0 && !differences[0].Missing {
 			advice = "a new value also needs its line on " + nodesText(lagging) + "; " + advice
 		}
@@ -32,21 +30,17 @@ func settingNotes(answers []Answer) (all []api.Problem) {
 			advice = fmt.Sprintf("the value of %s in force does not allow the new one; change both in all files",
 				differences[i].Conflict)
 		}
-		all = append(all, api.Problem{
-			Kind: DifferentSettings, Level: api.LevelNote, Advice: advice,
-			Text: fmt.Sprintf("%s is %q in the cluster, but the files have %s", name, differences[0].InForce,
-				FilesText(differences)),
-		})
+		all = append(all, finding.DifferentSettings.Advise(advice).
+			Textf("%s is %q in the cluster, but the files have %s", name, differences[0].InForce, FilesText(differences)))
 	}
 	return all
 }
 
 // othersThan returns the nodes that have answered, and whose files do not differ from the value in force.
 func othersThan(answers []Answer, differences []api.SettingDifference) (nodes []int32) {
-	for _, a := range answers {
-		differs := func(d api.SettingDifference) bool { return d.Node == a.State.Replicas.Node }
-		if a.State != nil && !slices.ContainsFunc(differences, differs) {
-			nodes = append(nodes, a.State.Replicas.Node)
+	for _, r := range reports(answers) {
+		if !slices.ContainsFunc(differences, func(d api.SettingDifference) bool { return d.Node == r.Node }) {
+			nodes = append(nodes, r.Node)
 		}
 	}
 	return nodes

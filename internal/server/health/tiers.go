@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // ClockSeconds is the difference from the clock of the object store at which a node is reported.
@@ -15,24 +16,18 @@ const ClockSeconds = 10
 // clockProblems reports nodes whose clock differs from that of the object store. Such a node captures its partitions at
 // another time than the others.
 func (v *View) clockProblems(answers []Answer) (all []api.Problem) {
-	for i, a := range answers {
-		if a.State == nil || a.State.Replicas.ObjectStore == nil {
-			continue
-		}
-		seconds, direction := a.State.Replicas.ObjectStore.ClockAheadSeconds, "ahead of"
+	const advice = "synchronize the clocks of the nodes and of the object store; else a restore with --at may have " +
+		"only parts of some transactions"
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
+		seconds, direction := store.ClockAheadSeconds, "ahead of"
 		if seconds < 0 {
 			seconds, direction = -seconds, "behind"
 		}
 		if seconds >= ClockSeconds {
-			node := v.Cluster.Nodes[i].ID
-			all = append(all, api.Problem{
-				Kind: Clock, Level: api.LevelWarning, Nodes: []int32{node},
-				Text: fmt.Sprintf("the clock of node %d is %d s %s that of the object store", node, seconds, direction),
-				Advice: "synchronize the clocks of the nodes and of the object store; else a restore with --at may " +
-					"have only parts of some transactions",
-			})
+			all = append(all, finding.Clock.On(node).Advise(advice).
+				Textf("the clock of node %d is %d s %s that of the object store", node, seconds, direction))
 		}
-	}
+	})
 	return all
 }
 
@@ -40,24 +35,21 @@ func (v *View) clockProblems(answers []Answer) (all []api.Problem) {
 func (v *View) wrongStores(answers []Answer) []caused {
 	var nodes []int32
 	var first *api.Tiers
-	level := api.LevelError // until a node is found that has the store
-	for i, a := range answers {
-		if a.State == nil || a.State.Replicas.Tiers == nil {
-			continue
-		}
-		if t := a.State.Replicas.Tiers; t.Problem == "" {
-			level = api.LevelWarning
-		} else {
-			nodes, first = append(nodes, v.Cluster.Nodes[i].ID), cmp.Or(first, t)
+	noneHasIt := true
+	for i, r := range reports(answers) {
+		switch {
+		case r.Tiers == nil:
+		case r.Tiers.Problem == "":
+			noneHasIt = false
+		default:
+			nodes, first = append(nodes, v.Cluster.Nodes[i].ID), cmp.Or(first, r.Tiers)
 		}
 	}
 	if first == nil {
 		return nil
 	}
-	return []caused{{reason: first.Problem, Problem: api.Problem{
-		Kind: WrongStore, Level: level, Nodes: nodes, Advice: first.Advice,
-		Text: nodesText(nodes) + " can neither write nor read remote segments",
-	}}}
+	return because(first.Problem, finding.WrongStore.On(nodes...).RaiseIf(noneHasIt).Advise(first.Advice).
+		Text(nodesText(nodes)+" can neither write nor read remote segments"))
 }
 
 // troubled are partitions with the same trouble, in the order of their names.
@@ -75,8 +67,14 @@ func (t *troubled) add(group string, bytes int64, reason string) {
 	t.bytes, t.reason = t.bytes+bytes, cmp.Or(t.reason, reason)
 }
 
+// problems returns the finding about these partitions, if there are any. The text has a %s for their names.
+func (t *troubled) problems(kind finding.Kind, text string) []caused {
+	p := kind.In(t.groups...).AdviseIf(t.advice != "", t.advice).Textf(text, partitionNames(t.groups))
+	return because(t.reason, ifAny(p)...)
+}
+
 // tierProblems reports remote segments that cannot be read, segments that do not become remote, and clones.
-func (v *View) tierProblems() (all []caused) {
+func (v *View) tierProblems() []caused {
 	var rows []*api.Replica
 	for i := range v.Replicas {
 		if v.Replicas[i].Tier != nil {
@@ -112,29 +110,12 @@ func (v *View) tierProblems() (all []caused) {
 			cloning.advice = lostSourceAdvice
 		}
 	}
-	if len(lost.groups) > 0 {
-		all = append(all, caused{reason: lost.reason, Problem: api.Problem{
-			Kind: RemoteLost, Level: api.LevelError, RaftGroups: lost.groups,
-			Text:   fmt.Sprintf("remote records of %s cannot be read", partitionNames(lost.groups)),
-			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik backup verify' finds all such segments"),
-		}})
-	}
-	if len(stalled.groups) > 0 {
-		all = append(all, caused{reason: stalled.reason, Problem: api.Problem{
-			Kind: RemoteStalled, Level: api.LevelError, RaftGroups: stalled.groups, Advice: stalled.advice,
-			Text: fmt.Sprintf("readers of remote records of %s are blocked", partitionNames(stalled.groups)),
-		}})
-	}
-	if len(overdue.groups) > 0 {
-		reason := cmp.Or(overdue.reason, "the uploads have not caught up yet")
-		all = append(all, caused{reason: reason, Problem: api.Problem{
-			Kind: Overdue, Level: api.LevelWarning, RaftGroups: overdue.groups,
-			Text: fmt.Sprintf("%s of %s should be in the object store already", sizeText(overdue.bytes),
-				partitionNames(overdue.groups)),
-			Advice: "the nodes keep trying; meanwhile these records stay on their disks",
-		}})
-	}
-	return append(all, v.cloneProblems(cloning)...)
+	overdue.reason = cmp.Or(overdue.reason, "the uploads have not caught up yet")
+	return slices.Concat(
+		lost.problems(finding.RemoteLost, "remote records of %s cannot be read"),
+		stalled.problems(finding.RemoteStalled, "readers of remote records of %s are blocked"),
+		overdue.problems(finding.Overdue, sizeText(overdue.bytes)+" of %s should be in the object store already"),
+		v.cloneProblems(cloning))
 }
 
 const lostSourceAdvice = "put the objects of the source back; or find an intact recovery point with 'chronik backup " +
@@ -159,15 +140,13 @@ func (v *View) cloneProblems(t troubled) []caused {
 	if len(t.groups) == 0 && len(ancestors) == 0 {
 		return nil
 	}
-	p := api.Problem{
-		Kind: Cloning, Level: api.LevelNote, RaftGroups: t.groups,
-		Text:   fmt.Sprintf("%s of %s are left to copy from their backup", sizeText(t.bytes), partitionNames(t.groups)),
-		Advice: "the copying continues by itself, and readers of old records may have to wait",
-	}
+	p := finding.Cloning.In(t.groups...).RaiseIf(t.reason != "").
+		Textf("%s of %s are left to copy from their backup", sizeText(t.bytes), partitionNames(t.groups))
 	if len(t.groups) == 0 {
 		p.Text = "the copying of the remote segments from the old cluster has not ended yet"
 	}
 	if t.reason != "" {
+		p.Text += ", and the copying is stuck"
 		p.Advice = cmp.Or(t.advice, "remove that cause; the nodes keep trying, and readers of old records may wait")
 	}
 	if len(ancestors) > 0 {
@@ -175,10 +154,7 @@ func (v *View) cloneProblems(t troubled) []caused {
 			" in the object store at least as long as this is reported. Only there are the recovery points and the " +
 			"deleted topics from before the restore"
 	}
-	if t.reason != "" {
-		p.Level, p.Text = api.LevelWarning, p.Text+", and the copying is stuck"
-	}
-	return []caused{{Problem: p, reason: t.reason}}
+	return because(t.reason, p)
 }
 
 // sizeText writes a size in whole MB, or in GB.

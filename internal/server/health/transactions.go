@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
 
 // txnOpen is the state of a transaction whose outcome is not decided.
@@ -47,9 +48,7 @@ func (v *View) txnProblems() []api.Problem {
 	}
 	var out []api.Problem
 	report := func(w waiting, text, advice string) {
-		out = append(out, api.Problem{
-			Kind: HangingTransaction, Level: api.LevelError, RaftGroups: sorted(w.groups), Text: text, Advice: advice,
-		})
+		out = append(out, finding.HangingTransaction.In(sorted(w.groups)...).Advise(advice).Text(text))
 	}
 	if ids := sorted(late.on); len(ids) > 0 {
 		report(late, fmt.Sprintf("consumers with read_committed wait in %s for %s open longer than allowed: %s",

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/client/adminapi"
 )
 
@@ -20,38 +21,6 @@ func Triage(h *api.Health) adminapi.Triage {
 	}
 	return t
 }
-
-// symptoms has what clients notice, with the kinds of errors that cause it.
-var symptoms = []struct {
-	text  string
-	kinds []string
-}{
-	{"partitions are unavailable", []string{NoMajority, NoLeader, CorruptMajority}},
-	{"writes are refused", []string{WritesRefused}},
-	{"writes with acks=all fail", []string{UnderMinISR}},
-	{"a node with a full disk refuses writes", []string{DiskFull}},
-	{"a node has stalled", []string{NodeDegraded}},
-	{"some leaders cannot be reached", []string{BrokenLink, SharedAddress, api.KafkaAddress}},
-	{"new connections fail", []string{CertificateExpires, CertificateRefused, api.NoOAuthKeys}},
-	{"writes may go to another cluster", []string{OtherCluster}},
-	{"acknowledged writes may be lost", []string{api.LostWrites}},
-	{"consumers with read_committed are blocked", []string{HangingTransaction}},
-	{
-		"some records cannot be read",
-		[]string{NoCompleteCopy, ConsumersWait, CorruptRecords, RemoteLost, RemoteStalled, WrongStore},
-	},
-}
-
-// unnoticedWarnings are known to cost only redundancy or headroom. If they cost more, there is an error beside them.
-// Any other warning, such as one of a later release, leaves the impact unknown.
-var unnoticedWarnings = []string{
-	NodeDown, NotJoined, NodeStarting, NodeDegraded, Maintenance, DiskNearlyFull, TooFewReplicas, Receiving, Behind, Corrupt,
-	CorruptRecords, Backfilling, OneCompleteCopy, Stalled, ObjectStore, Backup, Overdue, CompactionFails,
-	BackupHistory, CertificateFile, CertificateExpires, api.ClientLimit, NotGaining, api.WouldNotReturn,
-}
-
-// noticedNotes leave the cluster healthy, although some clients may wait.
-var noticedNotes = []string{Saturated, ProbeComplains}
 
 func clientImpact(h *api.Health) adminapi.ClientImpact {
 	if reason := symptomsOf(h.Problems); reason != "" {
@@ -72,13 +41,7 @@ func symptomsOf(problems []api.Problem) string {
 		if p.Level != api.LevelError {
 			continue
 		}
-		text := p.Text
-		for _, s := range symptoms {
-			if slices.Contains(s.kinds, p.Kind) {
-				text = s.text
-			}
-		}
-		if !slices.Contains(texts, text) {
+		if text := cmp.Or(finding.Of(p).Symptom, p.Text); !slices.Contains(texts, text) {
 			texts = append(texts, text)
 		}
 	}
@@ -87,7 +50,6 @@ func symptomsOf(problems []api.Problem) string {
 
 // doubtAboutNodes returns why the absence of errors proves nothing, or "".
 func doubtAboutNodes(h *api.Health) string {
-	lacksReplicas := h.Redundancy == nil || !h.Redundancy.AllVote
 	for _, n := range h.Nodes {
 		switch {
 		case n.Isolated:
@@ -99,8 +61,6 @@ func doubtAboutNodes(h *api.Health) string {
 			return fmt.Sprintf("node %d leads partitions, but does not serve clients", n.Node)
 		case n.Degradation != nil && n.Degradation.RecoverySeconds == 0 && n.Degradation.Cause != api.Flapping:
 			return fmt.Sprintf("node %d is degraded, and leads partitions", n.Node)
-		case !h.Healthy && lacksReplicas && !reportsMinISR(n.Version):
-			return fmt.Sprintf("the release of node %d does not report partitions below min.insync.replicas", n.Node)
 		}
 	}
 
@@ -113,36 +73,11 @@ func doubtAboutNodes(h *api.Health) string {
 // doubtAboutProblems returns the text of the first problem that clients may notice, or "".
 func doubtAboutProblems(problems []api.Problem) string {
 	for _, p := range problems {
-		isUnnoticed := p.Level == api.LevelNote || slices.Contains(unnoticedWarnings, p.Kind)
-		if !isUnnoticed || slices.Contains(noticedNotes, p.Kind) {
+		if rank(p.Level) <= rank(finding.Of(p).Noticed) {
 			return p.Text
 		}
 	}
 	return ""
-}
-
-// ofAbsence are the problems that follow if the replicas of a node do not take part.
-var ofAbsence = []string{
-	NoMajority, NoLeader, UnderMinISR, NoCompleteCopy, TooFewReplicas, Receiving, Behind, Returning, NotGaining,
-}
-
-// faults has the kinds of problems that explain others on the same nodes. An earlier row takes precedence.
-var faults = []struct {
-	kind    string
-	effects []string
-}{
-	{CertificateRefused, append([]string{NodeDown, NodeIsolated, BrokenLink, NodeStarting}, ofAbsence...)},
-	{OtherCluster, append([]string{NodeDown, NodeUnknown}, ofAbsence...)},
-	{NotJoined, ofAbsence},
-	{NodeDown, ofAbsence},
-	{NodeIsolated, append([]string{NodeStarting}, ofAbsence...)},
-	{BrokenLink, append([]string{NodeStarting}, ofAbsence...)},
-	{NodeDegraded, append([]string{NodeUnknown}, ofAbsence...)},
-	{DiskFull, []string{UnderMinISR, Receiving, Behind, Returning, NotGaining}},
-	{NodeStarting, ofAbsence},
-	{NotGaining, []string{UnderMinISR, TooFewReplicas, Receiving, Behind, Returning}},
-	{Returning, []string{UnderMinISR, TooFewReplicas, Receiving, Behind}},
-	{Backfilling, []string{NoCompleteCopy, ConsumersWait, OneCompleteCopy}},
 }
 
 // causesOf sorts problems, which have the worst first, under their causes. One without a known cause stands alone.
@@ -157,10 +92,10 @@ func causesOf(problems []api.Problem) (all []adminapi.Cause) {
 		return indexes
 	}
 
-	for _, f := range faults {
+	for _, f := range finding.Faults() {
 		// A degradation that is only a note is over, or too slight to explain anything.
 		roots := take(func(p api.Problem) bool {
-			return p.Kind == f.kind && (p.Kind != NodeDegraded || p.Level != api.LevelNote)
+			return f.Is(p) && (f != finding.NodeDegraded || p.Level != api.LevelNote)
 		})
 		if len(roots) == 0 {
 			continue
@@ -168,9 +103,8 @@ func causesOf(problems []api.Problem) (all []adminapi.Cause) {
 		hasFault := func(node int32) bool {
 			return slices.ContainsFunc(roots, func(i int) bool { return slices.Contains(problems[i].Nodes, node) })
 		}
-		// The effects of a backfill cannot occur without one, and name the nodes with the other copies.
 		effects := take(func(p api.Problem) bool {
-			return slices.Contains(f.effects, p.Kind) && (f.kind == Backfilling || slices.ContainsFunc(p.Nodes, hasFault))
+			return finding.Any(f.Effects...)(p) && (f.AnyNode || slices.ContainsFunc(p.Nodes, hasFault))
 		})
 		all = append(all, adminapi.Cause{Problems: roots, Effects: effects})
 	}

@@ -7,16 +7,14 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 )
 
-// newIncident is a healthy cluster of a release that knows UnderMinISR.
+// newIncident is a healthy cluster.
 func newIncident() *backfilling {
 	cl, answers := healthy()
-	for _, a := range answers {
-		a.State.Replicas.Version = "0.10.0"
-	}
 	return &backfilling{cl, answers, &cl.Topics[0].Partitions[0]}
 }
 
@@ -66,14 +64,16 @@ func TestTriage(t *testing.T) {
 		{"an outdated report", no, "", func(b *backfilling) {
 			b.node(1).GroupProblems = BelowMinISR([]string{"t-0"}, []int32{3})
 		}},
-		{"leaders of an older release", unknown, "node_down[too_few_replicas]", func(b *backfilling) {
-			b.kill(3)
-			b.node(1).Version, b.node(2).Version = "0.8.0", "0.8.0"
-		}},
 		{"a node does not report", unknown, "node_unknown[]", func(b *backfilling) { b.answers[1] = Answer{} }},
 		{"the leader starts", unknown, "node_starting[]", func(b *backfilling) { b.node(1).Starting = "it waits" }},
 		{"a degraded leader", unknown, "node_sick[]", func(b *backfilling) {
 			b.cl.Nodes[0].Degradation = &api.Degradation{Cause: api.DiskSlow, Demoted: true}
+		}},
+		{"a stop hook waits", no, "stop_waits[]", func(b *backfilling) {
+			b.node(1).GroupProblems = []api.GroupProblem{{Problem: finding.StopWaits.On(1).Text("its text")}}
+		}},
+		{"lost schemas", yes, "schemas_lost[]", func(b *backfilling) {
+			b.node(1).GroupProblems = []api.GroupProblem{{Problem: finding.SchemasLost.In("t-0").Text("its text")}}
 		}},
 		{"a warning of a later release", unknown, "new[]", func(b *backfilling) {
 			b.node(1).GroupProblems = []api.GroupProblem{

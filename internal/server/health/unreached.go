@@ -1,21 +1,13 @@
 package health
 
 import (
-	"fmt"
 	"maps"
 	"net"
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-// Kinds of problems with the addresses for Kafka clients.
-const (
-	ProbeComplains = "probe_complains" // addresses that 'chronik probe' does not reach
-	SharedAddress  = "shared_address"  // an address that several nodes advertise
-)
-
-var addressAdvice = degradationAdvice[api.ClientsCutOff]
 
 // sharedAddresses reports running nodes that advertise one address. Clients then send requests to the wrong node, even
 // if a load balancer is there.
@@ -27,7 +19,7 @@ func (v *View) sharedAddresses() (all []api.Problem) {
 		}
 		// Each node may have a further listener for the tools on its own machine.
 		addrs := append(slices.DeleteFunc(slices.Collect(maps.Values(n.Listeners)), isLoopback), n.Kafka)
-		for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
+		for _, addr := range distinct(addrs) {
 			if _, _, err := net.SplitHostPort(addr); err == nil { // a node that has not registered has no address
 				users[addr] = append(users[addr], n.ID)
 			}
@@ -35,13 +27,9 @@ func (v *View) sharedAddresses() (all []api.Problem) {
 	}
 	for _, addr := range slices.Sorted(maps.Keys(users)) {
 		if nodes := users[addr]; len(nodes) > 1 {
-			all = append(all, api.Problem{
-				Kind: SharedAddress, Level: api.LevelError, Nodes: nodes,
-				Text: fmt.Sprintf("%s advertise the same address, %s: clients cannot reach the leaders of partitions",
-					nodesText(nodes), addr),
-				Advice: "give each node an address of its own, in kafka.advertised and for each further listener; a " +
-					"load balancer can serve only as the bootstrap address",
-			})
+			all = append(all, finding.SharedAddress.On(nodes...).Textf(
+				"%s advertise the same address, %s: clients cannot reach the leaders of partitions",
+				nodesText(nodes), addr))
 		}
 	}
 	return all
@@ -49,20 +37,14 @@ func (v *View) sharedAddresses() (all []api.Problem) {
 
 // complaintProblems reports the complaints of probes. One probe alone cannot make the cluster unhealthy.
 func complaintProblems(answers []Answer) (all []api.Problem) {
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		node := a.State.Replicas.Node
-		for _, u := range a.State.Replicas.Unreached {
+	for _, r := range reports(answers) {
+		for _, u := range r.Unreached {
 			if u.Doubt == "" {
 				continue // the node is degraded, which is a problem of its own
 			}
-			all = append(all, api.Problem{
-				Kind: ProbeComplains, Level: api.LevelNote, Nodes: []int32{node}, Advice: addressAdvice,
-				Text: fmt.Sprintf("node %d: probes from %s have not reached it at %s for %s, but %s", node,
-					names(u.Probes), u.Address, Roughly(float64(u.Seconds)), u.Doubt),
-			})
+			all = append(all, finding.ProbeComplains.On(r.Node).Textf(
+				"node %d: probes from %s have not reached it at %s for %s, but %s",
+				r.Node, names(u.Probes), u.Address, Roughly(float64(u.Seconds)), u.Doubt))
 		}
 	}
 	return all
@@ -79,25 +61,18 @@ type Attempt struct {
 // the clients are, and that is only a note.
 func (v *View) AddAttempts(all []Attempt) {
 	failed := slices.DeleteFunc(slices.Clone(all), func(a Attempt) bool { return a.Err == nil })
-	shared := slices.ContainsFunc(v.Problems, func(p api.Problem) bool { return p.Kind == SharedAddress })
+	shared := slices.ContainsFunc(v.Problems, finding.SharedAddress.Is)
 	if len(failed) == 0 || shared { // then it is chance which node answers
 		return
 	}
 	if len(failed) == len(all) {
-		v.Problems = append(v.Problems, api.Problem{
-			Kind: api.KafkaAddress, Level: api.LevelNote,
-			Text: fmt.Sprintf("no address for Kafka clients is reached from here, such as %s: %v", failed[0].Address,
-				failed[0].Err),
-			Advice: "run 'chronik probe' where the clients are",
-		})
+		v.Problems = append(v.Problems, finding.KafkaAddress.Advise("run 'chronik probe' where the clients are").
+			Textf("no address for Kafka clients is reached from here, such as %s: %v", failed[0].Address, failed[0].Err))
 		return
 	}
 	for _, a := range failed {
-		v.Problems = append(v.Problems, api.Problem{
-			Kind: api.KafkaAddress, Level: api.LevelError, Nodes: []int32{a.Node}, Advice: addressAdvice,
-			Text: fmt.Sprintf("node %d runs, but Kafka clients here do not reach it at %s: %v", a.Node, a.Address,
-				a.Err),
-		})
+		v.Problems = append(v.Problems, finding.KafkaAddress.On(a.Node).RaiseIf(true).
+			Textf("node %d runs, but Kafka clients here do not reach it at %s: %v", a.Node, a.Address, a.Err))
 	}
 	conclude(&v.Health)
 }
@@ -108,7 +83,7 @@ func (v *View) AddAttempts(all []Attempt) {
 func (v *View) UnreachedRisks(stopping []int32) (risks []api.StopRisk) {
 	var unreached []int32
 	for _, p := range v.Problems {
-		if p.Kind == api.KafkaAddress && p.Level == api.LevelError {
+		if finding.KafkaAddress.Is(p) && p.Level == api.LevelError {
 			unreached = append(unreached, p.Nodes...)
 			risks = append(risks, api.StopRisk{Kind: api.KafkaAddress, Text: p.Text, RaftGroups: []string{}})
 		}

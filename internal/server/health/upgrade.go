@@ -4,10 +4,8 @@ import (
 	"fmt"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 )
-
-// UpgradeHeld is the kind of the note about the hold of an upgrade.
-const UpgradeHeld = "upgrade_held"
 
 // remindAfterDays is the age from which the note asks for the end of a hold.
 const remindAfterDays = 7
@@ -17,10 +15,7 @@ func upgradeNote(h *api.UpgradeHold) []api.Problem {
 	if h == nil {
 		return nil
 	}
-	p := api.Problem{
-		Kind: UpgradeHeld, Level: api.LevelNote, Text: "the upgrade is held at the formats of " + h.Release,
-		Advice: "'chronik cluster upgrade status' says whether the nodes can be downgraded",
-	}
+	p := finding.UpgradeHeld.Text("the upgrade is held at the formats of " + h.Release)
 	if days := h.Seconds / (24 * 60 * 60); days >= remindAfterDays {
 		p.Text += fmt.Sprintf(", and has not been finalized for %d days", days)
 		p.Advice = "features with newer formats stay off until 'chronik cluster upgrade finalize'"

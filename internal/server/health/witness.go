@@ -6,14 +6,12 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
 )
 
 // A witness counts as a voter everywhere in this package, and never as a copy (decision 66).
-
-// NoWitness is the kind of the note about partitions that have an even number of voters.
-const NoWitness = "no_witness"
 
 func isWitness(r api.PartitionReplica) bool { return r.Witness }
 
@@ -74,7 +72,7 @@ func (v *View) witnessNotes(answers []Answer) (notes []api.Problem) {
 			}
 			note := byFactor[len(nodes)]
 			if note == nil {
-				note = &api.Problem{Kind: NoWitness, Level: api.LevelNote, Advice: v.witnessAdvice(nodes, answers)}
+				note = new(finding.NoWitness.Advise(v.witnessAdvice(nodes, answers)).Text(""))
 				byFactor[len(nodes)] = note
 			}
 			note.RaftGroups = append(note.RaftGroups, p.RaftGroup)
@@ -114,10 +112,7 @@ func (v *View) witnessAdvice(nodes []int32, answers []Answer) string {
 	case len(others) == 0:
 		return "a witness needs a node without a replica of the partition: add a node"
 	case !v.Cluster.AllowsWitnesses && v.Cluster.UpgradeHold != nil:
-		return "the upgrade is held, and older releases have no witnesses: once all nodes run release 0.10 or later, " +
-			"'chronik cluster upgrade finalize' adds them"
-	case !v.Cluster.AllowsWitnesses:
-		return "the cluster adds witnesses when all nodes run release 0.10 or later"
+		return "the upgrade is held at formats without witnesses: 'chronik cluster upgrade finalize' adds them"
 	case len(unfit)+len(atLimit) < len(others):
 		return "the cluster adds the witnesses by itself"
 	case len(atLimit) > 0:

@@ -47,7 +47,6 @@ func TestReasonsForNoWitness(t *testing.T) {
 		"it drains":    func(b *backfilling) { b.cl.Nodes[2].Draining = true },
 		"held":         func(b *backfilling) { b.cl.AllowsWitnesses, b.cl.UpgradeHold = false, &api.UpgradeHold{} },
 		"a later hold": func(b *backfilling) { b.cl.UpgradeHold = &api.UpgradeHold{} },
-		"old nodes":    func(b *backfilling) { b.cl.AllowsWitnesses = false },
 		"the limit":    func(b *backfilling) { b.node(3).TopicReplicas, b.node(3).MaxReplicas = 5, 5 },
 		"it is down":   func(b *backfilling) { b.kill(3) },
 		"it is full":   func(b *backfilling) { b.fill(3) },
@@ -55,7 +54,7 @@ func TestReasonsForNoWitness(t *testing.T) {
 		b := newWitnessed()
 		b.p.Replicas = b.p.Replicas[:2]
 		change(b)
-		notes := slices.DeleteFunc(b.look().Problems, func(p api.Problem) bool { return p.Kind != NoWitness })
+		notes := slices.DeleteFunc(b.look().Problems, func(p api.Problem) bool { return p.Kind != "no_witness" })
 		if len(notes) != 1 || notes[0].Level != api.LevelNote {
 			t.Errorf("%s: %+v", name, notes)
 		}
@@ -64,7 +63,7 @@ func TestReasonsForNoWitness(t *testing.T) {
 
 	b := newWitnessed()
 	b.p.Replicas, b.p.Move = b.p.Replicas[:2], &api.Assignment{Nodes: []int32{1, 2}, Witness: 3}
-	if got := kinds(b.look().Health); !slices.Equal(got, []string{Moving}) {
+	if got := kinds(b.look().Health); !slices.Equal(got, []string{"moving"}) {
 		t.Errorf("while it gets one: %v", got)
 	}
 }

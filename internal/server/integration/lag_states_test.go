@@ -149,7 +149,7 @@ func (s *shareSite) wantScene() {
 
 	var status api.Status
 	testkit.NoErr(s.t, s.Get(1, "/v1/status", &status))
-	for group, kind := range map[string]string{"copied": api.OffsetBeyondEnd, "latest": api.UnsubscribedTopic} {
+	for group, kind := range map[string]string{"copied": "offset_beyond_end", "latest": "unsubscribed_topic"} {
 		i := slices.IndexFunc(status.Health.Problems, func(p api.Problem) bool { return p.Kind == kind })
 		if i < 0 || status.Health.Problems[i].ConsumerGroup != group {
 			s.t.Errorf("no note %s about %s in %+v", kind, group, status.Health.Problems)

@@ -16,11 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness/inproc"
 	"chronik/test/lib/harness/testnode"
 )
@@ -314,7 +314,7 @@ func TestIntactCopyIsAway(t *testing.T) {
 		if s.readReplicas() == nil {
 			t.Fatal("no node has found corruption")
 		}
-		s.awaitError(health.CorruptRecords)
+		s.awaitError(finding.CorruptRecords.Name)
 		s.write(1)
 		s.Start(3)
 		s.awaitRepair(0)
@@ -334,7 +334,7 @@ func TestNoIntactCopy(t *testing.T) {
 					_, _ = s.Read("t", 0)
 					time.Sleep(time.Second)
 				}
-				s.awaitError(health.CorruptRecords)
+				s.awaitError(finding.CorruptRecords.Name)
 				if elections := s.term() - term; elections > 3 {
 					t.Errorf("%d elections", elections)
 				}
@@ -364,6 +364,6 @@ func TestOnlyReplicaIsQuarantined(t *testing.T) {
 			}
 		}
 		s.Start(1)
-		s.awaitError(health.CorruptMajority)
+		s.awaitError(finding.CorruptMajority.Name)
 	})
 }

@@ -21,6 +21,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/coordinator/share/sharestate"
@@ -192,17 +193,17 @@ func TestDeadLettersWaitUntilTheirTopicIsRepaired(t *testing.T) {
 		s.createForDeadLetters("dlq.off", allowed, "false")
 		s.createForDeadLetters("dlq.compacted", "cleanup.policy", "compact")
 		s.createForDeadLetters("dlq.tiny", "max.message.bytes", "100")
-		s.expectProblem(api.LevelNote, api.DeadLettersWait)
+		s.expectProblem(api.LevelNote, finding.DeadLettersWait.Name)
 		s.set("jobs", deadLetterTopic, "work")
 		s.join("early").gets("")
-		s.expectProblem(api.LevelNote, api.DeadLettersWait)
+		s.expectProblem(api.LevelNote, finding.DeadLettersWait.Name)
 		s.heartbeat("early", -1)
 		s.produce(s.client, 0, "a", "b")
 		s.reject(1)
-		s.expectProblem(api.LevelWarning, api.DeadLettersWait)
+		s.expectProblem(api.LevelWarning, finding.DeadLettersWait.Name)
 		for _, topic := range []string{"dlq.missing", "other", "work", "dlq.compacted", "dlq.tiny", "dlq.off"} {
 			s.set("jobs", deadLetterTopic, topic)
-			s.expectProblem(api.LevelWarning, api.DeadLettersWait)
+			s.expectProblem(api.LevelWarning, finding.DeadLettersWait.Name)
 			s.expectStart(0, 2)
 		}
 		if got := s.problems(); strings.Count(got, "\n") != 1 {
@@ -226,10 +227,10 @@ func TestDeadLettersOfATopicThatChanges(t *testing.T) {
 		s.set("dlq.work", "cleanup.policy", "compact")
 		a.gets("", ackOf(0, 0, sharestate.Reject))
 		s.expectStart(1, 1)
-		s.expectProblem(api.LevelNote, api.DeadLettersCompacted)
+		s.expectProblem(api.LevelNote, finding.DeadLettersCompacted.Name)
 		testkit.Must(s.admin.DeleteTopic(s.t.Context(), "dlq.work"))
 		a.gets("", ackOf(1, 1, sharestate.Reject))
-		s.expectProblem(api.LevelWarning, api.DeadLettersWait)
+		s.expectProblem(api.LevelWarning, finding.DeadLettersWait.Name)
 		s.createForDeadLetters("dlq.work")
 		s.expectStart(2, 0)
 		s.expectDeadLetters("dlq.work", "1:b")
@@ -329,7 +330,7 @@ func TestDeadLettersOfRemovedAndLargeRecords(t *testing.T) {
 		s.createForDeadLetters("dlq.work", "max.message.bytes", "1000", "compression.type", "gzip")
 		s.expectStart(6, 0)
 		s.expectDeadLetters("dlq.work", "0:(removed) 1:(removed) 2:c 3:d 4:(too large) 5:f")
-		s.expectProblem(api.LevelNote, api.DeadLettersNoCopy)
+		s.expectProblem(api.LevelNote, finding.DeadLettersNoCopy.Name)
 		time.Sleep(time.Hour)
 		s.awaitNoProblem()
 	})
@@ -409,7 +410,7 @@ func TestNextLeaderWritesTheDeadLetters(t *testing.T) {
 			s.Start(node)
 			s.AwaitReady()
 		}
-		s.expectProblem(api.LevelWarning, api.DeadLettersWait)
+		s.expectProblem(api.LevelWarning, finding.DeadLettersWait.Name)
 		s.set("dlq.work", allowed, "true")
 		s.Crash(testkit.Must(s.Leader("dlq.work", 0)))
 		s.expectStart(2, 0)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/share/sharestate"
 )
@@ -23,7 +24,7 @@ func TestRemovalOfDelayedJobsIsReported(t *testing.T) {
 		s.send(jobIn(48*time.Hour), jobIn(48*time.Hour))
 		s.join("a").gets("")
 		s.set("work", "retention.ms", "86400000")
-		s.expectProblem(api.LevelNote, api.JobsRemoved)
+		s.expectProblem(api.LevelNote, finding.JobsRemoved.Name)
 		testkit.Must(s.admin.DeleteRecords(s.t.Context(), kadm.Offsets{"work": {0: {Topic: "work", At: 2}}}))
 		s.expectRemoved(2)
 	})
@@ -40,7 +41,7 @@ func (s *shareSite) expectRemoved(jobs int) {
 		s.t.Errorf("the metric counts %s removed jobs, want %d", got, jobs)
 	}
 	notes := s.problems()
-	if jobs > 0 && !strings.Contains(notes, api.JobsRemoved) {
+	if jobs > 0 && !strings.Contains(notes, finding.JobsRemoved.Name) {
 		s.t.Errorf("%d jobs were removed, and the notes are %q", jobs, notes)
 	}
 	testkit.GoldenStep(s.t, fmt.Sprint(jobs, " removed"), fmt.Sprint(notes, s.describe().Problems))
@@ -68,7 +69,7 @@ func TestCompactionOfWaitingJobsIsReported(t *testing.T) {
 					a.gets("", ackOf(1, 1, sharestate.Release))
 
 					s.set("work", "cleanup.policy", "compact")
-					s.expectProblem(api.LevelNote, api.JobsRemoved)
+					s.expectProblem(api.LevelNote, finding.JobsRemoved.Name)
 					time.Sleep(5 * time.Minute)
 					if restarts {
 						s.Stop(1)
@@ -148,7 +149,7 @@ func TestRetentionOfJobsWithoutAScheduleIsReported(t *testing.T) {
 		s.set("work", "retention.ms", "60000")
 		s.set("jobs", "share.release.backoff.mode", "fixed")
 		s.set("jobs", "share.release.backoff.ms", "20000")
-		s.expectProblem(api.LevelNote, api.JobsRemoved)
+		s.expectProblem(api.LevelNote, finding.JobsRemoved.Name)
 	})
 }
 
@@ -160,6 +161,6 @@ func TestCompactionOfADelayedJobFreesItsKey(t *testing.T) {
 		if got := s.work(6 * time.Minute); len(got) != len("y@1 z@3 x@4") || !strings.Contains(got, "x@4") {
 			s.t.Fatalf("the worker gets %q", got)
 		}
-		s.expectProblem(api.LevelNote, api.JobsRemoved)
+		s.expectProblem(api.LevelNote, finding.JobsRemoved.Name)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	baseapi "chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/coordinator/group/topology"
 	"chronik/internal/security/acl"
@@ -66,7 +67,7 @@ func streamsGroupDescribe(
 // so only a client that may describe the cluster sees it.
 func (h *groupRequests) problemLines(r *wire.Request, g *nextgen.Group, layout topology.Layout) (lines []string) {
 	for _, p := range h.streams.find(g, layout) {
-		if p.Kind != baseapi.StreamsTopologyDiffers || h.sees(r.Client(), acl.Describe, acl.Cluster, acl.ClusterName) {
+		if !finding.StreamsTopologyDiffers.Is(p) || h.sees(r.Client(), acl.Describe, acl.Cluster, acl.ClusterName) {
 			lines = append(lines, sentence(p.Text)+" "+sentence(p.Advice))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	baseapi "chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
@@ -133,15 +134,15 @@ func TestWrongTopicsOfAStreamsGroupAreReported(t *testing.T) {
 		a := newCounter(t, h, "a", "words", 4)
 		a.live()
 		a.leave() // the real client fails soon
-		wantProblem(t, h, baseapi.StreamsNotReady)
+		wantProblem(t, h, finding.StreamsNotReady.Name)
 		f.topic("words", 2, nil)
 		wantProblem(t, h, "")
 
 		b := newCounter(t, h, "b", "words", 4)
 		b.live()
-		wantProblem(t, h, baseapi.StreamsNotReady)
+		wantProblem(t, h, finding.StreamsNotReady.Name)
 		f.topic("log", 1, nil)
-		wantProblem(t, h, baseapi.StreamsNotReady)
+		wantProblem(t, h, finding.StreamsNotReady.Name)
 		b.leave()
 		time.Sleep(problemMemory)
 		wantProblem(t, h, "")
@@ -160,7 +161,7 @@ func TestRefusedTopologiesAreReported(t *testing.T) {
 		a, b := newCounter(t, h, "a", "words", -1), newCounter(t, h, "b", "secrets", -1)
 		a.live()
 		b.live()
-		wantProblem(t, h, baseapi.StreamsTopologyDiffers)
+		wantProblem(t, h, finding.StreamsTopologyDiffers.Name)
 
 		f.secure(metadata.ACLOn)
 		f.allow(right{acl.Describe, acl.Group}, right{acl.Describe, acl.Topic})
@@ -168,7 +169,7 @@ func TestRefusedTopologiesAreReported(t *testing.T) {
 			t.Errorf("without the right for the cluster: %d, %q", g.ErrorCode, lines)
 		}
 		f.secure(metadata.ACLOff)
-		wantProblem(t, h, baseapi.StreamsTopologyDiffers)
+		wantProblem(t, h, finding.StreamsTopologyDiffers.Name)
 		a.leave()
 		wantProblem(t, h, "")
 		a = newCounter(t, h, "a", "words", -1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	baseapi "chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/invariant"
 	"chronik/internal/server/usage"
 )
@@ -118,8 +119,6 @@ func (c *exchange) containPanic() {
 }
 
 const (
-	// handlerPanicKind is the kind of the problem in the cluster's health.
-	handlerPanicKind = "handler_panic"
 	// panicWarningTime is how long the problem stays after the last panic.
 	panicWarningTime = time.Hour
 	// panicLogInterval is the least time between two stacks of an API in the log.
@@ -164,12 +163,9 @@ func (h *Handler) Panics() (all []baseapi.GroupProblem) {
 		if !ok || time.Since(p.last) > panicWarningTime {
 			continue
 		}
-		all = append(all, baseapi.GroupProblem{Problem: baseapi.Problem{
-			Kind: handlerPanicKind, Level: baseapi.LevelWarning,
-			Text: fmt.Sprintf("node %d closed a connection of the client %q at %s, because the handler of %s panicked",
-				h.produce.cluster.Self(), usage.Shortened(p.client.ID), p.client.Host, apis[i].name),
-			Advice: "this is a bug in Chronik: report it with the file of 'chronik debug bundle', which has the stack",
-		}})
+		all = append(all, baseapi.GroupProblem{Problem: finding.HandlerPanic.Textf(
+			"node %d closed a connection of the client %q at %s, because the handler of %s panicked",
+			h.produce.cluster.Self(), usage.Shortened(p.client.ID), p.client.Host, apis[i].name)})
 	}
 	return all
 }

@@ -1,13 +1,13 @@
 package kafka
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	baseapi "chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/coordinator/group/events"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/record"
@@ -74,17 +74,12 @@ func (h *Handler) ExpiredOnArrival() (all []baseapi.GroupProblem) {
 		if rules := h.produce.writeRules(t); !rules.isExpired(b.newestMs) {
 			continue
 		}
-		date := time.UnixMilli(b.newestMs).UTC()
-		advice := "correct the producer's timestamps, raise retention.ms, or set message.timestamp.type=LogAppendTime"
-		if date.Year() == 1970 {
-			advice = "a timestamp counts milliseconds, not seconds: correct the producer"
-		}
-		all = append(all, baseapi.GroupProblem{Subject: name, Problem: baseapi.Problem{
-			Kind: baseapi.ExpiredOnArrival, Level: baseapi.LevelNote, Advice: advice,
-			Topics: []string{name}, Client: &baseapi.ProblemClient{ClientID: events.Text(b.client)},
-			Text: fmt.Sprintf("topic %s got records that retention.ms may remove at once: the client %q at %s sent "+
-				"timestamps of %s", name, events.Text(b.client), b.host, date.Format(time.DateOnly)),
-		}})
+		date, client := time.UnixMilli(b.newestMs).UTC(), events.Text(b.client)
+		p := finding.ExpiredOnArrival.About(name).By(&baseapi.ProblemClient{ClientID: client}).
+			AdviseIf(date.Year() == 1970, "a timestamp counts milliseconds, not seconds: correct the producer").
+			Textf("topic %s got records that retention.ms may remove at once: the client %q at %s sent timestamps of %s",
+				name, client, b.host, date.Format(time.DateOnly))
+		all = append(all, baseapi.GroupProblem{Subject: name, Problem: p})
 	}
 	return all
 }

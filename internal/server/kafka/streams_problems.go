@@ -9,7 +9,7 @@ import (
 	"time"
 
 	baseapi "chronik/internal/base/api"
-	"chronik/internal/coordinator/group"
+	"chronik/internal/base/finding"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/coordinator/group/topology"
 	"chronik/internal/server/wire"
@@ -161,34 +161,29 @@ func (s *streamsProblems) find(g *nextgen.Group, layout topology.Layout) (all []
 		known = *p
 	}
 	s.mu.Unlock()
-	note := func(kind, text, advice string) {
-		all = append(all, baseapi.Problem{Kind: kind, Level: baseapi.LevelNote, Text: text, Advice: advice})
-	}
 	if g.Shutdown != "" {
-		note(baseapi.StreamsShutdown, fmt.Sprintf("the member %.200q had a fatal error and has asked the application "+
-			"to shut down, so each instance that starts ends in ERROR", g.Shutdown), group.ShutdownRemedy)
+		all = append(all, finding.StreamsShutdown.Textf("the member %.200q had a fatal error and has asked the "+
+			"application to shut down, so each instance that starts ends in ERROR", g.Shutdown))
 	}
 	status, runs := layout.Status, len(g.Members) > 0
 	switch {
 	case status == nil || (!runs && time.Since(known.notReadyAt) > problemMemory):
 	case status.Code != topology.MissingInternalTopics:
-		note(baseapi.StreamsNotReady, cannotRun(status.Detail), remedies[status.Code])
+		all = append(all, cannotRun(status.Code, status.Detail))
 	case known.failure != "": // without a failure, the topics exist in a moment
-		note(baseapi.StreamsNotReady, cannotRun(status.Detail+known.failure), remedies[status.Code])
+		all = append(all, cannotRun(status.Code, status.Detail+known.failure))
 	}
 	if runs && time.Since(known.refusedAt) <= problemMemory && known.kept.Equal(g.Topology.Topology) {
-		note(baseapi.StreamsTopologyDiffers, known.text, "stop all instances of the application, and wait until the "+
-			"group is Empty, before you start one with a new topology; or give the new one another application.id")
+		all = append(all, finding.StreamsTopologyDiffers.Text(known.text))
 	}
 	if time.Since(known.newTopicsAt) <= newTopicMemory {
-		note(baseapi.StreamsTopicIsNew, fmt.Sprintf("at %s, internal topics were created empty although the group had "+
-			"offsets: %s", clockText(known.newTopicsAt), topology.Summary(known.newTopics)), "that is right after a "+
-			"reset or for a new store; otherwise state is lost, so stop the application, reset it with "+
-			"kafka-streams-application-reset, and delete each state.dir")
+		all = append(all, finding.StreamsTopicIsNew.Textf("at %s, internal topics were created empty although the "+
+			"group had offsets: %s", clockText(known.newTopicsAt), topology.Summary(known.newTopics)))
 	}
 	return all
 }
 
-func cannotRun(detail string) string {
-	return "the Streams application cannot run: " + strings.TrimSuffix(detail, ".")
+func cannotRun(status int8, detail string) baseapi.Problem {
+	return finding.StreamsNotReady.Advise(remedies[status]).
+		Text("the Streams application cannot run: " + strings.TrimSuffix(detail, "."))
 }

@@ -2,20 +2,19 @@ package observe
 
 import (
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/cluster/metadata"
 )
 
-// The kind of the problems that outOfBounds returns, and their highest number.
-const kindOutOfBounds, maxOutOfBounds = "out_of_bounds", 100
+// maxOutOfBounds is the highest number of problems that outOfBounds returns.
+const maxOutOfBounds = 100
 
 // outOfBounds returns the values of groups that are not used, because they are outside the bounds.
 func outOfBounds(img *metadata.Image) (all []api.GroupProblem) {
 	for id := range img.ConfiguredGroups() {
 		for _, text := range img.ClusterSettings().Groups.OutOfBounds(img.GroupConfigs(id)) {
-			all = append(all, api.GroupProblem{Group: id, Problem: api.Problem{
-				Kind: kindOutOfBounds, Level: api.LevelNote, Text: "a bound applies in place of its value: " + text,
-				Advice: "move the bound on all nodes, or correct the value with 'chronik group alter'",
-			}})
+			p := finding.OutOfBounds.Text("a bound applies in place of its value: " + text)
+			all = append(all, api.GroupProblem{Group: id, Problem: p})
 		}
 		if len(all) >= maxOutOfBounds {
 			break

@@ -1,21 +1,15 @@
 package observe
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/server/health"
-)
-
-// The kinds of the notes that rackNotes returns.
-const (
-	kindLeaderRacks = "leader_racks"
-	kindRackSpread  = "rack_spread"
 )
 
 // rackNotes reports where replicas or leaders are not in the racks in which they should be. All nodes would find the
@@ -32,11 +26,11 @@ func spreadNotes(spread controller.RackSpread) []api.GroupProblem {
 	if len(spread.Crowded) == 0 {
 		return nil
 	}
-	p := api.Problem{Kind: kindRackSpread, Level: api.LevelNote}
+	p := finding.RackSpread.Text("some partitions are not spread evenly over the zones: ")
 	for _, g := range spread.Crowded {
 		p.RaftGroups = append(p.RaftGroups, g.Name())
 	}
-	p.Text = "some partitions are not spread evenly over the zones: " + health.Ranges(p.RaftGroups)
+	p.Text += health.Ranges(p.RaftGroups)
 
 	switch {
 	case !spread.Automatic:
@@ -67,11 +61,8 @@ func (v *View) leaderRackNotes() (all []api.GroupProblem) {
 		}
 	}
 	for _, value := range slices.Sorted(maps.Keys(groups)) {
-		p := api.Problem{
-			Kind: kindLeaderRacks, Level: api.LevelNote, RaftGroups: groups[value],
-			Text:   fmt.Sprintf("%s is %s, but some partitions have no replica there", topicconfig.LeaderRacks, value),
-			Advice: "other racks lead them; name more racks, or give the topics a replica in each rack",
-		}
+		p := finding.LeaderRacks.In(groups[value]...).
+			Textf("%s is %s, but some partitions have no replica there", topicconfig.LeaderRacks, value)
 		if err := img.CheckRacks(value); err != nil {
 			p.Text, p.Advice = err.Error(), "correct the setting of the topics or of the cluster, or node.rack"
 		}

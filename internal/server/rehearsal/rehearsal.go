@@ -167,7 +167,6 @@ func (r *Rehearser) Ask(ctx context.Context, nodes []int32) []health.Rehearsal {
 	for _, reply := range methodRehearse.AskEach(ctx, r.opt.Self, ids, struct{}{}) {
 		all = append(all, health.Rehearsal{
 			Node: int32(reply.Node), Obstacles: reply.Answer, Err: reply.Err,
-			OldRelease:   errors.Is(reply.Err, peers.ErrOldRelease),
 			NotConnected: errors.Is(reply.Err, peers.ErrNotConnected),
 		})
 	}

@@ -27,13 +27,11 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/transport"
 )
-
-// StopWaits is the kind of the health problem of a node whose hook waits.
-const StopWaits = "stop_waits"
 
 const (
 	// hookPause is the time without a question after which a hook counts as ended. A hook pauses for 3 s at most.
@@ -304,11 +302,6 @@ func (g *Guard) Problems() []api.GroupProblem {
 		return nil
 	}
 
-	return []api.GroupProblem{{Problem: api.Problem{
-		Kind: StopWaits, Level: api.LevelWarning, Nodes: []int32{int32(g.opt.Node)},
-		Text: fmt.Sprintf("the stop of node %d has waited for %v: %s", g.opt.Node,
-			time.Since(s.began).Round(time.Second), s.reason),
-		Advice: "remove that cause soon: when the hook's time is up (stopWaitSeconds in the Helm chart), " +
-			"the node is stopped anyway",
-	}}}
+	return []api.GroupProblem{{Problem: finding.StopWaits.On(int32(g.opt.Node)).Textf(
+		"the stop of node %d has waited for %v: %s", g.opt.Node, time.Since(s.began).Round(time.Second), s.reason)}}
 }

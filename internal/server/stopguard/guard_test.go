@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
@@ -233,7 +234,7 @@ func TestAStopOfTheWholeCluster(t *testing.T) {
 func TestOnlyAWaitingHookIsAProblem(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		wantProblems := func(when string, want int) {
-			if got := c.guards[1].Problems(); len(got) != want || (want > 0 && got[0].Kind != StopWaits) {
+			if got := c.guards[1].Problems(); len(got) != want || (want > 0 && got[0].Kind != finding.StopWaits.Name) {
 				c.t.Errorf("%s: %+v", when, got)
 			}
 		}

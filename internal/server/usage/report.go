@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/metric"
 )
 
@@ -130,9 +131,7 @@ func (c *Tracker) growth(p *program, r Report) (api.ClientProblem, bool) {
 	if _, floods := c.flood(p, r); floods || time.Since(p.grewAt) >= WarnFor {
 		return api.ClientProblem{}, false
 	}
-	out := c.problem(p, r, c.rateText(p))
-	out.Kind, out.Level = api.ClientGrowth, api.LevelNote
-	return out, true
+	return c.problem(finding.ClientGrowth.Draft, p, r, c.rateText(p)), true
 }
 
 func (c *Tracker) rateText(p *program) string {
@@ -144,27 +143,22 @@ func (c *Tracker) rateText(p *program) string {
 
 // flood reports a program that floods or is refused.
 func (c *Tracker) flood(p *program, r Report) (out api.ClientProblem, ok bool) {
+	flood := finding.ClientFlood.RaiseIf(!c.kind.Harmless)
 	switch {
 	case time.Since(p.refusedAt) < WarnFor:
-		out = c.problem(p, r, "is refused, because it has created too many "+c.kind.Noun)
+		return c.problem(flood, p, r, "is refused, because it has created too many "+c.kind.Noun), true
 	case time.Since(p.floodedAt) < WarnFor:
-		out = c.problem(p, r, c.rateText(p))
-	default:
-		return out, false
+		return c.problem(flood, p, r, c.rateText(p)), true
 	}
-	out.Kind, out.Level = api.ClientFlood, api.LevelWarning
-	if c.kind.Harmless {
-		out.Level = api.LevelNote
-	}
-	return out, true
+	return out, false
 }
 
-// problem says what a program does. The result lacks its kind and its level.
-func (c *Tracker) problem(p *program, r Report, does string) (out api.ClientProblem) {
+// problem says what a program does.
+func (c *Tracker) problem(kind finding.Draft, p *program, r Report, does string) (out api.ClientProblem) {
 	h := p.holder()
 	out.Subject = fmt.Sprintf("%s %q %q %q", r.Name, p.user, p.id, p.name)
-	out.Advice, out.Client = c.kind.Advice(h), &api.ProblemClient{ClientID: h.LastID, User: h.User}
-	out.Text = fmt.Sprintf("%s %s%s", h, does, c.named(h))
+	out.Problem = kind.Advise(c.kind.Advice(h)).By(&api.ProblemClient{ClientID: h.LastID, User: h.User}).
+		Textf("%s %s%s", h, does, c.named(h))
 	if r.Limit > 0 {
 		out.Text += fmt.Sprintf("; %d%% of %s is used", 100*r.Used/r.Limit, c.kind.Setting)
 	}
@@ -173,11 +167,9 @@ func (c *Tracker) problem(p *program, r Report, does string) (out api.ClientProb
 
 func (c *Tracker) nearLimit(programs []*program, r Report) (out api.ClientProblem) {
 	percent := 100 * r.Used / r.Limit
-	out.Subject, out.Kind, out.Level = r.Name, api.ClientLimit, api.LevelNote
-	if percent >= 90 && !c.kind.Evicts {
-		out.Level = api.LevelWarning
-	}
-	out.Text = fmt.Sprintf("%s use %d%% of %s", c.kind.Noun, percent, c.kind.Setting)
+	out.Subject = r.Name
+	out.Problem = finding.ClientLimit.RaiseIf(percent >= 90 && !c.kind.Evicts).
+		Textf("%s use %d%% of %s", c.kind.Noun, percent, c.kind.Setting)
 	var h Holder
 	// After a restart, the largest known program may have nothing to do with it.
 	if len(programs) > 0 && programs[0].held > float64(r.Used)/50 {
@@ -248,7 +240,8 @@ func (n *Node) Collect(ch chan<- prometheus.Metric) {
 			metric.Gauge(ch, "chronik_broker_client_state_limit{kind}", "The limit for something that clients create.",
 				r.Limit, r.Name)
 		}
-		floods := slices.ContainsFunc(r.Problems, func(p api.ClientProblem) bool { return p.Kind == api.ClientFlood })
+		isFlood := func(p api.ClientProblem) bool { return finding.ClientFlood.Is(p.Problem) }
+		floods := slices.ContainsFunc(r.Problems, isFlood)
 		metric.Gauge(ch, "chronik_broker_client_flood{kind}", "1 while `chronik health` names a client that creates "+
 			"too much.", metric.Bool(floods), r.Name)
 		metric.Counter(ch, "chronik_broker_client_slowed_total{kind}", "Requests of clients that create too fast.",

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/metric"
 	"chronik/internal/server/usage"
 	"chronik/internal/storage/record"
@@ -29,8 +30,6 @@ const (
 	logEvery = time.Minute
 	// maxText bounds the names that clients choose.
 	maxText = 100
-	// kindInvalid is the kind of the notes.
-	kindInvalid = "invalid_records"
 )
 
 // report counts the records that have not passed.
@@ -191,7 +190,7 @@ func (v *Validator) Problems() (all []api.GroupProblem) {
 }
 
 func (v *Validator) problemOf(s *sender, known int) api.GroupProblem {
-	action, advice := "refused", "the client gets INVALID_RECORD; correct it, or register its schema"
+	action, advice := "refused", ""
 	switch s.check {
 	case schemaRefused:
 	case schemaCounted:
@@ -211,11 +210,8 @@ func (v *Validator) problemOf(s *sender, known int) api.GroupProblem {
 	client := &api.ProblemClient{ClientID: s.clientID, User: s.user}
 	return api.GroupProblem{
 		Subject: fmt.Sprintf("%s %q %q %d", s.topic, s.user, s.pattern, s.check), Invalid: invalid,
-		Problem: api.Problem{
-			Kind: kindInvalid, Level: api.LevelNote, Advice: advice,
-			Text:  invalid.Text(s.topic, client, fmt.Sprint("node ", v.opt.Node), 1),
-			Nodes: []int32{int32(v.opt.Node)}, Topics: []string{s.topic}, Client: client,
-		},
+		Problem: finding.InvalidRecords.On(int32(v.opt.Node)).About(s.topic).By(client).AdviseIf(advice != "", advice).
+			Text(invalid.Text(s.topic, client, fmt.Sprint("node ", v.opt.Node), 1)),
 	}
 }
 

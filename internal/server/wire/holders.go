@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/server/usage"
 )
 
@@ -34,29 +35,26 @@ func (s *Server) ConnectionUsage() usage.Report {
 	addressIsFull := time.Since(a.addressFullAt) < usage.WarnFor
 	s.mu.Unlock()
 	r.Used, r.Limit, r.Refused = int64(a.total), int64(s.opt.MaxConns), a.refusals
-	problem := func(kind, level, text string, only netip.Addr) api.ClientProblem {
-		return api.ClientProblem{Subject: "connections " + only.String(), Problem: api.Problem{
-			Kind: kind, Level: level, Text: text + s.largestHolders(only), Advice: leakAdvice,
-		}}
+	problem := func(kind finding.Kind, warns bool, text string, only netip.Addr) api.ClientProblem {
+		p := kind.RaiseIf(warns).Advise(leakAdvice).Text(text + s.largestHolders(only))
+		return api.ClientProblem{Subject: "connections " + only.String(), Problem: p}
 	}
 	var everyone netip.Addr
 	open := fmt.Sprintf("%d of %d connections are open (kafka.max_connections)", r.Used, r.Limit)
 	switch {
 	case nearlyFull && time.Since(a.fullAt) < usage.WarnFor:
 		text := open + ", and new ones are refused"
-		r.Problems = []api.ClientProblem{problem(api.ClientFlood, api.LevelWarning, text, everyone)}
+		r.Problems = []api.ClientProblem{problem(finding.ClientFlood, true, text, everyone)}
 	case nearlyFull:
-		r.Problems = []api.ClientProblem{problem(api.ClientLimit, api.LevelWarning, open, everyone)}
+		r.Problems = []api.ClientProblem{problem(finding.ClientLimit, true, open, everyone)}
 	case len(r.Problems) == 0 && r.Limit > 0 && 2*r.Used >= r.Limit:
-		r.Problems = []api.ClientProblem{problem(api.ClientLimit, api.LevelNote, open, everyone)}
+		r.Problems = []api.ClientProblem{problem(finding.ClientLimit, false, open, everyone)}
 	}
 	if addressIsFull {
-		level := api.LevelWarning
-		if limit, ok := s.opt.MaxConnsOf[a.fullAddress]; ok && limit == 0 {
-			level = api.LevelNote // the operator has locked it out
-		}
+		limit, hasOwn := s.opt.MaxConnsOf[a.fullAddress]
+		isLockedOut := hasOwn && limit == 0 // by the operator
 		text := fmt.Sprintf("connections from %s are refused (kafka.max_connections_per_ip)", a.fullAddress)
-		r.Problems = append(r.Problems, problem(api.ClientFlood, level, text, a.fullAddress))
+		r.Problems = append(r.Problems, problem(finding.ClientFlood, !isLockedOut, text, a.fullAddress))
 	}
 	return r
 }

@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -501,7 +500,7 @@ func corruption(t *testing.T, c *harness.Cluster) {
 		3)) {
 		t.Error("the metrics of node 3 have no corruption")
 	}
-	wantProblem(t, c, health.DiskCorruption, testkit.MaskTimes, testkit.MaskPattern(`(hurt-0): .*`, "$1: <corruption>"))
+	wantProblem(t, c, "disk_damage", testkit.MaskTimes, testkit.MaskPattern(`(hurt-0): .*`, "$1: <corruption>"))
 	if !strings.Contains(c.NodeLog(3), hurt+": byte ") {
 		t.Errorf("the log of node 3 does not name %s", hurt)
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -248,9 +248,9 @@ func (f *faulty) cutOff() {
 		out, _ := f.CLI("health", "--json", "--admin", f.Node(node).Admin) // it fails, because of the problem
 		var h api.Health
 		err := json.Unmarshal([]byte(out), &h)
-		isolated = problemOf(h, health.NodeIsolated)
+		isolated = problemOf(h, finding.NodeIsolated.Name)
 		if isolated == nil || !slices.Equal(isolated.Nodes, []int32{int32(node)}) || !strings.Contains(out, "unseen-0") ||
-			problemOf(h, health.NoLeader) != nil {
+			problemOf(h, finding.NoLeader.Name) != nil {
 			return errors.Join(err, errors.New(out))
 		}
 		return nil

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -31,7 +31,7 @@ func TestNodesLeave(t *testing.T) {
 	}
 	golden(t, "cluster drain 4", lastLine(must(t, c, "", "cluster", "drain", "4")))
 	held(t, c, 4, 0)
-	if out := wantProblem(t, c, health.Draining); !strings.Contains(out, "draining") {
+	if out := wantProblem(t, c, finding.Draining.Name); !strings.Contains(out, "draining") {
 		t.Errorf("%s", out)
 	}
 	must(t, c, "", "cluster", "drain", "4", "--cancel")
@@ -166,7 +166,7 @@ func TestFrozenNode(t *testing.T) {
 	} {
 		must(t, c, "c\n", strings.Fields(command)...)
 	}
-	wantProblem(t, c, health.NodeDown, testkit.MaskPattern(`[,:;] .*`, ""))
+	wantProblem(t, c, finding.NodeDown.Name, testkit.MaskPattern(`[,:;] .*`, ""))
 	r := runCLI(t, c, nil, "health")
 	if r.code != 1 {
 		t.Errorf("exit code %d: %s%s", r.code, r.out, r.errs)

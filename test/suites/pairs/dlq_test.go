@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
@@ -95,7 +96,7 @@ func (d *dlqReader) expectReport() {
 	d.events[dlqBlocked] = true
 	d.env.Eventually(30*time.Second, "the cluster reports the blocked dead-letter records", func() error {
 		problems := d.problems()
-		if !slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Kind == api.DeadLettersWait }) {
+		if !slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Kind == finding.DeadLettersWait.Name }) {
 			return fmt.Errorf("it reports %+v", problems)
 		}
 		return nil

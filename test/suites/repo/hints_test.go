@@ -57,7 +57,7 @@ var (
 		` (%[sqv]|(it|them|one)\b|([\w'.-]+ ){0,3}` + stored + `)|\b(may|can) be (deleted|removed|wiped)|` +
 		`\ban empty (data )?(directory|disk|volume)|\bempty (data )?directories`)
 	// At the start of a text, only a hint is advice. An error or a help text names an action there.
-	adviceName = regexp.MustCompile(`(?i)hint|advice|remedy`)
+	adviceName = regexp.MustCompile(`(?i)hint|advi[cs]e|remedy`)
 )
 
 // TestNoHintDestroysData finds advice to delete data that does not come from package hint.
@@ -104,6 +104,8 @@ func TestDestructiveHintsAreFound(t *testing.T) {
 		`x := hint.Error{Hint: "remove the data directory: the node comes back"}`,
 		`advice := "if the disk lost data, remove the " + "data directory"`,
 		`advice = "wipe " + dir`,
+		`row("x", "It is.", note, advice("wipe the disk"))`,
+		`finding.Clock.Advise("wipe the disk").Text("it is")`,
 		`return hint.With(err, "empty "+to)`,
 		`print("only if the log is lost, remove " + log)`,
 		`printf("then: empty the data directories of %s", nodes)`,
@@ -156,7 +158,7 @@ func concatenated(e ast.Expr) string {
 	return "%s"
 }
 
-// isAdvice reports whether e is, or is in, a value with the name of a hint, or the advice of hint.With.
+// isAdvice reports whether e is, or is in, a value with the name of a hint, or the advice of hint.With or a finding.
 func isAdvice(e ast.Expr, stack []ast.Node) bool {
 	named := func(name ast.Node) bool {
 		if field, ok := name.(*ast.SelectorExpr); ok {
@@ -179,6 +181,7 @@ func isAdvice(e ast.Expr, stack []ast.Node) bool {
 		case *ast.CallExpr:
 			call, ok := n.Fun.(*ast.SelectorExpr)
 			is = ok && named(call.X) && len(n.Args) == 2 && e.Pos() >= n.Args[1].Pos()
+			is = is || (named(n.Fun) && e.Pos() > n.Lparen)
 		}
 		if is {
 			return true

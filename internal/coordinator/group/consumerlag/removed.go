@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
 	"chronik/internal/coordinator/group"
@@ -176,12 +177,8 @@ func (all *losses) notes(now time.Time) (notes []api.GroupProblem) {
 	list, _ := all.list()
 	list = slices.DeleteFunc(list, func(l loss) bool { return now.Sub(l.grewAt) > noteLoss })
 	for _, l := range list[:min(len(list), maxLossNotes)] {
-		notes = append(notes, api.GroupProblem{Group: metric.Name(l.group), Problem: api.Problem{
-			Kind: api.RecordsUnread, Level: api.LevelNote, Topics: []string{l.topic},
-			Text: fmt.Sprintf("%d records of %s were removed before the group read them", l.records, l.topic),
-			Advice: "raise the topic's retention, or let the group read faster; 'chronik group delete' removes a " +
-				"group that is not used any more",
-		}})
+		notes = append(notes, api.GroupProblem{Group: metric.Name(l.group), Problem: finding.RecordsUnread.About(l.topic).
+			Textf("%d records of %s were removed before the group read them", l.records, l.topic)})
 	}
 	if more := len(list) - len(notes); more > 0 {
 		notes[len(notes)-1].Text += fmt.Sprintf("; further such cases: %d", more)

@@ -2,12 +2,12 @@ package consumerlag
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/metric"
 )
 
@@ -120,12 +120,9 @@ func (l *Lag) Collect(ch chan<- prometheus.Metric) {
 func (l *Lag) Problems() []api.GroupProblem {
 	notes := slices.Concat(l.losses.notes(l.opt.Wall()), l.states.Load().notes(), l.heldUpNotes())
 	if sample := l.sampled.Load(); sample != nil && sample.dropped > 0 {
-		notes = append(notes, api.GroupProblem{Problem: api.Problem{
-			Kind: api.SeriesDropped, Level: api.LevelNote,
-			Text: fmt.Sprintf("the metrics of node %d have only %d of %d series of lag, first those with lag and with "+
-				"members", l.opt.Node, maxLagSeries, maxLagSeries+sample.dropped),
-			Advice: "'chronik group list' shows the groups; delete those that are not used any more",
-		}})
+		notes = append(notes, api.GroupProblem{Problem: finding.SeriesDropped.Textf(
+			"the metrics of node %d have only %d of %d series of lag, first those with lag and with members",
+			l.opt.Node, maxLagSeries, maxLagSeries+sample.dropped)})
 	}
 	return notes
 }

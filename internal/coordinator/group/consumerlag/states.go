@@ -2,13 +2,13 @@ package consumerlag
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/metric"
 )
 
@@ -110,21 +110,16 @@ func (s *states) collect(ch chan<- prometheus.Metric) {
 }
 
 func (s *states) notes() (notes []api.GroupProblem) {
-	add := func(state, kind, text, advice string) {
+	add := func(state string, kind finding.Kind, text string) {
 		for _, t := range s.topics[state][:min(len(s.topics[state]), maxStateNotes)] {
-			notes = append(notes, api.GroupProblem{Group: metric.Name(t.group), Problem: api.Problem{
-				Kind: kind, Level: api.LevelNote, Topics: []string{t.topic}, Text: fmt.Sprintf(text, t.topic),
-				Advice: advice,
-			}})
+			p := kind.About(t.topic).Textf(text, t.topic)
+			notes = append(notes, api.GroupProblem{Group: metric.Name(t.group), Problem: p})
 		}
 	}
 
-	add(api.LagBeyondEnd, api.OffsetBeyondEnd,
-		"it has committed an offset beyond the end of %s, so its consumers can skip records",
-		"'chronik group describe' shows the partitions, and 'chronik group reset' sets their offsets")
-	add(api.LagUnsubscribed, api.UnsubscribedTopic,
-		"it has offsets in %s, but no member subscribes to that topic",
-		"start the missing consumer, or remove the offsets with 'chronik group delete-offsets'")
+	add(api.LagBeyondEnd, finding.OffsetBeyondEnd,
+		"it has committed an offset beyond the end of %s, so its consumers can skip records")
+	add(api.LagUnsubscribed, finding.UnsubscribedTopic, "it has offsets in %s, but no member subscribes to that topic")
 	return notes
 }
 

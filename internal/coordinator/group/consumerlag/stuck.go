@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/metric"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/events"
@@ -258,10 +259,7 @@ func (l *Lag) heldUpNotes() (notes []api.GroupProblem) {
 		if e == nil {
 			continue
 		}
-		add := func(p api.Problem) {
-			p.Level = api.LevelNote
-			notes = append(notes, api.GroupProblem{Group: metric.Name(name), Problem: p})
-		}
+		add := func(p api.Problem) { notes = append(notes, api.GroupProblem{Group: metric.Name(name), Problem: p}) }
 
 		byCause := map[string][]group.TopicPartition{}
 		for p := range e.stalls {
@@ -274,10 +272,7 @@ func (l *Lag) heldUpNotes() (notes []api.GroupProblem) {
 			}
 		}
 		if len(e.throttled) > 0 {
-			add(api.Problem{
-				Kind: api.GroupThrottled, Text: "it has lag, and " + firstOf(e.throttled, "client"),
-				Advice: stuckAdvice[api.CauseQuota],
-			})
+			add(finding.GroupThrottled.Text("it has lag, and " + firstOf(e.throttled, "client")))
 		}
 	}
 	return notes
@@ -288,7 +283,7 @@ var stuckAdvice = map[string]string{
 	api.CauseRebalance:       "restart that client if it hangs; 'chronik group describe' lists all awaited members",
 	api.CausePendingOffsets:  "'chronik group describe' names the transaction, and 'chronik txn abort' ends it",
 	api.CauseOpenTransaction: "'chronik group describe' names the transaction, and 'chronik txn abort' ends it",
-	api.CauseQuota:           "'chronik group describe' shows the quota; more consumers do not help if they share it",
+	api.CauseQuota:           finding.QuotaAdvice,
 	api.CauseRecord:          "repair the consumer, or skip the record that its log names with 'chronik group skip'",
 }
 
@@ -300,10 +295,8 @@ func (l *Lag) stuckNote(e *evidence, cause string, partitions []group.TopicParti
 	if cause == api.CauseRebalance {
 		why = firstOf(e.members.Awaited, "member")
 	}
-	return api.Problem{
-		Kind: api.GroupStuck, Topics: []string{first.Topic}, Advice: stuckAdvice[cause],
-		Text: fmt.Sprintf("it is stuck in %s%s: %s", name(first), andMore(len(partitions)-1, "partition"), why),
-	}
+	return finding.GroupStuck.About(first.Topic).Advise(stuckAdvice[cause]).
+		Textf("it is stuck in %s%s: %s", name(first), andMore(len(partitions)-1, "partition"), why)
 }
 
 // firstOf returns the sentence about the first of some clients.

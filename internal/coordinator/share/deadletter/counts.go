@@ -2,7 +2,6 @@ package deadletter
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/metric"
 	"chronik/internal/coordinator/share/sharestate"
 )
@@ -64,13 +64,9 @@ func (c *counts) withoutCopies() (all []api.GroupProblem) {
 		if o.reason == removed {
 			cause, advice = "were removed from the queue before", "let the queue's topic keep its records longer"
 		}
-		all = append(all, api.GroupProblem{Group: o.group, Problem: api.Problem{
-			Kind: api.DeadLettersNoCopy, Level: api.LevelNote,
-			Text: fmt.Sprintf("dead-letter records in %s have no key and value, because their originals %s",
-				o.topic, cause),
-			Advice: fmt.Sprintf("%s. These records have the header %s. This note ends after an hour", advice,
-				api.DeadLetterHeaderOmitted),
-		}})
+		advice += ". These records have the header " + api.DeadLetterHeaderOmitted + ". This note ends after an hour"
+		all = append(all, api.GroupProblem{Group: o.group, Problem: finding.DeadLettersNoCopy.Advise(advice).
+			Textf("dead-letter records in %s have no key and value, because their originals %s", o.topic, cause)})
 	}
 	slices.SortFunc(all, func(a, b api.GroupProblem) int { return cmp.Compare(a.Group+a.Text, b.Group+b.Text) })
 	return all

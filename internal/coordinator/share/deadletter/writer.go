@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/groupconfig"
@@ -101,10 +102,7 @@ func (w *Writer) Check(group, source string) *api.Problem {
 	if err == nil {
 		return nil
 	}
-	return &api.Problem{
-		Kind: api.DeadLettersWait, Level: api.LevelNote, Text: "dead-letter records cannot be written: " + err.Error(),
-		Advice: hint.Of(err),
-	}
+	return new(finding.DeadLettersWait.Advise(hint.Of(err)).Textf("dead-letter records cannot be written: %v", err))
 }
 
 // Problems reports the groups with an unfit dead-letter topic, also before they have a member, and the dead-letter
@@ -119,12 +117,9 @@ func (w *Writer) Problems() (all []api.GroupProblem) {
 		if p := w.Check(group, ""); p != nil {
 			all = append(all, api.GroupProblem{Group: group, Problem: *p})
 		} else if t := img.Topic(name); t != nil && w.opt.Settings(img, t).Compact {
-			all = append(all, api.GroupProblem{Group: group, Problem: api.Problem{
-				Kind: api.DeadLettersCompacted, Level: api.LevelNote,
-				Text: fmt.Sprintf("the dead-letter topic %s is compacted, so it keeps only the last record of each "+
-					"key, and refuses records without a key", name),
-				Advice: fmt.Sprintf("'chronik topic alter %s --config cleanup.policy=delete' keeps all records", name),
-			}})
+			all = append(all, api.GroupProblem{Group: group, Problem: finding.DeadLettersCompacted.With(name).Textf(
+				"the dead-letter topic %s is compacted, so it keeps only the last record of each key, and refuses "+
+					"records without a key", name)})
 		}
 	}
 	return append(all, w.withoutCopies()...)

@@ -215,7 +215,7 @@ func TestARemovedRecordIsReportedWithoutItsCopy(t *testing.T) {
 		n.wantWritten("0:removed", "1:b", "3:removed", "4:e", "5:f", "6:removed", "7:removed")
 
 		time.Sleep(noteFor)
-		if got := n.w.Problems(); len(got) != 1 || got[0].Kind != api.DeadLettersNoCopy || got[0].Group != group {
+		if got := n.w.Problems(); len(got) != 1 || got[0].Kind != "dead_letters_no_copy" || got[0].Group != group {
 			t.Errorf("the problems are %+v", got)
 		}
 		time.Sleep(time.Second)

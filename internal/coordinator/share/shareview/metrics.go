@@ -2,7 +2,6 @@ package shareview
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
@@ -121,12 +121,9 @@ func (v *Viewer) Problems() []api.GroupProblem {
 	if dropped == 0 {
 		return nil
 	}
-	return []api.GroupProblem{{Problem: api.Problem{
-		Kind: api.SeriesDropped, Level: api.LevelNote,
-		Text: fmt.Sprintf("the metrics of node %d leave out the queues of %d of its share groups, first of "+
-			"those without members", v.opt.Node, dropped),
-		Advice: "'chronik group list' shows the groups; delete those that are not used any more",
-	}}}
+	return []api.GroupProblem{{Problem: finding.SeriesDropped.Textf(
+		"the metrics of node %d leave out the queues of %d of its share groups, first of those without members",
+		v.opt.Node, dropped)}}
 }
 
 // Collect writes the last sample, without unknown numbers and without the groups that have left this node since.

@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
+	"chronik/internal/base/finding"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
 )
@@ -54,8 +55,6 @@ func (l *Link) Problems() []api.GroupProblem {
 	if r := l.opt.Schemas.Get(p.RaftGroup); r == nil || !r.Lost() {
 		return nil
 	}
-	return []api.GroupProblem{{Problem: api.Problem{
-		Kind: "schemas_lost", Level: api.LevelError, Text: registry.LossText, Advice: registry.LossAdvice,
-		RaftGroups: []string{p.Name()},
-	}}}
+	lost := finding.SchemasLost.In(p.Name()).Advise(registry.LossAdvice).Text(registry.LossText)
+	return []api.GroupProblem{{Problem: lost}}
 }

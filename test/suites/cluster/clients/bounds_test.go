@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -46,7 +46,7 @@ func TestNodesWithDifferentBounds(t *testing.T) {
 		}
 		notes = nil
 		for _, p := range status.Problems {
-			if p.Kind == health.DifferentSettings || p.ConsumerGroup == "jobs" {
+			if p.Kind == finding.DifferentSettings.Name || p.ConsumerGroup == "jobs" {
 				notes = append(notes, p.Kind+": "+p.Text)
 			}
 		}

@@ -14,11 +14,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/finding"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/tiering"
-	"chronik/internal/server/health"
 	"chronik/test/lib/harness"
 )
 
@@ -113,7 +113,7 @@ func TestFull_StoreStaysDown(t *testing.T) {
 	s.write(1000)
 	s.awaitStorageError(0)
 	tail.await(s.end)
-	s.awaitProblem(health.RemoteStalled, group, "object_store.url")
+	s.awaitProblem(finding.RemoteStalled.Name, group, "object_store.url")
 	s.store.Mend()
 	old.await(s.end)
 	s.awaitOffloaded(topic)
@@ -188,7 +188,7 @@ func TestFull_BackupAtRisk(t *testing.T) {
 	s.awaitCompleteBackup()
 	s.store.ReadOnly(true)
 	s.write(1)
-	s.awaitProblem(health.Backup, group, "AccessDenied", "PutObject")
+	s.awaitProblem(finding.Backup.Name, group, "AccessDenied", "PutObject")
 	if out, err := s.CLI("health"); err == nil {
 		t.Errorf("health passes:\n%s", out)
 	}
@@ -197,8 +197,8 @@ func TestFull_BackupAtRisk(t *testing.T) {
 	for _, name := range slices.Concat(s.store.Matching("/objects/"), s.store.Matching("/segments/")) {
 		s.store.Archive(name, true)
 	}
-	s.awaitProblem(health.RemoteLost, layout.Archived)
-	s.awaitProblem(health.BackupRepaired)
+	s.awaitProblem(finding.RemoteLost.Name, layout.Archived)
+	s.awaitProblem(finding.BackupRepaired.Name)
 	for _, name := range s.store.Matching("/segments/") {
 		s.store.Archive(name, false)
 	}
@@ -222,7 +222,7 @@ func TestFull_ExchangedStore(t *testing.T) {
 	old, tail := s.read(0), s.read(s.end)
 	s.write(1000)
 	tail.await(s.end)
-	s.awaitProblem(health.WrongStore, tiering.ErrOtherStore.Error())
+	s.awaitProblem(finding.WrongStore.Name, tiering.ErrOtherStore.Error())
 	s.awaitStorageError(0)
 	if names := other.Matching("/segments/"); len(names) > 0 {
 		t.Errorf("the other store has %v", names)
@@ -248,7 +248,7 @@ func TestFull_LeaderWithAnotherStore(t *testing.T) {
 	s.Stop(wrong)
 	s.Set(wrong, other.Setting())
 	s.Restart(wrong)
-	s.awaitProblem(health.WrongStore, tiering.ErrOtherStore.Error())
+	s.awaitProblem(finding.WrongStore.Name, tiering.ErrOtherStore.Error())
 	_, _ = s.CLI("rebalance", "--leaders") // the node may refuse the leadership
 	s.write(1000)
 	s.awaitOffloaded(topic)

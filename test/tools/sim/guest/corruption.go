@@ -17,7 +17,6 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/server/health"
 )
 
 const (
@@ -396,7 +395,7 @@ func (c *corruption) checkOnlyOneWaits() {
 		}
 		h, _ := w.nodes[0].verdict()
 		for _, p := range h.Problems {
-			if p.Kind == health.CorruptMajority && slices.Equal(p.RaftGroups, []string{c.disks[0][c.group].spec.Name}) {
+			if p.Kind == "damaged_majority" && slices.Equal(p.RaftGroups, []string{c.disks[0][c.group].spec.Name}) {
 				return nil
 			}
 		}

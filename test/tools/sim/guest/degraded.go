@@ -14,7 +14,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/server/health"
 )
 
 const (
@@ -291,7 +290,7 @@ func (s *degraded) checkNamed() {
 	logHangs := s.kind == "hung-log" || (s.kind == "hung-data" && s.node.cfg.Raftlog.Dir == "")
 	refused := logHangs && (s.second == "roll" || s.second == "power") && slices.Contains(s.suspects, other)
 	names := func(p api.Problem) bool {
-		named := p.Kind == health.NodeDegraded || (refused && (p.Kind == health.NodeDown || p.Kind == health.BrokenLink))
+		named := p.Kind == "node_sick" || (refused && (p.Kind == "node_down" || p.Kind == "broken_link"))
 		return named && slices.Contains(p.Nodes, int32(s.node.id))
 	}
 	if !slices.ContainsFunc(h.Problems, names) {

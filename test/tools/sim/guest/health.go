@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/health"
 )
 
 // This file checks the verdict of 'chronik health'. If records or backups are at risk for a minute, it is not
@@ -59,7 +58,7 @@ func (w *world) healthy() error {
 			return fmt.Errorf("node %d: %+v", n.id, h.Problems)
 		}
 		for _, p := range h.Problems {
-			if p.Kind == health.DiskCorruption && w.corruption == nil && !slices.ContainsFunc(w.plan, (*fault).corrupts) {
+			if p.Kind == "disk_damage" && w.corruption == nil && !slices.ContainsFunc(w.plan, (*fault).corrupts) {
 				w.fail("no intact disk is blamed", "node %d: %s", n.id, p.Text)
 			}
 		}

@@ -17,8 +17,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/task"
-	"chronik/internal/server/health"
 )
 
 const (
@@ -251,7 +251,7 @@ func (l *layoutRun) checkVerdict(n *node, h api.Health, halted map[string]error)
 			(n.Degradation.Stalled() && n.Degradation.Cause == api.NetworkStalled)
 	}
 	for _, p := range h.Problems {
-		if p.Kind != health.NoMajority || slices.ContainsFunc(h.Nodes, uninformed) {
+		if p.Kind != finding.NoMajority.Name || slices.ContainsFunc(h.Nodes, uninformed) {
 			continue
 		}
 		for _, group := range p.RaftGroups {

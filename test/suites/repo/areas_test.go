@@ -33,6 +33,7 @@ var soleImporters = map[string]string{
 
 	"software.sslmate.com/":        "internal/security/clientconfig/",
 	"github.com/pavlo-v-chernykh/": "internal/security/clientconfig/",
+	"github.com/magiconair/":       "internal/security/clientconfig/",
 
 	"chronik/internal/raft/raftgroup/etcdraft":    "internal/raft/raftgroup/",
 	"chronik/internal/raft/raftgroup/flow":        "internal/raft/raftgroup/",

@@ -10,16 +10,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf16"
+	"sync"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Encoding is the encoding of an input.
 type Encoding string
 
-// The encodings that Reader converts.
+// The encodings that NewReader converts.
 const (
 	Auto        Encoding = "auto"   // a byte-order mark decides
 	Binary      Encoding = "binary" // every byte stays as it is, also a mark
@@ -28,163 +31,84 @@ const (
 	Windows1252 Encoding = "windows-1252"
 )
 
+var decoders = map[Encoding]encoding.Encoding{
+	UTF16LE:     unicode.UTF16(unicode.LittleEndian, unicode.UseBOM),
+	UTF16BE:     unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	Windows1252: charmap.Windows1252,
+}
+
 // Encodings returns the names of all encodings.
 func Encodings() []string {
 	return []string{string(Auto), string(Binary), string(UTF16LE), string(UTF16BE), string(Windows1252)}
 }
 
-const (
-	mark   = '\ufeff'
-	sample = 64 // bytes in which binary data with the bytes of a UTF-16 mark is recognized
-)
-
-// Reader converts an input to UTF-8 while it reads.
-type Reader struct {
-	src   *bufio.Reader
-	enc   Encoding
-	begun bool
-	rest  []byte // the end of a character for which the last Read had no room
+// NewReader returns a reader that converts in to UTF-8. It reads nothing yet.
+func NewReader(in io.Reader, enc Encoding) io.Reader {
+	return lazyReader(sync.OnceValue(func() io.Reader { return converted(bufio.NewReaderSize(in, 1<<16), enc) }))
 }
 
-// NewReader returns a reader of in. It reads nothing yet.
-func NewReader(in io.Reader, enc Encoding) *Reader {
-	return &Reader{src: bufio.NewReaderSize(in, 1<<16), enc: enc}
-}
+type lazyReader func() io.Reader
 
-// Read implements io.Reader. It returns an error instead of a replacement character if the input is not in its
-// encoding.
-func (r *Reader) Read(p []byte) (int, error) {
-	if !r.begun {
-		r.begin()
-	}
-	if r.enc == Binary || len(p) == 0 {
-		return r.src.Read(p)
-	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
-	for n < len(p) && (n == 0 || r.src.Buffered() >= 4) {
-		c, err := r.next()
-		if err != nil {
-			return n, err
-		}
-		text := utf8.AppendRune(nil, c)
-		size := copy(p[n:], text)
-		n, r.rest = n+size, text[size:]
-	}
-	return n, nil
-}
+func (open lazyReader) Read(p []byte) (int, error) { return open().Read(p) }
 
-// begin determines the encoding and removes the mark.
-func (r *Reader) begin() {
-	r.begun = true
-	if r.enc == Auto {
-		r.enc = r.detect()
-	}
-	if r.enc != UTF16LE && r.enc != UTF16BE {
-		return
-	}
-	if b, _ := r.src.Peek(2); len(b) == 2 && r.unit(b) == mark {
-		_, _ = r.src.Discard(2) // these bytes are buffered
-	}
-}
-
-// detect reads no more than it needs: the next line may come much later.
-func (r *Reader) detect() Encoding {
-	first, _ := r.src.Peek(1)
-	switch string(first) {
-	case "\xef":
-		if b, _ := r.src.Peek(3); string(b) == string(mark) {
-			_, _ = r.src.Discard(3) // these bytes are buffered
-		}
-	case "\xff", "\xfe":
-		b, _ := r.src.Peek(sample)
-		for _, enc := range []Encoding{UTF16LE, UTF16BE} {
-			if try := (&Reader{src: bufio.NewReader(bytes.NewReader(b)), enc: enc}); len(b) > 1 &&
-				try.unit(b) == mark && try.isText(len(b) < sample) {
-				return enc
-			}
-		}
-	}
-	return Binary
-}
-
-// isText reports whether the input is UTF-16 without zeros. The end may be cut, unless it is the whole input.
-func (r *Reader) isText(whole bool) bool {
-	for {
-		c, err := r.next()
-		switch {
-		case errors.Is(err, io.EOF):
-			return true
-		case err != nil:
-			left, _ := r.src.Peek(1)
-			return !whole && len(left) == 0
-		case c == 0:
-			return false
-		}
-	}
-}
-
-func (r *Reader) unit(b []byte) rune {
-	if r.enc == UTF16BE {
-		return rune(b[0])<<8 | rune(b[1])
-	}
-	return rune(b[1])<<8 | rune(b[0])
-}
-
-// next returns the next character.
-func (r *Reader) next() (rune, error) {
-	if r.enc == Windows1252 {
-		b, err := r.src.ReadByte()
-		c := charmap.Windows1252.DecodeByte(b)
-		if err == nil && c == utf8.RuneError {
-			err = fmt.Errorf("byte 0x%02X is no character of %s", b, r.enc)
-		}
-		return c, err
-	}
-	var b [2]byte
-	if _, err := io.ReadFull(r.src, b[:]); err != nil {
-		if errors.Is(err, io.ErrUnexpectedEOF) {
-			err = fmt.Errorf("not %s: half a character at the end", r.enc)
-		}
-		return 0, err
-	}
-	c := r.unit(b[:])
-	if !utf16.IsSurrogate(c) {
-		return c, nil
-	}
-	if _, err := io.ReadFull(r.src, b[:]); err != nil && !errors.Is(err, io.EOF) &&
-		!errors.Is(err, io.ErrUnexpectedEOF) {
-		return 0, err
-	}
-	if c = utf16.DecodeRune(c, r.unit(b[:])); c == utf8.RuneError {
-		return 0, fmt.Errorf("not %s: half a surrogate pair", r.enc)
-	}
-	return c, nil
-}
-
-// Decode returns a document that must be text, such as a configuration, as UTF-8. Its first character must be ASCII, so
-// that UTF-16 is recognized without a mark, too. An error has the number of the line.
-func Decode(data []byte) ([]byte, error) {
-	enc := Auto
+// converted does not use unicode.BOMOverride, which waits for three bytes and so holds back a short first line.
+func converted(in *bufio.Reader, enc Encoding) io.Reader {
+	const utf8Mark, replacement = "\ufeff", "\ufffd"
+	decoder, refused := decoders[enc], replacement
 	switch {
-	case len(data) < 2 || (data[0] == 0 && data[1] == 0):
-	case data[1] == 0:
-		enc = UTF16LE
-	case data[0] == 0:
-		enc = UTF16BE
+	case enc != Auto:
+	case begins(in, utf8Mark):
+		_, _ = in.Discard(len(utf8Mark)) // these bytes are buffered
+	case begins(in, "\xff\xfe"), begins(in, "\xfe\xff"):
+		// The decoder takes the byte order from the mark. UTF-32 and binary data may begin alike, but have zeros.
+		decoder, enc, refused = decoders[UTF16LE], "utf-16", replacement+"\x00"
 	}
-	text, err := io.ReadAll(NewReader(bytes.NewReader(data), enc))
+	if decoder == nil {
+		return in
+	}
+	return transform.NewReader(in, strict{decoder.NewDecoder(), enc, refused})
+}
+
+// begins waits for more than one byte only if that one fits.
+func begins(in *bufio.Reader, mark string) bool {
+	if first, _ := in.Peek(1); string(first) != mark[:1] {
+		return false
+	}
+	head, _ := in.Peek(len(mark))
+	return string(head) == mark
+}
+
+// strict ends a conversion at a refused character. The decoders replace invalid input with U+FFFD, without an error.
+type strict struct {
+	transform.Transformer
+	enc     Encoding
+	refused string
+}
+
+func (s strict) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	written, read, err = s.Transformer.Transform(dst, src, atEOF)
+	if valid := bytes.IndexAny(dst[:written], s.refused); valid >= 0 {
+		return valid, read, fmt.Errorf("a character is not text in %s", s.enc)
+	}
+	return written, read, err
+}
+
+// Decode returns a document that must be text, such as a configuration, as UTF-8. An error has the number of the line.
+func Decode(data []byte) ([]byte, error) {
+	text, err := io.ReadAll(NewReader(bytes.NewReader(data), Auto))
 	if err != nil {
 		return nil, &LineError{1 + bytes.Count(text, []byte("\n")), err}
 	}
+
+	line := 1
 	for i, c := range string(text) {
-		if c != utf8.RuneError {
-			continue
-		}
-		if _, size := utf8.DecodeRune(text[i:]); size == 1 {
-			return nil, &LineError{
-				1 + bytes.Count(text[:i], []byte("\n")), fmt.Errorf("byte 0x%02X is not UTF-8", text[i]),
-			}
+		switch {
+		case c == '\n':
+			line++
+		case c == 0:
+			return nil, &LineError{line, errors.New("the text has zeros, as UTF-16 without a byte-order mark has")}
+		case c == utf8.RuneError && !bytes.HasPrefix(text[i:], []byte("\ufffd")):
+			return nil, &LineError{line, fmt.Errorf("byte 0x%02X is not UTF-8", text[i])}
 		}
 	}
 	return text, nil

@@ -32,9 +32,10 @@ func TestReader(t *testing.T) {
 		{"UTF-16 little endian", Auto, "\xff\xfe" + utf16le(long), long, false},
 		{"UTF-16 big endian", Auto, "\xfe\xff\x00a\x20\xac\xd8\x3d\xde\x00", "a€😀", false},
 		{"only a UTF-16 mark", Auto, "\xff\xfe", "", false},
-		{"UTF-32 or binary", Auto, "\xff\xfe\x00\x00a\x00\x00\x00", "\xff\xfe\x00\x00a\x00\x00\x00", false},
-		{"binary with the bytes of a mark", Auto, "\xff\xfe\x01\xdc\x02\xdc", "\xff\xfe\x01\xdc\x02\xdc", false},
-		{"binary with an odd length", Auto, "\xff\xfeabc", "\xff\xfeabc", false},
+		{"UTF-32", Auto, "\xff\xfe\x00\x00a\x00\x00\x00", "", true},
+		{"binary with the bytes of a mark", Auto, "\xff\xfe\x01\xdc\x02\xdc", "", true},
+		{"binary with half a mark", Auto, "\xff\xd8\x00\xef\xbf\xbd", "\xff\xd8\x00\xef\xbf\xbd", false},
+		{"UTF-16 mark, binary", Binary, "\xff\xfea\x00", "\xff\xfea\x00", false},
 		{"corrupt later", Auto, "\xff\xfe" + utf16le(long) + "\x00\xdc", long, true},
 		{"cut", Auto, "\xff\xfe" + utf16le(long) + "x", long, true},
 		{"UTF-16 without a mark", UTF16LE, utf16le("ab"), "ab", false},
@@ -71,13 +72,12 @@ func TestDecode(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                                 "",
 		"[node]\r\n":                       "[node]\r\n",
-		"\xef\xbb\xbf[node]":               "[node]",
-		utf16le("[node]"):                  "[node]",
+		"\xef\xbb\xbf[node]\ufffd":         "[node]\ufffd",
 		"\xff\xfe" + utf16le("[node]"):     "[node]",
-		"\x00[\x00n":                       "[n",
+		"\xfe\xff\x00[\x00n":               "[n",
+		utf16le("[node]"):                  "line 1: the text has zeros, as UTF-16 without a byte-order mark has",
 		"# a\n\n# Z\xfcrich\n":             "line 3: byte 0xFC is not UTF-8",
-		"\xff\xfe" + utf16le("a\nb") + "c": "line 1: byte 0xFF is not UTF-8",
-		utf16le("a\nb") + "c":              "line 2: not utf-16le: half a character at the end",
+		"\xff\xfe" + utf16le("a\nb") + "c": "line 2: a character is not text in utf-16",
 	} {
 		got, err := Decode([]byte(in))
 		if at := (*LineError)(nil); errors.As(err, &at) {

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/base/textfile"
 	"chronik/internal/security/sasl"
 )
 
@@ -166,7 +167,11 @@ func (c *Client) secret() (string, error) {
 	if err != nil {
 		return "", unavailablef("oauth.client_secret_file: %v", errors.Unwrap(err)) // without the name
 	}
-	secret := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
+	text, err := textfile.Decode(b)
+	if err != nil {
+		return "", unavailablef("the file of oauth.client_secret_file is not UTF-8") // err has a byte of the secret
+	}
+	secret := strings.TrimSpace(string(text))
 	if secret == "" {
 		return "", unavailablef("the file of oauth.client_secret_file is empty")
 	}

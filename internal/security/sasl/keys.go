@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
+	"chronik/internal/base/textfile"
 )
 
 // Times of reading the keys again.
@@ -199,7 +200,11 @@ func parseKeys(b []byte) ([]jose.JSONWebKey, error) {
 	var doc struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if err := json.Unmarshal([]byte(strings.TrimPrefix(string(b), "\ufeff")), &doc); err != nil {
+	text, err := textfile.Decode(b)
+	if err == nil {
+		err = json.Unmarshal(text, &doc)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("not a JWKS document: %w", err)
 	}
 	var keys []jose.JSONWebKey

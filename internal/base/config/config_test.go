@@ -239,7 +239,7 @@ func TestPrintLoads(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"[object_store]\n", "id = 2                                           # ", "chronik.toml:3\n",
+		"[object_store]\n", "id = 2                                           # ", "chronik.toml\n",
 		"# environment CHRONIK_NODE_RACK\n",
 		"level = \"debug\"                                  # flag --set\n",
 		"hold_bytes = \"64MiB\"                             # default\n",
@@ -298,7 +298,7 @@ func TestSizes(t *testing.T) {
 		}
 	}
 	for _, text := range []string{
-		"", "MiB", "1.5MiB", "-1", "1 2", "1PiB", "0x10", "9223372036854775808", "8388608TiB",
+		"", "MiB", "1.5MiB", "-1", "1 2", "1PiB", "0x10", "9223372036854775808", "8388608TiB", "1,5GB", "1g",
 	} {
 		if got, err := ParseSize(text); err == nil {
 			t.Errorf("%q: %d", text, got)

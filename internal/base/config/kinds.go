@@ -6,11 +6,14 @@ import (
 	"math"
 	"net"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/dustin/go-humanize"
 
 	"chronik/internal/base/ident"
 )
@@ -383,52 +386,28 @@ func storeParameters(u *url.URL, known ...string) error {
 // Size is a number of bytes.
 type Size int64
 
-var sizeUnits = []struct {
-	name  string
-	bytes Size
-}{
-	{"TiB", 1 << 40},
-	{"GiB", 1 << 30},
-	{"MiB", 1 << 20},
-	{"KiB", 1 << 10},
-	{"TB", 1e12},
-	{"GB", 1e9},
-	{"MB", 1e6},
-	{"KB", 1e3},
-	{"B", 1},
-	// Kubernetes writes the binary units like this.
-	{"Ti", 1 << 40},
-	{"Gi", 1 << 30},
-	{"Mi", 1 << 20},
-	{"Ki", 1 << 10},
-}
+// sizeForm limits what the library reads. It would take 1,5GB for 15GB, and 1g, which is 1GiB for Java, for 1GB.
+var sizeForm = regexp.MustCompile(`^(?i)\d+\s*(b|[kmgt](b|ib?))?$`)
 
-// ParseSize reads a size: a whole number and a unit (B, KiB, MiB, GiB, TiB, or
+// ParseSize reads a size: a whole number and a unit (B, KiB, MiB, GiB, TiB, the same as Ki to Ti, or
 // KB, MB, GB, TB of powers of 1000), in any case; no unit means bytes.
 func ParseSize(text string) (Size, error) {
-	bad := fmt.Errorf("want %s, got %q", kindSize.want(), text)
-	digits, unit := text, Size(1)
-	for _, u := range sizeUnits {
-		if n := len(text) - len(u.name); n > 0 && strings.EqualFold(text[n:], u.name) {
-			digits, unit = strings.TrimSpace(text[:n]), u.bytes
-			break
-		}
-	}
-	n, err := strconv.ParseInt(strings.ReplaceAll(digits, "_", ""), 10, 64)
-	if strings.ContainsAny(digits, ".,") {
+	if strings.ContainsAny(text, ".,") {
 		return 0, fmt.Errorf("want a size with a whole number, such as 1536MiB for 1.5GiB, got %q", text)
 	}
-	if err != nil || n < 0 || n > math.MaxInt64/int64(unit) {
-		return 0, bad
+	plain := strings.NewReplacer("_", "", "\u00a0", " ").Replace(text)
+	n, err := humanize.ParseBytes(plain)
+	if err != nil || n > math.MaxInt64 || !sizeForm.MatchString(plain) {
+		return 0, fmt.Errorf("want %s, got %q", kindSize.want(), text)
 	}
-	return Size(n) * unit, nil
+	return Size(n), nil
 }
 
-// String writes the size with the largest binary unit that divides it.
+// String writes the size with the largest binary unit that divides it. The library would round it.
 func (s Size) String() string {
-	for _, u := range sizeUnits[:4] {
-		if s != 0 && s%u.bytes == 0 {
-			return strconv.FormatInt(int64(s/u.bytes), 10) + u.name
+	for i, unit := range []string{"TiB", "GiB", "MiB", "KiB"} {
+		if bytes := Size(1) << (40 - 10*i); s != 0 && s%bytes == 0 {
+			return fmt.Sprintf("%d%s", s/bytes, unit)
 		}
 	}
 	return strconv.FormatInt(int64(s), 10)

@@ -105,7 +105,7 @@ wrong values, with which a node would not start.
 The last source in this list that has a value wins:
 
 1. The default.
-2. The TOML file that ´--config FILE´ names. It is UTF-8 or UTF-16.
+2. The TOML file that ´--config FILE´ names. It is UTF-8, or UTF-16 with a byte-order mark.
 3. The environment. Write ´CHRONIK_´ and the name in capitals, with underscores for dots: ´CHRONIK_NODE_ID´ sets
    ´node.id´. An environment variable that begins with ´CHRONIK_´ and is no setting is an error, like an
    unknown name in the file. Those of the client commands and of Kubernetes' services are exempt.

@@ -117,7 +117,10 @@ func keyOfRole(endpoint, region string) func(*credentials.CredContext) (credenti
 // keyOfProfile reads Amazon's shared files. Their keys have no expiry, so new ones hold at once.
 func keyOfProfile(cc *credentials.CredContext) (none credentials.Value, _ error) {
 	name := awsprofile.Selected()
-	profile := awsprofile.Settings(name)
+	profile, err := awsprofile.Settings(name)
+	if err != nil {
+		return none, err
+	}
 	if profile.AssumesRole() { // minio-go would ignore the role
 		return none, fmt.Errorf("the profile %s has role_arn, which chronik does not support; set AWS_PROFILE to a "+
 			"profile with keys or a credential_process", name)

@@ -4,6 +4,7 @@ package awsprofile
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -11,10 +12,12 @@ import (
 	"slices"
 	"strings"
 
+	"gopkg.in/ini.v1"
+
 	"chronik/internal/base/textfile"
 )
 
-// Profile has the first word of each setting of a profile, by its name in lower case.
+// Profile has the settings of a profile, by their names in lower case.
 type Profile map[string]string
 
 // Selected returns the name of the profile that the environment selects.
@@ -25,19 +28,25 @@ func Credentials(name string) (Profile, error) {
 	return read("AWS_SHARED_CREDENTIALS_FILE", "credentials", name)
 }
 
-// Settings returns what both files say about a profile. A file that cannot be read says nothing.
-func Settings(name string) Profile {
+// Settings returns what both files say about a profile. A file that cannot be read says nothing. A malformed one is an
+// error, because it may name a role.
+func Settings(name string) (Profile, error) {
 	sections := []string{"profile " + name}
 	if name == "default" {
 		sections = append(sections, name)
 	}
-	config, _ := read("AWS_CONFIG_FILE", "config", sections...)
-	credentials, _ := Credentials(name)
+	config, configErr := read("AWS_CONFIG_FILE", "config", sections...)
+	credentials, credentialsErr := Credentials(name)
+	for _, err := range []error{configErr, credentialsErr} {
+		if errors.Is(err, errMalformed) {
+			return nil, err
+		}
+	}
 
 	all := Profile{}
 	maps.Copy(all, config)
 	maps.Copy(all, credentials)
-	return all
+	return all, nil
 }
 
 // AssumesRole reports whether the profile stands for a role. Its keys are then those of another identity.
@@ -68,37 +77,32 @@ func read(variable, file string, sections ...string) (Profile, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := textfile.Decode(data)
+	p, err := parse(data, sections)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-
-	p, found := parse(string(text), sections)
-	if !found {
-		return nil, fmt.Errorf("%s: there is no profile %s", path, sections[0])
 	}
 	return p, nil
 }
 
-func parse(text string, sections []string) (_ Profile, found bool) {
-	p, inside := Profile{}, false
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
-		if header, ok := strings.CutPrefix(line, "["); ok {
-			name, _, _ := strings.Cut(header, "]")
-			inside = slices.Contains(sections, strings.Join(strings.Fields(name), " "))
-			found = found || inside
-			continue
-		}
+var errMalformed = errors.New("a [PROFILE], a name or a quote is incomplete")
 
-		// A line of comment gives a name that begins with # or ;, and so it has no effect.
-		delimiter := strings.IndexAny(line, "=:")
-		if !inside || delimiter < 0 {
-			continue
-		}
-		if words := strings.Fields(line[delimiter+1:]); len(words) > 0 { // a comment may follow the first word
-			p[strings.ToLower(strings.TrimSpace(line[:delimiter]))] = words[0]
+func parse(data []byte, sections []string) (Profile, error) {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return nil, err
+	}
+	options := ini.LoadOptions{InsensitiveKeys: true, IgnoreContinuation: true, SkipUnrecognizableLines: true}
+	file, err := ini.LoadSources(options, text)
+	if err != nil {
+		return nil, errMalformed // err has the line, which may be a secret
+	}
+
+	p, missing := Profile{}, fmt.Errorf("there is no profile %s", sections[0])
+	for _, section := range file.Sections() {
+		if slices.Contains(sections, strings.Join(strings.Fields(section.Name()), " ")) {
+			maps.Copy(p, section.KeysHash())
+			missing = nil
 		}
 	}
-	return p, found
+	return p, missing
 }

@@ -57,7 +57,11 @@ func (f *File) awsKeys(context.Context) (aws.Auth, error) {
 
 // readProfile reads the keys of a profile from the shared credentials file.
 func readProfile(name string) (aws.Auth, error) {
-	if awsprofile.Settings(name).AssumesRole() {
+	settings, err := awsprofile.Settings(name)
+	if err != nil {
+		return aws.Auth{}, err
+	}
+	if settings.AssumesRole() {
 		return aws.Auth{}, fmt.Errorf("the profile %s has role_arn, which chronik does not support", name)
 	}
 	profile, err := awsprofile.Credentials(name)

@@ -2,13 +2,14 @@ package clientconfig
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
+	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 
+	javaprops "github.com/magiconair/properties"
 	"golang.org/x/text/encoding/charmap"
 
 	"chronik/internal/base/hint"
@@ -46,7 +47,8 @@ func parseFile(path string, data []byte) (properties, error) {
 	return found, nil
 }
 
-// parse reads properties. The last line with a name counts, as in Java.
+// parse reads properties. The last line with a name counts, as in Java. The library gets one property at a time,
+// because it reports no lines. Warnings need them, since they cannot quote a name that may be a secret.
 func parse(text string) (properties, error) {
 	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)+"\n", "\n")
 	found := properties{}
@@ -63,15 +65,18 @@ func parse(text string) (properties, error) {
 			i++
 			line = line[:len(line)-1] + trimLeft(lines[i])
 		}
-		name, value := cutName(line)
-		name, err := unescape(name)
-		if err == nil {
-			value, err = unescape(value)
+		if strings.IndexAny(line, "=:") == 0 {
+			continue // it has no name
 		}
-		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", at, err)
+
+		loader := javaprops.Loader{Encoding: javaprops.UTF8, DisableExpansion: true}
+		one, err := loader.LoadBytes([]byte(escapes.ReplaceAllStringFunc(line, joinSurrogates)))
+		if err != nil { // its text may quote the value
+			return nil, fmt.Errorf(`line %d: after \u come four hexadecimal digits`, at)
 		}
-		found[name] = property{strings.TrimSpace(value), at}
+		for name, value := range one.Map() {
+			found[name] = property{strings.TrimSpace(value), at}
+		}
 	}
 	return found, nil
 }
@@ -84,58 +89,13 @@ func continues(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }
 
-// cutName splits a line after its name, which ends at the first blank, equals sign or colon.
-func cutName(line string) (name, value string) {
-	end := len(line)
-	for i := 0; i < len(line); i++ {
-		if line[i] == '\\' {
-			i++
-		} else if strings.IndexByte(" \t\f=:", line[i]) >= 0 {
-			end = i
-			break
-		}
-	}
-	value = trimLeft(line[end:])
-	if value != "" && (value[0] == '=' || value[0] == ':') {
-		value = value[1:]
-	}
-	return line[:end], trimLeft(value)
-}
+// escapes matches an escaped backslash, or the two escapes of a character beyond U+FFFF.
+var escapes = regexp.MustCompile(`\\\\|\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}`)
 
-// unescape replaces the escapes of Java's properties. As in Java, a backslash before any other character disappears.
-func unescape(text string) (string, error) {
-	if !strings.Contains(text, `\`) {
-		return text, nil
+// joinSurrogates returns the character of two escapes. The library would turn each into U+FFFD, also in a password.
+func joinSurrogates(escape string) string {
+	if escape != `\\` {
+		_ = json.Unmarshal([]byte(`"`+escape+`"`), &escape) // JSON has the same escapes
 	}
-	var out strings.Builder
-	var units []uint16 // of consecutive \u escapes, because two of them can be one character
-	flush := func() {
-		out.WriteString(string(utf16.Decode(units)))
-		units = units[:0]
-	}
-	for i := 0; i < len(text); i++ {
-		if text[i] != '\\' || i+1 == len(text) {
-			flush()
-			out.WriteByte(text[i])
-			continue
-		}
-		i++
-		if text[i] == 'u' {
-			unit, err := strconv.ParseUint(text[i+1:min(i+5, len(text))], 16, 16)
-			if err != nil || i+5 > len(text) {
-				return "", fmt.Errorf(`after \u come four hexadecimal digits`)
-			}
-			units = append(units, uint16(unit))
-			i += 4
-			continue
-		}
-		flush()
-		if j := strings.IndexByte("tnrf", text[i]); j >= 0 {
-			out.WriteByte("\t\n\r\f"[j])
-		} else {
-			out.WriteByte(text[i])
-		}
-	}
-	flush()
-	return out.String(), nil
+	return escape
 }

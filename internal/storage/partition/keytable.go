@@ -4,7 +4,14 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"math"
+
+	"github.com/dchest/siphash"
 )
+
+// keyHash is SipHash-2-4 with a result of 128 bits. Nobody without the key can find two inputs with the same hash.
+type keyHash struct{ k0, k1 uint64 }
+
+func (h keyHash) sum(b []byte) (lo, hi uint64) { return siphash.Hash128(h.k0, h.k1, b) }
 
 // keyTable has the last offset of each key in a range of offsets, and marks the records of the range that a later one
 // supersedes. It knows a key by 96 bits of its hash. Each table has its own key for the hash, so nobody can choose two

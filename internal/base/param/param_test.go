@@ -34,12 +34,12 @@ func TestPosition(t *testing.T) {
 		"7d":                   {Time: now.AddDate(0, 0, -7)},
 		"2026-12-24T17:00:00Z": {Time: now.Add(-time.Hour)},
 	} {
-		if got, err := ParsePosition(text, now); err != nil || got != want {
+		if got, err := ParsePosition(text, now, nil); err != nil || got != want {
 			t.Errorf("%s: %+v, %v", text, got, err)
 		}
 	}
-	for _, bad := range []string{"", "-1", "-2h", "yesterday", "999999999d"} {
-		if _, err := ParsePosition(bad, now); !errors.Is(err, api.ErrInput) {
+	for _, bad := range []string{"", "-1", "-2h", "yesterday", "999999999d", "2026-12-24 18:00"} {
+		if _, err := ParsePosition(bad, now, nil); !errors.Is(err, api.ErrInput) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
@@ -53,7 +53,7 @@ func FuzzPosition(f *testing.F) {
 	f.Add("0:1500,3:7")
 	f.Fuzz(func(t *testing.T, text string) {
 		defer testkit.Bound(t, len(text))()
-		p, err := ParsePosition(text, time.Unix(1e9, 0))
+		p, err := ParsePosition(text, time.Unix(1e9, 0), nil)
 		if err == nil && (p.Offset < 0 || (p.Name != "" && p.Name != text)) {
 			t.Fatalf("%q became %+v", text, p)
 		}

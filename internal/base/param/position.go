@@ -1,6 +1,7 @@
 package param
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -46,8 +47,8 @@ const clockSkew = 5 * time.Second
 func (p Position) InFuture(now time.Time) bool { return p.Time.After(now.Add(clockSkew)) }
 
 // ParsePosition reads a position: earliest, latest, an offset, a time such as 2026-12-24T18:00:00Z, or a duration
-// before now such as 30m, 2h or 7d.
-func ParsePosition(text string, now time.Time) (Position, error) {
+// before now such as 30m, 2h or 7d. local is as for ParseDateTime.
+func ParsePosition(text string, now time.Time, local *time.Location) (Position, error) {
 	if text == "earliest" || text == "latest" {
 		return Position{Name: text}, nil
 	}
@@ -57,7 +58,7 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 	if d, err := config.ParseDuration(strings.TrimPrefix(text, "now-")); err == nil && d >= 0 {
 		return Position{Time: now.Add(-d)}, nil
 	}
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
+	if t, ok := ParseDateTime(text, local); ok {
 		return Position{Time: t}, nil
 	}
 	return Position{}, api.Errorf(api.ErrInput, "%q: want earliest or latest, an offset, a time such as "+
@@ -67,30 +68,39 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 // TimeText returns a time in a form that ParseTime reads back without a loss.
 func TimeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
-// ParseTime reads the time of a record: the milliseconds since 1970, or a date and a time as ISO 8601, databases and
-// programming languages write them. A time without a zone has the zone local. If that is nil, it is not valid.
+// ParseTime reads the time of a record: the milliseconds since 1970, or a text for ParseDateTime.
 func ParseTime(text string, local *time.Location) (time.Time, bool) {
 	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return time.UnixMilli(ms), ms >= 0
 	}
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
+	return ParseDateTime(text, local)
+}
+
+// A layout of a time is a date and a clock, and may have a zone. Seconds may have a fraction.
+var (
+	clockLayouts = []string{" 15:04:05", " 15:04", "", " 3:04:05 PM", " 3:04 PM"}
+	zoneLayouts  = []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC", " -0700 UTC"}
+)
+
+// ParseDateTime reads a date and a time as ISO 8601, databases and programming languages write them. A time without a
+// zone has the zone local. If that is nil, it is not valid.
+func ParseDateTime(text string, local *time.Location) (time.Time, bool) {
+	if t, err := time.Parse(time.RFC3339, text); err == nil { // the usual form, and the fastest
 		return t, true
 	}
 	text = strings.ToUpper(strings.TrimSpace(text))
 	if n := len(time.DateOnly); len(text) > n && text[n] == 'T' {
 		text = text[:n] + " " + text[n+1:]
 	}
-	for _, clock := range []string{" 15:04:05", " 15:04", ""} {
-		for _, zone := range []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC", " -0700 UTC"} {
+
+	for _, clock := range clockLayouts {
+		if t, err := time.ParseInLocation(time.DateOnly+clock, text, cmp.Or(local, time.UTC)); err == nil && local != nil {
+			return t, true
+		}
+		for _, zone := range zoneLayouts {
 			if t, err := time.Parse(time.DateOnly+clock+zone, text); err == nil && clock != "" {
 				return t, true
 			}
-		}
-		if local == nil {
-			continue
-		}
-		if t, err := time.ParseInLocation(time.DateOnly+clock, text, local); err == nil {
-			return t, true
 		}
 	}
 	return time.Time{}, false

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/param"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -69,9 +70,9 @@ func (i *initCluster) run(c *cobra.Command, _ []string) error {
 
 	end := time.Now().Add(i.wait)
 	if i.before != "" {
-		before, err := time.Parse(time.RFC3339, i.before)
+		before, ok := param.ParseDateTime(i.before, nil)
 		switch {
-		case err != nil:
+		case !ok:
 			return ui.Usagef("--before %q: want a time such as 2026-12-24T18:00:00Z", i.before)
 		case !time.Now().Before(before):
 			return i.result.Print(c.OutOrStdout(), adminapi.InitResult{}, "nothing was changed: %s has passed", i.before)

@@ -18,11 +18,11 @@ import (
 
 // parsePosition reads --from or --before. It also takes a local time, as 'chronik backup list' prints it.
 func parsePosition(flag, text string) (param.Position, error) {
-	if p, err := ui.ParsePosition(text, time.Now()); err == nil {
-		return p, nil
+	p, err := param.ParsePosition(text, time.Now(), time.Local)
+	if err != nil {
+		return p, ui.Usagef("--%s %w", flag, err)
 	}
-	_, err := param.ParsePosition(text, time.Now()) // its error does not name --to
-	return param.Position{}, ui.Usagef("--%s %w", flag, err)
+	return p, nil
 }
 
 // stopBefore moves the end of each range back to the position of --before.

@@ -75,26 +75,11 @@ func FlagValue(c *cobra.Command, name string) string {
 
 // ParsePosition reads the value of --to. Times without a zone are local ones.
 func ParsePosition(text string, now time.Time) (param.Position, error) {
-	if t, ok := parseLocal(text, now.Location()); ok {
-		return param.Position{Time: t}, nil
-	}
-	p, err := param.ParsePosition(text, now)
+	p, err := param.ParsePosition(text, now, now.Location())
 	if err != nil {
 		return p, Usagef("--to %w", err)
 	}
 	return p, nil
-}
-
-// parseLocal reads a time without a zone.
-func parseLocal(text string, zone *time.Location) (time.Time, bool) {
-	for _, layout := range []string{
-		"2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02 15:04", "2006-01-02",
-	} {
-		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
-			return t, true
-		}
-	}
-	return time.Time{}, false
 }
 
 // ConfigChanges reads the values of --config and --delete-config.
@@ -156,7 +141,8 @@ func RecoveryPointOfAt(text string, now time.Time) (time.Time, error) {
 		days = days[1:]
 	}
 	for _, day := range days {
-		if t, ok := parseLocal(day.Format(time.DateOnly)+" "+clock, now.Location()); ok && !t.After(now) {
+		t, ok := param.ParseDateTime(day.Format(time.DateOnly)+" "+clock, now.Location())
+		if ok && clock != "" && !t.After(now) {
 			return t, nil
 		}
 	}

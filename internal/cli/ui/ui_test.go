@@ -52,6 +52,7 @@ func TestPosition(t *testing.T) {
 		"90m":                  {Time: now.Add(-90 * time.Minute)},
 		"7d":                   {Time: now.Add(-7 * 24 * time.Hour)},
 		"2026-12-24T17:00:00Z": {Time: now},
+		"2026-12-24 19:00+02":  {Time: now},
 		"2026-12-24T18:00":     {Time: now},
 		"2026-12-24 18:00:00":  {Time: now},
 		"2026-12-24":           {Time: now.Add(-18 * time.Hour)},

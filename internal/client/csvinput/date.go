@@ -2,11 +2,13 @@ package csvinput
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"time"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/param"
 	"chronik/internal/schema/walk"
 )
 
@@ -26,33 +28,30 @@ func (o *Options) date(text string, needsZone bool) (string, error) {
 	if parts == nil {
 		return walk.StandardTime(text), nil
 	}
-	var layout string
+	year, month, day := parts[1], parts[3], parts[4]
 	switch {
-	case len(parts[1]) == 4:
-		layout = "2006 1 2"
-	case len(parts[4]) != 4:
+	case len(year) == 4:
+	case len(day) != 4:
 		return "", errors.New("needs a year with four digits")
 	case o.DateOrder == MonthFirst:
-		layout = "1 2 2006"
+		month, day, year = parts[1], parts[3], parts[4]
 	case o.DateOrder == DayFirst, parts[2] == ".":
-		layout = "2 1 2006"
+		day, year = parts[1], parts[4]
 	default:
 		return "", hint.With(errors.New("has a form in which the day or the month may come first"),
 			"--date-order dmy or --date-order mdy tells which")
 	}
-	plain := strings.TrimSpace(strings.Join([]string{parts[1], parts[3], parts[4], parts[5]}, " "))
-	for _, clock := range []string{"", " 15:04:05", " 15:04", " 3:04:05 PM", " 3:04 PM"} {
-		switch local, err := time.Parse(layout+clock, plain); {
-		case err != nil:
-		case needsZone:
-			return o.inZone(local)
-		case clock == "":
-			return local.Format(time.DateOnly), nil
-		default:
-			return local.Format("2006-01-02T15:04:05.999999999"), nil
-		}
+
+	switch local, ok := param.ParseDateTime(fmt.Sprintf("%s-%02s-%02s %s", year, month, day, parts[5]), time.UTC); {
+	case !ok:
+		return "", errors.New("is not in the calendar")
+	case needsZone:
+		return o.inZone(local)
+	case parts[5] == "":
+		return local.Format(time.DateOnly), nil
+	default:
+		return local.Format("2006-01-02T15:04:05.999999999"), nil
 	}
-	return "", errors.New("is not in the calendar")
 }
 
 // inZone returns the only instant at which the clocks of the zone show a time.

@@ -154,6 +154,7 @@ var otherTime = regexp.MustCompile(
 	`^(?i)(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:[.,]\d{1,9})?)? ?(?:(Z|UTC)|([-+]\d\d)(?::?(\d\d))?)?$`)
 
 // StandardTime returns a date with a time in the spelling of RFC 3339, and other text as it is. It adds no zone.
+// It does not parse the time: that would change the digits of the fraction and +00:00, which are a record's content.
 func StandardTime(text string) string {
 	parts := otherTime.FindStringSubmatch(text)
 	if parts == nil {

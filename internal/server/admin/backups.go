@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 )
@@ -151,6 +152,6 @@ func restoreAt(r adminapi.TopicRestore, at string) (api.CloneRequest, bool) {
 		Source: r.Topic, Cluster: r.Cluster, As: r.As, DryRun: r.DryRun, Wait: r.Wait, AcceptLoss: r.AcceptLoss,
 	}
 	req.Last = at == api.LastRecoveryPoint
-	req.At, _ = time.Parse(time.RFC3339, at) // it is zero after an error
+	req.At, _ = param.ParseDateTime(at, nil) // it is zero for another text
 	return req, req.Last || !req.At.IsZero()
 }

@@ -104,7 +104,7 @@ func filterOf(r adminapi.SearchRecords) (*search.Filter, error) {
 }
 
 func positionOf(text string, now time.Time) (param.Position, error) {
-	p, err := param.ParsePosition(text, now)
+	p, err := param.ParsePosition(text, now, nil)
 	if err != nil {
 		err = fmt.Errorf("position %w", err)
 	}

@@ -3,9 +3,9 @@ package admin
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
 )
 
@@ -38,8 +38,8 @@ func listTransactions(ctx context.Context, c kafka, r adminapi.ListTransactions)
 }
 
 func abortTransaction(ctx context.Context, c kafka, r adminapi.AbortTransaction) (*adminapi.Aborted, error) {
-	since, err := time.Parse(time.RFC3339, r.Since)
-	if r.Since != "" && err != nil {
+	since, ok := param.ParseDateTime(r.Since, nil)
+	if r.Since != "" && !ok {
 		return nil, invalidf("since=%q: want the time at which the transaction began, such as 2026-12-24T18:00:00Z",
 			r.Since)
 	}

@@ -3,7 +3,6 @@ package cert
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -17,6 +16,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cli/ui"
 	"chronik/internal/security/certs"
 )
@@ -233,27 +233,12 @@ func (f *issueFlags) write(dir string, files ...file) ([]string, error) {
 		paths = append(paths, path)
 	}
 	for i, n := range files {
-		if err := replaceFile(paths[i], n.data, n.mode); err != nil {
+		setOwner := func(f *os.File) error { return inheritOwner(f, paths[i]) }
+		if err := vfs.ReplaceFile(paths[i], n.data, n.mode, setOwner); err != nil {
 			return nil, err
 		}
 	}
 	return paths, nil
-}
-
-// replaceFile writes a file that other processes see completely or not at all.
-func replaceFile(path string, data []byte, mode fs.FileMode) error {
-	t, err := os.CreateTemp(filepath.Dir(path), ".new-*")
-	if err != nil {
-		return err
-	}
-	_, err = t.Write(data)
-	if err = errors.Join(err, inheritOwner(t, path), t.Chmod(mode), t.Sync(), t.Close()); err == nil {
-		err = os.Rename(t.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(t.Name()))
-	}
-	return nil
 }
 
 func (v *issued) text() string {

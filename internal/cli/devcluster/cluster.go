@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/vfs"
 )
 
 // Node is one process of the cluster, as dev.json describes it.
@@ -207,15 +208,7 @@ func (c *Cluster) save() error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(c.File(), b)
-}
-
-// replaceFile writes a text, of which no reader sees a part.
-func replaceFile(path string, text []byte) error {
-	if err := os.WriteFile(path+".tmp", append(text, '\n'), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
+	return vfs.ReplaceFile(c.File(), append(b, '\n'), 0o644, nil)
 }
 
 // Dir returns the absolute path of the cluster's directory.

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cli/devnode"
 )
 
@@ -85,5 +86,6 @@ func (c *Cluster) changeLedger(f func(*ledger) error) error {
 	if bytes.Equal(before, after) {
 		return err
 	}
-	return errors.Join(err, os.MkdirAll(filepath.Dir(c.ledgerFile()), 0o700), replaceFile(c.ledgerFile(), after))
+	return errors.Join(err, os.MkdirAll(filepath.Dir(c.ledgerFile()), 0o700),
+		vfs.ReplaceFile(c.ledgerFile(), append(after, '\n'), 0o644, nil))
 }

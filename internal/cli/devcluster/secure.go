@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
 	"chronik/internal/security/certs"
 	"chronik/internal/security/clientconfig"
 )
@@ -150,9 +151,5 @@ func (c *Cluster) writeAdmin() error {
 
 // writeSecure replaces a file atomically: a node may read it at the same time.
 func (c *Cluster) writeSecure(name string, data []byte) error {
-	tmp := c.securePath(name + ".tmp")
-	if err := os.WriteFile(tmp, data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, c.securePath(name))
+	return vfs.ReplaceFile(c.securePath(name), data, 0o600, nil)
 }

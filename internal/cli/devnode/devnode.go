@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
 	"chronik/internal/server/broker"
 )
 
@@ -193,10 +194,7 @@ func (n *node) set(f Faults) error {
 	defer n.mu.Unlock()
 	n.state.Faults = f
 	text, _ := json.Marshal(n.state) // all its fields have a JSON form
-	if err := os.WriteFile(n.file+".tmp", text, 0o600); err != nil {
-		return err
-	}
-	if err := os.Rename(n.file+".tmp", n.file); err != nil {
+	if err := vfs.ReplaceFile(n.file, text, 0o600, nil); err != nil {
 		return err
 	}
 	n.faults.Store(&f)

@@ -101,18 +101,11 @@ func printedBefore(text string, login *clientconfig.File, format string) bool {
 	return begins && ends && !strings.Contains(password, "\n")
 }
 
-func (o *outFile) writeTemp(data []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(o.target), filepath.Base(o.target)+".new-*") // with the mode 600
+func (o *outFile) writeTemp(data []byte) (err error) {
+	o.temp, err = vfs.StageFile(o.target, data, 0o600, o.setOwner)
 	if err != nil {
 		return err
 	}
-
-	_, err = f.Write(data)
-	if err = cmp.Or(err, o.setOwner(f), f.Sync(), f.Close()); err != nil {
-		_ = os.Remove(f.Name()) // the first error matters
-		return err
-	}
-	o.temp = f.Name()
 	return vfs.SyncDir(vfs.Default, filepath.Dir(o.target))
 }
 

@@ -90,6 +90,7 @@ func (r *Reader) bind() error {
 			return err
 		}
 		types[i] = r.opt.Types[name]
+		r.typed = append(r.typed, i)
 	}
 	var keys []int
 	for _, name := range r.opt.KeyColumns {

@@ -93,7 +93,7 @@ func (r *Reader) checkRow() error {
 	}
 
 	r.checkSecondHeader()
-	return r.checkTitle()
+	return cmp.Or(r.checkTitle(), r.checkSums())
 }
 
 func (r *Reader) unnamedHint(column int) string {

@@ -2,6 +2,7 @@
 //
 //	table.go    finds the delimiter, and splits the text into rows
 //	layout.go   recognizes titles, footers, and a missing or second header
+//	sums.go     recognizes a row of sums
 //	index.go    recognizes the index of a data frame
 //	columns.go  finds the field for each column, and builds the objects
 //	cell.go     gives a cell its type; number.go and date.go read the spellings of spreadsheets
@@ -68,6 +69,9 @@ type Reader struct {
 	rows      int64
 	firstRow  []string
 	firstLine int64
+	// sums has the sum of each column so far. typed has the columns that Options.Types names.
+	sums  []float64
+	typed []int
 	// cells and warnings are those of the present row.
 	cells, warnings []string
 }

@@ -7,7 +7,7 @@ CUTS ?= 100
 GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
-AZURITE := azurite@3.35.0
+AZURITE := azurite@3.38.0
 KEYCLOAK := org.keycloak:keycloak-quarkus-dist:26.5.6
 OPENTOFU := opentofu=1.11.5
 ACTIONLINT := actionlint=1.7.12

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
-	"encoding/base64"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -15,17 +14,23 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
 )
 
 const (
-	// azureVersion is the version of Azure's protocol. The text that a SAS signs depends on it.
+	// azureVersion is the version of Azure's protocol. The SDK's own is too new for emulators and some regions.
 	azureVersion = "2021-08-06"
 	// azurePause is the pause after the first disconnect. It grows with each try.
 	azurePause = 200 * time.Millisecond
@@ -46,9 +51,9 @@ var (
 // azureBucket is a Bucket in a container of Azure Blob Storage. Its objects are block blobs.
 type azureBucket struct {
 	retrier
-	transport http.RoundTripper // unlike a client, it follows no redirect, and puts no SAS into errors
+	client    *container.Client
+	transport http.RoundTripper // unlike an http.Client, it follows no redirect, and puts no SAS into errors
 	login     *azureLogin
-	endpoint  *url.URL
 	container string
 	prefix    string // empty, or ending in a slash
 	url       string
@@ -58,15 +63,15 @@ type azureBucket struct {
 
 // openAzure reads azure://account/container/prefix?endpoint=URL.
 func openAzure(u *url.URL, opt Options) (*azureBucket, error) {
-	container, rest, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
-	if !azureAccount.MatchString(u.Host) || !azureContainer.MatchString(container) {
+	name, rest, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
+	if !azureAccount.MatchString(u.Host) || !azureContainer.MatchString(name) {
 		return nil, errors.New("want azure://account/container/prefix, with the names of both in lower case")
 	}
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil || len(q) > 1 || len(q["endpoint"]) != len(q) || (q.Has("endpoint") && q.Get("endpoint") == "") {
 		return nil, errors.New("its only parameter is endpoint; a SAS belongs into AZURE_STORAGE_SAS_TOKEN")
 	}
-	a := &azureBucket{transport: newTransport(opt, azureBundle), container: container, url: u.String()}
+	a := &azureBucket{transport: newTransport(opt, azureBundle), container: name, url: u.String()}
 	a.prefix, err = prefixOf(rest)
 	if err != nil {
 		return nil, err
@@ -75,15 +80,28 @@ func openAzure(u *url.URL, opt Options) (*azureBucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.endpoint, err = url.Parse(cmp.Or(q.Get("endpoint"), a.login.endpoint))
-	if err != nil || !isEndpoint(&url.URL{Scheme: a.endpoint.Scheme, Host: a.endpoint.Host}) ||
-		a.endpoint.User != nil || a.endpoint.RawQuery != "" {
+	endpoint, err := url.Parse(cmp.Or(q.Get("endpoint"), a.login.endpoint))
+	if err != nil || !isEndpoint(&url.URL{Scheme: endpoint.Scheme, Host: endpoint.Host}) ||
+		endpoint.User != nil || endpoint.RawQuery != "" {
 		return nil, errors.New("its endpoint is not https://host or http://host:port/account")
 	}
-	if a.login.tokens != nil && a.endpoint.Scheme != "https" {
+	if a.login.tokens != nil && endpoint.Scheme != "https" {
 		return nil, errors.New("the token of an identity is sent only to an endpoint with https://")
 	}
-	return a, nil
+
+	options := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
+		Transport:       a,
+		PerCallPolicies: []policy.Policy{a.login},
+		Retry:           policy.RetryOptions{MaxRetries: -1}, // do repeats, also after a broken download
+	}}
+	address := endpoint.JoinPath(name)
+	address.RawQuery = a.login.sas.Encode()
+	if a.login.key == nil {
+		a.client, err = container.NewClientWithNoCredential(address.String(), options)
+	} else {
+		a.client, err = container.NewClientWithSharedKeyCredential(address.String(), a.login.key, options)
+	}
+	return a, err
 }
 
 // String implements bucket.Bucket.
@@ -92,31 +110,18 @@ func (a *azureBucket) String() string { return a.url }
 // Create implements bucket.Bucket.
 func (a *azureBucket) Create(context.Context) error { return nil }
 
-// azureRequest is a request for an object, or for the container if it has no name.
-type azureRequest struct {
-	method, name string
-	query        url.Values
-	header       map[string]string
-	body         []byte
-	// read gets an answer that reports a success. It runs again for each try.
-	read func(*http.Response) error
-}
-
-// urlOf returns the address of an object, or that of the container for "".
-func (a *azureBucket) urlOf(name string) *url.URL {
-	u := *a.endpoint
-	u.Path = strings.TrimSuffix(u.Path, "/") + "/" + a.container
-	if name != "" {
-		u.Path += "/" + a.prefix + name
-	}
-	return &u
+func (a *azureBucket) blob(name string) *blockblob.Client {
+	return a.client.NewBlockBlobClient(a.prefix + name)
 }
 
 // do sends a request until it succeeds, or until another try is of no use.
-func (a *azureBucket) do(ctx context.Context, r azureRequest) error {
+func (a *azureBucket) do(ctx context.Context, send func() error) error {
 	err := a.repeat(ctx, func() error {
-		for try := 1; ; try++ {
-			err := a.send(ctx, r)
+		for try := 1; ctx.Err() == nil; try++ {
+			err := send()
+			if err != nil && ctx.Err() != nil {
+				break
+			}
 			if try == tries || !isDisconnect(err) || errors.Is(err, bucket.ErrStalled) {
 				return err
 			}
@@ -124,45 +129,36 @@ func (a *azureBucket) do(ctx context.Context, r azureRequest) error {
 				return &interruptedError{last: err, cause: context.Cause(ctx)}
 			}
 		}
+		return context.Cause(ctx)
 	})
+	if unexpected, ok := errors.AsType[*azcore.ResponseError](err); ok { // its text has the whole response
+		return refusal{status: unexpected.StatusCode, message: notAzure}
+	}
 	if meaning := azureErrors[refusalOf(err).code]; meaning != nil {
 		return fmt.Errorf("%w: %w", meaning, err)
 	}
 	return err
 }
 
-func (a *azureBucket) send(ctx context.Context, r azureRequest) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	address := a.urlOf(r.name).String()
-	req, err := http.NewRequestWithContext(ctx, r.method, address, bytes.NewReader(r.body))
-	if err != nil {
-		return err
-	}
-	req.URL.RawQuery = r.query.Encode()
-	req.Header.Set("X-Ms-Version", azureVersion)
-	req.Header.Set("X-Ms-Date", time.Now().UTC().Format(http.TimeFormat))
-	for name, value := range r.header {
-		req.Header.Set(name, value)
-	}
-	if err := a.login.authorize(req); err != nil {
-		return err
-	}
+// Do implements policy.Transporter. The SDK gets only successes, because it would read a response of any size, and
+// quote it in errors and logs.
+func (a *azureBucket) Do(req *http.Request) (*http.Response, error) {
 	resp, err := a.transport.RoundTrip(req)
-	if err != nil {
-		return &url.Error{Op: r.method, URL: address, Err: err}
-	}
-	defer func() { _ = resp.Body.Close() }() // only read
 	switch {
+	case err != nil:
+		return nil, &url.Error{Op: req.Method, URL: shown(req.URL), Err: err}
 	case resp.StatusCode >= http.StatusMultipleChoices:
-		return a.refusalIn(resp)
+		err = a.refusalIn(resp)
 	case resp.Header.Get("X-Ms-Request-Id") == "":
-		return refusal{status: resp.StatusCode, message: notAzure}
-	case r.read != nil:
-		return r.read(resp)
+		err = refusal{status: resp.StatusCode, message: notAzure}
+	case req.Method != http.MethodGet || req.URL.Query().Has("comp"): // ReadAt bounds a download
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxPageBytes)
 	}
-	return nil
+	if err != nil {
+		_ = resp.Body.Close() // only read
+		return nil, err
+	}
+	return resp, nil
 }
 
 const notAzure = "the response is not from Azure Blob Storage"
@@ -188,19 +184,24 @@ func (a *azureBucket) ReadAt(ctx context.Context, name string, p []byte, off int
 	if err := bucket.CheckName(name); err != nil || len(p) == 0 {
 		return 0, opError("read", a, name, err)
 	}
-	err := a.do(ctx, azureRequest{
-		method: http.MethodGet, name: name,
-		header: map[string]string{"X-Ms-Range": fmt.Sprintf("bytes=%d-%d", off, off+int64(len(p))-1)},
-		read: func(resp *http.Response) (err error) {
-			if size := resp.ContentLength; size < 0 || size > int64(len(p)) || !beginsAt(resp.Header, off) {
-				return refusal{status: resp.StatusCode, message: "the server ignores ranges"}
-			}
-			n, err = io.ReadFull(resp.Body, p[:resp.ContentLength])
-			if err != nil {
-				return fmt.Errorf("at byte %d: %w", off+int64(n), err)
-			}
-			return nil
-		},
+	err := a.do(ctx, func() error {
+		wanted := blob.HTTPRange{Offset: off, Count: int64(len(p))}
+		var resp *http.Response
+		download, err := a.blob(name).DownloadStream(policy.WithCaptureResponse(ctx, &resp),
+			&blob.DownloadStreamOptions{Range: wanted})
+		if err != nil {
+			return err
+		}
+		defer func() { _ = download.Body.Close() }() // only read
+
+		if size := resp.ContentLength; size < 0 || size > wanted.Count || !beginsAt(resp.Header, off) {
+			return refusal{status: resp.StatusCode, message: "the server ignores ranges"}
+		}
+		n, err = io.ReadFull(download.Body, p[:resp.ContentLength])
+		if err != nil {
+			return fmt.Errorf("at byte %d: %w", off+int64(n), err)
+		}
+		return nil
 	})
 	if refusalOf(err).status == http.StatusRequestedRangeNotSatisfiable {
 		return 0, nil // the object ends at or before off
@@ -210,26 +211,29 @@ func (a *azureBucket) ReadAt(ctx context.Context, name string, p []byte, off int
 
 // Put implements bucket.Bucket.
 func (a *azureBucket) Put(ctx context.Context, name string, data []byte) error {
-	return a.put(ctx, name, data, map[string]string{})
+	return a.put(ctx, name, data, nil)
 }
 
 // PutIfAbsent implements bucket.Bucket.
 func (a *azureBucket) PutIfAbsent(ctx context.Context, name string, data []byte) error {
-	return a.put(ctx, name, data, map[string]string{"If-None-Match": "*"})
+	return a.put(ctx, name, data, new(azcore.ETagAny))
 }
 
-func (a *azureBucket) put(ctx context.Context, name string, data []byte, header map[string]string) error {
+func (a *azureBucket) put(ctx context.Context, name string, data []byte, ifNoneMatch *azcore.ETag) error {
 	if err := bucket.CheckPut(name, data); err != nil {
 		return opError("write", a, name, err)
 	}
-	header["X-Ms-Blob-Type"], header["Content-Md5"] = "BlockBlob", contentMD5(data)
-	return opError("write", a, name,
-		a.do(ctx, azureRequest{method: http.MethodPut, name: name, header: header, body: data}))
-}
-
-func contentMD5(data []byte) string {
 	sum := md5.Sum(data)
-	return base64.StdEncoding.EncodeToString(sum[:])
+	options := &blockblob.UploadOptions{
+		TransactionalValidation: blob.TransferValidationTypeMD5(sum[:]),
+		AccessConditions: &blob.AccessConditions{
+			ModifiedAccessConditions: &blob.ModifiedAccessConditions{IfNoneMatch: ifNoneMatch},
+		},
+	}
+	return opError("write", a, name, a.do(ctx, func() error {
+		_, err := a.blob(name).Upload(ctx, streaming.NopCloser(bytes.NewReader(data)), options)
+		return err
+	}))
 }
 
 // Copy implements bucket.Bucket.
@@ -244,15 +248,17 @@ func (a *azureBucket) Copy(ctx context.Context, from, to string) error {
 	if a.cannotCopy.Load() {
 		return copyBytes(ctx, a, from, to)
 	}
-	source, empty := a.urlOf(from), false
-	source.RawQuery = a.login.readerSAS(a.container + "/" + a.prefix + from).Encode()
-	err := a.do(ctx, azureRequest{
-		method: http.MethodPut, name: to,
-		header: map[string]string{"X-Ms-Blob-Type": "BlockBlob", copySource: source.String()},
-		read: func(resp *http.Response) error {
-			empty = resp.Header.Get("Content-Md5") == contentMD5(nil) // an emulator may ignore the source
-			return nil
-		},
+	empty, sumOfNothing := false, md5.Sum(nil)
+	err := a.do(ctx, func() error {
+		signature, signErr := a.login.readerSAS(a.container, a.prefix+from)
+		bearer, tokenErr := a.login.bearer(ctx)
+		if err := cmp.Or(signErr, tokenErr); err != nil {
+			return err
+		}
+		made, err := a.blob(to).UploadBlobFromURL(ctx, a.blob(from).URL()+signature,
+			&blockblob.UploadBlobFromURLOptions{CopySourceAuthorization: bearer})
+		empty = bytes.Equal(made.ContentMD5, sumOfNothing[:]) // an emulator may ignore the source
+		return err
 	})
 	if !empty && (refusalOf(err).status == 0 || isBusy(err)) {
 		return opError("copy", a, from, err)
@@ -269,9 +275,10 @@ func (a *azureBucket) Delete(ctx context.Context, name string) error {
 	if err := bucket.CheckName(name); err != nil {
 		return opError("delete", a, name, err)
 	}
-	err := a.do(ctx, azureRequest{
-		method: http.MethodDelete, name: name,
-		header: map[string]string{"X-Ms-Delete-Snapshots": "include"}, // otherwise a snapshot forbids it
+	err := a.do(ctx, func() error {
+		// A snapshot of the blob would forbid the deletion.
+		_, err := a.blob(name).Delete(ctx, &blob.DeleteOptions{DeleteSnapshots: new(blob.DeleteSnapshotsOptionTypeInclude)})
+		return err
 	})
 	if errors.Is(err, bucket.ErrNotFound) {
 		return nil
@@ -279,34 +286,22 @@ func (a *azureBucket) Delete(ctx context.Context, name string) error {
 	return opError("delete", a, name, err)
 }
 
-// azurePage is a page of a listing.
-type azurePage struct {
-	XMLName xml.Name `xml:"EnumerationResults"`
-	Blobs   []struct {
-		Name     string
-		Size     int64  `xml:"Properties>Content-Length"`
-		Modified string `xml:"Properties>Last-Modified"`
-		// Only an account with a hierarchical namespace names the type.
-		Type string `xml:"Properties>ResourceType"`
-		Tier string `xml:"Properties>AccessTier"`
-	} `xml:"Blobs>Blob"`
-	Dirs       []string `xml:"Blobs>BlobPrefix>Name"`
-	NextMarker string
-}
-
 // List implements bucket.Bucket.
 func (a *azureBucket) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
-	return a.pages(ctx, dir, url.Values{}, func(page *azurePage) error {
-		for _, b := range page.Blobs {
-			name := strings.TrimPrefix(b.Name, a.prefix)
-			if bucket.CheckName(name) != nil || b.Type == "directory" {
+	return a.pages(ctx, dir, "", func(page *container.BlobHierarchyListSegment) error {
+		for _, b := range page.BlobItems {
+			name, about := strings.TrimPrefix(valueOf(b.Name), a.prefix), valueOf(b.Properties)
+			// Only an account with a hierarchical namespace has directories.
+			if bucket.CheckName(name) != nil || valueOf(about.ResourceType) == "directory" {
 				continue // no object of this package
 			}
-			modified, err := http.ParseTime(b.Modified)
-			if err != nil {
-				return opError("list", a, name, err)
+			if about.LastModified == nil || about.ContentLength == nil {
+				return opError("list", a, name, errors.New(notAzure))
 			}
-			err = fn(bucket.Object{Name: name, Size: b.Size, Modified: modified, Archived: b.Tier == "Archive"})
+			err := fn(bucket.Object{
+				Name: name, Size: *about.ContentLength, Modified: about.LastModified.UTC(),
+				Archived: valueOf(about.AccessTier) == blob.AccessTierArchive,
+			})
 			if err != nil {
 				return err
 			}
@@ -318,9 +313,10 @@ func (a *azureBucket) List(ctx context.Context, dir string, fn func(bucket.Objec
 // Dirs implements bucket.Bucket.
 func (a *azureBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	dirs := map[string]bool{}
-	err := a.pages(ctx, dir, url.Values{"delimiter": {"/"}}, func(page *azurePage) error {
-		for _, name := range page.Dirs {
-			if sub := strings.TrimSuffix(strings.TrimPrefix(name, a.prefix+dir), "/"); bucket.CheckName(sub) == nil {
+	err := a.pages(ctx, dir, "/", func(page *container.BlobHierarchyListSegment) error {
+		for _, found := range page.BlobPrefixes {
+			sub := strings.TrimSuffix(strings.TrimPrefix(valueOf(found.Name), a.prefix+dir), "/")
+			if bucket.CheckName(sub) == nil {
 				dirs[sub] = true
 			}
 		}
@@ -333,26 +329,52 @@ func (a *azureBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 }
 
 // pages calls fn for each page of a listing. A page may be empty although others follow.
-func (a *azureBucket) pages(ctx context.Context, dir string, query url.Values, fn func(*azurePage) error) error {
+func (a *azureBucket) pages(
+	ctx context.Context, dir, delimiter string, fn func(*container.BlobHierarchyListSegment) error,
+) error {
 	if err := bucket.CheckDir(dir); err != nil {
 		return opError("list", a, dir, err)
 	}
-	maps.Copy(query, url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {strconv.Itoa(bucket.PageObjects)}})
-	if a.prefix+dir != "" {
-		query.Set("prefix", a.prefix+dir)
-	}
-	for {
-		var page *azurePage
-		err := a.do(ctx, azureRequest{method: http.MethodGet, query: query, read: func(resp *http.Response) error {
-			page = &azurePage{}
-			return xml.NewDecoder(io.LimitReader(resp.Body, maxPageBytes)).Decode(page)
-		}})
+	for marker := (*string)(nil); ; {
+		var page *container.BlobHierarchyListSegment
+		err := a.do(ctx, func() (err error) {
+			var next *string
+			page, next, err = a.page(ctx, a.prefix+dir, delimiter, marker)
+			if err == nil {
+				marker = next
+			}
+			return err
+		})
 		if err != nil {
 			return opError("list", a, dir, err)
 		}
-		if err := fn(page); err != nil || page.NextMarker == "" {
+		if page == nil { // the SDK takes any XML, and an empty body, for a listing
+			return opError("list", a, dir, errors.New(notAzure))
+		}
+		if err := fn(page); err != nil || valueOf(marker) == "" {
 			return err
 		}
-		query.Set("marker", page.NextMarker)
 	}
 }
+
+// page returns one page and the marker of the next one. It makes a new pager, because one that has failed stays so.
+func (a *azureBucket) page(
+	ctx context.Context, prefix, delimiter string, marker *string,
+) (*container.BlobHierarchyListSegment, *string, error) {
+	size := new(int32(bucket.PageObjects))
+	if delimiter != "" {
+		options := &container.ListBlobsHierarchyOptions{Prefix: &prefix, Marker: marker, MaxResults: size}
+		resp, err := a.client.NewListBlobsHierarchyPager(delimiter, options).NextPage(ctx)
+		return resp.Segment, resp.NextMarker, err
+	}
+
+	options := &container.ListBlobsFlatOptions{Prefix: &prefix, Marker: marker, MaxResults: size}
+	resp, err := a.client.NewListBlobsFlatPager(options).NextPage(ctx)
+	if resp.Segment == nil {
+		return nil, nil, err
+	}
+	return &container.BlobHierarchyListSegment{BlobItems: resp.Segment.BlobItems}, resp.NextMarker, err
+}
+
+// valueOf returns a field of a response, or its zero value if the server has left it out.
+func valueOf[T any](field *T) T { return *cmp.Or(field, new(T)) }

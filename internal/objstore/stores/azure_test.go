@@ -57,6 +57,10 @@ func (s blobs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = s.Put(ctx, name, body)
 	}
 	switch {
+	case err == nil && r.Method == http.MethodPut:
+		w.WriteHeader(http.StatusCreated)
+	case err == nil && r.Method == http.MethodDelete:
+		w.WriteHeader(http.StatusAccepted)
 	case errors.Is(err, bucket.ErrNotFound):
 		refuseBlob(w, http.StatusNotFound, "BlobNotFound")
 	case errors.Is(err, bucket.ErrExists):
@@ -205,6 +209,50 @@ func TestAzureForeignAnswers(t *testing.T) {
 	})
 }
 
+// The SDK adds no try, follows no redirect, and puts neither the SAS nor a response into an error.
+func TestAzureSendsOnlyOurTries(t *testing.T) {
+	t.Setenv("AZURE_STORAGE_SAS_TOKEN", "sv=1&sig=hunter2")
+	for status, want := range map[int]int{stores.StatusNoAnswer: 3, 307: 1, 401: 1, 203: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			requests := 0
+			b := onAzure(t, func(w http.ResponseWriter, r *http.Request) {
+				requests++
+				if r.URL.Host != "127.0.0.1:1" || r.Header.Get("X-Ms-Version") != "2021-08-06" {
+					t.Errorf("%s, %v", r.URL, r.Header)
+				}
+				w.Header().Set("X-Ms-Request-Id", "1")
+				w.Header().Set("Location", "https://127.0.0.1:2/")
+				w.WriteHeader(status)
+				_, _ = io.WriteString(w, r.URL.String())
+			})
+			if err := b.Put(t.Context(), "a", nil); err == nil || requests != want {
+				t.Errorf("status %d: %v after %d requests", status, err, requests)
+			}
+			everyCall(t.Context(), b, func(err error) {
+				if err == nil || strings.Contains(err.Error(), "hunter2") {
+					t.Errorf("status %d: %v", status, err)
+				}
+			})
+		})
+	}
+}
+
+// A listing that is empty by mistake would make objects seem lost.
+func TestAzureForeignListings(t *testing.T) {
+	for _, body := range []string{
+		"", "<html></html>", "<EnumerationResults><Blobs><Blob><Name>p/a</Name></Blob></Blobs></EnumerationResults>",
+		"<EnumerationResults><Blobs/>" + strings.Repeat(" ", 16<<20) + "</EnumerationResults>",
+	} {
+		b := onAzure(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Ms-Request-Id", "1")
+			_, _ = io.WriteString(w, body)
+		})
+		if b.List(t.Context(), "", func(bucket.Object) error { return nil }) == nil {
+			t.Errorf("%.40q is a listing", body)
+		}
+	}
+}
+
 func TestAzureStalls(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_SAS_TOKEN", "sv=1&sig=hunter2")
 	synctest.Test(t, func(t *testing.T) {
@@ -236,6 +284,7 @@ func TestAzureCopies(t *testing.T) {
 		"ignores the source": {func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Ms-Request-Id", "1")
 			w.Header().Set("Content-Md5", "1B2M2Y8AsgTpgAmY7PhCfg==")
+			w.WriteHeader(http.StatusCreated)
 		}, 2, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -351,6 +400,7 @@ func TestAzureCredentials(t *testing.T) {
 						return
 					}
 					w.Header().Set("X-Ms-Request-Id", "1")
+					w.WriteHeader(http.StatusCreated)
 					got = fmt.Sprint(r.URL, " ", r.Header.Get("Authorization"), " ", r.Header.Get("X-Ms-Copy-Source"),
 						" ", r.Header.Get("X-Ms-Copy-Source-Authorization"))
 				})))
@@ -366,7 +416,7 @@ func TestAzureSharedKey(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_KEY", "a2V5")
 	synctest.Test(t, func(t *testing.T) {
 		_ = onAzure(t, func(_ http.ResponseWriter, r *http.Request) {
-			const want = "SharedKey account:8lkScBoT41A5Eg15LBbO97DaBS51VrpOmpPLMGNN0Nc="
+			const want = "SharedKey account:te+91wm9G0h1ynyDdDEsGnX5vF0vLBC7hYe92lJHxN0="
 			if got := r.Header.Get("Authorization"); got != want {
 				t.Error(got)
 			}
@@ -387,6 +437,7 @@ func TestAzureTokenIsRenewed(t *testing.T) {
 				return
 			}
 			w.Header().Set("X-Ms-Request-Id", "1")
+			w.WriteHeader(http.StatusCreated)
 			got = r.Header.Get("Authorization")
 		})
 		for i, want := range []string{"0", "0", "0", "2", "2"} {

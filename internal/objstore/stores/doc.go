@@ -47,9 +47,8 @@
 // Tokens come from azidentity, because no emulator could check requests of our own. The environment chooses one of its
 // credentials. Its default chain is not used: it probes the metadata address, and runs other programs.
 //
-// This package sends the five requests for blobs with net/http. azblob 1.8.4 always links Apache Arrow, which adds
-// 4.1 MB to the program and 40 s of processor time to a cold build. Tries, stalls and errors would still need code
-// here. Azurite, Microsoft's emulator, checks the requests and their signatures: 'make compat WHAT=azure'.
+// azblob builds and signs the requests for blobs. Its retries are off, and it sends only through this package's
+// transport, which follows no redirect. Azurite, Microsoft's emulator, checks the result: 'make compat WHAT=azure'.
 //
 // # Credentials
 //

@@ -27,6 +27,12 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}
+	// A server gets the names of headers in their canonical form.
+	sent := r.Header
+	r.Header = http.Header{}
+	for name, values := range sent {
+		r.Header[http.CanonicalHeaderKey(name)] = values
+	}
 	w := httptest.NewRecorder()
 	d.ServeHTTP(w, r)
 	if w.Code == StatusNoAnswer {

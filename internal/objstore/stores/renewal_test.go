@@ -68,6 +68,7 @@ func (s *identityService) answer(w http.ResponseWriter, r *http.Request) (status
 	case r.URL.Host != identityHost:
 		w.Header().Set("X-Ms-Request-Id", "1")
 		s.authorization = r.Header.Get("Authorization")
+		confirmWrite(w, r)
 	case strings.HasSuffix(r.URL.Path, "openid-configuration"):
 		identities(w, r)
 	case s.status == statusNonsense:
@@ -258,11 +259,19 @@ func TestCallsDoNotWaitBeyondTheirContext(t *testing.T) {
 	})
 }
 
+// confirmWrite sends the status that Azure has for a write. That of S3 is the default.
+func confirmWrite(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("X-Ms-Blob-Type") != "" {
+		w.WriteHeader(http.StatusCreated)
+	}
+}
+
 // A private CA is trusted only if the store's environment variable names it.
 func TestCABundles(t *testing.T) {
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Ms-Request-Id", "1")
 		w.Header().Set("Connection", "close")
+		confirmWrite(w, r)
 	}))
 	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 	srv.StartTLS()

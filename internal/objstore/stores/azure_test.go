@@ -237,7 +237,7 @@ func TestAzureSendsOnlyOurTries(t *testing.T) {
 	}
 }
 
-// A listing that is empty by mistake would make objects seem lost.
+// A response that counted as an empty listing would make objects seem lost.
 func TestAzureForeignListings(t *testing.T) {
 	for _, body := range []string{
 		"", "<html></html>", "<EnumerationResults><Blobs><Blob><Name>p/a</Name></Blob></Blobs></EnumerationResults>",

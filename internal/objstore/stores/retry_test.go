@@ -144,7 +144,8 @@ func TestAzureDirectoriesAreNoObjects(t *testing.T) {
 	b := onAzure(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Ms-Request-Id", "1")
 		entry := "<Blob><Name>p/%s</Name><Properties><ResourceType>%s</ResourceType><Last-Modified>" +
-			time.Now().UTC().Format(http.TimeFormat) + "</Last-Modified><Content-Length>0</Content-Length></Properties></Blob>"
+			time.Now().UTC().Format(http.TimeFormat) + "</Last-Modified>" +
+			"<Content-Length>0</Content-Length></Properties></Blob>"
 		_, _ = fmt.Fprintf(w, "<EnumerationResults><Blobs>"+entry+entry+"</Blobs></EnumerationResults>",
 			"a", "directory", "a/b", "file")
 	})

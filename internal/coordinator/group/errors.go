@@ -32,8 +32,6 @@ var (
 	errUnknownPartition     = kerr.UnknownTopicOrPartition.Code
 	errProducerEpoch        = kerr.InvalidProducerEpoch.Code
 	errProtected            = kerr.PolicyViolation.Code
-	errChanged              = kerr.InvalidUpdateVersion.Code
-	errUnsupportedVersion   = kerr.UnsupportedVersion.Code
 	errUnstable             = kerr.UnstableOffsetCommit.Code
 )
 

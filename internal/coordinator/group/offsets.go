@@ -25,7 +25,6 @@ type offsetRequests struct {
 	readMetadata func(context.Context) error
 	// noteWrites has the groups with a change of their notes on its way. The value is closed when that has ended.
 	noteWrites sync.Map
-	legacy     legacyRedrives
 }
 
 // committer proposes the offsets that clients commit.
@@ -45,17 +44,10 @@ func (c *offsetRequests) Commit(
 		if code == 0 {
 			accepted, code = c.toCommit(req)
 		}
-		answer := func(code int16) { reply(c.commitResponse(req, code)) }
-		switch {
-		case code != 0:
-		case IsNotesProbe(req):
-			code = c.answerProbe(req)
-		case isConditional(req):
-			c.commitIfUnchanged(req, accepted, answer)
-			return
-		case c.live.changesNotes(req.Group, accepted) && !c.acceptsPlainCommit(req):
+		if code == 0 && c.live.changesNotes(req.Group, accepted) {
 			code = errProtected
 		}
+		answer := func(code int16) { reply(c.commitResponse(req, code)) }
 		e := &txnCommit{generation: req.Generation, group: req.Group, offsets: accepted}
 		encode := func() []byte { return c.live.bound(req.Group, accepted, c.live.commitEntry(req.MemberID, e)) }
 		c.commit(code, accepted, encode, answer)

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"testing"
@@ -115,12 +114,12 @@ func TestRefusedChangesOfNotes(t *testing.T) {
 	})
 }
 
-// legacyCommit sends a commit as the commands of 0.6.1 and 0.7 do.
-func (s *scene) legacyCommit(member string, partition int32, offset int64) int16 {
+// commitNote tries to write a note with an ordinary commit.
+func (s *scene) commitNote() int16 {
 	req := &kmsg.OffsetCommitRequest{
-		Version: 9, Group: notesGroup, Generation: -1, MemberID: member,
+		Version: 9, Group: notesGroup, Generation: -1,
 		Topics: []kmsg.OffsetCommitRequestTopic{{
-			Topic: "dlq.g", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: offset}},
+			Topic: "dlq.g", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}},
 		}},
 	}
 	a := newAnswer[*kmsg.OffsetCommitResponse](s.t)
@@ -128,43 +127,9 @@ func (s *scene) legacyCommit(member string, partition int32, offset int64) int16
 	return commitCode(a)
 }
 
-// ifOffsetIs returns the member id with which 0.7 replaces one offset without metadata.
-func ifOffsetIs(offset int64) string {
-	return fmt.Sprintf("chronik-if:%x", sha256.Sum256(fmt.Appendf(make([]byte, sha256.Size), "%d ", offset)))
-}
-
-func TestOlderRedrivesBeforeVersion15(t *testing.T) {
+func TestCommitDoesNotChangeNotes(t *testing.T) {
 	runNotesScene(t, func(s *scene) {
-		s.cluster.olders.Store(true)
-		s.wantCode(s.legacyCommit("", 0, 1), nil)
-		s.wantCode(s.legacyCommit("", -1, 0), kerr.UnknownTopicOrPartition)
-		s.wantCode(s.legacyCommit(ifOffsetIs(-1), 0, 9), kerr.InvalidUpdateVersion)
-		s.wantCode(s.legacyCommit(ifOffsetIs(1), 0, 2), nil)
-
-		testkit.Must(s.c.DismissDeadLetters(s.t.Context(), notesGroup, s.marks(3)))
-		s.wantCode(s.legacyCommit(ifOffsetIs(2), 0, 9), kerr.InvalidUpdateVersion)
-		s.expectStored("[dlq.g 2 1+1;0;0;3+1]")
-	})
-}
-
-func TestOlderRedrivesFromVersion15On(t *testing.T) {
-	runNotesScene(t, func(s *scene) {
-		s.wantCode(s.legacyCommit("", -1, 0), kerr.UnsupportedVersion)
-		s.wantCode(s.legacyCommit(ifOffsetIs(-1), 0, 1), kerr.UnsupportedVersion)
-		s.wantCode(s.legacyCommit("", 0, 1), kerr.PolicyViolation)
+		s.wantCode(s.commitNote(), kerr.PolicyViolation)
 		s.expectStored("")
-	})
-}
-
-// A command of 0.6.1 has sent its records before it commits.
-func TestRedriveOfRelease061OutlastsTheFinalization(t *testing.T) {
-	runNotesScene(t, func(s *scene) {
-		s.cluster.olders.Store(true)
-		s.wantCode(s.legacyCommit("", -1, 0), kerr.UnknownTopicOrPartition)
-		s.cluster.olders.Store(false)
-		s.wantCode(s.legacyCommit("", 0, 1), nil)
-
-		time.Sleep(legacyRedriveLasts + time.Second)
-		s.wantCode(s.legacyCommit("", 0, 2), kerr.PolicyViolation)
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -39,7 +38,7 @@ func offsetCommit(
 	if err == nil {
 		known, refused = h.committable(r, req)
 	}
-	if err == nil && req.Generation < 0 && !h.isExemptFromLimit(r.Client(), req.Group) {
+	if err == nil && req.Generation < 0 && !h.administersCluster(r.Client()) {
 		err = h.limits.admitCommit(ctx, r, c, known)
 	}
 	if err != nil {
@@ -49,7 +48,7 @@ func offsetCommit(
 	}
 	h.noteCommit(r, known)
 	c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) {
-		if req.Generation < 0 && r.ClientID == commandLineID && !group.IsNotesProbe(known) {
+		if req.Generation < 0 && r.ClientID == commandLineID {
 			h.auditReset(r, known, resp)
 		}
 		if req.Generation < 0 { // it is not from a member
@@ -71,15 +70,14 @@ func offsetCommit(
 // that assigns partitions to itself, which would flood the audit log. It gives no permission.
 const commandLineID = "chronik-cli"
 
-// isExemptFromLimit reports whether a commit may create a group beyond the limits of groups.
-func (h *groupRequests) isExemptFromLimit(c *acl.Client, id string) bool {
-	// A command of release 0.6.1 commits its notes after it has sent the records, so a refusal would double these.
-	queue, isNotes := strings.CutSuffix(id, redrivenotes.Suffix)
-	if isNotes && h.cluster.Image().GroupSettings(queue).DeadLetterTopic != "" {
-		return true
+// checkCommitPartition refuses a partition that t does not have. With the partition -1, commands before 0.8 ask whether
+// they may write a redrive state. The usual error would let them go on, and send their records again in each run.
+func checkCommitPartition(group string, t *metadata.Topic, partition int32) error {
+	if partition == -1 && strings.HasSuffix(group, redrivenotes.Suffix) {
+		return kerr.UnsupportedVersion
 	}
-
-	return h.administersCluster(c)
+	_, err := findPartition(t, partition)
+	return err
 }
 
 // administersCluster reports whether a client is an operator, whose resets no limit of groups refuses. Without ACLs,
@@ -148,8 +146,8 @@ func (h *groupRequests) committable(
 		rt.Partitions = make([]kmsg.OffsetCommitRequestTopicPartition, 0, len(all))
 		for j := range all {
 			perr := err
-			if err == nil && !group.IsNotesProbe(req) { // the coordinator answers a probe
-				_, perr = findPartition(t, all[j].Partition)
+			if err == nil {
+				perr = checkCommitPartition(req.Group, t, all[j].Partition)
 			}
 			if k := lookupError(perr); k != nil {
 				at.partition = all[j].Partition

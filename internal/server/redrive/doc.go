@@ -22,7 +22,7 @@
 //     the share group reads, and that the user may read and write.
 //   - A run begins a change only in a turn. So it stops after one batch if its client is gone.
 //   - A run is only in memory, and may be lost at any moment. The notes and the tickets have all that the next run
-//     needs, also one of release 0.7. Runs may overlap, even on two nodes, because they meet only in these.
+//     needs. Runs may overlap, even on two nodes, because they meet only in these.
 //   - A request takes at most turnTimeout, and returns at most maxResults. A node has at most maxRuns, each with at
 //     most operate.MaxDeadLetters records and one batch. It drops a run after idleTimeout without a request.
 //

@@ -13,7 +13,6 @@
 // # Rules
 //
 //   - N1: A note never expires, and only the typed methods of the coordinator change it. It is deleted with its topic.
-//     Until the cluster version has feature.CoordinatorRedrive, the commits of older commands change it, too.
 //   - N2: A change is computed from the state that it replaces. The coordinator has one such entry of a group on its
 //     way, and appends it only in the term in which it has compared the state.
 //   - N3: Before records are sent to a partition, a ticket with a new producer id is stored beside the notes. Each run

@@ -53,7 +53,7 @@ func TestFinalStepsAskAtATerminal(t *testing.T) {
 
 func TestPartitionsAndNodesAskAtATerminal(t *testing.T) {
 	o := newOperator(t)
-	o.answering("no", "cluster remove-node 1", 1)
+	o.answering("no", "cluster decommission 1", 1)
 	o.answering("no", "topic alter orders --partitions 3", 1)
 	o.answering("no", "topic alter orders --partitions 3 --yes", 0)
 }

@@ -1,7 +1,7 @@
 // Package cli is the command line. It has the root command, the examples, the completion and the reference. Each noun
 // has a package below it, and most commands have a file there: 'chronik group reset' is in group/reset.go.
 //
-// Three files have tables for the whole tree: names.go has renamed and hidden commands, help.go the groups of the help,
+// Three files have tables for the whole tree: names.go has aliases and hidden commands, help.go the groups of the help,
 // and habits.go the hints for the flags and commands of other tools.
 //
 //	topic, group, txn, schema, mirror              the commands with these names

@@ -120,10 +120,33 @@ func TestBackupsAcceptTheListedID(t *testing.T) {
 	o.shows("topic delete orders")
 	for _, command := range []string{
 		"backup list", "backup verify", "backup restore --dry-run", "backup forget --dry-run",
-		"snapshot forget --dry-run", "topic restore --dry-run",
+		"backup restore --tiered --dry-run",
 	} {
 		if out := o.shows(command + " " + topics[len(topics)-1].ID); !strings.Contains(out, "orders") {
 			t.Errorf("%s: %s", command, out)
 		}
+	}
+}
+
+func TestTieredRestore(t *testing.T) {
+	t.Parallel()
+	o := &operator{t: t}
+	o.kafka, o.admin = startNodeWith(t, map[string]string{"object_store.url": "file://" + t.TempDir()})
+	o.shows("health --wait 30s")
+	o.shows("topic create prices --config cleanup.policy=compact")
+	o.shows("topic create orders --partitions 1 --config retention.ms=7d")
+	o.produces("orders", "a\nb\n")
+	o.shows("group reset billing --topic orders --to 1 --create")
+	o.await("a backup", func() bool { _, code := o.run("backup now", ""); return code == 0 })
+	o.shows("topic delete orders")
+
+	o.shows("backup restore orders --tiered", "stay in the object store", "is complete",
+		"chronik topic alter orders --delete-config retention.bytes --config retention.ms=604800000")
+	o.shows("topic describe orders", "remote.storage.enable=true")
+	o.shows("consume orders --group billing --max 1 --format %o=%v", "1=b")
+
+	o.refuses("backup restore prices --tiered --as old-prices")
+	if topics := o.shows("topic list"); strings.Contains(topics, "old-prices") {
+		t.Errorf("the refused restore has created a topic:\n%s", topics)
 	}
 }

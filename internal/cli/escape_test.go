@@ -61,7 +61,7 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 		"group reset NAME --topic orders --to earliest", "group reset NAME-idle --topic orders --dry-run --to earliest",
 		"group skip NAME-idle --topic orders --partition 0 --dry-run", "group delete NAME",
 		"group delete NAME-idle --dry-run", "txn list", "txn describe NAME", "topic describe orders",
-		"clients -o wide", "clients --details", "acl add --user anna --group NAME --operation Read" + local,
+		"clients -o wide", "clients --details", "acl create --user anna --group NAME --operation Read" + local,
 		"acl explain --user anna --group NAME --operation Read" + local, "txn abort NAME",
 	} {
 		out, errs := o.runWithName(line)
@@ -70,7 +70,7 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 			t.Errorf("%s lacks the name: %q", line, out+errs)
 		}
 	}
-	o.shows("acl add --user anna --group a\u202eb --operation Read"+local, `a\u202eb`)
+	o.shows("acl create --user anna --group a\u202eb --operation Read"+local, `a\u202eb`)
 	o.shows("acl list"+local, `a\u202eb`)
 	metrics := o.metrics()
 	checkEscaped(t, "/metrics", metrics)

@@ -88,6 +88,7 @@ chronik backup list orders --from file:///backup/chronik
 chronik backup now orders
 chronik backup restore orders --as orders-restored --dry-run
 chronik backup restore orders --at 'yesterday 14:45' --as orders-1445
+chronik backup restore orders --tiered
 chronik backup restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run
 chronik backup verify
 chronik backup verify orders --all
@@ -95,11 +96,9 @@ chronik backup forget orders --dry-run
 chronik backup forget --cluster 3fJk2mQ0TZ6x1bV9cLr8Aw
 chronik snapshot create orders
 chronik snapshot list orders
-chronik snapshot forget orders
 chronik backup drill
 chronik backup drill --at 14:45 --keep
 chronik snapshot describe orders-0 --from file:///backup/chronik
-chronik snapshot verify --from file:///backup/chronik
 chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0
 chronik cluster rebalance --dry-run
 chronik cluster settings
@@ -138,10 +137,6 @@ chronik cluster confirm restored
 chronik cluster upgrade hold
 chronik cluster upgrade status
 chronik cluster upgrade finalize --dry-run
-chronik restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run
-chronik topic restore orders --at last --as orders-restored --dry-run
-chronik topic restore orders --at last
-chronik topic restore orders --at '2026-12-22 14:29' --as orders-1429
 chronik config print --set log.level=debug
 chronik config check --data-dir data/new
 chronik config reference

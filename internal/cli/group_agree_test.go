@@ -83,5 +83,5 @@ func (o *operator) withACLs() (allow func(right string)) {
 	testkit.NoErr(o.t, local.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 		return cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on")
 	}))
-	return func(right string) { o.shows("acl add --user ANONYMOUS --local " + dir + " --operation " + right) }
+	return func(right string) { o.shows("acl create --user ANONYMOUS --local " + dir + " --operation " + right) }
 }

@@ -40,9 +40,9 @@ func withStalePrices(t *testing.T) *operator {
 
 func TestRetryKeepsNewerValues(t *testing.T) {
 	o := withStalePrices(t)
-	o.refuses("group retry jobs --all --dry-run")
-	o.refuses("group retry jobs --all")
-	o.says("group retry jobs 0:2 --again") // its own copy is no newer value
+	o.refuses("group redrive jobs --all --dry-run")
+	o.refuses("group redrive jobs --all")
+	o.says("group redrive jobs 0:2 --again") // its own copy is no newer value
 
 	var done adminapi.Retried
 	o.post("/v1/groups/retry?group=jobs&id=0:0", &done)
@@ -54,9 +54,9 @@ func TestRetryKeepsNewerValues(t *testing.T) {
 	// Compaction removes the job of ada, and may remove its tombstone later.
 	o.shows("topic alter prices --config min.compaction.lag.ms=0")
 	o.shows("topic compact prices --wait")
-	o.refuses("group retry jobs 0:1")
+	o.refuses("group redrive jobs 0:1")
 
-	o.says("group retry jobs 0:1 --overwrite")
+	o.says("group redrive jobs 0:1 --overwrite")
 	o.post("/v1/groups/retry?group=jobs&id=0:0&overwrite=true", &done)
 	if got := o.waiting(); got != "" {
 		t.Errorf("these wait: %s", got)
@@ -71,9 +71,9 @@ func TestRetryKeepsNewerValuesIfCompactionIsUnknown(t *testing.T) {
 	allow("read --group jobs.retried --topic dlq.jobs")
 	allow("read --topic prices")
 	allow("write --topic prices")
-	o.refuses("group retry jobs 0:0")
-	o.says("group retry jobs 0:2") // its key has no newer value
-	o.says("group retry jobs 0:0 --overwrite")
+	o.refuses("group redrive jobs 0:0")
+	o.says("group redrive jobs 0:2") // its key has no newer value
+	o.says("group redrive jobs 0:0 --overwrite")
 }
 
 func TestSendAgainWarnsOfNewerValues(t *testing.T) {

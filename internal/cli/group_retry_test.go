@@ -35,7 +35,7 @@ func TestGroupWithoutDeadLetterTopic(t *testing.T) {
 	o := newOperator(t)
 	o.shows("group reset jobs --topic orders --create --share --to earliest")
 	o.refuses("group dead-letters jobs")
-	o.refuses("group retry jobs --all")
+	o.refuses("group redrive jobs --all")
 }
 
 // work takes n jobs of the group jobs, and gives each the same answer.
@@ -103,13 +103,13 @@ func TestRetry(t *testing.T) {
 	o.awaitText("group dead-letters jobs", "0:5 waiting")
 	o.shows("group dead-letters jobs", "orders 0 1 rejected 1 b\n", `\x1b[2J\x1b[2J`)
 
-	o.says("group retry jobs --all --dry-run")
-	o.says("group retry jobs --all --topic orders")
+	o.says("group redrive jobs --all --dry-run")
+	o.says("group redrive jobs --all --topic orders")
 	o.refuses("group describe jobs.retried", "GROUP_ID_NOT_FOUND")
-	o.refuses("group retry jobs 0:1,0:2")
-	o.refuses("group retry jobs 0:1 0:9")
-	o.misused("group retry jobs")
-	o.says("group retry jobs 0:5 0:1 0:1")
+	o.refuses("group redrive jobs 0:1,0:2")
+	o.refuses("group redrive jobs 0:1 0:9")
+	o.misused("group redrive jobs")
+	o.says("group redrive jobs 0:5 0:1 0:1")
 	o.says("group dismiss jobs 0:3")
 	if got := o.waiting(); got != "0:0 0:2 0:4" {
 		t.Errorf("these wait: %s", got)
@@ -129,9 +129,9 @@ func TestRetry(t *testing.T) {
 		t.Errorf("the job has %d bytes and the headers %s", len(jobs[1].Value), jobs[1].Headers)
 	}
 
-	o.refuses("group retry jobs 0:1", "--again")
-	o.refuses("group retry jobs 0:3")
-	o.says("group retry jobs 0:1 --again")
+	o.refuses("group redrive jobs 0:1", "--again")
+	o.refuses("group redrive jobs 0:3")
+	o.says("group redrive jobs 0:1 --again")
 	var done adminapi.Retried
 	if status := o.post("/v1/groups/retry?group=jobs", nil); status != http.StatusBadRequest {
 		t.Errorf("without dead-letter records: status %d", status)
@@ -140,9 +140,9 @@ func TestRetry(t *testing.T) {
 	if len(done.Records) != 3 || done.Records[2].NewOffset != 11 || o.waiting() != "" {
 		t.Errorf("the rest: %+v", done)
 	}
-	o.says("group retry jobs --all")
+	o.says("group redrive jobs --all")
 	o.shows("group dead-letters jobs --handled", "STATE WRITTEN", "0:2 retried", "0:3 dismissed", "0:4 retried")
-	o.shows("group retry jobs 0:3 --again")
+	o.shows("group redrive jobs 0:3 --again")
 	o.shows("group dead-letters jobs --handled", "0:3 retried")
 	if out := o.shows("group describe jobs.retried", "dlq.jobs 0 6 6 0"); strings.Contains(out, "orders") {
 		t.Error(out)
@@ -161,7 +161,7 @@ func TestCommandsNameBlockedDeadLetters(t *testing.T) {
 	})
 	o.saysOf("group describe jobs", "dlq.plain")
 	o.says("group dead-letters jobs", "'chronik topic alter dlq.plain")
-	o.says("group retry jobs --all")
+	o.says("group redrive jobs --all")
 	o.awaitNoMembers("jobs")
 	o.refuses("group delete jobs", "dlq.plain")
 	o.refuses("group delete jobs --force", "--delete-config")
@@ -181,7 +181,7 @@ func TestRetryOfUnusualDeadLetters(t *testing.T) {
 	if got := o.waiting(); got != "0:0 0:4 0:5 0:6" {
 		t.Errorf("these wait: %s", got)
 	}
-	o.refuses("group retry jobs --all")
+	o.refuses("group redrive jobs --all")
 	if got := o.waiting(); got != "0:5 0:6" {
 		t.Errorf("afterwards, these wait: %s", got)
 	}
@@ -205,7 +205,7 @@ func TestRetryOfACopyKeepsSchemaIDs(t *testing.T) {
 	o.awaitText("group dead-letters jobs", "0:0 waiting")
 	o.shows("topic empty orders --force")
 
-	o.says("group retry jobs 0:0")
+	o.says("group redrive jobs 0:0")
 	got := o.work(1, kgo.AckAccept)[0].Headers
 	if len(got) != 5 || fmt.Sprint(got[:2]) != fmt.Sprint(ids) {
 		t.Errorf("the job has the headers %q", got)
@@ -222,10 +222,10 @@ func TestRightsOfARetry(t *testing.T) {
 	allow("read --group jobs.retried --topic dlq.jobs")
 	for _, operation := range []string{"read", "write"} {
 		o.shows("group dead-letters jobs", "0:0 waiting")
-		o.refuses("group retry jobs --all")
+		o.refuses("group redrive jobs --all")
 		allow(operation + " --topic orders")
 	}
-	o.says("group retry jobs --all")
+	o.says("group redrive jobs --all")
 }
 
 // The coordinator acts as the user who asks.
@@ -238,7 +238,7 @@ func TestRetryNeedsReadOnTheNotes(t *testing.T) {
 	o.refuses("group dead-letters jobs")
 
 	allow("describe --group jobs.retried")
-	for _, command := range []string{"dismiss", "retry", "retry --dry-run"} {
+	for _, command := range []string{"dismiss", "redrive", "redrive --dry-run"} {
 		o.refuses("group " + command + " jobs 0:0")
 	}
 	o.shows("group dead-letters jobs", "0:0 waiting")
@@ -254,7 +254,7 @@ func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
 	o.produce(&kgo.Record{Topic: "orders", Value: []byte("new")})
 	o.awaitNoMembers("jobs")
 	o.shows("group reset jobs --topic orders --to earliest")
-	o.says("group retry jobs 0:0")
+	o.says("group redrive jobs 0:0")
 	o.shows("consume orders --from-beginning --exit-at-end", "new\na\n")
 }
 
@@ -270,14 +270,14 @@ func TestRetryOfScatteredDeadLetters(t *testing.T) {
 		}
 	}
 	o.produce(deadLetters...)
-	o.refuses("group retry jobs " + strings.Join(odd, " "))
-	o.saysOf("group retry jobs "+strings.Join(odd[5000:], " "), "^0:11999 ")
+	o.refuses("group redrive jobs " + strings.Join(odd, " "))
+	o.saysOf("group redrive jobs "+strings.Join(odd[5000:], " "), "^0:11999 ")
 	var list adminapi.DeadLetters
 	o.get("/v1/groups/dead-letters?group=jobs&limit=7", &list)
 	if len(list.Records) != 7 || !list.More {
 		t.Errorf("with a limit: %d dead-letter records, more: %t", len(list.Records), list.More)
 	}
-	o.saysOf("group retry jobs --all", "^0:11998 ")
+	o.saysOf("group redrive jobs --all", "^0:11998 ")
 	o.shows("group describe jobs.retried", "dlq.jobs 0 12000 12000 0")
 }
 

@@ -27,6 +27,7 @@ var flagHabits = []flagHabit{
 	{"-P", "", "use 'chronik produce TOPIC'"},
 	{"-Q", "", "'chronik topic describe TOPIC' shows offsets; 'chronik consume TOPIC --from TIME' seeks by time"},
 	{"--reset-offsets", "", "use 'chronik group reset GROUP --topic TOPIC --to earliest'"},
+	{"--add", "acl", "the action is a command: 'chronik acl create'"},
 	{"--all-groups", "", "'chronik group list' shows all groups"},
 	{"--offset-json-file", "", "use 'chronik topic delete-records'"},
 	{"--generate --reassignment-json-file", "", "'chronik cluster rebalance' plans and runs a reassignment"},

@@ -38,31 +38,25 @@ func TestHelpGroups(t *testing.T) {
 	}
 	testkit.Golden(t, "the root", out)
 
-	_, out, _ = chronik(t, "help", "topic", "restore")
-	testkit.Golden(t, "a duplicate", linesWith(out, "chronik backup restore"))
+	_, out, _ = chronik(t, "help", "cluster", "status")
+	testkit.Golden(t, "a duplicate", linesWith(out, "chronik status"))
 }
 
-// TestNames checks that released names and the usual synonyms lead to their commands, and that none is ambiguous.
+// TestNames checks that the usual synonyms lead to their commands, and that none is ambiguous.
 func TestNames(t *testing.T) {
 	root := newRoot()
 	for _, c := range [][3]string{
-		{"acl", "add", "create"},
 		{"acl", "remove", "delete"},
 		{"acl", "rm", "delete"},
 		{"cert", "show", "describe"},
 		{"cluster", "health", "health"},
-		{"cluster", "release", "resume-retention"},
-		{"cluster", "remove-node", "decommission"},
 		{"cluster", "status", "status"},
 		{"dev", "start", "restart"},
-		{"group", "retry", "redrive"},
 		{"mirror", "list", "status"},
 		{"quota", "remove", "delete"},
-		{"schema", "level", "compatibility"},
 		{"schema", "show", "describe"},
 		{"snapshot", "show", "describe"},
 		{"topic", "ls", "list"},
-		{"topic", "restore", "restore"},
 	} {
 		if found, _, err := root.Find(c[:2]); err != nil || pathOf(found) != c[0]+" "+c[2] {
 			t.Errorf("%v leads to %q: %v", c, pathOf(found), err)
@@ -78,6 +72,25 @@ func TestNames(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestNamesOfRelease010 checks that a script with a name that is gone gets a usage error, and runs nothing.
+func TestNamesOfRelease010(t *testing.T) {
+	t.Setenv("CHRONIK_BOOTSTRAP", testkit.Addr(t))
+	for name, rest := range map[string]string{
+		"restore": "--from file:///backup --node-id 1", "topic restore": "orders --at last",
+		"snapshot forget": "orders --yes", "snapshot verify": "--all", "acl add": "--user anna --produce orders",
+		"cluster release": "--yes", "cluster remove-node": "4", "group retry": "jobs --all", "schema level": "--set NONE",
+	} {
+		words := strings.Fields(name)
+		for _, line := range []string{name, name + " " + rest} {
+			var out, errs strings.Builder
+			code := Run(t.Context(), strings.Fields(line), strings.NewReader(""), &out, &errs)
+			if code != 2 || out.Len() > 0 || !strings.Contains(errs.String(), `has no command "`+words[len(words)-1]) {
+				t.Errorf("%s: exit code %d: %s%s", line, code, &out, &errs)
+			}
+		}
+	}
 }
 
 // TestReferenceListsHiddenCommandsOnce checks that a duplicate has a row with its replacement, and no section.

@@ -9,20 +9,6 @@ import (
 	"chronik/internal/cli/cluster"
 )
 
-// renamed are the commands whose name has changed since a release. The old name stays as an alias.
-var renamed = []struct{ noun, old, name string }{
-	{"acl", "add", "create"},
-	{"acl", "remove", "delete"},
-	{"cert", "show", "describe"},
-	{"cluster", "release", "resume-retention"},
-	{"cluster", "remove-node", "decommission"},
-	{"group", "retry", "redrive"},
-	{"quota", "remove", "delete"},
-	{"schema", "level", "compatibility"},
-	{"schema", "show", "describe"},
-	{"snapshot", "show", "describe"},
-}
-
 // aliases are the other names of a verb below every noun, or of one command.
 var aliases = map[string][]string{
 	"list":     {"ls"},
@@ -43,10 +29,6 @@ type hiddenCommand struct {
 }
 
 var hiddenCommands = []hiddenCommand{
-	{path: "restore", replacement: "backup restore --data-dir DIR"},
-	{path: "topic restore", replacement: "backup restore TOPIC"},
-	{path: "snapshot forget", replacement: "backup forget"},
-	{path: "snapshot verify", replacement: "backup verify"},
 	{path: "cluster status", replacement: "status"},
 	{path: "cluster health", replacement: "health"},
 	{path: "stay-stopped", caller: "the Helm chart, for its value stoppedNodes"},
@@ -57,9 +39,6 @@ var hiddenCommands = []hiddenCommand{
 func applyNames(root *cobra.Command) {
 	lookup(root, "cluster").AddCommand(cluster.Status(), cluster.Health()) // where rpk has them
 
-	for _, r := range renamed {
-		addAliases(lookup(root, r.noun+" "+r.name), r.old)
-	}
 	walk(root, func(c *cobra.Command) {
 		addAliases(c, aliases[c.Name()]...)
 		addAliases(c, aliases[pathOf(c)]...)

@@ -91,7 +91,7 @@ var notInOutage = map[string][]string{
 		"topic create", "topic clone", "topic compact", "produce", "group alter", "group skip", "group redrive",
 		"group dismiss", "schema", "cluster", "snapshot create", "user", "acl", "quota",
 	},
-	"it reads the object store":              {"backup", "snapshot", "topic restore"},
+	"it reads the object store":              {"backup", "snapshot"},
 	"it asks only the node on this machine":  {"ready", "advertise"},
 	"it shows a node's copy of the metadata": {"group settings"},
 	"this test lacks its set-up":             {"mirror", "probe", "debug bundle"},

@@ -32,8 +32,8 @@ func TestInvalidJobs(t *testing.T) {
 	o.shows("topic alter dlq.jobs --config confluent.key.schema.validation=true")
 	o.work(6, kgo.AckReject)
 	o.await("the dead-letter records", func() bool { return len(strings.Fields(o.waiting())) == 6 })
-	out := o.check("group retry jobs --all --yes", 1, nil)
-	o.golden("group retry", linesWith(out, "INVALID_RECORD"), testkit.MaskPattern(`^0:\d orders \d \d`, "<letter>"))
+	out := o.check("group redrive jobs --all --yes", 1, nil)
+	o.golden("group redrive", linesWith(out, "INVALID_RECORD"), testkit.MaskPattern(`^0:\d orders \d \d`, "<letter>"))
 	if left := strings.Fields(o.waiting()); len(left) != 1 {
 		t.Errorf("the dead-letter records %v wait", left)
 	}

@@ -62,15 +62,12 @@ func commandLink(path string) string {
 
 // writeHidden writes the section about the commands that the help does not list.
 func writeHidden(w io.Writer) {
-	fmt.Fprint(w, "\n## Hidden and renamed commands\n\nThese commands work, and `--help` describes their flags.\n")
+	fmt.Fprint(w, "\n## Hidden commands\n\nThese commands work, and `--help` describes their flags.\n")
 	fmt.Fprint(w, "\n| command | use instead |\n|---|---|\n")
 	for _, h := range hiddenCommands {
 		if h.replacement != "" {
 			fmt.Fprintf(w, "| `%s` | `%s` |\n", h.path, h.replacement)
 		}
-	}
-	for _, r := range renamed {
-		fmt.Fprintf(w, "| `%s %s` | %s |\n", r.noun, r.old, commandLink(r.noun+" "+r.name))
 	}
 
 	fmt.Fprint(w, "\n| command | called by |\n|---|---|\n")

@@ -120,7 +120,7 @@ func newRoot() *cobra.Command {
 		node.Start(version), dev.Command(), dev.Demo(), cluster.Status(), cluster.Health(), cluster.Verify(),
 		topic.Command(), records.Produce(), records.Consume(),
 		group.Command(), txn.Command(), acl.Command(), quota.Command(), clients.Command(),
-		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), debug, bench.Command(),
+		snapshot.Command(), cluster.Command(), node.Config(), debug, bench.Command(),
 		newVersion(), newReference(),
 		newCompletion(),
 		cert.Command(), node.Ready(), node.Advertise(), node.StayStopped(), node.Format(), profile.Command(),

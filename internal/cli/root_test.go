@@ -99,7 +99,7 @@ func TestUsage(t *testing.T) {
 		"backup forget orders --last-backup",
 		"backup restore orders --data-dir d",
 		"backup restore --node-id 1",
-		"restore orders",
+		"backup restore --tiered --data-dir d",
 		"txn abort",
 		"group reset g",
 		"group reset g --topic t --to noon",

@@ -12,7 +12,7 @@ import (
 
 // notOnWindows are the commands that run nodes, or write files as nodes do. Those below them count, too.
 var notOnWindows = []string{
-	"start", "format", "dev", "demo", "restore", "cluster recover", "backup drill", "snapshot download",
+	"start", "format", "dev", "demo", "cluster recover", "backup drill", "snapshot download",
 	"bench limit", "bench loop", "bench snapshot", "bench compact", "bench tier",
 }
 

@@ -82,7 +82,7 @@ func (s *Security) Unprotected() []string {
 		all = append(all, NoGroupsClaim+": the ACLs that deny Group: principals cannot tell members from others")
 	}
 	if s.Tokens == nil {
-		return append(all, "it is unknown how the node checks OAuth tokens, because it runs a release before 0.9")
+		return append(all, "it is unknown how the node checks OAuth tokens, because its release is too old")
 	}
 	for _, f := range s.Tokens.Findings {
 		if f.Unsafe {
@@ -157,9 +157,8 @@ type DeletedUser struct {
 
 // Disconnected has the number of connections and sessions of a user that the nodes have ended.
 type Disconnected struct {
-	Closed int `json:"closed"`
-	// Sessions is missing if a node of a release before 0.9 has answered, which ends them without counting.
-	Sessions *int `json:"sessions,omitempty"`
+	Closed   int `json:"closed"`
+	Sessions int `json:"sessions"`
 	// Namesakes are other users whose sessions go on, and have the given name as their login name or e-mail address.
 	Namesakes []string `json:"namesakes,omitempty"`
 	// Silent are the nodes that did not answer.
@@ -169,7 +168,7 @@ type Disconnected struct {
 // Sessions has the sessions of the web console on all nodes.
 type Sessions struct {
 	Sessions []Session `json:"sessions"`
-	// Silent are the nodes whose sessions are missing. They did not answer, or run a release before 0.9.
+	// Silent are the nodes whose sessions are missing, because they did not answer.
 	Silent []int32 `json:"silent"`
 }
 

@@ -76,7 +76,7 @@ func TestWrongAccessFlags(t *testing.T) {
 	testkit.Golden(t, "the hint for a star", connect.HintOf(err))
 }
 
-// The same flags select the ACLs that 'acl add' has created.
+// The same flags select the ACLs that 'acl create' has created.
 func TestAccessFilters(t *testing.T) {
 	all := []acl.ACL{}
 	for _, line := range []string{

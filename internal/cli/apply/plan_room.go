@@ -39,7 +39,7 @@ func (t *topicPlan) checkRoom(ctx context.Context) error {
 	for factor, n := range partitions {
 		replicas += n * witnessing.Voters(factor)
 	}
-	const free = "cluster.free_replicas" // older releases have no limit
+	const free = "cluster.free_replicas" // Kafka does not show it
 	if now.Node[free] != "" && replicas > number(free) {
 		t.inputErrors.add(t.file.lines["topics"], "the topics need %d more replicas, and the limits of the nodes "+
 			"leave capacity for %d: delete topics, add nodes or memory, or set node.max_replicas",

@@ -150,7 +150,7 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 		s.ClusterID = cmp.Or(s.ClusterID, layout.ExactName(s.Running.Folder()))
 	}
 	ownBackup := s.From == "" && s.ClusterID == ""
-	_, backup, err := s.Open(ctx)
+	backup, err := s.Open(ctx)
 	if err != nil {
 		if ownBackup && backup != nil && ctx.Err() == nil { // the cluster has a store, and its backup cannot be read
 			d.opt.Running = s.Running
@@ -191,9 +191,6 @@ func (d *drillCommand) tellNodes(ctx context.Context, c *cobra.Command, result a
 	result.Problem = fmt.Sprintf("%.500s", result.Problem)
 	_, errs := connect.PostEach(ctx, cl, result)
 	for i, err := range errs {
-		if adminapi.CodeOf(err) == adminapi.UnknownRoute {
-			err = errors.New("it runs a release without drills")
-		}
 		if err != nil {
 			ui.Warn(c.ErrOrStderr(),
 				fmt.Sprintf("the status and the metrics of node %d lack the result of this drill: %v",

@@ -29,7 +29,10 @@ const restoreLong = "Restore a topic from its backup, with its offsets, the comm
 	"The topic can be used at once. The nodes then bring its records back to the disks, unless it was tiered, and " +
 	"the command waits for that. Its retention and its compaction are paused until `chronik cluster resume-retention`.\n\n" +
 	"Producers may keep running. If one has created the deleted topic again, that topic is replaced, and its " +
-	"records go to the topic TOPIC-recreated. Stop the consumers first."
+	"records go to the topic TOPIC-recreated. Stop the consumers first.\n\n" +
+	"With `--tiered`, the restore needs no disk space. The topic becomes a tiered one that keeps all records, and its " +
+	"old records stay in the object store. It must not be compacted, and it replaces no topic, so stop the " +
+	"producers, too."
 
 const (
 	// restoreTimeout limits the request that creates the topic.
@@ -45,6 +48,7 @@ type restoreFlags struct {
 	at, as      string
 	dry, noWait bool
 	acceptLoss  bool
+	tiered      bool
 }
 
 func newRestore() *cobra.Command {
@@ -61,6 +65,7 @@ func newRestore() *cobra.Command {
 	c.Flags().StringVar(&f.as, "as", "", "another name for the topic")
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "check all but the records, describe the restore, and change nothing")
 	c.Flags().BoolVar(&f.acceptLoss, "accept-loss", false, "restore although records or offsets are known to be lost")
+	c.Flags().BoolVar(&f.tiered, "tiered", false, "restore it as a tiered topic, which needs no disk space")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "end as soon as the topic can be used")
 	return c
 }
@@ -86,9 +91,13 @@ func (f *restoreFlags) request(c *cobra.Command, args []string) (adminapi.Reques
 		}
 		at = layout.RecoveryPointText(t)
 	}
-	return adminapi.RestoreTopicExactly{At: at, TopicRestore: adminapi.TopicRestore{
+	what := adminapi.TopicRestore{
 		Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry, AcceptLoss: f.acceptLoss,
-	}}, nil
+	}
+	if f.tiered {
+		return adminapi.RestoreTopic{At: at, TopicRestore: what}, nil
+	}
+	return adminapi.RestoreTopicExactly{At: at, TopicRestore: what}, nil
 }
 
 func (f *restoreFlags) run(c *cobra.Command, args []string) error {
@@ -101,9 +110,13 @@ func (f *restoreFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	got, err := connect.AskOneNode(ctx, cl, req, restoreTimeout, "'backup restore'")
+	got, err := connect.AskOneNode(ctx, cl, req, restoreTimeout)
 	if err != nil {
 		return err
+	}
+	if got.Compacted { // the node has created nothing
+		return hint.With(fmt.Errorf("topic %s is compacted, so it cannot be a tiered one", got.Source),
+			"restore it without --tiered")
 	}
 	w := c.OutOrStdout()
 	if f.l.AsJSON() {
@@ -149,6 +162,10 @@ func printRestored(w io.Writer, got *api.Cloned) {
 	}
 	harm := ui.Either(clone.CheckWhole(got) != nil, " with the loss named above", "")
 	fmt.Fprintf(w, "restored topic %s%s, which can be used now; %s\n", got.Topic, harm, place)
+	if !got.Held {
+		topic.PrintRetention(w, got)
+		return
+	}
 	fmt.Fprintf(w, "its retention is paused; when the consumers have caught up: chronik cluster resume-retention %s\n",
 		got.Topic)
 }

@@ -31,8 +31,9 @@ func withClusterForm(c *cobra.Command) *cobra.Command {
 			return ui.Usagef("--newest is for a whole cluster, and needs --data-dir or --config")
 		case !whole:
 			return topicForm(c, args)
-		case len(args) > 0 || slices.ContainsFunc([]string{"as", "no-wait"}, given):
-			return ui.Usagef("--data-dir and --config restore a whole cluster, and exclude a topic, --as and --no-wait")
+		case len(args) > 0 || slices.ContainsFunc([]string{"as", "tiered", "no-wait"}, given):
+			return ui.Usagef("--data-dir and --config restore a whole cluster, and exclude a topic, --as, " +
+				"--tiered and --no-wait")
 		}
 		l := ui.Listing{}
 		if ui.FlagValue(c, "json") == "true" || ui.FlagValue(c, "output") == "json" {

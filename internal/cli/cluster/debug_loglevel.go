@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -94,9 +93,6 @@ func askLevel(ctx context.Context, cl *api.Cluster, n api.Node, req adminapi.Req
 		if got, err := ask(*via); err == nil {
 			return nodeLevel{LogLevel: got}
 		}
-	}
-	if code == adminapi.UnknownRoute {
-		err = errors.New("it has an older release, which reads log.level only at its start")
 	}
 	return nodeLevel{adminapi.LogLevel{Node: n.ID}, err.Error()}
 }

@@ -22,7 +22,6 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/server/health"
 )
 
 const mayStopLong = "Print whether these nodes may stop together now. The exit code is 1 if a partition would lose " +
@@ -44,7 +43,7 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"socket in its data directory. Nodes with such hooks take turns, unless all nodes of the cluster are being stopped."
 
 var errNoDestroyCheck = hint.With(errors.New("it is not known whether the disks may be destroyed: the node that "+
-	"answered runs a release before 0.9"), "finish the upgrade first")
+	"answered runs a release before 0.10"), "finish the upgrade first")
 
 // mayStop has the flags of the command.
 type mayStop struct {
@@ -106,11 +105,8 @@ func (m *mayStop) run(c *cobra.Command, args []string) (err error) {
 
 // conclude prints the answer, unless it is that to another question.
 func (m *mayStop) conclude(w io.Writer, check api.StopCheck) error {
-	if m.req.Destroy && !check.Destroy {
+	if m.req.Destroy && check.Safe && !check.ChecksPeers {
 		return errNoDestroyCheck
-	}
-	if m.req.Destroy && !check.ChecksPeers {
-		check.Warnings = append(check.Warnings, health.UnknownPeers(check.Nodes))
 	}
 	return printStopCheck(w, check, m.listing.AsJSON())
 }
@@ -175,7 +171,7 @@ func (m *mayStop) isFinal(check api.StopCheck, err error) bool {
 		return false
 	}
 
-	// A flag is wrong, the cluster has no such node or zone, or its release is older than 0.7.0.
+	// A flag is wrong, the cluster has no such node or zone, or its release is too old.
 	_, misused := errors.AsType[*ui.UsageError](err)
 	_, noZone := errors.AsType[unknownZoneError](err)
 	code := adminapi.CodeOf(err)

@@ -75,18 +75,11 @@ func TestHookEndsOnlyAtAYes(t *testing.T) {
 	}
 }
 
-// A node of release 0.8 ignores the parameter, and answers whether the nodes may restart.
+// A node before release 0.10 answers without all checks.
 func TestYesToARestartDestroysNoDisk(t *testing.T) {
 	var m mayStop
 	m.req.Destroy = true
 	testkit.WantErr(t, m.conclude(io.Discard, api.StopCheck{Safe: true}), errNoDestroyCheck)
-
-	// One of release 0.9 does not know cluster.peers.
-	for _, checks := range []bool{false, true} {
-		var out strings.Builder
-		testkit.NoErr(t, m.conclude(&out, api.StopCheck{Nodes: []int32{1}, Safe: true, Destroy: true, ChecksPeers: checks}))
-		if strings.Contains(out.String(), "cluster.peers") == checks {
-			t.Errorf("checked %v: %s", checks, &out)
-		}
-	}
+	testkit.WantErr(t, m.conclude(io.Discard, api.StopCheck{Safe: true, Destroy: true}), errNoDestroyCheck)
+	testkit.NoErr(t, m.conclude(io.Discard, api.StopCheck{Safe: true, Destroy: true, ChecksPeers: true}))
 }

@@ -73,8 +73,6 @@ func (f *follower) Wait(ctx context.Context) error {
 			f.line.End()
 			fmt.Fprintln(f.errw, "chronik: "+f.goesOn)
 			return ctx.Err()
-		case adminapi.CodeOf(err) == adminapi.UnknownRoute:
-			return nil // nodes of an older release do not report the progress
 		case err != nil && failing.IsZero():
 			failing = time.Now()
 		case err != nil && time.Since(failing) > connect.AdminTimeout:

@@ -28,11 +28,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// releasedNode answers like a node of release 0.6.0, which checks no cluster id. It counts the changes that it gets.
-func releasedNode(t *testing.T, cl *api.Cluster, changes *atomic.Int32) string {
+// credulousNode answers like a node, but checks no header of a request. It counts the changes that it gets.
+func credulousNode(t *testing.T, cl *api.Cluster, changes *atomic.Int32) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(adminapi.NodeHeader, strconv.Itoa(int(cl.Node)))
+		w.Header().Set(adminapi.ClusterHeader, cl.ClusterID)
 		var v any = api.Replicas{Node: cl.Node}
 		switch {
 		case r.Method != http.MethodGet:
@@ -57,8 +58,8 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 		"no member": {{Node: 1}},
 	} {
 		var own, foreign atomic.Int32
-		other := releasedNode(t, &api.Cluster{ClusterID: "original", Node: 2}, &foreign)
-		first := releasedNode(t, &api.Cluster{
+		other := credulousNode(t, &api.Cluster{ClusterID: "original", Node: 2}, &foreign)
+		first := credulousNode(t, &api.Cluster{
 			ClusterID: "drill", Node: 1, Internal: []api.Partition{{RaftGroup: "__meta", Leader: 1, Replicas: members}},
 			Nodes: []api.Node{{ID: 1, DirectoryID: "a", Alive: true}, {ID: 2, DirectoryID: "b", Admin: other}},
 		}, &own)
@@ -156,8 +157,8 @@ func serveNode(t *testing.T, f nodeServices) string {
 	return l.Addr().String()
 }
 
-// oldNode answers like a node of release 0.4.0: without its id in the headers.
-func oldNode(t *testing.T, f *fakeNode) string {
+// proxiedNode answers like a node behind a proxy that drops the header with its id.
+func proxiedNode(t *testing.T, f *fakeNode) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var v any
@@ -182,8 +183,8 @@ func oldNode(t *testing.T, f *fakeNode) string {
 // counts. No command takes its answer for that of another node.
 func TestSharedAdminAddress(t *testing.T) {
 	for name, serve := range map[string]func(*fakeNode) string{
-		"today": func(f *fakeNode) string { return f.serve(t) },
-		"0.4.0": func(f *fakeNode) string { return oldNode(t, f) },
+		"direct":  func(f *fakeNode) string { return f.serve(t) },
+		"proxied": func(f *fakeNode) string { return proxiedNode(t, f) },
 	} {
 		f := &fakeNode{id: 1, role: "leader"}
 		addr := serve(f)

@@ -27,33 +27,6 @@ const RestoreLong = "The command fills an empty data directory. Start the node o
 	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest recovery point that " +
 	"`chronik backup list --cluster ID` shows."
 
-// Restore returns the command 'chronik restore'.
-func Restore() *cobra.Command {
-	var l ui.Listing
-	var r Restoring
-	c := &cobra.Command{
-		Use: "restore --from URL", Short: "make a new cluster from backups",
-		Long: "Make a new cluster from the backups in an object store, when all disks of the old cluster are lost. " +
-			"`chronik backup restore --data-dir DIR` does the same, and shows the result by topic.\n\n" + RestoreLong,
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return hint.With(ui.Usagef("'chronik restore' makes a whole new cluster, and takes no topic"),
-					fmt.Sprintf("'chronik backup restore %s' brings back a topic", ui.ShellWord(args[0])))
-			}
-			return r.Run(c, &l, printGroups)
-		},
-	}
-	r.Register(c)
-	c.Flags().String("from", "", "the object store: "+stores.URLForms)
-	c.Flags().String("cluster", "", "the lost cluster's id, if the object store has more than one")
-	c.Flags().String("at", "", "the time whose state comes back: '2026-12-22 14:29' (local), "+
-		"2026-12-22T13:29:00Z, 14:29 (the last one), or a duration before now such as 2h")
-	c.Flags().Bool("dry-run", false, "read and check the backups, and write nothing")
-	c.Flags().Bool("accept-loss", false, "restore although records or offsets are known to be lost")
-	l.Register(c)
-	return c
-}
-
 // Restoring has the flags that only the restore of a whole cluster has.
 type Restoring struct {
 	settings   ui.NodeSettings

@@ -114,7 +114,7 @@ func clusterOfPeer(ctx context.Context, p config.Peer, port string) (string, err
 	}
 	_ = answer.Body.Close() // the headers have all
 	if answer.Header.Get(adminapi.NodeHeader) != fmt.Sprint(p.ID) || answer.Header.Values(adminapi.ClusterHeader) == nil {
-		return "", fmt.Errorf("%s is not this node with release 0.6.1 or later", req.Host)
+		return "", fmt.Errorf("%s is not this node", req.Host)
 	}
 	return answer.Header.Get(adminapi.ClusterHeader), nil
 }

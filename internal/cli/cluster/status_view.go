@@ -162,17 +162,13 @@ func printLinks(w io.Writer, l *ui.Listing, broken []api.BrokenLink) error {
 	return shortTable(w, l, []string{"BROKEN LINK", "LAST ERROR"}, rows)
 }
 
-// diskText describes a disk as df does: bytes that are reserved for the system are neither used nor free. Nodes up to
-// release 0.5.0 do not report the used bytes.
+// diskText describes a disk as df does: bytes that are reserved for the system are neither used nor free.
 func diskText(d *api.Disk) string {
-	if d == nil || d.SizeBytes <= 0 {
+	if d == nil || d.UsedBytes+d.FreeBytes <= 0 {
 		return "-"
 	}
-	used, all := d.SizeBytes-d.FreeBytes, d.SizeBytes
-	if d.UsedBytes > 0 {
-		used, all = d.UsedBytes, d.UsedBytes+d.FreeBytes
-	}
-	return fmt.Sprintf("%d%% of %s", (100*used+all-1)/all, ui.Size(d.SizeBytes))
+	all := d.UsedBytes + d.FreeBytes
+	return fmt.Sprintf("%d%% of %s", (100*d.UsedBytes+all-1)/all, ui.Size(d.SizeBytes))
 }
 
 func printTransfers(w io.Writer, l *ui.Listing, all []api.Transfer) error {

@@ -38,6 +38,9 @@ func (f fakeReplica) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	d.SHA256 = f.records[d.From:d.To]
 	if f.failure != "" && d.From < d.To {
+		if strings.HasPrefix(f.failure, "replica state is corrupt") {
+			w.Header().Set(adminapi.CodeHeader, string(adminapi.CorruptReplica))
+		}
 		http.Error(w, f.failure, http.StatusInternalServerError)
 		return
 	}

@@ -83,7 +83,7 @@ func (b *Bootstrap) outline(ctx context.Context, timeout time.Duration) (*api.Cl
 }
 
 // addressNodes prepares the nodes of cl for requests. Each gets an address that can be dialed, and the cluster that
-// must answer there. A node that has not joined gets no address: release 0.6.0 reports that of the old cluster.
+// must answer there. A node that has not joined gets no address, because that may be one of the old cluster.
 func addressNodes(cl *api.Cluster) {
 	awaited := cl.NotJoined()
 	for i := range cl.Nodes {
@@ -168,11 +168,8 @@ func adminAddr(ctx context.Context, kafka *operate.Cluster, node int32) (string,
 	if err != nil {
 		return "", err
 	}
-	// nodes up to release 0.4.0 have only admin.listen
-	for _, name := range []string{"admin.advertised", "admin.listen"} {
-		if found[name] != "" {
-			return found[name], nil
-		}
+	if addr := found["admin.advertised"]; addr != "" {
+		return addr, nil
 	}
-	return "", fmt.Errorf("broker %d has no setting admin.listen", node)
+	return "", fmt.Errorf("broker %d has no setting admin.advertised", node)
 }

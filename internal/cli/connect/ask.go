@@ -40,18 +40,15 @@ func mayRepeat(req adminapi.AnyRequest, err error) bool {
 	return adminapi.OperationOf(req).Repeatable || errors.Is(err, adminapi.ErrNotSent)
 }
 
-// AskOneNode sends a request to the first node that can be reached. Older nodes lack the feature.
+// AskOneNode sends a request to the first node that can be reached.
 func AskOneNode[A any](
-	ctx context.Context, cl *api.Cluster, req adminapi.Request[A], timeout time.Duration, feature string,
+	ctx context.Context, cl *api.Cluster, req adminapi.Request[A], timeout time.Duration,
 ) (answer A, err error) {
 	for _, n := range readyFirst(cl) {
 		asking, cancel := context.WithTimeout(ctx, timeout)
 		answer, err = Ask(asking, n, req)
 		cancel()
 		code := adminapi.CodeOf(err)
-		if code == adminapi.UnknownRoute {
-			return answer, hint.With(&MissingFeature{n.ID, feature}, UpgradeHint)
-		}
 		away := err != nil && (code == "" || code == adminapi.Unavailable)
 		if !away || !mayRepeat(req, err) {
 			cl.Node = n.ID
@@ -60,14 +57,6 @@ func AskOneNode[A any](
 	}
 	return answer, err
 }
-
-// MissingFeature is the error of a node whose release lacks a route.
-type MissingFeature struct {
-	node    int32
-	feature string
-}
-
-func (e *MissingFeature) Error() string { return fmt.Sprintf("node %d has no %s", e.node, e.feature) }
 
 // AskAny sends a request to one node after the other until one carries it out or refuses it. A silent node delays a
 // GET request only for a moment. A change that a node may have got goes to the next one only if it is repeatable.
@@ -87,7 +76,7 @@ func AskAny[A any](ctx context.Context, cl *api.Cluster, req adminapi.Request[A]
 		answer, err := Ask(ctx, nodes[i], req)
 		switch code := adminapi.CodeOf(err); {
 		case code == adminapi.UnknownRoute:
-			err = hint.With(fmt.Errorf("it is of an older release (%w)", err), "finish the upgrade of all nodes")
+			err = hint.With(fmt.Errorf("it is of an older release (%w)", err), upgradeHint)
 		case err == nil, code == adminapi.Conflict, code == adminapi.InvalidRequest, !mayRepeat(req, err):
 			return &result{answer, err}, nil
 		}

@@ -177,6 +177,9 @@ func TestAskAnyAfterAnError(t *testing.T) {
 		asked := make(chan struct{}, 2)
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			asked <- struct{}{}
+			if c.text == "404 page not found" {
+				w.Header().Set(adminapi.CodeHeader, string(adminapi.UnknownRoute))
+			}
 			http.Error(w, c.text, c.status)
 		}))
 		n := api.Node{Admin: s.Listener.Addr().String()}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -71,14 +72,14 @@ func HintOf(err error) string {
 			return h.hint
 		}
 	}
-	if errors.Is(kafkaerr.Typed(err), kafkaerr.ErrTooOld) {
-		return UpgradeHint
+	if errors.Is(kafkaerr.Typed(err), kafkaerr.ErrTooOld) || adminapi.CodeOf(err) == adminapi.UnknownRoute {
+		return upgradeHint
 	}
 	return ""
 }
 
-// UpgradeHint is the advice if a node is of an older release.
-const UpgradeHint = "finish the upgrade of all nodes; 'chronik status' shows their versions"
+// upgradeHint is the advice if a node is of an older release.
+const upgradeHint = "finish the upgrade of all nodes; 'chronik status' shows their versions"
 
 // RetryReason is a logger for a client. The client repeats requests without returning their errors; it only logs them.
 // The errors of single partitions are in its debug messages, which it writes only while the command is stalled.

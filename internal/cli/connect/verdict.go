@@ -13,8 +13,7 @@ import (
 	"chronik/internal/server/health"
 )
 
-// getOutline asks for the metadata, but for the topics only if the cluster is small. Nodes up to release 0.6.1 always
-// send them.
+// getOutline asks for the metadata, but for the topics only if the cluster is small.
 var getOutline = adminapi.GetCluster{MaxPartitions: new(int32(200))}
 
 // patience returns the time that a node has for an answer about all partitions.
@@ -31,7 +30,7 @@ func AddTopics(ctx context.Context, cl *api.Cluster) error {
 	if cl.OmittedPartitions == 0 {
 		return nil
 	}
-	whole, err := AskOneNode(ctx, cl, adminapi.GetCluster{}, patience(cl), "metadata")
+	whole, err := AskOneNode(ctx, cl, adminapi.GetCluster{}, patience(cl))
 	if err != nil {
 		return err
 	}

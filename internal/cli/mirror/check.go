@@ -61,7 +61,7 @@ func newCheck(b *connect.Bootstrap) *cobra.Command {
 
 func (m *Mirror) check(ctx context.Context, topics, steps []string, abort bool) (api.MirrorCheck, error) {
 	req := adminapi.CheckMirror{Mirror: m.name, Topics: topics, Steps: steps, AbortOpen: abort}
-	return connect.AskOneNode(ctx, m.cl, req, mirrorTimeout, "'mirror check'")
+	return connect.AskOneNode(ctx, m.cl, req, mirrorTimeout)
 }
 
 // checkError returns an error unless the needed steps are ready.

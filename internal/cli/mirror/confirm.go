@@ -50,8 +50,7 @@ func deletion(acceptLoss bool) step {
 
 // dryRun returns the verdict that an action would get now.
 func (m *Mirror) dryRun(ctx context.Context, action step, chosen adminapi.MirrorTopics) (api.MirrorChanged, error) {
-	feature := "dry run of 'mirror " + action.name + "'"
-	would, err := connect.AskOneNode(ctx, m.cl, action.request(chosen, true), mirrorTimeout, feature)
+	would, err := connect.AskOneNode(ctx, m.cl, action.request(chosen, true), mirrorTimeout)
 	if err == nil && action.name != deletionStep && len(would.Topics)+len(would.AlreadyPromoted) == 0 {
 		err = m.noTopic()
 	}

@@ -67,7 +67,7 @@ func ask[A any](ctx context.Context, m *Mirror, req adminapi.Request[A]) (A, err
 	if adminapi.OperationOf(req).Method == http.MethodGet {
 		timeout = connect.ConnectTimeout
 	}
-	return connect.AskOneNode(ctx, m.cl, req, timeout, "mirrors")
+	return connect.AskOneNode(ctx, m.cl, req, timeout)
 }
 
 // status returns the mirror with the named topics, or with all.

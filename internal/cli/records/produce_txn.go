@@ -16,7 +16,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
-	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
 )
@@ -76,15 +75,11 @@ func (t *txnFlags) check(ctx context.Context, cl *kgo.Client) error {
 		if len(resp.Coordinators) == 1 {
 			code, message = resp.Coordinators[0].ErrorCode, resp.Coordinators[0].ErrorMessage
 		}
-		switch last = kafkaerr.FromCode("transaction "+t.id, code, message); {
-		case last == nil:
+		last = kafkaerr.FromCode("transaction "+t.id, code, message)
+		if last == nil {
 			return nil
-		case errors.Is(last, kerr.InvalidRequest), errors.Is(last, kerr.UnsupportedVersion):
-			// releases up to 0.4.0 know no transactions
-			return hint.With(api.Errorf(last, "transaction %s: a node of an older release has refused it", t.id),
-				connect.UpgradeHint)
 		}
-		last = hint.With(last, "'chronik status' shows whether nodes are missing or of an older release")
+		last = hint.With(last, "'chronik status' shows whether nodes are missing")
 		if !kerr.IsRetriable(last) || !task.Sleep(ctx, 200*time.Millisecond) {
 			return last
 		}

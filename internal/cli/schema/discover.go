@@ -146,7 +146,7 @@ func registryAtAdminAddress(ctx context.Context, b *connect.Bootstrap, brokers [
 		return nil, err
 	}
 
-	// A still older release has no registry.
+	// The nodes may have no registry.
 	if _, err := cl.Subjects(ctx, false); err != nil {
 		cl.Close()
 		return nil, fmt.Errorf("%w: %w", connect.ErrRegistryNotShown, err)

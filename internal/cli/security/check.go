@@ -185,16 +185,10 @@ func (r *securityReport) addTokenWarnings() {
 	}
 }
 
-// endings names the certificates of a node that end soon, and its CA. Nodes up to release 0.5.0 do not send the CA.
+// endings names the certificates of a node that end soon, and its CA.
 func endings(s *api.Security, now time.Time) []string {
-	files := s.CertificateFiles
-	if len(files) == 0 {
-		for _, c := range s.Certificates {
-			files = append(files, api.CertificateFile{File: c.File, Expires: c.Expires})
-		}
-	}
 	var all []string
-	for _, f := range files {
+	for _, f := range s.CertificateFiles {
 		if left := f.Expires.Sub(now); !f.Expires.IsZero() && left > 0 && left < renewal {
 			name := f.File + ui.Either(f.CA != "", " (the CA "+f.CA+")", "")
 			all = append(all, fmt.Sprintf("%s ends on %s, in %s", name, f.Expires.Format(time.DateOnly),

@@ -15,12 +15,12 @@ import (
 func TestEndingCertificates(t *testing.T) {
 	now := time.Now()
 	soon, late := now.Add(4*24*time.Hour+time.Hour), now.Add(90*24*time.Hour)
-	new1 := api.Security{
+	first := api.Security{
 		CertificateFiles: []api.CertificateFile{{File: "node.crt", Expires: late}, {File: "ca.crt", Expires: soon}},
 	}
-	old := api.Security{Certificates: []api.Certificate{{File: "ca.crt", Expires: soon}}} // of release 0.5.0
+	second := api.Security{CertificateFiles: []api.CertificateFile{{File: "ca.crt", Expires: soon}}}
 	r := &securityReport{}
-	for i, s := range []api.Security{new1, old} {
+	for i, s := range []api.Security{first, second} {
 		for _, text := range endings(&s, now) {
 			r.Ending = add(r.Ending, int32(i+1), text)
 		}

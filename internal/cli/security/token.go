@@ -101,14 +101,11 @@ func askVerdicts(ctx context.Context, cl *api.Cluster, token string, console boo
 	each := make([]verdict, len(cl.Nodes))
 	connect.AtOnce(cl, func(i int) {
 		v, err := connect.Ask(ctx, cl.Nodes[i], adminapi.ExplainToken{Console: console, Body: bytes.NewReader(body)})
-		switch {
-		case err == nil:
-			each[i].TokenVerdict = v
-		case adminapi.CodeOf(err) == adminapi.UnknownRoute:
-			each[i].Error = "the node runs a release before 0.9"
-		default:
+		if err != nil {
 			each[i].Error = err.Error()
+			return
 		}
+		each[i].TokenVerdict = v
 	})
 
 	for i, v := range each {

@@ -26,7 +26,7 @@ func newDownload() *cobra.Command {
 			if to == "" {
 				return ui.Usagef("--to names the directory to make")
 			}
-			_, cl, err := s.Open(c.Context())
+			cl, err := s.Open(c.Context())
 			if err != nil {
 				return err
 			}

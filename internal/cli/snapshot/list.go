@@ -76,7 +76,7 @@ func newList() *cobra.Command {
 			if ui.IsTerminal(c.OutOrStdout()) && !l.AsJSON() {
 				rows = newestOf(rows, c.ErrOrStderr())
 			}
-			ms, _ := listRecoveryPoints(c.Context(), &s) // older nodes have none, and the list has named a failed store
+			ms, _ := listRecoveryPoints(c.Context(), &s) // the list has named a failed store
 			if err := printSnapshots(c.OutOrStdout(), &l, rows, ms); err != nil || l.AsJSON() {
 				return cmp.Or(err, missing)
 			}
@@ -207,7 +207,7 @@ func listNodes(ctx context.Context, s *StoreFlags, warn io.Writer) (rows []liste
 
 // listStore lists the snapshots in an object store. It needs no running cluster.
 func listStore(ctx context.Context, s *StoreFlags) ([]listedSnapshot, error) {
-	_, cl, err := s.Open(ctx)
+	cl, err := s.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -243,7 +243,7 @@ func listStore(ctx context.Context, s *StoreFlags) ([]listedSnapshot, error) {
 // listRecoveryPoints returns the recovery points in the object store of --from, or in that of the running cluster.
 func listRecoveryPoints(ctx context.Context, s *StoreFlags) (ms api.RecoveryPoints, _ error) {
 	if s.From != "" {
-		_, cl, err := s.Open(ctx)
+		cl, err := s.Open(ctx)
 		if err != nil {
 			return ms, err
 		}

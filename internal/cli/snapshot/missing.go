@@ -19,7 +19,7 @@ const maxMissing = 20
 // nodeStore is the object store as a node sees it.
 type nodeStore struct {
 	node api.Node
-	// store is nil if the node does not answer, has no object store, or is of an older release.
+	// store is nil if the node does not answer, or has no object store.
 	store *api.ObjectStore
 }
 
@@ -51,7 +51,7 @@ func storeURL(ctx context.Context, nodes []nodeStore) (string, error) {
 	if len(nodes) > 0 && nodes[0].store != nil {
 		return nodes[0].store.URL, nil
 	}
-	a, err := objectStoreOf(ctx, nodes) // older nodes
+	a, err := objectStoreOf(ctx, nodes) // it fails if no node answers
 	if err != nil {
 		return "", err
 	}
@@ -113,7 +113,7 @@ func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []Verified) []ap
 	var missing []api.Partition
 	add := func(ps []api.Partition) {
 		for _, p := range ps {
-			if p.RaftGroupID != 0 && !saved[p.RaftGroupID] { // older nodes do not send the id
+			if !saved[p.RaftGroupID] {
 				missing = append(missing, p)
 			}
 		}

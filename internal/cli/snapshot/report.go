@@ -22,7 +22,7 @@ func ReportFaults(
 ) string {
 	groups := slices.Clone(missing)
 	for _, r := range rows {
-		if !r.Good {
+		if len(r.Errors) > 0 {
 			groups = append(groups, r.RaftGroupID)
 		}
 	}

@@ -46,7 +46,7 @@ func newShow() *cobra.Command {
 	c := &cobra.Command{
 		Use: "describe GROUP", Short: "show the content of a backup in the object store", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			_, cl, err := s.Open(c.Context())
+			cl, err := s.Open(c.Context())
 			if err != nil {
 				return err
 			}

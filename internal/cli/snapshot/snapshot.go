@@ -9,14 +9,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/printable"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
@@ -32,8 +30,7 @@ func Command() *cobra.Command {
 		Use: "snapshot", Short: "inspect the checkpoints and backups of single Raft groups",
 		Args: cobra.NoArgs,
 	}
-	c.AddCommand(newList(), newCreate(), newShow(), newVerify(), newDownload(),
-		newForget())
+	c.AddCommand(newList(), newCreate(), newShow(), newDownload())
 	return c
 }
 
@@ -97,7 +94,7 @@ func (s *StoreFlags) chosen() string {
 	return s.ClusterID
 }
 
-// OpenFolder returns the backups of the cluster. Unlike Open, it refuses a cluster that the store does not have.
+// OpenFolder returns the backups of the cluster. It refuses a cluster that the store does not have.
 func (s *StoreFlags) OpenFolder(ctx context.Context) (*layout.Cluster, error) {
 	a, err := s.OpenStore(ctx)
 	if err != nil {
@@ -111,38 +108,25 @@ func (s *StoreFlags) OpenFolder(ctx context.Context) (*layout.Cluster, error) {
 	return cl, cl.CheckWhole(ctx)
 }
 
-// Open returns the object store and the part of it that belongs to the cluster.
-func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, error) {
+// Open is OpenFolder, but a chosen cluster may have no backup yet. It also returns a folder that cannot be read.
+func (s *StoreFlags) Open(ctx context.Context) (*layout.Cluster, error) {
+	if s.From != "" && s.chosen() == "" {
+		return s.OpenFolder(ctx)
+	}
 	a, err := s.OpenStore(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	id := s.chosen()
-	if id == "" {
-		ids, err := a.Clusters(ctx)
-		switch {
-		case err != nil:
-			return nil, nil, err
-		case len(ids) == 0:
-			return nil, nil, hint.With(fmt.Errorf("there are no backups in %s", a),
-				"is the URL, with its prefix, that of object_store.url?")
-		case slices.ContainsFunc(ids, func(id string) bool { return layout.ClusterOf(id) != layout.ClusterOf(ids[0]) }):
-			return nil, nil, ui.Usagef("%w", printable.MultilineError(fmt.Sprintf(
-				"%s has backups of several clusters: --cluster %s\n%s", a, strings.Join(ids, " or --cluster "),
-				catalog.Table(ctx, a, ids))))
-		}
-		id = layout.ClusterOf(ids[0])
-	}
-	cl, err := a.Cluster(id)
+	cl, err := a.Cluster(s.chosen())
 	if err != nil {
-		return nil, nil, ui.Usagef("--cluster: %w", err)
+		return nil, ui.Usagef("--cluster: %w", err)
 	}
-	resolved, err := a.Resolve(ctx, id)
+	resolved, err := a.Resolve(ctx, s.chosen())
 	if err != nil {
-		return a, cl, err
+		return cl, err
 	}
 	s.opened = resolved.ID()
-	return a, resolved, resolved.CheckWhole(ctx)
+	return resolved, resolved.CheckWhole(ctx)
 }
 
 // groupNamed returns the id of a group, given its id or its name.

@@ -28,8 +28,7 @@ func TestStoreProblems(t *testing.T) {
 	}
 }
 
-// TestWithoutSnapshot: the groups of the cluster that the object store lacks are named. Older nodes do not send the ids
-// of groups, so nothing is known about these.
+// TestWithoutSnapshot: the groups of the cluster that the object store lacks are named.
 func TestWithoutSnapshot(t *testing.T) {
 	cl := &api.Cluster{
 		Internal: []api.Partition{
@@ -37,7 +36,7 @@ func TestWithoutSnapshot(t *testing.T) {
 		},
 		Topics: []api.Topic{
 			{Partitions: []api.Partition{
-				{RaftGroup: "a-0", RaftGroupID: 3}, {RaftGroup: "a-1", RaftGroupID: 4}, {RaftGroup: "old-0"},
+				{RaftGroup: "a-0", RaftGroupID: 3}, {RaftGroup: "a-1", RaftGroupID: 4},
 			}},
 		},
 	}

@@ -116,7 +116,7 @@ func compactTopic(
 	for i, n := range cl.Nodes {
 		all = append(all, answers[i].Partitions...)
 		code := adminapi.CodeOf(errs[i])
-		if errs[i] == nil || code == adminapi.NotFound || code == adminapi.UnknownRoute {
+		if errs[i] == nil || code == adminapi.NotFound {
 			continue // a node that does not know the topic yet leads none of its partitions
 		}
 		err := fmt.Errorf("node %d: %w", n.ID, errs[i])

@@ -40,9 +40,6 @@ func TestWrongCommandLines(t *testing.T) {
 		"delete-records orders --before 9999-01-01",
 		"delete-records orders --before 5 --partition 0 --all-partitions",
 		"clone .. copy",
-		"restore --at last",
-		"restore orders --at 1500",
-		"restore orders --from store",
 	} {
 		err := execute(t, line)
 		if _, ok := errors.AsType[*ui.UsageError](err); !ok {

@@ -53,8 +53,8 @@ func newSessions(b *connect.Bootstrap) *cobra.Command {
 			}
 			err = out.Print(c.OutOrStdout(), got, []string{"USER", "LOGIN", "EMAIL", "NODE", "SINCE", "UNTIL"}, rows)
 			if err == nil && len(got.Silent) > 0 {
-				err = api.Errorf(connect.ErrSilentNodes,
-					"the list is incomplete: node %s did not answer, or runs a release before 0.9", ui.NodeList(got.Silent))
+				err = api.Errorf(connect.ErrSilentNodes, "the list is incomplete: node %s did not answer",
+					ui.NodeList(got.Silent))
 			}
 			return err
 		},
@@ -97,12 +97,9 @@ func newDisconnect(b *connect.Bootstrap) *cobra.Command {
 
 // report prints what has ended. It returns an error if the user that was meant may still have access.
 func (d disconnected) report(c *cobra.Command, out *ui.Result) error {
-	sessions, ended := "an unknown number of sessions", d.Closed
-	if d.Sessions != nil {
-		sessions, ended = ui.Counted(*d.Sessions, "session"), ended+*d.Sessions
-	}
+	ended := d.Closed + d.Sessions
 	err := out.Print(c.OutOrStdout(), d, "closed %s of %s, and ended %s in the web console",
-		ui.Counted(d.Closed, "connection"), d.User, sessions)
+		ui.Counted(d.Closed, "connection"), d.User, ui.Counted(d.Sessions, "session"))
 
 	const advice = "'chronik user sessions' and 'chronik clients' show the names of the connected users"
 	namesakes := fmt.Sprintf("the sessions of %s go on, although they also have the name %q",

@@ -16,12 +16,11 @@ func TestReportOfDisconnect(t *testing.T) {
 		answer       api.Disconnected
 		warns, fails bool
 	}{
-		"a session":       {answer: api.Disconnected{Sessions: new(1)}},
-		"an older node":   {answer: api.Disconnected{Closed: 2}},
-		"nothing":         {answer: api.Disconnected{Sessions: new(0)}, warns: true},
-		"only a namesake": {answer: api.Disconnected{Sessions: new(0), Namesakes: []string{"3f2a"}}, fails: true},
-		"also a namesake": {answer: api.Disconnected{Sessions: new(1), Namesakes: []string{"3f2a"}}, warns: true},
-		"a silent node":   {answer: api.Disconnected{Sessions: new(1), Silent: []int32{3}}, fails: true},
+		"a session":       {answer: api.Disconnected{Sessions: 1}},
+		"nothing":         {answer: api.Disconnected{}, warns: true},
+		"only a namesake": {answer: api.Disconnected{Namesakes: []string{"3f2a"}}, fails: true},
+		"also a namesake": {answer: api.Disconnected{Sessions: 1, Namesakes: []string{"3f2a"}}, warns: true},
+		"a silent node":   {answer: api.Disconnected{Sessions: 1, Silent: []int32{3}}, fails: true},
 	} {
 		var cmd cobra.Command
 		var out, warnings strings.Builder

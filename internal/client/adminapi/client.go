@@ -51,7 +51,8 @@ func (c Client) call(ctx context.Context, req AnyRequest, into any) error {
 	if err != nil {
 		return api.Mark(err, ErrNotSent)
 	}
-	if r.Method != http.MethodGet && c.Node.Cluster != "" { // an older node of another cluster would carry it out
+	// A change that is not sent to a silent node can go to another one, and its outcome is known.
+	if r.Method != http.MethodGet && c.Node.Cluster != "" {
 		if err := c.CheckIdentity(ctx); err != nil {
 			return api.Mark(err, ErrNotSent)
 		}
@@ -67,7 +68,7 @@ func (c Client) call(ctx context.Context, req AnyRequest, into any) error {
 		return noAnswer(c.Node.Admin, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if err := c.checkAnswer(ctx, r.Method, resp.Header); err != nil {
+	if err := c.checkAnswer(ctx, resp.Header); err != nil {
 		return err
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))

@@ -10,6 +10,8 @@ import (
 const (
 	// CodeHeader has the Code of an answer that is an error.
 	CodeHeader = "Chronik-Error-Code"
+	// NoStoreHeader repeats the code NoObjectStore, and never has another one.
+	NoStoreHeader = "Chronik-Error"
 	// HintPrefix begins the line of such an answer that has the advice.
 	HintPrefix = "hint: "
 )
@@ -83,7 +85,7 @@ func ErrorOf(resp *http.Response, body []byte) *Error {
 	e := &Error{Status: resp.StatusCode, Code: Code(resp.Header.Get(CodeHeader))}
 	e.Text, e.Hint, _ = strings.Cut(strings.TrimSpace(string(body)), "\n"+HintPrefix)
 	if e.Code == "" {
-		e.Code = codeOfOlderNode(resp, e.Text)
+		e.Code = GeneralCode(resp.StatusCode)
 	}
 	return e
 }

@@ -20,8 +20,7 @@ import (
 const (
 	// NodeHeader has the id of the node.
 	NodeHeader = "Chronik-Node"
-	// ClusterHeader has the id of its cluster. In an answer it is empty while the node belongs to no cluster. Nodes up
-	// to release 0.6.0 neither send nor check it.
+	// ClusterHeader has the id of its cluster. In an answer it is empty while the node belongs to no cluster.
 	ClusterHeader = "Chronik-Cluster"
 )
 
@@ -31,9 +30,9 @@ var ErrOtherCluster = errors.New("another cluster")
 // OtherCluster reports whether two cluster ids are known and differ.
 func OtherCluster(a, b string) bool { return a != "" && b != "" && a != b }
 
-// checkAnswer returns an error if the headers of an answer are not the node's. Nodes up to release 0.6.0 do not name
-// their cluster there, and those up to 0.4.0 not their id. Then it asks for both.
-func (c Client) checkAnswer(ctx context.Context, method string, h http.Header) error {
+// checkAnswer returns an error if the headers of an answer are not the node's. If they name no node, it asks who
+// is at the address.
+func (c Client) checkAnswer(ctx context.Context, h http.Header) error {
 	n := c.Node
 	if n.ID == 0 {
 		return nil
@@ -42,13 +41,7 @@ func (c Client) checkAnswer(ctx context.Context, method string, h http.Header) e
 	if err != nil {
 		return c.CheckIdentity(ctx)
 	}
-	if err := compareIdentity(n, int32(node), h.Get(ClusterHeader)); err != nil {
-		return err
-	}
-	if method == http.MethodGet && n.Cluster != "" && len(h.Values(ClusterHeader)) == 0 {
-		return c.CheckIdentity(ctx) // a change was checked before it was sent
-	}
-	return nil
+	return compareIdentity(n, int32(node), h.Get(ClusterHeader))
 }
 
 // CheckIdentity returns an error unless the node answers at its admin address. It changes nothing there.

@@ -79,7 +79,7 @@ type PauseMirror struct {
 	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/pause" needs:"administrator"`
 
 	MirrorTopics
-	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+	// Check the request, but change nothing.
 	DryRun bool `query:"dry_run"`
 }
 
@@ -98,7 +98,7 @@ type ResumeMirror struct {
 	MirrorTopics
 	// Resume named topics although they may lack tombstones, or only the source has their late records.
 	AcceptLoss bool `query:"accept_loss"`
-	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+	// Check the request, but change nothing.
 	DryRun bool `query:"dry_run"`
 }
 
@@ -110,7 +110,7 @@ type PromoteMirror struct {
 
 	MirrorTopics
 	Promotion
-	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+	// Check the request, but change nothing.
 	DryRun bool `query:"dry_run" subpath:"/dry-run"`
 }
 
@@ -160,7 +160,7 @@ type FailOverMirror struct {
 	MirrorTopics
 	// Go on although the source still runs.
 	AcceptLoss bool `query:"accept_loss"`
-	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+	// Check the request, but change nothing.
 	DryRun bool `query:"dry_run" subpath:"/dry-run"`
 }
 
@@ -170,7 +170,7 @@ type RecopyMirror struct {
 	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/recopy" needs:"administrator"`
 
 	MirrorTopics
-	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+	// Check the request, but change nothing.
 	DryRun bool `query:"dry_run" subpath:"/dry-run"`
 }
 
@@ -189,6 +189,6 @@ type DeleteMirror struct {
 	Mirror string `path:"mirror"`
 	// Go on although clients on either side still get their records through the mirror.
 	AcceptLoss bool `query:"accept_loss"`
-	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+	// Check the request, but change nothing.
 	DryRun bool `query:"dry_run" subpath:"/dry-run"`
 }

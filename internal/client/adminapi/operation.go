@@ -61,8 +61,7 @@ const DryRunParam = "dry_run"
 // Operation is the content of a declaration.
 type Operation struct {
 	Name, Method, Path string
-	// DryRunPath is a second path that always makes a dry run, or "". The client uses it, because a node of release
-	// 0.6.0 refuses this path, while it would ignore the parameter and carry the action out.
+	// DryRunPath is a second path that always makes a dry run, or "". The client uses it.
 	DryRunPath string
 	Needs      Permission
 	// Changes holds for each POST operation, unless its tag says otherwise.

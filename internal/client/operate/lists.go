@@ -42,7 +42,7 @@ type listing struct {
 	// listed has those of the total shards that a node has listed.
 	listed map[int]bool
 	total  int
-	// hasAnswer: a node has answered. isVague: one has not named its shards, as in release 0.9.
+	// hasAnswer: a node has answered. isVague: one has not named its shards, like a broker of Kafka.
 	hasAnswer, isVague bool
 }
 

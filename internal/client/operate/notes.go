@@ -16,8 +16,8 @@ import (
 
 // This file asks for the redrive state of a share group. Its coordinator is that of the consumer group GROUP.retried.
 
-// errOlderCoordinator is the cause if a coordinator does not know the requests of package kafkaext.
-var errOlderCoordinator = api.Errorf(api.ErrConflict, "the coordinator has an older release")
+// errForeignCoordinator is the cause if a coordinator does not know the requests of package kafkaext.
+var errForeignCoordinator = api.Errorf(api.ErrConflict, "the coordinator is no node of Chronik")
 
 // redriveState returns what redrives and dismissals have done with a dead-letter topic.
 func (c *Cluster) redriveState(ctx context.Context, group, topic string) (state kafkaext.RedriveState, _ error) {
@@ -32,7 +32,7 @@ func (c *Cluster) redriveState(ctx context.Context, group, topic string) (state 
 		return resp.Failure.Err(resp.ErrorCode)
 	})
 
-	if errors.Is(err, errOlderCoordinator) {
+	if errors.Is(err, errForeignCoordinator) {
 		// A group without offsets has nothing handled, and any broker can tell that.
 		stored, storedErr := c.offsetsOf(ctx, classicKind, group+kafkaext.NotesSuffix)
 		if (storedErr == nil && len(stored) == 0) || errors.Is(storedErr, kerr.GroupIDNotFound) {
@@ -55,9 +55,8 @@ func (c *Cluster) askNotesCoordinator(
 	node = int(found.NodeID)
 	resp, err := c.client.Broker(node).Request(ctx, req)
 	if errors.Is(kafkaerr.Typed(err), kafkaerr.ErrTooOld) {
-		err = hint.With(api.Errorf(errOlderCoordinator, "node %d has the redrive state of group %s, but runs a release "+
-			"before 0.8, or is no node of Chronik", node, group),
-			"upgrade that node first, or use the command of its release")
+		err = api.Errorf(errForeignCoordinator, "broker %d has the redrive state of group %s, but is no node of "+
+			"Chronik 0.10 or later", node, group)
 	}
 	return node, resp, err
 }

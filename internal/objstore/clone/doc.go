@@ -1,6 +1,6 @@
 // Package clone makes a new topic from the backups of another one in the object store, with the same offsets, epochs
-// and times. It serves 'chronik backup restore', 'chronik topic clone' and 'chronik topic restore --at'. It also copies
-// the remote segments of a restored cluster from the folders of its ancestors.
+// and times. It serves 'chronik backup restore' and 'chronik topic clone'. It also copies the remote segments
+// of a restored cluster from the folders of its ancestors.
 //
 // # Steps
 //
@@ -20,10 +20,10 @@
 //
 // # Exact restores
 //
-// 'chronik backup restore' keeps the settings, and gives the topic a hold in place of an endless retention. Unless the
-// source was tiered, each leader also loads the segments that step 5 has copied, the newest first (load.go). So the
-// topic takes records at once, whatever its size, and a new leader repeats one segment at most. A leader that appended
-// the old batches by entries would keep producers waiting until the last one.
+// Without --tiered, 'chronik backup restore' keeps the settings, and gives the topic a hold in place of an endless
+// retention. Unless the source was tiered, each leader also loads the segments that step 5 has copied, the newest first
+// (load.go). So the topic takes records at once, whatever its size, and a new leader repeats one segment at most. A
+// leader that appended the old batches by entries would keep producers waiting until the last one.
 //
 // A running producer creates a deleted topic again, also after each further deletion. So the restore replaces that
 // topic, and the name is never free (replace.go). These steps come after step 1:
@@ -76,6 +76,6 @@
 //
 // # Not here
 //
-// A compacted topic cannot keep remote segments. So the answer to 'chronik topic clone' or 'chronik topic restore'
-// names its backups, and the command writes the records anew.
+// A compacted topic cannot keep remote segments. So the answer to 'chronik topic clone' names its backups,
+// and the command writes the records anew. 'chronik backup restore --tiered' refuses such a topic.
 package clone

@@ -33,20 +33,6 @@ func atLast(ctx context.Context, folder *layout.Cluster, name string, here *meta
 	return lastOf(ctx, folder, stored)
 }
 
-// DescribeLast describes the last state of a topic for a caller that writes its records anew. It fills only the
-// replication factor, the gaps and the groups, which are all left out.
-func DescribeLast(ctx context.Context, folder *layout.Cluster, stored layout.StoredTopic) (api.Cloned, error) {
-	var out api.Cloned
-	s, err := lastOf(ctx, folder, stored)
-	if err != nil {
-		return out, err
-	}
-	out.ReplicationFactor, s.oldOffsets = s.replication(), false
-	s.nameGaps(&out)
-	s.dropGroups(&out)
-	return out, nil
-}
-
 func lastOf(ctx context.Context, folder *layout.Cluster, stored layout.StoredTopic) (_ *source, err error) {
 	s := &source{folder: folder, at: stored.Newest(), newestEnds: map[int]int64{}}
 	for _, p := range stored.Parts {

@@ -59,7 +59,7 @@ func (p *plan) checkRoom(ctx context.Context, cmd metadata.Command) error {
 			return hint.With(api.Errorf(api.ErrRefused,
 				"node %d needs %d MiB for %s, and its disk has %d MiB available",
 				r.Node, need[r.Node]>>20+1, p.wanted.Name, r.Answer>>20), "free space or add a node; unless the "+
-				"topic is compacted, 'chronik topic restore' brings it back as a tiered one, which needs no disk space")
+				"topic is compacted, 'chronik backup restore --tiered' brings it back without disk space")
 		}
 	}
 	return nil

@@ -246,7 +246,7 @@ func (p *plan) checkRequest(req api.CloneRequest) error {
 	if err := p.mayCreate(req.As); err != nil {
 		return err
 	}
-	// A restore continues the interrupted copy of a compacted topic, so checkSource decides about it.
+	// A restore may continue in a topic that exists, so checkSource decides about it.
 	if p.here.Topic(req.As) != nil && req.At.IsZero() && !req.Last {
 		return exists(req.As)
 	}
@@ -285,10 +285,14 @@ func (p *plan) checkSource(req api.CloneRequest) error {
 
 // nameTaken is the refusal of a restore whose old name belongs to a topic. Its advice keeps the offsets and the groups.
 func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
-	beside, again := "--as gives the copy another name", "run this command again"
+	const beside = "--as gives the copy another name"
+	again := "run this command again"
 	if req.Last {
 		// After the next deletion, the name stands for two topics.
-		beside, again = "'--at last --as NEW' gives the copy another name", "run 'chronik topic restore "
+		again = "run 'chronik backup restore "
+		if !p.out.Compacted {
+			again += "--tiered "
+		}
 		if req.Cluster != p.here.Folder() {
 			again += "--cluster=" + p.out.Cluster + " "
 		}
@@ -299,11 +303,8 @@ func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
 			"'chronik backup verify', and only if that succeeds, delete it and then restore it")
 	}
 	advice := "a producer or a consumer creates a missing topic, so stop them first; then delete the new topic, and " +
-		again + "; " + p.recordsIn(have) + ", which then need their own restore: 'chronik topic restore --at last " +
+		again + "; " + p.recordsIn(have) + ", which then need their own restore: 'chronik backup restore " +
 		"--as OTHER -- " + have.ID.String() + "'; or " + beside
-	if p.out.Compacted {
-		advice += "; --as " + have.Name + " continues an interrupted restore"
-	}
 	return hint.With(api.Errorf(api.ErrRefused,
 		"topic %s already exists, but it is a new topic with the old name", have.Name), advice)
 }

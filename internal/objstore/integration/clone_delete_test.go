@@ -115,7 +115,7 @@ func TestDeletionUnderAProducer(t *testing.T) {
 		producer := s.Client(kgo.AllowAutoTopicCreation())
 		testkit.NoErr(s.t, producer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr())
 		producer.Close()
-		s.refuses("orders/restore?at=last", http.StatusConflict, "restore -- "+id)
+		s.refuses("orders/restore?at=last", http.StatusConflict, "restore --tiered -- "+id)
 		s.delete("orders")
 		for _, query := range []string{"", "&dry_run=true"} {
 			s.refuses(id+"/restore?at=last"+query, http.StatusConflict, "accept_loss")

@@ -265,6 +265,7 @@ func TestRestoreNeedsRoom(t *testing.T) {
 			setFree(short)
 		}
 		s.refusesRestore("orders", "")
+		s.copy("orders/restore?at=last&dry_run=true") // a tiered topic needs no space
 		setFree(1 << 40)
 		failSegmentWrites(s.store)
 		s.restore("orders", "")

@@ -69,7 +69,7 @@ func (r *Records) findOutcomes(ctx context.Context) error {
 		r.leftOut[producer] = append(r.leftOut[producer], span{t.first, end})
 		r.LeftOut += t.records
 	}
-	err := r.eachBatch(ctx, r.start, func(b record.Batch) error {
+	err := r.eachBatch(ctx, func(b record.Batch) error {
 		id := b.ProducerID()
 		t, known := open[id]
 		switch {
@@ -120,27 +120,15 @@ func (r *Records) recordsOf(b record.Batch) int64 {
 	return n
 }
 
-// Each calls do for the records of the copy behind the first skip ones, in order. A record is valid until do returns.
-// Each checks that no offset is missing.
-func (r *Records) Each(ctx context.Context, skip int64, do func(record.Record) error) error {
-	from := r.start
-	if r.Dense {
-		from, skip = from+skip, 0
-	}
-	return r.eachBatch(ctx, from, func(b record.Batch) error {
+// Each calls do for the records of the copy, in order. A record is valid until do returns. Each checks that no offset
+// is missing.
+func (r *Records) Each(ctx context.Context, do func(record.Record) error) error {
+	return r.eachBatch(ctx, func(b record.Batch) error {
 		if b.IsControl() || r.leavesOut(b) {
 			return nil
 		}
-		if n := r.recordsOf(b); n <= skip {
-			skip -= n
-			return nil
-		}
 		return b.ForEach(func(rec record.Record) error {
-			switch {
-			case rec.Offset < from:
-				return nil
-			case skip > 0:
-				skip--
+			if rec.Offset < r.start {
 				return nil
 			}
 			return do(rec)
@@ -158,9 +146,9 @@ func (r *Records) leavesOut(b record.Batch) bool {
 	return i < len(spans) && spans[i].first <= b.BaseOffset()
 }
 
-// eachBatch calls do for the batches with offsets from offset on. A batch is valid until do returns.
-func (r *Records) eachBatch(ctx context.Context, offset int64, do func(record.Batch) error) error {
-	next := offset
+// eachBatch calls do for the batches with offsets from the start on. A batch is valid until do returns.
+func (r *Records) eachBatch(ctx context.Context, do func(record.Batch) error) error {
+	next := r.start
 	for _, i := range r.segments {
 		if i.NextOffset <= next {
 			continue

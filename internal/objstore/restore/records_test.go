@@ -45,9 +45,9 @@ func TestReadRecords(t *testing.T) {
 	if r.Count != records || r.LeftOut != 0 || !r.Dense {
 		t.Fatalf("%d records, %d left out, want %d", r.Count, r.LeftOut, records)
 	}
-	read := func(from int64) error {
-		next := from
-		err := r.Each(t.Context(), from, func(r record.Record) error {
+	read := func() error {
+		var next int64
+		err := r.Each(t.Context(), func(r record.Record) error {
 			if r.Offset != next {
 				t.Fatalf("offset %d, want %d", r.Offset, next)
 			}
@@ -55,19 +55,17 @@ func TestReadRecords(t *testing.T) {
 			return nil
 		})
 		if err == nil && next != records {
-			t.Fatalf("from %d: it ends at %d, want %d", from, next, records)
+			t.Fatalf("it ends at %d, want %d", next, records)
 		}
 		return err
 	}
-	for _, from := range []int64{0, 1, records / 2, records - 1, records} {
-		noErr(t, read(from))
-	}
+	noErr(t, read())
 	r.next++
-	if err := read(0); !errors.Is(err, errGap) {
+	if err := read(); !errors.Is(err, errGap) {
 		t.Fatalf("the last record is missing: %v", err)
 	}
 	m.Files = append(m.Files[:1:1], m.Files[2:]...)
-	if err := read(0); !errors.Is(err, errGap) {
+	if err := read(); !errors.Is(err, errGap) {
 		t.Fatalf("the first segment is missing: %v", err)
 	}
 }
@@ -120,14 +118,12 @@ func TestReadRecordsOfTransactions(t *testing.T) {
 	if left := int64(n - len(want)); r.Count != int64(len(want)) || r.LeftOut != left || r.Dense {
 		t.Errorf("%d records, %d left out, want %d and %d", r.Count, r.LeftOut, len(want), left)
 	}
-	for _, skip := range []int{0, 1, 4, len(want) - 1, len(want)} {
-		var got []string
-		noErr(t, r.Each(t.Context(), int64(skip), func(rec record.Record) error {
-			got = append(got, string(rec.Value))
-			return nil
-		}))
-		if !slices.Equal(got, want[skip:]) {
-			t.Errorf("behind %d records: %d records, want %d", skip, len(got), len(want)-skip)
-		}
+	var got []string
+	noErr(t, r.Each(t.Context(), func(rec record.Record) error {
+		got = append(got, string(rec.Value))
+		return nil
+	}))
+	if !slices.Equal(got, want) {
+		t.Errorf("%d records, want %d", len(got), len(want))
 	}
 }

@@ -58,7 +58,7 @@ func (r *restorer) schemaIDs(ctx context.Context, m *layout.Manifest) (registry.
 	if err != nil {
 		return ids, err
 	}
-	return ids, records.Each(ctx, 0, ids.Add)
+	return ids, records.Each(ctx, ids.Add)
 }
 
 // noteSchemas warns of the ids that no restored or reserved record has.

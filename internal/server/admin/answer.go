@@ -31,7 +31,7 @@ func writeError(w http.ResponseWriter, err error) {
 	switch {
 	case errors.Is(err, api.ErrNoObjectStore):
 		code = adminapi.NoObjectStore
-		w.Header().Set(adminapi.OlderErrorHeader, string(code))
+		w.Header().Set(adminapi.NoStoreHeader, string(code))
 	case code == adminapi.Internal && segment.IsCorruption(err):
 		code = adminapi.CorruptReplica
 	}

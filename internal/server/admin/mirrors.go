@@ -105,7 +105,6 @@ func promoteMirror(ctx context.Context, m Mirrors, r adminapi.PromoteMirror) (ap
 	return onTopics(ctx, m.Promote, r.MirrorTopics, promotionOf(r.Promotion, r.DryRun))
 }
 
-// promoteKeepingSource has its own route, because a node of release 0.6.0 would ignore a new parameter.
 func promoteKeepingSource(ctx context.Context, m Mirrors, r adminapi.PromoteKeepingSource) (api.MirrorChanged, error) {
 	action := promotionOf(r.Promotion, r.DryRun)
 	action.KeepSource = new(seconds(r.KeepSeconds))

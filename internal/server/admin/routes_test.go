@@ -23,7 +23,7 @@ func TestRequestsArrive(t *testing.T) {
 		r.Body = http.NoBody
 		got := reflect.New(sent.Type())
 		mux := http.NewServeMux()
-		pattern := op.Method + " " + cmp.Or(op.DryRunPath, op.Path) // release 0.6.0 would ignore dry_run
+		pattern := op.Method + " " + cmp.Or(op.DryRunPath, op.Path)
 		mux.Handle(pattern, refuseUnknown(op, func(_ http.ResponseWriter, r *http.Request) {
 			testkit.NoErr(t, adminapi.Parse(r, got.Interface()))
 		}))

@@ -157,7 +157,6 @@ func (b *bare) Digest(topic string, _ int32, _, _ int64) (api.Digest, error) {
 	}[topic]
 }
 
-// TestErrorCodes also checks that the client finds the same code in an answer without one, as older nodes send it.
 func TestErrorCodes(t *testing.T) {
 	for request, want := range map[string]adminapi.Code{
 		"POST /v1/snapshots?upload=true":  adminapi.NoObjectStore,
@@ -179,12 +178,8 @@ func TestErrorCodes(t *testing.T) {
 		if got := resp.Header.Get(adminapi.CodeHeader); got != string(want) {
 			t.Errorf("%s: %q, want %s", request, got, want)
 		}
-		if got := resp.Header.Get(adminapi.OlderErrorHeader); (got != "") != (want == adminapi.NoObjectStore) {
-			t.Errorf("%s: the header for older commands has %q", request, got)
-		}
-		resp.Header.Del(adminapi.CodeHeader)
-		if got := adminapi.ErrorOf(resp, w.Body.Bytes()).Code; got != want {
-			t.Errorf("%s without the header: %s, want %s", request, got, want)
+		if got := resp.Header.Get(adminapi.NoStoreHeader); (got != "") != (want == adminapi.NoObjectStore) {
+			t.Errorf("%s: Chronik-Error has %q", request, got)
 		}
 	}
 }

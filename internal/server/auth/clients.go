@@ -75,9 +75,8 @@ type disconnectRequest struct {
 }
 
 type disconnectAnswer struct {
-	Closed int `json:"closed"`
-	// Sessions is nil in releases before 0.9.
-	Sessions  *int     `json:"sessions"`
+	Closed    int      `json:"closed"`
+	Sessions  int      `json:"sessions"`
 	Namesakes []string `json:"namesakes,omitempty"`
 }
 
@@ -112,7 +111,7 @@ func (c *Clients) serveDisconnect(ctx context.Context, r disconnectRequest) (dis
 
 	users, now := c.opt.Metadata.Image().Security(), time.Now()
 	return disconnectAnswer{
-		Sessions:  new(c.sessions.endAllOf(r.User, users, now)),
+		Sessions:  c.sessions.endAllOf(r.User, users, now),
 		Closed:    c.opt.Wire.CloseUser(r.User),
 		Namesakes: namesakes(c.sessions.list(c.opt.Node, users, now), r.User),
 	}, nil
@@ -123,19 +122,15 @@ func (c *Clients) Disconnect(ctx context.Context, user string) api.Disconnected 
 	ctx, cancel := context.WithTimeout(ctx, disconnectWait) // for this node, too
 	defer cancel()
 
-	all := api.Disconnected{Sessions: new(0), Silent: []int32{}}
+	all := api.Disconnected{Silent: []int32{}}
 	for _, r := range methodDisconnect.AskAll(ctx, c.opt.Self, disconnectRequest{user}) {
 		all.Closed += r.Answer.Closed
+		all.Sessions += r.Answer.Sessions
 		all.Namesakes = append(all.Namesakes, r.Answer.Namesakes...)
-		switch {
-		case r.Err != nil:
+		if r.Err != nil {
 			c.opt.Log.Warn("a node did not close a user's connections",
 				"peer", int32(r.Node), "user", user, "err", r.Err)
 			all.Silent = append(all.Silent, int32(r.Node))
-		case r.Answer.Sessions == nil:
-			all.Sessions = nil
-		case all.Sessions != nil:
-			*all.Sessions += *r.Answer.Sessions
 		}
 	}
 	all.Namesakes = slices.Compact(slices.Sorted(slices.Values(all.Namesakes)))

@@ -286,7 +286,7 @@ func TestKeep(t *testing.T) {
 	}
 	for _, line := range []string{
 		"produce clicks", "topic create new", "topic delete clicks --yes", "topic alter clicks --config retention.ms=1h",
-		"cluster release --yes", "acl mode off", "topic clone clicks other",
+		"cluster resume-retention --yes", "acl mode off", "topic clone clicks other",
 	} {
 		if code, out, errs := run(t.Context(), "a\n", line+kept); code != 1 {
 			t.Errorf("%s: exit code %d: %s%s", line, code, out, errs)

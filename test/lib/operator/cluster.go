@@ -46,7 +46,7 @@ type Commands interface {
 	Restore(ctx context.Context, cluster string, node int) (*restore.Report, error)
 	// Recover is 'cluster recover'.
 	Recover(ctx context.Context, node int) (*restore.Report, error)
-	// Release is 'cluster release'.
+	// Release is 'cluster resume-retention'.
 	Release(ctx context.Context) error
 	// DeleteTopic is 'topic delete'.
 	DeleteTopic(ctx context.Context, topic string) error
@@ -54,13 +54,13 @@ type Commands interface {
 	RestoreTopic(ctx context.Context, id string, dryRun bool) (api.Cloned, error)
 	// Clone is 'topic clone'.
 	Clone(ctx context.Context, topic, as string) error
-	// Retry is 'group retry --all'. It also returns the dead-letter records if it fails for some.
+	// Retry is 'group redrive --all'. It also returns the dead-letter records if it fails for some.
 	Retry(ctx context.Context, group string) ([]adminapi.RetriedDeadLetter, error)
 	// Dismiss is 'group dismiss'.
 	Dismiss(ctx context.Context, group, deadLetter string) error
 	// Drain is 'cluster drain'.
 	Drain(ctx context.Context, node int, cancel bool) error
-	// RemoveNode is 'cluster remove-node'.
+	// RemoveNode is 'cluster decommission'.
 	RemoveNode(ctx context.Context, node int) error
 	// ReadmitNode is 'cluster readmit'.
 	ReadmitNode(ctx context.Context, node int) error

@@ -60,7 +60,7 @@ type operator struct {
 	answered chan struct{}
 	// requests are the times in which 'backup now' has run.
 	requests []period
-	// retryTook is the duration of the last 'group retry'.
+	// retryTook is the duration of the last 'group redrive'.
 	retryTook time.Duration
 	clones    int
 }

@@ -172,7 +172,7 @@ func (o *operator) rebuild(what string, first int, command func(context.Context)
 		o.nodes[id].lost = false
 	}
 	o.start()
-	return rep, o.disturbed(o.awaitHealth, o.step("cluster release", o.Commands.Release))
+	return rep, o.disturbed(o.awaitHealth, o.step("cluster resume-retention", o.Commands.Release))
 }
 
 // isAhead reports whether a command has warned that a group may be ahead of its output in a topic.
@@ -239,7 +239,7 @@ func (o *operator) restoreTopic() error {
 		return err
 	}
 	o.start()
-	return o.repeat("cluster release", o.Commands.Release)
+	return o.repeat("cluster resume-retention", o.Commands.Release)
 }
 
 // clone clones the orders, reads the clone, and deletes it.
@@ -269,7 +269,7 @@ func (o *operator) clone() error {
 
 // retry follows "Send jobs back". One of the jobs is of an aborted transaction.
 func (o *operator) retry() error {
-	command := o.step("group retry", func(ctx context.Context) error {
+	command := o.step("group redrive", func(ctx context.Context) error {
 		began := time.Now()
 		defer func() { o.retryTook = time.Since(began) }()
 		return o.sendBack(ctx)
@@ -334,7 +334,7 @@ func (o *operator) drain() error {
 	if err != nil {
 		return err
 	}
-	err = o.disturbed(o.step("cluster remove-node", func(ctx context.Context) error {
+	err = o.disturbed(o.step("cluster decommission", func(ctx context.Context) error {
 		failure := o.Commands.RemoveNode(ctx, Spare)
 		if h, err := o.Commands.Health(ctx); err == nil && len(h.Nodes) == Nodes {
 			return nil // the answer to an earlier try may have been lost

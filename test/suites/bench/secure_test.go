@@ -25,7 +25,7 @@ func TestSecure(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "bench.properties")
 	testkit.NoErr(t, os.WriteFile(file, []byte(secure.Must("user", "create", "bench", "--print", "java")), 0o600))
-	secure.Must("acl", "add", "--user", "bench", "--produce", "few", "--produce", "many")
+	secure.Must("acl", "create", "--user", "bench", "--produce", "few", "--produce", "many")
 	asUser := func(topic, bytes string) float64 {
 		secure.LogIn(file)
 		defer secure.LogIn(secure.ClientFile())

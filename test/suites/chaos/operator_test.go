@@ -157,7 +157,9 @@ func (s *site) Recover(ctx context.Context, node int) (*restore.Report, error) {
 	return rep, s.run(ctx, rep, "cluster", "recover", "--json", "--accept-loss", "--data-dir", s.c.Node(node).Dir)
 }
 
-func (s *site) Release(ctx context.Context) error { return s.run(ctx, nil, "cluster", "release") }
+func (s *site) Release(ctx context.Context) error {
+	return s.run(ctx, nil, "cluster", "resume-retention")
+}
 
 func (s *site) DeleteTopic(ctx context.Context, topic string) error {
 	return s.run(ctx, nil, "topic", "delete", topic, "--yes")
@@ -174,7 +176,7 @@ func (s *site) Clone(ctx context.Context, topic, as string) error {
 
 func (s *site) Retry(ctx context.Context, group string) ([]adminapi.RetriedDeadLetter, error) {
 	var done adminapi.Retried
-	err := s.run(ctx, &done, "group", "retry", group, "--all", "--json")
+	err := s.run(ctx, &done, "group", "redrive", group, "--all", "--json")
 	return done.Records, err
 }
 
@@ -187,7 +189,7 @@ func (s *site) Drain(ctx context.Context, node int, cancel bool) error {
 }
 
 func (s *site) RemoveNode(ctx context.Context, node int) error {
-	return s.run(ctx, nil, "cluster", "remove-node", fmt.Sprint(node))
+	return s.run(ctx, nil, "cluster", "decommission", fmt.Sprint(node))
 }
 
 func (s *site) ReadmitNode(ctx context.Context, node int) error {

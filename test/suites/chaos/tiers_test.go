@@ -131,7 +131,7 @@ func (ti *tiered) drill(e *env) string {
 		if _, err = e.c.CLI("snapshot", "create", "--upload"); err != nil {
 			return err
 		}
-		_, err = e.c.CLI("restore", "--from", ti.store.URL, "--cluster", cluster.Cluster, "--node-id", "1",
+		_, err = e.c.CLI("backup", "restore", "--from", ti.store.URL, "--cluster", cluster.Cluster, "--node-id", "1",
 			"--data-dir", dir, "--accept-loss")
 		return err
 	})

@@ -38,7 +38,7 @@ func TestNodesLeave(t *testing.T) {
 	must(t, c, "", "cluster", "rebalance")
 	held(t, c, 4, 9)
 
-	golden(t, "cluster remove-node 4", lastLine(must(t, c, "", "cluster", "remove-node", "4")))
+	golden(t, "cluster decommission 4", lastLine(must(t, c, "", "cluster", "decommission", "4")))
 	c.Eventually(5*time.Second, "node 4 has ended", func() error { // its addresses were closed a moment before
 		if c.Node(4).Alive() {
 			return errors.New("it runs")
@@ -46,11 +46,11 @@ func TestNodesLeave(t *testing.T) {
 		return nil
 	})
 	must(t, c, "", "health", "--wait", "20s")
-	refuses(t, c, "cluster", "remove-node", "3")
+	refuses(t, c, "cluster", "decommission", "3")
 
 	c.Kill(3)
 	must(t, c, "", "topic", "alter", "orders", "--replication-factor", "2") // those on node 3 go
-	golden(t, "cluster remove-node 3", lastLine(must(t, c, "", "cluster", "remove-node", "3")))
+	golden(t, "cluster decommission 3", lastLine(must(t, c, "", "cluster", "decommission", "3")))
 	must(t, c, "", "health", "--wait", "20s")
 	must(t, c, "", "verify", "orders")
 	equal(t, "records", must(t, c, "", "consume", "orders", "--from-beginning", "--exit-at-end"),

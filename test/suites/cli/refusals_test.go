@@ -30,7 +30,7 @@ func TestRefusals(t *testing.T) {
 	}
 	must(t, c, "", append(admin, "topic", "create", "orders")...)
 	bob := must(t, c, "", append(admin, "user", "create", "bob", "--print", "java")...)
-	must(t, c, "", append(admin, "acl", "add", "--user", "bob", "--consume", "orders")...)
+	must(t, c, "", append(admin, "acl", "create", "--user", "bob", "--consume", "orders")...)
 	file := save("bob.properties", bob)
 	for _, r := range []struct {
 		name, file, command string
@@ -47,7 +47,7 @@ func TestRefusals(t *testing.T) {
 		}
 		golden(t, r.name, got.errs, testkit.MaskPattern(`(response): .*`, "$1: <the guess of the library>"))
 	}
-	must(t, c, "", append(admin, "acl", "add", "--user", "bob", "--cluster", "--operation", "Describe", "--operation",
+	must(t, c, "", append(admin, "acl", "create", "--user", "bob", "--cluster", "--operation", "Describe", "--operation",
 		"DescribeConfigs")...)
 	if got := as(file, "", "status"); got.code != 0 {
 		t.Errorf("with the permissions that the hint names: %s", got.errs)

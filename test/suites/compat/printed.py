@@ -59,7 +59,7 @@ directory, chronik, form, *command = sys.argv[1:]
 directory, user = pathlib.Path(directory), f"printed-{form}"
 admin = ["--client", str(directory / "admin.properties")]
 settings = subprocess.run([chronik, "user", "create", user, "--print", form, *admin], stdout=subprocess.PIPE, text=True, check=True).stdout
-subprocess.run([chronik, "acl", "add", "--user", user, "--produce", "open", *admin], stdout=subprocess.DEVNULL, check=True)
+subprocess.run([chronik, "acl", "create", "--user", user, "--produce", "open", *admin], stdout=subprocess.DEVNULL, check=True)
 name, text = PROGRAMS[form]
 program = directory / user / name
 program.parent.mkdir()

@@ -136,14 +136,14 @@ secured() { # starts a node with TLS, logins and ACLs in $data/secure, once: see
   echo secret-0 | "$cli" user create admin --superuser --password-file - --print java --local "$dir/data" --out "$dir/admin.properties" || return 1
   local admin=(--client "$dir/admin.properties")
   "$cli" topic create open "${admin[@]}" && "$cli" topic create closed "${admin[@]}" &&
-    "$cli" acl add --user ANONYMOUS --produce open "${admin[@]}" &&
+    "$cli" acl create --user ANONYMOUS --produce open "${admin[@]}" &&
     "$cli" acl mode on "${admin[@]}"
 }
 
 security() { # security NAME COMMAND...: logins, TLS and ACLs with a client
   # Each client has a user of its own: the node lets the clients of one address and user wait longer after each wrong password.
   if secured >"$data/secured.out" 2>&1 && echo secret-1 | "$root/bin/chronik" user create "$1" --password-file - --client "$data/secure/admin.properties" &&
-    "$root/bin/chronik" acl add --user "$1" --produce open --client "$data/secure/admin.properties"; then
+    "$root/bin/chronik" acl create --user "$1" --produce open --client "$data/secure/admin.properties"; then
     later "$1-security" python3 security.py "$data/secure" "$secure" "$@"
   else
     cat "$data/secured.out"

@@ -203,7 +203,7 @@ func TestRights(t *testing.T) {
 		t.Fatal(err, out)
 	}
 	rights := []string{"--operation", "Describe", "--operation", "DescribeConfigs", "--topic", "orders"}
-	if out, err := c.CLI(append([]string{"acl", "add", "--user", "guest"}, rights...)...); err != nil {
+	if out, err := c.CLI(append([]string{"acl", "create", "--user", "guest"}, rights...)...); err != nil {
 		t.Fatal(err, out)
 	}
 	p := b.open("about:blank")

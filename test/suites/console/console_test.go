@@ -344,7 +344,7 @@ func TestLogin(t *testing.T) {
 	for _, flags := range [][]string{
 		{"--produce", "shop-", "--prefix"}, {"--produce", "shop", "--deny"}, {"--produce", "*"},
 	} {
-		if out, err := c.CLI(append([]string{"acl", "add", "--user", "shop"}, flags...)...); err != nil {
+		if out, err := c.CLI(append([]string{"acl", "create", "--user", "shop"}, flags...)...); err != nil {
 			t.Fatal(err, out)
 		}
 	}

@@ -48,8 +48,8 @@ start:
       ## Errors
 
       An error is plain text. If there is advice, it follows on a line that begins with `hint: `. The header
-      `Chronik-Error-Code` names the error for scripts. Nodes up to release 0.6.1 do not send it, and the schema
-      registry has its own codes. Later releases may add codes, so use the status if you do not know one.
+      `Chronik-Error-Code` names the error for scripts. The schema registry has its own codes.
+      Later releases may add codes, so use the status if you do not know one.
 
       | status | code | meaning |
       |---|---|---|

@@ -43,6 +43,7 @@ var reviewedTexts = map[string][]string{
 		"then delete the new topic, and", "or delete that topic, and then run",
 	},
 	"it says how to verify the copy first": {"only if that succeeds, delete it and then restore it"},
+	"it names only an unfinished clone":    {"delete %s, and run the command again"},
 }
 
 // A text is suspect if it pairs a destructive verb with stored data. A value that is not a literal appears as %s.

@@ -142,7 +142,7 @@ func TestBundle(t *testing.T) {
 	wantTexts(t, files, "node-2/heap.pprof", "inuse_space")
 	wantTexts(t, files, "cluster/groups.json", "billing")
 
-	c.Must("acl", "add", "--user", "guest", "--cluster", "--operation", "Describe", "--operation", "DescribeConfigs")
+	c.Must("acl", "create", "--user", "guest", "--cluster", "--operation", "Describe", "--operation", "DescribeConfigs")
 	guest := loginFile(t, c, "guest", 512, planted+"password")
 	awaitOutput(t, c, "needs the operation Alter", guest, "debug", "log-level", "error")
 	if files := takeBundle(t, c, guest); files["node-1/log.txt"] != "" {

@@ -96,7 +96,7 @@ func TestImport(t *testing.T) {
 	}
 	testkit.Golden(t, "an unknown user", failure(t, c, admin, "user", "import", savedMetadata, "--user", "shop"))
 	testkit.Golden(t, "another file", failure(t, c, admin, "user", "import", admin))
-	must(t, c, admin, "", "acl", "add", "--user", "billing", "--operation", "Describe", "--operation",
+	must(t, c, admin, "", "acl", "create", "--user", "billing", "--operation", "Describe", "--operation",
 		"DescribeConfigs", "--cluster")
 	billing := loginFile(t, c, "billing", 512, "newer")
 	testkit.Golden(t, "no permission", failure(t, c, billing, "user", "import", savedMetadata), testkit.MaskTimes,

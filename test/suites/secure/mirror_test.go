@@ -26,8 +26,8 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 	there, here, from := source.ClientFile(), c.ClientFile(), source.Bootstrap()[0]
 	must(t, source, there, "", "topic", "create", "salaries")
 	must(t, source, there, "1000\n", "produce", "salaries")
-	must(t, source, there, "", "acl", "add", "--user", "it's me", "--operation", "Read", "--topic", "sal", "--prefix")
-	must(t, source, there, "", "acl", "add", "--user", "operator", "--produce", "bonuses") // this user will exist here
+	must(t, source, there, "", "acl", "create", "--user", "it's me", "--operation", "Read", "--topic", "sal", "--prefix")
+	must(t, source, there, "", "acl", "create", "--user", "operator", "--produce", "bonuses") // this user will exist here
 	for _, command := range groupACLs {
 		must(t, source, there, "", strings.Fields(command)[1:]...)
 	}
@@ -52,7 +52,7 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 	if err := os.WriteFile(operator, []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	must(t, c, here, "", "acl", "add", "--user", "operator", "--operation", "All", "--cluster")
+	must(t, c, here, "", "acl", "create", "--user", "operator", "--operation", "All", "--cluster")
 	testkit.Golden(t, "no superuser", failure(t, c, operator, create...))
 
 	const command = `chronik acl create --user 'it'\''s me' --operation Read --topic sal --prefix`

@@ -87,7 +87,7 @@ func newTraffic(t *testing.T, c *harness.Cluster, user string) *traffic {
 	if err != nil {
 		t.Fatal(err)
 	}
-	must(t, c, c.ClientFile(), "", "acl", "add", "--user", user, "--produce", topic, "--consume", topic)
+	must(t, c, c.ClientFile(), "", "acl", "create", "--user", user, "--produce", topic, "--consume", topic)
 	x := &traffic{t: t, user: user, failed: make(chan error, 100), ended: make(chan struct{}, 2)}
 	client := func(paused *atomic.Int64, opts ...kgo.Opt) *kgo.Client {
 		opts = append(opts, kgo.SeedBrokers(c.Bootstrap()...), kgo.WithHooks(&requests{x, paused}))

@@ -199,7 +199,7 @@ func (r *revoking) change() {
 	r.state.Store(-1)
 	verb, noticed := "remove", &r.refused
 	if give {
-		verb, noticed = "add", &r.allowed
+		verb, noticed = "create", &r.allowed
 	}
 	must(r.t, r.c, r.c.ClientFile(), "", "acl", verb, "--user", "guest", "--produce", "now-and-then")
 	r.c.Eventually(time.Minute, "all nodes know the ACLs", func() error {

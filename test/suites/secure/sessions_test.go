@@ -28,7 +28,7 @@ func (c company) disconnectsByPrincipal(browser *http.Client) {
 	}
 
 	c.MustJSON(&got, "user", "disconnect", "3f2a")
-	if got.Sessions == nil || *got.Sessions != 1 || isListed() {
+	if got.Sessions != 1 || isListed() {
 		c.t.Errorf("by the principal: %+v", got)
 	}
 }

@@ -97,13 +97,13 @@ func TestUser(t *testing.T) {
 	billing := newUser(t, c, "billing")
 	read := []string{"consume", "orders", "--group", "billing", "--from-beginning", "--max", "1"}
 	refused(t, c, "AUTHORIZATION_FAILED", billing, "", read...)
-	must(t, c, admin, "", "acl", "add", "--user", "billing", "--consume", "orders", "--group", "billing")
+	must(t, c, admin, "", "acl", "create", "--user", "billing", "--consume", "orders", "--group", "billing")
 	if out := must(t, c, billing, "", read...); !strings.Contains(out, "42") {
-		t.Errorf("after 'acl add': %s", out)
+		t.Errorf("after 'acl create': %s", out)
 	}
 	refused(t, c, "AUTHORIZATION_FAILED", billing, "43\n", "produce", "orders")
 	refused(t, c, "AUTHORIZATION_FAILED", billing, "", "user", "create", "mallory")
-	must(t, c, admin, "", "acl", "add", "--user", "billing", "--produce", "orders")
+	must(t, c, admin, "", "acl", "create", "--user", "billing", "--produce", "orders")
 	must(t, c, billing, "43\n", "produce", "orders")
 
 	c.Kill(1)

@@ -41,8 +41,8 @@ func TestGrowAndShrink(t *testing.T) {
 	explain(t, c, grown)
 
 	run(t, c, "cluster", "drain", "1")
-	run(t, c, "cluster", "remove-node", "1")
-	run(t, c, "cluster", "remove-node", "2") // this drains it, too
+	run(t, c, "cluster", "decommission", "1")
+	run(t, c, "cluster", "decommission", "2") // this drains it, too
 	even(t, c, time.Minute, 3, 4, 5)
 	shrunk := l.look()
 	t.Logf("while it shrank: %v", shrunk)

@@ -413,9 +413,9 @@ func TestEveryDiskLost(t *testing.T) {
 	for id := 1; id <= 3; id++ {
 		c.Wipe(id)
 	}
-	args := []string{"restore", "--from", url, "--node-id", "1", "--data-dir", c.Node(1).Dir}
+	args := []string{"backup", "restore", "--from", url, "--node-id", "1", "--data-dir", c.Node(1).Dir}
 	text := testkit.Must(c.CLI(append(args, "--dry-run")...))
-	if !strings.Contains(text, "orders-0") {
+	if !strings.Contains(text, "\norders ") {
 		t.Errorf("dry run:\n%s", text)
 	}
 	testkit.Golden(t, "the end of a dry run", lastLine(text))

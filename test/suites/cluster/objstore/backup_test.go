@@ -135,7 +135,7 @@ func TestObjectStore(t *testing.T) {
 		}
 	}
 	wantOffsets(c, 0, 600, "orders-0")
-	out, err = c.CLI("snapshot", "verify", "--all")
+	out, err = c.CLI("backup", "verify", "--all")
 	must(t, out, err)
 	metrics(t, c)
 	for m := range objects(t, dir, "manifests") {
@@ -148,7 +148,7 @@ func TestObjectStore(t *testing.T) {
 
 	// Flip a bit in an object that only the second snapshot names.
 	flip(t, added)
-	_, err = c.CLI("snapshot", "verify", "orders-0", "--from", url) // so that the nodes do not repair it
+	_, err = c.CLI("backup", "verify", "orders", "--from", url) // so that the nodes do not repair it
 	if err == nil || !strings.Contains(err.Error(), filepath.Base(added)) || !strings.Contains(err.Error(), "bytes") {
 		t.Fatalf("verify: %v", err)
 	}
@@ -187,14 +187,12 @@ func TestWrongUse(t *testing.T) {
 		code int
 	}{
 		{"list --from file://STORE", 1},
-		{"verify --from gs://x", 2},
-		{"verify --from file://STORE --cluster c1", 1},
+		{"list --from gs://x", 2},
 		{"show --from file://STORE", 2},
 		{"show orders-0 --from file://STORE --cluster c1", 1},
 		{"show 7 --from file://STORE --cluster ../x", 2},
 		{"download 7 --from file://STORE", 2},
 		{"download 7 --from file://STORE --cluster c1 --to STORE/x", 1},
-		{"verify --index 5 --from file://STORE", 2},
 		{"create --partition 1", 2},
 		{"lits", 2},
 	} {
@@ -319,7 +317,7 @@ func TestNewLeaderSendsOnlyWhatIsNew(t *testing.T) {
 		t.Fatalf("node %d leads, %v", id, err)
 	}
 	addedTo(t, dir, group, before)
-	out, err = c.CLI("snapshot", "verify", "orders-0")
+	out, err = c.CLI("backup", "verify", "orders")
 	must(t, out, err)
 }
 
@@ -408,18 +406,18 @@ func TestForget(t *testing.T) {
 	if len(objectsWith(t, dir, "secret ")) == 0 {
 		t.Fatal("the past is gone without the command")
 	}
-	o.says("snapshot forget orders --dry-run", testkit.MaskIDs, sizes)
-	cli("snapshot", "forget", "orders")
+	o.says("backup forget orders --dry-run", testkit.MaskIDs, sizes)
+	cli("backup", "forget", "orders")
 	if left := objectsWith(t, dir, "secret "); len(left) > 0 {
 		t.Errorf("removed records are left in %v", left)
 	}
-	cli("snapshot", "verify", "orders-0", "--all")
+	cli("backup", "verify", "orders", "--all")
 
 	parts, _ := filepath.Glob(filepath.Join(dir, "*", "groups", "*", "segments", "*", "0"))
 	if err := os.Remove(parts[0]); err != nil {
 		t.Fatal(err)
 	}
-	_, err := c.CLI("snapshot", "verify", "orders-0")
+	_, err := c.CLI("backup", "verify", "orders")
 	if err == nil || !strings.Contains(err.Error(), filepath.Base(filepath.Dir(parts[0]))) {
 		t.Fatalf("verify does not name the lost segment: %v", err)
 	}
@@ -434,9 +432,9 @@ func TestForget(t *testing.T) {
 	cli("topic", "delete", "orders")
 	c.CreateTopic("orders", 1)
 	deletedLast := testkit.MaskPattern(`: ([^:;]*<deleted>[^;\n]*); (.*)`, ": ${2}; ${1}") // they are sorted by id
-	o.fails("snapshot forget orders", testkit.MaskValue(shown.TopicID, "<deleted>"), testkit.MaskIDs, deletedLast)
-	o.fails("snapshot forget nosuch")
-	cli("snapshot", "forget", "--", shown.TopicID)
+	o.fails("backup forget orders", testkit.MaskValue(shown.TopicID, "<deleted>"), testkit.MaskIDs, deletedLast)
+	o.fails("backup forget nosuch")
+	cli("backup", "forget", "--", shown.TopicID)
 	if left := objectsWith(t, dir, "public "); len(left) > 0 {
 		t.Errorf("records of the deleted topic are left in %v", left)
 	}
@@ -490,7 +488,7 @@ func TestOwnDirectories(t *testing.T) {
 	restart(t, c, own)
 	refuses(t, c, []string{"snapshot", "create", "--upload"}, "node 1 uploads nothing", "node 2 uploads nothing",
 		"node 3 uploads nothing", layout.ErrNotShared.Error())
-	refuses(t, c, []string{"snapshot", "verify"}, "nothing to verify", "node 3 uploads nothing")
+	refuses(t, c, []string{"backup", "verify"}, "node 3 uploads nothing")
 	if names, err := filepath.Glob(dir + "/own-*/*/groups"); err != nil || len(names) > 0 {
 		t.Fatalf("uploaded: %v, %v", names, err)
 	}
@@ -504,7 +502,7 @@ func TestOwnDirectories(t *testing.T) {
 	restart(t, c, func(int) string { return filepath.Join(dir, "shared") })
 	out, err = c.CLI("snapshot", "create", "--upload")
 	must(t, out, err)
-	out, err = c.CLI("snapshot", "verify")
+	out, err = c.CLI("backup", "verify")
 	must(t, out, err)
 }
 
@@ -524,5 +522,5 @@ func TestOneOwnDirectory(t *testing.T) {
 	c.Restart(3)
 	c.Eventually(30*time.Second, "node 3 serves again", func() error { return c.Ready(3) })
 	refuses(t, c, []string{"snapshot", "create", "--upload"}, "node 3 uploads nothing")
-	refuses(t, c, []string{"snapshot", "verify"}, "node 3 uploads nothing")
+	refuses(t, c, []string{"backup", "verify"}, "node 3 uploads nothing")
 }

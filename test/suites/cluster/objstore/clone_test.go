@@ -104,7 +104,7 @@ func (o operator) recoveryPoint() string {
 			return errors.New("the last whole second is too early")
 		}
 		for _, topic := range []string{"orders", "prices"} {
-			if out, err := o.CLI("topic", "restore", topic, "--at", at, "--as", "x", "--dry-run"); err != nil {
+			if out, err := o.CLI("backup", "restore", topic, "--at", at, "--as", "x", "--dry-run"); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}
 		}
@@ -145,17 +145,17 @@ func TestCloneCommands(t *testing.T) {
 	o.prints("consume test --group billing --max 1 --format %o", "3")
 	o.fails("topic clone orders test")
 	o.says("topic clone prices prices-now")
-	o.says("topic restore prices --as prices-then --at " + at)
+	o.says("backup restore prices --as prices-then --at " + at)
 	o.prints("topic describe prices-then", "config cleanup.policy=compact")
 
-	o.fails("topic restore orders --at " + at)
-	o.fails("topic restore orders --at yesterday")
-	o.fails("topic restore orders --at last --from file:///elsewhere")
+	o.fails("backup restore orders --tiered --at " + at)
+	o.fails("backup restore orders --at yesterday")
+	o.fails("backup restore orders --at last --from file:///elsewhere")
 	o.prints("topic delete orders")
-	o.says("topic restore orders --as anew") // they are remote
+	o.says("backup restore orders --as anew") // they are remote
 	testkit.NoErr(t, o.CheckRecords("anew", 0, 4, value))
 	var got api.Cloned
-	testkit.NoErr(t, json.Unmarshal([]byte(o.prints("topic restore orders -o json")), &got))
+	testkit.NoErr(t, json.Unmarshal([]byte(o.prints("backup restore orders --tiered -o json")), &got))
 	if got.Topic != "orders" || got.Records != 4 || len(got.Groups) != 1 {
 		t.Errorf("%+v", got)
 	}
@@ -173,15 +173,15 @@ func TestDryRuns(t *testing.T) {
 	o.produce("orders", "a\nb\n")
 	o.prints("group reset billing --topic orders --to 1 --create")
 	o.prints("snapshot create orders --upload")
-	o.fails("topic restore orders --dry-run")
-	o.says("topic restore orders --as orders")
+	o.fails("backup restore orders --dry-run")
+	o.fails("backup restore orders --as orders")
 	o.prints("topic delete orders")
 	for _, dry := range []string{" --dry-run", ""} {
-		o.fails("topic restore orders --as a.b" + dry)
-		o.fails("topic restore orders --as a_b" + dry)
+		o.fails("backup restore orders --as a.b" + dry)
+		o.fails("backup restore orders --as a_b" + dry)
 		o.fails("topic clone prices a_b" + dry)
-		o.says("topic restore orders --as anew" + dry)
-		o.says("topic restore orders" + dry)
+		o.says("backup restore orders --as anew" + dry)
+		o.says("backup restore orders --tiered" + dry)
 	}
 	if out := o.prints("topic list"); !regexp.MustCompile(`anew +1 +2\n`).MatchString(out) {
 		t.Errorf("the copy has another replication factor:\n%s", out)

@@ -108,7 +108,7 @@ func TestManualDrill(t *testing.T) {
 	if after := state(); after != before {
 		t.Errorf("before the drills:\n%s\nafterwards:\n%s", before, after)
 	}
-	c.Must("snapshot", "verify")
+	c.Must("backup", "verify")
 }
 
 // TestDrillOfUnreadableStore checks that the nodes learn of a drill that fails before it begins to restore.

@@ -3,8 +3,8 @@
 // Package objstore tests real clusters that have an object store.
 //
 //	backup         uploads, and new replicas that take their bytes from the store
-//	restore_topic  restores of single topics
-//	recovery_point 'chronik restore --at', after transactions, dead nodes and a failing store
+//	clone_rewrite  clones of compacted topics, whose records are written again
+//	recovery_point 'chronik backup restore --at', after transactions, dead nodes and a failing store
 //	tier           a tiered topic while the store, the nodes and the disks fail
 //	clone          the commands that clone and restore topics
 //	s3             all this against an S3 server program, which 'make compat WHAT=s3' builds (versitygw)

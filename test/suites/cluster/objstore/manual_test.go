@@ -238,7 +238,6 @@ func TestManual(t *testing.T) {
 	m.fails("backup restore orders --as x --at 2020-01-01T10:30:00Z",
 		testkit.MaskValue(layout.LocalText(time.Date(2020, 1, 1, 10, 30, 0, 0, time.UTC)), "<that time>"))
 	m.fails("backup verify nothing")
-	m.fails("restore orders")
 	m.restoreDeletedTopic()
 	m.loseAllDisks()
 	m.forget()

@@ -193,8 +193,8 @@ func (s *backedUp) lose(l *load) {
 // restore fills the directory of node 1.
 func (s *backedUp) restore(args ...string) (*restore.Report, error) {
 	out, err := s.CLI(append([]string{
-		"restore", "--from", s.store.URL, "--cluster", s.old.ID(), "--node-id", "1", "--data-dir", s.Node(1).Dir,
-		"--json", "--accept-loss",
+		"backup", "restore", "--from", s.store.URL, "--cluster", s.old.ID(), "--node-id", "1",
+		"--data-dir", s.Node(1).Dir, "--json", "--accept-loss",
 	}, args...)...)
 	if err != nil {
 		return nil, err

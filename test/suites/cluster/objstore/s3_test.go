@@ -173,7 +173,7 @@ func TestS3Cluster(t *testing.T) {
 	if out := must(c.CLI("snapshot", "show", "orders-0", "--from", url)); !strings.Contains(out, "0 to before 400") {
 		t.Fatalf("show: %s", out)
 	}
-	must(c.CLI("snapshot", "verify", "--from", url, "--all"))
+	must(c.CLI("backup", "verify", "--from", url, "--all"))
 	to := filepath.Join(t.TempDir(), "g1")
 	must(c.CLI("snapshot", "download", "orders-0", "--from", url, "--to", to))
 	must(c.CLI("debug", "snapshot", filepath.Join(to, "checkpoint")))
@@ -194,7 +194,7 @@ func TestS3Cluster(t *testing.T) {
 		}
 	}
 	// With --from, the nodes do not learn of the corruption, and do not repair it.
-	if out, err := c.CLI("snapshot", "verify", "orders-0", "--from", url); err == nil ||
+	if out, err := c.CLI("backup", "verify", "orders", "--from", url); err == nil ||
 		!strings.Contains(err.Error(), "/objects/") {
 		t.Fatalf("verify: %v %s", err, out)
 	}
@@ -252,8 +252,8 @@ func (s *onServer) recoveryPoint() string {
 	s.t.Helper()
 	at := time.Now().Truncate(minute).Add(minute).UTC().Format(time.RFC3339)
 	s.Eventually(30*time.Second, "the store has the recovery point "+at, func() error {
-		out, err := s.CLI("restore", "--from", s.url, "--at", at, "--node-id", "1", "--data-dir", s.t.TempDir(),
-			"--dry-run")
+		out, err := s.CLI("backup", "restore", "--from", s.url, "--at", at, "--node-id", "1",
+			"--data-dir", s.t.TempDir(), "--dry-run", "--json")
 		if err == nil && !strings.Contains(out, at[len("2006-01-02T"):len(at)-1]) {
 			return errors.New(out)
 		}
@@ -311,16 +311,16 @@ func tiersAndThePast(t *testing.T, url string) {
 
 	s.Must("topic", "clone", "orders", "staging")
 	s.check("staging", firstRecords+laterRecords)
-	s.Must("topic", "restore", "orders", "--at", at, "--as", "earlier")
+	s.Must("backup", "restore", "orders", "--tiered", "--at", at, "--as", "earlier")
 	s.check("earlier", firstRecords)
 	s.awaitCopied("staging")
 	s.awaitCopied("earlier")
 	s.Must("snapshot", "create", "--upload")
-	s.Must("snapshot", "verify", "--from", s.url)
+	s.Must("backup", "verify", "--from", s.url)
 
 	before := s.indexes()
 	s.Must("topic", "delete", "staging", "--yes")
-	s.Must("snapshot", "forget", "staging", "--yes")
+	s.Must("backup", "forget", "staging", "--yes")
 	if after := s.indexes(); len(after) > len(before)-3 {
 		t.Errorf("the store had the remote segments %v, and still has %v", before, after)
 	}
@@ -352,7 +352,7 @@ func (s *onServer) restore(at string) {
 	}
 	old := testkit.Must(s.store.Dirs(s.t.Context(), ""))
 	before := len(s.indexes())
-	s.Must("restore", "--from", s.url, "--at", at, "--node-id", "1", "--data-dir", s.Node(1).Dir)
+	s.Must("backup", "restore", "--from", s.url, "--at", at, "--node-id", "1", "--data-dir", s.Node(1).Dir)
 	for id := 1; id <= 3; id++ {
 		s.Restart(id)
 	}
@@ -365,7 +365,7 @@ func (s *onServer) restore(at string) {
 		}
 	}
 	s.Must("snapshot", "create", "orders", "--upload")
-	s.Must("snapshot", "verify", "orders-0")
+	s.Must("backup", "verify", "orders")
 	s.check("orders", firstRecords)
 }
 

@@ -59,7 +59,7 @@ func TestFailingStore(t *testing.T) {
 
 	s.wipe(3)
 	s.checkAll()
-	s.Must("snapshot", "verify", group)
+	s.Must("backup", "verify", topic)
 }
 
 // TestFlippedBitInARemoteSegment: large fetches get the batches before the corruption, and then an error.
@@ -162,7 +162,7 @@ func TestFull_LostObject(t *testing.T) {
 	if !strings.Contains(s.Logs(), folder) {
 		t.Errorf("no log names %s", folder)
 	}
-	if out, err := s.CLI("snapshot", "verify", group); err == nil || !strings.Contains(out+err.Error(), folder) {
+	if out, err := s.CLI("backup", "verify", topic); err == nil || !strings.Contains(out+err.Error(), folder) {
 		t.Errorf("verify does not name %s: %v\n%s", folder, err, out)
 	}
 	behind := s.localStart(topic) // the size of the first segment depends on when segment.bytes has reached it
@@ -172,7 +172,7 @@ func TestFull_LostObject(t *testing.T) {
 	s.deleteRecords(int64(behind))
 	s.awaitOffloaded(topic)
 	s.Must("snapshot", "create", topic, "--upload")
-	s.Must("snapshot", "verify", group)
+	s.Must("backup", "verify", topic)
 	if strings.Contains(s.Logs(), "halted replica") || strings.Contains(s.Logs(), "quarantined replica") {
 		t.Error("a node takes the loss for corruption of its own disk")
 	}
@@ -203,7 +203,7 @@ func TestFull_BackupAtRisk(t *testing.T) {
 		s.store.Archive(name, false)
 	}
 	s.awaitCompleteBackup()
-	s.Must("snapshot", "verify", group)
+	s.Must("backup", "verify", topic)
 }
 
 // TestFull_ExchangedStore gives all nodes an empty store. They offload nothing to it, and go on when they have the
@@ -286,7 +286,7 @@ func TestFull_KillsDuringOffloads(t *testing.T) {
 	tail.await(s.end)
 	s.checkAll()
 	s.Must("snapshot", "create", topic, "--upload")
-	s.Must("snapshot", "verify", group)
+	s.Must("backup", "verify", topic)
 }
 
 func (s *scene) leader() (id int) {

@@ -215,7 +215,7 @@ func (o operator) useFeatures(round string, source *process) {
 	o.await("", fmt.Sprintf("schema register subject-%s %s --registry http://%s", round, file, o.registry()))
 	local := " --local " + o.dir
 	o.do("user create user-" + round + local)
-	o.do("acl add --consume rolled --user user-" + round + local)
+	o.do("acl create --consume rolled --user user-" + round + local)
 	o.do("quota set --produce 1MB --user user-" + round)
 
 	o.node().awaitRemote(t, int64(end-roundRecords/2))
@@ -243,7 +243,7 @@ func (o operator) useQueue(name string) {
 	testkit.NoErr(o.t, cl.FlushAcks(ctx))
 	o.await(`"rejected": true`, "group dead-letters --json "+name)
 	cl.Close()
-	o.await("", "group retry --all "+name)
+	o.await("", "group redrive --all "+name)
 }
 
 // joinStreams makes a Streams group with an offset, which outlasts its member.

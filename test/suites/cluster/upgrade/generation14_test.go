@@ -104,7 +104,7 @@ func writeGeneration14(t *testing.T, exe string, s site) {
 		o.await(`"rejected": true`, "group dead-letters --json "+topic+"-share")
 	}
 	o.do("topic alter open --config=max.message.bytes=80")
-	if out, err := o.run("group retry --all open-share"); err == nil {
+	if out, err := o.run("group redrive --all open-share"); err == nil {
 		t.Fatalf("the retry has succeeded: %s", out)
 	}
 	o.do("topic alter open --config=max.message.bytes=1000000")
@@ -118,7 +118,7 @@ func writeGeneration14(t *testing.T, exe string, s site) {
 	}
 	expiry := []kadm.AlterConfig{{Name: "producer.id.expiration.ms", Value: new("60000")}}
 	testkit.NoErr(t, testkit.Must(kadm.NewClient(p.client(t)).AlterBrokerConfigs(t.Context(), expiry))[0].Err)
-	o.do("group retry --all closed-share") // its ticket expires after a minute
+	o.do("group redrive --all closed-share") // its ticket expires after a minute
 	o.do("backup now")
 
 	p.writeBursts(t)
@@ -207,7 +207,7 @@ func (p *process) checkGeneration14(t *testing.T) {
 
 	// Each rejected job is sent again once, whether its ticket was open or closed.
 	for _, topic := range []string{"closed", "open"} {
-		o.await("", "group retry --all "+topic+"-share")
+		o.await("", "group redrive --all "+topic+"-share")
 		o.awaitOutcome(topic+"-share", "retried")
 		o.has(topic, fmt.Sprintf("%s %s %s %s %s %s %[4]s", value(0), value(1), value(2), value(3), value(4), value(5)))
 	}

@@ -93,7 +93,7 @@ func heldUpgrade(t *testing.T, from release) {
 	before.useFeatures("first", source)
 	lacksFormats := from.clusterVersion < feature.V08
 	if lacksFormats {
-		after.until("group retry --all jobs-first", func(_ string, err error) bool {
+		after.until("group redrive --all jobs-first", func(_ string, err error) bool {
 			return err != nil && strings.Contains(err.Error(), "runs a release before 0.8")
 		})
 	}
@@ -155,7 +155,7 @@ func heldUpgrade(t *testing.T, from release) {
 	after.finalize(unknown)
 	after.checkFeatures("first", "second", "third")
 	if lacksFormats {
-		before.until("group retry --all jobs-held", func(_ string, err error) bool {
+		before.until("group redrive --all jobs-held", func(_ string, err error) bool {
 			return err != nil && strings.Contains(err.Error(), kerr.UnsupportedVersion.Message)
 		})
 	}

@@ -28,7 +28,7 @@ func releaseRestored(t *testing.T) (dir string) {
 	awaitJSON(o, "health", func(h api.Health) bool { return h.Healthy })
 	o.awaitPaused(savedTopic)
 
-	o.do("cluster release")
+	o.do("cluster resume-retention")
 	o.awaitPaused()
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)
 	o.do("cluster upgrade hold --release 0.6.1")

@@ -52,7 +52,7 @@ func (s site) sizes(kind string) map[string]int64 {
 func restore(t *testing.T, exe, url string, more ...string) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "restored")
-	args := append([]string{"restore", "--from", url, "--node-id", "1", "--data-dir", dir}, more...)
+	args := append([]string{"backup", "restore", "--from", url, "--node-id", "1", "--data-dir", dir}, more...)
 	if out, err := exec.Command(exe, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", args, err, out)
 	}
@@ -150,7 +150,7 @@ func continueStore(t *testing.T, s site) {
 	p := start(t, s.data(), s.settings()...)
 	p.save(t, savedTopic, savedRecords, savedRecords+more)
 	p.upload(t, harness.Binary(t))
-	if out, err := run(t, "snapshot", "verify", "--all", "--from", s.url()); err != nil {
+	if out, err := run(t, "backup", "verify", "--all", "--from", s.url()); err != nil {
 		t.Errorf("verify: %v\n%s", err, out)
 	}
 	p.Kill()
@@ -215,7 +215,7 @@ func TestFixtureOfTiers(t *testing.T) {
 			p := start(t, s.data(), s.settings()...)
 			p.checkRecords(t, savedTopic, savedRecords, savedValue)
 			p.checkRecords(t, "cloned", savedRecords, savedValue)
-			p.do(t, "snapshot", "verify", "--all")
+			p.do(t, "backup", "verify", "--all")
 			p.Kill()
 			restored := restore(t, harness.Binary(t), s.url())
 			start(t, restored, s.settings()...).checkRecords(t, savedTopic, savedRecords, savedValue)

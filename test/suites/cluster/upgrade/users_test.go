@@ -95,7 +95,7 @@ func writeUsers(t *testing.T, name string) {
 			t.Fatal(err)
 		}
 	}
-	chronik("acl", "add", "--user", "reader", "--consume", topic, "--client", admin)
+	chronik("acl", "create", "--user", "reader", "--consume", topic, "--client", admin)
 	chronik("acl", "mode", "on", "--client", admin)
 	chronik("quota", "set", "--user", "reader", "--consume", "12345678", "--processor", "50", "--client", admin)
 	chronik("quota", "set", "--ip", "10.0.0.7", "--connections", "20", "--client", admin)

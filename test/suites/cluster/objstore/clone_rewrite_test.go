@@ -5,7 +5,6 @@ package objstore
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/base/testkit"
 	"chronik/test/lib/harness"
 )
 
@@ -91,47 +89,23 @@ func ends(t *testing.T, cl *kgo.Client, topic string) (n int64) {
 	return n
 }
 
-// TestRestoreTopic deletes a topic and restores it from the object store under another name. The first restore is
-// killed in the middle.
-func TestRestoreTopic(t *testing.T) {
+// markCompacted makes 'topic clone' write the records of a topic again. No record is old enough for compaction.
+func markCompacted(c *harness.Cluster, topic string) {
+	c.Must("topic", "alter", topic, "--config", "min.compaction.lag.ms=365d", "--config", "cleanup.policy=compact")
+}
+
+// TestCloneWritesEqualRecords: the records that the command writes again keep their times, keys, values and headers.
+func TestCloneWritesEqualRecords(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Set: []string{"object_store.url=file://" +
 		filepath.Join(t.TempDir(), "store")}})
 	c.CreateTopic("orders", 3, "max.message.bytes=3000000", "retention.ms=-1")
 	fillTopic(t, c, "orders", 80_000)
 	want := content(t, c, "orders")
-	out, err := c.CLI("snapshot", "create", "--upload")
-	must(t, out, err)
 	operator{c, t}.fails("topic delete orders nosuch")
-	out, err = c.CLI("topic", "delete", "orders")
-	must(t, out, err)
+	markCompacted(c, "orders")
 
-	out, err = c.CLI("topic", "restore")
-	if !strings.Contains(must(t, out, err), "deleted") {
-		t.Fatalf("%s", out)
-	}
-	out, err = c.CLI("topic", "restore", "orders", "--dry-run")
-	if !strings.Contains(must(t, out, err), "config max.message.bytes=3000000") {
-		t.Fatalf("%s", out)
-	}
-	cmd := exec.Command(c.Exe, "topic", "restore", "orders", "--as", "again", "--bootstrap",
-		strings.Join(c.Bootstrap(), ","))
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	cl := c.Client()
-	c.Eventually(30*time.Second, "it writes records", func() error {
-		if ends(t, cl, "again") == 0 {
-			return fmt.Errorf("none yet")
-		}
-		return nil
-	})
-	_ = cmd.Process.Kill()
-	_ = cmd.Wait() // it was killed
-	t.Logf("killed after %d records", ends(t, cl, "again"))
-	cl.Close()
-
-	operator{c, t}.says("topic restore orders --as again")
+	operator{c, t}.says("topic clone orders again")
 	got := content(t, c, "again")
 	for p := range int32(3) {
 		if len(got[p]) != len(want[p]) {
@@ -143,21 +117,16 @@ func TestRestoreTopic(t *testing.T) {
 			}
 		}
 	}
-	out, err = c.CLI("topic", "describe", "again")
+	out, err := c.CLI("topic", "describe", "again")
 	for _, s := range []string{"config max.message.bytes=3000000", "config retention.ms=-1"} {
 		if !strings.Contains(must(t, out, err), s) || strings.Contains(out, "message.timestamp") {
 			t.Errorf("no %s in %s", s, out)
 		}
 	}
-	c.CreateTopic("other", 3)
-	out, err = c.CLIInput("x\ny\nz\n", "produce", "other")
-	must(t, out, err)
-	operator{c, t}.fails("topic restore orders --as other", testkit.MaskPattern(`orders-\d`, "<partition>"))
 }
 
-// TestRestoreTopicWithTransactions: the copy has the records of committed transactions, not those of an aborted and
-// an open one.
-func TestRestoreTopicWithTransactions(t *testing.T) {
+// TestCloneWritesOnlyCommittedRecords: the copy lacks the records of an aborted and of an open transaction.
+func TestCloneWritesOnlyCommittedRecords(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{
 		Nodes: 1,
@@ -173,19 +142,16 @@ func TestRestoreTopicWithTransactions(t *testing.T) {
 			must(t, "", cl.EndTransaction(t.Context(), kgo.TransactionEndTry(i%2 == 0)))
 		}
 	}
-	out, err := c.CLI("snapshot", "create", "--upload")
-	must(t, out, err)
-	for run := range 2 { // the second one finds everything there
-		testkit.Golden(t, fmt.Sprint("run ", run+1), c.Must("topic", "restore", "orders", "--as", "again"), varying...)
-	}
+	markCompacted(c, "orders")
+	operator{c, t}.says("topic clone orders again")
 	got := content(t, c, "again")[0]
 	if len(got) != 2 || !strings.Contains(got[0], `"committed"`) || !strings.Contains(got[1], `"committed too"`) {
 		t.Errorf("%q", got)
 	}
 }
 
-// TestRestoreCompactedTopic: the copy has the records that compaction has left, and those that no pass has covered.
-func TestRestoreCompactedTopic(t *testing.T) {
+// TestCloneOfACompactedTopic: the copy has the records that compaction has left, and those that no pass has covered.
+func TestCloneOfACompactedTopic(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{
 		Nodes: 1,
@@ -202,9 +168,5 @@ func TestRestoreCompactedTopic(t *testing.T) {
 	out, err := c.CLI("topic", "compact", "prices", "--wait")
 	must(t, out, err)
 	write(5)
-	out, err = c.CLI("snapshot", "create", "--upload")
-	must(t, out, err)
-	for run := range 2 { // the second one finds everything there
-		testkit.Golden(t, fmt.Sprint("run ", run+1), c.Must("topic", "restore", "prices", "--as", "again"), varying...)
-	}
+	operator{c, t}.says("topic clone prices again")
 }

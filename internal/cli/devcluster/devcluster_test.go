@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
 )
 
 // TestEphemeral checks that only files of a dev cluster are removed.
@@ -160,6 +161,14 @@ func TestClearWithWildcard(t *testing.T) {
 	if _, err := os.Stat(ours); err == nil {
 		t.Error("the cluster's own data is left")
 	}
+}
+
+// TestClearAfterAKilledSave checks that the next ephemeral cluster is not refused for a half-written dev.json.
+func TestClearAfterAKilledSave(t *testing.T) {
+	c := &Cluster{dir: t.TempDir()}
+	testkit.NoErr(t, c.MarkEphemeral())
+	testkit.Must(vfs.StageFile(c.File(), nil, 0o644, nil))
+	testkit.NoErr(t, c.MarkEphemeral())
 }
 
 // TestGuard checks that the guard process removes the directory after its parent has died, unless it received

@@ -98,8 +98,8 @@ func (c *Cluster) clear() {
 	entries, _ := os.ReadDir(c.dir) // not filepath.Glob: the name of the directory may contain wildcards
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case strings.HasPrefix(name, "node-"), name == "dev.json", name == "dev.json.tmp", name == ephemeralMark,
-			name == secureName, name == devnode.FailuresName:
+		case strings.HasPrefix(name, "node-"), name == "dev.json", strings.HasPrefix(name, "dev.json.new-"),
+			name == ephemeralMark, name == secureName, name == devnode.FailuresName:
 			_ = os.RemoveAll(filepath.Join(c.dir, name)) // the data is worthless: an error changes nothing
 		}
 	}

@@ -62,7 +62,7 @@ func TestNodeIsHeldUntilItIsNamed(t *testing.T) {
 		testkit.NoErr(t, syscall.Mkfifo(fifo, 0o600))
 		c.Nodes = []Node{{ID: 1, Argv: []string{"sh", "-c", `test "$` + heldVariable + `" && cat >"$0"`, fifo}}}
 		if !named {
-			testkit.NoErr(t, os.Mkdir(c.File()+".tmp", 0o700))
+			testkit.NoErr(t, os.Mkdir(c.File(), 0o700))
 		}
 		if err := c.Start(0); (err == nil) != named {
 			t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"net"
 	"os"
 	"path/filepath"
@@ -24,7 +25,10 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "6") // the tests with a node mostly wait, for rebalances and timeouts
+	goleak.VerifyTestMain(m)
+}
 
 // chronik runs a command line in this process.
 func chronik(t *testing.T, args ...string) (code int, out, errs string) {

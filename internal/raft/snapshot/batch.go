@@ -198,7 +198,7 @@ func (s *Server) IsSmall(group ident.RaftGroupID, size int64) bool {
 }
 
 // SendBatch sends snapshots whose files have all their Data, without the bytes that the node has already. It returns
-// the answer of the node's TakeBatch. A node of an older release answers with an error.
+// the answer of the node's TakeBatch.
 func (s *Server) SendBatch(ctx context.Context, src Source, to ident.NodeID, b *Batch) ([]bool, error) {
 	call := func(method string) (codec.Reader, error) {
 		ctx, cancel := context.WithTimeout(ctx, batchTimeout)

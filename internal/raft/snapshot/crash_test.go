@@ -105,7 +105,7 @@ func (g *rig) checkCrashed(t *testing.T, c crashed, local tree) {
 // missing returns the size of the chunks that are neither in the live generation nor in the staging
 // directory. Of the chunk in which a live file ends it counts only the rest.
 func (g *rig) missing(fs vfs.FS, local tree) int64 {
-	m, _, err := g.server.Manifest(g.t.Context(), g.pin.ID)
+	m, err := g.server.Manifest(g.pin.ID)
 	testkit.NoErr(g.t, err)
 	var sum int64
 	for i := range m.Files {

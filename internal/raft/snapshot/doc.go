@@ -121,7 +121,7 @@
 // A crash may leave an incomplete file under its own name in staging. A later Fetch hashes it like any other.
 //
 // A batch has no retries and reports no corruption. A snapshot that it did not bring is offered and fetched, whatever the
-// reason was. That is also the way to a node of an older release.
+// reason was.
 //
 // One syncfs would cost less processor time. But it waits for all dirty pages of the file system, also those of other
 // programs. It does not tell which file has failed, and before Linux 5.8 it reports no failed write at all.

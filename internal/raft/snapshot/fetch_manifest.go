@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -19,7 +18,7 @@ type listing struct {
 	// source is the source of the offer that listed the files. The hashes may come from another one if it
 	// lists the same files.
 	source int
-	// known has the number of hashes that have arrived, for each file whose hashes were not listed with it.
+	// known has the number of hashes that have arrived for each file.
 	known map[*ManifestFile]*atomic.Int64
 	// arrived wakes the planner when one of these has grown.
 	arrived chan struct{}
@@ -37,19 +36,12 @@ func (t *fetch) awaitHash(f *ManifestFile, chunk int) error {
 	return nil
 }
 
-// fetchListing fetches names and sizes. A source of an older release knows only whole manifests, so it fetches that.
+// fetchListing fetches names and sizes.
 func (t *fetch) fetchListing() (*listing, error) {
 	l := &t.listing
 	err := t.retry(func(source int) (err error) {
 		l.source = source
 		l.man.Files, err = t.askFiles(source)
-		// For a whole manifest, the source would hash all files.
-		if err != nil && t.ctx.Err() == nil && !errors.Is(err, ErrPinGone) && t.opt.Plan == nil {
-			var man *Manifest
-			if man, err = t.askManifest(source); err == nil {
-				l.man = *man
-			}
-		}
 		return err
 	})
 	return l, err
@@ -60,10 +52,9 @@ func (t *fetch) startHashes(l *listing) {
 	l.known = make(map[*ManifestFile]*atomic.Int64)
 	l.arrived = make(chan struct{}, 1)
 	for i := range l.man.Files {
-		if f := &l.man.Files[i]; len(f.Hashes) == 0 {
-			f.Hashes = make([]byte, f.Chunks()*sha256.Size) // askFiles has checked the sum
-			l.known[f] = new(atomic.Int64)
-		}
+		f := &l.man.Files[i]
+		f.Hashes = make([]byte, f.Chunks()*sha256.Size) // askFiles has checked the sum
+		l.known[f] = new(atomic.Int64)
 	}
 	t.hashing.Go(func() {
 		for i := range l.man.Files {
@@ -107,7 +98,7 @@ func (t *fetch) askFiles(source int) ([]ManifestFile, error) {
 
 // fetchHashes fetches the missing hashes of a file.
 func (t *fetch) fetchHashes(l *listing, f *ManifestFile) error {
-	for count := l.known[f]; count != nil && count.Load() < int64(f.Chunks()); {
+	for count := l.known[f]; count.Load() < int64(f.Chunks()); {
 		known := int(count.Load())
 		err := t.retry(func(source int) error {
 			if err := t.sameListing(l, source); err != nil {
@@ -150,41 +141,4 @@ func (t *fetch) sameListing(l *listing, source int) error {
 	}
 	l.source = source
 	return nil
-}
-
-// askManifest fetches a whole manifest from a source, page by page.
-func (t *fetch) askManifest(source int) (*Manifest, error) {
-	enc, id, err := t.manifestPages(source)
-	if err != nil {
-		return nil, err
-	}
-	if sha256.Sum256(enc) != [sha256.Size]byte(id) {
-		return nil, fmt.Errorf("manifest from %s: %w: its hash is not its id", t.sources[source].name,
-			checkpoint.ErrCorrupt)
-	}
-	return DecodeManifest(enc)
-}
-
-func (t *fetch) manifestPages(source int) (enc []byte, id ManifestID, err error) {
-	for {
-		b, err := t.timedCall(source, MethodManifest, request{offset: int64(len(enc)), length: ChunkBytes}, nil)
-		if err != nil {
-			return nil, id, err
-		}
-		p, err := decodeManifestPage(b)
-		if err != nil {
-			return nil, id, err
-		}
-		left := p.total - int64(len(enc))
-		if (len(enc) > 0 && p.id != id) || int64(len(p.data)) > left || len(p.data) == 0 {
-			return nil, id, fmt.Errorf("%w: manifest page at byte %d: %d bytes of %d left", checkpoint.ErrCorrupt,
-				len(enc), len(p.data), left)
-		}
-		id = p.id
-		t.addReceived(len(p.data), t.sources[source].name)
-		enc = append(enc, p.data...)
-		if int64(len(enc)) == p.total {
-			return enc, id, nil
-		}
-	}
 }

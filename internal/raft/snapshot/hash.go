@@ -18,12 +18,10 @@ import (
 var errNotReady = errors.New("manifest not ready")
 
 // pinManifest is the manifest of a pin. It is computed once, file by file. The hashes that are known are
-// handed out before the rest. ready is closed when encoded, id and err are set.
+// handed out before the rest. ready is closed when all are known, or err is set.
 type pinManifest struct {
-	ready   chan struct{}
-	encoded []byte
-	id      ManifestID
-	err     error
+	ready chan struct{}
+	err   error
 	// era ends the keys of its hashes in the cache.
 	era int
 
@@ -68,29 +66,6 @@ func (s *Server) startManifest(p *servedPin) (*pinManifest, error) {
 	return p.man, nil
 }
 
-// manifest waits a while for p's manifest and returns it. The caller holds p.
-func (s *Server) manifest(ctx context.Context, p *servedPin) (*pinManifest, error) {
-	m, err := s.startManifest(p)
-	if err != nil {
-		return nil, err
-	}
-	timer := time.NewTimer(longPoll)
-	defer timer.Stop()
-	select {
-	case <-m.ready:
-		if m.err == nil && m.encoded == nil {
-			return nil, s.outdated(p)
-		}
-		return m, m.err
-	case <-p.done:
-		return nil, ErrPinGone
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case <-timer.C:
-		return nil, errNotReady
-	}
-}
-
 func (s *Server) computeManifest(p *servedPin, m *pinManifest) {
 	defer s.wg.Done()
 	defer s.release(p)
@@ -102,30 +77,20 @@ func (s *Server) computeManifest(p *servedPin, m *pinManifest) {
 		m.err = ErrPinGone
 		return
 	}
-	man := Manifest{Files: make([]ManifestFile, 0, len(p.files))}
 	buf := make([]byte, ChunkBytes)
 	for i := range p.files {
-		if s.isOmitted(p, i) {
-			continue
-		}
 		f := &p.files[i]
-		hashes, err := s.hashFile(p, f, buf, func(known []byte) { m.set(i, known) })
-		if err != nil {
+		if err := s.hashFile(p, f, buf, func(known []byte) { m.set(i, known) }); err != nil {
 			m.err = fmt.Errorf("manifest: file %s: %w", path.Join(p.dir, f.name), err)
 			return
 		}
-		man.Files = append(man.Files, ManifestFile{Name: f.name, Size: f.size, Hashes: hashes})
-	}
-	if len(man.Files) == len(p.files) {
-		m.encoded = man.Append(nil)
-		m.id = sha256.Sum256(m.encoded)
 	}
 }
 
-// hashFile returns the hashes of f's chunks. The hashes of whole chunks are cached by path: in one process a
+// hashFile gives known the hashes of f's chunks. The hashes of whole chunks are cached by path: in one process a
 // path in a generation directory always means the same file, and a data file only grows. The checkpoint file
 // is replaced by the next one, so its hashes are not cached.
-func (s *Server) hashFile(p *servedPin, f *pinnedFile, buf []byte, known func([]byte)) ([]byte, error) {
+func (s *Server) hashFile(p *servedPin, f *pinnedFile, buf []byte, known func([]byte)) error {
 	key := path.Join(p.dir, f.name) + "#" + strconv.Itoa(p.man.era)
 	n, whole := chunkCount(f.size), int(f.size/ChunkBytes)
 	hashes := make([]byte, 0, n*sha256.Size)
@@ -140,12 +105,12 @@ func (s *Server) hashFile(p *servedPin, f *pinnedFile, buf []byte, known func([]
 		}
 		select {
 		case <-p.done:
-			return nil, ErrPinGone
+			return ErrPinGone
 		default:
 		}
 		off, k := mf.Range(i)
 		if err := s.read(p, f, buf[:k], off); err != nil {
-			return nil, err
+			return err
 		}
 		sum := sha256.Sum256(buf[:k])
 		hashes = append(hashes, sum[:]...)
@@ -155,7 +120,7 @@ func (s *Server) hashFile(p *servedPin, f *pinnedFile, buf []byte, known func([]
 	if f.name != checkpoint.FileName && whole > cached {
 		s.hashes.put(key, hashes[:whole*sha256.Size:whole*sha256.Size])
 	}
-	return hashes, nil
+	return nil
 }
 
 const (
@@ -236,9 +201,6 @@ func (s *Server) awaitHashes(ctx context.Context, p *servedPin, i, from int) ([]
 		case <-m.ready:
 			if m.err != nil {
 				return nil, m.err
-			}
-			if s.isOmitted(p, i) {
-				return nil, s.outdated(p)
 			}
 		case <-p.done:
 			return nil, ErrPinGone

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"runtime/debug"
@@ -187,7 +186,7 @@ func (g *rig) idle() {
 }
 
 // Manifest waits for the manifest of a pin and returns it. It takes no slot.
-func (s *Server) Manifest(ctx context.Context, id uint64) (*Manifest, ManifestID, error) {
+func (s *Server) Manifest(id uint64) (*Manifest, error) {
 	s.mu.Lock()
 	p := s.pins[id]
 	if p != nil {
@@ -195,16 +194,18 @@ func (s *Server) Manifest(ctx context.Context, id uint64) (*Manifest, ManifestID
 	}
 	s.mu.Unlock()
 	if p == nil {
-		return nil, ManifestID{}, ErrPinGone
+		return nil, ErrPinGone
 	}
 	defer s.release(p)
-	m, err := s.manifest(ctx, p)
-	for errors.Is(err, errNotReady) {
-		m, err = s.manifest(ctx, p)
-	}
+
+	m, err := s.startManifest(p)
 	if err != nil {
-		return nil, ManifestID{}, err
+		return nil, err
 	}
-	man, err := DecodeManifest(m.encoded)
-	return man, m.id, err
+	<-m.ready
+	var man Manifest
+	for i, f := range p.files {
+		man.Files = append(man.Files, ManifestFile{Name: f.name, Size: f.size, Hashes: m.hashes[i]})
+	}
+	return &man, m.err
 }

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"strings"
 	"sync"
@@ -191,59 +190,7 @@ func (g *rig) fetchChanged(change func([]byte) []byte, times int64) (*Staged, er
 	return g.fetch()
 }
 
-func TestSourceSendsWrongManifest(t *testing.T) {
-	hostile := func(f func(m *Manifest)) func(p *manifestPage) {
-		return func(p *manifestPage) {
-			m := testkit.Must(DecodeManifest(bytes.Clone(p.data)))
-			f(m)
-			p.data = m.Append(nil)
-			p.total = int64(len(p.data))
-			p.id = sha256.Sum256(p.data)
-		}
-	}
-	for name, c := range map[string]struct {
-		change func(p *manifestPage)
-		want   error
-	}{
-		"other id":        {func(p *manifestPage) { p.id[0]++ }, checkpoint.ErrCorrupt},
-		"too long":        {func(p *manifestPage) { p.total = MaxManifestBytes + 1 }, checkpoint.ErrTooLarge},
-		"endless":         {func(p *manifestPage) { p.data = nil }, checkpoint.ErrCorrupt},
-		"more than total": {func(p *manifestPage) { p.total-- }, checkpoint.ErrCorrupt},
-		"escaping name":   {hostile(func(m *Manifest) { m.Files[1].Name = "../0.log" }), checkpoint.ErrCorrupt},
-		"huge size":       {hostile(func(m *Manifest) { m.Files[1].Size = 1 << 62 }), checkpoint.ErrCorrupt},
-		"file left out":   {hostile(func(m *Manifest) { m.Files = m.Files[:2] }), ErrMismatch},
-		"other size":      {hostile(func(m *Manifest) { m.Files[1].Size-- }), ErrMismatch},
-		"other name":      {hostile(func(m *Manifest) { m.Files[1].Name = "other" }), ErrMismatch},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				g := newRig(t, smallFiles(), threeNames...)
-				g.wire.hook = func(_ context.Context, _ ident.NodeID, m string, _ []byte,
-					next func() ([]byte, error),
-				) ([]byte, error) {
-					if m == MethodFiles {
-						return nil, errors.New("unknown method") // of the version before
-					}
-					b, err := next()
-					if m == MethodManifest {
-						p := testkit.Must(decodeManifestPage(b[1:]))
-						c.change(&p)
-						b = p.encode()
-					}
-					return b, err
-				}
-				_, err := g.fetch()
-				if !errors.Is(err, c.want) {
-					t.Error(err)
-				}
-				g.idle()
-			})
-		})
-	}
-}
-
-// A source lists wrong files or sends wrong hashes. The Fetch fails and makes no generation. After one wrong
-// list the receiver requests the whole manifest.
+// A source lists wrong files or sends wrong hashes. The Fetch fails and makes no generation.
 func TestSourceListsWrongFiles(t *testing.T) {
 	listed := func(f func(p *openedPin)) func(b []byte) []byte {
 		return func(b []byte) []byte {
@@ -255,14 +202,16 @@ func TestSourceListsWrongFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		method string
 		change func(b []byte) []byte
-		want   error // nil: the manifest helps
+		want   error
 	}{
-		"no checkpoint": {MethodFiles, listed(func(p *openedPin) { p.files = p.files[1:] }), nil},
-		"no files":      {MethodFiles, listed(func(p *openedPin) { p.files = nil }), nil},
-		"twice":         {MethodFiles, listed(func(p *openedPin) { p.files[2].Name = p.files[1].Name }), nil},
-		"escaping name": {MethodFiles, listed(func(p *openedPin) { p.files[1].Name = "../0.log" }), nil},
-		"huge":          {MethodFiles, listed(func(p *openedPin) { p.files[1].Size = checkpoint.MaxFileBytes }), nil},
-		"cut":           {MethodFiles, func(b []byte) []byte { return b[:len(b)-1] }, nil},
+		"no checkpoint": {MethodFiles, listed(func(p *openedPin) { p.files = p.files[1:] }), checkpoint.ErrCorrupt},
+		"no files":      {MethodFiles, listed(func(p *openedPin) { p.files = nil }), checkpoint.ErrCorrupt},
+		"twice":         {MethodFiles, listed(func(p *openedPin) { p.files[2].Name = p.files[1].Name }), checkpoint.ErrCorrupt},
+		"escaping name": {MethodFiles, listed(func(p *openedPin) { p.files[1].Name = "../0.log" }), checkpoint.ErrCorrupt},
+		"huge": {
+			MethodFiles, listed(func(p *openedPin) { p.files[1].Size = checkpoint.MaxFileBytes }), checkpoint.ErrTooLarge,
+		},
+		"cut":           {MethodFiles, func(b []byte) []byte { return b[:len(b)-1] }, checkpoint.ErrCorrupt},
 		"file left out": {MethodFiles, listed(func(p *openedPin) { p.files = p.files[:2] }), ErrMismatch},
 		"other size":    {MethodFiles, listed(func(p *openedPin) { p.files[1].Size-- }), ErrMismatch},
 		"other name":    {MethodFiles, listed(func(p *openedPin) { p.files[1].Name = "other" }), ErrMismatch},
@@ -276,7 +225,7 @@ func TestSourceListsWrongFiles(t *testing.T) {
 		"status":         {MethodHashes, func([]byte) []byte { return []byte{7} }, checkpoint.ErrCorrupt},
 		"refuses":        {MethodHashes, func([]byte) []byte { return textReply(statusError, "no") }, ErrSource},
 		"lost the pin":   {MethodHashes, func([]byte) []byte { return textReply(statusGone, "no") }, ErrPinGone},
-		"waits, garbled": {MethodFiles, func([]byte) []byte { return []byte{byte(statusWait)} }, nil},
+		"waits, garbled": {MethodFiles, func([]byte) []byte { return []byte{byte(statusWait)} }, checkpoint.ErrCorrupt},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -290,13 +239,10 @@ func TestSourceListsWrongFiles(t *testing.T) {
 					}
 					return b, err
 				}
-				got, err := g.fetch()
-				if !errors.Is(err, c.want) {
+				if _, err := g.fetch(); !errors.Is(err, c.want) {
 					t.Fatal(err)
 				}
-				if c.want == nil {
-					g.check(g.fs, got.Dir)
-				} else if _, err := g.fs.Stat(checkpoint.GenDir(sinkDir, 2)); err == nil {
+				if _, err := g.fs.Stat(checkpoint.GenDir(sinkDir, 2)); err == nil {
 					t.Fatal("generation was made")
 				}
 				g.idle()
@@ -327,7 +273,7 @@ func TestFetchBeginsBeforeAllIsHashed(t *testing.T) {
 		g.newReceiver(ReceiverOptions{Parallel: 1, ProgressTimeout: 5 * time.Minute})
 		got := testkit.Must(g.fetch())
 		g.check(g.fs, got.Dir)
-		m, _, err := s.Manifest(t.Context(), g.pin.ID)
+		m, err := s.Manifest(g.pin.ID)
 		testkit.NoErr(t, err)
 		if last > 30*time.Second || last == 0 || len(m.Files) != got.Files {
 			t.Fatalf("1.log was fetched after %v; %d files, want %d", last, got.Files, len(m.Files))

@@ -67,8 +67,6 @@ type servedPin struct {
 	givesVote bool
 	// streams: the receiver reads applied bytes, for which it needs no slot. The pin only shows that transfer.
 	streams bool
-	// omitted marks the files that are not hashed; nil: none.
-	omitted []bool
 }
 
 type pinnedFile struct {

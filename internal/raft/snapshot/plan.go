@@ -152,7 +152,7 @@ func (t *fetch) admit(plan *Plan, man *Manifest) error {
 		if plan.GivesVote {
 			req.length = 1
 		}
-		_, _ = t.call(t.listing.source, MethodLacks, req, nil) // a source of an older release only takes a larger slot
+		_, _ = t.call(t.listing.source, MethodLacks, req, nil) // after a failure, the source only takes a larger slot
 	}
 	if err := t.awaitSlot(plan.Lacks); err != nil {
 		return err

@@ -12,36 +12,32 @@ import (
 
 // Methods of Server.Handle, carried by the transport's Call.
 const (
-	MethodManifest     = "snapshot.manifest" // a range of the encoded manifest
-	MethodFiles        = "snapshot.files"    // names and sizes of the pin's files
-	MethodHashes       = "snapshot.hashes"   // hashes of a file's chunks, as far as they are known
-	MethodChunk        = "snapshot.chunk"    // a range of a file
-	MethodCheckedChunk = "snapshot.checked"  // the same with a checksum, for receivers of release 0.9 or older
-	MethodPrefixHash   = "snapshot.prefix"   // hashes of a chunk's beginning
-	MethodOpen         = "snapshot.open"     // a pin for the receiver on a peer
-	MethodRenew        = "snapshot.renew"    // the receiver is alive: it waits, or works on its own disk
-	MethodDone         = "snapshot.done"     // the receiver does not need the pin any more
-	MethodPrepare      = "snapshot.prepare"  // have a file on disk that no checkpoint names yet
-	MethodRelease      = "snapshot.release"  // remove such a file
-	MethodNamedChunk   = "snapshot.named"    // a range of a file of a group, without a pin
-	MethodOmit         = "snapshot.omit"     // the files of the pin that such a receiver does not fetch
-	MethodLacks        = "snapshot.lacks"    // how many bytes of the pin's files the receiver fetches
-	MethodApplied      = "snapshot.applied"  // a range of a file that a replica has applied, without a pin
-	MethodHave         = "snapshot.have"     // to the receiver of a batch: hashes of the bytes that it has
-	MethodBatch        = "snapshot.batch"    // to the receiver: many small snapshots
+	MethodFiles      = "snapshot.files"   // names and sizes of the pin's files
+	MethodHashes     = "snapshot.hashes"  // hashes of a file's chunks, as far as they are known
+	MethodChunk      = "snapshot.chunk"   // a range of a file
+	MethodPrefixHash = "snapshot.prefix"  // hashes of a chunk's beginning
+	MethodOpen       = "snapshot.open"    // a pin for the receiver on a peer
+	MethodRenew      = "snapshot.renew"   // the receiver is alive: it waits, or works on its own disk
+	MethodDone       = "snapshot.done"    // the receiver does not need the pin any more
+	MethodPrepare    = "snapshot.prepare" // have a file on disk that no checkpoint names yet
+	MethodRelease    = "snapshot.release" // remove such a file
+	MethodNamedChunk = "snapshot.named"   // a range of a file of a group, without a pin
+	MethodLacks      = "snapshot.lacks"   // how many bytes of the pin's files the receiver fetches
+	MethodApplied    = "snapshot.applied" // a range of a file that a replica has applied, without a pin
+	MethodHave       = "snapshot.have"    // to the receiver of a batch: hashes of the bytes that it has
+	MethodBatch      = "snapshot.batch"   // to the receiver: many small snapshots
 	// MethodPrefix starts every method.
 	MethodPrefix = "snapshot."
 )
 
 // A request is: 1 version, 8 pin, 8 offset, 4 length, 1 name length, name. For MethodHashes offset and length
 // count chunks. MethodRelease, MethodNamedChunk and MethodApplied have the group in the place of the pin. Fields that
-// a method does not need are zero. MethodPrefixHash, MethodOpen, MethodOmit and MethodPrepare have formats of their
-// own: prefixRequest, openRequest, omitRequest and PrepareRequest. Those of MethodHave and MethodBatch are in batch.go.
+// a method does not need are zero. MethodPrefixHash, MethodOpen and MethodPrepare have formats of their
+// own: prefixRequest, openRequest and PrepareRequest. Those of MethodHave and MethodBatch are in batch.go.
 //
 // A reply is one status byte and a body:
 //
-//	ok     manifest: 8 total, 32 ManifestID, the bytes; chunk: the bytes, at
-//	       least 1 and at most the length asked; checked: the same, and 4 CRC-32C;
+//	ok     chunk: the bytes, at least 1 and at most the length asked;
 //	       prefix: 32 bytes for each length;
 //	       open, files: an openedPin; hashes: 32 bytes each, at least one; else empty
 //	wait   8 progress counter: repeat the request; it grows while the source works for this pin
@@ -104,33 +100,6 @@ func textReply(s status, text string) []byte {
 	return append([]byte{byte(s)}, text[:min(len(text), errorTextBytes)]...)
 }
 
-// manifestPage is the body of an ok reply to MethodManifest.
-type manifestPage struct {
-	total int64
-	id    ManifestID
-	data  []byte
-}
-
-func (p manifestPage) encode() []byte {
-	b := make([]byte, 0, 1+8+len(p.id)+len(p.data))
-	b = binary.BigEndian.AppendUint64(append(b, byte(statusOK)), uint64(p.total))
-	return append(append(b, p.id[:]...), p.data...)
-}
-
-func decodeManifestPage(b []byte) (manifestPage, error) {
-	d := codec.NewReader(b, checkpoint.ErrCorrupt)
-	p := manifestPage{total: checkpoint.ReadSize(&d, "manifest length")}
-	copy(p.id[:], d.Bytes(uint64(len(p.id)), "manifest id"))
-	if d.Failed() {
-		return p, d.Err()
-	}
-	if p.total > MaxManifestBytes {
-		return p, fmt.Errorf("%w: manifest of %d bytes", checkpoint.ErrTooLarge, p.total)
-	}
-	p.data = b[d.Offset():]
-	return p, nil
-}
-
 // OfferSource is a node that serves the offered snapshot, and its pin there.
 type OfferSource struct {
 	Node ident.NodeID
@@ -156,8 +125,7 @@ type Offer struct {
 const maxSources = 16
 
 // Append encodes o: 1 version, 8 group, 8 index, 8 term, 8 bytes, 4 files, 1 number of sources; each 4 node,
-// 8 pin. Peers are written as sources with pin 0. Receivers of older releases find no such pin there and
-// continue with the next source.
+// 8 pin. Peers are written as sources with pin 0.
 func (o Offer) Append(dst []byte) []byte {
 	be := binary.BigEndian
 	dst = append(dst, reqVersion)

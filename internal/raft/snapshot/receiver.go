@@ -38,8 +38,8 @@ func callInto(ctx context.Context, src Source, node ident.NodeID, method string,
 // largeBytes is the size from which a snapshot keeps its leader busy, and matters to the page cache.
 const largeBytes = 64 << 20
 
-// replyBuf holds a reply to MethodChunk: the transport's byte, the status, the chunk, and perhaps its checksum.
-type replyBuf [2 + ChunkBytes + checksumBytes + 1]byte
+// replyBuf holds a reply to MethodChunk: the transport's byte, the status and the chunk.
+type replyBuf [2 + ChunkBytes + 1]byte
 
 // replyBufs has buffers for workers.
 var replyBufs = sync.Pool{New: func() any { return new(replyBuf) }}

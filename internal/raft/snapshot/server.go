@@ -3,8 +3,6 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -15,7 +13,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"chronik/internal/base/crc"
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
@@ -195,12 +192,6 @@ func (s *Server) Handle(ctx context.Context, method string, req []byte) ([]byte,
 			return nil, err
 		}
 		return s.prefixReply(ctx, r), nil
-	case MethodOmit:
-		r, err := decodeOmitRequest(req)
-		if err != nil {
-			return nil, err
-		}
-		return s.omitReply(ctx, r), nil
 	case MethodHave, MethodBatch:
 		b, err := decodeBatch(req)
 		if err != nil {
@@ -219,20 +210,12 @@ func (s *Server) Handle(ctx context.Context, method string, req []byte) ([]byte,
 		return nil, err
 	}
 	switch method {
-	case MethodManifest:
-		return s.manifestReply(ctx, r), nil
 	case MethodFiles:
 		return s.filesReply(ctx, r), nil
 	case MethodHashes:
 		return s.hashesReply(ctx, r), nil
 	case MethodChunk:
 		return s.chunkReply(ctx, r), nil
-	case MethodCheckedChunk:
-		reply := s.chunkReply(ctx, r)
-		if status(reply[0]) == statusOK {
-			reply = binary.BigEndian.AppendUint32(reply, crc.Sum(reply[1:]))
-		}
-		return reply, nil
 	case MethodLacks:
 		return s.lacksReply(r), nil
 	case MethodNamedChunk:
@@ -271,34 +254,6 @@ func (s *Server) turnOf(ctx context.Context, pin uint64, reads reach) (*servedPi
 	}
 }
 
-func (s *Server) manifestReply(ctx context.Context, r request) []byte {
-	p, refusal := s.turnOf(ctx, r.pin, anyFile)
-	if p == nil {
-		return refusal
-	}
-	defer s.release(p)
-	m, err := s.manifest(ctx, p)
-	switch {
-	case errors.Is(err, errNotReady):
-		s.renew(r.pin)
-		return waitReply(s.worked.Load())
-	case errors.Is(err, ErrPinGone):
-		return goneReply(r.pin)
-	case err != nil:
-		return textReply(statusError, err.Error())
-	}
-	total := int64(len(m.encoded))
-	if r.offset > total {
-		return textReply(statusError, fmt.Sprintf("manifest has %d bytes, asked from %d", total, r.offset))
-	}
-	n := s.throttle(ctx, nil, int(min(int64(r.length), total-r.offset)))
-	if n < 0 {
-		return waitReply(s.worked.Load())
-	}
-	s.credit(p, n)
-	return manifestPage{total: total, id: m.id, data: m.encoded[r.offset:][:n]}.encode()
-}
-
 func (s *Server) chunkReply(ctx context.Context, r request) []byte {
 	reads := anyFile
 	if r.name == checkpoint.FileName {
@@ -330,11 +285,8 @@ func (s *Server) chunkReply(ctx context.Context, r request) []byte {
 	return b
 }
 
-// checksumBytes is the size of the CRC-32C at the end of a reply to MethodCheckedChunk.
-const checksumBytes = 4
-
-// chunkReplyBuf is a reply to MethodChunk: the status, the bytes, and room for a checksum.
-type chunkReplyBuf [1 + ChunkBytes + checksumBytes]byte
+// chunkReplyBuf is a reply to MethodChunk: the status and the bytes.
+type chunkReplyBuf [1 + ChunkBytes]byte
 
 var chunkReplies = sync.Pool{New: func() any { return new(chunkReplyBuf) }}
 
@@ -342,8 +294,7 @@ var chunkReplies = sync.Pool{New: func() any { return new(chunkReplyBuf) }}
 // does not make a megabyte of garbage with every chunk. Callers may call it once for each reply, or not at
 // all.
 func (s *Server) Sent(method string, reply []byte) {
-	hasChunk := method == MethodChunk || method == MethodCheckedChunk || method == MethodNamedChunk ||
-		method == MethodApplied
+	hasChunk := method == MethodChunk || method == MethodNamedChunk || method == MethodApplied
 	if hasChunk && cap(reply) == len(chunkReplyBuf{}) {
 		chunkReplies.Put((*chunkReplyBuf)(reply[:cap(reply)]))
 	}

@@ -48,13 +48,8 @@ func TestServerServesManifestAndChunks(t *testing.T) {
 	if pin.Files != 3 || pin.Point.Index != 100 || pin.ID == 0 {
 		t.Fatalf("%+v", pin)
 	}
-	st, b := ask(t, s, MethodManifest, request{pin: pin.ID, length: ChunkBytes})
-	if st != statusOK {
-		t.Fatalf("status %d %s", st, b)
-	}
-	page := testkit.Must(decodeManifestPage(b))
-	m := testkit.Must(DecodeManifest(page.data))
-	if page.id != sha256.Sum256(page.data) || m.Bytes() != pin.Bytes {
+	m := testkit.Must(s.Manifest(pin.ID))
+	if m.Bytes() != pin.Bytes {
 		t.Fatal("manifest does not fit")
 	}
 	for i := range m.Files {
@@ -71,7 +66,7 @@ func TestServerServesManifestAndChunks(t *testing.T) {
 			}
 		}
 	}
-	st, _ = ask(t, s, MethodDone, request{pin: pin.ID})
+	st, _ := ask(t, s, MethodDone, request{pin: pin.ID})
 	if st != statusOK || s.Stats().Pins != 0 || s.Stats().PinnedFiles != 0 {
 		t.Fatalf("after done: %+v", s.Stats())
 	}
@@ -88,12 +83,12 @@ func TestServerRefusals(t *testing.T) {
 		r      request
 		want   status
 	}{
-		"no such pin":   {MethodManifest, request{pin: pin.ID + 1, length: 1}, statusGone},
+		"no such pin":   {MethodFiles, request{pin: pin.ID + 1, length: 1}, statusGone},
 		"renew nothing": {MethodRenew, request{pin: pin.ID + 1}, statusGone},
 		"no such file":  {MethodChunk, request{pin: pin.ID, length: 1, name: "c.log"}, statusError},
 		"behind file":   {MethodChunk, request{pin: pin.ID, length: 1, offset: 100, name: "b.log"}, statusError},
 		"no length":     {MethodChunk, request{pin: pin.ID, name: "b.log"}, statusError},
-		"behind list":   {MethodManifest, request{pin: pin.ID, offset: 1 << 20, length: 1}, statusError},
+		"behind hashes": {MethodHashes, request{pin: pin.ID, offset: 1, length: 1, name: "b.log"}, statusError},
 		"end unknown":   {MethodDone, request{pin: pin.ID + 1}, statusOK},
 	} {
 		if st, b := ask(t, s, c.method, c.r); st != c.want {
@@ -305,7 +300,7 @@ func TestHashesAreRemembered(t *testing.T) {
 		read.Store(0)
 		pin := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
 		defer s.Unpin(pin.ID)
-		m, _, err := s.Manifest(t.Context(), pin.ID)
+		m, err := s.Manifest(pin.ID)
 		testkit.NoErr(t, err)
 		sum := sha256.Sum256(files["a.log"][2*ChunkBytes:])
 		if m.Files[1].Chunks() != 3 || !bytes.Equal(m.Files[1].Hash(2), sum[:]) {
@@ -364,7 +359,7 @@ func TestServerCloseEndsPins(t *testing.T) {
 	if st, _ := ask(t, s, MethodChunk, request{pin: pin.ID, length: 1, name: "a.log"}); st != statusGone {
 		t.Fatalf("status %d", st)
 	}
-	_, _, err := s.Manifest(context.Background(), pin.ID)
+	_, err := s.Manifest(pin.ID)
 	testkit.WantErr(t, err, ErrPinGone)
 }
 
@@ -490,7 +485,7 @@ func TestCorruptFilesAreReported(t *testing.T) {
 			pin, err := s.Pin(testGroup, testReplica, srcDir, sinkNode)
 			if err == nil {
 				asks = map[string]func(){
-					"manifest": func() { _, _, err = s.Manifest(t.Context(), pin.ID) },
+					"manifest": func() { _, err = s.Manifest(pin.ID) },
 					"chunk":    func() { ask(t, s, MethodChunk, request{pin: pin.ID, length: 10, name: c.file}) },
 					"prefix": func() {
 						askPrefix(t, s, prefixRequest{pin: pin.ID, name: c.file, lengths: []int{10}})

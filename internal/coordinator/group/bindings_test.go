@@ -369,7 +369,7 @@ func TestUpgradeAndDowngradeOfBindings(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			for _, n := range s.nodes {
-				if blob := stateBytes(t, n.sm.view()); !bytes.HasPrefix(blob, []byte("CHRKGRP1")) {
+				if blob := stateBytes(t, n.sm.view()); !bytes.HasPrefix(blob, []byte("CHRKGRP5")) {
 					t.Fatalf("the state is %q", blob)
 				}
 			}

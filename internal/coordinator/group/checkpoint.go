@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/binary"
 	"io"
-	"slices"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/coordinator/group/nextgen"
@@ -21,26 +20,25 @@ import (
 //	  leader epoch, metadata, commit time, expiry
 //	"END"
 //
-// A shard that remembers producers of transactions has version 2. Before "END" it has these, too:
+// Before "END", version 2 has these, too:
 //
 //	uvarint producers, uvarint pending offsets
 //	each producer, by id: id, time, last ended number, whether a transaction is open, its TxnRef, the producer's epoch
 //	each pending offset, by group, topic, partition and age: as above, then its producer
 //
-// A shard with followed offsets has version 3. It has the part of version 2, perhaps without producers, and then these:
+// Version 3 has the part of version 2, perhaps without producers, and then these:
 //
 //	uvarint consumer groups that follow the source of a mirror
 //	the id of each, in order
 //
-// A shard with next-generation groups has version 4. It has the part of version 3, perhaps without groups, and then
-// these:
+// Version 4 has the part of version 3, perhaps without groups, and then these:
 //
 //	uvarint next-generation groups
 //	each, by id: as in an entry with the whole group
 //	uvarint partitions with share-partition state of share groups
 //	each, by group and partition: group, partition, share-partition state
 //
-// A shard with Streams groups or failed records has version 5, with the parts of version 4.
+// Version 5 has the parts of version 4, also with Streams groups and failed records. No lower one is written.
 //
 // A shard with bindings has version 6. It has the parts of version 4, and then these:
 //
@@ -76,18 +74,9 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 		}
 		return true
 	})
-	version := byte('1')
-	switch {
-	case s.bindings.Len() > 0:
+	version := byte('5')
+	if s.bindings.Len() > 0 {
 		version = '6'
-	case s.hasFailedRecords(), slices.ContainsFunc(nextGen, func(g *nextgen.Group) bool { return g.Kind == nextgen.Streams }):
-		version = '5'
-	case len(nextGen) > 0:
-		version = '4'
-	case len(followed) > 0:
-		version = '3'
-	case s.producers.Len() > 0:
-		version = '2'
 	}
 	b := binary.AppendVarint(append([]byte(stateMagic), version), s.nowMs)
 	b = binary.AppendUvarint(b, uint64(metas))
@@ -99,22 +88,16 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 		b = appendOffset(b[:0], key, o)
 		return put(b)
 	})
-	if version >= '2' {
-		s.writeTransactions(put)
+	s.writeTransactions(put)
+	put(binary.AppendUvarint(b[:0], uint64(len(followed))))
+	for _, id := range followed {
+		put(codec.AppendBytes(b[:0], id))
 	}
-	if version >= '3' {
-		put(binary.AppendUvarint(b[:0], uint64(len(followed))))
-		for _, id := range followed {
-			put(codec.AppendBytes(b[:0], id))
-		}
+	put(binary.AppendUvarint(b[:0], uint64(len(nextGen))))
+	for _, g := range nextGen {
+		put(g.Whole().Append(b[:0]))
 	}
-	if version >= '4' {
-		put(binary.AppendUvarint(b[:0], uint64(len(nextGen))))
-		for _, g := range nextGen {
-			put(g.Whole().Append(b[:0]))
-		}
-		s.writeShareState(put)
-	}
+	s.writeShareState(put)
 	if version >= '6' {
 		s.writeBindings(put)
 	}

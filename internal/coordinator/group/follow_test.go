@@ -25,12 +25,13 @@ func TestKeptFormatsOfFollowedOffsets(t *testing.T) {
 	if string(entry) != keptFollowEntry {
 		t.Errorf("the entry is %q", entry)
 	}
+	written := "CHRKGRP5" + strings.TrimSuffix(keptFollowedState[8:], "END") + "\x00\x00END"
 	st := newState()
-	if err := st.apply([]byte(keptFollowEntry)); err != nil || string(stateBytes(t, st)) != keptFollowedState {
+	if err := st.apply([]byte(keptFollowEntry)); err != nil || string(stateBytes(t, st)) != written {
 		t.Errorf("the state is %q, %v", stateBytes(t, st), err)
 	}
 	back, err := readState([]byte(keptFollowedState))
-	if err != nil || !back.group("g").followed || string(stateBytes(t, back)) != keptFollowedState {
+	if err != nil || !back.group("g").followed || string(stateBytes(t, back)) != written {
 		t.Errorf("the state differs when it is read: %v", err)
 	}
 }
@@ -41,7 +42,7 @@ func TestReadStateRefusesWrongFollowedGroups(t *testing.T) {
 	if err := st.apply(encodeCommit(1, "g", []committed{{topic: "other"}})); err != nil {
 		t.Fatal(err)
 	}
-	inUse := "CHRKGRP3" + strings.TrimSuffix(string(stateBytes(t, st))[8:], "END") + "\x01\x01gEND"
+	inUse := "CHRKGRP3" + strings.TrimSuffix(string(stateBytes(t, st))[8:], "\x00\x00\x00END") + "\x01\x01gEND"
 	bad := []string{list("\x00"), list("\x01\x01h"), list("\x02\x01g\x01g"), inUse}
 	for i := range keptFollowedState {
 		bad = append(bad, keptFollowedState[:i])

@@ -65,16 +65,6 @@ func (s *state) hasWaitingDeadLetters(group string) bool {
 		func(p PartitionShareState) bool { return p.WaitingDeadLetters() > 0 })
 }
 
-// hasFailedRecords reports whether any share-partition state counts failed records, which older releases cannot read.
-func (s *state) hasFailedRecords() bool {
-	for _, p := range s.shareStateFrom("") {
-		if p.Failed > 0 {
-			return true
-		}
-	}
-	return false
-}
-
 func (s *state) deleteShareState(group string) {
 	for _, p := range s.shareStateOf(group) {
 		s.shareState.Delete(shareStateKey(group, p.Partition))

@@ -38,7 +38,7 @@ func TestKeptFormatsOfShareState(t *testing.T) {
 	st := newState()
 	testkit.NoErr(t, st.apply([]byte(keptShareStateEntry)))
 	blob := stateBytes(t, st)
-	if !bytes.HasPrefix(blob, []byte("CHRKGRP4")) || !bytes.HasSuffix(blob, []byte(keptShareState)) {
+	if !bytes.HasPrefix(blob, []byte("CHRKGRP5")) || !bytes.HasSuffix(blob, []byte(keptShareState)) {
 		t.Fatalf("the state is %q", blob)
 	}
 	back, err := readState(blob)
@@ -146,7 +146,7 @@ func TestShareStateGoesWithItsTopicOrGroupAndKeepsTheGroup(t *testing.T) {
 		}
 		deleted := newAnswer[int16](t)
 		c.Delete(t.Context(), "g", deleted.reply)
-		if code := deleted.get(); code != 0 || !bytes.HasPrefix(stateBytes(t, c.sm.view()), []byte("CHRKGRP1")) {
+		if code := deleted.get(); code != 0 || c.sm.view().groups.Len() > 0 || c.sm.view().shareState.Len() > 0 {
 			t.Errorf("code %d, state %q", code, stateBytes(t, c.sm.view()))
 		}
 		if got, _ := c.ShareState(t.Context(), "g"); got != nil {

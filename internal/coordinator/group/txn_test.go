@@ -448,18 +448,13 @@ func TestTheLastCommitWins(t *testing.T) {
 	}
 }
 
-// TestProducersAreForgotten a day after their last transaction. Only shards that remember one write version 2 of the
-// state.
+// TestProducersAreForgotten a day after their last transaction.
 func TestProducersAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShard(t, 1, Options{Settings: keepingOffsets("30d")})
 		defer s.close()
 		c := s.elect(0)
-		version := func() string { return string(stateBytes(t, s.nodes[0].sm.view())[:8]) }
 		commit(t, c, "", -1, tp{"b", 0, 1}).get()
-		if version() != "CHRKGRP1" {
-			t.Errorf("without transactions: %s", version())
-		}
 		pend(t, c, txn{7, 1}, "", -1, tp{"a", 0, 1})
 		pend(t, c, txn{8, 2}, "", -1, tp{"a", 1, 2})
 		mustMark(t, c, txn{7, 1}.marker(true))
@@ -476,8 +471,8 @@ func TestProducersAreForgotten(t *testing.T) {
 		mustMark(t, c, txn{8, 2}.marker(true))
 		time.Sleep(25 * time.Hour)
 		synctest.Wait()
-		if version() != "CHRKGRP1" {
-			t.Errorf("all are forgotten: %s", version())
+		if n := s.nodes[0].sm.view().producers.Len(); n > 0 {
+			t.Errorf("%d producers are not forgotten", n)
 		}
 	})
 }

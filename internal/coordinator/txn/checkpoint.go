@@ -11,15 +11,14 @@ import (
 
 // A shard's encoded state (docs/internals/formats/txn.md); checksum and compression are the checkpoint's.
 //
-//	"CHRKTXN1", or "CHRKTXN2" if a next transaction waits
+//	"CHRKTXN2"
 //	uvarint nowMs, string cluster, uvarint transactional ids
 //	each transactional id, in order: appendTxn
 //	"END"
 const (
 	stateMagic   = "CHRKTXN" // the version follows
 	stateVersion = 2
-	// earlyVersion is the first one with next transactions. A state without them has the version before, which older
-	// releases can read.
+	// earlyVersion is the first one with next transactions. The version before is only read.
 	earlyVersion = 2
 	stateEnd     = "END"
 )
@@ -27,13 +26,12 @@ const (
 // WriteTo writes the encoding. Equal states have equal bytes.
 func (s *state) WriteTo(w io.Writer) (int64, error) {
 	bw := bufio.NewWriterSize(w, 64<<10)
-	version := s.version()
-	b := append([]byte(stateMagic), '0'+byte(version))
+	b := append([]byte(stateMagic), '0'+stateVersion)
 	b = codec.AppendBytes(binary.AppendUvarint(b, uint64(s.nowMs)), s.cluster)
 	b = binary.AppendUvarint(b, uint64(s.txns.Len()))
 	total, _ := bw.Write(b) // after an error bw accepts nothing more, and Flush returns the error
 	for t := range s.all() {
-		b = appendTxn(b[:0], t, version)
+		b = appendTxn(b[:0], t)
 		n, _ := bw.Write(b)
 		total += n
 	}
@@ -41,17 +39,7 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 	return int64(total + n), bw.Flush()
 }
 
-// version returns the lowest version that can encode the state.
-func (s *state) version() int {
-	for t := range s.unsettled() {
-		if !t.next.number.IsZero() {
-			return earlyVersion
-		}
-	}
-	return earlyVersion - 1
-}
-
-func appendTxn(b []byte, t *Txn, version int) []byte {
+func appendTxn(b []byte, t *Txn) []byte {
 	b = appendProducer(codec.AppendBytes(b, t.ID), t.Producer)
 	b = binary.AppendUvarint(b, uint64(t.TimeoutMs))
 	b = binary.AppendUvarint(b, uint64(t.SinceMs))
@@ -65,10 +53,8 @@ func appendTxn(b []byte, t *Txn, version int) []byte {
 	}
 	if t.Phase.Decided() {
 		b = binary.BigEndian.AppendUint32(appendProducer(b, t.markedAs), uint32(t.coordinator))
-		if version >= earlyVersion {
-			b = binary.AppendUvarint(appendNumber(b, t.next.number), uint64(t.next.askedMs))
-			b = appendParticipants(b, t.next.participants)
-		}
+		b = binary.AppendUvarint(appendNumber(b, t.next.number), uint64(t.next.askedMs))
+		b = appendParticipants(b, t.next.participants)
 	}
 	return b
 }

@@ -303,7 +303,7 @@ func TestWorstInputs(t *testing.T) {
 	enlist := encodeEnlist(1, &enlistEntry{request: request{id: "a"}, producer: Producer{1, 1}})
 	txns, n := []byte{}, 0
 	for ; len(txns) < mib-100; n++ {
-		txns = appendTxn(txns, &Txn{ID: fmt.Sprintf("%06d", n)}, stateVersion)
+		txns = appendTxn(txns, &Txn{ID: fmt.Sprintf("%06d", n)})
 	}
 	state := codec.AppendBytes(binary.AppendUvarint([]byte(stateMagic+"2"), 0), "")
 	testkit.Worst(t, map[string][]byte{

@@ -173,27 +173,13 @@ func TestChartManualDeletes(t *testing.T) {
 	}
 }
 
-// TestChartHookFitsTheImage: a flag that the image does not know would let each pod stop at once.
-func TestChartHookFitsTheImage(t *testing.T) {
-	k := newTools(t)
-	for tag, want := range map[string]string{
-		"": "--stopping", "0.9.1": "--stopping", "0.10.0": "--stopping", "0.8.0": "--self", "v0.7-ours": "--self",
-		"0.10": "--stopping", "v0.10-ours": "--stopping", "0.1": "--self",
-	} {
-		pod := k.render("--set-string=image.tag=" + tag)["StatefulSet chronik"].Spec.Template.Spec
-		if got := pod.Containers[0].Lifecycle.PreStop.Exec.Command; !slices.Contains(got, want) {
-			t.Errorf("with the tag %q, the hook is %v", tag, got)
-		}
-	}
-}
-
 // TestChartPacesRollouts: versions of Kubernetes differ in what minReadySeconds does, so it only replaces a hook that
 // cannot wait for DNS caches.
 func TestChartPacesRollouts(t *testing.T) {
 	k := newTools(t)
 	for values, want := range map[string]int{
-		"stopWaitSeconds=null": 0, "stopWaitSeconds=30": 0, "image.tag=0.10.0": 0,
-		"stopWaitSeconds=29": 30, "stopWaitSeconds=0": 30, "image.tag=0.9.1": 30, "image.tag=0.8.0": 30,
+		"stopWaitSeconds=null": 0, "stopWaitSeconds=30": 0,
+		"stopWaitSeconds=29": 30, "stopWaitSeconds=0": 30,
 	} {
 		if got := k.render("--set=" + values)["StatefulSet chronik"].Spec.MinReady; got != want {
 			t.Errorf("with %s, minReadySeconds is %d, want %d", values, got, want)
@@ -349,7 +335,7 @@ func TestChartRefuses(t *testing.T) {
 		"recover.node=3,recover.cluster=a,restore.cluster=a,restore.from=s3://a",
 		"stoppedNodes={2}",
 		"stoppedNodes={2,4},updateStrategy=OnDelete",
-		"stoppedNodes={2},updateStrategy=OnDelete,image.tag=0.8.0",
+		"image.tag=0.9.1",
 		"objectStore.secret=a",
 		"objectStore.url=file:///data/backups",
 		secure + ",monitoring.serviceMonitor=true",

@@ -45,17 +45,11 @@ node-{{ add1 $i }}.toml: "kafka.listeners = \"outside={{ include "chronik.securi
 {{- end }}
 
 {{/*
-DNS caches lead clients to the former address of a pod for up to 30 s. Since 0.10, the hook of the next pod waits for
-that. minReadySeconds is only the fallback: Kubernetes 1.33 ignores it, and 1.37 deletes all younger pods at once.
+DNS caches lead clients to the former address of a pod for up to 30 s. The hook of the next pod waits for that.
+minReadySeconds is only the fallback: Kubernetes 1.33 ignores it, and 1.37 deletes all younger pods at once.
 */}}
 {{- define "chronik.minReadySeconds" -}}
-{{- $before010 := regexMatch `^v?0\.[0-9]([^0-9]|$)` (toString .Values.image.tag) }}
-{{- ternary 30 0 (or $before010 (lt (int (include "chronik.stopWait" .)) 30)) }}
-{{- end }}
-
-{{/* "true" if the tag of the image begins with a version before 0.9. */}}
-{{- define "chronik.oldImage" -}}
-{{ if regexMatch `^v?0\.[0-8]([^0-9]|$)` (toString .Values.image.tag) }}true{{ end }}
+{{- ternary 30 0 (lt (int (include "chronik.stopWait" .)) 30) }}
 {{- end }}
 
 {{/* The memory of a node in MiB. */}}

@@ -94,10 +94,11 @@
 {{- fail (printf "%s has node %v, but replicas is %d" $step . $replicas) }}
 {{- else if ne ($v.updateStrategy | default "") "OnDelete" }}
 {{- fail (printf "%s is set, and Kubernetes would restart all pods: add --set updateStrategy=OnDelete, or remove the value if you have finished" $step) }}
-{{- else if include "chronik.oldImage" $ }}
-{{- fail (printf "%s needs an image of Chronik 0.9 or later, but image.tag is %s" $step $v.image.tag) }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- if regexMatch `^v?0\.[0-9]([^0-9]|$)` (toString $v.image.tag) }}
+{{- fail (printf "image.tag is %s, but this chart needs Chronik 0.10 or later: use the chart of that release" $v.image.tag) }}
 {{- end }}
 {{- if and $v.objectStore.secret (not $v.objectStore.url) (not $v.restore.from) }}
 {{- fail "objectStore.secret is set, but there would be no backups: set objectStore.url" }}

@@ -6,8 +6,6 @@
 {{- $recover := $v.recover | default dict }}
 {{- $stopWait := int (include "chronik.stopWait" .) }}
 {{- $files := include "chronik.files" . | fromYaml }}
-{{- /* Images before 0.9 lack --stopping. An unknown flag would end the hook, and so stop the pod, at once. */}}
-{{- $hookFlag := ternary "--self" "--stopping" (eq (include "chronik.oldImage" .) "true") }}
 {{- $settings := include "chronik.settings" (list "" $v.settings) | fromYamlArray -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -182,7 +180,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [/chronik, cluster, may-stop, {{ $hookFlag }}, --allow-fragile, --wait={{ $stopWait }}s]
+                command: [/chronik, cluster, may-stop, --stopping, --allow-fragile, --wait={{ $stopWait }}s]
           {{- end }}
           # A restart cannot help a node that waits for others, so only a process that does not answer is restarted.
           # The first answer comes after the node has read its log.

@@ -18,7 +18,6 @@
 //	bytepool            reused buffers
 //	ordered, recent     a sorted map with cheap copies; a map that forgets its oldest keys
 //	metric, nodelog     metrics; the log of a node, and texts without secrets
-//	semver              the order of the versions of releases
 //	printable           texts that cannot control a terminal
 //	testkit             helpers for tests
 package base

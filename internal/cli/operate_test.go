@@ -23,11 +23,17 @@ func startNode(t *testing.T) (kafka, adminAddr string) {
 
 func startNodeWith(t *testing.T, settings map[string]string) (kafka, adminAddr string) {
 	t.Helper()
+	c := startSingle(t, settings)
+	return c.Addr(1), c.AdminAddr(1)
+}
+
+func startSingle(t *testing.T, settings map[string]string) *inproc.Cluster {
+	t.Helper()
 	settings["node.data_dir"] = t.TempDir() // first, so that it is removed after the node has stopped
 	c := inproc.Real(t, testnode.Start).NewCluster("node", 1, settings)
 	c.Node(1).FS = vfs.Default // only a real disk has the socket for --local
 	c.Start(1)
-	return c.Addr(1), c.AdminAddr(1)
+	return c
 }
 
 // TestSameAnswers: commands and the web console show the same about a cluster. The commands also change it.

@@ -19,9 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/test/lib/harness/settingstest"
+	"chronik/test/lib/harness/testnode"
 )
 
 // configured is a topic, a group, a node or the cluster, with the settings that it shall have.
@@ -206,17 +208,29 @@ func TestCopiedSettingsAreReadBack(t *testing.T) {
 	source.topicWith("all", without(topicconfig.Throttles)).readsBack("after export and apply")
 }
 
+// newOperatorOfOldHolds also returns a function that holds the cluster at a version, as an earlier release does.
+func newOperatorOfOldHolds(t *testing.T) (*operator, func(feature.Version)) {
+	t.Parallel()
+	c := startSingle(t, map[string]string{})
+	o := &operator{t: t, kafka: c.Addr(1), admin: c.AdminAddr(1)}
+	o.shows("health --wait 30s")
+	return o, func(v feature.Version) {
+		testkit.NoErr(t, testnode.HoldAt(c, v, 1))
+		o.shows("cluster upgrade status") // it waits for the current metadata
+	}
+}
+
 // TestSettingsDuringAHold: each topic setting is still accepted, and none is stored that release 0.7 would refuse.
 func TestSettingsDuringAHold(t *testing.T) {
 	const ignored, warmUp = "remote.log.copy.disable", "group alter g --config streams.num.warmup.replicas=1"
-	o := newOperator(t)
+	o, holdAt := newOperatorOfOldHolds(t)
 	o.says("topic create warned --config " + ignored + "=true")
 	o.says(warmUp)
 	o.says("topic alter warned --config " + ignored + "=false")
 	before := o.topicWith("before", settingstest.Topic())
 	before.createTopics()
 
-	o.shows("cluster upgrade hold --release 0.7")
+	holdAt(feature.V07)
 	o.check(warmUp, 1, []string{"UNSUPPORTED_VERSION"})
 	before.command("topic alter --yes")
 	before.apply()
@@ -235,7 +249,7 @@ func TestSettingsDuringAHold(t *testing.T) {
 
 func TestSchedulingSetting(t *testing.T) {
 	const name = topicconfig.ClientScheduling
-	o := newOperator(t)
+	o, holdAt := newOperatorOfOldHolds(t)
 	c := o.topicWith("", map[string]string{name: "false"})
 	c.typ, c.source = kmsg.ConfigResourceTypeBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig
 	adm := kadm.NewClient(c.client)
@@ -251,7 +265,7 @@ func TestSchedulingSetting(t *testing.T) {
 	nodeShows("false")
 	o.shows("export --only settings", name+": false")
 
-	o.shows("cluster upgrade hold --release 0.8")
+	holdAt(feature.V08)
 	nodeShows("true")
 	got := testkit.Must(adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: new("false")}}))[0]
 	if !errors.Is(got.Err, kerr.UnsupportedVersion) {

@@ -29,6 +29,7 @@ func TestHoldForTheNextUpgrade(t *testing.T) {
 	o.says("cluster upgrade finalize --without-upgrade")
 	o.says("cluster upgrade finalize")
 
-	o.says("cluster upgrade hold --release 0.7")
+	o.refuses("cluster upgrade hold --release 0.9")
+	o.says("cluster upgrade hold --release 0.10")
 	status()
 }

@@ -10,7 +10,7 @@ type Peer struct {
 	Error string `json:"error,omitempty"`
 	// OtherCluster is set if a node of another cluster has answered that attempt.
 	OtherCluster bool `json:"other_cluster,omitempty"`
-	// LostSince is when the connection ended. It is absent while there is one, and up to release 0.9.
+	// LostSince is when the connection ended. It is absent while there is one.
 	LostSince Onset `json:"lost_since,omitzero"`
 }
 
@@ -50,6 +50,6 @@ type Zone struct {
 	Nodes []int32 `json:"nodes"`
 	// WouldStop is the number of partitions that its loss would stop, with the metadata and the coordinators.
 	WouldStop int `json:"would_stop"`
-	// WouldStopInternal is the part of WouldStop that is the metadata and the coordinators. It is absent up to release 0.9.
+	// WouldStopInternal is the part of WouldStop that is the metadata and the coordinators.
 	WouldStopInternal int `json:"would_stop_internal,omitempty"`
 }

@@ -10,7 +10,7 @@ import (
 type Cluster struct {
 	ClusterID string  `json:"cluster_id"`
 	Node      int32   `json:"node"`              // the node that answers
-	Version   string  `json:"version,omitempty"` // of that node; release 0.4.0 does not send it
+	Version   string  `json:"version,omitempty"` // of that node
 	MetaIndex uint64  `json:"meta_index"`
 	Nodes     []Node  `json:"nodes"`
 	Topics    []Topic `json:"topics"`

@@ -13,7 +13,7 @@ type Degradation struct {
 	KeptBecause string `json:"kept_because,omitempty"`
 	// RecoverySeconds is set after the degradation has ended. It is the time until the node may lead again.
 	RecoverySeconds int `json:"recovery_seconds,omitempty"`
-	// Since is when the node found this cause. It is absent if the finding does not count, and up to release 0.9.
+	// Since is when the node found this cause. It is absent if the finding does not count.
 	Since Onset `json:"since,omitzero"`
 }
 

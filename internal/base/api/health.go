@@ -24,12 +24,9 @@ type Health struct {
 	Nodes []NodeHealth `json:"nodes"`
 	// BrokenLinks are the pairs of running nodes that are not connected.
 	BrokenLinks []BrokenLink `json:"broken_links,omitempty"`
-	// Survival is absent up to release 0.7.0.
-	Survival *Survival `json:"survival,omitempty"`
-	// Redundancy is absent up to release 0.7.0.
-	Redundancy *Redundancy `json:"redundancy,omitempty"`
-	// Backup is absent up to release 0.6.0.
-	Backup BackupState `json:"backup,omitzero"`
+	Survival    *Survival    `json:"survival,omitempty"`
+	Redundancy  *Redundancy  `json:"redundancy,omitempty"`
+	Backup      BackupState  `json:"backup,omitzero"`
 }
 
 // Levels of a Problem.
@@ -48,9 +45,9 @@ type Problem struct {
 	Level  string `json:"level"`
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
-	// Steps has the parts of Advice in their order. It is absent if there is only one, and up to release 0.9.
+	// Steps has the parts of Advice in their order. It is absent if there is only one.
 	Steps []string `json:"steps,omitempty"`
-	// Since is absent if no node knows when the problem began, and up to release 0.9.
+	// Since is absent if no node knows when the problem began.
 	Since Onset `json:"since,omitzero"`
 	// Nodes and RaftGroups are those that have the problem.
 	Nodes      []int32  `json:"nodes,omitempty"`
@@ -179,8 +176,7 @@ type NodeHealth struct {
 	// all its replicas.
 	Leaders  int `json:"leaders"`
 	Replicas int `json:"replicas"`
-	// InternalReplicas is the part of Replicas that belongs to the metadata and the coordinators. It is absent up to
-	// release 0.9.
+	// InternalReplicas is the part of Replicas that belongs to the metadata and the coordinators.
 	InternalReplicas int `json:"internal_replicas,omitempty"`
 	// Witnesses is the part of Replicas that keeps only the newest records.
 	Witnesses int `json:"witnesses,omitempty"`
@@ -200,7 +196,7 @@ type Disk struct {
 	State string `json:"state"`
 	// Problem is a text with the cause and the remedy. It is empty if the state is ok.
 	Problem string `json:"problem,omitempty"`
-	// FullSince is absent unless the state is full, and up to release 0.9.
+	// FullSince is absent unless the state is full.
 	FullSince Onset `json:"full_since,omitzero"`
 }
 

@@ -81,12 +81,11 @@ type TopicLag struct {
 	// Seconds tell for how long the oldest record had waited then, -1 if that is unknown.
 	Seconds []int64 `json:"seconds"`
 
-	// These are the present values for LagFacts. Nodes of release 0.8 do not send them.
+	// These are the present values for LagFacts.
 	FirstFetches []int64 `json:"first_fetches,omitempty"`
 	Unsubscribed bool    `json:"unsubscribed,omitempty"`
 	Mirrored     bool    `json:"mirrored,omitempty"`
-	// Nodes of release 0.9 do not send SelfAssigned either.
-	SelfAssigned bool `json:"self_assigned,omitempty"`
+	SelfAssigned bool    `json:"self_assigned,omitempty"`
 	// Standstills has the partitions in which a consumer group does not advance. Nodes of release 0.10 send none.
 	Standstills map[int32]Standstill `json:"standstills,omitempty"`
 }

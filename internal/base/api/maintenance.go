@@ -32,7 +32,7 @@ type StopCheck struct {
 	Nodes []int32 `json:"nodes"`
 	// Destroy is set if the answer also covers the loss of their disks.
 	Destroy bool `json:"destroy,omitempty"`
-	// ChecksPeers is set if the answer to destroy also covers the nodes' cluster.peers. It is absent up to release 0.9.
+	// ChecksPeers is set if the answer to destroy also covers the nodes' cluster.peers.
 	ChecksPeers bool `json:"checks_peers,omitempty"`
 	// Safe is true if there are no risks.
 	Safe  bool       `json:"safe"`

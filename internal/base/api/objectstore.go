@@ -8,7 +8,7 @@ type ObjectStore struct {
 	Problem string `json:"problem,omitempty"`
 	// Advice is the remedy, if the store fails.
 	Advice string `json:"advice,omitempty"`
-	// Backup is nil while the node starts, and up to release 0.6.0.
+	// Backup is nil while the node starts.
 	Backup *BackupProgress `json:"backup,omitempty"`
 	// Absent has the running nodes that do not use this store. The backups of the Raft groups that they lead are
 	// missing.

@@ -3,7 +3,7 @@ package api
 // Replicas has the replicas of one node, and the problems that this node knows.
 type Replicas struct {
 	Node    int32  `json:"node"`
-	Version string `json:"version,omitempty"` // of the node; release 0.4.0 does not send it
+	Version string `json:"version,omitempty"` // of the node
 	// Starting is the step of the start that the node waits for. It is empty when clients are served.
 	Starting string    `json:"starting,omitempty"`
 	Replicas []Replica `json:"replicas"`
@@ -12,9 +12,9 @@ type Replicas struct {
 	WithoutQuorum []MissingQuorum `json:"without_quorum"`
 	// Degradation is nil unless the answering node is degraded.
 	Degradation *Degradation `json:"sickness,omitempty"`
-	// Peers are the connections to the other nodes. They are absent up to release 0.7.0.
+	// Peers are the connections to the other nodes.
 	Peers []Peer `json:"peers,omitempty"`
-	// Foundings has the answering node, and the peers whose settings it knows. They are absent up to release 0.9.
+	// Foundings has the answering node, and the peers whose settings it knows.
 	Foundings []Founding `json:"foundings,omitempty"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the responses of old releases.
 	Disk *Disk `json:"disk,omitempty"`
@@ -112,7 +112,7 @@ type Replica struct {
 	// OldestTransaction is open and blocks the last stable offset. Only the leader has it.
 	OldestTransaction *OpenTransaction `json:"oldest_transaction,omitempty"`
 	Compaction        *Compaction      `json:"compaction,omitempty"`
-	// ReasonCodes say what Reason means, for programs. Nodes up to release 0.9 send none.
+	// ReasonCodes say what Reason means, for programs.
 	ReasonCodes []string `json:"reason_codes,omitempty"`
 	// MissingBytes are those that an incomplete replica has yet to fetch. They are not part of SizeBytes.
 	MissingBytes int64 `json:"missing_bytes,omitempty"`

@@ -15,7 +15,7 @@ type UpgradeHold struct {
 // Upgrade says how far the upgrade of a cluster is, and whether it can be undone.
 type Upgrade struct {
 	Nodes []NodeRelease `json:"nodes"`
-	// ClusterVersion decides which formats the nodes write. It is 0 while a node runs a release before 0.6.1.
+	// ClusterVersion decides which formats the nodes write.
 	ClusterVersion int `json:"cluster_version"`
 	// Hold is nil if new formats begin by themselves.
 	Hold *UpgradeHold `json:"hold,omitempty"`
@@ -32,7 +32,7 @@ type Upgrade struct {
 type NodeRelease struct {
 	Node    int32  `json:"node"`
 	Version string `json:"version,omitempty"`
-	// Generation is the highest cluster version that the node supports. It is 0 before 0.6.1.
+	// Generation is the highest cluster version that the node supports.
 	Generation int `json:"generation"`
 	// Error is the reason why the node has not answered.
 	Error string `json:"error,omitempty"`

@@ -328,8 +328,7 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *Size { return &c.Raftlog.FileBytes }),
 	sizeSetting("raftlog.write_once_bytes", "96KiB", 0, 1<<30, "The size from which a batch is written only to its "+
 		"segment, and not also to the Raft log. Batches of more than 8 KiB that wait for the disk together count as "+
-		"one. A lower value writes fewer bytes, in more operations. With 0, all "+
-		"batches are written twice, and a start converts the Raft log to the format of release 0.5.",
+		"one. A lower value writes fewer bytes, in more operations. With 0, all batches are written twice.",
 		func(c *Config) *Size { return &c.Raftlog.WriteOnceBytes }),
 
 	intSetting("group.partitions", "8", 1, 1000, "The number of internal partitions for the offsets of consumer "+

@@ -3,7 +3,6 @@ package replicastate
 import (
 	"errors"
 	"slices"
-	"strings"
 	"syscall"
 
 	"chronik/internal/base/codec"
@@ -34,8 +33,7 @@ const (
 	CauseNoMemory
 )
 
-// ReasonApplyWaits is the reason that a node's report gives a replica with the flaw ApplyWaits. Nodes of release 0.9
-// know its text, so it never changes.
+// ReasonApplyWaits is the reason that a node's report gives a replica with the flaw ApplyWaits.
 const ReasonApplyWaits = "apply waits"
 
 // causes has the released codes, which never change.
@@ -83,18 +81,10 @@ func CausesOf(reason error) Causes {
 
 // ReportedCauses returns the causes of a reason that a node has reported. It ignores the codes of later releases.
 func ReportedCauses(reason string, codes []string) Causes {
-	switch {
-	case reason == "":
+	if reason == "" {
 		return 0
-	case len(codes) > 0:
-		return causesWith(func(code string, _ error) bool { return slices.Contains(codes, code) })
 	}
-
-	// Nodes up to release 0.9 send only the text.
-	if reason == ReasonApplyWaits {
-		return CauseApplyWaits
-	}
-	return causesWith(func(_ string, err error) bool { return err != nil && strings.Contains(reason, err.Error()) })
+	return causesWith(func(code string, _ error) bool { return slices.Contains(codes, code) })
 }
 
 func causesWith(applies func(code string, err error) bool) (c Causes) {

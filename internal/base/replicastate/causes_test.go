@@ -23,8 +23,8 @@ func TestBenignErrors(t *testing.T) {
 	}
 }
 
-// The node itself, a peer with the codes, and a peer with only the text of release 0.9 must agree.
-func TestCausesByTypeCodeAndText(t *testing.T) {
+// The node itself and a peer with the codes must agree.
+func TestCausesByTypeAndCode(t *testing.T) {
 	for _, first := range causes {
 		for _, second := range causes {
 			if first.err == nil || second.err == nil {
@@ -32,12 +32,10 @@ func TestCausesByTypeCodeAndText(t *testing.T) {
 			}
 			reason := fmt.Errorf("offset 7: %w; %w node 2", first.err, second.err)
 			want := first.cause | second.cause
-			byType, byText := CausesOf(reason), ReportedCauses(reason.Error(), nil)
+			byType := CausesOf(reason)
 			byCode := ReportedCauses("other words", byType.Codes())
-
-			// The text of ENFILE contains that of EMFILE.
-			if byType != want || byCode != want || byText&^CauseOpenFiles != want&^CauseOpenFiles || byText&want != want {
-				t.Errorf("%q: %b by type, %b by code, %b by text", reason, byType, byCode, byText)
+			if byType != want || byCode != want {
+				t.Errorf("%q: %b by type, %b by code", reason, byType, byCode)
 			}
 		}
 	}
@@ -52,7 +50,7 @@ func TestReportedCauses(t *testing.T) {
 	}{
 		{"", nil, 0},
 		{"a wrong CRC", nil, CauseOther},
-		{ReasonApplyWaits, nil, CauseApplyWaits},
+		{ReasonApplyWaits, CauseApplyWaits.Codes(), CauseApplyWaits},
 		{quoting.Error(), CausesOf(quoting).Codes(), CauseOther},
 		{ErrNoIntactCopy.Error(), []string{"of_a_later_release"}, CauseOther},
 		{"two causes", []string{"of_a_later_release", "no_space"}, CauseNoSpace},

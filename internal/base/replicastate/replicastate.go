@@ -14,7 +14,6 @@ const (
 	Stopped     = "stopped"
 )
 
-// Nodes up to release 0.9 know the texts of these errors, so they never change.
 var (
 	// ErrMissedCompaction is the reason of a replica that was away for several passes of compaction. Nothing is corrupt.
 	ErrMissedCompaction = errors.New("apply waits for a file that was replaced")

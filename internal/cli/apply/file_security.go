@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/quota"
 	"chronik/internal/client/operate"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 )
@@ -110,7 +111,7 @@ func (r *fileReader) quota(n *yaml.Node) {
 		User: r.text(f["user"], "user"), ClientID: r.text(f["client_id"], "client_id"), IP: r.text(f["ip"], "ip"),
 		Limits: map[string]float64{},
 	}
-	if operate.IsUpgradeHold(q) {
+	if q.ClientID == feature.HoldClientID && q.User == "" {
 		return // the export of release 0.6.1 has it
 	}
 	if addr, err := netip.ParseAddr(q.IP); err == nil { // the cluster refuses the others

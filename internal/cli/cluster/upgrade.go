@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -19,7 +18,7 @@ import (
 
 const (
 	holdLong = "Keep the cluster at the formats of its present release, so that you can undo the next upgrade. Run " +
-		"it before you upgrade the first node. For a cluster of 0.6.1, run it with the new binary.\n\n" +
+		"it before you upgrade the first node.\n\n" +
 		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must respond." +
 		"\n\nAfter an upgrade without a hold, `--release` is the first step of a downgrade."
 	finalizeLong = "End the hold of an upgrade. The nodes may then write new formats, so a downgrade has " +
@@ -57,7 +56,7 @@ func newUpgrade() *cobra.Command {
 		u.listing.Register(one)
 		c.AddCommand(one)
 	}
-	hold.Flags().StringVar(&u.release, "release", "", "lower the cluster version to that of this `release`, such as 0.7")
+	hold.Flags().StringVar(&u.release, "release", "", "lower the cluster version to that of this `release`, such as 0.10")
 	hold.Flags().BoolVar(&u.dryRun, "dry-run", false, "only print at which release the cluster would be held")
 	finalize.Flags().BoolVar(&u.dryRun, "dry-run", false, "only check that the upgrade can be finalized")
 	finalize.Flags().BoolVar(&u.withoutUpgrade, "without-upgrade", false,
@@ -66,8 +65,16 @@ func newUpgrade() *cobra.Command {
 	return c
 }
 
+func (u *upgradeCommand) ask(c *cobra.Command, req adminapi.Request[api.Upgrade]) (api.Upgrade, error) {
+	cl, err := u.bootstrap.Outline(c.Context())
+	if err != nil {
+		return api.Upgrade{}, err
+	}
+	return connect.AskAny(c.Context(), cl, req)
+}
+
 func (u *upgradeCommand) status(c *cobra.Command, _ []string) error {
-	got, err := u.ask(c, adminapi.GetUpgrade{}, (*upgrade.State).Keep)
+	got, err := u.ask(c, adminapi.GetUpgrade{})
 	if err != nil {
 		return err
 	}
@@ -76,7 +83,7 @@ func (u *upgradeCommand) status(c *cobra.Command, _ []string) error {
 	}
 	var rows [][]string
 	for _, n := range got.Nodes {
-		version := cmp.Or(n.Version, "before "+feature.OldestHold.Release())
+		version := n.Version
 		if n.Error != "" {
 			version = "unknown: " + n.Error
 		}
@@ -85,16 +92,12 @@ func (u *upgradeCommand) status(c *cobra.Command, _ []string) error {
 	if err := ui.Table(c.OutOrStdout(), []string{"NODE", "VERSION"}, rows); err != nil {
 		return err
 	}
-	text := upgradeText(got)
-	if got.ClusterVersion != 0 {
-		release := feature.Version(got.ClusterVersion).Release()
-		text = fmt.Sprintf("the cluster version is %d, which is that of %s\n%s", got.ClusterVersion, release, text)
-	}
-	return u.print(c.OutOrStdout(), got, "\n"+text)
+	return u.print(c.OutOrStdout(), got, fmt.Sprintf("\nthe cluster version is %d, which is that of %s\n%s",
+		got.ClusterVersion, feature.Version(got.ClusterVersion).Release(), upgradeText(got)))
 }
 
 func (u *upgradeCommand) hold(c *cobra.Command, _ []string) error {
-	got, err := u.ask(c, adminapi.HoldUpgrade{Release: u.release, DryRun: u.dryRun}, upgrade.HoldAt(u.release))
+	got, err := u.ask(c, adminapi.HoldUpgrade{Release: u.release, DryRun: u.dryRun})
 	if err != nil {
 		return err
 	}
@@ -114,7 +117,7 @@ func upgradeText(got api.Upgrade) string {
 
 func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 	// Nodes before 0.11 neither make this check nor know its parameter.
-	before, err := u.ask(c, adminapi.GetUpgrade{}, (*upgrade.State).Keep)
+	before, err := u.ask(c, adminapi.GetUpgrade{})
 	if err != nil {
 		return err
 	}
@@ -123,7 +126,7 @@ func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 	}
 	finalize := func(dryRun bool) (api.Upgrade, error) {
 		req := adminapi.FinalizeUpgrade{DryRun: dryRun, WithoutUpgrade: u.withoutUpgrade && !predatesCheck(before)}
-		return u.ask(c, req, upgrade.Finalize(u.withoutUpgrade))
+		return u.ask(c, req)
 	}
 
 	got, err := finalize(true)

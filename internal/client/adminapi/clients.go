@@ -121,14 +121,13 @@ type KafkaClient struct {
 	Errors Count `json:"errors"`
 	// Throttled counts the responses after which the client was throttled by a quota.
 	Throttled Count `json:"throttled"`
-	// PauseSeconds is the rest of the longest pause that a quota has asked of it. A node of release 0.7.0 or older
-	// reports none.
+	// PauseSeconds is the rest of the longest pause that a quota has asked of it.
 	PauseSeconds int64 `json:"pause_seconds,omitempty"`
 	// Quotas has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern,
-	// without DescribeConfigs on the cluster, and from a node of release 0.8.0 or older.
+	// without DescribeConfigs on the cluster.
 	Quotas []api.Quota `json:"quotas,omitzero"`
 	// QueuedMs counts the milliseconds for which the nodes have queued its requests because they were busy. It is the
-	// sum of all connections. A node of release 0.7.0 or older adds nothing to it.
+	// sum of all connections.
 	QueuedMs Count `json:"queued_ms,omitzero"`
 	// Kinds has the requests by kind, the most frequent first.
 	Kinds  []ClientRequests `json:"kinds,omitempty"`

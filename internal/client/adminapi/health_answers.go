@@ -10,11 +10,10 @@ type Verdict struct {
 
 // Triage has what an operator needs first in an incident.
 type Triage struct {
-	// Clients is absent up to release 0.8.0.
 	Clients ClientImpact `json:"clients,omitzero"`
-	// Incident is absent if the cluster is healthy, and up to release 0.9.
+	// Incident is absent if the cluster is healthy.
 	Incident Incident `json:"incident,omitzero"`
-	// Causes has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.
+	// Causes has each problem once, the worst cause first. It is absent without problems.
 	Causes []Cause `json:"causes,omitempty"`
 }
 
@@ -48,11 +47,10 @@ type Cause struct {
 	// Problems describe the fault. There are several if several nodes have it.
 	Problems []int `json:"problems"`
 	Effects  []int `json:"effects,omitempty"`
-	// First is the problem to show first. That is an effect only if its level is worse than those of the fault. It is
-	// absent up to release 0.9.
+	// First is the problem to show first. That is an effect only if its level is worse than those of the fault.
 	First int `json:"first"`
 	// Runbook is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below
-	// /console/. It is absent if there is none, and up to release 0.9.
+	// /console/. It is absent if there is none.
 	Runbook string `json:"runbook,omitempty"`
 }
 

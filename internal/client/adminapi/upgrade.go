@@ -11,7 +11,7 @@ type GetUpgrade struct {
 type HoldUpgrade struct {
 	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/hold" needs:"alter" repeatable:"true"`
 
-	// Release names an earlier release, such as 0.7. The cluster version is lowered to it, which prepares a downgrade.
+	// Release names an earlier release, such as 0.10. The cluster version is lowered to it, which prepares a downgrade.
 	Release string `query:"release"`
 	DryRun  bool   `query:"dry_run"`
 }

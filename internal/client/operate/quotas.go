@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -22,11 +21,6 @@ import (
 
 // Quotas lists all quotas.
 func (c *Cluster) Quotas(ctx context.Context) ([]api.Quota, error) {
-	all, err := c.storedQuotas(ctx)
-	return slices.DeleteFunc(all, IsUpgradeHold), err
-}
-
-func (c *Cluster) storedQuotas(ctx context.Context) ([]api.Quota, error) {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, c.client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)

@@ -174,7 +174,7 @@ func (c *Cluster) SetQuota(ctx context.Context, q *api.Quota, dryRun bool) (warn
 // remaining has the other quotas that are known to limit them.
 func (c *Cluster) DeleteQuota(ctx context.Context, q *api.Quota, limits []string,
 ) (absent bool, remaining []api.Quota, _ error) {
-	all, err := c.storedQuotas(ctx)
+	all, err := c.Quotas(ctx)
 	absent = err == nil && !slices.ContainsFunc(all, q.SameClients)
 	all = slices.DeleteFunc(all, func(o api.Quota) bool { return q.SameClients(o) || (o.IP == "") != (q.IP == "") })
 	return absent, quotasFor(q, all...), c.AlterQuota(ctx, q, limits, false)

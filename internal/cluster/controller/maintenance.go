@@ -10,7 +10,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -22,9 +21,6 @@ const remainingTimeout = 3 * time.Second
 // SetMaintenance begins the maintenance of a node at a date, or ends it. The node itself then hands over its
 // leaderships: see followPreferred.
 func (r *requests) SetMaintenance(ctx context.Context, node ident.NodeID, now time.Time, on, dryRun bool) error {
-	if err := r.features.Require(feature.Maintenance); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
 	img, err := r.readWith(ctx, node)

@@ -39,7 +39,7 @@ const (
 	submitReply   = 0 // an encoded metadata.Reply follows
 	submitRefused = 1 // ErrNotProposed; the reason follows
 	submitUnknown = 2 // the outcome is unknown; the reason follows
-	submitLate    = 3 // as submitUnknown, because the time was up. Older nodes send submitUnknown
+	submitLate    = 3 // as submitUnknown, because the time was up
 )
 
 // ErrNotProposed means that the command was certainly not proposed, so it may be sent again.
@@ -184,7 +184,7 @@ func (c *Controller) proposeHere(ctx context.Context, data []byte) (*metadata.Re
 	if errors.Is(err, codec.ErrNewer) {
 		return nil, fmt.Errorf("%w: %w", ErrNotProposed, err) // from a newer node: this release could not apply it
 	}
-	if !feature.OldestHold.Supports(metadata.FeatureOf(cmd)) && !c.isCurrent() {
+	if metadata.FeatureOf(cmd) != feature.Base && !c.isCurrent() {
 		return nil, fmt.Errorf("%w: it does not know yet whether the upgrade is held", ErrNotProposed)
 	}
 	if reply := c.tooNew(cmd); reply != nil {

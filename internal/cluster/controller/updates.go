@@ -10,13 +10,12 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/ordered"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
 
 const (
 	// singlesMost is the number of updates that are sent as commands of their own at the same time. Only if more wait
-	// or will come, they share an entry. So the log of a small cluster stays readable for release 0.6.1.
+	// or will come, they share an entry.
 	singlesMost = 64
 	// updatesMost bounds the reports, and the requests, in one entry.
 	updatesMost = 500
@@ -114,12 +113,8 @@ func (u *updates) run(ctx context.Context) {
 			}
 			continue
 		}
-		most := singlesMost / 2
-		if u.features.Supports(feature.BulkReplicaUpdates) {
-			most = updatesMost
-			u.gather(ctx)
-		}
-		some := u.take(most)
+		u.gather(ctx)
+		some := u.take(updatesMost)
 		errs := u.send(ctx, some)
 		if ctx.Err() == nil && !u.settle(some, errs) {
 			task.Sleep(ctx, updateAgainAfter)
@@ -178,7 +173,7 @@ func (u *updates) send(ctx context.Context, some *metadata.UpdateReplicas) []err
 	errs := make([]error, len(singles))
 	if len(singles) > singlesMost || (len(singles) > 1 && u.moreCome()) {
 		refused, err := u.sendTogether(ctx, some)
-		if !errors.Is(err, metadata.ErrNotUpgraded) { // the leader may know of an older node that this one does not
+		if !errors.Is(err, metadata.ErrNotUpgraded) { // a leader of 0.10 refuses it during a hold at 0.6.1
 			for i := range errs {
 				errs[i] = err
 				if err == nil && refused[i] != nil {

@@ -11,7 +11,6 @@ import (
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/fairshare/fairsharetest"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 )
@@ -98,7 +97,7 @@ func (l *countingLeader) Submit(_ context.Context, cmd metadata.Command) (any, e
 	switch {
 	case time.Now().Before(l.from):
 		return nil, raftgroup.ErrLeadershipLost
-	case l.older && !feature.V061.Supports(metadata.FeatureOf(cmd)):
+	case l.older && cmd.Kind() == new(metadata.UpdateReplicas).Kind():
 		return nil, metadata.ErrNotUpgraded
 	}
 	l.entries++

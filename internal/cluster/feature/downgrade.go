@@ -40,8 +40,7 @@ type downgrade struct {
 	check func(m Metadata, release string) error
 	// undo removes the feature's data. It runs after all checks have passed.
 	undo func(Metadata)
-	// condition is a phrase of the condition in docs/reference/downgrades.md that the operator must meet. Those for
-	// releases before 0.8 are in older-releases.md.
+	// condition is a phrase of the condition in docs/reference/downgrades.md that the operator must meet.
 	condition string
 	// harmless is set if the feature stores nothing that the earlier release cannot read.
 	harmless bool
@@ -49,7 +48,7 @@ type downgrade struct {
 
 var nothingToUndo = downgrade{harmless: true}
 
-// byOperator is for data that the metadata does not show, and for released features that had no check.
+// byOperator is for data that the metadata does not show.
 func byOperator(condition string) downgrade { return downgrade{condition: condition} }
 
 var refuseIncompleteReplicas = downgrade{check: func(m Metadata, release string) error {

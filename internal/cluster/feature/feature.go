@@ -8,7 +8,7 @@ package feature
 // Version is a cluster version. A node also announces the highest one that its release supports.
 type Version int
 
-// The highest cluster versions of the releases at which a cluster can be held.
+// The highest cluster versions of the releases. Stored metadata can have each of them.
 const (
 	V061 Version = 13
 	V07  Version = 14
@@ -19,43 +19,22 @@ const (
 
 	// Latest is the highest cluster version that this release supports.
 	Latest = V011
-	// OldestPeer is the lowest version that a node must announce to connect with this one.
-	OldestPeer = V07
-	// OldestHold is the lowest version at which a cluster can be held. Its formats are written without asking.
-	OldestHold = V061
+	// OldestPeer is the lowest version that a node must announce to connect with this one, and at which a hold can begin.
+	OldestPeer = V010
 	// FirstStored is the lowest version that the metadata can store. Releases below it cannot read the number.
 	FirstStored = V08
 )
 
 // The features. A new row has the version of the next release. A released row never changes: its version and its
 // downgrade decide the results of entries in the metadata's log.
+//
+// A row up to OldestPeer stays as long as stored metadata can have a lower version, at which its entries are refused.
 var (
-	// Base is all that release 0.6.1 has.
-	Base = row("base", OldestHold, nothingToUndo)
+	// Base is all that release 0.7 has. It is written at each cluster version.
+	Base = row("base", V07, nothingToUndo)
 
-	// ShareSchedules are the settings of share groups for backoff, delays and order.
-	ShareSchedules = row("share-schedules", V07, byOperator("share.delivery.order"))
-	// ShortLivedProducers is their removal, and the setting producer.id.expiration.ms.
-	ShortLivedProducers = row("short-lived-producers", V07, byOperator("producer.id.expiration.ms"))
-	// BulkReplicaUpdates are many reports of membership and requests for replacements in one entry.
-	BulkReplicaUpdates = row("bulk-replica-updates", V07, byOperator("more than 64 replicas at once"))
-	// Maintenance is that of nodes.
-	Maintenance = row("maintenance", V07, byOperator("end each maintenance"))
-	// LeaderRacks is the setting leader.racks.
-	LeaderRacks = row("leader-racks", V07, byOperator("leader.racks"))
-	// RecordSettings are the topic settings of schema validation and of delayed records.
-	RecordSettings = row("record-settings", V07, byOperator("share.deliver.at.enable"))
-	// RaftlogV3 is version 3 of the raftlog's files.
-	RaftlogV3 = row("raftlog-v3", V07, byOperator("convert the Raft log"))
-
-	// CoordinatorRedrive: only coordinators write the notes about dead-letter records. No format changes.
-	CoordinatorRedrive = row("coordinator-redrive", V08, nothingToUndo)
-	// LateGossip is a frame that only release 0.8 sends.
-	LateGossip = row("late-gossip", V08, nothingToUndo)
 	// Backfill is for replicas that vote before they have their old segments, and for their marks.
 	Backfill = row("backfill", V08, refuseIncompleteReplicas)
-	// InlineSnapshots are install records of the raftlog that contain a snapshot without data files.
-	InlineSnapshots = row("inline-snapshots", V08, byOperator("if they were empty when"))
 	// GroupACLs are ACLs for groups of users, and the groups of a client in its commands.
 	GroupACLs = row("group-acls", V08, refuseGroupACLs)
 	// AllSettings: each accepted topic setting is stored, and groups have the settings of warm-up tasks.
@@ -63,8 +42,6 @@ var (
 
 	// SchedulingSetting is the setting client.scheduling.enable.
 	SchedulingSetting = row("scheduling-setting", V09, dropSchedulingSetting)
-	// RaftlogParity is version 4 of the raftlog's files. Each node converts them when the cluster version changes.
-	RaftlogParity = row("raftlog-parity", V09, byOperator("writes its Raft log again"))
 
 	// Fencing is the token by which a folder of the object store has one writer, and the move to another folder.
 	Fencing = row("fencing", V010, dropFence)

@@ -7,15 +7,11 @@ import (
 )
 
 func TestEachRowHasANameAndADowngrade(t *testing.T) {
-	var conditions string
-	for _, name := range []string{"downgrades.md", "older-releases.md"} {
-		page, err := os.ReadFile("../../../docs/reference/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, section, _ := strings.Cut(strings.Join(strings.Fields(string(page)), " "), "## Downgrade without a hold")
-		conditions += section + "\n"
+	page, err := os.ReadFile("../../../docs/reference/downgrades.md")
+	if err != nil {
+		t.Fatal(err)
 	}
+	_, conditions, _ := strings.Cut(strings.Join(strings.Fields(string(page)), " "), "## Downgrade without a hold")
 
 	taken := map[string]bool{"": true}
 	for _, f := range table {
@@ -29,9 +25,9 @@ func TestEachRowHasANameAndADowngrade(t *testing.T) {
 			t.Errorf("%s needs a check, an undo or a condition, or else nothingToUndo", f)
 		}
 		if !strings.Contains(conditions, d.condition) {
-			t.Errorf("%s: no condition in downgrades.md or older-releases.md says %q", f, d.condition)
+			t.Errorf("%s: no condition in downgrades.md says %q", f, d.condition)
 		}
-		if f.since > Latest || (f.since <= OldestHold && f != Base) {
+		if f.since > Latest || (f.since <= Base.since && f != Base) {
 			t.Errorf("%s has the version %d, so it is never or always on", f, f.since)
 		}
 	}

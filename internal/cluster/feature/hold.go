@@ -16,7 +16,7 @@ type Hold struct {
 	Late bool
 }
 
-// releases has the first release of each version at which a cluster can be held.
+// releases has the first release of each version.
 var releases = map[Version]string{V061: "0.6.1", V07: "0.7", V08: "0.8", V09: "0.9", V010: "0.10", V011: "0.11"}
 
 // laterReleases has the releases without a new format, each behind the version that it shares with an earlier one.
@@ -39,10 +39,10 @@ func (v Version) Releases() []string {
 	return append([]string{first}, laterReleases[v]...)
 }
 
-// OfRelease returns the version of a release such as 0.7 or 0.7.0, if a cluster can be held at it.
+// OfRelease returns the version of a release such as 0.10 or 0.10.0, if a hold can begin at it.
 func OfRelease(release string) (Version, bool) {
 	release = strings.TrimSuffix(strings.TrimPrefix(release, "v"), ".0")
-	for v := range releases {
+	for v := OldestPeer; v <= Latest; v++ {
 		if slices.Contains(v.Releases(), release) {
 			return v, true
 		}
@@ -50,8 +50,7 @@ func OfRelease(release string) (Version, bool) {
 	return 0, false
 }
 
-// HoldClientID is the client id whose quota stores a Hold below FirstStored. Releases 0.6.1 and 0.7 must keep and
-// replicate such a hold, and a quota is the only place that both accept (ADR 55).
+// HoldClientID is the client id whose quota stores a Hold below FirstStored. Only earlier releases begin one (ADR 55).
 const HoldClientID = "__chronik_upgrade_hold"
 
 // The limits of that quota.
@@ -65,7 +64,7 @@ const (
 // HoldFromQuota reads the quota of HoldClientID. Nodes of 0.6.1 let clients store any numbers there.
 func HoldFromQuota(limits map[string]float64) *Hold {
 	return &Hold{
-		Version: max(OldestHold, Version(min(limits[versionLimit], float64(FirstStored-1)))),
+		Version: max(V061, Version(min(limits[versionLimit], float64(FirstStored-1)))),
 		Since:   time.Unix(int64(min(limits[sinceLimit], math.MaxUint32)), 0).UTC(),
 		Late:    limits[lateLimit] != 0,
 	}

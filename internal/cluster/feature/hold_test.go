@@ -7,7 +7,7 @@ import (
 )
 
 func TestEachVersionHasARelease(t *testing.T) {
-	for v := OldestHold; v <= Latest; v++ {
+	for v := OldestPeer; v <= Latest; v++ {
 		if got, ok := OfRelease(v.Release()); !ok || got != v {
 			t.Errorf("version %d is missing in releases", v)
 		}
@@ -17,8 +17,8 @@ func TestEachVersionHasARelease(t *testing.T) {
 // TestOfRelease: 0.10 is not 0.1, as it would be as a number or by its prefix.
 func TestOfRelease(t *testing.T) {
 	for release, want := range map[string]Version{
-		"0.9": V09, "0.9.0": V09, "0.10": V010, "0.10.0": V010, "v0.10.0": V010,
-		"0.1": 0, "0.1.0": 0, "0.100": 0, "0.6": 0, "": 0,
+		"0.10": V010, "0.10.0": V010, "v0.10.0": V010,
+		"0.1": 0, "0.1.0": 0, "0.100": 0, "0.9": 0, "": 0,
 	} {
 		if got, ok := OfRelease(release); got != want || ok != (want != 0) {
 			t.Errorf("release %q has the version %d (%t), want %d", release, got, ok, want)

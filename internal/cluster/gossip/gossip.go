@@ -30,7 +30,6 @@ const (
 	frameLeaders = 'L' // a frame of leaders.Table
 	frameLSN     = 'D' // 8 bytes: the sender's durable LSN
 	frameLagging = 'S' // a frame of leaders.Lagging
-	frameLate    = 'W' // only release 0.8 sends it, and it is ignored
 )
 
 // Options of a Gossip. All are needed.
@@ -102,7 +101,7 @@ func (g *Gossip) Greet(node ident.NodeID) {
 
 // IsFrame reports whether a control frame is from this package.
 func IsFrame(frame []byte) bool {
-	return len(frame) > 0 && slices.Contains([]byte{frameLeaders, frameLagging, frameLSN, frameLate}, frame[0])
+	return len(frame) > 0 && slices.Contains([]byte{frameLeaders, frameLagging, frameLSN}, frame[0])
 }
 
 // Frame handles a frame of another node.
@@ -112,11 +111,6 @@ func (g *Gossip) Frame(from transport.PeerInfo, frame []byte) error {
 		return g.opt.Leaders.Merge(from.Node, body)
 	case frameLagging:
 		return g.opt.Lagging.Merge(from.Node, body)
-	case frameLate:
-		if len(body) != 0 {
-			return fmt.Errorf("frame about late producers with %d bytes", len(body))
-		}
-		return nil
 	default:
 		if len(body) != 8 {
 			return fmt.Errorf("LSN frame of %d bytes", len(body))

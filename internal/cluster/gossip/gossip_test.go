@@ -19,7 +19,6 @@ func FuzzFrame(f *testing.F) {
 	f.Add(append([]byte{frameLeaders}, l.All()...))
 	f.Add(append([]byte{frameLagging}, leaders.EncodeVoters([]leaders.Voter{{RaftGroup: 7, Node: 3}})...))
 	f.Add(binary.BigEndian.AppendUint64([]byte{frameLSN}, 77))
-	f.Add([]byte{frameLate})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
@@ -35,12 +34,4 @@ func FuzzFrame(f *testing.F) {
 			t.Fatal("a frame of one byte passes")
 		}
 	})
-}
-
-// A node of release 0.8 reports its late producers.
-func TestLateFrameIsIgnored(t *testing.T) {
-	frame := []byte{frameLate}
-	if err := New(Options{}).Frame(transport.PeerInfo{Node: 2}, frame); err != nil || !IsFrame(frame) {
-		t.Errorf("the frame is refused: %v", err)
-	}
 }

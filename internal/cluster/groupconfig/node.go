@@ -157,11 +157,6 @@ func (n *Node) CheckSession(changed string, own map[string]string) error {
 	return nil
 }
 
-// IsOfSchedule reports whether a setting is one of pauses, delays or order. Release 0.6.1 ignores these.
-func IsOfSchedule(name string) bool {
-	return name == delaySetting || name == orderSetting || strings.HasPrefix(name, "share.release.backoff.")
-}
-
 // IsOfWarmUp reports whether a setting is one of warm-up tasks. Release 0.7 does not know these.
 func IsOfWarmUp(name string) bool {
 	return name == recoveryLag || name == warmUpReplicas || name == offsetInterval

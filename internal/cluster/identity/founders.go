@@ -42,21 +42,3 @@ func FoundsUnasked[ID ~int32](founders []ID, keepsDisk func(ID) bool) bool {
 func FoundsAlone(cfg *config.Config) bool {
 	return FoundsUnasked(Founders(cfg), func(n ident.NodeID) bool { return n != cfg.Node.ID })
 }
-
-// KnownFounders returns the Founders of the sender's settings, or nil if they are unknown. Releases up to 0.9 send only
-// the digest of their peers. That reveals a list without other nodes, and one that equals ours.
-func (h Hello) KnownFounders(ours []ident.NodeID) []ident.NodeID {
-	if h.Founders != nil {
-		return h.Founders
-	}
-	for _, peers := range [][]ident.NodeID{nil, {h.Node}, ours} {
-		set := map[ident.NodeID]string{}
-		for _, n := range peers {
-			set[n] = ""
-		}
-		if PeersHash(set) == h.PeersHash {
-			return FoundersAmong(h.Node, peers)
-		}
-	}
-	return nil
-}

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 
@@ -34,37 +33,14 @@ func TestFoundersAgreeWithDecide(t *testing.T) {
 	}
 }
 
-func TestKnownFounders(t *testing.T) {
-	ours := []ident.NodeID{1, 2, 3}
-	for _, c := range []struct {
-		node  ident.NodeID
-		peers []ident.NodeID
-		want  string // of a node that sends only the digest
-	}{
-		{1, nil, "[1]"}, {1, []ident.NodeID{1}, "[1]"}, {1, ours, "[1 2 3]"}, {4, ours, "[]"}, {1, ours[:2], "unknown"},
-	} {
-		addrs := map[ident.NodeID]string{}
-		for _, n := range c.peers {
-			addrs[n] = ""
-		}
-		h := Hello{Node: c.node, DirectoryID: ident.DirectoryID{1}, State: Blank, PeersHash: PeersHash(addrs)}
-		received := func() string {
-			founders := testkit.Must(DecodeHello(testkit.Must(h.Encode()))).KnownFounders(ours)
-			if founders == nil {
-				return "unknown"
-			}
-			return fmt.Sprint(founders)
-		}
-		if got := received(); got != c.want {
-			t.Errorf("%+v: %s", c, got)
-		}
+func TestANodeThatWaitsFoundsNoCluster(t *testing.T) {
+	cfg := settingsOf(1, 1, 2, 3)
+	for _, cfg.Node.EmptyDir = range []config.EmptyDir{config.AwaitInit, config.RequireFormat} {
+		h := Hello{Node: 1, DirectoryID: ident.DirectoryID{1}, State: Blank, Founders: Founders(cfg)}
 
-		cfg := settingsOf(c.node, c.peers...)
-		for _, cfg.Node.EmptyDir = range []config.EmptyDir{config.AwaitInit, config.RequireFormat} {
-			h.Founders = Founders(cfg)
-			if got := received(); got != "[]" {
-				t.Errorf("%+v, with the rule %d for empty directories: %s", c, cfg.Node.EmptyDir, got)
-			}
+		// A node of release 0.10 takes nil for unknown founders.
+		if got := testkit.Must(DecodeHello(testkit.Must(h.Encode()))).Founders; got == nil || len(got) > 0 {
+			t.Errorf("with the rule %d for empty directories: %#v", cfg.Node.EmptyDir, got)
 		}
 	}
 }

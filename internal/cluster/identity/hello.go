@@ -36,9 +36,9 @@ type Hello struct {
 	Seen []Sighting `json:"seen,omitempty"`
 	// MaxVersion is the highest cluster version that the node supports. Releases up to 0.4.0 do not send it.
 	MaxVersion feature.Version `json:"entries,omitempty"`
-	// MaxReplicas is how many replicas of topics the node takes. Releases up to 0.6.1 do not send it.
+	// MaxReplicas is how many replicas of topics the node takes.
 	MaxReplicas int `json:"max_replicas,omitempty"`
-	// Founders are those of the node's settings, and may be empty. Releases up to 0.9 leave it nil: see KnownFounders.
+	// Founders are those of the node's settings, and may be empty.
 	Founders []ident.NodeID `json:"founders,omitzero"`
 }
 

@@ -15,9 +15,7 @@ import (
 func (m *Member) Foundings() (all []api.Founding) {
 	known := map[ident.NodeID][]ident.NodeID{m.opt.Node: identity.Founders(m.opt.Config)}
 	for node, h := range m.boot.heard() {
-		if founders := h.KnownFounders(m.boot.peers); founders != nil {
-			known[node] = founders
-		}
+		known[node] = h.Founders
 	}
 
 	for _, node := range slices.Sorted(maps.Keys(known)) {

@@ -259,8 +259,8 @@ func (m *Member) OneWay() string {
 	return text
 }
 
-// AwaitsName reports whether the peers of OneWay may only be waiting for a DNS cache. Those before release 0.9 do that,
-// and so do those that see another source address than this node's.
+// AwaitsName reports whether the peers of OneWay may only be waiting for a DNS cache. Those do that
+// which see another source address than this node's.
 func (m *Member) AwaitsName() bool {
 	var longest time.Duration
 	for _, p := range m.opt.Transport.Peers() {

@@ -18,8 +18,8 @@ import (
 
 // olderAdvice names both ways. The refused node logs it, too. It must not contain a phrase of refusalTexts, because
 // release 0.4 acts on these.
-const olderAdvice = "upgrade all nodes to 0.7 or 0.8 first, or stop all nodes and upgrade them together: see " +
-	"docs/operate/upgrades.md"
+const olderAdvice = "upgrade all nodes to 0.10 and run 'chronik cluster upgrade finalize' first, or stop all nodes " +
+	"and upgrade them together: see docs/reference/older-releases.md"
 
 // olderLasts is the time for which a refused node counts as running. Both ends dial at least once a second.
 const olderLasts = 15 * time.Second

@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -131,11 +130,8 @@ func (m *Member) isReplaced(at place) bool { return at.by != 0 && at.dirID != m.
 func (m *Member) checkReturn(ctx context.Context) error {
 	at, own := m.askPlace(ctx), m.opt.Host.Replica(ident.MetaRaftGroup)
 	lacksMeta := own != nil && at.meta > own.ID() && !own.Status().State.Ended() // an ended one asks for its successor
-	switch {
-	case !m.isReplaced(at) && !lacksMeta:
+	if !m.isReplaced(at) && !lacksMeta {
 		return nil
-	case !m.opt.Features.PeerSupports(at.by, feature.ReturningDisk):
-		return m.replacedError(at)
 	}
 
 	switch err := m.boot.join(ctx, at.by); {

@@ -11,7 +11,6 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/feature"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
 
@@ -40,37 +39,10 @@ import (
 const (
 	imageFormat  = "chronik-metadata"
 	imageVersion = 15
-	// fencingVersion is the version of an Image with the cluster version of release 0.10.
-	fencingVersion = 14
-	// schedulingVersion is the version of an Image with the cluster version of release 0.9.
-	schedulingVersion = 13
-	// firstStoredVersion is the version of an Image with the cluster version of release 0.8.
-	firstStoredVersion = 12
-	// maintenanceVersion is the version of an Image with the settings of release 0.7, but without a cluster version.
-	maintenanceVersion = 11
-	// deadLettersVersion is the version of an Image with dead-letter topics, but without a maintenance and leader.racks.
-	deadLettersVersion = 10
-	// restoreVersion is the version of an Image with the restore of a single topic, but without dead-letter topics.
-	restoreVersion = 9
-	// holdVersion is the version of an Image with holds, but without the restore of a single topic.
-	holdVersion = 8
-	// tiersVersion is the version of an Image with tiers, but without holds.
-	tiersVersion = 7
-	// groupsVersion is the version of an Image with settings of groups, but without tiers.
-	groupsVersion = 6
-	// mirrorVersion is the version of an Image with mirrors or their partitions, but without settings of groups.
-	mirrorVersion = 5
-	// securityVersion is the version of an Image with users, ACLs, quotas or addresses of further listeners, but
-	// without mirrors and their partitions.
-	securityVersion = 4
-	// txnVersion is the version of an Image with transaction coordinators, but without users, ACLs, quotas and
-	// addresses of further listeners.
-	txnVersion = 3
-	// movesVersion is the version of an Image with moves or removed nodes, but without transaction coordinators. The
-	// releases before these can read it.
-	movesVersion = 2
-	// plainVersion is the version of an Image with none of them. Releases before 0.5 can read it.
-	plainVersion = 1
+	// peerVersion is the version of an Image that release 0.10 must read: one with a lower cluster version than 0.11.
+	peerVersion = 14
+	// firstVersion is the oldest one. Later versions have only added lines and fields.
+	firstVersion = 1
 	// maxImageLine bounds one line: a topic's configs or a group's replicas.
 	maxImageLine = 64 << 20
 )
@@ -174,76 +146,10 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	// Release 0.8 checks neither the cluster version nor the names of settings when it reads an Image. Only the format's
-	// version keeps it from running with a higher cluster version, and from applying entries with other results.
 	if i.ClusterVersion.Version >= feature.V011 {
 		return imageVersion
 	}
-	if i.ClusterVersion.Version >= feature.V010 {
-		return fencingVersion
-	}
-	if i.ClusterVersion.Version >= feature.V09 {
-		return schedulingVersion
-	}
-	if i.ClusterVersion.Version != 0 {
-		return firstStoredVersion
-	}
-	return i.contentVersion()
-}
-
-// contentVersion returns the version that the Image would have without a cluster version.
-func (i *Image) contentVersion() int {
-	if i.hasMaintenance() || i.usesLeaderRacks() || i.usesRecordSettings() {
-		return maintenanceVersion
-	}
-	if i.TopicDefaults()[topicconfig.ProducerExpiration] != "" {
-		return maintenanceVersion
-	}
-	for t := range i.Topics() {
-		if t.Configs[topicconfig.DeadLetters] != "" {
-			return deadLettersVersion
-		}
-	}
-	if i.usesRestores() || i.hasRollbackCopy() {
-		return restoreVersion
-	}
-	if len(i.Held()) > 0 {
-		return holdVersion
-	}
-	if i.UsesTiers() {
-		return tiersVersion
-	}
-	if i.tree.groupConfigs.Len() > 0 {
-		return groupsVersion
-	}
-	if i.tree.mirrors.Len() > 0 {
-		return mirrorVersion
-	}
-	for p := range i.RaftGroups() {
-		if p.FirstTerm != 0 {
-			return mirrorVersion
-		}
-	}
-	if !i.Security().isEmpty() {
-		return securityVersion
-	}
-	for _, b := range i.tree.brokers.Scan {
-		if len(b.Listeners) > 0 {
-			return securityVersion
-		}
-	}
-	if len(i.TxnCoordinators) > 0 {
-		return txnVersion
-	}
-	if i.tree.removed.Len() > 0 {
-		return movesVersion
-	}
-	for p := range i.RaftGroups() {
-		if p.Move != nil {
-			return movesVersion
-		}
-	}
-	return plainVersion
+	return peerVersion
 }
 
 // clusterLines returns the lines that follow the header. An Image has each of them once at most.
@@ -471,7 +377,7 @@ func (d *imageReader) header(b []byte) error {
 	if h.Format != imageFormat {
 		return fmt.Errorf("format %q, want %q", h.Format, imageFormat)
 	}
-	if h.Version < plainVersion || h.Version >= imageVersion {
+	if h.Version < firstVersion || h.Version >= imageVersion {
 		if err := codec.CheckVersion(h.Version, imageVersion); err != nil {
 			return fmt.Errorf("metadata of %w", err)
 		}

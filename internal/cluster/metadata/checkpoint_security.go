@@ -26,11 +26,6 @@ func (s *Security) authLine() *authLine {
 	return &authLine{s.Mode, slices.Sorted(maps.Keys(s.Revoked)), s.Secret, s.ChangedAt, s.Default}
 }
 
-// isEmpty reports whether the encoding has no lines for s.
-func (s *Security) isEmpty() bool {
-	return s.authLine() == nil && len(s.Users) == 0 && len(s.acls) == 0 && len(s.Quotas) == 0
-}
-
 // encode writes the lines of s. line returns false after an error.
 func (s *Security) encode(line func(imageLine) bool) {
 	if a := s.authLine(); a != nil && !line(imageLine{Auth: a}) {

@@ -75,13 +75,3 @@ func (w *work) checkReplaced(n *NewTopic) (old *Topic, err *Error) {
 	}
 	return old, nil
 }
-
-// usesRestores reports whether a restore of one topic has left something in the Image that release 0.6 cannot read.
-func (i *Image) usesRestores() bool {
-	for t := range i.Topics() {
-		if t.Closed != 0 || t.Origin.Loads() || t.Hold.IsSingle() {
-			return true
-		}
-	}
-	return false
-}

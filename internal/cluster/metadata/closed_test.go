@@ -23,13 +23,12 @@ func TestOnlyAClosedTopicIsReplaced(t *testing.T) {
 	m.must(&CloseTopic{Topic: open.ID})
 	first := m.img().Topic("orders")
 	more := m.must(&CreatePartitions{Topics: []MorePartitions{{Name: "orders", Count: 2}}}).(*CreatePartitionsResult)
-	if m.do(&CloseTopic{Topic: open.ID}).Err == nil || more.Topics[0].Err == nil ||
-		m.img().version() != restoreVersion {
-		t.Error("a closed topic is closed again, gets a partition, or is in an Image of an older version")
+	if m.do(&CloseTopic{Topic: open.ID}).Err == nil || more.Topics[0].Err == nil {
+		t.Error("a closed topic is closed again, or gets a partition")
 	}
 	m.must(&ReopenTopic{Topic: open.ID, Closed: first.Closed})
-	if err := m.create(restoreOf(first)); !errors.Is(err, ErrStaleGeneration) || m.img().version() != plainVersion {
-		t.Errorf("after the topic was opened: %v, version %d", err, m.img().version())
+	if err := m.create(restoreOf(first)); !errors.Is(err, ErrStaleGeneration) {
+		t.Errorf("after the topic was opened: %v", err)
 	}
 	m.must(&CloseTopic{Topic: open.ID})
 	m.must(&ReopenTopic{Topic: open.ID, Closed: first.Closed}) // a late one
@@ -43,14 +42,10 @@ func TestOnlyAClosedTopicIsReplaced(t *testing.T) {
 	if !restored.Hold.IsSingle() || len(m.img().HeldWithCluster()) > 0 || m.img().TopicByID(open.ID) != nil {
 		t.Errorf("%+v", restored)
 	}
-	for _, c := range []Command{&ClearOrigin{restored.ID}, &ReleaseTopics{[]TopicID{restored.ID}}} {
-		if m.img().version() != restoreVersion {
-			t.Errorf("version %d before %s", m.img().version(), c.Kind())
-		}
-		m.must(c)
-	}
-	if m.img().version() > tiersVersion {
-		t.Errorf("version %d after the release", m.img().version())
+	m.must(&ClearOrigin{restored.ID})
+	m.must(&ReleaseTopics{[]TopicID{restored.ID}})
+	if left := m.img().Topic("orders"); left.Origin != nil || left.Hold != nil {
+		t.Errorf("after the release: %+v", left)
 	}
 }
 

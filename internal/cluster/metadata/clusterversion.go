@@ -10,8 +10,8 @@ import (
 	"chronik/internal/cluster/feature"
 )
 
-// ClusterVersion is the stored cluster version with its hold. It is zero while the nodes may run a release that cannot
-// read it. Features then infers the version, and a hold is a quota.
+// ClusterVersion is the stored cluster version with its hold. It is zero in the metadata of releases before 0.8,
+// where a hold is a quota.
 type ClusterVersion struct {
 	Version feature.Version `json:"version"`
 	// HeldSince is the wall-clock time at which the hold began, in Unix seconds. It is 0 without a hold.
@@ -45,7 +45,7 @@ func (v ClusterVersion) checkStored() error {
 // No cluster version can allow this command, because it is the one that raises the version. Its proposer asks each
 // node for its release instead.
 type SetClusterVersion struct {
-	// A version below feature.FirstStored needs a hold. The metadata then has the formats of that release again.
+	// A version below feature.FirstStored needs a hold. Only earlier releases propose one.
 	ClusterVersion
 	// Nodes have confirmed that they support the version. A raise is refused if the cluster has a further node.
 	Nodes []ident.NodeID `json:"nodes"`
@@ -60,7 +60,7 @@ func (w *work) setClusterVersion(c *SetClusterVersion) *Error {
 	raises := c.Version > w.img.ClusterVersion.Version
 	unasked := slices.DeleteFunc(w.img.Nodes(), func(n ident.NodeID) bool { return slices.Contains(c.Nodes, n) })
 	switch {
-	case c.Version < feature.OldestHold || (c.Version < feature.FirstStored && c.HeldSince == 0):
+	case c.Version < feature.V061 || (c.Version < feature.FirstStored && c.HeldSince == 0):
 		return ErrBadCommand.with("cluster version %d cannot be stored", c.Version)
 	case c.Automatic && (!raises || w.img.UpgradeHold() != nil):
 		return nil // an operator was faster
@@ -130,15 +130,6 @@ func (i *Image) UpgradeHold() *feature.Hold {
 		return hold
 	}
 	return i.ClusterVersion.hold()
-}
-
-// LeastVersion returns the lowest version at which a cluster can be held whose release reads the content of this Image.
-// The stored version does not count, because it can be lowered.
-func (i *Image) LeastVersion() feature.Version {
-	if i.contentVersion() == maintenanceVersion {
-		return feature.V07
-	}
-	return feature.OldestHold
 }
 
 // HoldAsQuota returns the command that stores a hold below feature.FirstStored. For nil, it ends that hold.

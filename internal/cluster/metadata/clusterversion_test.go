@@ -20,12 +20,13 @@ func (m *meta) holdAt(v feature.Version) *SetClusterVersion {
 }
 
 func TestOnlyAnOperatorEndsAHold(t *testing.T) {
-	for held := feature.OldestHold; held <= feature.Latest; held++ {
+	for held := feature.V061; held <= feature.Latest; held++ {
 		m := cluster(t, 3)
 		features := NewFeatures(1, m.img, nil)
 		m.must(m.holdAt(held))
 		m.must(m.raise(true))
-		if hold := m.img().UpgradeHold(); hold == nil || hold.Version != held || features.Version() != held {
+		if hold := m.img().UpgradeHold(); hold == nil || hold.Version != held ||
+			features.Version() != max(held, feature.V07) {
 			t.Errorf("held at %d: the hold is %+v, and the version %d", held, hold, features.Version())
 		}
 
@@ -64,43 +65,27 @@ func TestALoweredVersionLeavesAnImageOfThatRelease(t *testing.T) {
 	if r := m.do(&SetClusterVersion{ClusterVersion: ClusterVersion{Version: feature.V07}}); r.Err == nil {
 		t.Error("the version is lowered without a hold, so it would rise again at once")
 	}
-	m.must(m.holdAt(feature.V07))
-	if got := m.img().version(); got != securityVersion {
-		t.Errorf("the Image has the format %d", got)
+	for held, want := range map[feature.Version]int{feature.V07: 14, feature.V010: 14, feature.V011: 15} {
+		m.must(m.holdAt(held))
+		if got := m.img().version(); got != want {
+			t.Errorf("held at %d, the Image has the format %d", held, got)
+		}
 	}
 }
 
-func TestTheOldestNodeCountsUntilAVersionIsStored(t *testing.T) {
+func TestFeaturesWaitUntilAVersionIsStored(t *testing.T) {
 	m := cluster(t, 3)
 	features := NewFeatures(1, m.img, nil)
-	want := func(v feature.Version, when string) {
-		t.Helper()
-		if got := features.Version(); got != v {
-			t.Errorf("%s, the version is %d, want %d", when, got, v)
-		}
-	}
 	features.SetPeer(9, 0) // it is no member
 	features.SetPeer(2, feature.Latest)
-	want(feature.V061, "while a node is unheard")
-	if features.PeerSupports(3, feature.LateGossip) {
-		t.Error("an unheard node counts as upgraded")
+	features.SetPeer(3, feature.V09)
+	if !features.Supports(feature.Base) || features.Supports(feature.Backfill) {
+		t.Errorf("without a stored version, it is %d", features.Version())
 	}
-	features.SetPeer(3, feature.V07)
-	want(feature.V07, "with all nodes")
-
-	features.SetPeer(3, 0)
-	want(feature.V061, "beside a refused node")
-	err := features.Require(feature.Maintenance)
-	if err == nil || !errors.Is(err, ErrNotUpgraded) || !strings.Contains(err.Error(), "nodes [3] ") {
+	err := features.Require(feature.Fencing)
+	if !errors.Is(err, ErrNotUpgraded) || !strings.Contains(err.Error(), "nodes [3] ") {
 		t.Errorf("beside a refused node: %v", err)
 	}
-
-	features = NewFeatures(1, m.img, nil)
-	want(feature.V061, "after a restart")
-	m.must(&CreateTopics{Topics: []NewTopic{{
-		Name: "t", ID: TopicID{1}, Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"leader.racks": "a"},
-	}}})
-	want(feature.V07, "with metadata that only 0.7 reads")
 
 	m.must(m.raise(false))
 	if got := features.Version(); got != feature.Latest {
@@ -112,7 +97,7 @@ func TestAStartingNodeAssumesAHold(t *testing.T) {
 	m, current := cluster(t, 1), make(chan struct{})
 	m.must(m.raise(true))
 	features := NewFeatures(1, m.img, current)
-	if got := features.Version(); got != feature.OldestHold {
+	if got := features.Version(); got != feature.Base.Since() {
 		t.Errorf("a node with old metadata obeys the version %d", got)
 	}
 
@@ -125,11 +110,11 @@ func TestAStartingNodeAssumesAHold(t *testing.T) {
 func TestFoundingVersion(t *testing.T) {
 	features := NewFeatures(1, NewCache().Image, nil)
 	members := []GenesisMember{{Node: 1}, {Node: 2}}
-	if got := features.FoundingVersion(members); got != 0 {
+	if got := features.FoundingVersion(members); got != feature.OldestPeer {
 		t.Errorf("with an unheard founder, it is %d", got)
 	}
 	for peer, want := range map[feature.Version]feature.Version{
-		feature.V07: 0, feature.V08: feature.V08, feature.Latest + 1: feature.Latest,
+		feature.V010: feature.V010, feature.Latest + 1: feature.Latest,
 	} {
 		features.SetPeer(2, peer)
 		if got := features.FoundingVersion(members); got != want {

@@ -1,8 +1,6 @@
 package metadata
 
 import (
-	"slices"
-
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
@@ -17,7 +15,7 @@ var commands = table(
 	silent((*work).retire, feature.Base, altersCluster),
 	silent((*work).readmit, feature.Decommissioned, onlyNodes),
 	silent((*work).drain, feature.Base, altersCluster),
-	silent((*work).setMaintenance, feature.Maintenance, onlyNodes),
+	silent((*work).setMaintenance, feature.Base, onlyNodes),
 	silent((*work).setListeners, feature.Base, onlyNodes),
 	silent((*work).setClusterVersion, feature.Base, onlyNodes), // see SetClusterVersion
 
@@ -64,7 +62,7 @@ var commands = table(
 	silent((*work).closeTopic, feature.Base, onlyNodes),
 	silent((*work).reopenTopic, feature.Base, onlyNodes),
 
-	each((*work).updateReplicas, feature.BulkReplicaUpdates, onlyNodes),
+	each((*work).updateReplicas, feature.Base, onlyNodes),
 )
 
 // row describes one command.
@@ -128,9 +126,6 @@ func FeatureOf(c Command) feature.Feature {
 	if namesTopicSetting(c, topicconfig.IsDroppable) {
 		return feature.AllSettings
 	}
-	if namesTopicSetting(c, topicconfig.IsRecordSetting) {
-		return feature.RecordSettings
-	}
 	switch c := c.(type) {
 	case *ForClient:
 		inner := FeatureOf(c.cmd)
@@ -157,20 +152,6 @@ func FeatureOf(c Command) feature.Feature {
 	case *AlterGroupConfigs:
 		if c.sets(groupconfig.IsOfWarmUp) {
 			return feature.AllSettings
-		}
-		if c.sets(groupconfig.IsOfSchedule) {
-			return feature.ShareSchedules
-		}
-	case *AlterConfigs:
-		if c.names(topicconfig.ProducerExpiration) {
-			return feature.ShortLivedProducers
-		}
-		if c.names(topicconfig.LeaderRacks) {
-			return feature.LeaderRacks
-		}
-	case *CreateTopics:
-		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return setsLeaderRacks(t.Configs) }) {
-			return feature.LeaderRacks
 		}
 	}
 	return commands[c.Kind()].feature

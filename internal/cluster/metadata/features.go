@@ -17,9 +17,6 @@ type Features struct {
 
 	mu    sync.Mutex
 	peers map[ident.NodeID]feature.Version // the highest version of each node, from its last Hello
-	// least is the LeastVersion of the Image with the index leastAt.
-	least   feature.Version
-	leastAt ident.Index
 }
 
 // NewFeatures returns the Features of a node. current is closed once the Image has been as new as the cluster's. With
@@ -48,22 +45,13 @@ func (f *Features) Require(want feature.Feature) error {
 		"finalized upgrade: see 'chronik cluster upgrade status'", nodes)
 }
 
-// Version returns the cluster version that this node obeys.
+// Version returns the cluster version that this node obeys. It is at least that of feature.Base.
 func (f *Features) Version() feature.Version {
 	// An Image that is not current may lack a hold. So this is asked before the Image is read.
-	limit := feature.Latest
 	if !f.isCurrent() {
-		limit = feature.OldestHold
+		return feature.Base.Since()
 	}
-
-	img := f.image()
-	if hold := img.UpgradeHold(); hold != nil {
-		return min(limit, hold.Version) // each node has confirmed it, and a stored version is not below it
-	}
-	if stored := img.ClusterVersion.Version; stored != 0 {
-		return min(limit, stored)
-	}
-	return min(limit, f.inferredVersion(img))
+	return max(feature.Base.Since(), min(f.image().ClusterVersion.Version, feature.Latest))
 }
 
 func (f *Features) isCurrent() bool {
@@ -73,29 +61,6 @@ func (f *Features) isCurrent() bool {
 	default:
 		return f.current == nil
 	}
-}
-
-// inferredVersion returns the version of a cluster that stores none and has no hold. It is that of 0.7 once each node
-// is known to have that release or a later one. A node that has sent no Hello may still run 0.6.1, and get this node's
-// entries through a node of 0.7 or 0.8.
-func (f *Features) inferredVersion(img *Image) feature.Version {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, b := range img.tree.brokers.Scan {
-		if b.Node != f.node && f.peers[b.Node] < feature.V07 {
-			return f.leastVersion(img)
-		}
-	}
-	return feature.V07
-}
-
-// leastVersion is Image.LeastVersion, which reads all topics, once for each Image. Metadata that has content of 0.7
-// shows that no node needs older formats. So a cluster that uses these features keeps them while a node is away.
-func (f *Features) leastVersion(img *Image) feature.Version {
-	if f.least == 0 || f.leastAt != img.Index {
-		f.least, f.leastAt = img.LeastVersion(), img.Index
-	}
-	return f.least
 }
 
 // SetPeer records the highest version that a node has announced in its Hello, also if it was refused for that.
@@ -117,13 +82,6 @@ func (f *Features) PeerVersion(node ident.NodeID) (feature.Version, bool) {
 	return v, known
 }
 
-// PeerSupports reports whether a connected node understands the messages of a feature. A hold does not count here, so
-// use it only for messages that are never stored. A node that has sent no Hello understands none.
-func (f *Features) PeerSupports(node ident.NodeID, want feature.Feature) bool {
-	v, known := f.PeerVersion(node)
-	return known && v.Supports(want)
-}
-
 // OlderNodes returns the registered nodes whose release is known to lack a version, in order.
 func (f *Features) OlderNodes(want feature.Version) (nodes []ident.NodeID) {
 	img := f.image()
@@ -138,16 +96,12 @@ func (f *Features) OlderNodes(want feature.Version) (nodes []ident.NodeID) {
 	return nodes
 }
 
-// FoundingVersion returns the version for the Genesis of these nodes. It is 0 if one of them may be unable to read a
-// stored version.
+// FoundingVersion returns the version for the Genesis of these nodes. An unheard one has at least feature.OldestPeer.
 func (f *Features) FoundingVersion(founders []GenesisMember) feature.Version {
 	version := feature.Latest
 	for _, m := range founders {
 		v, _ := f.PeerVersion(m.Node)
 		version = min(version, v)
 	}
-	if version < feature.FirstStored {
-		return 0
-	}
-	return version
+	return max(version, feature.OldestPeer)
 }

@@ -14,7 +14,7 @@ type Genesis struct {
 	// Coordinators is the number of coordinator shards. It never changes.
 	Coordinators int32 `json:"coordinators"`
 	Level        int   `json:"level"`
-	// Version is the first cluster version, or 0 (Features.FoundingVersion).
+	// Version is the first cluster version (Features.FoundingVersion). It is 0 in entries of old releases.
 	Version feature.Version `json:"version,omitempty"`
 }
 

@@ -9,9 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/groupconfig"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
 
@@ -55,19 +53,6 @@ func TestAlterGroupConfigs(t *testing.T) {
 	}
 	if got := m.img().GroupConfigs("b"); !maps.Equal(got, map[string]string{limitSetting: "6"}) {
 		t.Errorf("after all were replaced, b has %v", got)
-	}
-}
-
-// TestGroupSettingsNeedVersion6: older releases can read the Image again when the last setting is removed.
-func TestGroupSettingsNeedVersion6(t *testing.T) {
-	m := cluster(t, 1)
-	m.configure("a", op(limitSetting, OpSet, "4"))
-	if got := m.img().version(); got != 6 {
-		t.Errorf("version %d with settings", got)
-	}
-	m.configure("a", ConfigAlterOp{Name: limitSetting, Op: OpDelete})
-	if got := m.img().version(); got != plainVersion {
-		t.Errorf("version %d without settings", got)
 	}
 }
 
@@ -149,28 +134,5 @@ func TestOnlyTheCacheHasTheBoundsOfTheNode(t *testing.T) {
 	}
 	if applied.ClusterSettings() != defaultClusterSettings || !bytes.Equal(encoded(t, cached), encoded(t, applied)) {
 		t.Error("the replicated state depends on the settings of the node")
-	}
-}
-
-func TestNewSettingsWaitForAllNodes(t *testing.T) {
-	group := func(name, value string) Command {
-		return &AlterGroupConfigs{[]AlterResource{{ResourceGroup, "g", false, []ConfigAlterOp{op(name, OpSet, value)}}}}
-	}
-	create := &CreateTopics{Topics: []NewTopic{{
-		Name: "t", ID: TopicID{1}, Partitions: 1, ReplicationFactor: 1,
-		Configs: map[string]string{topicconfig.DeadLetters: "true"},
-	}}}
-	for _, name := range []string{"share.delivery.order", "share.delivery.delay.ms", "share.release.backoff.mode"} {
-		if got := FeatureOf(group(name, "1")); got != feature.ShareSchedules {
-			t.Errorf("%s needs %s", name, got)
-		}
-	}
-	if got := FeatureOf(group(limitSetting, "10")); got != feature.Base {
-		t.Errorf("a value that release 0.6 knows needs %s", got)
-	}
-	m := cluster(t, 1)
-	m.must(create)
-	if got := m.img().version(); got != 10 {
-		t.Errorf("an Image with a dead-letter topic has version %d", got)
 	}
 }

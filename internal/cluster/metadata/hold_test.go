@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// When the last hold has ended, the Image has the bytes that release 0.6.0 writes and reads.
+// When the last hold has ended, the Image has its earlier bytes.
 func TestReleaseLeavesNoTraceOfTheRescue(t *testing.T) {
 	m := cluster(t, 3)
 	first, second := m.placed("first", 1), m.placed("second", 2)
 	before := m.img()
 	img := before.WithHolds(RestoreInfo{From: "old", At: 1})
 	for k, p := range []*Partition{first, second} {
-		if len(img.Held()) != 2-k || img.version() != holdVersion {
-			t.Fatalf("version %d with the holds %v", img.version(), img.Held())
+		if len(img.Held()) != 2-k {
+			t.Fatalf("the holds are %v", img.Held())
 		}
 		w := newWork(img)
 		if _, err := w.apply(&ReleaseTopics{Topics: []TopicID{p.TopicID, NewTopicID()}}); err != nil {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"chronik/internal/cluster/feature"
@@ -18,7 +19,10 @@ import (
 // -write-image 4
 var writeImage = flag.String("write-image", "", "write testdata/image-VERSION.jsonl")
 
-// TestKeptImages reads the Images that earlier builds wrote. Each must have the same bytes when it is written again.
+var olderHeader = regexp.MustCompile(`^(\{"format":"chronik-metadata","version":)(?:[1-9]|1[0-3]),`)
+
+// TestKeptImages reads the Images that earlier builds wrote. Each must have the same bytes when it is written again,
+// except for a version below that of release 0.10.
 func TestKeptImages(t *testing.T) {
 	if *writeImage != "" {
 		if err := os.WriteFile(filepath.Join("testdata", "image-"+*writeImage+".jsonl"), encoded(t, fullImage(t)),
@@ -36,6 +40,7 @@ func TestKeptImages(t *testing.T) {
 			t.Fatal(err)
 		}
 		img, err := ReadImage(bytes.NewReader(want))
+		want = olderHeader.ReplaceAll(want, []byte(`${1}14,`))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		} else if got := encoded(t, img); !bytes.Equal(got, want) {
@@ -71,7 +76,7 @@ func TestKeptCommands(t *testing.T) {
 		if got, err := Encode(cmd); err != nil || !bytes.Equal(got, kept.Command) {
 			t.Errorf("%s: written again, it is %s, %v", kept.Command, got, err)
 		}
-		if got := FeatureOf(cmd).Since(); got != max(kept.Entries, feature.OldestHold) {
+		if got := FeatureOf(cmd).Since(); got != max(kept.Entries, feature.Base.Since()) {
 			t.Errorf("%s needs cluster version %d, and needed %d", cmd.Kind(), got, kept.Entries)
 		}
 		delete(missing, cmd.Kind())

@@ -154,19 +154,14 @@ func TestMirroredTopicReplacesATopic(t *testing.T) {
 	}
 }
 
-// An older release would ignore the first term of a partition, so the Image keeps its version.
 func TestTopicsOutliveTheirMirror(t *testing.T) {
 	m := mirrored(t)
 	m.must(&DeleteMirror{Name: "old"})
 	b := encoded(t, m.img())
-	if m.img().Topic("orders").Mirroring != nil || !bytes.Contains(b, []byte(`"version":5`)) {
+	if m.img().Topic("orders").Mirroring != nil || !bytes.Contains(b, []byte(`"first_term":`)) {
 		t.Errorf("the Image is\n%s", b)
 	}
 	if err := m.mirrored("carts", 0); !errors.Is(asError(err), ErrUnknownMirror) {
 		t.Errorf("a topic of the deleted mirror: %v", err)
-	}
-	m.must(&DeleteTopics{Topics: []TopicRef{{Name: "orders"}}})
-	if b := encoded(t, m.img()); !bytes.Contains(b, []byte(`"version":1`)) {
-		t.Errorf("without any partition of a mirror, the Image is\n%s", b)
 	}
 }

@@ -277,23 +277,12 @@ func TestRemovedDataDirCannotReturn(t *testing.T) {
 	m := cluster(t, 4)
 	g := m.placed("a", 1).RaftGroup
 	remove := &RetireBroker{Node: 4, Forever: true}
-	version := func(v int) {
-		t.Helper()
-		if got := m.img().version(); got != v ||
-			!bytes.Contains(encoded(t, m.img()), fmt.Appendf(nil, `"version":%d`, v)) {
-			t.Errorf("version %d, want %d", got, v)
-		}
-	}
-	version(1) // which older releases can read
 	m.place(g, 4)
-	version(2)
 	if r := m.do(remove); !errors.Is(r.Err, ErrBrokerInUse) {
 		t.Errorf("a node to which a partition is about to move: %v", r.Err)
 	}
 	m.place(g)
-	version(1)
 	m.must(remove)
-	version(2)
 	if r := m.do(registration(4, 4, 0)); !errors.Is(r.Err, ErrRemoved) {
 		t.Errorf("the store returns: %v", r.Err)
 	}

@@ -11,25 +11,10 @@ import (
 
 // LeaderRacks returns the value of topicconfig.LeaderRacks that holds for a topic with these settings.
 func (i *Image) LeaderRacks(topic map[string]string) string {
-	if setsLeaderRacks(topic) {
-		return topic[topicconfig.LeaderRacks]
+	if racks, set := topic[topicconfig.LeaderRacks]; set { // an empty value exempts the topic from that of the cluster
+		return racks
 	}
 	return i.TopicDefaults()[topicconfig.LeaderRacks]
-}
-
-// setsLeaderRacks also counts an empty value, which exempts a topic from the value of the cluster.
-func setsLeaderRacks(settings map[string]string) bool {
-	_, set := settings[topicconfig.LeaderRacks]
-	return set
-}
-
-func (i *Image) usesLeaderRacks() bool {
-	for t := range i.Topics() {
-		if setsLeaderRacks(t.Configs) {
-			return true
-		}
-	}
-	return setsLeaderRacks(i.TopicDefaults())
 }
 
 // RackOf returns the rack of a node, "" if it has none or is unknown.

@@ -2,8 +2,6 @@ package metadata
 
 import (
 	"slices"
-
-	"chronik/internal/cluster/topicconfig"
 )
 
 // namesTopicSetting reports whether a command gives or removes a setting of topics for which is returns true.
@@ -26,15 +24,6 @@ func namesTopicSetting(c Command, is func(name string) bool) bool {
 func hasSetting(settings map[string]string, is func(name string) bool) bool {
 	for name := range settings {
 		if is(name) {
-			return true
-		}
-	}
-	return false
-}
-
-func (i *Image) usesRecordSettings() bool {
-	for t := range i.Topics() {
-		if hasSetting(t.Configs, topicconfig.IsRecordSetting) {
 			return true
 		}
 	}

@@ -72,17 +72,3 @@ func (t *Topic) Returned() error {
 	return ErrMirrored.with("%s was rolled back to the source of the mirror %s; use it there",
 		t.Name, t.Mirroring.Mirror)
 }
-
-// hasRollbackCopy reports whether it has fields that release 0.6.0 does not know.
-func (c *Mirroring) hasRollbackCopy() bool {
-	return c != nil && (c.Step() != "" || c.Promotion.KeepMs != 0)
-}
-
-func (i *Image) hasRollbackCopy() bool {
-	for t := range i.Topics() {
-		if t.Mirroring.hasRollbackCopy() {
-			return true
-		}
-	}
-	return false
-}

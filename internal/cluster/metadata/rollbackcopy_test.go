@@ -21,7 +21,7 @@ func TestRollbackCopyIsStoredAndEndsAtARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`"version":9,`, `"keep_ms":1}`,
+		`"keep_ms":1}`,
 		`"way_back":{"step":"draining","until":2,"open":true,"accepted":[3],"revert_until":4,"failure":"a failure",` +
 			`"source_ends":[5]}`,
 	} {

@@ -53,18 +53,12 @@ func TestTheSchedulingSettingNeedsItsVersion(t *testing.T) {
 func TestALowerVersionDropsTheSchedulingSetting(t *testing.T) {
 	m := cluster(t, 1)
 	m.must(m.holdAt(feature.V09))
-	if got := m.img().version(); got != 13 {
-		t.Errorf("release 0.8 must refuse the Image, which has the format %d", got)
-	}
 	m.must(alterScheduling("false"))
 	before := m.img()
 
 	m.must(m.holdAt(feature.V08))
 	if got := m.img().TopicDefaults(); !maps.Equal(got, map[string]string{"log.retention.ms": "7"}) {
 		t.Errorf("at the lower version, the cluster has %v", got)
-	}
-	if got := m.img().version(); got != 12 {
-		t.Errorf("release 0.8 must read the Image, which has the format %d", got)
 	}
 	if before.SchedulesClients() {
 		t.Error("the Image of the higher version lacks the setting")

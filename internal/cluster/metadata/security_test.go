@@ -262,7 +262,7 @@ func TestQuotas(t *testing.T) {
 			}
 		}
 	}
-	if b := encoded(t, m.img()); bytes.Contains(b, []byte("quota")) || !bytes.Contains(b, []byte(`"version":1`)) {
+	if b := encoded(t, m.img()); bytes.Contains(b, []byte("quota")) {
 		t.Errorf("after the last quota, the Image is %s", b)
 	}
 }
@@ -332,9 +332,6 @@ func TestListeners(t *testing.T) {
 	m.must(registration(1, 1, 0))
 	if l := m.img().Broker(1).Listeners; len(l) != 2 || l[1] != outside {
 		t.Errorf("after another registration: %v", l)
-	}
-	if b := encoded(t, m.img()); !bytes.Contains(b, []byte(`"version":4`)) {
-		t.Errorf("older releases would read %s", b)
 	}
 	for name, bad := range map[string]*SetListeners{
 		"unknown node": {Node: 9}, "twice": {Node: 1, Listeners: []Listener{outside, outside}},

@@ -50,7 +50,7 @@ func TestStagingLeavesOtherClustersAlone(t *testing.T) {
 	if len(img.Mirrors()) > 0 || img.Topic("orders").Mirroring != nil {
 		t.Errorf("it has the mirrors %v", img.Mirrors())
 	}
-	if img.UpgradeHold() != nil || img.version() < fencingVersion {
+	if img.UpgradeHold() != nil || img.ClusterVersion.Version < feature.V010 {
 		t.Errorf("an older release can run it: %+v, %+v", img.UpgradeHold(), img.ClusterVersion)
 	}
 	if m.do(&SetClusterVersion{ClusterVersion: ClusterVersion{Version: feature.V09, HeldSince: 1}}).Err == nil {

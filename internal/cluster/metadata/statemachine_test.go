@@ -115,7 +115,7 @@ func TestNewerCommandStopsTheReplica(t *testing.T) {
 		}
 	}
 	b := encoded(t, cluster(t, 1).img())
-	newer := bytes.Replace(b, []byte(`"version":1`), []byte(`"version":99`), 1)
+	newer := bytes.Replace(b, []byte(`"version":14`), []byte(`"version":99`), 1)
 	if _, err := ReadImage(bytes.NewReader(newer)); !errors.Is(err, codec.ErrNewer) {
 		t.Errorf("a snapshot of version 99: %v", err)
 	}
@@ -376,7 +376,7 @@ func TestReadImageRefuses(t *testing.T) {
 		"empty":         "",
 		"no end":        without(len(lines) - 1),
 		"a line lost":   without(2),
-		"version":       strings.Replace(good, `"version":1`, `"version":99`, 1),
+		"version":       strings.Replace(good, `"version":14`, `"version":99`, 1),
 		"format":        strings.Replace(good, "chronik-metadata", "chronik-other", 1),
 		"unknown field": strings.Replace(good, `"broker":`, `"brokers":`, 1),
 		"id not given":  strings.Replace(good, `"next_replica":`, `"next_replica":1,"x":`, 1),

@@ -97,7 +97,7 @@ func (o *Origin) needs(i *Image) []access {
 // Tiered reports whether the topic's settings ask for tiered storage.
 func (t *Topic) Tiered() bool { return t.Configs[topicconfig.RemoteStorage] == "true" }
 
-// UsesTiers reports whether the cluster has, or has had, a tiered topic. Older releases cannot read such an Image.
+// UsesTiers reports whether the cluster has, or has had, a tiered topic.
 func (i *Image) UsesTiers() bool {
 	if !i.Tiers.IsZero() {
 		return true

@@ -29,24 +29,24 @@ func (m *meta) create(n NewTopic) error {
 	return asError(m.must(&CreateTopics{Topics: []NewTopic{n}}).(*CreateTopicsResult).Topics[0].Err)
 }
 
-func TestOnlyTiersNeedVersion7(t *testing.T) {
+func TestUsesTiers(t *testing.T) {
 	m := cluster(t, 1)
 	m.topic("a", 1, 1)
 	for _, step := range []struct {
-		op      ConfigAlterOp
-		version int
+		op   ConfigAlterOp
+		want bool
 	}{
-		{op("retention.ms", OpSet, "5"), plainVersion},
-		{op(topicconfig.LocalRetentionMs, OpSet, "4"), 7},
-		{ConfigAlterOp{Name: topicconfig.LocalRetentionMs, Op: OpDelete}, plainVersion},
+		{op("retention.ms", OpSet, "5"), false},
+		{op(topicconfig.LocalRetentionMs, OpSet, "4"), true},
+		{ConfigAlterOp{Name: topicconfig.LocalRetentionMs, Op: OpDelete}, false},
 	} {
-		if err := alter(m, ResourceTopic, "a", false, step.op); err != nil || m.img().version() != step.version {
-			t.Errorf("after the change of %s: version %d, %v", step.op.Name, m.img().version(), err)
+		if err := alter(m, ResourceTopic, "a", false, step.op); err != nil || m.img().UsesTiers() != step.want {
+			t.Errorf("after the change of %s, it is not %t: %v", step.op.Name, step.want, err)
 		}
 	}
 	m.must(&SetObjectStore{ID: "s"})
-	if got := m.img().version(); got != 7 {
-		t.Errorf("version %d with the id of a store", got)
+	if !m.img().UsesTiers() {
+		t.Error("the id of a store does not count")
 	}
 }
 

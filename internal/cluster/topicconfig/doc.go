@@ -35,13 +35,12 @@
 //
 // # Racks of leaders
 //
-// The same holds for LeaderRacks, and a command that names it waits for feature.LeaderRacks.
-// Package rebalance turns it into the order of the replicas.
+// The same holds for LeaderRacks. Package rebalance turns it into the order of the replicas.
 //
 // # Checks of records
 //
-// The same holds for ValidationSettings and DeliverAt (feature.RecordSettings). The Kafka API leaves out their
-// defaults, unless the topic has the setting already.
+// The same holds for ValidationSettings and DeliverAt. The Kafka API leaves out their defaults, unless the topic has
+// the setting already.
 //
 // # The whole cluster
 //

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -49,7 +48,7 @@ func (s Service) Run(ctx context.Context) {
 func (s Service) raise(ctx context.Context) error {
 	// Usually the metadata and the Hellos show that there is nothing to do, and no node is asked.
 	img := s.Metadata.Image()
-	next := max(img.ClusterVersion.Version+1, feature.FirstStored)
+	next := max(img.ClusterVersion.Version+1, feature.OldestPeer)
 	if next > feature.Latest || img.UpgradeHold() != nil || len(s.Features.OlderNodes(next)) > 0 {
 		return nil
 	}
@@ -76,10 +75,7 @@ func (s Service) Decide(ctx context.Context, decide Decision, dryRun bool) (api.
 	}
 
 	img := s.Metadata.Image()
-	state := State{
-		Now: s.Wall(), Nodes: s.releases(ctx, img), Hold: img.UpgradeHold(),
-		Stored: img.ClusterVersion.Version, Least: img.LeastVersion(),
-	}
+	state := State{Now: s.Wall(), Nodes: s.releases(ctx, img), Hold: img.UpgradeHold(), Stored: img.ClusterVersion.Version}
 	checked := func(state *State) (changed bool, err error) {
 		// Without the stored settings the files hold again, and a missing line could delete records.
 		changed, err = decide(state)
@@ -89,45 +85,18 @@ func (s Service) Decide(ctx context.Context, decide Decision, dryRun bool) (api.
 		return changed && err == nil, err
 	}
 	return state.Decide(checked, dryRun, func(hold *feature.Hold) error {
-		if err := s.submit(ctx, holdCommand(img, hold, state.below(feature.FirstStored) == nil)); err != nil {
-			return err
+		version := metadata.ClusterVersion{Version: feature.Latest}
+		if hold != nil {
+			version = metadata.HeldAt(hold)
+		}
+		if _, err := s.Submit(ctx, &metadata.SetClusterVersion{ClusterVersion: version, Nodes: img.Nodes()}); err != nil {
+			return api.Mark(err, api.ErrUnavailable)
 		}
 
 		// A node that does not respond learns of the change like of any other one.
 		methodRelease.AskAll(ctx, s.Self, releaseRequest{Index: s.Metadata.Image().Index})
 		return nil
 	})
-}
-
-// holdCommand returns the command that stores a hold, or ends it for nil. upgraded says whether all nodes can read a
-// stored version.
-func holdCommand(img *metadata.Image, hold *feature.Hold, upgraded bool) metadata.Command {
-	if hold == nil {
-		version := metadata.ClusterVersion{Version: feature.Latest}
-		return &metadata.SetClusterVersion{ClusterVersion: version, Nodes: img.Nodes()}
-	}
-
-	// An older node or an earlier hold keeps the version from being stored. The log then must not get an entry that
-	// the older release cannot apply.
-	staysInferred := img.ClusterVersion.Version == 0 && (!upgraded || img.UpgradeHold() != nil)
-	if staysInferred {
-		return metadata.HoldAsQuota(hold)
-	}
-	return &metadata.SetClusterVersion{ClusterVersion: metadata.HeldAt(hold), Nodes: img.Nodes()}
-}
-
-func (s Service) submit(ctx context.Context, cmd metadata.Command) error {
-	res, err := s.Submit(ctx, cmd)
-	if altered, ok := res.(*metadata.AlterQuotasResult); ok && altered.Errs[0] != nil {
-		err = altered.Errs[0]
-	}
-	switch {
-	case errors.Is(err, metadata.ErrTooMany):
-		return api.Errorf(api.ErrRefused, "this hold is stored as a quota, and there is no capacity for one: %v", err)
-	case err != nil:
-		return api.Mark(err, api.ErrUnavailable)
-	}
-	return nil
 }
 
 // releases asks the nodes of an Image for their releases.

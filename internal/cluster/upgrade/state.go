@@ -18,8 +18,6 @@ type State struct {
 	Hold  *feature.Hold
 	// Stored is the cluster version in the metadata, or 0.
 	Stored feature.Version
-	// Least is metadata.Image.LeastVersion.
-	Least feature.Version
 }
 
 // A Decision changes the hold of a State. It is State.Keep, or a result of HoldAt or Finalize.
@@ -40,8 +38,6 @@ func (s *State) Decide(decide Decision, dryRun bool, store func(*feature.Hold) e
 	case !changed:
 	case s.Hold == nil:
 		s.Stored = feature.Latest
-	case s.Hold.Version < feature.FirstStored:
-		s.Stored = 0
 	default:
 		s.Stored = s.Hold.Version
 	}
@@ -71,7 +67,7 @@ func HoldAt(release string) Decision {
 
 func holdableReleases() string {
 	var all []string
-	for v := feature.OldestHold; v <= feature.Latest; v++ {
+	for v := feature.OldestPeer; v <= feature.Latest; v++ {
 		all = append(all, v.Releases()...)
 	}
 	return strings.Join(all, ", ")
@@ -79,26 +75,19 @@ func holdableReleases() string {
 
 // hold sets s.Hold to at most limit, unless the present one promises as much.
 func (s *State) hold(limit feature.Version) (changed bool, _ error) {
-	if !promisesMore(&feature.Hold{Version: feature.OldestHold}, s.Hold) {
+	if !promisesMore(&feature.Hold{Version: feature.OldestPeer}, s.Hold) {
 		return false, nil // so the command can be repeated while a node is away
 	}
 	if err := s.checkResponses(); err != nil {
 		return false, err
 	}
-	if older := s.below(feature.OldestHold); len(older) > 0 {
-		return false, api.Errorf(api.ErrRefused, "nodes %v run a release before %s, at which a cluster cannot be "+
-			"held; upgrade them to %[2]s first", older, feature.OldestHold.Release())
-	}
 
 	oldest, newest := s.versionRange()
 	next := &feature.Hold{Version: min(oldest, limit), Since: s.Now.Truncate(time.Second).UTC()}
 
-	// A stored version proves which formats exist. For an inferred one, only the releases of the nodes do.
-	written := max(s.Stored, min(newest, feature.FirstStored-1))
-	if s.Hold == nil && oldest >= feature.FirstStored {
-		// The version may be raised at any moment, also before this hold is stored. For that reason, holdCommand uses an
-		// entry that releases before 0.8 cannot apply.
-		written = max(written, oldest)
+	written := s.Stored
+	if s.Hold == nil {
+		written = max(written, oldest) // the version may be raised at any moment, also before this hold is stored
 	}
 	next.Late = next.Version < written
 	if s.Hold != nil && s.Hold.Late && next.Version < newest {
@@ -196,28 +185,11 @@ func (s *State) below(v feature.Version) (nodes []int32) {
 	return nodes
 }
 
-// clusterVersion returns the stored version, or else the one that the nodes infer.
-func (s *State) clusterVersion() feature.Version {
-	if s.Stored != 0 {
-		return s.Stored
-	}
-
-	version := feature.FirstStored - 1
-	if s.Hold != nil {
-		version = min(version, s.Hold.Version)
-	}
-	for _, n := range s.Nodes {
-		if n.Error == "" {
-			version = min(version, feature.Version(n.Generation))
-		}
-	}
-	return version
-}
-
 // describe returns the state for operators.
 func (s *State) describe() api.Upgrade {
 	const conditions = "the conditions in docs/reference/downgrades.md"
-	u := api.Upgrade{Nodes: s.Nodes, ClusterVersion: int(s.clusterVersion()), Hold: DescribeHold(s.Hold, s.Now)}
+	u := api.Upgrade{Nodes: s.Nodes, Hold: DescribeHold(s.Hold, s.Now)}
+	u.ClusterVersion = int(max(s.Stored, feature.Base.Since()))
 	previous := (feature.Latest - 1).Release()
 	switch {
 	case s.Hold == nil && s.Stored < feature.Latest:
@@ -227,12 +199,10 @@ func (s *State) describe() api.Upgrade {
 	case s.Hold == nil:
 		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the cluster has the formats of %s. "+
 			"See %s", previous, s.Stored.Release(), conditions)
-	case s.Hold.Version < max(s.Least, s.Stored):
-		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the metadata has a newer format. "+
-			"See %s", u.Hold.Release, conditions)
-	case s.Hold.Late && s.Hold.Version == feature.OldestHold:
-		u.Text = fmt.Sprintf("the hold began after the upgrade of a node. The nodes can be downgraded to %s if a "+
-			"node of that release was connected all the time until then. Otherwise see %s", u.Hold.Release, conditions)
+	case s.Hold.Version < feature.OldestPeer:
+		u.CanGoBackTo = u.Hold.Release
+		u.Text = fmt.Sprintf("the hold began at %s, but this release allows no downgrade below %s. Each node can be "+
+			"downgraded to %[2]s until 'chronik cluster upgrade finalize'", s.Hold.Version.Release(), u.Hold.Release)
 	case s.Hold.Late:
 		u.Text = fmt.Sprintf("newer formats were written before the hold. The nodes can be downgraded to %s if you have "+
 			"run 'chronik snapshot create' since it began, under %s", u.Hold.Release, conditions)
@@ -240,10 +210,6 @@ func (s *State) describe() api.Upgrade {
 		u.CanGoBackTo = u.Hold.Release
 		u.Text = fmt.Sprintf("the hold is for the next upgrade, after which the nodes can be downgraded to %s. It "+
 			"does not allow a downgrade to %s", u.Hold.Release, previous)
-	case s.Hold.Version < feature.OldestPeer:
-		u.CanGoBackTo = u.Hold.Release
-		u.Text = fmt.Sprintf("each node can be downgraded to %s until 'chronik cluster upgrade finalize'. Stop all "+
-			"nodes for that, or go through 0.7 or 0.8", u.Hold.Release)
 	default:
 		u.CanGoBackTo = u.Hold.Release
 		u.Text = fmt.Sprintf("each node can be downgraded to %s until 'chronik cluster upgrade finalize'",
@@ -258,6 +224,7 @@ func DescribeHold(h *feature.Hold, now time.Time) *api.UpgradeHold {
 		return nil
 	}
 	return &api.UpgradeHold{
-		Release: h.Version.Release(), Since: h.Since, Seconds: max(1, int64(now.Sub(h.Since).Seconds())), Late: h.Late,
+		Release: max(h.Version, feature.OldestPeer).Release(), // this release keeps no older formats
+		Since:   h.Since, Seconds: max(1, int64(now.Sub(h.Since).Seconds())), Late: h.Late,
 	}
 }

@@ -27,7 +27,7 @@ func (c *Copier) Report() (r link.Report) {
 	for group, f := range c.partitions {
 		p := link.PartitionReport{
 			RaftGroup: group, Term: f.term, Unsure: f.sourceMayDiffer(),
-			Stable:          new(f.p.LastStable()), // before CutOver, because the cutover aborts transactions
+			Stable:          f.p.LastStable(), // before CutOver, because the cutover aborts transactions
 			MirrorPartition: f.describe(time.Now()),
 		}
 		rollback.DescribePartition(&p, f.led(), f.back)

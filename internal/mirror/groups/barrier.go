@@ -170,10 +170,7 @@ func (d fromSource) ends(ctx context.Context, partitions []*metadata.Partition) 
 
 // has does not trust a partition that has cut over, because a failover has aborted its open transactions.
 func (fromSource) has(p *link.PartitionReport, end int64) bool {
-	if p.Stable == nil {
-		return !p.CutOver && !p.OpenTransaction && p.End >= end
-	}
-	return !p.CutOver && *p.Stable >= end
+	return !p.CutOver && p.Stable >= end
 }
 
 func (fromSource) describe(mp *metadata.Partition, p *link.PartitionReport) string {

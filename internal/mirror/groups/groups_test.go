@@ -94,7 +94,7 @@ func TestBarrierReleasesTheNewestReadingThatIsCopied(t *testing.T) {
 		link.MethodReport.Handle(l.Opt.Methods, func(context.Context, link.ReportRequest) (r link.Report, _ error) {
 			for _, mp := range img.Topic("orders").Partitions {
 				r.Partitions = append(r.Partitions, link.PartitionReport{
-					RaftGroup: mp.RaftGroup, Stable: &stable, MirrorPartition: api.MirrorPartition{End: 1000},
+					RaftGroup: mp.RaftGroup, Stable: stable, MirrorPartition: api.MirrorPartition{End: 1000},
 				})
 			}
 			return r, nil

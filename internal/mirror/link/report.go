@@ -34,7 +34,7 @@ type Report struct {
 	BytesPerSecond float64           `json:"bytes_per_second"`
 	// Held has the reason why the source's offsets have not followed for some time.
 	Held []string `json:"held,omitempty"`
-	// Forwards has those of the problems that concern forwarded writes. Nodes before release 0.7 do not report it.
+	// Forwards has those of the problems that concern forwarded writes.
 	Forwards []string `json:"forwards,omitempty"`
 	// Findings are the faults that the node knows. Other nodes get them in the fields above.
 	Findings Findings `json:"-"`
@@ -63,8 +63,8 @@ type PartitionReport struct {
 	// the partition was closed, if the source has all its records.
 	Checked ident.Index `json:"checked,omitempty"`
 	Drained ident.Index `json:"drained,omitempty"`
-	// Stable is the last stable offset. Nodes before release 0.7 do not report it.
-	Stable *int64 `json:"stable,omitempty"`
+	// Stable is the last stable offset.
+	Stable int64 `json:"stable"`
 	api.MirrorPartition
 }
 

@@ -22,6 +22,8 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/feature"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -110,6 +112,9 @@ type history struct {
 	// records has the first byte of each record.
 	records string
 }
+
+// holdAt09 lowers the cluster version to that of the last release without tokens.
+func (h *history) holdAt09() error { return testnode.HoldAt(h.Cluster, feature.V09, h.nodes...) }
 
 var fileStore = map[string]string{"object_store.url": "file:///store"}
 
@@ -310,7 +315,7 @@ func TestDisksGoBack(t *testing.T) {
 		if c := b.describe(); len(c.Ancestors) > 0 {
 			t.Errorf("the remote segments of %v are not copied", c.Ancestors)
 		}
-		if err := b.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil); err == nil {
+		if err := b.holdAt09(); !errors.Is(err, metadata.ErrInvalidRequest) {
 			t.Error("release 0.9 may write to the folder of the other history")
 		}
 
@@ -434,7 +439,7 @@ func TestFaultsAreNoSecondWriter(t *testing.T) {
 		crash()
 		a.write("a")
 
-		testkit.NoErr(t, errors.Join(a.backUp(), a.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil), a.backUp()))
+		testkit.NoErr(t, errors.Join(a.backUp(), a.holdAt09(), a.backUp()))
 		crash()
 		a.write("a")
 		a.want(api.BackupComplete, "")
@@ -452,7 +457,7 @@ func TestFaultsAreNoSecondWriter(t *testing.T) {
 // TestDisksGoBackDuringAHold: without tokens, a backup beyond the log shows the other history.
 func TestDisksGoBackDuringAHold(t *testing.T) {
 	withHistory(t, 1, func(a *history) {
-		testkit.NoErr(t, a.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil))
+		testkit.NoErr(t, a.holdAt09())
 		time.Sleep(10 * time.Second)
 		b := a.snapshot("b")
 		a.write("aaaaaa")

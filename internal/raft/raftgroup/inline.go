@@ -21,8 +21,7 @@ const inlineBytes = 1 << 10
 
 // mayInline reports whether the replica installs a snapshot inline.
 func (r *raftCore) mayInline(s *snapshot.Small) bool {
-	allowed := r.h.opt.InlineSnapshots
-	return r.last == 0 && len(s.Files) == 0 && len(s.Checkpoint) <= inlineBytes && allowed != nil && allowed()
+	return r.last == 0 && len(s.Files) == 0 && len(s.Checkpoint) <= inlineBytes
 }
 
 // installRecord returns the record that makes a snapshot the replica's state.

@@ -18,17 +18,13 @@ import (
 )
 
 // newcomer is a group on node 1, whose learner on node 2 has not been added yet.
-type newcomer struct {
-	*cluster
-	allowed atomic.Bool
-}
+type newcomer struct{ *cluster }
 
 func withNewcomer(t *testing.T, test func(*newcomer)) {
 	t.Helper()
 	n := &newcomer{}
-	n.allowed.Store(true)
 	inCluster(t, 2, func(c *cluster) {
-		c.tune = func(o *Options) { o.Policy.KeepEntries, o.InlineSnapshots = -1, n.allowed.Load }
+		c.tune = func(o *Options) { o.Policy.KeepEntries = -1 }
 	}, func(c *cluster) {
 		n.cluster = c
 		c.create(1)
@@ -80,23 +76,16 @@ func TestInlineSnapshotNeedsNoFile(t *testing.T) {
 	})
 }
 
-func TestSnapshotsThatAreNotInline(t *testing.T) {
-	for name, prepare := range map[string]func(*newcomer){
-		"the upgrade is held": func(n *newcomer) { n.allowed.Store(false) },
-		"a large state":       func(n *newcomer) { n.put("k0000", strings.Repeat("x", inlineBytes)) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			withNewcomer(t, func(n *newcomer) {
-				prepare(n)
-				n.add()
-				n.converge(n.nodes[1].sm().Len())
-				r := n.nodes[2].replica()
-				if names, err := n.nodes[2].fs.List(r.Dir()); err != nil || fmt.Sprint(names) != "[g2]" {
-					t.Fatalf("the replica has the directories %v (%v)", names, err)
-				}
-			})
-		})
-	}
+func TestALargeSnapshotIsNotInline(t *testing.T) {
+	withNewcomer(t, func(n *newcomer) {
+		n.put("k0000", strings.Repeat("x", inlineBytes))
+		n.add()
+		n.converge(n.nodes[1].sm().Len())
+		r := n.nodes[2].replica()
+		if names, err := n.nodes[2].fs.List(r.Dir()); err != nil || fmt.Sprint(names) != "[g2]" {
+			t.Fatalf("the replica has the directories %v (%v)", names, err)
+		}
+	})
 }
 
 // Release 0.7.0 needs the checkpoint, so a request writes one even if no entry has followed the snapshot. After that,

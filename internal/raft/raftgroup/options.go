@@ -122,8 +122,6 @@ type Options struct {
 	Rebuild RebuildFunc
 	// Backfills, if set, lets a replica that lacks much vote before it has all files.
 	Backfills Backfills
-	// InlineSnapshots, if set, reports whether an install record may contain its snapshot (inline.go).
-	InlineSnapshots func() bool
 	// OnCorruption, if set, receives corrupt data when it is found. It must not block.
 	OnCorruption func(Corruption)
 	LossHooks

@@ -329,8 +329,7 @@ func (f PreparedFile) manifest() snapshot.ManifestFile {
 
 // Prepare returns nil when a majority of the voters, this leader included, has the file on disk, each checked chunk by
 // chunk and synced. So has every learner that has caught up, since it may become a voter soon. Only the leader calls
-// it. It holds no transfer slot while it waits. It fails if a majority cannot have the file, for example because the
-// nodes run an older release.
+// it. It holds no transfer slot while it waits. It fails if a majority cannot have the file.
 func (r *Replica) Prepare(ctx context.Context, f PreparedFile) error {
 	if err := r.checkOwnFile(f); err != nil {
 		return fmt.Errorf("prepare %s: %w", f.Name, err)

@@ -105,9 +105,9 @@ func TestRule14SnapshotHoldsTheNewcomer(t *testing.T) {
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
 		c.eventually("the learner has it all", func() bool { return c.nodes[4].sm().Len() == 45 })
 		st := c.nodes[4].replica().Status()
-		if st.CheckpointIndex <= before || st.SnapshotsInstalled != 1 {
+		if st.FirstIndex-1 <= before || st.SnapshotsInstalled != 1 {
 			t.Fatalf("installed %d snapshots, at %d; the one from before the change was at %d", st.SnapshotsInstalled,
-				st.CheckpointIndex, before)
+				st.FirstIndex-1, before)
 		}
 	})
 }

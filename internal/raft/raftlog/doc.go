@@ -88,8 +88,8 @@
 //
 // Entries that wait together and follow each other in their file are a run. It gets one write, which includes the
 // blocks that two of them share. For these, the caller also forecasts the offset and the epoch in the header (Ends).
-// Apply then writes only the two ends of the whole run. In files of version 3, the references include the shared blocks
-// (version.go). A run below Options.LeastRun goes into the log whole.
+// Apply then writes only the two ends of the whole run. The references include the shared blocks. A run
+// below Options.LeastRun goes into the log whole.
 //
 //	segment   | apply | blocks | shared | blocks | shared | blocks | apply |
 //	                  |           one write of the data loop       |

@@ -34,7 +34,7 @@ func TestDump(t *testing.T) {
 	check(t, <-done)
 	check(t, l.Remove(5))
 	closeLog(t, l)
-	const want = `file 1 store 01020300000000000000000000000000 epoch E size 65536 first-lsn 1 previous-lsn 0 version 1
+	const want = `file 1 store 01020300000000000000000000000000 epoch E size 65536 first-lsn 1 previous-lsn 0 version 3
 sealed last-lsn 6 footer 34 bytes at 8888
 8192 create lsn 1 durable 0 size 120 group 105 replica 5 created-at 7 first (1,1) info 6 bytes
 8312 append lsn 2 durable 1 size 176 group 105 replica 5 term 2 vote 5 commit 2 entries 2-4 terms 2x2 1x3

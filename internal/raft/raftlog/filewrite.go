@@ -3,7 +3,6 @@ package raftlog
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
@@ -118,13 +117,10 @@ func (w *fileWrite) accept() bool {
 		kept, w.last = append(kept, p), p.Place
 	}
 	w.wanted = kept
-	shared := slices.ContainsFunc(kept, func(p wanted) bool { return p.Ends.Tail }) && w.r.view.l.mayReferToShared()
 	for _, p := range kept {
 		ref := reference{Place: p.Place, summed: p.entry.Summed, sum: p.entry.Sum}
 		ref.File = w.name
-		if shared {
-			ref.includeEnds(uint32(len(p.entry.Data)))
-		}
+		ref.includeEnds(uint32(len(p.entry.Data)))
 		if !ref.isValid(int64(len(p.entry.Data))) {
 			invariant.Check(false, "raftlog: replica %d: place %+v of an entry of %d bytes", w.r.id, p.Place,
 				len(p.entry.Data))

@@ -17,8 +17,7 @@ const (
 	sealMagic        = "CHSEALED"
 	formatVersion    = 4
 	sharedVersion    = 3 // the last one without stripes
-	alignedVersion   = 2 // the last one whose references have only whole blocks
-	wholeVersion     = 1 // the last one without references
+	wholeVersion     = 1 // the first one, without references
 	fileHeaderBytes  = 76
 	sealBytes        = 48
 	sealOffset       = 4096 // a block of its own: sealing does not rewrite the header's

@@ -249,7 +249,9 @@ func FuzzOpenFile(f *testing.F) {
 		sealed, parity := kind&1 != 0, kind&2 != 0
 		mem := vfs.NewCrashableMem()
 		l := open(f, mem)
-		l.UseParity(parity)
+		if parity {
+			l.UseParity()
+		}
 		settled(f, l)
 		check(f, l.Create([]Creation{voter(5), voter(6)}))
 		check(f, add(l, 5, HardState{2, 0, 1}, run(5, 2, 3, 2, 30+kind/2*2000)))

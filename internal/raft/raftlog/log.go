@@ -32,10 +32,8 @@ type Log struct {
 	writing atomic.Int64
 	// lastLight is the last light append, or nil.
 	lastLight atomic.Pointer[lightAppend]
-	// sharing is how the two loops agree on files of version 3.
-	sharing struct{ wanted, inUse atomic.Bool }
-	// wantsParity is the argument of UseParity, or nil.
-	wantsParity atomic.Pointer[bool]
+	// wantsParity is set by UseParity.
+	wantsParity atomic.Bool
 
 	recovery Recovery
 	failed   chan struct{}

@@ -463,11 +463,6 @@ func (f *frame) take(from *frame, lo, hi ident.Index, l *Log) error {
 	if !l.w.parity && slices.ContainsFunc(entries, isLost) {
 		return errLostEarlier
 	}
-	for ; !l.opts.WriteOnce && !l.w.parity && len(refs) > 0; refs = refs[1:] {
-		if err := refs[0].fill(l, &entries[refs[0].Index-lo]); err != nil {
-			return err
-		}
-	}
 	f.entries, f.stored = append(f.entries, entries...), true
 	f.refer(append(f.refs, refs...))
 	return nil

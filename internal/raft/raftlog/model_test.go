@@ -323,7 +323,7 @@ func TestModel(t *testing.T) {
 		for step := range rapid.IntRange(1, 40).Draw(t, "steps") {
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
 			case 4:
-				l.UseParity(rapid.IntRange(0, 3).Draw(t, "downgrade") < 3)
+				l.UseParity()
 			case 0: // power loss
 				mem := d.powerLoss(t, fs, l)
 				losses++
@@ -449,7 +449,9 @@ func TestCrashAtEveryPoint(t *testing.T) {
 	defer invariant.SetPointHook(nil)
 	l := openWith(t, o)
 	for i := range 200 {
-		l.UseParity(i/70 == 1)
+		if i == 70 {
+			l.UseParity()
+		}
 		d.submit(l)
 		if i%3 == 0 {
 			check(t, d.wait(l))

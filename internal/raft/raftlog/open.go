@@ -30,9 +30,6 @@ func Open(opts Options) (*Log, error) {
 		return nil, fmt.Errorf("%w: %s", ErrMissing, opts.Dir)
 	}
 	if err == nil {
-		if opts.Convert && !opts.WriteOnce {
-			l.convert()
-		}
 		l.recovery.Took = time.Since(start)
 		l.maintain()
 		err = l.w.err

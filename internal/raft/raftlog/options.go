@@ -104,10 +104,6 @@ type Options struct {
 	// LeastRun is the size of the smallest run whose places the log uses. A run is an entry, or several that wait
 	// together and follow each other in their file.
 	LeastRun int64
-	// Upgraded, if set, reports whether the log may write files of version 3. The data loop calls it.
-	Upgraded func() bool
-	// Convert makes Open rewrite the log until it has only files of version 1, unless WriteOnce is set.
-	Convert bool
 	// Crowded, if set, reports whether only the log's reserve is left on the disk. Then no entry gets its place.
 	Crowded func() bool
 	// OnCorruption, if set, is called once for each file with corruption. It must not block.
@@ -164,8 +160,6 @@ func FileBytes(maxBytes, fileBytes int64) int64 {
 type Recovery struct {
 	// Created: the log is new.
 	Created bool
-	// Converted: Open has rewritten files of later versions (Options.Convert).
-	Converted bool
 	// Files is how many files the log had, Scanned how many of them had to be read frame by frame.
 	Files, Scanned int
 	// LastLSN is the last frame that is known to have been durable. The log has it, unless Loss is set.

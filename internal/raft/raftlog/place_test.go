@@ -463,41 +463,19 @@ func TestCloseWaitsForBlocks(t *testing.T) {
 	})
 }
 
-// TestConvert: afterwards the log has only files of version 1, and needs no other file. A power cut at any sync leaves
-// a log that the next start converts.
-func TestConvert(t *testing.T) {
+// A log that no longer places blocks still reads and relocates its references.
+func TestReferencesOutlastWriteOnce(t *testing.T) {
 	withPlacer(t, nil, func(p *placer) {
 		es := p.place(20)
-		convert := func(fs vfs.FS) *Log {
-			o := testOptions(fs)
-			o.Convert = true
-			return openWith(p.t, o)
-		}
 		disk := crash(p.mem, 0, 0)
-		disks := []*vfs.MemFS{disk}
-		l := convert(testkit.Watched{FS: disk, Before: func(op testkit.Op) error {
-			if op.Kind == "sync" {
-				disks = append(disks, crash(disk, 50, uint64(len(disks))))
-			}
-			return nil
-		}})
+		l := openWith(p.t, testOptions(disk))
+		l.UseParity()
+		synctest.Wait()
 		closeLog(p.t, l)
-		if !l.Recovery().Converted || len(disks) < 5 {
-			p.t.Fatalf("%+v, %d syncs", l.Recovery(), len(disks))
+		if numbers, _, err := listFiles(disk, testDir); err != nil || numbers[0] == 1 {
+			p.t.Errorf("the log has the files %v: %v", numbers, err)
 		}
-		for _, disk := range disks {
-			l := convert(disk)
-			check(p.t, disk.Remove(fileOf(1)))
-			wantEntries(p.t, l, 1, es)
-			closeLog(p.t, l)
-			numbers, _, err := listFiles(disk, testDir)
-			check(p.t, err)
-			for _, n := range numbers {
-				if b := readFile(p.t, disk, testDir+"/"+fileName(n, logSuffix)); be.Uint32(b[8:]) != wholeVersion {
-					p.t.Errorf("file %d has version %d", n, be.Uint32(b[8:]))
-				}
-			}
-		}
+		wantEntries(p.t, openWith(p.t, testOptions(disk)), 1, es)
 	})
 }
 
@@ -507,7 +485,7 @@ func TestDumpShowsReferences(t *testing.T) {
 		var out strings.Builder
 		check(p.t, Dump(p.mem, testDir+"/"+fileName(1, logSuffix), &out))
 		for _, want := range []string{
-			" version 2\n",
+			" version 3\n",
 			`blocks of entry 2: 8192 bytes at 4096 of "replicas/1/g1/0.seg"`,
 		} {
 			if !strings.Contains(out.String(), want) {

@@ -8,7 +8,7 @@ import (
 	"chronik/internal/base/invariant"
 )
 
-// A file with corruption or with the wrong version is retired: its live records are relocated, and it is removed.
+// A file with corruption or without parity is retired: its live records are relocated, and it is removed.
 // Nothing is repaired in place, so each step is an ordinary relocation, and a crash loses nothing (rule X6).
 
 // retirePause is the time after which a postponed retirement goes on.
@@ -20,8 +20,16 @@ var errTorn = errors.New("the last write is torn")
 // noteFlaw has the file retired. Any goroutine may call it.
 func (f *logFile) noteFlaw(err error) { f.flaw.CompareAndSwap(nil, &err) }
 
-func (w *writer) hasWrongVersion(f *logFile) bool { return f.hasStripes() != w.parity }
-func (w *writer) mustRetire(f *logFile) bool      { return f.flaw.Load() != nil || w.hasWrongVersion(f) }
+func (w *writer) mustRetire(f *logFile) bool {
+	return f.flaw.Load() != nil || (w.parity && !f.hasStripes())
+}
+
+// UseParity lets the log write files of version 4, and retire all others. Until then, new files have parity only if the
+// newest one has.
+func (l *Log) UseParity() {
+	l.wantsParity.Store(true)
+	l.wakeUp()
+}
 
 // reportFlaws reports each corrupt file once.
 func (l *Log) reportFlaws() {
@@ -43,15 +51,15 @@ func (l *Log) reportFlaw(flaw error) {
 // retire takes the next step. Files are freed from the old end, so all those before such a file go, too. It waits for
 // UseParity, so that commands which only read the log of a stopped node do not rewrite it.
 func (l *Log) retire() {
-	w, parity := &l.w, l.wantsParity.Load()
-	if parity == nil || (*parity == w.parity && !slices.ContainsFunc(w.files, w.mustRetire)) {
+	w := &l.w
+	if !l.wantsParity.Load() || (w.parity && !slices.ContainsFunc(w.files, w.mustRetire)) {
 		return
 	}
 	if l.opts.Crowded() || w.savesSpace() {
 		return
 	}
 
-	w.parity = *parity
+	w.parity = true
 	if w.mustRetire(w.files[len(w.files)-1]) {
 		l.roll(0)
 		if w.err == nil {
@@ -100,23 +108,5 @@ func (l *Log) finishRemoved() {
 	if slices.ContainsFunc(l.w.files, isRemoved) {
 		l.roll(0)
 		l.relocateAll(isRemoved)
-	}
-}
-
-// finishDowngrade leaves no file of version 4 for the next start, which may be that of an older release.
-func (l *Log) finishDowngrade() {
-	if l.wantsParity.Load() != nil && !l.w.parity && !l.opts.Crowded() {
-		l.relocateAll(l.w.hasWrongVersion)
-	}
-}
-
-// convert leaves only files of version 1. After a crash the next Open goes on.
-func (l *Log) convert() {
-	newer := func(f *logFile) bool { return f.version > wholeVersion }
-	if slices.ContainsFunc(l.w.files, newer) {
-		l.w.parity = false
-		l.roll(0)
-		l.relocateAll(newer)
-		l.recovery.Converted = l.w.err == nil
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
@@ -31,7 +30,10 @@ func stripedOptions(fs vfs.FS) Options {
 	return o
 }
 
-func withStripes(t *testing.T, test func(*striped)) {
+func withStripes(t *testing.T, test func(*striped)) { withFiles(t, true, test) }
+
+// withFiles without parity has the log of an earlier release.
+func withFiles(t *testing.T, parity bool, test func(*striped)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &striped{t: t, want: emptyModel()}
 		s.open(vfs.NewCrashableMem())
@@ -41,7 +43,10 @@ func withStripes(t *testing.T, test func(*striped)) {
 		}
 		s.want.node = []byte("node")
 		s.PutNode(s.want.node, nil)
-		s.useParity(true)
+		if parity {
+			s.UseParity()
+		}
+		synctest.Wait()
 		test(s)
 	})
 }
@@ -52,8 +57,8 @@ func (s *striped) open(mem *vfs.MemFS) {
 	s.mem, s.Log = mem, openWith(s.t, o)
 }
 
-func (s *striped) useParity(on bool) {
-	s.UseParity(on)
+func (s *striped) useParity() {
+	s.UseParity()
 	synctest.Wait()
 }
 
@@ -208,7 +213,7 @@ func TestLostWriteKeepsItsVoteAndIsRestored(t *testing.T) {
 		}
 
 		wantLost("at the start")
-		s.useParity(true)
+		s.useParity()
 		if s.w.files[0].number == 2 || s.reports != 1 {
 			s.t.Fatalf("the oldest file is %s, after %d reports", s.w.files[0].path, s.reports)
 		}
@@ -302,34 +307,11 @@ func TestRecappedVoteSurvivesASecondStart(t *testing.T) {
 	})
 }
 
-func TestOlderFileIsRetiredAfterTheRepair(t *testing.T) {
-	withStripes(t, func(s *striped) {
-		s.useParity(false)
-		s.write(5, 9000, 100)
-		s.overwrite(s.blockOf(2)+block, make([]byte, 512))
-		old := s.w.files[0]
-		check(s.t, s.Scrub(s.t.Context(), func(context.Context, int) error { return nil }))
-		time.Sleep(retirePause)
-		check(s.t, s.Corruption(5))
-
-		check(s.t, s.Replica(5).Restore(s.want.replicas[5].log[:1]))
-		synctest.Wait()
-		if s.w.files[0] == old {
-			s.t.Error("the corrupt file stays")
-		}
-		check(s.t, shows(s.Log, s.want, nil))
-	})
-}
-
 // Rules X6 and X7, also for dead frames and in older files.
 func TestScrubRetiresACorruptFile(t *testing.T) {
-	for _, c := range []struct {
-		parity bool
-		at     int64
-	}{{true, 0}, {true, headerCopyOffset}, {true, dataOffset}, {true, dataOffset + block}, {false, dataOffset}} {
-		t.Run(fmt.Sprint(c), func(t *testing.T) {
+	for _, at := range []int64{0, headerCopyOffset, dataOffset, dataOffset + block} {
+		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			withStripes(t, func(s *striped) {
-				s.useParity(c.parity)
 				s.write(5, 5000, 100)
 				scrub := func() int {
 					check(s.t, s.Scrub(s.t.Context(), func(context.Context, int) error { return nil }))
@@ -338,7 +320,7 @@ func TestScrubRetiresACorruptFile(t *testing.T) {
 				}
 
 				before := scrub()
-				s.overwrite(c.at, make([]byte, 40))
+				s.overwrite(at, make([]byte, 40))
 				old := s.w.files[0]
 				if found, again := scrub(), scrub(); before != 0 || found != 1 || again != 1 || s.w.files[0] == old {
 					s.t.Errorf("reports: %d, %d, %d; the oldest file is %s", before, found, again, s.w.files[0].path)
@@ -350,22 +332,20 @@ func TestScrubRetiresACorruptFile(t *testing.T) {
 	}
 }
 
-func TestFilesFollowTheClusterVersion(t *testing.T) {
-	withStripes(t, func(s *striped) {
+func TestFilesGetParityAndKeepIt(t *testing.T) {
+	withFiles(t, false, func(s *striped) {
 		s.write(5, 30_000, 30_000, 30_000, 30_000)
+		s.useParity()
+		if got := s.versions(); slices.Min(got) != formatVersion {
+			s.t.Errorf("after UseParity, the files have the versions %v", got)
+		}
+
 		s.open(crash(s.mem, 0, 0))
 		s.write(5, 100)
 		if got := s.versions(); slices.Min(got) != formatVersion {
-			s.t.Errorf("before the version is known, the files have %v", got)
+			s.t.Errorf("after a restart, the files have the versions %v", got)
 		}
-		check(s.t, Dump(s.mem, logPath(2), io.Discard))
-
-		s.UseParity(false)
-		closeLog(s.t, s.Log)
-		if got := s.versions(); slices.Max(got) == formatVersion {
-			s.t.Errorf("after a downgrade, the files have %v", got)
-		}
-		s.open(s.mem)
+		check(s.t, Dump(s.mem, s.w.files[0].path, io.Discard))
 		check(s.t, shows(s.Log, s.want, nil))
 	})
 }

@@ -130,7 +130,7 @@ func TestUnreadableBlockCostsFewReads(t *testing.T) {
 					d = s.openOn(crash(disk, 0, 0), logPath(2))
 					d.spoil(logPath(2), at)
 				}
-				s.useParity(true)
+				s.useParity()
 				if by != "the scrubber" {
 					check(s.t, shows(s.Log, s.want, nil))
 				}
@@ -149,12 +149,11 @@ func TestUnreadableBlockCostsFewReads(t *testing.T) {
 // Rule X9: no write needs to read a block, also in a file that is used again.
 func TestWritesCureUnreadableBlocks(t *testing.T) {
 	for _, parity := range []bool{true, false} {
-		withStripes(t, func(s *striped) {
+		withFiles(t, parity, func(s *striped) {
 			var all []int64
 			for at := int64(0); at < 2*testFile; at += block {
 				all = append(all, at)
 			}
-			s.useParity(parity)
 			spare := testDir + "/" + fileName(99, freeSuffix)
 			check(s.t, vfs.WriteFileSync(s.mem, spare, make([]byte, 2*testFile)))
 
@@ -182,15 +181,14 @@ func TestRelocationReadsAgainAfterAnOutage(t *testing.T) {
 			s.t.Fatal(err)
 		}
 		d.spoil(logPath(2))
-		s.useParity(true)
+		s.useParity()
 		s.survivesACrash()
 	})
 }
 
 // Rule X9 without parity: the block costs its entry, and is no torn write.
 func TestUnreadableBlockOfAnOlderFile(t *testing.T) {
-	withStripes(t, func(s *striped) {
-		s.useParity(false)
+	withFiles(t, false, func(s *striped) {
 		s.write(5, 13_000, 100, 13_000)
 		name, first, last := s.w.active.path, s.blockOf(2)+block, s.blockOf(4)+block
 		d := &badDisk{FS: crash(s.mem, 0, 0)}

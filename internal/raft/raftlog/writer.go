@@ -106,7 +106,6 @@ func (l *Log) collect(ops []op, trims []*replica) ([]op, []*replica, bool) {
 // shutdown seals the active file, so that the next Open need not scan it, and closes all.
 func (l *Log) shutdown() {
 	l.finishRemoved()
-	l.finishDowngrade()
 	if l.w.active != nil && l.w.err == nil {
 		if err := l.seal(); err != nil {
 			l.fail("seal "+l.w.active.path, err)
@@ -464,10 +463,11 @@ func (l *Log) roll(size int64) {
 		}
 	}
 	h := fileHeader{
-		version: l.nextVersion(), dirID: l.opts.DirectoryID, number: w.lastNumber + 1, epoch: newEpoch(),
+		version: sharedVersion, dirID: l.opts.DirectoryID, number: w.lastNumber + 1, epoch: newEpoch(),
 		size: l.opts.FileBytes, firstLSN: w.lsn + 1, prevLast: l.durable.Load(), flags: keepsProgress,
 	}
-	if h.hasStripes() {
+	if w.parity {
+		h.version = formatVersion
 		size = stripeEnd(stripeLead(0)+size) + blockSize
 	}
 	var f *logFile
@@ -481,7 +481,6 @@ func (l *Log) roll(size int64) {
 	}
 	w.files = append(w.files, f)
 	w.active, w.lastNumber = f, f.number
-	l.sharing.inUse.Store(h.version >= sharedVersion)
 	w.batch.restart()
 	w.foot.reset()
 	w.stripes = striping{}

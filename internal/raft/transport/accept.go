@@ -17,12 +17,6 @@ import (
 // maxRefusal bounds a refusal's text.
 const maxRefusal = 1 << 10
 
-// http2Preface is the first message of nodes of releases 0.4 and 0.5, which use gRPC.
-const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-
-// errGRPC: a connection begins with http2Preface.
-var errGRPC = errors.New("it uses gRPC, as nodes of releases 0.4 and 0.5 do: see docs/operate/upgrades.md")
-
 // conn is one accepted connection.
 type conn struct {
 	net.Conn
@@ -116,10 +110,7 @@ func (t *Transport) open(raw net.Conn) (c *conn, err error) {
 	}
 	if err == nil {
 		more, failed := io.ReadFull(c.Conn, head[n:])
-		switch preface := string(head); {
-		case preface == http2Preface:
-			err = errGRPC
-		case failed != nil || preface != streamPreface:
+		if failed != nil || string(head) != streamPreface {
 			err = fmt.Errorf("it begins with %q", head[:n+more])
 		}
 	}
@@ -154,11 +145,6 @@ var errProxyHeader = errors.New(proxyproto.Refusal)
 // logForeign logs a connection that does not come from a chronik node, at most one line a second. PROXY headers have
 // their own limit: their line names the setting to correct, and a broken handshake or a probe must not hide it.
 func (t *Transport) logForeign(from net.Addr, err error) {
-	if errors.Is(err, errGRPC) { // such a node dials again and again, for as long as it runs
-		t.grpcLines.Do(func() { t.log.Warn("refused a connection", "remote", from.String(), "err", err) })
-		return
-	}
-
 	lines := &t.foreignLines
 	if errors.Is(err, errProxyHeader) {
 		lines = &t.proxyLines

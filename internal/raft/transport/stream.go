@@ -19,7 +19,7 @@ import (
 // without a copy, and large ones are read without a copy. The layout is in doc.go.
 
 const (
-	// streamPreface is the first message of a stream's dialer. It is as long as http2Preface.
+	// streamPreface is the first message of a stream's dialer.
 	streamPreface = "CHRONIK plain stream 1\r\n"
 
 	// The first byte of the answer to a preamble, after the length.

@@ -180,9 +180,8 @@ type Transport struct {
 	// ctx ends with Close.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// foreignLines limits the log lines about connections that do not come from nodes. errProxyHeader and errGRPC have
-	// limits of their own.
-	foreignLines, proxyLines, grpcLines rate.Sometimes
+	// foreignLines limits the log lines about connections that do not come from nodes. errProxyHeader has its own.
+	foreignLines, proxyLines rate.Sometimes
 
 	secured   registry       // the connections with TLS
 	waiting   room           // accepted connections without an accepted Hello
@@ -214,7 +213,6 @@ func New(opt Options) (*Transport, error) {
 		log:          opt.Logger,
 		foreignLines: rate.Sometimes{Interval: time.Second},
 		proxyLines:   rate.Sometimes{Interval: time.Second},
-		grpcLines:    rate.Sometimes{Interval: time.Hour},
 		peers:        make(map[ident.NodeID]*peer),
 		done:         make(chan struct{}),
 	}

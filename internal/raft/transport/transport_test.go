@@ -408,7 +408,6 @@ func TestStrangers(t *testing.T) {
 	for _, what := range [][]byte{
 		[]byte("GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"),
 		bytes.Repeat([]byte{0, 0, 0, 60, 0, 18, 0, 3}, 100),
-		[]byte(http2Preface), []byte(http2Preface),
 	} {
 		c, err := net.Dial("tcp", b.addr)
 		if err != nil {
@@ -420,8 +419,8 @@ func TestStrangers(t *testing.T) {
 		_, _ = io.Copy(io.Discard, c) // until the node closes it
 		_ = c.Close()
 	}
-	if log := lines.String(); !strings.Contains(log, "GET /metrics") || strings.Count(log, errGRPC.Error()) != 1 {
-		t.Errorf("the log lacks the first connection, or the one line for gRPC:\n%s", log)
+	if log := lines.String(); !strings.Contains(log, "GET /metrics") {
+		t.Errorf("the log lacks the first connection:\n%s", log)
 	}
 	a := newHost(1).start(t, nil, map[ident.NodeID]string{2: b.addr})
 	a.awaitEvents(t, "up 2")

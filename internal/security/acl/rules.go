@@ -108,8 +108,7 @@ func (r *Rules) HasGroups() bool { return len(r.groups) > 0 }
 // DeniedGroups returns the names of the groups that an ACL denies something. The caller must not modify them.
 func (r *Rules) DeniedGroups() []string { return r.denied }
 
-// AssumesDenied reports whether ACLs apply to a user only because its groups are unknown. Nodes before release 0.9 would
-// overlook these ACLs, so they must not get that user's requests.
+// AssumesDenied reports whether ACLs apply to a user only because its groups are unknown.
 func (r *Rules) AssumesDenied(g Groups) bool { return g == UnknownGroups && len(r.denied) > 0 }
 
 // Applying returns the ACLs that count for a principal, on any resource and from any host.

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -99,7 +98,7 @@ func (l *Lease) compareWithPeers(ctx context.Context) error {
 		if r.Err == nil && r.Answer.Index > own.Index && r.Answer.ChangedAt != own.ChangedAt {
 			return fmt.Errorf("the leader of the metadata does not answer, and node %d has newer ones", r.Node)
 		}
-		if r.Err == nil || errors.Is(r.Err, peers.ErrOldRelease) { // an upgrade must not end the lease
+		if r.Err == nil {
 			reached++
 		}
 	}

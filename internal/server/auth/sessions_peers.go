@@ -3,7 +3,6 @@ package auth
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -41,7 +40,7 @@ type sessionAnswer struct {
 	Groups    acl.Groups `json:"groups,omitempty"`
 	Until     time.Time  `json:"until,omitzero"`
 	Verifiers string     `json:"verifiers,omitempty"`
-	// NoGroups confirms that Groups is empty. Nodes of 0.8 also send no groups if the token has lacked the claim.
+	// NoGroups confirms that Groups is empty. Without it, a node of 0.10 takes the groups for unknown.
 	NoGroups bool `json:"no_groups,omitempty"`
 }
 
@@ -78,9 +77,6 @@ func (c *Clients) askOwner(ctx context.Context, key string, end bool) (session, 
 	if err != nil {
 		return session{}, silentOwnerError{owner}
 	}
-	if a.Verifiers == "" && a.Groups == "" && !a.NoGroups {
-		a.Groups = acl.UnknownGroups
-	}
 	return session{user: a.User, groups: a.Groups, until: a.Until, verifiers: a.Verifiers}, nil
 }
 
@@ -91,10 +87,7 @@ func (c *Clients) awaitAnswer(ctx context.Context, owner ident.NodeID, r session
 
 	for {
 		answer, err := methodSession.Ask(ctx, c.opt.Self, owner, r)
-		if err == nil || errors.Is(err, peers.ErrOldRelease) {
-			return answer, err
-		}
-		if c.opt.Gone(owner, ownerPatience) || !task.Sleep(ctx, ownerPause) {
+		if err == nil || c.opt.Gone(owner, ownerPatience) || !task.Sleep(ctx, ownerPause) {
 			return answer, err
 		}
 	}

@@ -267,7 +267,7 @@ func TestRepairFromTheLogOfARestoredDisk(t *testing.T) {
 		s.Node(2).Disk = older
 		s.Start(2)
 		p := s.wantNoDeletion(finding.CorruptRecords.Name)
-		if !replicastate.ReportedCauses(p.Text, nil).Any(replicastate.CausePossibleCopy) {
+		if !strings.Contains(p.Text, replicastate.ErrPossibleCopy.Error()) {
 			s.t.Errorf("health does not point to the copy: %s", p.Text)
 		}
 

@@ -37,7 +37,7 @@ import (
 // identity as JSON, and the request as on a connection of a client. The answer is that of such a connection.
 var methodKafka = peers.Method[[]byte, []byte]{Name: "kafka.request", Timeout: insideTimeout}
 
-// methodKafkaUnknownGroups is methodKafka for the clients of acl.Rules.AssumesDenied. Older nodes do not know it.
+// methodKafkaUnknownGroups is methodKafka as nodes of 0.10 send it for the clients of acl.Rules.AssumesDenied.
 var methodKafkaUnknownGroups = peers.Method[[]byte, []byte]{Name: "kafka.unknown_groups", Timeout: insideTimeout}
 
 // Limits of requests in memory.
@@ -217,7 +217,7 @@ func (g *kafkaGateway) dial(ctx context.Context, addr string, id *asker) (net.Co
 	mine, theirs := net.Pipe()
 	c := &relayed{Conn: mine}
 	head = append(binary.BigEndian.AppendUint16(nil, uint16(len(head))), head...)
-	if !g.node.Spawn(func() { g.relay(c, theirs, node, head, acl.Groups(id.Groups)) }) {
+	if !g.node.Spawn(func() { g.relay(c, theirs, node, head) }) {
 		return nil, errStarting
 	}
 	return c, nil
@@ -244,7 +244,7 @@ func (c *relayed) Read(b []byte) (int, error) {
 }
 
 // relay sends the requests of a connection to a node, one after the other, until the connection is closed.
-func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head []byte, groups acl.Groups) {
+func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head []byte) {
 	defer context.AfterFunc(g.self.Life, func() { _ = from.Close() })()
 	defer func() { _ = from.Close() }()
 	for {
@@ -253,11 +253,7 @@ func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head 
 			return // the client has ended the connection
 		}
 		req := append(head[:len(head):len(head)], frame...)
-		method := methodKafka
-		if g.assumesDenied(groups) {
-			method = methodKafkaUnknownGroups
-		}
-		answer, err := method.Ask(g.self.Life, g.self, node, req)
+		answer, err := methodKafka.Ask(g.self.Life, g.self, node, req)
 		if err != nil {
 			c.mu.Lock()
 			// By this type, package operate knows that a node is away, as after a broken socket.

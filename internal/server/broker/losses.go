@@ -77,7 +77,7 @@ func addLossSharing(n *node, self peers.Self, notes *losses.Notes) {
 			node := adminapi.LossesOfNode{Node: int32(reply.Node), Losses: losses.Texts(reply.Answer)}
 			if errors.Is(reply.Err, peers.ErrNotConnected) {
 				node.Error = "it is down or unreachable"
-			} else if reply.Err != nil && !errors.Is(reply.Err, peers.ErrOldRelease) { // that has no notes
+			} else if reply.Err != nil {
 				node.Error = reply.Err.Error()
 			}
 			result.Nodes = append(result.Nodes, node)
@@ -106,7 +106,7 @@ func surveyLosses(ctx context.Context, self peers.Self, notes *losses.Notes) (lo
 		switch {
 		case reply.Err == nil:
 			noted, answered = append(noted, reply.Answer...), answered+1
-		case !errors.Is(reply.Err, peers.ErrNotConnected) && !errors.Is(reply.Err, peers.ErrOldRelease):
+		case !errors.Is(reply.Err, peers.ErrNotConnected):
 			failure, silent = fmt.Errorf("ask node %d for its notes of lost writes: %w", reply.Node, reply.Err), silent+1
 		}
 	}

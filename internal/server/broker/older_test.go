@@ -17,12 +17,12 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// release061 announces the cluster version of that release.
-type release061 struct{ transport.Handler }
+// release09 announces the cluster version of that release.
+type release09 struct{ transport.Handler }
 
-func (h release061) Hello() []byte {
+func (h release09) Hello() []byte {
 	hello := testkit.Must(identity.DecodeHello(h.Handler.Hello()))
-	hello.MaxVersion = feature.V061
+	hello.MaxVersion = feature.V09
 	return testkit.Must(hello.Encode())
 }
 
@@ -35,10 +35,10 @@ func (release05) AcceptHello([]byte) (transport.PeerInfo, error) {
 	return transport.PeerInfo{}, errors.New("a plain stream carries entries only")
 }
 
-func TestANodeBefore07IsRefused(t *testing.T) {
+func TestAnOlderNodeIsRefused(t *testing.T) {
 	for name, older := range map[string]func(transport.Handler) transport.Handler{
-		"0.6.1": func(h transport.Handler) transport.Handler { return release061{h} },
-		"0.5":   func(h transport.Handler) transport.Handler { return release05{h} },
+		"0.9": func(h transport.Handler) transport.Handler { return release09{h} },
+		"0.5": func(h transport.Handler) transport.Handler { return release05{h} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, 3, func(t *testing.T, c *trio) { refusesOlderNode(t, c, older) })

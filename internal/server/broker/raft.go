@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/demotion"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/objstore/backup"
@@ -65,7 +64,6 @@ func addRaft(
 		DiskReserve: disk.Reserve(), DiskFull: disk.Refuse(store.raftlog), RefusesRecords: disk.StaysFull,
 		ShortOfSpace: disk.Short, MinReplicas: meta.minReplicas, Succession: meta.succession, Fitness: r.fitness,
 		Policy: checkpointPolicy(cfg), Backfills: r.backfills,
-		InlineSnapshots: func() bool { return meta.features.Supports(feature.InlineSnapshots) },
 		LossHooks: raftgroup.LossHooks{
 			OnUnsureMajority: func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.UnsureMajority, s.Name, noted) },
 			OnDiverged:       func(s raftgroup.Spec, noted func()) { store.losses.Add(losses.Diverged, s.Name, noted) },

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -26,7 +27,7 @@ func TestReadyBesidePartitionsWithoutMajority(t *testing.T) {
 			}
 			return err
 		}
-		testkit.NoErr(env.T, c.Post(1, "/v1/cluster/upgrade/hold?release=0.9", nil)) // so there are no witnesses
+		(&trio{c, env.T, env}).holdAt(feature.V09) // so there are no witnesses
 		testkit.Must(kadm.NewClient(c.Client()).CreateTopic(env.T.Context(), 6, 2, nil, "logs"))
 		time.Sleep(10 * time.Second)
 		c.Crash(3)

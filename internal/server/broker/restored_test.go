@@ -206,9 +206,9 @@ func TestAcceptHello(t *testing.T) {
 			{"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 }, true, 1},
 			{"a later boot", func(h *identity.Hello) { h.Run, h.Boot, h.LSN = h.Run+2, h.Boot+1, 1<<50 }, true, 1},
 			{"a copy elsewhere", func(h *identity.Hello) { h.Run, h.RaftAddr = h.Run+2, "127.0.0.1:1" }, true, 4},
-			{"release 0.6.1", func(h *identity.Hello) { h.MaxVersion = feature.V061 }, true, 0},
+			{"release 0.9", func(h *identity.Hello) { h.MaxVersion = feature.V09 }, true, 0},
 			{"no version", func(h *identity.Hello) { h.MaxVersion = 0 }, true, 0},
-			{"release 0.7", func(h *identity.Hello) { h.MaxVersion = feature.V07 }, false, 0},
+			{"release 0.10", func(h *identity.Hello) { h.MaxVersion = feature.V010 }, false, 0},
 			{"a blank newcomer", func(h *identity.Hello) {
 				h.Node = 4
 				h.DirectoryID = ident.NewDirectoryID()

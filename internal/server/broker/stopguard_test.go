@@ -5,7 +5,6 @@ package broker
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -178,15 +177,6 @@ func TestHooksAcrossABrokenLink(t *testing.T) {
 		c.env.Net.Cut(c.Host(3), c.RaftAddr(2))
 		time.Sleep(20 * time.Second)
 		c.wantConsents(0, 10*time.Second, 2, 3)
-	})
-}
-
-func TestHooksBesideAnOlderRelease(t *testing.T) {
-	inVirtualTime(t, 3, func(_ *testing.T, c *trio) {
-		unknown := fmt.Errorf("%w %q", transport.ErrUnknownMethod, "stop.intent")
-		c.Node(1).Net.Receive = func(h transport.Handler) transport.Handler { return intents{h, 0, unknown} }
-		c.startSettled(1, 2, 3)
-		c.wantConsents(1, 10*time.Second, 2, 3)
 	})
 }
 

@@ -12,9 +12,7 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
-	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/membership"
@@ -59,7 +57,7 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		raftlog.FileBytes(maxLog, int64(n.cfg.Raftlog.FileBytes)), n.log)
 	s.disk.WriteFailed = func() bool { return limits.noSpace.Swap(false) }
 
-	if s.raftlog, err = s.openLog(meta, limits, maxLog, n.process.metrics.corruption.AddLog); err != nil {
+	if s.raftlog, err = s.openLog(limits, maxLog, n.process.metrics.corruption.AddLog); err != nil {
 		return nil, err
 	}
 	n.OnClose(func() error {
@@ -67,7 +65,6 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		if !n.openedAt.IsZero() && s.raftlog.Err() == nil {
 			s.memory.Save(nil)
 		}
-		s.chooseLogVersion(meta)
 		s.checkLogNames()
 		if err := s.raftlog.Close(); err != nil {
 			n.log.Error("raftlog closed", "err", err)
@@ -78,7 +75,14 @@ func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, e
 		return nil, err
 	}
 
-	n.GoEarly(func(ctx context.Context) { s.followClusterVersion(ctx, meta) })
+	// A node that its peers refuse does not rewrite the log of an earlier release.
+	n.GoEarly(func(ctx context.Context) {
+		select {
+		case <-meta.current:
+			s.raftlog.UseParity()
+		case <-ctx.Done():
+		}
+	})
 
 	_ = s.disk.Look() // its job repeats this, and reports an error
 	n.Go(n.runJob(s.disk.Job()))
@@ -93,27 +97,6 @@ func (s *storage) checkLogNames() {
 	}
 	if err := s.raftlog.CheckNames(); err != nil {
 		s.log.Error("cannot check whether the files of the raftlog still exist", "err", err)
-	}
-}
-
-// followClusterVersion keeps the raftlog in the format of the cluster version, until ctx ends.
-func (s *storage) followClusterVersion(ctx context.Context, meta *metadataState) {
-	select {
-	case <-meta.current:
-	case <-ctx.Done():
-		return
-	}
-	for range task.Changes(ctx, meta.cache.Changed) {
-		s.chooseLogVersion(meta)
-	}
-}
-
-// chooseLogVersion does nothing while the Image may be an old one. raftlog.write_once_bytes = 0 promises version 1.
-func (s *storage) chooseLogVersion(meta *metadataState) {
-	select {
-	case <-meta.current:
-		s.raftlog.UseParity(meta.Supports(feature.RaftlogParity) && s.cfg.Raftlog.WriteOnceBytes > 0)
-	default:
 	}
 }
 
@@ -190,9 +173,7 @@ func (s *storage) maxLogBytes() int64 {
 
 // openLog opens the raftlog. A data directory without its log, or a log of another data directory, is lost (correctness
 // rule 9). So is one whose log cannot bound the terms that it has lost, if other nodes can rebuild it.
-func (s *storage) openLog(
-	meta *metadataState, limits *hostLimits, maxBytes int64, onCorruption func(error),
-) (*raftlog.Log, error) {
+func (s *storage) openLog(limits *hostLimits, maxBytes int64, onCorruption func(error)) (*raftlog.Log, error) {
 	if why := s.dataDir.Mismatch(); why != "" {
 		s.log.Error("the node has a new identity, and waits for its cluster", "err", why)
 	}
@@ -201,9 +182,8 @@ func (s *storage) openLog(
 		FS: limits.waitingFS, StopWaiting: limits.waits.Done(), Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
 		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(), HasPeers: s.cfg.HasPeers(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
-		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
+		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes),
 		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache, OnCorruption: onCorruption,
-		Upgraded: func() bool { return meta.Supports(feature.RaftlogV3) },
 	}
 
 	l, err := raftlog.Open(opts)
@@ -231,9 +211,6 @@ func (s *storage) openLog(
 		s.log.Error("raftlog has lost writes: the node is unsure, and its votes count only with those of all other voters",
 			"err", rec.Loss)
 		onCorruption(rec.Loss)
-	}
-	if rec.Converted {
-		s.log.Info("converted the raftlog to version 1, because raftlog.write_once_bytes is 0")
 	}
 	return l, nil
 }

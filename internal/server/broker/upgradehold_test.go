@@ -9,14 +9,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/testkit"
-	"chronik/internal/base/vfs"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
@@ -35,15 +32,18 @@ func TestUpgradeHold(t *testing.T) {
 		for id := 2; id <= 3; id++ {
 			testkit.Must(c.parts(id).meta.WaitFor(t.Context(), c.parts(1).meta.Image().Index))
 		}
-		c.awaitAnswer("/v1/cluster/upgrade", "can_go_back_to:0.6.1")
+		c.awaitAnswer("/v1/cluster/upgrade", "can_go_back_to:0.10")
 		c.awaitAnswer("/v1/health", "upgrade_held")
 		c.checkHoldIsNoQuota()
-		settings := map[string]*string{"share.deliver.at.enable": new("true")}
-		tried := testkit.Must(kadm.NewClient(c.Client()).ValidateCreateTopics(t.Context(), 1, 1, settings, "t"))
-		testkit.Golden(t, "dry run", tried["t"].ErrMessage)
-		if tried["t"].Err == nil {
-			t.Errorf("a dry run ignores the hold: %v", tried.Error())
+		change := []kadm.AlterConfig{{Name: "client.scheduling.enable", Value: new("false")}}
+		tried := testkit.Must(kadm.NewClient(c.Client()).ValidateAlterBrokerConfigs(t.Context(), change))[0]
+		testkit.Golden(t, "dry run", tried.ErrMessage)
+		if tried.Err == nil {
+			t.Error("a dry run ignores the hold")
 		}
+		var status api.Upgrade
+		testkit.NoErr(t, c.Post(1, "/v1/cluster/upgrade/hold?release=0.10", &status))
+		testkit.Golden(t, "a hold of an earlier release", status.Text)
 		if c.parts(1).jobResources[jobs.Majority].Lacking() {
 			t.Error("the hold hides failing jobs")
 		}
@@ -67,9 +67,8 @@ func TestUpgradeHold(t *testing.T) {
 		refused("upgrade/finalize")
 		c.Start(3)
 		c.serving(3)
-		post("upgrade/hold", "can_go_back_to:0.6.1 changed:false")
+		post("upgrade/hold", "can_go_back_to:0.10 changed:false")
 		post("upgrade/finalize?dry_run=true", "changed:true")
-		refused("nodes/2/maintenance")
 
 		post("upgrade/finalize", "cluster_version:18")
 		for id := 1; id <= 3; id++ {
@@ -81,14 +80,10 @@ func TestUpgradeHold(t *testing.T) {
 		if quotas := c.parts(1).meta.Image().Security().Quotas; len(quotas) > 0 {
 			t.Errorf("a hold at a stored version is a quota: %v", quotas)
 		}
-		post("nodes/2/maintenance", "in_maintenance:true")
 
-		refused("upgrade/hold?release=0.5")
-		for _, release := range []string{"0.7", "0.6.1"} {
-			var late api.Upgrade
-			testkit.NoErr(t, c.Post(1, "/v1/cluster/upgrade/hold?release="+release, &late))
-			testkit.Golden(t, "a late hold at "+release, late.Text)
-		}
+		refused("upgrade/hold?release=0.9")
+		testkit.NoErr(t, c.Post(1, "/v1/cluster/upgrade/hold?release=0.10", &status))
+		testkit.Golden(t, "a late hold", status.Text)
 	})
 }
 
@@ -115,36 +110,6 @@ func TestTheVersionWaitsForEachNode(t *testing.T) {
 		wantAfterAMinute(feature.V07, "while a node is away")
 		c.Start(3)
 		wantAfterAMinute(feature.Latest, "with all nodes")
-	})
-}
-
-func TestHoldKeepsTheFormatOfTheRaftlog(t *testing.T) {
-	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
-		c.Configure(func(cfg *config.Config) { cfg.Raftlog.FileBytes, cfg.Raftlog.WriteOnceBytes = 1<<20, 8<<10 })
-		c.Start(1, 2, 3)
-		c.serving(1, 2, 3)
-		c.holdAt(feature.V061)
-		cl := c.Client(append(usualOptions(), kgo.DefaultProduceTopic("t"), kgo.ProducerBatchMaxBytes(16<<10))...)
-		refersToSharedBlocks := func() bool {
-			time.Sleep(time.Second)
-			var records []*kgo.Record
-			for seed := range uint64(60) {
-				records = append(records, kgo.KeySliceRecord([]byte("k"), testkit.Noise(seed, 12<<10)))
-			}
-			testkit.NoErr(t, cl.ProduceSync(t.Context(), records...).FirstErr())
-			return c.parts(1).rlog.Stats().PlacedBytes%vfs.BlockBytes != 0
-		}
-		for range 8 {
-			if refersToSharedBlocks() {
-				t.Fatal("the raftlog has version 3 during the hold")
-			}
-		}
-		testkit.NoErr(t, c.Post(1, "/v1/cluster/upgrade/finalize", new(any)))
-		for round := 0; !refersToSharedBlocks(); round++ {
-			if round == 50 {
-				t.Fatal("the raftlog keeps version 2 after the hold")
-			}
-		}
 	})
 }
 

@@ -10,11 +10,12 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/mod/semver"
+
 	"chronik/internal/base/api"
 	"chronik/internal/base/finding"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/replicastate"
-	"chronik/internal/base/semver"
 )
 
 // States of a replica in the answers of the nodes, and stateUnreachable for those of nodes that do not answer.
@@ -377,7 +378,7 @@ func versionNote(nodes []api.NodeHealth, held bool) []api.Problem {
 	if len(versions) < 2 {
 		return nil
 	}
-	slices.SortStableFunc(versions, semver.Compare)
+	slices.SortStableFunc(versions, func(a, b string) int { return semver.Compare("v"+a, "v"+b) })
 	var text []string
 	for _, version := range versions {
 		text = append(text, fmt.Sprintf("%s on %s", version, names(by[version])))

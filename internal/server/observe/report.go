@@ -18,7 +18,7 @@ import (
 // methodReport asks a node for its encoded report.
 var methodReport = peers.Method[struct{}, []byte]{Name: "admin.report", Timeout: maxPatience}
 
-// methodRelayedReport asks a node for the encoded report of another one. Nodes up to release 0.7.0 do not know it.
+// methodRelayedReport asks a node for the encoded report of another one.
 var methodRelayedReport = peers.Method[ident.NodeID, []byte]{Name: "admin.relayed_report", Timeout: maxPatience}
 
 // report is the state of a node for a verdict. It takes a few bytes for each replica, also if all of them lag, receive
@@ -32,11 +32,10 @@ type report struct {
 	LastUpload int64 `json:"last_upload"`
 	// NextReplica is that of the node's Image.
 	NextReplica ident.ReplicaID `json:"next_replica,omitempty"`
-	// Missing has the incomplete replicas that lack the most. Nodes up to release 0.8.0 do not send it.
+	// Missing has the incomplete replicas that lack the most.
 	Missing []missingOfReplica `json:"missing,omitempty"`
-	// Sending is absent up to release 0.9.
-	Sending sending `json:"sending,omitzero"`
-	// Codes has those of each reason by the number of its condition. It is absent up to release 0.9.
+	Sending sending            `json:"sending,omitzero"`
+	// Codes has those of each reason by the number of its condition.
 	Codes map[int][]string `json:"codes,omitempty"`
 	// took is the time that this node needed for its own report.
 	took time.Duration

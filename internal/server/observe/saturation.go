@@ -31,7 +31,7 @@ const (
 	maxApplications = 5
 )
 
-// methodSaturation asks a node for its saturation, which may be nil. Nodes up to release 0.7.0 do not know it.
+// methodSaturation asks a node for its saturation, which may be nil.
 var methodSaturation = peers.Method[struct{}, *api.Saturation]{Name: "admin.saturation", Timeout: stateTimeout}
 
 // SaturatedNodes asks all nodes whether they are saturated. It leaves out those that do not say.

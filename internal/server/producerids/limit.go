@@ -8,7 +8,6 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/recent"
-	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/usage"
 	"chronik/internal/storage/partition"
@@ -122,12 +121,8 @@ func (l *Limit) Admit(client usage.Client, p partition.NewProducer) Decision {
 	if t == nil {
 		return Decision{} // it was just deleted
 	}
-	d := l.decide(client, t.Name, p, l.fullest(p.RaftGroup))
-	d.ShortLived = d.ShortLived && l.isUpgraded()
-	return d
+	return l.decide(client, t.Name, p, l.fullest(p.RaftGroup))
 }
-
-func (l *Limit) isUpgraded() bool { return l.opt.Self.Features.Supports(feature.ShortLivedProducers) }
 
 // decide is Admit for a partition whose fullest node has used this percentage of its limit.
 func (l *Limit) decide(client usage.Client, topic string, p partition.NewProducer, percent int64) Decision {

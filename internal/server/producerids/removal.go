@@ -98,14 +98,8 @@ func (l *Limit) removeFrom(ctx context.Context, t table, isLarge bool) (proposed
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
-	switch upgraded := l.isUpgraded(); {
-	case upgraded && isWorth:
+	if isWorth {
 		return true, producers.Forget(ctx, 0)
-	case upgraded:
-		return true, producers.Forget(ctx, silence/2)
-	case isWorth && percent >= refuseFloodsFrom:
-		// With any entry, replicas remove some expired producers. Older releases know this one.
-		return true, t.SetConfig(ctx, t.Config())
 	}
-	return false, nil
+	return true, producers.Forget(ctx, silence/2)
 }

@@ -24,7 +24,7 @@ type dialResult struct {
 	Error string         `json:"error,omitempty"`
 }
 
-// methodDialBack has time for two dials. Nodes up to release 0.9 do not know it.
+// methodDialBack has time for two dials.
 var methodDialBack = peers.Method[dialRequest, dialResult]{Name: "start.dial_back", Timeout: 5 * time.Second}
 
 func (r *Rehearser) dialBack(ctx context.Context, req dialRequest) (dialResult, error) {
@@ -76,8 +76,8 @@ func (r *Rehearser) tryLink(ctx context.Context, node ident.NodeID, own string, 
 	return err
 }
 
-// askToDial uses the open connection. The result of an older release is empty.
+// askToDial uses the open connection.
 func (r *Rehearser) askToDial(ctx context.Context, node ident.NodeID, own string) (_ dialResult, answers bool) {
 	back, err := methodDialBack.Ask(ctx, r.opt.Self, node, dialRequest{Node: r.opt.Node, Addr: own})
-	return back, err == nil || errors.Is(err, peers.ErrOldRelease)
+	return back, err == nil
 }

@@ -39,7 +39,7 @@ const (
 	patience = 12 * time.Second
 )
 
-// methodRehearse asks a node for the obstacles to its next start. Nodes up to release 0.9 do not know it.
+// methodRehearse asks a node for the obstacles to its next start.
 var methodRehearse = peers.Method[struct{}, []health.Obstacle]{Name: "start.rehearse", Timeout: patience}
 
 // Options are the parts of the node that a Rehearser needs.

@@ -12,15 +12,13 @@
 // higher id withdraws. A node that cannot stop anyway has no claim, and so does not delay the restart of a faulty one.
 //
 // A node that has just started counts as gone, too, because DNS caches may lead clients to its former address. So the
-// hooks pace a rolling restart, which only some versions of Kubernetes do. That node answers with a claim, which the
-// hooks of release 0.9 also obey.
+// hooks pace a rolling restart, which only some versions of Kubernetes do. That node answers with a claim.
 //
-// The nodes use their existing connections, and store nothing. Those of release 0.8 make no claims.
+// The nodes use their existing connections, and store nothing.
 package stopguard
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -180,16 +178,12 @@ func (g *Guard) decide(ctx context.Context, allowFragile bool) (api.StopCheck, e
 
 	// From now on, each other node sees this claim. Earlier claims are in the new replies.
 	check, err = g.checkWith(ctx, allowFragile, g.exchange(ctx), func(r peers.Reply[intent]) bool {
-		return r.Answer.Claim || isSilent(r)
+		return r.Answer.Claim || r.Err != nil
 	})
 	if err == nil && check.Safe {
 		g.consent(ctx, "the other nodes can spare it", false)
 	}
 	return check, err
-}
-
-func isSilent(r peers.Reply[intent]) bool {
-	return r.Err != nil && !errors.Is(r.Err, peers.ErrOldRelease)
 }
 
 // checkWith makes the may-stop check for this node and for the others that count as gone.
@@ -203,7 +197,7 @@ func (g *Guard) checkWith(
 		}
 		nodes = append(nodes, int32(r.Node))
 		switch {
-		case isSilent(r):
+		case r.Err != nil:
 			causes += fmt.Sprintf("; node %d does not answer", r.Node)
 		case r.Answer.Stopping:
 			causes += fmt.Sprintf("; node %d is being stopped, too", r.Node)
@@ -232,7 +226,7 @@ func (g *Guard) allStop(replies []peers.Reply[intent]) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, r := range replies {
-		justLeft := isSilent(r) && time.Since(g.consents[r.Node]) < together
+		justLeft := r.Err != nil && time.Since(g.consents[r.Node]) < together
 		if !r.Answer.Stopping && !justLeft {
 			return false
 		}

@@ -164,10 +164,6 @@ func TestWhoMayStop(t *testing.T) {
 			c.unanswered[3] = errSilent
 			c.waits(1)
 		},
-		"an older release makes no claims": func(c *cluster) {
-			c.unanswered[3] = transport.ErrUnknownMethod
-			c.consents(1)
-		},
 		"a failed check is no consent and no claim": func(c *cluster) {
 			c.checkErr = errors.New("no metadata")
 			c.waits(1)

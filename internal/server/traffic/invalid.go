@@ -3,7 +3,6 @@ package traffic
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -36,8 +35,7 @@ func ServeInvalidWriters(m peers.Methods, v *validation.Validator) {
 func InvalidWriters(ctx context.Context, self peers.Self, r adminapi.ListClients) (list adminapi.ClientList) {
 	var rows []adminapi.InvalidWriter
 	for _, reply := range methodSenders.AskAll(ctx, self, r.Topic) {
-		// An older node names its senders only in 'chronik health'.
-		if reply.Err != nil && !errors.Is(reply.Err, peers.ErrOldRelease) {
+		if reply.Err != nil {
 			list.Missing = append(list.Missing, adminapi.MissingNode{Node: int32(reply.Node), Error: reply.Err.Error()})
 		}
 		rows = append(rows, reply.Answer...)

@@ -57,7 +57,7 @@ func (s *Space) remoteSegments(
 }
 
 // freeOffloadedBy removes the files of the segments that are remote on a peer (rule S29). A node with a tight disk
-// takes no entries from leaders, so it may never get those that made them remote. Old releases do not know the method.
+// takes no entries from leaders, so it may never get those that made them remote.
 func (s *Space) freeOffloadedBy(ctx context.Context, peer ident.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, freeEvery)
 	defer cancel()

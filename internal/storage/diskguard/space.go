@@ -82,7 +82,7 @@ func (s *Space) freeAhead(ctx context.Context) {
 	}
 }
 
-// freeRemovedBy removes the records that a peer has removed. Old releases do not know the method.
+// freeRemovedBy removes the records that a peer has removed.
 func (s *Space) freeRemovedBy(ctx context.Context, peer ident.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, freeEvery)
 	defer cancel()

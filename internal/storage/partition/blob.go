@@ -15,7 +15,7 @@ import (
 )
 
 // The first byte of a captured state is its version. docs/internals/formats/partition.md has the offset tables. A state
-// has the lowest version that can hold it, because older releases open that, too.
+// has the lowest version that can hold it, because release 0.10 takes any other one for corruption.
 const (
 	blobPlain         = 1
 	blobTransactional = 2

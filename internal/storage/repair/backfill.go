@@ -349,7 +349,6 @@ func (s *Service) fetchMissing(ctx context.Context, r *raftgroup.Replica, sm *pa
 		}
 	}
 	if len(lacking) > 0 {
-		s.doubtOldReleases(ctx, from)
 		start, _ := sm.Offsets()
 		return from.explain(s.opt.Metadata.Image().Partition(r.Group()), offsetsOf(lacking, start))
 	}

@@ -169,18 +169,6 @@ func (s *Service) nodesWithCopies(r *raftgroup.Replica) (nodes []ident.NodeID) {
 	return nodes
 }
 
-// doubtOldReleases does not believe a node of release 0.8 that it lacks records, because it looks at no Raft log.
-func (s *Service) doubtOldReleases(ctx context.Context, all streamSources) {
-	for _, src := range all {
-		if src.mayHave || src.opt.Backup != nil {
-			continue
-		}
-		if _, err := methodState.Ask(ctx, s.opt.Self, src.opt.Node, src.opt.Group); err != nil {
-			src.err, src.mayHave = err, true
-		}
-	}
-}
-
 func (s *Service) backupsOf(ctx context.Context, g ident.RaftGroupID) ([]ReadFunc, error) {
 	if time.Now().UnixNano() < s.storeRestsUntil.Load() {
 		return nil, errStoreRests

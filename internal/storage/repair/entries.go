@@ -132,7 +132,7 @@ func (s *Service) FetchEntry(
 		switch e, err := s.askForEntry(ctx, node, entryRequest{Group: r.Group(), Index: index, Term: term}); {
 		case err == nil:
 			return e, nil
-		case errors.Is(err, raftlog.ErrCompacted) || errors.Is(err, peers.ErrOldRelease):
+		case errors.Is(err, raftlog.ErrCompacted):
 			needsSnapshot = fmt.Errorf("node %d can send entry %d only in a snapshot: %w", node, index, err)
 		case !errors.Is(err, raftlog.ErrUnavailable):
 			silent = append(silent, fmt.Sprintf("node %d", node))

@@ -51,7 +51,7 @@ func (s *Service) SegmentIndex(ctx context.Context, g ident.RaftGroupID, i segme
 		}
 	}
 
-	// Halted replicas, restored disks, backups and nodes of release 0.8 give only bytes. So the whole segment is read.
+	// Halted replicas, restored disks and backups give only bytes. So the whole segment is read.
 	select {
 	case s.slots <- struct{}{}:
 		defer func() { <-s.slots }()

@@ -48,14 +48,8 @@ func (s *Service) otherReplicas(ctx context.Context, g ident.RaftGroupID) (all [
 	nodes := slices.DeleteFunc(s.otherNodes(), func(n ident.NodeID) bool { return p.OnNode(n) == nil })
 
 	for _, reply := range methodState.AskEach(ctx, s.opt.Self, nodes, g) {
-		switch {
-		case reply.Err == nil:
+		if reply.Err == nil {
 			all = append(all, reply.Answer)
-		case errors.Is(reply.Err, peers.ErrOldRelease):
-			// A leader that waits for a file hands over, so one that stays applies all that it commits.
-			if r := s.opt.Host.Replica(g); r != nil && r.Status().LeaderNode == reply.Node {
-				all = append(all, replicaState{Applied: r.Status().CommitIndex, Complete: isComplete(p, reply.Node)})
-			}
 		}
 	}
 	return all

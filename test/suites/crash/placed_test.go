@@ -54,7 +54,7 @@ func placedStory(t *testing.T, tune func(*disk)) *walk {
 		{"a roll after a checkpoint", f.roll},
 		{"references to shared blocks", f.sharedBlocks},
 		{"a power loss", func() { f.powerLoss(); f.writer.write(1); f.awaitPlaces(); f.place(2) }},
-		{"a conversion", f.convert},
+		{"a start without places", f.stopPlacing},
 	} {
 		select {
 		case <-f.w.found:
@@ -179,16 +179,13 @@ func (f *placing) drop() {
 	})
 }
 
-// convert starts the node without places, so that it writes all entries whole.
-func (f *placing) convert() {
+// stopPlacing starts the node without places, so that it writes all new entries whole.
+func (f *placing) stopPlacing() {
 	c := f.c
 	c.t.Helper()
 	c.stop(0)
 	c.config(0).Raftlog.WriteOnceBytes = 0
 	c.startAll()
-	if !strings.Contains(c.env.Logs(), "converted the raftlog") {
-		c.t.Error("the raftlog was not converted")
-	}
 }
 
 // TestLongEveryStepOfPlacedBatches cuts the power at every change of a node's disk while it places the blocks of large

@@ -62,7 +62,7 @@ So tools such as Terraform find no difference.
 - A negative ´retention.bytes´ comes back as -1.
 - ´max.message.bytes´ and ´min.insync.replicas´ come back as they were set, also if a lower value holds. A topic that
   inherits them shows the value that holds.
-- Until an upgrade to 0.8 is finalized, [some values are not stored](older-releases.md#features-that-wait-for-the-hold).
+- Until an upgrade to 0.8 is finalized, [some values are not stored](older-releases.md#an-older-cluster-version).
 
 ## Defaults for all topics
 

@@ -15,7 +15,6 @@ import (
 
 // borders are the files that may search the text of an error, with the source that gives them nothing else.
 var borders = map[string]string{
-	"base/replicastate/causes.go":     "released nodes",
 	"cli/apply/yaml.go":               "the YAML library",
 	"client/kafkaerr/kafkaerr.go":     "franz-go",
 	"objstore/stores/explain.go":      "minio-go",

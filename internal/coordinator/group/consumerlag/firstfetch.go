@@ -2,7 +2,6 @@ package consumerlag
 
 import (
 	"context"
-	"errors"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
@@ -151,7 +150,6 @@ func (l *Lag) askFetchers(ctx context.Context, searches []*search) (changed bool
 }
 
 // bestOf returns the best answer about partition j of question i. isComplete: the leader has said all that it can.
-// With a leader of release 0.8 all records count, as they do on a coordinator of that release.
 func bestOf(
 	replies []peers.Reply[fetchers.Answer], i, j int, leader ident.NodeID,
 ) (best fetchers.Found, isComplete bool) {
@@ -161,7 +159,7 @@ func bestOf(
 			best = best.Or(r.Answer.Found[i][j])
 		}
 		if r.Node == leader {
-			isComplete = (answered && !r.Answer.Incomplete) || errors.Is(r.Err, peers.ErrOldRelease)
+			isComplete = answered && !r.Answer.Incomplete
 		}
 	}
 	return best, isComplete

@@ -43,9 +43,8 @@ func TestOnlyTheLeaderTellsThatNobodyFetches(t *testing.T) {
 		{Node: 1, Answer: fetchers.Answer{Found: none}},
 		{Node: 2, Answer: fetchers.Answer{Found: none, Incomplete: true}},
 		{Node: 3, Err: peers.ErrNotConnected},
-		{Node: 4, Err: peers.ErrOldRelease},
 	}
-	for i, want := range []int64{api.NoFetch, api.UnknownFetch, api.UnknownFetch, api.NoFetch} {
+	for i, want := range []int64{api.NoFetch, api.UnknownFetch, api.UnknownFetch} {
 		f := firstFetch{Found: fetchers.Found{Offset: api.UnknownFetch}}
 		for range maxMisses {
 			f.take(bestOf(replies, 0, 0, replies[i].Node))

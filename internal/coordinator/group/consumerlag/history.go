@@ -18,7 +18,7 @@ var methodHistory = peers.Method[historyRequest, map[string][]int64]{Name: "grou
 type historyRequest struct {
 	// Group is nil for all groups.
 	Group *string `json:"group,omitempty"`
-	// Due leaves out the records that are not due. Nodes before release 0.8 ignore it.
+	// Due leaves out the records that are not due.
 	Due bool `json:"due,omitempty"`
 }
 

@@ -3,7 +3,6 @@ package shareview
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -113,7 +112,8 @@ func (v *Viewer) Delayed(ctx context.Context, q api.DelayedQuery) (page api.Dela
 	}
 	for _, reply := range methodDelayed.AskLeaders(ctx, v.opt.Self, asked, question) {
 		if reply.Err != nil {
-			page.Warnings = append(page.Warnings, missingText(reply.Node, reply.Err))
+			page.Warnings = append(page.Warnings, fmt.Sprintf("Node %d does not respond, so the records of the "+
+				"partitions that it leads are missing: %v.", reply.Node, reply.Err))
 			continue
 		}
 		jobs, moved = append(jobs, reply.Answer.Jobs...), moved || len(reply.Answer.NotLed) > 0
@@ -133,15 +133,6 @@ func (v *Viewer) Delayed(ctx context.Context, q api.DelayedQuery) (page api.Dela
 		}
 	}
 	return page, nil
-}
-
-func missingText(leader ident.NodeID, err error) string {
-	if errors.Is(err, peers.ErrOldRelease) {
-		return fmt.Sprintf("Node %d runs a release before 0.8, which cannot list delayed records. Those of the "+
-			"partitions that it leads are missing until you upgrade it.", leader)
-	}
-	return fmt.Sprintf("Node %d does not respond, so the records of the partitions that it leads are missing: %v.",
-		leader, err)
 }
 
 var reasons = map[sharestate.Wait]string{

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/peers"
 )
 
 func TestPositionIsReadStrictly(t *testing.T) {
@@ -19,10 +17,6 @@ func TestPositionIsReadStrictly(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-}
-
-func TestOlderLeaderIsNamed(t *testing.T) {
-	testkit.Golden(t, "text", missingText(2, peers.ErrOldRelease))
 }
 
 func TestLimitOfAPeerIsChecked(t *testing.T) {

@@ -66,7 +66,7 @@ type question struct {
 
 type answer struct {
 	api.PartitionQueue
-	// Backlog is only in the answer to a question without locks. Older nodes send none.
+	// Backlog is only in the answer to a question without locks.
 	Backlog sharestate.Backlog `json:"backlog,omitzero"`
 }
 

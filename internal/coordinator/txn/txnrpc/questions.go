@@ -31,9 +31,8 @@ var errNoAnswer = errors.New("no response from the node")
 // errQuestion is wrapped by the errors of malformed questions and answers.
 var errQuestion = errors.New("malformed message about transactions")
 
-// questions sends questions to other nodes and returns their answers. Both are control frames, because release 0.5
-// knows them only as such. A transport.Method can replace them when no cluster is upgraded from it any more. Either may
-// be lost, so each caller must be able to repeat the question.
+// questions sends questions to other nodes and returns their answers. Both are control frames, because release 0.10
+// sends and answers only these. Either may be lost, so each caller must be able to repeat the question.
 //
 //	question   frameQuestion, id (8 bytes), kind (1 byte), body
 //	answer     frameAnswer, the question's id (8 bytes), body

@@ -14,11 +14,10 @@ import (
 //
 // Every heartbeat interval each node sends each connected peer a node heartbeat: its own epoch, and the epoch that it
 // last heard from the peer, 0 if it heard none within silence. A peer is in contact while it is connected, was heard
-// within silence, and its node heartbeats show that it hears this node. Releases before 0.4 ignore node heartbeats and
-// send none, so groups become idle only after the last node is upgraded.
+// within silence, and its node heartbeats show that it hears this node.
 //
 // When leaderships have ended on a node, its next heartbeat lists them, has a higher epoch, and names the epoch before.
-// A peer that knows that one has missed nothing. Releases before 0.7 send no lists, and ignore them.
+// A peer that knows that one has missed nothing.
 //
 // Two events go to every replica: contact that ends, and an epoch that changes without a list. Both are recorded here
 // before they are posted. So a replica that reads here that there is contact and becomes idle gets the event

@@ -164,18 +164,13 @@ func (l *Link) serveHere(ctx context.Context, req *registry.Request) registry.An
 // methodRequest gives a request to the leader of the topic.
 var methodRequest = peers.Method[*registry.Request, registry.Answer]{Name: "schema.request", Timeout: answerWithin}
 
-// methodUnknownGroups is methodRequest for the clients of acl.Rules.AssumesDenied. Older nodes do not know it.
+// methodUnknownGroups is methodRequest as nodes of 0.10 send it for the clients of acl.Rules.AssumesDenied.
 var methodUnknownGroups = peers.Method[*registry.Request, registry.Answer]{
 	Name: "schema.unknown_groups", Timeout: answerWithin,
 }
 
 func (l *Link) forward(ctx context.Context, g ident.RaftGroupID, req *registry.Request) registry.Answer {
-	method := methodRequest
-	if l.opt.Metadata.Image().Security().Rules.AssumesDenied(req.Groups) {
-		method = methodUnknownGroups
-	}
-
-	r := method.AskLeader(ctx, l.opt.Self, g, req)
+	r := methodRequest.AskLeader(ctx, l.opt.Self, g, req)
 	switch {
 	case r.Err == nil:
 		return r.Answer

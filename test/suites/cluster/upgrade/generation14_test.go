@@ -194,7 +194,7 @@ func (p *process) checkGeneration14(t *testing.T) {
 	t.Helper()
 	o := p.operator(t)
 	p.checkRecords(t, "flooded", floodProducers, value)
-	o.awaitUpgrade(func(u api.Upgrade) bool { return u.CanGoBackTo == "0.7" })
+	o.awaitUpgrade(func(u api.Upgrade) bool { return u.CanGoBackTo == "0.10" && u.ClusterVersion == 14 })
 	exported := o.do("export")
 	for _, setting := range generation14Topics {
 		if name, _, _ := strings.Cut(setting, "="); !strings.Contains(exported, name) {

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
@@ -23,6 +22,8 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/test/lib/harness"
 )
+
+const turnSchedulingOff = "apply --yes -f testdata/scheduling-off.yaml"
 
 // newFeatures has the commands that need a cluster version. DIR stands for the data directory of a node.
 var newFeatures = map[feature.Version][]string{
@@ -61,20 +62,11 @@ func (r release) heldAt() string { return strings.TrimSuffix(r.version, ".0") }
 // isPromised reports whether the nodes can be downgraded to the release.
 func (r release) isPromised(u api.Upgrade) bool { return u.CanGoBackTo == r.heldAt() }
 
-// TestHeldUpgrade takes a cluster from a release to this build and back, under load, and without any preparation but
-// the hold. Each of the two uses the features of the release, and reads what the other one has written.
+// TestHeldUpgrade takes a cluster from the last release to this build and back, under load, and without any
+// preparation but the hold. Each of the two uses the features of the release, and reads what the other one has written.
 func TestHeldUpgrade(t *testing.T) {
-	for _, r := range releases {
-		if r.isPeer() {
-			t.Run(r.version, func(t *testing.T) {
-				t.Parallel()
-				heldUpgrade(t, r)
-			})
-		}
-	}
-}
-
-func heldUpgrade(t *testing.T, from release) {
+	t.Parallel()
+	from := lastRelease()
 	older, newer := harness.BinaryOf(t, from.commit), harness.Binary(t)
 	c, backups := startRelease(t, older)
 	known, unknown := from.features(c.Node(1).Dir)
@@ -91,12 +83,6 @@ func heldUpgrade(t *testing.T, from release) {
 		}
 	}
 	before.useFeatures("first", source)
-	lacksFormats := from.clusterVersion < feature.V08
-	if lacksFormats {
-		after.until("group redrive --all jobs-first", func(_ string, err error) bool {
-			return err != nil && strings.Contains(err.Error(), "runs a release before 0.8")
-		})
-	}
 
 	awaitJSON(after, "cluster upgrade hold", from.isPromised)
 	if out := after.do("export --only quotas"); strings.Contains(out, "upgrade") {
@@ -110,15 +96,10 @@ func heldUpgrade(t *testing.T, from release) {
 	after.awaitHealthy()
 	c.CreateTopic("many", 240)
 	after.fillLarge()
-	if traces := after.wipe(3); lacksFormats && len(traces) > 0 {
-		t.Errorf("the wiped node has used new formats during the hold: %q", traces)
-	}
+	after.wipe(3)
 	// Reports share an entry only if many wait at once. On a slow machine, they may all travel alone.
 	if !mentions(t, c, "update_replicas") && !mentions(t, c, "report_membership") {
 		t.Error("the cluster is healthy, but no replica of the wiped node was reported")
-	}
-	if lacksFormats && mentions(t, c, "set_cluster_version") {
-		t.Error("the cluster version was set during the hold")
 	}
 	for _, line := range known {
 		after.await("", line)
@@ -154,11 +135,6 @@ func heldUpgrade(t *testing.T, from release) {
 	swap(newer, 1, 2, 3)
 	after.finalize(unknown)
 	after.checkFeatures("first", "second", "third")
-	if lacksFormats {
-		before.until("group redrive --all jobs-held", func(_ string, err error) bool {
-			return err != nil && strings.Contains(err.Error(), kerr.UnsupportedVersion.Message)
-		})
-	}
 	consumers.upgraded()
 	w.finish()
 	checkLogs(t, c)

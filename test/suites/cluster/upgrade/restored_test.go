@@ -15,15 +15,9 @@ import (
 // restore. This build does, until the operator resumes it.
 func TestReleaseOfARestoredDataDir(t *testing.T) {
 	t.Parallel()
-	releaseRestored(t)
-}
-
-// releaseRestored returns the data directory, which is ready for a downgrade.
-func releaseRestored(t *testing.T) (dir string) {
 	s := keptSite(t, filepath.Join("testdata", "stores", "0.6.0.tar.gz"))
-	dir = restore(t, harness.Binary(t), s.url())
+	dir := restore(t, harness.Binary(t), s.url())
 	p := start(t, dir, roomyLog...)
-	defer p.Kill()
 	o := p.operator(t)
 	awaitJSON(o, "health", func(h api.Health) bool { return h.Healthy })
 	o.awaitPaused(savedTopic)
@@ -31,10 +25,6 @@ func releaseRestored(t *testing.T) (dir string) {
 	o.do("cluster resume-retention")
 	o.awaitPaused()
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)
-	o.do("cluster upgrade hold --release 0.6.1")
-	o.awaitUpgrade(func(u api.Upgrade) bool { return u.ClusterVersion == 13 })
-	o.do("snapshot create")
-	return dir
 }
 
 // awaitPaused waits until retention is paused for exactly these topics, and its end would remove no record.

@@ -26,19 +26,10 @@ import (
 // TestRollingUpgrade restarts three nodes of the last release, one after another, as this build, back, and again as
 // this build, under load. No record is lost, duplicated or reordered, and no committed offset of a consumer group goes
 // back.
-func TestRollingUpgrade(t *testing.T) { rollingUpgrade(t, lastRelease()) }
-
-// TestRollingUpgradeOfOlderReleases does the same with the other releases that can be peers of this build.
-func TestRollingUpgradeOfOlderReleases(t *testing.T) {
-	for _, r := range releases[:len(releases)-1] {
-		if r.isPeer() {
-			t.Run(r.version, func(t *testing.T) { rollingUpgrade(t, r) })
-		}
-	}
-}
-
-// rollingUpgrade uses many features while the nodes run different programs, and goes back in spite of them.
-func rollingUpgrade(t *testing.T, from release) {
+//
+// It uses many features while the nodes run different programs, and goes back in spite of them.
+func TestRollingUpgrade(t *testing.T) {
+	from := lastRelease()
 	older, newer := harness.BinaryOf(t, from.commit), harness.Binary(t)
 	c, backups := startRelease(t, older)
 	w := startWork(t, c)
@@ -195,15 +186,12 @@ func caughtUp(c *harness.Cluster) error {
 	return nil
 }
 
-// A release is a version whose data and programs keep working.
+// A release is a version whose data keeps opening. Only the last one is a peer of this build.
 type release struct {
 	version, commit string
-	// clusterVersion is the highest one that it supports. It is 0 if no cluster can be held at it.
+	// clusterVersion is the highest one that it supports. It is 0 for a release without holds.
 	clusterVersion feature.Version
 }
-
-// isPeer reports whether the release runs in one cluster with this build.
-func (r release) isPeer() bool { return r.clusterVersion >= feature.OldestPeer }
 
 // releases has the oldest one first. One without a new format has the cluster version of the one before it.
 var releases = []release{

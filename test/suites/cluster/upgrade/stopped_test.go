@@ -148,9 +148,6 @@ func writeCluster(t *testing.T, r release, name string) {
 	var offsets kadm.Offsets
 	offsets.AddOffset(savedTopic, 0, 42, -1)
 	eventually(t, "the offset is committed", func() error { return adm.CommitAllOffsets(t.Context(), group, offsets) })
-	if r.clusterVersion == feature.V061 {
-		c.operator().await("", "cluster upgrade hold")
-	}
 
 	testkit.NoErr(t, c.nodes[3].Stop())
 	p.save(t, savedTopic, clusterRecords/2, clusterRecords)
@@ -172,23 +169,22 @@ func upgradeStopped(t *testing.T, from release, name string) {
 	p.checkRecords(t, savedTopic, clusterRecords, savedValue)
 	p.save(t, savedTopic, clusterRecords, clusterRecords+1)
 	checkOffset(t, p.client(t))
-	if u := o.awaitUpgrade(nil); max(feature.Version(u.ClusterVersion), feature.V07) !=
-		max(from.clusterVersion, feature.V07) {
+	if u := o.awaitUpgrade(nil); feature.Version(u.ClusterVersion) != max(from.clusterVersion, feature.V07) {
 		t.Errorf("without node 3, the cluster version is %d", u.ClusterVersion)
 	}
-	const needs07 = "group alter paused --config share.delivery.delay.ms=1000"
-	if from.clusterVersion < feature.V07 {
-		o.refused(notFinalized, needs07)
+	const needs08 = "group alter warming --config streams.num.warmup.replicas=1"
+	if from.clusterVersion < feature.V08 {
+		o.refused(notFinalized, needs08)
 	}
 
 	c.start(o.exe, 3)
 	c.awaitWhole(clusterRecords + 1)
 	if from.clusterVersion == feature.V061 {
-		o.awaitUpgrade(func(u api.Upgrade) bool { return u.CanGoBackTo == "0.6.1" && u.ClusterVersion == 13 })
+		o.awaitUpgrade(func(u api.Upgrade) bool { return u.CanGoBackTo == "0.10" && u.ClusterVersion == 14 })
 		o.await("", "cluster upgrade finalize")
 	}
 	o.awaitUpgrade(isLatest)
-	o.await("", needs07)
+	o.await("", needs08)
 }
 
 func checkOffset(t *testing.T, cl *kgo.Client) {

@@ -16,11 +16,12 @@ import (
 	"chronik/test/lib/harness"
 )
 
-// TestUnknownGroupsBesideRelease08 asks an upgraded node for data whose leaders take a missing claim for no groups
-// (rule A33).
-func TestUnknownGroupsBesideRelease08(t *testing.T) {
-	p := oidctest.Start(t)
-	c := harness.Start(t, harness.Options{Exe: programOf(t, "0.8.0"), Secure: true, Set: []string{
+// TestUnknownGroupsBesideTheLastRelease asks an upgraded node for data of older leaders, with a token that lacks the
+// claim of the groups (rule A33).
+func TestUnknownGroupsBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	p, older := oidctest.Start(t), programOf(t, lastRelease().version)
+	c := harness.Start(t, harness.Options{Exe: older, Secure: true, Set: []string{
 		"oauth.issuer=" + p.URL, "oauth.ca=" + p.CAFile, "oauth.keys=" + p.KeysURL(),
 		"oauth.audience=" + oidctest.ClientID, "oauth.groups=groups",
 	}})
@@ -45,7 +46,7 @@ func TestUnknownGroupsBesideRelease08(t *testing.T) {
 	c.Must("acl", "create", "--principal", "Group:guests", "--consume", "cards", "--produce", "cards", "--deny")
 	const schema = `{"schema":"\"string\""}`
 	send("POST", c.Node(2).Admin+records, anna, `{"value":"4711"}`)
-	send("POST", c.Node(2).Registry+versions, anna, schema)
+	send("POST", c.Node(2).Registry+"/subjects/cards-key/versions", anna, schema)
 	send("POST", c.Node(2).Admin+"/v1/login", carl, "")
 
 	c.Must("cluster", "maintenance", "1") // it leads nothing
@@ -53,7 +54,10 @@ func TestUnknownGroupsBesideRelease08(t *testing.T) {
 	c.Restart(1)
 	c.Eventually(time.Minute, "node 1 is ready", func() error { return c.Ready(1) })
 
-	for who, token := range map[string]string{"anna": anna, "carl": carl, "carl's session": ""} {
+	// Anna comes last, because the schema that she has registered needs no permission to write.
+	tokens := map[string]string{"anna": anna, "carl": carl}
+	for _, who := range []string{"carl", "carl's session", "anna"} {
+		token := tokens[who]
 		if got := send("GET", c.Node(1).Admin+records, token, ""); strings.Contains(got, `"value"`) != (who == "anna") {
 			t.Errorf("%s reads: %s", who, got)
 		}

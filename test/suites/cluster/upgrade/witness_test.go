@@ -12,12 +12,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/feature"
 	"chronik/test/lib/harness"
 )
 
 // TestWitnessesFollowTheUpgrade takes topics with two replicas from the last release without witnesses to this build,
-// and back after the witnesses have dropped files.
+// with all nodes stopped. After the witnesses have dropped files, the nodes go back to the last release.
 func TestWitnessesFollowTheUpgrade(t *testing.T) {
 	t.Parallel()
 	older, newer := programOf(t, "0.9.0"), harness.Binary(t)
@@ -36,12 +35,8 @@ func TestWitnessesFollowTheUpgrade(t *testing.T) {
 		}
 	}
 	swapAll := func(exe string) {
-		for id := 1; id <= 3; id++ {
-			c.Stop(id)
-			c.Swap(id, exe)
-			c.Restart(id)
-			before.awaitHealthy()
-		}
+		swapStopped(c, exe, 1, 2, 3)
+		after.awaitHealthy()
 	}
 	const settings = " --partitions 1 --replication-factor 2 --config segment.bytes=4096"
 	before.await("", "topic create old"+settings)
@@ -74,14 +69,13 @@ func TestWitnessesFollowTheUpgrade(t *testing.T) {
 		return nil
 	})
 
-	prepareDowngrade(after, release{version: "0.9.0", clusterVersion: feature.V09})
-	after.awaitVoters(2, "old", "held", "new")
-	swapAll(older)
+	prepareDowngrade(after, lastRelease())
+	swapAll(programOf(t, lastRelease().version))
 	write("old", "held", "new")
 	for topic, end := range written {
 		testkit.NoErr(t, c.CheckRecords(topic, 0, end, large))
 	}
-	checkLogs(t, c)
+	checkNoQuarantine(t, c)
 }
 
 // awaitVoters waits until the first partition of each topic has so many voters, and no move.

@@ -26,9 +26,6 @@ func (r *run) countPlaces(w *world) {
 	}
 	if log != r.counted {
 		r.counted, r.stats = log, raftlog.Stats{}
-		if log.Recovery().Converted {
-			w.count("raftlogs converted", 1)
-		}
 	}
 	now := log.Stats()
 	w.count(placedBytes, int64(now.PlacedBytes-r.stats.PlacedBytes))

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/replicastate"
 	"chronik/internal/base/testkit"
 )
 
@@ -180,9 +181,11 @@ func TestVerdict(t *testing.T) {
 		}, healthy: true},
 		{name: "a replica has missed passes of compaction", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "apply waits for a file that was replaced: no node has it"
+			row(s, 1).ReasonCodes = replicastate.CauseMissedCompaction.Codes()
 		}, kinds: []string{"receiving"}},
 		{name: "a node lacks descriptors", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "open 0.log: too many open files"
+			row(s, 1).ReasonCodes = replicastate.CauseOpenFiles.Codes()
 		}, kinds: []string{"damaged"}},
 		{name: "a quarantined replica", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "quarantined", "a checksum is wrong"
@@ -190,6 +193,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "a replica of a newer release", change: func(s state) {
 				row(s, 1).State, row(s, 1).Reason = "quarantined", "checkpoint: "+codec.CheckVersion(2, 1).Error()
+				row(s, 1).ReasonCodes = replicastate.CauseNewerRelease.Codes()
 			}, kinds: []string{"damaged"},
 		},
 		{name: "a replica lags", change: func(s state) {

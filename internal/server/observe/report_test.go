@@ -1,7 +1,6 @@
 package observe
 
 import (
-	"bytes"
 	"fmt"
 	"reflect"
 	"sync"
@@ -61,7 +60,7 @@ func TestReportFormat(t *testing.T) {
 	}
 }
 
-// The codes decide, also if the text suggests another cause. Only a report without codes is judged by its text.
+// The codes decide, also if the text suggests another cause.
 func TestReportHasTheCodesOfReasons(t *testing.T) {
 	sent := &report{figures: health.FiguresOf([]api.Replica{
 		{ReplicaID: 1, State: "running"},
@@ -69,15 +68,9 @@ func TestReportHasTheCodesOfReasons(t *testing.T) {
 		{ReplicaID: 3, State: "halted", Reason: "too many open files", ReasonCodes: []string{"no_space"}},
 		{ReplicaID: 4, State: "running", ApplyWaits: true},
 	})}
-	b := testkit.Must(sent.encode())
-	older := bytes.Replace(b, []byte(`"codes"`), []byte(`"other"`), 1) // an unknown field is ignored
-	for report, want := range map[string]replicastate.Causes{
-		string(b): replicastate.CauseNoSpace, string(older): replicastate.CauseOpenFiles,
-	} {
-		rows := testkit.Must(decodeReport([]byte(report))).figures.Rows
-		if rows[1].Causes != 0 || rows[2].Causes != want || rows[3].Causes != replicastate.CauseApplyWaits {
-			t.Errorf("causes %b, %b and %b", rows[1].Causes, rows[2].Causes, rows[3].Causes)
-		}
+	rows := testkit.Must(decodeReport(testkit.Must(sent.encode()))).figures.Rows
+	if rows[1].Causes != 0 || rows[2].Causes != replicastate.CauseNoSpace || rows[3].Causes != replicastate.CauseApplyWaits {
+		t.Errorf("causes %b, %b and %b", rows[1].Causes, rows[2].Causes, rows[3].Causes)
 	}
 }
 

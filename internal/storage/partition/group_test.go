@@ -96,7 +96,6 @@ func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.Mem
 	n.log, err = raftlog.Open(raftlog.Options{
 		FS:          testkit.Watched{FS: fs, Before: n.see},
 		WriteOnce:   true,
-		Upgraded:    func() bool { return true },
 		Dir:         "/data/raftlog",
 		DirectoryID: dirIDOf(id),
 		Create:      true,

@@ -38,7 +38,6 @@ type life struct {
 	left  map[string]int
 	// These are options of the raftlog.
 	leastRun int64
-	upgraded bool
 	stepTime time.Duration
 
 	// entries is the log with everything in flight, from index 2 on. sent has each entry that ever was in it.
@@ -67,8 +66,8 @@ const historyDir = "/replicas/aa-0.1/g1"
 // leastRun is a key among the numbers of steps. With twoBatches, one large batch alone is stored whole.
 const leastRun, twoBatches = "least run", 16 << 10
 
-// version3 is another such key. The history then begins with a raftlog that refers to shared blocks.
-const version3 = "version 3"
+// sharedFirst is another such key. The history then begins with a raftlog that refers to shared blocks.
+const sharedFirst = "shared first"
 
 // blockByBlock is a third one. The raftlog then syncs each block before it writes the next.
 const blockByBlock = "block by block"
@@ -90,13 +89,13 @@ func newLife(t *testing.T, left map[string]int) *life {
 	h := &life{
 		t: t, mem: vfs.NewCrashableMem(), left: left, sent: map[[2]uint64]raftlog.Entry{}, term: 2, date: 1000,
 		applied: 1, commit: 1, ckpt: savedState{index: 1}, leastRun: int64(left[leastRun]),
-		upgraded: left[version3] > 0, stepTime: time.Duration(left[blockByBlock]),
+		stepTime: time.Duration(left[blockByBlock]),
 	}
 	h.log, h.sm = h.open(testkit.Watched{FS: h.mem, Before: h.gate}, h.mem)
 	h.appendData(encodeBatch(1, entryBatch{bytes: largeBatch(0, h.date, 9, 0, true), of: txnOf(1)}))
 	synctest.Wait()
 	h.apply()
-	for h.upgraded && !h.refersToShared() {
+	for left[sharedFirst] > 0 && !h.refersToShared() {
 		if h.last() > 20 {
 			h.fatalf("the raftlog does not refer to shared blocks")
 		}
@@ -119,7 +118,7 @@ func (h *life) refersToShared() bool {
 func (h *life) open(logFS, fs vfs.FS) (*raftlog.Log, *StateMachine) {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: logFS, Dir: "/raftlog", DirectoryID: dirIDOf(1), Create: true, FileBytes: 64 << 10, MaxBytes: 1 << 20,
-		CacheBytes: 1, WriteOnce: true, LeastRun: h.leastRun, Upgraded: func() bool { return h.upgraded },
+		CacheBytes: 1, WriteOnce: true, LeastRun: h.leastRun,
 		StepTime: h.stepTime, LeastStep: vfs.BlockBytes,
 	})
 	h.must(err)
@@ -419,7 +418,7 @@ func TestAllShortHistories(t *testing.T) {
 		map[string]int{"large": 1, "new leader": 1},
 		map[string]int{"large": 1, "checkpoint": 1, "power loss": 1},
 		map[string]int{"large": 3, leastRun: twoBatches},
-		map[string]int{"run": 1, "new leader": 1, version3: 1},
+		map[string]int{"run": 1, "new leader": 1, sharedFirst: 1},
 	)
 }
 
@@ -434,9 +433,9 @@ func TestFull_AllHistories(t *testing.T) {
 		map[string]int{"large": 2, "refused": 1, leastRun: twoBatches},
 		map[string]int{"large": 3, "new leader": 1, leastRun: twoBatches},
 		map[string]int{"large": 3, "checkpoint": 1, leastRun: twoBatches},
-		map[string]int{"run": 1, "refused": 1, version3: 1},
-		map[string]int{"run": 1, "marker": 1, version3: 1},
-		map[string]int{"run": 1, "checkpoint": 1, "power loss": 1, version3: 1},
+		map[string]int{"run": 1, "refused": 1, sharedFirst: 1},
+		map[string]int{"run": 1, "marker": 1, sharedFirst: 1},
+		map[string]int{"run": 1, "checkpoint": 1, "power loss": 1, sharedFirst: 1},
 	)
 }
 
@@ -454,7 +453,7 @@ func TestRandomHistories(t *testing.T) {
 			h := newLife(t, map[string]int{
 				"large": 20, "small": 3, "refused": 2, "marker": 2, "new leader": 2, "checkpoint": 4, "kill": 1,
 				"power loss": 1, "clock jumps": 2, "small segments": int(seed % 2), "retention": 2, "trim": 6,
-				leastRun: int(seed / 2 % 2 * twoBatches), "run": 3, version3: int(seed / 4 % 2),
+				leastRun: int(seed / 2 % 2 * twoBatches), "run": 3, sharedFirst: int(seed / 4 % 2),
 				blockByBlock: int(seed % 3 / 2),
 			})
 			defer h.close()

@@ -26,14 +26,14 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // the tests with a node mostly wait, for rebalances and timeouts
+	_ = flag.Set("test.parallel", "6")   // the tests with a node mostly wait, for rebalances and timeouts
+	_ = os.Unsetenv("CHRONIK_BOOTSTRAP") // it names a developer's cluster
 	goleak.VerifyTestMain(m)
 }
 
 // chronik runs a command line in this process.
 func chronik(t *testing.T, args ...string) (code int, out, errs string) {
 	t.Helper()
-	t.Setenv("CHRONIK_BOOTSTRAP", "")
 	var o, e bytes.Buffer
 	code = Run(t.Context(), args, strings.NewReader(""), &o, &e)
 	return code, o.String(), e.String()

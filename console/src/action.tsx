@@ -201,7 +201,7 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
           )}
           {risk && state !== "done" && <RiskConsent risk={risk} accepted={accepted} set={setAccepted} />}
           {unanswered && state !== "done" && (
-            <p class="failure doubt" role="alert">
+            <p class="failure caution" role="alert">
               <strong>The outcome is unknown.</strong> The cluster may have carried out an earlier request of this dialog.{" "}
               {unanswered === "same" ? "It is safe to send it again." : "What you confirm now is a further action."}
             </p>

@@ -44,7 +44,7 @@ export function Dialog(props: DialogProps) {
     >
       <h2 id={id}>{props.title}</h2>
       {warned && (
-        <p class="failure doubt unsaved" role="alert">
+        <p class="failure caution unsaved" role="alert">
           Press Escape again to discard your input.
         </p>
       )}

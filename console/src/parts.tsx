@@ -130,7 +130,7 @@ export interface Risk {
 }
 
 export const RiskConsent = (props: { risk: Risk; accepted: boolean; set: (accepted: boolean) => void }) => (
-  <div class="failure doubt risk" role="alert">
+  <div class="failure caution risk" role="alert">
     <p>{props.risk.text}</p>
     <label>
       <input type="checkbox" checked={props.accepted} onChange={(e) => props.set(e.currentTarget.checked)} /> {props.risk.consent}

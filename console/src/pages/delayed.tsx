@@ -69,7 +69,7 @@ export function DelayedPage({ group }: { group: string }) {
         </div>
         <LoadState loaded={loaded} missing="There is no such group. It may have been deleted." />
         {items(data?.warnings).map((text) => (
-          <p key={text} class="failure doubt" children={visible(text)} />
+          <p key={text} class="failure caution" children={visible(text)} />
         ))}
         {data && <Table label="Delayed records" columns={columns} rows={data.records} rowKey={(r) => `${r.topic}/${r.partition}/${r.offset}`} empty={data.warnings ? "No delayed record is known." : empty} />}
         {(after || data?.next) && (

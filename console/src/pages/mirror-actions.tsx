@@ -115,7 +115,7 @@ const PromotionPreview = ({ topics, warnings }: MirrorChanged) => (
   <>
     <p>This promotes {counted(items(topics).length, "topic")}.</p>
     {items(warnings).map((text) => (
-      <p key={text} class="failure doubt">
+      <p key={text} class="failure caution">
         Warning: {visible(text)}.
       </p>
     ))}

@@ -79,7 +79,7 @@ export function Jobs({ group }: { group: GroupDetail }) {
       {group.queue ? <Totals group={group.group} of={group.queue} members={items(group.members).length} /> : <p class="notice info">The group has not begun to read.</p>}
       {group.queue && group.queue.due_behind_key > 0 && <BehindKey group={group.group} n={group.queue.due_behind_key} />}
       {[...unknown].map(([reason, names]) => (
-        <p key={reason} class="failure doubt">
+        <p key={reason} class="failure caution">
           Unknown in {names.slice(0, shownNames).join(", ")}
           {names.length > shownNames && ` and ${counted(names.length - shownNames, "more partition")}`}: {visible(reason)}.
         </p>

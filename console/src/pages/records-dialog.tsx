@@ -96,7 +96,7 @@ function Missing({ answer }: { answer: Records }) {
   const [unread] = items(answer.errors);
   if (unread) return <Failure error={new Error(`The partition cannot be read now: ${visible(unread.error)}`)} />;
   return (
-    <p class="failure doubt" role="alert">
+    <p class="failure caution" role="alert">
       {next ? "This offset has no record. It was deleted, or it marks the end of a transaction. " : "No record was found at this offset or after it. "}
       {items(answer.warnings).map((text) => `${visible(text)} `)}
       {next && (
@@ -146,7 +146,7 @@ function Sending({ topic, record, onSent, onChange }: RecordProps & { record: St
         text={`Partition ${partition} of ${topic} gets a new record with the same key, value and headers, and the present time. Consumers will process it.`}
         path={withQuery<"SendRecordAgain">(`${recordsPath(topic)}/again`, { partition, offset, uncommitted: outcome && true })}
         risk={outcome && copyRisk(outcome)}
-        preview={(plan) => items(plan.warnings).map((text) => <p key={text} class="failure doubt" role="alert" children={visible(text)} />)}
+        preview={(plan) => items(plan.warnings).map((text) => <p key={text} class="failure caution" role="alert" children={visible(text)} />)}
         command={`${command(["consume"], [topic], printFlags(record))} | ${command(["produce"], [topic], send)}`}
         done={sentText}
         onDone={onSent}

@@ -1,7 +1,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { topicLink } from "../address";
 import { type ApiError, adminUrl, ask, items, withQuery } from "../api";
-import type { Doubt, Records, StoredRecord } from "../types";
+import type { Doubt as Caveat, Records, StoredRecord } from "../types";
 
 /** The conditions of older addresses. The search field has replaced them. */
 export const oldConditions = ["key", "contains", "regex", "field", "header"] as const;
@@ -76,7 +76,7 @@ export interface Found {
   scannedBytes: number;
   skipped: number;
   warnings: string[];
-  doubts: Doubt[];
+  caveats: Caveat[];
   /** The sentences that hold for all answers. */
   absent: string[];
   last?: Records;
@@ -88,9 +88,9 @@ function stillAbsent(old: string[], now: string[]): string[] {
   return now.flatMap((text) => old.filter((was) => claim(was) === claim(text)).map((was) => (was === claim(was) ? text : was)));
 }
 
-export const nothing: Found = { records: [], total: 0, scanned: 0, scannedBytes: 0, skipped: 0, warnings: [], doubts: [], absent: [] };
+export const nothing: Found = { records: [], total: 0, scanned: 0, scannedBytes: 0, skipped: 0, warnings: [], caveats: [], absent: [] };
 
-function addDoubts(old: Doubt[], added: Doubt[]): Doubt[] {
+function addCaveats(old: Caveat[], added: Caveat[]): Caveat[] {
   const sums = old.map((d) => ({ ...d, records: d.records + (added.find((a) => a.cause === d.cause)?.records ?? 0) }));
   return [...sums, ...added.filter((a) => !old.some((d) => d.cause === a.cause))];
 }
@@ -104,7 +104,7 @@ export function add(old: Found, page: Records, wanted: Wanted): Found {
     scannedBytes: old.scannedBytes + page.scanned_bytes,
     skipped: old.skipped + (page.skipped ?? 0),
     warnings: [...new Set([...old.warnings, ...(page.warnings ?? [])])].slice(0, maxWarnings),
-    doubts: addDoubts(old.doubts, page.doubts ?? []),
+    caveats: addCaveats(old.caveats, page.doubts ?? []),
     absent: old.last ? stillAbsent(old.absent, page.absent ?? []) : (page.absent ?? []),
     last: page,
   };

@@ -119,13 +119,13 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
             {value.form === "none" && <p>A record without a value is a tombstone. It deletes its key from a compacted topic.</p>}
             <div ref={troubles}>
               {attempt.warnings?.map((text) => (
-                <p key={text} class="failure doubt" role="alert">
+                <p key={text} class="failure caution" role="alert">
                   Warning: {visible(text)}.
                 </p>
               ))}
               <Failure error={fault ? new Error(fault) : attempt.error} />
               {attempt.unknown && !attempt.running && (
-                <p class="failure doubt">
+                <p class="failure caution">
                   {attempt.ticket ? "Trying again is safe: the record is written only once." : "Look at the topic first: sending now can write the record twice."}
                 </p>
               )}

@@ -15,10 +15,10 @@ export const hasDate = (r: StoredRecord): boolean => Date.parse(r.time) === r.ti
 
 /** The reasons why a search may have missed records. */
 export function Troubles({ found }: { found: Found }) {
-  const doubts = found.doubts.map((d) => `${d.cause}: ${count(d.records)}. The first is at offset ${d.offset} of partition ${d.partition}.`);
+  const caveats = found.caveats.map((d) => `${d.cause}: ${count(d.records)}. The first is at offset ${d.offset} of partition ${d.partition}.`);
   // With "or" and "not", a search finds records although one of its names is misspelled.
   const absent = found.records.length > 0 ? found.absent.filter((text) => text.startsWith("No record has the field")) : [];
-  const warnings = [...found.warnings, ...absent, ...doubts];
+  const warnings = [...found.warnings, ...absent, ...caveats];
   return (
     <>
       {byReason(found.last?.errors, (e) => e.error).map(([error, failed]) => (
@@ -27,7 +27,7 @@ export function Troubles({ found }: { found: Found }) {
         </p>
       ))}
       {warnings.length > 0 && (
-        <div class="failure doubt" role="log" aria-label="Warnings" tabIndex={0}>
+        <div class="failure caution" role="log" aria-label="Warnings" tabIndex={0}>
           {warnings.map((text) => (
             <p key={text}>{visible(text)}</p>
           ))}

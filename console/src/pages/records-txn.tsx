@@ -13,7 +13,7 @@ const outcomes: Record<Outcome, { label: string; text: string }> = {
 export const OutcomeBadge = ({ outcome }: { outcome?: Outcome }) =>
   outcome ? <Badge tone={outcome === "aborted" ? "bad" : "warning"}>{outcomes[outcome].label}</Badge> : null;
 
-export const OutcomeNote = ({ outcome }: { outcome?: Outcome }) => (outcome ? <p class="failure doubt">{outcomes[outcome].text}</p> : null);
+export const OutcomeNote = ({ outcome }: { outcome?: Outcome }) => (outcome ? <p class="failure caution">{outcomes[outcome].text}</p> : null);
 
 /** The warning before a copy of such a record is sent. */
 export const copyRisk = (outcome: Outcome): Risk => ({

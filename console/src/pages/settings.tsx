@@ -177,7 +177,7 @@ function ChangeDialog(props: Props & { config: Config }) {
           {"topic" in plan && short.question(plan)}
           {"topic" in plan && <Warnings sentences={items(plan.losses)} />}
           <Warnings sentences={items(plan.job_warnings)} />
-          {items(plan.configs).map((c) => c.warning && <p key={c.name} class="failure doubt" role="alert" children={`${visible(c.warning)}.`} />)}
+          {items(plan.configs).map((c) => c.warning && <p key={c.name} class="failure caution" role="alert" children={`${visible(c.warning)}.`} />)}
         </>
       )}
       done={resets ? "The setting has its default." : "The setting is changed."}
@@ -197,15 +197,15 @@ function ChangeDialog(props: Props & { config: Config }) {
 export function useShortRetention(settings: string) {
   const [confirmed, confirm] = useState<string>();
   const accepted = confirmed === settings;
-  const doubts = (plan: { short_retentions?: string[] }) => items(plan.short_retentions);
+  const retentions = (plan: { short_retentions?: string[] }) => items(plan.short_retentions);
   return {
     query: accepted ? { allow_short_retention: true } : {},
     flags: accepted ? ["--allow-short-retention"] : [],
-    refuses: (plan: AlteredTopic | CreatedTopic) => doubts(plan).length > 0 && !accepted,
+    refuses: (plan: AlteredTopic | CreatedTopic) => retentions(plan).length > 0 && !accepted,
     question: (plan: AlteredTopic | CreatedTopic) =>
-      doubts(plan).length > 0 && (
+      retentions(plan).length > 0 && (
         <RiskConsent
-          risk={{ text: visible(`${doubts(plan).join(". ")}.`), consent: "Set such a short retention" }}
+          risk={{ text: visible(`${retentions(plan).join(". ")}.`), consent: "Set such a short retention" }}
           accepted={accepted}
           set={(accepts) => confirm(accepts ? settings : undefined)}
         />
@@ -217,7 +217,7 @@ export function useShortRetention(settings: string) {
 export function Warnings({ sentences }: { sentences: string[] }) {
   if (sentences.length === 0) return null;
   return (
-    <p class="failure doubt" role="alert">
+    <p class="failure caution" role="alert">
       {visible(sentences.map((s) => `${startsWithSetting.test(s) ? s : s.charAt(0).toUpperCase() + s.slice(1)}.`).join(" ").replaceAll("?.", "?"))}
     </p>
   );

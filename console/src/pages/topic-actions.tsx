@@ -187,7 +187,7 @@ function DeleteDialog({ topic, close }: { topic: string; close: () => void }) {
           {items(t.groups).length > 0 && <p>These groups read it: {items(t.groups).map(visible).join(", ")}.</p>}
           {t.growing && <Warnings sentences={["producers are writing to it, and the deletion also removes what they write until then"]} />}
           {[...items(t.streams_warnings), ...items(t.job_warnings)].map((text) => (
-            <p key={text} class="failure doubt" role="alert">
+            <p key={text} class="failure caution" role="alert">
               Warning: {visible(text)}.
             </p>
           ))}

@@ -35,6 +35,6 @@ type UnreachedAddress struct {
 	Probes []string `json:"probes"`
 	// Seconds is the age of the oldest complaint.
 	Seconds int64 `json:"seconds"`
-	// Doubt says why this is no safe evidence that clients cannot reach the node. It is empty if the evidence is safe.
-	Doubt string `json:"doubt,omitempty"`
+	// Caveat says why this is no safe evidence that clients cannot reach the node. It is empty if the evidence is safe.
+	Caveat string `json:"doubt,omitempty"`
 }

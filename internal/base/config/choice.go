@@ -47,8 +47,8 @@ func longer(_ kind, a, b string) string {
 	return b
 }
 
-// inDoubt gives the same value for any difference.
-func inDoubt(value string) safer { return func(kind, string, string) string { return value } }
+// ifNodesDiffer gives the same value for any difference.
+func ifNodesDiffer(value string) safer { return func(kind, string, string) string { return value } }
 
 // magnitude returns the number in a valid value.
 func magnitude(k kind, text string) int64 {

@@ -131,7 +131,7 @@ var groupRows = func() (rows []setting) {
 		textSetting(DeadLetterPrefix, "dlq.", "The name of a dead-letter topic must begin with this text. Empty "+
 			"allows all names.", func(c *Config) *string { return &c.file.DeadLetterPrefix }).ofCluster(longer),
 		boolSetting(DeadLetterAutoCreate, "false", "Whether a missing dead-letter topic is created.",
-			func(c *Config) *bool { return &c.file.DeadLetterAutoCreate }).ofCluster(inDoubt("false")))
+			func(c *Config) *bool { return &c.file.DeadLetterAutoCreate }).ofCluster(ifNodesDiffer("false")))
 }()
 
 // groupNumber accesses one of the GroupNumbers.

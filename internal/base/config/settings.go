@@ -184,10 +184,10 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *[]string { return &c.OAuth.Superusers }),
 	textSetting(groupsClaim, "", "The claim of the token that lists the user's groups, for ACLs with `Group:` "+
 		"principals: `groups`, or a path such as `realm_access.roles`.",
-		func(c *Config) *string { return &c.file.GroupsClaim }).ofCluster(inDoubt("")),
+		func(c *Config) *string { return &c.file.GroupsClaim }).ofCluster(ifNodesDiffer("")),
 	enumSetting(missingGroups, "unknown", "The groups of a token without that claim. With `unknown`, each "+
 		"ACL that denies a group applies to the user. With `none`, no such ACL does.",
-		func(c *Config) *string { return &c.file.MissingGroups }, "unknown", "none").ofCluster(inDoubt("unknown")),
+		func(c *Config) *string { return &c.file.MissingGroups }, "unknown", "none").ofCluster(ifNodesDiffer("unknown")),
 	fileSetting("oauth.ca", "A PEM file with the CAs that sign the certificate of the issuer's HTTPS server. Empty "+
 		"means those of the system.",
 		func(c *Config) *string { return &c.OAuth.CA }),
@@ -233,11 +233,11 @@ var settings = slices.Concat([]setting{
 	boolSetting("cluster.balance_leaders", "true", "Whether the nodes keep the number and the load of the partitions "+
 		"that they lead equal. If not, a restarted node leads again only after `chronik cluster rebalance` or "+
 		"`kafka-leader-election`.",
-		func(c *Config) *bool { return &c.file.BalanceLeaders }).ofCluster(inDoubt("false")),
+		func(c *Config) *bool { return &c.file.BalanceLeaders }).ofCluster(ifNodesDiffer("false")),
 	boolSetting("cluster.balance_racks", "true", "Whether the cluster moves replicas and the voters of the metadata "+
 		"until they are spread evenly over the values of `node.rack`. If not, `chronik health` has a note, and "+
 		"`chronik cluster rebalance` moves them.",
-		func(c *Config) *bool { return &c.file.BalanceRacks }).ofCluster(inDoubt("false")),
+		func(c *Config) *bool { return &c.file.BalanceRacks }).ofCluster(ifNodesDiffer("false")),
 	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node hands over its leaderships while it is "+
 		"degraded: while its disk, its network or its process is much worse than those of the others. If not, "+
 		"`chronik health` only reports it. The node then also counts no outages of a flapping peer.",
@@ -277,7 +277,7 @@ var settings = slices.Concat([]setting{
 	boolSetting("snapshot.backfill", "true", "Whether replicas that were away, or are on a replaced disk, vote first, "+
 		"and backfill the segments that they lack afterwards. If not, each one votes only when it has all its records. "+
 		"A backfill that has begun is always finished.",
-		func(c *Config) *bool { return &c.file.Backfill }).ofCluster(inDoubt("false")),
+		func(c *Config) *bool { return &c.file.Backfill }).ofCluster(ifNodesDiffer("false")),
 	sizeSetting("snapshot.backfill_above_bytes", "1MiB", 1<<10, 1<<50, "A replica that lacks at most this much "+
 		"fetches all its records before it votes.",
 		func(c *Config) *Size { return &c.file.BackfillAboveBytes }).ofCluster(higher),
@@ -359,7 +359,7 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *Size { return &c.Txn.MaxMemory }),
 
 	boolSetting("topic.auto_create", "true", "Whether a topic is created when a client asks for an unknown topic.",
-		func(c *Config) *bool { return &c.file.AutoCreateTopics }).ofCluster(inDoubt("false")),
+		func(c *Config) *bool { return &c.file.AutoCreateTopics }).ofCluster(ifNodesDiffer("false")),
 	intSetting("topic.default_partitions", "1", 1, 100_000,
 		"The number of partitions of a new topic, unless the request contains a number.",
 		func(c *Config) intPtr { return ref(&c.file.DefaultPartitions) }).ofCluster(lower),

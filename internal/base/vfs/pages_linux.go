@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IsCached reports whether the page cache has all n bytes at off. It does not read them. In doubt it returns false.
+// IsCached reports whether the page cache has all n bytes at off. It does not read them. It is false if unknown.
 func IsCached(f File, off, n int64) bool {
 	page := int64(os.Getpagesize())
 	from := off &^ (page - 1)

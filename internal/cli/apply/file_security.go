@@ -138,8 +138,8 @@ func (r *fileReader) quota(n *yaml.Node) {
 	}
 }
 
-// doubtAbout says why an ACL may have no effect, or returns "". It is not an error, because an export may have it.
-func doubtAbout(a *acl.ACL) string {
+// warningAbout says why an ACL may have no effect, or returns "". It is not an error, because an export may have it.
+func warningAbout(a *acl.ACL) string {
 	switch {
 	case a.Operation != acl.All && !slices.Contains(acl.Operations(a.Resource), a.Operation):
 		return "this type of resource has no such operation, so the ACL has no effect"

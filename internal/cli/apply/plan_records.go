@@ -149,17 +149,17 @@ func (t *topic) encoded(ctx context.Context, s sample, encoder *schemaclient.Enc
 		}
 		b := map[string]*[]byte{"key": &record.Key, "value": &record.Value}[part]
 		choice := schemaclient.Choice{Subject: t.Name + "-" + part}
-		value, doubts, err := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: *b})
+		value, found, err := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: *b})
 		if err != nil && utf8.Valid(*b) { // YAML writes a string without the quotes of JSON.
 			text, its, other := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: quoted(string(*b))})
 			if (other == nil && !bytes.ContainsAny((*b)[:1], "{[")) || !json.Valid(*b) {
-				value, doubts, err = text, its, other
+				value, found, err = text, its, other
 			}
 		}
 		if err != nil {
 			return nil, nil, err
 		}
-		*b, warnings = value, append(warnings, doubts...)
+		*b, warnings = value, append(warnings, found...)
 	}
 	return &record, warnings, nil
 }

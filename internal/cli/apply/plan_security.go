@@ -160,8 +160,8 @@ func (p *plan) planACLs(ctx context.Context) error {
 	for _, a := range p.file.acls {
 		if !have[a.ACL] && !want[a.ACL] {
 			c := &change{Action: actionCreate, Kind: "acl", Name: a.String(), line: a.line}
-			if doubt := doubtAbout(&a.ACL); doubt != "" {
-				c.Warnings = []string{doubt}
+			if warning := warningAbout(&a.ACL); warning != "" {
+				c.Warnings = []string{warning}
 			}
 			added.add(c, a.ACL, 0)
 			p.users = append(p.users, acl.UserName(acl.PrincipalOf(a.Principal).Name))

@@ -99,8 +99,8 @@ func (p *plan) compareSettings(
 		}
 	}
 	c.compare(have, next)
-	for _, doubt := range operate.ShortRetentions(a.Values) {
-		p.shortRetentions = append(p.shortRetentions, c.title()+": "+doubt)
+	for _, warning := range operate.ShortRetentions(a.Values) {
+		p.shortRetentions = append(p.shortRetentions, c.title()+": "+warning)
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Values)) {
 		if text := kind.ineffective(name, next); text != "" {

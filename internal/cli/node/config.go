@@ -73,7 +73,7 @@ func newConfigCheck() *cobra.Command {
 			if _, err := backup.OpenBucket(cfg.ObjectStore.URL, nil); err != nil {
 				return err
 			}
-			doubt, err := auth.CheckCertificates(cfg)
+			warning, err := auth.CheckCertificates(cfg)
 			if err != nil {
 				return err
 			}
@@ -81,9 +81,9 @@ func newConfigCheck() *cobra.Command {
 			if refusal := identity.CheckOwner(vfs.Default, cfg); refusal != nil {
 				all = append(all, refusal)
 			}
-			if doubt != "" {
+			if warning != "" {
 				all = append(all, &hint.Error{
-					Msg: "tls.cert: " + doubt, Hint: "'chronik cert describe FILE' shows who signed a certificate",
+					Msg: "tls.cert: " + warning, Hint: "'chronik cert describe FILE' shows who signed a certificate",
 				})
 			}
 			if err := auth.CheckFirstUser(cfg.Auth.FirstUser); err != nil {

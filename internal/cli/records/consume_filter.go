@@ -37,7 +37,7 @@ type selection struct {
 	// checked counts the records that the filter has seen, and found those that it has accepted.
 	checked, found int64
 	warnedOfBytes  bool // the decoder's error is reported
-	// explained has the causes of the filter's doubts that are reported.
+	// explained has the causes of the filter's caveats that are reported.
 	explained map[string]bool
 }
 
@@ -162,7 +162,7 @@ func (s *selection) explain(atEnd bool) {
 	if s.checked == 0 {
 		return
 	}
-	for _, d := range s.filter.Doubts() {
+	for _, d := range s.filter.Caveats() {
 		text := d.String()
 		if d.Cause == search.CauseNoDecoder {
 			text += " --decode searches their JSON."

@@ -273,8 +273,8 @@ func (p *producing) inspect(n int64, line []byte) {
 	}
 }
 
-// doubts returns warnings about the input. The records were sent nevertheless.
-func (p *producing) doubts() []string {
+// warnings returns warnings about the input. The records were sent nevertheless.
+func (p *producing) warnings() []string {
 	var out []string
 	sent := p.sent.Load()
 	if sent == 1 && p.oneLine && !p.binary {

@@ -67,11 +67,11 @@ func TestLines(t *testing.T) {
 	testkit.GoldenErr(t, "a long line", err)
 }
 
-// TestDoubts checks the warnings about inputs that were probably meant differently.
-func TestDoubts(t *testing.T) {
+// TestInputWarnings checks the warnings about inputs that were probably meant differently.
+func TestInputWarnings(t *testing.T) {
 	for _, c := range []struct {
 		lines, sep string
-		doubts     int
+		warnings   int
 	}{
 		{"a;b", ";", 0},
 		{"a,b|c,d", ";", 1},
@@ -88,8 +88,8 @@ func TestDoubts(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got := p.doubts()
-		if len(got) != c.doubts {
+		got := p.warnings()
+		if len(got) != c.warnings {
 			t.Errorf("%q: %q", c.lines, got)
 		}
 		testkit.Golden(t, strconv.Quote(c.lines), strings.Join(got, "\n"))

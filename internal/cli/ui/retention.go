@@ -17,20 +17,20 @@ func (s *ShortRetention) Register(c *cobra.Command) {
 }
 
 // Confirm asks a person at a terminal, and refuses a script without the flag. A dry run only warns.
-func (s *ShortRetention) Confirm(c *cobra.Command, doubts []string, dryRun bool) error {
-	if len(doubts) == 0 || s.allowed {
+func (s *ShortRetention) Confirm(c *cobra.Command, warnings []string, dryRun bool) error {
+	if len(warnings) == 0 || s.allowed {
 		return nil
 	}
 	if dryRun {
-		Warn(c.ErrOrStderr(), doubts...)
+		Warn(c.ErrOrStderr(), warnings...)
 		Warn(c.ErrOrStderr(), "such a retention needs a confirmation, or --allow-short-retention")
 		return nil
 	}
 
 	question := Consent{Yes: FlagValue(c, "yes") == "true"}
 	if !question.Needed(c) {
-		return operate.RefuseShortRetentions(doubts)
+		return operate.RefuseShortRetentions(warnings)
 	}
-	Warn(c.ErrOrStderr(), doubts...)
+	Warn(c.ErrOrStderr(), warnings...)
 	return question.Get(c, "set such a short retention")
 }

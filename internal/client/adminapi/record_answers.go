@@ -31,8 +31,8 @@ type Records struct {
 	// Partial: a limit has ended the search for the latest records, so newer ones may be missing. With order=newest,
 	// they are on the next pages.
 	Partial bool `json:"partial,omitempty"`
-	// Doubts count the records that the filter could not check in full.
-	Doubts []Doubt `json:"doubts,omitempty"`
+	// Caveats count the records that the filter could not check in full.
+	Caveats []Caveat `json:"doubts,omitempty"`
 	// Absent has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for
 	// several responses together if each of them has it.
 	Absent []string `json:"absent,omitempty"`
@@ -158,15 +158,15 @@ type Decoded struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Doubt counts the records that a filter could not check in full for one cause, and names the first one.
-type Doubt struct {
+// Caveat counts the records that a filter could not check in full for one cause, and names the first one.
+type Caveat struct {
 	Cause     string `json:"cause"`
 	Records   int64  `json:"records"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 }
 
-// String returns the doubt as a warning.
-func (d Doubt) String() string {
+// String returns the caveat as a warning.
+func (d Caveat) String() string {
 	return fmt.Sprintf("%s: %d. The first is at offset %d of partition %d.", d.Cause, d.Records, d.Offset, d.Partition)
 }

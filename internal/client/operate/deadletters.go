@@ -144,7 +144,7 @@ func (c *Cluster) DeadLetters(ctx context.Context, q DeadLetterQuery, by DeadLet
 
 // explain adds the reasons why a filter may have missed dead-letter records.
 func (l *DeadLetterScan) explain(f *search.Filter) {
-	for _, d := range f.Doubts() {
+	for _, d := range f.Caveats() {
 		l.warn(d.String())
 	}
 	l.warn(f.Unseen()...)

@@ -19,7 +19,7 @@ const shortestRetention = 10_000
 
 // ShortRetentions returns a sentence for each of these settings, of a topic or of the cluster, that keeps almost
 // nothing. The user must confirm them. A nil value resets its setting.
-func ShortRetentions(settings map[string]*string) (doubts []string) {
+func ShortRetentions(settings map[string]*string) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		n, err := strconv.ParseInt(strings.TrimSpace(valueOf(settings[name])), 10, 64)
 		if err != nil || n < 0 || n >= shortestRetention {
@@ -29,15 +29,15 @@ func ShortRetentions(settings map[string]*string) (doubts []string) {
 		switch {
 		case strings.Contains(name, "local.retention."): // the object store keeps these records
 		case n == 0 && (strings.HasSuffix(name, "retention.ms") || strings.HasSuffix(name, "retention.bytes")):
-			doubts = append(doubts, name+"=0 keeps nothing; for no limit, write -1")
+			warnings = append(warnings, name+"=0 keeps nothing; for no limit, write -1")
 		case strings.HasSuffix(name, "retention.ms"):
-			doubts = append(doubts, fmt.Sprintf("%s=%d is a retention of only %[2]d ms; for days, write %[2]dd", name, n))
+			warnings = append(warnings, fmt.Sprintf("%s=%d is a retention of only %[2]d ms; for days, write %[2]dd", name, n))
 		case strings.HasSuffix(name, "retention.bytes"):
-			doubts = append(doubts, fmt.Sprintf("%s=%d is a retention of only %[2]d B; for gigabytes, write %[2]dGB",
+			warnings = append(warnings, fmt.Sprintf("%s=%d is a retention of only %[2]d B; for gigabytes, write %[2]dGB",
 				name, n))
 		}
 	}
-	return doubts
+	return warnings
 }
 
 // ValuesOf returns the values that a list of changes leaves, for ShortRetentions.
@@ -50,10 +50,10 @@ func ValuesOf(changes []kadm.AlterConfig) map[string]*string {
 }
 
 // RefuseShortRetentions returns the error for ShortRetentions that the user has not confirmed, or nil if there is none.
-func RefuseShortRetentions(doubts []string) error {
-	if len(doubts) == 0 {
+func RefuseShortRetentions(warnings []string) error {
+	if len(warnings) == 0 {
 		return nil
 	}
-	return hint.With(api.Errorf(api.ErrConflict, "nothing was changed: %s", strings.Join(doubts, "; ")),
+	return hint.With(api.Errorf(api.ErrConflict, "nothing was changed: %s", strings.Join(warnings, "; ")),
 		"if you mean that, add --allow-short-retention, or allow_short_retention=true in the admin API")
 }

@@ -114,18 +114,18 @@ func (c *Cluster) AlterTopic(
 
 // readBack corrects the new values of the settings that a cluster without feature.AllSettings may not have stored.
 func (c *Cluster) readBack(ctx context.Context, topic string, changes []api.ConfigChange) {
-	doubtful := map[string]*api.ConfigChange{}
+	suspect := map[string]*api.ConfigChange{}
 	for i, change := range changes {
 		if topicconfig.IsDroppable(change.Name) || topicconfig.IsTierSetting(change.Name) {
-			doubtful[change.Name] = &changes[i]
+			suspect[change.Name] = &changes[i]
 		}
 	}
-	if len(doubtful) == 0 {
+	if len(suspect) == 0 {
 		return
 	}
 	now, _ := c.topicConfigs(ctx, topic) // the change itself has succeeded
 	for _, one := range now {
-		if change := doubtful[one.Name]; change != nil {
+		if change := suspect[one.Name]; change != nil {
 			change.After = one.Value
 		}
 	}

@@ -232,7 +232,7 @@ func (s *scan) finish(out *adminapi.Records) {
 			"Keys or values that cannot be decoded were searched as bytes: "+err.Error())
 	}
 	if s.Filter != nil {
-		out.Doubts, out.Absent = s.Filter.Doubts(), s.Filter.Absent()
+		out.Caveats, out.Absent = s.Filter.Caveats(), s.Filter.Absent()
 		out.Warnings = append(out.Warnings, s.Filter.Warnings()...)
 	}
 	if out.Partial && s.Newest {

@@ -42,7 +42,7 @@ const (
 )
 
 // Filter checks Conditions. The web console and 'chronik consume' both use it, so they find the same records. It also
-// notes why it finds none (doubts.go). Only one goroutine may use it.
+// notes why it finds none (caveats.go). Only one goroutine may use it.
 type Filter struct {
 	// RegexTimeout limits the time of a regular expression for one record. 0: only the context limits it.
 	RegexTimeout time.Duration
@@ -58,9 +58,9 @@ type Filter struct {
 	checked          int64
 	warnings         []string
 	kinds            []*kindCheck
-	doubts           [obstacles]adminapi.Doubt
-	// doubted has the lowest and the highest offset in each partition that doubts has counted.
-	doubted map[int32][2]int64
+	caveats          [obstacles]adminapi.Caveat
+	// counted has the lowest and the highest offset in each partition that caveats has counted.
+	counted map[int32][2]int64
 }
 
 // term is a condition, or a combination of conditions.
@@ -198,7 +198,7 @@ func ParseConditions(c Conditions) (*Filter, error) {
 	case slices.ContainsFunc(all, func(text string) bool { return len(text) > maxConditionBytes }):
 		return nil, api.Errorf(api.ErrInput, "a condition is longer than %d bytes", maxConditionBytes)
 	}
-	f := &Filter{doubted: map[int32][2]int64{}}
+	f := &Filter{counted: map[int32][2]int64{}}
 	// The terms that need the least work come first.
 	if c.Key != nil {
 		k := newKey(c.Key, c.ExactKey)

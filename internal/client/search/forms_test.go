@@ -118,11 +118,11 @@ func TestReasonsForNothing(t *testing.T) {
 		if got := f.Absent(); len(got) == 0 || got[0] != want {
 			t.Errorf("%q, want %s", got, want)
 		}
-		doubts := []adminapi.Doubt{
+		caveats := []adminapi.Caveat{
 			{Cause: CauseNoDecoder, Records: 1, Partition: 3, Offset: 2},
 			{Cause: causes[noFields], Records: 3, Partition: 3, Offset: 1},
 		}
-		if got := f.Doubts(); c.Key == nil && c.Headers == nil && !slices.Equal(got, doubts) {
+		if got := f.Caveats(); c.Key == nil && c.Headers == nil && !slices.Equal(got, caveats) {
 			t.Errorf("%s: %+v", want, got)
 		}
 	}
@@ -154,8 +154,8 @@ func TestSchemasThatHideContent(t *testing.T) {
 	byKey, byText := Conditions{Key: []byte("A7")}, Conditions{Contains: "42"}
 	for _, c := range []struct {
 		Conditions
-		record record.Record
-		doubts int
+		record  record.Record
+		caveats int
 	}{
 		{byKey, record.Record{Key: []byte("\x00\x00\x00\x00\x01\x04A7")}, 1},
 		{byKey, record.Record{Key: []byte("\x04A7"), Headers: header("__key_schema_id")}, 1},
@@ -164,10 +164,10 @@ func TestSchemasThatHideContent(t *testing.T) {
 	} {
 		f := testkit.Must(ParseConditions(c.Conditions))
 		testkit.Must(f.Matches(t.Context(), 0, &c.record, nil))
-		if got := f.Doubts(); len(got) != c.doubts {
-			t.Errorf("%+v: %v, want %d doubts", c.record, got, c.doubts)
-		} else if c.doubts > 0 {
-			testkit.Golden(t, "doubts", fmt.Sprint(got))
+		if got := f.Caveats(); len(got) != c.caveats {
+			t.Errorf("%+v: %v, want %d caveats", c.record, got, c.caveats)
+		} else if c.caveats > 0 {
+			testkit.Golden(t, "caveats", fmt.Sprint(got))
 		}
 	}
 }
@@ -194,10 +194,10 @@ func TestSearchDecodesIDsInHeaders(t *testing.T) {
 	const known, unknown = "\x00\x00\x00\x00\x01", "\x00\x00\x00\x00\x09"
 	for _, c := range []struct {
 		Conditions
-		ids    []string
-		data   string
-		found  bool
-		doubts int
+		ids     []string
+		data    string
+		found   bool
+		caveats int
 	}{
 		{Conditions{Where: "n = 42 and key.s = é"}, []string{unknown, known}, withSchema[5:], true, 0},
 		{Conditions{Key: []byte(`{"n":42,"s":"é"}`)}, []string{known}, withSchema[5:], true, 0},
@@ -213,10 +213,10 @@ func TestSearchDecodesIDsInHeaders(t *testing.T) {
 		}
 		f := testkit.Must(ParseConditions(c.Conditions))
 		found := testkit.Must(f.Matches(t.Context(), 0, r, NewDecoder(schemaclient.Within(registry), "t")))
-		if got := f.Doubts(); found != c.found || len(got) != c.doubts {
-			t.Errorf("%+v: found %v, doubts %v", c, found, got)
-		} else if c.doubts > 0 {
-			testkit.Golden(t, "doubts", fmt.Sprint(got))
+		if got := f.Caveats(); found != c.found || len(got) != c.caveats {
+			t.Errorf("%+v: found %v, caveats %v", c, found, got)
+		} else if c.caveats > 0 {
+			testkit.Golden(t, "caveats", fmt.Sprint(got))
 		}
 	}
 }

@@ -97,10 +97,10 @@ func literalOf(tree *syntax.Regexp) (longest literal) {
 	case syntax.OpLiteral:
 		anyCase := tree.Flags&syntax.FoldCase != 0
 		// The replacement character matches each byte that is not UTF-8. K and S have a third form outside of ASCII.
-		unsure := func(r rune) bool {
+		isAmbiguous := func(r rune) bool {
 			return r == utf8.RuneError || (anyCase && (r >= utf8.RuneSelf || strings.ContainsRune("KkSs", r)))
 		}
-		for text := range strings.FieldsFuncSeq(string(tree.Rune), unsure) {
+		for text := range strings.FieldsFuncSeq(string(tree.Rune), isAmbiguous) {
 			if anyCase {
 				text = text[:min(len(text), maxFolded)]
 			}

@@ -180,7 +180,7 @@ func TestWhereExplains(t *testing.T) {
 	for _, offset := range []int64{9, 8, 7, 8, 7, 6, 3} { // the second page begins at 8
 		testkit.Must(f.Matches(t.Context(), 0, &record.Record{Offset: offset, Value: []byte("text")}, nil))
 	}
-	if got := f.Doubts(); !slices.Equal(got, []adminapi.Doubt{{Cause: causes[noFields], Records: 4, Offset: 9}}) {
+	if got := f.Caveats(); !slices.Equal(got, []adminapi.Caveat{{Cause: causes[noFields], Records: 4, Offset: 9}}) {
 		t.Errorf("records that are no JSON: %+v", got)
 	}
 }

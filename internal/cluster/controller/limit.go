@@ -17,19 +17,19 @@ import (
 type admitted struct {
 	mu      sync.Mutex
 	running []*metadata.Admission
-	// unsure have ended without a result. Their entries may still be committed.
-	unsure []*metadata.Admission
+	// pending have ended without a result. Their entries may still be committed.
+	pending []*metadata.Admission
 }
 
 // admit also returns the commands without a result that it has counted.
 func (d *admitted) admit(
 	cache *metadata.Cache, cmd metadata.Command, limit metadata.Limit,
-) (a *metadata.Admission, unsure []*metadata.Admission) {
+) (a *metadata.Admission, pending []*metadata.Admission) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	a = cache.Image().Admit(cmd, limit, slices.Concat(d.unsure, d.running))
+	a = cache.Image().Admit(cmd, limit, slices.Concat(d.pending, d.running))
 	d.running = append(d.running, a)
-	return a, slices.Clone(d.unsure)
+	return a, slices.Clone(d.pending)
 }
 
 // end records the result of a proposal. A command that is applied decides all that were proposed before it.
@@ -39,9 +39,9 @@ func (d *admitted) end(a *metadata.Admission, before []*metadata.Admission, err 
 	d.running = slices.DeleteFunc(d.running, func(o *metadata.Admission) bool { return o == a })
 	switch {
 	case err == nil:
-		d.unsure = slices.DeleteFunc(d.unsure, func(o *metadata.Admission) bool { return slices.Contains(before, o) })
+		d.pending = slices.DeleteFunc(d.pending, func(o *metadata.Admission) bool { return slices.Contains(before, o) })
 	case a.Command != nil && !errors.Is(err, ErrNotProposed):
-		d.unsure = append(d.unsure, a)
+		d.pending = append(d.pending, a)
 	}
 }
 
@@ -51,22 +51,22 @@ func (d *admitted) propose(
 	propose func(metadata.Command) (*metadata.Reply, error),
 ) (*metadata.Reply, error) {
 	for {
-		a, unsure := d.admit(cache, cmd, limit)
+		a, pending := d.admit(cache, cmd, limit)
 		// A refusal must not rest on commands that were lost. An empty command decides them.
-		inDoubt := a.Refusal() != nil && len(unsure) > 0
+		mayFit := a.Refusal() != nil && len(pending) > 0
 		reply := &metadata.Reply{Index: cache.Image().Index}
 		var err error
 		switch {
-		case inDoubt:
+		case mayFit:
 			_, err = propose(&metadata.CreateTopics{})
 		case a.Command != nil:
 			reply, err = propose(a.Command)
 		}
-		d.end(a, unsure, err)
+		d.end(a, pending, err)
 		if err != nil || reply.Err != nil {
 			return reply, err
 		}
-		if !inDoubt {
+		if !mayFit {
 			reply.Result = a.Complete(reply.Result)
 			return reply, nil
 		}

@@ -1,5 +1,5 @@
 // Package identity has the identity of a data directory (store.id), the Hello in which nodes introduce themselves to
-// each other, the Witness that remembers the Hellos of other data directories, and the decision how a new cluster
+// each other, the Tracker that remembers the Hellos of other data directories, and the decision how a new cluster
 // starts (Decide). It does no network I/O: the caller transports Hellos and Proposals.
 //
 // # store.id
@@ -16,7 +16,7 @@
 // of each data directory with its random run id, and the highest LSN that the data directory reported as durable. An
 // older copy comes back with a lower LSN, with a lower boot, or with a known boot under another run id. A power loss
 // has none of these signs, because everything that was reported as durable is still there. One case stays undetected:
-// the only witnesses of a copy lost their memory too.
+// the only nodes that saw a copy lost their memory too.
 //
 // # Why two clusters cannot be founded
 //

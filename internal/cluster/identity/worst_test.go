@@ -18,13 +18,13 @@ func TestWorstInputs(t *testing.T) {
 		"founders":  testkit.Fill(`{"version":1,"genesis":{"members":[`, "{},", "{}]}}"),
 		"full":      testkit.Fill(hello+"[", `{"boot":1,"run":2,"lsn":3},`, "{}]}"),
 		"genesis":   testkit.Fill(`{"members":[`, "{},", "{}]}"),
-		"witness":   testkit.Fill("[", "{},", "{}]"),
+		"tracker":   testkit.Fill("[", "{},", "{}]"),
 		"nested":    testkit.Fill(`{"x":`, "[", ""),
 		"string":    testkit.Fill(`{"cluster":"`, `\u00e4`, `"}`),
 	},
 		func(b []byte) { _, _ = DecodeHello(b) },
 		func(b []byte) { _ = codec.UnmarshalJSON(b, &Genesis{}) },
-		func(b []byte) { _ = NewWitness().Decode(b) },
+		func(b []byte) { _ = NewTracker().Decode(b) },
 		func(b []byte) {
 			_, _ = decode(fmt.Appendf(nil, "chronik-store 1 %08x\n%s", crc.Sum(b), b))
 		},

@@ -40,7 +40,7 @@ func (m *Member) judgeCopy(h identity.Hello) error {
 			live.DirectoryID)
 	}
 
-	if why := m.opt.Memory.Witness.Behind(h); why != "" {
+	if why := m.opt.Memory.Tracker.Behind(h); why != "" {
 		return restoredError(h, why)
 	}
 	return nil
@@ -105,7 +105,7 @@ func (m *Member) conflict(h identity.Hello) string {
 	if live := m.connected(h.Node); live != nil && live.DirectoryID == h.DirectoryID && live.Run != h.Run {
 		return fmt.Sprintf("node %d is running at %s", h.Node, live.Addr)
 	}
-	if why := m.opt.Memory.Witness.Behind(h); why != "" {
+	if why := m.opt.Memory.Tracker.Behind(h); why != "" {
 		return olderDirectory + why
 	}
 	if m.behindIn(h) != "" {
@@ -117,7 +117,7 @@ func (m *Member) conflict(h identity.Hello) string {
 			if theirs.DirectoryID != b.DirectoryID {
 				continue
 			}
-			if _, forked := m.opt.Memory.Witness.Forked(theirs); forked {
+			if _, forked := m.opt.Memory.Tracker.Forked(theirs); forked {
 				return fmt.Sprintf("it has run with another node %d", b.Node)
 			}
 		}

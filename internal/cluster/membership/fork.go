@@ -14,7 +14,7 @@ import (
 // all three vote. A copy that each peer has refused is in no sighting.
 func (m *Member) noteForks(h identity.Hello) {
 	for _, theirs := range h.Seen {
-		boot, forked := m.opt.Memory.Witness.Forked(theirs)
+		boot, forked := m.opt.Memory.Tracker.Forked(theirs)
 		if !forked {
 			continue
 		}

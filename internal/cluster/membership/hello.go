@@ -27,7 +27,7 @@ func (m *Member) Hello() identity.Hello {
 		Run:         st.Run(),
 		LSN:         m.opt.Memory.opened,
 		RaftAddr:    m.raftAddr(),
-		Seen:        m.opt.Memory.Witness.Evidence(),
+		Seen:        m.opt.Memory.Tracker.Evidence(),
 		MaxVersion:  feature.Latest,
 		MaxReplicas: m.opt.Config.MaxReplicas(),
 		Founders:    identity.Founders(m.opt.Config),

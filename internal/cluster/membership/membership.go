@@ -120,7 +120,7 @@ func (m *Member) Wait() { m.tasks.Wait() }
 
 // PeerUp handles a new connection with a node whose Hello was accepted.
 func (m *Member) PeerUp(p transport.PeerInfo) {
-	m.opt.Memory.Witness.Confirm(p.DirectoryID, p.Run)
+	m.opt.Memory.Tracker.Confirm(p.DirectoryID, p.Run)
 	m.gate.greet(p.Node)
 	m.ReleaseAll()
 	m.boot.changed.Notify()

@@ -19,12 +19,12 @@ import (
 //
 //	0  1  version, 1
 //	1  8  highest metadata index of any creation on this data directory, big-endian
-//	9  …  identity.Witness' encoding
+//	9  …  identity.Tracker's encoding
 type Memory struct {
 	log    *raftlog.Log
 	opened uint64 // the last LSN that is known to have been durable when the log was opened
-	// Witness has the newest states of other data directories that this node has seen.
-	Witness *identity.Witness
+	// Tracker has the newest states of other data directories that this node has seen.
+	Tracker *identity.Tracker
 
 	mu      sync.Mutex
 	upTo    ident.Index
@@ -44,7 +44,7 @@ const memoryVersion = 1
 // OpenMemory reads the record in the raftlog.
 func OpenMemory(log *raftlog.Log) (*Memory, error) {
 	m := &Memory{
-		log: log, opened: log.Recovery().LastLSN, Witness: identity.NewWitness(), kept: map[ident.DirectoryID]life{},
+		log: log, opened: log.Recovery().LastLSN, Tracker: identity.NewTracker(), kept: map[ident.DirectoryID]life{},
 	}
 	blob := log.NodeBlob()
 	if len(blob) > 0 {
@@ -55,11 +55,11 @@ func OpenMemory(log *raftlog.Log) (*Memory, error) {
 			return nil, fmt.Errorf("node record of %d bytes: truncated", len(blob))
 		}
 		m.upTo = ident.Index(binary.BigEndian.Uint64(blob[1:]))
-		if err := m.Witness.Decode(blob[9:]); err != nil {
+		if err := m.Tracker.Decode(blob[9:]); err != nil {
 			return nil, fmt.Errorf("node record: %w", err)
 		}
 		m.written = string(blob)
-		for _, s := range m.Witness.Sightings() {
+		for _, s := range m.Tracker.Sightings() {
 			m.kept[s.DirectoryID] = life{s.Boot, s.Run}
 		}
 	}
@@ -84,13 +84,13 @@ func (m *Memory) Created(index ident.Index) {
 }
 
 // greeted records a peer's Hello and returns once this run of the peer's data directory is durable here. From now on
-// the peer may acknowledge entries with this node as the only witness. If this node then forgot the run, it would
+// the peer may acknowledge entries that only this node sees. If this node then forgot the run, it would
 // accept an older copy of the peer's disk, and the two would be a majority without the acknowledged entries. If the
 // data directory is older than its last known state, greeted changes nothing and returns the reason. So the start of a
 // node costs each peer one sync. LSNs are saved later (lsnEvery), so an older copy that was taken within the same run
 // may stay unnoticed.
 func (m *Memory) greeted(h identity.Hello) (behind string, err error) {
-	if behind := m.Witness.Greeted(h); behind != "" {
+	if behind := m.Tracker.Greeted(h); behind != "" {
 		return behind, nil
 	}
 	now := life{h.Boot, h.Run}
@@ -114,7 +114,7 @@ func (m *Memory) Save(done func(error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock() // also while the record is queued: an older record must not follow a newer one
 	blob := binary.BigEndian.AppendUint64([]byte{memoryVersion}, uint64(m.upTo))
-	blob = append(blob, m.Witness.Encode()...)
+	blob = append(blob, m.Tracker.Encode()...)
 	same := string(blob) == m.written
 	m.written = string(blob)
 	if same && done == nil {
@@ -130,7 +130,7 @@ const lsnEvery = 10 * time.Second
 // saveIfDue saves the record at once if a data directory or a boot is new, otherwise after lsnEvery.
 func (m *Memory) saveIfDue() {
 	births := ""
-	for _, s := range m.Witness.Sightings() {
+	for _, s := range m.Tracker.Sightings() {
 		births += fmt.Sprintf("%s %d %d,", s.DirectoryID, s.Boot, s.Run)
 	}
 	m.mu.Lock()
@@ -159,7 +159,7 @@ const manySightings = 1024
 // they can break no promise if they come back. A node that comes back with such a data directory learns that it was
 // replaced.
 func (m *Memory) Forget(img *metadata.Image) {
-	if img.ClusterID == "" || len(m.Witness.Sightings()) <= manySightings {
+	if img.ClusterID == "" || len(m.Tracker.Sightings()) <= manySightings {
 		return
 	}
 	named := map[ident.DirectoryID]bool{}
@@ -169,5 +169,5 @@ func (m *Memory) Forget(img *metadata.Image) {
 			named[r.DirectoryID] = true // lost ones count until they are replaced
 		}
 	}
-	m.Witness.Forget(func(id ident.DirectoryID) bool { return named[id] })
+	m.Tracker.Forget(func(id ident.DirectoryID) bool { return named[id] })
 }

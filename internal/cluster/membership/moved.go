@@ -71,7 +71,7 @@ func (m *Member) awaitConfirmation(ctx context.Context, change string) error {
 
 	// After a confirmation at another node, this one needs a moment to see that node's address.
 	for looks := 0; m.unconfirmedMove() != ""; looks++ {
-		if looks == int(doubtAfter/moveLookEvery) {
+		if looks == int(askAfter/moveLookEvery) {
 			m.opt.Log.Error("the node waits, because "+found, "hint", moveAdvice)
 		}
 		select {

@@ -25,16 +25,16 @@ const methodDirIDOf transport.Method[[]byte, []byte] = "meta.store_of"
 // The time that a node waits for its own metadata replica before it asks the others whether it was replaced, and the
 // time between two such questions.
 const (
-	doubtAfter = 2 * time.Second
-	doubtEvery = time.Second
+	askAfter = 2 * time.Second
+	askEvery = time.Second
 )
 
 // AwaitMetadata returns once this node's Image has been as new as the cluster's. A disk that was replaced and then
 // put back has members as peers, but no leader sends to its replica any more. Then the node ends: see
 // checkReturn.
 func (m *Member) AwaitMetadata(ctx context.Context) error {
-	doubt := time.NewTimer(doubtAfter)
-	defer doubt.Stop()
+	ask := time.NewTimer(askAfter)
+	defer ask.Stop()
 	said := ""
 	for {
 		select {
@@ -42,7 +42,7 @@ func (m *Member) AwaitMetadata(ctx context.Context) error {
 			return ctx.Err()
 		case <-m.opt.Current:
 			return nil
-		case <-doubt.C:
+		case <-ask.C:
 		}
 		if why := m.MetadataWait(); why != said {
 			said = why
@@ -54,7 +54,7 @@ func (m *Member) AwaitMetadata(ctx context.Context) error {
 		if err := m.checkReturn(ctx); err != nil {
 			return err
 		}
-		doubt.Reset(doubtEvery)
+		ask.Reset(askEvery)
 	}
 }
 
@@ -99,12 +99,12 @@ func (m *Member) MetadataWait() string {
 // has no leader.
 func (m *Member) WatchSuccessor(ctx context.Context) {
 	silent := time.Duration(0)
-	for range task.Every(ctx, doubtEvery) {
-		silent += doubtEvery
+	for range task.Every(ctx, askEvery) {
+		silent += askEvery
 		if r := m.opt.Host.Replica(ident.MetaRaftGroup); r != nil && r.Status().LeaderNode != 0 {
 			silent = 0
 		}
-		if silent < doubtAfter {
+		if silent < askAfter {
 			continue
 		}
 		if at := m.askPlace(ctx); m.isReplaced(at) {
@@ -168,7 +168,7 @@ func (m *Member) removedError() error {
 
 // askPlace asks the connected peers, until one knows a data directory of this node.
 func (m *Member) askPlace(ctx context.Context) place {
-	ctx, cancel := context.WithTimeout(ctx, doubtAfter)
+	ctx, cancel := context.WithTimeout(ctx, askAfter)
 	defer cancel()
 	req := binary.BigEndian.AppendUint32(nil, uint32(m.opt.Node))
 	for _, p := range m.opt.Transport.Peers() {
@@ -194,7 +194,7 @@ func (m *Member) serveDirIDOf(ctx context.Context, _ transport.PeerInfo, req []b
 	if len(req) != 4 {
 		return nil, fmt.Errorf("%s: %d bytes", methodDirIDOf, len(req))
 	}
-	ctx, cancel := context.WithTimeout(ctx, doubtAfter)
+	ctx, cancel := context.WithTimeout(ctx, askAfter)
 	defer cancel()
 	if err := m.opt.Controller.ReadMetadata(ctx); err != nil {
 		return nil, err

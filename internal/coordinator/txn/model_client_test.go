@@ -111,7 +111,7 @@ func (r *rules) startAgain(w *modelWorld, f visit) {
 	}
 	x.fate = aborted
 	if w.client.ending == committed {
-		x.fate = unsure
+		x.fate = unanswered
 	}
 	n.client.sequences = [modelParts]int8{}
 	n.begin(n.coordinator.epoch)

@@ -47,12 +47,12 @@ const (
 	undecided modelOutcome = iota
 	committed
 	aborted
-	unsure // the client has asked for a commit and knows no answer
+	unanswered // the client has asked for a commit and knows no answer
 )
 
 // String returns the name of the outcome.
 func (o modelOutcome) String() string {
-	return [...]string{"undecided", "commit", "abort", "unsure"}[o]
+	return [...]string{"undecided", "commit", "abort", "unanswered"}[o]
 }
 
 // partSet and numberSet are sets of partitions and of transactions' numbers, as bits.
@@ -246,7 +246,7 @@ func (w *modelWorld) faultOf(k int) string {
 			visible, modelParts)
 	case fate == aborted && visible != 0:
 		return fmt.Sprintf("the client has aborted transaction %d, and %d records are visible", k+1, visible)
-	case fate == unsure && visible != 0 && visible != modelParts:
+	case fate == unanswered && visible != 0 && visible != modelParts:
 		return fmt.Sprintf("half of transaction %d is visible", k+1)
 	}
 	return ""

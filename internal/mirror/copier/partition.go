@@ -38,11 +38,11 @@ type fetchedPartition struct {
 	notBefore  time.Time
 	trouble    trouble
 
-	// next is the end of the log after all proposals, and pending the number of those without a result. If unsure, next
+	// next is the end of the log after all proposals, and pending the number of those without a result. If endUnknown, next
 	// is taken from the partition when none is pending.
-	next    int64
-	pending int
-	unsure  bool
+	next       int64
+	pending    int
+	endUnknown bool
 	// leader is that of the source. sameLog is true if the logs were compared in its epoch.
 	leader  source.Leader
 	sameLog bool
@@ -80,7 +80,7 @@ func (s *cutoverPoint) open() bool { return !s.known && !s.wanted.IsZero() }
 func newFetchedPartition(c *Copier, p link.LedPartition, term int32) *fetchedPartition {
 	return &fetchedPartition{
 		copier: c, p: p.Partition, mp: p.Meta, key: source.Key{Topic: p.Meta.Topic, Partition: p.Meta.Partition},
-		term: term, createdAt: p.Topic.CreatedAt, began: time.Now(), unsure: true,
+		term: term, createdAt: p.Topic.CreatedAt, began: time.Now(), endUnknown: true,
 		watermarks: watermarks{start: -1, end: -1}, directWrites: directWrites{writer: -1},
 	}
 }
@@ -157,7 +157,7 @@ func (f *fetchedPartition) led() link.LedPartition {
 // restart makes the answers on their way useless.
 func (f *fetchedPartition) restart() {
 	f.turn++
-	f.unsure = true
+	f.endUnknown = true
 }
 
 // command proposes the beginning or the end of the mirror. Meanwhile the fetched partition fetches nothing.
@@ -261,11 +261,11 @@ func (f *fetchedPartition) ask() source.Ask {
 
 // plan adds the fetched partition's next requests to a round of its fetcher.
 func (f *fetchedPartition) plan(r *round, now time.Time) {
-	if f.busy || now.Before(f.notBefore) || (f.unsure && f.pending > 0) {
+	if f.busy || now.Before(f.notBefore) || (f.endUnknown && f.pending > 0) {
 		return
 	}
-	if f.unsure {
-		f.next, f.unsure = f.p.HighWatermark(), false
+	if f.endUnknown {
+		f.next, f.endUnknown = f.p.HighWatermark(), false
 	}
 	if !f.sameLog && f.p.LogStartOffset() < f.next {
 		r.compare.add(f)

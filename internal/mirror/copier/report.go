@@ -26,7 +26,7 @@ func (c *Copier) Report() (r link.Report) {
 	defer c.mu.Unlock()
 	for group, f := range c.partitions {
 		p := link.PartitionReport{
-			RaftGroup: group, Term: f.term, Unsure: f.sourceMayDiffer(),
+			RaftGroup: group, Term: f.term, MayDiffer: f.sourceMayDiffer(),
 			Stable:          f.p.LastStable(), // before CutOver, because the cutover aborts transactions
 			MirrorPartition: f.describe(time.Now()),
 		}

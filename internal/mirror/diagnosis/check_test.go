@@ -17,12 +17,12 @@ import (
 )
 
 func TestCheckHasTheWorstResultOfItsNeededSteps(t *testing.T) {
-	const no, unsure, ready = api.CheckNotReady, api.CheckUnknown, api.CheckReady
+	const no, open, ready = api.CheckNotReady, api.CheckUnknown, api.CheckReady
 	img := mirrortest.NewCache(map[string]metadata.Mirroring{
 		"a": {State: metadata.Following}, "b": {State: metadata.Following}, "promoted": {State: metadata.Promoted},
 	}).Image()
 	names := []string{"a", "b", "promoted"}
-	refusal, doubt := notReady("refusal", ""), unknown("doubt", "")
+	refusal, question := notReady("refusal", ""), unknown("question", "")
 
 	for _, c := range []struct {
 		name string
@@ -30,13 +30,13 @@ func TestCheckHasTheWorstResultOfItsNeededSteps(t *testing.T) {
 		want [4]string // of the mirror, and of each topic
 	}{
 		{"note", func(c *checker) { c.add(api.StepCopy, fact("note")) }, [...]string{ready, ready, ready, ready}},
-		{"one topic", func(c *checker) { c.add(api.StepCopy, doubt, "b") }, [...]string{unsure, ready, unsure, ready}},
-		{"all topics", func(c *checker) { c.add(api.StepPromote, doubt) }, [...]string{unsure, unsure, unsure, ready}},
+		{"one topic", func(c *checker) { c.add(api.StepCopy, question, "b") }, [...]string{open, ready, open, ready}},
+		{"all topics", func(c *checker) { c.add(api.StepPromote, question) }, [...]string{open, open, open, ready}},
 		{"optional step", func(c *checker) { c.add(api.StepForward, refusal) }, [...]string{ready, ready, ready, ready}},
 		{"two steps", func(c *checker) {
 			c.add(api.StepCopy, refusal, "a")
-			c.add(api.StepPromote, doubt)
-		}, [...]string{no, no, unsure, ready}},
+			c.add(api.StepPromote, question)
+		}, [...]string{no, no, open, ready}},
 		{"step after the cutover", func(c *checker) {
 			c.req.Steps = []string{api.StepCloseSource}
 			c.add(api.StepCloseSource, refusal)

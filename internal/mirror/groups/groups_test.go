@@ -127,10 +127,10 @@ func TestBarrierReleasesTheNewestReadingThatIsCopied(t *testing.T) {
 	})
 }
 
-// Offsets of a deleted topic are dropped. Those of a topic in doubt must be written later, so they are a failure.
+// Offsets of a deleted topic are dropped. Those of a topic of unknown state must be written later, so they are a failure.
 func TestWriteBackLeavesOutOtherTopics(t *testing.T) {
-	doubt := errors.New("no answer")
-	for cause, want := range map[error]error{link.ErrDeleted: nil, link.ErrRenewed: nil, doubt: doubt} {
+	silence := errors.New("no answer")
+	for cause, want := range map[error]error{link.ErrDeleted: nil, link.ErrRenewed: nil, silence: silence} {
 		offsets := map[source.Key]source.Committed{{Topic: "same"}: {Offset: 1}, {Topic: "other"}: {Offset: 2}}
 		got, held := ofSameTopics(offsets, map[string]error{"other": cause})
 		if len(got) != 1 || got[source.Key{Topic: "same"}].Offset != 1 || !errors.Is(held, want) {

@@ -16,9 +16,9 @@ import (
 
 // The reasons why a name in the source must not be used.
 var (
-	ErrDeleted = errors.New("the source has deleted the topic")
-	ErrRenewed = fmt.Errorf("%w, and has a new one of this name", ErrDeleted)
-	errUnsure  = errors.New("the source has no topic ids, and its log is not compared with the copy yet")
+	ErrDeleted     = errors.New("the source has deleted the topic")
+	ErrRenewed     = fmt.Errorf("%w, and has a new one of this name", ErrDeleted)
+	errNotCompared = errors.New("the source has no topic ids, and its log is not compared with the copy yet")
 )
 
 // CheckIdentity returns nil if t is still the topic that was copied. The error matches ErrDeleted if it never will be
@@ -75,8 +75,8 @@ func (r *Reports) identity(t *metadata.Topic) error {
 		return ErrRenewed
 	}
 	for _, mp := range t.Partitions {
-		if p := r.ByGroup[mp.RaftGroup]; p == nil || p.Unsure {
-			return errUnsure
+		if p := r.ByGroup[mp.RaftGroup]; p == nil || p.MayDiffer {
+			return errNotCompared
 		}
 	}
 	return nil

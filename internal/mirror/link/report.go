@@ -55,8 +55,8 @@ func (r *Report) Add(f Finding) {
 type PartitionReport struct {
 	RaftGroup ident.RaftGroupID `json:"group"`
 	Term      int32             `json:"term"`
-	// Unsure: the source's partition of this name may be another one than that which is copied.
-	Unsure bool `json:"unsure,omitempty"`
+	// MayDiffer: the source's partition of this name may be another one than that which is copied.
+	MayDiffer bool `json:"unsure,omitempty"`
 	// Removed: some of the records after the cutover are gone.
 	Removed bool `json:"removed,omitempty"`
 	// Checked is the topic's revision at which the rollback has looked at the source's log. Drained is that at which

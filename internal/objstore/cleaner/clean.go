@@ -65,9 +65,9 @@ type pass struct {
 	due     []layout.GarbageList
 	waiting names
 	// current has the names that the state, the drafts and the newest backups need. needed also has those of the
-	// other backups that were read. If one that stays cannot be read, needed is not complete: unsure.
+	// other backups that were read. If one that stays cannot be read, needed is incomplete.
 	current, needed names
-	unsure          bool
+	incomplete      bool
 	// unread has the backups that stay and were not read. drop has the manifests that go.
 	unread, drop []layout.Ref
 }
@@ -114,7 +114,7 @@ func (p *pass) readDrafts(ctx context.Context) error {
 			return err
 		}
 		if m == nil { // it may have been replaced since the listing
-			p.unsure = true
+			p.incomplete = true
 			continue
 		}
 		p.current.addObjects(m)

@@ -50,7 +50,7 @@ func (p *pass) readLists(ctx context.Context) error {
 
 // need records the names that a backup needs, if a list is due. m is nil for a corrupt manifest.
 func (p *pass) need(ctx context.Context, m *layout.Manifest) error {
-	p.unsure = p.unsure || m == nil
+	p.incomplete = p.incomplete || m == nil
 	if m == nil || len(p.due) == 0 {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (p *pass) need(ctx context.Context, m *layout.Manifest) error {
 	if err == nil {
 		folders, err = p.Leader.RemoteFolders(blob)
 	}
-	p.unsure = p.unsure || err != nil
+	p.incomplete = p.incomplete || err != nil
 	p.needed.addFolders(folders)
 	return nil
 }
@@ -135,7 +135,7 @@ func (p *pass) writeList(ctx context.Context) error {
 	maps.DeleteFunc(found, func(name string, _ bool) bool { return p.waiting[name] })
 	for _, l := range p.due {
 		for _, name := range l.Names {
-			if p.unsure || !p.needed[name] {
+			if p.incomplete || !p.needed[name] {
 				delete(found, name)
 			}
 		}
@@ -148,7 +148,7 @@ func (p *pass) writeList(ctx context.Context) error {
 
 // removeDue removes the names of the due lists that no backup needs, and then the lists.
 func (p *pass) removeDue(ctx context.Context) error {
-	if p.unsure {
+	if p.incomplete {
 		return nil
 	}
 	for _, l := range p.due {

@@ -47,7 +47,7 @@ func (p *plan) changes(t metadata.NewTopic, replicas int) []api.ConfigChange {
 // nameGaps describes the records and the offsets that the last backups of the source lack, or may lack.
 func (s *source) nameGaps(out *api.Cloned) {
 	var lost, empty []string
-	var unsure []int
+	var undecided []int
 	for i, m := range s.backups {
 		info := layout.Info{}
 		if m != nil {
@@ -61,7 +61,7 @@ func (s *source) nameGaps(out *api.Cloned) {
 		case noted == layout.UnknownEnd && m == nil:
 			empty = append(empty, strconv.Itoa(i))
 		case noted == layout.UnknownEnd:
-			unsure = append(unsure, i)
+			undecided = append(undecided, i)
 		}
 	}
 	out.LostPartitions = len(empty)
@@ -73,7 +73,7 @@ func (s *source) nameGaps(out *api.Cloned) {
 		out.Gaps = append(out.Gaps, fmt.Sprintf("these partitions of %s have no backup, so they come back empty, "+
 			"whatever records they had: %s", s.topic.Name, strings.Join(empty, ", ")))
 	}
-	out.Gaps = append(out.Gaps, s.ages(unsure)...)
+	out.Gaps = append(out.Gaps, s.ages(undecided)...)
 	if s.oldOffsets {
 		out.Gaps = append(out.Gaps, "the backup may lack the last offsets of groups, so they may repeat records")
 	}

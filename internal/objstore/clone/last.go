@@ -173,8 +173,8 @@ func (s *source) lastOffsets(ctx context.Context, shard ident.RaftGroupID, end e
 			return nil, err
 		}
 		groups, err := s.offsetsIn(ctx, m)
-		doubtful := m.CreatedAt.After(end.before) && end.after.Sub(m.CreatedAt) < uploadedSoon
-		if err != nil || len(groups) > 0 || !doubtful {
+		isNearTheEnd := m.CreatedAt.After(end.before) && end.after.Sub(m.CreatedAt) < uploadedSoon
+		if err != nil || len(groups) > 0 || !isNearTheEnd {
 			return groups, err
 		}
 		before = m.CreatedAt

@@ -14,7 +14,7 @@ import (
 // The time of a recovery point is from the clock of a node. This file finds the notes of a clock that was wrong (rule
 // P13).
 //
-// The store's date of a note only raises a doubt: the store's clock may be the wrong one, and a copy of the store has
+// The store's date of a note only raises a suspicion: the store's clock may be the wrong one, and a copy of the store has
 // new dates. The Raft indexes decide, because they need no clock.
 
 const (
@@ -22,8 +22,8 @@ const (
 	ClockTolerance = 10 * time.Second
 	// marksAge is the longest time for which a cluster writes notes, and none of its marks.
 	marksAge = 10 * time.Minute
-	// maxWitnesses is the number of recovery points with which a note is compared. The nearest may lack its groups.
-	maxWitnesses = 3
+	// maxNeighbors is the number of recovery points with which a note is compared. The nearest may lack its groups.
+	maxNeighbors = 3
 )
 
 // clockError is the direction in which a clock was wrong.
@@ -43,48 +43,48 @@ func (n listedNote) taken() time.Time {
 	return n.At
 }
 
-// doubt is the reason to check the time of a note.
-type doubt struct {
+// suspicion is the reason to check the time of a note.
+type suspicion struct {
 	clockError
-	// written is the date of the note in the store. It is zero if that is in doubt, too.
+	// written is the date of the note in the store. It is zero if that is suspect, too.
 	written time.Time
 }
 
-// doubtAbout compares a note with the dates of the store. A directory has those of its machine, whose clock may have
+// suspicionAbout compares a note with the dates of the store. A directory has those of its machine, whose clock may have
 // been wrong as well. But the marks are overwritten, so that the newest one shows the time of the last writes.
-func doubtAbout(n listedNote, lastMark time.Time) doubt {
+func suspicionAbout(n listedNote, lastMark time.Time) suspicion {
 	switch late := n.Modified.Sub(n.At); {
 	case !lastMark.IsZero() && n.Modified.Sub(lastMark) > marksAge && n.At.Sub(lastMark) > marksAge:
-		return doubt{clockError: clockAhead}
+		return suspicion{clockError: clockAhead}
 	case late < -ClockTolerance:
-		return doubt{clockAhead, n.Modified}
+		return suspicion{clockAhead, n.Modified}
 	case late > max(n.Every, time.Minute):
-		return doubt{clockBehind, n.Modified}
+		return suspicion{clockBehind, n.Modified}
 	}
-	return doubt{}
+	return suspicion{}
 }
 
 // span is a part of a list of times.
 type span struct{ from, to int }
 
-// witnesses returns those of the sorted times that are nearest to the time of a note, on the side of its date in the
+// neighbors returns those of the sorted times that are nearest to the time of a note, on the side of its date in the
 // store. There are none unless one lies between the two.
-func (d doubt) witnesses(at int64, times []int64) (_ span, found bool) {
+func (d suspicion) neighbors(at int64, times []int64) (_ span, found bool) {
 	i, has := slices.BinarySearch(times, at)
 	if has && d.clockError == clockBehind {
 		i++
 	}
 	switch {
 	case d.clockError == clockAhead && i > 0:
-		return span{max(i-maxWitnesses, 0), i}, times[i-1] >= d.written.UnixMilli()
+		return span{max(i-maxNeighbors, 0), i}, times[i-1] >= d.written.UnixMilli()
 	case d.clockError == clockBehind && i < len(times):
-		return span{i, min(i+maxWitnesses, len(times))}, times[i] <= d.written.UnixMilli()
+		return span{i, min(i+maxNeighbors, len(times))}, times[i] <= d.written.UnixMilli()
 	}
 	return span{}, false
 }
 
-// markMisdated sets the field clock of each note in doubt whose indexes contradict its time. It compares them with
-// those of recovery points without doubt. Usually there is no such note, and nothing is read.
+// markMisdated sets the field clock of each suspect note whose indexes contradict its time. It compares them with
+// those of recovery points that are not suspect. Usually there is no such note, and nothing is read.
 func (c *Cluster) markMisdated(ctx context.Context, notes []listedNote) error {
 	marks, err := c.MarkDates(ctx)
 	if err != nil {
@@ -99,34 +99,34 @@ func (c *Cluster) markMisdated(ctx context.Context, notes []listedNote) error {
 
 	trusted := map[int64][]listedNote{}
 	for _, n := range notes {
-		if doubtAbout(n, lastMark).clockError == clockRight {
+		if suspicionAbout(n, lastMark).clockError == clockRight {
 			trusted[n.At.UnixMilli()] = append(trusted[n.At.UnixMilli()], n)
 		}
 	}
 	times := slices.Sorted(maps.Keys(trusted))
 	suspects := map[span][]*listedNote{}
 	for i, n := range notes {
-		if s, found := doubtAbout(n, lastMark).witnesses(n.At.UnixMilli(), times); found {
+		if s, found := suspicionAbout(n, lastMark).neighbors(n.At.UnixMilli(), times); found {
 			suspects[s] = append(suspects[s], &notes[i])
 		}
 	}
 
 	inOrder := func(a, b span) int { return cmp.Or(a.from-b.from, a.to-b.to) }
 	for _, s := range slices.SortedFunc(maps.Keys(suspects), inOrder) {
-		witnesses := RecoveryPoint{At: time.UnixMilli(times[s.from])}
+		neighbors := RecoveryPoint{At: time.UnixMilli(times[s.from])}
 		for _, at := range times[s.from:s.to] {
-			witnesses.notes = append(witnesses.notes, trusted[at]...)
+			neighbors.notes = append(neighbors.notes, trusted[at]...)
 		}
-		if err := c.confront(ctx, suspects[s], witnesses); err != nil {
+		if err := c.confront(ctx, suspects[s], neighbors); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// confront marks the notes that are dated after the witnesses and have an older state, and the other way round.
-func (c *Cluster) confront(ctx context.Context, suspects []*listedNote, witnesses RecoveryPoint) error {
-	known, err := c.ReadRecoveryPoint(ctx, witnesses)
+// confront marks the notes that are dated after the neighbors and have an older state, and the other way round.
+func (c *Cluster) confront(ctx context.Context, suspects []*listedNote, neighbors RecoveryPoint) error {
+	known, err := c.ReadRecoveryPoint(ctx, neighbors)
 	if err != nil {
 		return err
 	}

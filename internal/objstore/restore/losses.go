@@ -48,7 +48,7 @@ func (l Loss) String() string {
 type Ahead struct {
 	Groups     []string `json:"groups"`
 	Partitions []string `json:"partitions"`
-	// Momentary: the only doubt is about the moment in which one recovery point was captured.
+	// Momentary: the only uncertainty is about the moment in which one recovery point was captured.
 	Momentary bool `json:"momentary,omitempty"`
 }
 

@@ -25,7 +25,7 @@ func (r *shared) followsWitness() bool {
 }
 
 // readFormer gives a successor the files that a leading witness has dropped, from the replica that it replaces (rule
-// V16). A doubt counts as a lack, so that it is still asked for the other files.
+// V16). An uncertain answer counts as a lack, so that it is still asked for the other files.
 func (r *shared) readFormer(_ context.Context, name string, p []byte, off int64) (int, error) {
 	n, _ := r.h.opt.Server.ReadApplied(r.spec.Group, name, p, off)
 	return n, nil

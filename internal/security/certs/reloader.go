@@ -60,11 +60,11 @@ type file struct {
 // Identity is the certificate that this node shows to others, with its key. Its content changes when the files do.
 type Identity struct {
 	current atomic.Pointer[tls.Certificate]
-	doubt   string
+	warning string
 }
 
 // Warning returns why others may refuse the first certificate; empty if nothing is known against it.
-func (p *Identity) Warning() string { return p.doubt }
+func (p *Identity) Warning() string { return p.warning }
 
 // Certificate returns the certificate to use now.
 func (p *Identity) Certificate() *tls.Certificate { return p.current.Load() }

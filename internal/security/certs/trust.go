@@ -131,7 +131,7 @@ func (t *Trust) depend(k *Reloader, p *Identity, f IdentityFiles) {
 	}
 }
 
-// checkFirst returns an error if the first pair of an identity cannot work between nodes. Another doubt is only
+// checkFirst returns an error if the first pair of an identity cannot work between nodes. Another fault is only
 // reported: the node may have worked with this pair before.
 func (k *Reloader) checkFirst(p *Identity, f IdentityFiles, pair *tls.Certificate) error {
 	if f.Trust == nil {
@@ -144,8 +144,8 @@ func (k *Reloader) checkFirst(p *Identity, f IdentityFiles, pair *tls.Certificat
 	case f.Trust.refused(pair, m):
 		return fmt.Errorf("the other nodes would refuse this node: %w", m)
 	}
-	p.doubt = f.Trust.doubt(m)
-	k.log.Warn("the certificate may not be accepted", "setting", f.Setting, "reason", p.doubt)
+	p.warning = f.Trust.warning(m)
+	k.log.Warn("the certificate may not be accepted", "setting", f.Setting, "reason", p.warning)
 	return nil
 }
 
@@ -166,11 +166,11 @@ func (k *Reloader) checkNext(f IdentityFiles, old, next *tls.Certificate) error 
 	case f.Trust.Nodes && f.Trust.check(old, f.Cert, cas, k.now()) == nil:
 		return fmt.Errorf("the other nodes would refuse this node: %w", m)
 	}
-	k.log.Warn("the certificate may not be accepted", "setting", f.Setting, "reason", f.Trust.doubt(m))
+	k.log.Warn("the certificate may not be accepted", "setting", f.Setting, "reason", f.Trust.warning(m))
 	return nil
 }
 
-func (t *Trust) doubt(m *misfit) string {
+func (t *Trust) warning(m *misfit) string {
 	if t.Nodes {
 		return "other nodes may refuse this node: " + m.text
 	}

@@ -48,7 +48,7 @@ var errUnchecked = errors.New("the advertised addresses are not checked yet")
 
 // question asks a node to try the addresses of one listener.
 type question struct {
-	// Node is the one whose address is in doubt.
+	// Node is the one whose address is checked.
 	Node     ident.NodeID `json:"node"`
 	Listener string       `json:"listener"`
 	TLS      bool         `json:"tls,omitempty"`
@@ -56,7 +56,7 @@ type question struct {
 
 // outcome is what one node has found.
 type outcome struct {
-	// Failure is the reason why it has not reached the node in doubt, or "".
+	// Failure is the reason why it has not reached the checked node, or "".
 	Failure string `json:"failure,omitempty"`
 	// TimedOut is set if that reason is silence.
 	TimedOut bool `json:"timed_out,omitempty"`

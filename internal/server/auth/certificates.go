@@ -115,7 +115,7 @@ func trust(cfg *config.Config, cas *certs.CAs, strict bool) *certs.Trust {
 	return t
 }
 
-// askPeers is how long a node with a doubtful certificate asks the others at its start.
+// askPeers is how long a node with a suspect certificate asks the others at its start.
 const askPeers = 5 * time.Second
 
 // acceptedByPeer reports whether another node accepts the certificate, and this node that of the other.
@@ -158,9 +158,9 @@ func certificateUses(cfg *config.Config) []x509.ExtKeyUsage {
 }
 
 // CheckCertificates reads the certificate files that the settings name. It returns an error if a node could not use
-// them. A node with an expired certificate starts, but this function reports it. doubt is why others may refuse the
+// them. A node with an expired certificate starts, but this function reports it. warning is why others may refuse the
 // certificate; usually empty.
-func CheckCertificates(cfg *config.Config) (doubt string, err error) {
+func CheckCertificates(cfg *config.Config) (warning string, err error) {
 	c, err := openUsable(cfg, time.Now, true)
 	if err != nil || c.Identity == nil {
 		return "", err

@@ -138,7 +138,7 @@ func coversAll(have, wanted []acl.ACL) bool {
 	return true
 }
 
-// denyFindings returns the doubts about the ACLs that deny.
+// denyFindings returns the warnings about the ACLs that deny.
 func (c *Clients) denyFindings(sessions []api.Session) (f findings) {
 	img := c.opt.Metadata.Image()
 	s := img.Security()

@@ -218,13 +218,13 @@ func (t *tokens) describe(v *api.TokenVerdict, id sasl.Identity) {
 		return
 	}
 
-	var doubts findings
+	var warnings findings
 	applying := s.Rules.Applying(who)
 	for _, a := range applying {
 		v.ACLs = append(v.ACLs, a.String())
 	}
-	doubts.addDeniedTopics(applying, sortedTopics(t.image()))
-	for _, f := range doubts {
+	warnings.addDeniedTopics(applying, sortedTopics(t.image()))
+	for _, f := range warnings {
 		v.Warnings = append(v.Warnings, f.Text)
 	}
 

@@ -12,7 +12,7 @@ import (
 func addGossip(n *node, meta *metadataState, store *storage, nw *network, raft *raftGroups, cl *cluster) {
 	g := gossip.New(gossip.Options{
 		Node: n.id, Leaders: meta.leaders, Lagging: meta.lagging, Raftlog: store.raftlog, Transport: nw.transport,
-		Controller: cl.controller, Saw: store.memory.Witness.Saw,
+		Controller: cl.controller, Saw: store.memory.Tracker.Saw,
 	})
 
 	raft.events.leaderChanged = append(raft.events.leaderChanged, g.LeaderChanged)

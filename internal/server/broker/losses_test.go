@@ -315,7 +315,7 @@ func TestDivergedReplicaStaysUntilTheLossIsAccepted(t *testing.T) {
 	withRecords(t, 3, func(t *testing.T, c *trio) {
 		g := c.group()
 		diverged := c.parts(3).host.Replica(g).ID()
-		c.fork(func() { c.parts(3).memory.Witness.Forget(func(ident.DirectoryID) bool { return false }) })
+		c.fork(func() { c.parts(3).memory.Tracker.Forget(func(ident.DirectoryID) bool { return false }) })
 
 		for range 2 { // the second time after a power cut
 			c.Start(3)

@@ -194,7 +194,7 @@ func (e *raftEvents) Quarantined(group ident.RaftGroupID, replica ident.ReplicaI
 
 // PeerLSN implements raftgroup.Events.
 func (e *raftEvents) PeerLSN(_ ident.NodeID, dirID ident.DirectoryID, lsn uint64) {
-	e.memory.Witness.Saw(dirID, lsn)
+	e.memory.Tracker.Saw(dirID, lsn)
 }
 
 // Fatal implements raftgroup.Events.

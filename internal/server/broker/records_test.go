@@ -318,10 +318,10 @@ type listing struct {
 		Transaction string
 	}
 	Warnings, Absent []string
-	Doubts           []struct {
+	Caveats          []struct {
 		Cause           string
 		Records, Offset int64
-	}
+	} `json:"doubts"`
 	Skipped int64
 	Partial bool
 	Next    string
@@ -554,8 +554,8 @@ func viewSearches(v viewer) {
 		v.t.Errorf("a comparison: %d %s", code, text)
 	}
 	got := v.whole("field=order=1")
-	testkit.Golden(v.t, "absent field", fmt.Sprint(got.Absent, got.Doubts))
-	if len(got.Absent) == 0 || len(got.Doubts) != 1 {
+	testkit.Golden(v.t, "absent field", fmt.Sprint(got.Absent, got.Caveats))
+	if len(got.Absent) == 0 || len(got.Caveats) != 1 {
 		v.t.Errorf("a field that no record has: %+v", got)
 	}
 	for _, query := range []string{

@@ -264,7 +264,7 @@ func TestWitnessIsDurable(t *testing.T) {
 	b := standalone(t, cfg, fs)
 	s := serves(t, b)
 	h := identity.Hello{Node: 9, DirectoryID: ident.NewDirectoryID(), Boot: 4, Run: 8, LSN: 100}
-	s.memory.Witness.Greeted(h)
+	s.memory.Tracker.Greeted(h)
 	s.memory.Created(77)
 	if err := s.memory.Persist(); err != nil {
 		t.Fatal(err)
@@ -278,7 +278,7 @@ func TestWitnessIsDurable(t *testing.T) {
 		}
 	}()
 	h.Boot, h.Run = 3, 9
-	if behind := again.memory.Witness.Greeted(h); behind == "" {
+	if behind := again.memory.Tracker.Greeted(h); behind == "" {
 		t.Error("after a power loss an older boot is welcome")
 	}
 	if got := again.memory.CreatedUpTo(); got != 77 {
@@ -319,7 +319,7 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 		}
 	}()
 	h.Boot, h.Run = 3, 9
-	if again.memory.Witness.Greeted(h) == "" {
+	if again.memory.Tracker.Greeted(h) == "" {
 		t.Error("after a power loss an older boot is welcome")
 	}
 	// A known run is not written again when the peer reconnects.
@@ -423,7 +423,7 @@ func TestForgetDataDirs(t *testing.T) {
 	b := standalone(t, cfg, vfs.NewCrashableMem())
 	s := serves(t, b)
 	const manySightings = 1024 // from there on, replaced data directories are forgotten
-	w := s.memory.Witness
+	w := s.memory.Tracker
 	greet := func(id ident.DirectoryID) {
 		w.Greeted(identity.Hello{Node: 7, DirectoryID: id, Boot: 1, Run: 1})
 	}

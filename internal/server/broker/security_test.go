@@ -572,7 +572,7 @@ func TestStartWhileCAIsReplaced(t *testing.T) {
 	c.Start(1, 2)
 	c.serving(1, 2)
 	if c.broker(2).certs.Identity.Warning() == "" {
-		t.Error("no doubt is reported")
+		t.Error("no warning is reported")
 	}
 }
 

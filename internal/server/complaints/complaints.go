@@ -5,7 +5,7 @@
 //
 //  1. A probe has reached a majority of the nodes for some seconds, but not this one.
 //  2. The listener has had no request at all for some seconds.
-//  3. There is a second witness. Either steady clients fell silent when the probe began to fail, or a probe at another
+//  3. There is a second sign. Either steady clients fell silent when the probe began to fail, or a probe at another
 //     address complains, too.
 //
 // After that, it stays safe until the next request arrives. Nothing is stored.
@@ -118,7 +118,7 @@ func (b *Box) Addresses() (all []api.UnreachedAddress) {
 // Unreachable returns the safe evidence that clients cannot reach this node in words, or "". It does no I/O.
 func (b *Box) Unreachable() string {
 	for _, a := range b.Addresses() {
-		if a.Doubt == "" {
+		if a.Caveat == "" {
 			return fmt.Sprintf("clients have not reached it at %s for %d s (probed from %s)", a.Address, a.Seconds,
 				strings.Join(a.Probes, ", "))
 		}

@@ -30,8 +30,8 @@ const (
 
 // Reasons why complaints are no safe evidence.
 const (
-	doubtRequests = "the node still gets requests there"
-	doubtWitness  = "neither a probe at another address nor a sudden silence of clients confirms it"
+	caveatRequests    = "the node still gets requests there"
+	caveatUnconfirmed = "neither a probe at another address nor a sudden silence of clients confirms it"
 )
 
 // complaint is that of one probe. Its times are of this node's clock.
@@ -45,7 +45,7 @@ type complaint struct {
 type evidence struct {
 	address string
 	probes  map[string]complaint // by the name of the probe
-	// confirmed is the beginning of the last silence that had a second witness.
+	// confirmed is the beginning of the last silence that had a second sign.
 	confirmed time.Time
 	// confirmedBy has the addresses of the probes that complained then.
 	confirmedBy []string
@@ -88,17 +88,17 @@ func (e *evidence) weigh(heard wire.Heard, now time.Time) api.UnreachedAddress {
 	}
 	slices.Sort(out.Probes)
 	out.Probes = slices.Compact(out.Probes)
-	hasWitness := func(c complaint) bool {
+	isConfirmed := func(c complaint) bool {
 		current := c.last.Sub(heard.Any) >= minSilence-minRepeated // otherwise the request may have ended its cause
 		return current && (c.clientsAgree(heard) || slices.ContainsFunc(lasting, c.probeAgrees))
 	}
 	switch {
 	case now.Sub(heard.Any) < minSilence:
-		out.Doubt = doubtRequests
-	case slices.ContainsFunc(lasting, hasWitness):
+		out.Caveat = caveatRequests
+	case slices.ContainsFunc(lasting, isConfirmed):
 		e.confirmed, e.confirmedBy = heard.Any, out.Probes
 	case !e.confirmed.Equal(heard.Any):
-		out.Doubt = doubtWitness
+		out.Caveat = caveatUnconfirmed
 	case len(lasting) == 0: // the probes may have ended, or lost their majority; that shows no cure
 		out.Probes, out.Seconds = e.confirmedBy, int64(now.Sub(heard.Any)/time.Second)
 	}

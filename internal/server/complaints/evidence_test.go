@@ -33,16 +33,16 @@ func TestEvidence(t *testing.T) {
 		{"clients fall silent", []failing{one}, 60, 0, 0, 5, safe},
 		{"too early", []failing{one}, 60, -3, 0, 3, nothing},
 		{"complaints that waited for this process", []failing{{"a", 0, 9, 9}}, 60, 0, 0, 9, nothing},
-		{"clients go on", []failing{one, other}, 60, 99, 0, 30, doubtRequests},
-		{"clients ended long before", []failing{one}, 60, -20, 0, 30, doubtWitness},
-		{"clients end long after", []failing{one}, 60, 20, 0, 30, doubtWitness},
-		{"a client that seldom sends", []failing{one}, 0, 0, 0, 30, doubtWitness},
+		{"clients go on", []failing{one, other}, 60, 99, 0, 30, caveatRequests},
+		{"clients ended long before", []failing{one}, 60, -20, 0, 30, caveatUnconfirmed},
+		{"clients end long after", []failing{one}, 60, 20, 0, 30, caveatUnconfirmed},
+		{"a client that seldom sends", []failing{one}, 0, 0, 0, 30, caveatUnconfirmed},
 		{"two probes", []failing{one, other}, 0, -20, 0, 5, safe},
-		{"two probes at one address", []failing{one, one}, 0, -20, 0, 30, doubtWitness},
-		{"a probe moves", []failing{{"a", 0, 2, 10}, {"b", 10, 12, 99}}, 0, -20, 0, 16, doubtWitness},
+		{"two probes at one address", []failing{one, one}, 0, -20, 0, 30, caveatUnconfirmed},
+		{"a probe moves", []failing{{"a", 0, 2, 10}, {"b", 10, 12, 99}}, 0, -20, 0, 16, caveatUnconfirmed},
 		{"one of two probes ends", []failing{one, {"b", 0, 2, 10}}, 0, -20, 0, 60, safe},
-		{"and then a request arrives", []failing{one, {"b", 0, 2, 10}}, 0, -20, 30, 60, doubtWitness},
-		{"a request has just arrived", []failing{one}, 60, 0, 30, 31, doubtRequests},
+		{"and then a request arrives", []failing{one, {"b", 0, 2, 10}}, 0, -20, 30, 60, caveatUnconfirmed},
+		{"a request has just arrived", []failing{one}, 60, 0, 30, 31, caveatRequests},
 		{"but the clients stay away", []failing{one}, 60, 0, 30, 35, safe},
 		{"the probe restarts", []failing{{"a", 0, 2, 10}, {"b", 30, 32, 99}}, 60, 0, 0, 40, safe},
 		{"the complaint expires", []failing{{"a", 0, 2, 10}}, 0, -20, 0, 20, nothing},
@@ -67,10 +67,10 @@ func TestEvidence(t *testing.T) {
 			got = e.weigh(heard, second(now))
 		}
 		if len(got.Probes) == 0 {
-			got.Doubt = nothing
+			got.Caveat = nothing
 		}
-		if got.Doubt != c.want {
-			t.Errorf("%s: %q, want %q", c.name, got.Doubt, c.want)
+		if got.Caveat != c.want {
+			t.Errorf("%s: %q, want %q", c.name, got.Caveat, c.want)
 		}
 	}
 }

@@ -173,7 +173,7 @@ func (c *check) judgeBackup(g *restore.RaftGroup) {
 	}
 }
 
-// judgeOffsets checks that no offset is ahead of its output (rule P12 in package scheduler). A doubt is a problem if the
+// judgeOffsets checks that no offset is ahead of its output (rule P12 in package scheduler). An uncertain result is a problem if the
 // running cluster has records that such a partition lacks.
 func (c *check) judgeOffsets(restored *restore.Report) {
 	ahead := restored.Ahead

@@ -51,7 +51,7 @@ func CheckKeep() error {
 	return nil
 }
 
-// owns reports whether the socket at client belongs to the user. In doubt it returns false.
+// owns reports whether the socket at client belongs to the user. It is false if unknown.
 func (l ownListener) owns(client, server net.Addr) bool {
 	look := l.inTables
 	if vfs.Portable {

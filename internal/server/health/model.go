@@ -95,8 +95,8 @@ func (v *View) survival() *api.Survival {
 		})
 	}
 	s.AnyNode = len(v.groups) > 0 && exposure.Stopped == 0 && len(exposure.Nodes) == 0
-	doubt := v.doubtAboutZones(s.Zones)
-	s.AnyZone = s.AnyNode && len(zones) > 0 && len(exposure.Zones) == 0 && doubt == ""
+	caveat := v.caveatAboutZones(s.Zones)
+	s.AnyZone = s.AnyNode && len(zones) > 0 && len(exposure.Zones) == 0 && caveat == ""
 
 	switch {
 	case len(v.groups) == 0:
@@ -114,12 +114,12 @@ func (v *View) survival() *api.Survival {
 		s.Text = "the cluster survives the loss of any one node, but not of zone " +
 			alternatives(slices.Sorted(maps.Keys(exposure.Zones)))
 	}
-	s.Text += doubt
+	s.Text += caveat
 	return s
 }
 
-// doubtAboutZones returns a clause if the settings suggest that the real zones differ from the known ones.
-func (v *View) doubtAboutZones(zones []api.Zone) string {
+// caveatAboutZones returns a clause if the settings suggest that the real zones differ from the known ones.
+func (v *View) caveatAboutZones(zones []api.Zone) string {
 	var without []int32
 	for _, n := range v.Cluster.Nodes {
 		if n.Rack == "" {

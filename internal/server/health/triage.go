@@ -26,7 +26,7 @@ func clientImpact(h *api.Health) adminapi.ClientImpact {
 	if reason := symptomsOf(h.Problems); reason != "" {
 		return adminapi.ClientImpact{Affected: adminapi.AffectedYes, Text: "clients are affected", Reason: reason}
 	}
-	if reason := cmp.Or(doubtAboutNodes(h), doubtAboutProblems(h.Problems)); reason != "" {
+	if reason := cmp.Or(caveatAboutNodes(h), caveatAboutProblems(h.Problems)); reason != "" {
 		return adminapi.ClientImpact{Affected: adminapi.AffectedUnknown, Text: "clients may be affected", Reason: reason}
 	}
 	return adminapi.ClientImpact{
@@ -48,8 +48,8 @@ func symptomsOf(problems []api.Problem) string {
 	return strings.Join(texts, "; ")
 }
 
-// doubtAboutNodes returns why the absence of errors proves nothing, or "".
-func doubtAboutNodes(h *api.Health) string {
+// caveatAboutNodes returns why the absence of errors proves nothing, or "".
+func caveatAboutNodes(h *api.Health) string {
 	for _, n := range h.Nodes {
 		switch {
 		case n.Isolated:
@@ -70,8 +70,8 @@ func doubtAboutNodes(h *api.Health) string {
 	return ""
 }
 
-// doubtAboutProblems returns the text of the first problem that clients may notice, or "".
-func doubtAboutProblems(problems []api.Problem) string {
+// caveatAboutProblems returns the text of the first problem that clients may notice, or "".
+func caveatAboutProblems(problems []api.Problem) string {
 	for _, p := range problems {
 		if rank(p.Level) <= rank(finding.Of(p).Noticed) {
 			return p.Text

@@ -39,12 +39,12 @@ func (v *View) sharedAddresses() (all []api.Problem) {
 func complaintProblems(answers []Answer) (all []api.Problem) {
 	for _, r := range reports(answers) {
 		for _, u := range r.Unreached {
-			if u.Doubt == "" {
+			if u.Caveat == "" {
 				continue // the node is degraded, which is a problem of its own
 			}
 			all = append(all, finding.ProbeComplains.On(r.Node).Textf(
 				"node %d: probes from %s have not reached it at %s for %s, but %s",
-				r.Node, names(u.Probes), u.Address, Roughly(float64(u.Seconds)), u.Doubt))
+				r.Node, names(u.Probes), u.Address, Roughly(float64(u.Seconds)), u.Caveat))
 		}
 	}
 	return all

@@ -83,7 +83,7 @@ func shortfallOf(members []raftgroup.Member, at presence, unsure ident.ReplicaID
 		}
 	}
 
-	voters, replaced, doubted := make([]availability.Voter, 0, 8), 0, 0
+	voters, replaced, unsureVoters := make([]availability.Voter, 0, 8), 0, 0
 	for _, m := range members {
 		voter := availability.Voter{Node: m.Node}
 		switch stateOf(m) {
@@ -92,7 +92,7 @@ func shortfallOf(members []raftgroup.Member, at presence, unsure ident.ReplicaID
 			replaced++
 		case api.VoterUnsure:
 			voter.Condition = availability.Down
-			doubted++
+			unsureVoters++
 		}
 		voters = append(voters, voter)
 	}
@@ -102,7 +102,7 @@ func shortfallOf(members []raftgroup.Member, at presence, unsure ident.ReplicaID
 
 	f := &api.MissingQuorum{
 		Voters: len(voters), Missing: []api.MissingVoter{},
-		Lost: replaced > 0 && len(voters)-replaced-doubted < availability.Majority(len(voters)),
+		Lost: replaced > 0 && len(voters)-replaced-unsureVoters < availability.Majority(len(voters)),
 	}
 	for _, m := range members {
 		state := stateOf(m)

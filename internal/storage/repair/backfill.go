@@ -54,8 +54,8 @@ type backfills struct {
 	mu    sync.Mutex
 	all   map[ident.RaftGroupID]*backfill
 	queue []*backfill
-	// unsureUntil is the time until which a failed request to remove marks may still take effect.
-	unsureUntil time.Time
+	// inFlightUntil is the time until which a failed request to remove marks may still take effect.
+	inFlightUntil time.Time
 }
 
 // backfill is the work on one replica. backfills.mu guards the fields after since.

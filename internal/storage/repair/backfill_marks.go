@@ -15,12 +15,12 @@ import (
 // This file sets and removes the marks of this node's replicas. A mark that a snapshot needs is never removed because
 // of an earlier backfill (rule V2).
 
-// unsureFor is the time for which a request to remove a mark may still take effect after it has failed.
-const unsureFor = time.Minute
+// inFlightFor is the time for which a request to remove a mark may still take effect after it has failed.
+const inFlightFor = time.Minute
 
 var (
-	errUnsureMark = errors.New("an earlier request to remove marks may still take effect")
-	errMoving     = errors.New("its partition is being moved")
+	errMarkInFlight = errors.New("an earlier request to remove marks may still take effect")
+	errMoving       = errors.New("its partition is being moved")
 )
 
 // Marked returns the replicas of a group that are marked as incomplete.
@@ -72,8 +72,8 @@ func (b *backfills) outdate(ctx context.Context, g ident.RaftGroupID) error {
 		}
 		b.mu.Lock()
 	}
-	if time.Now().Before(b.unsureUntil) {
-		return errUnsureMark
+	if time.Now().Before(b.inFlightUntil) {
+		return errMarkInFlight
 	}
 	return ctx.Err()
 }
@@ -114,7 +114,7 @@ func (b *backfills) whileUnmarking(refs []metadata.ReplicaRef, submit func([]met
 		f.unmarking = nil
 	}
 	if err != nil {
-		b.unsureUntil = time.Now().Add(unsureFor)
+		b.inFlightUntil = time.Now().Add(inFlightFor)
 	}
 	return err
 }

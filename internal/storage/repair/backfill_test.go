@@ -140,7 +140,7 @@ func TestSnapshotOutdatesABackfill(t *testing.T) {
 
 // Rule V2: a new mark waits for the removal of the old one, and for a while longer if its outcome is unknown.
 func TestMarkDoesNotOvertakeItsRemoval(t *testing.T) {
-	for outcome, want := range map[error]error{nil: nil, context.DeadlineExceeded: errUnsureMark} {
+	for outcome, want := range map[error]error{nil: nil, context.DeadlineExceeded: errMarkInFlight} {
 		synctest.Test(t, func(t *testing.T) {
 			b, began := backfillsWith(2), time.Now()
 			b.all[1].complete = true
@@ -155,7 +155,7 @@ func TestMarkDoesNotOvertakeItsRemoval(t *testing.T) {
 			if err := b.outdate(t.Context(), 1); !errors.Is(err, want) || time.Since(began) < time.Second {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}
-			time.Sleep(unsureFor)
+			time.Sleep(inFlightFor)
 			testkit.NoErr(t, b.outdate(t.Context(), 1))
 		})
 	}

@@ -29,7 +29,7 @@ const (
 	replayWait = 2 * time.Second
 	// replayLasts is how long the files of a replay stay after their last read.
 	replayLasts = time.Minute
-	// Work that has left a doubt is repeated after redoPause, plus redoPauses times its duration.
+	// Work that has left a question open is repeated after redoPause, plus redoPauses times its duration.
 	redoPause  = 10 * time.Second
 	redoPauses = 20
 )
@@ -113,13 +113,13 @@ func (s *Service) readFormer(
 // findReplay returns the replay that has a byte. Otherwise it queues the work that may find it.
 func (s *Service) findReplay(
 	p *metadata.Partition, ended []raftgroup.Spec, name string, off int64,
-) (dir string, _ fileSizes, doubt error) {
+) (dir string, _ fileSizes, mayHave error) {
 	all := &s.former
 	all.mu.Lock()
 	defer all.mu.Unlock()
 
-	if doubt = all.listErr; all.byKey == nil && !time.Now().Before(all.listAfter) {
-		all.wantsList, doubt = true, errReplaying
+	if mayHave = all.listErr; all.byKey == nil && !time.Now().Before(all.listAfter) {
+		all.wantsList, mayHave = true, errReplaying
 	}
 	candidates := slices.Clone(all.byKey[p.Key()])
 	for _, spec := range ended {
@@ -137,19 +137,19 @@ func (s *Service) findReplay(
 			return salvage.Dir(s.replayDir(f)), f.committed, nil
 		}
 
-		mayChange, err := s.doubtOf(f, name, off)
+		mayChange, err := s.whyMayHave(f, name, off)
 		if !f.queued && (has || f.redoAt.IsZero() || (mayChange && time.Now().After(f.redoAt))) {
 			f.queued, all.queue = true, append(all.queue, f)
 		}
-		if doubt = cmp.Or(doubt, err); f.queued {
-			doubt = errReplaying
+		if mayHave = cmp.Or(mayHave, err); f.queued {
+			mayHave = errReplaying
 		}
 	}
-	return "", nil, doubt
+	return "", nil, mayHave
 }
 
-// doubtOf returns why a replica may have records that its replay has not given, and whether another replay may help.
-func (s *Service) doubtOf(f *former, name string, off int64) (mayChange bool, _ error) {
+// whyMayHave returns why a replica may have records that its replay has not given, and whether another replay may help.
+func (s *Service) whyMayHave(f *former, name string, off int64) (mayChange bool, _ error) {
 	view := s.opt.Raftlog.Replica(f.spec.Replica)
 	grown := view != nil && !f.cut && view.LastIndex() != f.last // a halted replica still stores entries
 	switch {

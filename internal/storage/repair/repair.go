@@ -105,7 +105,7 @@ func (s *Service) AddMethods(m peers.Methods) {
 	methodRead.Handle(m, s.serveRead)
 	methodEntry.Handle(m, s.serveEntry)
 	methodIndex.Handle(m, s.serveIndex)
-	methodDoubt.Handle(m, s.serveDoubt)
+	methodMayHave.Handle(m, s.serveMayHave)
 	methodState.Handle(m, s.serveState)
 	methodSecure.Handle(m, s.serveSecure)
 	methodSuspect.Handle(m, s.serveSuspect)
@@ -136,8 +136,8 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	if silent := from.failures(); len(silent) > 0 {
 		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrSilentSource, strings.Join(silent, ", "))
 	}
-	if from.doubt != "" {
-		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrPossibleCopy, from.doubt)
+	if from.mayHave != "" {
+		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrPossibleCopy, from.mayHave)
 	}
 	if from.isGone {
 		err = raftgroup.GoneError{Err: err}

@@ -37,8 +37,8 @@ type readRequest struct {
 
 var (
 	methodRead = peers.Method[readRequest, []byte]{Name: "repair.read", Timeout: 10 * time.Second}
-	// methodDoubt follows an empty answer to methodRead. It returns why the node may have the records all the same.
-	methodDoubt = peers.Method[readRequest, string]{Name: "repair.doubt", Timeout: 10 * time.Second}
+	// methodMayHave follows an empty answer to methodRead. It returns why the node may have the records all the same.
+	methodMayHave = peers.Method[readRequest, string]{Name: "repair.doubt", Timeout: 10 * time.Second}
 )
 
 func (s *Service) serveRead(_ context.Context, req readRequest) ([]byte, error) {
@@ -53,7 +53,7 @@ func (s *Service) serveRead(_ context.Context, req readRequest) ([]byte, error) 
 	return nil, nil
 }
 
-func (s *Service) serveDoubt(_ context.Context, req readRequest) (string, error) {
+func (s *Service) serveMayHave(_ context.Context, req readRequest) (string, error) {
 	if req.At < 0 {
 		return "", fmt.Errorf("a read at byte %d", req.At)
 	}
@@ -69,7 +69,7 @@ func (s *Service) serveDoubt(_ context.Context, req readRequest) (string, error)
 // ReadApplied is a snapshot.AppliedFunc. It looks at the running replicas of the group, then at the checkpoints of
 // the former ones, and then at their Raft logs.
 func (s *Service) ReadApplied(g ident.RaftGroupID, name string, buf []byte, off int64) (int, error) {
-	var doubt error
+	var mayHave error
 	var ended []raftgroup.Spec
 	for r := range s.opt.Host.ReplicasOf(g) {
 		sm := runningState(r)
@@ -81,7 +81,7 @@ func (s *Service) ReadApplied(g ident.RaftGroupID, name string, buf []byte, off 
 		if n > 0 {
 			return n, nil
 		}
-		doubt = cmp.Or(doubt, err)
+		mayHave = cmp.Or(mayHave, err)
 	}
 
 	p := s.opt.Metadata.Image().Partition(g)
@@ -92,12 +92,12 @@ func (s *Service) ReadApplied(g ident.RaftGroupID, name string, buf []byte, off 
 	if n > 0 {
 		return n, nil
 	}
-	doubt = cmp.Or(err, doubt)
+	mayHave = cmp.Or(err, mayHave)
 
 	if n, err = s.readFormer(p, ended, name, buf, off); n > 0 {
 		return n, nil
 	}
-	return 0, cmp.Or(err, doubt)
+	return 0, cmp.Or(err, mayHave)
 }
 
 // runningState returns nil unless r is a replica of a partition that applies entries.
@@ -131,17 +131,17 @@ func readRunning(r *raftgroup.Replica, sm *partition.StateMachine, name string, 
 
 // readCheckpoints reads from the checkpoints of former replicas, which name only applied bytes (rule V8).
 func (s *Service) readCheckpoints(p *metadata.Partition, name string, buf []byte, off int64) (int, error) {
-	dirs, doubt := s.opt.Host.FormerDirs(p.RaftGroup, p.Key())
+	dirs, mayHave := s.opt.Host.FormerDirs(p.RaftGroup, p.Key())
 	for _, dir := range dirs {
 		n, err := s.readCheckpoint(dir, p.RaftGroup, name, buf, off)
 		if n > 0 {
 			return n, nil
 		}
 		if !isUnusable(err) && !errors.Is(err, io.EOF) {
-			doubt = cmp.Or(doubt, err)
+			mayHave = cmp.Or(mayHave, err)
 		}
 	}
-	return 0, doubt
+	return 0, mayHave
 }
 
 func (s *Service) readCheckpoint(dir string, g ident.RaftGroupID, name string, buf []byte, off int64) (int, error) {

@@ -77,8 +77,8 @@ type sources struct {
 	all []*source
 	// backups is nil after they were added to all.
 	backups func(context.Context) ([]ReadFunc, error)
-	// doubt names the first node that has not sent some bytes and may have their records, with its reason.
-	doubt string
+	// mayHave names the first node that has not sent some bytes and may have their records, with its reason.
+	mayHave string
 	// isGone: a node is sure that it lacks some bytes.
 	isGone bool
 }
@@ -96,9 +96,9 @@ func (s *Service) sourcesOf(r *raftgroup.Replica) *sources {
 		read := func(ctx context.Context, file string, p []byte, off int64) (int, error) {
 			req := readRequest{Group: r.Group(), File: file, At: off}
 			b, err := methodRead.Ask(ctx, s.opt.Self, node, req)
-			if len(b) == 0 && err == nil && from.doubt == "" {
-				from.doubt = s.askForDoubt(ctx, node, req)
-				from.isGone = from.isGone || from.doubt == ""
+			if len(b) == 0 && err == nil && from.mayHave == "" {
+				from.mayHave = s.askMayHave(ctx, node, req)
+				from.isGone = from.isGone || from.mayHave == ""
 			}
 			return copy(p, b), err
 		}
@@ -107,16 +107,16 @@ func (s *Service) sourcesOf(r *raftgroup.Replica) *sources {
 	return from
 }
 
-// askForDoubt returns "" if a node is sure that it lacks the records of a request.
-func (s *Service) askForDoubt(ctx context.Context, node ident.NodeID, req readRequest) string {
-	doubt, err := methodDoubt.Ask(ctx, s.opt.Self, node, req)
+// askMayHave returns "" if a node is sure that it lacks the records of a request.
+func (s *Service) askMayHave(ctx context.Context, node ident.NodeID, req readRequest) string {
+	mayHave, err := methodMayHave.Ask(ctx, s.opt.Self, node, req)
 	if err != nil {
-		doubt = err.Error()
+		mayHave = err.Error()
 	}
-	if doubt == "" {
+	if mayHave == "" {
 		return ""
 	}
-	return fmt.Sprintf("node %d: %s", node, doubt)
+	return fmt.Sprintf("node %d: %s", node, mayHave)
 }
 
 func (s *sources) copies(ctx context.Context) iter.Seq[segment.Copy] {

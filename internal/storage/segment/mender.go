@@ -23,9 +23,9 @@ type mender struct {
 	// lost its name.
 	own []Copy
 
-	// passed are the batches since the last corrupt one. The next doubtful ones are compared with the copies.
-	passed   []passedBatch
-	doubtful int
+	// passed are the batches since the last corrupt one. The next suspect ones are compared with the copies.
+	passed  []passedBatch
+	suspect int
 
 	// pending are neighbouring batches that are not written yet, and bounds their boundaries. Together, they can cover
 	// an unreadable block.
@@ -147,18 +147,18 @@ func (b boundary) after(h record.Batch) boundary {
 // pass takes a batch that has passed all checks, and returns the boundary at which the walk goes on.
 func (m *mender) pass(at boundary, b record.Batch) (boundary, error) {
 	if b.NumRecords() == 0 { // other replicas may have the batches in whose place it is
-		m.passed, m.doubtful = m.passed[:0], 0
+		m.passed, m.suspect = m.passed[:0], 0
 		return at.after(b), nil
 	}
 
 	own := passedBatch{at, b.CRC()}
-	if m.doubtful > 0 {
-		m.doubtful--
+	if m.suspect > 0 {
+		m.suspect--
 		switch other, differs, agrees := m.compare(own); {
 		case differs:
 			return m.take(at, other)
 		case agrees:
-			m.doubtful = 0
+			m.suspect = 0
 		}
 	}
 	if len(m.passed) == 2*maxNeighbours {
@@ -202,7 +202,7 @@ func (m *mender) firstForeign() (at boundary, b record.Batch, found bool) {
 // replace overwrites a corrupt batch if it can, and returns the boundary at which the walk goes on. The corruption
 // reaches in both directions up to a batch with which a copy agrees.
 func (m *mender) replace(ctx context.Context, at boundary) (boundary, error) {
-	m.doubtful = maxNeighbours
+	m.suspect = maxNeighbours
 	if before, b, ok := m.firstForeign(); ok {
 		return m.take(before, b)
 	}

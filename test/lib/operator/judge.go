@@ -48,8 +48,8 @@ type input struct {
 	handled time.Time
 	// repeats counts the losses after which an order may be processed again.
 	repeats int
-	// doubted is set if a command has warned that the input may be skipped.
-	doubted bool
+	// warned is set if a command has warned that the input may be skipped.
+	warned bool
 }
 
 // loss is what a command has said about the data that it brings back.
@@ -165,7 +165,7 @@ func (l *ledger) announce(named loss) {
 		// Output from before the date of the data is safe. The dead-letter record of a job may be written at any later
 		// time.
 		if named.ahead[in.topic] && (in.topic == jobs || !in.handled.Before(named.asOf)) {
-			in.doubted = true
+			in.warned = true
 		}
 	}
 	if end, ok := named.ends[partition{topic: jobs}]; ok {
@@ -197,7 +197,7 @@ func (l *ledger) judge(r result, final bool) error {
 			found[verdict] = append(found[verdict], name)
 		} else if in.topic == orders { // an excuse that was not needed is not kept for later
 			in.repeats = max(0, r.invoices[name]-1)
-			in.doubted = in.doubted && r.invoices[name] == 0
+			in.warned = in.warned && r.invoices[name] == 0
 		}
 	}
 	l.named = loss{}
@@ -240,7 +240,7 @@ func (in *input) judge(stored, invoices int, final bool) error {
 		return errRepeated
 	case stored == 0 && !in.acked.IsZero() && !in.lost:
 		return errLost
-	case stored == 0 || in.doubted:
+	case stored == 0 || in.warned:
 		return nil
 	case in.topic == orders && invoices == 0:
 		return errSkipped

@@ -92,7 +92,7 @@ func TestQueueLeadsToItsRecords(t *testing.T) {
 	m.visit("about:blank")
 	m.logIn("https://"+c.Node(1).Admin+"/console/#/groups/mailers/delayed", "watcher", "a long password")
 	m.waitFor("emails-0, offset 60", "not read")
-	m.says(".letters .doubt", "emails")
+	m.says(".letters .caution", "emails")
 	for _, path := range []string{"delayed?group=mailers", "dead-letters/counts"} {
 		got := m.value(fmt.Sprintf("fetch('/v1/groups/%s').then(r => r.text())", path))
 		if strings.Contains(got, `"content"`) || strings.Contains(got, `"pending"`) || !strings.Contains(got, `"group`) {

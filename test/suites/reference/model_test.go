@@ -67,7 +67,7 @@ var renamed = map[string]string{
 	// These names are released, and generated clients have them.
 	"api.CorruptionReport": "DamageReport", "api.Degradation": "Sickness", "adminapi.RetriedDeadLetter": "RetriedLetter",
 	"api.RollbackCopy": "WayBack", "api.RollbackCopyPartition": "WayBackPartition",
-	"api.RecoveryPointRange": "RestorePointRange", "api.RecoveryPoints": "RestorePoints",
+	"api.RecoveryPointRange": "RestorePointRange", "api.RecoveryPoints": "RestorePoints", "adminapi.Caveat": "Doubt",
 }
 
 // enum is a set of values, and the fields that have one of them.

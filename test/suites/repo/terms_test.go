@@ -54,6 +54,29 @@ var standardTerms = []struct {
 	{"no free space, or no capacity", userTexts, []string{"no room"}},
 }
 
+// reservedWords have one meaning, which the glossary gives. Only the code in these places has them in names.
+var reservedWords = map[string]*regexp.Regexp{
+	"doubt": regexp.MustCompile(`^internal/raft/`),
+	"unsure": regexp.MustCompile(`^internal/(raft|base/api|cluster/(losses|membership)|objstore/restore|` +
+		`server/(broker|health|observe))/|^test/tools/sim/`),
+}
+
+func TestReservedWords(t *testing.T) {
+	t.Chdir(root)
+	for _, path := range filesBelow(t, "cmd", "internal", "test") {
+		if filepath.Ext(path) != ".go" {
+			continue
+		}
+		identifiers, _ := scanCode(read(t, path))
+		all := strings.ToLower(strings.Join(identifiers, " "))
+		for word, places := range reservedWords {
+			if strings.Contains(all, word) && !places.MatchString(path) {
+				t.Errorf("%s has a name with %q, which the glossary reserves", path, word)
+			}
+		}
+	}
+}
+
 // keptNames are identifiers that keep a retired word, with the reason.
 var keptNames = map[string]string{
 	"ReportDamage":      "the audit log and /v1/permissions name an operation by its type",

@@ -75,7 +75,7 @@ func TestALowerEndMustLast(t *testing.T) {
 	in := timeline{marks: []mark{{100, never, 0}}}
 	for i, one := range []struct{ told, want int64 }{{0, 100}, {100, 100}, {50, 100}, {50, 100}, {50, 50}} {
 		in.span.end, in.isCurrent = one.told, true
-		in.doubtLowerEnd()
+		in.distrustLowerEnd()
 		if in.span.end != one.want || in.isCurrent != (one.told == one.want) {
 			t.Errorf("sample %d: %+v", i, in)
 		}

@@ -80,7 +80,7 @@ func (l *Lag) observe(ctx context.Context, partitions []ident.RaftGroupID) {
 			isCurrent, _ = p.Leader()
 		}
 		t.isCurrent = isCurrent && t.hasSpan
-		t.doubtLowerEnd()
+		t.distrustLowerEnd()
 		if t.isCurrent {
 			t.observe(t.span, now, marks)
 		} else if t.hasSpan {

@@ -58,9 +58,9 @@ type timeline struct {
 	probes map[int64]*probe
 }
 
-// doubtLowerEnd keeps the known end until the leader insists on a lower one. A node that has just started or was just
+// distrustLowerEnd keeps the known end until the leader insists on a lower one. A node that has just started or was just
 // elected can name an old end. If that counted, records that have waited for long would seem to arrive again.
-func (t *timeline) doubtLowerEnd() {
+func (t *timeline) distrustLowerEnd() {
 	n := len(t.marks)
 	if n == 0 || t.span.end >= t.marks[n-1].end {
 		t.lowerEnds = 0

@@ -72,7 +72,7 @@ type Machine struct {
 	attempt            Attempt
 	verifying, marking bool
 
-	// suspected: no check has begun since a peer has doubted the files.
+	// suspected: no check has begun since a peer has suspected the files.
 	suspected bool
 	mark      markState
 	timer     timerState

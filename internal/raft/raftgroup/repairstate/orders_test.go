@@ -27,9 +27,9 @@ func (f faults) any() bool { return f != faults{} }
 type world struct {
 	m      Machine
 	faults [2]faults
-	// doubt: no check or search has begun since a suspicion.
-	doubt bool
-	held  bool
+	// suspected: no check or search has begun since a suspicion.
+	suspected bool
+	held      bool
 
 	attempt          Attempt
 	verifying, timer bool
@@ -128,7 +128,7 @@ func allEvents() []event {
 		{"report files", always(func(w *world) { w.report(Files) })},
 		{"suspect", always(func(w *world) {
 			w.faults[Files].unseen = w.faults[Files].unseen || w.faults[Files].any()
-			w.doubt = true
+			w.suspected = true
 			w.m.Suspect()
 		})},
 		{"check ends", func(w *world, _ Facts) bool {
@@ -196,10 +196,10 @@ func (w *world) begin(do Actions) {
 	for p, isSearch := range []bool{Log: do.Attempt.Log, Files: do.Attempt.Files && !do.Attempt.OnlyKnown} {
 		if f := &w.faults[p]; isSearch {
 			f.ahead, f.unseen = f.ahead || f.unseen, false
-			w.doubt = w.doubt && Part(p) != Files
+			w.suspected = w.suspected && Part(p) != Files
 		}
 	}
-	w.doubt = w.doubt && !do.Verify
+	w.suspected = w.suspected && !do.Verify
 	w.verifying, w.timer = w.verifying || do.Verify, w.timer || do.SetTimer
 }
 
@@ -211,7 +211,7 @@ func (w *world) check() string {
 		return "I1: corrupt files are trusted"
 	case w.faults[Files].any() && !w.marked && w.markJob == KeepMark && !w.refused:
 		return "I2: a restart would forget a fault"
-	case m.IsIdle() && w.doubt:
+	case m.IsIdle() && w.suspected:
 		return "I4: a suspicion is forgotten"
 	case m.IsIntact() != (m.Reason() == nil) || m.IsIntact() != (m.Cause() == nil):
 		return "the reason does not match the state"

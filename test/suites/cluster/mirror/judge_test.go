@@ -114,10 +114,10 @@ func (w *writer) lose(ends map[part]int64) (lost int) {
 		switch {
 		case e.fate != stored:
 		case e.offset >= ends[e.part]:
-			e.fate = doubtful
+			e.fate = unanswered
 			lost++
 		case w.kind == transactional && before[e.part] <= transactionSize:
-			e.fate = doubtful
+			e.fate = unanswered
 		}
 	}
 	return lost

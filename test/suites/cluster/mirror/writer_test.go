@@ -26,7 +26,7 @@ const (
 type fate int
 
 const (
-	doubtful fate = iota // without an answer: it may be in the log
+	unanswered fate = iota // without an answer: it may be in the log
 	stored
 	aborted
 )
@@ -186,7 +186,7 @@ func (w *writer) transact(ctx context.Context, cl *kgo.Client, commit bool) erro
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := first; commit && i < len(w.ledger); i++ {
-		w.ledger[i].fate = doubtful
+		w.ledger[i].fate = unanswered
 		if err == nil {
 			w.ledger[i].fate = stored
 			w.stored++

@@ -27,9 +27,9 @@ type compaction struct {
 	mu sync.Mutex
 	// log has every record that was acknowledged or read, by offset.
 	log map[int64]keyed
-	// doubtful has, for each key, the newest tombstone whose commit got no answer. If it did commit, passes may remove
+	// unanswered has, for each key, the newest tombstone whose commit got no answer. If it did commit, passes may remove
 	// it, and the values before it, before any reader has seen it.
-	doubtful map[string]int64
+	unanswered map[string]int64
 	// content is that of the replicas, by applied index.
 	content map[uint64]content
 	// revivals are for end to judge.
@@ -54,7 +54,7 @@ func newCompaction(w *world) *compaction {
 	if !w.has("compaction", compactionEvery) {
 		return nil
 	}
-	return &compaction{w: w, log: map[int64]keyed{}, doubtful: map[string]int64{}, content: map[uint64]content{}}
+	return &compaction{w: w, log: map[int64]keyed{}, unanswered: map[string]int64{}, content: map[uint64]content{}}
 }
 
 var compacted = map[string]string{
@@ -134,7 +134,7 @@ func (c *compaction) transaction(ctx context.Context, cl *kgo.Client, rng *rand.
 	commit := rng.IntN(2) > 0
 	if err := cl.EndTransaction(ctx, kgo.TransactionEndTry(commit)); err != nil {
 		if commit {
-			c.doubt(batch)
+			c.noteUnanswered(batch)
 		}
 		return err
 	}
@@ -147,13 +147,13 @@ func (c *compaction) transaction(ctx context.Context, cl *kgo.Client, rng *rand.
 	return nil
 }
 
-// doubt notes the tombstones of a transaction that may have committed.
-func (c *compaction) doubt(batch []*kgo.Record) {
+// noteUnanswered notes the tombstones of a transaction that may have committed.
+func (c *compaction) noteUnanswered(batch []*kgo.Record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range batch {
 		if r.Value == nil {
-			c.doubtful[string(r.Key)] = r.Offset
+			c.unanswered[string(r.Key)] = r.Offset
 		}
 	}
 }
@@ -316,7 +316,7 @@ func (c *compaction) end() {
 	}
 	for key, off := range latest {
 		at, ok := state[key]
-		if !ok && c.log[off].value != "" && c.doubtful[key] > off {
+		if !ok && c.log[off].value != "" && c.unanswered[key] > off {
 			c.w.count("keys deleted by a commit without an answer", 1)
 			continue
 		}

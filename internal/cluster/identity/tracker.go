@@ -72,8 +72,8 @@ func (s Sighting) Behind(boot, run, lsn uint64) string {
 	return ""
 }
 
-// Witness remembers the newest state of each data directory. It is safe for concurrent use.
-type Witness struct {
+// Tracker remembers the newest state of each data directory. It is safe for concurrent use.
+type Tracker struct {
 	mu   sync.Mutex
 	seen map[ident.DirectoryID]Sighting
 	// before has the Sighting from before a run that has not been connected in both directions. Such a run has
@@ -81,16 +81,16 @@ type Witness struct {
 	before map[ident.DirectoryID]Sighting
 }
 
-// maxSightings bounds a decoded Witness.
+// maxSightings bounds a decoded Tracker.
 const maxSightings = 4096
 
-// NewWitness returns a Witness without sightings.
-func NewWitness() *Witness {
-	return &Witness{seen: map[ident.DirectoryID]Sighting{}, before: map[ident.DirectoryID]Sighting{}}
+// NewTracker returns a Tracker without sightings.
+func NewTracker() *Tracker {
+	return &Tracker{seen: map[ident.DirectoryID]Sighting{}, before: map[ident.DirectoryID]Sighting{}}
 }
 
 // confirmed returns the Sighting that counts as evidence.
-func (w *Witness) confirmed(dirID ident.DirectoryID) Sighting {
+func (w *Tracker) confirmed(dirID ident.DirectoryID) Sighting {
 	if s, ok := w.before[dirID]; ok {
 		return s
 	}
@@ -98,7 +98,7 @@ func (w *Witness) confirmed(dirID ident.DirectoryID) Sighting {
 }
 
 // Confirm records that a run is connected in both directions.
-func (w *Witness) Confirm(dirID ident.DirectoryID, run uint64) {
+func (w *Tracker) Confirm(dirID ident.DirectoryID, run uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.seen[dirID].Run == run {
@@ -107,7 +107,7 @@ func (w *Witness) Confirm(dirID ident.DirectoryID, run uint64) {
 }
 
 // Evidence is Sightings without the runs that were not confirmed.
-func (w *Witness) Evidence() []Sighting {
+func (w *Tracker) Evidence() []Sighting {
 	all := w.Sightings()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,7 +118,7 @@ func (w *Witness) Evidence() []Sighting {
 }
 
 // Behind returns why the sender of a Hello is older than its Sighting, or "".
-func (w *Witness) Behind(h Hello) string {
+func (w *Tracker) Behind(h Hello) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.confirmed(h.DirectoryID).Behind(h.Boot, h.Run, h.LSN)
@@ -126,7 +126,7 @@ func (w *Witness) Behind(h Hello) string {
 
 // Greeted records a data directory's Hello. If the data directory is older than its Sighting, it changes nothing and
 // returns the reason.
-func (w *Witness) Greeted(h Hello) (behind string) {
+func (w *Tracker) Greeted(h Hello) (behind string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.confirmed(h.DirectoryID)
@@ -147,7 +147,7 @@ func (w *Witness) Greeted(h Hello) (behind string) {
 
 // Forked reports whether another node's Sighting contradicts that of this one. Then one of them has accepted an older
 // copy of the data directory. boot is the last one at which their histories part.
-func (w *Witness) Forked(theirs Sighting) (boot uint64, forked bool) {
+func (w *Tracker) Forked(theirs Sighting) (boot uint64, forked bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	others := theirs.runs(maxRuns)
@@ -162,7 +162,7 @@ func (w *Witness) Forked(theirs Sighting) (boot uint64, forked bool) {
 }
 
 // Saw records a newer durable LSN of a data directory.
-func (w *Witness) Saw(dirID ident.DirectoryID, lsn uint64) {
+func (w *Tracker) Saw(dirID ident.DirectoryID, lsn uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if s, ok := w.seen[dirID]; ok && lsn > s.LSN {
@@ -172,7 +172,7 @@ func (w *Witness) Saw(dirID ident.DirectoryID, lsn uint64) {
 }
 
 // Forget removes the data directories for which keep returns false: those that were replaced.
-func (w *Witness) Forget(keep func(ident.DirectoryID) bool) {
+func (w *Tracker) Forget(keep func(ident.DirectoryID) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	forgets := func(id ident.DirectoryID, _ Sighting) bool { return !keep(id) }
@@ -181,7 +181,7 @@ func (w *Witness) Forget(keep func(ident.DirectoryID) bool) {
 }
 
 // Sightings returns all sightings, by directory id.
-func (w *Witness) Sightings() []Sighting {
+func (w *Tracker) Sightings() []Sighting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := slices.AppendSeq(make([]Sighting, 0, len(w.seen)), maps.Values(w.seen))
@@ -190,7 +190,7 @@ func (w *Witness) Sightings() []Sighting {
 }
 
 // Encode returns all sightings for Decode.
-func (w *Witness) Encode() []byte {
+func (w *Tracker) Encode() []byte {
 	b, err := json.Marshal(w.Sightings())
 	if err != nil {
 		panic(err) // plain structs
@@ -199,7 +199,7 @@ func (w *Witness) Encode() []byte {
 }
 
 // Decode replaces all sightings by the result of an Encode.
-func (w *Witness) Decode(b []byte) error {
+func (w *Tracker) Decode(b []byte) error {
 	var all []Sighting
 	if err := codec.UnmarshalJSON(b, &all); err != nil {
 		return fmt.Errorf("sightings: %w", err)

@@ -22,7 +22,7 @@ const (
 	obstacles // their number
 )
 
-// CauseNoDecoder is the cause of a doubt that a Decoder removes.
+// CauseNoDecoder is the cause of a caveat that a Decoder removes.
 const CauseNoDecoder = "Records that seem to have a schema, and were searched as bytes"
 
 var causes = [obstacles]string{
@@ -40,27 +40,27 @@ func withoutFields(part int, text []byte) obstacle {
 	return [2]obstacle{PartKey: noKeyFields, PartValue: noFields}[part]
 }
 
-// count adds a record to the doubts. The next page of a search may check it again, which does not count.
+// count adds a record to the caveats. The next page of a search may check it again, which does not count.
 func (f *Filter) count(c *candidate) {
-	span, ok := f.doubted[c.partition]
+	span, ok := f.counted[c.partition]
 	if !ok {
 		span = [2]int64{math.MaxInt64, -1}
 	}
 	if c.Offset >= span[0] && c.Offset <= span[1] {
 		return
 	}
-	f.doubted[c.partition] = [2]int64{min(span[0], c.Offset), max(span[1], c.Offset)}
-	d := &f.doubts[c.problem]
+	f.counted[c.partition] = [2]int64{min(span[0], c.Offset), max(span[1], c.Offset)}
+	d := &f.caveats[c.problem]
 	if d.Records == 0 {
 		d.Partition, d.Offset = c.partition, c.Offset
 	}
 	d.Records++
 }
 
-// Doubts returns the doubts about the records so far.
-func (f *Filter) Doubts() []adminapi.Doubt {
-	var out []adminapi.Doubt
-	for i, d := range f.doubts {
+// Caveats returns the caveats about the records so far.
+func (f *Filter) Caveats() []adminapi.Caveat {
+	var out []adminapi.Caveat
+	for i, d := range f.caveats {
 		if d.Records > 0 {
 			d.Cause = causes[i]
 			out = append(out, d)

@@ -10,9 +10,9 @@ import (
 	"chronik/internal/base/testkit"
 )
 
-func TestWitness(t *testing.T) {
+func TestTracker(t *testing.T) {
 	a, b := ident.DirectoryID{1}, ident.DirectoryID{2}
-	w := NewWitness()
+	w := NewTracker()
 	greet := func(boot, run, lsn uint64, stale bool) {
 		t.Helper()
 		step := fmt.Sprintf("boot %d run %d LSN %d", boot, run, lsn)
@@ -39,7 +39,7 @@ func TestWitness(t *testing.T) {
 		t.Errorf("sightings %s", got)
 	}
 	w.Greeted(Hello{DirectoryID: b, Boot: 1, Run: 1})
-	again := NewWitness()
+	again := NewTracker()
 	if err := again.Decode(w.Encode()); err != nil || fmt.Sprint(again.Sightings()) != fmt.Sprint(w.Sightings()) {
 		t.Errorf("decoded %v, %v", again.Sightings(), err)
 	}
@@ -51,8 +51,8 @@ func TestWitness(t *testing.T) {
 
 func TestForked(t *testing.T) {
 	dir := ident.DirectoryID{1}
-	witnessOf := func(runs ...Run) *Witness {
-		w := NewWitness()
+	trackerOf := func(runs ...Run) *Tracker {
+		w := NewTracker()
 		for _, r := range runs {
 			if why := w.Greeted(Hello{DirectoryID: dir, Boot: r.Boot, Run: r.Run, LSN: r.Opened}); why != "" {
 				t.Fatal(why)
@@ -74,29 +74,29 @@ func TestForked(t *testing.T) {
 		"the copy has overtaken":   {[]Run{second}, []Run{{2, 23, 250, 100}, {3, 33, 400, 250}}, 2},
 		"the copy is far behind":   {[]Run{second, third}, []Run{{2, 23, 120, 100}}, 2},
 	} {
-		a, b := witnessOf(tc.a...), witnessOf(tc.b...)
-		for _, pair := range [][2]*Witness{{a, b}, {b, a}} {
+		a, b := trackerOf(tc.a...), trackerOf(tc.b...)
+		for _, pair := range [][2]*Tracker{{a, b}, {b, a}} {
 			if boot, forked := pair[0].Forked(pair[1].Sightings()[0]); boot != tc.boot || forked != (tc.boot > 0) {
 				t.Errorf("%s: %d, %v", name, boot, forked)
 			}
 		}
 	}
 
-	if _, forked := witnessOf(second).Forked(Sighting{DirectoryID: dir, Boot: 3, Run: 31, LSN: 300}); forked {
+	if _, forked := trackerOf(second).Forked(Sighting{DirectoryID: dir, Boot: 3, Run: 31, LSN: 300}); forked {
 		t.Error("a sighting of release 0.9, which has no Opened, counts as a fork")
 	}
 	var many []Run
 	for boot := range uint64(20) {
 		many = append(many, Run{Boot: boot + 1, Run: 2*boot + 1})
 	}
-	if got := witnessOf(many...).Sightings()[0].Earlier; !slices.Equal(got, many[20-maxRuns:19]) {
+	if got := trackerOf(many...).Sightings()[0].Earlier; !slices.Equal(got, many[20-maxRuns:19]) {
 		t.Errorf("earlier runs: %v", got)
 	}
 }
 
 // A clone with a higher boot counter connects first, and only in one direction.
 func TestUnconfirmedRunIsNoEvidence(t *testing.T) {
-	w, dir := NewWitness(), ident.DirectoryID{1}
+	w, dir := NewTracker(), ident.DirectoryID{1}
 	original, clone := Hello{DirectoryID: dir, Boot: 1, Run: 1}, Hello{DirectoryID: dir, Boot: 4, Run: 3}
 	w.Greeted(original)
 	w.Confirm(dir, original.Run)
@@ -116,8 +116,8 @@ func TestUnconfirmedRunIsNoEvidence(t *testing.T) {
 	}
 }
 
-func TestWitnessConcurrent(t *testing.T) {
-	w := NewWitness()
+func TestTrackerConcurrent(t *testing.T) {
+	w := NewTracker()
 	w.Greeted(Hello{DirectoryID: ident.DirectoryID{1}, Boot: 1, Run: 1})
 	var wg sync.WaitGroup
 	for i := range uint64(8) {
@@ -134,16 +134,16 @@ func TestWitnessConcurrent(t *testing.T) {
 	}
 }
 
-func FuzzDecodeWitness(f *testing.F) {
+func FuzzDecodeTracker(f *testing.F) {
 	testkit.AddCorpus(f)
 	f.Add([]byte(`[{"store":"01000000000000000000000000000000","boot":1,"run":2,"lsn":3}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
-		w := NewWitness()
+		w := NewTracker()
 		if w.Decode(b) != nil {
 			return
 		}
-		again := NewWitness()
+		again := NewTracker()
 		if err := again.Decode(w.Encode()); err != nil || fmt.Sprint(again.Sightings()) != fmt.Sprint(w.Sightings()) {
 			t.Fatalf("%s does not come back: %v", b, err)
 		}

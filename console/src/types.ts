@@ -232,9 +232,9 @@ export interface Cause {
   /** `problems` describe the fault. There are several if several nodes have it. */
   problems: number[] | null;
   effects?: number[];
-  /** `first` is the problem to show first. That is an effect only if its level is worse than those of the fault. It is absent up to release 0.9. */
+  /** `first` is the problem to show first. That is an effect only if its level is worse than those of the fault. */
   first: number;
-  /** `runbook` is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below /console/. It is absent if there is none, and up to release 0.9. */
+  /** `runbook` is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below /console/. It is absent if there is none. */
   runbook?: string;
 }
 
@@ -386,9 +386,9 @@ export interface ClientProblem {
   level: Level;
   text: string;
   advice?: string;
-  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one. */
   steps?: string[];
-  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  /** `since` is absent if no node knows when the problem began. */
   since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
@@ -501,7 +501,7 @@ export interface Cluster {
   cluster_id: string;
   /** the node that answers */
   node: number;
-  /** of that node; release 0.4.0 does not send it */
+  /** of that node */
   version?: string;
   meta_index: number;
   nodes: Node[] | null;
@@ -934,8 +934,7 @@ export interface Digest {
 /** Disconnected has the number of connections and sessions of a user that the nodes have ended. */
 export interface Disconnected {
   closed: number;
-  /** `sessions` is missing if a node of a release before 0.9 has answered, which ends them without counting. */
-  sessions?: number;
+  sessions: number;
   /** `namesakes` are other users whose sessions go on, and have the given name as their login name or e-mail address. */
   namesakes?: string[];
   /** `silent` are the nodes that did not answer. */
@@ -952,7 +951,7 @@ export interface Disk {
   state: DiskState;
   /** `problem` is a text with the cause and the remedy. It is empty if the state is ok. */
   problem?: string;
-  /** `full_since` is absent unless the state is full, and up to release 0.9. */
+  /** `full_since` is absent unless the state is full. */
   full_since?: Onset;
 }
 
@@ -1229,9 +1228,9 @@ export interface GroupProblem {
   level: Level;
   text: string;
   advice?: string;
-  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one. */
   steps?: string[];
-  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  /** `since` is absent if no node knows when the problem began. */
   since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
@@ -1294,11 +1293,8 @@ export interface Health {
   nodes: NodeHealth[] | null;
   /** `broken_links` are the pairs of running nodes that are not connected. */
   broken_links?: BrokenLink[];
-  /** `survival` is absent up to release 0.7.0. */
   survival?: Survival;
-  /** `redundancy` is absent up to release 0.7.0. */
   redundancy?: Redundancy;
-  /** `backup` is absent up to release 0.6.0. */
   backup?: BackupState;
 }
 
@@ -1407,11 +1403,11 @@ export interface KafkaClient {
   errors: Count;
   /** `throttled` counts the responses after which the client was throttled by a quota. */
   throttled: Count;
-  /** `pause_seconds` is the rest of the longest pause that a quota has asked of it. A node of release 0.7.0 or older reports none. */
+  /** `pause_seconds` is the rest of the longest pause that a quota has asked of it. */
   pause_seconds?: number;
-  /** `quotas` has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern, without DescribeConfigs on the cluster, and from a node of release 0.8.0 or older. */
+  /** `quotas` has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern, without DescribeConfigs on the cluster. */
   quotas?: Quota[];
-  /** `queued_ms` counts the milliseconds for which the nodes have queued its requests because they were busy. It is the sum of all connections. A node of release 0.7.0 or older adds nothing to it. */
+  /** `queued_ms` counts the milliseconds for which the nodes have queued its requests because they were busy. It is the sum of all connections. */
   queued_ms?: Count;
   /** `kinds` has the requests by kind, the most frequent first. */
   kinds?: ClientRequests[];
@@ -1831,7 +1827,7 @@ export interface NodeHealth {
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
-  /** `internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9. */
+  /** `internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. */
   internal_replicas?: number;
   /** `witnesses` is the part of `replicas` that keeps only the newest records. */
   witnesses?: number;
@@ -1873,7 +1869,7 @@ export interface NodeOverview {
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
-  /** `internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9. */
+  /** `internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. */
   internal_replicas?: number;
   /** `witnesses` is the part of `replicas` that keeps only the newest records. */
   witnesses?: number;
@@ -1890,7 +1886,7 @@ export interface NodeOverview {
 export interface NodeRelease {
   node: number;
   version?: string;
-  /** `generation` is the highest cluster version that the node supports. It is 0 before 0.6.1. */
+  /** `generation` is the highest cluster version that the node supports. */
   generation: number;
   /** `error` is the reason why the node has not answered. */
   error?: string;
@@ -1903,7 +1899,7 @@ export interface ObjectStore {
   problem?: string;
   /** `advice` is the remedy, if the store fails. */
   advice?: string;
-  /** `backup` is absent while the node starts, and up to release 0.6.0. */
+  /** `backup` is absent while the node starts. */
   backup?: BackupProgress;
   /** `absent_nodes` has the running nodes that do not use this store. The backups of the Raft groups that they lead are missing. */
   absent_nodes?: number[];
@@ -1945,11 +1941,10 @@ export interface OpenTransaction {
 
 /** Overview is the state of the cluster in a form that stays small with thousands of partitions. */
 export interface Overview {
-  /** `clients` is absent up to release 0.8.0. */
   clients?: ClientImpact;
-  /** `incident` is absent if the cluster is healthy, and up to release 0.9. */
+  /** `incident` is absent if the cluster is healthy. */
   incident?: Incident;
-  /** `causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0. */
+  /** `causes` has each problem once, the worst cause first. It is absent without problems. */
   causes?: Cause[];
   cluster_id: string;
   /** the node that answers */
@@ -2073,7 +2068,7 @@ export interface Peer {
   error?: string;
   /** `other_cluster` is set if a node of another cluster has answered that attempt. */
   other_cluster?: boolean;
-  /** `lost_since` is when the connection ended. It is absent while there is one, and up to release 0.9. */
+  /** `lost_since` is when the connection ended. It is absent while there is one. */
   lost_since?: Onset;
 }
 
@@ -2139,9 +2134,9 @@ export interface Problem {
   level: Level;
   text: string;
   advice?: string;
-  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one. */
   steps?: string[];
-  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  /** `since` is absent if no node knows when the problem began. */
   since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
@@ -2397,7 +2392,7 @@ export interface Replica {
   /** `oldest_transaction` is open and blocks the last stable offset. Only the leader has it. */
   oldest_transaction?: OldestTransaction;
   compaction?: Compaction;
-  /** `reason_codes` say what `reason` means, for programs. Nodes up to release 0.9 send none. */
+  /** `reason_codes` say what `reason` means, for programs. */
   reason_codes?: string[];
   /** `missing_bytes` are those that an incomplete replica has yet to fetch. They are not part of `size_bytes`. */
   missing_bytes?: number;
@@ -2459,7 +2454,7 @@ export interface ReplicaTier {
 /** Replicas has the replicas of one node, and the problems that this node knows. */
 export interface Replicas {
   node: number;
-  /** of the node; release 0.4.0 does not send it */
+  /** of the node */
   version?: string;
   /** `starting` is the step of the start that the node waits for. It is empty when clients are served. */
   starting?: string;
@@ -2469,9 +2464,9 @@ export interface Replicas {
   without_quorum: MissingQuorum[] | null;
   /** `sickness` is absent unless the answering node is degraded. */
   sickness?: Sickness;
-  /** `peers` are the connections to the other nodes. They are absent up to release 0.7.0. */
+  /** `peers` are the connections to the other nodes. */
   peers?: Peer[];
-  /** `foundings` has the answering node, and the peers whose settings it knows. They are absent up to release 0.9. */
+  /** `foundings` has the answering node, and the peers whose settings it knows. */
   foundings?: Founding[];
   /** `disk` is the disk of the answering node. It is absent while the node starts, and in the responses of old releases. */
   disk?: Disk;
@@ -2746,7 +2741,7 @@ export interface Session {
 /** Sessions has the sessions of the web console on all nodes. */
 export interface Sessions {
   sessions: Session[] | null;
-  /** `silent` are the nodes whose sessions are missing. They did not answer, or run a release before 0.9. */
+  /** `silent` are the nodes whose sessions are missing, because they did not answer. */
   silent: number[] | null;
 }
 
@@ -2769,9 +2764,9 @@ export interface ShortProblem {
   level: Level;
   text: string;
   advice?: string;
-  /** `steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9. */
+  /** `steps` has the parts of `advice` in their order. It is absent if there is only one. */
   steps?: string[];
-  /** `since` is absent if no node knows when the problem began, and up to release 0.9. */
+  /** `since` is absent if no node knows when the problem began. */
   since?: Onset;
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
@@ -2797,7 +2792,7 @@ export interface Sickness {
   kept_because?: string;
   /** `recovery_seconds` is set after the degradation has ended. It is the time until the node may lead again. */
   recovery_seconds?: number;
-  /** `since` is when the node found this cause. It is absent if the finding does not count, and up to release 0.9. */
+  /** `since` is when the node found this cause. It is absent if the finding does not count. */
   since?: Onset;
 }
 
@@ -2887,7 +2882,7 @@ export interface StopCheck {
   nodes: number[] | null;
   /** `destroy` is set if the answer also covers the loss of their disks. */
   destroy?: boolean;
-  /** `checks_peers` is set if the answer to destroy also covers the nodes' cluster.peers. It is absent up to release 0.9. */
+  /** `checks_peers` is set if the answer to destroy also covers the nodes' cluster.peers. */
   checks_peers?: boolean;
   /** `safe` is true if there are no risks. */
   safe: boolean;
@@ -3265,7 +3260,7 @@ export interface UnreachedAddress {
 /** Upgrade says how far the upgrade of a cluster is, and whether it can be undone. */
 export interface Upgrade {
   nodes: NodeRelease[] | null;
-  /** `cluster_version` decides which formats the nodes write. It is 0 while a node runs a release before 0.6.1. */
+  /** `cluster_version` decides which formats the nodes write. */
   cluster_version: number;
   /** `hold` is absent if new formats begin by themselves. */
   hold?: UpgradeHold;
@@ -3306,11 +3301,10 @@ export interface UserList {
 
 /** Verdict is the health of the cluster. 'chronik health --json' prints it, too. */
 export interface Verdict {
-  /** `clients` is absent up to release 0.8.0. */
   clients?: ClientImpact;
-  /** `incident` is absent if the cluster is healthy, and up to release 0.9. */
+  /** `incident` is absent if the cluster is healthy. */
   incident?: Incident;
-  /** `causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0. */
+  /** `causes` has each problem once, the worst cause first. It is absent without problems. */
   causes?: Cause[];
   /** `healthy`: every partition has a leader and all its replicas, each with all records, and every node answers and has disk space. */
   healthy: boolean;
@@ -3322,11 +3316,8 @@ export interface Verdict {
   nodes: NodeHealth[] | null;
   /** `broken_links` are the pairs of running nodes that are not connected. */
   broken_links?: BrokenLink[];
-  /** `survival` is absent up to release 0.7.0. */
   survival?: Survival;
-  /** `redundancy` is absent up to release 0.7.0. */
   redundancy?: Redundancy;
-  /** `backup` is absent up to release 0.6.0. */
   backup?: BackupState;
 }
 
@@ -3426,7 +3417,7 @@ export interface Zone {
   nodes: number[] | null;
   /** `would_stop` is the number of partitions that its loss would stop, with the metadata and the coordinators. */
   would_stop: number;
-  /** `would_stop_internal` is the part of `would_stop` that is the metadata and the coordinators. It is absent up to release 0.9. */
+  /** `would_stop_internal` is the part of `would_stop` that is the metadata and the coordinators. */
   would_stop_internal?: number;
 }
 

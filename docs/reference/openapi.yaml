@@ -47,8 +47,8 @@ info:
     ## Errors
 
     An error is plain text. If there is advice, it follows on a line that begins with `hint: `. The header
-    `Chronik-Error-Code` names the error for scripts. Nodes up to release 0.6.1 do not send it, and the schema
-    registry has its own codes. Later releases may add codes, so use the status if you do not know one.
+    `Chronik-Error-Code` names the error for scripts. The schema registry has its own codes.
+    Later releases may add codes, so use the status if you do not know one.
 
     | status | code | meaning |
     |---|---|---|
@@ -924,7 +924,7 @@ paths:
           schema: {type: boolean}
         - name: release
           in: query
-          description: Release names an earlier release, such as 0.7. The cluster version is lowered to it, which prepares a downgrade.
+          description: Release names an earlier release, such as 0.10. The cluster version is lowered to it, which prepares a downgrade.
           schema: {type: string}
         - name: previewed
           in: query
@@ -3157,7 +3157,7 @@ paths:
           schema: {type: boolean}
         - name: dry_run
           in: query
-          description: Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+          description: Check the request, but change nothing.
           schema: {type: boolean}
         - name: topic
           in: query
@@ -3212,7 +3212,7 @@ paths:
           schema: {type: boolean}
         - name: dry_run
           in: query
-          description: Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+          description: Check the request, but change nothing.
           schema: {type: boolean}
         - name: topic
           in: query
@@ -3275,7 +3275,7 @@ paths:
           schema: {type: boolean}
         - name: dry_run
           in: query
-          description: Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+          description: Check the request, but change nothing.
           schema: {type: boolean}
         - name: timeout_seconds
           in: query
@@ -3616,7 +3616,7 @@ paths:
           schema: {type: boolean}
         - name: dry_run
           in: query
-          description: Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+          description: Check the request, but change nothing.
           schema: {type: boolean}
         - name: topic
           in: query
@@ -3709,7 +3709,7 @@ paths:
           schema: {type: boolean}
         - name: dry_run
           in: query
-          description: Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+          description: Check the request, but change nothing.
           schema: {type: boolean}
         - name: topic
           in: query
@@ -3825,7 +3825,7 @@ paths:
           schema: {type: boolean}
         - name: dry_run
           in: query
-          description: Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
+          description: Check the request, but change nothing.
           schema: {type: boolean}
         - name: previewed
           in: query
@@ -4956,11 +4956,11 @@ components:
           items: {type: integer, format: int64}
         effects: {type: array, items: {type: integer, format: int64}}
         first:
-          description: '`first` is the problem to show first. That is an effect only if its level is worse than those of the fault. It is absent up to release 0.9.'
+          description: '`first` is the problem to show first. That is an effect only if its level is worse than those of the fault.'
           type: integer
           format: int64
         runbook:
-          description: '`runbook` is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below /console/. It is absent if there is none, and up to release 0.9.'
+          description: '`runbook` is a page of the manual, such as docs/operate/runbooks.md#a-disk-is-full. Each node serves it below /console/. It is absent if there is none.'
           type: string
     Certificate:
       description: Certificate is a certificate that the node presents.
@@ -5179,11 +5179,11 @@ components:
         text: {type: string}
         advice: {type: string}
         steps:
-          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one.'
           type: array
           items: {type: string}
         since:
-          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          description: '`since` is absent if no node knows when the problem began.'
           $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
@@ -5355,7 +5355,7 @@ components:
           type: integer
           format: int32
         version:
-          description: of that node; release 0.4.0 does not send it
+          description: of that node
           type: string
         meta_index: {type: integer, format: uint64}
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/Node'}}
@@ -5965,13 +5965,10 @@ components:
     Disconnected:
       description: Disconnected has the number of connections and sessions of a user that the nodes have ended.
       type: object
-      required: [closed, silent]
+      required: [closed, sessions, silent]
       properties:
         closed: {type: integer, format: int64}
-        sessions:
-          description: '`sessions` is missing if a node of a release before 0.9 has answered, which ends them without counting.'
-          type: integer
-          format: int64
+        sessions: {type: integer, format: int64}
         namesakes:
           description: '`namesakes` are other users whose sessions go on, and have the given name as their login name or e-mail address.'
           type: array
@@ -5998,7 +5995,7 @@ components:
           description: '`problem` is a text with the cause and the remedy. It is empty if the state is ok.'
           type: string
         full_since:
-          description: '`full_since` is absent unless the state is full, and up to release 0.9.'
+          description: '`full_since` is absent unless the state is full.'
           $ref: '#/components/schemas/Onset'
     DiskState:
       type: string
@@ -6403,11 +6400,11 @@ components:
         text: {type: string}
         advice: {type: string}
         steps:
-          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one.'
           type: array
           items: {type: string}
         since:
-          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          description: '`since` is absent if no node knows when the problem began.'
           $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
@@ -6503,15 +6500,9 @@ components:
           description: '`broken_links` are the pairs of running nodes that are not connected.'
           type: array
           items: {$ref: '#/components/schemas/BrokenLink'}
-        survival:
-          description: '`survival` is absent up to release 0.7.0.'
-          $ref: '#/components/schemas/Survival'
-        redundancy:
-          description: '`redundancy` is absent up to release 0.7.0.'
-          $ref: '#/components/schemas/Redundancy'
-        backup:
-          description: '`backup` is absent up to release 0.6.0.'
-          $ref: '#/components/schemas/BackupState'
+        survival: {$ref: '#/components/schemas/Survival'}
+        redundancy: {$ref: '#/components/schemas/Redundancy'}
+        backup: {$ref: '#/components/schemas/BackupState'}
     History:
       description: History has the throughput, the latency and the disk use of each node in the last hour.
       type: object
@@ -6659,15 +6650,15 @@ components:
           description: '`throttled` counts the responses after which the client was throttled by a quota.'
           $ref: '#/components/schemas/Count'
         pause_seconds:
-          description: '`pause_seconds` is the rest of the longest pause that a quota has asked of it. A node of release 0.7.0 or older reports none.'
+          description: '`pause_seconds` is the rest of the longest pause that a quota has asked of it.'
           type: integer
           format: int64
         quotas:
-          description: '`quotas` has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern, without DescribeConfigs on the cluster, and from a node of release 0.8.0 or older.'
+          description: '`quotas` has the quotas that apply to it, each with only the limits that it decides. It is missing for a pattern, without DescribeConfigs on the cluster.'
           type: array
           items: {$ref: '#/components/schemas/Quota'}
         queued_ms:
-          description: '`queued_ms` counts the milliseconds for which the nodes have queued its requests because they were busy. It is the sum of all connections. A node of release 0.7.0 or older adds nothing to it.'
+          description: '`queued_ms` counts the milliseconds for which the nodes have queued its requests because they were busy. It is the sum of all connections.'
           $ref: '#/components/schemas/Count'
         kinds:
           description: '`kinds` has the requests by kind, the most frequent first.'
@@ -7301,7 +7292,7 @@ components:
           format: int64
         replicas: {type: integer, format: int64}
         internal_replicas:
-          description: '`internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9.'
+          description: '`internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators.'
           type: integer
           format: int64
         witnesses:
@@ -7362,7 +7353,7 @@ components:
           format: int64
         replicas: {type: integer, format: int64}
         internal_replicas:
-          description: '`internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators. It is absent up to release 0.9.'
+          description: '`internal_replicas` is the part of `replicas` that belongs to the metadata and the coordinators.'
           type: integer
           format: int64
         witnesses:
@@ -7386,7 +7377,7 @@ components:
         node: {type: integer, format: int32}
         version: {type: string}
         generation:
-          description: '`generation` is the highest cluster version that the node supports. It is 0 before 0.6.1.'
+          description: '`generation` is the highest cluster version that the node supports.'
           type: integer
           format: int64
         error:
@@ -7408,7 +7399,7 @@ components:
           description: '`advice` is the remedy, if the store fails.'
           type: string
         backup:
-          description: '`backup` is absent while the node starts, and up to release 0.6.0.'
+          description: '`backup` is absent while the node starts.'
           $ref: '#/components/schemas/BackupProgress'
         absent_nodes:
           description: '`absent_nodes` has the running nodes that do not use this store. The backups of the Raft groups that they lead are missing.'
@@ -7470,14 +7461,12 @@ components:
       type: object
       required: [cluster_id, node, time, healthy, summary, problems, nodes, topics, partitions, returning, lag]
       properties:
-        clients:
-          description: '`clients` is absent up to release 0.8.0.'
-          $ref: '#/components/schemas/ClientImpact'
+        clients: {$ref: '#/components/schemas/ClientImpact'}
         incident:
-          description: '`incident` is absent if the cluster is healthy, and up to release 0.9.'
+          description: '`incident` is absent if the cluster is healthy.'
           $ref: '#/components/schemas/Incident'
         causes:
-          description: '`causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.'
+          description: '`causes` has each problem once, the worst cause first. It is absent without problems.'
           type: array
           items: {$ref: '#/components/schemas/Cause'}
         cluster_id: {type: string}
@@ -7660,7 +7649,7 @@ components:
           description: '`other_cluster` is set if a node of another cluster has answered that attempt.'
           type: boolean
         lost_since:
-          description: '`lost_since` is when the connection ended. It is absent while there is one, and up to release 0.9.'
+          description: '`lost_since` is when the connection ended. It is absent while there is one.'
           $ref: '#/components/schemas/Onset'
     PendingGroups:
       description: PendingGroups names the consumer groups in the open transaction of a producer.
@@ -7754,11 +7743,11 @@ components:
         text: {type: string}
         advice: {type: string}
         steps:
-          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one.'
           type: array
           items: {type: string}
         since:
-          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          description: '`since` is absent if no node knows when the problem began.'
           $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
@@ -8136,7 +8125,7 @@ components:
           $ref: '#/components/schemas/OldestTransaction'
         compaction: {$ref: '#/components/schemas/Compaction'}
         reason_codes:
-          description: '`reason_codes` say what `reason` means, for programs. Nodes up to release 0.9 send none.'
+          description: '`reason_codes` say what `reason` means, for programs.'
           type: array
           items: {type: string}
         missing_bytes:
@@ -8231,7 +8220,7 @@ components:
       properties:
         node: {type: integer, format: int32}
         version:
-          description: of the node; release 0.4.0 does not send it
+          description: of the node
           type: string
         starting:
           description: '`starting` is the step of the start that the node waits for. It is empty when clients are served.'
@@ -8246,11 +8235,11 @@ components:
           description: '`sickness` is absent unless the answering node is degraded.'
           $ref: '#/components/schemas/Sickness'
         peers:
-          description: '`peers` are the connections to the other nodes. They are absent up to release 0.7.0.'
+          description: '`peers` are the connections to the other nodes.'
           type: array
           items: {$ref: '#/components/schemas/Peer'}
         foundings:
-          description: '`foundings` has the answering node, and the peers whose settings it knows. They are absent up to release 0.9.'
+          description: '`foundings` has the answering node, and the peers whose settings it knows.'
           type: array
           items: {$ref: '#/components/schemas/Founding'}
         disk:
@@ -8655,7 +8644,7 @@ components:
       properties:
         sessions: {type: [array, "null"], items: {$ref: '#/components/schemas/Session'}}
         silent:
-          description: '`silent` are the nodes whose sessions are missing. They did not answer, or run a release before 0.9.'
+          description: '`silent` are the nodes whose sessions are missing, because they did not answer.'
           type: [array, "null"]
           items: {type: integer, format: int32}
     SettingDifference:
@@ -8685,11 +8674,11 @@ components:
         text: {type: string}
         advice: {type: string}
         steps:
-          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one, and up to release 0.9.'
+          description: '`steps` has the parts of `advice` in their order. It is absent if there is only one.'
           type: array
           items: {type: string}
         since:
-          description: '`since` is absent if no node knows when the problem began, and up to release 0.9.'
+          description: '`since` is absent if no node knows when the problem began.'
           $ref: '#/components/schemas/Onset'
         nodes:
           description: '`nodes` and `groups` are those that have the problem.'
@@ -8729,7 +8718,7 @@ components:
           type: integer
           format: int64
         since:
-          description: '`since` is when the node found this cause. It is absent if the finding does not count, and up to release 0.9.'
+          description: '`since` is when the node found this cause. It is absent if the finding does not count.'
           $ref: '#/components/schemas/Onset'
     SingleSignOn:
       description: SingleSignOn describes the way through an OIDC provider. It is empty without `oauth.client_id`.
@@ -8854,7 +8843,7 @@ components:
           description: '`destroy` is set if the answer also covers the loss of their disks.'
           type: boolean
         checks_peers:
-          description: '`checks_peers` is set if the answer to destroy also covers the nodes'' cluster.peers. It is absent up to release 0.9.'
+          description: '`checks_peers` is set if the answer to destroy also covers the nodes'' cluster.peers.'
           type: boolean
         safe:
           description: '`safe` is true if there are no risks.'
@@ -9382,7 +9371,7 @@ components:
       properties:
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/NodeRelease'}}
         cluster_version:
-          description: '`cluster_version` decides which formats the nodes write. It is 0 while a node runs a release before 0.6.1.'
+          description: '`cluster_version` decides which formats the nodes write.'
           type: integer
           format: int64
         hold:
@@ -9439,14 +9428,12 @@ components:
       type: object
       required: [healthy, summary, problems, nodes]
       properties:
-        clients:
-          description: '`clients` is absent up to release 0.8.0.'
-          $ref: '#/components/schemas/ClientImpact'
+        clients: {$ref: '#/components/schemas/ClientImpact'}
         incident:
-          description: '`incident` is absent if the cluster is healthy, and up to release 0.9.'
+          description: '`incident` is absent if the cluster is healthy.'
           $ref: '#/components/schemas/Incident'
         causes:
-          description: '`causes` has each problem once, the worst cause first. It is absent without problems, and up to release 0.8.0.'
+          description: '`causes` has each problem once, the worst cause first. It is absent without problems.'
           type: array
           items: {$ref: '#/components/schemas/Cause'}
         healthy:
@@ -9467,15 +9454,9 @@ components:
           description: '`broken_links` are the pairs of running nodes that are not connected.'
           type: array
           items: {$ref: '#/components/schemas/BrokenLink'}
-        survival:
-          description: '`survival` is absent up to release 0.7.0.'
-          $ref: '#/components/schemas/Survival'
-        redundancy:
-          description: '`redundancy` is absent up to release 0.7.0.'
-          $ref: '#/components/schemas/Redundancy'
-        backup:
-          description: '`backup` is absent up to release 0.6.0.'
-          $ref: '#/components/schemas/BackupState'
+        survival: {$ref: '#/components/schemas/Survival'}
+        redundancy: {$ref: '#/components/schemas/Redundancy'}
+        backup: {$ref: '#/components/schemas/BackupState'}
     Verification:
       description: Verification has the comparisons of those partitions of a mirrored topic that one node leads.
       type: object
@@ -9617,6 +9598,6 @@ components:
           type: integer
           format: int64
         would_stop_internal:
-          description: '`would_stop_internal` is the part of `would_stop` that is the metadata and the coordinators. It is absent up to release 0.9.'
+          description: '`would_stop_internal` is the part of `would_stop` that is the metadata and the coordinators.'
           type: integer
           format: int64

@@ -357,7 +357,7 @@ func (p *producing) setTopic(to *receiver) {
 
 // report prints the warnings and the summary of a command that has ended with err.
 func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
-	ui.Warn(c.ErrOrStderr(), p.warnings()...)
+	ui.Warn(c.ErrOrStderr(), p.inputWarnings()...)
 	if err == nil && f.fields.isCSV() && p.sent.Load() == 0 {
 		ui.Warn(c.ErrOrStderr(), "the input has no row below the names of its columns")
 	}

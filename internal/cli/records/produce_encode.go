@@ -114,7 +114,7 @@ func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) 
 		_, err = file.Seek(begin, io.SeekStart)
 		return err
 	}
-	ui.Warn(c.ErrOrStderr(), p.warnings()...)
+	ui.Warn(c.ErrOrStderr(), p.inputWarnings()...)
 	switch {
 	case f.json:
 		return json.NewEncoder(c.OutOrStdout()).Encode(produced{Records: p.sent.Load(), DryRun: true})

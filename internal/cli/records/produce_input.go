@@ -273,8 +273,8 @@ func (p *producing) inspect(n int64, line []byte) {
 	}
 }
 
-// warnings returns warnings about the input. The records were sent nevertheless.
-func (p *producing) warnings() []string {
+// inputWarnings returns warnings about the input. The records were sent nevertheless.
+func (p *producing) inputWarnings() []string {
 	var out []string
 	sent := p.sent.Load()
 	if sent == 1 && p.oneLine && !p.binary {

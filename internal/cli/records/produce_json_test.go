@@ -219,7 +219,7 @@ func outcomeOfObject(t *testing.T, object string, schemas *records.SchemaCheck, 
 	case err != nil:
 		return "error: " + err.Error()
 	case given.Record == nil:
-		return "skipped: " + strings.Join(p.warnings(), " ")
+		return "skipped: " + strings.Join(p.inputWarnings(), " ")
 	case errs.Len() > 0:
 		return "warned: " + errs.String()
 	}

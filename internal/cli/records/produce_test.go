@@ -88,7 +88,7 @@ func TestInputWarnings(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got := p.warnings()
+		got := p.inputWarnings()
 		if len(got) != c.warnings {
 			t.Errorf("%q: %q", c.lines, got)
 		}

@@ -114,7 +114,7 @@ func (c *Cluster) setOffsets(ctx context.Context, group string, kind *kind, offs
 		return api.Errorf(err, "changing offsets needs the operation Read on the topic %q (%s)", topic,
 			kerr.TopicAuthorizationFailed.Message)
 	case errors.Is(err, kerr.UnsupportedVersion) && strings.HasSuffix(group, kafkaext.NotesSuffix):
-		return errNotes(group) // the coordinator takes the trial for that of an older redrive
+		return errNotes(group) // a coordinator of 0.10 refuses the trial
 	case errors.Is(err, kerr.UnknownMemberID): // a commit without a member needs an empty group
 		return fmt.Errorf("reset group %s: a member has joined: %w", group, kerr.NonEmptyGroup)
 	}

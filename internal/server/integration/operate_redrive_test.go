@@ -166,16 +166,6 @@ func TestRetryOfIDsWhileTheCoordinatorDies(t *testing.T) {
 	})
 }
 
-// The commands of 0.6.1 and 0.7 begin with this probe, and send nothing after another error than the unknown partition.
-func TestOlderCommandsAreRefusedBeforeTheySend(t *testing.T) {
-	withQueue(t, 1, func(t *testing.T, q *queue) {
-		probe := kadm.OffsetsList{{Topic: "dlq.jobs", Partition: -1}}.Offsets()
-		old := kadm.NewClient(q.client(nil))
-		testkit.WantErr(t, old.CommitAllOffsets(t.Context(), notes, probe), kerr.UnsupportedVersion)
-		testkit.WantErr(t, old.CommitAllOffsets(t.Context(), "mails.retried", probe), kerr.UnknownTopicOrPartition)
-	})
-}
-
 func TestMirrorWritesNotesBack(t *testing.T) {
 	withQueue(t, 1, func(t *testing.T, q *queue) {
 		q.fail(3)

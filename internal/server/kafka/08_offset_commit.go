@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/coordinator/group/redrivenotes"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
@@ -69,16 +68,6 @@ func offsetCommit(
 // commandLineID is the client id of Chronik's commands. Only this tells their resets from the commits of a consumer
 // that assigns partitions to itself, which would flood the audit log. It gives no permission.
 const commandLineID = "chronik-cli"
-
-// checkCommitPartition refuses a partition that t does not have. With the partition -1, commands before 0.8 ask whether
-// they may write a redrive state. The usual error would let them go on, and send their records again in each run.
-func checkCommitPartition(group string, t *metadata.Topic, partition int32) error {
-	if partition == -1 && strings.HasSuffix(group, redrivenotes.Suffix) {
-		return kerr.UnsupportedVersion
-	}
-	_, err := findPartition(t, partition)
-	return err
-}
 
 // administersCluster reports whether a client is an operator, whose resets no limit of groups refuses. Without ACLs,
 // each client has each permission, so only superusers and local clients count.
@@ -147,7 +136,7 @@ func (h *groupRequests) committable(
 		for j := range all {
 			perr := err
 			if err == nil {
-				perr = checkCommitPartition(req.Group, t, all[j].Partition)
+				_, perr = findPartition(t, all[j].Partition)
 			}
 			if k := lookupError(perr); k != nil {
 				at.partition = all[j].Partition

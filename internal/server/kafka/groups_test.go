@@ -197,22 +197,6 @@ func commitOf(version int16, group string) *kmsg.OffsetCommitRequest {
 	return req
 }
 
-// A command before release 0.8 sends its records if the answer is UNKNOWN_TOPIC_OR_PARTITION.
-func TestRedriveOfAnOldCommandStopsBeforeItSends(t *testing.T) {
-	h, f := newHandler(t)
-	withShards(t, f)
-	f.topic("orders", 1, nil)
-	for group, want := range map[string]*kerr.Error{
-		"jobs.retried": kerr.UnsupportedVersion, "jobs": kerr.UnknownTopicOrPartition,
-	} {
-		req := commitOf(9, group)
-		req.Topics[0].Partitions[0].Partition = -1
-		if got := roundTrip[*kmsg.OffsetCommitResponse](t, h, req).Topics[0].Partitions[0].ErrorCode; got != want.Code {
-			t.Errorf("%s: %v, want %v", group, kerr.ErrorForCode(got), want)
-		}
-	}
-}
-
 func init() {
 	on(func(v int16) kmsg.Request {
 		req := commitOf(v, "sums")

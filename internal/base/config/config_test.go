@@ -239,7 +239,7 @@ func TestPrintLoads(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"[object_store]\n", "id = 2                                           # ", "chronik.toml\n",
+		"[object_store]\n", "id = 2                                           # ", "chronik.toml:3\n",
 		"# environment CHRONIK_NODE_RACK\n",
 		"level = \"debug\"                                  # flag --set\n",
 		"hold_bytes = \"64MiB\"                             # default\n",

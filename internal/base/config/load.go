@@ -6,13 +6,14 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
-	"github.com/pelletier/go-toml/v2"
-
 	"chronik/internal/base/hint"
 	"chronik/internal/base/textfile"
+
+	"github.com/pelletier/go-toml/v2/unstable"
 )
 
 // LoadOptions are the sources of settings besides the defaults.
@@ -201,25 +202,53 @@ func suggestSetting(name string) string {
 	return DidYouMean(name, names)
 }
 
-// file reads a TOML document.
+// file reads a TOML document. It walks the syntax tree, which has the line of each key. toml.Unmarshal would also refuse
+// kafka.security above a section [kafka], which is how 'chronik cert node' has users add their settings.
 func (l *loader) file(name string, data []byte) error {
-	var document map[string]any
-	err := toml.Unmarshal(data, &document)
-	if syntax, ok := errors.AsType[*toml.DecodeError](err); ok {
-		line, _ := syntax.Position()
-		return &hint.Error{
-			Msg:  fmt.Sprintf("%s:%d: not TOML: %s", name, line, strings.TrimPrefix(err.Error(), "toml: ")),
-			Hint: syntaxAdvice(strings.Split(string(data), "\n")[line-1]),
+	d := &document{l: l, name: name, lines: map[string]int{}}
+	d.p.Reset(data)
+	var section []string
+	for d.p.NextExpression() {
+		e := d.p.Expression()
+		key, line := d.key(e)
+		switch e.Kind {
+		case unstable.Table:
+			section = key
+			if err := d.section(section, line); err != nil {
+				return err
+			}
+		case unstable.ArrayTable:
+			return d.errorf(line, "", "[[%s]]: no setting is a list of tables", strings.Join(key, "."))
+		case unstable.KeyValue:
+			if err := d.value(append(slices.Clone(section), key...), line, e.Value()); err != nil {
+				return err
+			}
+		default: // a comment
 		}
 	}
-	if err != nil {
-		return fileErrorf(name, "", "not TOML: %v", err)
+	if err := d.p.Error(); err != nil {
+		return d.syntax(data, err)
 	}
-	return l.table(name, "", document)
+	return nil
 }
 
-func fileErrorf(file, advice, format string, args ...any) error {
-	return &hint.Error{Msg: file + ": " + fmt.Sprintf(format, args...), Hint: advice}
+type document struct {
+	l     *loader
+	name  string
+	p     unstable.Parser
+	lines map[string]int // line of the first occurrence of each key and section
+}
+
+func (d *document) errorf(line int, advice, format string, args ...any) error {
+	return &hint.Error{Msg: fmt.Sprintf("%s:%d: ", d.name, line) + fmt.Sprintf(format, args...), Hint: advice}
+}
+
+func (d *document) syntax(data []byte, err error) error {
+	line := 1 + strings.Count(string(data), "\n")
+	if pe, ok := errors.AsType[*unstable.ParserError](err); ok && len(pe.Highlight) > 0 {
+		line = d.p.Shape(d.p.Range(pe.Highlight)).Start.Line
+	}
+	return d.errorf(line, syntaxAdvice(strings.Split(string(data), "\n")[line-1]), "not TOML: %v", err)
 }
 
 // syntaxAdvice names the usual reasons why a line is not TOML. The parser only names the first byte that it does not
@@ -236,101 +265,116 @@ func syntaxAdvice(line string) string {
 	return `the file must be TOML, with quotes around texts, for example:  [node]  id = 1  rack = "r1"`
 }
 
-// table stores the values of a table, whose settings begin with prefix.
-func (l *loader) table(file, prefix string, table map[string]any) error {
-	for _, key := range slices.Sorted(maps.Keys(table)) {
-		name := prefix + key
-		inner, isTable := table[key].(map[string]any)
-		isSection := slices.ContainsFunc(settings, func(s setting) bool { return strings.HasPrefix(s.name, name+".") })
-
-		var err error
-		switch {
-		case isTable && !isSection && prefix == "":
-			err = fileErrorf(file, "the sections are "+strings.Join(sections(), ", "), "no such section [%s]%s", name,
-				DidYouMean(name, sections()))
-		case isTable && (isSection || len(inner) > 0):
-			err = l.table(file, name+".", inner)
-		default:
-			err = l.value(file, name, table[key])
+// key returns the parts of an expression's key and its line.
+func (d *document) key(e *unstable.Node) (parts []string, line int) {
+	for it := e.Key(); it.Next(); {
+		n := it.Node()
+		if line == 0 {
+			line = d.p.Shape(n.Raw).Start.Line
 		}
-		if err != nil {
-			return err
-		}
+		parts = append(parts, string(n.Data))
 	}
-	return nil
+	return parts, line
 }
 
-func sections() (names []string) {
+func (d *document) section(path []string, line int) error {
+	name := strings.Join(path, ".")
+	if first, ok := d.lines["["+name+"]"]; ok {
+		return d.errorf(line, "", "section [%s] stands in line %d already", name, first)
+	}
+	d.lines["["+name+"]"] = line
+	var names []string
 	for i := range settings {
-		if name, _, _ := strings.Cut(settings[i].name, "."); !slices.Contains(names, name) {
-			names = append(names, name)
+		if strings.HasPrefix(settings[i].name, name+".") {
+			return nil
+		}
+		s, _, _ := strings.Cut(settings[i].name, ".")
+		if !slices.Contains(names, s) {
+			names = append(names, s)
 		}
 	}
-	return names
+	return d.errorf(line, "the sections are "+strings.Join(names, ", "), "no such section [%s]%s", name,
+		DidYouMean(name, names))
 }
 
-func (l *loader) value(file, name string, v any) error {
-	s := find(name)
-	switch section, rest, _ := strings.Cut(name, "."); {
-	case s == nil && find(rest) != nil:
-		return fileErrorf(file, "move this line above the first [section] of the file",
-			"no such setting %s: %s stands in the section [%s]", name, rest, section)
-	case s == nil:
-		return fileErrorf(file, "'chronik config print' lists all settings", "no such setting %s%s", name,
-			suggestSetting(name))
-	case l.c.origins[s.name] != "": // TOML takes "node.id" in quotes for another key
-		return fileErrorf(file, "", "%s is set twice", name)
+func (d *document) value(path []string, line int, v *unstable.Node) error {
+	name := strings.Join(path, ".")
+	if v.Kind == unstable.InlineTable {
+		for it := v.Children(); it.Next(); {
+			kv := it.Node()
+			key, at := d.key(kv)
+			if err := d.value(append(slices.Clone(path), key...), at, kv.Value()); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
-
+	s := find(name)
+	if section, rest, _ := strings.Cut(name, "."); s == nil && find(rest) != nil {
+		return d.errorf(line, "move this line above the first [section] of the file",
+			"no such setting %s: %s stands in the section [%s]", name, rest, section)
+	}
+	if s == nil {
+		return d.errorf(line, "'chronik config print' lists all settings", "no such setting %s%s", name,
+			suggestSetting(name))
+	}
+	if first, ok := d.lines[name]; ok {
+		return d.errorf(line, "", "%s is set in line %d already", name, first)
+	}
+	d.lines[name] = line
 	text, ok := valueText(s, v)
 	if !ok {
-		return fileErrorf(file, s.advice(), "%s: want %s, got %s", name, s.kind.want(), describe(v))
+		return d.errorf(line, s.advice(), "%s: want %s, got %s", name, s.kind.want(), describe(v))
 	}
-	return l.set(s, text, file)
+	return d.l.set(s, text, fmt.Sprintf("%s:%d", d.name, line))
 }
 
 // valueText returns a TOML value in the form that parse accepts. It returns false if the value has the wrong type
 // for s.
-func valueText(s *setting, v any) (string, bool) {
-	switch v := v.(type) {
-	case string:
-		auto := s.kind == kindInt && v == "auto" && s.def == "auto"
-		unset := s.kind == kindBool && v == "" && s.def == ""
-		return v, auto || unset || (s.kind != kindInt && s.kind != kindBool)
-	case int64:
-		return fmt.Sprint(v), s.kind == kindInt || s.kind == kindSize
-	case bool:
-		return fmt.Sprint(v), s.kind == kindBool
-	case []any:
-		var parts []string
-		for _, member := range v {
-			if text, ok := member.(string); ok {
-				parts = append(parts, text)
-			}
+func valueText(s *setting, v *unstable.Node) (string, bool) {
+	switch v.Kind {
+	case unstable.String:
+		text := string(v.Data)
+		auto := s.kind == kindInt && text == "auto" && s.def == "auto"
+		unset := s.kind == kindBool && text == "" && s.def == ""
+		return text, auto || unset || (s.kind != kindInt && s.kind != kindBool)
+	case unstable.Integer:
+		return string(v.Data), s.kind == kindInt || s.kind == kindSize
+	case unstable.Bool:
+		return string(v.Data), s.kind == kindBool
+	case unstable.Array:
+		if s.kind != kindPeers && s.kind != kindList && s.kind != kindListeners {
+			return "", false
 		}
-		isList := s.kind == kindPeers || s.kind == kindList || s.kind == kindListeners
-		return strings.Join(parts, ","), isList && len(parts) == len(v)
+		var parts []string
+		for it := v.Children(); it.Next(); {
+			if it.Node().Kind != unstable.String {
+				return "", false
+			}
+			parts = append(parts, string(it.Node().Data))
+		}
+		return strings.Join(parts, ","), true
+	default:
+		return "", false
 	}
-	return "", false
 }
 
 // describe describes a TOML value for an error message.
-func describe(v any) string {
-	switch v.(type) {
-	case string:
-		return fmt.Sprintf("the string %q", v)
-	case int64:
-		return fmt.Sprint("the integer ", v)
-	case float64:
-		return fmt.Sprint("the float ", v)
-	case bool:
-		return fmt.Sprint(v)
-	case []any:
+func describe(v *unstable.Node) string {
+	switch v.Kind {
+	case unstable.String:
+		return "the string " + strconv.Quote(string(v.Data))
+	case unstable.Integer:
+		return "the integer " + string(v.Data)
+	case unstable.Float:
+		return "the float " + string(v.Data)
+	case unstable.Bool:
+		return string(v.Data)
+	case unstable.Array:
 		return "an array"
-	case map[string]any:
-		return "a table"
+	default:
+		return "a date"
 	}
-	return "a date"
 }
 
 // DidYouMean proposes the most similar name, if there is a similar one.

@@ -64,7 +64,7 @@ var adminAPIDependencies = []string{
 
 	// Package param has the offsets of a search, and imports the others.
 	"internal/base/param", "internal/base/config", "internal/base/ident", "internal/base/textfile",
-	"github.com/pelletier/go-toml/v2", "github.com/dustin/go-humanize", "golang.org/x/text/transform",
+	"github.com/pelletier/go-toml/v2/unstable", "github.com/dustin/go-humanize", "golang.org/x/text/transform",
 	"golang.org/x/text/encoding", "golang.org/x/text/encoding/charmap", "golang.org/x/text/encoding/unicode",
 }
 

@@ -20,12 +20,10 @@ var syncs = []string{"Sync", "SyncData", "SyncDir", "MkdirAllSync", "WriteFileSy
 // notWalked are functions, files and packages with syncs that the walks of this package reach never or only by chance,
 // with the test that cuts the power around them, or the reason why none is needed.
 var notWalked = map[string]string{
-	"cli/bench":               "a benchmark writes files that it removes again",
-	"cli/cert":                "a command writes certificates, and no node runs it",
-	"cli/connect/profiles.go": "a command writes the profiles of its user, and no node runs it",
-	"cli/user/outfile.go":     "a command writes the password of its user, and no node runs it",
-	"base/testkit":            "for tests only",
-	"objstore/restore":        "objstore/restore: TestLongRecoverCrash",
+	"cli/bench":           "a benchmark writes files that it removes again",
+	"cli/user/outfile.go": "a command writes the password of its user, and no node runs it",
+	"base/testkit":        "for tests only",
+	"objstore/restore":    "objstore/restore: TestLongRecoverCrash",
 
 	"objstore/layout/download.go":                  "objstore/layout: TestDownloadDies",
 	"server/broker/storage.go renewDataDir":        "the store has a new id: no node needs the old log again",

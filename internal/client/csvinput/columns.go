@@ -90,7 +90,9 @@ func (r *Reader) bind() error {
 			return err
 		}
 		types[i] = r.opt.Types[name]
-		r.typed = append(r.typed, i)
+		if types[i] != Skip {
+			r.typed = append(r.typed, i)
+		}
 	}
 	var keys []int
 	for _, name := range r.opt.KeyColumns {

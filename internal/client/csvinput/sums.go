@@ -36,6 +36,9 @@ func (r *Reader) checkSums() error {
 			numbers++
 			addsUp = addsUp && value != 0 && math.Abs(value-r.sums[i]) <= 1e-9*math.Abs(value)
 			r.sums[i] += value
+		case texts == 1 && strings.ContainsAny(cell, "0123456789"): // such as an amount with its currency
+			numbers++
+			addsUp = false
 		case cell != "" && numbers > 0:
 			texts += 2 // a text after a number is no label
 		case cell != "":

@@ -16,6 +16,8 @@ func TestRowOfSums(t *testing.T) {
 		";SUMME:;3;":            true,
 		";;3;1.000,3":           true,
 		"Total 2026;;3;1000,30": true,
+		"Summe;;3;1.000,30 €":   true,
+		"Total;;3 items;":       true,
 		"c;;3;1.000,3":          false,
 		";;3;7":                 false,
 		"Total Recall;;1990;":   false,
@@ -30,5 +32,6 @@ func TestRowOfSums(t *testing.T) {
 
 	const short = "Name,n\na,1\nTotal,1"
 	testkit.Golden(t, "refused", read(short, Options{}))
+	testkit.Golden(t, "skipped", read(short, Options{Types: map[string]schema.Kinds{"name": Skip}}))
 	testkit.Golden(t, "confirmed", read(short, Options{Types: map[string]schema.Kinds{"name": schema.KindText}}))
 }

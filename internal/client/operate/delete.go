@@ -135,6 +135,9 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...TopicToDelete) ([]
 		case errors.Is(err, kerr.UnknownTopicID):
 			d.Err = api.Errorf(kerr.UnknownTopicOrPartition,
 				"topic %s was deleted meanwhile; a new one with its name stays", d.Name)
+		case errors.Is(err, kerr.RequestTimedOut) && strings.Contains(message, "so nothing is deleted"):
+			// The last upload is late. Kafka's clients need this code to try again, but the outcome is known.
+			d.Err = api.Errorf(api.ErrConflict, "delete topic %s: %s", d.Name, message)
 		default:
 			d.Err = topicError("delete", d.Name, acl.Delete, err, message)
 		}

@@ -143,6 +143,7 @@ func TestDeletionWithADeadStore(t *testing.T) {
 				got, err := s.admin.DeleteTopic(context.Background(), "orders")
 				testkit.WantErr(s.t, err, kerr.RequestTimedOut)
 				golden(s.t, "refusal", got.ErrMessage)
+				s.refuses("orders/delete", http.StatusConflict, "chronik topic empty")
 
 				s.answers("orders/empty", `"records": 8`)
 				began := time.Now()

@@ -69,7 +69,7 @@ func (n *node) lostReplica(m *mount, reason string) {
 	n.disk.mu.Lock()
 	dead, harmed := m.dead, n.disk.harmed
 	n.disk.mu.Unlock()
-	needsSnapshot := replicastate.ReportedCauses(reason, nil).Any(replicastate.CauseMissedCompaction)
+	needsSnapshot := strings.Contains(reason, replicastate.ErrMissedCompaction.Error())
 	if !dead && !harmed && !needsSnapshot {
 		n.w.fail("no replica halts without a cause", "node %d: %s", n.id, reason)
 	}

@@ -22,8 +22,9 @@ var (
 	// replica has whole.
 	ErrNoIntactCopy = errors.New("found no sound copy")
 
-	// ErrSilentSource and ErrPossibleCopy come with ErrNoIntactCopy while a copy may exist. Its place follows.
+	// ErrSilentSource comes with ErrNoIntactCopy if a place with a copy does not respond. The place follows.
 	ErrSilentSource = errors.New("no response from")
+	// ErrPossibleCopy comes with ErrNoIntactCopy while a copy may exist. Its place follows.
 	ErrPossibleCopy = errors.New("a copy may be on")
 
 	// ErrLostEntries comes with the other errors of a repair if they concern the Raft log.

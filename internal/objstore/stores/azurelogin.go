@@ -79,7 +79,7 @@ func (l *azureLogin) Do(req *policy.Request) (*http.Response, error) {
 		return nil, err
 	}
 	header := req.Raw().Header
-	header["x-ms-version"] = []string{azureVersion} //nolint:staticcheck // the SDK has set it in this spelling
+	header["x-ms-version"] = []string{azureVersion} // the SDK has set it in this spelling
 	if bearer != nil {
 		header.Set("Authorization", *bearer)
 	}

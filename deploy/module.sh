@@ -11,7 +11,8 @@ cd "$(dirname "$0")/.."
 old=$(main_module)
 old=${old//./\\.}
 package="(^|[^A-Za-z0-9_./-])$old/(cmd|deploy|docs|internal|test|\.\.\.|\")"
-git grep -IlE -e "$package" -e "^module $old\$" | while read -r file; do
+# The chart's annotations only begin like a package.
+git grep -IlE -e "$package" -e "^module $old\$" -- . ':!deploy/helm' | while read -r file; do
   edit "$file" -e "s#$package#\1$ADDRESS/\2#g"
   [ "${file##*/}" != go.mod ] || edit "$file" -e "s#^(module |replace |[[:blank:]])$old( |\$)#\1$ADDRESS\2#"
 done

@@ -25,6 +25,7 @@ func TestFull_InstallByName(t *testing.T) {
 	command(t, "git", "clone", "-q", "..", clone)
 	t.Chdir(clone)
 	command(t, "make", "module")
+	command(t, "git", "diff", "--exit-code", "deploy/helm", "docs", "examples", "testkit")
 
 	// The project's own checks go on working with the new path.
 	command(t, "go", "test", "-vet=off", "./test/suites/repo", "./test/tools/mutation")

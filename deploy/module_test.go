@@ -22,6 +22,7 @@ func TestFull_InstallByName(t *testing.T) {
 	clone, proxy, gopath := t.TempDir(), t.TempDir(), t.TempDir()
 	release := module.Version{Path: publicNames["ADDRESS"], Version: "v0.1.0"}
 	t.Setenv("ADDRESS", release.Path)
+	t.Setenv("CHRONIK_FULL", "") // for the tests of the clone
 	command(t, "git", "clone", "-q", "..", clone)
 	t.Chdir(clone)
 	command(t, "make", "module")

@@ -173,8 +173,8 @@ func (c *check) judgeBackup(g *restore.RaftGroup) {
 	}
 }
 
-// judgeOffsets checks that no offset is ahead of its output (rule P12 in package scheduler). An uncertain result is a problem if the
-// running cluster has records that such a partition lacks.
+// judgeOffsets checks that no offset is ahead of its output (rule P12 in package scheduler). An uncertain result is a
+// problem if the running cluster has records that such a partition lacks.
 func (c *check) judgeOffsets(restored *restore.Report) {
 	ahead := restored.Ahead
 	c.report.Ahead, c.report.Split = ahead, restored.Split

@@ -122,3 +122,17 @@ func TestSyntaxOfJava(t *testing.T) {
 	wantRefusal(t, "callback handler", plainLogin+";\nsasl.client.callback.handler.class=Own")
 	wantRefusal(t, "Kerberos", strings.Replace(plainLogin, "PlainLogin", "Krb5Login", 1)+";")
 }
+
+func TestMissingLineBreakShowsNoSecret(t *testing.T) {
+	for _, text := range []string{
+		"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=bob sasl.password=hidden\n",
+		"security.protocol=SSL\nssl.ca.location=ca.pemssl.key.password=hidden\n",
+	} {
+		if _, err := readText(t, text); err == nil || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+
+	_, err := readText(t, "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=bob\nsasl.password=a.secret=b\n")
+	testkit.NoErr(t, err)
+}

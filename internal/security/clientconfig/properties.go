@@ -44,8 +44,21 @@ func parseFile(path string, data []byte) (properties, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	for name, p := range found {
+		if !holdsSecret.MatchString(name) && joinedSecret.MatchString(p.value) {
+			return nil, hint.With(fmt.Errorf("%s:%d: the value has a second setting in it", path, p.line),
+				"put each setting on a line of its own")
+		}
+	}
 	return found, nil
 }
+
+// If a line break is missing, a secret becomes a part of the value before it. Errors and servers would then get it as
+// the name of a user or a file.
+var (
+	joinedSecret = regexp.MustCompile(`\.(password|secret|jaas\.config|user\.info|key\.pem|keystore\.key)\s*=`)
+	holdsSecret  = regexp.MustCompile(`\.(password|secret|config|user\.info)$`)
+)
 
 // parse reads properties. The last line with a name counts, as in Java. The library gets one property at a time,
 // because it reports no lines. Warnings need them, since they cannot quote a name that may be a secret.

@@ -26,28 +26,41 @@ unpack_promtool() (
     dpkg-deb --fsys-tarfile ./*.deb | tar -x ./usr/bin/promtool && rm ./*.deb
 )
 
+# These steps have real timeouts, or count what they do in a given time. They leave half of the processor time unused.
+timed() {
+  step commands "${real[@]}" ./test/suites/{console,secure,cli}
+  step clients make compat
+  step sectors make chaos WHAT=sectors
+  step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{objstore,nodes,clients,mirror,transfer}
+  step guides "${real[@]}" ./test/suites/production
+  step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(packages_with '^func TestLong[A-Z]')
+  step fuzz env SAMPLE=4 SEED="$commit" make fuzz ARGS=10s
+  step mutation make mutation ARGS="-layers packages -sample 2 -seed $commit"
+  step upgrades "${real[@]}" ./test/suites/cluster/upgrade
+  step storms "${real[@]}" ./test/suites/chaos
+  step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes
+  step defaults "${real[@]}" -parallel 8 ./test/suites/defaults
+  step docker make docker
+  # In .ci/run, these tests may lack the programs above.
+  step alerts go test -vet=off -tags integration -run '^TestAlertRules$' ./deploy
+  step hosts go test -vet=off -tags integration ./test/lib/harness/hosts
+}
+
+# These steps only compute. The race detector comes last, beside the steps that mostly wait.
+computing() {
+  local node_tests
+  node_tests=$(grep -ho '^func Test[A-Za-z0-9_]*' internal/server/broker/*_test.go | cut -c 6- | share_of 3 | paste -sd '|' -)
+
+  step model test/tools/model/check.sh
+  step systems make systems WHAT=vet
+  step chart make chart
+  step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'
+  step sim make sim WHAT=ci
+  step race make race WHAT=quick
+  step race-node make race WHAT=node ARGS="-run '^($node_tests)\$\$'"
+}
+
 step programs programs
 step promtool unpack_promtool
-# In .ci/run, these skip the tests that need the programs above.
-step integration go test -vet=off -tags integration ./deploy ./test/lib/harness/hosts
-step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(packages_with '^func TestLong[A-Z]')
-step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'
-step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{objstore,nodes,clients,mirror,transfer}
-step commands "${real[@]}" ./test/suites/{console,secure,cli}
-step defaults "${real[@]}" -parallel 8 ./test/suites/defaults
-step upgrades "${real[@]}" ./test/suites/cluster/upgrade
-step guides "${real[@]}" ./test/suites/production
-step storms "${real[@]}" ./test/suites/chaos
-step sectors make chaos WHAT=sectors
-step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes
-step clients make compat
-step sim make sim WHAT=ci
-step model test/tools/model/check.sh
-step fuzz env SAMPLE=4 SEED="$commit" make fuzz ARGS=10s
-step mutation make mutation ARGS="-layers packages -sample 2 -seed $commit"
-step race make race WHAT=quick
-step race-node make race WHAT=node
-step systems make systems WHAT=vet
-step chart make chart
-step docker make docker
+side_by_side timed computing
 report

@@ -1,16 +1,16 @@
 # The runner of .ci/run and the other plans, such as test/verify.sh. A plan reads this file with its name, calls 'step' for each
-# command, and ends with 'report'. All steps run in order, also after a failure.
+# command, and ends with 'report'. The steps run in order, also after a failure.
 #
 #   tmp/PLAN/STEP.log     has the output of a step
 #   tmp/PLAN/STEP.passed  exists if its last run passed
 #   tmp/PLAN/STEP.failed  has the outputs of its failed runs, each after a line "=== failed"
+#   tmp/PLAN/summary      has a line for each step of the last run
 #   tmp/PLAN/sources      names the commit and the uncommitted changes to which these results belong
 #
 # With FAILED=1, only the steps that have not passed with these sources run: those that failed, and those that an
 # interrupted run did not reach. ONLY='race sim' runs the steps with these names.
 set -uo pipefail
 results=tmp/$1
-passed=0 failed=() summary=() names=()
 
 # All plans use the same flags, so they share one build. With -trimpath, another checkout shares it too. Without symbols
 # for debuggers, compiling and linking are faster. -count=1 turns off the cache of test results.
@@ -22,6 +22,8 @@ sources="$commit $({ git diff HEAD && git ls-files --others --exclude-standard |
 [ -n "${FAILED:-}${ONLY:-}" ] && [ "$(cat "$results/sources" 2>/dev/null)" = "$sources" ] || rm -rf "$results"
 mkdir -p "$results"
 echo "$sources" >"$results/sources"
+summary=$results/summary
+: >"$summary"
 only_failed=${FAILED:-} only=${ONLY:-}
 unset FAILED ONLY MAKEFLAGS # 'make fuzz' has an ONLY of its own, and MAKEFLAGS would pass ours on
 
@@ -33,10 +35,9 @@ step() { # step NAME COMMAND...
   local name=$1 log=$results/$1.log mark=$results/$1.passed failures=$results/$1.failed repeated= took
   local TIMEFORMAT='%0Rs (CPU: %0Us user, %0Ss system)'
   shift
-  names+=("$name")
   [ ! -e "$failures" ] || repeated=", FLAKY: it failed in $(grep -ac '^=== failed$' "$failures") earlier runs"
   if [ -n "$only" ] && [[ " $only " != *" $name "* ]] || { [ -n "$only_failed" ] && [ -e "$mark" ]; }; then
-    [ -e "$mark" ] && summary+=("ok    $name, in an earlier run$repeated") || summary+=("open  $name")
+    { [ -e "$mark" ] && echo "ok    $name in an earlier run$repeated" || echo "open  $name"; } >>"$summary"
     return
   fi
 
@@ -44,31 +45,42 @@ step() { # step NAME COMMAND...
   rm -f "$mark"
   if took=$({ time "$@" >"$log" 2>&1 </dev/null; } 2>&1); then
     touch "$mark"
-    passed=$((passed + 1))
-    summary+=("ok    $name $took$repeated")
+    echo "ok    $name $took$repeated" >>"$summary"
     grep -aE '^(ok|SKIP|compat: )' "$log"
   else
-    failed+=("$name")
-    summary+=("FAIL  $name $took")
+    echo "FAIL  $name $took" >>"$summary"
     { echo '=== failed' && cat "$log"; } >>"$failures"
     tail -n 200 "$log"
   fi
   return 0
 }
 
+# side_by_side FIRST SECOND runs two functions with steps at the same time. The second gets only the processor time that
+# the first leaves. They are a pipeline and no background jobs, because those would ignore an interrupt.
+side_by_side() { { sh -c 'renice -n 19 -p $PPID' >/dev/null; "$2" >&3; } | "$1"; } 3>&1
+
+share_of() { # share_of N prints about one of N lines of its input. The commit chooses them
+  local line
+  while read -r line; do
+    [ $((0x$(git hash-object --stdin <<<"$commit $line" | cut -c 1-6) % $1)) -ne 0 ] || echo "$line"
+  done
+}
+
 report() { # prints why steps failed, and the result of each. It fails if one did
-  local name
+  local name names failed
+  names=$(awk '{ printf " %s", $2 }' "$summary") failed=$(awk '$1 == "FAIL" { print $2 }' "$summary")
   for name in $only; do
-    [[ " ${names[*]} " == *" $name "* ]] || { echo "no step is named $name; the steps are: ${names[*]}"; exit 2; }
+    [[ "$names " == *" $name "* ]] || { echo "no step is named $name; the steps are:$names"; exit 2; }
   done
 
-  for name in ${failed[@]+"${failed[@]}"}; do
+  for name in $failed; do
     printf '\n--- %s, from %s:\n' "$name" "$results/$name.log"
     causes "$results/$name.log" | cut -c 1-400
   done
   echo
-  printf '%s\n' "${summary[@]}" "${SECONDS}s in all" "$passed passed, ${#failed[@]} failed"
-  [ ${#failed[@]} -eq 0 ]
+  cat "$summary"
+  printf '%s\n' "${SECONDS}s in all" "$(grep -c '^ok .*CPU' "$summary") passed, $(grep -c '^FAIL' "$summary") failed"
+  [ -z "$failed" ]
 }
 
 # causes LOG prints the lines that say what failed. The logs of nodes follow them, so the end of LOG does not have them.

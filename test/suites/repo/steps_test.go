@@ -19,7 +19,9 @@ func TestSteps(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const plan = `. "$0" plan
 		step a bash -c 'printf a >>ran'
-		step b bash -c 'printf b >>ran && test -e tmp/repaired'
+		nothing() { :; }
+		failing() { step b bash -c 'printf b >>ran && test -e tmp/repaired && test $(nice) = 19'; }
+		side_by_side nothing failing
 		step c bash -c 'printf c >>ran'
 		report`
 

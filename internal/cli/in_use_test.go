@@ -49,6 +49,47 @@ func TestTopicOfRunningConsumerIsNotDeleted(t *testing.T) {
 	o.shows("topic delete orders")
 }
 
+// A team may delete its topics, but not look at the groups of other teams.
+func TestDeletionsRespectHiddenGroups(t *testing.T) {
+	o := withDeadLetters(t)
+	o.work(5, kgo.AckReject)
+	o.await("all records are dead letters", func() bool { return o.waiting() == "0:0 0:1 0:2 0:3 0:4" })
+	o.shows("topic create bills")
+	allow := o.withACLs()
+	for _, right := range []string{"Delete --topic *", "DescribeConfigs --topic *", "Read --topic orders"} {
+		allow(right)
+	}
+	for _, line := range []string{"topic delete orders", "topic empty orders", "topic delete dlq.jobs"} {
+		o.refuses(line)
+	}
+
+	// Without DescribeConfigs on the group, the user does not see its dead-letter topic.
+	allow("Delete --group jobs")
+	for _, line := range []string{"group delete jobs", "group delete-offsets jobs --topic orders"} {
+		o.refuses(line, "5 pending")
+	}
+	o.shows("topic delete bills")
+}
+
+func TestRecordsOfAGroupThatCannotBeMovedStay(t *testing.T) {
+	o := newOperator(t)
+	o.shows("group reset billing --topic orders --create --to earliest")
+	allow := o.withACLs()
+	for _, operation := range []string{"Delete", "DescribeConfigs", "Read"} {
+		allow(operation + " --topic orders")
+	}
+	const deletion = "topic delete-records orders --partition 0 --before 2"
+	o.refuses(deletion)
+	o.refuses("topic empty orders")
+
+	allow("Describe --group billing")
+	o.refuses(deletion, "billing")
+	o.refuses("topic empty orders", "billing")
+
+	allow("Read --group billing")
+	o.says(deletion, "billing")
+}
+
 // With its default auto.offset.reset, a group whose offset is deleted would start at the end.
 func TestGroupsKeepTheRecordsThatStay(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,5 @@
-// Package kafkaext declares what Chronik adds to Kafka's protocol for redrives: three requests and two tagged fields.
+// Package kafkaext declares what Chronik adds to Kafka's protocol: three requests and two tagged fields for redrives,
+// and one request for deletions.
 //
 // A node serves the requests on its Kafka listeners, and announces them in ApiVersions. So they have the
 // authentication, the ACLs and the versioning of any other request, and a client sees whether a node knows them. All
@@ -19,13 +20,14 @@ const (
 	DescribeRedriveState kmsg.Key = 24_000
 	Redrive              kmsg.Key = 24_001
 	CopyRedriveState     kmsg.Key = 24_002
+	CheckDeletion        kmsg.Key = 24_003
 
 	// MaxKey is the highest one.
-	MaxKey = CopyRedriveState
+	MaxKey = CheckDeletion
 )
 
 // NotesSuffix follows the name of a share group in that of the consumer group with its redrive state. ACLs name that
-// group, and its coordinator serves the requests of this package.
+// group, and its coordinator serves the requests for redrives.
 const NotesSuffix = ".retried"
 
 // Empty tagged fields of a partition in the response to an OffsetFetch for all topics.
@@ -49,6 +51,7 @@ var requests = map[kmsg.Key]struct {
 	DescribeRedriveState: {"DescribeRedriveState", func() kmsg.Request { return &DescribeRedriveStateRequest{} }},
 	Redrive:              {"Redrive", func() kmsg.Request { return &RedriveRequest{} }},
 	CopyRedriveState:     {"CopyRedriveState", func() kmsg.Request { return &CopyRedriveStateRequest{} }},
+	CheckDeletion:        {"CheckDeletion", func() kmsg.Request { return &CheckDeletionRequest{} }},
 }
 
 // RequestForKey is kmsg.RequestForKey with the requests of this package.

@@ -42,6 +42,14 @@ func TestVersion0(t *testing.T) {
 			"0267" + "02" + "0274" + "00000001" + "0000000000000002" + "026d" + "00" + "00",
 		},
 		{&CopyRedriveStateResponse{ErrorCode: 1, Failure: failure}, "0001" + "03026d026800" + "00"},
+		{
+			&CheckDeletionRequest{Groups: []string{"g"}, Topics: []string{"t"}, Starts: []LogStart{{1, 2}}, TimeoutMillis: 3},
+			"020267" + "020274" + "02" + "00000001" + "0000000000000002" + "00" + "00000003" + "00",
+		},
+		{
+			&CheckDeletionResponse{Kept: []KeptGroup{{"g", 1, failure}}},
+			"0000" + "00010100" + "02" + "0267" + "0001" + "03026d026800" + "00" + "00",
+		},
 	} {
 		b := appendMessage(nil, c.message)
 		if got := hex.EncodeToString(b); got != c.want {

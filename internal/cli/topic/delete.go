@@ -20,7 +20,7 @@ const deleteLong = "Delete topics and their records.\n\n" +
 	"All named topics are deleted, or none if a name is wrong. The command prints their sizes. At a terminal it asks " +
 	"first.\n\n" +
 	"The command refuses a topic that running consumer groups or Streams applications use, or that pending dead-letter " +
-	"records need. It sees only the groups that you may describe, with their settings. With `--force`, restart " +
+	"records need. That includes the groups that you may not describe. With `--force`, restart " +
 	"the consumers before you create the topic again.\n\n" +
 	"With an object store, the cluster first uploads the last records and the offsets of the groups, for up to 10 " +
 	"seconds. `chronik backup restore` restores them. A topic whose last records cannot be uploaded is not " +

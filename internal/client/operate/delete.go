@@ -33,7 +33,7 @@ type Deleted struct {
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
 	var list []Deleted
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if err := c.checkGroupPending(ctx, name, anyDeadLetter); err != nil {
+		if err := c.checkWhole(ctx, deletion{Groups: []string{name}}); err != nil {
 			list = append(list, Deleted{Name: name, Err: err})
 			continue
 		}
@@ -76,7 +76,7 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 	at, err := c.offsetsOf(ctx, kind, group)
 	err = cmp.Or(err, at.refuseNotes(group))
 	if err == nil && dryRun {
-		err = c.checkGroupPending(ctx, group, anyDeadLetter)
+		err = c.checkWhole(ctx, deletion{Groups: []string{group}})
 	} else if err == nil {
 		var done []Deleted
 		done, err = c.DeleteGroups(ctx, group)
@@ -107,9 +107,7 @@ func (c *Cluster) checkGroupDelete(ctx context.Context, action, group string) er
 // since. The cluster first uploads their last state to its object store.
 func (c *Cluster) DeleteTopics(ctx context.Context, topics ...TopicToDelete) ([]Deleted, error) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
-	if end, ok := ctx.Deadline(); ok {
-		req.TimeoutMillis = int32(min(time.Until(end), time.Minute).Milliseconds() * 9 / 10)
-	}
+	req.TimeoutMillis = timeoutMillis(ctx)
 	for _, t := range topics {
 		asked := kmsg.DeleteTopicsRequestTopic{TopicID: t.id}
 		if t.id == (kadm.TopicID{}) {
@@ -144,6 +142,15 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...TopicToDelete) ([]
 		list = append(list, d)
 	}
 	return list, nil
+}
+
+// timeoutMillis returns the time that a node gets for a request. Its answer arrives before the deadline.
+func timeoutMillis(ctx context.Context) int32 {
+	left := time.Minute
+	if end, ok := ctx.Deadline(); ok {
+		left = min(left, time.Until(end))
+	}
+	return int32(left.Milliseconds() * 9 / 10)
 }
 
 // TopicToDelete is a topic that may be deleted.
@@ -246,7 +253,7 @@ func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicT
 		return nil, hint.With(fmt.Errorf("nothing was deleted: %w", kafkaerr.Join(wrong)),
 			"'chronik topic list' shows the topics")
 	}
-	if err := c.checkUnused(ctx, names...); err != nil {
+	if err := c.checkWhole(ctx, deletion{Topics: names}); err != nil {
 		return nil, err
 	}
 

@@ -78,11 +78,9 @@ func (c *Cluster) DeleteManyGroups(ctx context.Context, names []string, progress
 
 // withoutPending returns the groups that have no pending dead-letter records, and the refusals for the others.
 func (c *Cluster) withoutPending(ctx context.Context, groups []string) (free []string, kept []Deleted, _ error) {
-	topics, err := c.deadLetterTopicsOf(ctx, groups...)
+	refusals, err := c.checkDeletion(ctx, deletion{Groups: groups})
 	for _, group := range groups {
-		if topics[group] == "" {
-			free = append(free, group)
-		} else if refusal := c.checkPending(ctx, group, anyDeadLetter); refusal != nil {
+		if refusal := refusals[group]; refusal != nil {
 			kept = append(kept, Deleted{Name: group, Err: refusal})
 		} else {
 			free = append(free, group)

@@ -50,7 +50,7 @@ func (c *Cluster) DeleteOffsets(
 	if err := at.refuseNotes(group); err != nil {
 		return nil, err
 	}
-	if err := c.checkGroupPending(ctx, group, func(one *DeadLetter) bool { return one.Topic == topic }); err != nil {
+	if err := c.checkWhole(ctx, deletion{Groups: []string{group}, Topics: []string{topic}}); err != nil {
 		return nil, err
 	}
 

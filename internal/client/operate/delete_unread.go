@@ -3,9 +3,11 @@ package operate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
@@ -15,7 +17,7 @@ import (
 
 // A consumer whose next record is deleted continues as its auto.offset.reset says. By default that is the end, so it
 // also skips all records that stay. This file moves stopped groups to the first of these, and finds the running ones.
-// It knows only the groups that the user may describe.
+// A group that the user may not move prevents the removal.
 
 // groupBehind is a group that has not consumed some of the records that a removal deletes.
 type groupBehind struct {
@@ -60,6 +62,29 @@ func (c *Cluster) groupsBehind(ctx context.Context, plan *adminapi.Emptied) (all
 	return all, cmp.Or(missing, err)
 }
 
+// checkHiddenBehind refuses new log start offsets if a group that the user may not describe could skip later records.
+// As in previewUnread, a group that cannot be read prevents nothing.
+func (c useCheck) checkHiddenBehind(ctx context.Context, topic string, starts map[int32]int64) error {
+	sizes, _ := c.Records.Sizes(ctx, topic) // the removal fails for those of silent leaders
+	plan, keeping := &adminapi.Emptied{Topic: topic}, map[int32]bool{}
+	for p, start := range starts {
+		size, _ := sizes.Of(topic, p)
+		plan.Partitions = append(plan.Partitions, adminapi.EmptiedPartition{Partition: p, Before: size.Start, After: start})
+		plan.Records += max(0, start-size.Start)
+		keeping[p] = start < size.End
+	}
+
+	behind, _ := c.groupsBehind(ctx, plan)
+	for _, g := range behind {
+		for partition := range g.starts[topic] {
+			if (!g.running || keeping[partition]) && !c.sees(g.name) {
+				return errHiddenGroup("has not consumed these records, and could then skip later ones, too")
+			}
+		}
+	}
+	return nil
+}
+
 func kindNamed(name string) *kind {
 	for _, k := range kinds {
 		if k.name == name {
@@ -96,8 +121,16 @@ func (c *Cluster) previewUnread(
 		var trial kadm.Offsets
 		trial.AddOffset(plan.Topic, -1, 0, -1) // it changes nothing, as in a reset
 		next := "it continues as its auto.offset.reset says, and may skip later records, too"
-		if !g.running && len(g.starts) > 0 && c.setOffsets(ctx, g.name, g.kind, trial) == nil {
-			next = "it is moved to the first record that stays"
+		if !g.running && len(g.starts) > 0 {
+			switch err := c.setOffsets(ctx, g.name, g.kind, trial); {
+			case err == nil:
+				next = "it is moved to the first record that stays"
+			case !c.Force && (errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed)):
+				err := api.Errorf(api.ErrConflict, "nothing was deleted: group %s has not consumed %d of these records, "+
+					"and could then skip later ones, too", g.name, g.unread)
+				return nil, hint.With(err, "with Read on the group and the topic, you move it past the deleted "+
+					"records; --force goes on anyway")
+			}
 		}
 		warnings = append(warnings, fmt.Sprintf("consumer group %q has not consumed %d of these records; %s", g.name,
 			g.unread, next))

@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/security/acl"
@@ -48,6 +49,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 	sizes, _ := c.Records.Sizes(ctx, topic) // without those of silent leaders
 	out := &adminapi.Emptied{Topic: topic, TopicID: t.ID.String(), DryRun: dryRun}
 	var trial, ends kadm.Offsets
+	var starts []kafkaext.LogStart
 	keeping := map[int32]bool{}
 	for _, p := range partitions {
 		size, ok := sizes.Of(topic, p)
@@ -64,6 +66,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 		keeping[p] = start < size.End
 		trial.AddOffset(topic, p, 0, -1)
 		ends.AddOffset(topic, p, start, -1)
+		starts = append(starts, kafkaext.LogStart{Partition: p, Offset: start})
 	}
 	// No record lies before the offset 0, so the first request only checks the topic and its leaders.
 	_, err = c.deleteRecords(ctx, trial)
@@ -80,9 +83,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 	if err != nil {
 		return out, topicError(r.action, topic, acl.Delete, err, "")
 	}
-	starts := newStarts(out)
-	removes := func(partition int32, offset int64) bool { return offset < starts[partition] }
-	if err := c.checkRedrives(ctx, []string{topic}, removes); err != nil {
+	if err := c.checkWhole(ctx, deletion{Topics: []string{topic}, Starts: starts}); err != nil {
 		return nil, err
 	}
 	if dryRun {

@@ -10,24 +10,105 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/cluster/groupconfig"
 )
 
-// This file finds who still needs a topic or a group that is to be deleted. It knows only the groups that the user may
-// describe. Cluster.Force overrides its refusals.
+// This file finds who still needs a topic or a group that is to be deleted. Cluster.Force overrides its refusals.
+//
+// A user often may not describe the groups of others. So a node runs this code for the user, with all permissions.
+
+type deletion = kafkaext.CheckDeletionRequest
+
+// checkDeletion returns the refusals for the groups of a deletion that must stay. After an error, all must stay.
+func (c *Cluster) checkDeletion(ctx context.Context, d deletion) (kept map[string]error, _ error) {
+	if c.Force {
+		return nil, nil
+	}
+
+	d.TimeoutMillis = timeoutMillis(ctx)
+	answer, err := c.client.Request(ctx, &d)
+	if errors.Is(kafkaerr.Typed(err), kafkaerr.ErrTooOld) { // Apache Kafka, or a node of 0.10
+		return CheckDeletion(ctx, c.client, &d, func(string) bool { return true })
+	}
+	if err != nil {
+		return nil, errUnchecked("other users", err)
+	}
+
+	resp := answer.(*kafkaext.CheckDeletionResponse)
+	kept = map[string]error{}
+	for _, g := range resp.Kept {
+		kept[g.Group] = g.Failure.Err(g.ErrorCode)
+	}
+	return kept, resp.Failure.Err(resp.ErrorCode)
+}
+
+// checkWhole is checkDeletion for a deletion that is made or refused as a whole.
+func (c *Cluster) checkWhole(ctx context.Context, d deletion) error {
+	kept, err := c.checkDeletion(ctx, d)
+	for _, group := range d.Groups {
+		err = cmp.Or(err, kept[group])
+	}
+	return err
+}
+
+// CheckDeletion makes the check of a CheckDeletionRequest with the permissions of a client. Its errors name only the
+// groups for which sees is true.
+func CheckDeletion(
+	ctx context.Context, client *kgo.Client, d *kafkaext.CheckDeletionRequest, sees func(group string) bool,
+) (kept map[string]error, _ error) {
+	c := useCheck{New(client, nil), sees}
+	switch {
+	case len(d.Groups) > 0:
+		return c.withPending(ctx, d.Groups, func(one *DeadLetter) bool {
+			return len(d.Topics) == 0 || slices.Contains(d.Topics, one.Topic)
+		})
+	case len(d.Starts) > 0 && len(d.Topics) == 1:
+		starts := map[int32]int64{}
+		for _, s := range d.Starts {
+			starts[s.Partition] = s.Offset
+		}
+		if err := c.checkRedrives(ctx, d.Topics, func(p int32, offset int64) bool { return offset < starts[p] }); err != nil {
+			return nil, err
+		}
+		return nil, c.checkHiddenBehind(ctx, d.Topics[0], starts)
+	}
+	return nil, c.checkUnused(ctx, d.Topics)
+}
+
+// useCheck looks for the groups that a deletion would harm.
+type useCheck struct {
+	*Cluster
+	sees func(group string) bool
+}
+
+// about returns a refusal that concerns a group, or one without details if the user may not describe that group.
+func (c useCheck) about(group string, refusal error) error {
+	if refusal == nil || c.sees(group) {
+		return refusal
+	}
+
+	if errors.Is(refusal, api.ErrConflict) {
+		return errHiddenGroup("still needs it, for running consumers or for pending dead-letter records")
+	}
+	return errHiddenGroup("could not be checked")
+}
+
+func errHiddenGroup(what string) error {
+	return hint.With(api.Errorf(api.ErrConflict, "nothing was deleted: a group that you may not describe %s", what),
+		"an administrator gets its name from the same command with --dry-run; --force goes on anyway")
+}
 
 // checkUnused refuses the deletion of topics that running consumers or Streams applications use, or that pending
 // dead-letter records need.
-func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
-	if c.Force {
-		return nil
-	}
+func (c useCheck) checkUnused(ctx context.Context, topics []string) error {
 	if err := c.checkRedrives(ctx, topics, func(int32, int64) bool { return true }); err != nil {
 		return err
 	}
@@ -42,13 +123,13 @@ func (c *Cluster) checkUnused(ctx context.Context, topics ...string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(described)) {
 		if err := described[name].err; hidesGroup(err) {
-			return errUnchecked("running Streams applications", groupError(name, err))
+			return c.about(name, errUnchecked("running Streams applications", groupError(name, err)))
 		}
 		g := described[name].value
 		at := slices.IndexFunc(topics, func(topic string) bool { return slices.Contains(g.internal, topic) })
 		if at >= 0 && len(g.detail.Members) > 0 {
-			return api.Errorf(api.ErrConflict, "nothing was deleted: the Streams application %s runs, and has its state "+
-				"in %s; stop it first", name, topics[at])
+			return c.about(name, api.Errorf(api.ErrConflict, "nothing was deleted: the Streams application %s runs, "+
+				"and has its state in %s; stop it first", name, topics[at]))
 		}
 	}
 	return nil
@@ -62,10 +143,13 @@ func hidesGroup(err error) bool {
 
 // checkNoConsumers refuses while a consumer group reads one of the topics. Java and librdkafka keep their positions in
 // memory, so they would skip the first records of a new topic of that name. Share groups have no such position.
-func (c *Cluster) checkNoConsumers(ctx context.Context, topics []string) error {
+func (c useCheck) checkNoConsumers(ctx context.Context, topics []string) error {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	groups, failed := c.Groups(ctx, false)
+	if failed != nil {
+		failed = errUnchecked("running consumers", failed)
+	}
 
 	for _, k := range []*kind{classicKind, consumerKind, streamsKind} {
 		var running []string
@@ -78,21 +162,19 @@ func (c *Cluster) checkNoConsumers(ctx context.Context, topics []string) error {
 			continue
 		}
 
-		described := askAboutAll(ctx, c, running, k.describe)
+		described := askAboutAll(ctx, c.Cluster, running, k.describe)
 		for _, name := range running {
 			if a := described[name]; hidesGroup(a.err) {
-				failed = cmp.Or(failed, groupError(name, a.err))
+				failed = cmp.Or(failed, c.about(name, errUnchecked("running consumers", groupError(name, a.err))))
 			} else if topic := firstRead(a.value, topics); topic != "" {
 				err := api.Errorf(api.ErrConflict, "nothing was deleted: consumers of group %s read %s, and would miss "+
 					"the first records of a new topic of this name; stop them first", name, topic)
-				return hint.With(err, "'chronik group describe "+name+" --members' shows them; --force goes on anyway")
+				advice := "'chronik group describe " + name + " --members' shows them; --force goes on anyway"
+				return c.about(name, hint.With(err, advice))
 			}
 		}
 	}
-	if failed != nil {
-		return errUnchecked("running consumers", failed)
-	}
-	return nil
+	return failed
 }
 
 // firstRead returns the first of the topics that a member reads, or "". The group is nil if it is not known.
@@ -134,10 +216,7 @@ func (c *Cluster) readers(ctx context.Context, topics ...string) (readers map[st
 }
 
 // checkRedrives refuses to remove records of topics if they are pending dead-letter records, or the originals of such.
-func (c *Cluster) checkRedrives(ctx context.Context, topics []string, removes func(int32, int64) bool) error {
-	if c.Force {
-		return nil
-	}
+func (c useCheck) checkRedrives(ctx context.Context, topics []string, removes func(int32, int64) bool) error {
 	groups, err := c.groupsWithSettings(ctx)
 	if err != nil {
 		return errUnchecked(pendingRecords, err)
@@ -157,7 +236,7 @@ func (c *Cluster) checkRedrives(ctx context.Context, topics []string, removes fu
 				(slices.Contains(topics, one.Topic) && removes(one.Partition, one.Offset))
 		})
 		if err != nil {
-			return err
+			return c.about(group, err)
 		}
 	}
 	return nil
@@ -175,23 +254,20 @@ func (c *Cluster) groupsWithSettings(ctx context.Context) ([]string, error) {
 	return slices.Collect(maps.Keys(groups)), errors.Join(missing, failed)
 }
 
-// deadLetterTopicsOf returns the dead-letter topic of each of the groups that has one. With Force it returns none.
-func (c *Cluster) deadLetterTopicsOf(ctx context.Context, groups ...string) (map[string]string, error) {
-	if c.Force {
-		return nil, nil
-	}
+// deadLetterTopicsOf returns the dead-letter topic of each of the groups that has one.
+func (c useCheck) deadLetterTopicsOf(ctx context.Context, groups ...string) (map[string]string, error) {
 	layers, err := c.SettingLayers(ctx, kmsg.ConfigResourceTypeGroupConfig, groups...)
 	if err != nil {
 		return nil, errUnchecked(pendingRecords, err)
 	}
-	return deadLetterTopicsIn(layers)
+	return c.deadLetterTopicsIn(layers)
 }
 
-func deadLetterTopicsIn(layers map[string]*SettingLayers) (map[string]string, error) {
+func (c useCheck) deadLetterTopicsIn(layers map[string]*SettingLayers) (map[string]string, error) {
 	topics := map[string]string{}
 	for group, l := range layers {
 		if hidesGroup(l.Err) {
-			return nil, errUnchecked(pendingRecords, l.Err)
+			return nil, c.about(group, errUnchecked(pendingRecords, l.Err))
 		}
 		if topic := l.Own[groupconfig.DeadLetterTopic]; topic != "" {
 			topics[group] = topic
@@ -206,13 +282,18 @@ func (c *Cluster) mayRead(ctx context.Context, group string, topics []string) bo
 	return hidesGroup(err) || slices.ContainsFunc(at.topics(), func(t string) bool { return slices.Contains(topics, t) })
 }
 
-// checkGroupPending is checkPending for a group that may have no dead-letter topic.
-func (c *Cluster) checkGroupPending(ctx context.Context, group string, loses func(*DeadLetter) bool) error {
-	topics, err := c.deadLetterTopicsOf(ctx, group)
-	if len(topics) == 0 {
-		return err
+// withPending returns the refusals for those of the groups that would lose pending dead-letter records.
+func (c useCheck) withPending(
+	ctx context.Context, groups []string, loses func(*DeadLetter) bool,
+) (kept map[string]error, _ error) {
+	topics, err := c.deadLetterTopicsOf(ctx, groups...)
+	kept = map[string]error{}
+	for group := range topics {
+		if refusal := c.checkPending(ctx, group, loses); refusal != nil {
+			kept[group] = c.about(group, refusal)
+		}
 	}
-	return c.checkPending(ctx, group, loses)
+	return kept, err
 }
 
 // checkPending refuses if an action loses pending dead-letter records of a group.
@@ -247,8 +328,6 @@ func (c *Cluster) checkPending(ctx context.Context, group string, loses func(*De
 	}
 	return nil
 }
-
-func anyDeadLetter(*DeadLetter) bool { return true }
 
 const pendingRecords = "pending dead-letter records"
 

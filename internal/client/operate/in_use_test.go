@@ -16,7 +16,8 @@ func TestUnreadSettingsOfAGroupRefuseADeletion(t *testing.T) {
 		answer := kmsg.DescribeConfigsResponseResource{
 			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "jobs", ErrorCode: cause.Code,
 		}
-		_, err := deadLetterTopicsIn(map[string]*SettingLayers{"jobs": layersOf(&answer)})
+		c := useCheck{sees: func(string) bool { return true }}
+		_, err := c.deadLetterTopicsIn(map[string]*SettingLayers{"jobs": layersOf(&answer)})
 		if errors.Is(err, cause) != refuses || (err != nil) != refuses {
 			t.Errorf("%s: %v", cause.Message, err)
 		}

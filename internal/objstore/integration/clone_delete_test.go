@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -251,7 +252,7 @@ func TestDryRunOfAClone(t *testing.T) {
 func TestDeletionSparesANewTopic(t *testing.T) {
 	withShop(t, 1, func(s *shop) {
 		s.create("orders", 1)
-		cluster, ctx := operate.New(s.client, nil), context.Background()
+		cluster, ctx := operate.New(s.Client(kgo.MaxVersions(kafkaext.Versions())), nil), context.Background()
 		shown, err := cluster.TopicsToDelete(ctx, "orders")
 		testkit.NoErr(s.t, err)
 		s.delete("orders")

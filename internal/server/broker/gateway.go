@@ -46,7 +46,8 @@ const (
 	insideTimeout = 30 * time.Second
 )
 
-// kafkaGateway makes the Kafka clients of the admin address and of redrives. addKafkaPorts starts and stops its server.
+// kafkaGateway makes the Kafka clients of the admin address, of redrives and of the checks of deletions.
+// addKafkaPorts starts and stops its server.
 type kafkaGateway struct {
 	node      *node
 	self      peers.Self
@@ -88,6 +89,7 @@ type asker struct {
 	Certificate string     `json:"certificate,omitempty"`
 	// Groups has acl.Groups. As bytes they grow by a third in JSON, and so they always fit the identity's length.
 	Groups []byte `json:"groups,omitempty"`
+	Local  bool   `json:"local,omitempty"`
 }
 
 // client returns the client of a request. It has the name of the main listener, because it gets the addresses of the
@@ -95,7 +97,7 @@ type asker struct {
 func (i *asker) client() *acl.Client {
 	return &acl.Client{
 		Listener: acl.MainListener, User: i.User, Groups: acl.Groups(i.Groups), Addr: i.Addr, TLS: i.TLS,
-		Certificate: i.Certificate,
+		Certificate: i.Certificate, Local: i.Local,
 	}
 }
 
@@ -183,7 +185,7 @@ func (g *kafkaGateway) connect(client *acl.Client, clientID string) (*kgo.Client
 	if !g.node.serving.Load() {
 		return nil, errStarting
 	}
-	id := &asker{client.User, client.Addr, client.TLS, client.Certificate, []byte(client.Groups)}
+	id := &asker{client.User, client.Addr, client.TLS, client.Certificate, []byte(client.Groups), client.Local}
 	return kgo.NewClient(
 		kgo.SeedBrokers(g.node.cfg.AdvertisedAddr()), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
 		kgo.RequestRetries(3), kgo.MaxVersions(kafkaext.Versions()),

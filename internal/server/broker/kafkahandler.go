@@ -53,7 +53,7 @@ func addKafkaHandler(
 		Audit: access.audit, LeaseExpired: access.lease.Expired, Producers: producers.limit,
 		Validator: schemas.validator, CoordinatorLimits: coordinatorLimits(n.cfg, served, counts),
 		SessionBytes: budget.Sessions, Decompressions: budget.Decompressions(), Redrives: redrives.runs,
-		Scheduler: n.process.scheduler, Inject: n.process.opt.Inject,
+		CheckDeletion: deletionCheck(redrives.connect), Scheduler: n.process.scheduler, Inject: n.process.opt.Inject,
 	})
 	shares.topics.bind(handler)
 

@@ -92,6 +92,7 @@ func init() {
 		answer(describeRedriveState, 0, needs{group: acl.Describe, topic: acl.Describe}),
 		answer(redriveDeadLetters, 0, needs{group: acl.Read, topic: acl.Read}),
 		answer(copyRedriveState, 0, needs{group: acl.Read, topic: acl.Read}),
+		answer(checkDeletion, 0, needs{group: acl.Delete, topic: acl.Delete}),
 	})
 	for i := range apis {
 		apis[i].slot = i

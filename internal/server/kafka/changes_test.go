@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
@@ -74,8 +75,9 @@ var effectiveRequests = map[kmsg.Key]func(*changeScene) kmsg.Request{
 // eachChange runs a test for each API with which a client changes something. A new API joins by its row in api.go.
 func eachChange(t *testing.T, test func(*changeScene)) {
 	for _, a := range apis {
-		// A node has one directory, so AlterReplicaLogDirs never changes anything.
-		if a.key == kmsg.AlterReplicaLogDirs || (!a.needs.administers() && a.key != kmsg.Metadata) {
+		// A node has one directory, so AlterReplicaLogDirs never changes anything. CheckDeletion only asks.
+		changesNothing := a.key == kmsg.AlterReplicaLogDirs || a.key == kafkaext.CheckDeletion
+		if changesNothing || (!a.needs.administers() && a.key != kmsg.Metadata) {
 			continue
 		}
 		t.Run(a.name, func(t *testing.T) {

@@ -50,6 +50,8 @@ type Options struct {
 	Validator *validation.Validator
 	// Redrives runs the redrives that this node coordinates; nil refuses them.
 	Redrives Redrives
+	// CheckDeletion finds the groups that need what a client wants to delete; nil refuses the request.
+	CheckDeletion DeletionCheck
 	// Inject makes requests fail. It is nil, except in a node of 'chronik dev'.
 	Inject InjectFunc
 }
@@ -68,6 +70,7 @@ type Handler struct {
 	quotas   *quotas
 	panics   panicLog
 	redrives Redrives
+	deletion DeletionCheck
 	inject   InjectFunc
 
 	produce    produceRequests
@@ -129,6 +132,7 @@ func NewHandler(opt Options) *Handler {
 		access:   rights,
 		quotas:   limits,
 		redrives: opt.Redrives,
+		deletion: opt.CheckDeletion,
 		inject:   opt.Inject,
 
 		produce: produceRequests{

@@ -179,6 +179,7 @@ func (*offsetRequests) in(h *Handler) any     { return &h.offsets }
 func (*topicRequests) in(h *Handler) any      { return &h.topics }
 func (*groupRequests) in(h *Handler) any      { return &h.groups }
 func (*redriveRequests) in(h *Handler) any    { return &redriveRequests{&h.groups, h.redrives} }
+func (*deletionRequests) in(h *Handler) any   { return &deletionRequests{&h.groups, h.deletion} }
 func (*txnRequests) in(h *Handler) any        { return &h.txns }
 func (*configRequests) in(h *Handler) any     { return &h.configs }
 func (*securityRequests) in(h *Handler) any   { return &h.security }

@@ -143,7 +143,7 @@ func (p *plan) storesAllSettings(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	version, _ := strconv.Atoi(now.Node["cluster.version"]) // releases before 0.8 do not show it
+	version, _ := strconv.Atoi(now.Node["cluster.version"]) // an old hold can keep it low
 	return feature.Version(version).Supports(feature.AllSettings), nil
 }
 

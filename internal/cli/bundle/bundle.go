@@ -4,7 +4,7 @@
 // time limit. One that fails is listed in the index, and the others go on.
 //
 // A bundle has only the answers that files.go lists. None of these routes reads records, the metadata of commits,
-// credentials or memory. Their errors may cite URLs, so these are redacted here, also for older nodes.
+// credentials or memory. Their errors may cite URLs, so these are redacted here.
 package bundle
 
 import (
@@ -219,7 +219,7 @@ func (c *collector) add(name string, content []byte, missing error) {
 	c.index.Files = append(c.index.Files, name)
 }
 
-// If a line break is missing in the client file of a mirror, the error of release 0.6.1 cites the next setting.
+// If a line break is missing in the client file of a mirror, an error that cites a user or a path has the next setting.
 var (
 	passwordInJSON = regexp.MustCompile(`(?i)password *=(?:[^"\\]|\\.)*`)
 	passwordInText = regexp.MustCompile(`(?i)password *=.*`)

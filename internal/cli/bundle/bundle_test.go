@@ -97,7 +97,7 @@ func TestFailedWrite(t *testing.T) {
 	})
 }
 
-func TestPasswordsOfOlderNodes(t *testing.T) {
+func TestPasswordsInErrors(t *testing.T) {
 	inJSON := redacted("cluster/mirrors.json", []byte(`["SSL PASSWORD=\"a b\";","next"]`))
 	inText := redacted("status.txt", []byte("SSL password=\"a b\";\nnext"))
 	if string(inJSON) != `["SSL (hidden)","next"]` || string(inText) != "SSL (hidden)\nnext" {

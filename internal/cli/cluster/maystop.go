@@ -42,6 +42,7 @@ const mayStopLong = "Print whether these nodes may stop together now. The exit c
 	"node is stopped in any case, such as a pod's preStop hook. It asks only the node on this machine, through the " +
 	"socket in its data directory. Nodes with such hooks take turns, unless all nodes of the cluster are being stopped."
 
+// errNoDestroyCheck refuses the yes of an older node, after which a script could wipe the last copy of records.
 var errNoDestroyCheck = hint.With(errors.New("it is not known whether the disks may be destroyed: the node that "+
 	"answered runs a release before 0.10"), "finish the upgrade first")
 

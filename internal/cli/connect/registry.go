@@ -109,9 +109,6 @@ func (b *Bootstrap) ClusterID(ctx context.Context) (string, error) {
 	return md.Cluster, err
 }
 
-// ErrRegistryNotShown means that the nodes are of a release that does not show the address of its registry.
-var ErrRegistryNotShown = errors.New("the nodes do not show registry.listen")
-
 // RegistryAddrs asks the brokers for the addresses of their schema registries. It also returns the cluster id, which
 // the caller must compare: behind a tunnel or a published port, another registry may have such an address.
 func (b *Bootstrap) RegistryAddrs(ctx context.Context) (addrs []string, clusterID string, err error) {
@@ -139,7 +136,7 @@ func (b *Bootstrap) RegistryAddrs(ctx context.Context) (addrs []string, clusterI
 	}) {
 		if r.err == nil {
 			addrs = append(addrs, r.addr)
-		} else if !errors.Is(err, ErrRegistryNotShown) {
+		} else {
 			err = r.err
 		}
 	}
@@ -158,8 +155,8 @@ func registryAddr(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDet
 	listen, shown := settings["registry.listen"]
 	host, _, _ := net.SplitHostPort(listen) // the node has checked the address
 	switch {
-	case !shown:
-		return "", ErrRegistryNotShown
+	case !shown: // a broker of Kafka
+		return "", fmt.Errorf("broker %d has no setting registry.listen", br.NodeID)
 	case listen == "":
 		return "", fmt.Errorf("node %d has no registry, because registry.listen is not set", br.NodeID)
 	case isLoopback(host) && !isLoopback(br.Host): // from here, that would be a registry on this machine

@@ -81,9 +81,6 @@ func isListening(ctx context.Context, addr string) bool {
 // discoverRegistry returns the registries that the brokers name, as far as they show the id of their cluster.
 func discoverRegistry(ctx context.Context, b *connect.Bootstrap, brokers []string) (*schemaclient.Client, error) {
 	addrs, clusterID, err := b.RegistryAddrs(ctx)
-	if errors.Is(err, connect.ErrRegistryNotShown) {
-		return registryAtAdminAddress(ctx, b, brokers)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -128,8 +125,8 @@ func discoverRegistry(ctx context.Context, b *connect.Bootstrap, brokers []strin
 	return nil, errs[0]
 }
 
-// registryAtAdminAddress is for nodes that do not show registry.listen, or whose registry is not there. Their admin API
-// reads, checks and registers schemas; other changes need the registry's own address.
+// registryAtAdminAddress is for nodes whose registry is not at registry.listen. Their admin API reads, checks and
+// registers schemas; other changes need the registry's own address.
 func registryAtAdminAddress(ctx context.Context, b *connect.Bootstrap, brokers []string) (*schemaclient.Client, error) {
 	cluster, err := b.Outline(ctx)
 	if err != nil {
@@ -137,7 +134,7 @@ func registryAtAdminAddress(ctx context.Context, b *connect.Bootstrap, brokers [
 	}
 	node := cluster.NodeByID(cluster.Node)
 	if node == nil || node.Admin == "" {
-		return nil, connect.ErrRegistryNotShown
+		return nil, errors.New("the node has no admin address")
 	}
 	file := connect.ClientFileOf(ctx)
 	cl, err := openRegistry("admin.listen", withSchemes(node.Admin, file)+adminRegistryPath, file,
@@ -149,7 +146,7 @@ func registryAtAdminAddress(ctx context.Context, b *connect.Bootstrap, brokers [
 	// The nodes may have no registry.
 	if _, err := cl.Subjects(ctx, false); err != nil {
 		cl.Close()
-		return nil, fmt.Errorf("%w: %w", connect.ErrRegistryNotShown, err)
+		return nil, err
 	}
 	return cl, nil
 }

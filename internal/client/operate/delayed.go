@@ -87,8 +87,7 @@ func delayedPartitions(
 		p := unknown[0]
 		out.Delayed = -1
 		out.Warnings = append(out.Warnings, fmt.Sprintf("The records of %s are missing. In %s, %s.",
-			amountOf(int64(len(unknown)), "partition"), api.PartitionName(p.Topic, p.Partition),
-			cmp.Or(p.QueueUnknown, "the leader has an older release")))
+			amountOf(int64(len(unknown)), "partition"), api.PartitionName(p.Topic, p.Partition), p.QueueUnknown))
 	}
 	return partitions, nil
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // This file tells which records a change of settings removes, and losses_jobs.go what it does to the jobs of queues.
-// Both need only Kafka's requests, so they also work with nodes of older releases.
+// Both need only Kafka's requests, so they also work with brokers of Kafka.
 
 // SettingsChange has the values of a topic before and after a change.
 type SettingsChange struct {

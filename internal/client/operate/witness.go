@@ -29,7 +29,7 @@ func (c *Cluster) Witnessing(ctx context.Context, factors ...int) (w Witnessing)
 		w.Nodes = nodes
 	}
 	if settings := c.visibleSettings(ctx); settings != nil {
-		version, _ := strconv.Atoi(settings["cluster.version"]) // the first releases lack it
+		version, _ := strconv.Atoi(settings["cluster.version"]) // an old hold can keep it low
 		w.Version = new(feature.Version(version))
 	}
 	return w

@@ -126,6 +126,7 @@ func (in *Inspector) TryAll(ctx context.Context, m *metadata.Mirror, plan *api.M
 }
 
 // methodOldProducers asks a node for the topics to which producers with the ids of a release before 0.6 write.
+// Such a producer keeps its id through all upgrades of the nodes, until it restarts.
 var methodOldProducers = peers.Method[struct{}, []string]{Name: "mirror.old_producers", Timeout: link.ReportTimeout}
 
 // activeWithin is the time within which a producer that still runs has probably written.

@@ -214,17 +214,19 @@ func TestTurnAcknowledgesNothing(t *testing.T) {
 	})
 }
 
-// A node of an older release neither asks for room nor grants it.
-func TestHangingDiskHoldsLittleWithoutFlowControl(t *testing.T) {
+// The leader still has credit from the time before the follower became full.
+func TestFullFollowerDropsEntries(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
-		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return it.Code == raftwire.CreditRequest })
-		}
+		const others = 2 * flowShare
+		c.nodes[3].host.flow.Reserve(0, others)
+		defer c.nodes[3].host.flow.Release(0, others)
+
 		c.disks[3].shut.Store(true)
 		c.fill(flowGroups, 20)
 		time.Sleep(2 * time.Second)
-		if got := c.nodes[3].host.MemoryUse().Received; got > 2*flowShare {
-			t.Errorf("%d bytes are held, with room for %d", got, flowShare)
+		held, arrived := c.nodes[3].host.MemoryUse().Received-others, c.arrived.Load()
+		if arrived < flowEntry || held >= flowEntry {
+			t.Errorf("%d bytes have arrived without room, and %d are held", arrived, held)
 		}
 	})
 }

@@ -23,5 +23,5 @@
 // The credit of a node is divided among the peers that send, so idle ones do not narrow the window of a busy one.
 //
 // Each grant replaces the one before, and no group has to return anything. So no credit is lost with a frame, a replica
-// or a leadership. A node of an older release does not answer. It gets one window at each tick.
+// or a leadership. A new connection has one window before its first grant.
 package flow

@@ -111,6 +111,20 @@ func TestLostGrantIsRequestedAgain(t *testing.T) {
 	wantIndexes(t, "sent", l.sent, 3, 4)
 }
 
+func TestOnlyAGrantMovesTheFirstWindow(t *testing.T) {
+	l := newPacedLeader(t, Memory{Sent: entryBytes})
+	l.propose(1)
+	l.propose(1)
+	l.statuses = nil
+
+	l.leader.Tick()
+	l.runPass()
+	wantIndexes(t, "sent without a grant", l.sent, 3)
+
+	l.deliverStatuses()
+	wantIndexes(t, "sent after the repeated request", l.sent, 3, 4)
+}
+
 func TestApplyWaitsForMemory(t *testing.T) {
 	l := newPacedLeader(t, Memory{Applying: entryBytes})
 	l.leader.AddApplying(entryBytes)

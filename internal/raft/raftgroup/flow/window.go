@@ -49,8 +49,6 @@ type window struct {
 	sent, arrived int64
 	// requestAt is the value of sent at which the next request is due, and size the latest credit.
 	requestAt, size int64
-	// peerGrants: the peer takes part in flow control.
-	peerGrants bool
 
 	// peerMark is the peer's latest mark, or 0. granted is the credit that it got.
 	peerMark, granted int64
@@ -159,12 +157,11 @@ func (ws *windows) onGrant(from ident.NodeID, mark, credit int64) {
 
 	// A mark that does not fit is of an earlier connection.
 	w := ws.byNode[from]
-	if w == nil || mark > w.sent || (mark < w.arrived && w.peerGrants) {
+	if w == nil || mark > w.sent || mark < w.arrived {
 		return
 	}
 
-	w.peerGrants = true
-	ws.moveLocked(w, max(mark, 0), credit)
+	ws.moveLocked(w, mark, credit)
 }
 
 // creditLocked returns the credit for a peer, now and on an empty node. The peers that are sending divide it among
@@ -227,9 +224,6 @@ func (ws *windows) tick() {
 		w.askedFor = max(w.askedFor-1, 0)
 		if w.askedFor == 0 {
 			ws.setSendingLocked(w, false)
-		}
-		if !w.peerGrants { // it may have an older release
-			ws.moveLocked(w, w.sent, maxWindow)
 		}
 		if _, waiting := w.quota.state(); waiting > 0 { // the request or its grant may be lost
 			ws.requestLocked(w)

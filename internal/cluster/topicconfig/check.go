@@ -74,49 +74,40 @@ func (s *Setting) check(value string) error {
 	return nil
 }
 
-// CheckStoredDefaults returns why Apply refuses these settings for the whole cluster, or nil. They
-// have Kafka's names for brokers. The accepted values must never change: see the package's
-// documentation.
-func CheckStoredDefaults(settings map[string]string) error {
+// checkAll checks each value with the setting that find returns. unknown is the format of the error for any other name.
+func checkAll(settings map[string]string, find func(name string) *Setting, unknown string) error {
 	for _, name := range slices.Sorted(maps.Keys(settings)) { // sorted: the same error on every node
-		s := FindBroker(name)
+		s := find(name)
 		if s == nil {
-			return fmt.Errorf("there is no setting %q for the whole cluster", name)
+			return fmt.Errorf(unknown, name)
 		}
 		if err := s.check(settings[name]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// CheckStoredDefaults returns why Apply refuses these settings for the whole cluster, or nil. They
+// have Kafka's names for brokers. The accepted values must never change: see the package's
+// documentation.
+func CheckStoredDefaults(settings map[string]string) error {
+	return checkAll(settings, FindBroker, "there is no setting %q for the whole cluster")
 }
 
 // CheckStoredNode returns why Apply refuses these settings for a single node, or nil. The accepted values must never
 // change: see the package's documentation.
 func CheckStoredNode(settings map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(settings)) { // sorted: the same error on every node
-		s := FindNode(name)
-		if s == nil {
-			return fmt.Errorf("there is no setting %q for a single node", name)
-		}
-		if err := s.check(settings[name]); err != nil {
-			return err
-		}
-	}
-	return nil
+	return checkAll(settings, FindNode, "there is no setting %q for a single node")
 }
 
 // CheckStored returns why Apply refuses a topic with these settings, or nil. The accepted
 // values must never change: see the package's documentation.
 func CheckStored(settings map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(settings)) { // sorted: the same error on every node
-		s := Find(name)
-		if s == nil {
-			return fmt.Errorf("there is no topic config %q", name)
-		}
-		if err := s.check(settings[name]); err != nil {
-			return err
-		}
+	if err := checkAll(settings, Find, "there is no topic config %q"); err != nil {
+		return err
 	}
+
 	lag := func(name string) int64 {
 		text, set := settings[name]
 		if !set {

@@ -10,8 +10,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// confirmEvery is the highest age of the confirmation of a leader that deletes. A new leader of release 0.5 relies
-// on it when it uses an old object again.
+// confirmEvery is the highest age of the confirmation of a leader that deletes. So a deposed one stops soon.
 const confirmEvery = 10 * time.Second
 
 // RemoteState has the remote segments of a confirmed leader.

@@ -352,9 +352,8 @@ func TestBadGarbageLists(t *testing.T) {
 	})
 }
 
-// A leader of release 0.5 stops at a higher claim, and relies on the same. So a leader claims before it uploads, and
-// deletes only shortly after a confirmation.
-func TestBesideOlderLeaders(t *testing.T) {
+// A leader claims before it uploads, stops at a higher claim, and deletes only shortly after a confirmation.
+func TestDeposedLeaderStops(t *testing.T) {
 	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
 		for range 30 {
 			s.Expire(testGroup)

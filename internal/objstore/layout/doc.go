@@ -50,15 +50,9 @@
 // finds the newest backup incomplete, and when its node's mark has disappeared. Then it sends the lost chunks again.
 // An object in an archive class counts as lost.
 //
-// # Beside release 0.5
-//
-// Its leaders keep only the newest backups, remove objects after the grace time, and use unreferenced objects again.
-// They stop when they see a higher claim, so a leader still claims before its first upload. An upload takes at most
-// half the grace time, so it ends before such a successor removes its base's objects. A pass deletes only within 10 s
-// of a confirmation, for which such a successor waits.
-//
-// If all this fails, because a process stops for hours within one call, a backup may lack an object. Readers report
-// that and use the backup before it, and the next pass has it repaired.
+// An upload takes at most half the grace time, so it ends before a successor removes its base's objects. If a process
+// stops for hours within one call, a backup may still lack an object. Readers report that and use the backup before it,
+// and the next pass has it repaired.
 //
 // # Memory
 //

@@ -47,8 +47,7 @@ func (cl *Claim) storeDraft(ctx context.Context, m *Manifest) error {
 	return nil
 }
 
-// adoptDraft continues the interrupted upload of the leader before. It takes no older draft: a leader of release 0.5
-// may have come between, and its collector does not know drafts.
+// adoptDraft continues the interrupted upload of the leader before. It takes no older draft.
 func (cl *Claim) adoptDraft(ctx context.Context, terms claims, there map[Sum]int64) error {
 	if terms.previous == 0 {
 		return nil

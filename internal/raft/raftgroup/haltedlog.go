@@ -21,8 +21,6 @@ import (
 //     quarantined. A voter that is only connected is no proof, because its disk may be wiped.
 //  4. If no such majority has even the entries from before, the leader refuses proposals. Changes of the members go on,
 //     and the halted replica stores them, so that lost voters can be replaced.
-//
-// A leader of an older release does neither. Then only a full disk stops the log.
 
 // haltedLogMax is the size that a halted replica's log may have while the raftlog's need is urgent.
 const haltedLogMax = 1 << 20

@@ -31,7 +31,7 @@ func isGrant(m *pb.Message) bool {
 	return (m.GetType() == pb.MsgVoteResp || m.GetType() == pb.MsgPreVoteResp) && !m.GetReject()
 }
 
-// sendUnsureGrant sends a status in place of the message, so that a candidate of release 0.9 does not count it.
+// sendUnsureGrant sends a status in place of the message, so that the candidate can tell it from other grants.
 func (r *raftCore) sendUnsureGrant(o *raftwire.Outbox, node ident.NodeID, m *pb.Message) {
 	code := raftwire.UnsureVote
 	if m.GetType() == pb.MsgPreVoteResp {

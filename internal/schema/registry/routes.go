@@ -25,10 +25,10 @@ type Request struct {
 	User string     `json:"user,omitempty"`
 	Addr netip.Addr `json:"addr"`
 	TLS  bool       `json:"tls,omitempty"`
-	// Password and Certificate are those of acl.Client. Nodes of older releases do not send them.
+	// Password and Certificate are those of acl.Client.
 	Password    bool   `json:"password,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
-	// Groups are those of acl.Client. Nodes of older releases ignore them, and have no ACLs for groups.
+	// Groups are those of acl.Client.
 	Groups acl.Groups `json:"groups,omitempty"`
 	// Local is set if the node itself asks, to decode records for a client that may read them. It has all permissions.
 	Local bool `json:"local,omitempty"`

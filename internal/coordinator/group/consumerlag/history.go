@@ -105,7 +105,7 @@ func (l *Lag) History(ctx context.Context, group *string, due bool, now time.Tim
 		out.Times = append(out.Times, now.Unix()-int64(age*out.StepSeconds))
 	}
 	for _, reply := range methodHistory.AskAll(ctx, l.opt.Self, r) {
-		if reply.Err != nil { // the node is away, or has an older release
+		if reply.Err != nil { // the node is away
 			out.Silent = append(out.Silent, int32(reply.Node))
 			continue
 		}

@@ -113,7 +113,7 @@ func (l *Lag) askProbes(ctx context.Context, wanted []wantedProbe) {
 	})
 }
 
-// askLeader returns no answers if the node is away or has an older release.
+// askLeader returns no answers if the node is away.
 func (l *Lag) askLeader(ctx context.Context, leader ident.NodeID, questions []peekQuestion) []peekAnswer {
 	ask := func() []peekAnswer {
 		answers, _ := methodPeek.Ask(ctx, l.opt.Self, leader, questions)

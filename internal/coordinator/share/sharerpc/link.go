@@ -40,8 +40,7 @@ type Link struct {
 // New returns a Link.
 func New(opt Options) *Link { return &Link{opt, newWakeups()} }
 
-// methodUpdates gives state updates to the leader of a shard. It is called only for share groups, which older releases
-// lack.
+// methodUpdates gives state updates to the leader of a shard.
 //
 //	request   the shard's group (8 bytes), sharestate.AppendUpdates
 //	answer    sharestate.AppendAnswers

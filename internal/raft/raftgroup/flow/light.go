@@ -16,7 +16,7 @@ const (
 	expressBudget = 128 << 10
 )
 
-// lightContext marks the appends of a light group. Raft and older releases ignore the context of an append.
+// lightContext marks the appends of a light group. Raft ignores the context of an append.
 var lightContext = []byte{1}
 
 // IsLight reports whether an append is of a light group.

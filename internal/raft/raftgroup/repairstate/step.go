@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// RequestInterval is the time between two requests for a replacement, and between two attempts of a corrupt leader to
-	// hand over. Followers of older releases do not report their corruption, and may hand the leadership back.
+	// hand over.
 	RequestInterval = 10 * time.Second
 	// HeldInterval is the time between two attempts of a held replica. It is long, because a start normally releases a
 	// replica as soon as a majority is connected.

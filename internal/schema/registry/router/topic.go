@@ -43,8 +43,8 @@ func (c cluster) Findings() (findings []string) {
 			"first.", t.Name, len(t.Partitions)))
 	}
 	if t != nil && !onlyCompacted(settings) {
-		findings = append(findings, fmt.Sprintf("The topic %s lacks cleanup.policy=compact. Retention spares it, but "+
-			"not on nodes up to release 0.6.1.", t.Name))
+		findings = append(findings, fmt.Sprintf("The topic %s lacks cleanup.policy=compact. Retention spares it "+
+			"all the same.", t.Name))
 	}
 	return findings
 }

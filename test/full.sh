@@ -8,6 +8,8 @@ step workflows make workflows
 step examples make examples
 step packages make packages
 for what in build arm64; do step "docker-$what" make docker WHAT=$what; done
+# No other step has all tests of these packages.
+step suites env CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 ./deploy ./test/suites/compat{,/schemas}
 step large env CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -tags integration,long -v -p 1 -timeout 2h \
   -run '^TestFull_|^TestLongWorstRequests$' -skip '^TestFull_ClusterDoesNotAge$' ./...
 step aging env CHRONIK_FULL=1 go test -tags integration -v -timeout 8h -run '^TestFull_ClusterDoesNotAge$' \

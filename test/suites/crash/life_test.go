@@ -280,7 +280,7 @@ func again(t *testing.T, s shot, tune func(*cluster)) {
 	}
 	c.stopAll()
 	for line := range strings.SplitSeq(c.env.Logs(), "\n") {
-		if reportsDamage(line) {
+		if isAlarming(line) {
 			t.Errorf("%v: log: %s", s, line)
 		}
 	}

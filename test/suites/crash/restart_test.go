@@ -223,15 +223,15 @@ func (c *cluster) restartFrom(t *testing.T, m moment) {
 	c.digestsEqual(ends)
 	c.stopAll()
 	for line := range strings.SplitSeq(c.env.Logs()[seen:], "\n") {
-		if reportsDamage(line) {
+		if isAlarming(line) {
 			t.Errorf("%s, %d %%: log: %s", m.what, m.percent, line)
 		}
 	}
 }
 
-// reportsDamage reports whether a log line must not appear after a power cut. The nodes start one after the other, so
+// isAlarming reports whether a log line must not appear after a power cut. The nodes start one after the other, so
 // on a busy machine the first one rightly says that its peers are missing. The checks of the records need them back.
-func reportsDamage(line string) bool {
+func isAlarming(line string) bool {
 	isError := strings.Contains(line, "level=ERROR") && !strings.Contains(line, "Raft groups are unavailable")
 	return isError || strings.Contains(line, "quarantined")
 }

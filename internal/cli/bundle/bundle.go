@@ -219,7 +219,7 @@ func (c *collector) add(name string, content []byte, missing error) {
 	c.index.Files = append(c.index.Files, name)
 }
 
-// If a line break is missing in the client file of a mirror, an error that cites a user or a path has the next setting.
+// If a line break is missing in the client file of a mirror, the error of a node of 0.10 cites the next setting.
 var (
 	passwordInJSON = regexp.MustCompile(`(?i)password *=(?:[^"\\]|\\.)*`)
 	passwordInText = regexp.MustCompile(`(?i)password *=.*`)

@@ -249,7 +249,7 @@ func plantMirror(t *testing.T, c *harness.Cluster, dir string) string {
 	source.Kill(1)
 	source.Restart(1)
 	c.Eventually(time.Minute, "the mirror reports its file", func() error {
-		if text, _ := c.GetText(1, "/v1/mirrors"); !bytes.Contains(text, []byte("security.protocol")) {
+		if text, _ := c.GetText(1, "/v1/mirrors"); !bytes.Contains(text, []byte("m.properties:1")) {
 			return errors.New(string(text))
 		}
 		return nil

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
@@ -48,16 +49,47 @@ func isCorruption(err error) bool {
 		errors.Is(err, io.ErrUnexpectedEOF) || vfs.IsUnreadable(err)
 }
 
+var errAbsent = errors.New("this replica does not have the file")
+
 // read fills b with the bytes of a pinned file from off.
 func (s *Server) read(p *servedPin, f *pinnedFile, b []byte, off int64) error {
-	err := vfs.ReadFullAt(f.f, b, off)
-	s.checkRead(p, f, err)
+	return s.withFile(p, f, func(file vfs.File) error { return vfs.ReadFullAt(file, b, off) })
+}
+
+// withFile calls read with a pinned file, and reports the file if it cannot be read. A data file is open only during
+// the call, so the open files do not grow with the size of a partition.
+func (s *Server) withFile(p *servedPin, f *pinnedFile, read func(vfs.File) error) error {
+	name := path.Join(p.dir, f.name)
+	var err error
+	switch {
+	case f.absent:
+		return errAbsent
+	case f.name == checkpoint.FileName:
+		err = read(p.state)
+	default:
+		var file vfs.File
+		if file, err = s.opt.FS.Open(name); err == nil {
+			err = errors.Join(read(file), file.Close())
+		}
+	}
+
+	// The owner may have begun to delete the file just before the pin held it, or has removed the whole generation.
+	if errors.Is(err, os.ErrNotExist) && s.isDropped(p.dir, f.name) {
+		s.Unpin(p.ID)
+		return ErrPinGone
+	}
+	if err != nil && isCorruption(err) {
+		s.reportCorruption(p.Replica, p.dir, f.name, &os.PathError{Op: "read", Path: name, Err: err})
+	}
 	return err
 }
 
-// checkRead reports a pinned file that could not be read.
-func (s *Server) checkRead(p *servedPin, f *pinnedFile, err error) {
-	if err != nil && isCorruption(err) {
-		s.reportCorruption(p.Replica, p.dir, f.name, &os.PathError{Op: "read", Path: path.Join(p.dir, f.name), Err: err})
+// isDropped reports whether the present checkpoint of a generation does without a data file.
+func (s *Server) isDropped(dir, name string) bool {
+	ck, err := checkpoint.Open(s.opt.FS, dir)
+	if err != nil {
+		return errors.Is(err, checkpoint.ErrNoCheckpoint)
 	}
+	_ = ck.Handle().Close() // it was only read
+	return !slices.ContainsFunc(ck.Files, func(f checkpoint.DataFile) bool { return f.Name == name })
 }

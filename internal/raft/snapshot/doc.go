@@ -14,6 +14,7 @@
 //	server.Handle(ctx, method, req)                    // every call whose method begins with "snapshot."
 //	server.Sent(method, reply)                         // optional: the reply is written
 //	server.Live(group)                                 // the log after these indexes must stay
+//	server.Holds(file)                                 // this data file must stay
 //	server.Unpin(pin.ID)                               // the transfer is over, well or not
 //	server.OnCorruption(report)                            // receives corrupt files of pinned checkpoints
 //	server.SetFinder(find)                             // finds the checkpoint when this node is a peer
@@ -48,7 +49,8 @@
 //
 // # Ownership
 //
-// The Server owns pins and their open files. An unlink, or the rename of a newer checkpoint, does not disturb a pin.
+// The Server owns pins. A pin keeps its checkpoint open, so the rename of a newer one does not disturb it. It opens a
+// data file for each request, and the file's owner does not delete it while Holds is true.
 // The Receiver owns base/g<Next>.staging from the start of a Fetch to its return. A file in staging is either *.part,
 // and only this package writes it, or it is complete under its own name. A complete file is never written again,
 // because it may be a hard link into the live generation.
@@ -155,7 +157,7 @@
 //
 // # Cost of a pin
 //
-// A pin keeps files open, at most MaxPins and MaxPinnedFiles, and the log after its snapshot. It ends by Unpin, by the
+// A pin keeps its files, at most MaxPins and MaxPinnedFiles, and the log after its snapshot. It ends by Unpin, by the
 // receiver's Done, after PinExpiry without a request, if the receiver is slower than minBytesPerSecond, and after more
 // than twice the snapshot was read. So a snapshot that its receiver no longer needs may keep the log for two minutes.
 // raftlog.max_bytes limits the log that all pins keep: under its pressure the owner trims the log in spite of them. A

@@ -53,7 +53,7 @@ func (t *fetch) startHashes(l *listing) {
 	l.arrived = make(chan struct{}, 1)
 	for i := range l.man.Files {
 		f := &l.man.Files[i]
-		f.Hashes = make([]byte, f.Chunks()*sha256.Size) // askFiles has checked the sum
+		f.Hashes = make([]byte, f.Chunks()*sha256.Size) // stageByHashes has checked the sum
 		l.known[f] = new(atomic.Int64)
 	}
 	t.hashing.Go(func() {
@@ -85,9 +85,6 @@ func (t *fetch) askFiles(source int) ([]ManifestFile, error) {
 	}
 	if err := checkpoint.CheckFiles(o.files[1:]); err != nil {
 		return fail(fmt.Errorf("%w: %w", checkpoint.ErrCorrupt, err))
-	}
-	if n := manifestBytes(o.files); n > MaxManifestBytes {
-		return fail(fmt.Errorf("%w: manifest of %d bytes", checkpoint.ErrTooLarge, n))
 	}
 	files := make([]ManifestFile, 0, len(o.files))
 	for _, f := range o.files {

@@ -59,7 +59,7 @@ func (s *Server) startManifest(p *servedPin) (*pinManifest, error) {
 			ready: make(chan struct{}), hashes: make([][]byte, len(p.files)), grown: make(chan struct{}),
 			era: s.hashEra,
 		}
-		p.inflight++ // the files stay open while they are hashed
+		p.inflight++ // the checkpoint stays open while it is hashed
 		s.wg.Add(1)
 		go s.computeManifest(p, p.man)
 	}

@@ -9,7 +9,8 @@ import (
 // ChunkBytes is the unit that is hashed, fetched and verified.
 const ChunkBytes = 1 << 20
 
-// MaxManifestBytes limits the names, sizes and hashes of a manifest: 32 MiB is a state of about 1 TiB.
+// MaxManifestBytes limits the names, sizes and hashes of a manifest: 32 MiB is a state of about 1 TiB. A plan needs
+// no hashes, and has no such limit.
 const MaxManifestBytes = 32 << 20
 
 // ManifestFile is one file of a snapshot.
@@ -50,10 +51,10 @@ func (m *Manifest) Bytes() int64 {
 	return n
 }
 
-// manifestBytes returns the size of a manifest of these files.
-func manifestBytes(files []checkpoint.DataFile) int64 {
+// sizeWithHashes returns the size of the manifest once it has all its hashes.
+func (m *Manifest) sizeWithHashes() int64 {
 	var n int64
-	for _, f := range files {
+	for _, f := range m.Files {
 		n += int64(1+len(f.Name)+8) + sha256.Size*int64(chunkCount(f.Size))
 	}
 	return n

@@ -18,8 +18,8 @@ import (
 	"chronik/internal/raft/checkpoint"
 )
 
-// Pin is a lease on one checkpoint. Until it ends, its files stay readable, and the log after Point.Index
-// stays because the owner of the log asks Live.
+// Pin is a lease on one checkpoint. Until it ends, its data files stay because their owner asks Holds, and the log
+// after Point.Index stays because the owner of the log asks Live.
 type Pin struct {
 	ID      uint64 // random: a node that knows it may read
 	Group   ident.RaftGroupID
@@ -38,11 +38,13 @@ func (p *Pin) Offer(self ident.NodeID) Offer {
 	}
 }
 
-// servedPin is the Server's side of a Pin. Fields below Pin are guarded by Server.mu, except files and done,
+// servedPin is the Server's side of a Pin. Fields below Pin are guarded by Server.mu, except those up to done,
 // which never change.
 type servedPin struct {
 	Pin
-	dir    string
+	dir string
+	// state is the checkpoint. It is the only open file, because the next checkpoint takes its name.
+	state  vfs.File
 	files  []pinnedFile
 	byName map[string]int
 	done   chan struct{} // closed when the pin ends
@@ -72,7 +74,8 @@ type servedPin struct {
 type pinnedFile struct {
 	name string
 	size int64
-	f    vfs.File
+	// absent: a witness has dropped the file. A receiver that has it never asks for it.
+	absent bool
 }
 
 func (p *servedPin) file(name string) *pinnedFile {
@@ -82,7 +85,7 @@ func (p *servedPin) file(name string) *pinnedFile {
 	return nil
 }
 
-// Pin opens the current checkpoint of a generation directory and all its files, for node to. The checkpoint
+// Pin pins the current checkpoint of a generation directory and all its files, for node to. The checkpoint
 // may be replaced at the same time.
 func (s *Server) Pin(group ident.RaftGroupID, replica ident.ReplicaID, dir string, to ident.NodeID) (*Pin, error) {
 	p, err := s.pin(group, replica, dir, to, false)
@@ -101,9 +104,9 @@ func (s *Server) pin(
 	var at string
 	var err error
 	for range tries {
-		// If a newer checkpoint is published just now, a file of the older one may be deleted before it is
-		// opened here. Then the next try reads the newer one.
-		p, at, err = openPin(s.opt.FS, dir, !opened)
+		// If a newer checkpoint is published just now, a file of the older one may be deleted before the pin holds it.
+		// Then the next try reads the newer one.
+		p, at, err = s.tryPin(Pin{Group: group, Replica: replica, To: to}, dir, opened)
 		if err == nil || !errors.Is(err, os.ErrNotExist) || errors.Is(err, checkpoint.ErrNoCheckpoint) {
 			break
 		}
@@ -112,9 +115,6 @@ func (s *Server) pin(
 			return nil, fmt.Errorf("pin Raft group %d in %s: not backfilled yet: %w", group, dir, err)
 		}
 	}
-	if err == nil && p.Group != group {
-		err = errors.Join(fmt.Errorf("%w: checkpoint is of group %d", checkpoint.ErrCorrupt, p.Group), p.closeFiles())
-	}
 	if err != nil {
 		err = fmt.Errorf("pin Raft group %d in %s: %w", group, dir, err)
 		if isCorruption(err) {
@@ -122,86 +122,82 @@ func (s *Server) pin(
 		}
 		return nil, err
 	}
-	p.Replica, p.To, p.opened = replica, to, opened
-	if err := s.admit(p); err != nil {
-		return nil, errors.Join(fmt.Errorf("pin Raft group %d in %s: %w", group, dir, err), p.closeFiles())
-	}
 	if opened {
 		s.endOpened(group, to, p.ID)
 	}
 	return p, nil
 }
 
-// absentFile stands for a missing file in the offer of a witness. A receiver that has that file never asks for it.
-type absentFile struct{ vfs.File }
-
-var errAbsent = errors.New("this replica does not have the file")
-
-func (absentFile) ReadAt([]byte, int64) (int, error) { return 0, errAbsent }
-func (absentFile) Close() error                      { return nil }
-
-// openPin opens a checkpoint and its files. With mayLack, it accepts missing ones. at is the file that caused err.
-func openPin(fs vfs.FS, dir string, mayLack bool) (_ *servedPin, at string, err error) {
-	at = checkpoint.FileName
-	ck, err := checkpoint.Open(fs, dir)
+// tryPin pins the present checkpoint. at is the file that caused err.
+func (s *Server) tryPin(pin Pin, dir string, opened bool) (_ *servedPin, at string, err error) {
+	ck, err := checkpoint.Open(s.opt.FS, dir)
 	if err != nil {
+		return nil, checkpoint.FileName, err
+	}
+	p := &servedPin{
+		Pin: pin, dir: dir, state: ck.Handle(), opened: opened, done: make(chan struct{}),
+		byName: make(map[string]int, 1+len(ck.Files)),
+	}
+	p.Point, p.Files = ck.Point, 1+len(ck.Files)
+	for i, df := range slices.Concat([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: ck.FileBytes}}, ck.Files) {
+		p.byName[df.Name] = i
+		p.files = append(p.files, pinnedFile{name: df.Name, size: df.Size})
+		p.Bytes += df.Size
+	}
+
+	if ck.Group != pin.Group {
+		err = fmt.Errorf("%w: checkpoint is of group %d", checkpoint.ErrCorrupt, ck.Group)
+	} else {
+		err = s.admit(p)
+	}
+	if err != nil {
+		return nil, checkpoint.FileName, errors.Join(err, p.state.Close())
+	}
+
+	// The files are checked only now that the pin holds them. Nobody else knows its id yet.
+	if at, err = p.checkFiles(s.opt.FS); err != nil {
+		s.Unpin(p.ID)
 		return nil, at, err
 	}
-	p := &servedPin{dir: dir, done: make(chan struct{}), byName: make(map[string]int, 1+len(ck.Files))}
-	add := func(name string, size int64, f vfs.File) {
-		p.byName[name] = len(p.files)
-		p.files = append(p.files, pinnedFile{name: name, size: size, f: f})
-		p.Bytes += size
-	}
-	add(checkpoint.FileName, ck.FileBytes, ck.Handle())
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, p.closeFiles())
-		}
-	}()
-	if n := manifestBytes(ck.Files) + manifestBytes([]checkpoint.DataFile{{
-		Name: checkpoint.FileName,
-		Size: ck.FileBytes,
-	}}); n > MaxManifestBytes {
-		return nil, at, fmt.Errorf("manifest: %w: %d bytes", checkpoint.ErrTooLarge, n)
-	}
+	return p, "", nil
+}
+
+// checkFiles returns the first data file that is missing or too short. Only an offer may lack files.
+func (p *servedPin) checkFiles(fs vfs.FS) (at string, _ error) {
 	missing := map[string]bool{}
-	if mayLack {
-		listed, _ := checkpoint.ReadMissing(fs, dir) // an unreadable list excuses no file
+	if !p.opened {
+		listed, _ := checkpoint.ReadMissing(fs, p.dir) // an unreadable list excuses no file
 		for _, df := range listed {
 			missing[df.Name] = true
 		}
 	}
-	for _, df := range ck.Files {
-		at = df.Name
-		f, err := fs.Open(path.Join(dir, df.Name))
-		if errors.Is(err, os.ErrNotExist) && missing[df.Name] {
-			add(df.Name, df.Size, absentFile{})
-			continue
-		}
-		if err != nil {
-			return nil, at, err
-		}
-		add(df.Name, df.Size, f)
-		st, err := f.Stat()
-		if err != nil {
-			return nil, at, err
-		}
-		if st.Size() < df.Size {
-			return nil, at, fmt.Errorf("%s: %w: %d bytes, its checkpoint says %d", path.Join(dir, df.Name),
-				checkpoint.ErrCorrupt, st.Size(), df.Size)
+
+	for i := 1; i < len(p.files); i++ {
+		f := &p.files[i]
+		switch st, err := fs.Stat(path.Join(p.dir, f.name)); {
+		case errors.Is(err, os.ErrNotExist) && missing[f.name]:
+			f.absent = true
+		case err != nil:
+			return f.name, err
+		case st.Size() < f.size:
+			return f.name, fmt.Errorf("%s: %w: %d bytes, its checkpoint says %d", path.Join(p.dir, f.name),
+				checkpoint.ErrCorrupt, st.Size(), f.size)
 		}
 	}
-	p.Group, p.Point, p.Pin.Files = ck.Group, ck.Point, len(p.files)
-	return p, checkpoint.FileName, nil
+	return "", nil
 }
 
-func (p *servedPin) closeFiles() error {
-	var err error
-	for _, f := range p.files {
-		err = errors.Join(err, f.f.Close())
+// Holds reports whether a pin has the data file with this path. Its owner does not delete it then.
+func (s *Server) Holds(file string) bool {
+	dir, name := path.Dir(file), path.Base(file)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.pins {
+		if p.dir == dir && p.file(name) != nil {
+			return true
+		}
 	}
-	return err
+	return false
 }
 
 // admit gives p an id and a deadline. It refuses a pin above the limits.
@@ -214,7 +210,7 @@ func (s *Server) admit(p *servedPin) error {
 	case len(s.pins) >= s.opt.MaxPins:
 		return fmt.Errorf("%w: %d pins", ErrTooManyPins, len(s.pins))
 	case len(s.pins) > 0 && s.files+len(p.files) > s.opt.MaxPinnedFiles:
-		return fmt.Errorf("%w: %d files open", ErrTooManyPins, s.files)
+		return fmt.Errorf("%w: %d files", ErrTooManyPins, s.files)
 	}
 	for p.ID == 0 || s.pins[p.ID] != nil {
 		var b [8]byte
@@ -238,13 +234,13 @@ func (s *Server) admit(p *servedPin) error {
 // once, unless it has given up before the answer came.
 const firstRequest = 10 * time.Second
 
-// Unpin ends a pin. It has no effect on a pin that has ended. Raft workers call it, so it closes the files in the
-// background: the last close of a removed file waits for the disk.
+// Unpin ends a pin. It has no effect on a pin that has ended. Raft workers call it, so it closes the checkpoint in
+// the background: the last close of a removed file waits for the disk.
 func (s *Server) Unpin(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.pins[id]; p != nil && s.endLocked(p) {
-		s.wg.Go(func() { s.closePinFiles(p) })
+		s.wg.Go(func() { s.closeState(p) })
 	}
 }
 
@@ -259,8 +255,8 @@ func (s *Server) UnpinUnused(id uint64) {
 	}
 }
 
-// endLocked removes p from the Server's state. It returns true if the caller must close the files. Otherwise
-// the last request in flight closes them.
+// endLocked removes p from the Server's state. It returns true if the caller must close the checkpoint. Otherwise
+// the last request in flight closes it.
 func (s *Server) endLocked(p *servedPin) bool {
 	invariant.Check(!p.ended, "pin %016x ended twice", p.ID)
 	p.ended = true
@@ -282,9 +278,9 @@ func (s *Server) endLocked(p *servedPin) bool {
 	return p.inflight == 0
 }
 
-func (s *Server) closePinFiles(p *servedPin) {
-	if err := p.closeFiles(); err != nil { // harmless: they were only read
-		s.opt.Logger.Warn("Failed to close pinned files", "group", p.Group, "err", err)
+func (s *Server) closeState(p *servedPin) {
+	if err := p.state.Close(); err != nil { // harmless: it was only read
+		s.opt.Logger.Warn("Failed to close a pinned checkpoint", "group", p.Group, "err", err)
 	}
 }
 
@@ -374,7 +370,7 @@ func (s *Server) expire() {
 		s.opt.Logger.Warn("Expired snapshot pin", "group", o.p.Group, "peer", o.p.To,
 			"index", o.p.Point.Index, "bytes", o.served)
 		if o.files {
-			s.closePinFiles(o.p)
+			s.closeState(o.p)
 		}
 	}
 }
@@ -461,7 +457,7 @@ func (s *Server) holdLocked(p *servedPin) *turn {
 	return &turn{servedPin: p}
 }
 
-// release ends the hold of a request. If the pin has ended, the last release closes its files.
+// release ends the hold of a request. If the pin has ended, the last release closes its checkpoint.
 func (s *Server) release(p *servedPin) {
 	s.mu.Lock()
 	p.inflight--
@@ -470,7 +466,7 @@ func (s *Server) release(p *servedPin) {
 	last := p.ended && p.inflight == 0
 	s.mu.Unlock()
 	if last {
-		s.closePinFiles(p)
+		s.closeState(p)
 	}
 }
 

@@ -107,9 +107,12 @@ func (s *Server) prefixReply(ctx context.Context, r prefixRequest) []byte {
 	if s.throttle(ctx, nil, n) != n { // the reply is shorter than leastReply, so it is never cut
 		return waitReply(s.worked.Load())
 	}
-	b, err := hashPrefixes(make([]byte, 1, 1+n), f.f, off, r.lengths)
+	b := make([]byte, 1, 1+n)
+	err := s.withFile(p, f, func(file vfs.File) (err error) {
+		b, err = hashPrefixes(b, file, off, r.lengths)
+		return err
+	})
 	if err != nil {
-		s.checkRead(p, f, err)
 		return textReply(statusError, fmt.Sprintf("file %s: %s", r.name, err))
 	}
 	s.credit(p, n)

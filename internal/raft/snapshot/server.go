@@ -36,7 +36,7 @@ type ServerOptions struct {
 	Throttle Throttle
 	// PinExpiry ends a pin without progress (2 min).
 	PinExpiry time.Duration
-	// MaxPins (1024) and MaxPinnedFiles (16384) are limits. Each pinned file is open.
+	// MaxPins (1024) and MaxPinnedFiles (262144) are limits. A pin has one open file, and about 100 bytes for each file.
 	MaxPins        int
 	MaxPinnedFiles int
 	Logger         *slog.Logger
@@ -99,7 +99,7 @@ func NewServer(opt ServerOptions) *Server {
 	}
 	def(&opt.MaxConcurrent, 2)
 	def(&opt.MaxPins, 1024)
-	def(&opt.MaxPinnedFiles, 16384)
+	def(&opt.MaxPinnedFiles, 1<<18)
 	if opt.PinExpiry <= 0 {
 		opt.PinExpiry = 2 * time.Minute
 	}

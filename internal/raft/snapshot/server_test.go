@@ -5,6 +5,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -103,13 +105,73 @@ func TestServerRefusals(t *testing.T) {
 	}
 }
 
-// A pin stays readable while a newer checkpoint replaces the pinned one and its files are deleted.
-func TestPinOutlivesFiles(t *testing.T) {
+func TestOpenFilesDoNotGrowWithAPin(t *testing.T) {
+	fs, files := vfs.NewCrashableMem(), tree{}
+	for i := range 300 {
+		files[fmt.Sprint(i, ".log")] = []byte("records")
+	}
+	files.Write(t, fs, srcDir)
+	state(t, fs, srcDir, 100, nil, listed(files, slices.Sorted(maps.Keys(files))...))
+	counted := &openCounter{FS: fs}
+	s := NewServer(ServerOptions{FS: counted})
+	defer func() { testkit.NoErr(t, s.Close()) }()
+
+	pin := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
+	testkit.Must(s.Manifest(pin.ID))
+	if pin.Files != 301 || counted.most > 2 {
+		t.Errorf("a pin of %d files had %d open", pin.Files, counted.most)
+	}
+}
+
+// openCounter has the highest number of files that were open for reading. It is for one goroutine at a time.
+type openCounter struct {
+	vfs.FS
+	open, most int
+}
+
+func (c *openCounter) Open(name string) (vfs.File, error) {
+	f, err := c.FS.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	c.open++
+	c.most = max(c.most, c.open)
+	return countedFile{f, c}, nil
+}
+
+type countedFile struct {
+	vfs.File
+	counter *openCounter
+}
+
+func (f countedFile) Close() error {
+	f.counter.open--
+	return f.File.Close()
+}
+
+// The owner has decided to delete a file just before the pin held it.
+func TestPinOfADeletedFileEnds(t *testing.T) {
+	s, fs, _ := source(t, ServerOptions{})
+	s.OnCorruption(func(f CorruptFile) { t.Errorf("%+v", f) })
+	pin := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
+	state(t, fs, srcDir, 200, nil, nil)
+	testkit.NoErr(t, fs.Remove(srcDir+"/a.log"))
+	for _, want := range []status{statusError, statusGone} {
+		if st, _ := ask(t, s, MethodChunk, request{pin: pin.ID, length: 1, name: "a.log"}); st != want {
+			t.Errorf("status %d, want %d", st, want)
+		}
+	}
+}
+
+// A pin stays readable while a newer checkpoint replaces the pinned one.
+func TestPinOutlivesItsCheckpoint(t *testing.T) {
 	s, fs, files := source(t, ServerOptions{})
 	pin := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
 	old := testkit.Must(vfs.ReadFile(fs, srcDir+"/checkpoint", 1<<20))
 	state(t, fs, srcDir, 200, nil, nil)
-	testkit.NoErr(t, fs.Remove(srcDir+"/a.log"))
+	if !s.Holds(srcDir+"/a.log") || s.Holds(srcDir+"/c.log") || s.Holds("/other/a.log") {
+		t.Fatal("the pin holds other files")
+	}
 	_, got := ask(t, s, MethodChunk, request{pin: pin.ID, offset: 10, length: 50, name: "a.log"})
 	if !bytes.Equal(got, files["a.log"][10:60]) {
 		t.Fatal("other bytes")
@@ -129,6 +191,9 @@ func TestPinOutlivesFiles(t *testing.T) {
 	s.Unpin(pin.ID)
 	if got := s.Live(testGroup); !slices.Equal(got, []ident.Index{200}) {
 		t.Fatalf("live: %v", got)
+	}
+	if s.Holds(srcDir + "/a.log") {
+		t.Fatal("a file outlasts its pin")
 	}
 	if len(s.Live(testGroup+1)) != 0 {
 		t.Fatal("pin of another group")
@@ -550,8 +615,7 @@ func TestUnpinDoesNotWaitForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _, _ := source(t, ServerOptions{})
 		pin, began := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode)), time.Now()
-		file := &s.pins[pin.ID].files[0]
-		file.f = slowClose{file.f}
+		s.pins[pin.ID].state = slowClose{s.pins[pin.ID].state}
 		s.Unpin(pin.ID)
 		unpinned := time.Since(began)
 		testkit.NoErr(t, s.Close())

@@ -40,6 +40,9 @@ type stagedFile struct {
 // because it shows whether this is the offered snapshot.
 func (t *fetch) stageByHashes(l *listing) (*Staged, error) {
 	man := &l.man
+	if n := man.sizeWithHashes(); n > MaxManifestBytes {
+		return nil, fmt.Errorf("%w: manifest of %d bytes", checkpoint.ErrTooLarge, n)
+	}
 	t.startHashes(l)
 	t.setState(StateTransferring)
 	t.mu.Lock()

@@ -68,7 +68,7 @@ func addServices(
 	groups := addGroups(n, cl, meta, served, shares)
 	redrives := addRedrives(n)
 	tiers := addTiers(n, cl, objects, store, served, raft, access, backups, upkeep)
-	addPartitions(n, self, limits, store, served, schemas, producers, tiers, readThrough)
+	addPartitions(n, self, limits, store, served, schemas, producers, tiers, readThrough, snapshots)
 
 	// Clients and operators.
 	leaders := &leaderView{meta, raft.host, cl, store.losses}

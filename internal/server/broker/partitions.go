@@ -16,7 +16,7 @@ import (
 // addPartitions opens and serves the replicas of topic partitions.
 func addPartitions(
 	n *node, self peers.Self, limits *hostLimits, store *storage, served *replicaSet, schemas *schemaService,
-	producers *producerService, tiers *tierService, readThrough *remotecache.Cache,
+	producers *producerService, tiers *tierService, readThrough *remotecache.Cache, snapshots *snapshotTransfers,
 ) {
 	// While a node starts, its Image may be old. Therefore the producers that exist when the node begins to serve
 	// clients count as older than a replica, too. producersAtStart is above their ids.
@@ -37,6 +37,7 @@ func addPartitions(
 			Awaits:    hasOrigin(self.Metadata, spec.Group),
 			Compacts:  func() bool { return compacts(&self, spec.Topic) },
 			Log:       store.raftlog.Replica(spec.Replica),
+			Pinned:    snapshots.server.Holds,
 			Store:     streamOf(tiers.remote, spec),
 			Peers:     streamOf(readThrough, spec),
 			Repairs:   true,

@@ -191,7 +191,7 @@ func placedOf(place *raftlog.Place, entry, b []byte) (p segment.Placed) {
 	return p
 }
 
-// isReferred reports whether the raftlog has entries with blocks in a file.
+// isReferred reports whether the raftlog has entries with blocks in a file, or a snapshot needs it.
 func (s *StateMachine) isReferred(file string) bool {
-	return s.raftLog != nil && s.raftLog.LastIn(file) > 0
+	return (s.raftLog != nil && s.raftLog.LastIn(file) > 0) || (s.pinned != nil && s.pinned(file))
 }

@@ -41,6 +41,8 @@ type Opener struct {
 	Compacts func() bool
 	// Log is the replica's raftlog. It is required to open the files to which that log may refer; nil: there is none.
 	Log Log
+	// Pinned reports whether a snapshot that is being sent needs the file with this path; nil: no.
+	Pinned func(path string) bool
 	// PlaceFrom is the LeastRun of the Log; 0: no entry gets a place.
 	PlaceFrom int
 	// Store returns the reader of the remote segments, which calls wake when a read should be repeated; nil: none.
@@ -67,6 +69,7 @@ func (o Opener) Open(
 		older:    o.Older,
 		compacts: o.Compacts,
 		raftLog:  o.Log,
+		pinned:   o.Pinned,
 		awaits:   o.Awaits,
 		repairs:  o.Repairs,
 		lazyDir:  o.LazyDir,
@@ -146,10 +149,11 @@ type StateMachine struct {
 	wall     func() time.Time
 	older    func() int64
 	compacts func() bool
-	raftLog  Log           // nil: none
-	store    segment.Store // nil: none
-	peers    segment.Store // nil: none
-	awaits   func() bool   // nil: never
+	raftLog  Log                    // nil: none
+	pinned   func(path string) bool // nil: no file is
+	store    segment.Store          // nil: none
+	peers    segment.Store          // nil: none
+	awaits   func() bool            // nil: never
 
 	repairs, awaitsRepair, lazyDir bool
 	planner                        planner

@@ -63,8 +63,8 @@ type Options struct {
 	Sealed bool
 	// Handles is the node's cache of open files; nil = an own one.
 	Handles *Handles
-	// Referred reports whether the Raft log refers to blocks in the file with this path; nil: it refers to none. Such a
-	// file is not removed. It may be called from any goroutine, and does no I/O.
+	// Referred reports whether the Raft log refers to blocks in the file with this path, or a snapshot needs it; nil:
+	// never. Such a file is not removed. It may be called from any goroutine, and does no I/O.
 	Referred func(path string) bool
 	// Store has the remote segments; nil: reading them fails.
 	Store Store

@@ -135,7 +135,7 @@ func (l *Log) keepUnknown(name string, next int64) bool {
 	return true
 }
 
-// Kept returns the paths of the dropped files that stay only because the Raft log refers to them.
+// Kept returns the paths of the dropped files that stay only because of Options.Referred.
 func (l *Log) Kept() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -55,7 +55,8 @@ func (r *Replica) DropFiles(ctx context.Context) (secured bool, err error) {
 
 	g := sched.NewGathering(1)
 	var result error
-	r.onApplyWorker(func(a *applySide) {
+	// On a full disk, the entries in the queue wait for the space that this frees.
+	r.toApply.post(applyItem{ahead: true, fn: func(a *applySide) {
 		// The role is checked here, so that a backfill's checkpoint comes after each drop (rule V18).
 		if !a.open || ctx.Err() != nil || !a.mayDrop() {
 			g.Answer(func() {})
@@ -65,7 +66,7 @@ func (r *Replica) DropFiles(ctx context.Context) (secured bool, err error) {
 		a.checkpointNow("witness", func(_ ident.Index, err error) {
 			g.Answer(func() { secured, result = err == nil, err })
 		})
-	})
+	}})
 	g.Wait(ctx)
 	return secured, result
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -254,6 +255,67 @@ func TestRemovedFilesAreDeleted(t *testing.T) {
 			c.parts(i).space.DeleteRemoved()
 			eventually(t, "the files are deleted", func() error { return c.hasFewFiles(i) })
 		}
+	})
+}
+
+func TestPinKeepsTheFilesOfRemovedRecords(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		adm := c.createSmallSegments(t)
+		c.produce(0, 90)
+		c.records(1, 90)
+		s := c.parts(1)
+		r := s.host.Replica(c.group())
+		r.TakeCheckpoint(nil)
+		time.Sleep(time.Second)
+		dir := path.Join(s.store.replicasDir(), fmt.Sprintf("%s.%d", r.Spec().Key, r.ID()), "g1")
+		pin := testkit.Must(s.server.Pin(c.group(), r.ID(), dir, 2))
+
+		testkit.Must(adm.DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", Partition: 0, At: 88}}}))
+		time.Sleep(time.Minute)
+		if pinned, free := c.hasFewFiles(1), c.hasFewFiles(2); pinned == nil || free != nil {
+			t.Fatalf("with a pin: %v; without: %v", pinned, free)
+		}
+		s.server.Unpin(pin.ID)
+		time.Sleep(time.Minute)
+		testkit.NoErr(t, c.hasFewFiles(1))
+	})
+}
+
+// The witness has kept all records for a replica that was away. Its last entries wait for the space of these.
+func TestFullWitnessDropsItsRecords(t *testing.T) {
+	withWitness(t, 3, topicKind{}, func(s *backfillSite) {
+		var full atomic.Bool
+		s.Stop(3)
+		s.Node(3).FS = testkit.Watch(s.Disk(3), func(op testkit.Op) error {
+			if full.Load() && op.Kind == testkit.OpWriteAt && strings.HasSuffix(op.Path, allSegments) {
+				return &fs.PathError{Op: "write", Path: op.Path, Err: syscall.ENOSPC}
+			}
+			return nil
+		})
+		s.Start(3)
+		s.awaitRoles(3, 1, 2)
+
+		s.Stop(2)
+		s.writeRecords(oldRecords)
+		time.Sleep(time.Minute)
+		full.Store(true)
+		s.writeRecords(1)
+		time.Sleep(time.Minute)
+		s.Start(2)
+		s.await("the witness drops its files", func() error {
+			if n := s.segmentFiles(3); n > 3 {
+				return fmt.Errorf("it has %d", n)
+			}
+			return nil
+		})
+		if st := s.parts(3).host.Replica(s.g).Status(); st.AppliedIndex == st.LastIndex {
+			s.t.Error("no entry waits for space: this proves nothing")
+		}
+		full.Store(false)
+		s.awaitRoles(3, 1, 2)
+		s.wantAllRecords()
 	})
 }
 

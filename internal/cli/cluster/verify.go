@@ -32,8 +32,8 @@ func Verify() *cobra.Command {
 		Short: "check that all replicas of a topic are identical",
 		Long: "Check that all replicas of the named topics have the same bytes. Without a name, check all topics. " +
 			"Witnesses are left out. " +
-			"A user with Alter on the cluster also reports a difference to the nodes. If they confirm it, 'chronik health' " +
-			"has an error until 'chronik cluster accept-loss'.",
+			"Other bytes count as a difference only if the nodes confirm that no compaction or deletion explains them. " +
+			"That needs Alter on the cluster. 'chronik health' then has an error until 'chronik cluster accept-loss'.",
 		RunE: func(c *cobra.Command, args []string) error { return verify(c, &b, &l, args) },
 	}
 	b.Register(c)
@@ -58,7 +58,7 @@ type VerifyRow struct {
 	OnlyCopy bool `json:"only_copy,omitempty"`
 	// RemoteBytes are only in the object store, so all replicas read the same copy.
 	RemoteBytes int64 `json:"remote_bytes,omitempty"`
-	// NotCompared: all other replicas are corrupt, away or behind.
+	// NotCompared: all other replicas are corrupt, away or behind, or may be in another state.
 	NotCompared bool `json:"not_compared,omitempty"`
 }
 
@@ -121,7 +121,6 @@ type verification struct {
 	tiered     map[replicaOf]tierSizes
 	rows       []VerifyRow
 	differ     []error // replicas that differ
-	isNoted    bool    // the nodes have confirmed a difference
 	corrupt    []error
 	missed     []error // other replicas that could not be compared
 	// corruptTopics has the topic of each error in corrupt.
@@ -141,8 +140,7 @@ func (v *verification) verdict() error {
 	var advice []string
 	if len(v.differ) > 0 {
 		found = append(found, fmt.Errorf("replicas differ: %w", kafkaerr.Join(v.differ)))
-		advice = append(advice, "keep the data directories: "+ui.Either(v.isNoted,
-			"see docs/operate/runbooks.md#acknowledged-writes-may-be-lost", "this must not happen"))
+		advice = append(advice, "keep the data directories: see docs/operate/runbooks.md#acknowledged-writes-may-be-lost")
 	}
 	if len(v.corrupt) > 0 {
 		found = append(found, v.corruption())
@@ -187,18 +185,32 @@ func (v *verification) topic(ctx context.Context, t *api.Topic) error {
 			continue
 		}
 
-		all := nodesOf(p)
-		nodes, end := v.caughtUp(ctx, t.Topic, p.Partition, all)
-		rows, err := v.digests(ctx, t.Topic, p.Partition, nodes, end)
-		if err == nil && len(rows) > 0 {
-			err = v.compare(ctx, rows, len(all))
-		}
-		if err != nil {
+		if err := v.partition(ctx, t.Topic, p); err != nil {
 			return err
 		}
-		v.rows = append(v.rows, rows...)
 	}
 	return nil
+}
+
+// partition compares the replicas of a partition. It starts again if a compaction or a deletion has come between the
+// digests of two replicas.
+func (v *verification) partition(ctx context.Context, topic string, p api.Partition) error {
+	const rounds = 3
+	all := nodesOf(p)
+	for round := 1; ; round++ {
+		before := *v
+		nodes, end := v.caughtUp(ctx, topic, p.Partition, all)
+		rows, err := v.digests(ctx, topic, p.Partition, nodes, end)
+		changed := false
+		if err == nil && len(rows) > 0 {
+			changed, err = v.compare(ctx, rows, len(all))
+		}
+		if err != nil || !changed || round == rounds {
+			v.rows = append(v.rows, rows...)
+			return err
+		}
+		*v = before
+	}
 }
 
 // nodesOf returns each node of a partition once. A node with a replica and its successor answers for only one of them.
@@ -212,8 +224,9 @@ func nodesOf(p api.Partition) (nodes []int32) {
 	return nodes
 }
 
-// compare sets Equal in the rows of a partition with so many replicas.
-func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas int) error {
+// compare sets Equal in the rows of a partition with so many replicas. changed reports that their digests are of
+// different moments.
+func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas int) (changed bool, _ error) {
 	votes := map[string]int{}
 	for _, r := range rows {
 		votes[r.SHA256]++
@@ -223,30 +236,46 @@ func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas i
 		sizes, tiered := v.tiered[replicaOf{r.Topic, r.Partition, r.Node}]
 		rows[i].RemoteBytes = sizes.remote
 		rows[i].OnlyCopy = replicas == 1 || (tiered && sizes.local == 0)
-		rows[i].NotCompared = len(rows) == 1 && replicas > 1
+		rows[i].NotCompared = rows[i].NotCompared || (len(rows) == 1 && replicas > 1)
 		if r.SHA256 == common.SHA256 {
 			rows[i].Equal = votes[r.SHA256] > 1 || replicas == 1
 			continue
 		}
 		at, err := FirstDifference(ctx, v.cl, r.Topic, r.Partition, common, r)
 		if err != nil {
-			return err
+			return false, err
 		}
-		v.report(ctx, common, r.Node, at)
-		v.differ = append(v.differ,
-			fmt.Errorf("%s-%d: nodes %d and %d differ from offset %d", r.Topic, r.Partition, common.Node, r.Node, at))
+		unconfirmed := v.confirm(ctx, common, r.Node, at)
+		if unconfirmed == nil {
+			v.differ = append(v.differ,
+				fmt.Errorf("%s-%d: nodes %d and %d differ from offset %d", r.Topic, r.Partition, common.Node, r.Node, at))
+			continue
+		}
+
+		changed = changed || errors.Is(unconfirmed, errChanged)
+		for k := range rows {
+			rows[k].NotCompared = rows[k].NotCompared || k == i || (rows[k].Node == common.Node && votes[common.SHA256] == 1)
+		}
+		v.missed = append(v.missed, hint.With(fmt.Errorf("%s-%d: nodes %d and %d had other bytes at offset %d, but may "+
+			"have been in different states: %w", r.Topic, r.Partition, common.Node, r.Node, at, unconfirmed),
+			"verify again when both have applied the last compaction, as a user with Alter on the cluster"))
 	}
-	return nil
+	return changed, nil
 }
 
-// report has a node confirm a difference, so that 'chronik health' shows it. The command fails without that, too.
-func (v *verification) report(ctx context.Context, of VerifyRow, other int32, offset int64) {
+var errChanged = errors.New("a compaction or a deletion has changed them meanwhile")
+
+// confirm returns nil if two nodes find a difference in the same state of their replicas. Then they also note it for
+// 'chronik health'.
+func (v *verification) confirm(ctx context.Context, of VerifyRow, other int32, offset int64) error {
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
 	req := adminapi.CompareBatch{Topic: of.Topic, Partition: of.Partition, Offset: offset, Node: other}
-	if got, err := connect.Ask(ctx, *v.cl.NodeByID(of.Node), req); err == nil && got.Differs {
-		v.isNoted = true
+	got, err := connect.Ask(ctx, *v.cl.NodeByID(of.Node), req)
+	if err == nil && !got.Differs {
+		return errChanged
 	}
+	return err
 }
 
 // askNodes notes the nodes that do not answer and have replicas of the topics, and the replicas with remote records.

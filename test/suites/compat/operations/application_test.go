@@ -77,7 +77,9 @@ func (s *scene) run(c *harness.Cluster, mode, topics string, settings ...string)
 	argv := []string{"../.venv-confluent-kafka/bin/python", "testdata/batches.py"}
 	if s.library == "java" {
 		classes := "../java/target/classes:" + string(testkit.Must(os.ReadFile("../java/target/classpath")))
-		argv = []string{"java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes, "Batches"}
+		// The heap has its default size. Until its first heartbeat is answered, as after a cutover, a share consumer
+		// spins and queues events without a bound (KAFKA-21031).
+		argv = []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes, "Batches"}
 	}
 	argv = slices.Concat(argv, []string{mode, strings.Join(c.Bootstrap(), ","), topics}, settings)
 

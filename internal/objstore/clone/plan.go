@@ -268,6 +268,9 @@ func (p *plan) checkSource(req api.CloneRequest) error {
 	switch have := p.here.Topic(p.out.Topic); {
 	case have != nil && req.Exact && p.isOriginOf(have):
 		p.unfinished = have
+	case have != nil && have.Name == p.topic.Name && p.isCopy(have):
+		return hint.With(api.Errorf(api.ErrRefused, "topic %s is restored already", have.Name),
+			"if you need another state of it, --as NEW restores that beside it")
 	case have != nil && req.Exact:
 		if err := p.checkTaken(have); err != nil {
 			return err
@@ -302,23 +305,11 @@ func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
 		return hint.With(exists(have.Name), beside+"; to undo changes of the topic, check its backup with "+
 			"'chronik backup verify', and only if that succeeds, delete it and then restore it")
 	}
-	if !have.OnDemand() {
-		return p.takenOnPurpose(have, again)
-	}
 	advice := "a producer or a consumer creates a missing topic, so stop them first; then delete the new topic, and " +
 		again + "; " + p.recordsIn(have) + ", which then need their own restore: 'chronik backup restore " +
 		"--as OTHER -- " + have.ID.String() + "'; or " + beside
 	return hint.With(api.Errorf(api.ErrRefused,
 		"topic %s already exists, but it is a new topic with the old name", have.Name), advice)
-}
-
-// takenOnPurpose is the refusal of a restore whose old name belongs to a topic that no client has created by accident.
-// That is often the result of the same restore, but a topic forgets its origin once it is complete.
-func (p *plan) takenOnPurpose(have *metadata.Topic, again string) error {
-	return hint.With(api.Errorf(api.ErrRefused, "topic %s already exists: an earlier restore may have made it, or "+
-		"somebody has created it again", have.Name), "if 'chronik topic describe "+have.Name+"' shows the restored "+
-		"records, nothing is left to do; otherwise --as NEW restores the backup beside that topic; to restore it in "+
-		"that topic's place, delete the topic and "+again+", but "+p.recordsIn(have))
 }
 
 // recordsIn describes the records of a new topic, as far as the replicas on this node show them.

@@ -36,7 +36,9 @@ func (p *plan) checkTaken(have *metadata.Topic) error {
 		return hint.With(exists(have.Name), beside+"; to put the topic itself back, check its backup with "+
 			"'chronik backup verify', and only if that succeeds, delete it and then restore it")
 	case !have.OnDemand() || p.folder.ID() != p.here.Folder():
-		return p.takenOnPurpose(have, "run 'chronik backup restore --cluster="+p.out.Cluster+" -- "+p.out.SourceID+"'")
+		return hint.With(api.Errorf(api.ErrRefused, "topic %s already exists: it is another topic with this name, and "+
+			"may have been created on purpose", have.Name), beside+"; or delete that topic, and then run 'chronik "+
+			"backup restore --cluster="+p.out.Cluster+" -- "+p.out.SourceID+"'; "+p.recordsIn(have))
 	case !p.opt.Rights.May(p.client, acl.Delete, acl.Topic, have.Name):
 		return api.Errorf(api.ErrForbidden, "%s needs the operation Delete on topic %s, because a client has created "+
 			"it again", p.client.Principal(), have.Name)

@@ -2,8 +2,10 @@ package clone
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math"
 	"time"
@@ -27,11 +29,26 @@ import (
 // may have had many more leaders since, and clients remember their epochs under the topic's name.
 const termsAhead = 10_000
 
+// A complete topic forgets its origin. So the middle of its random id is a checksum of the source's id, by which a
+// repeated restore recognizes it.
+const sourceMarkAt = 8
+
+func (p *plan) newTopicID() metadata.TopicID {
+	id := metadata.NewTopicID()
+	binary.BigEndian.PutUint32(id[sourceMarkAt:], crc32.ChecksumIEEE(p.topic.ID[:]))
+	return id
+}
+
+// isCopy reports whether a topic was made from the source of the plan.
+func (p *plan) isCopy(t *metadata.Topic) bool {
+	return binary.BigEndian.Uint32(t.ID[sourceMarkAt:]) == crc32.ChecksumIEEE(p.topic.ID[:])
+}
+
 // newTopic returns the topic of step 3. It keeps all records, by its settings or by a hold: the retention of the
 // source may be over for the old ones.
 func (p *plan) newTopic() (metadata.NewTopic, error) {
 	t := metadata.NewTopic{
-		Name: p.out.Topic, ID: metadata.NewTopicID(), Partitions: int32(len(p.backups)),
+		Name: p.out.Topic, ID: p.newTopicID(), Partitions: int32(len(p.backups)),
 		ReplicationFactor: p.here.DefaultFactor(), ClampReplication: true,
 		Configs: map[string]string{},
 		Origin:  &metadata.Origin{Cluster: p.folder.ID(), Topic: p.topic.ID, At: p.at.UnixMilli()},

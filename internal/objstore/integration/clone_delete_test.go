@@ -263,3 +263,14 @@ func TestDeletionSparesANewTopic(t *testing.T) {
 		s.write("orders", 0, 1)
 	})
 }
+
+func TestSecondRestoreKeepsTheFirst(t *testing.T) {
+	withShop(t, 1, func(s *shop) {
+		s.create("orders", 1)
+		s.write("orders", 0, 5)
+		s.delete("orders")
+		s.restore("orders", "wait=true")
+		s.refusesRestore("orders", "")
+		s.refuses("orders/restore?at=last", http.StatusConflict)
+	})
+}

@@ -40,7 +40,7 @@ var reviewedTexts = map[string][]string{
 		"if you do not need it, remove it with", "has removed them, or delete them", "no copy, or delete that topic",
 	},
 	"there is an object store, and the deletion of a topic uploads its last records first": {
-		"then delete the new topic, and", "in that topic's place, delete the topic and",
+		"then delete the new topic, and", "or delete that topic, and then run",
 	},
 	"it says how to verify the copy first": {"only if that succeeds, delete it and then restore it"},
 	"it names only an unfinished clone":    {"delete %s, and run the command again"},

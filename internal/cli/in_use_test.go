@@ -79,8 +79,10 @@ func TestRecordsOfAGroupThatCannotBeMovedStay(t *testing.T) {
 		allow(operation + " --topic orders")
 	}
 	const deletion = "topic delete-records orders --partition 0 --before 2"
-	o.refuses(deletion)
-	o.refuses("topic empty orders")
+	for _, line := range []string{deletion, "topic empty orders", "topic delete orders"} {
+		o.refuses(line, "orders")
+	}
+	o.shows("topic delete-records orders --partition 1 --before latest")
 
 	allow("Describe --group billing")
 	o.refuses(deletion, "billing")

@@ -9,11 +9,13 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -350,6 +352,10 @@ func (p *plan) planDeletions(ctx context.Context) error {
 	p.notes = slices.Concat(p.notes, p.cluster.StreamsWarnings(ctx, true, names...),
 		p.cluster.DeadLetterTopicWarnings(ctx, names...))
 	toDelete, err := p.cluster.TopicsToDelete(ctx, names...)
+	if strings.Contains(hint.Of(err), "--force") { // this command has no such flag
+		return hint.With(err, "'chronik topic delete TOPIC --dry-run' shows what prevents the deletion of each topic, "+
+			"and that command has --force")
+	}
 	var b batch[operate.TopicToDelete]
 	for _, m := range toDelete {
 		lost := ui.Either(m.Row.Records < 0, "its records", ui.Counted(m.Row.Records, "record")) + " will be deleted"

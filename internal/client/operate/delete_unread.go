@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -62,27 +63,38 @@ func (c *Cluster) groupsBehind(ctx context.Context, plan *adminapi.Emptied) (all
 	return all, cmp.Or(missing, err)
 }
 
-// checkHiddenBehind refuses new log start offsets if a group that the user may not describe could skip later records.
-// As in previewUnread, a group that cannot be read prevents nothing.
-func (c useCheck) checkHiddenBehind(ctx context.Context, topic string, starts map[int32]int64) error {
-	sizes, _ := c.Records.Sizes(ctx, topic) // the removal fails for those of silent leaders
-	plan, keeping := &adminapi.Emptied{Topic: topic}, map[int32]bool{}
-	for p, start := range starts {
-		size, _ := sizes.Of(topic, p)
-		plan.Partitions = append(plan.Partitions, adminapi.EmptiedPartition{Partition: p, Before: size.Start, After: start})
-		plan.Records += max(0, start-size.Start)
-		keeping[p] = start < size.End
+// checkHiddenBehind refuses to remove records that a group has not consumed, if the user may not describe it. No
+// preview could show that harm. As in previewUnread, a group or a partition that cannot be read prevents nothing.
+func (c useCheck) checkHiddenBehind(ctx context.Context, topics []string, removes func(int32, int64) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	groups, _ := c.Groups(ctx, false)
+	groups = slices.DeleteFunc(groups, func(g adminapi.Group) bool { return c.sees(g.Group) })
+	if len(groups) == 0 {
+		return nil
 	}
 
-	behind, _ := c.groupsBehind(ctx, plan)
-	for _, g := range behind {
-		for partition := range g.starts[topic] {
-			if (!g.running || keeping[partition]) && !c.sees(g.name) {
-				return errHiddenGroup("has not consumed these records, and could then skip later ones, too")
+	details, _ := c.detailsOf(ctx, groups, onlyTopic(topics))
+	sizes, _ := c.Records.Sizes(ctx, topics...)
+	for _, g := range groups {
+		for _, at := range details[g.Group].Partitions {
+			size, known := sizes.Of(at.Topic, at.Partition)
+			next := max(size.Start, at.Committed)
+			waits := next < size.End && at.Lag != 0 && at.State != api.LagUnassigned && !at.RedriveState
+			if known && waits && slices.Contains(topics, at.Topic) && removes(at.Partition, next) {
+				return errHiddenGroup("has not consumed these records of " + at.Topic)
 			}
 		}
 	}
 	return nil
+}
+
+// onlyTopic returns the topic for detailsOf: the only one, or "" for all.
+func onlyTopic(topics []string) string {
+	if len(topics) == 1 {
+		return topics[0]
+	}
+	return ""
 }
 
 func kindNamed(name string) *kind {

@@ -65,22 +65,27 @@ func CheckDeletion(
 	ctx context.Context, client *kgo.Client, d *kafkaext.CheckDeletionRequest, sees func(group string) bool,
 ) (kept map[string]error, _ error) {
 	c := useCheck{New(client, nil), sees}
-	switch {
-	case len(d.Groups) > 0:
+	if len(d.Groups) > 0 {
 		return c.withPending(ctx, d.Groups, func(one *DeadLetter) bool {
 			return len(d.Topics) == 0 || slices.Contains(d.Topics, one.Topic)
 		})
-	case len(d.Starts) > 0 && len(d.Topics) == 1:
-		starts := map[int32]int64{}
-		for _, s := range d.Starts {
-			starts[s.Partition] = s.Offset
-		}
-		if err := c.checkRedrives(ctx, d.Topics, func(p int32, offset int64) bool { return offset < starts[p] }); err != nil {
+	}
+
+	starts := map[int32]int64{}
+	for _, s := range d.Starts {
+		starts[s.Partition] = s.Offset
+	}
+	deletesTopics := len(starts) == 0
+	removes := func(partition int32, offset int64) bool { return deletesTopics || offset < starts[partition] }
+	if err := c.checkRedrives(ctx, d.Topics, removes); err != nil {
+		return nil, err
+	}
+	if deletesTopics {
+		if err := c.checkUnused(ctx, d.Topics); err != nil {
 			return nil, err
 		}
-		return nil, c.checkHiddenBehind(ctx, d.Topics[0], starts)
 	}
-	return nil, c.checkUnused(ctx, d.Topics)
+	return nil, c.checkHiddenBehind(ctx, d.Topics, removes)
 }
 
 // useCheck looks for the groups that a deletion would harm.
@@ -89,14 +94,14 @@ type useCheck struct {
 	sees func(group string) bool
 }
 
-// about returns a refusal that concerns a group, or one without details if the user may not describe that group.
-func (c useCheck) about(group string, refusal error) error {
-	if refusal == nil || c.sees(group) {
+// about returns a refusal that concerns a group. If the user may not describe that group, it says only what the group
+// does, or that this is not known.
+func (c useCheck) about(group, does string, refusal error) error {
+	switch {
+	case refusal == nil || c.sees(group):
 		return refusal
-	}
-
-	if errors.Is(refusal, api.ErrConflict) {
-		return errHiddenGroup("still needs it, for running consumers or for pending dead-letter records")
+	case errors.Is(refusal, api.ErrConflict):
+		return errHiddenGroup(does)
 	}
 	return errHiddenGroup("could not be checked")
 }
@@ -106,13 +111,8 @@ func errHiddenGroup(what string) error {
 		"an administrator gets its name from the same command with --dry-run; --force goes on anyway")
 }
 
-// checkUnused refuses the deletion of topics that running consumers or Streams applications use, or that pending
-// dead-letter records need.
+// checkUnused refuses the deletion of topics that running consumers or Streams applications use.
 func (c useCheck) checkUnused(ctx context.Context, topics []string) error {
-	if err := c.checkRedrives(ctx, topics, func(int32, int64) bool { return true }); err != nil {
-		return err
-	}
-
 	if err := c.checkNoConsumers(ctx, topics); err != nil {
 		return err
 	}
@@ -123,13 +123,13 @@ func (c useCheck) checkUnused(ctx context.Context, topics []string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(described)) {
 		if err := described[name].err; hidesGroup(err) {
-			return c.about(name, errUnchecked("running Streams applications", groupError(name, err)))
+			return c.about(name, "", errUnchecked("running Streams applications", groupError(name, err)))
 		}
 		g := described[name].value
 		at := slices.IndexFunc(topics, func(topic string) bool { return slices.Contains(g.internal, topic) })
 		if at >= 0 && len(g.detail.Members) > 0 {
-			return c.about(name, api.Errorf(api.ErrConflict, "nothing was deleted: the Streams application %s runs, "+
-				"and has its state in %s; stop it first", name, topics[at]))
+			return c.about(name, "runs, and uses "+topics[at], api.Errorf(api.ErrConflict, "nothing was deleted: the "+
+				"Streams application %s runs, and has its state in %s; stop it first", name, topics[at]))
 		}
 	}
 	return nil
@@ -165,12 +165,12 @@ func (c useCheck) checkNoConsumers(ctx context.Context, topics []string) error {
 		described := askAboutAll(ctx, c.Cluster, running, k.describe)
 		for _, name := range running {
 			if a := described[name]; hidesGroup(a.err) {
-				failed = cmp.Or(failed, c.about(name, errUnchecked("running consumers", groupError(name, a.err))))
+				failed = cmp.Or(failed, c.about(name, "", errUnchecked("running consumers", groupError(name, a.err))))
 			} else if topic := firstRead(a.value, topics); topic != "" {
 				err := api.Errorf(api.ErrConflict, "nothing was deleted: consumers of group %s read %s, and would miss "+
 					"the first records of a new topic of this name; stop them first", name, topic)
 				advice := "'chronik group describe " + name + " --members' shows them; --force goes on anyway"
-				return c.about(name, hint.With(err, advice))
+				return c.about(name, "runs, and reads "+topic, hint.With(err, advice))
 			}
 		}
 	}
@@ -194,11 +194,7 @@ func (c *Cluster) readers(ctx context.Context, topics ...string) (readers map[st
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	groups, missing := c.Groups(ctx, false)
-	only := ""
-	if len(topics) == 1 {
-		only = topics[0]
-	}
-	details, err := c.detailsOf(ctx, groups, only)
+	details, err := c.detailsOf(ctx, groups, onlyTopic(topics))
 
 	readers = map[string][]string{}
 	for _, g := range groups {
@@ -231,12 +227,20 @@ func (c useCheck) checkRedrives(ctx context.Context, topics []string, removes fu
 		if !holdsThem && !c.mayRead(ctx, group, topics) {
 			continue
 		}
+		does := "has pending dead-letter records"
 		err := c.checkPending(ctx, group, func(one *DeadLetter) bool {
-			return (holdsThem && removes(one.IDs[0].Partition, one.IDs[0].Offset)) ||
-				(slices.Contains(topics, one.Topic) && removes(one.Partition, one.Offset))
+			switch {
+			case holdsThem && removes(one.IDs[0].Partition, one.IDs[0].Offset):
+				does = "has pending dead-letter records in " + users[group]
+			case slices.Contains(topics, one.Topic) && removes(one.Partition, one.Offset):
+				does = "has pending dead-letter records of " + one.Topic
+			default:
+				return false
+			}
+			return true
 		})
 		if err != nil {
-			return c.about(group, err)
+			return c.about(group, does, err)
 		}
 	}
 	return nil
@@ -267,7 +271,7 @@ func (c useCheck) deadLetterTopicsIn(layers map[string]*SettingLayers) (map[stri
 	topics := map[string]string{}
 	for group, l := range layers {
 		if hidesGroup(l.Err) {
-			return nil, c.about(group, errUnchecked(pendingRecords, l.Err))
+			return nil, c.about(group, "", errUnchecked(pendingRecords, l.Err))
 		}
 		if topic := l.Own[groupconfig.DeadLetterTopic]; topic != "" {
 			topics[group] = topic
@@ -290,7 +294,7 @@ func (c useCheck) withPending(
 	kept = map[string]error{}
 	for group := range topics {
 		if refusal := c.checkPending(ctx, group, loses); refusal != nil {
-			kept[group] = c.about(group, refusal)
+			kept[group] = refusal // who may delete a group may describe it
 		}
 	}
 	return kept, err

@@ -46,7 +46,7 @@ const incomplete = "the list is not complete"
 var outageCommands = []outageRow{
 	{"topic list --json", outcome{0, `"offline_partitions": 1`}, outcome{0, `"offline_partitions": 2`}},
 	{"topic describe single", outcome{1, incomplete + ": single-"}, outcome{1, ""}},
-	{"topic delete single --dry-run", outcome{0, "single 3 unknown unknown"}, outcome{0, "not all Streams groups"}},
+	{"topic delete single --dry-run", outcome{0, "single 3 unknown unknown"}, outcome{1, "nothing was"}},
 	{"topic empty single --dry-run", outcome{1, "nothing was removed"}, outcome{1, ""}},
 	{"topic delete-records single --before latest --dry-run", outcome{1, "nothing was removed"}, outcome{1, ""}},
 	{"topic alter single --config retention.ms=1 --dry-run", outcome{0, "not be counted"}, outcome{0, "not be checked"}},

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/finding"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 )
@@ -31,7 +32,7 @@ func withSmallCoordinators(t *testing.T, test func(*testing.T, *trio, *kgo.Clien
 		}
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		cl := c.client(1, kgo.ClientID("app"))
+		cl := c.client(1, kgo.ClientID("app"), kgo.MaxVersions(kafkaext.Versions()))
 		testkit.Must(kadm.NewClient(cl).CreateTopic(t.Context(), 1, 3, nil, "input"))
 		time.Sleep(time.Minute) // the leaders of the coordinators settle
 		test(t, c, cl)

@@ -44,6 +44,8 @@ type listing struct {
 	total  int
 	// hasAnswer: a node has answered. isVague: one has not named its shards, like a broker of Kafka.
 	hasAnswer, isVague bool
+	// hasNoShards: a node with current metadata has said so. The first group or transaction creates them.
+	hasNoShards bool
 }
 
 // askAllShards asks each node until the list is complete, as often as the client repeats other requests. topic is that
@@ -105,6 +107,7 @@ func (l *listing) addAnswer(code int16, tags *kmsg.Tags) error {
 	l.isVague = l.isVague || isVague
 	if !isVague {
 		l.total = max(l.total, shards.Total)
+		l.hasNoShards = l.hasNoShards || (shards.Total == 0 && code == 0)
 		for _, shard := range shards.Listed {
 			l.listed[shard] = true
 		}
@@ -116,7 +119,7 @@ func (l *listing) addAnswer(code int16, tags *kmsg.Tags) error {
 func (l *listing) countsShards() bool { return l.total > 0 && !l.isVague }
 
 func (l *listing) isComplete() bool {
-	if l.total > 0 && len(l.listed) >= l.total {
+	if (l.total > 0 || l.hasNoShards) && len(l.listed) >= l.total {
 		return true
 	}
 	if l.countsShards() || len(l.last) < l.nodes {

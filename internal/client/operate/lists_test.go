@@ -35,6 +35,8 @@ func TestWhenAListIsComplete(t *testing.T) {
 		{name: "a silent node without shards", answers: []answer{lists(0, 2, 0, 1), silent}},
 		{name: "a node that is cut off", answers: []answer{lists(0, 2, 0, 1), lists(loading, 2)}},
 		{name: "no shards yet", answers: []answer{lists(0, 0), refused}},
+		{name: "no shards yet, and a silent node", answers: []answer{lists(0, 0), silent}},
+		{name: "no shards in old metadata", answers: []answer{lists(loading, 0), silent}, missing: true},
 		{name: "a shard moves between the answers", answers: []answer{lists(0, 2, 0), lists(0, 2)}, missing: true},
 		{name: "a leader refuses the client", answers: []answer{lists(0, 2, 0), refused}, missing: true},
 		{name: "no majority", answers: []answer{lists(loading, 2), refused}, missing: true},

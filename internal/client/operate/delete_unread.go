@@ -64,18 +64,24 @@ func (c *Cluster) groupsBehind(ctx context.Context, plan *adminapi.Emptied) (all
 }
 
 // checkHiddenBehind refuses to remove records that a group has not consumed, if the user may not describe it. No
-// preview could show that harm. As in previewUnread, a group or a partition that cannot be read prevents nothing.
+// preview could show that harm, or warn that it is unknown.
 func (c useCheck) checkHiddenBehind(ctx context.Context, topics []string, removes func(int32, int64) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	if c.hides == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*measureTimeout)
 	defer cancel()
-	groups, _ := c.Groups(ctx, false)
-	groups = slices.DeleteFunc(groups, func(g adminapi.Group) bool { return c.sees(g.Group) })
-	if len(groups) == 0 {
+	groups, missing := c.Groups(ctx, false)
+	groups = slices.DeleteFunc(groups, func(g adminapi.Group) bool { return !c.hides(g.Group) })
+	if missing == nil && len(groups) == 0 {
 		return nil
 	}
 
-	details, _ := c.detailsOf(ctx, groups, onlyTopic(topics))
+	details, err := c.detailsOf(ctx, groups, onlyTopic(topics))
 	sizes, _ := c.Records.Sizes(ctx, topics...)
+	if cmp.Or(missing, err, ctx.Err()) != nil {
+		return errHiddenGroup("could not be checked")
+	}
 	for _, g := range groups {
 		for _, at := range details[g.Group].Partitions {
 			size, known := sizes.Of(at.Topic, at.Partition)

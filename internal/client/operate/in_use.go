@@ -36,7 +36,7 @@ func (c *Cluster) checkDeletion(ctx context.Context, d deletion) (kept map[strin
 	d.TimeoutMillis = timeoutMillis(ctx)
 	answer, err := c.client.Request(ctx, &d)
 	if errors.Is(kafkaerr.Typed(err), kafkaerr.ErrTooOld) { // Apache Kafka, or a node of 0.10
-		return CheckDeletion(ctx, c.client, &d, func(string) bool { return true })
+		return CheckDeletion(ctx, c.client, &d, nil)
 	}
 	if err != nil {
 		return nil, errUnchecked("other users", err)
@@ -59,12 +59,12 @@ func (c *Cluster) checkWhole(ctx context.Context, d deletion) error {
 	return err
 }
 
-// CheckDeletion makes the check of a CheckDeletionRequest with the permissions of a client. Its errors name only the
-// groups for which sees is true.
+// CheckDeletion makes the check of a CheckDeletionRequest with the permissions of a client. Its errors name no group
+// for which hides is true. hides is nil for a user who may describe all groups.
 func CheckDeletion(
-	ctx context.Context, client *kgo.Client, d *kafkaext.CheckDeletionRequest, sees func(group string) bool,
+	ctx context.Context, client *kgo.Client, d *kafkaext.CheckDeletionRequest, hides func(group string) bool,
 ) (kept map[string]error, _ error) {
-	c := useCheck{New(client, nil), sees}
+	c := useCheck{New(client, nil), hides}
 	if len(d.Groups) > 0 {
 		return c.withPending(ctx, d.Groups, func(one *DeadLetter) bool {
 			return len(d.Topics) == 0 || slices.Contains(d.Topics, one.Topic)
@@ -91,14 +91,14 @@ func CheckDeletion(
 // useCheck looks for the groups that a deletion would harm.
 type useCheck struct {
 	*Cluster
-	sees func(group string) bool
+	hides func(group string) bool // nil: none
 }
 
 // about returns a refusal that concerns a group. If the user may not describe that group, it says only what the group
 // does, or that this is not known.
 func (c useCheck) about(group, does string, refusal error) error {
 	switch {
-	case refusal == nil || c.sees(group):
+	case refusal == nil || c.hides == nil || !c.hides(group):
 		return refusal
 	case errors.Is(refusal, api.ErrConflict):
 		return errHiddenGroup(does)

@@ -16,8 +16,7 @@ func TestUnreadSettingsOfAGroupRefuseADeletion(t *testing.T) {
 		answer := kmsg.DescribeConfigsResponseResource{
 			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "jobs", ErrorCode: cause.Code,
 		}
-		c := useCheck{sees: func(string) bool { return true }}
-		_, err := c.deadLetterTopicsIn(map[string]*SettingLayers{"jobs": layersOf(&answer)})
+		_, err := useCheck{}.deadLetterTopicsIn(map[string]*SettingLayers{"jobs": layersOf(&answer)})
 		if errors.Is(err, cause) != refuses || (err != nil) != refuses {
 			t.Errorf("%s: %v", cause.Message, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
@@ -18,11 +19,14 @@ import (
 // quota applies to it.
 const maxDeletionChecks = 2
 
+// deletionRetries lets a check outlast the election of a coordinator, as a command does. Its timeout comes first.
+const deletionRetries = 20
+
 // deletionCheck returns the node's check of deletions.
 func deletionCheck(connect *late[redrive.ConnectFunc]) kafka.DeletionCheck {
 	slots := make(chan struct{}, maxDeletionChecks)
 	return func(
-		ctx context.Context, user *acl.Client, req *kafkaext.CheckDeletionRequest, sees func(group string) bool,
+		ctx context.Context, user *acl.Client, req *kafkaext.CheckDeletionRequest, hides func(group string) bool,
 	) (map[string]error, error) {
 		select {
 		case slots <- struct{}{}:
@@ -35,11 +39,11 @@ func deletionCheck(connect *late[redrive.ConnectFunc]) kafka.DeletionCheck {
 		// A node of 0.10 ignores Local, and answers with the user's permissions.
 		unrestricted := *user
 		unrestricted.Local = true
-		client, err := connect.get()(&unrestricted, "chronik-deletion-check")
+		client, err := connect.get()(&unrestricted, adminClientID, kgo.RequestRetries(deletionRetries))
 		if err != nil {
 			return nil, api.Errorf(api.ErrUnavailable, "nothing was deleted: %v", err)
 		}
 		defer client.Close()
-		return operate.CheckDeletion(ctx, client, req, sees)
+		return operate.CheckDeletion(ctx, client, req, hides)
 	}
 }

@@ -177,23 +177,26 @@ func (h identified) Serve(ctx context.Context, conn *wire.ConnState, req *wire.R
 
 // newClient is an admin.KafkaFunc.
 func (g *kafkaGateway) newClient(client *acl.Client) (*kgo.Client, error) {
-	return g.connect(client, "chronik-admin")
+	return g.connect(client, adminClientID)
 }
 
+// adminClientID is that of the requests that a node sends for an operator.
+const adminClientID = "chronik-admin"
+
 // connect is a redrive.ConnectFunc.
-func (g *kafkaGateway) connect(client *acl.Client, clientID string) (*kgo.Client, error) {
+func (g *kafkaGateway) connect(client *acl.Client, clientID string, opts ...kgo.Opt) (*kgo.Client, error) {
 	if !g.node.serving.Load() {
 		return nil, errStarting
 	}
 	id := &asker{client.User, client.Addr, client.TLS, client.Certificate, []byte(client.Groups), client.Local}
-	return kgo.NewClient(
+	return kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(g.node.cfg.AdvertisedAddr()), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
 		kgo.RequestRetries(3), kgo.MaxVersions(kafkaext.Versions()),
-		kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return g.dial(ctx, addr, id)
 		}),
-	)
+	}, opts...)...)
 }
 
 // dial returns a connection to the node that has this address for Kafka clients.

@@ -18,8 +18,8 @@ type redriveService struct {
 
 func addRedrives(n *node) *redriveService {
 	connect := newLate[redrive.ConnectFunc](n, "the clients of redrives")
-	runs := redrive.New(func(user *acl.Client, clientID string) (*kgo.Client, error) {
-		return connect.get()(user, clientID)
+	runs := redrive.New(func(user *acl.Client, clientID string, opts ...kgo.Opt) (*kgo.Client, error) {
+		return connect.get()(user, clientID, opts...)
 	}, n.log)
 
 	// A run that outlived its connections would report a failure. One that ends first lets its client start another.

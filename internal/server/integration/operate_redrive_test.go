@@ -76,7 +76,7 @@ func (w watchedStore) Dismiss(context.Context, redrivenotes.Marks) error {
 
 // service returns a Service beside the nodes, whose requests the test can watch.
 func (q *queue) service(before func(kmsg.Key) error) *redrive.Service {
-	connect := func(*acl.Client, string) (*kgo.Client, error) { return q.client(before), nil }
+	connect := func(*acl.Client, string, ...kgo.Opt) (*kgo.Client, error) { return q.client(before), nil }
 	return redrive.New(connect, slog.New(slog.DiscardHandler))
 }
 

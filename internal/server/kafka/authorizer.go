@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 )
@@ -41,8 +40,7 @@ func (z *Authorizer) Sees(c *acl.Client, op acl.Operation, typ acl.Resource, nam
 
 // SeesAll is Sees for all resources of a type. The answer does not depend on which of them exist (rule A15).
 func (z *Authorizer) SeesAll(c *acl.Client, op acl.Operation, typ acl.Resource) bool {
-	s := z.access.cluster.Image().Security()
-	return s.Mode != metadata.ACLOn || c.Local || s.Rules.AllowsAll(question(c, op, typ, ""))
+	return z.access.seesAll(c, op, typ)
 }
 
 // Confirm is for changes, which call May afterwards. It returns nil when this node's users and ACLs are current, and

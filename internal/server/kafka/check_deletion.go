@@ -17,9 +17,10 @@ import (
 // A client that may delete a topic often may not describe the groups that read it. So the node looks at the groups for
 // it. The client learns only whether a group needs what it may delete anyway.
 
-// DeletionCheck answers a request with all permissions. It names only the groups for which sees is true.
+// DeletionCheck answers a request with all permissions. It names no group for which hides is true. hides is nil for
+// a user who may describe all groups.
 type DeletionCheck func(
-	ctx context.Context, user *acl.Client, req *kafkaext.CheckDeletionRequest, sees func(group string) bool,
+	ctx context.Context, user *acl.Client, req *kafkaext.CheckDeletionRequest, hides func(group string) bool,
 ) (kept map[string]error, _ error)
 
 // deletionRequests is for the request of this file.
@@ -73,6 +74,8 @@ func (h *deletionRequests) checkPermitted(
 		return nil, nil
 	case h.check == nil:
 		return nil, kerr.UnsupportedVersion
+	case h.seesAll(user, acl.Describe, acl.Group):
+		return h.check(ctx, user, &req, nil)
 	}
-	return h.check(ctx, user, &req, func(group string) bool { return h.sees(user, acl.Describe, acl.Group, group) })
+	return h.check(ctx, user, &req, func(group string) bool { return !h.sees(user, acl.Describe, acl.Group, group) })
 }

@@ -42,9 +42,9 @@ func TestOnlyPermittedDeletionsAreChecked(t *testing.T) {
 		f.allow(c.right)
 		checked := ""
 		h := handlerOver(f, Options{CheckDeletion: func(
-			_ context.Context, _ *acl.Client, req *kafkaext.CheckDeletionRequest, sees func(string) bool,
+			_ context.Context, _ *acl.Client, req *kafkaext.CheckDeletionRequest, hides func(string) bool,
 		) (map[string]error, error) {
-			checked = fmt.Sprint(req.Groups, req.Topics, sees("jobs"))
+			checked = fmt.Sprint(req.Groups, req.Topics, hides == nil || !hides("jobs"))
 			return nil, nil
 		}})
 

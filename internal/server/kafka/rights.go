@@ -148,6 +148,12 @@ func (a *access) sees(c *acl.Client, op acl.Operation, typ acl.Resource, name st
 	return a.cluster.Image().Security().Mode != metadata.ACLOn || a.has(c, op, typ, name)
 }
 
+// seesAll is sees for all resources of a type.
+func (a *access) seesAll(c *acl.Client, op acl.Operation, typ acl.Resource) bool {
+	s := a.cluster.Image().Security()
+	return s.Mode != metadata.ACLOn || c.Local || s.Rules.AllowsAll(question(c, op, typ, ""))
+}
+
 func question(c *acl.Client, op acl.Operation, typ acl.Resource, name string) acl.Question {
 	return acl.Question{Principal: c.Principal(), Host: c.Addr, Operation: op, Resource: typ, Name: name}
 }

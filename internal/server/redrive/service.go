@@ -33,7 +33,7 @@ const (
 var errRunLost = api.Errorf(kerr.NotCoordinator, "the coordinator has failed or moved, or has dropped the redrive")
 
 // ConnectFunc returns a Kafka client with the permissions and the quotas of a user. It must have kafkaext.Versions.
-type ConnectFunc func(user *acl.Client, clientID string) (*kgo.Client, error)
+type ConnectFunc func(user *acl.Client, clientID string, opts ...kgo.Opt) (*kgo.Client, error)
 
 // Service has the runs of a node.
 type Service struct {

@@ -37,12 +37,12 @@ type fixture struct {
 
 // newFixture prepares the script. It finds the program as chronik.
 func newFixture(t *testing.T, script string) *fixture {
+	programs := filepath.Dir(harness.Binary(t)) // before the deadline begins, because a first build takes minutes
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	f := &fixture{t: t, tmp: t.TempDir(), cmd: exec.CommandContext(ctx, "sh", "-c", script)}
 	f.cmd.Dir, f.cmd.SysProcAttr = t.TempDir(), &syscall.SysProcAttr{Setsid: true}
-	f.cmd.Env = append(os.Environ(), "TMPDIR="+f.tmp,
-		"PATH="+filepath.Dir(harness.Binary(t))+":"+os.Getenv("PATH"))
+	f.cmd.Env = append(os.Environ(), "TMPDIR="+f.tmp, "PATH="+programs+":"+os.Getenv("PATH"))
 	f.errs = filepath.Join(f.cmd.Dir, "stderr")
 	return f
 }

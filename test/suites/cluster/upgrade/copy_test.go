@@ -28,9 +28,10 @@ func TestCopyOfRelease09Ends(t *testing.T) {
 
 	base := harness.FreeBase(t, 3)
 	addr := func(offset int) string { return fmt.Sprintf("127.0.0.1:%d", base+offset) }
+	program := harness.Binary(t) // before the deadline begins
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	out, _ := exec.CommandContext(ctx, harness.Binary(t), "start", "--node-id", "3", "--data-dir", dir,
+	out, _ := exec.CommandContext(ctx, program, "start", "--node-id", "3", "--data-dir", dir,
 		"--kafka-addr", addr(2), "--raft-addr", addr(102), "--admin-addr", addr(202), "--set", "registry.listen=",
 		"--peers", fmt.Sprintf("1@%s,2@%s,3@%s", addr(100), addr(101), addr(102))).CombinedOutput()
 	if !strings.Contains(string(out), "this node is a copy") {

@@ -386,6 +386,20 @@ func (c *Cluster) Kill(id int) {
 	c.Must("dev", "kill", fmt.Sprint(id), "--data-dir", c.Dir)
 }
 
+// KillAll ends all nodes at the same moment. Between two calls of Kill, the others have time to elect and to back up.
+func (c *Cluster) KillAll() {
+	c.TB.Helper()
+	nodes := slices.DeleteFunc(c.Nodes(), func(n Node) bool { return !n.Alive() })
+	for _, n := range nodes {
+		if err := syscall.Kill(n.PID, syscall.SIGSTOP); err != nil {
+			c.TB.Fatalf("stop node %d: %v", n.ID, err)
+		}
+	}
+	for _, n := range nodes {
+		c.Kill(n.ID)
+	}
+}
+
 // Restart starts node id and does not wait until it is ready. Earlier releases never wait, and have no flag for it.
 func (c *Cluster) Restart(id int) {
 	c.TB.Helper()

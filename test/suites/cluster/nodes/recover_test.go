@@ -407,9 +407,7 @@ func TestEveryDiskLost(t *testing.T) {
 	noErr(t, testkit.Must(adm.CommitOffsets(t.Context(), "g", offsets)).Error())
 	_ = testkit.Must(c.CLI("snapshot", "create", "--upload"))
 	produceRange(t, cl, "orders", 1, 20, 25) // written after the snapshot: lost
-	for id := 1; id <= 3; id++ {
-		c.Kill(id)
-	}
+	c.KillAll()
 	for id := 1; id <= 3; id++ {
 		c.Wipe(id)
 	}

@@ -373,8 +373,8 @@ func (m *manual) loseAllDisks() {
 	const consume = "consume orders --from-beginning --exit-at-end"
 	before := m.prints(consume)
 	m.prints("backup now")
+	m.KillAll()
 	for id := 1; id <= 3; id++ {
-		m.Kill(id)
 		m.Wipe(id)
 	}
 	m.run("backup list --from", m.first, "clicks, orders")

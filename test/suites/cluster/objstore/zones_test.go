@@ -39,9 +39,7 @@ func TestEachZoneIsLost(t *testing.T) {
 	before := load.loseEachZone()
 
 	c.Must("backup", "now")
-	for _, id := range slices.Concat(zoneNodes...) {
-		c.Kill(id)
-	}
+	c.KillAll()
 	for _, id := range slices.Concat(zoneNodes...) {
 		c.Wipe(id)
 	}

@@ -389,15 +389,21 @@ func (c *Cluster) Kill(id int) {
 // KillAll ends all nodes at the same moment. Between two calls of Kill, the others have time to elect and to back up.
 func (c *Cluster) KillAll() {
 	c.TB.Helper()
-	nodes := slices.DeleteFunc(c.Nodes(), func(n Node) bool { return !n.Alive() })
-	for _, n := range nodes {
-		if err := syscall.Kill(n.PID, syscall.SIGSTOP); err != nil {
-			c.TB.Fatalf("stop node %d: %v", n.ID, err)
-		}
-	}
-	for _, n := range nodes {
+	for _, n := range c.SignalAll(syscall.SIGSTOP) {
 		c.Kill(n.ID)
 	}
+}
+
+// SignalAll sends a signal to the nodes that run, and returns them.
+func (c *Cluster) SignalAll(sig syscall.Signal) []Node {
+	c.TB.Helper()
+	nodes := slices.DeleteFunc(c.Nodes(), func(n Node) bool { return !n.Alive() })
+	for _, n := range nodes {
+		if err := syscall.Kill(n.PID, sig); err != nil {
+			c.TB.Fatalf("signal node %d: %v", n.ID, err)
+		}
+	}
+	return nodes
 }
 
 // Restart starts node id and does not wait until it is ready. Earlier releases never wait, and have no flag for it.

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -23,8 +24,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 	"chronik/test/lib/harness"
 )
 
@@ -368,11 +371,28 @@ func (m *manual) restoreDeletedTopic() {
 	m.says(m.take("cluster resume-retention orders"), liveCounts)
 }
 
+// freezeBetweenRecoveryPoints stops the nodes while none has written only its part of a recovery point. After a crash in
+// such a moment, the restore asks for --accept-loss. With a point in each second, the test would often meet one.
+func (m *manual) freezeBetweenRecoveryPoints() {
+	store := testkit.Must(stores.Open("file://"+m.store, stores.Options{FS: vfs.Default}))
+	folder := testkit.Must(layout.New(store).Cluster(m.first))
+	m.Eventually(time.Minute, "the newest recovery point is complete", func() error {
+		m.SignalAll(syscall.SIGSTOP)
+		recent, err := folder.RecentRecoveryPoints(m.t.Context(), 1)
+		if err == nil && len(recent) > 0 && recent[0].Complete {
+			return nil
+		}
+		m.SignalAll(syscall.SIGCONT)
+		return errors.Join(err, errors.New("it is not"))
+	})
+}
+
 // loseAllDisks follows the section "Restore a whole cluster".
 func (m *manual) loseAllDisks() {
 	const consume = "consume orders --from-beginning --exit-at-end"
 	before := m.prints(consume)
 	m.prints("backup now")
+	m.freezeBetweenRecoveryPoints()
 	m.KillAll()
 	for id := 1; id <= 3; id++ {
 		m.Wipe(id)

@@ -46,7 +46,7 @@ timed() {
   step hosts go test -vet=off -tags integration ./test/lib/harness/hosts
 }
 
-# These steps only compute. The race detector comes last, beside the steps that mostly wait.
+# These steps only compute. The one that can use all cores comes last, because it may end alone.
 computing() {
   local node_tests
   node_tests=$(grep -ho '^func Test[A-Za-z0-9_]*' internal/server/broker/*_test.go | cut -c 6- | share_of 3 | paste -sd '|' -)
@@ -56,8 +56,8 @@ computing() {
   step chart make chart
   step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'
   step sim make sim WHAT=ci
-  step race make race WHAT=quick
   step race-node make race WHAT=node ARGS="-run '^($node_tests)\$\$'"
+  step race make race WHAT=quick
 }
 
 step programs programs

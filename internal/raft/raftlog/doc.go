@@ -146,8 +146,9 @@
 //     bad block of a write loses nothing, also in the last write and beside a torn one. Otherwise an acknowledged vote
 //     or entry passes for torn.
 //   - X2: Later writes repeat the owner of each frame, the HardState of an append, the indexes and terms of entries, and
-//     each trim. A replica with a bad frame whose effect is unknown is quarantined. If the owner is unknown, all
-//     replicas are unsure. Otherwise a replica votes twice in a term.
+//     each trim. For the last writes of a file, the next file does (closing.go). A replica with a bad frame whose
+//     effect is unknown is quarantined. If the owner is unknown, all replicas are unsure. Otherwise a replica votes
+//     twice in a term.
 //   - X3: An entry whose payload is lost keeps its index and its term, also in a relocation (lost.go). The replica votes
 //     by it, and only Raft truncates it. Otherwise a leader without a committed entry is elected.
 //   - X4: Only an entry of the same group, index and term replaces a lost one. By Raft's log matching, it has the same

@@ -35,7 +35,7 @@ func (f *logFile) dump(w io.Writer) error {
 	}
 	p.f("file %d store %s epoch %016x size %d first-lsn %d previous-lsn %d version %d\n",
 		f.number, f.dirID, f.epoch, f.size, f.firstLSN, f.prevLast, f.version)
-	res := scan(data, &f.fileHeader)
+	res := scan(data, &f.fileHeader, nil)
 	durable := max(res.durable, f.prevLast)
 	s, sealed := seal{}, false
 	if len(data) > sealOffset {

@@ -134,7 +134,7 @@ func newEpoch() uint64 {
 // makeFile creates the file h describes, from spare (a path) unless that is "".
 // When it returns, the file is durable under its name; before, there is none of that name. After errNoRoom,
 // the caller may try again.
-func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, error) {
+func makeFile(fs vfs.FS, dir string, h fileHeader, before closing, spare string) (*logFile, error) {
 	path := fs.PathJoin(dir, fileName(h.number, logSuffix))
 	tmp := spare
 	var f vfs.File
@@ -154,7 +154,7 @@ func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, erro
 	if err != nil {
 		return nil, fmt.Errorf("raftlog: make %s: %w", path, repeatable(err))
 	}
-	if err := layOut(f, h); err != nil {
+	if err := layOut(f, h, before); err != nil {
 		err = errors.Join(fmt.Errorf("raftlog: make %s: %w", path, repeatable(err)), f.Close())
 		if spare == "" { // it may have taken a part of the room
 			err = errors.Join(err, fs.Remove(tmp))
@@ -172,8 +172,8 @@ func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, erro
 	return lf, nil
 }
 
-// layOut takes the room for a file and writes its header.
-func layOut(f vfs.File, h fileHeader) error {
+// layOut takes the room for a file and writes its header, with the closing of the file before.
+func layOut(f vfs.File, h fileHeader, before closing) error {
 	vfs.WriteInPlace(f) // if that fails, the log waits on a full disk
 
 	// A file system without preallocation only costs speed.
@@ -181,6 +181,9 @@ func layOut(f vfs.File, h fileHeader) error {
 		return err
 	}
 	b := wholeBlocks(h.encode())
+	if len(before.recap) > 0 {
+		before.put(b, h.epoch)
+	}
 	if h.hasStripes() {
 		b = append(b, h.secondBlock(nil)...)
 	}

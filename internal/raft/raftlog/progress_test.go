@@ -334,11 +334,15 @@ func TestHoleLeavesTheLogOfSomeLeader(t *testing.T) {
 		withStripes(t, func(s *striped) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			before, last := s.leaders(rng)
-			mem, path := crash(s.mem, 100, 0), logPath(3+uint64(rng.IntN(2)))
+			number := 3 + uint64(rng.IntN(2))
+			mem, path := crash(s.mem, 100, 0), logPath(number)
 			if b := readFile(s.t, mem, path); seed%4 == 0 {
 				check(s.t, errors.Join(mem.Remove(path), vfs.SyncDir(mem, testDir)))
 			} else {
 				replace(s.t, mem, path, b[:dataOffset+rng.IntN(len(b)/2)])
+				next := readFile(s.t, mem, logPath(number+1))
+				clear(next[closingOffset:block]) // as in a file that release 0.10 has begun
+				replace(s.t, mem, logPath(number+1), next)
 			}
 
 			var disks []*vfs.MemFS

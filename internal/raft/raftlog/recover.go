@@ -100,16 +100,16 @@ func (f *logFile) lacksPrevious() error {
 func (l *Log) replayAt(i int, unreadable error) error {
 	f := l.w.files[i]
 	if i+1 == len(l.w.files) {
-		return l.replay(f, f.prevLast, false)
+		return l.replay(f, nil)
 	}
 
 	switch next := l.w.files[i+1]; {
 	case next.firstLSN < f.firstLSN || next.prevLast < f.prevLast:
 		return next.corrupt(0, fmt.Sprintf("first LSN %d after a file that begins with %d", next.firstLSN, f.firstLSN))
 	case next.number == f.number+1:
-		return l.replay(f, next.prevLast, true)
+		return l.replay(f, next)
 	default:
-		if err := l.replay(f, f.prevLast, false); err != nil {
+		if err := l.replay(f, nil); err != nil {
 			return err
 		}
 		return l.skipHole(cmp.Or(unreadable, next.lacksPrevious()))
@@ -142,9 +142,15 @@ func (l *Log) takeProgress(p progressTable) {
 	l.w.lsn, l.recovery.LastLSN = max(l.w.lsn, p.lsn), p.lsn
 }
 
-// replay applies f's frames. closed: a later file records that all LSNs up to durable were
-// durable. Otherwise f is the last file, and its own frames record how far it was durable.
-func (l *Log) replay(f *logFile, durable uint64, closed bool) error {
+// replay applies f's frames. The next file records up to which LSN they were durable. If it is nil, only the frames of
+// f do.
+func (l *Log) replay(f, next *logFile) error {
+	durable, closed := f.prevLast, next != nil
+	if closed {
+		durable = next.prevLast
+	}
+	l.w.closing = closing{}
+
 	s, ok, err := f.readSeal()
 	if err != nil {
 		return err
@@ -160,7 +166,7 @@ func (l *Log) replay(f *logFile, durable uint64, closed bool) error {
 		l.log.Warn("raftlog footer unreadable, scanning the file", "file", f.path, "offset", s.footerOff, "err", err)
 		durable = max(durable, s.lastLSN)
 	}
-	return l.replayScan(f, durable, closed, ok)
+	return l.replayScan(f, next, durable, ok)
 }
 
 // readSeal returns the seal of f if it is sealed. A file too short for one is not.
@@ -232,7 +238,7 @@ func (l *Log) replayFooter(f *logFile, s *seal) error {
 			l.applyCorruption(f, fr.group, fr.replica, err)
 		}
 	}
-	f.end = s.footerOff
+	f.end, l.w.closing = s.footerOff, f.closingWith(b, s.footerOff)
 	l.noteLSN(s.lastLSN)
 	return nil
 }
@@ -246,13 +252,14 @@ func (l *Log) noteLSN(lsn uint64) {
 // replayScan reads f frame by frame. Bad frames up to durable are corruption. In a closed file, an
 // earlier recovery dropped all frames behind durable. In the last file the first
 // bad frame behind it is the torn end.
-func (l *Log) replayScan(f *logFile, durable uint64, closed, sealed bool) error {
+func (l *Log) replayScan(f, next *logFile, durable uint64, sealed bool) error {
+	closed := next != nil
 	l.recovery.Scanned++
 	data, unreadable, err := f.readAll()
 	if err != nil {
 		return err
 	}
-	res := scan(data, &f.fileHeader)
+	res := scan(data, &f.fileHeader, next)
 	if !closed && !sealed && res.hidesLastWrite(unreadable) {
 		if err := l.skipHole(f.corrupt(res.lastStripe.at, "the last write cannot be read")); err != nil {
 			return err
@@ -287,6 +294,9 @@ func (l *Log) replayScan(f *logFile, durable uint64, closed, sealed bool) error 
 	}
 	l.noteLSN(max(kept, f.prevLast))
 	res.noteFlaws(f, kept)
+	if kept+1 == res.lsn { // otherwise the footer has dropped frames
+		l.w.closing = f.closingWith(res.foot.buf, stripeEnd(res.off))
+	}
 	l.w.lsn = max(l.w.lsn, res.highest, res.bad[len(res.bad)-1].lsn, f.firstLSN-1)
 	if !closed && len(bad) > 0 {
 		l.noteTorn(f, &res, &bad[0])

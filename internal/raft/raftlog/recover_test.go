@@ -41,7 +41,7 @@ func frameOffsets(t testing.TB, b []byte) []int64 {
 	t.Helper()
 	h, err := decodeFileHeader(b)
 	check(t, err)
-	res := scan(b, &h)
+	res := scan(b, &h, nil)
 	var offs []int64
 	for i := range res.frames {
 		offs = append(offs, res.frames[i].off)
@@ -81,7 +81,7 @@ func TestRecycledFileHidesOldFrames(t *testing.T) {
 	b := readFile(t, mem, path)
 	h, err := decodeFileHeader(b)
 	check(t, err)
-	res := scan(b, &h)
+	res := scan(b, &h, nil)
 	end := lastSpot(&res)
 	old := 0
 	for off := end &^ 7; off < int64(len(b))-frameHeaderBytes; off += 8 {
@@ -149,7 +149,7 @@ func TestFrameOutOfOrderIsNone(t *testing.T) {
 	check(t, err)
 	n := len(offs) - 1
 	b := slices.Concat(file[:offs[n]], file[offs[2]:offs[3]], file[offs[n]:])
-	res := scan(b, &h)
+	res := scan(b, &h, nil)
 	if len(res.frames) != n || lastSpot(&res) != offs[n] || len(res.bad) != 1 {
 		t.Fatalf("%d frames, want %d; bad %+v", len(res.frames), n, res.bad)
 	}

@@ -36,6 +36,10 @@ type scanResult struct {
 	// These are only for a file with stripes.
 	flawed     []flawedStripe
 	lastStripe stripeHeader
+	// foot has the records of all frames before lsn, which is the next one. off is the end of the last one.
+	foot footer
+	lsn  uint64
+	off  int64
 }
 
 func (s *scanResult) add(f *frame) {
@@ -45,9 +49,10 @@ func (s *scanResult) add(f *frame) {
 
 // scan reads a file's bytes frame by frame. After a bad frame it continues at the
 // next one if the header is intact, and otherwise at the next valid frame with a later LSN.
-func scan(data []byte, h *fileHeader) scanResult {
+// next is the following file, or nil.
+func scan(data []byte, h *fileHeader, next *logFile) scanResult {
 	if h.hasStripes() {
-		return scanStripes(data, h)
+		return scanStripes(data, h, next)
 	}
 
 	var res scanResult

@@ -289,6 +289,45 @@ func TestHoleIsKnownOrNoticed(t *testing.T) {
 	}
 }
 
+// Rule X2: a hole takes the last writes of an older file, and its footer if it has one.
+func TestHoleAtTheEndOfAnOlderFileIsKnown(t *testing.T) {
+	for name, leave := range map[string]func(*striped){
+		"it was full": func(s *striped) {
+			for s.w.active.number == 2 {
+				s.write(6, 5000)
+			}
+		},
+		"a stop":      func(s *striped) { closeLog(s.t, s.Log); s.open(s.mem) },
+		"a power cut": func(s *striped) { s.open(crash(s.mem, 0, 0)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStripes(t, func(s *striped) {
+				s.write(5, 100, 5000, 5000, 100)
+				leave(s)
+				s.write(6, 100)
+				end := int64(len(s.file()))
+				for _, id := range []ident.ReplicaID{5, 6} {
+					s.Trim(id, s.want.replicas[id].last()-ident.Index(id-5)) // segments have these entries
+				}
+				s.write(6, 100)
+
+				mem := crash(s.mem, 0, 0)
+				file := readFile(s.t, mem, logPath(2))
+				clear(file[end-4*block : end])
+				replace(s.t, mem, logPath(2), file)
+				s.open(mem)
+				for id, want := range s.want.replicas {
+					v := s.Replica(id)
+					if err := errors.Join(s.Recovery().Loss, s.Corruption(id)); err != nil || v.HardState() != want.hs ||
+						v.LastIndex() != want.last() {
+						s.t.Errorf("replica %d has %+v and the last index %d: %v", id, v.HardState(), v.LastIndex(), err)
+					}
+				}
+			})
+		})
+	}
+}
+
 // The last batch has written the open stripe and a new one. The earlier frames of the open stripe were durable.
 func TestRecappedVoteSurvivesASecondStart(t *testing.T) {
 	withStripes(t, func(s *striped) {

@@ -10,10 +10,6 @@ type stripeScan struct {
 	scanResult
 	stripeReader
 	data []byte
-	// foot has the records of all frames before lsn, which is the next one. off is the end of the last one.
-	foot footer
-	lsn  uint64
-	off  int64
 }
 
 // flawedStripe is a stripe whose parity is wrong, with its readable frames.
@@ -22,9 +18,9 @@ type flawedStripe struct {
 	first, last uint64
 }
 
-func scanStripes(data []byte, h *fileHeader) scanResult {
+func scanStripes(data []byte, h *fileHeader, next *logFile) scanResult {
 	size := int64(len(data))
-	sc := &stripeScan{data: data, lsn: h.firstLSN, off: dataOffset}
+	sc := &stripeScan{data: data, scanResult: scanResult{lsn: h.firstLSN, off: dataOffset}}
 	sc.stripeReader = stripeReader{h, func(off, n int64) []byte {
 		if off+n <= size {
 			return data[off : off+n]
@@ -50,6 +46,9 @@ func scanStripes(data []byte, h *fileHeader) scanResult {
 	}
 
 	sc.noteStrays(size)
+	if next != nil && sc.lsn <= next.prevLast {
+		sc.fillHole(next.readClosing(), next.prevLast+1)
+	}
 	started := sc.highest >= sc.lsn || slices.ContainsFunc(sc.flawed, func(f flawedStripe) bool {
 		return f.at == sc.lastStripe.at
 	})
@@ -62,7 +61,11 @@ const beyondParity = "more than one block of a stripe is bad"
 func (sc *stripeScan) take(s *stripe) {
 	if s.firstLSN > sc.lsn {
 		sc.noteStrays(s.at)
-		sc.fillHole(s)
+		var c closing
+		if recap, ok := s.recap(); ok {
+			c = closing{end: s.at, from: s.recapFrom, recap: recap}
+		}
+		sc.fillHole(c, s.firstLSN)
 	}
 
 	var next stripeHeader
@@ -95,16 +98,16 @@ func (sc *stripeScan) noteStrays(end int64) {
 	}
 }
 
-// fillHole takes the frames that are missing before a stripe from its recap (rule X2).
-func (sc *stripeScan) fillHole(next *stripe) {
-	missing := sc.recapped(next)
+// fillHole takes the frames that are missing before the LSN next from their recap (rule X2).
+func (sc *stripeScan) fillHole(c closing, next uint64) {
+	missing := sc.recapped(c, next)
 	if missing == nil {
 		sc.bad = append(sc.bad, badSpot{off: sc.off, lsn: sc.lsn, started: true, what: beyondParity})
-		sc.lsn = next.firstLSN
+		sc.lsn = next
 		return
 	}
 
-	sc.flawed = append(sc.flawed, flawedStripe{missing[0].off, sc.lsn, next.firstLSN - 1})
+	sc.flawed = append(sc.flawed, flawedStripe{missing[0].off, sc.lsn, next - 1})
 	for i := range missing {
 		m := &missing[i]
 		if f, err := decodeFrame(sc.read(m.off, m.size), sc.epoch, false); err == nil && f.lsn == m.lsn {
@@ -118,20 +121,19 @@ func (sc *stripeScan) fillHole(next *stripe) {
 }
 
 // recapped returns the footer's records of the missing frames, or nil if the recap does not have all of them.
-func (sc *stripeScan) recapped(next *stripe) (missing []footFrame) {
-	recap, ok := next.recap()
-	if !ok || next.recapFrom > int64(len(sc.foot.buf)) {
+func (sc *stripeScan) recapped(c closing, next uint64) (missing []footFrame) {
+	if len(c.recap) == 0 || c.from > int64(len(sc.foot.buf)) {
 		return nil
 	}
 
-	records := slices.Concat(sc.foot.buf[:next.recapFrom], recap)
-	last, err := decodeFooter(records, sc.firstLSN, next.at, func(f *footFrame) error {
+	records := slices.Concat(sc.foot.buf[:c.from], c.recap)
+	last, err := decodeFooter(records, sc.firstLSN, c.end, func(f *footFrame) error {
 		if f.lsn >= sc.lsn {
 			missing = append(missing, *f)
 		}
 		return nil
 	})
-	if err != nil || last+1 != next.firstLSN {
+	if err != nil || last+1 != next {
 		return nil
 	}
 	return missing

@@ -22,6 +22,8 @@ type writer struct {
 	// nodeCorruption: while replaying, the latest node record is unreadable.
 	nodeCorruption error
 	holes          holes
+	// closing is that of the newest file, once that takes no more frames.
+	closing closing
 	// unused are the paths of files that the replay has left out, and lastNumber is the highest number of any file.
 	unused     []string
 	lastNumber uint64
@@ -500,7 +502,7 @@ func (l *Log) nextFile(h fileHeader, need int64) (*logFile, error) {
 		spare = w.spare[n-1]
 	}
 
-	f, err := makeFile(l.fs, l.opts.Dir, h, spare)
+	f, err := makeFile(l.fs, l.opts.Dir, h, l.w.closing, spare)
 	if err == nil && spare != "" {
 		w.spare = w.spare[:len(w.spare)-1]
 		l.statsMu.Lock()
@@ -513,7 +515,7 @@ func (l *Log) nextFile(h fileHeader, need int64) (*logFile, error) {
 	}
 	for errors.Is(err, errNoRoom) && h.size/2 >= max(need, minFileBytes) {
 		h.size = h.size / 2 &^ 4095
-		f, err = makeFile(l.fs, l.opts.Dir, h, "")
+		f, err = makeFile(l.fs, l.opts.Dir, h, l.w.closing, "")
 	}
 	return f, err
 }
@@ -525,9 +527,9 @@ func (l *Log) makeFromReserve(h fileHeader, why error) (*logFile, error) {
 		return nil, why
 	}
 	if h.size > l.opts.FileBytes {
-		return makeFile(l.fs, l.opts.Dir, h, "") // it creates the file again and so frees the reserve
+		return makeFile(l.fs, l.opts.Dir, h, l.w.closing, "") // it creates the file again and so frees the reserve
 	}
-	f, err := makeFile(l.fs, l.opts.Dir, h, reserve)
+	f, err := makeFile(l.fs, l.opts.Dir, h, l.w.closing, reserve)
 	if err == nil {
 		f.written = 0 // its blocks are only allocated
 	}
@@ -544,6 +546,7 @@ func (l *Log) seal() error {
 		epoch: f.epoch, footerOff: f.end, footerLen: int64(len(l.w.foot.buf)),
 		lastLSN: l.durable.Load(), footerCRC: crc.Sum(l.w.foot.buf),
 	}
+	l.w.closing = f.closingWith(l.w.foot.buf, f.end)
 	lead := l.w.batch.lead // only a file without stripes has one here
 	footer, sealed := wholeBlocks(append(l.w.batch.buf[:lead:lead], l.w.foot.buf...)), wholeBlocks(s.encode())
 	if f.hasStripes() {

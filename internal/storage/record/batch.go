@@ -126,6 +126,11 @@ func Header(b []byte) (Batch, error) {
 	return h, nil
 }
 
+// Frame returns the size and the CRC that the first HeaderSize bytes of b name. It checks nothing.
+func Frame(b []byte) (size int64, crc uint32) {
+	return int64(be32(b, offBatchLength)) + lengthOverhead, uint32(be32(b, offCRC))
+}
+
 // framed checks only the format and the length.
 func framed(b []byte) (Batch, error) {
 	if len(b) < HeaderSize {

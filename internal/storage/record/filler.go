@@ -10,3 +10,6 @@ func Filler(from, to int64, size int) (b []byte, ok bool) {
 	emptyHeader(from, to, -1).put(b)
 	return b, true
 }
+
+// IsFiller reports whether Filler has made the batch.
+func (b Batch) IsFiller() bool { return b.NumRecords() == 0 && b.PartitionLeaderEpoch() == -1 }

@@ -19,6 +19,10 @@ const maxKeptBuffer = 4 << 20
 // after 128 MiB on ext4 it took 1 ms instead of 52 ms, and appends took no longer.
 const writeBackStep = 1 << 20
 
+// mostOpenPieces bounds the new files that one Flush keeps open. Each batch may begin a segment, as in an import of old
+// records.
+const mostOpenPieces = 4
+
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // staging holds the batches between Stage and Flush. The log itself is
@@ -290,7 +294,8 @@ func (l *Log) hasMaxSegments() bool {
 	return n >= l.maxSegments
 }
 
-// Flush writes the bytes of the staged batches that are not in place, and makes the batches readable. It syncs nothing.
+// Flush writes the bytes of the staged batches that are not in place, and makes the batches readable. It syncs only
+// the files beyond mostOpenPieces.
 // On error nothing is appended: the log is as it was before the first Stage, and any bytes that reached the files lie
 // behind their lengths. After ErrUnreadable, the same batches may be staged again: a Repair removes the cause.
 func (l *Log) Flush() error {
@@ -341,20 +346,48 @@ func (l *Log) writePieces() (err error) {
 			}
 		}
 	}
+	nextWrite, nextPlaced := 0, 0
 	for k := 0; k < len(st.pieces) && err == nil; k++ {
-		if p := &st.pieces[k]; p.placed { // a checkpoint needs the handle, also if all bytes are in place
+		p := &st.pieces[k]
+		if p.placed { // a checkpoint needs the handle, also if all bytes are in place
 			_, err = l.writer(p.seg)
 		}
+		for ; nextWrite < len(st.writes) && st.writes[nextWrite].seg == p.seg && err == nil; nextWrite++ {
+			err = l.write(p.seg, st.dataOf(nextWrite), st.writes[nextWrite].at)
+		}
+		for ; nextPlaced < len(st.placed) && st.placed[nextPlaced].seg == p.seg && err == nil; nextPlaced++ {
+			if b := &st.placed[nextPlaced]; p.seg.lostBlocks.Load() {
+				err = l.write(p.seg, [][]byte{b.stamp[:], b.b[len(b.stamp):]}, b.at)
+			}
+		}
+		if err == nil && p.isNew && len(st.pieces)-k > mostOpenPieces {
+			err = l.closeNew(p)
+		}
 	}
-	for k := 0; k < len(st.writes) && err == nil; k++ {
-		err = l.write(st.writes[k].seg, st.dataOf(k), st.writes[k].at)
-	}
-	for k := 0; k < len(st.placed) && err == nil; k++ {
-		if p := &st.placed[k]; p.seg.lostBlocks.Load() {
-			err = l.write(p.seg, [][]byte{p.stamp[:], p.b[len(p.stamp):]}, p.at)
+
+	if err != nil {
+		for k := range st.pieces {
+			if p := &st.pieces[k]; p.isNew {
+				l.handles.writers.close(p.seg)
+			}
 		}
 	}
 	return err
+}
+
+// closeNew syncs and closes the file of a new segment that is complete. Nobody else can do that before it is published.
+func (l *Log) closeNew(p *piece) error {
+	w := p.seg.w.Load()
+	if w == nil {
+		return nil
+	}
+	if err := w.SyncData(); err != nil {
+		// The cause is only text, because a failed sync must not be repeated like a write to a full disk.
+		return fmt.Errorf("sync %s: %s", p.seg.path, err.Error())
+	}
+	p.seg.synced.Store(p.view.size)
+	l.handles.writers.close(p.seg)
+	return nil
 }
 
 // noteWrite spares readers the check of the piece's batches, which were checked on their way into the Raft log. Blocks

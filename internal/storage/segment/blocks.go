@@ -113,6 +113,7 @@ type blockReader struct {
 	p    *published
 	pos  int64
 	want int64
+	sums sumCheck
 }
 
 func (r *blockReader) run(ctx context.Context, to int64, limit Limit, blocks chan<- block) error {
@@ -121,6 +122,7 @@ func (r *blockReader) run(ctx context.Context, to int64, limit Limit, blocks cha
 		return err
 	}
 	defer r.l.handles.release(h)
+	r.sums = r.l.savedSumCheck(h.file, r.s, r.p)
 	// buf[:have] are the file's bytes from pos on. They are the part of a batch at the end of the last block.
 	buf, have := r.buffer(0), 0
 	defer func() { bytepool.Put(buf) }()
@@ -132,6 +134,9 @@ func (r *blockReader) run(ctx context.Context, to int64, limit Limit, blocks cha
 			return readError(r.s.path, r.pos+int64(have), len(buf)-have, n, err)
 		}
 		end, need, err := r.check(buf)
+		if err == nil {
+			err = r.sums.check(r.pos, r.pos+int64(end), buf, r.pos)
+		}
 		if err != nil {
 			return err
 		}

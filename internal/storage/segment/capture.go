@@ -9,8 +9,8 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// indexStep is how much the active segment grows before a checkpoint writes its
-// index again. It bounds the bytes that Open has to walk through.
+// indexStep is how much the active segment grows at most before a checkpoint writes its index again. It bounds the
+// bytes that Open has to walk through, and to take on trust.
 const indexStep = 1 << 20
 
 // DropBefore makes offset the first readable one, if it is further than the
@@ -177,13 +177,14 @@ func (l *Log) syncSegment(s *segment, size int64) error {
 	return nil
 }
 
-// leastUnsaved returns how far the active segment must have grown before its index is saved again. Behind a corrupt
-// header, a start cannot build it from the batches, and they would all be hidden.
-func (l *Log) leastUnsaved() int64 {
+// leastUnsaved returns how far the active segment must have grown before its index x is saved again: so far that the
+// index costs no more than the batches. Behind a corrupt header, a start cannot build it from the batches, and they
+// would all be hidden.
+func (l *Log) leastUnsaved(x index) int64 {
 	if l.corruptionAtOpen != nil || l.staysCorrupt.Load() {
 		return 1
 	}
-	return indexStep
+	return min(int64(x.fileSize()), indexStep)
 }
 
 // saveIndexes closes the write handles of synced sealed segments, writes the
@@ -193,7 +194,7 @@ func (p *Pin) saveIndexes() {
 	last := len(p.list) - 1
 	for k, s := range p.list {
 		if k == last {
-			if !p.last.indexOnDisk && p.last.size-s.indexed.Load() >= p.l.leastUnsaved() {
+			if !p.last.indexOnDisk && p.last.size-s.indexed.Load() >= p.l.leastUnsaved(p.last.index) {
 				p.l.saveIndex(s.segment, &p.last)
 			}
 			continue

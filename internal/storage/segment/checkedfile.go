@@ -24,7 +24,8 @@ type CheckedFile struct {
 }
 
 // NewCheckedFile returns a CheckedFile of the segment i, whose bytes r has. check checks the fields of a batch that its
-// CRC does not cover. If log is not nil, its index spares a read the batches before its position.
+// CRC does not cover. If log is not nil, its index spares a read the batches before its position, and its sums are
+// checked.
 func NewCheckedFile(r io.ReaderAt, i Info, check func(record.Batch) error, log *Log) *CheckedFile {
 	return &CheckedFile{r: r, info: i, check: check, log: log}
 }
@@ -32,8 +33,9 @@ func NewCheckedFile(r io.ReaderAt, i Info, check func(record.Batch) error, log *
 // Fill fills p with the bytes from off. The error wraps ErrCorrupt, or that of the reader.
 func (f *CheckedFile) Fill(p []byte, off int64) error {
 	if f.sc == nil || off < f.sc.start || off > f.sc.pos {
-		from := f.batchBefore(off)
+		from, sums := f.batchBefore(off)
 		f.sc = newScanner(f.r, f.info.Name(), from.pos, f.info.Size, from.offset, checkedReadBytes)
+		f.sc.sums = sums
 	}
 	for len(p) > 0 {
 		if err := f.stepTo(off); err != nil {
@@ -74,17 +76,21 @@ func (f *CheckedFile) stepTo(off int64) error {
 	return nil
 }
 
-// batchBefore returns the beginning of a batch at or before pos.
-func (f *CheckedFile) batchBefore(pos int64) boundary {
-	found := boundary{0, f.info.BaseOffset}
-	if f.log == nil || pos == 0 {
-		return found
+// batchBefore returns the beginning of a batch at or before pos, and the check of the sums.
+func (f *CheckedFile) batchBefore(pos int64) (found boundary, sums sumCheck) {
+	found = boundary{0, f.info.BaseOffset}
+	if f.log == nil {
+		return found, sums
 	}
 	list := *f.log.list.Load()
 	k := sort.Search(len(list), func(k int) bool { return list[k].base >= f.info.BaseOffset })
 	if k == len(list) || list[k].isRemote() || f.log.fs.PathBase(list[k].path) != f.info.Name() {
-		return found
+		return found, sums
 	}
+	if s := list[k].segment; pos == 0 {
+		return found, f.log.savedSumCheck(f.r, s, s.pub.Load())
+	}
+
 	// Without the index, the read begins at the first batch. It then meets any corruption that has caused the error.
 	_ = f.log.withIndex(list[k].segment, false, func(file source, p *published, x index) error {
 		n := sort.Search(len(x.entries), func(n int) bool { return x.entries[n].pos > pos })
@@ -97,8 +103,8 @@ func (f *CheckedFile) batchBefore(pos int64) boundary {
 		if err := sc.next(); err != nil {
 			return err
 		}
-		found = boundary{e.pos, e.offset}
+		found, sums = e.boundary(), newSumCheck(f.r, list[k].segment, p, x)
 		return nil
 	})
-	return found
+	return found, sums
 }

@@ -125,7 +125,7 @@ func (f *laterFile) continueAt(v *published) {
 	f.have = v.size
 	if !v.indexOnDisk {
 		f.x = &indexer{published: *v}
-		f.x.index = index{entries: slices.Clip(v.index.entries), aborted: slices.Clip(v.index.aborted)} // apply has them
+		f.x.index.entries, f.x.index.aborted = slices.Clip(v.index.entries), slices.Clip(v.index.aborted) // apply has them
 	}
 }
 

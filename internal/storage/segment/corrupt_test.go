@@ -308,7 +308,7 @@ func TestVerifyWithLimit(t *testing.T) {
 }
 
 // TestIndexRebuilt: with any corruption of index files, every read gives the same result,
-// and the index of a sealed segment is repaired.
+// and the index is repaired.
 func TestIndexRebuilt(t *testing.T) {
 	good := filled(t)
 	pristine := make(map[string][]byte)
@@ -333,7 +333,8 @@ func TestIndexRebuilt(t *testing.T) {
 		"other base": func(b []byte) []byte { b[15]++; return recrc(b) },
 		"other size": func(b []byte) []byte { b[23]++; return recrc(b) },
 		"wrong place": func(b []byte) []byte { // the entries' positions are off
-			for at := idxHeaderSize + idxEntrySize; at < len(b)-idxCRCSize; at += idxEntrySize {
+			for k := 1; k < int(binary.BigEndian.Uint32(b[32:])); k++ {
+				at := idxHeaderSize + k*idxEntrySize
 				binary.BigEndian.PutUint64(b[at+8:], binary.BigEndian.Uint64(b[at+8:])+1)
 			}
 			return recrc(b)
@@ -362,6 +363,7 @@ func TestIndexRebuilt(t *testing.T) {
 					t.Fatalf("read %d: batch [%d,%d)", from, h.BaseOffset(), h.NextOffset())
 				}
 			}
+			checkpoint(t, l, o) // it writes the index of the active segment
 			for file, want := range pristine {
 				if got := content(t, o, file); !bytes.Equal(got, want) {
 					t.Errorf("%s not as it was", file)

@@ -27,6 +27,9 @@ type Extent struct {
 	l     *Log
 	h     *handle
 	check func(record.Batch) error
+	// entries are those of the segment's index.
+	entries []entry
+	sums    sumCheck
 
 	from, to  boundary
 	records   int64
@@ -62,8 +65,8 @@ func (e *Extent) File() (f vfs.File, pos int64, err error) {
 }
 
 // extent returns the batches that readBatches would return. It returns nil if they are better copied, or must be.
-func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query) (*Extent, error) {
-	first, nextPos := findOffset(index, q.From, p.size)
+func (l *Log) extent(f source, s *segment, p *published, x index, q Query) (*Extent, error) {
+	first, nextPos := findOffset(x.entries, q.From, p.size)
 	if !isOpenFile(f) || min(p.size-first.pos, int64(q.MaxBytes)) < leastExtent {
 		return nil, nil
 	}
@@ -74,14 +77,14 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 	if err != nil {
 		return nil, err
 	}
-	e := &Extent{l: l, h: h, check: q.Check}
+	e := &Extent{l: l, h: h, check: q.Check, entries: x.entries, sums: newSumCheck(h.file, s, p, x)}
 	begin := first.pos + indexInterval // the first batch begins here at the latest
 	if q.From > first.offset {         // openCorrupt leaves larger distances between entries
 		begin = max(begin, nextPos)
 	}
 	// This comes before the first read, after which the kernel may have read the other pages again, too.
 	e.noticeEviction(first.boundary(), min(begin+int64(q.MaxBytes), p.size))
-	if err = e.locate(p, index, first, q); err == nil && e.Len() >= leastExtent {
+	if err = e.locate(p, x.entries, first, q); err == nil && e.Len() >= leastExtent {
 		if err = e.confirm(); err == nil && isOpenFile(f) { // these reads may have been the first to fail
 			return e, nil
 		}
@@ -170,11 +173,16 @@ func (e *Extent) confirm() error {
 
 // checkFrom checks the batches from at to the end, and returns the number of their records.
 func (e *Extent) checkFrom(at boundary) (records int64, err error) {
-	sc := newScanner(e.h.file, e.h.seg.path, at.pos, e.to.pos, at.offset, checkStep)
+	first, _ := findOffset(e.entries, at.offset, 0) // the sum is known only there
+	sum := first.sumBefore
+	sc := newScanner(e.h.file, e.h.seg.path, first.pos, e.to.pos, first.offset, checkStep)
 	defer sc.close()
 	for sc.pos < e.to.pos {
 		if err := sc.next(); err != nil {
 			return 0, err
+		}
+		if sum = addCRC(sum, sc.h.CRC()); sc.start < at.pos {
+			continue
 		}
 		if err := sc.whole(); err != nil {
 			return 0, err
@@ -186,6 +194,10 @@ func (e *Extent) checkFrom(at boundary) (records int64, err error) {
 			return 0, err
 		}
 		records += int64(sc.h.NumRecords())
+	}
+
+	if sums := e.sums; !sums.confirms(first, e.to, sum, nil, 0) {
+		return records, sums.check(at.pos, e.to.pos, sc.buf[:sc.n], sc.at)
 	}
 	return records, nil
 }

@@ -246,6 +246,7 @@ func TestSealUnindexed(t *testing.T) {
 	o := filled(t)
 	s := o.Segments[len(o.Segments)-1]
 	testkit.NoErr(t, o.FS.Remove(o.FS.PathJoin(o.Dir, s.Name())))
+	loseIndex(t, o, s)
 	o.Repairs, o.Transactional, o.AwaitsRepair = true, true, true
 	l := mustOpen(t, o)
 	testkit.WantErr(t, l.Reindex(), ErrCorrupt)

@@ -22,7 +22,8 @@ func FuzzIndex(f *testing.F) {
 	f.Add(content(f, o, idxName(FileName(0))))
 	f.Add([]byte(idxMagic))
 	f.Add(encodeIndex(0, &published{
-		size: 200, next: 9, index: index{[]entry{{maxBefore: math.MinInt64}}, []Aborted{{7, 1, 2}, {8, 0, 5}}},
+		size: 200, next: 9,
+		index: index{entries: []entry{{maxBefore: math.MinInt64}}, aborted: []Aborted{{7, 1, 2}, {8, 0, 5}}},
 	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

@@ -89,6 +89,14 @@ func checkpoint(t fataler, l *Log, o Options) Options {
 	return o
 }
 
+// loseIndex removes the index file of a segment, as a power cut may.
+func loseIndex(t *testing.T, o Options, s Info) {
+	t.Helper()
+	if err := o.FS.Remove(o.FS.PathJoin(o.Dir, idxName(s.Name()))); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func closeLog(t *testing.T, l *Log) {
 	t.Helper()
 	if err := l.Close(); err != nil {

@@ -13,19 +13,22 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// The index file: a header, entries, aborted transactions, and a CRC-32C of all that precedes it. Without aborted
-// transactions it has version 1, which releases before transactions can read.
+// The index file: a header, entries, aborted transactions, sums, and a CRC-32C of all that precedes it. An index
+// without sums has version 2, or 1 if it also has no aborted transactions.
 const (
 	idxMagic       = "CHRKIDX1"
 	idxMagic2      = "CHRKIDX2"
+	idxMagic3      = "CHRKIDX3"
 	idxHeaderSize  = 8 + 8 + 8 + 8 + 4
 	idxEntrySize   = 8 + 8 + 8
 	idxAbortedSize = 8 + 8 + 8
+	idxSumSize     = 4
+	idxSumsSize    = 8 + idxSumSize // besides the sum of each entry
 	idxCRCSize     = 4
 	// maxIdxBytes bounds the size of an index that is read: that of a full segment with the
 	// most entries, and some room.
-	maxIdxBytes = idxHeaderSize + (MaxSegmentBytes/indexInterval+2)*idxEntrySize +
-		MaxSegmentBytes/record.HeaderSize*idxAbortedSize + idxCRCSize
+	maxIdxBytes = idxHeaderSize + (MaxSegmentBytes/indexInterval+2)*(idxEntrySize+idxSumSize) +
+		MaxSegmentBytes/record.HeaderSize*idxAbortedSize + idxSumsSize + idxCRCSize
 )
 
 // indexInterval is how many bytes of batches lie between two index entries, at
@@ -39,6 +42,7 @@ var errIndex = errors.New("unusable index")
 type index struct {
 	entries []entry
 	aborted []Aborted // by their markers, which lie in the segment
+	sums    sums
 }
 
 // savedIndex is the content of an index file: the index of a segment's first size bytes, up to the offset next.
@@ -55,6 +59,8 @@ type entry struct {
 	// maxBefore is the max timestamp of all batches in front of pos; the least
 	// int64 for the first entry.
 	maxBefore int64
+	// sumBefore is the running sum of the CRCs of these batches (sums.go).
+	sumBefore uint32
 }
 
 // findOffset returns the last entry at or before offset and the position the next
@@ -94,11 +100,15 @@ func findTimestamp(entries []entry, ts int64) entry {
 // encodeIndex writes the index of a segment's first size bytes.
 func encodeIndex(base int64, p *published) []byte {
 	x := p.index
-	b := make([]byte, 0, idxHeaderSize+len(x.entries)*idxEntrySize+len(x.aborted)*idxAbortedSize+idxCRCSize)
-	if len(x.aborted) == 0 {
-		b = append(b, idxMagic...)
-	} else {
+	b := make([]byte, 0, x.fileSize())
+	hasSums := x.sums.to == p.size
+	switch {
+	case hasSums:
+		b = append(b, idxMagic3...)
+	case len(x.aborted) > 0:
 		b = append(b, idxMagic2...)
+	default:
+		b = append(b, idxMagic...)
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(base))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.size))
@@ -114,12 +124,26 @@ func encodeIndex(base int64, p *published) []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(a.First))
 		b = binary.BigEndian.AppendUint64(b, uint64(a.Marker))
 	}
+	if hasSums {
+		b = binary.BigEndian.AppendUint64(b, uint64(x.sums.from))
+		for _, e := range x.entries {
+			b = binary.BigEndian.AppendUint32(b, e.sumBefore)
+		}
+		b = binary.BigEndian.AppendUint32(b, x.sums.last)
+	}
 	return binary.BigEndian.AppendUint32(b, crc.Sum(b))
+}
+
+// fileSize is the most bytes that encodeIndex needs.
+func (x index) fileSize() int {
+	return idxHeaderSize + len(x.entries)*(idxEntrySize+idxSumSize) + len(x.aborted)*idxAbortedSize + idxSumsSize +
+		idxCRCSize
 }
 
 // decodeIndex is the inverse of encodeIndex.
 func decodeIndex(b []byte, base int64) (x savedIndex, err error) {
-	if len(b) < idxHeaderSize+idxCRCSize || (string(b[:8]) != idxMagic && string(b[:8]) != idxMagic2) {
+	magic := string(b[:min(len(b), len(idxMagic))])
+	if len(b) < idxHeaderSize+idxCRCSize || (magic != idxMagic && magic != idxMagic2 && magic != idxMagic3) {
 		return x, fmt.Errorf("%w: no header", errIndex)
 	}
 	body := b[:len(b)-idxCRCSize]
@@ -130,7 +154,10 @@ func decodeIndex(b []byte, base int64) (x savedIndex, err error) {
 	size, next := u64(16), u64(24)
 	n := int64(binary.BigEndian.Uint32(body[32:]))
 	rest := int64(len(body)-idxHeaderSize) - n*idxEntrySize
-	if rest < 0 || rest%idxAbortedSize != 0 || (rest > 0) != (string(b[:8]) == idxMagic2) {
+	if magic == idxMagic3 {
+		rest -= idxSumsSize + n*idxSumSize
+	}
+	if rest < 0 || rest%idxAbortedSize != 0 || (magic != idxMagic3 && (rest > 0) != (magic == idxMagic2)) {
 		return x, fmt.Errorf("%w: %d entries in %d bytes", errIndex, n, len(body))
 	}
 	if u64(8) != base || size <= 0 || next <= base || n == 0 {
@@ -153,7 +180,7 @@ func decodeIndex(b []byte, base int64) (x savedIndex, err error) {
 	x.aborted = make([]Aborted, rest/idxAbortedSize)
 	marker := base - 1
 	for i := range x.aborted {
-		at := len(body) - int(rest) + i*idxAbortedSize
+		at := idxHeaderSize + int(n)*idxEntrySize + i*idxAbortedSize
 		a := Aborted{ProducerID: u64(at), First: u64(at + 8), Marker: u64(at + 16)}
 		if a.Marker <= marker || a.Marker >= next {
 			return x, fmt.Errorf("%w: aborted transaction %d out of order", errIndex, i)
@@ -161,7 +188,19 @@ func decodeIndex(b []byte, base int64) (x savedIndex, err error) {
 		x.aborted[i], marker = a, a.Marker
 	}
 	x.size, x.next = size, next
+	if magic == idxMagic3 {
+		x.decodeSums(body[idxHeaderSize+n*idxEntrySize+rest:])
+	}
 	return x, nil
+}
+
+func (x *savedIndex) decodeSums(b []byte) {
+	x.sums = sums{from: int64(binary.BigEndian.Uint64(b)), to: x.size}
+	b = b[8:]
+	for i := range x.entries {
+		x.entries[i].sumBefore = binary.BigEndian.Uint32(b[i*idxSumSize:])
+	}
+	x.sums.last = binary.BigEndian.Uint32(b[len(x.entries)*idxSumSize:])
 }
 
 // readIndexFile loads a segment's index file. It may cover fewer bytes than the segment has.
@@ -190,14 +229,21 @@ func writeIndexFile(fs vfs.FS, path string, base int64, p *published) error {
 // indexer adds batches to a growing view of a segment.
 type indexer struct {
 	published
-	interval int64 // 0: indexInterval
+	interval int64 // 0: indexInterval. An index with another one has no sums
 }
 
 // add takes in a batch at the end of the view. base is its offset. A control batch has all its bytes, others may have
 // only a header.
 func (x *indexer) add(b record.Batch, base int64) {
+	sum := x.index.sums
+	if sum.to != x.size { // the batches before this one have no sums
+		sum = sums{from: x.size}
+	}
 	if n := len(x.index.entries); n == 0 || x.size-x.index.entries[n-1].pos >= max(x.interval, indexInterval) {
-		x.index.entries = append(x.index.entries, entry{offset: base, pos: x.size, maxBefore: x.maxTime})
+		x.index.entries = append(x.index.entries, entry{offset: base, pos: x.size, maxBefore: x.maxTime, sumBefore: sum.last})
+	}
+	if x.interval == 0 {
+		x.index.sums = sums{from: sum.from, to: x.size + int64(b.Size()), last: addCRC(sum.last, b.CRC())}
 	}
 	if m, ok := b.Marker(); ok && !m.Commit {
 		x.index.aborted = append(x.index.aborted, Aborted{ProducerID: m.ProducerID, First: m.First, Marker: base})

@@ -316,6 +316,9 @@ func loadIndex(fs vfs.FS, idxPath string, base, size int64) (x *indexer, indexed
 		n := sort.Search(len(saved.entries), func(i int) bool { return saved.entries[i].pos >= size })
 		x.size, x.next = saved.entries[n-1].pos, saved.entries[n-1].offset
 		x.index = index{entries: saved.entries[:n:n], aborted: endedBefore(saved.aborted, x.next)}
+		if saved.sums.to > 0 && saved.sums.from <= x.size {
+			x.index.sums = sums{from: saved.sums.from, to: x.size, last: saved.entries[n-1].sumBefore}
+		}
 	}
 	return x, x.size
 }

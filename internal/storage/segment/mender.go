@@ -21,7 +21,8 @@ type mender struct {
 	file *segmentFile
 	// own are the copies on this node. The page cache may have what the device has lost, and an open handle what has
 	// lost its name.
-	own []Copy
+	own  []Copy
+	sums sumCheck
 
 	// passed are the batches since the last corrupt one. The next suspect ones are compared with the copies.
 	passed  []passedBatch
@@ -93,6 +94,7 @@ func (m *mender) readOwn(_ string, p []byte, off int64) error { return vfs.ReadF
 func (m *mender) walk(ctx context.Context, from io.ReaderAt) error {
 	sc := newScanner(from, m.s.path, m.from.pos, m.to.pos, m.from.offset, blockSize)
 	defer sc.close()
+	m.sums = m.l.savedSumCheck(from, m.s, m.s.pub.Load())
 	for allowed := sc.pos; sc.pos < m.to.pos && !m.s.dropped.Load(); {
 		for allowed <= sc.pos {
 			step := min(blockSize, m.to.pos-allowed)
@@ -104,7 +106,10 @@ func (m *mender) walk(ctx context.Context, from io.ReaderAt) error {
 
 		at := boundary{sc.pos, sc.want}
 		err := m.checkNext(sc)
+		v, isForeign := m.sums.firstForeign(at.pos, at.pos+1, sc.buf[:sc.n], sc.at)
 		switch {
+		case isForeign:
+			at, err = m.mendForeign(ctx, v, at)
 		case err == nil:
 			at, err = m.pass(at, sc.h)
 		case m.curedBlocks+m.s.bad.Count() > vfs.MaxBadBlocks:
@@ -210,11 +215,15 @@ func (m *mender) replace(ctx context.Context, at boundary) (boundary, error) {
 	if b, ok := m.intactCopy(at); ok {
 		return m.take(at, b)
 	}
+	return m.giveUp(ctx, at, m.boundaryAfter(at))
+}
+
+// giveUp passes batches that have no intact copy, and returns the boundary at which the walk goes on.
+func (m *mender) giveUp(ctx context.Context, at, next boundary) (boundary, error) {
 	if err := ctx.Err(); err != nil {
 		return at, err
 	}
 
-	next := m.boundaryAfter(at)
 	if next.offset <= m.l.start.Load() && !m.s.dropped.Load() && !m.DryRun {
 		if filler, ok := record.Filler(at.offset, next.offset, int(next.pos-at.pos)); ok {
 			return next, m.add(filler, at, next)

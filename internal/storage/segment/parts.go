@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"unsafe"
 
 	"chronik/internal/storage/record"
 )
@@ -25,7 +26,7 @@ type Index struct{ index index }
 
 // Bytes is the memory that the index needs.
 func (x *Index) Bytes() int64 {
-	return int64(len(x.index.entries)*idxEntrySize + len(x.index.aborted)*idxAbortedSize)
+	return int64(len(x.index.entries)*int(unsafe.Sizeof(entry{})) + len(x.index.aborted)*idxAbortedSize)
 }
 
 // DecodeIndex decodes the index that Split has made for the segment i. Its errors wrap ErrCorrupt.
@@ -152,6 +153,7 @@ func (t Tiers) NewReader(i Info, check func(record.Batch) error) (r *Reader, ok 
 	s := list[k].segment
 	p := s.pub.Load()
 	sc := newScanner(reopened{t.l, s}, s.path, 0, p.size, s.base, 1<<20)
+	sc.sums = t.l.savedSumCheck(sc.r, s, p)
 	return &Reader{sc: sc, firstTime: p.firstTime, check: check}, true
 }
 

@@ -124,7 +124,7 @@ func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 			q.MaxBytes = min(q.MaxBytes, remoteReadBytes)
 		}
 		err = l.withAnyCopy(s, wait, func(f source, p *published, x index) error {
-			b, err = l.readSegment(f, s, p, x.entries, q)
+			b, err = l.readSegment(f, s, p, x, q)
 			if b.Len() > 0 && s.hasFile() {
 				e, _ := findOffset(x.entries, b.Next, p.size)
 				b.Backlog = hasBytes(list[k:], e.pos+backlogBytes)
@@ -141,13 +141,13 @@ func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 	return b, nil
 }
 
-func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Query) (Batches, error) {
+func (l *Log) readSegment(f source, s *segment, p *published, x index, q Query) (Batches, error) {
 	if remote, ok := f.(remoteFile); ok && q.InFile {
-		if b, err := remote.borrow(s, p, index, q); err != nil || b.Loan != nil {
+		if b, err := remote.borrow(s, p, x.entries, q); err != nil || b.Loan != nil {
 			return b, err
 		}
 	} else if q.InFile {
-		e, err := l.extent(f, s, p, index, q)
+		e, err := l.extent(f, s, p, x, q)
 		if err != nil {
 			return Batches{}, err
 		}
@@ -163,14 +163,14 @@ func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Q
 		q.MaxBytes = min(q.MaxBytes, q.CopyBytes)
 	}
 	if !q.InFile || !isOpenFile(f) {
-		return readBatches(f, s, p, index, q)
+		return readBatches(f, s, p, x, q)
 	}
 
 	end := min(q.Limit, p.next)
 	if b := s.shared.find(q.From, end, q.MaxBytes); b.Len() > 0 {
 		return b, nil
 	}
-	b, err := readBatches(f, s, p, index, q)
+	b, err := readBatches(f, s, p, x, q)
 	if err == nil {
 		s.shared.offer(q.From, end, &b)
 	}
@@ -211,7 +211,8 @@ func (l *Log) withIndex(s *segment, wait bool, fn func(source, *published, index
 	} else if !IsCorruption(err) {
 		l.handles.forget(s, h) // the next reader tries again
 	}
-	if !errors.Is(err, ErrCorrupt) || !s.rebuilt.CompareAndSwap(false, true) {
+	// A new index would take foreign batches for the right ones.
+	if !errors.Is(err, ErrCorrupt) || errors.Is(err, errForeign) || !s.rebuilt.CompareAndSwap(false, true) {
 		return err
 	}
 	l.handles.forget(s, h)
@@ -265,6 +266,10 @@ func (l *Log) saveIndex(s *segment, p *published) {
 	if s.dropped.Load() {
 		return
 	}
+	if s.wrongSums.Load() {
+		without := *p
+		without.index.sums, p = sums{}, &without
+	}
 	if err := writeIndexFile(l.fs, l.idxPath(s), s.base, p); err == nil {
 		s.indexed.Store(p.size)
 	}
@@ -276,8 +281,8 @@ const readAhead = 4 << 20
 
 // readBatches returns a copy of batches of one segment. Without any, Next is the offset to go on from: the one after an
 // empty batch, or the limit.
-func readBatches(f source, s *segment, p *published, index []entry, q Query) (b Batches, err error) {
-	e, n := rangeOf(p, index, q)
+func readBatches(f source, s *segment, p *published, x index, q Query) (b Batches, err error) {
+	e, n := rangeOf(p, x.entries, q)
 	// A lost sector, or the end of a cut file, may lie behind the first batch.
 	buf, readErr := readAt(f, s, e.pos, n)
 	if readErr != nil && !IsCorruption(readErr) {
@@ -297,6 +302,10 @@ func readBatches(f source, s *segment, p *published, index []entry, q Query) (b 
 		e.pos += int64(r.start)
 		r.start, r.end = 0, r.end-r.start
 		buf, err = readAt(f, s, e.pos, int64(r.end))
+	}
+	if err == nil {
+		sums := newSumCheck(f, s, p, x)
+		err = r.endBeforeForeign(&sums, e, buf)
 	}
 	var batches []byte
 	if err == nil && r.end > r.start {
@@ -323,8 +332,29 @@ func rangeOf(p *published, index []entry, q Query) (e entry, n int64) {
 type span struct {
 	start, end int
 	next       int64
+	// sum is the running sum of the CRCs at end.
+	sum uint32
 	// hidden: the first batch is empty, or reaches beyond the limit of the read.
 	hidden bool
+}
+
+// endBeforeForeign leaves the batches of another partition out. It fails if the first one is such a batch. buf is the
+// span's buffer, and begins at e.
+func (r *span) endBeforeForeign(sums *sumCheck, e entry, buf []byte) error {
+	pos := e.pos
+	if !r.hidden && sums.confirms(e, boundary{pos + int64(r.end), r.next}, r.sum, buf, pos) {
+		return nil
+	}
+
+	v, found := sums.firstForeign(pos+int64(r.start), pos+int64(r.end), buf, pos)
+	switch end := int(v.from.pos - pos); {
+	case !found:
+	case end > r.start:
+		r.end, r.next = end, v.from.offset
+	default:
+		return corrupt(sums.where, v.from.pos, errForeign)
+	}
+	return nil
 }
 
 // findSpan finds the batches to return in buf, which holds those from e on: from the one of
@@ -337,19 +367,19 @@ func findSpan(
 	header := func(at int, want int64) (record.Batch, error) {
 		return checkHeader(where, e.pos+int64(at), buf[at:], p.size, want)
 	}
-	start := 0
+	start, sum := 0, e.sumBefore
 	b, err := header(0, e.offset)
 	if err == nil {
 		err = checkFirst(where, e.pos, b, p.firstTime)
 	}
 	for err == nil && b.NextOffset() <= from {
-		start += b.Size()
+		start, sum = start+b.Size(), addCRC(sum, b.CRC())
 		b, err = header(min(start, len(buf)), b.NextOffset())
 	}
 	if err != nil {
 		return span{}, err
 	}
-	r := span{start: start, end: start + b.Size(), next: b.NextOffset()}
+	r := span{start: start, end: start + b.Size(), next: b.NextOffset(), sum: addCRC(sum, b.CRC())}
 	if r.next > limit || b.NumRecords() == 0 {
 		r.next, r.hidden = min(r.next, limit), true
 		return r, nil
@@ -363,7 +393,7 @@ func findSpan(
 		if b.NextOffset() > limit || end > len(buf) || end-start > maxBytes {
 			break
 		}
-		r.end, r.next = end, b.NextOffset()
+		r.end, r.next, r.sum = end, b.NextOffset(), addCRC(r.sum, b.CRC())
 	}
 	return r, nil
 }

@@ -53,9 +53,9 @@ func IsCorruption(err error) bool { return errors.Is(err, ErrCorrupt) || errors.
 // CorruptionAtOpen returns the corruption that Open has accepted because of Options.Repairs, nil if there was none.
 func (l *Log) CorruptionAtOpen() error { return l.corruptionAtOpen }
 
-// ReadFile reads bytes of the segment file with this name for the repair of another replica. It does not check them.
-// It returns fewer than len(p) at the end of the segment, and none if the log has no such file. It returns zeros for
-// unreadable blocks, together with an error.
+// ReadFile reads bytes of the segment file with this name for the repair of another replica. The reader checks each
+// batch. It returns fewer than len(p) at the end of the segment, and none if the log has no such file. It returns zeros
+// for unreadable blocks and for foreign batches, which the reader could not tell, together with an error.
 func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
 	s := l.fileNamed(name)
 	if s == nil {
@@ -76,10 +76,29 @@ func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
 	if n < len(p) {
 		return n, readError(s.path, off, len(p), n, err)
 	}
+	err = l.clearForeign(s, p, off)
 	if len(bad) > 0 {
 		return n, readError(s.path, bad[0], len(p), n, syscall.EIO)
 	}
-	return n, nil
+	return n, err
+}
+
+// clearForeign zeroes the foreign batches in buf, which has the bytes of a segment from off.
+func (l *Log) clearForeign(s *segment, buf []byte, off int64) (foreign error) {
+	end := off + int64(len(buf))
+	// Without an index, there is nothing to compare.
+	_ = l.withIndex(s, false, func(f source, p *published, x index) error {
+		sums := newSumCheck(f, s, p, x)
+		for {
+			v, found := sums.firstForeign(off, end, buf, off)
+			if !found {
+				return nil
+			}
+			clear(buf[max(v.from.pos, off)-off : min(v.to.pos, end)-off])
+			foreign = corrupt(s.path, v.from.pos, errForeign)
+		}
+	})
+	return foreign
 }
 
 // HeldFiles yields the names and sizes of the files that ReadFile reads.

@@ -200,6 +200,7 @@ func TestOpenWithACorruptHeader(t *testing.T) {
 	want := content(t, o, s.Name())
 	from, _ := batchAround(want, s.Size/2)
 	patch(t, o, s.Name(), from.pos, []byte{1})
+	loseIndex(t, o, s)
 	o.Repairs = true
 	o.Transactional = true
 	_, err := Open(o)

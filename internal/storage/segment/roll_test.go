@@ -11,7 +11,7 @@ import (
 func TestRollAfterReopen(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		pad  int // of 40 batches; from indexStep on the active segment's index is on disk
+		pad  int // of 40 batches
 	}{{"index built again", 100}, {"index read", 40_000}} {
 		t.Run(tt.name, func(t *testing.T) {
 			o := memOptions()
@@ -25,8 +25,8 @@ func TestRollAfterReopen(t *testing.T) {
 				}
 				if reopened {
 					after := checkpoint(t, l, o)
-					if _, err := o.FS.Stat(l.idxPath(l.active())); (err == nil) != (tt.pad > 1000) {
-						t.Fatalf("index on disk: %v", err)
+					if tt.pad < 1000 {
+						loseIndex(t, o, after.Segments[0])
 					}
 					closeLog(t, l)
 					l = mustOpen(t, after)

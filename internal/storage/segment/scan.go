@@ -27,6 +27,9 @@ type scanner struct {
 
 	h     record.Batch // the current batch's header
 	start int64        // its position
+
+	// sums makes next fail at the batches of another partition.
+	sums sumCheck
 }
 
 // newScanner reads in steps of chunk bytes. want is the base offset at pos.
@@ -56,6 +59,11 @@ func (s *scanner) next() error {
 	h, err := checkHeader(s.path, s.pos, b, s.end, s.want)
 	if err != nil {
 		return err
+	}
+	if s.pos >= s.sums.passed {
+		if err := s.sums.check(s.pos, s.pos+1, s.buf[:s.n], s.at); err != nil {
+			return err
+		}
 	}
 	s.h, s.start = h, s.pos
 	s.pos += int64(h.Size())
@@ -131,7 +139,7 @@ func checkHeader(path string, pos int64, b []byte, end, want int64) (record.Batc
 }
 
 // checkFirst verifies that a batch at the beginning of a file has the timestamp that the log has noted for it. All
-// partitions begin with the offset 0, so nothing else shows that a misdirected write has put another one's block there.
+// partitions begin with the offset 0, so a misdirected write fits there best. Unlike the sums, this check needs no index.
 // An empty batch has no timestamp.
 func checkFirst(path string, pos int64, h record.Batch, firstTime int64) error {
 	if got := h.MaxTimestamp(); pos == 0 && got != firstTime && got != math.MinInt64 {

@@ -29,7 +29,7 @@ type segment struct {
 	writtenAgain atomic.Bool
 
 	// synced is how many bytes are known durable. Only the syncer moves it, under
-	// Log.syncMu. Invariant: synced <= pub.size.
+	// Log.syncMu. Once the segment is published, synced <= pub.size.
 	synced atomic.Int64
 	// indexed is the size the file .idx covers, 0 if there is none. Syncer's.
 	indexed atomic.Int64
@@ -39,6 +39,8 @@ type segment struct {
 	// rebuilt: the index was built again because it contradicted the batches. Once
 	// is enough: if they still differ, the file is corrupt.
 	rebuilt atomic.Bool
+	// wrongSums: another copy has confirmed batches that the sums of the index contradict.
+	wrongSums atomic.Bool
 	// suspect: a reader has met corruption since the last repair began.
 	suspect atomic.Bool
 	// bad has the unreadable blocks of its file.

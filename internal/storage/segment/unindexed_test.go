@@ -26,6 +26,7 @@ func TestCorruptHeaderHidesNoAbortedTransaction(t *testing.T) {
 	name := o.Segments[0].Name()
 	intact := content(t, o, name)
 	patch(t, o, name, 4096, make([]byte, 4096))
+	loseIndex(t, o, o.Segments[0])
 	o.Repairs, o.Transactional, o.AwaitsRepair = true, true, true
 	l = mustOpen(t, o)
 	defer closeLog(t, l)

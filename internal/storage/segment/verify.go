@@ -59,6 +59,7 @@ func (l *Log) verifySegment(ctx context.Context, s *segment, limit Limit, each f
 		r = limited{uncachedFile{f}, func(n int) error { return limit(ctx, n) }}
 	}
 	sc := newScanner(r, s.path, 0, p.size, s.base, 1<<20)
+	sc.sums = l.savedSumCheck(r, s, p)
 	for {
 		if err := ctx.Err(); err != nil {
 			return err

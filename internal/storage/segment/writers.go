@@ -138,8 +138,8 @@ func (ws *writers) close(s *segment) {
 	}
 }
 
-// syncAndClose takes the write handle from a segment, unless the log is being written or synced. Any goroutine may call
-// it. If the sync fails, so does the next checkpoint.
+// syncAndClose takes the write handle from a segment, unless it is being written or the log is being synced. Any
+// goroutine may call it, also the applier within a Flush. If the sync fails, so does the next checkpoint.
 func (l *Log) syncAndClose(s *segment) bool {
 	if !l.syncMu.TryLock() {
 		return false
@@ -156,10 +156,13 @@ func (l *Log) syncAndClose(s *segment) bool {
 		return true
 	}
 	defer w.release() // so the applier does not wait while the file is closed
-	if !l.flushMu.TryLock() {
-		return false
+	// No Flush writes to a sealed segment.
+	if s.base >= l.active().base {
+		if !l.flushMu.TryLock() {
+			return false
+		}
+		defer l.flushMu.Unlock()
 	}
-	defer l.flushMu.Unlock()
 	if l.failed == nil && s.synced.Load() < s.pub.Load().size {
 		return false
 	}

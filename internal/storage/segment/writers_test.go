@@ -135,3 +135,39 @@ func TestReadHandlesAreBoundedAndEvicted(t *testing.T) {
 		}
 	}
 }
+
+// An import of old records begins a segment with each batch, in one Flush or in many.
+func TestBurstOfSegmentsKeepsFewFilesOpen(t *testing.T) {
+	for _, perFlush := range []int{1, 100} {
+		const limit = 8
+		open, unsynced := 0, map[string]bool{}
+		l := logsWithLimit(t, 1, limit, func(op testkit.Op) error {
+			switch op.Kind {
+			case testkit.OpOpen:
+				if open++; open > limit+mostOpenPieces {
+					return syscall.EMFILE
+				}
+			case testkit.OpWriteAt, testkit.OpSyncData:
+				unsynced[op.Path] = op.Kind == testkit.OpWriteAt
+			case testkit.OpClose:
+				open--
+				if unsynced[op.Path] {
+					t.Errorf("%s is closed without a sync", op.Path)
+				}
+			}
+			return nil
+		})[0]
+		l.SetLimits(1, 0)
+
+		for range 200 / perFlush {
+			for range perFlush {
+				l.Stage(build(t, 1, 10, 1), 1, 0)
+			}
+			testkit.NoErr(t, l.Flush())
+		}
+		if n := len(checkpoint(t, l, Options{}).Segments); n != 200 {
+			t.Errorf("%d segments", n)
+		}
+		closeLog(t, l)
+	}
+}

@@ -169,6 +169,8 @@ type ProposeOptions struct {
 	Release func(data []byte)
 	// Light is for the entry of a client with a small share of the node. Groups with only such entries go first.
 	Light bool
+	// Records is for an entry that takes disk space. It gets ErrNoRoom while the majority needs a full disk.
+	Records bool
 }
 
 // Spec is the durable description of a replica. Its creation record in the raftlog carries it, and the replica can be

@@ -103,8 +103,9 @@
 //     lack of descriptors or memory, or a file that compaction has replaced everywhere (isCorruption).
 //   - Data of a newer release halts a replica, too, and a start quarantines it, so that nothing changes. It is not
 //     replaced (askForReplacement in corruption.go).
-//   - A write on a full disk makes apply wait, and fails a start (rule 31). If a disk hangs, the node accepts no more
-//     entries from leaders than its memory allows (Options.Memory).
+//   - A write on a full disk makes apply wait, and fails a start (rule 31). A group whose majority needs a full disk
+//     takes no records (fullmajority.go). If a disk hangs, the node accepts no more entries from leaders than its
+//     memory allows (Options.Memory).
 //   - A failure of the raftlog ends the node: Events.Fatal. A broken invariant panics.
 //
 // # Non-goals

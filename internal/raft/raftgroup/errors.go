@@ -8,8 +8,8 @@ import (
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
-// Errors a Waiter, ReadIndex or a Host method gets. ErrNotLeader, ErrBusy and ErrTooLarge mean that the proposal was
-// never appended; after any other error its entry may still be applied.
+// Errors a Waiter, ReadIndex or a Host method gets. ErrNotLeader, ErrBusy, ErrNoRoom and ErrTooLarge mean that the
+// proposal was never appended; after any other error its entry may still be applied.
 var (
 	// ErrReleased reports that a Captured state was released.
 	ErrReleased = errors.New("the capture was released")
@@ -19,6 +19,8 @@ var (
 	// ErrBusy: too many bytes wait to be committed, leadership is being handed over, or the majority needs a halted
 	// replica whose log is full.
 	ErrBusy = errors.New("too much in flight")
+	// ErrNoRoom: the proposal has records, and the majority needs a replica whose disk is full.
+	ErrNoRoom = errors.New("no majority has disk space")
 	// ErrTooLarge: the proposal is larger than MaxEntry; no replica will ever take it.
 	ErrTooLarge = errors.New("entry too large")
 	// ErrLeadershipLost: leadership ended after the proposal was appended.

@@ -244,7 +244,7 @@ func TestRule31FullNodeTakesNoEntries(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
 		c.tune = func(o *Options) {
 			node := int32(o.Node)
-			o.DiskFull = func(s Spec, _ bool) bool {
+			o.DiskFull = func(s Spec, _ Urgency) bool {
 				at := full.Load()
 				return s.Group == testGroup && (at == node || at == all)
 			}

@@ -89,9 +89,9 @@ type Options struct {
 	// DiskReserve is how many bytes a snapshot transfer leaves free.
 	DiskReserve int64
 	// DiskFull, if set, reports whether the disk has no space for more entries of a group. While it returns true, the
-	// group's proposals (own) are refused, and entries from a leader are dropped as if the network had lost them,
-	// except the smallest. Votes, commits and heartbeats go on. Raft workers call it often.
-	DiskFull func(s Spec, own bool) bool
+	// group's proposals are refused, and entries from a leader are dropped as if the network had lost them, except
+	// the smallest. Votes, commits and heartbeats go on. Raft workers call it often.
+	DiskFull func(Spec, Urgency) bool
 	// RefusesRecords, if set, reports whether this node refuses clients' records because its disk is full, and will do
 	// so for a while. Its leaderships then go to nodes that have space. Raft workers call it often.
 	RefusesRecords func() bool

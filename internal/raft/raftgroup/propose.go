@@ -61,13 +61,17 @@ func (r *raftSide) stepProposals(props []proposal) {
 		refuseRun(props, ErrNotLeader)
 		return
 	}
-	if r.lacksSpace(true) {
+	if r.lacksSpace(Proposed) {
 		refuseRun(props, ErrBusy)
 		return
 	}
 	if r.handover.underWay() || r.theirReaders.draining {
 		refuseRun(r.handover.hold(props), ErrBusy)
 		return
+	}
+
+	if r.needsFullVoter() {
+		props = refuseRecords(props)
 	}
 
 	refused := r.needsFullLog() || r.waitsForRepair.Load() // such a log cannot be trimmed
@@ -100,6 +104,20 @@ func refuseRun(run []proposal, err error) {
 		run[i].w = nil
 		w.Applied(0, 0, nil, err)
 	}
+}
+
+// refuseRecords answers the proposals that have records, and returns the others in their order.
+func refuseRecords(props []proposal) []proposal {
+	kept := 0
+	for i := range props {
+		if props[i].opt.Records {
+			refuseRun(props[i:i+1], ErrNoRoom)
+		} else {
+			props[kept], props[i] = props[i], props[kept]
+			kept++
+		}
+	}
+	return props[:kept]
 }
 
 func (r *raftSide) stepRun(run []proposal) {

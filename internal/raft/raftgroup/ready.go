@@ -248,6 +248,7 @@ func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 	}
 	switch {
 	case m.GetType() == pb.MsgApp:
+		r.markIfNeeded(node, m)
 		r.pacer.SendAppend(o, node, m)
 	case isGrant(m) && r.isUnsureIn(m.GetTerm()):
 		r.sendUnsureGrant(o, node, m)

@@ -143,6 +143,8 @@ type raftCore struct {
 	inPass   passResponses
 	// fullLogs has the last report of each halted follower whose log is full, in this leadership.
 	fullLogs map[ident.ReplicaID]fullLogReport
+	// lastAtSlowTicks tells a leader which entries its followers should have stored by now.
+	lastAtSlowTicks agedIndexes
 	// lastConf is the index of the last applied membership change (rule 14).
 	lastConf ident.Index
 
@@ -255,10 +257,10 @@ func (r *raftCore) raftState() etcdraft.State {
 }
 
 // lacksSpace reports whether the disk has no space for entries of this group (correctness rule 31): a raftlog
-// that cannot write ends the node. own: the entries are this leader's proposals.
-func (r *shared) lacksSpace(own bool) bool {
+// that cannot write ends the node.
+func (r *shared) lacksSpace(u Urgency) bool {
 	fn := r.h.opt.DiskFull
-	return fn != nil && fn(r.spec, own)
+	return fn != nil && fn(r.spec, u)
 }
 
 // published is the state that other goroutines read without a lock. Where no other writer is named, the raft worker

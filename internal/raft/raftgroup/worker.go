@@ -213,7 +213,7 @@ func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 	case pb.MsgHeartbeatResp, pb.MsgAppResp:
 		r.noteResponse(m)
 	case pb.MsgApp:
-		if !etcdraft.IsSmall(m.GetEntries()) && (r.lacksSpace(false) || r.files.needsSnapshot()) {
+		if !etcdraft.IsSmall(m.GetEntries()) && (r.lacksSpace(urgencyOf(m)) || r.files.needsSnapshot()) {
 			r.dropped.Add(1)
 			return
 		}
@@ -336,6 +336,7 @@ func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 
 // slowTick does, every slowInterval, the work that needs no exact time.
 func (r *raftSide) slowTick(o *raftwire.Outbox) {
+	r.lastAtSlowTicks.tick(r.last)
 	r.leaveJoint()
 	r.offers.Watch()
 	r.tickInstall(o)

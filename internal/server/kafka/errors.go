@@ -50,6 +50,7 @@ var errorTable = []struct {
 	{partition.ErrRemoteStore, kerr.KafkaStorageError},
 	{partition.ErrFetching, kerr.KafkaStorageError},
 	{partition.ErrMissing, kerr.KafkaStorageError},
+	{partition.ErrNoRoom, kerr.KafkaStorageError},
 	{partition.ErrStorage, kerr.KafkaStorageError},
 	{acl.ErrCredentialsRevoked, kerr.ClusterAuthorizationFailed},
 	{context.DeadlineExceeded, kerr.RequestTimedOut},

@@ -35,7 +35,8 @@ import (
 //	                            node's leaderships go to nodes that have room
 //	free < reserve / 2          tight: entries from leaders are not accepted either, and committed records are not
 //	                            applied. To the leader this node is a slow follower; it catches up when there is space.
-//	                            Small entries pass: new leaders begin with one, and a new log start frees room
+//	                            Small entries pass: new leaders begin with one, and a new log start frees room.
+//	                            So do the last records of a leader that has no majority without this node
 //	and the log's file nearly full, without ballast for the next
 //	                            no entries are accepted in any Raft group; votes, which are small, go on
 //
@@ -368,16 +369,22 @@ func (d *Disk) hasBallast() bool {
 
 // Refuse returns raftgroup's Options.DiskFull. A leader's own entries pass, except at the last stage: clients' records
 // were refused before, and its other entries are small and may free room.
-func (d *Disk) Refuse(log *raftlog.Log) func(spec raftgroup.Spec, own bool) bool {
-	return func(spec raftgroup.Spec, own bool) bool {
+func (d *Disk) Refuse(log *raftlog.Log) func(raftgroup.Spec, raftgroup.Urgency) bool {
+	return func(spec raftgroup.Spec, urgency raftgroup.Urgency) bool {
 		if !d.Tight() {
 			return false
 		}
-		if spec.Kind == ident.KindPartition && !own {
+
+		kept := int64(d.reserve / 8) // for votes
+		switch {
+		case spec.Kind != ident.KindPartition || urgency == raftgroup.Proposed:
+		case urgency == raftgroup.Needed:
+			kept *= 2 // also for the metadata, which can delete the topic
+		default:
 			return true
 		}
 		st := log.Stats()
-		return st.Spare == 0 && st.ActiveLeft < int64(d.reserve/8) && !d.hasBallast()
+		return st.Spare == 0 && st.ActiveLeft < kept && !d.hasBallast()
 	}
 }
 

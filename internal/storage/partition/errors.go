@@ -20,6 +20,8 @@ var (
 	// ErrBusy: too much waits to be committed, or leadership is being handed over;
 	// nothing was appended.
 	ErrBusy = errors.New("too much in flight")
+	// ErrNoRoom: the majority needs a replica whose disk is full; nothing was appended (rule 31).
+	ErrNoRoom = errors.New("no majority of the partition's replicas has free disk space for more records")
 	// ErrTimeout: not applied in time; the outcome is unknown.
 	ErrTimeout = errors.New("request timed out, the outcome is unknown")
 	// ErrOffsetOutOfRange: before the log start or above the high watermark.
@@ -64,6 +66,7 @@ var engineErrors = []struct{ engine, here error }{
 	{raftgroup.ErrNotLeader, ErrNotLeader},
 	{raftgroup.ErrLeadershipLost, ErrLeadershipLost},
 	{raftgroup.ErrBusy, ErrBusy},
+	{raftgroup.ErrNoRoom, ErrNoRoom},
 	{raftgroup.ErrTooLarge, record.ErrTooLarge},
 	{raftgroup.ErrTimeout, ErrTimeout},
 	{raftgroup.ErrNotEnoughReplicasAfterAppend, ErrNotEnoughReplicasAfterAppend},

@@ -123,7 +123,7 @@ func (w *appendWaiter) Applied(_ ident.Index, _ ident.Term, res raftgroup.Result
 // Append proposes one validated batch. Batches of one goroutine keep their order.
 // done is called exactly once, perhaps before Append returns, and must not block.
 // batch may be reused when Append returns. Errors in the result: ErrNotLeader
-// (ErrLeadershipLost), ErrBusy, ErrTimeout, ErrNotEnoughReplicas,
+// (ErrLeadershipLost), ErrBusy, ErrNoRoom, ErrTimeout, ErrNotEnoughReplicas,
 // ErrNotEnoughReplicasAfterAppend, ErrDuplicateSequence (with the offset),
 // ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrLateBatch, ErrConcurrentTransactions,
 // ErrMirror, ErrStorage, record's ErrCorrupt for bytes that are not exactly one batch, and ErrTooLarge above MaxBatch.
@@ -179,7 +179,7 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 		return
 	}
 	b.bytes = batch
-	po := raftgroup.ProposeOptions{Term: ident.Term(epoch), Release: releaseEntry, Light: opt.Light}
+	po := raftgroup.ProposeOptions{Term: ident.Term(epoch), Release: releaseEntry, Light: opt.Light, Records: true}
 	if opt.Timeout > 0 {
 		po.Deadline = now.Add(opt.Timeout)
 	}

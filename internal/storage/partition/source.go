@@ -130,7 +130,7 @@ func (p *Partition) Mirror(f Fetched, done func(error)) (next int64, err error) 
 		return next, nil
 	}
 	p.traffic.Add(uint64(len(data)))
-	p.replica.Propose(data, raftgroup.ProposeOptions{Release: releaseEntry},
+	p.replica.Propose(data, raftgroup.ProposeOptions{Release: releaseEntry, Records: true},
 		waiterFunc(func(res raftgroup.Result, err error) { done(resultError(res, err)) }))
 	return next, nil
 }

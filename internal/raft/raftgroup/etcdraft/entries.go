@@ -1,6 +1,8 @@
 package etcdraft
 
 import (
+	"bytes"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
@@ -86,6 +88,16 @@ func IsSmall(es []*pb.Entry) bool {
 	}
 	return true
 }
+
+// neededContext marks an append that a follower should store although its disk is full. Raft ignores the context of an
+// append, and so does a node that does not know this value.
+var neededContext = []byte{2}
+
+// MarkNeeded marks an append without which the group has no majority.
+func MarkNeeded(m *pb.Message) { m.Context = neededContext }
+
+// IsNeeded reports whether an append has that mark.
+func IsNeeded(m *pb.Message) bool { return bytes.Equal(m.GetContext(), neededContext) }
 
 // blank is never read or written, so it takes no memory.
 var blank [MaxUnreported]byte

@@ -224,7 +224,7 @@ func (p *Pacer) hasCredit(id uint64, w *window, uncounted int64) bool {
 func (p *Pacer) SendAppend(o *raftwire.Outbox, node ident.NodeID, m *pb.Message) {
 	w := p.node.windows.find(node)
 	express := false
-	if p.isLightAfter(m.GetIndex()) {
+	if p.isLightAfter(m.GetIndex()) && !etcdraft.IsNeeded(m) {
 		m.Context = lightContext
 		express = p.takesExpress(m, w)
 	}

@@ -3,6 +3,7 @@ package liveness
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -29,6 +30,8 @@ type contacts struct {
 	peers map[ident.NodeID]*contact
 	// updatedAt is when update last ran.
 	updatedAt time.Time
+	// anyFull spares each append the lock while no peer's disk is full. It is written with mu held.
+	anyFull atomic.Bool
 }
 
 // contact is one connected peer.
@@ -139,6 +142,7 @@ func (c *contacts) onFull(node ident.NodeID) {
 	defer c.mu.Unlock()
 	if p := c.peers[node]; p != nil {
 		p.fullAt = time.Now()
+		c.anyFull.Store(true)
 	}
 }
 
@@ -221,11 +225,14 @@ func (c *contacts) update(
 
 	// All peers see the same epoch, also those whose list is empty.
 	before := c.epoch
+	anyFull := false
 	for _, p := range c.peers {
 		if len(p.resigned) > 0 {
 			c.epoch = before + 1
 		}
+		anyFull = anyFull || now.Sub(p.fullAt) < silence
 	}
+	c.anyFull.Store(anyFull)
 
 	for node, p := range c.peers {
 		if stoodStill && p.inContact {

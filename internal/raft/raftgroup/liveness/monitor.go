@@ -161,6 +161,9 @@ func (m *Monitor) IsFull(node ident.NodeID) bool {
 	return m.contacts.isFull(node, m.silence)
 }
 
+// HasFullPeer returns false if IsFull does so for all other nodes. It takes no lock.
+func (m *Monitor) HasFullPeer() bool { return m.contacts.anyFull.Load() }
+
 // Fitness returns how well a node can lead, as far as this node knows.
 func (m *Monitor) Fitness(node ident.NodeID) Fitness {
 	f := Fit

@@ -133,6 +133,7 @@ func (a *applySide) switchState(snap *snaprecv.Snapshot) bool {
 	}
 
 	invariant.Point("raftgroup.install.switched")
+	a.h.opt.Server.UnpinDir(a.dir) // from an earlier leadership
 	a.index = snap.Index
 	a.term = snap.Term
 	a.mem = snap.Membership

@@ -114,15 +114,5 @@ func (s *Server) openReply(ctx context.Context, r openRequest) []byte {
 
 // endOpened ends the pins that node opened in a group, except one.
 func (s *Server) endOpened(group ident.RaftGroupID, node ident.NodeID, but uint64) {
-	var old []uint64
-	s.mu.Lock()
-	for id, p := range s.pins {
-		if p.opened && p.Group == group && p.To == node && id != but {
-			old = append(old, id)
-		}
-	}
-	s.mu.Unlock()
-	for _, id := range old {
-		s.Unpin(id)
-	}
+	s.unpinEach(func(p *servedPin) bool { return p.opened && p.Group == group && p.To == node && p.ID != but })
 }

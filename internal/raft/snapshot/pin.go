@@ -244,6 +244,26 @@ func (s *Server) Unpin(id uint64) {
 	}
 }
 
+// UnpinDir ends the pins of a generation that a newer one has replaced, and whose files are about to go.
+func (s *Server) UnpinDir(dir string) {
+	s.unpinEach(func(p *servedPin) bool { return p.dir == dir })
+}
+
+func (s *Server) unpinEach(ends func(*servedPin) bool) {
+	var ids []uint64
+	s.mu.Lock()
+	for id, p := range s.pins {
+		if ends(p) {
+			ids = append(ids, id)
+		}
+	}
+	s.mu.Unlock()
+
+	for _, id := range ids {
+		s.Unpin(id)
+	}
+}
+
 // UnpinUnused ends a pin for which no request has come yet.
 func (s *Server) UnpinUnused(id uint64) {
 	s.mu.Lock()

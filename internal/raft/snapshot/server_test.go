@@ -267,6 +267,17 @@ func TestPinExpiry(t *testing.T) {
 	})
 }
 
+func TestPinEndsWithItsGeneration(t *testing.T) {
+	s, _, _ := source(t, ServerOptions{})
+	pin := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
+	for _, dir := range []string{srcDir + "0", srcDir} {
+		s.UnpinDir(dir)
+		if st, _ := ask(t, s, MethodRenew, request{pin: pin.ID}); (st == statusGone) != (dir == srcDir) {
+			t.Errorf("after the end of %s, the status is %v", dir, st)
+		}
+	}
+}
+
 // reads requests n bytes every d until the pin ends or limit has passed. It returns the duration.
 func reads(t *testing.T, s *Server, pin uint64, n int, d, limit time.Duration) time.Duration {
 	start := time.Now()

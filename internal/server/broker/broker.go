@@ -36,6 +36,8 @@ type Options struct {
 	DroppedLines func() int
 	// Memory is the memory of the machine or the container in bytes, or 0 if it is unknown.
 	Memory int64
+	// OpenFiles replaces the process's limit of open files in the shares of the node, for simulations. It may be 0.
+	OpenFiles int
 	// FS has the data directory. nil means the operating system's file system.
 	FS vfs.FS
 	// Bucket replaces the object store that object_store.url names, for simulations. It may be nil.

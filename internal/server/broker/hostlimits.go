@@ -39,9 +39,11 @@ func addHostLimits(n *node) *hostLimits {
 	limitOldPages(n, l.handles)
 	l.files.handles = l.handles
 	l.files.log = n.log
-	if !n.process.simulated() {
-		l.files.divide(openFiles(), 0)
+	l.files.limit = openFiles
+	if n.process.simulated() {
+		l.files.limit = func() int { return n.process.opt.OpenFiles }
 	}
+	l.files.divide(0)
 
 	speculative := &diskguard.Speculative{FS: disk, Dir: n.cfg.Node.DataDir, Measure: l.handles.BytesBeyondEnds}
 	failing := vfs.Guard{
@@ -100,6 +102,6 @@ func (l *hostLimits) watchFiles(ctx context.Context, dataDir string, server *wir
 		if dir, err := l.fs.OpenDir(dataDir); err == nil {
 			_ = dir.Close() // only opened
 		}
-		l.files.divide(openFiles(), server.Stats().Connections)
+		l.files.divide(server.Stats().Connections)
 	}
 }

@@ -50,7 +50,7 @@ func addKafkaServer(
 	nw.watchSnapshots(meter.CountSnapshot)
 	n.addMetrics(func(ch chan<- prometheus.Metric) { meter.Collect(ch, nw.transport.Peers) })
 
-	if !n.process.simulated() { // a simulated disk takes no open files
+	if limits.files.limit() > 0 {
 		n.GoEarly(func(ctx context.Context) { limits.watchFiles(ctx, n.cfg.Node.DataDir, server) })
 	}
 	return &kafkaServer{wire: server, meter: meter, logins: logins, advertised: advertised}

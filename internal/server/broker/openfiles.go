@@ -53,6 +53,8 @@ const (
 type fileBudget struct {
 	handles *segment.Handles
 	log     *slog.Logger
+	// limit returns how many files the node may have open, or 0 if that is unknown.
+	limit func() int
 	// mayWait: the node runs. Before that, nobody could end a wait.
 	mayWait  atomic.Bool
 	shortage atomic.Pointer[fileShortage] // the last one
@@ -67,7 +69,8 @@ type fileShortage struct {
 func (f *fileShortage) lasts() bool { return f != nil && time.Since(f.at) < shortageLasts }
 
 // divide applies the shares. During a shortage, something exceeds its share, so the segments get as little as possible.
-func (b *fileBudget) divide(limit, connections int) {
+func (b *fileBudget) divide(connections int) {
+	limit := b.limit()
 	if limit == 0 {
 		return
 	}
@@ -86,7 +89,7 @@ func (b *fileBudget) divide(limit, connections int) {
 func (b *fileBudget) evict(err error, failures int) (retry bool) {
 	if last := b.shortage.Swap(&fileShortage{time.Now(), err}); !last.lasts() {
 		b.log.Error("out of open files: cached files are closed, and reads, writes and new connections may wait",
-			"err", err, "files", openFiles(), "hint", "raise the limit of open files (ulimit -n)")
+			"err", err, "files", b.limit(), "hint", "raise the limit of open files (ulimit -n)")
 	}
 	return b.handles.CloseIdle() && failures < mostEvictions
 }
@@ -103,5 +106,5 @@ func (b *fileBudget) problem() string {
 	if !last.lasts() {
 		return ""
 	}
-	return fmt.Sprintf("the process is out of open files, and its limit is %d: %v", openFiles(), last.err)
+	return fmt.Sprintf("the process is out of open files, and its limit is %d: %v", b.limit(), last.err)
 }

@@ -377,6 +377,7 @@ func (c *checker) end() {
 	if c.w.access != nil {
 		c.w.access.end()
 	}
+	c.w.undone.end()
 	c.digests()
 	c.states()
 	c.members()

@@ -35,6 +35,8 @@ type disk struct {
 	hung   chan struct{} // every operation waits until it is closed; nil: the disk does not hang
 	room   int64         // maximum size of all files; 0: enough
 	fail   int           // the last of this many syncs fails; 0: none
+	// mostFree is set during a fault that outlasts the others. Another program takes all further room that is freed.
+	mostFree int64
 	// byteTime is the time to read one byte. Reads take turns, and the last one ends at readsEnd.
 	byteTime time.Duration
 	readsEnd time.Time
@@ -72,6 +74,8 @@ type mount struct {
 	*vfs.MemFS
 	d    *disk
 	dead bool // under d.mu
+	// open counts the open files, and lowered is their limit during a fault, or 0. Both are under d.mu.
+	open, lowered int
 	// removes is called before a file is removed.
 	removes func(name string)
 	// spend charges an operation to the node's processor.
@@ -267,17 +271,41 @@ func (d *disk) setSpares(spares func(op int, name string) bool) {
 func (d *disk) setRoom(free int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.mostFree == 0 {
+		d.leave(free)
+	}
+}
+
+// fill is setRoom with mostFree. Only another call of fill ends it.
+func (d *disk) fill(free int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mostFree = free
+	d.leave(free)
+}
+
+// leave and free need d.mu.
+func (d *disk) leave(free int64) {
 	d.room = 0
 	if free > 0 {
 		d.room = used(d.mem, "data") + free
 	}
 }
 
+// free returns the free bytes of a disk that has not enough room.
+func (d *disk) free() int64 {
+	u := used(d.mem, "data")
+	if d.mostFree > 0 {
+		d.room = min(d.room, u+d.mostFree)
+	}
+	return d.room - u
+}
+
 // hasLessThan reports whether fewer bytes are free.
 func (d *disk) hasLessThan(free int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.room > 0 && d.room-used(d.mem, "data") < free
+	return d.room > 0 && d.free() < free
 }
 
 // enter begins every operation: it takes the operation's time, and waits while the disk hangs.
@@ -312,13 +340,6 @@ func (m *mount) enter(op int, name string, n int) error {
 	return nil
 }
 
-// full reports whether n more bytes do not fit.
-func (m *mount) full(n int64) bool {
-	m.d.mu.Lock()
-	defer m.d.mu.Unlock()
-	return m.d.room > 0 && used(m.MemFS, "data")+n > m.d.room
-}
-
 // used returns the size of all files below dir.
 func used(fs *vfs.MemFS, dir string) (n int64) {
 	names, err := fs.List(dir)
@@ -346,30 +367,32 @@ func (m *mount) name(name string, fn func() error) error {
 	return fn()
 }
 
-func (m *mount) Create(name string) (f vfs.File, err error) {
-	err = m.name(name, func() error { f, err = m.MemFS.Create(name); return err })
-	return m.file(f, name), err
+func (m *mount) Create(name string) (vfs.File, error) {
+	return m.openWith(m.MemFS.Create, opName, name)
 }
 
-func (m *mount) OpenReadWrite(name string) (f vfs.File, err error) {
-	err = m.name(name, func() error { f, err = m.MemFS.OpenReadWrite(name); return err })
-	return m.file(f, name), err
+func (m *mount) OpenReadWrite(name string) (vfs.File, error) {
+	return m.openWith(m.MemFS.OpenReadWrite, opName, name)
 }
 
-func (m *mount) Open(name string) (vfs.File, error) {
-	if err := m.enter(opRead, name, 0); err != nil {
-		return nil, err
-	}
-	f, err := m.MemFS.Open(name)
-	return m.file(f, name), err
-}
-
+func (m *mount) Open(name string) (vfs.File, error) { return m.openWith(m.MemFS.Open, opRead, name) }
 func (m *mount) OpenDir(name string) (vfs.File, error) {
-	if err := m.enter(opRead, name, 0); err != nil {
+	return m.openWith(m.MemFS.OpenDir, opRead, name)
+}
+
+func (m *mount) openWith(open func(string) (vfs.File, error), op int, name string) (vfs.File, error) {
+	if err := m.enter(op, name, 0); err != nil {
 		return nil, err
 	}
-	f, err := m.MemFS.OpenDir(name)
-	return m.file(f, name), err
+	if err := m.takeDescriptor(name); err != nil {
+		return nil, err
+	}
+	f, err := open(name)
+	if err != nil {
+		m.closeDescriptor()
+		return nil, err
+	}
+	return &file{File: f, m: m, name: name}, nil
 }
 
 func (m *mount) Link(old, name string) error {
@@ -401,19 +424,11 @@ func (m *mount) Lock(string) (io.Closer, error) { return io.NopCloser(strings.Ne
 func (m *mount) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	m.d.mu.Lock()
 	defer m.d.mu.Unlock()
-	total := uint64(m.d.room)
-	if total == 0 {
+	if m.d.room == 0 {
 		return vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 40}, nil
 	}
-	u := uint64(used(m.MemFS, "data"))
-	return vfs.DiskUsage{TotalBytes: total, UsedBytes: u, AvailBytes: total - min(u, total)}, nil
-}
-
-func (m *mount) file(f vfs.File, name string) vfs.File {
-	if f == nil {
-		return nil
-	}
-	return &file{File: f, m: m, name: name}
+	free := m.d.free()
+	return vfs.DiskUsage{TotalBytes: uint64(m.d.room), UsedBytes: uint64(m.d.room - free), AvailBytes: uint64(max(0, free))}, nil
 }
 
 type file struct {
@@ -423,6 +438,7 @@ type file struct {
 	pos  int64 // of Read
 	// failed: a sync has failed. The state of its data stays unknown, and no later sync reports it.
 	failed atomic.Bool
+	closed atomic.Bool
 }
 
 func (f *file) Write(p []byte) (int, error) {
@@ -451,7 +467,7 @@ func (f *file) room(grow int64) error {
 	if err := f.m.enter(opWrite, f.name, int(grow)); err != nil {
 		return err
 	}
-	if grow > 0 && f.m.full(grow) {
+	if grow > 0 && f.m.d.hasLessThan(grow) {
 		return &os.PathError{Op: "write", Path: f.name, Err: syscall.ENOSPC}
 	}
 	return nil

@@ -291,11 +291,8 @@ func (h *histories) survivesStaggered() bool {
 func (h *histories) forget(kept map[recordPosition]string) {
 	w := h.w
 	h.original = nil
-	on := w.backfills.on
-	w.check, w.load, w.backfills = newChecker(w), newPlainLoad(w), newBackfills(w)
-	w.backfills.on = on // the nodes keep their settings
-	w.witnesses = newWitnesses(w)
-	clear(w.tiers.found)
+	w.load = newPlainLoad(w)
+	w.forgetHistory()
 
 	w.load.first = afterPutBack
 	for at, v := range kept {

@@ -10,6 +10,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -48,6 +49,8 @@ type load struct {
 	wg     sync.WaitGroup
 	// first is the number in the first value of each producer.
 	first int
+	// paused keeps the producers of the load's topic from sending new records.
+	paused atomic.Bool
 
 	mu    sync.Mutex
 	acked map[recordPosition]string
@@ -147,6 +150,9 @@ func (l *load) create(topic string, partitions int32, settings map[string]string
 	}
 	l.w.large.configureTopic(configs)
 	l.w.tiers.configureTopic(topic, configs)
+	if topic == ledger {
+		configs = nil // one segment has the records of both histories
+	}
 	err := l.w.await("the topic "+topic+" is made", convergence, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
@@ -231,6 +237,7 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 		}
 	}()
 	for n := l.first; ; n++ {
+		l.awaitResume()
 		select {
 		case <-l.ctx.Done():
 			return
@@ -247,6 +254,12 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 			l.refused(i, v, err)
 		})
 		time.Sleep(time.Duration(20+rng.IntN(300)) * time.Millisecond)
+	}
+}
+
+func (l *load) awaitResume() {
+	for l.paused.Load() {
+		time.Sleep(step)
 	}
 }
 

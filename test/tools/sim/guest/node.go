@@ -169,6 +169,7 @@ func (n *node) start() {
 	}
 	b, err := broker.Start(context.Background(), broker.Options{
 		Config: cfg, Log: log, FS: r.disk, Version: "sim", Wall: n.wall, Bucket: n.w.tiers.link(r),
+		OpenFiles: n.w.fileLimit,
 		Raft: func(o *raftgroup.Options) {
 			o.OnWork = r.onWork
 			n.w.budgets.configure(o)
@@ -255,7 +256,7 @@ func (n *node) stopped(err error) {
 
 // mayEnd reports whether a fault explains err.
 func (n *node) mayEnd(err error) bool {
-	for _, fault := range []error{syscall.ENOSPC, syscall.EIO, errPowerOff} {
+	for _, fault := range []error{syscall.ENOSPC, syscall.EIO, syscall.EMFILE, errPowerOff} {
 		if errors.Is(err, fault) {
 			return true
 		}

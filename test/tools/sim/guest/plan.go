@@ -44,6 +44,7 @@ var kinds = []string{
 	"wipe", "wipe", "restore", "restore", "flip", "flip", "clock", "date", "date", "checkpoint", "delete-records",
 	"transfer", "transfer", "cut-of-power-while-starting", "sectors", "sectors", "sectors", "lost-write", "lost-write",
 	"move", "move", "move", "replication", "replication", "drain", "drain", "drain", "rebalance", "elect",
+	"no-files", "no-files",
 }
 
 // makePlan chooses the faults of a run.
@@ -59,7 +60,7 @@ func makePlan(w *world) []*fault {
 	for range 3 + rng.IntN(6) {
 		plan = append(plan, newFault(w, rng, kinds))
 	}
-	return append(plan, w.tiers.faults()...)
+	return slices.Concat(plan, w.tiers.faults(), w.undone.faults(), w.staysFull.faults())
 }
 
 // newFault chooses a fault of one of the kinds.
@@ -197,6 +198,10 @@ func (f *fault) injectMore(n *node) {
 		n.disk.setRoom(int64(1 + f.n%(3*logFileBytes)))
 		f.last()
 		n.disk.setRoom(0)
+	case "no-files":
+		n.disk.takeFiles(f.n % 3)
+		f.last()
+		n.disk.takeFiles(-1)
 	case "bad-disk":
 		n.disk.setFail(1 + f.n%40)
 		f.last()
@@ -209,13 +214,7 @@ func (f *fault) injectMore(n *node) {
 		// records.
 		n.ahead.Store(int64(f.n)*(72*time.Hour.Milliseconds())>>30*int64(time.Millisecond) - int64(30*time.Minute))
 	case "checkpoint":
-		for _, n := range w.nodes {
-			if src := n.source(); src != nil {
-				ctx, cancel := context.WithTimeout(f.ctx, f.span)
-				_, _ = src.Backups.TakeCheckpoint(ctx, "", -1, false) // it may fail while other faults are active
-				cancel()
-			}
-		}
+		w.takeCheckpoints(f.ctx, f.span)
 	case "transfer":
 		f.transfer()
 	case "delete-records":
@@ -235,6 +234,15 @@ func (f *fault) injectMore(n *node) {
 		f.lose(n, func() { n.disk.loseWrite(w.rand("sectors")) })
 	default:
 		f.injectDegradation(n)
+	}
+}
+
+// takeCheckpoints asks each running node for checkpoints of all groups, and waits at most limit for each.
+func (w *world) takeCheckpoints(ctx context.Context, limit time.Duration) {
+	for _, src := range w.sources() {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		_, _ = src.Backups.TakeCheckpoint(ctx, "", -1, false) // it may fail while other faults are active
+		cancel()
 	}
 }
 

@@ -63,6 +63,7 @@ func newRawProducer(w *world, partition int32) *rawProducer {
 func (p *rawProducer) run(ctx context.Context) {
 	defer p.cl.Close()
 	for ctx.Err() == nil {
+		p.w.load.awaitResume()
 		life, cancel := context.WithTimeout(ctx, 5*time.Second)
 		if p.prepare(life) {
 			p.sendAll(life, p.choose())

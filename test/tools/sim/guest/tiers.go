@@ -77,7 +77,7 @@ func (t *tiers) objects() bucket.Bucket {
 	if t == nil {
 		return nil
 	}
-	if t.w.histories != nil {
+	if t.w.hasOtherHistory() {
 		return movedFolders{t.store.mem, t.w}
 	}
 	return t.store.mem

@@ -80,7 +80,12 @@ type world struct {
 	backfill *backfill
 	// corruption has the bad sectors on all nodes; nil: the run has other faults.
 	corruption *corruption
-	budgets    budgets
+	// undone has the earlier history, and staysFull the disks that stay full. Runs with random faults may have each.
+	undone    *undone
+	staysFull *staysFull
+	// fileLimit is how many files each node may have open; 0: any number.
+	fileLimit int
+	budgets   budgets
 	// backfills has the settings and the checks of the backfills of any run.
 	backfills *backfills
 	// factor is the replication factor of the topics. witnesses has the checks for two replicas, which any run may get.
@@ -125,6 +130,7 @@ func newWorld(opt options) *world {
 			unsureNodes:      0,
 			snapshotRestarts: 0, copiesStarted: 0, disksPutBack: 0, backupsRestored: 0,
 			witnessDrops: 0, witnessOmissions: 0, witnessesLeading: 0, witnessSnapshots: 0, witnessesFilled: 0,
+			undoneWithSameEpoch: 0, fullDisksFreed: 0, fullWitnessesDropped: 0, opensRefused: 0,
 		},
 	}
 	w.net, w.backfills = newNetwork(w), newBackfills(w)
@@ -134,7 +140,8 @@ func newWorld(opt options) *world {
 		return w
 	}
 	w.budgets = newBudgets(w)
-	w.say(fmt.Sprintf("budgets %+v", w.budgets))
+	w.fileLimit = w.chooseFileLimit()
+	w.say(fmt.Sprintf("budgets %+v", w.budgets), "files", w.fileLimit)
 	if opt.asksForSignals() {
 		w.signals = newSignals(w)
 		return w
@@ -173,6 +180,7 @@ func newWorld(opt options) *world {
 		}
 	}
 	w.access, w.large, w.racks = newAccess(w), newLarge(w), newRacks(w)
+	w.undone, w.staysFull = newUndone(w), newStaysFull(w)
 	w.tiers = newTiers(w)
 	for i := range n {
 		w.nodes = append(w.nodes, newNode(w, i+1, n))
@@ -280,7 +288,7 @@ func (w *world) run() {
 		w.histories.run()
 		return
 	}
-	if !w.load.prepare() {
+	if !w.load.prepare() || !w.undone.prepare() {
 		return
 	}
 	w.load.start()
@@ -297,8 +305,9 @@ func (w *world) run() {
 		return
 	}
 	w.mend()
+	w.staysFull.free()
 	w.load.mark()
-	if w.await("the mended cluster is well", convergence, w.well) {
+	if w.await("the mended cluster is well", convergence, w.well) && w.undone.confirm() {
 		w.racks.outage()
 		w.witnesses.lead()
 		w.checkHealth()
@@ -350,6 +359,7 @@ func (w *world) mend() {
 		n.disk.setSlow(0)
 		n.disk.setRoom(0)
 		n.disk.setFail(0)
+		n.disk.takeFiles(-1)
 		n.start()
 	}
 }

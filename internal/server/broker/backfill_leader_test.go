@@ -263,3 +263,22 @@ func TestShareGroupOfAnIncompleteLeader(t *testing.T) {
 		}
 	})
 }
+
+// The leaderships of a stopping node move only when its requests are answered.
+func TestWaitingFetchDoesNotDelayAStop(t *testing.T) {
+	withBackfillSite(t, 3, topicKind{}, nil, func(s *backfillSite) {
+		answered := make(chan time.Time, 1)
+		go func() {
+			defer close(answered)
+			_, _ = s.fetchAt(1, 11, int64(s.written), 5*time.Second) // the leader may have moved by then
+			answered <- time.Now()
+		}()
+		time.Sleep(time.Second)
+
+		began := time.Now()
+		s.Stop(1)
+		if at, ok := <-answered; !ok || at.Sub(began) > drainTimeout/4 {
+			s.t.Errorf("the fetch was answered %v after the stop began", at.Sub(began))
+		}
+	})
+}

@@ -488,6 +488,7 @@ func (f *fetch) awaitChange(ctx context.Context, moved <-chan struct{}, recheck,
 	case <-recheck:
 		return true
 	case <-over:
+	case <-f.room.Draining():
 	case <-ctx.Done():
 	}
 	return false

@@ -180,6 +180,7 @@ func (f *sharedFetch) hasError() bool {
 func (f *sharedFetch) wait(reading []*shareAnswer) {
 	timer := time.NewTimer(f.maxWait)
 	defer timer.Stop()
+	draining := f.r.Draining()
 	f.giveWay(reading)
 
 	for over := false; f.waiting.Err() == nil && f.applyQuota(); {
@@ -200,6 +201,8 @@ func (f *sharedFetch) wait(reading []*shareAnswer) {
 		case <-f.session.woken:
 		case <-timer.C:
 			over = true
+		case <-draining:
+			over, draining = true, nil
 		case <-f.waiting.Done():
 		}
 		f.r.Waited += time.Since(began)

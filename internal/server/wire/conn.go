@@ -72,7 +72,9 @@ type Conn struct {
 	unsent []*pending
 	// draining: no further request is read, and the connection closes when queue is empty.
 	draining bool
-	dead     bool
+	// drained is closed when draining is set.
+	drained chan struct{}
+	dead    bool
 	// secured is the TLS connection on top of below, which is on top of nc. The reader sets both before the first
 	// request; nil without TLS.
 	secured *tls.Conn
@@ -120,6 +122,7 @@ type pending struct {
 
 func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
 	c := &Conn{srv: s, listener: l, nc: nc, remote: nc.RemoteAddr().String(), br: bufio.NewReaderSize(nc, 4<<10)}
+	c.drained = make(chan struct{})
 	client := &acl.Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)}
 	if s.opt.HiddenHost != nil {
 		client.HiddenHost = s.opt.HiddenHost(client.Addr)
@@ -190,10 +193,22 @@ func (c *Conn) Close() {
 func (c *Conn) Drain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.draining = true
+	if !c.draining {
+		c.draining = true
+		close(c.drained)
+	}
 	_ = c.nc.SetReadDeadline(time.Unix(1, 0)) // a failure means it is closed
 	c.readable.Broadcast()
 	c.writable.Broadcast()
+}
+
+// Draining returns a channel that is closed when the connection only waits for its last answers, as during a stop. A
+// request that waits for records should then be answered at once.
+func (r *Request) Draining() <-chan struct{} {
+	if r.Conn == nil {
+		return nil
+	}
+	return r.Conn.drained
 }
 
 // awaitRoom blocks until the next request may be read. It returns false if the connection ends instead.

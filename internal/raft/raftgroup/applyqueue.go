@@ -165,13 +165,15 @@ func (a *applySide) reportApplied(it *applyItem) {
 			change = change || e.GetType() != pb.EntryNormal
 		}
 	}
+
+	// The memory of these entries counts as free after this pass, and the raft worker may not come to them for long.
+	etcdraft.ForgetData(it.responses)
 	ev := localEvent{responses: it.responses}
 	if change || a.unreported >= etcdraft.MaxUnreported || uint64(a.index) >= a.awaited.Load() {
 		a.unreported = 0
 		a.toRaft.post(ev)
 		return
 	}
-	etcdraft.ForgetData(it.responses)
 	a.toRaft.leave(ev)
 }
 
@@ -194,6 +196,7 @@ func (a *applySide) reportPart(it *applyItem) {
 	}
 	if len(part) > 0 {
 		it.responses = rest
+		etcdraft.ForgetData(part)
 		a.toRaft.post(localEvent{responses: part})
 	}
 }

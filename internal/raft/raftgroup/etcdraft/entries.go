@@ -100,13 +100,14 @@ func MarkNeeded(m *pb.Message) { m.Context = neededContext }
 func IsNeeded(m *pb.Message) bool { return bytes.Equal(m.GetContext(), neededContext) }
 
 // blank is never read or written, so it takes no memory.
-var blank [MaxUnreported]byte
+var blank [MaxCommittedReady]byte
 
-// ForgetData frees the data of applied entries, of less than MaxUnreported bytes. Raft needs only their size.
+// ForgetData frees the data of applied entries. Raft needs only their size. An entry that is larger than blank keeps its
+// data, but it is alone in its Ready.
 func ForgetData(responses []*pb.Message) {
 	for _, m := range responses {
 		for _, e := range m.GetEntries() {
-			if n := len(e.GetData()); n > 0 {
+			if n := len(e.GetData()); n > 0 && n <= len(blank) && e.GetType() == pb.EntryNormal {
 				e.Data = blank[:n]
 			}
 		}

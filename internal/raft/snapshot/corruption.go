@@ -30,6 +30,28 @@ func (s *Server) OnCorruption(f func(CorruptFile)) {
 	s.onCorruption = f
 }
 
+// CheckFunc fails if bytes of a group's file are wrong in a way that their receiver could not tell. It has the file
+// repaired then, and may have changed p.
+type CheckFunc func(group ident.RaftGroupID, name string, p []byte, off int64) error
+
+// SetCheck sets the function that sees the bytes of each snapshot before they are sent.
+func (s *Server) SetCheck(check CheckFunc) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.check = check
+}
+
+// CheckSent is the CheckFunc of SetCheck.
+func (s *Server) CheckSent(group ident.RaftGroupID, name string, p []byte, off int64) error {
+	s.mu.Lock()
+	check := s.check
+	s.mu.Unlock()
+	if check == nil {
+		return nil
+	}
+	return check(group, name, p, off)
+}
+
 func (s *Server) reportCorruption(r ident.ReplicaID, dir, name string, err error) {
 	if errors.Is(err, os.ErrNotExist) && checkpoint.MayBeMissing(s.opt.FS, dir, name) {
 		return

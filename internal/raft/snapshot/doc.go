@@ -167,6 +167,6 @@
 // # Non-goals
 //
 // Package raftgroup decides when to offer a snapshot, and owns votes, membership and the install record. The state
-// machine gives a blob its meaning. Bytes that are corrupt at the source are sent as they are. Readers of the state
-// check the records.
+// machine gives a blob its meaning. Bytes that are corrupt at the source are sent as they are, unless a CheckFunc
+// refuses them. Readers of the state check the records.
 package snapshot

@@ -79,6 +79,7 @@ type Server struct {
 	finder      Finder
 	taker       BatchTaker
 	readApplied AppliedFunc
+	check       CheckFunc
 	// hashEra counts the calls of ForgetHashes.
 	hashEra int
 	// preparer and releaser answer for prepared files. They may be nil.
@@ -278,7 +279,11 @@ func (s *Server) chunkReply(ctx context.Context, r request) []byte {
 	}
 	b := chunkReplies.Get().(*chunkReplyBuf)[:1+n]
 	b[0] = byte(statusOK)
-	if err := s.read(p, f, b[1:], r.offset); err != nil {
+	err := s.read(p, f, b[1:], r.offset)
+	if err == nil {
+		err = s.CheckSent(p.Group, r.name, b[1:], r.offset)
+	}
+	if err != nil {
 		return textReply(statusError, fmt.Sprintf("file %s: %s", r.name, err))
 	}
 	s.credit(p, n)

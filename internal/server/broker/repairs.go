@@ -30,6 +30,7 @@ func addRepairs(
 	raft.repairs.bind(repairs)
 	repairs.AddMethods(n.methods)
 	snapshots.server.SetApplied(repairs.ReadApplied)
+	snapshots.server.SetCheck(repairs.CheckSent)
 	n.Go(repairs.Run)
 	return repairs
 }

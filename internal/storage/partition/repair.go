@@ -28,6 +28,11 @@ func (s *StateMachine) ReadFile(name string, p []byte, off int64) (int, error) {
 	return s.view.Load().log.ReadFile(name, p, off)
 }
 
+// ClearForeign is that of the log. It serves the snapshots of other replicas.
+func (s *StateMachine) ClearForeign(name string, p []byte, off int64) error {
+	return s.view.Load().log.ClearForeign(name, p, off)
+}
+
 // EncodeIndex is that of the log. It serves the reads of an incomplete leader.
 func (s *StateMachine) EncodeIndex(name string) ([]byte, error) {
 	return s.view.Load().log.EncodeIndex(name)

@@ -100,6 +100,20 @@ func (s *Service) ReadApplied(g ident.RaftGroupID, name string, buf []byte, off 
 	return 0, cmp.Or(err, mayHave)
 }
 
+// CheckSent is a snapshot.CheckFunc.
+func (s *Service) CheckSent(g ident.RaftGroupID, name string, buf []byte, off int64) error {
+	r := s.opt.Host.Replica(g)
+	sm := runningState(r)
+	if sm == nil {
+		return nil
+	}
+	err := sm.ClearForeign(name, buf, off)
+	if err != nil {
+		r.ReportCorruption(err)
+	}
+	return err
+}
+
 // runningState returns nil unless r is a replica of a partition that applies entries.
 func runningState(r *raftgroup.Replica) *partition.StateMachine {
 	if r == nil || r.Status().State.Ended() {

@@ -76,16 +76,21 @@ func (l *Log) ReadFile(name string, p []byte, off int64) (int, error) {
 	if n < len(p) {
 		return n, readError(s.path, off, len(p), n, err)
 	}
-	err = l.clearForeign(s, p, off)
+	err = l.ClearForeign(name, p, off)
 	if len(bad) > 0 {
 		return n, readError(s.path, bad[0], len(p), n, syscall.EIO)
 	}
 	return n, err
 }
 
-// clearForeign zeroes the foreign batches in buf, which has the bytes of a segment from off.
-func (l *Log) clearForeign(s *segment, buf []byte, off int64) (foreign error) {
-	end := off + int64(len(buf))
+// ClearForeign zeroes the batches of another partition in buf, which has the bytes of a segment file from off. Their
+// error is an ErrCorrupt. It does nothing if the log has no such file.
+func (l *Log) ClearForeign(name string, buf []byte, off int64) (foreign error) {
+	s, end := l.fileNamed(name), off+int64(len(buf))
+	if s == nil {
+		return nil
+	}
+
 	// Without an index, there is nothing to compare.
 	_ = l.withIndex(s, false, func(f source, p *published, x index) error {
 		sums := newSumCheck(f, s, p, x)

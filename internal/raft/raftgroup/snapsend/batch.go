@@ -127,6 +127,9 @@ func (q *Queue) readSmall(t *ticket, c Capture) (s snapshot.Small, err error) {
 		if err := c.ReadAt(f.Name, data, 0); err != nil {
 			return s, err
 		}
+		if err := q.opt.Server.CheckSent(header.Group, f.Name, data, 0); err != nil {
+			return s, err
+		}
 		s.Files = append(s.Files, snapshot.SmallFile{DataFile: f, Data: data})
 	}
 	return s, nil

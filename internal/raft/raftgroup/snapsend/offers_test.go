@@ -98,6 +98,8 @@ func (l *testLeader) Unpin(uint64)                          { l.pins.Add(-1) }
 func (l *testLeader) UnpinUnused(uint64)                    {}
 func (l *testLeader) IsSmall(ident.RaftGroupID, int64) bool { return true }
 
+func (l *testLeader) CheckSent(ident.RaftGroupID, string, []byte, int64) error { return nil }
+
 func (l *testLeader) ReportSnapshot(to ident.ReplicaID, status raft.SnapshotStatus) {
 	if status == raft.SnapshotFailure {
 		l.failed = append(l.failed, to)

@@ -42,6 +42,7 @@ type Server interface {
 	Unpin(pin uint64)
 	UnpinUnused(pin uint64)
 	IsSmall(group ident.RaftGroupID, size int64) bool
+	CheckSent(group ident.RaftGroupID, name string, p []byte, off int64) error
 	SendBatch(ctx context.Context, src snapshot.Source, to ident.NodeID, b *snapshot.Batch) ([]bool, error)
 }
 

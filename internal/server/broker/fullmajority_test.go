@@ -20,6 +20,8 @@ func (s *backfillSite) fillDuringAWrite(nodes ...int) {
 	s.t.Helper()
 	cl := s.Client(kgo.DefaultProduceTopic("t"), kgo.ProducerLinger(0), kgo.RecordRetries(1))
 	defer cl.Close()
+	// Unlike a context, the end of the client also ends a record that is in flight.
+	defer time.AfterFunc(time.Minute, cl.Close).Stop()
 	write := func() error {
 		return cl.ProduceSync(s.t.Context(), kgo.SliceRecord(valueOfRecord(s.written))).FirstErr()
 	}

@@ -376,6 +376,7 @@ func (m *mount) OpenReadWrite(name string) (vfs.File, error) {
 }
 
 func (m *mount) Open(name string) (vfs.File, error) { return m.openWith(m.MemFS.Open, opRead, name) }
+
 func (m *mount) OpenDir(name string) (vfs.File, error) {
 	return m.openWith(m.MemFS.OpenDir, opRead, name)
 }

@@ -24,7 +24,8 @@ import (
 // withScatteredKeys creates a compacted topic in which no key is where murmur2 puts it. The key b has two partitions.
 func (o *operator) withScatteredKeys(topic string) {
 	o.t.Helper()
-	o.shows("topic create " + topic + " --partitions 6 --config cleanup.policy=compact")
+	// Without the lag, compaction would change the contents during a slow test.
+	o.shows("topic create " + topic + " --partitions 6 --config cleanup.policy=compact --config min.compaction.lag.ms=3600000")
 	o.putKey(topic, "a", 0)
 	o.putKey(topic, "b", 1)
 	o.putKey(topic, "b", 5)

@@ -77,6 +77,9 @@ func TestRestartedNodeVotesBeforeItsBackfill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withShortLogs(t, 3, kind, nil, func(s *backfillSite) {
 				had := s.missRecords(missedRecords)
+				// The scheduler decides where the last checkpoint ends, and the log would bring the records after it.
+				s.parts(1).host.Replica(s.g).TakeCheckpoint(nil)
+				synctest.Wait()
 				s.hold(allSegments)
 				s.Start(3)
 				s.awaitSnapshot()

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/test/lib/harness/inproc"
 )
 
 // withTransactions gives t a checkpoint of transactions, of which every second one is aborted. A bad sector at one of
@@ -104,6 +106,16 @@ func TestCorruptMarkerWaitsForItsCopy(t *testing.T) {
 	})
 }
 
+// loseIndexes removes the index files of a stopped node, as a power cut may.
+func (s *sectorSite) loseIndexes(node int) {
+	s.t.Helper()
+	for _, name := range filesBelow(s.Disk(node), inproc.DataDir) {
+		if strings.HasSuffix(name, ".idx") {
+			testkit.NoErr(s.t, s.Disk(node).Remove(name))
+		}
+	}
+}
+
 // It could not trim their entries, and so would fill the Raft log of its node.
 func TestLeaderThatAwaitsARepairRefusesWrites(t *testing.T) {
 	withTransactions(t, func(s *sectorSite, aborted [][]byte) {
@@ -111,6 +123,7 @@ func TestLeaderThatAwaitsARepairRefusesWrites(t *testing.T) {
 		s.Stop(1, 2, 3)
 		for node := 1; node <= 3; node++ {
 			s.zero(node, ".seg", aborted[1], 1024)
+			s.loseIndexes(node)
 		}
 		s.Start(1, 2, 3)
 

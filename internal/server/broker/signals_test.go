@@ -155,7 +155,7 @@ func (s *backfillSite) leadIncomplete() {
 	})
 }
 
-// Rule V9: clients get the missing records from other copies, and writes go on.
+// Rule V9: clients get the missing records from other copies.
 func TestReadsThroughAnIncompleteLeader(t *testing.T) {
 	for name, kind := range topicKinds {
 		t.Run(name, func(t *testing.T) {
@@ -169,6 +169,7 @@ func TestReadsThroughAnIncompleteLeader(t *testing.T) {
 				}
 
 				s.wantNoSignal(3)
+				s.leaveFree(1<<39, 1) // without a majority that has room, records are refused
 				s.writeRecords(10)
 				s.wantNoCorruption()
 			})

@@ -94,7 +94,7 @@ func TestBlockOfAnotherPartitionIsNeverRead(t *testing.T) {
 }
 
 // The index file is the misdirected write. A copy confirms the batches.
-func TestIndexOfAnotherPartitionIsGivenUp(t *testing.T) {
+func TestIndexOfAnotherPartitionIsRemoved(t *testing.T) {
 	for _, sealed := range []bool{true, false} {
 		o, other := twins(t, vfs.NewCrashableMem(), "d", sealed)
 		name := o.Segments[0].Name()

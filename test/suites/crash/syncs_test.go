@@ -43,6 +43,7 @@ var notWalked = map[string]string{
 	"storage/segment/continuation.go keepOmitted":  "storage/segment: TestOmittedSegmentKeepsItsHead",
 	"storage/segment/continuation.go removeOthers": "storage/segment: TestOldStagedFilesGoFirst",
 	"storage/segment/mender.go":                    "storage/segment: TestRepairPowerCut",
+	"storage/segment/append.go closeNew":           "storage/segment: TestBurstOfSegmentsKeepsFewFilesOpen",
 	"raft/snapshot/fetch.go run":                   "raftgroup creates a replica's directory before",
 	"storage/partition/backfill.go listMissing":    "it only repeats a sync that may have failed",
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",

@@ -240,7 +240,7 @@ func (b demoBackfill) check(t *testing.T, sent int64, seconds float64) {
 	}
 }
 
-// TestDemoNoticesDivergence changes bytes in the file of a replica and corrects their checksum. Only the comparison
+// TestDemoNoticesDivergence changes bytes in the file of a replica, but not their checksum. Only the comparison
 // of the replicas can find this.
 func TestDemoNoticesDivergence(t *testing.T) {
 	t.Parallel()
@@ -278,7 +278,7 @@ func (r *demo) awaitSegment() (found string) {
 	return found
 }
 
-// forge changes a byte in the first batch of a segment, and its checksum.
+// forge changes the last value in the first batch of a segment, so that its checksum stays right.
 func forge(t *testing.T, name string) {
 	t.Helper()
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
@@ -294,12 +294,13 @@ func forge(t *testing.T, name string) {
 	if _, err := f.ReadAt(b, 12); err != nil {
 		t.Fatal(err)
 	}
-	// The checksum is at byte 17 of a batch and covers all bytes after it.
+	// Adding the polynomial of CRC-32C changes no checksum. That of a batch is at its byte 17, and covers the rest.
+	for i, bits := range []byte{0xf1, 0x76, 0xec, 0x05, 0x01} {
+		b[len(b)-10+i] ^= bits
+	}
 	if crc32.Checksum(b[9:], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(b[5:]) {
 		t.Fatalf("%s does not begin with a batch", name)
 	}
-	b[len(b)/2] ^= 1
-	binary.BigEndian.PutUint32(b[5:], crc32.Checksum(b[9:], crc32.MakeTable(crc32.Castagnoli)))
 	if _, err := f.WriteAt(b, 12); err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	staysFullEvery = 5 // seeds with random faults
+	staysFullEvery   = 5 // seeds with random faults
+	fullWitnessEvery = 2 // those of them with two replicas
 	// These counters are in the result of every run, so that a sweep notices if they stay 0.
 	fullDisksFreed       = "full disks that a deletion freed"
 	fullWitnessesDropped = "full witnesses that dropped their records"
@@ -34,15 +35,16 @@ const (
 type staysFull struct {
 	w     *world
 	nodes []*node
-	// witnessKept: the witness of the watched partition had sealed segments when its disk became full.
-	witnessKept bool
+	// hitsWitness: the disk is that of the watched partition's witness. witnessKept: it had sealed segments then.
+	hitsWitness, witnessKept bool
 }
 
 func newStaysFull(w *world) *staysFull {
-	if w.backfill != nil || w.corruption != nil || !w.has("stays-full", staysFullEvery) {
+	s := &staysFull{w: w, hitsWitness: w.factor < groupSize && w.has("full-witness", fullWitnessEvery)}
+	if w.backfill != nil || w.corruption != nil || (!s.hitsWitness && !w.has("stays-full", staysFullEvery)) {
 		return nil
 	}
-	return &staysFull{w: w}
+	return s
 }
 
 func (s *staysFull) faults() (plan []*fault) {
@@ -50,7 +52,7 @@ func (s *staysFull) faults() (plan []*fault) {
 		return nil
 	}
 	rng := s.w.rand("disks that stay full")
-	if s.w.factor < groupSize && s.w.has("full-witness", 2) {
+	if s.hitsWitness {
 		f := newFault(s.w, rng, []string{"witness-stays-full"})
 		f.step = min(f.step, s.w.opt.steps/3) // it needs a few seconds
 		f.script = func() { s.fillWitness(f) }
@@ -91,7 +93,12 @@ func (s *staysFull) fillWitness(f *fault) {
 	defer away.release()
 	away.kill(f.percent)
 
-	f.span /= 2
+	for witness.sealedFiles(watched) == 0 {
+		if !f.rest() {
+			return
+		}
+	}
+	f.span = time.Second / 2
 	f.last()
 
 	// With further records, the witness would fall behind, and a snapshot would take its files.

@@ -158,8 +158,9 @@
 // # Cost of a pin
 //
 // A pin keeps its files, at most MaxPins and MaxPinnedFiles, and the log after its snapshot. It ends by Unpin, by an
-// install, by the receiver's Done, after PinExpiry without a request, if the receiver is slower than minBytesPerSecond, and after more
-// than twice the snapshot was read. So a snapshot that its receiver no longer needs may keep the log for two minutes.
+// install, by the receiver's Done, after PinExpiry without a request, if the receiver is slower than
+// minBytesPerSecond, and after more than twice the snapshot was read. So a snapshot that its receiver no longer needs
+// may keep the log for two minutes.
 // raftlog.max_bytes limits the log that all pins keep: under its pressure the owner trims the log in spite of them. A
 // pin that a receiver opened at a peer keeps no log, and ends when the same node opens another, or if its first request
 // does not come within 10 s.

@@ -181,7 +181,8 @@ func (e *Extent) checkFrom(at boundary) (records int64, err error) {
 		if err := sc.next(); err != nil {
 			return 0, err
 		}
-		if sum = addCRC(sum, sc.h.CRC()); sc.start < at.pos {
+		sum = addCRC(sum, sc.h.CRC())
+		if sc.start < at.pos {
 			continue
 		}
 		if err := sc.whole(); err != nil {

@@ -76,7 +76,8 @@ func (c *sumCheck) enter(pos int64) (v interval, ok bool) {
 
 	e := entries[c.k]
 	v = interval{from: e.boundary(), to: boundary{covered.to, c.next}, before: e.sumBefore, after: covered.last}
-	if c.k++; c.k < len(entries) {
+	c.k++
+	if c.k < len(entries) {
 		v.to, v.after = entries[c.k].boundary(), entries[c.k].sumBefore
 	}
 	c.passed = v.to.pos

@@ -30,7 +30,8 @@ func (d *disk) takeFiles(free int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if m := d.runs; m != nil {
-		if m.lowered = 0; free >= 0 {
+		m.lowered = 0
+		if free >= 0 {
 			m.lowered = max(1, m.open+free)
 		}
 	}

@@ -41,8 +41,8 @@ type outcome struct {
 // bad reports whether the run found an error.
 func (o *outcome) bad() bool { return o.state == red || o.state == hung }
 
-// layer is one kind of test. run tests the tree in dir; m is nil for the unchanged
-// tree. again, if not empty, names the failures of an earlier run.
+// layer is one kind of test. run tests the tree in dir with the tests that concern m.
+// again, if not empty, names the failures of an earlier run.
 type layer interface {
 	name() string
 	run(ctx context.Context, dir string, m *mutation, again []string) outcome
@@ -51,15 +51,11 @@ type layer interface {
 // goTests is a layer of ordinary tests.
 type goTests struct {
 	title string
-	// of returns the packages for a mutation; all are the packages of all mutations, for the baseline.
+	// of returns the packages for a mutation.
 	of      func(*mutation) []string
-	all     []string
 	pattern string // -run
 	env     []string
-	// limit is the time limit of each package without a mutation. With a mutation it is ten times the
-	// longest time of its packages in the baseline, and at least a minute.
-	limit  time.Duration
-	normal map[string]time.Duration // by import path
+	limit   time.Duration // for the tests of each package
 	// quick ends a run at the first failed test.
 	quick bool
 }
@@ -67,18 +63,15 @@ type goTests struct {
 func (l *goTests) name() string { return l.title }
 
 func (l *goTests) run(ctx context.Context, dir string, m *mutation, again []string) outcome {
-	pkgs, pattern := l.all, l.pattern
-	if m != nil {
-		pkgs = l.of(m)
-	}
+	pkgs, pattern := l.of(m), l.pattern
 	if len(again) > 0 {
 		pkgs, pattern = narrow(again)
 	}
 	// Paths are trimmed, so that the next run, in another copy, can use the build cache.
 	args := []string{"test", "-tags=long,integration", "-json", "-trimpath", "-vet=off", "-count=1"}
-	args = append(args, "-timeout", l.limitFor(m, pkgs).String())
+	args = append(args, "-timeout", l.limit.String())
 	var until *regexp.Regexp
-	if l.quick && m != nil {
+	if l.quick {
 		until = testFailed // -failfast would still wait for parallel tests and other packages, which may hang
 		args = append(args, "-p=1")
 	}
@@ -88,38 +81,7 @@ func (l *goTests) run(ctx context.Context, dir string, m *mutation, again []stri
 	// The go command limits each package; this limit covers all of them.
 	wait := time.Duration(len(pkgs)+1)*l.limit + time.Minute
 	r := command{dir: dir, limit: wait, env: l.env, until: until}.run(ctx, "go", append(args, pkgs...)...)
-	if m == nil {
-		l.normal = packageTimes(r.out)
-	}
 	return judgeTests(r)
-}
-
-// limitFor returns the time limit of a package's tests.
-func (l *goTests) limitFor(m *mutation, pkgs []string) time.Duration {
-	if m == nil {
-		return l.limit
-	}
-	var slowest time.Duration
-	for path, took := range l.normal {
-		if slices.ContainsFunc(pkgs, func(p string) bool {
-			return strings.HasSuffix(path, strings.TrimPrefix(p, "."))
-		}) {
-			slowest = max(slowest, took)
-		}
-	}
-	return min(max(10*slowest, time.Minute), l.limit)
-}
-
-// packageTimes returns how long each package's tests took.
-func packageTimes(out []byte) map[string]time.Duration {
-	times := map[string]time.Duration{}
-	for line := range bytes.Lines(out) {
-		var e testEvent
-		if json.Unmarshal(line, &e) == nil && e.Action == "pass" && e.Test == "" {
-			times[e.Package] = time.Duration(e.Elapsed * float64(time.Second))
-		}
-	}
-	return times
 }
 
 // narrow returns the packages and the pattern that run only the failed tests. If a package
@@ -149,7 +111,6 @@ var testFailed = regexp.MustCompile(`"Action":"fail","Package":"[^"]*","Test":`)
 // testEvent is a line of 'go test -json'.
 type testEvent struct {
 	Action, Package, Test, Output string
-	Elapsed                       float64 // seconds
 }
 
 // judgeTests reads the output of 'go test -json'.

@@ -5,9 +5,8 @@
 //	patch ──▶ copy of the tree ──▶ package tests ──▶ simulation ──▶ power cuts ──▶ real processes
 //	                               the first layer that catches the bug names the test
 //
-// A layer counts only if it passes on the unchanged tree in the same run. A bug counts as caught only if the failed
-// test fails again. A patch that does not apply ends the run. The exit code is 1 if no layer catches a mutation, or if
-// one does not compile.
+// A bug counts as caught only if the failed test fails again, and then passes on the unchanged tree. A patch that does
+// not apply ends the run. The exit code is 1 if no layer catches a mutation, or if one does not compile.
 //
 // The patches are written by hand: bugs that a good engineer could write and a reviewer could miss. They show
 // which layer notices which kind of bug, and whether a test was weakened later. A tool that changes every
@@ -88,7 +87,7 @@ func run(ctx context.Context, o options) (err error) {
 	if o.sample > 0 {
 		ms = sample(ms, o.sample, o.seed)
 	}
-	layers, err := o.make(ms)
+	layers, err := o.make()
 	if err != nil {
 		return err
 	}
@@ -103,9 +102,6 @@ func run(ctx context.Context, o options) (err error) {
 	}
 
 	t := &tester{dir: dir, layers: layers, say: func(format string, args ...any) { fmt.Printf(format+"\n", args...) }}
-	if err := t.baseline(ctx); err != nil {
-		return err
-	}
 	return t.tryAll(ctx, ms)
 }
 
@@ -118,23 +114,14 @@ func sample(ms []mutation, n int, seed string) []mutation {
 }
 
 // make returns the selected layers.
-func (o *options) make(ms []mutation) ([]layer, error) {
-	var all []string
-	for i := range ms {
-		all = append(all, ms[i].packages()...)
-	}
-	slices.Sort(all)
-	all = slices.Compact(all)
+func (o *options) make() ([]layer, error) {
 	one := func(pkg string) func(*mutation) []string { return func(*mutation) []string { return []string{pkg} } }
 	long := []string{"CHRONIK_TEST_LONG=1"}
 	var ls []layer
 	for _, name := range o.layers {
 		switch name {
 		case "packages":
-			ls = append(ls, &goTests{
-				title: name, of: (*mutation).packages, all: all, env: long, limit: o.limit,
-				quick: true,
-			})
+			ls = append(ls, &goTests{title: name, of: (*mutation).packages, env: long, limit: o.limit, quick: true})
 		case "sim":
 			if _, err := os.Stat("test/tools/sim"); err != nil {
 				return nil, fmt.Errorf("layer sim: %w", err)
@@ -148,14 +135,13 @@ func (o *options) make(ms []mutation) ([]layer, error) {
 			ls = append(ls, &goTests{
 				title: name,
 				of:    one("./test/suites/crash"),
-				all:   []string{"./test/suites/crash"},
 				env:   long,
 				limit: 2 * o.limit,
 				quick: true,
 			})
 		case "chaos":
 			ls = append(ls, &goTests{
-				title: name, of: one("./test/suites/chaos"), all: []string{"./test/suites/chaos"}, pattern: "^TestNemeses$",
+				title: name, of: one("./test/suites/chaos"), pattern: "^TestNemeses$",
 				env: []string{"CHRONIK_ROUNDS=8", "CHRONIK_SEED=1"}, limit: 2 * o.limit,
 			})
 		default:

@@ -227,12 +227,12 @@ func TestVerdicts(t *testing.T) {
 		want verdict
 		ok   bool
 	}{
-		{"twice red", []outcome{bad, bad}, caught, true},
-		{"twice hung", []outcome{{state: hung}, {state: hung}}, caughtH, true},
+		{"twice red", []outcome{bad, bad, {state: green}}, caught, true},
+		{"twice hung", []outcome{{state: hung}, {state: hung}, {state: green}}, caughtH, true},
 		{"green: a patch that does nothing", []outcome{{state: green}}, survived, false},
 		{"red once", []outcome{bad, {state: green}, {state: green}}, unsteady, false},
 		{"red, then cut", []outcome{bad, {state: cut}, {state: cut}}, unsteady, false},
-		{"red by luck, and red by another test", []outcome{bad, {state: green}, bad}, caught, true},
+		{"red by luck, and red by another test", []outcome{bad, {state: green}, bad, {state: green}}, caught, true},
 		{"does not compile", []outcome{{state: unbuilt}}, invalid, false},
 		{"cut", []outcome{{state: cut}}, invalid, false},
 	} {
@@ -252,7 +252,11 @@ func TestVerdicts(t *testing.T) {
 			if err := tr.tryAll(t.Context(), []mutation{m}); (err == nil) != tt.ok {
 				t.Errorf("the run ends with %v", err)
 			}
-			if len(l.runs) != 0 || slices.Contains(l.saw, "0\n1\ntwo\n") {
+			unchanged := -1
+			if tt.ok {
+				unchanged = len(tt.runs) - 1
+			}
+			if len(l.runs) != 0 || slices.Index(l.saw, "0\n1\ntwo\n") != unchanged {
 				t.Errorf("%d runs left; they saw %q", len(l.runs), l.saw)
 			}
 			if b, err := os.ReadFile(name); err != nil || string(b) != "0\n1\ntwo\n" {
@@ -271,12 +275,12 @@ func TestNextLayer(t *testing.T) {
 		want  verdict
 		asked bool
 	}{
-		{"caught", []outcome{bad, bad}, caught, false},
+		{"caught", []outcome{bad, bad, {state: green}}, caught, false},
 		{"does not compile", []outcome{{state: unbuilt}}, invalid, false},
 		{"survived", []outcome{{state: green}}, caught, true},
 		{"unsteady", []outcome{bad, {state: green}, {state: green}}, caught, true},
 	} {
-		next := &fakeLayer{runs: []outcome{bad, bad}}
+		next := &fakeLayer{runs: []outcome{bad, bad, {state: green}}}
 		tr := &tester{dir: t.TempDir(), layers: []layer{&fakeLayer{runs: tt.first}, next}, say: t.Logf}
 		if err := os.WriteFile(filepath.Join(tr.dir, "a.go"), []byte("two\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -293,14 +297,16 @@ func TestNextLayer(t *testing.T) {
 	}
 }
 
-func TestBaselineMustBeGreen(t *testing.T) {
+func TestUnchangedTreeMustPass(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "a.go"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "a.go"), []byte("two\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	m := mustParse(t, "01-n", patchOf("two", "2"))
 	for _, st := range []state{red, hung, unbuilt, cut, green} {
-		tr := &tester{dir: dir, layers: []layer{&fakeLayer{runs: []outcome{{state: st}}}}, say: t.Logf}
-		if err := tr.baseline(t.Context()); errors.Is(err, errBaseline) == (st == green) {
+		l := &fakeLayer{runs: []outcome{{state: red}, {state: red}, {state: st}}}
+		tr := &tester{dir: dir, layers: []layer{l}, say: t.Logf}
+		if _, err := tr.try(t.Context(), &m); errors.Is(err, errBaseline) == (st == green) {
 			t.Errorf("%s: %v", st, err)
 		}
 	}
@@ -337,14 +343,9 @@ func TestFull_GoTests(t *testing.T) {
 	l := &goTests{
 		title: "packages",
 		of:    func(*mutation) []string { return []string{"./..."} },
-		all:   []string{"./..."},
 		limit: 3 * time.Second,
 	}
 	tr := &tester{dir: dir, layers: []layer{l}, say: t.Logf}
-	if err := tr.baseline(t.Context()); err != nil || l.normal["chronik"] == 0 {
-		t.Fatal(err, l.normal)
-	}
-	l.normal = nil
 	for _, tt := range []struct {
 		after string
 		want  verdict
@@ -363,31 +364,6 @@ func TestFull_GoTests(t *testing.T) {
 		}
 		if r.verdict != tt.want || (r.verdict.isCaught() && r.by != "chronik: TestOne") {
 			t.Errorf("%q: %s by %q; want %s", tt.after, r.verdict, r.by, tt.want)
-		}
-	}
-}
-
-func TestLimits(t *testing.T) {
-	l := &goTests{
-		limit: time.Hour,
-		normal: packageTimes([]byte(`{"Action":"pass","Package":"chronik/internal/a","Test":"TestA","Elapsed":900}
-no JSON
-{"Action":"pass","Package":"chronik/internal/a","Elapsed":12.5}
-{"Action":"pass","Package":"chronik/internal/b","Elapsed":1}
-`)),
-	}
-	for _, tt := range []struct {
-		m    *mutation
-		pkgs []string
-		want time.Duration
-	}{
-		{nil, []string{"./internal/a"}, time.Hour},
-		{&mutation{}, []string{"./internal/b", "./internal/a"}, 125 * time.Second},
-		{&mutation{}, []string{"chronik/internal/a"}, 125 * time.Second},
-		{&mutation{}, []string{"./internal/b"}, time.Minute},
-	} {
-		if got := l.limitFor(tt.m, tt.pkgs); got != tt.want {
-			t.Errorf("%v: %v, want %v", tt.pkgs, got, tt.want)
 		}
 	}
 }

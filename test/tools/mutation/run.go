@@ -32,6 +32,8 @@ type result struct {
 	seeds   int
 	took    time.Duration
 	note    string // the reason why it is invalid
+	// repeated names the tests of the run that failed again. It is empty if that run had the whole layer.
+	repeated []string
 }
 
 // detail names the failure, with its seed if the layer has seeds.
@@ -88,20 +90,6 @@ type tester struct {
 
 var errBaseline = errors.New("the tree as it is does not pass")
 
-// baseline checks that every layer passes on the unchanged tree. A failure
-// there would make every verdict worthless.
-func (t *tester) baseline(ctx context.Context) error {
-	for _, l := range t.layers {
-		o := l.run(ctx, t.dir, nil, nil)
-		t.say("   %-9s %-9s %6.1fs  the tree as it is", l.name(), o.state, o.took.Seconds())
-		if o.state != green {
-			return fmt.Errorf("%w: %s: %s %s\n%s", errBaseline, l.name(), o.state, strings.Join(o.failed, ", "),
-				tail(o.output))
-		}
-	}
-	return nil
-}
-
 // tryAll tries each mutation, and returns an error that lists those that are not caught.
 func (t *tester) tryAll(ctx context.Context, ms []mutation) error {
 	var uncaught []string
@@ -125,28 +113,37 @@ func (t *tester) tryAll(ctx context.Context, ms []mutation) error {
 	return nil
 }
 
-// try applies m, asks the layers until one catches it or gives no verdict, and reverts m. It returns the result of the
-// last layer that it asked.
-func (t *tester) try(ctx context.Context, m *mutation) (r result, err error) {
+// try asks the layers until one catches m or gives no verdict. It returns the result of the last layer that it asked.
+func (t *tester) try(ctx context.Context, m *mutation) (result, error) {
 	undo, err := m.change(t.dir)
 	if err != nil {
 		return result{}, err
 	}
-	defer func() { err = errors.Join(err, undo()) }()
 
-	for _, l := range t.layers {
-		r = t.ask(ctx, l, m)
+	var r result
+	var last layer
+	for _, last = range t.layers {
+		r = t.ask(ctx, last, m)
 		if ctx.Err() != nil {
-			return result{}, ctx.Err()
+			break
 		}
 
-		t.say("   %-9s %-9s %6.1fs  %s-%s  %s", l.name(), r.verdict, r.took.Seconds(), m.nr, m.name, r.detail())
+		t.say("   %-9s %-9s %6.1fs  %s-%s  %s", last.name(), r.verdict, r.took.Seconds(), m.nr, m.name, r.detail())
 		if r.note != "" {
 			t.say("%s", r.note)
 		}
 		if r.verdict.isCaught() || r.verdict == invalid {
 			break
 		}
+	}
+	if err := errors.Join(ctx.Err(), undo()); err != nil || !r.verdict.isCaught() {
+		return r, err
+	}
+
+	// A test that also fails without the mutation has caught nothing.
+	if o := last.run(ctx, t.dir, m, r.repeated); o.state != green {
+		return r, fmt.Errorf("%w: %s: %s %s\n%s", errBaseline, last.name(), o.state, strings.Join(o.failed, ", "),
+			tail(o.output))
 	}
 	return r, nil
 }
@@ -162,8 +159,10 @@ func (t *tester) ask(ctx context.Context, l layer, m *mutation) result {
 	case !o.bad():
 		r.verdict, r.note = invalid, fmt.Sprintf("%s\n%s", o.state, tail(o.output))
 	default:
-		again := l.run(ctx, t.dir, m, o.failed)
+		r.repeated = o.failed
+		again := l.run(ctx, t.dir, m, r.repeated)
 		if !again.bad() {
+			r.repeated = nil
 			again = l.run(ctx, t.dir, m, nil)
 		}
 		switch {

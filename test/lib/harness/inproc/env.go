@@ -27,6 +27,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -45,6 +46,9 @@ const Tester = "tester"
 
 // waitTimeout limits single requests and the start of nodes.
 const waitTimeout = 5 * time.Minute
+
+// Disks in memory soon become garbage. With fewer collections, the tests of clusters need a fifth less processor time.
+func init() { debug.SetGCPercent(400) }
 
 // Env is a clock and a network with everything on it.
 type Env struct {

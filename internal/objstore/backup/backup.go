@@ -65,8 +65,6 @@ type Service struct {
 	opt Options
 	// bucket is nil without an object store.
 	bucket bucket.Bucket
-	// restsUntil is the time (Unix nanoseconds) until which no transfer uses the store, because it failed.
-	restsUntil atomic.Int64
 	// manager copies backups to the store. It is nil before Open, and without a store. Each folder has its own, and
 	// opened follows each change.
 	manager atomic.Pointer[scheduler.Scheduler]

@@ -4,26 +4,15 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/raft/snapshot"
-	"chronik/internal/storage/repair"
+	"chronik/internal/raft/fetch"
 )
 
 // backupsForRepair is how many backups of a partition a repair asks. Most bytes of neighbouring ones are in the same
 // objects, so they are spread from the newest to the oldest.
 const backupsForRepair = 8
-
-const (
-	// backupLeast is the size from which a backup is looked up in the object store. For smaller ones, the request
-	// takes longer than a transfer.
-	backupLeast = snapshot.ChunkBytes
-	// backupRest is the time for which a failed object store is not used: a node comes back with hundreds of groups,
-	// and each would wait for it.
-	backupRest = 30 * time.Second
-)
 
 var errFolderChanged = errors.New("the cluster has just moved to another folder of the object store")
 
@@ -53,32 +42,14 @@ func (b *Service) ownBackups(ctx context.Context, g ident.RaftGroupID) (*layout.
 	return cl, refs, nil
 }
 
-// Chunks opens the backups of a group whose snapshot is about to be received. It is raftgroup's Options.OpenBackup.
-func (b *Service) Chunks(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
-	// The check of the token may need the metadata, and so it would wait for this very snapshot.
-	if g == ident.MetaRaftGroup || size < backupLeast || time.Now().UnixNano() < b.restsUntil.Load() {
-		return nil, nil
-	}
-
-	var src snapshot.ChunkSource
-	cl, refs, err := b.ownBackups(ctx, g)
-	if len(refs) > 0 {
-		src, err = cl.Source(ctx, refs)
-	}
-	if err != nil && !errors.Is(err, context.Canceled) {
-		b.restsUntil.Store(time.Now().Add(backupRest).UnixNano())
-	}
-	return src, err
-}
-
 // Copies implements repair.Options.Backups.
-func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.ReadFunc, error) {
+func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]fetch.ReadFunc, error) {
 	cl, refs, err := b.ownBackups(ctx, g)
 	if err != nil {
 		return nil, err
 	}
 
-	copies := make([]repair.ReadFunc, min(len(refs), backupsForRepair))
+	copies := make([]fetch.ReadFunc, min(len(refs), backupsForRepair))
 	for i := range copies {
 		ref := refs[i*(len(refs)-1)/max(len(copies)-1, 1)]
 		var (
@@ -87,7 +58,7 @@ func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.Rea
 			loaded = make(chan struct{})
 			asked  atomic.Bool
 		)
-		copies[i] = func(ctx context.Context, name string, p []byte, off int64) (int, error) {
+		copies[i] = fetch.Filling(func(ctx context.Context, name string, p []byte, off int64) (int, error) {
 			if !asked.Swap(true) {
 				m, failed = cl.Manifest(ctx, ref)
 				close(loaded)
@@ -100,7 +71,7 @@ func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.Rea
 				return 0, failed
 			}
 			return cl.ReadUnchecked(ctx, m, name, p, off)
-		}
+		})
 	}
 	return copies, nil
 }

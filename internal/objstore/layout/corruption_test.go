@@ -1,7 +1,6 @@
 package layout
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -97,10 +96,6 @@ func TestNothingThere(t *testing.T) {
 	r := newRig(t)
 	_, err := r.c.Newest(t.Context(), testGroup, nil)
 	testkit.WantErr(t, err, ErrNoBackup)
-	src, err := r.c.Source(t.Context(), testkit.Must(r.c.Backups(t.Context(), testGroup)))
-	if src != nil || err != nil {
-		t.Fatalf("source %v, %v", src, err)
-	}
 	r.append("0.log", testkit.Noise(1, 5000))
 	r.put(10)
 	down := errors.New("down")
@@ -140,47 +135,6 @@ func TestList(t *testing.T) {
 	if _, err := a.Cluster("../x"); err == nil {
 		t.Fatal("a cluster id that leaves the prefix is accepted")
 	}
-}
-
-// TestSource: a source finds chunks by place and hash. Where the newest backup is corrupt it uses the one before.
-func TestSource(t *testing.T) {
-	r := newRig(t)
-	r.append("0.log", testkit.Noise(1, 2*mib+1000))
-	r.put(10)
-	r.append("0.log", testkit.Noise(2, 1000))
-	r.put(20)
-	src := testkit.Must(r.c.Source(t.Context(), testkit.Must(r.c.Backups(t.Context(), testGroup))))
-	defer src.Close()
-	mf := fileManifest("0.log", r.files["0.log"])
-	buf := make([]byte, 0, mib)
-	for i := range mf.Chunks() {
-		off, n := mf.Range(i)
-		b, err := src.ReadChunk(t.Context(), mf, i, buf)
-		testkit.NoErr(t, err)
-		if !bytes.Equal(b, r.files["0.log"][off:][:n]) {
-			t.Fatalf("chunk %d differs", i)
-		}
-		if i < 2 && &b[0] != &buf[:1][0] {
-			t.Fatalf("chunk %d is not in the caller's buffer", i)
-		}
-	}
-	// The file with known hashes, and then with unknown ones.
-	old := fileManifest("0.log", r.files["0.log"][:2*mib+1000])
-	b, err := src.ReadChunk(t.Context(), old, 2, buf)
-	testkit.NoErr(t, err)
-	if len(b) != 1000 {
-		t.Fatalf("%d bytes", len(b))
-	}
-	for _, f := range []*snapshot.ManifestFile{
-		fileManifest("1.log", testkit.Noise(9, 10)), fileManifest("0.log", testkit.Noise(9, 10)),
-		fileManifest("0.log", append(bytes.Clone(r.files["0.log"]), 1)),
-	} {
-		_, err := src.ReadChunk(t.Context(), f, f.Chunks()-1, buf)
-		testkit.WantErr(t, err, snapshot.ErrNoChunk)
-	}
-	r.b.Garble(func(_ string, _ int64, p []byte) { p[0] ^= 1 })
-	_, err = src.ReadChunk(t.Context(), mf, 0, buf)
-	testkit.WantErr(t, err, ErrCorrupt)
 }
 
 func fileManifest(name string, b []byte) *snapshot.ManifestFile {

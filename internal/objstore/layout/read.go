@@ -8,7 +8,6 @@ import (
 	"fmt"
 
 	"chronik/internal/raft/checkpoint"
-	"chronik/internal/raft/snapshot"
 )
 
 // readers is the number of chunks that are read at a time.
@@ -77,73 +76,4 @@ func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) erro
 	e := extents[0]
 	return c.corrupt(c.ObjectName(m.RaftGroup, m.Objects[e.Object].Sum),
 		"bytes %d to %d were wrong when read before, or the manifest's hash of them is", e.Off, e.Off+e.Len)
-}
-
-// Source returns the first readable ones of a result of Backups as a source of chunks, nil if there is none.
-func (c *Cluster) Source(ctx context.Context, refs []Ref) (snapshot.ChunkSource, error) {
-	s := &source{c: c}
-	for _, r := range refs {
-		m, err := c.Manifest(ctx, r)
-		if IsCorruption(err) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		// The second newest helps if the newest is corrupt.
-		if s.manifests = append(s.manifests, m); len(s.manifests) == 2 {
-			break
-		}
-	}
-	if len(s.manifests) == 0 {
-		return nil, nil
-	}
-	return s, nil
-}
-
-// source implements snapshot.ChunkSource.
-type source struct {
-	c         *Cluster
-	manifests []*Manifest // newest first
-}
-
-// Name implements snapshot.ChunkSource.
-func (s *source) Name() string { return "object store" }
-
-// Close implements snapshot.ChunkSource.
-func (s *source) Close() {}
-
-var _ snapshot.RangeSource = (*source)(nil)
-
-// ReadRange implements snapshot.RangeSource. It reads only the newest backup, because a confirmation holds for one.
-func (s *source) ReadRange(ctx context.Context, name string, p []byte, off int64) (int, error) {
-	return s.c.ReadUnchecked(ctx, s.manifests[0], name, p, off)
-}
-
-// ReadChunk implements snapshot.ChunkSource. Data files only grow, so a chunk can only be at the same place
-// of the same file.
-func (s *source) ReadChunk(ctx context.Context, f *snapshot.ManifestFile, i int, buf []byte) ([]byte, error) {
-	_, n := f.Range(i)
-	var errs []error
-	for _, m := range s.manifests {
-		have := m.file(f.Name)
-		if have == nil || i >= have.Chunks() {
-			continue
-		}
-		if _, k := have.Range(i); k != n || !bytes.Equal(have.Hash(i), f.Hash(i)) {
-			continue
-		}
-		b, err := s.c.readChunk(ctx, m, have, i, buf)
-		if err == nil {
-			return b, nil
-		}
-		errs = append(errs, err)
-		if !IsCorruption(err) {
-			break
-		}
-	}
-	if len(errs) == 0 {
-		return nil, snapshot.ErrNoChunk
-	}
-	return nil, errors.Join(errs...)
 }

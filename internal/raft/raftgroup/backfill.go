@@ -35,8 +35,6 @@ type Backfills interface {
 	// Seal proposes to end the growing file of a group that this node leads, if that is worth it. It calls done only
 	// when that is applied. Neither may block.
 	Seal(group ident.RaftGroupID, done func())
-	// Suspect tells a node that its replica has sent wrong bytes, as a backfill does.
-	Suspect(ctx context.Context, node ident.NodeID, group ident.RaftGroupID)
 }
 
 // Secured is the result of Backfills.Secure.

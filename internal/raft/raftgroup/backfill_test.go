@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -125,7 +126,7 @@ func (c *sealedContinuation) OmitSealed(alsoReplacing bool) {
 	})
 }
 
-func (c *sealedContinuation) Build(context.Context, func() []snapshot.FileSource) (omitted []checkpoint.DataFile, _ error) {
+func (c *sealedContinuation) Build(context.Context, *fetch.Job) (omitted []checkpoint.DataFile, _ error) {
 	for _, f := range c.to.Files {
 		if slices.Contains(c.omitted, f.Name) {
 			omitted = append(omitted, checkpoint.DataFile(f))
@@ -174,8 +175,6 @@ func (m *marks) add(id ident.ReplicaID) {
 	defer m.mu.Unlock()
 	m.marked = append(m.marked, id)
 }
-
-func (*marks) Suspect(context.Context, ident.NodeID, ident.RaftGroupID) {}
 
 func (m *marks) Marked(ident.RaftGroupID) []ident.ReplicaID {
 	m.mu.Lock()

@@ -21,6 +21,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -41,6 +42,7 @@ const (
 // cluster is a few nodes over crashable memory disks and an in-memory network,
 // in a synctest bubble.
 type cluster struct {
+	backups  func(context.Context, ident.RaftGroupID) ([]fetch.Backup, error)
 	logCache int64 // raftlog.Options.CacheBytes
 
 	t     *testing.T
@@ -230,7 +232,7 @@ func (c *cluster) boot(id ident.NodeID, dirID ident.DirectoryID, fs *vfs.MemFS) 
 	})
 	must(c.t, err)
 	nd.srv = snapshot.NewServer(snapshot.ServerOptions{FS: fs, Logger: log})
-	nd.rcv = snapshot.NewReceiver(snapshot.ReceiverOptions{FS: fs, Logger: log})
+	nd.rcv = snapshot.NewReceiver(snapshot.ReceiverOptions{FS: fs, Logger: log, Backups: c.backups})
 	nd.end = c.net.Join(id, nd)
 	o := Options{
 		Node:              id,

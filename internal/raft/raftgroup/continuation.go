@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/snapshot"
@@ -30,7 +30,7 @@ type Continuation interface {
 	// the place of files which the replica has.
 	OmitSealed(alsoReplacing bool)
 	// Build is that of a snapshot.Plan.
-	Build(ctx context.Context, sources func() []snapshot.FileSource) (omitted []checkpoint.DataFile, err error)
+	Build(ctx context.Context, from *fetch.Job) (omitted []checkpoint.DataFile, err error)
 }
 
 // Needs is what a Continuation has to do.
@@ -123,10 +123,7 @@ func (r *shared) plan(
 		}
 	}
 	if r.isHeir() && r.followsWitness() {
-		plan.Local = r.readFormer
-	}
-	if b := r.h.opt.Backfills; b != nil {
-		plan.Suspect = func(node ident.NodeID) { b.Suspect(ctx, node, r.spec.Group) }
+		plan.Local = fetch.Filling(r.readFormer)
 	}
 	return plan, nil
 }

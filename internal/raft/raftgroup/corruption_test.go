@@ -382,24 +382,6 @@ func TestCorruptionOnTheWay(t *testing.T) {
 	})
 }
 
-// TestSourceWithoutCheckpoint: a follower is asked for the bytes of a snapshot before it has written its first
-// checkpoint. It gives none, and does not take the missing file for corruption.
-func TestSourceWithoutCheckpoint(t *testing.T) {
-	inCluster(t, 1, nil, func(c *cluster) {
-		c.create(1)
-		c.fill("k", 0, 1)
-		nd := c.nodes[1]
-		dir, id, err := nd.host.findCheckpoint(c.t.Context(), testGroup, nd.replica().Status().AppliedIndex+1)
-		if err == nil { // as the snapshot server goes on
-			_, err = nd.srv.Pin(testGroup, id, dir, 2)
-		}
-		if err == nil {
-			t.Error("it has a checkpoint")
-		}
-		nd.ev.wantCorruption(t)
-	})
-}
-
 // TestShortageIsNoCorruption: a replica that stops for lack of room, descriptors or memory does not blame its disk.
 func TestShortageIsNoCorruption(t *testing.T) {
 	var ev recorder

@@ -1,7 +1,6 @@
 package raftgroup
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"path"
@@ -283,11 +282,11 @@ func TestRule15AcknowledgesWhatIsDurable(t *testing.T) {
 		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			r.durable.Commit -= 3 // the last appends are still on their way to the disk
 			body := raftwire.Offer{First: 2, Snapshot: snapshot.Offer{
-				Group:   testGroup,
-				Index:   r.hs.Commit,
-				Term:    r.hs.Term,
-				Files:   1,
-				Sources: []snapshot.OfferSource{{Node: l.id, Pin: 1}},
+				Group: testGroup,
+				Index: r.hs.Commit,
+				Term:  r.hs.Term,
+				Files: 1,
+				Node:  l.id, Pin: 1,
 			}}
 			r.takeOffer(o, &raftwire.Item{
 				Kind:   raftwire.KindOffer,
@@ -347,15 +346,7 @@ func TestRule10MembershipChangeBelowTheFence(t *testing.T) {
 func TestRule15QueuedReceiverLives(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
 		smallSteps(c)
-		tune := c.tune
-		c.tune = func(o *Options) {
-			tune(o)
-			// asked before the slot is
-			o.OpenBackup = func(ctx context.Context, _ ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
-				<-ctx.Done() // backupTimeout is twice the transfer's
-				return nil, ctx.Err()
-			}
-		}
+		c.tune = holdingSlots(c.tune, 10*time.Second) // twice as long as a transfer may be silent
 	}, func(c *cluster) {
 		back := c.boot(c.away())
 		offers := func() int { return strings.Count(c.logText.String(), "offered snapshot") }

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"chronik/internal/raft/fetch"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
@@ -185,19 +188,19 @@ func (r *raftDriver) tickInstall(o *raftwire.Outbox) {
 
 // priority returns how urgent an offered snapshot is for this replica. The leader and the peers that it names are in
 // sync. If they are fewer than a write needs, writes wait for this replica.
-func (r *shared) priority(voter bool, offer snapshot.Offer) snapshot.Priority {
+func (r *shared) priority(voter bool, offer snapshot.Offer) fetch.Priority {
 	need := r.h.opt.MinReplicas
 	switch {
 	case r.spec.Group == ident.MetaRaftGroup:
-		return snapshot.PriorityMeta
+		return fetch.PriorityMeta
 	case r.spec.Priority || r.spec.Kind.IsCoordinator():
-		return snapshot.PriorityCoordinator
+		return fetch.PriorityCoordinator
 	case !voter:
-		return snapshot.PriorityLearner
+		return fetch.PriorityLearner
 	case need != nil && 1+len(offer.Peers) < need(r.spec):
-		return snapshot.PriorityUnderMinISR
+		return fetch.PriorityClients
 	}
-	return snapshot.PriorityVoter
+	return fetch.PriorityVoter
 }
 
 // donors returns the generations of the group's other replicas on this disk.

@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -102,10 +101,6 @@ type Options struct {
 	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and
 	// hand-overs follow it where that costs no time. Without it, the order of the membership counts.
 	Succession func(group ident.RaftGroupID) []ident.NodeID
-	// OpenBackup, if set, opens the backup of a group as a source for a snapshot of the given size that is about to be
-	// received. It returns nil if there is none, or if it is not worth its cost. It is called on the transfer's
-	// goroutine and gets little time. The source is closed after the transfer.
-	OpenBackup func(ctx context.Context, group ident.RaftGroupID, size int64) (snapshot.ChunkSource, error)
 	// MinReplicas, if set, returns the number of replicas for which a write to a partition waits. Snapshots for
 	// partitions that have fewer come first.
 	MinReplicas func(Spec) int

@@ -192,27 +192,14 @@ var (
 	errNoReplica = fmt.Errorf("%w: %w", errNotServing, os.ErrNotExist)
 )
 
-// findCheckpoint is the snapshot server's Finder: another node's follower wants this node's bytes of a group. A
-// checkpoint below index is replaced by a newer one if that takes no longer than ctx allows.
-func (h *Host) findCheckpoint(
-	ctx context.Context, group ident.RaftGroupID, index ident.Index,
-) (string, ident.ReplicaID, error) {
+// findLive is the snapshot server's Finder.
+func (h *Host) findLive(group ident.RaftGroupID) (string, error) {
 	r := h.Replica(group)
 	if r == nil {
-		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNoReplica)
+		return "", fmt.Errorf("Raft group %d: %w", group, errNoReplica)
 	}
 	if !r.released.Load() || r.dying.Load() || !r.isIntact() {
-		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNotServing)
+		return "", fmt.Errorf("Raft group %d: %w", group, errNotServing)
 	}
-	if ident.Index(r.snapIndex.Load()) < index && ident.Index(r.applied.Load()) >= index {
-		// with room for the result, so that the sender never blocks if the reader has gone
-		done := make(chan struct{}, 1)
-		r.TakeCheckpoint(func(ident.Index, error) { done <- struct{}{} })
-		select {
-		case <-done:
-		case <-ctx.Done():
-		case <-h.ctx.Done():
-		}
-	}
-	return r.dir.LivePath(), r.ID(), nil
+	return r.dir.LivePath(), nil
 }

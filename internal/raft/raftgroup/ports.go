@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/snaprecv"
@@ -64,7 +65,7 @@ func (p senderPort) Rank(to ident.ReplicaID) snapsend.Rank {
 	r := p.r
 	member, _ := r.membership().Find(to)
 	switch {
-	case r.priority(true, snapshot.Offer{Peers: r.offers.PeersFor(to, 0)}) <= snapshot.PriorityUnderMinISR:
+	case r.priority(true, snapshot.Offer{Peers: r.offers.PeersFor(to, 0)}) <= fetch.PriorityClients:
 		return snapsend.RankUrgent
 	case r.InDemand():
 		return snapsend.RankInUse
@@ -119,7 +120,7 @@ func (c batchCapture) Describe() (checkpoint.Checkpoint, ident.Index, error) {
 // installerPort implements snaprecv.Replica.
 type installerPort struct{ workerPort }
 
-func (p installerPort) Priority(offer snapshot.Offer) snapshot.Priority {
+func (p installerPort) Priority(offer snapshot.Offer) fetch.Priority {
 	return p.r.priority(p.r.votes(), offer)
 }
 

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"chronik/internal/raft/fetch"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
@@ -101,7 +104,7 @@ func (f *fileFetch) running() bool {
 // fetch begins to fetch a file into the prepared directory. If that fails, orElse has the last word, unless it is nil.
 // If a fetch of this file runs, or ended a moment ago, it returns that one. nil means that the replica is closed.
 func (r *preparedFiles) fetch(
-	f snapshot.ManifestFile, nodes []ident.NodeID, p snapshot.Priority, orElse func(context.Context, error) error,
+	f snapshot.ManifestFile, nodes []ident.NodeID, p fetch.Priority, orElse func(context.Context, error) error,
 ) *fileFetch {
 	if r.ended() || r.dying.Load() {
 		return nil
@@ -163,7 +166,7 @@ func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (
 			begun <- nil // the leader asks again if it still wants the file
 			return
 		}
-		begun <- r.files.fetch(req.File, []ident.NodeID{req.Node}, snapshot.PriorityLearner, nil)
+		begun <- r.files.fetch(req.File, []ident.NodeID{req.Node}, fetch.PriorityLearner, nil)
 	})
 	var ff *fileFetch
 	select {
@@ -205,7 +208,7 @@ func (r *shared) needFile(missing MissingFile, index ident.Index) {
 			}
 		}
 		nodes, all := r.files.otherNodes()
-		r.files.fetch(f.manifest(), nodes, snapshot.PriorityUnderMinISR, func(ctx context.Context, err error) error {
+		r.files.fetch(f.manifest(), nodes, fetch.PriorityClients, func(ctx context.Context, err error) error {
 			if len(nodes) == 0 && !all { // this node is starting, or cut off
 				return err
 			}

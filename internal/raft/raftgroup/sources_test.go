@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
@@ -141,6 +142,11 @@ func TestFollowersGiveTheBytes(t *testing.T) {
 		disk := f.kill(0)
 		c.write(4, 100)
 		l := c.trimmedLeader(80)
+		for _, nd := range c.nodes {
+			nd.srv.SetApplied(func(_ ident.RaftGroupID, name string, p []byte, off int64) (int, error) {
+				return nd.readLive(t.Context(), name, p, off)
+			})
+		}
 		before := l.srv.Stats().BytesSent
 		back := c.boot(id, dirID, disk)
 		c.same(100 * entryBytes)
@@ -167,44 +173,20 @@ func TestFollowersGiveTheBytes(t *testing.T) {
 	})
 }
 
-// backupOf is an object store that has the bytes of a node's live generation.
-type backupOf struct {
-	nd     *node
-	opened *atomic.Int32
-	closed *atomic.Int32
-}
-
-func (a backupOf) open(context.Context, ident.RaftGroupID) (snapshot.ChunkSource, error) {
-	a.opened.Add(1)
-	return a, nil
-}
-
-func (a backupOf) Name() string { return "object store" }
-func (a backupOf) Close()       { a.closed.Add(1) }
-
-func (a backupOf) ReadChunk(_ context.Context, f *snapshot.ManifestFile, i int, _ []byte) ([]byte, error) {
-	r := a.nd.replica()
-	b, err := vfs.ReadFile(a.nd.fs, path.Join(r.dir.LivePath(), f.Name), 1<<30)
-	off, n := f.Range(i)
-	if err != nil || f.Name == checkpoint.FileName || int64(len(b)) < off+int64(n) {
-		return nil, snapshot.ErrNoChunk
-	}
-	return b[off : off+int64(n)], nil
+// readLive reads a file of the node's live generation.
+func (nd *node) readLive(_ context.Context, name string, p []byte, off int64) (int, error) {
+	b, err := vfs.ReadFile(nd.fs, path.Join(nd.replica().dir.LivePath(), name), 1<<30)
+	return copy(p, b[min(off, int64(len(b))):]), err
 }
 
 // The object store is the only source of the bytes that it has.
 func TestArchiveGivesTheBytes(t *testing.T) {
-	var a backupOf
+	var backedUp *node
 	inCluster(t, 3, func(c *cluster) {
 		smallSteps(c)
 		c.open = openFileMachine
-		a = backupOf{opened: &atomic.Int32{}, closed: &atomic.Int32{}}
-		tune := c.tune
-		c.tune = func(o *Options) {
-			tune(o)
-			o.OpenBackup = func(ctx context.Context, g ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
-				return a.open(ctx, g)
-			}
+		c.backups = func(context.Context, ident.RaftGroupID) ([]fetch.Backup, error) {
+			return []fetch.Backup{{Confirmed: fetch.Filling(backedUp.readLive)}}, nil
 		}
 	}, func(c *cluster) {
 		c.create(3)
@@ -213,7 +195,7 @@ func TestArchiveGivesTheBytes(t *testing.T) {
 		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.write(4, 100)
-		a.nd = c.trimmedLeader(80)
+		backedUp = c.trimmedLeader(80)
 		back := c.boot(id, dirID, disk)
 		c.same(100 * entryBytes)
 		var fromStore int64
@@ -222,8 +204,8 @@ func TestArchiveGivesTheBytes(t *testing.T) {
 				fromStore = s.Bytes
 			}
 		}
-		if fromStore < 80*entryBytes || a.opened.Load() != 1 || a.closed.Load() != 1 {
-			t.Errorf("from %v; opened %d, closed %d", back.rcv.Stats().From, a.opened.Load(), a.closed.Load())
+		if fromStore < 80*entryBytes {
+			t.Errorf("from %v", back.rcv.Stats().From)
 		}
 	})
 }
@@ -269,35 +251,28 @@ func TestPeersFor(t *testing.T) {
 	})
 }
 
-// A follower whose checkpoint is older than the offered one takes a new one when it is
-// asked for bytes. A corrupt replica gives none.
-func TestFindCheckpoint(t *testing.T) {
+// A corrupt or closed replica gives no prepared files.
+func TestFindLive(t *testing.T) {
 	inCluster(t, 1, nil, func(c *cluster) {
 		c.create(1)
 		c.fill("k", 0, 10)
 		nd := c.nodes[1]
 		r := nd.replica()
-		find := func() (string, ident.ReplicaID, error) {
-			return nd.host.findCheckpoint(context.Background(), testGroup, r.Status().AppliedIndex)
+		find := func() (string, error) { return nd.host.findLive(testGroup) }
+		if dir := testkit.Must(find()); dir != r.dir.LivePath() {
+			t.Fatal(dir)
 		}
-		dir, id, err := find()
-		must(t, err)
-		ck, err := checkpoint.ReadHeader(nd.fs, dir)
-		must(t, err)
-		if ck.Point.Index != r.Status().AppliedIndex || id != r.ID() {
-			t.Fatalf("checkpoint at %d of replica %d", ck.Point.Index, id)
-		}
-		if _, _, err := nd.host.findCheckpoint(context.Background(), testGroup+1, 1); !errors.Is(err, errNotServing) {
+		if _, err := nd.host.findLive(testGroup + 1); !errors.Is(err, errNotServing) {
 			t.Fatal(err)
 		}
 		r.fileReport.Store(&errFlipped)
-		if _, _, err := find(); !errors.Is(err, errNotServing) {
+		if _, err := find(); !errors.Is(err, errNotServing) {
 			t.Fatalf("a corrupt replica: %v", err)
 		}
 		r.fileReport.Store(nil)
 		r.shutdown(ErrStopped)
 		<-r.done
-		if _, _, err := find(); !errors.Is(err, errNotServing) {
+		if _, err := find(); !errors.Is(err, errNotServing) {
 			t.Fatalf("a closed replica: %v", err)
 		}
 	})
@@ -310,13 +285,13 @@ func TestPriority(t *testing.T) {
 		spec  Spec
 		voter bool
 		peers int
-		want  snapshot.Priority
+		want  fetch.Priority
 	}{
-		{Spec{Group: ident.MetaRaftGroup, Priority: true}, true, 0, snapshot.PriorityMeta},
-		{Spec{Group: 5, Priority: true}, true, 0, snapshot.PriorityCoordinator},
-		{Spec{Group: 5}, true, 0, snapshot.PriorityUnderMinISR},
-		{Spec{Group: 5}, true, 1, snapshot.PriorityVoter},
-		{Spec{Group: 5}, false, 0, snapshot.PriorityLearner},
+		{Spec{Group: ident.MetaRaftGroup, Priority: true}, true, 0, fetch.PriorityMeta},
+		{Spec{Group: 5, Priority: true}, true, 0, fetch.PriorityCoordinator},
+		{Spec{Group: 5}, true, 0, fetch.PriorityClients},
+		{Spec{Group: 5}, true, 1, fetch.PriorityVoter},
+		{Spec{Group: 5}, false, 0, fetch.PriorityLearner},
 	} {
 		r := &shared{h: h, spec: c.spec}
 		if got := r.priority(c.voter, snapshot.Offer{Peers: make([]ident.NodeID, c.peers)}); got != c.want {
@@ -324,7 +299,7 @@ func TestPriority(t *testing.T) {
 		}
 	}
 	r := &shared{h: &engine{}, spec: Spec{Group: 5}}
-	if got := r.priority(true, snapshot.Offer{}); got != snapshot.PriorityVoter {
+	if got := r.priority(true, snapshot.Offer{}); got != fetch.PriorityVoter {
 		t.Errorf("without a minimum: %d", got)
 	}
 }
@@ -334,10 +309,32 @@ func TestPriority(t *testing.T) {
 func lateTransfers(c *cluster) {
 	c.tune = func(o *Options) {
 		o.Policy = Policy{ThresholdEntries: 20, KeepEntries: 2, HoldBytes: 1}
-		o.OpenBackup = func(context.Context, ident.RaftGroupID, int64) (snapshot.ChunkSource, error) {
-			c.accepted.Store(true)
-			time.Sleep(5 * time.Second)
-			return nil, nil
+		o.Sender = lateListings{o.Sender, c}
+	}
+}
+
+// lateListings delays the first request of each transfer.
+type lateListings struct {
+	transport.Sender
+	c *cluster
+}
+
+func (s lateListings) Call(ctx context.Context, node ident.NodeID, method string, req []byte) ([]byte, error) {
+	if method == snapshot.MethodFiles {
+		s.c.accepted.Store(true)
+		time.Sleep(5 * time.Second)
+	}
+	return s.Sender.Call(ctx, node, method, req)
+}
+
+// holdingSlots lets no transfer begin for a time after the start of a node.
+func holdingSlots(tune func(*Options), d time.Duration) func(*Options) {
+	return func(o *Options) {
+		tune(o)
+		for range 2 {
+			job := o.Receiver.Fetcher.Begin(fetch.Spec{})
+			_ = job.Admit(context.Background(), fetch.PriorityMeta, fetch.Large)
+			time.AfterFunc(d, job.End)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func NewHost(opt Options) (*Host, error) {
 
 	opt.Log.OnPressure(h.onLogPressure)
 	opt.Log.OnCorruption(h.onLogCorruption)
-	opt.Server.SetFinder(h.findCheckpoint)
+	opt.Server.SetFinder(h.findLive)
 	opt.Server.SetPreparer(h.prepareFile, h.releaseFile)
 	opt.Server.OnCorruption(h.onCorruptFile)
 	return h, nil
@@ -98,8 +98,8 @@ func (h *Host) startTransfers() {
 		Timeout: func() time.Duration { return max(5*opt.ElectionTimeout, 4*slowInterval) + opt.Lateness.Grace() },
 	})
 	h.stager = snaprecv.NewStager(h.ctx, snaprecv.Options{
-		Node: opt.Node, FS: opt.FS, Receiver: opt.Receiver, Caller: opt.Sender, Logger: h.log,
-		DiskReserve: opt.DiskReserve, OpenBackup: opt.OpenBackup,
+		FS: opt.FS, Receiver: opt.Receiver, Caller: opt.Sender, Logger: h.log,
+		DiskReserve: opt.DiskReserve,
 	})
 	opt.Server.SetBatchTaker(batchTaker{h})
 

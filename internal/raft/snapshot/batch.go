@@ -10,12 +10,13 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // Limits of small snapshots and of their batches.
 const (
 	// SmallBytes and SmallFiles limit the data files of a small snapshot.
-	SmallBytes = shareBytes
+	SmallBytes = fetch.ShareBytes
 	SmallFiles = 64
 	// A sender ends a batch when it has reached one of these. The receiver has all files of a batch open.
 	BatchBytes = 4 << 20
@@ -205,7 +206,7 @@ func (s *Server) SendBatch(ctx context.Context, src Source, to ident.NodeID, b *
 		defer cancel()
 		reply, err := src.Call(ctx, to, method, b.encode(method == MethodBatch))
 		if err == nil {
-			reply, err = replyBody(reply, method, "node "+to.String())
+			reply, err = replyBody(reply, method, to)
 		}
 		return codec.NewReader(reply, checkpoint.ErrCorrupt), err
 	}

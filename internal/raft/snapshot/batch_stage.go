@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // syncsAtOnce is the number of syncs of a batch that run together. They share the flushes of the device and the
@@ -66,10 +67,9 @@ func (r *Receiver) StageBatch(from ident.NodeID, all []*Arrival, reserve int64) 
 }
 
 func (r *Receiver) writeBatch(all []*Arrival, reserve int64) {
-	room := &fetch{opt: FetchOptions{Base: all[0].Base, Reserve: reserve}}
-	need := roomFor(all)
-	noRoom := r.reserve(room, need)
-	defer r.unreserve(room, need)
+	job := r.Fetcher.Begin(fetch.Spec{Dir: all[0].Base, Reserve: reserve})
+	defer job.End()
+	noRoom := job.Reserve(roomFor(all), false)
 	step := func(atOnce int, do func(*Arrival) error) {
 		_ = task.Each(len(all), atOnce, func(i int) error { // each has its own error
 			if all[i].Err == nil {
@@ -183,7 +183,7 @@ func (r *Receiver) endSmall(a *Arrival, source string, took time.Duration) {
 		a.Err = errors.Join(a.Err, f.Close())
 	}
 	received := int64(a.Bytes())
-	r.received(source, received)
+	r.Fetcher.Count(source, received)
 	if a.Err != nil {
 		return // the Fetch that follows counts as completed or failed
 	}
@@ -191,7 +191,7 @@ func (r *Receiver) endSmall(a *Arrival, source string, took time.Duration) {
 	r.bytesReused.Add(a.reused)
 	a.Staged = &Staged{
 		Dir: checkpoint.GenDir(a.Base, a.Live+1), Generation: a.Live + 1, Checkpoint: a.header, Files: 1 + len(a.Files),
-		BytesReceived: received, BytesReused: a.reused, From: []SourceBytes{{Source: source, Bytes: received}},
+		BytesReceived: received, BytesReused: a.reused, From: []fetch.SourceBytes{{Source: source, Bytes: received}},
 		Took: took,
 	}
 	if a.Inline { // the copy lets go of the batch

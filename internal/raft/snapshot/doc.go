@@ -1,7 +1,7 @@
 // Package snapshot carries snapshots: checkpoints on their way to another replica. Backups use its manifests and
 // chunks, too. A [Server] hands out the bytes of pinned checkpoints. A [Receiver] fetches the bytes that its node lacks
-// and puts them together in a generation directory. The package knows neither Raft nor the network: indexes come in as
-// numbers, and a [Source] carries the requests.
+// and puts them together in a generation directory. Package fetch decides when it runs, and from where the bytes come.
+// This package knows neither Raft nor the network: indexes come in as numbers, and a [Source] carries the requests.
 //
 // # Steps of a transfer
 //
@@ -17,15 +17,14 @@
 //	server.Holds(file)                                 // this data file must stay
 //	server.Unpin(pin.ID)                               // the transfer is over, well or not
 //	server.OnCorruption(report)                            // receives corrupt files of pinned checkpoints
-//	server.SetFinder(find)                             // finds the checkpoint when this node is a peer
+//	server.SetApplied(read)                            // reads the bytes when this node is a peer
 //
 // The follower fetches it on a goroutine of its own:
 //
 //	offer, err := snapshot.DecodeOffer(msg)
 //	staged, err := receiver.Fetch(ctx, offer, snapshot.FetchOptions{
-//		Base: base, Live: 7, Next: 8, Donors: donors, Reserve: reserve, Priority: snapshot.PriorityVoter,
-//		More: []snapshot.ChunkSource{backup}}, source)
-//	stop := receiver.KeepPins(ctx, offer, source)      // while the follower looks at the result
+//		Base: base, Live: 7, Next: 8, Donors: donors, Reserve: reserve, Priority: fetch.PriorityVoter}, source)
+//	stop := receiver.KeepPin(ctx, offer, source)       // while the follower looks at the result
 //	ck, blob, err := checkpoint.Read(fs, staged.Dir)   // staged.Dir is base/g8
 //	stop()
 //	// step MsgSnap; one raftlog Install record with generation 8; open it; then
@@ -74,35 +73,23 @@
 //
 // # Sources of the bytes
 //
-// Only the source of the offer defines the snapshot. It lists names and sizes at once and sends hashes as it computes
-// them, so the receiver fetches the first chunks while the source hashes the next. The bytes themselves come from these
-// sources, in this order:
+// Only the leader defines the snapshot. It lists names and sizes at once, and computes hashes when they are asked for.
+// So the receiver fetches the first chunks while the leader hashes the next (listing.go).
 //
-//  1. ChunkSources that the caller names, which is the object store.
-//  2. The peers of the offer. The receiver opens a pin of its own on the peer's checkpoint. All replicas cut their
-//     segments at the same records, so names and chunks match by hash; a peer that is behind lacks the last chunks.
-//  3. The source of the offer.
+// The bytes come from any copy: the newest backup, the peers of the offer, or the leader. All replicas cut their
+// segments at the same records, so a peer sends the bytes that it has applied, without a pin (applied.go). Only the
+// checkpoint must come from the leader, because each replica writes its own.
 //
-// Followers come before the leader, because it has other work. State inside of a checkpoint (of coordinators and of the
-// metadata) comes from the leader or the object store, because each follower writes its own checkpoint.
-//
-// When a whole node returns, its peers are leaders of other transfers. Such a peer comes after the leader, so that each
-// byte is read from one disk only.
-//
-// Racks count more than that. If the leader or a peer is in the receiver's rack, the peers in other racks come last.
-// A peer in that rack always comes before a leader in another one.
-//
-// The first two are optional. One that fails, hangs or has no slot is left alone for 5 s, and twice as long each time
-// after. One that sent wrong bytes is not asked again. Each is logged in one line.
+// A peer is busy if it leads another large transfer to this node, as when a whole node returns. It also counts as busy
+// for the few bytes that give a replica its vote, because only the leader sends those ahead of its clients.
 //
 // # Bytes that are fetched
 //
 // A file that is on this node is linked, and a chunk that is here is copied. If a local file, or the part of it that
 // its checkpoint lists, ends inside a chunk, then the beginning of that chunk may be here too. The source hashes
 // prefixes of the chunk, at most 8 a request. The longest prefix that matches is copied, and the rest is fetched. The
-// manifest's hash of the chunk checks the two together before anything is written. The rest comes from a peer or the
-// source, because an object store has whole chunks only. If the source does not answer, the whole chunk is fetched. So
-// a file that only grew costs its growth and a few hundred bytes.
+// manifest's hash of the chunk checks the two together before anything is written. If the source does not answer, the
+// whole chunk is fetched. So a file that only grew costs its growth and a few hundred bytes.
 //
 // Segments roll at the same offsets on every replica, so equal content has equal names. On two cores, SHA-256 and
 // memory copies cost more than the disk. So files move while later ones are hashed, and written bytes are read back by
@@ -134,11 +121,7 @@
 // each follower to have the file (AskPrepare), and the follower fetches it with FetchFile. This uses the same steps as
 // a Fetch, but no pin and no manifest: the request has the hashes.
 //
-// # Plans and streams
-//
-// A Stream brings the bytes of one file from one replica or backup (stream.go). It has no hashes, so its reader must
-// check them. The rates, the throttles and the reservations of disk space are those of a Fetch. A backfill opens its
-// own Streams. A Plan gets them from its Fetch, whose sources have the order above. One that fails is not asked again.
+// # Plans
 //
 // The receiver tells the source how much a Plan lacks, and the transfer keeps only the slots for that. A Plan may omit
 // files, which are backfilled later (decision 58). Their list is durable in the staging directory before its rename.
@@ -150,20 +133,18 @@
 //
 // # Memory
 //
-// A transfer holds 1 MiB twice for each call in flight (Parallel, 4), one hashing buffer, and the manifest: 32 bytes
-// for each MiB of state. The source holds the replies in flight, 64 KiB for each prefix request, and the manifest. The
-// memory of a reply is used again when the transport reports that it is sent (Server.Sent). A batch has about
-// BatchBytes. Its sender holds them twice, and its receiver once.
+// A transfer holds 1 MiB twice for each call in flight (Parallel, 4), one hashing buffer, the list of files, and the
+// hashes of the next few. The source holds the replies in flight, and 64 KiB for each prefix request. The memory of a
+// reply is used again when the transport reports that it is sent (Server.Sent). A batch has about BatchBytes. Its
+// sender holds them twice, and its receiver once.
 //
 // # Cost of a pin
 //
 // A pin keeps its files, at most MaxPins and MaxPinnedFiles, and the log after its snapshot. It ends by Unpin, by an
-// install, by the receiver's Done, after PinExpiry without a request, if the receiver is slower than
-// minBytesPerSecond, and after more than twice the snapshot was read. So a snapshot that its receiver no longer needs
-// may keep the log for two minutes.
-// raftlog.max_bytes limits the log that all pins keep: under its pressure the owner trims the log in spite of them. A
-// pin that a receiver opened at a peer keeps no log, and ends when the same node opens another, or if its first request
-// does not come within 10 s.
+// install, by the receiver's Done, or after PinExpiry without a renewal. Reads extend it, too, unless they are slower
+// than minBytesPerSecond, or exceed twice the snapshot. So a snapshot that its receiver no longer needs may keep the
+// log for two minutes.
+// raftlog.max_bytes limits the log that all pins keep: under its pressure the owner trims the log in spite of them.
 //
 // # Non-goals
 //

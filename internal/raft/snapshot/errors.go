@@ -3,23 +3,16 @@ package snapshot
 import "errors"
 
 var (
-	// ErrNoSpace reports that a snapshot does not fit on the disk beside the reserve. The replica is
-	// unchanged, and the staging directory stays.
-	ErrNoSpace = errors.New("not enough disk space")
 	// ErrPinGone reports that the source no longer holds the snapshot.
-	ErrPinGone = errors.New("snapshot is no longer pinned")
+	ErrPinGone error = refusal{errors.New("snapshot is no longer pinned")}
 	// ErrNoFile reports that none of the nodes has the file that is fetched by its name.
 	ErrNoFile = errors.New("no node has the file")
 	// ErrTooManyPins reports that the Server has its maximum of pins or open files.
 	ErrTooManyPins = errors.New("too many pinned snapshots")
 	// ErrStalled reports a transfer without progress for ProgressTimeout.
 	ErrStalled = errors.New("no progress")
-	// ErrSource reports that a source refused a request.
-	ErrSource = errors.New("source refused")
 	// ErrMismatch reports that the source's checkpoint is not the offered one.
 	ErrMismatch = errors.New("not the offered snapshot")
-	// ErrWrongBytes reports that a source has sent bytes that fail their hash or their check.
-	ErrWrongBytes = errors.New("the source has sent wrong bytes")
 	// ErrMustCopy reports that a Plan cannot use the local files as they are. The next Fetch hashes and copies them.
 	ErrMustCopy = errors.New("local files cannot be continued")
 	// ErrBusy reports that another Fetch into the same directory is running.

@@ -7,138 +7,33 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
-// errNotReady reports that a manifest is still being computed.
-var errNotReady = errors.New("manifest not ready")
-
-// pinManifest is the manifest of a pin. It is computed once, file by file. The hashes that are known are
-// handed out before the rest. ready is closed when all are known, or err is set.
-type pinManifest struct {
-	ready chan struct{}
-	err   error
-	// era ends the keys of its hashes in the cache.
-	era int
-
-	mu     sync.Mutex
-	hashes [][]byte      // by file: those of its first chunks
-	grown  chan struct{} // closed and replaced when hashes have grown
-}
-
-// set publishes the hashes of file i that are known, and wakes the requests that wait for them. The array may
-// grow after the slice's end later, but the slice does not change.
-func (m *pinManifest) set(i int, hashes []byte) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.hashes[i] = hashes
-	close(m.grown)
-	m.grown = make(chan struct{})
-}
-
-func (m *pinManifest) get(i int) (hashes []byte, grown <-chan struct{}) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.hashes[i], m.grown
-}
-
-// startManifest returns p's manifest, which may not be complete yet. The first call starts the work. The caller holds
-// p.
-func (s *Server) startManifest(p *servedPin) (*pinManifest, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if p.man == nil {
-		if s.closed || p.ended {
-			return nil, ErrClosed
-		}
-		p.man = &pinManifest{
-			ready: make(chan struct{}), hashes: make([][]byte, len(p.files)), grown: make(chan struct{}),
-			era: s.hashEra,
-		}
-		p.inflight++ // the checkpoint stays open while it is hashed
-		s.wg.Add(1)
-		go s.computeManifest(p, p.man)
-	}
-	return p.man, nil
-}
-
-func (s *Server) computeManifest(p *servedPin, m *pinManifest) {
-	defer s.wg.Done()
-	defer s.release(p)
-	defer close(m.ready)
-	select {
-	case s.hashing <- struct{}{}:
-		defer func() { <-s.hashing }()
-	case <-p.done:
-		m.err = ErrPinGone
-		return
-	}
-	buf := make([]byte, ChunkBytes)
-	for i := range p.files {
-		f := &p.files[i]
-		if err := s.hashFile(p, f, buf, func(known []byte) { m.set(i, known) }); err != nil {
-			m.err = fmt.Errorf("manifest: file %s: %w", path.Join(p.dir, f.name), err)
-			return
-		}
-	}
-}
-
-// hashFile gives known the hashes of f's chunks. The hashes of whole chunks are cached by path: in one process a
-// path in a generation directory always means the same file, and a data file only grows. The checkpoint file
-// is replaced by the next one, so its hashes are not cached.
-func (s *Server) hashFile(p *servedPin, f *pinnedFile, buf []byte, known func([]byte)) error {
-	key := path.Join(p.dir, f.name) + "#" + strconv.Itoa(p.man.era)
-	n, whole := chunkCount(f.size), int(f.size/ChunkBytes)
-	hashes := make([]byte, 0, n*sha256.Size)
-	if f.name != checkpoint.FileName {
-		hashes = append(hashes, s.hashes.get(key, whole)...)
-	}
-	cached := len(hashes) / sha256.Size
-	mf := ManifestFile{Size: f.size}
-	for i := cached; i < n; i++ {
-		if (i-cached)%publishEvery == publishEvery-1 {
-			known(hashes)
-		}
-		select {
-		case <-p.done:
-			return ErrPinGone
-		default:
-		}
-		off, k := mf.Range(i)
-		if err := s.read(p, f, buf[:k], off); err != nil {
-			return err
-		}
-		sum := sha256.Sum256(buf[:k])
-		hashes = append(hashes, sum[:]...)
-		s.worked.Add(1)
-	}
-	known(hashes)
-	if f.name != checkpoint.FileName && whole > cached {
-		s.hashes.put(key, hashes[:whole*sha256.Size:whole*sha256.Size])
-	}
-	return nil
-}
+// This file tells a receiver what defines a snapshot. Hashes are computed when they are asked for, so a pin holds none.
 
 const (
-	// publishEvery is after how many chunks the known hashes of a file are published.
-	publishEvery = 8
 	// maxHashes limits the hashes in one reply.
 	maxHashes = ChunkBytes / sha256.Size
+	// A request ends after hashesAtOnce new hashes, or after hashFor. Those chunks then move while the next are hashed.
+	hashesAtOnce = 32
+	hashFor      = 500 * time.Millisecond
 )
 
-// filesReply lists the files of a pin. The first request for hashes begins to compute them. So a receiver can reserve
-// space and start with the first file while the source hashes the next.
+// filesReply lists the files of a pin.
 func (s *Server) filesReply(ctx context.Context, r request) []byte {
 	p, refusal := s.turnOf(ctx, r.pin, onlyState)
 	if p == nil {
 		return refusal
 	}
 	defer s.release(p)
-	out := openedPin{pin: p.ID, index: p.Point.Index}
+	out := listing{pin: p.ID, index: p.Point.Index}
 	for _, f := range p.files {
 		out.files = append(out.files, checkpoint.DataFile{Name: f.name, Size: f.size})
 	}
@@ -147,31 +42,34 @@ func (s *Server) filesReply(ctx context.Context, r request) []byte {
 	return b
 }
 
-// hashesReply returns the known hashes of a file. It waits a while for the first one.
+// hashesReply returns the first of the requested hashes.
 func (s *Server) hashesReply(ctx context.Context, r request) []byte {
 	p, refusal := s.turnOf(ctx, r.pin, anyFile)
 	if p == nil {
 		return refusal
 	}
 	defer s.release(p)
-	i, ok := p.byName[r.name]
-	if !ok {
+	f := p.file(r.name)
+	if f == nil {
 		return textReply(statusError, fmt.Sprintf("snapshot has no file %q", r.name))
 	}
-	chunks := chunkCount(p.files[i].size)
+	chunks := chunkCount(f.size)
 	if r.length == 0 || r.offset >= int64(chunks) {
 		return textReply(statusError,
 			fmt.Sprintf("file %s has %d chunks, asked for %d from %d", r.name, chunks, r.length, r.offset))
 	}
-	known, err := s.awaitHashes(ctx, p, i, int(r.offset))
-	switch {
-	case errors.Is(err, errNotReady):
-		s.renew(r.pin)
+
+	s.renew(r.pin) // a reply has few bytes, and may take long
+	if !takeToken(ctx, s.hashing) {
 		return waitReply(s.worked.Load())
-	case errors.Is(err, ErrPinGone), errors.Is(err, ErrClosed):
+	}
+	known, err := s.hashChunks(p, f, int(r.offset))
+	<-s.hashing
+	switch {
+	case errors.Is(err, ErrPinGone):
 		return goneReply(r.pin)
 	case err != nil:
-		return textReply(statusError, err.Error())
+		return textReply(statusError, fmt.Sprintf("file %s: %s", r.name, err))
 	}
 	n := min(len(known)/sha256.Size, r.length, maxHashes)
 	n = s.throttle(ctx, nil, n*sha256.Size) / sha256.Size
@@ -183,36 +81,39 @@ func (s *Server) hashesReply(ctx context.Context, r request) []byte {
 	return b
 }
 
-// awaitHashes returns the known hashes of file i from chunk from on, at least one.
-func (s *Server) awaitHashes(ctx context.Context, p *servedPin, i, from int) ([]byte, error) {
-	m, err := s.startManifest(p)
-	if err != nil {
-		return nil, err
+// hashChunks returns some hashes of a file from a chunk on, at least one. Those of whole chunks are cached by path: in
+// one process a path in a generation directory always means the same file, and a data file only grows. The checkpoint
+// is replaced by the next one, so its hashes are not cached.
+func (s *Server) hashChunks(p *servedPin, f *pinnedFile, from int) (hashes []byte, _ error) {
+	s.mu.Lock()
+	key := path.Join(p.dir, f.name) + "#" + strconv.Itoa(s.hashEra)
+	s.mu.Unlock()
+	whole := int(f.size / ChunkBytes)
+	cached := s.hashes.get(key, whole)
+	if len(cached) > from*sha256.Size {
+		return cached[from*sha256.Size:], nil
 	}
-	timer := time.NewTimer(longPoll)
-	defer timer.Stop()
-	for {
-		known, grown := m.get(i)
-		if len(known) > from*sha256.Size {
-			return known[from*sha256.Size:], nil
+
+	buf := fetch.NewBuffer()
+	defer buf.Free()
+	file, began := ManifestFile{Size: f.size}, time.Now()
+	for i := from; i < min(file.Chunks(), from+hashesAtOnce) && (i == from || time.Since(began) < hashFor); i++ {
+		off, n := file.Range(i)
+		if err := s.read(p, f, buf[:n], off); err != nil {
+			return nil, err
 		}
-		select {
-		case <-grown:
-		case <-m.ready:
-			if m.err != nil {
-				return nil, m.err
-			}
-		case <-p.done:
-			return nil, ErrPinGone
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-timer.C:
-			return nil, errNotReady
-		}
+		sum := sha256.Sum256(buf[:n])
+		hashes = append(hashes, sum[:]...)
+		s.worked.Add(1)
 	}
+
+	if f.name != checkpoint.FileName && from < whole && len(cached) == from*sha256.Size {
+		s.hashes.put(key, slices.Concat(cached, hashes[:min(len(hashes), (whole-from)*sha256.Size)]))
+	}
+	return hashes, nil
 }
 
-// ForgetHashes makes later manifests read their files again. Hashes of bytes that a repair has changed must not be
+// ForgetHashes makes later requests read their files again. Hashes of bytes that a repair has changed must not be
 // used, also not those that are being computed now. They leave the cache when it needs their room.
 func (s *Server) ForgetHashes() {
 	s.mu.Lock()

@@ -3,10 +3,10 @@ package snapshot
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"path"
 	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 func TestMain(m *testing.M) {
@@ -65,22 +66,11 @@ type wire struct {
 	servers map[ident.NodeID]*Server
 	hook    func(ctx context.Context, node ident.NodeID, method string, req []byte,
 		next func() ([]byte, error)) ([]byte, error)
-	calls  atomic.Int64
-	opened sync.Map // requests for a pin: ident.NodeID to *atomic.Int64
-}
-
-// opens returns how often a node was asked for a pin.
-func (w *wire) opens(node ident.NodeID) int64 {
-	n, _ := w.opened.LoadOrStore(node, new(atomic.Int64))
-	return n.(*atomic.Int64).Load()
+	calls atomic.Int64
 }
 
 func (w *wire) Call(ctx context.Context, node ident.NodeID, method string, req []byte) ([]byte, error) {
 	w.calls.Add(1)
-	if method == MethodOpen {
-		n, _ := w.opened.LoadOrStore(node, new(atomic.Int64))
-		n.(*atomic.Int64).Add(1)
-	}
 	next := func() ([]byte, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -99,18 +89,19 @@ func (w *wire) Call(ctx context.Context, node ident.NodeID, method string, req [
 
 // rig is a source with a pinned checkpoint and a sink's receiver.
 type rig struct {
-	t      testing.TB
-	srcFS  *vfs.MemFS
-	fs     *vfs.MemFS // the sink's
-	server *Server
-	pin    *Pin
-	wire   *wire
-	recv   *Receiver
-	files  tree
-	ck     checkpoint.Checkpoint
-	blob   []byte
-	opt    FetchOptions
-	peers  []ident.NodeID // named in the offer
+	t       testing.TB
+	srcFS   *vfs.MemFS
+	fs      *vfs.MemFS // the sink's
+	server  *Server
+	pin     *Pin
+	wire    *wire
+	recv    *Receiver
+	files   tree
+	ck      checkpoint.Checkpoint
+	blob    []byte
+	opt     FetchOptions
+	peers   []ident.NodeID // named in the offer
+	backups []fetch.Backup
 }
 
 const (
@@ -129,13 +120,14 @@ func newRig(t testing.TB, files tree, names ...string) *rig {
 	t.Cleanup(func() { testkit.NoErr(t, g.server.Close()) })
 	g.pin = testkit.Must(g.server.Pin(testGroup, testReplica, srcDir, sinkNode))
 	g.wire = &wire{servers: map[ident.NodeID]*Server{sourceNode: g.server}}
-	g.opt = FetchOptions{Base: sinkDir, Live: 1, Next: 2, Node: sinkNode, Priority: PriorityVoter}
+	g.opt = FetchOptions{Base: sinkDir, Live: 1, Next: 2, Priority: fetch.PriorityVoter}
 	g.newReceiver(ReceiverOptions{})
 	return g
 }
 
 func (g *rig) newReceiver(opt ReceiverOptions) {
 	opt.FS = g.fs
+	opt.Backups = func(context.Context, ident.RaftGroupID) ([]fetch.Backup, error) { return g.backups, nil }
 	g.recv = NewReceiver(opt)
 }
 
@@ -175,17 +167,22 @@ func (g *rig) idle() {
 	if ts := g.recv.Transfers(); len(ts) != 0 {
 		g.t.Fatalf("transfers left: %+v", ts)
 	}
-	if g.recv.reserved != 0 {
-		g.t.Fatalf("%d bytes left reserved", g.recv.reserved)
-	}
-	g.recv.slots.mu.Lock()
-	defer g.recv.slots.mu.Unlock()
-	if g.recv.slots.free != shares*g.recv.opt.MaxConcurrent || len(g.recv.slots.waiting) != 0 {
-		g.t.Fatalf("slots: %d free, %d waiting", g.recv.slots.free, len(g.recv.slots.waiting))
+	if st := g.recv.Fetcher.Stats(); st.Reserved != 0 || st.Shares != 0 {
+		g.t.Fatalf("left are %+v", st)
 	}
 }
 
-// Manifest waits for the manifest of a pin and returns it. It takes no slot.
+// occupy takes shares of the receiver's slots. Each function gives one back.
+func (g *rig) occupy(shares int) (free []func()) {
+	for range shares {
+		job := g.recv.Fetcher.Begin(fetch.Spec{})
+		testkit.NoErr(g.t, job.Admit(g.t.Context(), fetch.PriorityMeta, 0))
+		free = append(free, job.End)
+	}
+	return free
+}
+
+// Manifest returns the files of a pin with their hashes. It takes no slot.
 func (s *Server) Manifest(id uint64) (*Manifest, error) {
 	s.mu.Lock()
 	p := s.pins[id]
@@ -198,14 +195,17 @@ func (s *Server) Manifest(id uint64) (*Manifest, error) {
 	}
 	defer s.release(p)
 
-	m, err := s.startManifest(p)
-	if err != nil {
-		return nil, err
-	}
-	<-m.ready
 	var man Manifest
-	for i, f := range p.files {
-		man.Files = append(man.Files, ManifestFile{Name: f.name, Size: f.size, Hashes: m.hashes[i]})
+	for i := range p.files {
+		f := ManifestFile{Name: p.files[i].name, Size: p.files[i].size}
+		for len(f.Hashes) < f.Chunks()*sha256.Size {
+			more, err := s.hashChunks(p, &p.files[i], len(f.Hashes)/sha256.Size)
+			if err != nil {
+				return nil, err
+			}
+			f.Hashes = append(f.Hashes, more...)
+		}
+		man.Files = append(man.Files, f)
 	}
-	return &man, m.err
+	return &man, nil
 }

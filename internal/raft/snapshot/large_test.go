@@ -4,6 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -41,6 +44,30 @@ func TestChunksMoveBeforeTheirFileIsHashed(t *testing.T) {
 	}
 }
 
+// So a snapshot of any size needs the same memory for its hashes.
+func TestHashesStayAFewFilesAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files := tree{}
+		for i := range 100 {
+			files[fmt.Sprintf("%03d.log", i)] = testkit.Noise(uint64(i), 10)
+		}
+		g := newRig(t, files, slices.Sorted(maps.Keys(files))...)
+		var ahead atomic.Int64
+		g.wire.hook = func(_ context.Context, _ ident.NodeID, method string, _ []byte,
+			next func() ([]byte, error),
+		) ([]byte, error) {
+			if method == MethodChunk {
+				time.Sleep(time.Second)
+				ahead.Add(-1)
+			} else if method == MethodHashes && ahead.Add(1) > 2*filesAhead {
+				t.Error("the hashes run ahead without a bound")
+			}
+			return next()
+		}
+		g.check(g.fs, testkit.Must(g.fetch()).Dir)
+	})
+}
+
 func TestBusyPeerComesLast(t *testing.T) {
 	files := tree{"0.log": testkit.Noise(1, 12*mib)}
 	for name, c := range map[string]struct {
@@ -54,7 +81,7 @@ func TestBusyPeerComesLast(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newRig(t, files, "0.log")
-			g.follower(2, 100, files, "0.log")
+			g.follower(2, files)
 			defer g.fetchAnother(2, c.peerSends)()
 			g.wire.hook = func(_ context.Context, node ident.NodeID, method string, req []byte,
 				next func() ([]byte, error),
@@ -85,7 +112,7 @@ func (g *rig) fetchAnother(from ident.NodeID, bytes int64) (stop func()) {
 	}}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		offer := Offer{Group: testGroup + 1, Bytes: bytes, Sources: []OfferSource{{Node: from}}}
+		offer := Offer{Group: testGroup + 1, Bytes: bytes, Node: from}
 		_, _ = g.recv.Fetch(ctx, offer, FetchOptions{Base: "/other", Next: 1}, silent)
 	})
 	synctest.Wait()

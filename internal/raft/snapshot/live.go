@@ -10,7 +10,7 @@ import (
 
 // liveFiles returns the sizes of the files of the live generation, by name. They are deleted when the snapshot has
 // taken its place.
-func (t *fetch) liveFiles() (map[string]int64, error) {
+func (t *transfer) liveFiles() (map[string]int64, error) {
 	fs, dir := t.r.opt.FS, checkpoint.GenDir(t.opt.Base, t.opt.Live)
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {

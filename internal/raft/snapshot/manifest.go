@@ -4,14 +4,14 @@ import (
 	"crypto/sha256"
 
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // ChunkBytes is the unit that is hashed, fetched and verified.
-const ChunkBytes = 1 << 20
+const ChunkBytes = fetch.ChunkBytes
 
-// MaxManifestBytes limits the names, sizes and hashes of a manifest: 32 MiB is a state of about 1 TiB. A plan needs
-// no hashes, and has no such limit.
-const MaxManifestBytes = 32 << 20
+// maxHashedBytes limits a file that comes by its hashes. It is far above the largest segment.
+const maxHashedBytes = 64 << 30
 
 // ManifestFile is one file of a snapshot.
 type ManifestFile struct {
@@ -27,6 +27,11 @@ func (f *ManifestFile) Chunks() int { return chunkCount(f.Size) }
 // Hash returns the SHA-256 of chunk i.
 func (f *ManifestFile) Hash(i int) []byte {
 	return f.Hashes[i*sha256.Size : (i+1)*sha256.Size]
+}
+
+// isChunk reports whether b has the hash of chunk i.
+func (f *ManifestFile) isChunk(i int, b []byte) bool {
+	return sha256.Sum256(b) == [sha256.Size]byte(f.Hash(i))
 }
 
 // Range returns the position and length of chunk i in the file.
@@ -47,15 +52,6 @@ func (m *Manifest) Bytes() int64 {
 	var n int64
 	for i := range m.Files {
 		n += m.Files[i].Size
-	}
-	return n
-}
-
-// sizeWithHashes returns the size of the manifest once it has all its hashes.
-func (m *Manifest) sizeWithHashes() int64 {
-	var n int64
-	for _, f := range m.Files {
-		n += int64(1+len(f.Name)+8) + sha256.Size*int64(chunkCount(f.Size))
 	}
 	return n
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/checkpoint"
 )
@@ -22,7 +23,7 @@ func TestManifestSizes(t *testing.T) {
 }
 
 func TestOfferRoundTrip(t *testing.T) {
-	o := Offer{Group: 1, Index: 2, Term: 3, Bytes: 4, Files: 5, Sources: []OfferSource{{1, 1 << 63}, {2, 7}}}
+	o := Offer{Group: 1, Index: 2, Term: 3, Bytes: 4, Files: 5, Node: 1, Pin: 1 << 63, Peers: []ident.NodeID{2, 4}}
 	enc := o.Append(nil)
 	if got := testkit.Must(DecodeOffer(enc)); !reflect.DeepEqual(got, o) {
 		t.Fatalf("got %+v", got)
@@ -33,11 +34,12 @@ func TestOfferRoundTrip(t *testing.T) {
 		}
 	}
 	for _, bad := range []Offer{
-		{Sources: nil},
-		{Sources: []OfferSource{{0, 1}}},
-		{Sources: []OfferSource{{-1, 1}}},
-		{Bytes: -1, Sources: o.Sources},
-		{Files: checkpoint.MaxFiles + 2, Sources: o.Sources},
+		{Node: 1},
+		{Node: 0, Pin: 1},
+		{Node: -1, Pin: 1},
+		{Node: 1, Pin: 1, Peers: []ident.NodeID{0}},
+		{Node: 1, Pin: 1, Bytes: -1},
+		{Node: 1, Pin: 1, Files: checkpoint.MaxFiles + 2},
 	} {
 		if _, err := DecodeOffer(bad.Append(nil)); !errors.Is(err, checkpoint.ErrCorrupt) {
 			t.Errorf("%+v: %v", bad, err)
@@ -65,7 +67,7 @@ func TestRequestRoundTrip(t *testing.T) {
 func FuzzDecodeProtocol(f *testing.F) {
 	testkit.AddCorpus(f)
 	f.Add(request{pin: 1, offset: 2, length: 3, name: "a"}.encode())
-	f.Add(Offer{Group: 1, Sources: []OfferSource{{1, 2}}}.Append(nil))
+	f.Add(Offer{Group: 1, Node: 1, Pin: 2, Peers: []ident.NodeID{3}}.Append(nil))
 	file := SmallFile{DataFile: checkpoint.DataFile{Name: "a", Size: 9}, Data: []byte("end")}
 	f.Add((&Batch{From: 1, Snapshots: []Small{{Checkpoint: []byte("c"), Files: []SmallFile{file}}}}).encode(true))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 var errNoSpaceForTest = &vfsError{syscall.ENOSPC}
@@ -192,9 +194,9 @@ func (g *rig) fetchChanged(change func([]byte) []byte, times int64) (*Staged, er
 
 // A source lists wrong files or sends wrong hashes. The Fetch fails and makes no generation.
 func TestSourceListsWrongFiles(t *testing.T) {
-	listed := func(f func(p *openedPin)) func(b []byte) []byte {
+	listed := func(f func(p *listing)) func(b []byte) []byte {
 		return func(b []byte) []byte {
-			p := testkit.Must(decodeOpenedPin(b[1:]))
+			p := testkit.Must(decodeListing(b[1:]))
 			f(&p)
 			return p.encode()
 		}
@@ -204,17 +206,17 @@ func TestSourceListsWrongFiles(t *testing.T) {
 		change func(b []byte) []byte
 		want   error
 	}{
-		"no checkpoint": {MethodFiles, listed(func(p *openedPin) { p.files = p.files[1:] }), checkpoint.ErrCorrupt},
-		"no files":      {MethodFiles, listed(func(p *openedPin) { p.files = nil }), checkpoint.ErrCorrupt},
-		"twice":         {MethodFiles, listed(func(p *openedPin) { p.files[2].Name = p.files[1].Name }), checkpoint.ErrCorrupt},
-		"escaping name": {MethodFiles, listed(func(p *openedPin) { p.files[1].Name = "../0.log" }), checkpoint.ErrCorrupt},
+		"no checkpoint": {MethodFiles, listed(func(p *listing) { p.files = p.files[1:] }), checkpoint.ErrCorrupt},
+		"no files":      {MethodFiles, listed(func(p *listing) { p.files = nil }), checkpoint.ErrCorrupt},
+		"twice":         {MethodFiles, listed(func(p *listing) { p.files[2].Name = p.files[1].Name }), checkpoint.ErrCorrupt},
+		"escaping name": {MethodFiles, listed(func(p *listing) { p.files[1].Name = "../0.log" }), checkpoint.ErrCorrupt},
 		"huge": {
-			MethodFiles, listed(func(p *openedPin) { p.files[1].Size = checkpoint.MaxFileBytes }), checkpoint.ErrTooLarge,
+			MethodFiles, listed(func(p *listing) { p.files[1].Size = checkpoint.MaxFileBytes }), checkpoint.ErrTooLarge,
 		},
 		"cut":           {MethodFiles, func(b []byte) []byte { return b[:len(b)-1] }, checkpoint.ErrCorrupt},
-		"file left out": {MethodFiles, listed(func(p *openedPin) { p.files = p.files[:2] }), ErrMismatch},
-		"other size":    {MethodFiles, listed(func(p *openedPin) { p.files[1].Size-- }), ErrMismatch},
-		"other name":    {MethodFiles, listed(func(p *openedPin) { p.files[1].Name = "other" }), ErrMismatch},
+		"file left out": {MethodFiles, listed(func(p *listing) { p.files = p.files[:2] }), ErrMismatch},
+		"other size":    {MethodFiles, listed(func(p *listing) { p.files[1].Size-- }), ErrMismatch},
+		"other order":   {MethodFiles, listed(func(p *listing) { slices.Reverse(p.files[1:]) }), ErrMismatch},
 		"other hash":    {MethodHashes, func(b []byte) []byte { return testkit.Flip(b, 1) }, checkpoint.ErrCorrupt},
 		"no hash":       {MethodHashes, func(b []byte) []byte { return b[:1] }, checkpoint.ErrCorrupt},
 		"half a hash":   {MethodHashes, func(b []byte) []byte { return b[:17] }, checkpoint.ErrCorrupt},
@@ -223,7 +225,7 @@ func TestSourceListsWrongFiles(t *testing.T) {
 			checkpoint.ErrCorrupt,
 		},
 		"status":         {MethodHashes, func([]byte) []byte { return []byte{7} }, checkpoint.ErrCorrupt},
-		"refuses":        {MethodHashes, func([]byte) []byte { return textReply(statusError, "no") }, ErrSource},
+		"refuses":        {MethodHashes, func([]byte) []byte { return textReply(statusError, "no") }, fetch.ErrRefused},
 		"lost the pin":   {MethodHashes, func([]byte) []byte { return textReply(statusGone, "no") }, ErrPinGone},
 		"waits, garbled": {MethodFiles, func([]byte) []byte { return []byte{byte(statusWait)} }, checkpoint.ErrCorrupt},
 	} {
@@ -234,7 +236,7 @@ func TestSourceListsWrongFiles(t *testing.T) {
 					next func() ([]byte, error),
 				) ([]byte, error) {
 					b, err := next()
-					if m == c.method {
+					if m == c.method && err == nil {
 						b = c.change(b)
 					}
 					return b, err
@@ -281,52 +283,27 @@ func TestFetchBeginsBeforeAllIsHashed(t *testing.T) {
 	})
 }
 
-// The second source of the offer serves the chunks that the first cannot.
+// A peer serves the chunks that the leader cannot.
 func TestSecondSource(t *testing.T) {
-	for name, fail := range map[string]func(g *rig){
-		"unreachable": func(g *rig) {
-			g.wire.hook = func(_ context.Context, n ident.NodeID, m string, _ []byte,
-				next func() ([]byte, error),
-			) ([]byte, error) {
-				if n == sourceNode && m == MethodChunk {
-					return nil, errors.New("connection refused")
-				}
-				return next()
-			}
-		},
-		"pin gone": func(g *rig) {
-			var n atomic.Int64
-			g.wire.hook = hookEvery(MethodChunk, func() {
-				if n.Add(1) == 10 {
-					g.server.Unpin(g.pin.ID)
-				}
-			})
-		},
-		"gone at once": func(g *rig) { g.server.Unpin(g.pin.ID) },
-		"wrong bytes": func(g *rig) {
-			g.wire.hook = func(_ context.Context, n ident.NodeID, m string, _ []byte,
-				next func() ([]byte, error),
-			) ([]byte, error) {
-				b, err := next()
-				if n == sourceNode && m == MethodChunk {
-					b = testkit.Flip(b, len(b)-1)
-				}
-				return b, err
-			}
-		},
+	for name, fail := range map[string]func(reply []byte) ([]byte, error){
+		"unreachable": func([]byte) ([]byte, error) { return nil, errors.New("connection refused") },
+		"pin gone":    func([]byte) ([]byte, error) { return goneReply(1), nil },
+		"wrong bytes": func(b []byte) ([]byte, error) { return testkit.Flip(b, len(b)-1), nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := newRig(t, threeFiles(), threeNames...)
-				other := NewServer(ServerOptions{FS: g.srcFS})
-				defer func() { testkit.NoErr(t, other.Close()) }()
-				g.wire.servers[2] = other
-				pin := testkit.Must(other.Pin(testGroup, testReplica, srcDir, sinkNode))
-				o := g.offer()
-				o.Sources = append(o.Sources, OfferSource{2, pin.ID})
-				fail(g)
-				got := testkit.Must(g.recv.Fetch(t.Context(), o, g.opt, g.wire))
-				g.check(g.fs, got.Dir)
+				g.follower(2, g.files)
+				g.recv.large[2]++ // so the leader is asked first
+				g.wire.hook = func(_ context.Context, _ ident.NodeID, m string, req []byte,
+					next func() ([]byte, error),
+				) ([]byte, error) {
+					if m == MethodChunk && testkit.Must(decodeRequest(req)).name != checkpoint.FileName {
+						return fail(testkit.Must(next()))
+					}
+					return next()
+				}
+				g.check(g.fs, testkit.Must(g.fetch()).Dir)
 			})
 		})
 	}
@@ -362,7 +339,7 @@ func TestSourceCannotRead(t *testing.T) {
 	g.wire.servers[sourceNode] = s
 	pin := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
 	_, err := g.recv.Fetch(t.Context(), pin.Offer(sourceNode), g.opt, g.wire)
-	testkit.WantErr(t, err, ErrSource)
+	testkit.WantErr(t, err, fetch.ErrRefused)
 	if !strings.Contains(err.Error(), "2.log") || !strings.Contains(err.Error(), "byte") {
 		t.Fatal(err)
 	}
@@ -395,12 +372,12 @@ func TestQueueKeepsPins(t *testing.T) {
 		g.newReceiver(ReceiverOptions{MaxConcurrent: 1})
 		// A Fetch has returned before the first chunk of the next one arrives.
 		g.wire.hook = hookEvery(MethodChunk, func() { time.Sleep(time.Second) })
-		testkit.NoErr(t, g.recv.slots.acquire(t.Context(), PriorityMeta, shares, time.Hour, nil)) // somebody else runs
+		free := g.occupy(fetch.Shares) // somebody else runs
 		var mu sync.Mutex
 		var order []string
 		var wg sync.WaitGroup
-		for name, p := range map[string]Priority{
-			"/learner": PriorityLearner, "/meta": PriorityMeta, "/voter": PriorityVoter,
+		for name, p := range map[string]fetch.Priority{
+			"/learner": fetch.PriorityLearner, "/meta": fetch.PriorityMeta, "/voter": fetch.PriorityVoter,
 		} {
 			pin := testkit.Must(g.server.Pin(testGroup, testReplica, srcDir, sinkNode))
 			opt := g.opt
@@ -419,12 +396,14 @@ func TestQueueKeepsPins(t *testing.T) {
 		if n := g.server.Stats().Pins; n != 3 { // and the rig's own has expired
 			t.Fatalf("%d pins", n)
 		}
-		g.recv.slots.release(1) // for one small one after the other
+		free[0]() // for one small one after the other
 		wg.Wait()
 		if strings.Join(order, " ") != "/meta /voter /learner" {
 			t.Fatal(order)
 		}
-		g.recv.slots.release(shares - 1)
+		for _, end := range free {
+			end()
+		}
 		g.idle()
 	})
 }
@@ -433,7 +412,7 @@ func TestQueueEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, tree{"0.log": testkit.Noise(1, 10)}, "0.log")
 		g.newReceiver(ReceiverOptions{MaxConcurrent: 1})
-		testkit.NoErr(t, g.recv.slots.acquire(t.Context(), PriorityMeta, shares, time.Hour, nil))
+		free := g.occupy(fetch.Shares)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := g.recv.Fetch(ctx, g.offer(), g.opt, g.wire)
@@ -441,12 +420,14 @@ func TestQueueEnds(t *testing.T) {
 		g.server.Unpin(g.pin.ID)
 		_, err = g.fetch() // learns it at the next renewal
 		testkit.WantErr(t, err, ErrPinGone)
-		g.recv.slots.release(shares)
+		for _, end := range free {
+			end()
+		}
 		g.idle()
 	})
 }
 
-// Hashing may take long, at the source and at the receiver. The pin and the watchdog allow it.
+// Hashing may take long, at the source and at the receiver. That is neither a stall nor the end of the pin.
 func TestLongHashing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, threeFiles(), threeNames...)

@@ -1,5 +1,7 @@
 package snapshot
 
+import "chronik/internal/raft/fetch"
+
 // A receiver that needs only a part of a snapshot tells the source, which gives the pin a slot of that size.
 
 // lacksReply records how many bytes of data files the receiver of a pin fetches at most. That number is the request's
@@ -14,7 +16,7 @@ func (s *Server) lacksReply(r request) []byte {
 
 	wanted := min(p.files[0].size+r.offset, p.wanted)
 	if p.slot {
-		s.slots += sharesOf(p.wanted) - sharesOf(wanted)
+		s.slots += fetch.SharesOf(p.wanted) - fetch.SharesOf(wanted)
 	}
 	p.wanted, p.givesVote = wanted, r.length == 1
 	s.grantLocked()

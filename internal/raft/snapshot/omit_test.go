@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/raft/fetch"
 )
 
 // A transfer that waits for a slot gets it as soon as another one has said that it lacks little.
@@ -22,7 +23,7 @@ func TestLacksFreesTheSlotAtOnce(t *testing.T) {
 
 		ask(t, g.server, MethodLacks, request{pin: pins[0], offset: 10})
 		ask(t, g.server, MethodLacks, request{pin: pins[1], offset: 10})
-		if taken := g.taken()[0]; taken != 2+shares {
+		if taken := g.taken()[0]; taken != 2+fetch.Shares {
 			t.Errorf("%d shares are in use", taken)
 		}
 	})

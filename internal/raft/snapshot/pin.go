@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"chronik/internal/raft/fetch"
+
 	crand "crypto/rand"
 
 	"chronik/internal/base/ident"
@@ -34,7 +36,7 @@ type Pin struct {
 func (p *Pin) Offer(self ident.NodeID) Offer {
 	return Offer{
 		Group: p.Group, Index: p.Point.Index, Term: p.Point.Term, Bytes: p.Bytes, Files: p.Files,
-		Sources: []OfferSource{{Node: self, Pin: p.ID}},
+		Node: self, Pin: p.ID,
 	}
 }
 
@@ -58,17 +60,13 @@ type servedPin struct {
 	asked    time.Time // last request
 	inflight int
 	ended    bool
-	opened   bool // by its receiver, which does not need the log after it
 	started  time.Time
 	attempts int // 0: unknown
-	meter    meter
-	man      *pinManifest // nil until asked for
+	meter    fetch.Meter
 
 	// wanted is the number of bytes that the receiver fetches. givesVote: it backfills the others afterwards.
 	wanted    int64
 	givesVote bool
-	// streams: the receiver reads applied bytes, for which it needs no slot. The pin only shows that transfer.
-	streams bool
 }
 
 type pinnedFile struct {
@@ -88,17 +86,6 @@ func (p *servedPin) file(name string) *pinnedFile {
 // Pin pins the current checkpoint of a generation directory and all its files, for node to. The checkpoint
 // may be replaced at the same time.
 func (s *Server) Pin(group ident.RaftGroupID, replica ident.ReplicaID, dir string, to ident.NodeID) (*Pin, error) {
-	p, err := s.pin(group, replica, dir, to, false)
-	if err != nil {
-		return nil, err
-	}
-	return new(p.Pin), nil
-}
-
-// pin is Pin. opened is true if the receiver requested the pin.
-func (s *Server) pin(
-	group ident.RaftGroupID, replica ident.ReplicaID, dir string, to ident.NodeID, opened bool,
-) (*servedPin, error) {
 	const tries = 8
 	var p *servedPin
 	var at string
@@ -106,7 +93,7 @@ func (s *Server) pin(
 	for range tries {
 		// If a newer checkpoint is published just now, a file of the older one may be deleted before the pin holds it.
 		// Then the next try reads the newer one.
-		p, at, err = s.tryPin(Pin{Group: group, Replica: replica, To: to}, dir, opened)
+		p, at, err = s.tryPin(Pin{Group: group, Replica: replica, To: to}, dir)
 		if err == nil || !errors.Is(err, os.ErrNotExist) || errors.Is(err, checkpoint.ErrNoCheckpoint) {
 			break
 		}
@@ -122,20 +109,17 @@ func (s *Server) pin(
 		}
 		return nil, err
 	}
-	if opened {
-		s.endOpened(group, to, p.ID)
-	}
-	return p, nil
+	return new(p.Pin), nil
 }
 
 // tryPin pins the present checkpoint. at is the file that caused err.
-func (s *Server) tryPin(pin Pin, dir string, opened bool) (_ *servedPin, at string, err error) {
+func (s *Server) tryPin(pin Pin, dir string) (_ *servedPin, at string, err error) {
 	ck, err := checkpoint.Open(s.opt.FS, dir)
 	if err != nil {
 		return nil, checkpoint.FileName, err
 	}
 	p := &servedPin{
-		Pin: pin, dir: dir, state: ck.Handle(), opened: opened, done: make(chan struct{}),
+		Pin: pin, dir: dir, state: ck.Handle(), done: make(chan struct{}),
 		byName: make(map[string]int, 1+len(ck.Files)),
 	}
 	p.Point, p.Files = ck.Point, 1+len(ck.Files)
@@ -162,14 +146,12 @@ func (s *Server) tryPin(pin Pin, dir string, opened bool) (_ *servedPin, at stri
 	return p, "", nil
 }
 
-// checkFiles returns the first data file that is missing or too short. Only an offer may lack files.
+// checkFiles returns the first data file that is missing or too short. A witness may lack those that it lists.
 func (p *servedPin) checkFiles(fs vfs.FS) (at string, _ error) {
 	missing := map[string]bool{}
-	if !p.opened {
-		listed, _ := checkpoint.ReadMissing(fs, p.dir) // an unreadable list excuses no file
-		for _, df := range listed {
-			missing[df.Name] = true
-		}
+	listed, _ := checkpoint.ReadMissing(fs, p.dir) // an unreadable list excuses no file
+	for _, df := range listed {
+		missing[df.Name] = true
 	}
 
 	for i := 1; i < len(p.files); i++ {
@@ -223,16 +205,8 @@ func (s *Server) admit(p *servedPin) error {
 	s.pins[p.ID] = p
 	s.files += len(p.files)
 	s.renewLocked(p)
-	if p.opened {
-		p.deadline = time.Now().Add(min(firstRequest, s.opt.PinExpiry))
-		s.setTimerLocked()
-	}
 	return nil
 }
-
-// firstRequest is how long a pin that its receiver has opened waits for the first request. The receiver sends it at
-// once, unless it has given up before the answer came.
-const firstRequest = 10 * time.Second
 
 // Unpin ends a pin. It has no effect on a pin that has ended. Raft workers call it, so it closes the checkpoint in
 // the background: the last close of a removed file waits for the disk.
@@ -246,14 +220,10 @@ func (s *Server) Unpin(id uint64) {
 
 // UnpinDir ends the pins of a generation that a newer one has replaced, and whose files are about to go.
 func (s *Server) UnpinDir(dir string) {
-	s.unpinEach(func(p *servedPin) bool { return p.dir == dir })
-}
-
-func (s *Server) unpinEach(ends func(*servedPin) bool) {
 	var ids []uint64
 	s.mu.Lock()
 	for id, p := range s.pins {
-		if ends(p) {
+		if p.dir == dir {
 			ids = append(ids, id)
 		}
 	}
@@ -288,7 +258,7 @@ func (s *Server) endLocked(p *servedPin) bool {
 	}
 	if p.slot {
 		p.slot = false
-		s.slots += sharesOf(p.wanted)
+		s.slots += fetch.SharesOf(p.wanted)
 		s.grantLocked()
 	}
 	if len(s.pins) == 0 && s.timer != nil {
@@ -348,12 +318,8 @@ func (s *Server) credit(p *servedPin, n int) {
 	s.worked.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.creditLocked(p, n)
-}
-
-func (s *Server) creditLocked(p *servedPin, n int) {
 	now := time.Now()
-	p.meter.add(now, int64(n))
+	p.meter.Add(now, int64(n))
 	p.served += int64(n)
 	if p.served > p.budget {
 		return
@@ -424,18 +390,13 @@ func (s *Server) acquire(ctx context.Context, id uint64, reads reach) *turn {
 	if p.started.IsZero() {
 		p.started = p.asked
 	}
-	needsSlot := reads == anyFile || p.files[0].size > shareBytes
+	needsSlot := reads == anyFile || p.files[0].size > fetch.ShareBytes
 	if !p.slot && needsSlot {
 		s.renewLocked(p) // it cannot make progress without a slot
 		if !slices.Contains(s.queue, p) {
 			s.queue = append(s.queue, p)
 		}
 		s.grantLocked()
-		if p.opened && !p.slot { // its receiver does not wait, because it has other sources
-			s.queue = slices.DeleteFunc(s.queue, func(q *servedPin) bool { return q == p })
-			s.mu.Unlock()
-			return &turn{servedPin: p, waiting: true}
-		}
 	}
 	if p.slot || !needsSlot {
 		defer s.mu.Unlock()
@@ -500,21 +461,21 @@ func (s *Server) grantLocked() {
 	s.queue = slices.DeleteFunc(s.queue, idle)
 	wanted := 0
 	for _, p := range s.queue {
-		wanted += sharesOf(p.wanted)
+		wanted += fetch.SharesOf(p.wanted)
 	}
 	if s.slots < wanted {
 		for _, p := range s.pins {
 			if p.slot && idle(p) {
 				p.slot = false
-				s.slots += sharesOf(p.wanted)
+				s.slots += fetch.SharesOf(p.wanted)
 			}
 		}
 	}
-	for len(s.queue) > 0 && s.slots >= sharesOf(s.queue[0].wanted) {
+	for len(s.queue) > 0 && s.slots >= fetch.SharesOf(s.queue[0].wanted) {
 		p := s.queue[0]
 		s.queue = s.queue[1:]
 		p.slot = true
-		s.slots -= sharesOf(p.wanted)
+		s.slots -= fetch.SharesOf(p.wanted)
 		if p.wake != nil {
 			close(p.wake)
 			p.wake = nil

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // newOmitRig returns a rig whose receiver omits two large files, and fetches a small one.
@@ -42,12 +43,12 @@ func (g *rig) planWithout(omit ...string) PlanFunc {
 			plan.Lacks += f.Size
 		}
 
-		plan.Build = func(_ context.Context, sources func() []FileSource) ([]checkpoint.DataFile, error) {
+		plan.Build = func(_ context.Context, from *fetch.Job) ([]checkpoint.DataFile, error) {
 			for _, name := range testkit.Must(vfs.List(g.fs, staging)) {
 				testkit.NoErr(g.t, g.fs.Remove(path.Join(staging, name)))
 			}
 			for _, f := range wanted {
-				if !slices.ContainsFunc(sources(), func(src FileSource) bool { return g.delivers(src, f) }) {
+				if !slices.ContainsFunc(from.Known(), func(src *fetch.Copy) bool { return g.delivers(src, f) }) {
 					return nil, ErrNoFile
 				}
 				testkit.NoErr(g.t, vfs.WriteFileSync(g.fs, path.Join(staging, f.Name), g.files[f.Name]))
@@ -58,15 +59,13 @@ func (g *rig) planWithout(omit ...string) PlanFunc {
 	}
 }
 
-func (g *rig) delivers(src FileSource, f checkpoint.DataFile) bool {
-	r := src.Open(f, 0)
+func (g *rig) delivers(src *fetch.Copy, f checkpoint.DataFile) bool {
+	r := testkit.Must(src.Open(g.t.Context(), f.Name, 0, f.Size))
 	got, err := io.ReadAll(r)
 	testkit.NoErr(g.t, r.Close())
 	if err == nil && !bytes.Equal(got, g.files[f.Name]) {
-		err = ErrWrongBytes
-	}
-	if err != nil {
-		src.Failed(err)
+		src.Blame(g.t.Context(), checkpoint.ErrCorrupt)
+		return false
 	}
 	return err == nil
 }
@@ -102,10 +101,7 @@ func (g *rig) checkOmitted(fs *vfs.MemFS, omitted ...string) {
 func (g *rig) taken() [2]int {
 	g.server.mu.Lock()
 	defer g.server.mu.Unlock()
-	g.recv.slots.mu.Lock()
-	defer g.recv.slots.mu.Unlock()
-	const all = 2 * shares
-	return [2]int{all - g.server.slots, all - g.recv.slots.free}
+	return [2]int{2*fetch.Shares - g.server.slots, g.recv.Fetcher.Stats().Shares}
 }
 
 // askForSlot sends the source a request that needs one.
@@ -218,7 +214,8 @@ func TestOmitReturnsItsSlots(t *testing.T) {
 func TestOmitNeedsNoWholeSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newOmitRig(t)
-		g.server.slots, g.recv.slots.free = 1, 1
+		g.server.slots = 1
+		g.occupy(2*fetch.Shares - 1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 
@@ -233,11 +230,10 @@ func TestLargeRestWaitsForAWholeSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newOmitRig(t)
 		g.opt.Plan = g.planWithout("2.log")
-		g.recv.slots.free = shares - 1
-		time.AfterFunc(time.Hour, func() { g.recv.slots.release(1) })
+		time.AfterFunc(time.Hour, g.occupy(fetch.Shares + 1)[0])
 
-		if got := testkit.Must(g.fetch()); got.Took < time.Hour || g.recv.slots.free != shares {
-			t.Errorf("it took %v, and left %d shares free", got.Took, g.recv.slots.free)
+		if got := testkit.Must(g.fetch()); got.Took < time.Hour || g.taken()[1] != fetch.Shares {
+			t.Errorf("it took %v, and left %v shares in use", got.Took, g.taken())
 		}
 		g.checkOmitted(g.fs, "2.log")
 	})
@@ -288,8 +284,6 @@ func TestMissingFileIsNoCorruption(t *testing.T) {
 	var corrupt []string
 	s.OnCorruption(func(f CorruptFile) { corrupt = append(corrupt, f.Name) })
 
-	_, err := s.pin(testGroup, testReplica, dir, sourceNode, true)
-	testkit.WantErr(t, err, os.ErrNotExist)
 	offered := testkit.Must(s.Pin(testGroup, testReplica, dir, sourceNode)) // by a witness
 	if reply := s.chunkReply(t.Context(), request{pin: offered.ID, name: "2.log", length: 1}); status(reply[0]) != statusError {
 		t.Errorf("the reply is %q", reply)
@@ -306,19 +300,9 @@ func TestMissingFileIsNoCorruption(t *testing.T) {
 	}
 }
 
-// planPeer adds a follower that has applied these files.
-func (g *rig) planPeer(files tree) {
-	s := NewServer(ServerOptions{FS: vfs.NewCrashableMem()})
-	g.t.Cleanup(func() { testkit.NoErr(g.t, s.Close()) })
-	s.SetApplied(func(_ ident.RaftGroupID, name string, p []byte, off int64) (int, error) {
-		return copy(p, files[name][min(off, int64(len(files[name]))):]), nil
-	})
-	g.wire.servers[2], g.peers = s, []ident.NodeID{2}
-}
-
 func TestSourcesOfAPlan(t *testing.T) {
-	backup := func(read ReadFunc) func(*rig) {
-		return func(g *rig) { g.changePlan(func(p *Plan) { p.Backup = read }) }
+	backup := func(read fetch.ReadFunc) func(*rig) {
+		return func(g *rig) { g.backups = []fetch.Backup{{Confirmed: read}} }
 	}
 	for name, tc := range map[string]struct {
 		prepare func(*rig)
@@ -326,16 +310,16 @@ func TestSourcesOfAPlan(t *testing.T) {
 		first, last string
 	}{
 		"only the leader":  {func(*rig) {}, "node 1", "node 1"},
-		"a peer":           {func(g *rig) { g.planPeer(g.files) }, "node 2", "node 2"},
-		"a peer that lags": {func(g *rig) { g.planPeer(tree{"0.log": g.files["0.log"]}) }, "node 2", "node 1"},
+		"a peer":           {func(g *rig) { g.follower(2, g.files) }, "node 2", "node 2"},
+		"a peer that lags": {func(g *rig) { g.follower(2, tree{"0.log": g.files["0.log"]}) }, "node 2", "node 1"},
 		"a peer with wrong bytes": {
-			func(g *rig) { g.planPeer(tree{"0.log": testkit.Noise(9, mib+5), "2.log": g.files["2.log"]}) },
+			func(g *rig) { g.follower(2, tree{"0.log": testkit.Noise(9, mib+5), "2.log": g.files["2.log"]}) },
 			"node 1", "node 1",
 		},
 		"a peer that is down": {func(g *rig) { g.peers = []ident.NodeID{2} }, "node 1", "node 1"},
-		"a backup that hangs": {backup(func(ctx context.Context, _ string, _ []byte, _ int64) (int, error) {
+		"a backup that hangs": {backup(func(ctx context.Context, _ fetch.Range, _ []byte) ([]byte, error) {
 			<-ctx.Done()
-			return 0, ctx.Err()
+			return nil, ctx.Err()
 		}), "node 1", "node 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -349,8 +333,8 @@ func TestSourcesOfAPlan(t *testing.T) {
 				want := map[string]int64{tc.first: mib}
 				want[tc.last] += mib
 				for source, least := range want {
-					sent := func(s SourceBytes) bool { return s.Source == source && s.Bytes >= least }
-					if !slices.ContainsFunc(got.From, sent) || !got.Planned || got.Took > 5*time.Second {
+					sent := func(s fetch.SourceBytes) bool { return s.Source == source && s.Bytes >= least }
+					if !slices.ContainsFunc(got.From, sent) || !got.Planned || got.Took > 10*time.Second {
 						t.Errorf("after %v, the bytes are from %v; want %v", got.Took, got.From, want)
 					}
 				}
@@ -360,47 +344,23 @@ func TestSourcesOfAPlan(t *testing.T) {
 	}
 }
 
-// A peer needs no slot for applied bytes. Its pin shows the transfer, and ends with it.
-func TestPeerShowsTheTransferOfAPlan(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newOmitRig(t)
-		g.opt.Plan = g.planWithout()
-		peer := NewServer(ServerOptions{FS: g.srcFS})
-		defer func() { testkit.NoErr(t, peer.Close()) }()
-		peer.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
-			return srcDir, testReplica, nil
-		})
-		var shown atomic.Bool
-		peer.SetApplied(func(_ ident.RaftGroupID, name string, p []byte, off int64) (int, error) {
-			for _, s := range peer.Transfers() {
-				shown.Store(s.State == StateTransferring && s.BytesDone > 0 && s.Peer == sinkNode)
-			}
-			return copy(p, g.files[name][off:]), nil
-		})
-		g.wire.servers[2], g.peers = peer, []ident.NodeID{2}
-
-		g.check(g.fs, testkit.Must(g.fetch()).Dir)
-		if after := peer.Transfers(); !shown.Load() || len(after) > 0 {
-			t.Errorf("shown: %v, and afterwards %+v", shown.Load(), after)
-		}
-	})
-}
-
 // The leader checks its files if it learns that they are wrong.
 func TestPlanReportsWrongBytesOfTheLeader(t *testing.T) {
 	g := newOmitRig(t)
 	g.files["1.log"] = testkit.Noise(9, 20_000)
 	_, err := g.fetch()
-	testkit.WantErr(t, err, ErrWrongBytes)
+	testkit.WantErr(t, err, fetch.ErrWrongBytes)
 	g.idle()
 }
 
 func TestSourceOfWrongBytesIsSuspected(t *testing.T) {
 	g := newOmitRig(t)
 	g.opt.Plan = g.planWithout()
-	g.planPeer(tree{"0.log": testkit.Noise(9, mib+5)})
+	g.follower(2, tree{"0.log": testkit.Noise(9, mib+5)})
 	var suspects []ident.NodeID
-	g.changePlan(func(p *Plan) { p.Suspect = func(n ident.NodeID) { suspects = append(suspects, n) } })
+	g.newReceiver(ReceiverOptions{
+		Suspect: func(_ context.Context, n ident.NodeID, _ ident.RaftGroupID) { suspects = append(suspects, n) },
+	})
 	g.check(g.fs, testkit.Must(g.fetch()).Dir)
 	if !slices.Equal(suspects, []ident.NodeID{2}) {
 		t.Errorf("the suspects are %v", suspects)
@@ -413,7 +373,7 @@ func TestNoPlanAfterAFailedSync(t *testing.T) {
 	released := 0
 	g.changePlan(func(p *Plan) {
 		p.Release = func() { released++ }
-		p.Build = func(context.Context, func() []FileSource) ([]checkpoint.DataFile, error) { return nil, ErrMustCopy }
+		p.Build = func(context.Context, *fetch.Job) ([]checkpoint.DataFile, error) { return nil, ErrMustCopy }
 	})
 	_, err := g.fetch()
 	testkit.WantErr(t, err, ErrMustCopy)

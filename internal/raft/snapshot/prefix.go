@@ -20,7 +20,6 @@ import (
 // costs bytes.
 //
 // This saves up to 1 MiB for each file that grew, which is gigabytes for a node with thousands of partitions.
-// Nodes without these requests still work together with others: the receiver then fetches whole chunks.
 const (
 	// maxPrefixes limits the lengths in one request.
 	maxPrefixes = 8
@@ -28,11 +27,6 @@ const (
 	maxPrefixFiles = 4
 	// leastGuess is the shortest prefix that is worth a request.
 	leastGuess = 1 << 10
-	// prefixTries is the number of failures after which a Fetch sends no more such requests.
-	prefixTries = 2
-	// prefixTimeoutShare is the part of the progress timeout that an answer may take. The rest is for the chunk itself,
-	// before the watchdog ends the Fetch.
-	prefixTimeoutShare = 4
 	// prefixBlock is how much a source reads at a time.
 	prefixBlock = 64 << 10
 )
@@ -171,10 +165,9 @@ func (p *filePlan) addLocal(l localFile) {
 
 // keptBytes returns the length of a file in the checkpoint in dir, 0 if there is none. Only the planner calls
 // it.
-func (t *fetch) keptBytes(dir, name string) int64 {
+func (t *transfer) keptBytes(dir, name string) int64 {
 	kept, ok := t.kept[dir]
 	if !ok {
-		t.progress()
 		ck, err := checkpoint.ReadHeader(t.r.opt.FS, dir)
 		if err != nil && !errors.Is(err, checkpoint.ErrNoCheckpoint) {
 			t.unreadable(dir, err)
@@ -219,8 +212,8 @@ func prefixLengths(mf *ManifestFile, chunk int, locals []localFile) []int {
 
 // localPrefix fills buf with the longest prefix of a chunk that is on this node and has the hash that the
 // source sent. It returns the length of the prefix, 0 after any failure: then the whole chunk is fetched.
-func (t *fetch) localPrefix(j job, buf []byte) int {
-	lengths := prefixLengths(j.f.mf, j.chunk, j.f.locals)
+func (t *transfer) localPrefix(j chunk, buf []byte) int {
+	lengths := prefixLengths(&j.f.mf.ManifestFile, j.n, j.f.locals)
 	if len(lengths) == 0 {
 		return 0
 	}
@@ -228,14 +221,14 @@ func (t *fetch) localPrefix(j job, buf []byte) int {
 	if sums == nil {
 		return 0
 	}
-	off, _ := j.f.mf.Range(j.chunk)
+	off, _ := j.f.mf.Range(j.n)
 	for i, n := range slices.Backward(lengths) {
 		want := sums[i*sha256.Size:][:sha256.Size]
 		for _, l := range j.f.locals {
 			if l.size < off+int64(n) {
 				continue
 			}
-			if t.localProgress() != nil {
+			if t.ctx.Err() != nil {
 				return 0
 			}
 			if err := t.readLocal(l.name, buf[:n], off); err != nil {
@@ -250,7 +243,7 @@ func (t *fetch) localPrefix(j job, buf []byte) int {
 	return 0
 }
 
-func (t *fetch) readLocal(name string, b []byte, off int64) error {
+func (t *transfer) readLocal(name string, b []byte, off int64) error {
 	f, err := t.r.opt.FS.Open(name)
 	if err != nil {
 		return err
@@ -258,26 +251,15 @@ func (t *fetch) readLocal(name string, b []byte, off int64) error {
 	return errors.Join(vfs.ReadFullAt(f, b, off), f.Close())
 }
 
-// askPrefixes sends one request to one source. It returns nil if there is no answer. A source that fails
-// prefixTries times gets no more such requests, because it may not know them.
-func (t *fetch) askPrefixes(j job, lengths []int) []byte {
-	i := t.nextSource(0)
-	if i < 0 || t.named != "" || t.sources[i].prefixFailures.Load() >= prefixTries {
+// askPrefixes returns nil if the leader does not answer. The whole chunk is fetched then.
+func (t *transfer) askPrefixes(j chunk, lengths []int) []byte {
+	if t.pinned == nil {
 		return nil
 	}
-	req := prefixRequest{pin: t.offer.Sources[i].Pin, chunk: uint32(j.chunk), name: j.f.mf.Name, lengths: lengths}
-	b, err := t.exchange(i, MethodPrefixHash, req.encode(), nil, t.r.opt.ProgressTimeout/prefixTimeoutShare)
-	if err == nil && len(b) != len(lengths)*sha256.Size {
-		err = fmt.Errorf("%w: %d bytes of hashes for %d lengths", checkpoint.ErrCorrupt, len(b), len(lengths))
-	}
-	if err != nil {
-		if t.ctx.Err() == nil && !errors.Is(err, ErrPinGone) {
-			t.sources[i].prefixFailures.Add(1)
-			t.r.opt.Logger.Info("Failed to compare prefixes, fetching the whole chunk", "group", t.offer.Group,
-				"peer", t.offer.Sources[i].Node, "file", j.f.mf.Name, "err", err)
-		}
+	req := prefixRequest{pin: t.offer.Pin, chunk: uint32(j.n), name: j.f.mf.Name, lengths: lengths}.encode()
+	b, _ := t.pinned.repeat(t.ctx, func() ([]byte, error) { return t.pinned.call(t.ctx, MethodPrefixHash, req, nil) })
+	if t.leader.Count(len(b)); len(b) != len(lengths)*sha256.Size {
 		return nil
 	}
-	t.addReceived(len(b), t.sources[i].name)
 	return b
 }

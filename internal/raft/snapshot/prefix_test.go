@@ -125,27 +125,23 @@ func TestPrefixUnanswered(t *testing.T) {
 	for name, c := range map[string]struct {
 		reply  func(r prefixRequest) ([]byte, error)
 		reused int64
-		asked  int64
 	}{
-		"unknown method": {
-			func(prefixRequest) ([]byte, error) { return nil, errors.New("unknown method") }, 0, prefixTries,
-		},
 		"refused": {
-			func(prefixRequest) ([]byte, error) { return textReply(statusError, "no"), nil }, 0, prefixTries,
+			func(prefixRequest) ([]byte, error) { return textReply(statusError, "no"), nil }, 0,
 		},
-		"empty":      {func(prefixRequest) ([]byte, error) { return nil, nil }, 0, prefixTries},
-		"bad status": {func(prefixRequest) ([]byte, error) { return []byte{9}, nil }, 0, prefixTries},
-		"no hash":    {func(prefixRequest) ([]byte, error) { return []byte{byte(statusOK)}, nil }, 0, prefixTries},
+		"empty":      {func(prefixRequest) ([]byte, error) { return nil, nil }, 0},
+		"bad status": {func(prefixRequest) ([]byte, error) { return []byte{9}, nil }, 0},
+		"no hash":    {func(prefixRequest) ([]byte, error) { return []byte{byte(statusOK)}, nil }, 0},
 		"half a hash": {
-			func(r prefixRequest) ([]byte, error) { b := lie(r); return b[:len(b)-1], nil }, 0, prefixTries,
+			func(r prefixRequest) ([]byte, error) { b := lie(r); return b[:len(b)-1], nil }, 0,
 		},
 		"a hash too many": {func(r prefixRequest) ([]byte, error) {
 			return append(lie(r), make([]byte, sha256.Size)...), nil
-		}, 0, prefixTries},
+		}, 0},
 		"other hashes": {
-			func(r prefixRequest) ([]byte, error) { return make([]byte, 1+len(r.lengths)*sha256.Size), nil }, 0, 3,
+			func(r prefixRequest) ([]byte, error) { return make([]byte, 1+len(r.lengths)*sha256.Size), nil }, 0,
 		},
-		"lies": {func(r prefixRequest) ([]byte, error) { return lie(r), nil }, 10000, 3},
+		"lies": {func(r prefixRequest) ([]byte, error) { return lie(r), nil }, 10000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := newRig(t, files, "0.log", "1.log", "2.log")
@@ -163,7 +159,7 @@ func TestPrefixUnanswered(t *testing.T) {
 			}
 			got := testkit.Must(g.fetch())
 			g.check(g.fs, got.Dir)
-			if got.BytesReused != c.reused || asked.Load() != c.asked {
+			if got.BytesReused != c.reused || asked.Load() != 3 {
 				t.Fatalf("reused %d bytes, asked %d times", got.BytesReused, asked.Load())
 			}
 			g.idle()
@@ -193,7 +189,7 @@ func TestPrefixHangs(t *testing.T) {
 		}
 		start := time.Now()
 		g.check(g.fs, testkit.Must(g.fetch()).Dir)
-		if d, limit := time.Since(start), prefixTries*10*time.Second/prefixTimeoutShare; d > limit {
+		if d, limit := time.Since(start), 3*10*time.Second; d > limit {
 			t.Fatalf("took %s", d)
 		}
 	})
@@ -359,7 +355,7 @@ func TestPrefixLengths(t *testing.T) {
 	if got := prefixLengths(mf, 0, many); len(got) != maxPrefixes || !slices.IsSorted(got) {
 		t.Error(got)
 	}
-	p := filePlan{mf: mf, have: make([]bool, 3)}
+	p := filePlan{mf: &hashedFile{ManifestFile: *mf}, have: make([]bool, 3)}
 	for _, l := range many {
 		p.addLocal(l)
 	}

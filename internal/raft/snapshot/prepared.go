@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // A prepared file is an output of compaction that travels before any checkpoint names it. There is no pin: each request
@@ -38,6 +38,17 @@ type Preparer func(ctx context.Context, r PrepareRequest) (ready bool, err error
 
 // Releaser removes a prepared file of a group that no entry will name.
 type Releaser func(group ident.RaftGroupID, name string)
+
+// Finder returns the live generation of a group on this node. The error is an fs.ErrNotExist if the node has no replica
+// of the group.
+type Finder func(ident.RaftGroupID) (dir string, _ error)
+
+// SetFinder makes the Server answer MethodNamedChunk. nil ends that.
+func (s *Server) SetFinder(f Finder) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.finder = f
+}
 
 // SetPreparer sets the functions that answer requests to prepare and to release files. nil refuses them.
 func (s *Server) SetPreparer(prepare Preparer, release Releaser) {
@@ -71,9 +82,9 @@ func decodePrepareRequest(b []byte) (PrepareRequest, error) {
 func AskPrepare(ctx context.Context, src Source, node ident.NodeID, r PrepareRequest) (ready bool, err error) {
 	b, err := src.Call(ctx, node, MethodPrepare, r.encode())
 	if err == nil {
-		_, err = replyBody(b, MethodPrepare, "node "+node.String())
+		_, err = replyBody(b, MethodPrepare, node)
 	}
-	if errors.Is(err, errBusySource) {
+	if _, waits := errors.AsType[*waitError](err); waits {
 		return false, nil
 	}
 	return err == nil, err
@@ -83,7 +94,7 @@ func AskPrepare(ctx context.Context, src Source, node ident.NodeID, r PrepareReq
 func AskRelease(ctx context.Context, src Source, node ident.NodeID, group ident.RaftGroupID, name string) error {
 	b, err := src.Call(ctx, node, MethodRelease, request{pin: uint64(group), name: name}.encode())
 	if err == nil {
-		_, err = replyBody(b, MethodRelease, "node "+node.String())
+		_, err = replyBody(b, MethodRelease, node)
 	}
 	return err
 }
@@ -124,7 +135,7 @@ func (s *Server) namedReply(ctx context.Context, r request) []byte {
 	defer func() { <-s.named }()
 
 	group := ident.RaftGroupID(r.pin)
-	f, size, err := s.openNamed(ctx, group, r.name)
+	f, size, err := s.openNamed(group, r.name)
 	if errors.Is(err, os.ErrNotExist) {
 		return textReply(statusGone, err.Error())
 	}
@@ -164,14 +175,14 @@ func takeToken(ctx context.Context, tokens chan<- struct{}) bool {
 }
 
 // openNamed opens a file of a group on this node.
-func (s *Server) openNamed(ctx context.Context, group ident.RaftGroupID, name string) (vfs.File, int64, error) {
+func (s *Server) openNamed(group ident.RaftGroupID, name string) (vfs.File, int64, error) {
 	s.mu.Lock()
 	find := s.finder
 	s.mu.Unlock()
 	if find == nil {
 		return nil, 0, ErrClosed
 	}
-	live, _, err := find(ctx, group, 0)
+	live, err := find(group)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -196,57 +207,50 @@ type FileFetch struct {
 	// Base is the replica's directory, and Live its live generation. The file goes to PreparedDir(Base).
 	Base string
 	Live uint64
-	// Nodes probably have the file. They are asked in this order.
+	// Nodes probably have the file.
 	Nodes    []ident.NodeID
 	Reserve  int64
-	Priority Priority
+	Priority fetch.Priority
 }
 
 // FetchFile brings a file into the prepared directory. When it returns nil, the file is complete under its name, each
 // chunk was checked, and file and name are durable. Bytes that are there already are hashed and used. After an error
 // the next FetchFile continues. Only one FetchFile for the same file may run.
 func (r *Receiver) FetchFile(ctx context.Context, ff FileFetch, src Source) error {
-	offer := Offer{Group: ff.Group, Bytes: ff.File.Size, Files: 1}
+	t := r.newTransfer(ctx, fetch.Spec{Cause: fetch.Output, Group: ff.Group},
+		FetchOptions{Base: ff.Base, Live: ff.Live, Reserve: ff.Reserve, Priority: ff.Priority})
+	defer t.end()
+	t.offer.Group, t.staging = ff.Group, checkpoint.PreparedDir(ff.Base)
 	for _, n := range ff.Nodes {
-		offer.Sources = append(offer.Sources, OfferSource{Node: n, Pin: uint64(ff.Group)})
+		t.job.AddPeer(fetch.Peer{Node: n, Read: r.remote(src, n, uint64(ff.Group)).reader(MethodNamedChunk)})
 	}
-	t := newFetch(ctx, r, offer, FetchOptions{Base: ff.Base, Live: ff.Live, Reserve: ff.Reserve, Priority: ff.Priority},
-		src)
-	t.named, t.staging = MethodNamedChunk, checkpoint.PreparedDir(ff.Base)
-	err := t.runFile(&Manifest{Files: []ManifestFile{ff.File}})
-	t.cancel(nil)
-	r.unreserve(t, math.MaxInt64)
-	if errors.Is(err, ErrPinGone) {
-		err = fmt.Errorf("%w: %w", ErrNoFile, err)
-	}
-	if err != nil {
-		return fmt.Errorf("fetch file %s of Raft group %d: %w", ff.File.Name, ff.Group, err)
+	if err := t.runFile(ff.File); err != nil {
+		return fmt.Errorf("fetch file %s of Raft group %d: %w", ff.File.Name, ff.Group, t.explain(err))
 	}
 	return nil
 }
 
-func (t *fetch) runFile(man *Manifest) error {
-	fs, f := t.r.opt.FS, &man.Files[0]
+func (t *transfer) runFile(file ManifestFile) error {
+	fs, f := t.r.opt.FS, &hashedFile{ManifestFile: file}
+	f.known.Store(int64(f.Chunks()))
 	if err := vfs.MkdirAllSync(fs, t.staging); err != nil {
 		return err
 	}
-	takes := sharesOf(f.Size)
-	if err := t.r.named.acquire(t.ctx, t.opt.Priority, takes, renewEvery, t.renew); err != nil {
+	if err := t.awaitSlot(f.Size); err != nil {
 		return err
 	}
-	defer t.r.named.release(takes)
-	stop := t.watch()
-	defer stop()
-	t.space = map[string]int64{f.Name: t.spaceFor(f)}
-	if err := t.r.reserve(t, t.space[f.Name]); err != nil {
+	t.space = map[string]int64{f.Name: t.spaceFor(&file)}
+	if err := t.job.Reserve(t.space[f.Name], false); err != nil {
 		return err
 	}
-	err := t.withWorkers(man, func() error {
-		_, err := t.stageFile(f, make([]byte, largestChunk(man)))
+	err := t.withWorkers(&Manifest{Files: []ManifestFile{file}}, func() error {
+		buf := fetch.NewBuffer()
+		defer buf.Free()
+		_, err := t.stageFile(f, buf[:])
 		return err
 	})
 	if err != nil {
-		return t.explain(err)
+		return err
 	}
 	if err := vfs.SyncDir(fs, t.staging); err != nil {
 		return t.syncFailed(path.Join(t.staging, f.Name), err)

@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 const output = "0-4.7.seg"
@@ -51,9 +51,7 @@ func newNamedRig(t *testing.T) *namedRig {
 		tree{output: g.bytes}.Write(t, disk, checkpoint.PreparedDir("/src"))
 		s := NewServer(ServerOptions{FS: disk})
 		t.Cleanup(func() { testkit.NoErr(t, s.Close()) })
-		s.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
-			return checkpoint.GenDir("/src", 3), testReplica, nil
-		})
+		s.SetFinder(func(ident.RaftGroupID) (string, error) { return checkpoint.GenDir("/src", 3), nil })
 		g.disks[n], g.wire.servers[n] = disk, s
 	}
 	g.recv = NewReceiver(ReceiverOptions{FS: g.fs})
@@ -76,8 +74,8 @@ func (g *namedRig) check() {
 	if names := testkit.Must(vfs.List(disk, dir)); len(names) != 1 {
 		g.t.Fatalf("the directory has %v", names)
 	}
-	if g.recv.reserved != 0 {
-		g.t.Fatalf("%d bytes left reserved", g.recv.reserved)
+	if st := g.recv.Fetcher.Stats(); st.Reserved != 0 || st.Shares != 0 {
+		g.t.Fatalf("left are %+v", st)
 	}
 }
 
@@ -154,11 +152,7 @@ func TestFetchFileThatNobodyHas(t *testing.T) {
 		g := newNamedRig(t)
 		g.ff.File.Name = "9-1.1.seg"
 		if c.find != nil {
-			g.wire.servers[2].SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID,
-				error,
-			) {
-				return "", 0, c.find
-			})
+			g.wire.servers[2].SetFinder(func(ident.RaftGroupID) (string, error) { return "", c.find })
 		}
 		if err := g.fetch(); err == nil || errors.Is(err, ErrNoFile) != c.none {
 			t.Errorf("%s: error %v", c.name, err)
@@ -181,7 +175,7 @@ func TestPrepareRequest(t *testing.T) {
 	s := NewServer(ServerOptions{FS: vfs.NewCrashableMem()})
 	defer func() { testkit.NoErr(t, s.Close()) }()
 	w := &wire{servers: map[ident.NodeID]*Server{1: s}}
-	if ready, err := AskPrepare(t.Context(), w, 1, want); ready || !errors.Is(err, ErrSource) {
+	if ready, err := AskPrepare(t.Context(), w, 1, want); ready || !errors.Is(err, fetch.ErrRefused) {
 		t.Fatalf("a node without raft answered %v, %v", ready, err)
 	}
 }

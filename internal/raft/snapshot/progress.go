@@ -35,10 +35,9 @@ func (s *Staged) Failed(err error) error {
 }
 
 // failed adds the progress of t to err.
-func (t *fetch) failed(err error) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return &failedFetch{error: err, got: Fetched{Received: t.received, Reused: t.reused, Took: time.Since(t.started)}}
+func (t *transfer) failed(err error) error {
+	s := t.status()
+	return &failedFetch{err, Fetched{Received: s.BytesReceived, Reused: s.BytesReused, Took: time.Since(t.started)}}
 }
 
 // Attempt sets the number of the attempt that a pin serves, for status pages.

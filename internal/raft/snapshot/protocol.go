@@ -16,7 +16,6 @@ const (
 	MethodHashes     = "snapshot.hashes"  // hashes of a file's chunks, as far as they are known
 	MethodChunk      = "snapshot.chunk"   // a range of a file
 	MethodPrefixHash = "snapshot.prefix"  // hashes of a chunk's beginning
-	MethodOpen       = "snapshot.open"    // a pin for the receiver on a peer
 	MethodRenew      = "snapshot.renew"   // the receiver is alive: it waits, or works on its own disk
 	MethodDone       = "snapshot.done"    // the receiver does not need the pin any more
 	MethodPrepare    = "snapshot.prepare" // have a file on disk that no checkpoint names yet
@@ -32,16 +31,16 @@ const (
 
 // A request is: 1 version, 8 pin, 8 offset, 4 length, 1 name length, name. For MethodHashes offset and length
 // count chunks. MethodRelease, MethodNamedChunk and MethodApplied have the group in the place of the pin. Fields that
-// a method does not need are zero. MethodPrefixHash, MethodOpen and MethodPrepare have formats of their
-// own: prefixRequest, openRequest and PrepareRequest. Those of MethodHave and MethodBatch are in batch.go.
+// a method does not need are zero. MethodPrefixHash and MethodPrepare have formats of their own: prefixRequest
+// and PrepareRequest. Those of MethodHave and MethodBatch are in batch.go.
 //
 // A reply is one status byte and a body:
 //
 //	ok     chunk: the bytes, at least 1 and at most the length asked;
 //	       prefix: 32 bytes for each length;
-//	       open, files: an openedPin; hashes: 32 bytes each, at least one; else empty
+//	       files: a listing; hashes: 32 bytes each, at least one; else empty
 //	wait   8 progress counter: repeat the request; it grows while the source works for this pin
-//	gone   text: the pin does not exist, or not any more
+//	gone   text: the pin does not exist; without a pin, the bytes do not
 //	error  text
 const reqVersion = 1
 
@@ -100,10 +99,32 @@ func textReply(s status, text string) []byte {
 	return append([]byte{byte(s)}, text[:min(len(text), errorTextBytes)]...)
 }
 
-// OfferSource is a node that serves the offered snapshot, and its pin there.
-type OfferSource struct {
-	Node ident.NodeID
-	Pin  uint64
+// listing is the body of an ok reply to MethodFiles: 8 pin, 8 index, 4 number of files; each 1 name length, name, 8
+// size. The checkpoint is the first.
+type listing struct {
+	pin   uint64
+	index ident.Index
+	files []checkpoint.DataFile
+}
+
+func (l listing) encode() []byte {
+	be := binary.BigEndian
+	b := []byte{byte(statusOK)}
+	b = be.AppendUint64(b, l.pin)
+	b = be.AppendUint64(b, uint64(l.index))
+	b = be.AppendUint32(b, uint32(len(l.files)))
+	for _, f := range l.files {
+		b = checkpoint.AppendFile(b, f.Name, f.Size)
+	}
+	return b
+}
+
+func decodeListing(b []byte) (listing, error) {
+	d := codec.NewReader(b, checkpoint.ErrCorrupt)
+	l := listing{
+		pin: d.U64("pin"), index: ident.Index(d.U64("index")), files: checkpoint.ReadFiles(&d, checkpoint.MaxFiles+1),
+	}
+	return l, d.End()
 }
 
 // Offer is the message of a leader that has a snapshot for a follower. It has no bytes of the snapshot.
@@ -114,18 +135,18 @@ type Offer struct {
 	// Bytes and Files are the size of the whole snapshot.
 	Bytes int64
 	Files int
-	// Sources get the requests in this order. The first one sends the manifest.
-	Sources []OfferSource
-	// Peers are nodes that have caught up with the first source. They have no pin of the offered snapshot. A
-	// receiver opens a pin there (MethodOpen).
+	// Node has the Pin, and defines the snapshot.
+	Node ident.NodeID
+	Pin  uint64
+	// Peers are nodes that have caught up with it. They send the bytes that they have applied.
 	Peers []ident.NodeID
 }
 
-// maxSources limits Sources and Peers together.
+// maxSources limits the nodes of an offer.
 const maxSources = 16
 
 // Append encodes o: 1 version, 8 group, 8 index, 8 term, 8 bytes, 4 files, 1 number of sources; each 4 node,
-// 8 pin. Peers are written as sources with pin 0.
+// 8 pin. The peers follow the first source, and their pin is 0.
 func (o Offer) Append(dst []byte) []byte {
 	be := binary.BigEndian
 	dst = append(dst, reqVersion)
@@ -134,13 +155,10 @@ func (o Offer) Append(dst []byte) []byte {
 	dst = be.AppendUint64(dst, uint64(o.Term))
 	dst = be.AppendUint64(dst, uint64(o.Bytes))
 	dst = be.AppendUint32(dst, uint32(o.Files))
-	sources := o.Sources[:min(len(o.Sources), maxSources)]
-	peers := o.Peers[:min(len(o.Peers), maxSources-len(sources))]
-	dst = append(dst, byte(len(sources)+len(peers)))
-	for _, s := range sources {
-		dst = be.AppendUint32(dst, uint32(s.Node))
-		dst = be.AppendUint64(dst, s.Pin)
-	}
+	peers := o.Peers[:min(len(o.Peers), maxSources-1)]
+	dst = append(dst, byte(1+len(peers)))
+	dst = be.AppendUint32(dst, uint32(o.Node))
+	dst = be.AppendUint64(dst, o.Pin)
 	for _, n := range peers {
 		dst = be.AppendUint32(dst, uint32(n))
 		dst = be.AppendUint64(dst, 0)
@@ -163,23 +181,14 @@ func DecodeOffer(b []byte) (Offer, error) {
 	if n == 0 || n > maxSources || o.Files > checkpoint.MaxFiles+1 {
 		d.Fail(d.Offset()-1, "%d sources, %d files: out of range", n, o.Files)
 	}
-	for range n {
-		node := readNode(&d)
-		pin := d.U64("pin")
-		if pin != 0 && len(o.Peers) > 0 {
-			d.Fail(d.Offset()-8, "a source behind the peers")
-		}
-		if d.Failed() {
-			break
-		}
-		if pin == 0 {
-			o.Peers = append(o.Peers, node)
-		} else {
-			o.Sources = append(o.Sources, OfferSource{Node: node, Pin: pin})
-		}
+	if o.Node, o.Pin = readNode(&d), d.U64("pin"); o.Pin == 0 {
+		d.Fail(d.Offset(), "no pin")
 	}
-	if len(o.Sources) == 0 {
-		d.Fail(d.Offset(), "no source")
+	for i := 1; i < n && !d.Failed(); i++ {
+		o.Peers = append(o.Peers, readNode(&d))
+		if d.U64("pin") != 0 {
+			d.Fail(d.Offset()-8, "a second pin")
+		}
 	}
 	if err := d.End(); err != nil {
 		return Offer{}, fmt.Errorf("snapshot offer: %w", err)

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 const mib = ChunkBytes
@@ -365,9 +366,9 @@ func TestFetchChecksDiskSpace(t *testing.T) {
 		want    error
 	}{
 		{name: "room", avail: 100 * mib},
-		{name: "too full", avail: 3 * mib, want: ErrNoSpace},
-		{name: "the reserve is kept", avail: 100 * mib, reserve: 97 * mib, want: ErrNoSpace},
-		{name: "less than the reserve", avail: 1, reserve: 2, want: ErrNoSpace},
+		{name: "too full", avail: 3 * mib, want: fetch.ErrNoSpace},
+		{name: "the reserve is kept", avail: 100 * mib, reserve: 97 * mib, want: fetch.ErrNoSpace},
+		{name: "less than the reserve", avail: 1, reserve: 2, want: fetch.ErrNoSpace},
 		{
 			name:    "it frees more than it needs",
 			avail:   20 * mib,
@@ -379,14 +380,14 @@ func TestFetchChecksDiskSpace(t *testing.T) {
 			avail:   4 * mib,
 			reserve: 97 * mib,
 			local:   tree{"9.log": testkit.Noise(61, 20*mib)},
-			want:    ErrNoSpace,
+			want:    fetch.ErrNoSpace,
 		},
 		{name: "links take none", avail: mib, local: all},
 		{
 			name:  "a link that is none",
 			avail: 2*mib - 1,
 			local: tree{"0.log": testkit.Noise(60, 2*mib), "1.log": all["1.log"], "2.log": all["2.log"]},
-			want:  ErrNoSpace,
+			want:  fetch.ErrNoSpace,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -425,7 +426,7 @@ func TestFetchDiskFull(t *testing.T) {
 	})
 	g.recv = NewReceiver(ReceiverOptions{FS: fs, Parallel: 1})
 	_, err := g.fetch()
-	testkit.WantErr(t, err, ErrNoSpace)
+	testkit.WantErr(t, err, fetch.ErrNoSpace)
 	g.idle()
 	full = false
 	got := testkit.Must(g.fetch())
@@ -469,7 +470,7 @@ func TestFetchDiskFullAtEachStep(t *testing.T) {
 			testkit.NoErr(t, err)
 			break // every step was tried
 		}
-		testkit.WantErr(t, err, ErrNoSpace)
+		testkit.WantErr(t, err, fetch.ErrNoSpace)
 		refused++
 		g.idle()
 		if _, blob, err := checkpoint.Read(g.fs, checkpoint.GenDir(sinkDir, 1)); err != nil || string(blob) != "old" {

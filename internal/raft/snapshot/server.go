@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // minBytesPerSecond is the rate below which a reader loses its pin.
@@ -33,7 +34,7 @@ type ServerOptions struct {
 	// Work makes transfers give way to clients. It may be nil.
 	Work *fairshare.Work
 	// Throttle limits the rate of some groups further. It may be nil.
-	Throttle Throttle
+	Throttle fetch.Throttle
 	// PinExpiry ends a pin without progress (2 min).
 	PinExpiry time.Duration
 	// MaxPins (1024) and MaxPinnedFiles (262144) are limits. A pin has one open file, and about 100 bytes for each file.
@@ -43,7 +44,7 @@ type ServerOptions struct {
 }
 
 const (
-	// longPoll is how long a request waits for a slot or a manifest before the answer is "wait".
+	// longPoll is how long a request waits for a slot before the answer is "wait".
 	longPoll = 2 * time.Second
 	// slotIdle is the time without a request after which a pin loses its slot to waiting pins.
 	slotIdle = 15 * time.Second
@@ -59,9 +60,9 @@ const (
 type Server struct {
 	opt     ServerOptions
 	limiter *rate.Limiter // nil: no limit
-	pace    pace          // of the throttled groups
+	pace    fetch.Pace    // of the throttled groups
 	hashes  hashCache
-	hashing chan struct{} // one manifest is computed at a time
+	hashing chan struct{} // one request is hashed at a time
 	named   chan struct{} // has a token for each reply with bytes of a named file
 	applied chan struct{} // the same for MethodApplied
 	// worked grows with every step of work, so that waiting receivers see progress.
@@ -111,7 +112,7 @@ func NewServer(opt ServerOptions) *Server {
 		named:   make(chan struct{}, namedReads),
 		applied: make(chan struct{}, appliedReads),
 		pins:    make(map[uint64]*servedPin),
-		slots:   shares * opt.MaxConcurrent,
+		slots:   fetch.Shares * opt.MaxConcurrent,
 	}
 	if r := opt.MaxBytesPerSecond; r > 0 {
 		// A larger burst would leave at once after each pause.
@@ -138,14 +139,14 @@ func (s *Server) Stats() ServerStats {
 	}
 }
 
-// Live returns the indexes of a group's offered pins. The log after each of them is still needed, so the
-// owner does not trim it. Pins that a receiver opened here as a peer keep files only.
+// Live returns the indexes of a group's pins. The log after each of them is still needed, so the
+// owner does not trim it.
 func (s *Server) Live(group ident.RaftGroupID) []ident.Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var at []ident.Index
 	for _, p := range s.pins {
-		if p.Group == group && !p.opened {
+		if p.Group == group {
 			at = append(at, p.Point.Index)
 		}
 	}
@@ -163,13 +164,13 @@ func (s *Server) Transfers() []Status {
 			continue
 		}
 		state := StateQueued
-		if p.slot || p.streams {
+		if p.slot {
 			state = StateTransferring
 		}
 		ts = append(ts, Status{
 			Group: p.Group, Direction: Outgoing, State: state, Peer: p.To, Pin: p.ID,
 			Index: p.Point.Index, Term: p.Point.Term,
-			BytesDone: min(p.served, p.wanted), BytesTotal: p.wanted, Rate: p.meter.rate(time.Now()),
+			BytesDone: min(p.served, p.wanted), BytesTotal: p.wanted, Rate: p.meter.Rate(time.Now()),
 			Started: p.started, Attempts: max(p.attempts, 1),
 		})
 	}
@@ -181,12 +182,6 @@ func (s *Server) Transfers() []Status {
 // error means that the call is malformed.
 func (s *Server) Handle(ctx context.Context, method string, req []byte) ([]byte, error) {
 	switch method {
-	case MethodOpen:
-		r, err := decodeOpenRequest(req)
-		if err != nil {
-			return nil, err
-		}
-		return s.openReply(ctx, r), nil
 	case MethodPrefixHash:
 		r, err := decodePrefixRequest(req)
 		if err != nil {
@@ -357,9 +352,9 @@ func (s *Server) throttleGroup(ctx context.Context, group ident.RaftGroupID, n i
 		return n
 	}
 	if r := s.opt.Throttle(group); r > 0 {
-		n = min(n, int(max(r, leastThrottle)/burstPart))
+		n = min(n, int(max(r, fetch.LeastThrottle)/burstPart))
 	}
-	if s.pace.wait(n, func() int64 { return s.opt.Throttle(group) }, sleeper(ctx)) != nil {
+	if s.pace.Wait(ctx, n, s.opt.Throttle, group) != nil {
 		return -1
 	}
 	return n

@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // ask sends one request and returns status and body.
@@ -352,7 +352,7 @@ func TestSlotsOut(t *testing.T) {
 		}
 		s.Unpin(second.ID)
 		s.Unpin(third.ID)
-		if s.slots != shares || len(s.queue) != 0 || len(s.Transfers()) != 0 {
+		if s.slots != fetch.Shares || len(s.queue) != 0 || len(s.Transfers()) != 0 {
 			t.Fatalf("%d slots, %d queued", s.slots, len(s.queue))
 		}
 	})
@@ -437,83 +437,6 @@ func TestServerCloseEndsPins(t *testing.T) {
 	}
 	_, err := s.Manifest(pin.ID)
 	testkit.WantErr(t, err, ErrPinGone)
-}
-
-// Small snapshots share a slot, a large one takes a whole slot, and no waiter starves.
-func TestSlotsShares(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if sharesOf(0) != 1 || sharesOf(shareBytes) != 1 || sharesOf(shareBytes+1) != shares {
-			t.Fatal("a small snapshot takes one share, any other all of a slot")
-		}
-		s := slots{free: 2 * shares}
-		alive := func() error { return errors.New("nobody gave it a share for an hour") }
-		take := func(ctx context.Context, n int) error {
-			return s.acquire(ctx, PriorityVoter, n, time.Hour, alive)
-		}
-		testkit.NoErr(t, take(t.Context(), shares))
-		for range shares {
-			testkit.NoErr(t, take(t.Context(), 1))
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		large, small := make(chan error, 1), make(chan error, 1)
-		go func() { large <- take(ctx, shares) }()
-		synctest.Wait()
-		go func() { small <- take(t.Context(), 1) }()
-		synctest.Wait()
-		s.release(1)
-		synctest.Wait()
-		select {
-		case err := <-small:
-			t.Fatalf("a small one passed by a large one: %v", err)
-		case err := <-large:
-			t.Fatalf("a large one got a share: %v", err)
-		default:
-		}
-		cancel() // then the small one's turn has come
-		if err := <-large; !errors.Is(err, context.Canceled) {
-			t.Fatal(err)
-		}
-		testkit.NoErr(t, <-small)
-		go func() { large <- take(t.Context(), shares) }()
-		synctest.Wait()
-		for range shares {
-			s.release(1)
-		}
-		testkit.NoErr(t, <-large)
-		s.release(shares)
-		s.release(shares)
-		if s.free != 2*shares || len(s.waiting) != 0 {
-			t.Fatalf("%d shares free, %d waiting", s.free, len(s.waiting))
-		}
-	})
-}
-
-// A receiver has a pin opened and gives up before the answer comes. The pin ends soon. One with a request lasts.
-func TestOpenedPinWithoutRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, _, _ := source(t, ServerOptions{})
-		s.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
-			return srcDir, testReplica, nil
-		})
-		testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode)) // offered: its receiver may wait for a slot
-		var pins []uint64
-		for _, node := range []ident.NodeID{7, 8} {
-			b := testkit.Must(s.Handle(t.Context(), MethodOpen,
-				openRequest{group: testGroup, index: 1, node: node}.encode()))
-			pins = append(pins, testkit.Must(decodeOpenedPin(b[1:])).pin)
-		}
-		ask(t, s, MethodChunk, request{pin: pins[0], length: 1, name: "a.log"})
-		for _, c := range []struct {
-			after time.Duration
-			pins  int
-		}{{firstRequest - time.Second, 3}, {2 * time.Second, 2}, {time.Minute, 2}, {time.Minute, 0}} {
-			time.Sleep(c.after)
-			synctest.Wait()
-			if n := s.Stats().Pins; n != c.pins {
-				t.Fatalf("%d pins after %v more, want %d", n, c.after, c.pins)
-			}
-		}
-	})
 }
 
 func TestUnpinUnused(t *testing.T) {

@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -11,16 +10,16 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"chronik/internal/base/crc"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 )
 
 // stagedFile is a file under construction: staging/<name>.part. Workers write disjoint chunks of it. The
 // goroutine that releases the last hold finishes it.
 type stagedFile struct {
-	mf       *ManifestFile
+	mf       *hashedFile
 	final    string
 	f        vfs.File
 	holds    atomic.Int32 // one for each chunk under way, and one for the planner while it plans
@@ -36,14 +35,23 @@ type stagedFile struct {
 	locals []localFile
 }
 
+func (sf *stagedFile) isComplete() bool {
+	select {
+	case <-sf.complete:
+		return true
+	default:
+		return false
+	}
+}
+
 // stageByHashes brings every file of the manifest into the staging directory. The checkpoint is the first,
 // because it shows whether this is the offered snapshot.
-func (t *fetch) stageByHashes(l *listing) (*Staged, error) {
-	man := &l.man
-	if n := man.sizeWithHashes(); n > MaxManifestBytes {
-		return nil, fmt.Errorf("%w: manifest of %d bytes", checkpoint.ErrTooLarge, n)
+func (t *transfer) stageByHashes(man *Manifest) (*Staged, error) {
+	if err := checkHashable(man); err != nil {
+		return nil, err
 	}
-	t.startHashes(l)
+	files := t.startHashes(man)
+	t.job.PreferBackup(t.ctx, man.Bytes()-man.Files[0].Size)
 	t.setState(StateTransferring)
 	t.mu.Lock()
 	t.total = man.Bytes()
@@ -53,7 +61,7 @@ func (t *fetch) stageByHashes(l *listing) (*Staged, error) {
 	}
 	var ck *checkpoint.Checkpoint
 	err := t.withWorkers(man, func() (err error) {
-		ck, err = t.plan(l)
+		ck, err = t.plan(man, files)
 		return err
 	})
 	if err != nil {
@@ -62,27 +70,24 @@ func (t *fetch) stageByHashes(l *listing) (*Staged, error) {
 	return &Staged{Checkpoint: *ck, Matched: t.matched}, t.removeOthers(false)
 }
 
-// withWorkers runs plan while workers fetch the chunks that it sends as jobs. It returns when all are done.
-func (t *fetch) withWorkers(man *Manifest, plan func() error) error {
+// withWorkers runs plan while workers fetch the chunks that it sends. It returns when all are done.
+func (t *transfer) withWorkers(man *Manifest, plan func() error) error {
 	var wg sync.WaitGroup
 	chunks := 0
 	for i := range man.Files {
 		chunks += man.Files[i].Chunks()
 	}
-	buf := largestChunk(man)
 	for range min(t.r.opt.Parallel, chunks) {
-		wg.Go(func() { t.work(make([]byte, buf)) })
+		wg.Go(t.work)
 	}
 	err := plan()
 	if err != nil {
 		t.cancel(err)
 	}
-	close(t.jobs)
+	close(t.chunks)
 	wg.Wait()
 	for _, f := range t.open { // close unfinished files
-		select {
-		case <-f.complete:
-		default:
+		if !f.isComplete() {
 			err = errors.Join(err, f.f.Close())
 		}
 	}
@@ -92,17 +97,8 @@ func (t *fetch) withWorkers(man *Manifest, plan func() error) error {
 	return err
 }
 
-// largestChunk returns the size of the largest chunk of a snapshot.
-func largestChunk(man *Manifest) int {
-	n := 0
-	for i := range man.Files {
-		n = max(n, int(min(man.Files[i].Size, ChunkBytes)))
-	}
-	return n
-}
-
 // prepare reserves disk space for the bytes that are certainly missing.
-func (t *fetch) prepare(man *Manifest) error {
+func (t *transfer) prepare(man *Manifest) error {
 	live, err := t.liveFiles()
 	if err != nil {
 		return err
@@ -121,13 +117,13 @@ func (t *fetch) prepare(man *Manifest) error {
 		return err
 	}
 	t.frees = missing < sum(live)
-	return t.r.reserve(t, missing)
+	return t.job.Reserve(missing, t.frees)
 }
 
 // spaceFor estimates the disk space that a file will need: none if a local file of its size can be linked,
 // else its size without the part that an earlier Fetch wrote.
-func (t *fetch) spaceFor(f *ManifestFile) int64 {
-	for _, dir := range append([]string{t.staging}, t.localDirs(f)...) {
+func (t *transfer) spaceFor(f *ManifestFile) int64 {
+	for _, dir := range append([]string{t.staging}, t.localDirs(f.Name)...) {
 		if st, err := t.r.opt.FS.Stat(path.Join(dir, f.Name)); err == nil && st.Size() == f.Size {
 			return 0
 		}
@@ -138,14 +134,14 @@ func (t *fetch) spaceFor(f *ManifestFile) int64 {
 	return f.Size
 }
 
-// localDirs returns the directories that may have bytes of f. There are none for the checkpoint, because each
+// localDirs returns the directories that may have bytes of a file. There are none for the checkpoint, because each
 // replica has its own.
-func (t *fetch) localDirs(f *ManifestFile) []string {
-	if f.Name == checkpoint.FileName {
+func (t *transfer) localDirs(name string) []string {
+	if name == checkpoint.FileName {
 		return nil
 	}
 	dirs := []string{checkpoint.GenDir(t.opt.Base, t.opt.Live)}
-	if t.named == "" {
+	if t.staging != checkpoint.PreparedDir(t.opt.Base) {
 		// it may have the file of a compaction that this replica missed
 		dirs = append(dirs, checkpoint.PreparedDir(t.opt.Base))
 	}
@@ -153,17 +149,16 @@ func (t *fetch) localDirs(f *ManifestFile) []string {
 }
 
 // plan stages one file after the other. Local files and chunks are linked or copied, and each missing chunk
-// becomes a job.
-func (t *fetch) plan(l *listing) (*checkpoint.Checkpoint, error) {
-	man := &l.man
-	buf := make([]byte, largestChunk(man))
-	var ck *checkpoint.Checkpoint
-	for i := range man.Files {
-		sf, err := t.stageFile(&man.Files[i], buf)
+// goes to the workers.
+func (t *transfer) plan(man *Manifest, files <-chan *hashedFile) (ck *checkpoint.Checkpoint, _ error) {
+	buf := fetch.NewBuffer()
+	defer buf.Free()
+	for f := range files {
+		sf, err := t.stageFile(f, buf[:])
 		if err != nil {
 			return nil, err
 		}
-		if i > 0 {
+		if ck != nil {
 			continue
 		}
 		if sf != nil {
@@ -182,12 +177,12 @@ func (t *fetch) plan(l *listing) (*checkpoint.Checkpoint, error) {
 		}
 		ck = &header
 	}
-	return ck, nil
+	return ck, context.Cause(t.ctx) // the files end early after a failure
 }
 
 // stageFile puts the bytes of a file that are on this node into the staging directory, and sends the missing
 // chunks to the workers. It returns nil if the file is complete already.
-func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
+func (t *transfer) stageFile(mf *hashedFile, buf []byte) (*stagedFile, error) {
 	final := path.Join(t.staging, mf.Name)
 	none := make([]bool, mf.Chunks())
 	// A complete file of an earlier Fetch may be a hard link. So it is kept or copied, but never written.
@@ -206,7 +201,7 @@ func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 	plan := filePlan{mf: mf, final: final, have: have, found: slices.Clone(have)}
 	plan.missing = mf.Size - t.bytesOf(mf, have)
 	plan.add(final, old)
-	for _, dir := range t.localDirs(mf) {
+	for _, dir := range t.localDirs(mf.Name) {
 		if len(have) > 0 && !slices.Contains(plan.found, false) {
 			break
 		}
@@ -233,7 +228,7 @@ func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 
 // filePlan has the sources of a file's chunks.
 type filePlan struct {
-	mf      *ManifestFile
+	mf      *hashedFile
 	final   string
 	have    []bool // in the part file; the others are fetched
 	found   []bool // there, or in a donor that is hashed already
@@ -259,7 +254,7 @@ func (p *filePlan) add(name string, c candidate) {
 	}
 }
 
-func (t *fetch) bytesOf(mf *ManifestFile, chunks []bool) int64 {
+func (t *transfer) bytesOf(mf *hashedFile, chunks []bool) int64 {
 	var sum int64
 	for i, ok := range chunks {
 		_, n := mf.Range(i)
@@ -272,7 +267,7 @@ func (t *fetch) bytesOf(mf *ManifestFile, chunks []bool) int64 {
 
 // hashPart sets have for the chunks of a part file that are right, and returns its size. There may be no part
 // file. One that is too long is removed, because vfs cannot cut files.
-func (t *fetch) hashPart(name string, mf *ManifestFile, have []bool, buf []byte) (size int64, err error) {
+func (t *transfer) hashPart(name string, mf *hashedFile, have []bool, buf []byte) (size int64, err error) {
 	st, err := t.r.opt.FS.Stat(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return 0, nil
@@ -307,7 +302,7 @@ type candidate struct {
 // hashCandidate finds the chunks of a local file that match and are not in have. A file that cannot be opened
 // or read has none. If a sync of the file fails, or failed earlier, its chunks can be copied but the file
 // cannot be linked. One of another size is hashed only when it is copied. An error means that the transfer has ended.
-func (t *fetch) hashCandidate(name string, mf *ManifestFile, have []bool, buf []byte) (c candidate, err error) {
+func (t *transfer) hashCandidate(name string, mf *hashedFile, have []bool, buf []byte) (c candidate, err error) {
 	f, err := t.r.opt.FS.Open(name)
 	if err != nil {
 		if !errors.Is(err, os.ErrNotExist) {
@@ -350,13 +345,13 @@ func (t *fetch) hashCandidate(name string, mf *ManifestFile, have []bool, buf []
 	return c, nil
 }
 
-func (t *fetch) unreadable(name string, err error) {
+func (t *transfer) unreadable(name string, err error) {
 	t.r.opt.Logger.Warn("Failed to use local bytes for a snapshot", "group", t.offer.Group, "file", name, "err", err)
 }
 
 // hashChunks sets match for every chunk in the first size bytes of f that has the manifest's hash. It leaves
 // out the chunks in skip, which may be the same slice as match. A chunk that cannot be read does not match.
-func (t *fetch) hashChunks(f vfs.File, size int64, mf *ManifestFile, skip, match []bool, buf []byte) error {
+func (t *transfer) hashChunks(f vfs.File, size int64, mf *hashedFile, skip, match []bool, buf []byte) error {
 	for i := range match {
 		off, n := mf.Range(i)
 		if off+int64(n) > size {
@@ -375,11 +370,11 @@ func (t *fetch) hashChunks(f vfs.File, size int64, mf *ManifestFile, skip, match
 
 // readMatching reads a chunk of a local file into buf, and reports whether it has the manifest's hash. An error means
 // that the transfer has ended.
-func (t *fetch) readMatching(f vfs.File, mf *ManifestFile, chunk int, buf []byte) (bool, error) {
+func (t *transfer) readMatching(f vfs.File, mf *hashedFile, chunk int, buf []byte) (bool, error) {
 	if err := t.awaitHash(mf, chunk); err != nil {
 		return false, err
 	}
-	if err := t.localProgress(); err != nil {
+	if err := context.Cause(t.ctx); err != nil {
 		return false, err
 	}
 
@@ -388,13 +383,12 @@ func (t *fetch) readMatching(f vfs.File, mf *ManifestFile, chunk int, buf []byte
 		t.unreadable(mf.Name, err)
 		return false, nil
 	}
-	sum := sha256.Sum256(buf[:n])
-	return slices.Equal(sum[:], mf.Hash(chunk)), nil
+	return mf.isChunk(chunk, buf[:n]), nil
 }
 
 // link makes the staged file a hard link to name, which is identical and synced. It returns false if the file
 // system refuses links. Then the file is copied.
-func (t *fetch) link(name, final string) bool {
+func (t *transfer) link(name, final string) bool {
 	fs := t.r.opt.FS
 	invariant.Point("snapshot.stage.link")
 	err := vfs.RemoveIfExists(fs, final)
@@ -410,17 +404,17 @@ func (t *fetch) link(name, final string) bool {
 }
 
 // keepComplete counts a file that is complete in the staging directory.
-func (t *fetch) keepComplete(final string, mf *ManifestFile) error {
+func (t *transfer) keepComplete(final string, mf *hashedFile) error {
 	t.addPlaced(mf.Size, true)
-	t.r.unreserve(t, t.space[mf.Name])
+	t.job.Release(t.space[mf.Name])
 	return vfs.RemoveIfExists(t.r.opt.FS, final+checkpoint.PartSuffix)
 }
 
 // buildPart copies the chunks of donors into the part file and sends the missing ones to the workers.
-func (t *fetch) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
+func (t *transfer) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
 	fs := t.r.opt.FS
 	if more := p.missing - t.space[p.mf.Name]; more > 0 {
-		if err := t.r.reserve(t, more); err != nil {
+		if err := t.job.Reserve(more, t.frees); err != nil {
 			return nil, err
 		}
 	}
@@ -438,7 +432,7 @@ func (t *fetch) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
 		sums:     make([]chunkSum, p.mf.Chunks()),
 	}
 	sf.holds.Store(1)
-	t.open = append(t.open, sf)
+	t.open = append(slices.DeleteFunc(t.open, (*stagedFile).isComplete), sf)
 	invariant.Point("snapshot.stage.created")
 	for _, d := range p.donors {
 		if err := t.copyChunks(d, sf, p.have, buf); err != nil {
@@ -454,7 +448,7 @@ func (t *fetch) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
 		}
 		sf.holds.Add(1)
 		select {
-		case t.jobs <- job{sf, i}:
+		case t.chunks <- chunk{sf, i}:
 		case <-t.ctx.Done():
 			return nil, context.Cause(t.ctx)
 		}
@@ -463,7 +457,7 @@ func (t *fetch) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
 }
 
 // copyChunks copies the chunks of a local file that are not in have, and adds them. It hashes each before it writes it.
-func (t *fetch) copyChunks(d donor, sf *stagedFile, have []bool, buf []byte) error {
+func (t *transfer) copyChunks(d donor, sf *stagedFile, have []bool, buf []byte) error {
 	f, err := t.r.opt.FS.Open(d.name)
 	if err != nil {
 		return err
@@ -482,165 +476,4 @@ func (t *fetch) copyChunks(d donor, sf *stagedFile, have []bool, buf []byte) err
 		}
 	}
 	return errors.Join(err, f.Close())
-}
-
-// chunkSum is the checksum of a chunk that this Fetch verified and then wrote. Reading it back must give the same
-// checksum. A CRC is enough for that, at a tenth of the cost of a hash.
-type chunkSum struct {
-	crc   uint32
-	known bool
-}
-
-// namesSyncEvery is after how many bytes of complete files their names become durable. A power loss costs a
-// transfer at most that much, besides its unfinished files.
-const namesSyncEvery = 8 << 20
-
-// partSyncEvery is after how many bytes a part file is synced. A power loss costs at most that much of each
-// unfinished file.
-const partSyncEvery = 32 << 20
-
-// write writes a verified chunk into a part file and makes the kernel begin to write it to the disk. It syncs
-// the file every partSyncEvery bytes.
-func (t *fetch) write(sf *stagedFile, chunk int, b []byte) error {
-	n := int64(len(b))
-	off, _ := sf.mf.Range(chunk)
-	sf.sums[chunk] = chunkSum{crc.Sum(b), true} // before WriteAt, which may change b
-	sf.writing.Lock()
-	_, err := sf.f.WriteAt(b, off)
-	sf.writing.Unlock()
-	if err != nil {
-		if vfs.IsUnreadable(err) { // each Fetch would write a part of the same bad block
-			err = errors.Join(err, vfs.RemoveIfExists(t.r.opt.FS, sf.final+checkpoint.PartSuffix))
-		}
-		return fmt.Errorf("write %s%s at byte %d: %w", sf.final, checkpoint.PartSuffix, off, err)
-	}
-	vfs.StartWriteBack(sf.f, off, n)
-	t.r.unreserve(t, n)
-	if sf.unsynced.Add(n) < t.r.opt.syncEvery {
-		return nil
-	}
-	sf.unsynced.Store(0)
-	invariant.Point("snapshot.stage.part-sync")
-	if err := sf.f.SyncData(); err != nil {
-		return t.syncFailed(sf.final+checkpoint.PartSuffix, err)
-	}
-	invariant.Point("snapshot.stage.part-synced")
-	if sf.named.Swap(true) {
-		return nil
-	}
-	return t.keepNames()
-}
-
-// syncFailed removes the part file and returns the error that ends the transfer. After a failed sync the
-// kernel may count the lost pages as written. The next Fetch would find every byte in the page cache, and its
-// sync would succeed.
-func (t *fetch) syncFailed(name string, err error) error {
-	rmErr := vfs.RemoveIfExists(t.r.opt.FS, name)
-	if rmErr != nil {
-		t.r.MarkUnsynced(name)
-	}
-	return errors.Join(fmt.Errorf("sync %s: %w", name, err), rmErr)
-}
-
-// keepNames makes the names in the staging directory durable, so that a power loss does not cost all of a
-// long transfer. A small snapshot does not need it: publish makes its names durable.
-func (t *fetch) keepNames() error {
-	invariant.Point("snapshot.stage.keep-names")
-	t.unnamed.Store(0)
-	return t.syncStagingDirs(t.staging, t.opt.Base)
-}
-
-// work fetches chunks until there are no more jobs or the transfer has failed.
-func (t *fetch) work(buf []byte) {
-	reply := replyBufs.Get().(*replyBuf)
-	defer replyBufs.Put(reply)
-	for j := range t.jobs {
-		if t.ctx.Err() != nil {
-			continue // the planner stops too
-		}
-		if err := t.doJob(j, buf, reply); err != nil {
-			t.cancel(err)
-		}
-	}
-}
-
-func (t *fetch) doJob(j job, buf []byte, reply *replyBuf) error {
-	_, n := j.f.mf.Range(j.chunk)
-	prefix := t.localPrefix(j, buf)
-	if err := t.throttle(n - prefix); err != nil {
-		return err
-	}
-	b, reused, err := t.fetchChunk(j.f.mf, j.chunk, buf, reply, prefix)
-	if err != nil {
-		return err
-	}
-	if err := t.write(j.f, j.chunk, b); err != nil {
-		return err
-	}
-	t.addPlaced(int64(reused), true)
-	t.addPlaced(int64(n-reused), false)
-	return t.releaseFile(j.f, buf)
-}
-
-// releaseFile releases one hold on sf. The last release syncs the file, reads it back and gives it its final name.
-func (t *fetch) releaseFile(sf *stagedFile, buf []byte) error {
-	if sf.holds.Add(-1) > 0 {
-		return nil
-	}
-	name := sf.final + checkpoint.PartSuffix
-	sf.locals = nil
-	invariant.Point("snapshot.stage.sync")
-	if err := sf.f.Sync(); err != nil {
-		return t.syncFailed(name, err)
-	}
-	invariant.Point("snapshot.stage.synced")
-	if err := t.readBack(sf, buf); err != nil {
-		return fmt.Errorf("verify %s: %w", name, err)
-	}
-	invariant.Point("snapshot.stage.rename")
-	if err := t.r.opt.FS.Rename(name, sf.final); err != nil {
-		return err
-	}
-	invariant.Point("snapshot.stage.renamed")
-	defer close(sf.complete)
-	if err := sf.f.Close(); err != nil {
-		return err
-	}
-	if t.unnamed.Add(sf.mf.Size) < namesSyncEvery {
-		return nil
-	}
-	return t.keepNames()
-}
-
-func (t *fetch) readBack(sf *stagedFile, buf []byte) error {
-	st, err := sf.f.Stat()
-	if err != nil {
-		return err
-	}
-	if st.Size() != sf.mf.Size {
-		return fmt.Errorf("%w: %d bytes, the manifest says %d", checkpoint.ErrCorrupt, st.Size(), sf.mf.Size)
-	}
-	for i := range sf.mf.Chunks() {
-		if err := t.localProgress(); err != nil {
-			return err
-		}
-		off, n := sf.mf.Range(i)
-		if err := vfs.ReadFullAt(sf.f, buf[:n], off); err != nil {
-			return err
-		}
-		if !sf.holdsChunk(i, buf[:n]) {
-			return fmt.Errorf("%w: bytes %d to %d are not what was written", checkpoint.ErrCorrupt, off, off+int64(n))
-		}
-	}
-	return nil
-}
-
-// holdsChunk reports whether b, read back after the sync, is chunk i. Chunks of an earlier Fetch have no
-// checksum in sums and are hashed (correctness rule 13).
-func (sf *stagedFile) holdsChunk(i int, b []byte) bool {
-	if s := sf.sums[i]; s.known {
-		return crc.Sum(b) == s.crc
-	}
-	sum := sha256.Sum256(b)
-	return slices.Equal(sum[:], sf.mf.Hash(i))
 }

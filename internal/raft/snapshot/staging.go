@@ -14,7 +14,7 @@ import (
 // This file has the life of a staging directory, whichever way its files come.
 
 // makeStaging makes the staging directory, if there is none.
-func (t *fetch) makeStaging() error {
+func (t *transfer) makeStaging() error {
 	fs, base := t.r.opt.FS, t.opt.Base
 	if err := t.removeUnsynced(); err != nil {
 		return err
@@ -40,7 +40,7 @@ func (t *fetch) makeStaging() error {
 }
 
 // checkOffered compares a checkpoint with the offer and the manifest.
-func (t *fetch) checkOffered(ck *checkpoint.Checkpoint, man *Manifest) error {
+func (t *transfer) checkOffered(ck *checkpoint.Checkpoint, man *Manifest) error {
 	o := t.offer
 	if ck.Group != o.Group || ck.Point.Index != o.Index || ck.Point.Term != o.Term {
 		return fmt.Errorf("%w: checkpoint of group %d at index %d, term %d; offered group %d at index %d, term %d",
@@ -54,7 +54,7 @@ func (t *fetch) checkOffered(ck *checkpoint.Checkpoint, man *Manifest) error {
 
 // removeOthers removes the files of earlier Fetches that the manifest does not name. Before a transfer by hashes, parts
 // and marks stay, and the removal is durable: a Plan may have left notes about files that will be replaced.
-func (t *fetch) removeOthers(before bool) error {
+func (t *transfer) removeOthers(before bool) error {
 	fs := t.r.opt.FS
 	names, err := vfs.List(fs, t.staging)
 	if err != nil {
@@ -82,7 +82,7 @@ func (t *fetch) removeOthers(before bool) error {
 }
 
 // publish turns the complete staging directory into the generation directory.
-func (t *fetch) publish() error {
+func (t *transfer) publish() error {
 	invariant.Point("snapshot.stage.dir-sync")
 	if err := t.syncStagingDirs(t.staging); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/fetch"
 )
 
 // Direction of a transfer, seen from this node.
@@ -38,7 +39,7 @@ type Status struct {
 	BytesDone, BytesTotal, BytesReused int64
 	// BytesReceived came over the network, and From lists their sources. Incoming only.
 	BytesReceived int64
-	From          []SourceBytes
+	From          []fetch.SourceBytes
 	// Rate is the recent number of bytes a second over the network.
 	Rate    float64
 	Started time.Time
@@ -66,42 +67,4 @@ func sortTransfers(ts []Status) {
 	slices.SortFunc(ts, func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Pin, b.Pin))
 	})
-}
-
-// meter measures a rate over the last two to four seconds. Not safe for concurrent use.
-type meter struct {
-	start     time.Time // of the current window
-	last, cur int64     // bytes of the window before, and of this
-	lastFor   time.Duration
-}
-
-const meterWindow = 2 * time.Second
-
-func (m *meter) add(now time.Time, n int64) {
-	m.roll(now)
-	m.cur += n
-}
-
-func (m *meter) roll(now time.Time) {
-	if m.start.IsZero() {
-		m.start = now
-		return
-	}
-	passed := now.Sub(m.start)
-	if passed < meterWindow {
-		return
-	}
-	m.last = m.cur
-	m.lastFor = passed
-	m.cur = 0
-	m.start = now
-}
-
-func (m *meter) rate(now time.Time) float64 {
-	m.roll(now)
-	d := m.lastFor + now.Sub(m.start)
-	if m.start.IsZero() || d <= 0 {
-		return 0
-	}
-	return float64(m.last+m.cur) / d.Seconds()
 }

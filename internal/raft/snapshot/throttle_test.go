@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/fairshare/fairsharetest"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/raft/fetch"
 )
 
 // TestThrottle: the rate of a group's snapshots is limited where they are sent and where they are received, as long as
@@ -19,7 +20,7 @@ import (
 func TestThrottle(t *testing.T) {
 	const size, rate = 4 * mib, 256 << 10 // 16 s
 	var limit atomic.Int64
-	of := func(group ident.RaftGroupID) Throttle {
+	of := func(group ident.RaftGroupID) fetch.Throttle {
 		return func(g ident.RaftGroupID) int64 {
 			if g != group {
 				return 0
@@ -29,7 +30,7 @@ func TestThrottle(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name          string
-		send, receive Throttle
+		send, receive fetch.Throttle
 		ends          time.Duration // of the limit; 0: never
 		low, high     time.Duration
 	}{
@@ -100,7 +101,7 @@ func TestThrottleIsNoStall(t *testing.T) {
 			g.pin = testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
 			start := time.Now()
 			g.check(g.fs, testkit.Must(g.fetch()).Dir)
-			if d, want := time.Since(start), size/leastThrottle*time.Second; d < want-time.Second || d > want*3/2 {
+			if d, want := time.Since(start), size/fetch.LeastThrottle*time.Second; d < want-time.Second || d > want*3/2 {
 				t.Errorf("took %s, want %s", d, want)
 			}
 		})

@@ -56,7 +56,7 @@ func (r *Receiver) clearUnsynced(name string) error {
 }
 
 // syncStagingDirs makes the names in staging and in base durable.
-func (t *fetch) syncStagingDirs(dirs ...string) error {
+func (t *transfer) syncStagingDirs(dirs ...string) error {
 	for _, dir := range dirs {
 		if err := vfs.SyncDir(t.r.opt.FS, dir); err != nil {
 			t.r.MarkUnsynced(t.staging)
@@ -68,7 +68,7 @@ func (t *fetch) syncStagingDirs(dirs ...string) error {
 
 // removeUnsynced removes the staging directory if the sync of its names failed. It may have its final name
 // already.
-func (t *fetch) removeUnsynced() error {
+func (t *transfer) removeUnsynced() error {
 	if !t.r.isUnsynced(t.staging) {
 		return nil
 	}

@@ -66,7 +66,7 @@ func TestBackfillFromACorruptSource(t *testing.T) {
 
 		s.wipe(3)
 		s.awaitComplete()
-		if n := s.logged("backfill has received corrupt records"); n != 1 {
+		if n := s.logged("received corrupt bytes"); n != 1 {
 			s.t.Errorf("the backfill has met the corrupt batch %d times", n)
 		}
 		s.await("node 2 has repaired the batch, which no client has read", func() error {

@@ -30,7 +30,6 @@ func addBackups(
 			return awaitUnbound(ctx, self, served.coordinators.Get(g))
 		},
 	})
-	raft.backups.bind(backups)
 	n.jobResources[jobs.ObjectStore] = jobs.Resource{Lacking: backups.Fails, Explain: stores.Explain}
 
 	backups.AddMethods(n.methods)

@@ -14,11 +14,9 @@ import (
 	"chronik/internal/cluster/demotion"
 	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/membership"
-	"chronik/internal/objstore/backup"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
-	"chronik/internal/raft/snapshot"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/repair"
 )
@@ -30,7 +28,6 @@ type raftGroups struct {
 
 	// These are the services of later components that the Host needs, and that need the Host.
 	judge   *late[*demotion.Judge]
-	backups *late[*backup.Service]
 	repairs *late[*repair.Service]
 
 	backfills backfillPolicy
@@ -48,8 +45,7 @@ func addRaft(
 	r := &raftGroups{
 		events:  &raftEvents{node: n, served: served, memory: store.memory},
 		judge:   newLate[*demotion.Judge](n, "the fitness of nodes"),
-		backups: newLate[*backup.Service](n, "the backups as a source of snapshots"),
-		repairs: newLate[*repair.Service](n, "the repair of batches"),
+		repairs: snapshots.repairs,
 	}
 
 	r.backfills = backfillPolicy{n, meta, served, r.repairs}
@@ -70,10 +66,6 @@ func addRaft(
 		},
 		Memory: raftgroup.Memory{
 			Proposed: budget.Proposed, Received: budget.Received, Sent: budget.Sent, Applying: budget.Replay,
-		},
-		OpenBackup: func(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
-			backup, err := r.backups.get().Chunks(ctx, g, size)
-			return r.repairs.get().ConfirmRanges(g, backup), err
 		},
 		Repair: func(ctx context.Context, replica *raftgroup.Replica, onlyKnown bool) (int, error) {
 			return r.repairs.get().Repair(ctx, replica, onlyKnown)

@@ -124,11 +124,6 @@ func (b backfillPolicy) sealForWitness(g ident.RaftGroupID) {
 	}
 }
 
-// Suspect implements raftgroup.Backfills.
-func (b backfillPolicy) Suspect(ctx context.Context, node ident.NodeID, g ident.RaftGroupID) {
-	b.repairs.get().Suspect(ctx, node, g)
-}
-
 // Seal implements raftgroup.Backfills.
 func (b backfillPolicy) Seal(g ident.RaftGroupID, done func()) {
 	cfg, p := b.meta.settings(), b.served.partitions.Get(g)

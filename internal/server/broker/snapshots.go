@@ -1,15 +1,21 @@
 package broker
 
 import (
+	"context"
+
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/repair"
 )
 
 // snapshotTransfers has both ends of the snapshots that travel between nodes.
 type snapshotTransfers struct {
 	server   *snapshot.Server
 	receiver *snapshot.Receiver
+	// repairs knows the backups of a group, and reaches the nodes that have sent wrong bytes.
+	repairs *late[*repair.Service]
 }
 
 func addSnapshots(n *node, meta *metadataState, limits *hostLimits) *snapshotTransfers {
@@ -29,16 +35,23 @@ func addSnapshots(n *node, meta *metadataState, limits *hostLimits) *snapshotTra
 		other := meta.Image().Broker(node)
 		return other != nil && other.Rack != "" && other.Rack == n.cfg.Node.Rack
 	}
+	repairs := newLate[*repair.Service](n, "the repair of batches")
 	receiver := snapshot.NewReceiver(snapshot.ReceiverOptions{
 		FS: limits.fs, MaxConcurrent: cfg.MaxConcurrent, SameRack: sameRack, Logger: n.log,
 		Throttle: snapshotThrottle(n.id, meta, topicconfig.ReceiveRate),
+		Backups: func(ctx context.Context, g ident.RaftGroupID) ([]fetch.Backup, error) {
+			return repairs.get().Backups(ctx, g)
+		},
+		Suspect: func(ctx context.Context, node ident.NodeID, g ident.RaftGroupID) {
+			repairs.get().Suspect(ctx, node, g)
+		},
 	})
-	return &snapshotTransfers{server, receiver}
+	return &snapshotTransfers{server, receiver, repairs}
 }
 
 // snapshotThrottle returns the limit that administrators set with Kafka's tools for snapshots that a node sends or
 // receives. rate is topicconfig.SendRate or ReceiveRate. Only partitions of topics have such a limit.
-func snapshotThrottle(node ident.NodeID, meta *metadataState, rate string) snapshot.Throttle {
+func snapshotThrottle(node ident.NodeID, meta *metadataState, rate string) fetch.Throttle {
 	return func(group ident.RaftGroupID) int64 {
 		img := meta.Image()
 		own := img.NodeConfigs(node)

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/checkpoint"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -117,6 +118,20 @@ func TestTwoReplicasSurviveEachNodeAndDisk(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Rule V14: without a checkpoint, a replica may have the records only in its page cache and its Raft log.
+func TestWitnessDropsOnlyWhatCheckpointsName(t *testing.T) {
+	withBackfillSite(t, 3, topicKind{witnessed: true}, nil, func(s *backfillSite) {
+		s.awaitRoles(3, 1, 2)
+		for node := 1; node <= 2; node++ {
+			dir := checkpoint.GenDir(s.parts(node).host.Replica(s.g).Dir(), 1)
+			named := len(testkit.Must(checkpoint.ReadHeader(s.Disk(node), dir)).Files)
+			if sealed := s.segmentFiles(node) - 1; sealed == 0 || named < sealed {
+				t.Errorf("the checkpoint of node %d names %d of %d sealed segments", node, named, sealed)
+			}
+		}
+	})
 }
 
 func TestClientsDoNotSeeTheWitness(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/storage/segment"
@@ -51,13 +52,9 @@ type continuation struct {
 
 func (c continuation) Needs() raftgroup.Needs { return raftgroup.Needs(c.Continuation.Needs()) }
 
-func (c continuation) Build(ctx context.Context, sources func() []snapshot.FileSource) ([]checkpoint.DataFile, error) {
-	omitted, err := c.Continuation.Build(ctx, func() (all []segment.Source) {
-		for _, src := range sources() {
-			all = append(all, segmentSource{src})
-		}
-		return all
-	}, c.epochs.checkBatch)
+func (c continuation) Build(ctx context.Context, from *fetch.Job) ([]checkpoint.DataFile, error) {
+	sources := func() []segment.Source { return SourcesOf(ctx, from) }
+	omitted, err := c.Continuation.Build(ctx, sources, c.epochs.checkBatch)
 
 	switch {
 	case errors.Is(err, segment.ErrMustCopy):
@@ -72,16 +69,27 @@ func (c continuation) Build(ctx context.Context, sources func() []snapshot.FileS
 	return files, err
 }
 
-// segmentSource implements segment.Source.
-type segmentSource struct{ snapshot.FileSource }
-
-func (s segmentSource) Open(i segment.Info, from int64) (io.ReadCloser, error) {
-	return s.FileSource.Open(checkpoint.DataFile{Name: i.Name(), Size: i.Size}, from), nil
+// SourcesOf returns the copies of a job for its next segment.
+func SourcesOf(ctx context.Context, job *fetch.Job) (all []segment.Source) {
+	for c := range job.Copies(ctx) {
+		all = append(all, &segmentSource{ctx, c})
+	}
+	return all
 }
 
-func (s segmentSource) Failed(err error) {
+// segmentSource implements segment.Source.
+type segmentSource struct {
+	ctx  context.Context //nolint:containedctx // of the one segment
+	copy *fetch.Copy
+}
+
+func (s *segmentSource) Open(i segment.Info, from int64) (io.ReadCloser, error) {
+	return s.copy.Open(s.ctx, i.Name(), from, i.Size)
+}
+
+// Failed ignores the failures of reads, which the copy has seen itself.
+func (s *segmentSource) Failed(err error) {
 	if errors.Is(err, segment.ErrCorrupt) {
-		err = fmt.Errorf("%w: %w", snapshot.ErrWrongBytes, err)
+		s.copy.Blame(s.ctx, err)
 	}
-	s.FileSource.Failed(err)
 }

@@ -1,32 +1,18 @@
 package partition
 
 import (
+	"context"
 	"io"
+	"slices"
 	"testing"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/segment"
 )
-
-// snapshotSource gives a snapshot the files of another replica.
-type snapshotSource struct {
-	replicaSource
-	failure *error
-}
-
-func (s snapshotSource) Open(f checkpoint.DataFile, from int64) io.ReadCloser {
-	for _, i := range s.from.Segments() {
-		if i.Name() == f.Name {
-			return testkit.Must(s.replicaSource.Open(i, from))
-		}
-	}
-	panic("no file " + f.Name)
-}
-
-func (s snapshotSource) Failed(err error) { *s.failure = err }
 
 // continueTo plans the snapshot of source from the files of p. It returns nil if they cannot be trusted.
 func (p *tiered) continueTo(source *tiered) raftgroup.Continuation {
@@ -42,10 +28,15 @@ func (p *tiered) continueTo(source *tiered) raftgroup.Continuation {
 
 // buildFrom returns the reason for which the source has failed, and the error of the build.
 func buildFrom(c raftgroup.Continuation, source replicaSource) (failure, err error) {
-	_, err = c.Build(background(), func() []snapshot.FileSource {
-		return []snapshot.FileSource{snapshotSource{source, &failure}}
-	})
-	return failure, err
+	job := fetch.New(fetch.Options{}).Begin(fetch.Spec{})
+	defer job.End()
+	peer := job.AddPeer(fetch.Peer{Node: 2, Read: func(_ context.Context, r fetch.Range, _ []byte) ([]byte, error) {
+		segments := source.from.Segments()
+		k := slices.IndexFunc(segments, func(i segment.Info) bool { return i.Name() == r.File })
+		return io.ReadAll(io.LimitReader(testkit.Must(source.Open(segments[k], r.Off)), int64(r.Len)))
+	}})
+	_, err = c.Build(background(), job)
+	return peer.Standing().Err, err
 }
 
 // Rule J1: the files have the same names and sizes, but another leader has written the last records.
@@ -65,7 +56,7 @@ func TestContinuationChecksTheEpoch(t *testing.T) {
 	source := newTiered(t, nil).fill(2)
 	wrong := replicaSource{source, func(b []byte) []byte { return testkit.Flip(b, 14) }}
 	failure, err := buildFrom(newTiered(t, nil).continueTo(source), wrong)
-	testkit.WantErr(t, failure, snapshot.ErrWrongBytes)
+	testkit.WantErr(t, failure, fetch.ErrWrongBytes)
 	testkit.WantErr(t, err, snapshot.ErrNoFile)
 }
 

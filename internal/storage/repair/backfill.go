@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
@@ -23,8 +24,6 @@ import (
 // nothing: the marks in the metadata and the files on the disk say what is left to do.
 
 const (
-	// backfillsAtOnce is the number of replicas of a node that backfill at a time.
-	backfillsAtOnce = 4
 	// votesFirst is how long backfills wait for the next replica to get its vote. They leave it the disk and the
 	// network, unless the remaining ones are stuck.
 	votesFirst = 3 * time.Second
@@ -48,12 +47,11 @@ type backfills struct {
 	joining  map[ident.RaftGroupID]bool
 	joinedAt time.Time
 
-	// planned wakes the workers.
-	planned task.Signal
+	// attempts counts those that run.
+	attempts sync.WaitGroup
 
-	mu    sync.Mutex
-	all   map[ident.RaftGroupID]*backfill
-	queue []*backfill
+	mu  sync.Mutex
+	all map[ident.RaftGroupID]*backfill
 	// inFlightUntil is the time until which a failed request to remove marks may still take effect.
 	inFlightUntil time.Time
 }
@@ -85,15 +83,17 @@ type backfill struct {
 
 // Run backfills the incomplete replicas of this node until ctx ends. The Image must have been current.
 func (s *Service) Run(ctx context.Context) {
-	all := []func(context.Context){s.runReplays, s.runWitnesses, func(ctx context.Context) {
+	task.Run(ctx, s.runReplays, s.runWitnesses, func(ctx context.Context) {
+		plan := func(round context.Context) error { return s.plan(round, ctx) }
 		s.opt.Jobs.Run(ctx, jobs.Job{
-			Name: "backfill", Do: s.plan, Pause: s.planPause, Retry: firstPause,
+			Name: "backfill", Do: plan, Pause: s.planPause, Retry: firstPause,
 			Wake:    []jobs.Event{s.opt.Metadata.Changed},
 			Settle:  func(ctx context.Context) { task.Sleep(ctx, s.planPause()) },
 			Failure: "old records are not backfilled, so they lack a copy",
 		})
-	}}
-	task.Run(ctx, append(all, slices.Repeat([]func(context.Context){s.work}, backfillsAtOnce)...)...)
+		s.opt.Receiver.Fetcher.Replace(fetch.Backfill, nil)
+		s.backfills.attempts.Wait()
+	})
 }
 
 func (s *Service) planPause() time.Duration {
@@ -106,12 +106,27 @@ func (s *Service) planPause() time.Duration {
 	return planEvery + time.Duration(len(b.all))*planEach
 }
 
-// plan gives the workers their next replicas, and removes the marks of complete ones. It returns the error of a replica
-// whose last attempt has failed.
-func (s *Service) plan(ctx context.Context) error {
-	s.learn(s.backfills.feed.Take())
-	s.backfills.noticeReturnedCopy(s.missingBytes)
-	complete, failure := s.backfills.fillQueue(s.opt.Metadata.Image(), s.hosted)
+// plan gives the fetcher the replicas that are due, and removes the marks of complete ones. It returns the error of a
+// replica whose last attempt has failed. The attempts end with life.
+func (s *Service) plan(ctx, life context.Context) error {
+	b := &s.backfills
+	s.learn(b.feed.Take())
+	b.noticeReturnedCopy(s.missingBytes)
+	due, complete, failure := b.survey(s.opt.Metadata.Image(), s.hosted)
+
+	tasks := make([]fetch.Task, len(due))
+	for i, d := range due {
+		tasks[i] = fetch.Task{Urgency: d.Urgency, Start: func(end func()) {
+			b.attempts.Go(func() {
+				defer end()
+				if votes, ok := b.begin(d.backfill); ok {
+					b.ended(d.backfill, votes, s.backfillReplica(life, d.ref.Replica))
+				}
+			})
+		}}
+	}
+	s.opt.Receiver.Fetcher.Replace(fetch.Backfill, tasks)
+
 	failure = cmp.Or(s.markAgain(ctx), failure)
 	return cmp.Or(s.unmark(ctx, complete), failure)
 }
@@ -217,16 +232,19 @@ func (b *backfills) noticeReturnedCopy(missingBytes func(ident.ReplicaID) int64)
 	}
 }
 
-// fillQueue queues the replicas that are due: first those that lead, because their followers get no snapshot from
-// them, and then those with the fewest copies.
-func (b *backfills) fillQueue(
+// dueBackfill is a replica whose next attempt may begin.
+type dueBackfill struct {
+	*backfill
+	fetch.Urgency
+}
+
+// survey returns the replicas that are due, and those whose marks can go. Leaders are urgent, because their followers
+// get no snapshot from them.
+func (b *backfills) survey(
 	img *metadata.Image, hosted func(ident.ReplicaID) hostedReplica,
-) (complete []metadata.ReplicaRef, failure error) {
+) (due []dueBackfill, complete []metadata.ReplicaRef, failure error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	defer b.planned.Notify()
-
-	var leading, others []*backfill
 	for _, g := range slices.Sorted(maps.Keys(b.all)) {
 		f := b.all[g]
 		failure = cmp.Or(failure, f.err)
@@ -236,47 +254,29 @@ func (b *backfills) fillQueue(
 			delete(b.all, g)
 		case f.complete:
 			complete = append(complete, f.ref)
-		case r == nil || f.running || time.Now().Before(f.retryAt) || (!f.votes && !r.IsIncomplete()):
+		case r == nil || !f.mayBegin() || (!f.votes && !r.IsIncomplete()):
 		case r.Status().State == raftgroup.StateReceiving:
 		case r.Status().Role == raftgroup.RoleLeader: // it does not serve if its majority needs that snapshot
-			leading = append(leading, f)
+			due = append(due, dueBackfill{f, fetch.Urgency{Priority: fetch.PriorityClients}})
 		case len(b.joining) == 0 || min(time.Since(f.since), time.Since(b.joinedAt)) >= votesFirst:
-			others = append(others, f)
+			due = append(due, dueBackfill{f, fetch.Urgency{Priority: fetch.PriorityVoter, Copies: f.copies}})
 		}
 	}
-
-	slices.SortStableFunc(others, func(x, y *backfill) int { return cmp.Compare(x.copies, y.copies) })
-	b.queue = append(leading, others...)
-	return complete[:min(len(complete), completeAtOnce)], failure
+	return due, complete[:min(len(complete), completeAtOnce)], failure
 }
 
-// work backfills one replica of the queue after the other.
-func (s *Service) work(ctx context.Context) {
-	b := &s.backfills
-	for ctx.Err() == nil {
-		planned := b.planned.Wait()
-		if f, votes := b.next(); f != nil {
-			err := s.backfillReplica(ctx, f.ref.Replica)
-			b.ended(f, votes, err)
-			continue
-		}
-		select {
-		case <-planned:
-		case <-ctx.Done():
-		}
-	}
-}
+func (f *backfill) mayBegin() bool { return !f.running && !f.complete && !time.Now().Before(f.retryAt) }
 
-// next takes a replica out of the queue, or returns nil. votes is that of the replica at this moment.
-func (b *backfills) next() (f *backfill, votes bool) {
+// begin starts an attempt, unless another one has come between the survey and now. votes is that of the replica at
+// this moment.
+func (b *backfills) begin(f *backfill) (votes, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.queue) == 0 {
-		return nil, false
+	if !f.mayBegin() {
+		return false, false
 	}
-	f, b.queue = b.queue[0], b.queue[1:]
 	f.running, f.outdated = true, false
-	return f, f.votes
+	return f.votes, true
 }
 
 // ended records the result of an attempt. Only a replica that voted before it can be complete: another one may have
@@ -335,13 +335,15 @@ func (s *Service) fetchMissing(ctx context.Context, r *raftgroup.Replica, sm *pa
 		return nil
 	}
 
-	began, from := time.Now(), s.backfillSources(ctx, r, bytes)
+	began, job := time.Now(), s.begin(r, fetch.Spec{Cause: fetch.Backfill}, s.nodesWithSegments(r))
+	defer job.End()
+	job.PreferBackup(ctx, bytes)
 	var lacking []segment.Info
 	for _, i := range slices.Backward(missing) {
 		if p := s.opt.Metadata.Image().Partition(r.Group()); p != nil && p.MayDrop(r.ID()) {
 			return raftgroup.ErrStopped // it has become a witness
 		}
-		err := sm.Backfill(ctx, i, from.usable())
+		err := sm.Backfill(ctx, i, partition.SourcesOf(ctx, job))
 		if errors.Is(err, segment.ErrNoSource) {
 			lacking = append(lacking, i)
 		} else if err != nil {
@@ -350,7 +352,7 @@ func (s *Service) fetchMissing(ctx context.Context, r *raftgroup.Replica, sm *pa
 	}
 	if len(lacking) > 0 {
 		start, _ := sm.Offsets()
-		return from.explain(s.opt.Metadata.Image().Partition(r.Group()), offsetsOf(lacking, start))
+		return explainBackfill(job.All(), s.opt.Metadata.Image().Partition(r.Group()), offsetsOf(lacking, start))
 	}
 	s.opt.Log.Info("backfilled replica", "topic", r.Spec().Topic, "partition", r.Spec().Partition, "bytes", bytes,
 		"segments", len(missing), "took", time.Since(began))

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/segment"
 )
@@ -38,7 +39,7 @@ func backfillsWith(copies ...int) *backfills {
 // A leader whose only follower needs a snapshot commits nothing, so it does not serve. Writes wait for its backfill.
 func TestLeaderWithoutAMajorityBackfillsFirst(t *testing.T) {
 	b := backfillsWith(2, 1, 2)
-	_, _ = b.fillQueue(metadata.NewCache().Image(), func(id ident.ReplicaID) hostedReplica {
+	due, _, _ := b.survey(metadata.NewCache().Image(), func(id ident.ReplicaID) hostedReplica {
 		if id == 3 {
 			return incompleteReplica{Role: raftgroup.RoleLeader}
 		}
@@ -46,9 +47,12 @@ func TestLeaderWithoutAMajorityBackfillsFirst(t *testing.T) {
 	})
 
 	var order []ident.ReplicaID
-	for f, _ := b.next(); f != nil; f, _ = b.next() {
-		order = append(order, f.ref.Replica)
+	var tasks []fetch.Task
+	for _, d := range due {
+		start := func(func()) { order = append(order, d.ref.Replica) }
+		tasks = append(tasks, fetch.Task{Urgency: d.Urgency, Start: start})
 	}
+	fetch.New(fetch.Options{}).Replace(fetch.Backfill, tasks)
 	if want := []ident.ReplicaID{3, 2, 1}; !slices.Equal(order, want) {
 		t.Errorf("the order is %v, want %v", order, want)
 	}
@@ -59,11 +63,8 @@ func TestOnlyAVoterBecomesComplete(t *testing.T) {
 	for _, votes := range []bool{false, true} {
 		b := backfillsWith(2)
 		b.all[1].votes = votes
-		_, _ = b.fillQueue(metadata.NewCache().Image(), func(ident.ReplicaID) hostedReplica {
-			return incompleteReplica{}
-		})
-
-		f, voted := b.next()
+		f := b.all[1]
+		voted, _ := b.begin(f)
 		f.votes = true
 		if b.ended(f, voted, nil); f.complete != votes {
 			t.Errorf("it voted before the attempt: %v; it is complete: %v", votes, f.complete)
@@ -76,7 +77,7 @@ func TestReturnedCopyEndsTheAdviceToDelete(t *testing.T) {
 	b, missing := backfillsWith(0, 0), int64(100)
 	plan := func() error {
 		b.noticeReturnedCopy(func(ident.ReplicaID) int64 { return missing })
-		_, failure := b.fillQueue(metadata.NewCache().Image(), func(ident.ReplicaID) hostedReplica {
+		_, _, failure := b.survey(metadata.NewCache().Image(), func(ident.ReplicaID) hostedReplica {
 			return incompleteReplica{}
 		})
 		return failure
@@ -103,10 +104,10 @@ func TestBackfillWaitsWhileReplicasGetTheirVotes(t *testing.T) {
 		b.all, b.joining = backfillsWith(2).all, map[ident.RaftGroupID]bool{2: true, 3: true}
 		beginsAfter := func(d time.Duration) bool {
 			time.Sleep(d)
-			_, _ = b.fillQueue(metadata.NewCache().Image(), func(ident.ReplicaID) hostedReplica {
+			due, _, _ := b.survey(metadata.NewCache().Image(), func(ident.ReplicaID) hostedReplica {
 				return incompleteReplica{}
 			})
-			return len(b.queue) > 0
+			return len(due) > 0
 		}
 
 		time.Sleep(votesFirst)
@@ -124,8 +125,8 @@ func TestBackfillWaitsWhileReplicasGetTheirVotes(t *testing.T) {
 func TestSnapshotOutdatesABackfill(t *testing.T) {
 	b := backfillsWith(2)
 	f := b.all[1]
-	f.votes, b.queue = true, []*backfill{f}
-	b.next()
+	f.votes = true
+	b.begin(f)
 	testkit.NoErr(t, b.outdate(t.Context(), 1))
 	if b.ended(f, true, nil); f.complete {
 		t.Fatal("a running backfill still counts")
@@ -158,5 +159,17 @@ func TestMarkDoesNotOvertakeItsRemoval(t *testing.T) {
 			time.Sleep(inFlightFor)
 			testkit.NoErr(t, b.outdate(t.Context(), 1))
 		})
+	}
+}
+
+// The fetcher may start a task from an earlier plan, while a later plan has the same replica.
+func TestOneAttemptRunsAtATime(t *testing.T) {
+	b := backfillsWith(2)
+	f := b.all[1]
+	_, first := b.begin(f)
+	_, second := b.begin(f)
+	b.ended(f, true, nil)
+	if _, afterwards := b.begin(f); !first || second || afterwards {
+		t.Errorf("it begins: %v; beside that: %v; when it is complete: %v", first, second, afterwards)
 	}
 }

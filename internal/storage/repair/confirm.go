@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 	"chronik/internal/storage/segment"
 )
@@ -17,38 +17,17 @@ import (
 // can mix two histories under one token (rule Z7). So the replicas compare each file of a backup with their own, before
 // any of its bytes is used (rule J6).
 
-// ConfirmRanges prepares a backup for a snapshot. Its chunks are compared with the sender's hashes, but its ranges need
-// a confirmation. A nil backup stays nil.
-func (s *Service) ConfirmRanges(g ident.RaftGroupID, backup snapshot.ChunkSource) snapshot.ChunkSource {
-	if ranges, ok := backup.(snapshot.RangeSource); ok {
-		return confirmedRanges{backup, s.confirmed(g, ranges.ReadRange)}
+// Backups is that of fetch.Options. The first reader of each backup has only the bytes whose history a connected
+// replica confirms. The second also has those that all of them lack, or have corrupt, because it may be the last copy.
+func (s *Service) Backups(ctx context.Context, g ident.RaftGroupID) (all []fetch.Backup, _ error) {
+	reads, err := s.opt.Backups(ctx, g)
+	for _, read := range reads {
+		all = append(all, fetch.Backup{Confirmed: s.compared(g, read, false), Any: s.compared(g, read, true)})
 	}
-	return backup
+	return all, err
 }
 
-type confirmedRanges struct {
-	snapshot.ChunkSource
-	read ReadFunc
-}
-
-// ReadRange implements snapshot.RangeSource.
-func (c confirmedRanges) ReadRange(ctx context.Context, name string, p []byte, off int64) (int, error) {
-	return c.read(ctx, name, p, off)
-}
-
-// confirmed returns a backup that has only the bytes whose history a connected replica confirms. That is for a backup
-// that is asked before the replicas, which send the rest.
-func (s *Service) confirmed(g ident.RaftGroupID, backup ReadFunc) ReadFunc {
-	return s.compared(g, backup, false)
-}
-
-// lastResort returns a backup that also has the bytes about which no connected replica can say anything, because all
-// lack them or have corrupt ones. That is for a backup that is asked after the replicas, and may be the last copy.
-func (s *Service) lastResort(g ident.RaftGroupID, backup ReadFunc) ReadFunc {
-	return s.compared(g, backup, true)
-}
-
-func (s *Service) compared(g ident.RaftGroupID, backup ReadFunc, isLastResort bool) ReadFunc {
+func (s *Service) compared(g ident.RaftGroupID, backup fetch.ReadFunc, isLastResort bool) fetch.ReadFunc {
 	b := &comparedBackup{
 		s: s, group: g, backup: backup, isLastResort: isLastResort,
 		turn: make(chan struct{}, 1), files: map[string]*fileHistory{},
@@ -60,7 +39,7 @@ func (s *Service) compared(g ident.RaftGroupID, backup ReadFunc, isLastResort bo
 type comparedBackup struct {
 	s            *Service
 	group        ident.RaftGroupID
-	backup       ReadFunc
+	backup       fetch.ReadFunc
 	isLastResort bool
 
 	// turn has a token while files is used. A mutex would stop the clock of tests with slow networks.
@@ -78,28 +57,28 @@ type fileHistory struct {
 	failure error
 }
 
-// read is a ReadFunc.
-func (b *comparedBackup) read(ctx context.Context, name string, p []byte, off int64) (int, error) {
-	n, err := b.backup(ctx, name, p, off)
-	if n == 0 {
-		return 0, err
+// read is a fetch.ReadFunc.
+func (b *comparedBackup) read(ctx context.Context, r fetch.Range, buf []byte) ([]byte, error) {
+	got, err := b.backup(ctx, r, buf)
+	if len(got) == 0 {
+		return nil, err
 	}
 
 	select {
 	case b.turn <- struct{}{}:
 		defer func() { <-b.turn }()
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return nil, ctx.Err()
 	}
-	switch f := b.confirm(ctx, name, off); {
-	case off < f.confirmed:
-		return int(min(int64(n), f.confirmed-off)), err
+	switch f := b.confirm(ctx, r.File, r.Off); {
+	case r.Off < f.confirmed:
+		return got[:min(int64(len(got)), f.confirmed-r.Off)], err
 	case f.forked || !b.isLastResort:
-		return 0, nil
+		return nil, nil
 	case f.failure != nil:
-		return 0, f.failure
+		return nil, f.failure
 	}
-	return n, err
+	return got, err
 }
 
 // confirm asks one replica after the other, until one confirms the byte at off.
@@ -142,16 +121,14 @@ func (b *comparedBackup) compareWith(
 		return segment.Agreement{}, ctx.Err()
 	}
 
-	backup := &source{read: b.backup}
-	replica := &source{read: func(ctx context.Context, name string, p []byte, off int64) (int, error) {
+	backup, replica := &fetch.Window{Read: b.backup}, &fetch.Window{Read: b.s.readAtOnce(node, b.group)}
+	if sm := runningState(r); sm != nil && node == b.s.opt.Node {
 		// This node's replica may be under repair, and must not report its unreadable blocks again.
-		if sm := runningState(r); sm != nil && node == b.s.opt.Node {
+		replica.Read = fetch.Filling(func(_ context.Context, name string, p []byte, off int64) (int, error) {
 			n, _ := sm.ReadFile(name, p, off)
 			return n, nil
-		}
-		piece, err := methodRead.Ask(ctx, b.s.opt.Self, node, readRequest{Group: b.group, File: name, At: off})
-		return copy(p, piece), err
-	}}
-	found, err := segment.CompareCopies(name, index, replica.asCopy(ctx), backup.asCopy(ctx))
-	return found, cmp.Or(err, replica.err, backup.err)
+		})
+	}
+	found, err := segment.CompareCopies(name, index, copyIn(ctx, replica.Fill), copyIn(ctx, backup.Fill))
+	return found, cmp.Or(err, replica.Err, backup.Err)
 }

@@ -13,13 +13,14 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/replicastate"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 )
 
 // This file fetches the entries that a Raft log has lost. It needs neither a leader nor the metadata (rule X4).
 
-// entryRequest asks for up to pieceBytes of an entry's payload.
+// entryRequest asks for up to fetch.WindowBytes of an entry's payload.
 type entryRequest struct {
 	Group ident.RaftGroupID `json:"group"`
 	Index ident.Index       `json:"index"`
@@ -47,7 +48,7 @@ const (
 	// keptEntry is the time for which an entry stays in memory after the request for one of its pieces.
 	keptEntry = 10 * time.Second
 	// maxSentEntries bounds that memory.
-	maxSentEntries = 2 * maxRepairs
+	maxSentEntries = 2 * fetch.RepairsAtOnce
 )
 
 // sentEntries has the entries of which other nodes are fetching pieces, so that each is read and summed once. An index
@@ -88,8 +89,8 @@ func (c *sentEntries) piece(
 		return entryPiece{}, fmt.Errorf("a read at byte %d of %d", req.At, len(e.Data))
 	}
 
-	piece := e.Data[req.At:min(req.At+pieceBytes, len(e.Data))]
-	if len(piece) == pieceBytes { // another request follows
+	piece := e.Data[req.At:min(req.At+fetch.WindowBytes, len(e.Data))]
+	if len(piece) == fetch.WindowBytes { // another request follows
 		c.keep(e)
 	}
 	return entryPiece{Found: true, Type: e.Type, Data: piece, Sum: e.sum}, nil
@@ -155,30 +156,15 @@ func (s *Service) FetchEntry(
 // refill returns an entry that was written once, with its blocks from the segment of another replica or of a backup.
 func (s *Service) refill(ctx context.Context, r *raftgroup.Replica, index ident.Index) (raftlog.Entry, bool) {
 	if v := s.opt.Raftlog.Replica(r.ID()); v != nil && len(v.Places(index, index+1)) > 0 {
-		for from := range s.sourcesOf(r).copies(ctx) {
+		job := s.beginRepair(r)
+		defer job.End()
+		for from := range batchCopies(ctx, job) {
 			if e, err := v.EntryFrom(index, raftlog.BlockSource(from)); err == nil {
 				return e, true
 			}
 		}
 	}
 	return raftlog.Entry{}, false
-}
-
-// replicaNodes returns more than the members that the replica knows, because a change may not be applied yet.
-func (s *Service) replicaNodes(r *raftgroup.Replica) []ident.NodeID {
-	st := r.Status()
-	nodes := []ident.NodeID{st.LeaderNode}
-	for _, m := range st.Members {
-		nodes = append(nodes, m.Node)
-	}
-	if p := s.opt.Metadata.Image().Partition(r.Group()); p != nil {
-		for _, other := range p.Replicas {
-			nodes = append(nodes, other.Node)
-		}
-	}
-
-	slices.Sort(nodes)
-	return slices.DeleteFunc(slices.Compact(nodes), func(n ident.NodeID) bool { return n == 0 || n == s.opt.Node })
 }
 
 func (s *Service) askForEntry(ctx context.Context, node ident.NodeID, req entryRequest) (raftlog.Entry, error) {
@@ -195,7 +181,7 @@ func (s *Service) askForEntry(ctx context.Context, node ident.NodeID, req entryR
 		}
 
 		e.Type, e.Data = piece.Type, append(e.Data, piece.Data...)
-		if len(piece.Data) < pieceBytes {
+		if len(piece.Data) < fetch.WindowBytes {
 			if crc.Sum(e.Data) != piece.Sum {
 				break
 			}

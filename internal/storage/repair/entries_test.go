@@ -2,9 +2,6 @@ package repair
 
 import (
 	"bytes"
-	"context"
-	"errors"
-	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,13 +9,14 @@ import (
 	"chronik/internal/base/crc"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftlog"
 )
 
 func TestEntryIsReadOnceForAllPieces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reads := 0
-		dataOf := func(term ident.Term) []byte { return bytes.Repeat([]byte{byte(term)}, 4*pieceBytes) }
+		dataOf := func(term ident.Term) []byte { return bytes.Repeat([]byte{byte(term)}, 4*fetch.WindowBytes) }
 		read := func(_ ident.RaftGroupID, _ ident.Index, term ident.Term) (raftlog.Entry, error) {
 			reads++
 			return raftlog.Entry{Data: dataOf(term)}, nil
@@ -55,20 +53,4 @@ func TestEntryIsReadOnceForAllPieces(t *testing.T) {
 			t.Errorf("%d entries are kept, or one stays for good", before)
 		}
 	})
-}
-
-func TestAbsentFileIsAskedForOnceAPiece(t *testing.T) {
-	asked := 0
-	src := &source{read: func(context.Context, string, []byte, int64) (int, error) {
-		asked++
-		return 0, nil
-	}}
-	for off := int64(0); off < 4*pieceBytes; off += 4096 {
-		if err := src.fill(t.Context(), "a", make([]byte, 61), off); !errors.Is(err, io.EOF) {
-			t.Fatal(err)
-		}
-	}
-	if asked != 4 {
-		t.Errorf("%d requests", asked)
-	}
 }

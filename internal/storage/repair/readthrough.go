@@ -3,12 +3,12 @@ package repair
 import (
 	"context"
 	"io"
-	"iter"
 	"math/rand/v2"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
@@ -41,8 +41,10 @@ func (s *Service) SegmentIndex(ctx context.Context, g ident.RaftGroupID, i segme
 	if r == nil {
 		return nil, raftgroup.ErrStopped
 	}
-	for _, node := range s.nodesWithCopies(r) {
-		encoded, err := methodIndex.Ask(ctx, s.opt.Self, node, indexRequest{g, i.Name()})
+	job := s.begin(r, fetch.Spec{Cause: fetch.Repair}, s.nodesWithSegments(r))
+	defer job.End()
+	for _, c := range job.Known() {
+		encoded, err := methodIndex.Ask(ctx, s.opt.Self, c.Node, indexRequest{g, i.Name()})
 		if err != nil {
 			continue
 		}
@@ -52,14 +54,11 @@ func (s *Service) SegmentIndex(ctx context.Context, g ident.RaftGroupID, i segme
 	}
 
 	// Halted replicas, restored disks and backups give only bytes. So the whole segment is read.
-	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := job.Admit(ctx, fetch.PriorityClients, fetch.Large); err != nil {
+		return nil, err
 	}
-	for read := range s.shuffledCopies(ctx, r) {
-		if x, err := segment.BuildIndex(io.NewSectionReader(copyOfFile{read, i.Name()}, 0, i.Size), i); err == nil {
+	for read := range batchCopies(ctx, job) {
+		if x, err := segment.BuildIndex(io.NewSectionReader(read.File(i.Name()), 0, i.Size), i); err == nil {
 			return x, nil
 		}
 	}
@@ -72,32 +71,16 @@ func (s *Service) ReadSegment(ctx context.Context, g ident.RaftGroupID, i segmen
 	if r == nil {
 		return raftgroup.ErrStopped
 	}
-	for read := range s.shuffledCopies(ctx, r) {
+
+	// Nothing here sees that a node has sent a corrupt batch. In a random order, it does not get each attempt.
+	nodes := s.replicaNodes(r)
+	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	job := s.begin(r, fetch.Spec{Cause: fetch.Repair, KeepsOrder: true}, nodes)
+	defer job.End()
+	for read := range batchCopies(ctx, job) {
 		if read(i.Name(), p, off) == nil {
 			return nil
 		}
 	}
 	return segment.ErrNoSource
-}
-
-// shuffledCopies has the other nodes in a random order, and then the backups. So a node with a corrupt batch does not
-// get each attempt.
-func (s *Service) shuffledCopies(ctx context.Context, r *raftgroup.Replica) iter.Seq[segment.Copy] {
-	from := s.sourcesOf(r)
-	rand.Shuffle(len(from.all), func(i, j int) { from.all[i], from.all[j] = from.all[j], from.all[i] })
-	return from.copies(ctx)
-}
-
-// copyOfFile is one file of a copy.
-type copyOfFile struct {
-	read segment.Copy
-	name string
-}
-
-// ReadAt implements io.ReaderAt.
-func (f copyOfFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.read(f.name, p, off); err != nil {
-		return 0, err
-	}
-	return len(p), nil
 }

@@ -3,10 +3,9 @@
 // (replay.go), and has lost outputs of compaction written again (rebuild.go). Its witnesses drop the records that the
 // others have (witness.go).
 //
-// All replicas of a partition and its backups have the same bytes at the same place of the same file. So a repair asks
-// for bytes by file and position: first the other nodes, then the object store. They answer without a check, also if
-// they are corrupt themselves, because their corruption may lie in other batches. A backup may have another history, so
-// the replicas compare it with their files first (confirm.go).
+// Package fetch chooses among the copies, which sources.go names. They answer without a check, also if they are corrupt
+// themselves, because their corruption may lie in other batches (serve.go). A backup may have another history, so the
+// replicas compare it with their files first (confirm.go).
 //
 // Package raftgroup decides when a repair runs, and who leads meanwhile. Package segment checks the copies and writes
 // them.
@@ -15,18 +14,15 @@ package repair
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/replicastate"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -34,20 +30,16 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// ReadFunc reads bytes of a segment file of a copy. It may return fewer than len(p), and returns none if the copy does
-// not have them. An error means that it is unknown whether the copy has them.
-type ReadFunc = snapshot.ReadFunc
-
 // Options of a Service. All are needed.
 type Options struct {
 	peers.Self
 	DirectoryID ident.DirectoryID
 	Host        *raftgroup.Host
 	// Backups returns backups of a partition, the newest first.
-	Backups func(context.Context, ident.RaftGroupID) ([]ReadFunc, error)
+	Backups func(context.Context, ident.RaftGroupID) ([]fetch.ReadFunc, error)
 	// Work makes the reads of all repairs give way to clients.
 	Work *fairshare.Work
-	// Receiver fetches the bytes of backfills, which leave DiskReserve bytes free.
+	// Receiver has the fetcher of the node. Backfills leave DiskReserve bytes free.
 	Receiver    *snapshot.Receiver
 	DiskReserve int64
 
@@ -66,20 +58,14 @@ type Options struct {
 	SurveyLosses losses.Survey
 }
 
-// maxRepairs is how many replicas of a node are repaired at a time. A failing disk may corrupt thousands.
-const maxRepairs = 4
-
 // Service repairs the replicas of one node, and gives bytes to the repairs of other nodes.
 type Service struct {
-	opt   Options
-	slots chan struct{}
+	opt Options
 
 	entries   sentEntries
 	backfills backfills
 	// working has the ids of the replicas that backfill or drop files.
 	working sync.Map
-	// storeRestsUntil is the time before which no backfill reads from the object store, in Unix nanoseconds.
-	storeRestsUntil atomic.Int64
 
 	former formerReplicas
 	// rebuilding has a token while a file is rebuilt. failedRebuilds has a failedRebuild by the id of its replica.
@@ -90,7 +76,7 @@ type Service struct {
 // New returns a Service.
 func New(opt Options) *Service {
 	return &Service{
-		opt: opt, slots: make(chan struct{}, maxRepairs), rebuilding: make(chan struct{}, 1),
+		opt: opt, rebuilding: make(chan struct{}, 1),
 		backfills: backfills{
 			feed: opt.Metadata.Follow(), joining: map[ident.RaftGroupID]bool{}, all: map[ident.RaftGroupID]*backfill{},
 		},
@@ -117,48 +103,18 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	if !ok {
 		return 0, errors.New("only the records of topics can be repaired")
 	}
-	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	job := s.beginRepair(r)
+	defer job.End()
+	if err := job.Admit(ctx, fetch.PriorityVoter, fetch.Large); err != nil {
+		return 0, err
 	}
-	from := s.sourcesOf(r)
+
 	done, err := sm.Repair(ctx, segment.RepairOptions{
-		Copies: from.copies(ctx), Limit: s.opt.Work.Wait, OnlyKnown: onlyKnown,
+		Copies: batchCopies(ctx, job), Limit: s.opt.Work.Wait, OnlyKnown: onlyKnown,
 		Room: func(bytes int64) error { return s.checkRoom(s.opt.ReplicasDir, bytes) },
 	})
 	if err != nil || len(done.Unreadable) == 0 {
 		return done.Batches, err
 	}
-
-	err = fmt.Errorf("%w of %s", replicastate.ErrNoIntactCopy, offsetsText(done.Unreadable))
-	if silent := from.failures(); len(silent) > 0 {
-		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrSilentSource, strings.Join(silent, ", "))
-	}
-	if from.mayHave != "" {
-		err = fmt.Errorf("%w (%w %s)", err, replicastate.ErrPossibleCopy, from.mayHave)
-	}
-	if from.isGone {
-		err = raftgroup.GoneError{Err: err}
-	}
-	return done.Batches, err
-}
-
-// shownRanges is how many ranges of offsets an error names.
-const shownRanges = 5
-
-func offsetsText(all []segment.Offsets) string {
-	var parts []string
-	for _, o := range all[:min(len(all), shownRanges)] {
-		if o.To-o.From == 1 {
-			parts = append(parts, fmt.Sprintf("offset %d", o.From))
-		} else {
-			parts = append(parts, fmt.Sprintf("offsets %d to %d", o.From, o.To-1))
-		}
-	}
-	if len(all) > shownRanges {
-		parts = append(parts, fmt.Sprintf("and more up to offset %d", all[len(all)-1].To-1))
-	}
-	return strings.Join(parts, ", ")
+	return done.Batches, explainRepair(job.All(), done.Unreadable)
 }

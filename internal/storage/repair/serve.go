@@ -14,6 +14,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
@@ -28,7 +29,7 @@ var (
 	errNotApplied = errors.New("the Raft log on this disk has entries that are not applied yet")
 )
 
-// readRequest asks for up to pieceBytes of a segment file.
+// readRequest asks for up to fetch.WindowBytes of a segment file.
 type readRequest struct {
 	Group ident.RaftGroupID `json:"group"`
 	File  string            `json:"file"`
@@ -46,7 +47,7 @@ func (s *Service) serveRead(_ context.Context, req readRequest) ([]byte, error) 
 		return nil, fmt.Errorf("a read at byte %d", req.At)
 	}
 	// After an error, this node would not be asked for other batches, which it may be able to read.
-	piece := make([]byte, pieceBytes)
+	piece := make([]byte, fetch.WindowBytes)
 	if n, _ := s.ReadApplied(req.Group, req.File, piece, req.At); n > 0 {
 		return piece[:n], nil
 	}

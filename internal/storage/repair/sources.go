@@ -2,158 +2,130 @@ package repair
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"iter"
 	"slices"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/segment"
 )
 
-const (
-	// pieceBytes is how many bytes of a copy are read at once.
-	pieceBytes = 256 << 10
-	// readTimeout is the time that a source has for one answer.
-	readTimeout = 30 * time.Second
-	storeName   = "the object store"
-)
+// This file tells package fetch which nodes may have the records of a replica, and how to read them there.
 
-// source is another node or a backup, during one repair. After an error it is not asked again.
-type source struct {
-	name string
-	read ReadFunc
-	err  error
-	// piece has the bytes of file from at on that were read last. It is empty if the copy has none.
-	file  string
-	at    int64
-	piece []byte
+// methodSuspect tells a node that its replica of a group has sent corrupt records. It checks and repairs them.
+var methodSuspect = peers.Method[ident.RaftGroupID, struct{}]{Name: "repair.suspect", Timeout: 2 * time.Second}
+
+func (s *Service) serveSuspect(_ context.Context, g ident.RaftGroupID) (struct{}, error) {
+	if r := s.opt.Host.Replica(g); r != nil {
+		r.Suspect()
+	}
+	return struct{}{}, nil
 }
 
-func (s *source) asCopy(ctx context.Context) segment.Copy {
-	return func(file string, p []byte, off int64) error { return s.fill(ctx, file, p, off) }
+// Suspect is that of fetch.Options. If the request is lost, the node's scrubber finds the records.
+func (s *Service) Suspect(ctx context.Context, node ident.NodeID, g ident.RaftGroupID) {
+	_, _ = methodSuspect.Ask(ctx, s.opt.Self, node, g)
 }
 
-func (s *source) fill(ctx context.Context, file string, p []byte, off int64) error {
-	for len(p) > 0 {
-		// A copy of a short or absent file is asked once for each piece, and not for each batch.
-		if file == s.file && len(s.piece) == 0 && s.err == nil && off >= s.at && off < s.at+pieceBytes {
-			return io.EOF
+// begin returns a job whose copies are these nodes, and the backups.
+func (s *Service) begin(r *raftgroup.Replica, spec fetch.Spec, nodes []ident.NodeID) *fetch.Job {
+	spec.Group, spec.Dir, spec.Reserve = r.Group(), r.Dir(), s.opt.DiskReserve
+	job := s.opt.Receiver.Fetcher.Begin(spec)
+	p, leader := s.opt.Metadata.Image().Partition(r.Group()), r.Status().LeaderNode
+	for _, node := range nodes {
+		peer := fetch.Peer{
+			Node: node, Read: s.readAtOnce(node, r.Group()), Leads: node == leader, Away: !s.opt.Sender.Connected(node),
+			Incomplete: p == nil || !isComplete(p, node), Degraded: s.opt.Host.Fitness(node).Demoted(),
 		}
-		if file != s.file || off < s.at || off >= s.at+int64(len(s.piece)) {
-			if err := s.load(ctx, file, off); err != nil {
-				return err
-			}
+		if spec.Cause == fetch.Backfill { // as background work of that node, and under its rate limits
+			peer.Read = s.opt.Receiver.AppliedAt(s.opt.Sender, node, r.Group())
 		}
-		n := copy(p, s.piece[off-s.at:])
-		p = p[n:]
-		off += int64(n)
+		job.AddPeer(peer)
 	}
-	return nil
+	return job
 }
 
-func (s *source) load(ctx context.Context, file string, off int64) error {
-	if s.err != nil {
-		return s.err
-	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	buf := slices.Grow(s.piece[:0], pieceBytes)[:pieceBytes]
-	n, err := s.read(ctx, file, buf, off)
-	s.file = file
-	s.at = off
-	s.piece = buf[:n]
-	s.err = err
-	if n == 0 && err == nil {
-		return io.EOF
-	}
-	return err
+// beginRepair returns a job for single batches. It needs no metadata.
+func (s *Service) beginRepair(r *raftgroup.Replica) *fetch.Job {
+	return s.begin(r, fetch.Spec{Cause: fetch.Repair}, s.replicaNodes(r))
 }
 
-// sources are those of one repair.
-type sources struct {
-	all []*source
-	// backups is nil after they were added to all.
-	backups func(context.Context) ([]ReadFunc, error)
-	// mayHave names the first node that has not sent some bytes and may have their records, with its reason.
-	mayHave string
-	// isGone: a node is sure that it lacks some bytes.
-	isGone bool
-}
-
-// sourcesOf returns the nodes of the other members. The backups follow when these lack a batch.
-func (s *Service) sourcesOf(r *raftgroup.Replica) *sources {
-	from := &sources{backups: func(ctx context.Context) ([]ReadFunc, error) {
-		backups, err := s.opt.Backups(ctx, r.Group())
-		for k, read := range backups {
-			backups[k] = s.lastResort(r.Group(), read)
+// readAtOnce reads from a node without waiting for its other work.
+func (s *Service) readAtOnce(node ident.NodeID, g ident.RaftGroupID) fetch.ReadFunc {
+	return func(ctx context.Context, r fetch.Range, _ []byte) ([]byte, error) {
+		req := readRequest{Group: g, File: r.File, At: r.Off}
+		b, err := methodRead.Ask(ctx, s.opt.Self, node, req)
+		if len(b) > 0 || err != nil {
+			return b[:min(len(b), r.Len)], err
 		}
-		return backups, err
-	}}
-	for _, node := range s.replicaNodes(r) {
-		read := func(ctx context.Context, file string, p []byte, off int64) (int, error) {
-			req := readRequest{Group: r.Group(), File: file, At: off}
-			b, err := methodRead.Ask(ctx, s.opt.Self, node, req)
-			if len(b) == 0 && err == nil && from.mayHave == "" {
-				from.mayHave = s.askMayHave(ctx, node, req)
-				from.isGone = from.isGone || from.mayHave == ""
-			}
-			return copy(p, b), err
+
+		mayHave, err := methodMayHave.Ask(ctx, s.opt.Self, node, req)
+		if mayHave != "" {
+			err = possibleCopy(mayHave)
 		}
-		from.all = append(from.all, &source{name: fmt.Sprintf("node %d", node), read: read})
+		return nil, err
 	}
-	return from
 }
 
-// askMayHave returns "" if a node is sure that it lacks the records of a request.
-func (s *Service) askMayHave(ctx context.Context, node ident.NodeID, req readRequest) string {
-	mayHave, err := methodMayHave.Ask(ctx, s.opt.Self, node, req)
-	if err != nil {
-		mayHave = err.Error()
-	}
-	if mayHave == "" {
-		return ""
-	}
-	return fmt.Sprintf("node %d: %s", node, mayHave)
-}
+// possibleCopy is why a node that has sent no bytes may have their records.
+type possibleCopy string
 
-func (s *sources) copies(ctx context.Context) iter.Seq[segment.Copy] {
+func (why possibleCopy) Error() string { return string(why) }
+func (possibleCopy) Unwrap() error     { return fetch.ErrRefused }
+
+// batchCopies yields the copies of a job for reads of single batches.
+func batchCopies(ctx context.Context, job *fetch.Job) iter.Seq[segment.Copy] {
 	return func(yield func(segment.Copy) bool) {
-		for i := 0; i < len(s.all) || s.addBackups(ctx); i++ {
-			if !yield(s.all[i].asCopy(ctx)) {
+		for c := range job.Copies(ctx) {
+			if !yield(copyIn(ctx, c.Fill)) {
 				return
 			}
 		}
 	}
 }
 
-// addBackups reports whether it has added a source.
-func (s *sources) addBackups(ctx context.Context) bool {
-	if s.backups == nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	reads, err := s.backups(ctx)
-	s.backups = nil
-	if err != nil {
-		s.all = append(s.all, &source{name: storeName, err: err})
-		return true
-	}
-	for _, read := range reads {
-		s.all = append(s.all, &source{name: storeName, read: read})
-	}
-	return len(reads) > 0
+func copyIn(ctx context.Context, fill func(context.Context, string, []byte, int64) error) segment.Copy {
+	return func(file string, p []byte, off int64) error { return fill(ctx, file, p, off) }
 }
 
-// failures returns the sources that have not answered.
-func (s *sources) failures() (names []string) {
-	for _, src := range s.all {
-		if src.err != nil {
-			names = append(names, src.name)
+// replicaNodes returns more than the members that the replica knows, because a change may not be applied yet.
+func (s *Service) replicaNodes(r *raftgroup.Replica) []ident.NodeID {
+	st := r.Status()
+	nodes := []ident.NodeID{st.LeaderNode}
+	for _, m := range st.Members {
+		nodes = append(nodes, m.Node)
+	}
+	return s.withNodesOf(s.opt.Metadata.Image().Partition(r.Group()), nodes)
+}
+
+// withNodesOf adds the nodes of a partition, which may be nil. The result has each other node once.
+func (s *Service) withNodesOf(p *metadata.Partition, nodes []ident.NodeID) []ident.NodeID {
+	if p != nil {
+		for _, other := range p.Replicas {
+			nodes = append(nodes, other.Node)
 		}
 	}
-	return slices.Compact(names)
+	slices.Sort(nodes)
+	return slices.DeleteFunc(slices.Compact(nodes), func(n ident.NodeID) bool { return n == 0 || n == s.opt.Node })
+}
+
+// nodesWithSegments returns the other nodes that have a replica. Incomplete and joining ones may have a segment, too.
+// If no complete one is connected, all other connected nodes follow, because a restored disk may have a former replica.
+func (s *Service) nodesWithSegments(r *raftgroup.Replica) []ident.NodeID {
+	p := s.opt.Metadata.Image().Partition(r.Group())
+	nodes := s.withNodesOf(p, nil)
+	isEnough := func(n ident.NodeID) bool { return isComplete(p, n) && s.opt.Sender.Connected(n) }
+	if p == nil || slices.ContainsFunc(nodes, isEnough) {
+		return nodes
+	}
+	for _, n := range s.otherNodes() {
+		if !slices.Contains(nodes, n) && s.opt.Sender.Connected(n) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
 }

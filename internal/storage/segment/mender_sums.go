@@ -9,20 +9,6 @@ import (
 // This file repairs an interval whose batches contradict the sum in the index. Either of them may be the misdirected
 // write, so the copies decide.
 
-// copyReader reads one file of a Copy.
-type copyReader struct {
-	copy Copy
-	name string
-}
-
-// ReadAt implements io.ReaderAt.
-func (r copyReader) ReadAt(p []byte, off int64) (int, error) {
-	if err := r.copy(r.name, p, off); err != nil {
-		return 0, err
-	}
-	return len(p), nil
-}
-
 // mendForeign handles the part of an interval from at on, and returns the boundary at which the walk goes on.
 func (m *mender) mendForeign(ctx context.Context, v interval, at boundary) (boundary, error) {
 	end := v.to
@@ -33,7 +19,7 @@ func (m *mender) mendForeign(ctx context.Context, v interval, at boundary) (boun
 
 	confirmed := false
 	for c, isOwn := range m.allCopies() {
-		sum, ok := v.sumIn(copyReader{c, m.s.name}, false)
+		sum, ok := v.sumIn(c.File(m.s.name), false)
 		confirmed = confirmed || (ok && sum == ownSum && !isOwn)
 		for ok && sum == v.after {
 			b, intact := m.batchOf(c, at)

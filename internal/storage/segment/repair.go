@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"slices"
 	"syscall"
@@ -13,6 +14,22 @@ import (
 
 // Copy fills p with the bytes from off on of a segment file of another replica, or of a backup. They may be corrupt.
 type Copy func(name string, p []byte, off int64) error
+
+// File returns a reader of one of its files.
+func (c Copy) File(name string) io.ReaderAt { return copyReader{c, name} }
+
+type copyReader struct {
+	copy Copy
+	name string
+}
+
+// ReadAt implements io.ReaderAt.
+func (r copyReader) ReadAt(p []byte, off int64) (int, error) {
+	if err := r.copy(r.name, p, off); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
 
 // RepairOptions are the arguments of Log.Repair.
 type RepairOptions struct {

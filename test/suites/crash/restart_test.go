@@ -350,7 +350,7 @@ func TestLongRetentionDuringATransfer(t *testing.T) {
 	c.eventually("node 3 has installed snapshots", func() error { return c.installed(2) })
 	// Pinned files were served to the end: no transfer started again because its files had been deleted.
 	logs := c.env.Logs()
-	for _, bad := range []string{"Failed snapshot request", "Failed to install snapshot", "shows no life"} {
+	for _, bad := range []string{"does not answer, so others", "Failed to install snapshot", "shows no life"} {
 		if n := strings.Count(logs, bad); n > 0 {
 			t.Errorf("%d lines say %q", n, bad)
 		}

@@ -57,7 +57,7 @@ func sampleFrame(t testing.TB) ([]byte, []*pb.Message) {
 		First: 40,
 		Snapshot: snapshot.Offer{
 			Group: 8, Index: 50, Term: 2,
-			Sources: []snapshot.OfferSource{{Node: 5, Pin: 6}},
+			Node: 5, Pin: 6,
 		},
 	}.Encode())
 	f.Status(8, 2, 1, 3, 50, TransferFailed)

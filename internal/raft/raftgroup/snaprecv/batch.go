@@ -25,7 +25,7 @@ type Arrival struct {
 // JoinBatch moves an idle install to StepFetching, whose work TakeBatch does. place is the index of s in its batch. The
 // result counts as one of Target.Tasks until TakeBatch is done with it. An inline snapshot is staged in memory.
 func (in *Installer) JoinBatch(from ident.NodeID, s *snapshot.Small, place int, inline bool) *Arrival {
-	offer := snapshot.Offer{Group: s.Group, Index: s.First - 1, Sources: []snapshot.OfferSource{{Node: from}}}
+	offer := snapshot.Offer{Group: s.Group, Index: s.First - 1, Node: from}
 	in.state.advance(offerArrived, &raftwire.Offer{First: s.First, Snapshot: offer}, nil)
 	in.state.cancel = func() {} // a batch ends soon
 	in.replica.SetReceiving(true)

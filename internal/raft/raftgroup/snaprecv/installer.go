@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
@@ -26,7 +27,7 @@ type Replica interface {
 	// SetReceiving says whether a snapshot is on its way to becoming the replica's state.
 	SetReceiving(bool)
 	// Priority returns how urgent an offered snapshot is.
-	Priority(snapshot.Offer) snapshot.Priority
+	Priority(snapshot.Offer) fetch.Priority
 	// SendStatus sends a report to the leader, if one is known.
 	SendStatus(o *raftwire.Outbox, code raftwire.Code, index ident.Index)
 
@@ -143,7 +144,7 @@ func (in *Installer) reportFailedFetch(o *raftwire.Outbox, offer snapshot.Offer,
 		"err", err)
 
 	code := raftwire.TransferFailed
-	if errors.Is(err, ErrSenderCorrupt) || errors.Is(err, snapshot.ErrWrongBytes) {
+	if errors.Is(err, ErrSenderCorrupt) || errors.Is(err, fetch.ErrWrongBytes) {
 		code = raftwire.TransferCorrupt
 	}
 	in.replica.SendStatus(o, code, offer.Index)

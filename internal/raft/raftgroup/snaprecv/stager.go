@@ -12,14 +12,13 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/snapshot"
 )
 
 const (
-	// backupTimeout bounds the wait for the object store before a transfer begins.
-	backupTimeout = 10 * time.Second
 	// batchesAtOnce is the number of batches that a node stages at a time.
 	batchesAtOnce = 2
 	// removalsAtOnce is the number of old generations that are removed at a time.
@@ -32,15 +31,12 @@ var ErrSenderCorrupt = errors.New("the sender's files are corrupt")
 
 // Options configure a Stager.
 type Options struct {
-	Node     ident.NodeID
 	FS       vfs.FS
 	Receiver *snapshot.Receiver
 	Caller   snapshot.Source
 	Logger   *slog.Logger
 	// DiskReserve is how many bytes a transfer leaves free.
 	DiskReserve int64
-	// OpenBackup, if set, opens the backup of a group as a source of bytes. It returns nil if there is none.
-	OpenBackup func(ctx context.Context, group ident.RaftGroupID, size int64) (snapshot.ChunkSource, error)
 }
 
 // Stager does the work on files for all Installers of a node.
@@ -106,7 +102,7 @@ type Snapshot struct {
 
 	target *Target
 	// sources lists where the received bytes came from.
-	sources  []snapshot.SourceBytes
+	sources  []fetch.SourceBytes
 	logLevel slog.Level
 	// uncache is due after the switch, which reads the newest segment again.
 	uncache func()
@@ -135,7 +131,7 @@ func (s *Snapshot) LogStep(text string, more ...any) {
 }
 
 // formatSources lists the sources and the bytes that each sent: "node 2: 1048576, node 1: 300".
-func formatSources(from []snapshot.SourceBytes) string {
+func formatSources(from []fetch.SourceBytes) string {
 	parts := make([]string, 0, len(from))
 	for _, s := range from {
 		parts = append(parts, fmt.Sprintf("%s: %d", s.Source, s.Bytes))
@@ -146,7 +142,7 @@ func formatSources(from []snapshot.SourceBytes) string {
 // fetch builds the generation after live from an offered snapshot. It returns when the snapshot is complete, durable
 // and verified.
 func (s *Stager) fetch(
-	ctx context.Context, t *Target, offer snapshot.Offer, live uint64, p snapshot.Priority,
+	ctx context.Context, t *Target, offer snapshot.Offer, live uint64, p fetch.Priority,
 ) (*Snapshot, error) {
 	started := time.Now()
 	if err := t.Dir.AnchorName(); err != nil {
@@ -156,16 +152,20 @@ func (s *Stager) fetch(
 		return nil, err
 	}
 
-	staged, err := s.stage(ctx, t, offer, snapshot.FetchOptions{
+	plan, err := t.Files.Planner(ctx, offer)
+	if err != nil {
+		return nil, err
+	}
+	staged, err := s.opt.Receiver.Fetch(ctx, offer, snapshot.FetchOptions{
 		Base: t.Dir.Path(), Live: live, Next: live + 1, Donors: t.Files.Donors(), Reserve: s.opt.DiskReserve,
-		Priority: p, Node: s.opt.Node,
-	})
+		Priority: p, Plan: plan,
+	}, s.opt.Caller)
 	if err != nil {
 		return nil, err
 	}
 
 	// The check may take long. Meanwhile the pin must keep the leader's log behind the snapshot.
-	stop := s.opt.Receiver.KeepPins(ctx, offer, s.opt.Caller)
+	stop := s.opt.Receiver.KeepPin(ctx, offer, s.opt.Caller)
 	defer stop()
 	snap, err := s.verifyStaged(ctx, t, staged)
 	if err != nil {
@@ -173,43 +173,6 @@ func (s *Stager) fetch(
 	}
 	snap.StartedAt = started
 	return snap, nil
-}
-
-// stage fetches a snapshot, with the replica's plan and the group's backup.
-func (s *Stager) stage(
-	ctx context.Context, t *Target, offer snapshot.Offer, opt snapshot.FetchOptions,
-) (*snapshot.Staged, error) {
-	planner, err := t.Files.Planner(ctx, offer)
-	if err != nil {
-		return nil, err
-	}
-	var backup snapshot.ChunkSource
-	defer func() {
-		if backup != nil {
-			backup.Close()
-		}
-	}()
-
-	if planner == nil {
-		backup = s.openBackup(ctx, t, offer.Bytes)
-		if backup != nil {
-			opt.More = append(opt.More, backup)
-		}
-		return s.opt.Receiver.Fetch(ctx, offer, opt, s.opt.Caller)
-	}
-
-	opt.Plan = func(ctx context.Context, dir string, ck checkpoint.Checkpoint, blob []byte) (*snapshot.Plan, error) {
-		plan, err := planner(ctx, dir, ck, blob)
-		if plan == nil || plan.GivesVote {
-			return plan, err
-		}
-		backup = s.openBackup(ctx, t, plan.Lacks)
-		if ranges, ok := backup.(snapshot.RangeSource); ok {
-			plan.Backup = ranges.ReadRange
-		}
-		return plan, nil
-	}
-	return s.opt.Receiver.Fetch(ctx, offer, opt, s.opt.Caller)
 }
 
 // verifyStaged reads a staged snapshot, and the files that are not checked yet. On a slow disk that takes long; ctx
@@ -282,48 +245,4 @@ func (s *Stager) finish(t *Target, snap *Snapshot) {
 			}
 		})
 	})
-}
-
-// openBackup opens the backup of the group. It returns nil if there is none, or if the object store does not answer in
-// time.
-func (s *Stager) openBackup(ctx context.Context, t *Target, size int64) snapshot.ChunkSource {
-	open := s.opt.OpenBackup
-	if open == nil {
-		return nil
-	}
-
-	type opened struct {
-		src snapshot.ChunkSource
-		err error
-	}
-	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
-	defer cancel()
-
-	// The call may ignore ctx, so it gets a goroutine, which closes a source that comes too late.
-	ch := make(chan opened)
-	go func() {
-		src, err := open(ctx, t.Group, size)
-		select {
-		case ch <- opened{src, err}:
-		case <-ctx.Done():
-			if src != nil {
-				src.Close()
-			}
-		}
-	}()
-
-	var o opened
-	select {
-	case o = <-ch:
-	case <-ctx.Done():
-		o.err = ctx.Err()
-	}
-
-	if o.err != nil {
-		if !errors.Is(o.err, context.Canceled) {
-			t.Logger.Warn("snapshot's bytes are not taken from the object store", "err", o.err)
-		}
-		return nil
-	}
-	return o.src
 }

@@ -5,8 +5,8 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/raftwire"
-	"chronik/internal/raft/snapshot"
 )
 
 // Step is the step of an install, numbered as in the package comment.
@@ -136,12 +136,12 @@ func (s *installState) advance(ev installEvent, offer *raftwire.Offer, snap *Sna
 
 func (s *installState) offerWhileFetching(offer *raftwire.Offer) installAction {
 	current, offered := &s.offer.Snapshot, &offer.Snapshot
-	if current.Sources[0] == offered.Sources[0] && current.Index == offered.Index {
+	if current.Node == offered.Node && current.Pin == offered.Pin && current.Index == offered.Index {
 		return doNothing // the leader repeats its offer, because this node is slow
 	}
 
 	s.next = offer
-	if current.Index+1 < offer.First || current.Sources[0].Node == offered.Sources[0].Node {
+	if current.Index+1 < offer.First || current.Node == offered.Node {
 		return cancelFetch
 	}
 	return doNothing // a new leader offers its own snapshot, and the old leader's is as good if it arrives
@@ -183,11 +183,11 @@ type followUps struct {
 }
 
 // raisePriority returns the priority of the next fetch. last is the replica's last index.
-func (f *followUps) raisePriority(p snapshot.Priority, last ident.Index) snapshot.Priority {
+func (f *followUps) raisePriority(p fetch.Priority, last ident.Index) fetch.Priority {
 	if f.installed == 0 || last != f.installed || f.consecutive == followUpsAhead {
 		f.consecutive = 0
 		return p
 	}
 	f.consecutive++
-	return min(p, snapshot.PriorityFollowUp)
+	return min(p, fetch.PriorityFollowUp)
 }

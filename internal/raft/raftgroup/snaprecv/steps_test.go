@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
@@ -25,8 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // testOffer is the offer of a snapshot at index by a leader whose log begins at first.
 func testOffer(from ident.NodeID, first, index ident.Index) *raftwire.Offer {
-	sources := []snapshot.OfferSource{{Node: from}}
-	return &raftwire.Offer{First: first, Snapshot: snapshot.Offer{Index: index, Sources: sources}}
+	return &raftwire.Offer{First: first, Snapshot: snapshot.Offer{Index: index, Node: from}}
 }
 
 // TestInstallSteps lists every transition of an install. Each event that is not listed for a step must be
@@ -148,14 +148,14 @@ func breaksInvariant(f func()) (broken bool) {
 }
 
 func TestFollowUpsGoFirstButNotForEver(t *testing.T) {
-	const usual, ahead = snapshot.PriorityLearner, snapshot.PriorityFollowUp
+	const usual, ahead = fetch.PriorityLearner, fetch.PriorityFollowUp
 	var f followUps
-	got := []snapshot.Priority{f.raisePriority(usual, 0)}
+	got := []fetch.Priority{f.raisePriority(usual, 0)}
 	f.installed = 7
 	for _, last := range []ident.Index{7, 7, 7, 7, 7, 7, 8} {
 		got = append(got, f.raisePriority(usual, last))
 	}
-	if want := []snapshot.Priority{usual, ahead, ahead, ahead, ahead, usual, ahead, usual}; !slices.Equal(got, want) {
+	if want := []fetch.Priority{usual, ahead, ahead, ahead, ahead, usual, ahead, usual}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }
@@ -246,10 +246,10 @@ func TestLeaderDiscardsItsStagedSnapshot(t *testing.T) {
 
 func TestLeaderLearnsWhyAFetchHasFailed(t *testing.T) {
 	for err, want := range map[error][]string{
-		io.ErrUnexpectedEOF:    {fmt.Sprint("status ", raftwire.TransferFailed)},
-		ErrSenderCorrupt:       {fmt.Sprint("status ", raftwire.TransferCorrupt)},
-		snapshot.ErrWrongBytes: {fmt.Sprint("status ", raftwire.TransferCorrupt)},
-		context.Canceled:       nil,
+		io.ErrUnexpectedEOF: {fmt.Sprint("status ", raftwire.TransferFailed)},
+		ErrSenderCorrupt:    {fmt.Sprint("status ", raftwire.TransferCorrupt)},
+		fetch.ErrWrongBytes: {fmt.Sprint("status ", raftwire.TransferCorrupt)},
+		context.Canceled:    nil,
 	} {
 		r := newFetchingReplica(t)
 		r.installer.FetchEnded(nil, nil, err)

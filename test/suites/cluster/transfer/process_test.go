@@ -200,7 +200,7 @@ func sink(addr, offer, base string) {
 		}
 	}()
 	start := time.Now()
-	staged, err := r.Fetch(context.Background(), o, snapshot.FetchOptions{Base: base, Live: 1, Next: 2, Node: sinkNode},
+	staged, err := r.Fetch(context.Background(), o, snapshot.FetchOptions{Base: base, Live: 1, Next: 2},
 		tr)
 	took := time.Since(start)
 	close(stop)

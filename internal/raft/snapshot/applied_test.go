@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/fetch"
 )
 
 const streamBytes = 5*mib + 1000
@@ -25,7 +26,9 @@ type streamRig struct {
 	applied int64
 	// broken is the error behind the applied bytes.
 	broken error
-	stream StreamOptions
+	// from is the first byte of the stream. It comes from the backup if there is one.
+	from   int64
+	backup fetch.ReadFunc
 }
 
 // inStreamRig runs a test in virtual time, and checks that it leaves no reservation.
@@ -34,7 +37,6 @@ func inStreamRig(t *testing.T, name string, test func(*testing.T, *streamRig)) {
 		synctest.Test(t, func(t *testing.T) {
 			file := testkit.Noise(1, streamBytes)
 			g := &streamRig{rig: newRig(t, tree{"0.log": file}, "0.log"), file: file, applied: streamBytes}
-			g.stream = StreamOptions{Group: testGroup, Name: "0.log", Size: streamBytes, Node: sourceNode, Base: "/"}
 			g.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 8 * mib})
 			g.serve(ServerOptions{})
 			test(t, g)
@@ -43,13 +45,10 @@ func inStreamRig(t *testing.T, name string, test func(*testing.T, *streamRig)) {
 	})
 }
 
-// serve starts the source. It finds the whole file on its disk, too.
+// serve starts the source.
 func (g *streamRig) serve(opt ServerOptions) {
 	opt.FS = g.srcFS
 	g.serveFrom(opt)
-	g.server.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
-		return srcDir, testReplica, nil
-	})
 	g.server.SetApplied(func(group ident.RaftGroupID, name string, p []byte, off int64) (int, error) {
 		if group != testGroup {
 			return 0, nil
@@ -72,12 +71,20 @@ func (g *streamRig) read(_ context.Context, name string, p []byte, off int64) (i
 func (g *streamRig) want(end int64) error {
 	g.t.Helper()
 	before := g.recv.Stats().BytesReceived
-	s := testkit.Must(g.recv.OpenStream(g.t.Context(), g.stream, g.wire))
+	job := g.recv.Fetcher.Begin(fetch.Spec{Cause: fetch.Backfill, Group: testGroup, Dir: "/"})
+	defer job.End()
+	if g.backup != nil {
+		g.backups = []fetch.Backup{{Confirmed: g.backup}}
+		job.PreferBackup(g.t.Context(), streamBytes)
+	} else {
+		job.AddPeer(fetch.Peer{Node: sourceNode, Read: g.recv.AppliedAt(g.wire, sourceNode, testGroup)})
+	}
+	s := testkit.Must(job.Known()[0].Open(g.t.Context(), "0.log", g.from, streamBytes))
 	got, err := io.ReadAll(s)
 	testkit.NoErr(g.t, s.Close())
 
-	if !bytes.Equal(got, g.file[g.stream.From:end]) {
-		g.t.Fatalf("%d bytes from byte %d, want those up to %d: %v", len(got), g.stream.From, end, err)
+	if !bytes.Equal(got, g.file[g.from:end]) {
+		g.t.Fatalf("%d bytes from byte %d, want those up to %d: %v", len(got), g.from, end, err)
 	}
 	if n := g.recv.Stats().BytesReceived - before; n != int64(len(got)) {
 		g.t.Errorf("%d bytes were received for %d", n, len(got))
@@ -89,7 +96,7 @@ func (g *streamRig) want(end int64) error {
 func onEachSource(t *testing.T, test func(*testing.T, *streamRig)) {
 	inStreamRig(t, "node", test)
 	inStreamRig(t, "backup", func(t *testing.T, g *streamRig) {
-		g.stream.Node, g.stream.Backup = 0, g.read
+		g.backup = fetch.Filling(g.read)
 		test(t, g)
 		if from := g.recv.Stats().From; len(from) != 1 || given(from, "object store") == 0 {
 			t.Errorf("the bytes came from %v", from)
@@ -99,7 +106,7 @@ func onEachSource(t *testing.T, test func(*testing.T, *streamRig)) {
 
 func TestStreamFromAnyByte(t *testing.T) {
 	onEachSource(t, func(t *testing.T, g *streamRig) {
-		for _, g.stream.From = range []int64{0, 1, mib - 1, mib, 4*mib + 77, streamBytes - 1, streamBytes} {
+		for _, g.from = range []int64{0, 1, mib - 1, mib, 4*mib + 77, streamBytes - 1, streamBytes} {
 			testkit.NoErr(t, g.want(streamBytes))
 		}
 	})
@@ -111,7 +118,7 @@ func TestStreamFromALaggingSource(t *testing.T) {
 		// The first chunks wait for their turn, so the refusal of a later one may come before their requests.
 		g.newReceiver(ReceiverOptions{Throttle: func(ident.RaftGroupID) int64 { return 4 * mib }})
 		for _, g.applied = range []int64{0, 100, mib, mib + 100, streamBytes - 1} {
-			testkit.WantErr(t, g.want(g.applied), ErrNoFile)
+			testkit.WantErr(t, g.want(g.applied), fetch.ErrAbsent)
 		}
 	})
 }
@@ -129,7 +136,7 @@ func TestStreamRepeatsAfterARefusal(t *testing.T) {
 			}
 			return second(ctx, node, method, req, next)
 		}
-		testkit.WantErr(t, g.want(mib), ErrNoFile)
+		testkit.WantErr(t, g.want(mib), fetch.ErrAbsent)
 	})
 }
 
@@ -138,7 +145,8 @@ func TestStreamFromAFailingSource(t *testing.T) {
 	onEachSource(t, func(t *testing.T, g *streamRig) {
 		g.applied = mib + 100
 		for _, g.broken = range []error{syscall.EIO, io.EOF, fmt.Errorf("get: %w", io.ErrUnexpectedEOF)} {
-			if err := g.want(g.applied); err == nil || errors.Is(err, ErrNoFile) || isEOF(err) {
+			time.Sleep(time.Minute) // until the object store is asked again
+			if err := g.want(g.applied); err == nil || errors.Is(err, fetch.ErrAbsent) || isEOF(err) {
 				t.Errorf("%v has become %v", g.broken, err)
 			}
 		}
@@ -152,7 +160,8 @@ func TestStreamFromADeadSource(t *testing.T) {
 		g.wire.hook = func(context.Context, ident.NodeID, string, []byte, func() ([]byte, error)) ([]byte, error) {
 			return nil, io.EOF
 		}
-		if err := g.want(0); err == nil || errors.Is(err, ErrNoFile) || errors.Is(err, ErrSource) || isEOF(err) {
+		err := g.want(0)
+		if err == nil || errors.Is(err, fetch.ErrAbsent) || errors.Is(err, fetch.ErrRefused) || isEOF(err) {
 			t.Error(err)
 		}
 	})
@@ -166,23 +175,23 @@ func TestStreamFromADeadSource(t *testing.T) {
 		testkit.WantErr(t, g.want(0), ErrStalled)
 	})
 	inStreamRig(t, "a backup hangs", func(t *testing.T, g *streamRig) {
-		g.stream.Backup = func(ctx context.Context, _ string, _ []byte, _ int64) (int, error) {
+		g.backup = func(ctx context.Context, _ fetch.Range, _ []byte) ([]byte, error) {
 			<-ctx.Done()
-			return 0, ctx.Err()
+			return nil, ctx.Err()
 		}
-		testkit.WantErr(t, g.want(0), ErrStalled)
+		testkit.WantErr(t, g.want(0), context.DeadlineExceeded)
 	})
 	inStreamRig(t, "it serves no backfills", func(t *testing.T, g *streamRig) {
 		g.server.SetApplied(nil)
-		testkit.WantErr(t, g.want(0), ErrSource)
+		testkit.WantErr(t, g.want(0), fetch.ErrRefused)
 	})
 }
 
 // At these rates, a chunk takes longer than the receiver waits for progress.
 func TestStreamUnderALimit(t *testing.T) {
-	limit := func(ident.RaftGroupID) int64 { return leastThrottle }
+	limit := func(ident.RaftGroupID) int64 { return fetch.LeastThrottle }
 	for name, prepare := range map[string]func(*streamRig){
-		"the rate of the source":       func(g *streamRig) { g.serve(ServerOptions{MaxBytesPerSecond: leastThrottle}) },
+		"the rate of the source":       func(g *streamRig) { g.serve(ServerOptions{MaxBytesPerSecond: fetch.LeastThrottle}) },
 		"the throttle of the source":   func(g *streamRig) { g.serve(ServerOptions{Throttle: limit}) },
 		"the throttle of the receiver": func(g *streamRig) { g.newReceiver(ReceiverOptions{Throttle: limit}) },
 	} {
@@ -190,7 +199,7 @@ func TestStreamUnderALimit(t *testing.T) {
 			prepare(g)
 			began := time.Now()
 			testkit.NoErr(t, g.want(streamBytes))
-			const want = streamBytes / leastThrottle * time.Second
+			const want = streamBytes / fetch.LeastThrottle * time.Second
 			if took := time.Since(began); took < want-time.Second || took > want*5/4 {
 				t.Errorf("took %s, want %s", took, want)
 			}
@@ -199,23 +208,4 @@ func TestStreamUnderALimit(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestStreamReservesItsSpace(t *testing.T) {
-	inStreamRig(t, "node", func(t *testing.T, g *streamRig) {
-		open := func() (*Stream, error) { return g.recv.OpenStream(t.Context(), g.stream, g.wire) }
-		first := testkit.Must(open())
-		_, err := open()
-		testkit.WantErr(t, err, ErrNoSpace)
-
-		testkit.Must(io.ReadFull(first, make([]byte, 3*mib+1))) // the reader has written these
-		testkit.NoErr(t, testkit.Must(open()).Close())
-		testkit.NoErr(t, first.Close())
-
-		g.stream.Reserve = 3 * mib
-		_, err = open()
-		testkit.WantErr(t, err, ErrNoSpace)
-		g.stream.From = 1000
-		testkit.NoErr(t, g.want(streamBytes))
-	})
 }

@@ -1,15 +1,16 @@
 package repair
 
 import (
-	"fmt"
+	"context"
 	"io"
 	"strings"
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/fetch"
 	"chronik/internal/storage/segment"
 )
 
@@ -25,18 +26,26 @@ func TestExplanationOfLostSegments(t *testing.T) {
 		node, store []error
 	}{
 		{name: "all lack them"},
-		{name: "the node failed", node: []error{snapshot.ErrSource}},
+		{name: "the node failed", node: []error{fetch.ErrRefused}},
 		{name: "the store failed", store: []error{io.ErrClosedPipe}},
 	} {
-		node, store := &streamSource{name: "node 2"}, &streamSource{name: storeName}
-		node.opt.Node = 2
-		for src, failures := range map[*streamSource][]error{node: c.node, store: c.store} {
-			for _, err := range append(failures, fmt.Errorf("read: %w", snapshot.ErrNoFile)) {
-				src.Failed(err)
+		// Each copy fails in these ways, and then lacks the bytes.
+		failing := func(failures []error) fetch.ReadFunc {
+			return func(_ context.Context, r fetch.Range, _ []byte) ([]byte, error) {
+				return nil, append(failures, nil, nil)[r.Off]
+			}
+		}
+		job := fetch.New(fetch.Options{Backups: func(context.Context, ident.RaftGroupID) ([]fetch.Backup, error) {
+			return []fetch.Backup{{Any: failing(c.store)}}, nil
+		}}).Begin(fetch.Spec{Cause: fetch.Backfill})
+		job.AddPeer(fetch.Peer{Node: 2, Read: failing(c.node)})
+		for from := range job.Copies(t.Context()) {
+			for off := range int64(2) {
+				_, _ = from.Read(t.Context(), fetch.Range{Off: off, Len: 1}, fetch.NewBuffer())
 			}
 		}
 
-		err := streamSources{node, store}.explain(p, lacking)
+		err := explainBackfill(job.All(), p, lacking)
 		testkit.WantErr(t, err, segment.ErrNoSource)
 		testkit.GoldenErr(t, c.name, err)
 

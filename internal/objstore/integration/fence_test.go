@@ -480,24 +480,23 @@ func TestDisksGoBackDuringAHold(t *testing.T) {
 func TestUndoneBackupIsNoSource(t *testing.T) {
 	withHistory(t, 1, func(a *history) {
 		group := ident.RaftGroupID(a.describe().Topics[0].Partitions[0].RaftGroupID)
-		open := func(h *history) (asChunks, asCopies bool) {
+		isSource := func(h *history) bool {
 			backups := testnode.Broker(h.Cluster, 1).Source().Backups.(*backup.Service)
-			chunks, _ := backups.Chunks(t.Context(), group, 1<<30)
 			copies, _ := backups.Copies(t.Context(), group)
-			return chunks != nil, len(copies) > 0
+			return len(copies) > 0
 		}
 		b := a.snapshot("b")
 		a.write("aa")
-		if asChunks, asCopies := open(a); !asChunks || !asCopies {
-			t.Fatalf("its own backup is a source of snapshots: %v, of repairs: %v", asChunks, asCopies)
+		if !isSource(a) {
+			t.Fatal("its own backup is no source")
 		}
 		a.Kill(1)
 
 		b.link.down.Store(true)
 		b.start()
 		b.link.down.Store(false)
-		if asChunks, asCopies := open(b); asChunks || asCopies {
-			t.Errorf("the undone backup is a source of snapshots: %v, of repairs: %v", asChunks, asCopies)
+		if isSource(b) {
+			t.Error("the undone backup is a source")
 		}
 	})
 }

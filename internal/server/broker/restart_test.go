@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
 	"chronik/test/lib/harness/inproc"
 )
 
@@ -259,7 +260,10 @@ func TestSnapshotAppendsOnlyWhereTheLogRefersToNothing(t *testing.T) {
 
 		log := s.parts(3).rlog.Replica(s.parts(3).host.Replica(s.g).ID())
 		s.leaveUncommitted(3)
-		if len(log.Places(0, log.LastIndex()+1)) == 0 {
+		uncommitted := func() []raftlog.Place {
+			return log.Places(s.parts(3).host.Replica(s.g).Status().AppliedIndex+1, log.LastIndex()+1)
+		}
+		if len(uncommitted()) == 0 {
 			s.t.Fatal("the uncommitted batch has no place")
 		}
 		s.leadOn(1)
@@ -268,6 +272,9 @@ func TestSnapshotAppendsOnlyWhereTheLogRefersToNothing(t *testing.T) {
 		var looked atomic.Bool
 		look.Store(new(func() {
 			looked.Store(true)
+			if places := uncommitted(); len(places) > 0 { // a read would still find the entry in the log's cache
+				s.t.Errorf("the log refers to %+v", places)
+			}
 			if _, err := log.Entries(log.LastIndex(), log.LastIndex()+1, 1<<20); err != nil {
 				s.t.Errorf("the last entry of its log: %v", err)
 			}

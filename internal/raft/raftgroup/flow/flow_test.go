@@ -17,6 +17,7 @@ type pacedLeader struct {
 	*testLeader
 	transport.Sender
 	leader, follower *Controller
+	pacer            *Pacer
 	// statuses are on their way between the two.
 	statuses []raftwire.Item
 	// express counts the bytes of entries on the control stream.
@@ -37,7 +38,7 @@ func newPacedLeader(t *testing.T, limits Memory) *pacedLeader {
 
 	pacer, rn, err := l.leader.NewPacer(l, PacerConfig{Group: 7, Raft: testConfig, Storage: l.storage})
 	testkit.NoErr(t, err)
-	l.rn = rn
+	l.rn, l.pacer = rn, pacer
 	l.nextReady = pacer.NextReady
 	l.sendAppend = pacer.SendAppend
 	l.outbox = raftwire.NewOutbox(endpoint(1))
@@ -96,6 +97,24 @@ func TestHeldFollowerGetsEachEntryOnce(t *testing.T) {
 		l.deliverStatuses()
 		wantIndexes(t, "sent after one was stored", l.sent, want...)
 	}
+}
+
+// Rule X5: nothing takes the place of a lost entry, neither in the state machine nor on a follower.
+func TestLostEntryIsNeitherAppliedNorSent(t *testing.T) {
+	l := newPacedLeader(t, Memory{})
+	l.propose(1)
+	l.log.lost, l.sent = 3, nil
+	l.receive(2, pb.MsgAppResp, 3)
+	l.rn.ReportUnreachable(3)
+	l.receive(3, pb.MsgHeartbeatResp, 0)
+	wantIndexes(t, "applied while it is lost", l.applied)
+	wantIndexes(t, "sent while it is lost", l.sent)
+
+	l.log.lost = 0
+	l.pacer.ReadAgain()
+	l.receive(3, pb.MsgHeartbeatResp, 0)
+	wantIndexes(t, "applied after its repair", l.applied, 3)
+	wantIndexes(t, "sent after its repair", l.sent, 3)
 }
 
 func TestLostGrantIsRequestedAgain(t *testing.T) {

@@ -19,7 +19,11 @@ import (
 const entryBytes = etcdraft.MaxSizePerMsg * 2 / 3
 
 // memoryLog has the entries from index 2 on, as a founder's log.
-type memoryLog struct{ entries []raftlog.Entry }
+type memoryLog struct {
+	entries []raftlog.Entry
+	// lost cannot be read.
+	lost ident.Index
+}
 
 func (l *memoryLog) Bytes() (n int64) {
 	for _, e := range l.entries {
@@ -39,6 +43,9 @@ func (l *memoryLog) Term(i ident.Index) (ident.Term, error) {
 
 func (l *memoryLog) Entries(lo, hi ident.Index, maxBytes int64) ([]raftlog.Entry, error) {
 	es := l.entries[lo-2 : hi-2]
+	if lo == l.lost {
+		return nil, &raftlog.LostError{First: lo, Last: lo, Term: es[0].Term}
+	}
 	for i := range es {
 		if maxBytes -= int64(len(es[i].Data)); i > 0 && maxBytes < 0 {
 			return es[:i], nil

@@ -124,8 +124,8 @@ func (p *Pin) Sync() error {
 	l := p.l
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
-	if l.failed != nil {
-		return l.failed
+	if err := l.syncFailure(); err != nil {
+		return err
 	}
 	created := l.created.Load()
 	for k, s := range p.list {
@@ -133,8 +133,11 @@ func (p *Pin) Sync() error {
 		if k == len(p.list)-1 {
 			size = p.last.size
 		}
-		if err := l.syncSegment(s.segment, size); err != nil {
-			return l.fail(fmt.Errorf("sync %s: %w", s.path, err))
+		s.syncMu.Lock()
+		err := l.syncSegment(s.segment, size)
+		s.syncMu.Unlock()
+		if err != nil {
+			return l.fail(err)
 		}
 	}
 	if created != l.dirSynced {
@@ -151,26 +154,38 @@ func (p *Pin) Sync() error {
 
 func (l *Log) fail(err error) error {
 	if !l.closing.Load() {
-		l.failed = err
+		l.failed.CompareAndSwap(nil, &err)
 	}
 	return err
 }
 
-// syncSegment makes the first size bytes durable. syncMu is held.
+// syncFailure returns the first failed sync of the log, or nil.
+func (l *Log) syncFailure() error {
+	if err := l.failed.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// syncSegment makes the first size bytes durable. s.syncMu is held, so a failed sync of the file is the last one.
 func (l *Log) syncSegment(s *segment, size int64) error {
+	if err := l.syncFailure(); err != nil {
+		return err
+	}
 	if s.synced.Load() >= size {
 		return nil
 	}
 	w := s.w.Load()
 	if w == nil || !w.acquire() {
-		return ErrClosed // only Close and an unlink take the handle of an unsynced file
+		// Only Close and an unlink take the handle of an unsynced file.
+		return fmt.Errorf("sync %s: %w", s.path, ErrClosed)
 	}
 	defer w.release()
 	// All bytes published by now are in the file, so the sync covers them too.
 	size = s.pub.Load().size
 	invariant.Point("segment.file.before-sync")
 	if err := w.SyncData(); err != nil {
-		return err
+		return l.fail(fmt.Errorf("sync %s: %w", s.path, err))
 	}
 	invariant.Point("segment.file.after-sync")
 	s.synced.Store(size)

@@ -105,12 +105,10 @@ func (l *Log) reopen(s *segment) (*refFile, error) {
 	}
 	l.created.Add(1)
 
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	// Only the former handle learns of a write-back that has failed before.
-	if err := l.syncSegment(s, s.pub.Load().size); err != nil && s.w.Load() != nil {
-		_ = l.fail(fmt.Errorf("sync %s: %w", s.path, err)) // the caller's next sync returns it
-	}
+	s.syncMu.Lock()
+	defer s.syncMu.Unlock()
+	// Only the former handle learns of a write-back that has failed before. The caller's next sync returns that error.
+	_ = l.syncSegment(s, s.pub.Load().size)
 
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

@@ -127,13 +127,14 @@ type Log struct {
 	wg        sync.WaitGroup
 
 	// flushMu is held by Flush. syncAndClose only tries it, and a repair holds it for at most one write.
-	// It is locked after syncMu.
+	// It is locked after the syncMu of a segment.
 	flushMu sync.Mutex
 
-	// syncMu serializes Pin.Sync and syncAndClose. It guards dirSynced and failed.
+	// syncMu serializes Pin.Sync and syncOnce, and guards dirSynced. Its holder opens files, so it must not keep others
+	// from being closed.
 	syncMu    sync.Mutex
-	dirSynced uint64 // created as of the last directory sync
-	failed    error  // the first failed sync; never retried
+	dirSynced uint64                // created as of the last directory sync
+	failed    atomic.Pointer[error] // the first failed sync; never retried
 
 	mu        sync.Mutex // guards the fields below; never held across I/O
 	seq       uint64     // counts captures and drops

@@ -157,12 +157,6 @@ func (l *Log) Repair(ctx context.Context, o RepairOptions) (Repaired, error) {
 	return Repaired{Batches: r.written, Unreadable: l.unreadable(r.left)}, nil
 }
 
-func (l *Log) syncFailure() error {
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	return l.failed
-}
-
 // repair is one call of Repair.
 type repair struct {
 	RepairOptions
@@ -310,8 +304,8 @@ func (l *Log) indexOf(s *segment) (found index, ok bool) {
 func (l *Log) syncOnce(sync func() error) error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
-	if l.failed != nil {
-		return l.failed
+	if err := l.syncFailure(); err != nil {
+		return err
 	}
 	if err := sync(); err != nil {
 		return l.fail(fmt.Errorf("sync a repair or a backfill in %s: %w", l.dir, err))

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"container/list"
+	"sync"
 	"sync/atomic"
 
 	"chronik/internal/base/vfs"
@@ -28,10 +29,11 @@ type segment struct {
 	inWriters    *list.Element
 	writtenAgain atomic.Bool
 
-	// synced is how many bytes are known durable. Only the syncer moves it, under
-	// Log.syncMu. Once the segment is published, synced <= pub.size.
+	// synced is how many bytes are known durable. Once the segment is published, it grows only under syncMu, and
+	// synced <= pub.size.
 	synced atomic.Int64
-	// indexed is the size the file .idx covers, 0 if there is none. Syncer's.
+	syncMu sync.Mutex
+	// indexed is the size that the file .idx covers, 0 if there is none. A checkpoint raises it, and a repair resets it.
 	indexed atomic.Int64
 	// started is up to where write-back was asked for. Apply goroutine's.
 	started int64

@@ -3,7 +3,6 @@ package segment
 import (
 	"cmp"
 	"container/list"
-	"fmt"
 	"math"
 	"sync"
 
@@ -138,19 +137,15 @@ func (ws *writers) close(s *segment) {
 	}
 }
 
-// syncAndClose takes the write handle from a segment, unless it is being written or the log is being synced. Any
-// goroutine may call it, also the applier within a Flush. If the sync fails, so does the next checkpoint.
+// syncAndClose takes the write handle from a segment, unless it is being written or synced. Any goroutine may call it,
+// also the applier within a Flush, and a checkpoint that waits for a file descriptor. If the sync fails, so does the
+// next checkpoint.
 func (l *Log) syncAndClose(s *segment) bool {
-	if !l.syncMu.TryLock() {
+	if !s.syncMu.TryLock() {
 		return false
 	}
-	defer l.syncMu.Unlock()
-	if l.failed == nil {
-		// Without a handle, the file was removed meanwhile or the log was closed.
-		if err := l.syncSegment(s, s.pub.Load().size); err != nil && s.w.Load() != nil {
-			l.failed = fmt.Errorf("sync %s: %w", s.path, err)
-		}
-	}
+	defer s.syncMu.Unlock()
+	_ = l.syncSegment(s, s.pub.Load().size) // without a handle, the file was removed meanwhile or the log was closed
 	w := s.w.Load()
 	if w == nil || !w.acquire() {
 		return true
@@ -163,7 +158,7 @@ func (l *Log) syncAndClose(s *segment) bool {
 		}
 		defer l.flushMu.Unlock()
 	}
-	if l.failed == nil && s.synced.Load() < s.pub.Load().size {
+	if l.syncFailure() == nil && s.synced.Load() < s.pub.Load().size {
 		return false
 	}
 	l.handles.writers.close(s)

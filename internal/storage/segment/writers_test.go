@@ -171,3 +171,39 @@ func TestBurstOfSegmentsKeepsFewFilesOpen(t *testing.T) {
 		closeLog(t, l)
 	}
 }
+
+// A checkpoint takes long, and needs a file descriptor at its end. Meanwhile the applier begins many segments.
+func TestBurstDuringACheckpointKeepsFewFilesOpen(t *testing.T) {
+	const limit = 8
+	var l *Log
+	begin := func(segments int) {
+		for range segments {
+			l.Stage(build(t, 1, 10, 1), 1, 0)
+			testkit.NoErr(t, l.Flush())
+		}
+	}
+	open, most, burst := 0, 0, false
+	l = logsWithLimit(t, 1, limit, func(op testkit.Op) error {
+		switch op.Kind {
+		case testkit.OpOpen:
+			open++
+			most = max(most, open)
+		case testkit.OpClose:
+			open--
+		case testkit.OpSyncData:
+			if !burst {
+				burst = true
+				begin(100)
+			}
+		}
+		return nil
+	})[0]
+	l.SetLimits(1, 0)
+	begin(1)
+
+	checkpoint(t, l, Options{})
+	if n := len(checkpoint(t, l, Options{}).Segments); n != 101 || most > limit+1 {
+		t.Errorf("%d of %d segments were open", most, n)
+	}
+	closeLog(t, l)
+}

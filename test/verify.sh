@@ -16,16 +16,6 @@ programs() {
   fi
 }
 
-# The unit tests of the alert rules need promtool. Its package is only unpacked, because it would start a server.
-export PATH="$PATH:$PWD/tmp/promtool/usr/bin"
-unpack_promtool() (
-  type promtool && exit
-  type apt-get || { echo "SKIP the tests of the alert rules: promtool is missing"; exit; }
-  mkdir -p tmp/promtool && cd tmp/promtool || exit
-  { apt-get download promtool || apt-get download prometheus; } &&
-    dpkg-deb --fsys-tarfile ./*.deb | tar -x ./usr/bin/promtool && rm ./*.deb
-)
-
 # These steps have real timeouts, or count what they do in a given time. They leave half of the processor time unused.
 timed() {
   step commands "${real[@]}" ./test/suites/{console,secure,cli}
@@ -61,6 +51,6 @@ computing() {
 }
 
 step programs programs
-step promtool unpack_promtool
+step promtool unpack promtool promtool prometheus # for the unit tests of the alert rules
 side_by_side timed computing
 report

@@ -59,6 +59,16 @@ step() { # step NAME COMMAND...
 # the first leaves. They are a pipeline and no background jobs, because those would ignore an interrupt.
 side_by_side() { { sh -c 'renice -n 19 -p $PPID' >/dev/null; "$2" >&3; } | "$1"; } 3>&1
 
+# unpack PROGRAM PACKAGE... takes a program from the first of these Debian packages. To install it would start a server.
+export PATH="$PATH:$PWD/tmp/unpacked/usr/bin:$PWD/tmp/unpacked/usr/sbin"
+unpack() (
+  type "$1" && exit
+  type apt-get || { echo "SKIP the tests that need $1: it is missing"; exit; }
+  mkdir -p tmp/unpacked && cd tmp/unpacked || exit
+  for package in "${@:2}"; do apt-get download "$package" && break; done &&
+    dpkg-deb --fsys-tarfile ./*.deb | tar -x --wildcards "./usr/*bin/$1" && rm ./*.deb
+)
+
 share_of() { # share_of N prints about one of N lines of its input. The commit chooses them
   local line
   while read -r line; do

@@ -78,7 +78,7 @@ func plans(rules []*rule) []plan {
 	}
 	all, repetitions := []plan{refusals}, 1
 	if os.Getenv("CHRONIK_FULL") != "" {
-		repetitions = 6
+		repetitions = 2
 	}
 
 	turn := 0

@@ -144,10 +144,13 @@ func TestEncoded(t *testing.T) {
 		cluster.Must("schema", "register", money, "testdata/encoded/"+money, "--registry", url)
 		cluster.Must("schema", "register", topic+"-value", "testdata/encoded/all."+c.ending, "--registry", url,
 			"--reference", c.reference+"="+money)
-		input := objectOf(c.fields, func(f encodedField) string { return f.json }) +
-			cluster.Must("schema", "show", topic+"-value", "--example", "--message", c.message, "--registry", url)
-		_, err := cluster.CLIInput(input, "produce", topic, "--encode", "value", "--value-message", c.message,
-			"--registry", url)
+		show := []string{"schema", "show", topic + "-value", "--example", "--registry", url}
+		produce := []string{"produce", topic, "--encode", "value", "--registry", url}
+		if c.message != "" {
+			show, produce = append(show, "--message", c.message), append(produce, "--value-message", c.message)
+		}
+		input := objectOf(c.fields, func(f encodedField) string { return f.json }) + cluster.Must(show...)
+		_, err := cluster.CLIInput(input, produce...)
 		testkit.NoErr(t, err)
 		var records []*kgo.Record
 		for consumer := cluster.Client(kgo.ConsumeTopics(topic)); len(records) < 2; {

@@ -30,7 +30,7 @@ var invalidInputs = []struct {
 		s.create(partitions, topics...)
 		s.settle(0, p.start("first"))
 		return p.start(invalidInstance, "joins=false")
-	}, "InvalidRequestException", `"differs": the client "invalid.* its topology differs`},
+	}, "InvalidRequestException", `"differs": .*the client "invalid.* its topology differs`},
 	{"missing", func(s *scene, p *process) *instance {
 		s.create(partitions, "lines", "orders", "counted", "joined")
 		return p.start(invalidInstance, noQueries)

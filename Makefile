@@ -269,6 +269,7 @@ bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
 bench.schemas = $(BENCH) -run '^TestSchemas$$'
 bench.search = $(BENCH) -run '^TestSearch$$'
 bench.secure = $(BENCH) -run '^TestSecure$$' -rounds 10
+bench.segments = $(BENCH) -run '^TestSegments$$'
 bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-stripped ./cmd/chronik && \
 	wc -c <bin/chronik-stripped | awk '{printf "%.1f MiB\n", $$1 / 1048576}'
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
@@ -281,7 +282,7 @@ bench.times = CHRONIK_TEST_TIMES=1 $(TEST) -p 1 -parallel 1 -timeout 2h ./intern
 	$(addprefix ./test/suites/,chaos console secure cluster/nodes cluster/clients cluster/objstore cluster/mirror)
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'
-bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|replay|replicas|scale|schemas|search|secure|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
+bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|replay|replicas|scale|schemas|search|secure|segments|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

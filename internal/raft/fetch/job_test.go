@@ -108,6 +108,10 @@ func TestBackfillsReserveTheirSpace(t *testing.T) {
 	testkit.Must(io.ReadFull(r, make([]byte, 2*mib+1))) // the reader has written these
 	second, _, err := open(0)
 	testkit.NoErr(t, err)
+	testkit.NoErr(t, r.Close())
+	if n := f.Stats().Reserved; n != 5*mib {
+		t.Errorf("%d bytes are reserved for one stream", n)
+	}
 	first.End()
 	second.End()
 	_, _, err = open(3*mib + 1)

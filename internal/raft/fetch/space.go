@@ -51,13 +51,3 @@ func (j *Job) Release(n int64) {
 	j.reserved -= n
 	j.f.reserved -= n
 }
-
-// reserveUpTo raises the reservation of a backfill to the n bytes of its next stream. It frees disk space for nobody,
-// so it takes one segment at a time. Other jobs have reserved all their bytes.
-func (j *Job) reserveUpTo(n int64) error {
-	if j.spec.Cause != Backfill {
-		return nil
-	}
-	j.Release(maxReserved)
-	return j.Reserve(n, false)
-}

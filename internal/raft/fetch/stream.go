@@ -14,8 +14,10 @@ type stream struct {
 	file   string
 	// asked is the end of the bytes that are in pieces or were read.
 	asked, end int64
-	pieces     []*piece
-	wg         sync.WaitGroup
+	// reserved is what is left of a reservation of its own.
+	reserved int64
+	pieces   []*piece
+	wg       sync.WaitGroup
 }
 
 // piece is one chunk of a stream. data and err are set when done is closed.
@@ -31,10 +33,14 @@ type piece struct {
 // Open returns the bytes of a file between two positions. Its reads fail as those of the copy do, after all bytes
 // before the failure. Open itself fails only with ErrNoSpace. The caller must close the reader.
 func (c *Copy) Open(ctx context.Context, file string, from, to int64) (io.ReadCloser, error) {
-	if err := c.job.reserveUpTo(to - from); err != nil {
-		return nil, err
-	}
 	s := &stream{c: c, file: file, asked: from, end: to}
+	// A backfill takes the space for one segment after the other. Other jobs have reserved all their bytes.
+	if c.job.spec.Cause == Backfill {
+		s.reserved = to - from
+		if err := c.job.Reserve(s.reserved, false); err != nil {
+			return nil, err
+		}
+	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.askAhead()
 	return s, nil
@@ -84,7 +90,8 @@ func (s *stream) Close() error {
 	for _, p := range s.pieces {
 		s.finish(p)
 	}
-	s.pieces = nil
+	s.c.job.Release(max(s.reserved, 0))
+	s.pieces, s.reserved = nil, 0
 	return nil
 }
 
@@ -93,6 +100,7 @@ func (s *stream) finish(p *piece) {
 	p.buf.Free()
 	j := s.c.job
 	j.Release(p.taken)
+	s.reserved -= p.taken
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.progress.Streamed += p.taken

@@ -115,7 +115,14 @@ func TestUnsureFollowerCatchesUp(t *testing.T) {
 				f.fs = f.crash()
 			}
 
+			term := c.leader().replica().Status().Term
+			c.hold = true // in the leader's term, the two would reject each other without an end
 			f = c.bootAgain(f, loseEnd(f.fs))
+			if got := f.replica().Status().Term; got <= term {
+				t.Fatalf("it begins in term %d, in which it may have voted", got)
+			}
+			c.hold = false
+			startAll(f.host)
 			if got := f.replica().Status().AppliedIndex; (got > 20) != hasCheckpoint {
 				t.Fatalf("it begins at %d", got)
 			}

@@ -20,7 +20,11 @@ import (
 func (s *backfillSite) stopBackfillAt(n int) (missing []segment.Info) {
 	s.t.Helper()
 	missing, _ = s.state(3).Missing()
-	s.hold(missing[n-1].Name())
+	var names []string
+	for _, i := range missing[:n] {
+		names = append(names, i.Name())
+	}
+	s.hold(names...)
 	s.await("the newer segments are backfilled", func() error {
 		if missing, _ = s.state(3).Missing(); len(missing) != n {
 			return fmt.Errorf("%d are missing", len(missing))

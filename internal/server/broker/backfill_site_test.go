@@ -71,7 +71,7 @@ type backfillSite struct {
 	g       ident.RaftGroupID
 	written int
 	// held is a part of the names of the segments that no backfill gets. nil holds nothing.
-	held atomic.Pointer[string]
+	held atomic.Pointer[[]string]
 	// exempt is a node that reads the backups nevertheless, if its disk was replaced.
 	exempt atomic.Int32
 }
@@ -117,7 +117,9 @@ type heldCalls struct {
 }
 
 func (h heldCalls) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
-	if name := h.s.held.Load(); name != nil && method == snapshot.MethodApplied && bytes.Contains(req, []byte(*name)) {
+	isAsked := func(name string) bool { return bytes.Contains(req, []byte(name)) }
+	names := h.s.held.Load()
+	if names != nil && method == snapshot.MethodApplied && slices.ContainsFunc(*names, isAsked) {
 		return nil, errHeld
 	}
 	return h.Handler.Call(ctx, from, method, req)
@@ -138,8 +140,8 @@ func (b heldStore) ReadAt(ctx context.Context, name string, p []byte, off int64)
 	return b.Bucket.ReadAt(ctx, name, p, off)
 }
 
-func (s *backfillSite) hold(segments string) { s.held.Store(&segments) }
-func (s *backfillSite) release()             { s.held.Store(nil) }
+func (s *backfillSite) hold(segments ...string) { s.held.Store(&segments) }
+func (s *backfillSite) release()                { s.held.Store(nil) }
 
 func (s *backfillSite) await(goal string, check func() error) {
 	s.t.Helper()

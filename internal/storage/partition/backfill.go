@@ -92,12 +92,12 @@ func (s *StateMachine) Missing() (segments []segment.Info, bytes int64) {
 	return s.view.Load().log.Missing()
 }
 
-// Backfill fetches one missing segment. The caller holds raftgroup.Replica.Backfill, so no install replaces the log.
-func (s *StateMachine) Backfill(ctx context.Context, i segment.Info, sources []segment.Source) error {
+// Backfill is that of the log. The caller holds raftgroup.Replica.Backfill, so no install replaces it.
+func (s *StateMachine) Backfill(ctx context.Context, segments []segment.Info, sources []segment.Source) []error {
 	defer s.watchers.notify() // reads wait for the segment
 
 	v := s.view.Load()
-	return v.log.Backfill(ctx, i, segment.BackfillOptions{Sources: sources, Check: v.epochs.checkBatch})
+	return v.log.Backfill(ctx, segments, segment.BackfillOptions{Sources: sources, Check: v.epochs.checkBatch})
 }
 
 // RemoveParts removes the bytes that Backfill has fetched of segments which are no longer missing.

@@ -68,7 +68,7 @@ func (p *tiered) backfill(source *tiered) {
 	p.t.Helper()
 	missing, _ := p.sm.Missing()
 	for _, i := range missing {
-		p.must(p.sm.Backfill(background(), i, []segment.Source{replicaSource{from: source}}))
+		p.must(p.sm.Backfill(background(), []segment.Info{i}, []segment.Source{replicaSource{from: source}})[0])
 	}
 	p.must(p.sm.RemoveParts())
 }
@@ -156,7 +156,7 @@ func TestBackfillChecksTheEpoch(t *testing.T) {
 	source := newTiered(t, nil).fill(10)
 	p := newIncomplete(source)
 	wrong := replicaSource{source, func(b []byte) []byte { return testkit.Flip(b, 14) }}
-	testkit.WantErr(t, p.sm.Backfill(t.Context(), p.Segments()[0], []segment.Source{wrong}), segment.ErrNoSource)
+	testkit.WantErr(t, p.sm.Backfill(t.Context(), []segment.Info{p.Segments()[0]}, []segment.Source{wrong})[0], segment.ErrNoSource)
 }
 
 // Rule V4: an absent file needs an intact list that names it.
@@ -197,7 +197,7 @@ func TestInstallWithMissingFiles(t *testing.T) {
 	spoil := func(at int64) []segment.Source {
 		return []segment.Source{replicaSource{source, func(b []byte) []byte { return testkit.Flip(b, int(at)) }}}
 	}
-	testkit.WantErr(t, p.sm.Backfill(t.Context(), first, spoil(first.Size-1)), segment.ErrNoSource)
+	testkit.WantErr(t, p.sm.Backfill(t.Context(), []segment.Info{first}, spoil(first.Size-1))[0], segment.ErrNoSource)
 
 	blob, _ := stage(source.fill(5), p.fs, "next", first.Name())
 	p.must(p.sm.Install("next", blob))
@@ -205,7 +205,7 @@ func TestInstallWithMissingFiles(t *testing.T) {
 		t.Fatalf("missing are %v", names)
 	}
 	p.must(p.sm.RemoveParts())
-	p.must(p.sm.Backfill(t.Context(), first, spoil(0))) // the first batch is not needed again
+	p.must(p.sm.Backfill(t.Context(), []segment.Info{first}, spoil(0))[0]) // the first batch is not needed again
 	if end := source.HighWatermark(); p.sm.IsIncomplete() || p.answers(end) != source.answers(end) {
 		t.Error("it differs from its source")
 	}

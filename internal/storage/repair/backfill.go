@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -339,15 +340,16 @@ func (s *Service) fetchMissing(ctx context.Context, r *raftgroup.Replica, sm *pa
 	defer job.End()
 	job.PreferBackup(ctx, bytes)
 	var lacking []segment.Info
-	for _, i := range slices.Backward(missing) {
+	for group := range newestFirst(missing) {
 		if p := s.opt.Metadata.Image().Partition(r.Group()); p != nil && p.MayDrop(r.ID()) {
 			return raftgroup.ErrStopped // it has become a witness
 		}
-		err := sm.Backfill(ctx, i, partition.SourcesOf(ctx, job))
-		if errors.Is(err, segment.ErrNoSource) {
-			lacking = append(lacking, i)
-		} else if err != nil {
-			return err
+		for k, err := range sm.Backfill(ctx, group, partition.SourcesOf(ctx, job)) {
+			if errors.Is(err, segment.ErrNoSource) {
+				lacking = append(lacking, group[k])
+			} else if err != nil {
+				return err
+			}
 		}
 	}
 	if len(lacking) > 0 {
@@ -357,4 +359,23 @@ func (s *Service) fetchMissing(ctx context.Context, r *raftgroup.Replica, sm *pa
 	s.opt.Log.Info("backfilled replica", "topic", r.Spec().Topic, "partition", r.Spec().Partition, "bytes", bytes,
 		"segments", len(missing), "took", time.Since(began))
 	return nil
+}
+
+// newestFirst yields segments in groups that fill one slot. Small ones mostly wait for their syncs.
+func newestFirst(segments []segment.Info) iter.Seq[[]segment.Info] {
+	return func(yield func([]segment.Info) bool) {
+		for rest := segments; len(rest) > 0; {
+			var group []segment.Info
+			for free := fetch.Shares; len(rest) > 0; rest = rest[:len(rest)-1] {
+				last := rest[len(rest)-1]
+				if free -= fetch.SharesOf(last.Size); free < 0 {
+					break
+				}
+				group = append(group, last)
+			}
+			if !yield(group) {
+				return
+			}
+		}
+	}
 }

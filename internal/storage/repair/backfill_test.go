@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -159,6 +160,23 @@ func TestMarkDoesNotOvertakeItsRemoval(t *testing.T) {
 			time.Sleep(inFlightFor)
 			testkit.NoErr(t, b.outdate(t.Context(), 1))
 		})
+	}
+}
+
+func TestSmallSegmentsAreFetchedTogether(t *testing.T) {
+	var segments []segment.Info
+	for base, size := range slices.Concat([]int64{9, fetch.Large, fetch.Large}, slices.Repeat([]int64{9}, 10)) {
+		segments = append(segments, segment.Info{BaseOffset: int64(base), Size: size})
+	}
+	var got [][]int64
+	for group := range newestFirst(segments) {
+		got = append(got, nil)
+		for _, i := range group {
+			got[len(got)-1] = append(got[len(got)-1], i.BaseOffset)
+		}
+	}
+	if want := "[[12 11 10 9 8 7 6 5] [4 3] [2] [1] [0]]"; fmt.Sprint(got) != want {
+		t.Errorf("%v, want %s", got, want)
 	}
 }
 

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/storage/record"
 )
@@ -103,31 +105,62 @@ type BackfillOptions struct {
 	Check func(record.Batch) error
 }
 
-// Backfill fetches a missing segment. It returns nil if the segment is no longer missing, also because it was dropped.
-// After an error, the next call continues behind the last intact batch. Only one call may run at a time.
-func (l *Log) Backfill(ctx context.Context, i Info, o BackfillOptions) error {
+// Backfill fetches some missing segments at the same time, so that they share their syncs. The error of each is nil if
+// it is no longer missing, also because it was dropped. After an error, the next call continues behind the last intact
+// batch. Only one call may run at a time.
+func (l *Log) Backfill(ctx context.Context, segments []Info, o BackfillOptions) []error {
+	errs, renamed := make([]error, len(segments)), make([]*segment, len(segments))
+	_ = task.Each(len(segments), len(segments), func(k int) error {
+		renamed[k], errs[k] = l.fetchSegment(ctx, segments[k], o)
+		return nil
+	})
+	if cmp.Or(renamed...) == nil {
+		return errs
+	}
+
+	// Readers get a segment only when its name is durable.
+	err := l.syncOnce(func() error { return vfs.SyncDir(l.fs, l.dir) })
+	for k, s := range renamed {
+		switch {
+		case s == nil:
+		case err != nil:
+			errs[k] = fmt.Errorf("backfill %s: %w: %w", s.path, ErrUnreadable, err)
+		default:
+			invariant.Point("segment.backfill.durable")
+			s.hole.Store(nil)
+		}
+	}
+	return errs
+}
+
+// fetchSegment returns the segment if it has given it a file.
+func (l *Log) fetchSegment(ctx context.Context, i Info, o BackfillOptions) (*segment, error) {
 	list := *l.list.Load()
 	s := list[find(list, i.BaseOffset)].segment
 	h := s.hole.Load()
 	if s.name != i.Name() || h == nil {
-		return nil
+		return nil, nil
 	}
 	if l.closing.Load() {
-		return ErrClosed
+		return nil, ErrClosed
 	}
 	if err := l.syncFailure(); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnreadable, err)
+		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 
 	if reclaimed, err := l.reclaim(ctx, s, h); reclaimed || err != nil {
-		return err
+		return nil, err
 	}
-	return fetchAgainAfterFork(o.Sources, func(sources []Source) error {
+	err := fetchAgainAfterFork(o.Sources, func(sources []Source) error {
 		return l.fetchPart(ctx, s, i, BackfillOptions{Sources: sources, Check: o.Check})
 	})
+	if err != nil || s.dropped.Load() {
+		return nil, err
+	}
+	return s, nil
 }
 
-// fetchPart continues the part of a missing segment, and publishes it if it is complete.
+// fetchPart continues the part of a missing segment, and renames it if it is complete.
 func (l *Log) fetchPart(ctx context.Context, s *segment, i Info, o BackfillOptions) error {
 	h := s.hole.Load()
 	p, err := l.openPart(ctx, s, i, o)
@@ -136,7 +169,7 @@ func (l *Log) fetchPart(ctx context.Context, s *segment, i Info, o BackfillOptio
 	}
 	err = p.close(p.fill(ctx, o.Sources))
 	if err == nil {
-		err = l.publish(s, p)
+		err = l.renamePart(s, p)
 	} else if p.shared {
 		h.extendHead(l.fs, s)
 	}
@@ -199,8 +232,8 @@ func (l *Log) openPart(ctx context.Context, s *segment, i Info, o BackfillOption
 	return p, p.open(ctx)
 }
 
-// publish gives the complete part its name in the log. Readers get the segment only when that name is durable.
-func (l *Log) publish(s *segment, p *part) error {
+// renamePart gives the complete part its name in the log.
+func (l *Log) renamePart(s *segment, p *part) error {
 	view := p.x.published
 	l.saveIndex(s, &view)
 
@@ -210,15 +243,8 @@ func (l *Log) publish(s *segment, p *part) error {
 	if s.dropped.Load() { // its files may have been removed before they were made
 		return errors.Join(vfs.RemoveIfExists(l.fs, s.path), vfs.RemoveIfExists(l.fs, l.idxPath(s)))
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		p.x = nil
 	}
-	p.x = nil
-
-	if err := l.syncOnce(func() error { return vfs.SyncDir(l.fs, l.dir) }); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnreadable, err)
-	}
-	invariant.Point("segment.backfill.durable")
-	s.hole.Store(nil)
-	return nil
+	return err
 }

@@ -111,7 +111,7 @@ func (l *lacking) fail(chosen func(testkit.Op) bool, err error) {
 func (l *lacking) afterPowerCut() *lacking { return l.openOn(l.mem.CrashClone(vfs.CrashCloneCfg{})) }
 
 func (l *lacking) fetch(ctx context.Context, sources ...Source) error {
-	return l.Backfill(ctx, l.gap, BackfillOptions{Sources: sources, Check: withCopies().Check})
+	return l.Backfill(ctx, []Info{l.gap}, BackfillOptions{Sources: sources, Check: withCopies().Check})[0]
 }
 
 // finish backfills the rest from an intact source, and returns the position from which it was needed.

@@ -340,7 +340,7 @@ func (r *returning) openLater() *Log {
 
 func (r *returning) backfill(l *Log, i Info, limit int64) error {
 	r.fetched.Store(0)
-	return l.Backfill(r.t.Context(), i, BackfillOptions{Sources: []Source{leaderSource{r, limit}}, Check: anyBatch})
+	return l.Backfill(r.t.Context(), []Info{i}, BackfillOptions{Sources: []Source{leaderSource{r, limit}}, Check: anyBatch})[0]
 }
 
 // The log's own file stays whole while it gets the name of a head.

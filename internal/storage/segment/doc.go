@@ -86,7 +86,7 @@
 //
 //  1. Each batch is checked in memory, and appended to a part file in another directory. That is synced every 32 MiB.
 //  2. The complete part is synced, and renamed to the segment's name.
-//  3. The log's directory is synced. Only now is the segment no longer missing.
+//  3. The log's directory is synced, once for all segments of the call. Only now is the segment no longer missing.
 //
 // So after a power cut, a file under a segment's name is complete. The next backfill checks the batches of a part
 // again, and continues behind the last intact one. If the replica has had the beginning of the segment, that file is

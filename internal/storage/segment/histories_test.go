@@ -177,7 +177,7 @@ func TestHeadThatNobodyContinuesIsReplaced(t *testing.T) {
 	last, l := r.last(), r.omit()
 	missing, _ := l.Missing()
 	undone := BackfillOptions{Sources: []Source{r.undoneFrom(last, last.Size)}, Check: anyBatch}
-	testkit.WantErr(t, l.Backfill(t.Context(), missing[0], undone), ErrNoSource)
+	testkit.WantErr(t, l.Backfill(t.Context(), []Info{missing[0]}, undone)[0], ErrNoSource)
 
 	l = r.openLater()
 	for _, i := range missing {

@@ -136,14 +136,20 @@ func (c *Copy) Count(n int) {
 	j.meter.Add(time.Now(), int64(n))
 }
 
-// Blame notes that bytes of the copy have failed the caller's check. A node then checks its own files.
-func (c *Copy) Blame(ctx context.Context, reason error) {
-	j := c.job
+// Distrust notes that bytes of the copy have failed the caller's check. That need not be its fault: the hash with which
+// they were compared may come from a corrupt node.
+func (c *Copy) Distrust(reason error) {
 	if before := c.note(wrongBytes{reason}); !before.Wrong {
-		j.f.opt.Logger.Warn("received corrupt bytes", "group", uint64(j.spec.Group), "from", c.String(), "err", reason)
+		c.job.f.opt.Logger.Warn("received corrupt bytes", "group", uint64(c.job.spec.Group), "from", c.String(),
+			"err", reason)
 	}
-	if c.Node != 0 && j.f.opt.Suspect != nil {
-		j.f.opt.Suspect(ctx, c.Node, j.spec.Group)
+}
+
+// Blame is Distrust for bytes that are corrupt in themselves. A node then reports that, and checks its own files.
+func (c *Copy) Blame(ctx context.Context, reason error) {
+	c.Distrust(reason)
+	if suspect := c.job.f.opt.Suspect; c.Node != 0 && suspect != nil {
+		suspect(ctx, c.Node, c.job.spec.Group)
 	}
 }
 

@@ -129,7 +129,7 @@ func (t *transfer) fetchChunk(c chunk, prefix []byte, reply *fetch.Buffer) (_ []
 				if b = append(prefix, b...); f.isChunk(c.n, b) {
 					return b, len(prefix), nil
 				}
-				prefix = nil // it may be wrong itself, so the copy is not blamed yet
+				prefix = nil // it may be wrong itself, so the copy gets another try
 				b, err = from.Read(t.ctx, fetch.Range{File: f.Name, Off: off, Len: n}, reply)
 			}
 
@@ -140,7 +140,7 @@ func (t *transfer) fetchChunk(c chunk, prefix []byte, reply *fetch.Buffer) (_ []
 			case f.isChunk(c.n, b):
 				return b, 0, nil
 			default:
-				from.Blame(t.ctx, fmt.Errorf("file %s bytes %d to %d from %s: %w: their hash is not the manifest's",
+				from.Distrust(fmt.Errorf("file %s bytes %d to %d from %s: %w: their hash is not the manifest's",
 					f.Name, off, off+int64(n), from, checkpoint.ErrCorrupt))
 			}
 		}

@@ -252,6 +252,19 @@ func TestFollowerFails(t *testing.T) {
 	}
 }
 
+// The hashes of a corrupt leader contradict an intact follower. That one must not report corruption.
+func TestOtherHashIsNoProof(t *testing.T) {
+	intact := testkit.Noise(1, mib)
+	g := newRig(t, tree{"0.log": testkit.Flip(intact, 9)}, "0.log")
+	g.follower(2, tree{"0.log": intact})
+	g.newReceiver(ReceiverOptions{
+		Suspect: func(_ context.Context, n ident.NodeID, _ ident.RaftGroupID) { t.Errorf("node %d is blamed", n) },
+	})
+	if got := testkit.Must(g.fetch()); given(got.From, "node 2") != mib {
+		t.Errorf("the follower was not asked: %v", got.From)
+	}
+}
+
 // The pin at the leader stays while all bytes come from other sources.
 func TestPinLivesWhileOthersServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

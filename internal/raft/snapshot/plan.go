@@ -51,7 +51,7 @@ func (t *transfer) stagePlanned(man *Manifest) (*Staged, error) {
 	}
 	ck, blob, err := checkpoint.Decode(file)
 	if errors.Is(err, checkpoint.ErrCorrupt) {
-		t.leader.Blame(t.ctx, err)
+		t.leader.Distrust(err) // it learns that from the failed transfer
 		err = t.whyNotDelivered()
 	}
 	if err == nil {

@@ -13,7 +13,7 @@ import (
 // Methods of Server.Handle, carried by the transport's Call.
 const (
 	MethodFiles      = "snapshot.files"   // names and sizes of the pin's files
-	MethodHashes     = "snapshot.hashes"  // hashes of a file's chunks, as far as they are known
+	MethodHashes     = "snapshot.hashes"  // hashes of some chunks of a file
 	MethodChunk      = "snapshot.chunk"   // a range of a file
 	MethodPrefixHash = "snapshot.prefix"  // hashes of a chunk's beginning
 	MethodRenew      = "snapshot.renew"   // the receiver is alive: it waits, or works on its own disk

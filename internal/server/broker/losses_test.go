@@ -402,3 +402,25 @@ func (s *sectorSite) forgeValue(node int, value []byte) {
 		}
 	}
 }
+
+// The segments have all records of the hole, so no acknowledged write can be gone.
+func TestHoleAtTheEndOfAnOldLogFileIsNoLoss(t *testing.T) {
+	withSectorSite(t, 3, stripeValue, func(s *sectorSite) {
+		all, last := s.Running(), s.values[len(s.values)-1]
+		for _, node := range all {
+			s.takeCheckpoint(node, s.parts(node).meta.Image().TopicPartition("t", 0).RaftGroup)
+		}
+		s.Crash(all...)
+		s.Start(all...) // each node begins another file
+		s.AwaitReady()
+		s.add(2, smallValue)
+
+		s.Crash(all...)
+		for _, node := range all[:2] {
+			s.zero(node, ".log", last, 64*vfs.BlockBytes)
+		}
+		s.Start(all...)
+		s.wantHealed(0)
+		s.wantNoNote()
+	})
+}

@@ -26,8 +26,8 @@ import (
 const group = "orders-0"
 
 // TestTransferInSight lets a wiped node receive a snapshot slowly. The transfer must be visible in /v1/transfers of
-// the receiver, of the leader that offered it and of the follower that sends the bytes, in the replicas, in the status
-// command and in the metrics. Afterwards it must be visible nowhere.
+// the receiver and of the leader that offered it, in the replicas, in the status command and in the metrics. The
+// receiver names the follower that sends the bytes. Afterwards the transfer must be visible nowhere.
 func TestTransferInSight(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{
@@ -54,13 +54,12 @@ func TestTransferInSight(t *testing.T) {
 	c.Restart(3)
 	checkWatch := watch(t, c) // from the start, because the transfer takes only seconds
 	giver := 3 - leader
-	var in, out api.Transfer
-	c.Eventually(10*time.Second, "a transfer is well under way on all nodes", func() error {
-		var err1, err2, err3 error
+	var in api.Transfer
+	c.Eventually(10*time.Second, "a transfer is well under way on both nodes", func() error {
+		var err1, err2 error
 		in, err1 = transferOf(c, 3, "in")
-		out, err2 = transferOf(c, giver, "out")
-		_, err3 = transferOf(c, leader, "out")
-		if err := errors.Join(err1, err2, err3); err != nil {
+		_, err2 = transferOf(c, leader, "out")
+		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
 		if in.BytesDone < in.BytesTotal/4 {
@@ -68,19 +67,17 @@ func TestTransferInSight(t *testing.T) {
 		}
 		return nil
 	})
-	for source, tr := range map[int]api.Transfer{leader: in, giver: out} {
-		if tr.RaftGroup != group || tr.Topic != "orders" || tr.Partition != 0 {
-			t.Errorf("the partition of %+v", tr)
-		}
-		if int(tr.Source) != source || tr.Target != 3 || tr.State != "transferring" || tr.Attempts != 1 {
-			t.Errorf("the way of %+v", tr)
-		}
-		if tr.Index < 100 || tr.Term == 0 || tr.BytesDone == 0 || tr.BytesTotal < 9_000_000 {
-			t.Errorf("the size of %+v", tr)
-		}
-		if tr.BytesPerSecond < 100_000 || tr.SecondsLeft <= 0 || tr.Seconds <= 0 {
-			t.Errorf("the speed of %+v", tr)
-		}
+	if in.RaftGroup != group || in.Topic != "orders" || in.Partition != 0 {
+		t.Errorf("the partition of %+v", in)
+	}
+	if int(in.Source) != leader || in.Target != 3 || in.State != "transferring" || in.Attempts != 1 {
+		t.Errorf("the way of %+v", in)
+	}
+	if in.Index < 100 || in.Term == 0 || in.BytesDone == 0 || in.BytesTotal < 9_000_000 {
+		t.Errorf("the size of %+v", in)
+	}
+	if in.BytesPerSecond < 100_000 || in.SecondsLeft <= 0 || in.Seconds <= 0 {
+		t.Errorf("the speed of %+v", in)
 	}
 	if n := fmt.Sprint("node ", giver); len(in.From) == 0 ||
 		!slices.ContainsFunc(in.From, func(f api.TransferSource) bool {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
@@ -21,12 +20,10 @@ import (
 // receiver and its sources, at which only the first segments are missing.
 func (c *cluster) backfill(i int, l *load) (midway moment) {
 	c.t.Helper()
-	first, held := segment.FileName(0), make(chan struct{})
-	release := sync.OnceFunc(func() { close(held) })
-	defer release()
+	first := segment.FileName(0)
 	hold := func(name string) error {
 		if strings.HasSuffix(name, checkpoint.BackfillDir("/")+"/"+first+checkpoint.PartSuffix) {
-			<-held
+			return errors.New("the test holds the segment back")
 		}
 		return nil
 	}
@@ -44,7 +41,7 @@ func (c *cluster) backfill(i int, l *load) (midway moment) {
 	midway = moment{what: "during a backfill", percent: 50, acks: l.sofar()}
 	midway.left = c.power.cut(c.disks, midway.percent)
 
-	release()
+	c.disks[i].refuse.Store(nil)
 	c.eventually("the backfill is complete", func() error { return c.backfillsEnded(i) })
 	return midway
 }

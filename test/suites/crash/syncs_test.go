@@ -44,7 +44,7 @@ var notWalked = map[string]string{
 	"storage/segment/continuation.go removeOthers": "storage/segment: TestOldStagedFilesGoFirst",
 	"storage/segment/mender.go":                    "storage/segment: TestRepairPowerCut",
 	"storage/segment/append.go closeNew":           "storage/segment: TestBurstOfSegmentsKeepsFewFilesOpen",
-	"raft/snapshot/fetch.go run":                   "raftgroup creates a replica's directory before",
+	"raft/snapshot/transfer.go run":                "raftgroup creates a replica's directory before",
 	"storage/partition/backfill.go listMissing":    "it only repeats a sync that may have failed",
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
 	"storage/partition/rebuild.go missingOutput":   "it makes the same directory as the pass of compaction",
@@ -52,7 +52,7 @@ var notWalked = map[string]string{
 	"raft/snapshot/prepared.go":                    "raft/snapshot: TestFetchFile",
 	"raft/snapshot/batch_stage.go":                 "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
 	"raft/snapshot/stage.go hashCandidate":         "raft/snapshot: TestDonorAfterAFailedSync",
-	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
+	"raft/snapshot/chunks.go write":                "raft/snapshot: TestFetchCrashInLargeFile",
 
 	"raft/raftgroup/scrub.go remakeDir":             "raft/raftgroup: TestRemovedCheckpointIsWrittenAgain",
 	"raft/raftgroup/continuation.go syncedCapture":  "storage/segment: TestContinuationPowerCut",

@@ -152,7 +152,7 @@ func TestBackupsOfEachCause(t *testing.T) {
 	}
 }
 
-// What one job has learned spares the others the timeout. The store still counts as one that may have the bytes.
+// After a timeout in one job, other jobs ask that node last and skip the object store, which may still have the bytes.
 func TestSilenceIsSharedByAllJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listings := 0

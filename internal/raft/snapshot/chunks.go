@@ -126,7 +126,8 @@ func (t *transfer) fetchChunk(c chunk, prefix []byte, reply *fetch.Buffer) (_ []
 			rest := fetch.Range{File: f.Name, Off: off + int64(len(prefix)), Len: n - len(prefix)}
 			b, err := from.Read(t.ctx, rest, reply)
 			if err == nil && len(prefix) > 0 {
-				if b = append(prefix, b...); f.isChunk(c.n, b) {
+				b = append(prefix, b...)
+				if f.isChunk(c.n, b) {
 					return b, len(prefix), nil
 				}
 				prefix = nil // it may be wrong itself, so the copy gets another try

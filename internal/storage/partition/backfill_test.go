@@ -156,7 +156,8 @@ func TestBackfillChecksTheEpoch(t *testing.T) {
 	source := newTiered(t, nil).fill(10)
 	p := newIncomplete(source)
 	wrong := replicaSource{source, func(b []byte) []byte { return testkit.Flip(b, 14) }}
-	testkit.WantErr(t, p.sm.Backfill(t.Context(), []segment.Info{p.Segments()[0]}, []segment.Source{wrong})[0], segment.ErrNoSource)
+	errs := p.sm.Backfill(t.Context(), p.Segments()[:1], []segment.Source{wrong})
+	testkit.WantErr(t, errs[0], segment.ErrNoSource)
 }
 
 // Rule V4: an absent file needs an intact list that names it.

@@ -368,7 +368,8 @@ func newestFirst(segments []segment.Info) iter.Seq[[]segment.Info] {
 			var group []segment.Info
 			for free := fetch.Shares; len(rest) > 0; rest = rest[:len(rest)-1] {
 				last := rest[len(rest)-1]
-				if free -= fetch.SharesOf(last.Size); free < 0 {
+				free -= fetch.SharesOf(last.Size)
+				if free < 0 {
 					break
 				}
 				group = append(group, last)

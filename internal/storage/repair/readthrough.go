@@ -72,7 +72,7 @@ func (s *Service) ReadSegment(ctx context.Context, g ident.RaftGroupID, i segmen
 		return raftgroup.ErrStopped
 	}
 
-	// Nothing here sees that a node has sent a corrupt batch. In a random order, it does not get each attempt.
+	// The caller checks the batches later. With a random order, its retry can reach a node without the corruption.
 	nodes := s.replicaNodes(r)
 	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	job := s.begin(r, fetch.Spec{Cause: fetch.Repair, KeepsOrder: true}, nodes)

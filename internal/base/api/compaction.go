@@ -22,8 +22,10 @@ type Compaction struct {
 	// OldestDirtySeconds is the age of the oldest record that no pass has covered; 0 without one.
 	OldestDirtySeconds float64 `json:"oldest_dirty_seconds"`
 	RunningSeconds     float64 `json:"running_seconds,omitempty"`
-	Failures           int     `json:"failures"` // consecutive
-	RetrySeconds       float64 `json:"retry_seconds,omitempty"`
+	// RunningBytes are those that the running pass has read and written.
+	RunningBytes int64   `json:"running_bytes,omitempty"`
+	Failures     int     `json:"failures"` // consecutive
+	RetrySeconds float64 `json:"retry_seconds,omitempty"`
 	// Last is the last pass that ended well on this node.
 	Last *CompactionPass `json:"last,omitempty"`
 }

@@ -15,6 +15,8 @@ type ObjectStore struct {
 	Absent []int32 `json:"absent_nodes,omitempty"`
 	// Behind is the number of Raft groups that the node leads and whose latest checkpoint is not in the store.
 	Behind int `json:"groups_behind"`
+	// UploadingBytes are those that the running uploads of the node have yet to send.
+	UploadingBytes int64 `json:"uploading_bytes,omitempty"`
 	// ClockAheadSeconds is the node's clock minus the store's. It is 0 until the node has measured it.
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 	// Drills has the results that drills have reported to this node.

@@ -191,8 +191,10 @@ type TransferSource struct {
 
 // Digest is a hash of the stored batches of a replica, as a consumer reads them.
 type Digest struct {
-	From    int64  `json:"from"`
-	To      int64  `json:"to"`
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+	// Next is the offset after the last batch, if that reaches beyond To.
+	Next    int64  `json:"next,omitempty"`
 	Records int64  `json:"records"`
 	Batches int64  `json:"batches"`
 	SHA256  string `json:"sha256"`

@@ -13,6 +13,8 @@ type Tiers struct {
 type ReplicaTier struct {
 	// RemoteBytes are only in the object store.
 	RemoteBytes int64 `json:"cold_bytes"`
+	// RemoteEnd is the offset at which these records end.
+	RemoteEnd int64 `json:"remote_end_offset,omitempty"`
 	// Waiting has the segments that should be remote already. Only the leader reports it.
 	Waiting *Waiting `json:"waiting,omitempty"`
 	// Cloning is set while segments are copied from another topic or cluster. Only the leader reports it.

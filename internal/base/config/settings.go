@@ -394,7 +394,7 @@ var settings = slices.Concat([]setting{
 		"The time between two searches for partitions to compact, in milliseconds.",
 		func(c *Config) intPtr { return millis(&c.Log.Cleaner.Backoff) }),
 	sizeSetting("log.cleaner.dedupe.buffer.size", "128MiB", 1<<20, 1<<40,
-		"The most memory for the keys of all running compactions. A key needs 16 bytes, and a pass gets at least "+
+		"The most memory for the keys of all running compactions. A key needs about 18 bytes, and a pass gets at least "+
 			"128 KiB. More keys need more passes."+followsMemory,
 		func(c *Config) *Size { return &c.Log.Cleaner.DedupeBuffer }),
 	sizeSetting("log.cleaner.io.buffer.size", "512KiB", 64<<10, 1<<30,

@@ -124,7 +124,7 @@ func (f *fakeNode) Cluster() api.Cluster { return api.Cluster{Node: f.id, Starti
 
 func (f *fakeNode) ClusterUpTo(int) api.Cluster { return f.Cluster() }
 
-func (f *fakeNode) Digest(string, int32, int64, int64) (api.Digest, error) {
+func (f *fakeNode) Digest(context.Context, string, int32, int64, int64) (api.Digest, error) {
 	return api.Digest{To: 5, Records: 5, SHA256: "same"}, nil
 }
 

@@ -22,7 +22,9 @@ import (
 
 const topicCompactLong = "Compact the partitions of a topic now, also if few of their records are new. The topic " +
 	"needs cleanup.policy=compact.\n\n" +
-	"With `--wait`, the command ends when the passes have ended. " + ui.ConsentLong
+	"With `--wait`, the command ends with 0 only when all records that the topic had at its start are compacted. It " +
+	"waits 10 s for an open transaction, and fails if that or min.compaction.lag.ms holds records back. The nodes " +
+	"go on after such a failure, and after an interrupt. " + ui.ConsentLong
 
 func newCompact(b *connect.Bootstrap) *cobra.Command {
 	var wait, dry bool
@@ -45,7 +47,9 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 					return err
 				}
 			}
+			stop := ui.ShowProgress(c.ErrOrStderr(), func() string { return compactionProgress(c.Context(), cl, args[0]) })
 			all, err := compactTopic(c.Context(), cl, args[0], wait)
+			stop()
 			if len(all) > 0 {
 				err = errors.Join(printCompactions(c.OutOrStdout(), &l, all), err)
 			}
@@ -55,7 +59,7 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 	l.Register(c)
 	consent.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "count the records, and remove nothing")
-	c.Flags().BoolVar(&wait, "wait", false, "wait until the passes have ended")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until the records are compacted")
 	return c
 }
 
@@ -136,9 +140,26 @@ func compactTopic(
 	}
 	if len(failed) > 0 {
 		return all, hint.With(kafkaerr.Join(failed),
-			"the nodes repeat failed passes; 'chronik topic describe "+topic+"' shows the progress")
+			"the nodes go on by themselves; 'chronik topic describe "+topic+"' shows the progress and open transactions")
 	}
 	return all, nil
+}
+
+// compactionProgress describes the work that the leaders which answer have left. It is empty if they only wait.
+func compactionProgress(ctx context.Context, cl *api.Cluster, topic string) string {
+	answers, _ := connect.AskEach(ctx, cl, adminapi.ListReplicas{})
+	var dirty, done int64
+	for _, a := range answers {
+		for _, r := range a.Replicas {
+			if r.Topic == topic && r.Compaction != nil {
+				dirty, done = dirty+r.Compaction.DirtyBytes, done+r.Compaction.RunningBytes
+			}
+		}
+	}
+	if dirty+done == 0 {
+		return ""
+	}
+	return fmt.Sprintf("compacting: %s dirty; the running passes have read and written %s", ui.Size(dirty), ui.Size(done))
 }
 
 func printCompactions(w io.Writer, l *ui.Listing, all []api.PartitionCompaction) error {

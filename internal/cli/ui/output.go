@@ -217,6 +217,20 @@ func (p *ProgressLine) End() {
 	}
 }
 
+// ShowProgress shows a text every few seconds, until the returned function is called. So a short command shows none.
+func ShowProgress(w io.Writer, text func() string) (stop func()) {
+	line := NewProgressLine(w)
+	stopRepeating := Repeat(3*time.Second, func() {
+		if now := text(); now != "" {
+			line.Show(now)
+		}
+	})
+	return func() {
+		stopRepeating()
+		line.End()
+	}
+}
+
 // Repeat calls f again and again until the returned function is called, which waits for the last call.
 func Repeat(every time.Duration, f func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

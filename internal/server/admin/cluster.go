@@ -21,7 +21,7 @@ type State interface {
 	// even if their admin addresses are not reachable.
 	StateOf(ctx context.Context, node int32) (api.State, error)
 	// Digest hashes the batches with offsets in [from, to); -1 means from the log start, to the high watermark.
-	Digest(topic string, partition int32, from, to int64) (api.Digest, error)
+	Digest(ctx context.Context, topic string, partition int32, from, to int64) (api.Digest, error)
 }
 
 // StateRoutes returns the routes that show the state.
@@ -108,8 +108,8 @@ func getState(ctx context.Context, state State, r adminapi.GetState) (api.State,
 	return state.StateOf(ctx, *r.Node)
 }
 
-func getDigest(_ context.Context, state State, r adminapi.GetDigest) (api.Digest, error) {
-	return state.Digest(r.Topic, r.Partition, *r.From, *r.To)
+func getDigest(ctx context.Context, state State, r adminapi.GetDigest) (api.Digest, error) {
+	return state.Digest(ctx, r.Topic, r.Partition, *r.From, *r.To)
 }
 
 func listMoves(ctx context.Context, h Health, _ adminapi.ListMoves) (api.Moves, error) {

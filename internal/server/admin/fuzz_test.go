@@ -110,7 +110,7 @@ func (f *fake) ExplainToken(context.Context, string, bool) (api.TokenVerdict, er
 
 func (f *fake) Security() api.Security { return api.Security{} }
 
-func (f *fake) Digest(_ string, partition int32, from, to int64) (api.Digest, error) {
+func (f *fake) Digest(_ context.Context, _ string, partition int32, from, to int64) (api.Digest, error) {
 	if partition < 0 || from < -1 || to < -1 {
 		f.t.Errorf("digest of partition %d from %d to %d", partition, from, to)
 	}

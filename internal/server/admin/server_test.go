@@ -150,7 +150,7 @@ func (b *bare) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Check
 	return nil, api.ErrNoObjectStore
 }
 
-func (b *bare) Digest(topic string, _ int32, _, _ int64) (api.Digest, error) {
+func (b *bare) Digest(_ context.Context, topic string, _ int32, _, _ int64) (api.Digest, error) {
 	return api.Digest{}, map[string]error{
 		"none": api.ErrNotFound, "corrupt": segment.ErrCorrupt, "unreadable": segment.ErrUnreadable,
 		"remote": fmt.Errorf("%w: corrupt segment", segment.ErrStore),

@@ -447,13 +447,47 @@ func TestCompactByRequest(t *testing.T) {
 	}
 	s := partsOf(b)
 	for p, want := range []int64{1, 5} {
-		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).RaftGroup).Digest(-1, -1)
+		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).RaftGroup).Digest(t.Context(), -1, -1)
 		if err != nil || d.Records != want || d.To != 5 {
 			t.Errorf("partition %d: %+v, %v, want %d records", p, d, err, want)
 		}
 	}
 	if _, err := b.Source().Compact(t.Context(), "other", -1, true); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("unknown topic: %v", err)
+	}
+}
+
+// A request to compact ends well only when all its records are compacted.
+func TestCompactWaitsForAllRecords(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, nil)
+	cfg.Log.Cleaner.DedupeBuffer = 1 // a pass takes some thousand keys
+	b := standalone(t, cfg, vfs.NewCrashableMem())
+	cl := client(t, cfg, kgo.DefaultProduceTopic("t"))
+	policy := map[string]*string{"cleanup.policy": new("compact"), "min.cleanable.dirty.ratio": new("1")}
+	testkit.Must(kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, policy, "t"))
+	const keys = 5000
+	for n := range keys + 100 {
+		cl.Produce(t.Context(), &kgo.Record{Key: fmt.Append(nil, n%keys), Value: []byte("v")}, nil)
+	}
+	testkit.NoErr(t, cl.Flush(t.Context()))
+	compact := func() (reason string, records int64) {
+		got := testkit.Must(b.Source().Compact(t.Context(), "t", 0, true))
+		return got.Partitions[0].Reason, testkit.Must(b.Source().Digest(t.Context(), "t", 0, -1, -1)).Records
+	}
+	if reason, records := compact(); reason != "" || records != keys {
+		t.Errorf("%d records are left: %s", records, reason)
+	}
+
+	slow := client(t, cfg, kgo.DefaultProduceTopic("t"), kgo.TransactionalID("slow"))
+	testkit.NoErr(t, slow.BeginTransaction())
+	testkit.NoErr(t, slow.ProduceSync(t.Context(), kgo.KeyStringRecord("1", "v")).FirstErr())
+	if reason, _ := compact(); !strings.HasSuffix(reason, "a transaction is open since offset 5100") {
+		t.Errorf("behind an open transaction: %q", reason)
+	}
+	testkit.NoErr(t, slow.EndTransaction(t.Context(), kgo.TryAbort))
+	if reason, records := compact(); reason != "" || records != keys+1 { // the last marker stays
+		t.Errorf("after the transaction, %d records are left: %s", records, reason)
 	}
 }
 

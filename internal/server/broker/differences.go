@@ -52,7 +52,7 @@ func addDifferences(n *node, self peers.Self, host *raftgroup.Host, view *observ
 				return batchDigest{}, fmt.Errorf("the replica on node %d lags: %w", n.id, api.ErrUnavailable)
 			}
 		}
-		d, err := view.Digest(q.Topic, q.Partition, q.Offset, q.Offset+1)
+		d, err := view.Digest(ctx, q.Topic, q.Partition, q.Offset, q.Offset+1)
 		return batchDigest{d, r.Status().LastIndex}, err
 	})
 
@@ -70,7 +70,7 @@ func addDifferences(n *node, self peers.Self, host *raftgroup.Host, view *observ
 // stays the same, no compaction or deletion explains a difference.
 func batchDiffers(ctx context.Context, self peers.Self, r adminapi.CompareBatch) (bool, error) {
 	q := batchQuestion{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
-	var got [3]api.Digest
+	var got [3]string
 	for i, node := range []ident.NodeID{self.Node, ident.NodeID(r.Node), self.Node} {
 		answer, err := methodBatchDigest.Ask(ctx, self, node, q)
 		if err != nil {
@@ -79,7 +79,7 @@ func batchDiffers(ctx context.Context, self peers.Self, r adminapi.CompareBatch)
 		if d := answer.Digest; d.From != r.Offset || d.To != r.Offset+1 {
 			return false, nil // it lacks the offset
 		}
-		got[i], q.Applied = answer.Digest, answer.Last
+		got[i], q.Applied = answer.Digest.SHA256, answer.Last
 	}
 	return got[0] == got[2] && got[0] != got[1], nil
 }

@@ -176,11 +176,11 @@ func TestRemovedRecordsFreeAFullDisk(t *testing.T) {
 		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
 		c.records(full, 60)
 		eventually(t, "all have the same records", func() error {
-			want, err := c.partition(3-full).Digest(-1, -1)
+			want, err := c.partition(3-full).Digest(t.Context(), -1, -1)
 			if err != nil {
 				return err
 			}
-			if got, err := p.Digest(-1, -1); err != nil || got != want || got.From != 50 {
+			if got, err := p.Digest(t.Context(), -1, -1); err != nil || got != want || got.From != 50 {
 				return fmt.Errorf("%+v, want %+v, %w", got, want, err)
 			}
 			return nil

@@ -331,7 +331,7 @@ func TestScrubFindsCorruption(t *testing.T) {
 			return nil
 		})
 		c.records(2, 10)
-		if _, err := s.served.partitions.Get(group).Digest(-1, -1); err != nil {
+		if _, err := s.served.partitions.Get(group).Digest(t.Context(), -1, -1); err != nil {
 			t.Error(err)
 		}
 		if found := corruptionOf(t, c.broker(2)); found["scrub"] != 1 || len(found) != 6 || found["read"] != 0 {

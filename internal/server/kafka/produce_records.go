@@ -59,9 +59,7 @@ func (c *produce) inspected(rules *writeRules, p Partition, records []byte) (rec
 		in.bad, in.badTimes = recordError{}, 0
 		_, err = record.Validate(batch.Bytes(), record.ValidateOptions{Inspector: in})
 		in.release()
-		if rules.LogAppendTime { // Validate has undone it
-			record.SetLogAppendTime(batch.Bytes(), c.h.appendTime().UnixMilli())
-		}
+		rules.date(batch) // Validate has undone it
 	}
 	if err != nil {
 		return batch, err

@@ -19,10 +19,12 @@ type writeRules struct {
 	topicconfig.Values
 	topic *metadata.Topic
 	now   int64
+	// appendTime is the clock for the dates that this node gives to batches.
+	appendTime func() time.Time
 }
 
 func (h *produceRequests) writeRules(t *metadata.Topic) writeRules {
-	r := writeRules{Values: h.settingsOf(t), topic: t, now: h.wall().UnixMilli()}
+	r := writeRules{Values: h.settingsOf(t), topic: t, now: h.wall().UnixMilli(), appendTime: h.appendTime}
 	if r.LogAppendTime {
 		r.now = h.appendTime().UnixMilli()
 	}
@@ -39,8 +41,7 @@ func (r *writeRules) appendOptions(mp *metadata.Partition, acks int16, timeout t
 }
 
 // check validates the records of one partition and returns the batch to
-// propose, with the current time if the topic has LogAppendTime. The batch is empty if there are no records.
-// in may be nil.
+// propose. The batch is empty if there are no records. in may be nil.
 func (r *writeRules) check(version int16, records []byte, in record.Inspector) (record.Batch, error) {
 	if len(records) == 0 && version < 3 {
 		return record.Batch{}, nil
@@ -55,10 +56,17 @@ func (r *writeRules) check(version int16, records []byte, in record.Inspector) (
 	if err := r.checkHeader(version, b); err != nil {
 		return record.Batch{}, err
 	}
+	r.date(b)
+	return b, nil
+}
+
+// date gives a validated batch the current time, if the topic has LogAppendTime or the records have no timestamps.
+func (r *writeRules) date(b record.Batch) {
 	if r.LogAppendTime {
 		record.SetLogAppendTime(b.Bytes(), r.now)
+	} else {
+		record.DateUndated(b, r.appendTime)
 	}
-	return b, nil
 }
 
 // magicAt is the position of the magic, in messages of magic 0 and 1 and in batches.

@@ -314,7 +314,7 @@ func (v *View) Transfers() []api.Transfer {
 }
 
 // Digest implements admin.State.
-func (v *View) Digest(topic string, number int32, from, to int64) (api.Digest, error) {
+func (v *View) Digest(ctx context.Context, topic string, number int32, from, to int64) (api.Digest, error) {
 	mp := v.opt.Metadata.Image().TopicPartition(topic, number)
 	if mp == nil {
 		return api.Digest{}, fmt.Errorf("%s-%d: %w", topic, number, api.ErrNotFound)
@@ -329,7 +329,7 @@ func (v *View) Digest(topic string, number int32, from, to int64) (api.Digest, e
 	if to < 0 {
 		to = p.HighWatermark()
 	}
-	d, err := p.Digest(from, to)
+	d, err := p.Digest(ctx, from, to)
 	if errors.Is(err, partition.ErrMissing) && mp.WitnessNode() == v.opt.Node {
 		return api.Digest{}, hint.With(api.Errorf(api.ErrRefused, "this node has the witness, which keeps no old records"),
 			fmt.Sprintf("the replicas are on the nodes %v", mp.ReplicaNodes()))

@@ -43,6 +43,7 @@ func (v *View) tierOf(g ident.RaftGroupID, of partition.Stats) api.ReplicaTier {
 	if of.RemoteBytes == 0 {
 		return t
 	}
+	t.RemoteEnd = of.RemoteEnd
 	bad, stalled := v.opt.Remote.Trouble(g, of.LogStartOffset)
 	bad = cmp.Or(bad, v.opt.Tiers.Unreadable(g, of.LogStartOffset))
 	t.Stalled, t.Advice = stores.Explain(stalled)

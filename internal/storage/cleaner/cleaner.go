@@ -21,10 +21,11 @@ import (
 // Cleaner compacts the partitions that this node leads.
 //
 // It looks at them every log.cleaner.backoff.ms. A partition is due if the share of its records that no pass has
-// covered is above min.cleanable.dirty.ratio, or if one of them is older than max.compaction.lag.ms. Overdue partitions
-// come first, then those with the largest share. A pass covers only sealed segments. Therefore the cleaner also seals
-// the active segment of a partition without new records, if the partition is due with this segment. So quiet topics are
-// compacted, too.
+// covered is above min.cleanable.dirty.ratio, or if one of them arrived more than max.compaction.lag.ms ago. Due
+// partitions take turns. One that is due only for its old tombstones gets a pass that removes nothing else.
+//
+// A pass covers only sealed segments. Therefore the cleaner also seals the active segment of a partition without new
+// records, if the partition is due with this segment. So quiet topics are compacted, too.
 type Cleaner struct {
 	opt   Options
 	limit *rate.Limiter          // nil: there is no limit
@@ -67,21 +68,26 @@ type cleaning struct {
 	dirty     partition.Dirty
 	// quiet is the time of the first look that found the present end of the log.
 	quiet    time.Time
+	sealed   time.Time // when the cleaner last sealed the active segment
 	overdue  bool
 	minRatio float64
 	held     bool // after a restore or recovery: only an administrator starts a pass
 	// incomplete: the replica has the mark of a backfill or is a witness, so it compacts nothing (rule V6).
 	incomplete bool
 
+	// wanted is the end of the log at an administrator's last request. Passes follow each other until they are there.
+	wanted   int64
 	asked    bool      // by an administrator, for the next pass
 	granted  bool      // the running pass is the one that was asked for
 	running  time.Time // since; zero: no pass runs
 	stop     context.CancelFunc
-	failures int // in a row
+	moved    atomic.Int64 // bytes that the running pass has read and written
+	failures int          // in a row
 	err      error
 	retry    time.Time // not before, after a failure
 	last     *finishedPass
-	ended    task.Signal // when a pass that was asked for has ended, or will not come
+	turn     time.Time   // when the last pass began
+	ended    task.Signal // when a pass has ended, or will not come
 }
 
 type finishedPass struct {
@@ -161,8 +167,8 @@ func (c *Cleaner) look(ctx context.Context, now time.Time) {
 		c.startDue(ctx, now)
 	}
 	for _, part := range c.parts {
-		if (refused || part.incomplete) && part.asked && part.running.IsZero() {
-			part.asked = false
+		if (refused || part.incomplete) && part.isRequested() && part.running.IsZero() {
+			part.asked, part.wanted = false, 0
 			part.ended.Notify()
 		}
 	}
@@ -189,7 +195,6 @@ func (c *Cleaner) update(
 		Date:            c.opt.Reached(),
 		Deletes:         set.Delete,
 		KeyBytes:        int64(c.opt.Config.Log.Cleaner.DedupeBuffer) / int64(c.opt.Config.Log.Cleaner.Threads),
-		Wait:            c.wait,
 	}
 	dirty := p.Dirty(o)
 	c.mu.Lock()
@@ -216,6 +221,9 @@ func (c *Cleaner) update(
 	})
 	part.number = mp.Partition
 	part.options = o
+	if dirty.Covered != part.dirty.Covered || dirty.Reach != part.dirty.Reach {
+		part.ended.Notify() // retention or a new setting may have ended a request
+	}
 	part.dirty = dirty
 	part.minRatio = set.MinDirtyRatio
 	part.overdue = !dirty.Oldest.IsZero() && now.Sub(dirty.Oldest) > milliseconds(set.MaxCompactionLagMs)
@@ -233,7 +241,7 @@ func (c *Cleaner) update(
 	dirty = p.Dirty(o)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	part.dirty = dirty
+	part.dirty, part.sealed = dirty, now
 }
 
 // milliseconds returns a duration. Settings may be longer than the longest duration, which is 292 years.
@@ -245,14 +253,14 @@ func milliseconds(ms int64) time.Duration {
 func (p *cleaning) shouldSeal(set topicconfig.Values, now time.Time, backoff time.Duration) bool {
 	d := p.dirty
 	switch {
-	case d.Active == 0 || !p.running.IsZero() || (p.held && !p.asked):
+	case d.Active == 0 || !p.running.IsZero():
+		return false
+	case d.ActiveFrom < p.wanted:
+		return true
+	case p.held || now.Sub(p.sealed) < backoff:
 		return false
 	case now.Sub(d.ActiveSince) > milliseconds(set.MaxCompactionLagMs):
 		return true
-	case !d.Sealable:
-		return false
-	case p.asked:
-		return true
 	}
-	return now.Sub(p.quiet) >= quietLooks*backoff && d.RatioSealed() > set.MinDirtyRatio
+	return d.Sealable && now.Sub(p.quiet) >= quietLooks*backoff && d.RatioSealed() > set.MinDirtyRatio
 }

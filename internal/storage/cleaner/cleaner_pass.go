@@ -15,16 +15,24 @@ import (
 
 // due reports whether the partition needs a pass.
 func (p *cleaning) due(now time.Time) bool {
-	d := p.dirty
 	switch {
 	case !p.running.IsZero() || now.Before(p.retry) || p.incomplete:
 		return false
-	case p.asked:
-		return true
 	case p.held:
-		return false
+		return p.isRequested()
 	}
-	return d.Tombstones || (d.Bytes > 0 && (p.overdue || d.Ratio() > p.minRatio))
+	return p.dirty.Tombstones || p.needsFullPass()
+}
+
+// isRequested reports whether a pass can now do something for an administrator's request.
+func (p *cleaning) isRequested() bool {
+	return p.asked || p.dirty.Covered < min(p.wanted, p.dirty.Reach)
+}
+
+// needsFullPass reports whether the records that no pass has covered are worth one.
+func (p *cleaning) needsFullPass() bool {
+	d := p.dirty
+	return p.isRequested() || (d.Bytes > 0 && (p.overdue || d.Ratio() > p.minRatio))
 }
 
 // startDue starts passes until all threads are busy. mu is held.
@@ -83,8 +91,9 @@ func next(all []*cleaning, threads int, now time.Time) []*cleaning {
 	return chosen
 }
 
+// byUrgency puts a partition that has had a pass behind those that have waited since, so that a busy one starves none.
 func byUrgency(a, b *cleaning) int {
-	return cmp.Or(before(a.asked, b.asked), before(a.overdue, b.overdue),
+	return cmp.Or(before(a.asked, b.asked), a.turn.Compare(b.turn), before(a.overdue, b.overdue),
 		cmp.Compare(b.dirty.Ratio(), a.dirty.Ratio()), cmp.Compare(a.group, b.group))
 }
 
@@ -102,8 +111,15 @@ func before(a, b bool) int {
 func (c *Cleaner) start(ctx context.Context, p *cleaning, now time.Time) {
 	pass, stop := context.WithCancel(ctx)
 	p.stop = stop
-	p.running, p.granted, p.asked = now, p.asked, false
 	part, options := p.partition, p.options
+	options.OnlyTombstones = !p.needsFullPass()
+	options.Wait = func(ctx context.Context, n int) error {
+		p.moved.Add(int64(n))
+		return c.wait(ctx, n)
+	}
+	p.moved.Store(0)
+	p.running, p.turn = now, now
+	p.granted, p.asked = p.asked, false
 	c.passes.Go(func() {
 		res, err := part.Compact(pass, options)
 		c.finish(p, res, err)
@@ -139,9 +155,7 @@ func (c *Cleaner) finish(p *cleaning, res partition.CompactResult, err error) {
 		p.asked = p.asked || p.granted
 	}
 	p.dirty = p.partition.Dirty(p.options)
-	if !p.asked || failed { // else the pass that was asked for comes next
-		p.ended.Notify()
-	}
+	p.ended.Notify()
 }
 
 // record sets when the next pass may begin. It reports whether this one failed. A change of the leader or of the

@@ -34,6 +34,7 @@ func TestQuietPartitionIsSealed(t *testing.T) {
 	small.Active = 90
 	overdue.ActiveSince, overdue.Sealable = noon.Add(-2*time.Hour), false
 	open.Sealable = false
+	asked.Sealable, asked.ActiveFrom = false, 7
 	asked.Active = 1
 	for name, c := range map[string]struct {
 		part *cleaning
@@ -45,7 +46,9 @@ func TestQuietPartitionIsSealed(t *testing.T) {
 		"an open transaction":    {&cleaning{dirty: open, quiet: quiet}, false},
 		"overdue":                {&cleaning{dirty: overdue, quiet: noon}, true},
 		"a pass runs":            {&cleaning{dirty: overdue, quiet: quiet, running: noon}, false},
-		"asked for":              {&cleaning{dirty: asked, quiet: noon, asked: true}, true},
+		"asked for":              {&cleaning{dirty: asked, quiet: noon, wanted: 8, held: true}, true},
+		"asked for, and sealed":  {&cleaning{dirty: asked, quiet: noon, wanted: 7}, false},
+		"sealed a moment ago":    {&cleaning{dirty: overdue, sealed: noon.Add(-time.Second)}, false},
 		"asked for, but nothing": {&cleaning{dirty: partition.Dirty{Total: 9, Sealable: true}, asked: true}, false},
 	} {
 		if got := c.part.shouldSeal(set, noon, 15*time.Second); got != c.want {
@@ -84,6 +87,9 @@ func TestNextPartitions(t *testing.T) {
 	all := []*cleaning{clean, low, high, overdue, failed, tombs}
 	want(9, all, "4", "3", "2", "6")
 	want(2, all, "4", "3")
+	overdue.turn = noon // the others have waited since
+	want(9, all, "3", "2", "6", "4")
+	overdue.turn = time.Time{}
 	high.running = noon
 	want(2, all, "4")
 	low.dirty.First, overdue.dirty.First = true, true
@@ -146,32 +152,44 @@ func TestRequestEnds(t *testing.T) {
 		Partitions: &replicas.Partitions{},
 		DiskTight:  func() bool { return false },
 	})
-	isOpen := func(ch <-chan struct{}) bool {
-		select {
-		case <-ch:
-			return false
-		default:
-			return true
-		}
-	}
-	part := &cleaning{partition: fakePartition{}, running: noon, granted: true, stop: func() {}}
+	part := &cleaning{partition: fakePartition{}, group: 1, running: noon, granted: true, stop: func() {}}
 	c.parts[1] = part
-	waiting := part.ended.Wait()
 	c.finish(part, partition.CompactResult{}, partition.ErrSegmentsChanged)
-	if !isOpen(waiting) || !part.asked || part.due(time.Now()) || !part.due(time.Now().Add(cfg.Log.Cleaner.Backoff)) {
+	if !part.asked || part.due(time.Now()) || !part.due(time.Now().Add(cfg.Log.Cleaner.Backoff)) {
 		t.Errorf("after a pass that was interrupted: %+v", part)
 	}
-	waiting = c.ask(1)
+	asked, end := c.ask(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { c.run(ctx) })
 	defer running.Wait()
 	defer cancel()
-	if err := c.lookNow(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if isOpen(waiting) || c.View(1) != nil {
+	if reason, err := c.await(t.Context(), asked, end, noon); reason == "" || err != nil || c.View(1) != nil {
 		t.Error("the partition of another node is still waited for")
+	}
+}
+
+// A request lasts for as many passes as its records need. Old tombstones alone get a smaller pass.
+func TestWhichPassIsDue(t *testing.T) {
+	few := partition.Dirty{Bytes: 1, Total: 100, Covered: 50, Reach: 80}
+	tombstones := few
+	tombstones.Tombstones = true
+	for name, c := range map[string]struct {
+		part      *cleaning
+		due, full bool
+	}{
+		"few records":              {&cleaning{dirty: few}, false, false},
+		"old tombstones":           {&cleaning{dirty: tombstones}, true, false},
+		"overdue with tombstones":  {&cleaning{dirty: tombstones, overdue: true}, true, true},
+		"the rest of a request":    {&cleaning{dirty: few, wanted: 60}, true, true},
+		"the same during a hold":   {&cleaning{dirty: few, wanted: 60, held: true}, true, true},
+		"records after a request":  {&cleaning{dirty: few, wanted: 50}, false, false},
+		"tombstones during a hold": {&cleaning{dirty: tombstones, held: true}, false, false},
+	} {
+		c.part.minRatio = 0.5
+		if due, full := c.part.due(noon), c.part.needsFullPass(); due != c.due || full != c.full {
+			t.Errorf("%s: due %v, for all records %v", name, due, full)
+		}
 	}
 }
 

@@ -1,9 +1,6 @@
 package cleaner
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,7 +8,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
-	"chronik/internal/cluster/metadata"
 )
 
 // View describes a partition; nil if this node does not lead it or its topic is not compacted.
@@ -47,106 +43,20 @@ func (c *Cleaner) View(group ident.RaftGroupID) *api.Compaction {
 	switch {
 	case !p.running.IsZero():
 		v.State, v.RunningSeconds = api.CompactionRunning, now.Sub(p.running).Seconds()
+		v.RunningBytes = p.moved.Load()
 	case refusal != "":
 		v.State, v.Reason = api.CompactionWaiting, refusal
 	case p.incomplete:
 		v.State, v.Reason = api.CompactionWaiting, "the leader is a witness, or still backfills old records"
 	case p.err != nil:
 		v.State, v.Reason, v.RetrySeconds = api.CompactionFailed, p.err.Error(), max(0, p.retry.Sub(now).Seconds())
-	case p.held && !p.asked && p.last == nil:
+	case p.held && !p.isRequested() && p.last == nil:
 		v.State, v.Reason = api.CompactionWaiting,
 			"compaction is paused until 'chronik cluster resume-retention', and until the topic's restore has ended"
 	case p.asked || d.Bytes > 0:
 		v.State = api.CompactionDirty
 	}
 	return v
-}
-
-// ask has the cleaner start a pass soon, for any share of dirty records. It returns a channel that is closed when a
-// pass has ended; nil if the cleaner does not know the partition.
-func (c *Cleaner) ask(group ident.RaftGroupID) <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p := c.parts[group]
-	if p == nil {
-		return nil
-	}
-	p.asked, p.retry = true, time.Time{}
-	return p.ended.Wait()
-}
-
-// lookNow has the cleaner look at its partitions, and returns after that.
-func (c *Cleaner) lookNow(ctx context.Context) error {
-	looked := make(chan struct{})
-	select {
-	case c.looks <- looked:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	select {
-	case <-looked:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-// Compact starts passes of a topic's partitions that this node leads, or of one of them (-1: all), for any share of
-// dirty records. With wait it returns after the passes.
-func (c *Cleaner) Compact(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error) {
-	out := api.Compactions{Partitions: []api.PartitionCompaction{}}
-	parts, err := c.compactable(topic, partition)
-	if err != nil {
-		return out, err
-	}
-	if err := c.opt.Gate.Await(ctx); err != nil {
-		return out, err
-	}
-	if err := c.lookNow(ctx); err != nil { // it may not know a new topic yet
-		return out, err
-	}
-	ended := make([]<-chan struct{}, len(parts))
-	for i, p := range parts {
-		ended[i] = c.ask(p.RaftGroup)
-	}
-	c.wake.Notify()
-	for i, p := range parts {
-		if ended[i] == nil {
-			continue // another node leads it
-		}
-		if wait {
-			select {
-			case <-ended[i]:
-			case <-ctx.Done():
-				return out, context.Cause(ctx)
-			}
-		}
-		if v := c.View(p.RaftGroup); v != nil {
-			out.Partitions = append(out.Partitions, api.PartitionCompaction{Partition: p.Partition, Compaction: *v})
-		}
-	}
-	return out, nil
-}
-
-// compactable returns the partitions of a topic that an administrator may have compacted: one, or all if partition is
-// -1.
-func (c *Cleaner) compactable(topic string, partition int32) ([]*metadata.Partition, error) {
-	img := c.opt.Metadata.Image()
-	t := img.Topic(topic)
-	reason := c.refusal()
-	switch {
-	case t == nil:
-		return nil, fmt.Errorf("topic %q: %w", topic, api.ErrNotFound)
-	case int(partition) >= len(t.Partitions):
-		return nil, fmt.Errorf("partition %d of topic %s: %w", partition, topic, api.ErrNotFound)
-	case !c.opt.Settings(img, t).Compact:
-		return nil, api.Mark(fmt.Errorf("topic %s does not have cleanup.policy=compact", topic), api.ErrRefused)
-	case reason != "":
-		return nil, api.Mark(errors.New(reason), api.ErrUnavailable)
-	case partition >= 0:
-		return t.Partitions[partition : partition+1], nil
-	}
-	return t.Partitions, nil
 }
 
 // Collect writes the metrics of the partitions and passes.

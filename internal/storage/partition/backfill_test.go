@@ -126,7 +126,7 @@ func TestReadsOfAnIncompleteReplica(t *testing.T) {
 		"committed records": func() error { _, err := p.ReadCommitted(active.BaseOffset-1, 1000); return err },
 		"in the file":       func() error { _, err := p.Fetch(Query{MaxBytes: 1 << 20, InFile: true}); return err },
 		"a time":            func() error { _, err := p.OffsetForTimestamp(0); return err },
-		"a digest":          func() error { _, err := p.Digest(-1, -1); return err },
+		"a digest":          func() error { _, err := p.Digest(t.Context(), -1, -1); return err },
 		"an upload":         func() error { return p.Offload(background(), segments[0], p.store.put) },
 	} {
 		err := read()

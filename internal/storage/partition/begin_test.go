@@ -60,8 +60,8 @@ func TestCloneEqualsItsSource(t *testing.T) {
 		if got := p.Stats(); got.LastStable != end || got.Producers > 0 || got.LogStartOffset != st.LogStartOffset {
 			t.Fatalf("seed %d: the copy of %+v has %+v", seed, st, got)
 		}
-		got, err := p.Digest(-1, st.NextOffset)
-		if want, _ := source.Digest(-1, -1); got != want {
+		got, err := p.Digest(t.Context(), -1, st.NextOffset)
+		if want, _ := source.Digest(t.Context(), -1, -1); got != want {
 			t.Errorf("seed %d: %+v (%v), the source has %+v", seed, got, err, want)
 		}
 		for _, id := range ordered.Values(source.sm.open) {

@@ -24,6 +24,8 @@ type CompactOptions struct {
 	Date   time.Time
 	// Deletes reports whether retention also removes segments. Then an output spans at most segment.ms.
 	Deletes bool
+	// OnlyTombstones leaves the dirty records for a later pass, and reads only where tombstones have become old enough.
+	OnlyTombstones bool
 	// KeyBytes limits the memory for keys.
 	KeyBytes int64
 	// Wait limits the rate of reads and writes; nil: no limit.
@@ -79,6 +81,8 @@ type pass struct {
 	clean int64
 	// end is the end of the segments that the pass may change. The survey ends before it if its table was full.
 	end int64
+	// swept is the offset below which earlier passes have removed the tombstones.
+	swept int64
 }
 
 func (c *pass) run(ctx context.Context, v *view) error {
@@ -98,7 +102,7 @@ func (c *pass) run(ctx context.Context, v *view) error {
 	if c.to == c.end {
 		c.p.covered.Store(c.end)
 	}
-	if c.tombstones > v.marks.swept() {
+	if c.tombstones > c.swept {
 		return c.p.command(ctx, KindSwept, binary.BigEndian.AppendUint64(nil, uint64(c.tombstones)))
 	}
 	return nil
@@ -108,12 +112,16 @@ func (c *pass) run(ctx context.Context, v *view) error {
 func (c *pass) look(ctx context.Context, v *view) ([]segment.Info, error) {
 	pin := v.log.Capture()
 	defer pin.Release()
-	todo := newPlan(pin.SealedFiles(), pin.StartOffset, min(v.stable, v.back.needed()), c.o.latest())
-	s, err := readKeys(ctx, pin, todo.from, todo.to, c.o.KeyBytes, c.o.Wait)
+	todo := newPlan(pin.SealedFiles(), pin.StartOffset, c.p.obstacles(v, c.o))
+	to := todo.to
+	if c.o.OnlyTombstones {
+		to = todo.from
+	}
+	s, err := readKeys(ctx, pin, todo.from, to, c.o.KeyBytes, c.o.Wait)
 	if err != nil {
 		return nil, err
 	}
-	c.survey, c.end = s, todo.to
+	c.survey, c.end, c.swept = s, todo.to, v.marks.swept()
 	c.res.From, c.res.To, c.res.Keys = s.from, s.to, s.keys.used
 	c.tombstones = v.marks.removable(c.lead.stamp(time.Now()), c.o.DeleteRetention.Milliseconds())
 	if err := c.findLast(ctx, pin, todo, v.stable); err != nil {
@@ -123,20 +131,14 @@ func (c *pass) look(ctx context.Context, v *view) ([]segment.Info, error) {
 	if c.whole >= 0 {
 		c.clean = min(s.to, c.whole)
 	}
-	n := 0
-	for n < len(todo.segments) && todo.segments[n].BaseOffset < s.to {
-		n++
-	}
-	return todo.segments[:n], nil
+	return slices.DeleteFunc(todo.segments, func(i segment.Info) bool {
+		hasOldTombstones := i.NextOffset > c.swept && i.BaseOffset < c.tombstones
+		return i.BaseOffset >= s.to || (c.o.OnlyTombstones && !hasOldTombstones)
+	}), nil
 }
 
-// latest returns the largest time that the records of a pass may have, ms.
-func (o *CompactOptions) latest() int64 {
-	if o.MinLag <= 0 {
-		return math.MaxInt64
-	}
-	return cmp.Or(o.Date, time.Now()).Add(-o.MinLag).UnixMilli()
-}
+// date returns the time from which MinLag counts back.
+func (o *CompactOptions) date() time.Time { return cmp.Or(o.Date, time.Now()) }
 
 // findLast finds the record before the last stable offset, if the plan has it. Applications wait until they have read
 // up to this offset, or to the end of the log, which is the same without an open transaction (rule S12). The batch of a
@@ -164,19 +166,16 @@ func (d *decision) keepLast(ctx context.Context, pin *segment.Pin, end int64) er
 	})
 }
 
-// cleanGroup removes records from neighbouring segments on all replicas.
+// cleanInputs removes records from neighbouring segments on all replicas.
 func (c *pass) cleanInputs(ctx context.Context, v *view, inputs []segment.Info) error {
 	pin := v.log.Capture()
 	defer pin.Release()
 	if !pin.Has(inputs) {
 		return fmt.Errorf("%w: %s", ErrSegmentsChanged, inputs[0].Name())
 	}
-	removes, err := false, error(nil)
-	// else the pass before has found the same
-	if !allClean(inputs, c.clean) || c.keys.used > 0 || c.tombstones > v.marks.swept() {
-		if removes, err = c.removes(ctx, pin, inputs, c.o.Wait); err != nil {
-			return err
-		}
+	removes, err := c.removes(ctx, pin, inputs)
+	if err != nil {
+		return err
 	}
 	entry := cleaned{clean: c.clean, retention: c.o.DeleteRetention.Milliseconds(), inputs: inputs}
 	if !removes && !worthJoining(inputs) {
@@ -200,6 +199,27 @@ func (c *pass) cleanInputs(ctx context.Context, v *view, inputs []segment.Info) 
 	}
 	c.res.BytesAfter += out.Info.Size
 	return nil
+}
+
+// removes reports whether the pass removes something from the inputs. It reads only what the survey does not tell.
+func (c *pass) removes(ctx context.Context, pin *segment.Pin, inputs []segment.Info) (bool, error) {
+	first, end := inputs[0].BaseOffset, inputs[len(inputs)-1].NextOffset
+	if c.keys.used == 0 && allClean(inputs, c.clean) {
+		// An earlier pass has found all but the tombstones that have become old enough since.
+		return c.findsRemoval(ctx, pin, max(first, c.swept), min(end, c.tombstones), c.o.Wait)
+	}
+
+	// In this range, the table knows each record that goes.
+	from := min(max(first, c.from, c.tombstones), end)
+	to := max(min(end, c.clean, c.plainTo), from)
+	if c.keys.supersedesAny(from, to) {
+		return true, nil
+	}
+	found, err := c.findsRemoval(ctx, pin, to, end, c.o.Wait)
+	if found || err != nil {
+		return found, err
+	}
+	return c.findsRemoval(ctx, pin, first, from, c.o.Wait)
 }
 
 func allClean(inputs []segment.Info, to int64) bool {
@@ -247,4 +267,11 @@ func (c *pass) propose(ctx context.Context, entry cleaned) error {
 }
 
 // Seal makes the next record begin a new segment on all replicas, so that a pass can cover all records.
-func (p *Partition) Seal(ctx context.Context) error { return p.command(ctx, KindSealed, nil) }
+func (p *Partition) Seal(ctx context.Context) error {
+	now, end := time.Now(), p.sm.view.Load().next
+	if err := p.command(ctx, KindSealed, nil); err != nil {
+		return err
+	}
+	p.seen.add(end, now)
+	return nil
+}

@@ -207,7 +207,12 @@ func TestPlan(t *testing.T) {
 		{25, 40, 9, 4, 25, 40},
 		{0, 40, 4, 0, 0, 0},
 	} {
-		p := newPlan(all, c.start, c.stable, c.latest)
+		p := newPlan(all, c.start, func(i segment.Info) Obstacle {
+			if i.NextOffset > c.stable || i.MaxTimestamp > c.latest {
+				return OpenTransaction
+			}
+			return NoObstacle
+		})
 		if len(p.segments) != c.segments || p.from != c.from || p.to != c.to {
 			t.Errorf("%+v: %d segments, [%d,%d)", c, len(p.segments), p.from, p.to)
 		}

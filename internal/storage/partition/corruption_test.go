@@ -46,7 +46,7 @@ func TestReadingCorruptionIsReported(t *testing.T) {
 	reads := map[string]int{}
 	for name, read := range map[string]func(*Partition) error{
 		"read":   func(p *Partition) error { _, err := p.Read(0, 1<<20); return err },
-		"digest": func(p *Partition) error { _, err := p.Digest(-1, -1); return err },
+		"digest": func(p *Partition) error { _, err := p.Digest(t.Context(), -1, -1); return err },
 		"scrub": func(p *Partition) error {
 			return p.Scrub(t.Context(), func(context.Context, int) error { return nil })
 		},

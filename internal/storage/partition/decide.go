@@ -15,14 +15,16 @@ type plan struct {
 	segments []segment.Info
 	// from and to are the range of records that some of the segments do not know yet.
 	from, to int64
+	// obstacle is that of the next sealed segment.
+	obstacle Obstacle
 }
 
-// newPlan returns the plan for the segments of a log, without the active one. stable is its last stable offset, start
-// the log start, and latest the largest time that a record may have.
-func newPlan(sealed []segment.Info, start, stable, latest int64) plan {
+// newPlan returns the plan for the segments of a log, without the active one. start is the log start.
+func newPlan(sealed []segment.Info, start int64, obstacle func(segment.Info) Obstacle) plan {
 	p := plan{from: math.MaxInt64}
 	for _, i := range sealed {
-		if i.NextOffset > stable || i.MaxTimestamp > latest {
+		p.obstacle = obstacle(i)
+		if p.obstacle != NoObstacle {
 			break // the later ones wait, too, because a pass takes the oldest first (rule S9)
 		}
 		p.segments = append(p.segments, i)
@@ -93,12 +95,15 @@ func (d *decision) keep(r record.Record) bool {
 
 var errFound = errors.New("found")
 
-// removes reports whether a pass over the inputs removes something. Transactions count: below the clean offset there
-// are none.
-func (d *decision) removes(
-	ctx context.Context, pin *segment.Pin, inputs []segment.Info, limit segment.Limit,
+// findsRemoval reads a range of offsets, and reports whether a pass removes something there. Transactions count: below
+// the clean offset there are none.
+func (d *decision) findsRemoval(
+	ctx context.Context, pin *segment.Pin, from, to int64, limit segment.Limit,
 ) (bool, error) {
-	err := pin.EachBatch(ctx, inputs[0].BaseOffset, inputs[len(inputs)-1].NextOffset, limit,
+	if from >= to {
+		return false, nil
+	}
+	err := pin.EachBatch(ctx, from, to, limit,
 		func(b record.Batch, committed bool) error {
 			switch {
 			case b.BaseOffset() == d.whole:

@@ -52,6 +52,7 @@
 //
 // Tombstones stay until all older values are gone, and then for delete.retention.ms. The state has time marks for this
 // (marks.go), and knows which tombstones are gone. So a new leader does not read the partition again to look for them.
+// A pass that is due only for tombstones surveys nothing, and so leaves no new mark. age.go says how old records are.
 //
 // # Mirrors
 //

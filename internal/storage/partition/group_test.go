@@ -229,10 +229,10 @@ func put(t *testing.T, nodes map[ident.NodeID]*node, batch []byte) AppendResult 
 // agree reports whether all replicas have the same bytes up to an offset, in batches of two.
 func agree(t *testing.T, nodes map[ident.NodeID]*node, to int64) bool {
 	t.Helper()
-	want, err := nodes[1].partition().Digest(0, to)
+	want, err := nodes[1].partition().Digest(t.Context(), 0, to)
 	must(t, err)
 	for _, n := range nodes {
-		if d, err := n.partition().Digest(0, to); err != nil || d != want || d.Batches != to/2 {
+		if d, err := n.partition().Digest(t.Context(), 0, to); err != nil || d != want || d.Batches != to/2 {
 			return false
 		}
 	}

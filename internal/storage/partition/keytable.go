@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"math"
+	"math/bits"
 
 	"github.com/dchest/siphash"
 )
@@ -20,13 +21,19 @@ func (h keyHash) sum(b []byte) (lo, hi uint64) { return siphash.Hash128(h.k0, h.
 // The table consists of small ones of the same size, and a directory finds them by the first bits of the hash. A full
 // one is split in two by the next bit (extendible hashing). So the table leaves no garbage behind when it grows. Go
 // would collect it late, and until then it would take as much memory as the table.
+//
+// All parts become full at about the same time, so their number doubles in steps. Hashes are scaled to a share of the
+// directory, so that the last step ends where the memory does.
 type keyTable struct {
 	hash  keyHash
 	base  int64      // the first offset of the range
 	parts []*keyPart // by the first depth bits of keySlot.hi. A part with fewer bits stands there several times
 	depth int
-	spare *keySlots // empty, for the next split
-	used  int       // number of keys
+	// lastDepth is that of the parts when all memory is used. Then keys lie in the first lastParts of the directory.
+	lastDepth int
+	lastParts uint64
+	spare     *keySlots // empty, for the next split
+	used      int       // number of keys
 	// old has a bit for each offset since base, in pages. A page without a set bit is nil.
 	old []*[oldPage / 64]uint64
 	// free is the number of bytes that the table may still take.
@@ -55,7 +62,10 @@ const (
 	partBytes   = partSlots * keySlotSize
 	// leastTable is enough for some thousand keys, so that each pass gets on.
 	leastTable = 4 * partBytes
-	// maxDepth is never reached: the directory would have more bytes than a table may take.
+	// A part is split at splitAt keys. One that cannot be split takes up to mostKeys, and is then slow to search.
+	splitAt  = partSlots / 8 * 7
+	mostKeys = partSlots / 64 * 63
+	// maxDepth is the number of bits in keySlot.hi.
 	maxDepth = 32
 	// oldPage is the number of offsets of a page, which has 4 KiB.
 	oldPage = 1 << 15
@@ -69,8 +79,13 @@ func newKeyTable(base, limit int64) *keyTable {
 	var seed [16]byte
 	_, _ = rand.Read(seed[:]) // never fails
 	le := binary.LittleEndian
+	limit = max(limit, leastTable)
+	// A 32nd is left for the marks and the directory. Each level of the directory may have one part that gets no keys.
+	parts := uint64(limit-limit/32)/partBytes - 1
+	parts = max(parts-uint64(bits.Len64(parts)), 1)
 	return &keyTable{
-		hash: keyHash{le.Uint64(seed[:]), le.Uint64(seed[8:])}, base: base, free: max(limit, leastTable) - 2*partBytes,
+		hash: keyHash{le.Uint64(seed[:]), le.Uint64(seed[8:])}, base: base, free: limit - 2*partBytes,
+		lastDepth: bits.Len64(parts - 1), lastParts: parts,
 		parts: []*keyPart{{slots: new(keySlots)}}, spare: new(keySlots),
 	}
 }
@@ -85,16 +100,10 @@ func (p *keySlots) find(k keySlot) *keySlot {
 	}
 }
 
-// hashed is the hash of a key.
-type hashed struct{ lo, hi uint64 }
-
-func (t *keyTable) hashOf(key []byte) hashed {
+// hashOf returns the slot of a key, without an offset.
+func (t *keyTable) hashOf(key []byte) keySlot {
 	lo, hi := t.hash.sum(key)
-	return hashed{lo, hi}
-}
-
-func (h hashed) slot() keySlot {
-	return keySlot{lo: uint32(h.lo), mid: uint32(h.lo >> 32), hi: uint32(h.hi)}
+	return keySlot{lo: uint32(lo), mid: uint32(lo >> 32), hi: uint32((hi >> 32) * t.lastParts >> t.lastDepth)}
 }
 
 // part returns the part of a key.
@@ -102,20 +111,19 @@ func (t *keyTable) part(k keySlot) *keyPart { return t.parts[k.hi>>(maxDepth-t.d
 
 // put adds the record at an offset after all others. It returns false, and adds nothing, if the table is full, or if
 // the offset is beyond its range.
-func (t *keyTable) put(key hashed, offset int64) bool {
+func (t *keyTable) put(k keySlot, offset int64) bool {
 	if offset-t.base >= maxKeySpan {
 		return false
 	}
-	k := key.slot()
 	p := t.part(k)
-	for p.used >= partSlots/8*7 {
-		if !t.split(p, k.hi) {
-			return false
-		}
+	for p.used >= splitAt && p.depth < t.lastDepth && t.split(p, k.hi) {
 		p = t.part(k)
 	}
 	s := p.slots.find(k)
 	if s.offset == 0 {
+		if p.used == mostKeys {
+			return false
+		}
 		p.used++
 		t.used++
 	} else if !t.supersede(s.offset - 1) {
@@ -175,7 +183,7 @@ func (t *keyTable) split(p *keyPart, hi uint32) bool {
 
 // double lets the directory use one more bit.
 func (t *keyTable) double() bool {
-	if t.depth == maxDepth || !t.take(int64(len(t.parts))*8) {
+	if !t.take(int64(len(t.parts)) * 8) {
 		return false
 	}
 	parts := make([]*keyPart, 2*len(t.parts))
@@ -197,6 +205,17 @@ func (t *keyTable) supersedes(key []byte, offset int64) bool {
 	if t.used == 0 {
 		return false
 	}
-	k := t.hashOf(key).slot()
+	k := t.hashOf(key)
 	return t.part(k).slots.find(k).offset != 0
+}
+
+// supersedesAny reports whether a later record supersedes one of those from offset from to offset to, which lie in the
+// range.
+func (t *keyTable) supersedesAny(from, to int64) bool {
+	for offset := from; offset < to; offset++ {
+		if t.supersedes(nil, offset) {
+			return true
+		}
+	}
+	return false
 }

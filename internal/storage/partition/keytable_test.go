@@ -42,7 +42,7 @@ func TestKeyTable(t *testing.T) {
 		}
 		last[key] = offset
 	}
-	if tab.used != len(last) || len(last) < limit/keySlotSize*2/5 {
+	if tab.used != len(last) || len(last) < limit/keySlotSize*2/3 {
 		t.Errorf("%d keys, want %d", tab.used, len(last))
 	}
 	for at := int64(base); at <= offset+oldPage; at++ {
@@ -83,6 +83,29 @@ func TestKeyTableSpan(t *testing.T) {
 	if !tab.supersedes(nil, base+maxKeySpan-2) || tab.supersedes(nil, base+maxKeySpan-1) ||
 		!tab.supersedes([]byte("k"), base-1) || tab.supersedes([]byte("x"), base-1) {
 		t.Error("the last record is not the only one that stays")
+	}
+}
+
+// A table uses its memory at any size, and not only just above a power of two.
+func TestKeyTableIsFilled(t *testing.T) {
+	for _, limit := range []int64{8 << 20, 11 << 20} {
+		if n := fillTable(newKeyTable(0, limit)); n*20 < limit {
+			t.Errorf("%d keys in %d bytes", n, limit)
+		}
+	}
+}
+
+func fillTable(tab *keyTable) (keys int64) {
+	for key := make([]byte, 8); tab.put(tab.hashOf(key), keys); keys++ {
+		binary.LittleEndian.PutUint64(key, uint64(keys+1))
+	}
+	return keys
+}
+
+// BenchmarkKeysOfAPass fills a table of the default size.
+func BenchmarkKeysOfAPass(b *testing.B) {
+	for b.Loop() {
+		b.ReportMetric(float64(fillTable(newKeyTable(0, 128<<20))), "keys")
 	}
 }
 

@@ -429,12 +429,12 @@ func TestMirrorInAGroup(t *testing.T) {
 		}
 		must(t, leader().partition().EndMirror(t.Context(), 1600))
 		put(t, nodes, plain(t, 1, 1))
-		want, err := leader().partition().Digest(-1, -1)
+		want, err := leader().partition().Digest(t.Context(), -1, -1)
 		if _, epoch := leader().partition().Leader(); err != nil || want.Records != 401 || epoch <= mirrorTerm {
 			t.Fatalf("epoch %d, %+v: %v", epoch, want, err)
 		}
 		for _, n := range nodes {
-			eventually(t, "equal records", func() bool { d, _ := n.partition().Digest(-1, -1); return d == want })
+			eventually(t, "equal records", func() bool { d, _ := n.partition().Digest(t.Context(), -1, -1); return d == want })
 		}
 	})
 }

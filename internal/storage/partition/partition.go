@@ -2,16 +2,13 @@ package partition
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/record"
@@ -59,8 +56,9 @@ type Partition struct {
 	compacting atomic.Bool
 	// covered is the end of the log that the last pass has covered completely.
 	covered atomic.Int64
-	// future has the result of FutureRecord. ahead has the base offset of an active segment that begins in the future.
-	future, ahead atomic.Pointer[sighting]
+	// future has the result of FutureRecord.
+	future atomic.Pointer[sighting]
+	seen   sightings
 }
 
 // New returns the serving side of a replica whose state machine is sm.
@@ -416,31 +414,4 @@ func (p *Partition) propose(ctx context.Context, kind Kind, payload []byte, w wa
 	deadline, _ := ctx.Deadline()
 	p.replica.Propose(encodeEntry(kind, lead.stamp(time.Now()), payload), raftgroup.ProposeOptions{Deadline: deadline},
 		w)
-}
-
-// Digest hashes the batches that contain an offset in [from, to). It hashes whole batches, as
-// consumers read them, on leaders and followers. from < 0 means the log start
-// and to < 0 the high watermark; both are limited to these.
-func (p *Partition) Digest(from, to int64) (api.Digest, error) {
-	var d api.Digest
-	err := p.read(func(v *view) error {
-		d = api.Digest{From: max(from, v.start), To: to}
-		if to < 0 || to > v.next {
-			d.To = v.next
-		}
-		d.From = min(d.From, d.To)
-		hash := sha256.New()
-		err := v.log.EachBatch(d.From, d.To, func(b record.Batch) error {
-			if err := v.epochs.checkBatch(b); err != nil {
-				return v.log.Tiers().Blame(b.BaseOffset(), err)
-			}
-			hash.Write(b.Bytes())
-			d.Records += int64(b.NumRecords())
-			d.Batches++
-			return nil
-		})
-		d.SHA256 = hex.EncodeToString(hash.Sum(nil))
-		return err
-	})
-	return d, err
 }

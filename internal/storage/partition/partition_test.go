@@ -429,7 +429,7 @@ func TestDigest(t *testing.T) {
 		{0, 99, 0, 20, 0, 10},
 		{9, 3, 3, 3, 0, 0},
 	} {
-		d, err := p.Digest(tt.from, tt.to)
+		d, err := p.Digest(t.Context(), tt.from, tt.to)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -445,6 +445,9 @@ func TestDigest(t *testing.T) {
 		want := api.Digest{
 			From: tt.wantFrom, To: tt.wantTo, Records: 2 * (tt.last - tt.first), Batches: tt.last - tt.first,
 			SHA256: hex.EncodeToString(sum[:]),
+		}
+		if 2*tt.last > want.To {
+			want.Next = 2 * tt.last
 		}
 		if d != want {
 			t.Errorf("digest [%d,%d): %+v, want %+v", tt.from, tt.to, d, want)
@@ -529,7 +532,7 @@ func TestInstallUnderReads(t *testing.T) {
 					t.Errorf("high watermark %d after %d", res.HighWatermark, high)
 				}
 				high = res.HighWatermark
-				if _, err := p.Digest(0, -1); err != nil {
+				if _, err := p.Digest(t.Context(), 0, -1); err != nil {
 					t.Error(err)
 				}
 				select {

@@ -26,7 +26,7 @@ func (p *Partition) Retain(now time.Time, r Retention) (start int64, proposed bo
 		return p.LogStartOffset(), false
 	}
 	v := p.sm.view.Load()
-	start = retained(v.log.Segments(), r, now.UnixMilli(), func(i segment.Info) int64 { return p.sm.written(v.dir, i) })
+	start = retained(v.log.Segments(), r, now.UnixMilli(), p.lastWrites(v))
 	start = min(start, v.stable) // the records of an open transaction may still be committed
 	start = min(start, v.back.needed())
 	if start <= v.start {
@@ -63,45 +63,26 @@ func futureRecord(p *Partition, now int64, r Retention) int64 {
 	return all[0].MaxTimestamp
 }
 
-// written returns when this replica last wrote to the file of a segment, ms; the largest int64 if that is unknown.
-func (s *StateMachine) written(dir string, i segment.Info) int64 {
-	if i.IsRemote() {
-		return i.Written
-	}
-	st, err := s.fs.Stat(s.fs.PathJoin(dir, i.Name()))
-	if err != nil {
-		return math.MaxInt64
-	}
-	return st.ModTime().UnixMilli()
-}
-
 // retained returns the offset after the segments to remove, oldest first; 0 if
 // there are none. A segment is removed when its newest record is too old, or when the
-// log is large enough without it. If its records have no time, the one of written counts.
-func retained(segments []segment.Info, r Retention, now int64, written func(segment.Info) int64) (start int64) {
+// log is large enough without it.
+func retained(segments []segment.Info, r Retention, now int64, written lastWrites) (start int64) {
 	return beyond(segments, r, now, written, 0)
 }
 
 // beyond is retained. With segmentBytes, the size of new segments, r is a local retention. That loses no records, so it
-// has two more rules. The time of written also replaces one in the future. And a larger segment goes as soon as one of
-// that size would.
-func beyond(
-	segments []segment.Info, r Retention, now int64, written func(segment.Info) int64, segmentBytes int64,
-) (start int64) {
+// has two more rules. Future timestamps do not count. And a larger segment goes as soon as one of that size would.
+func beyond(segments []segment.Info, r Retention, now int64, written lastWrites, segmentBytes int64) (start int64) {
 	var size int64
 	for _, s := range segments {
 		size += s.Size
 	}
 	for _, s := range segments {
-		newest, weight := s.MaxTimestamp, s.Size
-		isLocal := segmentBytes > 0
-		if isLocal {
-			weight = min(weight, segmentBytes)
+		horizon, weight := int64(math.MaxInt64), s.Size
+		if segmentBytes > 0 {
+			horizon, weight = now, min(weight, segmentBytes)
 		}
-		if r.Ms >= 0 && (newest < 0 || (isLocal && newest > now)) {
-			newest = written(s)
-		}
-		old := r.Ms >= 0 && now-newest > r.Ms
+		old := r.Ms >= 0 && now-written.newest(s, horizon) > r.Ms
 		if surplus := r.Bytes >= 0 && size-weight >= r.Bytes; !old && !surplus {
 			break
 		}
@@ -118,6 +99,7 @@ type Stats struct {
 	LastStable     int64
 	Bytes          int64 // on the disk
 	RemoteBytes    int64 // only in the object store
+	RemoteEnd      int64 // the offset after these bytes
 	Segments       int
 	Producers      int
 	OpenTxns       int
@@ -132,6 +114,7 @@ func (p *Partition) Stats() Stats {
 		LastStable:     v.stable,
 		Bytes:          v.log.Size(),
 		RemoteBytes:    v.log.Tiers().RemoteSize(),
+		RemoteEnd:      v.log.Tiers().RemoteEnd(),
 		Segments:       len(v.log.Segments()),
 		Producers:      v.producers,
 		OpenTxns:       v.open,

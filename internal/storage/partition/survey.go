@@ -3,6 +3,7 @@ package partition
 import (
 	"context"
 	"errors"
+	"math"
 
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
@@ -12,11 +13,13 @@ import (
 type survey struct {
 	keys     *keyTable
 	from, to int64
-	batch    []surveyed // the records of the current batch
+	// plainTo is the offset of the range's first batch that belongs to a transaction; the largest int64 without one.
+	plainTo int64
+	batch   []surveyed // the records of the current batch
 }
 
 type surveyed struct {
-	key    hashed
+	key    keySlot
 	offset int64
 }
 
@@ -26,8 +29,14 @@ var errTableFull = errors.New("the table of keys is full")
 // aborted records and records without a key supersede nothing (rule S9), and neither do records that no client can
 // read.
 func readKeys(ctx context.Context, pin *segment.Pin, from, to, tableBytes int64, limit segment.Limit) (*survey, error) {
-	s := &survey{keys: newKeyTable(from, tableBytes), from: from, to: to}
+	s := &survey{keys: newKeyTable(from, tableBytes), from: from, to: to, plainTo: math.MaxInt64}
+	if from >= to {
+		return s, nil
+	}
 	err := pin.EachBatch(ctx, from, to, limit, func(b record.Batch, committed bool) error {
+		if !committed || b.IsTransactional() {
+			s.plainTo = min(s.plainTo, b.BaseOffset())
+		}
 		if !committed {
 			return nil
 		}

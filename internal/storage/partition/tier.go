@@ -52,14 +52,14 @@ func (p *Partition) Segments() []segment.Info { return p.sm.view.Load().log.Segm
 func (p *Partition) Overdue(now time.Time, r Retention) []segment.Info {
 	v := p.sm.view.Load()
 	local, sealed := v.log.Tiers().LocalSegments()
-	written := func(i segment.Info) int64 { return p.sm.written(v.dir, i) }
+	written := p.lastWrites(v)
 	end := beyond(local, r, now.UnixMilli(), written, v.cfg.SegmentBytes)
 	due := slices.DeleteFunc(slices.Clone(local), func(i segment.Info) bool { return i.NextOffset > end })
 	if sealed || len(local) == 0 {
 		return due
 	}
 	active := local[len(local)-1]
-	seal := r.Ms >= 0 && neverEnds(p, active, now, v.cfg.SegmentMs)
+	seal := r.Ms >= 0 && p.neverEnds(active, now, v.cfg.SegmentMs)
 	if len(due) == len(local) {
 		due = due[:len(due)-1]
 		if active.Size <= v.cfg.SegmentBytes {
@@ -75,24 +75,14 @@ func (p *Partition) Overdue(now time.Time, r Retention) []segment.Info {
 	return due
 }
 
-// sighting is a value, and the time at which the leader found it.
-type sighting struct {
-	value int64
-	at    time.Time
-}
-
 // neverEnds reports whether the active segment has been open for segmentMs, and does not end by time. Its age counts
 // from the time of its first batch, which is in the future.
-func neverEnds(p *Partition, active segment.Info, now time.Time, segmentMs int64) bool {
+func (p *Partition) neverEnds(active segment.Info, now time.Time, segmentMs int64) bool {
 	if active.FirstTimestamp <= now.UnixMilli() {
 		return false
 	}
-	seen := p.ahead.Load()
-	if seen == nil || seen.value != active.BaseOffset {
-		seen = &sighting{active.BaseOffset, now}
-		p.ahead.Store(seen)
-	}
-	return now.Sub(seen.at).Milliseconds() >= segmentMs
+	p.seen.addFirst(active.BaseOffset, active.NextOffset, now)
+	return now.Sub(p.seen.bound(active.BaseOffset, now)).Milliseconds() >= segmentMs
 }
 
 // Offload makes the oldest local segment remote on all replicas. put gets the segment with the name of a new folder,

@@ -144,7 +144,7 @@ func (p *tiered) answers(end int64) string {
 	}
 	top, err := p.MaxTimestamp()
 	fmt.Fprintln(&b, top, err)
-	d, err := p.Digest(-1, end)
+	d, err := p.Digest(background(), -1, end)
 	fmt.Fprintln(&b, d, err)
 	return b.String()
 }
@@ -323,7 +323,7 @@ func TestFailedStoreIsNoCorruption(t *testing.T) {
 		p := newTiered(t, newMemStore()).fill(9).offload(1)
 		c.fault(p.store, p.Segments()[0].FolderName())
 		res, err := p.Read(0, 1000)
-		_, errOfDigest := p.Digest(-1, -1)
+		_, errOfDigest := p.Digest(t.Context(), -1, -1)
 		for _, err := range []error{err, errOfDigest} {
 			if !errors.Is(err, c.want) || errors.Is(err, ErrOffsetOutOfRange) || p.r.corruption != nil {
 				t.Errorf("%s: %v, corruption of the replica: %v", name, err, p.r.corruption)

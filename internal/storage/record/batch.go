@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"chronik/internal/base/crc"
 )
@@ -271,6 +272,14 @@ func SetLogAppendTime(b []byte, ms int64) {
 	attr := be16(b, offAttributes) | attrLogAppendTime
 	binary.BigEndian.PutUint16(b[offAttributes:], uint16(attr))
 	setMaxTimestamp(b, ms)
+}
+
+// DateUndated gives a batch whose records have no timestamps the time of its arrival as its max timestamp. Rolling,
+// retention, compaction and the time index go by this field. Consumers get the records without timestamps.
+func DateUndated(b Batch, now func() time.Time) {
+	if b.MaxTimestamp() < 0 {
+		SetCreateTime(b.b, now().UnixMilli())
+	}
 }
 
 // SetCreateTime marks the timestamps as the producer's. ms is the largest one.

@@ -98,7 +98,7 @@ func (b Batch) recordsFrom(from int64) (remainder, error) {
 		if r.Offset < from {
 			continue
 		}
-		rest.n, rest.next, rest.maxTime = rest.n+1, r.Offset+1, max(rest.maxTime, r.Timestamp)
+		rest.n, rest.next, rest.maxTime = rest.n+1, r.Offset+1, max(rest.maxTime, b.dateOf(r.Timestamp))
 		if from > b.BaseOffset() {
 			rest.records = appendRecord(rest.records, timeDelta, r.Offset-from, fields)
 		}

@@ -187,6 +187,14 @@ func (b Batch) locate(r *Record) {
 	}
 }
 
+// dateOf returns the timestamp of one of the batch's records, or else the date of the batch (DateUndated).
+func (b Batch) dateOf(timestamp int64) int64 {
+	if timestamp < 0 {
+		return b.MaxTimestamp()
+	}
+	return timestamp
+}
+
 // join adds the marked records in body to the next new batch. choose has read them before.
 func (j *Joiner) join(b Batch, body []byte) {
 	p := &j.pending
@@ -204,7 +212,7 @@ func (j *Joiner) join(b Batch, body []byte) {
 		if p.n == 0 {
 			p.first, p.maxTime = r.Timestamp, r.Timestamp
 		}
-		p.maxTime, p.last = max(p.maxTime, r.Timestamp), r.Offset
+		p.maxTime, p.last = max(p.maxTime, b.dateOf(r.Timestamp)), r.Offset
 		p.buf = appendRecord(p.buf, r.Timestamp-p.first, r.Offset-j.next, rest)
 		p.n++
 	}

@@ -98,7 +98,12 @@ func TestJoiner(t *testing.T) {
 			if n := len(records); n > 0 && records[n-1].Offset != b.LastOffset() {
 				t.Fatalf("the batch at offset %d ends behind its last record", next)
 			}
-			if top := maxTimeOf(records); len(records) > 0 && top != b.MaxTimestamp() {
+			// A record without a timestamp brings the date of its former batch.
+			top, hasUndated := maxTimeOf(records), false
+			for _, r := range records {
+				hasUndated = hasUndated || r.Timestamp < 0
+			}
+			if len(records) > 0 && (top > b.MaxTimestamp() || (top < b.MaxTimestamp() && !hasUndated)) {
 				t.Fatalf("max timestamp %d, the largest is %d", b.MaxTimestamp(), top)
 			}
 			got, next, empty = append(got, records...), b.NextOffset(), len(records) == 0

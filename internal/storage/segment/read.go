@@ -27,7 +27,8 @@ type Query struct {
 	// Check checks the fields of a batch that its CRC does not cover. Its error must be an ErrCorrupt.
 	Check func(record.Batch) error
 
-	// ownBytes forbids to read a missing segment from other replicas, or a file that has lost its name.
+	// ownBytes forbids to read a missing segment from other replicas, or a file that has lost its name. Such a read may
+	// exceed MaxBytes by a batch.
 	ownBytes bool
 }
 
@@ -283,6 +284,14 @@ const readAhead = 4 << 20
 // empty batch, or the limit.
 func readBatches(f source, s *segment, p *published, x index, q Query) (b Batches, err error) {
 	e, n := rangeOf(p, x.entries, q)
+	if q.ownBytes {
+		// The read ends where a batch does, so that the next one reads no byte again.
+		n = p.size - e.pos
+		if k := x.firstAfter(e.pos + int64(q.MaxBytes)); k < len(x.entries) {
+			n = min(n, x.entries[k].pos-e.pos)
+		}
+		q.MaxBytes = int(n)
+	}
 	// A lost sector, or the end of a cut file, may lie behind the first batch.
 	buf, readErr := readAt(f, s, e.pos, n)
 	if readErr != nil && !IsCorruption(readErr) {

@@ -90,18 +90,29 @@ func (l *Log) scanTimestamps(
 // eachTimestamp calls fn with each record of the batch from start to limit, until fn has
 // enough. The batch's CRC is right, so a record that cannot be read (it may decompress to more than is allowed) was
 // written like that and is no corruption. Then fn gets the values of the whole batch from its header.
+//
+// If the header has the date of records without a timestamp (record.DateUndated), fn gets the first of them with that
+// date. Otherwise a search would read all such batches.
 func eachTimestamp(b record.Batch, start, limit int64, fn func(RecordAt) (enough bool)) (enough bool) {
 	tell := func(offset, timestamp int64) bool {
 		return offset >= start && offset < limit && fn(RecordAt{offset, timestamp})
 	}
+	undated, newest := int64(-1), record.NoTimestamp
 	err := b.ForEach(func(r record.Record) error {
+		newest = max(newest, r.Timestamp)
+		if undated < 0 && r.Timestamp < 0 && r.Offset >= start {
+			undated = r.Offset
+		}
 		if tell(r.Offset, r.Timestamp) {
 			return errStop
 		}
 		return nil
 	})
-	if err == nil || errors.Is(err, errStop) {
-		return err != nil
+	switch {
+	case errors.Is(err, errStop):
+		return true
+	case err == nil:
+		return undated >= 0 && newest < b.MaxTimestamp() && tell(undated, b.MaxTimestamp())
 	}
 	return tell(max(b.BaseOffset(), start), b.MaxTimestamp())
 }

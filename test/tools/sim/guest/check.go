@@ -587,7 +587,7 @@ func (c *checker) digest(topic string, p int32) error {
 	var failed error
 	var told nodeSet
 	for i, n := range c.w.nodes {
-		d, err := n.source().Digest(topic, p, from, to)
+		d, err := n.source().Digest(context.Background(), topic, p, from, to)
 		if err == nil {
 			sums, told = append(sums, d.SHA256), told|1<<i
 		} else {

@@ -44,7 +44,7 @@ func (c *compaction) hold(n *node, src *broker.Source) {
 	if !ok {
 		return
 	}
-	d, err := src.Digest(keys, 0, -1, -1)
+	d, err := src.Digest(context.Background(), keys, 0, -1, -1)
 	after, ok := replicaOf(src)
 	if err != nil || !ok {
 		return // the replica is corrupt

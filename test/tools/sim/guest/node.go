@@ -362,7 +362,7 @@ func (n *node) readBack() {
 	for _, row := range src.Replicas().Replicas {
 		if row.Topic == topic || row.Topic == keys || (n.w.factor < groupSize && row.HighWatermark > 0) {
 			// the replica remembers the corruption
-			_, _ = src.Digest(row.Topic, row.Partition, row.LogStartOffset, row.HighWatermark)
+			_, _ = src.Digest(context.Background(), row.Topic, row.Partition, row.LogStartOffset, row.HighWatermark)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (s *site) Verify(context.Context) error {
 				if slices.ContainsFunc(t.Partitions[p].Replicas, isWitness) {
 					continue
 				}
-				_, err := src.Digest(t.Topic, int32(p), -1, -1)
+				_, err := src.Digest(context.Background(), t.Topic, int32(p), -1, -1)
 				errs = append(errs, err)
 			}
 		}

@@ -3,13 +3,13 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -50,13 +50,14 @@ type VerifyRow struct {
 	To        int64  `json:"to"`
 	Records   int64  `json:"records"`
 	Batches   int64  `json:"batches"`
-	SHA256    string `json:"sha256"`
+	// SHA256 is that of the batches. If they were compared in several ranges, it is a hash of the ranges' hashes.
+	SHA256 string `json:"sha256"`
 	// Equal: another replica has the same bytes, and no other bytes are more common. It is also true for the intact
 	// replica of a partition that has only one.
 	Equal bool `json:"equal"`
 	// OnlyCopy: there is nothing to compare. The partition has one replica, or all its records are remote.
 	OnlyCopy bool `json:"only_copy,omitempty"`
-	// RemoteBytes are only in the object store, so all replicas read the same copy.
+	// RemoteBytes are only in the object store, so one node has read them for all.
 	RemoteBytes int64 `json:"remote_bytes,omitempty"`
 	// NotCompared: all other replicas are corrupt, away or behind, or may be in another state.
 	NotCompared bool `json:"not_compared,omitempty"`
@@ -87,10 +88,17 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 	}
 	v := verification{cl: cl, rows: []VerifyRow{}, patience: lagPatience}
 	v.askNodes(c.Context(), topics)
+	stopProgress := ui.ShowProgress(c.ErrOrStderr(), func() string {
+		return fmt.Sprintf("verified %s of %s", ui.Size(v.done.Load()), ui.Size(v.total.Load()))
+	})
 	for _, t := range topics {
-		if err := v.topic(c.Context(), t); err != nil {
-			return err
+		if err = v.topic(c.Context(), t); err != nil {
+			break
 		}
+	}
+	stopProgress()
+	if err != nil {
+		return err
 	}
 	if err := printVerified(c.OutOrStdout(), l, v.rows, len(names) != 1); err != nil {
 		return err
@@ -118,11 +126,14 @@ type verification struct {
 	patience time.Duration
 	// away are the nodes that do not answer. late are those that have used up the patience once.
 	away, late []int32
-	tiered     map[replicaOf]tierSizes
-	rows       []VerifyRow
-	differ     []error // replicas that differ
-	corrupt    []error
-	missed     []error // other replicas that could not be compared
+	// listed has the replicas as their nodes showed them at the start.
+	listed map[replicaOf]*api.Replica
+	// total is the size of the partitions, and done how much of it is compared.
+	total, done atomic.Int64
+	rows        []VerifyRow
+	differ      []error // replicas that differ
+	corrupt     []error
+	missed      []error // other replicas that could not be compared
 	// corruptTopics has the topic of each error in corrupt.
 	corruptTopics []string
 }
@@ -131,8 +142,6 @@ type replicaOf struct {
 	topic           string
 	partition, node int32
 }
-
-type tierSizes struct{ local, remote int64 }
 
 // verdict returns an error with all findings, and the advice for the worst.
 func (v *verification) verdict() error {
@@ -192,27 +201,6 @@ func (v *verification) topic(ctx context.Context, t *api.Topic) error {
 	return nil
 }
 
-// partition compares the replicas of a partition. It starts again if a compaction or a deletion has come between the
-// digests of two replicas.
-func (v *verification) partition(ctx context.Context, topic string, p api.Partition) error {
-	const rounds = 3
-	all := nodesOf(p)
-	for round := 1; ; round++ {
-		before := *v
-		nodes, end := v.caughtUp(ctx, topic, p.Partition, all)
-		rows, err := v.digests(ctx, topic, p.Partition, nodes, end)
-		changed := false
-		if err == nil && len(rows) > 0 {
-			changed, err = v.compare(ctx, rows, len(all))
-		}
-		if err != nil || !changed || round == rounds {
-			v.rows = append(v.rows, rows...)
-			return err
-		}
-		*v = before
-	}
-}
-
 // nodesOf returns each node of a partition once. A node with a replica and its successor answers for only one of them.
 // A witness has no copy to compare.
 func nodesOf(p api.Partition) (nodes []int32) {
@@ -224,70 +212,14 @@ func nodesOf(p api.Partition) (nodes []int32) {
 	return nodes
 }
 
-// compare sets Equal in the rows of a partition with so many replicas. changed reports that their digests are of
-// different moments.
-func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas int) (changed bool, _ error) {
-	votes := map[string]int{}
-	for _, r := range rows {
-		votes[r.SHA256]++
-	}
-	common := slices.MaxFunc(rows, func(a, b VerifyRow) int { return cmp.Compare(votes[a.SHA256], votes[b.SHA256]) })
-	for i, r := range rows {
-		sizes, tiered := v.tiered[replicaOf{r.Topic, r.Partition, r.Node}]
-		rows[i].RemoteBytes = sizes.remote
-		rows[i].OnlyCopy = replicas == 1 || (tiered && sizes.local == 0)
-		rows[i].NotCompared = rows[i].NotCompared || (len(rows) == 1 && replicas > 1)
-		if r.SHA256 == common.SHA256 {
-			rows[i].Equal = votes[r.SHA256] > 1 || replicas == 1
-			continue
-		}
-		at, err := FirstDifference(ctx, v.cl, r.Topic, r.Partition, common, r)
-		if err != nil {
-			return false, err
-		}
-		unconfirmed := v.confirm(ctx, common, r.Node, at)
-		if unconfirmed == nil {
-			v.differ = append(v.differ,
-				fmt.Errorf("%s-%d: nodes %d and %d differ from offset %d", r.Topic, r.Partition, common.Node, r.Node, at))
-			continue
-		}
-
-		changed = changed || errors.Is(unconfirmed, errChanged)
-		for k := range rows {
-			rows[k].NotCompared = rows[k].NotCompared || k == i || (rows[k].Node == common.Node && votes[common.SHA256] == 1)
-		}
-		v.missed = append(v.missed, hint.With(fmt.Errorf("%s-%d: nodes %d and %d had other bytes at offset %d, but may "+
-			"have been in different states: %w", r.Topic, r.Partition, common.Node, r.Node, at, unconfirmed),
-			"verify again when both have applied the last compaction, as a user with Alter on the cluster"))
-	}
-	return changed, nil
-}
-
-var errChanged = errors.New("a compaction or a deletion has changed them meanwhile")
-
-// confirm returns nil if two nodes find a difference in the same state of their replicas. Then they also note it for
-// 'chronik health'.
-func (v *verification) confirm(ctx context.Context, of VerifyRow, other int32, offset int64) error {
-	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
-	defer cancel()
-	req := adminapi.CompareBatch{Topic: of.Topic, Partition: of.Partition, Offset: offset, Node: other}
-	got, err := connect.Ask(ctx, *v.cl.NodeByID(of.Node), req)
-	if err == nil && !got.Differs {
-		return errChanged
-	}
-	return err
-}
-
-// askNodes notes the nodes that do not answer and have replicas of the topics, and the replicas with remote records.
+// askNodes notes the nodes that do not answer and have replicas of the topics, and the replicas of the others.
 func (v *verification) askNodes(ctx context.Context, topics []*api.Topic) {
 	answers, errs := connect.AskEach(ctx, v.cl, adminapi.ListReplicas{})
-	v.tiered = map[replicaOf]tierSizes{}
+	v.listed = map[replicaOf]*api.Replica{}
 	for i, n := range v.cl.Nodes {
 		if errs[i] == nil {
-			for _, r := range answers[i].Replicas {
-				if r.Tier != nil && r.Tier.RemoteBytes > 0 {
-					v.tiered[replicaOf{r.Topic, r.Partition, n.ID}] = tierSizes{r.SizeBytes, r.Tier.RemoteBytes}
-				}
+			for k, r := range answers[i].Replicas {
+				v.listed[replicaOf{r.Topic, r.Partition, n.ID}] = &answers[i].Replicas[k]
 			}
 			continue
 		}
@@ -296,6 +228,12 @@ func (v *verification) askNodes(ctx context.Context, topics []*api.Topic) {
 		if slices.ContainsFunc(topics, hasReplica) {
 			v.away = append(v.away, n.ID)
 			v.missed = append(v.missed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
+		}
+	}
+
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			v.total.Add(v.extentOf(t.Topic, p).bytes)
 		}
 	}
 }
@@ -366,99 +304,4 @@ func (v *verification) caughtUp(
 
 func lagError(topic string, partition, node int32, from, end int64) error {
 	return fmt.Errorf("%s-%d: node %d lacks offsets %d to %d", topic, partition, node, from, end-1)
-}
-
-// digests returns the digests of the nodes for the offsets from the highest log start up to end. It asks again if the
-// log starts differ.
-func (v *verification) digests(
-	ctx context.Context, topic string, partition int32, nodes []int32, end int64,
-) ([]VerifyRow, error) {
-	from := int64(0)
-	for range 6 {
-		var rows []VerifyRow
-		var answered []int32
-		for _, node := range nodes {
-			switch d, err := DigestOf(ctx, v.cl, topic, partition, node, from, end); {
-			case errors.Is(err, errCorrupt):
-				v.corrupt = append(v.corrupt, err)
-				v.corruptTopics = append(v.corruptTopics, topic)
-			case err != nil:
-				v.missed = append(v.missed, err)
-			case d.To < end: // the replica was replaced a moment ago
-				v.missed = append(v.missed, lagError(topic, partition, node, d.To, end))
-			default:
-				row := RowOf(partition, node, &d)
-				row.Topic = topic
-				rows = append(rows, row)
-				answered = append(answered, node)
-				from = d.From
-			}
-		}
-		if len(rows) == 0 || rows[0].From == from {
-			return rows, ctx.Err()
-		}
-		nodes = answered
-	}
-	return nil, errors.New("the log start moves too fast to compare replicas")
-}
-
-// RowOf returns the row for the digest of a replica.
-func RowOf(partition, node int32, d *api.Digest) VerifyRow {
-	return VerifyRow{
-		Partition: partition,
-		Node:      node,
-		From:      d.From,
-		To:        d.To,
-		Records:   d.Records,
-		Batches:   d.Batches,
-		SHA256:    d.SHA256,
-	}
-}
-
-// errCorrupt continues a sentence about a node.
-var errCorrupt = errors.New("has corrupt records")
-
-// DigestOf asks a node for the digest of its replica. If from is negative, the digest covers all records.
-func DigestOf(
-	ctx context.Context, cl *api.Cluster, topic string, partition, node int32, from, to int64,
-) (api.Digest, error) {
-	req := adminapi.GetDigest{Topic: topic, Partition: partition}
-	if from >= 0 {
-		req.From, req.To = &from, &to
-	}
-	n := cl.NodeByID(node)
-	if n == nil {
-		return api.Digest{}, fmt.Errorf("%s-%d: replica on unknown node %d", topic, partition, node)
-	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // the node reads the whole partition
-	defer cancel()
-	d, err := connect.Ask(ctx, *n, req)
-	if err != nil {
-		if adminapi.CodeOf(err) == adminapi.CorruptReplica {
-			return d, fmt.Errorf("%s-%d: node %d %w: %w", topic, partition, node, errCorrupt, err)
-		}
-		return d, fmt.Errorf("%s-%d: node %d: %w", topic, partition, node, err)
-	}
-	return d, nil
-}
-
-// FirstDifference returns the first offset at which the two replicas differ, by bisection.
-func FirstDifference(
-	ctx context.Context, cl *api.Cluster, topic string, partition int32, a, b VerifyRow,
-) (int64, error) {
-	lo, hi := a.From, max(a.To, b.To)
-	for lo+1 < hi {
-		mid := lo + (hi-lo)/2
-		da, err1 := DigestOf(ctx, cl, topic, partition, a.Node, a.From, mid)
-		db, err2 := DigestOf(ctx, cl, topic, partition, b.Node, a.From, mid)
-		if err := cmp.Or(err1, err2); err != nil {
-			return 0, err
-		}
-		if da.SHA256 == db.SHA256 {
-			lo = mid
-		} else {
-			hi = mid
-		}
-	}
-	return lo, nil
 }

@@ -7,10 +7,12 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 )
 
@@ -48,6 +50,73 @@ func (f fakeReplica) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = json.NewEncoder(w).Encode(d) // the client reports it
+}
+
+// rangedReplica has 999 records of 1 MiB, in batches of three. Each request moves its log start, up to a limit.
+type rangedReplica struct {
+	node                int32
+	start               *atomic.Int64
+	lastStart, flawedAt int64
+	read                atomic.Int64
+}
+
+func (f *rangedReplica) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set(adminapi.NodeHeader, r.Header.Get(adminapi.NodeHeader))
+	if strings.HasSuffix(r.URL.Path, "/compare") {
+		_ = json.NewEncoder(w).Encode(map[string]bool{"differs": true})
+		return
+	}
+	from, _ := strconv.ParseInt(r.FormValue("from"), 10, 64)
+	to, _ := strconv.ParseInt(r.FormValue("to"), 10, 64)
+	d := api.Digest{To: ui.Either(to < 0, 999, to)}
+	d.From = min(max(from, min(f.start.Add(1), f.lastStart)), d.To)
+	d.Next = d.To
+	for base := d.From / 3 * 3; base < d.To && d.From < d.To; base += 3 {
+		d.Records, d.Next = d.Records+3, base+3
+		d.SHA256 += fmt.Sprint(base, base == f.flawedAt)
+	}
+	f.read.Add(d.Records)
+	_ = json.NewEncoder(w).Encode(d)
+}
+
+func TestVerifyReadsEachRangeOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		lastStart, remoteEnd, flawedAt, mostRead int64
+		verdict                                  string
+	}{
+		"plain":          {0, 0, -1, 3 * 999, "<nil>"},
+		"with deletions": {60, 0, -1, 3 * 1100, "<nil>"},
+		"with tiers":     {0, 900, -1, 900 + 3*99, "<nil>"},
+		"a difference":   {0, 0, 600, 3 * 1200, "replicas differ: t-0: nodes 1 and 3 differ from offset 600"},
+	} {
+		v := verification{cl: &api.Cluster{}, listed: map[replicaOf]*api.Replica{}}
+		var p api.Partition
+		var start atomic.Int64
+		replicas := []*rangedReplica{{node: 1, flawedAt: -1}, {node: 2, flawedAt: -1}, {node: 3, flawedAt: c.flawedAt}}
+		for _, r := range replicas {
+			r.start, r.lastStart = &start, c.lastStart
+			server := httptest.NewServer(r)
+			t.Cleanup(server.Close)
+			v.cl.Nodes = append(v.cl.Nodes, api.Node{ID: r.node, Admin: server.Listener.Addr().String()})
+			p.Replicas = append(p.Replicas, api.PartitionReplica{Node: r.node})
+			v.listed[replicaOf{"t", 0, r.node}] = &api.Replica{
+				HighWatermark: 999, SizeBytes: (999 - c.remoteEnd) << 20,
+				Tier: &api.ReplicaTier{RemoteBytes: c.remoteEnd << 20, RemoteEnd: c.remoteEnd},
+			}
+		}
+		testkit.NoErr(t, v.topic(t.Context(), &api.Topic{Topic: "t", Partitions: []api.Partition{p}}))
+
+		read := replicas[0].read.Load() + replicas[1].read.Load() + replicas[2].read.Load()
+		if got := fmt.Sprint(v.verdict()); got != c.verdict || read > c.mostRead || v.done.Load() != 999<<20 {
+			t.Errorf("%s: %s after %d records", name, got, read)
+		}
+		for _, row := range v.rows {
+			isWhole := row.To == 999 && row.From <= c.lastStart && (c.lastStart > 0 || row.Records == 999)
+			if !isWhole || row.Equal != (c.flawedAt < 0 || row.Node != 3) {
+				t.Errorf("%s: %+v", name, row)
+			}
+		}
+	}
 }
 
 func TestVerifySaysWhatItHasCompared(t *testing.T) {

@@ -33,7 +33,7 @@ func newNow() *cobra.Command {
 			if len(args) > 0 {
 				req.Topic = args[0]
 			}
-			rows, err := snapshot.Create(ctx, &b, req)
+			rows, err := snapshot.Create(ctx, &b, req, c.ErrOrStderr())
 			if err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -52,7 +53,7 @@ func newCreate() *cobra.Command {
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			rows, failure := Create(ctx, &b, req)
+			rows, failure := Create(ctx, &b, req, c.ErrOrStderr())
 			if rows == nil {
 				return failure
 			}
@@ -77,7 +78,9 @@ func newCreate() *cobra.Command {
 }
 
 // Create sends the request to all nodes. If some of them fail, it returns rows and an error.
-func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoints) ([]Created, error) {
+func Create(
+	ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoints, progress io.Writer,
+) ([]Created, error) {
 	cl, err := b.Cluster(ctx)
 	if err != nil {
 		return nil, err
@@ -86,6 +89,9 @@ func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoi
 		return nil, staging.ErrReadOnly
 	}
 
+	if req.Upload {
+		defer ui.ShowProgress(progress, func() string { return uploadProgress(ctx, cl) })()
+	}
 	var answers []adminapi.NewCheckpoints
 	var errs []error
 	api.AwaitUploads(ctx, req.Upload, func() (byNode map[int32][]api.Checkpoint, failed bool) {
@@ -98,6 +104,22 @@ func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoi
 		return byNode, failed
 	})
 	return outcome(cl, req, answers, errs)
+}
+
+// uploadProgress describes the work that the nodes which answer have left. It is empty if they upload nothing.
+func uploadProgress(ctx context.Context, cl *api.Cluster) string {
+	answers, _ := connect.AskEach(ctx, cl, adminapi.ListReplicas{})
+	var sum api.ObjectStore
+	for _, a := range answers {
+		if s := a.ObjectStore; s != nil {
+			sum.Behind, sum.UploadingBytes = sum.Behind+s.Behind, sum.UploadingBytes+s.UploadingBytes
+		}
+	}
+	if sum.UploadingBytes == 0 {
+		return ""
+	}
+	return fmt.Sprintf("uploading: %s left, and %s in the running uploads", ui.Counted(max(sum.Behind, 1), "Raft group"),
+		ui.Size(sum.UploadingBytes))
 }
 
 // outcome is the result of Create. answers[i] and errs[i] are those of cl.Nodes[i].

@@ -222,7 +222,7 @@ func listStore(ctx context.Context, s *StoreFlags) ([]listedSnapshot, error) {
 			return nil, err
 		}
 		name := ""
-		if m, err := cl.Newest(ctx, g, nil); err == nil { // only the manifest has the group's name
+		if m, err := cl.NewestInfo(ctx, g); err == nil { // only the manifest has the group's name
 			name = m.Name
 		}
 		for _, r := range refs {

@@ -139,7 +139,7 @@ func groupNamed(ctx context.Context, cl *layout.Cluster, name string) (ident.Raf
 		return 0, err
 	}
 	for i := len(ids) - 1; i >= 0; i-- { // backwards: if a topic was deleted and created again, the later one is meant
-		m, err := cl.Newest(ctx, ids[i], nil)
+		m, err := cl.NewestInfo(ctx, ids[i])
 		if errors.Is(err, layout.ErrNoBackup) {
 			continue
 		}

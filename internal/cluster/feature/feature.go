@@ -70,6 +70,8 @@ var (
 	Decommissioned = row("decommissioned", V011, dropDecommissioned)
 	// SchemaIDFloor: the highest schema id outlives the topic of the schema registry.
 	SchemaIDFloor = row("schema-id-floor", V011, dropSchemaIDFloor)
+	// ManifestPages: the manifest of a large backup has pages. Such backups stay when the cluster version falls.
+	ManifestPages = row("manifest-pages", V011, nothingToUndo)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

@@ -27,6 +27,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -69,6 +70,8 @@ type Service struct {
 	// opened follows each change.
 	manager atomic.Pointer[scheduler.Scheduler]
 	opened  task.Signal
+	// oldestNote is the time of the oldest note of a backup on request that may be left.
+	oldestNote atomic.Pointer[time.Time]
 	// watched and lateNotes belong to deletions of topics.
 	watched   watched
 	lateNotes lateNotes
@@ -149,7 +152,7 @@ func (b *Service) policy() scheduler.Policy {
 	grace := func() time.Duration { return b.opt.Metadata.Image().ClusterSettings().StoreGrace } // a claim keeps it
 	return scheduler.Policy{
 		Keep: s.BackupKeep, Count: s.BackupCount, Interval: s.UploadInterval,
-		Write: layout.WriteOptions{Grace: grace},
+		Write: layout.WriteOptions{Grace: grace, Pages: func() bool { return b.opt.Features.Supports(feature.ManifestPages) }},
 	}
 }
 

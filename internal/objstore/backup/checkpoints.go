@@ -120,16 +120,17 @@ func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, 
 		}
 		return r.Spec().Kind == ident.KindPartition && r.Spec().Partition == max(part, 0)
 	})
-	if first < 0 || out[first].Uploaded == 0 {
-		return out, ctx.Err()
+	// A backup of all topics does not fail for one that is deleted meanwhile.
+	isGone := func(row api.Checkpoint) bool { return topic == "" && !b.exists(ident.RaftGroupID(row.RaftGroupID)) }
+	if first >= 0 && out[first].Uploaded > 0 {
+		if topic != "" {
+			b.uploadShared(ctx, &out[first])
+		}
+		if !slices.ContainsFunc(out, func(row api.Checkpoint) bool { return row.Error != "" && !isGone(row) }) {
+			b.completeRequest(ctx, topic, &out[first])
+		}
 	}
-	if topic != "" {
-		b.uploadShared(ctx, &out[first])
-	}
-	if !slices.ContainsFunc(out, func(row api.Checkpoint) bool { return row.Error != "" }) {
-		b.completeRequest(ctx, topic, &out[first])
-	}
-	return out, ctx.Err()
+	return slices.DeleteFunc(out, isGone), ctx.Err()
 }
 
 func (b *Service) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, upload bool, row *api.Checkpoint) {

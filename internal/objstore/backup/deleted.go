@@ -167,7 +167,7 @@ func topicsNamed(
 	exists := func(g ident.RaftGroupID) bool { return img.Partition(g) != nil }
 	deleted, err := c.DeletedRaftGroups(ctx, layout.Known{Next: img.NextRaftGroup, Needed: exists})
 	for _, g := range deleted {
-		m, err := c.Newest(ctx, g, nil)
+		m, err := c.NewestInfo(ctx, g)
 		if errors.Is(err, layout.ErrNoBackup) {
 			continue
 		}

@@ -102,12 +102,20 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 			return all, errors.New("the cluster has just moved to another folder of the object store: try again")
 		case err != nil || len(r.RaftGroups) == 0:
 			return all, err
+		case !slices.ContainsFunc(r.RaftGroups, b.exists):
+			return all, fmt.Errorf("the topic of group %d was deleted meanwhile", r.RaftGroups[0])
 		case time.Since(began) >= leaderWithin:
 			return all, errors.Join(fmt.Errorf("no leader of %s has answered", b.groupName(r.RaftGroups[0])), silent)
 		case !task.Sleep(ctx, leaderPause):
 			return all, context.Cause(ctx)
 		}
 	}
+}
+
+// exists reports whether a group belongs to no deleted topic.
+func (b *Service) exists(g ident.RaftGroupID) bool {
+	img := b.opt.Metadata.Image()
+	return g >= img.NextRaftGroup || img.Partition(g) != nil
 }
 
 // isElsewhere reports whether a backup lies in another folder than the cluster's.

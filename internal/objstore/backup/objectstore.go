@@ -102,7 +102,7 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 	st := b.stats(m)
 	out.Drills = b.results.Load().Drills
 	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
-	out.Backup = progressView(st.Progress)
+	out.Backup, out.UploadingBytes = progressView(st.Progress), st.LeftBytes
 	b.showReports(out.Backup)
 	out.Backup.OwnMark, out.Backup.Marks = st.Marks.Own.UTC(), map[int32]time.Time{}
 	for n, date := range st.Marks.Seen {

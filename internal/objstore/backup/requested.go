@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -58,9 +59,12 @@ func (b *Service) uploadAll(ctx context.Context) error {
 	err := upload(others)
 	for _, g := range others {
 		// A topic that was deleted meanwhile has no leader.
-		if _, done := indexes[g]; !done && b.opt.Metadata.Image().Partition(g) != nil {
+		if _, done := indexes[g]; !done && b.exists(g) {
 			return err
 		}
 	}
-	return b.manager.Load().Cluster().NoteRequested(ctx, at, indexes)
+	from := cmp.Or(b.oldestNote.Load(), &time.Time{})
+	oldest, err := b.manager.Load().Cluster().NoteRequested(ctx, at, *from, indexes)
+	b.oldestNote.Store(&oldest)
+	return err
 }

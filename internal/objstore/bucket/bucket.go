@@ -77,7 +77,7 @@ type Bucket interface {
 	// the copy may have the date of its source.
 	Copy(ctx context.Context, from, to string) error
 	// List calls fn for every object below dir, at any depth and in any order, page by page. dir is "" or
-	// ends in a slash. List returns the first error of fn.
+	// ends in a slash, or is a result of From. List returns the first error of fn.
 	List(ctx context.Context, dir string, fn func(Object) error) error
 	// Dirs returns the names of the directories in dir, without slash, sorted.
 	Dirs(ctx context.Context, dir string) ([]string, error)
@@ -115,6 +115,19 @@ func CheckDir(dir string) error {
 		return fmt.Errorf("directory %q does not end in a slash", dir)
 	}
 	return CheckName(name)
+}
+
+// startMark divides a directory from the name at which its listing begins. No name contains it.
+const startMark = " "
+
+// From returns the argument of List for the objects in dir whose names, without dir, sort after a text. A store may
+// also list the others. With versioning, S3 keeps a marker for each deleted name, and a listing passes all in its range.
+func From(dir, after string) string { return dir + startMark + after }
+
+// SplitFrom is the inverse of From. after is "" for a plain directory.
+func SplitFrom(from string) (dir, after string) {
+	dir, after, _ = strings.Cut(from, startMark)
+	return dir, after
 }
 
 // CheckPut checks the name and size of an object.

@@ -146,7 +146,7 @@ func newestBackup(ctx context.Context, c *layout.Cluster) (newest time.Time, _ e
 	}
 	groups, err := c.RaftGroups(ctx)
 	for _, g := range groups {
-		m, err := c.Newest(ctx, g, nil) // the dates of the objects are new if the store was copied
+		m, err := c.NewestInfo(ctx, g) // the dates of the objects are new if the store was copied
 		if err != nil && !errors.Is(err, layout.ErrNoBackup) {
 			return newest, err
 		}

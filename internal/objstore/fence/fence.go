@@ -247,7 +247,7 @@ func (f *Fence) compare(ctx context.Context) (c comparison, err error) {
 		if err != nil {
 			return c, err
 		}
-		c.Tokens, err = c.folder.Tokens(ctx)
+		c.Tokens, err = c.folder.Tokens(ctx, c.own.Token.Number)
 		if err != nil || !c.isForeign() {
 			return c, err
 		}

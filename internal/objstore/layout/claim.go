@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,12 +22,19 @@ type WriteOptions struct {
 	Grace func() time.Duration
 	// ObjectBytes is the maximal size of a new object, without its random end [16 MiB].
 	ObjectBytes int
+	// Pages reports whether all nodes can read a manifest with pages [false]. PageBytes is their size [128 KiB].
+	Pages     func() bool
+	PageBytes int
 }
 
 func (o *WriteOptions) complete() {
 	if o.Grace == nil {
 		o.Grace = func() time.Duration { return time.Hour }
 	}
+	if o.Pages == nil {
+		o.Pages = func() bool { return false }
+	}
+	o.PageBytes = cmp.Or(o.PageBytes, defaultPageBytes)
 	if o.ObjectBytes <= 0 || o.ObjectBytes > bucket.MaxObjectBytes-saltBytes {
 		o.ObjectBytes = 16 << 20
 	}
@@ -53,6 +61,7 @@ type Claim struct {
 
 	node        ident.NodeID
 	steadyAfter atomic.Uint64
+	left        atomic.Int64
 
 	mu sync.Mutex // one upload or refresh at a time
 	// base is the newest backup, nil if there is none. lost has those of its objects that the store lacks.
@@ -64,6 +73,7 @@ type Claim struct {
 	// draft has the bytes that interrupted uploads have sent. It was stored at draftAt.
 	draft   *Manifest
 	draftAt time.Time
+	before  predecessor
 	// compared has the local files that continue those of base and draft. The value is the number of their first chunks
 	// that this leader has read.
 	compared map[string]int
@@ -79,7 +89,8 @@ func (c *Cluster) Claim(
 	terms, there, err := cl.survey(ctx)
 	if err == nil {
 		cl.SinceCleaning = terms.now.Sub(terms.oldest)
-		err = cl.adoptDraft(ctx, terms, there)
+		cl.before = predecessor{term: terms.previous, claimed: time.Now(), storeTime: terms.now}
+		err = cl.adoptDraft(ctx, there)
 	}
 	if err != nil {
 		return nil, err
@@ -195,6 +206,9 @@ func (cl *Claim) ForgetBase(floor ident.Index) {
 // SteadyAfter returns the index after which each backup of this term names only new objects, and those of the one
 // before.
 func (cl *Claim) SteadyAfter() ident.Index { return ident.Index(cl.steadyAfter.Load()) }
+
+// Left returns the bytes that the running upload has yet to send or to find in the store, 0 if none runs.
+func (cl *Claim) Left() int64 { return cl.left.Load() }
 
 // unsteady records that a backup up to this index may name old objects that the one before it does not name.
 func (cl *Claim) unsteady(index ident.Index) {

@@ -111,7 +111,7 @@ func (c *Cluster) noteFirstSearch(ctx context.Context, deleted []ident.RaftGroup
 // RemoveRaftGroup removes the folder of a deleted group, and the description of its topic. It returns the number of
 // removed bytes. The manifests go first, so that an interrupted call leaves no backup that lacks objects.
 func (c *Cluster) RemoveRaftGroup(ctx context.Context, g ident.RaftGroupID) (freed int64, _ error) {
-	m, err := c.Newest(ctx, g, nil)
+	m, err := c.NewestInfo(ctx, g)
 	if err == nil && m.TopicID != "" {
 		err = c.b.Delete(ctx, c.topicObject(m.TopicID))
 	}

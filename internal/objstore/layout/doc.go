@@ -26,7 +26,8 @@
 //	groups/<group id>/waste/<hash>                           a waste list
 //
 // A manifest lists the files of the backup as the manifest of package snapshot does, with a SHA-256 for every 1 MiB
-// chunk. For each file it also has the extents of objects that make it up, in order.
+// chunk. For each file it also has the extents of objects that make it up, in order. A large manifest has its older
+// files in pages, which are objects, too (pages.go).
 //
 // # Uploads
 //
@@ -44,7 +45,8 @@
 // own history is the concern of package fence.
 //
 // An upload that outlasts its capture stores a draft. The next upload, also that of the next leader, refers to the
-// draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8.
+// draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8. A leader
+// that steps down also stores a draft, for which its successor looks during its first minute.
 //
 // An upload does not notice lost objects. So a leader lists again for an upload on request, when an audit or a pass
 // finds the newest backup incomplete, and when its node's mark has disappeared. Then it sends the lost chunks again.

@@ -2,9 +2,10 @@ package layout
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"time"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/raft/snapshot"
 )
@@ -16,6 +17,8 @@ const (
 	draftsDir = "drafts/"
 	// draftEvery is the time after which a running upload stores its draft.
 	draftEvery = time.Minute
+	// lookAgainAfter is the least time between two searches for the draft of the leader before.
+	lookAgainAfter = time.Second
 	// draftLife is the time for which a draft is used. It stays for SpareTime, which is far longer (rule W8).
 	draftLife = 6 * time.Hour
 )
@@ -35,38 +38,90 @@ func (u *upload) saveDraft(ctx context.Context) error {
 		}
 	}
 	u.saved, u.unsaved = time.Now(), false
-	return u.cl.storeDraft(ctx, d.man)
+	return u.cl.storeDraft(ctx, d.man, newEarlier(u.cl.draft, nil), u.draft, u.base)
 }
 
-func (cl *Claim) storeDraft(ctx context.Context, m *Manifest) error {
+func (cl *Claim) storeDraft(ctx context.Context, m *Manifest, earlier ...earlier) error {
 	began := time.Now()
-	if err := cl.Cluster.b.Put(ctx, cl.name(draftsDir, cl.Term), m.Append(nil)); err != nil {
+	b, err := cl.encode(ctx, m, earlier...)
+	if err != nil {
+		return err
+	}
+	if err := cl.Cluster.b.Put(ctx, cl.name(draftsDir, cl.Term), b); err != nil {
 		return err
 	}
 	cl.draft, cl.draftAt = m, began
 	return nil
 }
 
-// adoptDraft continues the interrupted upload of the leader before. It takes no older draft.
-func (cl *Claim) adoptDraft(ctx context.Context, terms claims, there map[Sum]int64) error {
-	if terms.previous == 0 {
-		return nil
+// predecessor is the leader before. If it was uploading, it stores its draft soon after it has stepped down, which may
+// be after the claim of this leader.
+type predecessor struct {
+	term ident.Term // 0: there is none
+	// claimed is the time of this leader's claim, and storeTime the same by the store's clock.
+	claimed, storeTime time.Time
+	// seen is its draft in the listing at the time looked.
+	seen   bucket.Object
+	looked time.Time
+}
+
+// newDraft returns the draft of the leader before, nil if it has not stored one since the last call. It takes no older
+// draft.
+func (cl *Claim) newDraft(ctx context.Context) (*Manifest, error) {
+	p := &cl.before
+	if p.term == 0 {
+		return nil, nil
 	}
-	var found bucket.Object
+	p.looked = time.Now()
+	found := p.seen
 	err := cl.Cluster.b.List(ctx, cl.Cluster.GroupDir(cl.RaftGroup)+draftsDir, func(o bucket.Object) error {
-		if o.Name == cl.name(draftsDir, terms.previous) && terms.now.Sub(o.Modified) < draftLife {
+		if o.Name == cl.name(draftsDir, p.term) && p.storeTime.Sub(o.Modified) < draftLife {
 			found = o
 		}
 		return nil
 	})
-	if err != nil || found.Name == "" {
-		return err
+	if err != nil || (found.Size == p.seen.Size && found.Modified.Equal(p.seen.Modified)) {
+		return nil, err
 	}
+
+	p.seen = found
 	m, err := cl.Cluster.ReadDraft(ctx, found)
-	if m == nil || m.Index <= cl.baseRef.Index || len(LostObjects(m, there)) > 0 {
+	if m == nil || m.Index <= cl.baseRef.Index {
+		return nil, err
+	}
+	return m, nil
+}
+
+// adoptDraft continues the interrupted upload of the leader before.
+func (cl *Claim) adoptDraft(ctx context.Context, there map[Sum]int64) error {
+	m, err := cl.newDraft(ctx)
+	if m == nil || len(LostObjects(m, there)) > 0 {
 		return err
 	}
-	return cl.storeDraft(ctx, m)
+	return cl.storeDraft(ctx, m.extract(m.Info, m.Files), newEarlier(m, nil))
+}
+
+// followPredecessor looks again for the draft of the leader before, early in a large first upload. If it finds one, it
+// returns ErrReleased. The upload then stores a draft with the chunks of both leaders, and the next one continues that.
+func (u *upload) followPredecessor(ctx context.Context) error {
+	cl := u.cl
+	isEarly := cl.baseRef.LeaderTerm != cl.Term && cl.floor == 0 && time.Since(cl.before.claimed) < draftEvery
+	if !isEarly || time.Since(cl.before.looked) < lookAgainAfter {
+		return nil
+	}
+	m, err := cl.newDraft(ctx)
+	if m == nil || (cl.draft != nil && m.Bytes() <= cl.draft.Bytes()) {
+		return err
+	}
+	there, err := cl.Cluster.objects(ctx, cl.RaftGroup)
+	isAvoided := func(o Object) bool { return cl.lost[o.Sum] }
+	if err != nil || len(LostObjects(m, there)) > 0 || slices.ContainsFunc(m.Objects, isAvoided) {
+		return err
+	}
+
+	u.draft, u.unsaved = newEarlier(m, nil), true
+	clear(cl.compared)
+	return ErrReleased
 }
 
 // ReadDraft returns nil for a draft that is corrupt or gone.
@@ -76,7 +131,10 @@ func (c *Cluster) ReadDraft(ctx context.Context, o bucket.Object) (*Manifest, er
 		return nil, err
 	}
 	m, err := DecodeManifest(b)
-	if errors.Is(err, ErrCorrupt) {
+	if err == nil {
+		m, err = c.withPages(ctx, m)
+	}
+	if IsCorruption(err) {
 		return nil, nil
 	}
 	return m, err

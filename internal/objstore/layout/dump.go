@@ -43,7 +43,7 @@ func Dump(fs vfs.FS, name string, w io.Writer) error {
 		created = m.CreatedAt.Format(time.RFC3339Nano)
 	}
 	p("file", "%s", name)
-	p("version", "%d", manVersion)
+	p("version", "%d", m.version())
 	p("cluster", "%s", m.Cluster)
 	p("group", "%d %s, kind %d", m.RaftGroup, m.Name, m.Kind)
 	p("topic", "%q, id %q, partition %d, key %q", m.Topic, m.TopicID, m.Partition, m.Key)
@@ -65,6 +65,9 @@ func Dump(fs vfs.FS, name string, w io.Writer) error {
 		for _, e := range f.Extents {
 			p("", "              object %d, bytes %d to %d", e.Object, e.Off, e.Off+e.Len)
 		}
+	}
+	for _, page := range m.Pages {
+		p("page", "%s or %s, with files from position %d on", page.Copies[0].Sum, page.Copies[1].Sum, page.At)
 	}
 	p("check", "ok")
 	return b.Flush()

@@ -89,6 +89,10 @@ func (n *node) ReadPinned(_ context.Context, file string, b []byte, off int64) e
 
 // upload uploads the current checkpoint under a claim.
 func (n *node) upload(ctx context.Context, cl *Claim) (Uploaded, error) {
+	return n.uploadFrom(ctx, cl, n)
+}
+
+func (n *node) uploadFrom(ctx context.Context, cl *Claim, src Pinned) (Uploaded, error) {
 	n.t.Helper()
 	ck := testkit.Must(checkpoint.ReadHeader(n.fs, n.dir))
 	files := append([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: n.checkpointBytes()}}, ck.Files...)
@@ -105,7 +109,7 @@ func (n *node) upload(ctx context.Context, cl *Claim) (Uploaded, error) {
 		LogStartOffset: 0,
 		NextOffset:     -1,
 	}
-	return cl.Upload(ctx, info, files, n)
+	return cl.Upload(ctx, info, files, src)
 }
 
 // check compares a download with the node's files.

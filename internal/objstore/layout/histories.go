@@ -78,8 +78,7 @@ type Histories []History
 
 // FoldersOf returns the folders of a cluster id.
 func (a *Store) FoldersOf(ctx context.Context, cluster string) ([]string, error) {
-	all, err := a.Clusters(ctx)
-	return slices.DeleteFunc(all, func(folder string) bool { return ClusterOf(folder) != cluster }), err
+	return a.folders(ctx, func(name string) bool { return validCluster(name) && ClusterOf(name) == cluster })
 }
 
 // Histories reads the facts of some folders.
@@ -87,7 +86,7 @@ func (a *Store) Histories(ctx context.Context, folders []string) (Histories, err
 	all := make(Histories, len(folders))
 	for i, folder := range folders {
 		c := &Cluster{b: a.b, id: folder}
-		tokens, err := c.Tokens(ctx)
+		tokens, err := c.Tokens(ctx, 0)
 		if err != nil {
 			return nil, err
 		}

@@ -1,12 +1,15 @@
 package layout
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 )
 
@@ -62,7 +65,7 @@ func TestTokens(t *testing.T) {
 		testkit.NoErr(t, c.PutToken(ctx, metadata.Token{Number: uint64(number + 1), ID: id, Run: "A"}))
 	}
 	testkit.NoErr(t, c.PutToken(ctx, metadata.Token{Number: 3, ID: "other", Run: "A"}))
-	testkit.NoErr(t, c.RemoveOldTokens(ctx, testkit.Must(c.Tokens(ctx))))
+	testkit.NoErr(t, c.RemoveOldTokens(ctx, testkit.Must(c.Tokens(ctx, 0))))
 	names := mem.Names("")
 	const want = `{"number":3,"id":"C","run":"A"}` + "\n09d2b001\n" // a format, so it never changes
 	if got := string(mem.Bytes(c.tokenName(3))); len(names) != 2 || got != want {
@@ -70,8 +73,59 @@ func TestTokens(t *testing.T) {
 	}
 
 	mem.Flip(c.tokenName(3), 18)
-	if got := testkit.Must(c.Tokens(ctx)).Last; got != (metadata.Token{Number: 3}) {
+	if got := testkit.Must(c.Tokens(ctx, 0)).Last; got != (metadata.Token{Number: 3}) {
 		t.Errorf("a corrupt token is read as %+v", got)
+	}
+}
+
+// listings notes the arguments of List. Like MinIO with versioning, it shows a folder whose objects are deleted.
+type listings struct {
+	bucket.Bucket
+	from    []string
+	emptied []string
+}
+
+func (l *listings) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
+	l.from = append(l.from, dir)
+	return l.Bucket.List(ctx, dir, fn)
+}
+
+func (l *listings) Dirs(ctx context.Context, dir string) ([]string, error) {
+	dirs, err := l.Bucket.Dirs(ctx, dir)
+	return append(dirs, l.emptied...), err
+}
+
+func TestListingOfTokensBeginsNearTheLast(t *testing.T) {
+	for name, c := range map[string]struct {
+		stored   []uint64
+		listings int
+	}{
+		"as expected":          {[]uint64{99, 100}, 1},
+		"another history":      {[]uint64{500, 501}, 1},
+		"the store is behind":  {[]uint64{7, 8}, 2},
+		"old ones have stayed": {[]uint64{93, 94, 95, 100}, 2},
+	} {
+		ctx, store := t.Context(), &listings{Bucket: buckettest.NewMem()}
+		folder := testkit.Must(New(store).Cluster("c"))
+		for _, n := range c.stored {
+			testkit.NoErr(t, folder.PutToken(ctx, metadata.Token{Number: n, ID: "A"}))
+		}
+		got := testkit.Must(folder.Tokens(ctx, 100))
+		if !slices.Equal(got.numbers, c.stored) || got.Last.ID != "A" || len(store.from) != c.listings ||
+			store.from[0] != bucket.From("c/fence/", "000000000000005e") {
+			t.Errorf("%s: %+v after the listings %q", name, got, store.from)
+		}
+	}
+}
+
+func TestEmptiedFolderIsNoHistory(t *testing.T) {
+	ctx, store := t.Context(), New(&listings{Bucket: buckettest.NewMem(), emptied: []string{"c.h123456", "gone"}})
+	testkit.NoErr(t, testkit.Must(store.Cluster("c")).WriteMark(ctx, 1))
+	if c, err := store.Resolve(ctx, "c"); err != nil || c.Name() != "c" {
+		t.Errorf("%+v, %v", c, err)
+	}
+	if all := testkit.Must(store.Clusters(ctx)); !slices.Equal(all, []string{"c"}) {
+		t.Errorf("clusters %v", all)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // The manifest, all numbers big-endian:
 //
 //	 0  8  magic "chronarc"
-//	 8  1  version, 1
+//	 8  1  version: 2 with pages, otherwise 1
 //	 9  1  kind of the group's state machine
 //	10  2  zero
 //	12  4  node that uploaded it
@@ -37,16 +37,18 @@ import (
 //	        8  size
 //	        …  SHA-256 of each 1 MiB chunk
 //	        4  number of extents; each: 4 object, 4 offset, 4 length
+//	    4  in version 2: number of pages; each: twice 32 SHA-256 and 4 size, 4 position of its first file
 //	L-32   32  SHA-256 of everything before it
 const (
-	manMagic   = "chronarc"
-	manVersion = 1
-	manFixed   = 76
+	manMagic = "chronarc"
+	manPlain = 1
+	manPaged = 2
+	manFixed = 76
 )
 
 // Limits of the format.
 const (
-	// MaxManifestBytes limits an encoded manifest: about 1.5 TiB of state.
+	// MaxManifestBytes limits an encoded manifest. Without pages, that is about 1.5 TiB of state.
 	MaxManifestBytes = bucket.MaxObjectBytes
 	maxTextBytes     = 255
 	maxPartition     = 1<<31 - 1
@@ -103,6 +105,19 @@ type Manifest struct {
 	Info
 	Objects []Object
 	Files   []File
+	// Pages has the further files of a manifest as it is stored. A Cluster returns it with these files, without Pages,
+	// and with the pages among its Objects.
+	Pages []Page
+
+	// pages has the pages by the name of their first file.
+	pages map[string]storedPage
+}
+
+func (m *Manifest) version() byte {
+	if len(m.Pages) > 0 {
+		return manPaged
+	}
+	return manPlain
 }
 
 // Bytes returns the size of all files together.
@@ -119,7 +134,7 @@ func (m *Manifest) Append(dst []byte) []byte {
 	be := binary.BigEndian
 	start := len(dst)
 	dst = append(dst, manMagic...)
-	dst = append(dst, manVersion, byte(m.Kind), 0, 0)
+	dst = append(dst, m.version(), byte(m.Kind), 0, 0)
 	dst = be.AppendUint32(dst, uint32(m.Node))
 	var created int64
 	if !m.CreatedAt.IsZero() {
@@ -150,6 +165,15 @@ func (m *Manifest) Append(dst []byte) []byte {
 			dst = be.AppendUint32(be.AppendUint32(be.AppendUint32(dst, e.Object), e.Off), e.Len)
 		}
 	}
+	if len(m.Pages) > 0 {
+		dst = be.AppendUint32(dst, uint32(len(m.Pages)))
+	}
+	for _, p := range m.Pages {
+		for _, o := range p.Copies {
+			dst = be.AppendUint32(append(dst, o.Sum[:]...), o.Size)
+		}
+		dst = be.AppendUint32(dst, p.At)
+	}
 	sum := sha256.Sum256(dst[start:])
 	return append(dst, sum[:]...)
 }
@@ -167,20 +191,24 @@ func (m *Manifest) check() error {
 // DecodeManifest reads an encoded manifest and checks that its files and extents fit together. The result
 // refers to the bytes of b.
 func DecodeManifest(b []byte) (*Manifest, error) {
-	m, err := decodeManifest(b)
+	m, err := decodeManifest(b, false)
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)
 	}
 	return m, nil
 }
 
-func decodeManifest(b []byte) (*Manifest, error) {
+// decodeManifest also reads a page, which has no checkpoint.
+func decodeManifest(b []byte, isPage bool) (*Manifest, error) {
 	if len(b) > MaxManifestBytes {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrCorrupt, len(b), MaxManifestBytes)
 	}
 	r := codec.NewReader(b, ErrCorrupt)
 	r.Magic(manMagic)
-	r.Version(manVersion)
+	version := r.U8("version")
+	if !r.Failed() && version != manPlain && version != manPaged {
+		r.Fail(len(manMagic), "%w", codec.CheckVersion(int(version), manPaged))
+	}
 	if r.Failed() {
 		return nil, r.Err()
 	}
@@ -198,7 +226,10 @@ func decodeManifest(b []byte) (*Manifest, error) {
 	m := &Manifest{}
 	d.info(&m.Info)
 	d.objects(m)
-	d.files(m)
+	d.files(m, isPage)
+	if version == manPaged && !isPage {
+		d.pages(m)
+	}
 	return m, d.End()
 }
 
@@ -236,19 +267,37 @@ func (d *decoder) objects(m *Manifest) {
 	n := d.Count32(sha256.Size+4, "objects")
 	m.Objects = make([]Object, 0, n)
 	for range n {
-		var o Object
-		copy(o.Sum[:], d.Bytes(sha256.Size, "object"))
-		at := d.Offset()
-		o.Size = d.U32("object size")
-		if o.Size == 0 || o.Size > bucket.MaxObjectBytes {
-			d.Fail(at, "object of %d bytes", o.Size)
+		o := d.object()
+		if d.Failed() {
 			return
 		}
 		m.Objects = append(m.Objects, o)
 	}
 }
 
-func (d *decoder) files(m *Manifest) {
+func (d *decoder) object() (o Object) {
+	copy(o.Sum[:], d.Bytes(sha256.Size, "object"))
+	at := d.Offset()
+	o.Size = d.U32("object size")
+	if o.Size == 0 || o.Size > bucket.MaxObjectBytes {
+		d.Fail(at, "object of %d bytes", o.Size)
+	}
+	return o
+}
+
+func (d *decoder) pages(m *Manifest) {
+	at := d.Offset()
+	n := d.Count32(2*(sha256.Size+4)+4, "pages")
+	if n == 0 || n > checkpoint.MaxFiles {
+		d.Fail(at, "%d pages", n)
+		return
+	}
+	for range n {
+		m.Pages = append(m.Pages, Page{[2]Object{d.object(), d.object()}, d.U32("position of the page")})
+	}
+}
+
+func (d *decoder) files(m *Manifest, isPage bool) {
 	at := d.Offset()
 	n := d.Count32(1+1+8+4, "files")
 	if n == 0 || n > checkpoint.MaxFiles+1 {
@@ -263,7 +312,7 @@ func (d *decoder) files(m *Manifest) {
 		if d.Failed() {
 			return
 		}
-		if (f.Name == checkpoint.FileName) != (i == 0) || seen[f.Name] {
+		if (f.Name == checkpoint.FileName) != (i == 0 && !isPage) || seen[f.Name] {
 			d.Fail(at, "file %d is called %q", i, f.Name)
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
 )
 
 // sample is a small manifest with every field set.
@@ -54,6 +56,26 @@ func sample() *Manifest {
 }
 
 const fixture = "testdata/manifest-v1.hex"
+
+// TestPagedManifestFixture: version 2 stays readable, and is always written with the same bytes.
+func TestPagedManifestFixture(t *testing.T) {
+	m := sample()
+	page := append(m.encodePage(m.Files[1:2]), make([]byte, saltBytes)...)
+	head := m.extract(m.Info, []File{m.Files[0], m.Files[2]})
+	head.Pages = []Page{{[2]Object{{Size: 1}, {sha256.Sum256(page), uint32(len(page))}}, 1}}
+	kept := strings.Fields(string(testkit.Must(os.ReadFile("testdata/manifest-v2.hex"))))
+	if got := []string{hex.EncodeToString(head.Append(nil)), hex.EncodeToString(page)}; !slices.Equal(got, kept) {
+		t.Fatalf("the manifest and its page are written as\n%s", strings.Join(got, "\n"))
+	}
+
+	store := buckettest.NewMem()
+	c := testkit.Must(New(store).Cluster(testCluster))
+	testkit.NoErr(t, store.Put(t.Context(), c.ObjectName(m.RaftGroup, head.Pages[0].Copies[1].Sum), page))
+	got := testkit.Must(c.withPages(t.Context(), testkit.Must(DecodeManifest(head.Append(nil)))))
+	if !bytes.Equal(got.extract(got.Info, got.Files).Append(nil), m.Append(nil)) {
+		t.Errorf("it is read as %+v", got)
+	}
+}
 
 // TestManifestFixture: a manifest of version 1 stays readable, and version 1 is always written with the same bytes.
 func TestManifestFixture(t *testing.T) {
@@ -93,22 +115,23 @@ func TestManifestRefuses(t *testing.T) {
 		return m.Append(nil)
 	}
 	for name, b := range map[string][]byte{
-		"cut magic":         good[:5],
-		"empty":             {},
-		"wrong magic":       patch(0, 'x'),
-		"version":           patch(8, 2),
-		"cut header":        good[:60],
-		"checksum":          append(bytes.Clone(good[:len(good)-1]), good[len(good)-1]^1),
-		"padding":           patch(10, 1),
-		"partition":         patch(72, 255, 255, 255, 255),
-		"trailing byte":     resum(append(bytes.Clone(good), 1)),
-		"empty object":      change(func(m *Manifest) { m.Objects[0].Size = 0 }),
-		"large object":      change(func(m *Manifest) { m.Objects[0].Size = 64<<20 + 1 }),
-		"no files":          change(func(m *Manifest) { m.Files = nil }),
-		"no checkpoint":     change(func(m *Manifest) { m.Files = m.Files[1:] }),
-		"duplicate file":    change(func(m *Manifest) { m.Files = append(m.Files, m.Files[2]) }),
-		"second checkpoint": change(func(m *Manifest) { m.Files[2].Name = "checkpoint" }),
-		"path as name":      change(func(m *Manifest) { m.Files[1].Name = "../x" }),
+		"cut magic":          good[:5],
+		"empty":              {},
+		"wrong magic":        patch(0, 'x'),
+		"version":            patch(8, 3),
+		"version with pages": patch(8, 2),
+		"cut header":         good[:60],
+		"checksum":           append(bytes.Clone(good[:len(good)-1]), good[len(good)-1]^1),
+		"padding":            patch(10, 1),
+		"partition":          patch(72, 255, 255, 255, 255),
+		"trailing byte":      resum(append(bytes.Clone(good), 1)),
+		"empty object":       change(func(m *Manifest) { m.Objects[0].Size = 0 }),
+		"large object":       change(func(m *Manifest) { m.Objects[0].Size = 64<<20 + 1 }),
+		"no files":           change(func(m *Manifest) { m.Files = nil }),
+		"no checkpoint":      change(func(m *Manifest) { m.Files = m.Files[1:] }),
+		"duplicate file":     change(func(m *Manifest) { m.Files = append(m.Files, m.Files[2]) }),
+		"second checkpoint":  change(func(m *Manifest) { m.Files[2].Name = "checkpoint" }),
+		"path as name":       change(func(m *Manifest) { m.Files[1].Name = "../x" }),
 		"short extents": change(func(m *Manifest) {
 			m.Files[1].Extents[0].Len--
 			m.Files[1].Extents[0].Off++
@@ -182,7 +205,7 @@ func TestDump(t *testing.T) {
 
 // TestNewerVersionIsReported: a manifest of a newer version is not only corruption.
 func TestNewerVersionIsReported(t *testing.T) {
-	_, err := DecodeManifest(append([]byte(manMagic), manVersion+1, 0, 0, 0, 0, 0, 0, 0))
+	_, err := DecodeManifest(append([]byte(manMagic), manPaged+1, 0, 0, 0, 0, 0, 0, 0))
 	if !errors.Is(err, codec.ErrNewer) || !errors.Is(err, ErrCorrupt) {
 		t.Error(err)
 	}

@@ -109,10 +109,10 @@ func TestWrongClocks(t *testing.T) {
 			h.offers("1m0s-20m0s/1m0s lacks 0")
 		},
 		"a backup on request was ahead": func(h history) {
-			testkit.NoErr(h.t, h.c.NoteRequested(h.t.Context(), time.Now().Add(day), h.state()))
+			testkit.Must(h.c.NoteRequested(h.t.Context(), time.Now().Add(day), time.Time{}, h.state()))
 			h.write(1, 0, 0)
 			h.wantNewest(21)
-			testkit.NoErr(h.t, h.c.NoteRequested(h.t.Context(), time.Now(), h.state()))
+			testkit.Must(h.c.NoteRequested(h.t.Context(), time.Now(), time.Time{}, h.state()))
 			if names := h.b.Names(testCluster + requestedDir); len(names) != 1 {
 				h.t.Errorf("notes: %v", names)
 			}
@@ -120,7 +120,7 @@ func TestWrongClocks(t *testing.T) {
 		"a backup on request follows the correction": func(h history) {
 			h.write(1, day, 0)
 			time.Sleep(time.Minute)
-			testkit.NoErr(h.t, h.c.NoteRequested(h.t.Context(), time.Now(), h.state()))
+			testkit.Must(h.c.NoteRequested(h.t.Context(), time.Now(), time.Time{}, h.state()))
 			h.wantNewest(22)
 		},
 	} {

@@ -17,21 +17,32 @@ const requestedDir = "/requested/"
 
 // NoteRequested stores the note of a backup on request, and removes the earlier ones. The shards of the offsets must
 // have been captured before the time at, and all other groups after it (rule P12).
-func (c *Cluster) NoteRequested(ctx context.Context, at time.Time, groups map[ident.RaftGroupID]ident.Index) error {
-	earlier, err := c.requestedNotes(ctx)
+//
+// No note before the time from is looked for, unless that is zero. The result is the from of the next call.
+func (c *Cluster) NoteRequested(
+	ctx context.Context, at, from time.Time, groups map[ident.RaftGroupID]ident.Index,
+) (oldest time.Time, _ error) {
+	dir := c.id + requestedDir
+	if !from.IsZero() && !from.After(at) {
+		dir = bucket.From(dir, strconv.FormatInt(from.UnixMilli()-1, 10))
+	}
+	earlier, err := c.requestedNotes(ctx, dir)
 	if err != nil {
-		return err
+		return from, err
 	}
 	name := c.id + requestedDir + strconv.FormatInt(at.UnixMilli(), 10)
 	if err := c.b.Put(ctx, name, encodeNote(groups)); err != nil {
-		return err
+		return from, err
 	}
+
+	oldest = at
 	for _, n := range earlier {
-		if n.Name != name && c.isSuperseded(ctx, n, at, groups) {
-			_ = c.b.Delete(ctx, n.Name) // the next call tries again
+		isGone := n.Name != name && c.isSuperseded(ctx, n, at, groups) && c.b.Delete(ctx, n.Name) == nil
+		if !isGone && n.At.Before(oldest) {
+			oldest = n.At // the next call tries again
 		}
 	}
-	return nil
+	return oldest, nil
 }
 
 // isSuperseded reports whether the note of a backup on request is older than one of these groups at that time. The
@@ -46,8 +57,8 @@ func (c *Cluster) isSuperseded(
 	return n.At.Before(at)
 }
 
-func (c *Cluster) requestedNotes(ctx context.Context) (notes []listedNote, err error) {
-	err = c.b.List(ctx, c.id+requestedDir, func(o bucket.Object) error {
+func (c *Cluster) requestedNotes(ctx context.Context, from string) (notes []listedNote, err error) {
+	err = c.b.List(ctx, from, func(o bucket.Object) error {
 		if ms, err := strconv.ParseInt(path.Base(o.Name), 10, 64); err == nil {
 			notes = append(notes, listedNote{Note: Note{At: time.UnixMilli(ms).UTC()}, Object: o})
 		}
@@ -72,7 +83,7 @@ func (c *Cluster) recentNotes(ctx context.Context) (points RecoveryPoints, reque
 	if err != nil {
 		return nil, nil, err
 	}
-	if requested, err = c.requestedNotes(ctx); err != nil {
+	if requested, err = c.requestedNotes(ctx, c.id+requestedDir); err != nil {
 		return nil, nil, err
 	}
 	all := slices.Concat(notes, requested)

@@ -50,9 +50,25 @@ func New(b bucket.Bucket) *Store { return &Store{b: b} }
 func (a *Store) String() string { return a.b.String() }
 
 // Clusters lists the clusters that have backups in the archive.
-func (a *Store) Clusters(ctx context.Context) ([]string, error) {
+func (a *Store) Clusters(ctx context.Context) ([]string, error) { return a.folders(ctx, validCluster) }
+
+// folders lists the folders for which keep returns true. With versioning, MinIO also lists those whose objects are all
+// deleted. They are left out, unless there is nothing to choose from.
+func (a *Store) folders(ctx context.Context, keep func(name string) bool) (used []string, _ error) {
 	names, err := a.b.Dirs(ctx, "")
-	return slices.DeleteFunc(names, func(n string) bool { return !validCluster(n) }), err
+	names = slices.DeleteFunc(names, func(n string) bool { return !keep(n) })
+	if err != nil || len(names) < 2 {
+		return names, err
+	}
+
+	errUsed := errors.New("the folder has an object")
+	for _, name := range names {
+		err := a.b.List(ctx, name+"/", func(bucket.Object) error { return errUsed })
+		if err != nil { // the folder of another cluster may be closed to the caller
+			used = append(used, name)
+		}
+	}
+	return used, context.Cause(ctx)
 }
 
 // Cluster returns the backups in a folder, or in that of an ExactName. It need not have any. A name from an operator
@@ -171,6 +187,15 @@ func parseRef(o bucket.Object) (Ref, bool) {
 // Manifest reads the manifest of a backup. It checks the hash, and that cluster, group, index and term
 // match the name. It reads a manifest that looks corrupt a second time.
 func (c *Cluster) Manifest(ctx context.Context, r Ref) (*Manifest, error) {
+	m, err := c.head(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return c.withPages(ctx, m)
+}
+
+// head is Manifest without the pages.
+func (c *Cluster) head(ctx context.Context, r Ref) (*Manifest, error) {
 	m, err := c.readManifest(ctx, r)
 	if errors.Is(err, ErrCorrupt) {
 		m, err = c.readManifest(ctx, r)
@@ -215,6 +240,19 @@ func (c *Cluster) Newest(ctx context.Context, g ident.RaftGroupID, skipped func(
 		return err
 	}, skipped)
 	return m, err
+}
+
+// NewestInfo describes the newest backup of a group. It reads no pages, so it also tells whose group it is if those are
+// gone. It returns ErrNoBackup if there is none.
+func (c *Cluster) NewestInfo(ctx context.Context, g ident.RaftGroupID) (info Info, err error) {
+	err = c.TryNewest(ctx, g, func(r Ref) error {
+		m, err := c.head(ctx, r)
+		if err == nil {
+			info = m.Info
+		}
+		return err
+	}, nil)
+	return info, err
 }
 
 // NewestComplete is Newest for a backup whose objects all exist.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,7 +25,9 @@ const (
 	knockObject = "knock"
 	begunObject = "begun"
 	// keptTokens stay in a folder, so that a listing beside a new token finds at least one.
-	keptTokens    = 2
+	keptTokens = 2
+	// listedTokens is how far below the expected token a listing begins.
+	listedTokens  = 6
 	maxTokenBytes = 512
 )
 
@@ -43,11 +46,14 @@ func (c *Cluster) tokenName(number uint64) string {
 
 func (c *Cluster) knockName() string { return c.id + "/" + fenceDir + knockObject }
 
-// Tokens lists the tokens, and reads the newest one.
-func (c *Cluster) Tokens(ctx context.Context) (Tokens, error) {
-	var all Tokens
+// listTokens lists the tokens above a number.
+func (c *Cluster) listTokens(ctx context.Context, above uint64) (all Tokens, err error) {
 	dir := c.id + "/" + fenceDir
-	err := c.b.List(ctx, dir, func(o bucket.Object) error {
+	from := dir
+	if above > 0 {
+		from = bucket.From(dir, fmt.Sprintf("%016x", above))
+	}
+	err = c.b.List(ctx, from, func(o bucket.Object) error {
 		if n, err := strconv.ParseUint(strings.TrimPrefix(o.Name, dir), 16, 64); err == nil {
 			all.numbers, all.Last.Number = append(all.numbers, n), max(all.Last.Number, n)
 		}
@@ -56,6 +62,18 @@ func (c *Cluster) Tokens(ctx context.Context) (Tokens, error) {
 		}
 		return nil
 	})
+	return all, err
+}
+
+// Tokens lists the tokens, and reads the newest one. expected is its number as far as the caller knows, or 0. Then the
+// listing passes over the names of the tokens that were removed long ago.
+func (c *Cluster) Tokens(ctx context.Context, expected uint64) (Tokens, error) {
+	above := expected - min(expected, listedTokens)
+	all, err := c.listTokens(ctx, above)
+	// Tokens are removed in order. So there are no older ones if the first of the range is gone, and a later one is not.
+	if err == nil && above > 0 && (all.Last.Number == 0 || slices.Contains(all.numbers, above+1)) {
+		all, err = c.listTokens(ctx, 0)
+	}
 	if err != nil || all.Last.Number == 0 {
 		return all, err
 	}

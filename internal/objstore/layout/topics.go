@@ -76,10 +76,8 @@ func (c *Cluster) Topics(ctx context.Context) ([]StoredTopic, error) {
 	}
 	newest := make([]Info, len(groups))
 	err = task.Each(len(groups), topicReaders, func(i int) error {
-		m, err := c.Newest(ctx, groups[i], nil)
-		if err == nil {
-			newest[i] = m.Info
-		}
+		var err error
+		newest[i], err = c.NewestInfo(ctx, groups[i])
 		if errors.Is(err, ErrNoBackup) {
 			return nil
 		}

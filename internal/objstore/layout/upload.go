@@ -90,6 +90,10 @@ func (cl *Claim) Upload(ctx context.Context, info Info, files []checkpoint.DataF
 	if cl.draft != nil || cl.baseRef.LeaderTerm != cl.Term || info.Index <= cl.baseRef.Index {
 		cl.unsteady(max(info.Index, cl.baseRef.Index))
 	}
+	for _, f := range files {
+		cl.left.Add(f.Size)
+	}
+	defer cl.left.Store(0)
 	u := &upload{
 		builder: newBuilder(info), cl: cl, src: src, compare: compareChunks, saved: time.Now(),
 		base: newEarlier(cl.base, cl.lost), draft: newEarlier(cl.draft, nil),
@@ -252,6 +256,9 @@ func (u *upload) readChunk(
 		if err := u.flush(ctx); err != nil {
 			return false, err
 		}
+		if err := u.followPredecessor(ctx); err != nil {
+			return false, err
+		}
 		if time.Since(u.saved) >= min(draftEvery, u.cl.Options.UploadLimit()/4) {
 			if err := u.saveDraft(ctx); err != nil {
 				return false, err
@@ -267,6 +274,7 @@ func (u *upload) addChunk(file int, p piece, rest, hash []byte) {
 	u.reuse(file, p)
 	u.out.BytesReused += int64(p.n)
 	u.endChunk(file, hash, p.n+len(rest))
+	u.cl.left.Add(-int64(p.n + len(rest)))
 	if len(rest) == 0 {
 		return
 	}
@@ -287,12 +295,8 @@ func (u *upload) flush(ctx context.Context) error {
 	if len(u.pack) == 0 {
 		return nil
 	}
-	var salt [saltBytes]byte
-	_, _ = rand.Read(salt[:]) // never fails since Go 1.24
-	b := append(u.pack, salt[:]...)
-	o := Object{Sum: sha256.Sum256(b), Size: uint32(len(b))}
-	invariant.Point("archive.upload.object")
-	if err := u.cl.Cluster.b.Put(ctx, u.cl.Cluster.ObjectName(u.cl.RaftGroup, o.Sum), b); err != nil {
+	o, b, err := u.cl.putObject(ctx, u.pack)
+	if err != nil {
 		return err
 	}
 	u.out.BytesSent += int64(len(u.pack))
@@ -307,8 +311,21 @@ func (u *upload) flush(ctx context.Context) error {
 	return nil
 }
 
+// putObject stores data with a random end (rule W7). It returns the object, and data with that end.
+func (cl *Claim) putObject(ctx context.Context, data []byte) (Object, []byte, error) {
+	var salt [saltBytes]byte
+	_, _ = rand.Read(salt[:]) // never fails since Go 1.24
+	data = append(data, salt[:]...)
+	o := Object{Sum: sha256.Sum256(data), Size: uint32(len(data))}
+	invariant.Point("archive.upload.object")
+	return o, data, cl.Cluster.b.Put(ctx, cl.Cluster.ObjectName(cl.RaftGroup, o.Sum), data)
+}
+
 func (u *upload) writeManifest(ctx context.Context) error {
-	b := u.man.Append(nil)
+	b, err := u.cl.encode(ctx, u.man, u.draft, u.base)
+	if err != nil {
+		return err
+	}
 	if len(b) > MaxManifestBytes {
 		return fmt.Errorf("manifest of %d bytes, at most %d", len(b), MaxManifestBytes)
 	}
@@ -319,7 +336,7 @@ func (u *upload) writeManifest(ctx context.Context) error {
 		Modified: time.Now(),
 		Object:   u.cl.Cluster.GroupDir(m.RaftGroup) + ManifestsDir + refName(m.Index, m.LeaderTerm, sum),
 	}
-	err := u.cl.Cluster.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
+	err = u.cl.Cluster.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
 	if errors.Is(err, bucket.ErrExists) {
 		// Its name has its hash, so the same manifest exists already. It is replaced only if it is corrupt.
 		if _, err = u.cl.Cluster.Manifest(ctx, u.out.Ref); IsCorruption(err) {

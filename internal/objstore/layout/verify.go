@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"chronik/internal/base/codec"
@@ -77,7 +78,28 @@ func (v *Verifier) Verify(ctx context.Context, m *Manifest) (Findings, error) {
 			return found, err
 		}
 	}
-	return found, nil
+	err = v.readPages(ctx, m, &found)
+	return found, err
+}
+
+// readPages checks both copies of each page. The manifest was read with one of them.
+func (v *Verifier) readPages(ctx context.Context, m *Manifest, found *Findings) error {
+	for _, first := range slices.Sorted(maps.Keys(m.pages)) {
+		for _, o := range m.pages[first].copies {
+			if v.intact[o.Sum] {
+				continue
+			}
+			_, _, err := v.c.readPage(ctx, m.RaftGroup, o)
+			if err != nil && !IsLoss(err) {
+				return err
+			}
+			v.intact[o.Sum] = err == nil
+			if err != nil {
+				found.Corruption, found.Unverified[o.Sum] = append(found.Corruption, err), true
+			}
+		}
+	}
+	return nil
 }
 
 // filesOf returns the files and the remote segments in the blob of a partition.

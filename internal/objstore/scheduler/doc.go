@@ -35,7 +35,7 @@
 //     the next batch of a producer that still runs.
 //   - P8. A capture ends when its upload has failed four times, when the next recovery point comes, or after some
 //     seconds of a nearly full disk or a failing store. Otherwise a store that hangs would keep removed segments on the
-//     disk.
+//     disk. It also ends with the leadership, or two nodes would upload the same bytes.
 //   - P9. The interval follows from the number of groups and nodes in the metadata. So all nodes choose the same, and
 //     many partitions do not cost many more requests.
 //   - P10. The metadata and the shards of consumer groups reach back at least 7 days, like the folder of a deleted

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/objstore/layout"
 )
 
@@ -24,6 +25,7 @@ func (hs *holds) has(h *hold) bool {
 
 // hold is a capture that was asked for. It may end before it has arrived.
 type hold struct {
+	of    Led
 	began time.Time
 	// requested: a caller waits for the upload, so the next recovery point does not end the capture.
 	requested bool
@@ -38,7 +40,7 @@ type hold struct {
 
 // capture asks for the state of a group. The caller must end the hold.
 func (s *Scheduler) capture(l Led, requested bool) *hold {
-	h := &hold{began: time.Now(), requested: requested, ready: make(chan struct{})}
+	h := &hold{of: l, began: time.Now(), requested: requested, ready: make(chan struct{})}
 	s.holds.mu.Lock()
 	s.holds.all[h] = true
 	s.holds.mu.Unlock()
@@ -101,4 +103,14 @@ func (s *Scheduler) release(ends func(*hold) bool) {
 	for _, h := range all {
 		s.end(h)
 	}
+}
+
+// releaseDeposed ends the older holds of the groups that this node did not lead at a time. Their uploads store a draft,
+// which the next leader continues. A young hold stays, so that a short upload still completes its recovery point.
+func (s *Scheduler) releaseDeposed(led []Led, at time.Time) {
+	terms := make(map[ident.RaftGroupID]ident.Term, len(led))
+	for _, l := range led {
+		terms[l.RaftGroup] = l.Term
+	}
+	s.release(func(h *hold) bool { return terms[h.of.RaftGroup] != h.of.Term && at.Sub(h.began) > lookEvery })
 }

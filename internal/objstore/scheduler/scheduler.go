@@ -237,7 +237,8 @@ func (s *Scheduler) watchGroups(ctx context.Context) {
 			continue
 		}
 		if !time.Now().Before(nextLook) {
-			led := s.opt.RaftGroups.Led()
+			now, led := time.Now(), s.opt.RaftGroups.Led()
+			s.releaseDeposed(led, now)
 			s.queueUrgent(led)
 			nextLook = time.Now().Add(time.Duration(len(led)) * lookEach)
 		} else if l, leads := s.opt.RaftGroups.LedMetadata(); leads {

@@ -262,6 +262,34 @@ func TestSlowUploadEnds(t *testing.T) {
 	}
 }
 
+// A leader that steps down stops its upload, and leaves a draft for the next one.
+func TestFormerLeaderStopsUploading(t *testing.T) {
+	fakeleader.Run(t, func(t *testing.T, s *fakeleader.Site) {
+		s.Write(testGroup, 20*mib)
+		s.Slow(time.Second)
+		m := s.ScheduleWith(scheduler.Policy{Interval: 24 * time.Hour, Write: layout.WriteOptions{ObjectBytes: mib}})
+		s.Pass(time.Second)
+		ended := make(chan error, 1)
+		go func() {
+			_, err := m.Upload(t.Context(), s.Led()[0])
+			ended <- err
+		}()
+		for m.Stats().LeftBytes == 0 || m.Stats().LeftBytes > 16*mib {
+			s.Pass(time.Second)
+		}
+
+		s.Lead(testGroup, ident.KindPartition, 6)
+		if err := <-ended; !errors.Is(err, scheduler.ErrNotLed) || len(s.Names("drafts/")) == 0 {
+			t.Errorf("%v, with the drafts %v", err, s.Names("drafts/"))
+		}
+		testkit.Must(m.Upload(t.Context(), s.Led()[0]))
+		s.WantStored(testGroup)
+		if sent := m.Stats().BytesSent; sent > 23*mib {
+			t.Errorf("both leaders have sent %d bytes", sent)
+		}
+	})
+}
+
 // The store fails in several ways. Each try is one line in the log, the pauses grow, and no recovery point is noted.
 // After the store works again, so does the Scheduler.
 func TestSchedulerAndBadStores(t *testing.T) {

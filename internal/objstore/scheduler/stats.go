@@ -26,7 +26,9 @@ type Stats struct {
 	LastSuccess int64
 	// Behind counts the Raft groups that this node leads and that have a checkpoint that is not uploaded yet,
 	// or whose last upload has not succeeded.
-	Behind     int
+	Behind int
+	// LeftBytes are those that the running uploads have before them.
+	LeftBytes  int64
 	StoreCheck StoreCheck
 	Marks      MarkDates
 	Progress   Progress
@@ -80,6 +82,9 @@ func (s *Scheduler) Stats() Stats {
 		groups[i] = s.groupLocked(l)
 		if groups[i].missed || l.Checkpoint > groups[i].newest.Index {
 			out.Behind++
+		}
+		if cl := groups[i].claim; cl != nil {
+			out.LeftBytes += cl.Left()
 		}
 	}
 	out.Progress = s.progressLocked(groups, out.Interval)

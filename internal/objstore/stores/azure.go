@@ -288,6 +288,7 @@ func (a *azureBucket) Delete(ctx context.Context, name string) error {
 
 // List implements bucket.Bucket.
 func (a *azureBucket) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
+	dir, _ = bucket.SplitFrom(dir) // deleted blobs cost a listing nothing
 	return a.pages(ctx, dir, "", func(page *container.BlobHierarchyListSegment) error {
 		for _, b := range page.BlobItems {
 			name, about := strings.TrimPrefix(valueOf(b.Name), a.prefix), valueOf(b.Properties)

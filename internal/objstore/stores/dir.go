@@ -350,6 +350,7 @@ func (d *directory) removeRemains() {
 
 // List implements bucket.Bucket.
 func (d *directory) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
+	dir, _ = bucket.SplitFrom(dir)
 	if err := bucket.CheckDir(dir); err != nil {
 		return opError("list", d, dir, err)
 	}

@@ -73,6 +73,9 @@ func Explain(err error) (reason, advice string) {
 	switch {
 	case isFull(err, r):
 		return "the object store is full: " + answer, "give the object store more space, or raise its quota"
+	case r.status == http.StatusNotImplemented && e.Op == "write":
+		return "the object store does not support a write: " + answer,
+			"Chronik needs conditional writes, which are PUT with If-None-Match: use a store that has them"
 	case strings.HasPrefix(r.code, "BlobImmutable"):
 		return "the object store refuses changes: " + answer,
 			"use a container without an immutability policy or a legal hold"

@@ -141,6 +141,7 @@ func TestExplain(t *testing.T) {
 		"ExpiredToken":       answer(400, "ExpiredToken"),
 		"Unauthorized":       answer(401, "Unauthorized"),
 		"XMinioStorageFull":  answer(507, "XMinioStorageFull"),
+		"NotImplemented":     answer(501, "NotImplemented"),
 		"Odd":                answer(400, "Odd"),
 		"stalled":            failed(bucket.ErrStalled),
 		"ENOSPC":             failed(&fs.PathError{Op: "write", Path: "name", Err: syscall.ENOSPC}),

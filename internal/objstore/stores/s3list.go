@@ -54,12 +54,16 @@ func (s *s3Bucket) Dirs(ctx context.Context, dir string) (dirs []string, _ error
 func (s *s3Bucket) list(
 	ctx context.Context, dir string, recursive bool, fn func(name string, o minio.ObjectInfo) error,
 ) error {
+	dir, after := bucket.SplitFrom(dir)
 	if err := bucket.CheckDir(dir); err != nil {
 		return opError("list", s, dir, err)
 	}
 	ctx, cancel := call(ctx)
 	defer cancel(nil)
 	opt := minio.ListObjectsOptions{Prefix: s.prefix + dir, Recursive: recursive}
+	if after != "" {
+		opt.StartAfter = opt.Prefix + after
+	}
 	var ofCaller error
 	pages := func() error {
 		for o := range s.core.ListObjectsIter(ctx, s.bucket, opt) {

@@ -61,6 +61,7 @@ func (o *overlay) List(ctx context.Context, dir string, fn func(bucket.Object) e
 	if !strings.HasPrefix(dir, o.folder) {
 		return o.store.List(ctx, dir, fn)
 	}
+	dir, _ = bucket.SplitFrom(dir)
 	for name, source := range o.links.Range {
 		copied := source.(bucket.Object)
 		copied.Name = name.(string)

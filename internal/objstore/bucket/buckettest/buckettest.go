@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 )
 
@@ -146,6 +147,15 @@ func refused(t *testing.T, b bucket.Bucket) {
 		if b.Copy(t.Context(), "c", name) == nil || b.Copy(t.Context(), name, "x") == nil {
 			t.Errorf("name %q is copied", name)
 		}
+	}
+	testkit.NoErr(t, b.Put(t.Context(), "from/2", nil))
+	var listed []string
+	testkit.NoErr(t, b.List(t.Context(), bucket.From("from/", "1"), func(o bucket.Object) error {
+		listed = append(listed, o.Name)
+		return b.Delete(t.Context(), o.Name)
+	}))
+	if !slices.Equal(listed, []string{"from/2"}) {
+		t.Errorf("a listing from a name has %q", listed)
 	}
 	if err := b.List(t.Context(), "a", func(bucket.Object) error { return nil }); err == nil {
 		t.Error("a directory without slash is listed")

@@ -256,6 +256,7 @@ func (m *Mem) Copy(ctx context.Context, from, to string) error {
 
 // List implements bucket.Bucket.
 func (m *Mem) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
+	dir, after := bucket.SplitFrom(dir)
 	if err := errors.Join(bucket.CheckDir(dir), m.begin(ctx, OpList, dir)); err != nil {
 		return opError("list", dir, err)
 	}
@@ -263,7 +264,7 @@ func (m *Mem) List(ctx context.Context, dir string, fn func(bucket.Object) error
 		m.mu.Lock()
 		o, ok := m.objects.Get(name)
 		m.mu.Unlock()
-		if !ok {
+		if !ok || name <= dir+after {
 			continue
 		}
 		listed := bucket.Object{Name: name, Size: int64(len(o.data)), Modified: o.modified, Archived: o.archived}

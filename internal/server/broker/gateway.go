@@ -19,6 +19,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
+	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/kafkaext"
 	"chronik/internal/cluster/peers"
@@ -61,7 +62,7 @@ func addGateway(
 ) *kafkaGateway {
 	g := &kafkaGateway{
 		node: n, self: self, transport: nw.transport,
-		inside: newInside(requests.handler, n.cfg.Budget().Responses/2, n.log),
+		inside: newInside(requests.handler, n.cfg.Budget(), n.log),
 	}
 	methodKafka.Handle(n.methods, g.serveAsked)
 	methodKafkaUnknownGroups.Handle(n.methods, g.serveAsked)
@@ -109,10 +110,10 @@ type inside struct {
 	once   sync.Once
 }
 
-func newInside(h *kafka.Handler, responseBytes int64, log *slog.Logger) *inside {
+func newInside(h *kafka.Handler, budget config.Budget, log *slog.Logger) *inside {
 	return &inside{conns: make(chan net.Conn), closed: make(chan struct{}), server: wire.NewServer(wire.Options{
-		Handler: identified{h}, MaxFrame: insideFrame, Responses: wire.NewResponseBudget(responseBytes),
-		Logger: log,
+		Handler: identified{h}, MaxFrame: insideFrame, Responses: wire.NewResponseBudget(budget.Responses / 2),
+		Answers: wire.NewAnswerBudget(budget.Answer()), Logger: log,
 	})}
 }
 

@@ -27,6 +27,7 @@ type hostLimits struct {
 
 	requests  *wire.Budget         // bytes of Kafka requests in flight
 	responses *wire.ResponseBudget // bytes of records on their way to Kafka clients
+	answers   *wire.AnswerBudget   // bytes of other large responses
 }
 
 // addHostLimits sets the shares of open files before replicas apply their logs.
@@ -34,7 +35,7 @@ func addHostLimits(n *node) *hostLimits {
 	budget, disk := n.cfg.Budget(), n.process.opt.FS
 	l := &hostLimits{
 		handles: segment.NewHandles(0), requests: wire.NewBudget(budget.Requests),
-		responses: wire.NewResponseBudget(budget.Responses),
+		responses: wire.NewResponseBudget(budget.Responses), answers: wire.NewAnswerBudget(budget.Answer()),
 	}
 	limitOldPages(n, l.handles)
 	l.files.handles = l.handles

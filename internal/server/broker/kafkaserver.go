@@ -38,7 +38,8 @@ func addKafkaServer(
 	}
 	server := wire.NewServer(wire.Options{
 		Handler: handler.Guard(meter), Observe: meter.Observe, Admit: handler.Admit, Logins: logins, Logger: n.log,
-		Memory: limits.requests, Responses: limits.responses, Scheduler: n.process.scheduler.Scheduler,
+		Memory: limits.requests, Responses: limits.responses, Answers: limits.answers,
+		Scheduler: n.process.scheduler.Scheduler,
 		AwaitRoom: raft.host.AwaitAdmission, MaxConns: maxConns(n), MaxConnsPerIP: n.cfg.Kafka.MaxConnectionsPerIP,
 		MaxConnsOf: n.cfg.ConnectionOverrides(), HiddenHost: hiddenHost,
 	})

@@ -74,6 +74,7 @@ func clusterMetadata(
 		resp.Topics = make([]kmsg.MetadataResponseTopic, 0, img.TopicCount())
 		for t := range img.Topics() {
 			if h.sees(r.Client(), acl.Describe, acl.Topic, t.Name) {
+				_ = r.Fits(resp.Topics) // it may wait, but the node's own metadata is no larger than this response
 				resp.Topics = append(resp.Topics, m.topic(t))
 			}
 		}
@@ -81,7 +82,7 @@ func clusterMetadata(
 	}
 	resp.Topics = make([]kmsg.MetadataResponseTopic, 0, len(req.Topics))
 	for i := range req.Topics {
-		resp.Topics = append(resp.Topics, m.asked(&req.Topics[i]))
+		resp.Topics = append(resp.Topics, m.asked(&req.Topics[i], r.Fits(resp.Topics)))
 	}
 	return resp
 }
@@ -93,12 +94,14 @@ func asksForAllTopics(req *kmsg.MetadataRequest) bool {
 // partitionsOf returns the partitions of the topics that exist.
 func partitionsOf(img *metadata.Image, topics []kmsg.MetadataRequestTopic) []*metadata.Partition {
 	var all []*metadata.Partition
+	seen := map[*metadata.Topic]bool{}
 	for i := range topics {
 		t := img.TopicByID(topics[i].TopicID)
 		if topics[i].Topic != nil {
 			t = img.Topic(*topics[i].Topic)
 		}
-		if t != nil {
+		if t != nil && !seen[t] {
+			seen[t] = true
 			all = append(all, t.Partitions...)
 		}
 	}
@@ -119,11 +122,11 @@ type metadataAnswer struct {
 	leaderless bool
 }
 
-// asked answers one topic of the request.
-func (m *metadataAnswer) asked(req *kmsg.MetadataRequestTopic) kmsg.MetadataResponseTopic {
+// asked answers one topic of the request, with err if there is one.
+func (m *metadataAnswer) asked(req *kmsg.MetadataRequestTopic, err error) kmsg.MetadataResponseTopic {
 	var t *metadata.Topic
-	var err error
 	switch {
+	case err != nil:
 	case !metadata.TopicID(req.TopicID).IsZero():
 		if m.req.Version < 12 {
 			// Before v12 every id comes with a name, and an id alone has no meaning.

@@ -32,7 +32,15 @@ func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *km
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	if req.Version >= 8 {
 		for i := range req.Groups {
-			resp.Groups = append(resp.Groups, h.fetchOffsets(ctx, r, req, &req.Groups[i]))
+			err := r.Fits(resp.Groups)
+			resp.Groups = append(resp.Groups, kmsg.OffsetFetchResponseGroup{})
+			if err == nil {
+				resp.Groups[i] = h.fetchOffsets(ctx, r, req, &req.Groups[i])
+				err = r.Fits(resp.Groups) // a single group may name one offset many times
+			}
+			if err != nil {
+				resp.Groups[i] = kmsg.OffsetFetchResponseGroup{Group: req.Groups[i].Group, ErrorCode: h.code(r.Key, err)}
+			}
 		}
 		return resp
 	}
@@ -45,6 +53,9 @@ func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *km
 		}
 	}
 	got := h.fetchOffsets(ctx, r, req, &one)
+	if err := r.Fits(got.Topics); err != nil {
+		got = kmsg.OffsetFetchResponseGroup{ErrorCode: h.code(r.Key, err)}
+	}
 	resp.ErrorCode = got.ErrorCode
 	if got.ErrorCode != 0 && req.Version < 2 {
 		got.Topics = failedOffsets(&one, got.ErrorCode) // this version has no other place for the error

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -34,6 +35,7 @@ func describeGroups(
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		g.Group = id
 		c, err := h.coordinator(r, id)
+		err = cmp.Or(r.Fits(resp.Groups), err)
 		if err == nil {
 			g = c.Describe(id)
 			h.counted(r.Key, g.ErrorCode)

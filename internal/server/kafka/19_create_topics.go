@@ -196,6 +196,15 @@ func (h *topicRequests) submitTopics(
 		return
 	}
 	var names []string
+	for _, c := range created.Topics {
+		if c.Err == nil {
+			names = append(names, c.Name)
+		}
+	}
+	if !dry {
+		h.awaitLeaders(ctx, names) // before the response takes memory that others may wait for
+	}
+
 	for i := range created.Topics {
 		c, wt := &created.Topics[i], slots[i]
 		if c.Err != nil {
@@ -203,15 +212,13 @@ func (h *topicRequests) submitTopics(
 			continue
 		}
 		wt.TopicID = c.ID
-		if h.sees(r.Client(), acl.DescribeConfigs, acl.Topic, c.Name) {
-			h.described(wt, &cmd.Topics[i], c.Partitions, c.ReplicationFactor)
-		} else {
-			wt.ConfigErrorCode, wt.Configs = kerr.TopicAuthorizationFailed.Code, nil
+		wt.ConfigErrorCode = h.code(r.Key, r.Fits(slots[:i]))
+		if !h.sees(r.Client(), acl.DescribeConfigs, acl.Topic, c.Name) {
+			wt.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code
 		}
-		names = append(names, c.Name)
-	}
-	if !dry {
-		h.awaitLeaders(ctx, names)
+		if wt.ConfigErrorCode == 0 {
+			h.described(wt, &cmd.Topics[i], c.Partitions, c.ReplicationFactor)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -30,7 +31,7 @@ func describeConfigs(
 		rr := &req.Resources[i]
 		wr := kmsg.DescribeConfigsResponseResource{ResourceType: rr.ResourceType, ResourceName: rr.ResourceName}
 		var all []shownConfig
-		err := h.authorizeConfigs(r, rr.ResourceType, rr.ResourceName)
+		err := cmp.Or(r.Fits(resp.Resources), h.authorizeConfigs(r, rr.ResourceType, rr.ResourceName))
 		if err == nil {
 			all, err = h.shownConfigs(r.Client(), img, rr.ResourceType, rr.ResourceName)
 		}

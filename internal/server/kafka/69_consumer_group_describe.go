@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,6 +29,7 @@ func consumerGroupDescribe(
 		d := kmsg.NewConsumerGroupDescribeResponseGroup()
 		d.Group = id
 		g, err := h.nextGen(r, id, nextgen.Consumer)
+		err = cmp.Or(r.Fits(resp.Groups), err)
 		if err != nil {
 			d.ErrorCode, d.ErrorMessage = h.code(r.Key, err), message(err)
 			resp.Groups = append(resp.Groups, d)

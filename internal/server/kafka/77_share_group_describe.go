@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,6 +27,7 @@ func shareGroupDescribe(
 		d := kmsg.NewShareGroupDescribeResponseGroup()
 		d.GroupID = id
 		g, err := h.nextGen(r, id, nextgen.Share)
+		err = cmp.Or(r.Fits(resp.Groups), err)
 		if err != nil {
 			d.ErrorCode, d.ErrorMessage = h.code(r.Key, err), message(err)
 			resp.Groups = append(resp.Groups, d)

@@ -37,6 +37,7 @@ func streamsGroupDescribe(
 		d := kmsg.NewStreamsGroupDescribeResponseGroup()
 		d.Group = id
 		g, err := h.nextGen(r, id, nextgen.Streams)
+		err = cmp.Or(r.Fits(resp.Groups), err)
 		if err != nil {
 			d.ErrorCode, d.ErrorMessage = h.code(r.Key, err), message(err)
 			resp.Groups = append(resp.Groups, d)

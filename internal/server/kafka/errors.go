@@ -52,6 +52,7 @@ var errorTable = []struct {
 	{partition.ErrMissing, kerr.KafkaStorageError},
 	{partition.ErrNoRoom, kerr.KafkaStorageError},
 	{partition.ErrStorage, kerr.KafkaStorageError},
+	{wire.ErrLargeResponse, kerr.PolicyViolation},
 	{acl.ErrCredentialsRevoked, kerr.ClusterAuthorizationFailed},
 	{context.DeadlineExceeded, kerr.RequestTimedOut},
 	{context.Canceled, kerr.RequestTimedOut},

@@ -164,7 +164,7 @@ func (m *meter) throttle(limit string, debt quota.Debt) {
 // served charges the client for the working time, once: when the response is there, or when the handler has begun to
 // wait for it.
 func (m *meter) served() {
-	m.once.Do(func() { m.take(quota.Requests, 100*m.work.time().Seconds()) })
+	m.once.Do(func() { m.take(quota.Requests, 100*max(m.work.time()-m.r.Delayed, 0).Seconds()) })
 }
 
 // limited returns a reply that pauses a client with a debt, and names the time to pause.

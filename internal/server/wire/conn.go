@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/fairshare"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/vfs"
 	"chronik/internal/security/acl"
 )
@@ -108,6 +110,7 @@ type pending struct {
 	// part that AwaitRoom has got, and that Room has not used yet.
 	room, granted int64
 	half          *Budget
+	built         built
 	// next is closed when the slot becomes the head of the queue; nil if nobody has asked. Under c.mu.
 	next chan struct{}
 	// records are those of resp in memory. nextHeld is where the writer looks first.
@@ -253,6 +256,11 @@ func (p *pending) answer(resp kmsg.Response) {
 		bytes += int64(sizeHint(resp))
 	}
 	c := p.c
+	if !p.settleAnswer(bytes) {
+		c.srv.logRefusal(c, fmt.Sprintf("the response to %s has %d MiB, which is too large for node.memory",
+			kafkaext.NameForKey(p.key), bytes>>20))
+		c.Close()
+	}
 	c.mu.Lock()
 	if p.answered {
 		c.mu.Unlock()
@@ -465,7 +473,7 @@ func (c *Conn) serveOne() error {
 		Conn: c, ConnNumber: c.number, Key: f.key, Version: f.version, CorrelationID: f.correlationID,
 		Size: f.size, Received: time.Now(), client: c.client.Load(), p: p, buf: f.buf,
 	}
-	if err = f.decode(req, c.srv.opt.MaxFrame, p, c.srv.opt.Memory); err != nil {
+	if err = f.decode(req, p, &c.srv.opt); err != nil {
 		c.srv.opt.Memory.release(p.held)
 		return err
 	}

@@ -42,6 +42,7 @@
 //   - Options.Responses is the budget for the records of responses that are in memory, from the read until they are
 //     written. Half of it is reserved for clients that take their responses promptly. ResponseBudget has the
 //     invariants. While it is short, clients that hold some of it and take no byte for seconds are disconnected.
+//   - Options.Answers is the budget for other large responses, while they are built and until they are written.
 //   - Options.Scheduler bounds the Produce requests in flight. The others wait on their connections (turns.go). A light
 //     producer passes that queue and Options.AwaitRoom. After its first request, its small frames do not wait for
 //     Options.Memory either.
@@ -50,8 +51,8 @@
 //   - The reader stops at MaxInflight requests, and while responses of about MaxPendingBytes (size.go) wait for a slow
 //     client.
 //
-// No request is refused for lack of memory, so clients need to know nothing of these limits. But a client on a link
-// below 13 KB/s may be disconnected while memory is short.
+// A request is refused only if it or its response is too large by itself, never because of others. So clients need to
+// know nothing of these limits. But a client on a link below 13 KB/s may be disconnected while memory is short.
 //
 // # Limits of connections
 //

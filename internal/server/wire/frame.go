@@ -290,7 +290,7 @@ func badSize(head [4]byte, size int32, maxFrame int) error {
 }
 
 // decode parses the rest of the header and the body into req. It adds the memory that decoding allocates to p.held.
-func (f *frame) decode(req *Request, maxBytes int, p *pending, memory *Budget) (err error) {
+func (f *frame) decode(req *Request, p *pending, opt *Options) (err error) {
 	name := kafkaext.NameForKey(f.key)
 	body := kafkaext.RequestForKey(f.key)
 	if body == nil {
@@ -305,12 +305,18 @@ func (f *frame) decode(req *Request, maxBytes int, p *pending, memory *Budget) (
 	if err != nil {
 		return breach("%s version %d: malformed body: %v", name, f.version, err)
 	}
-	if cost > maxBytes {
-		return breach("%s version %d: %d bytes would decode to %d, the limit is %d", name, f.version, f.size, cost,
-			maxBytes)
+	if cost.bytes > opt.MaxFrame {
+		return breach("%s version %d: %d bytes would decode to %d, the limit is %d", name, f.version, f.size, cost.bytes,
+			opt.MaxFrame)
 	}
-	memory.add(int64(cost))
-	p.held += int64(cost)
+	if err := opt.Answers.checkRequest(cost); err != nil {
+		return breach("%s version %d: %v", name, f.version, err)
+	}
+	if answers := cost.elements * answerPerElement; answers > mediumAnswer && !p.hasRecords() {
+		cost.bytes += answers
+	}
+	opt.Memory.add(int64(cost.bytes))
+	p.held += int64(cost.bytes)
 	defer func() {
 		if r := recover(); r != nil {
 			err = breach("%s version %d: decoding panicked: %v", name, f.version, r)

@@ -216,29 +216,32 @@ func change(f reflect.Value) {
 // wireSize is how many bytes a fixed-size value takes: as many as in memory.
 func wireSize(t reflect.Type) int { return int(t.Size()) }
 
-// checkBody walks a request body. It returns the body to decode and the memory that decoding
-// allocates. The body is b itself, or a copy without its tags.
-func checkBody(key, version int16, b []byte) (body []byte, cost int, err error) {
+// bodyCost has the memory that decoding a body allocates, and the number of its elements that may get an answer each.
+type bodyCost struct{ bytes, elements int }
+
+// checkBody walks a request body. It returns the body to decode, which is b itself, or a copy without its tags.
+func checkBody(key, version int16, b []byte) (body []byte, cost bodyCost, err error) {
 	w := walker{b: b}
 	if !w.layout(layoutOf(key, version)) {
-		return nil, 0, fmt.Errorf("%w, at byte %d of %d", cmp.Or(w.err, errBody), w.at, len(b))
+		return nil, cost, fmt.Errorf("%w, at byte %d of %d", cmp.Or(w.err, errBody), w.at, len(b))
 	}
 	if w.cut {
 		w.clean = append(w.clean, b[w.copied:]...)
-		return w.clean, w.cost + len(w.clean), nil
+		return w.clean, bodyCost{w.cost + len(w.clean), w.elements}, nil
 	}
-	return b, w.cost, nil
+	return b, bodyCost{w.cost, w.elements}, nil
 }
 
 // walker steps through an encoded request.
 type walker struct {
-	b      []byte
-	at     int // the next byte; <= len(b)
-	cost   int // bytes of memory that decoding allocates
-	clean  []byte
-	copied int // b[:copied] is in clean, without tags. Only when cut
-	cut    bool
-	err    error // why the walk has ended, unless a length has left the request
+	b        []byte
+	at       int // the next byte; <= len(b)
+	cost     int // bytes of memory that decoding allocates
+	elements int
+	clean    []byte
+	copied   int // b[:copied] is in clean, without tags. Only when cut
+	cut      bool
+	err      error // why the walk has ended, unless a length has left the request
 }
 
 func (w *walker) layout(l *layout) bool {
@@ -272,6 +275,9 @@ func (w *walker) op(o *op, flexible bool) bool {
 			return false // every element takes a byte
 		}
 		w.cost += n * o.size
+		if o.size > 1 { // single bytes are the acknowledgements of a share consumer
+			w.elements += n
+		}
 		for range n {
 			if !w.layout(o.elem) {
 				return false

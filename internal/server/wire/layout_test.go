@@ -111,7 +111,7 @@ func TestLayoutsFollowKmsg(t *testing.T) {
 				t.Fatalf("%s: walked %d of %d bytes: %x", name, w.at, len(b), b)
 			}
 			body, cost, err := checkBody(req.Key(), v, b)
-			if err != nil || cost < 0 {
+			if err != nil || cost.bytes < 0 {
 				t.Fatalf("%s: %v", name, err)
 			}
 			if len(body) != len(b) && !w.cut {
@@ -190,7 +190,7 @@ func TestHostileBodies(t *testing.T) {
 func TestCost(t *testing.T) {
 	b := append([]byte{0, 1, 0, 0}, make([]byte, 2*65536)...) // 65536 empty names, 2 bytes each
 	_, cost, err := checkBody(3, 1, b)
-	if err != nil || cost < 65536*int(reflect.TypeFor[kmsg.MetadataRequestTopic]().Size()) {
+	if err != nil || cost.elements != 65536 || cost.bytes < 65536*int(reflect.TypeFor[kmsg.MetadataRequestTopic]().Size()) {
 		t.Errorf("cost %d, %v", cost, err)
 	}
 }
@@ -215,7 +215,7 @@ func FuzzBody(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if cost < 0 || cost > 33*(len(b)+1) {
+		if cost.bytes < 0 || cost.bytes > 33*(len(b)+1) {
 			t.Fatalf("%d bytes cost %d", len(b), cost)
 		}
 		req.SetVersion(version)

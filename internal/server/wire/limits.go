@@ -34,6 +34,16 @@ const (
 	slowWrite   = time.Second
 )
 
+// Memory for other responses (answers.go).
+const (
+	// A response up to smallAnswer never waits for memory. Only one above largeAnswer is in memory at a time.
+	smallAnswer  = 64 << 10
+	mediumAnswer = 1 << 20
+	largeAnswer  = 8 << 20
+	// answerPerElement is about the memory for the answer to an element of a request, with a text for an error.
+	answerPerElement = 256
+)
+
 // Writes.
 const (
 	// maxWrite is about how many bytes of responses one write collects.

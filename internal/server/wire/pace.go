@@ -24,6 +24,9 @@ type load struct {
 // loadOf returns the load of answers that are about to be written. c.mu is held.
 func (c *Conn) loadOf(batch []*pending) (l load) {
 	for _, p := range batch {
+		if !p.hasRecords() {
+			continue
+		}
 		if p.room > 0 || len(p.files)+len(p.loans) > 0 {
 			l.bytes += max(p.bytes, p.room)
 		}

@@ -37,6 +37,13 @@ func (m *ResponseBudget) Used() int64 {
 	return m.common.Used() + m.reserve.Used()
 }
 
+func (m *ResponseBudget) limit() int64 {
+	if m == nil {
+		return 0
+	}
+	return m.common.limit + m.reserve.limit
+}
+
 // allowance returns how much room a response may have in a half. free includes the room that it has there.
 func (m *ResponseBudget) allowance(half *Budget, free, window int64) int64 {
 	if half == &m.common {

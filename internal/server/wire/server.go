@@ -35,6 +35,8 @@ type Request struct {
 	Waited time.Duration
 	// Queued is how long the request or its response has waited for its turn in Options.Scheduler.
 	Queued time.Duration
+	// Delayed is how long Fits has waited for memory. Only the goroutine of the handler uses it.
+	Delayed time.Duration
 	// Unsent is the result of a Produce request with acks=0. The handler sets it before it replies.
 	Unsent *kmsg.ProduceResponse
 	// Refusal is the error that a test has injected for this request. Only the handler sets and reads it.
@@ -68,6 +70,8 @@ type Options struct {
 	Memory          *Budget // for requests in flight; several servers may share it; nil: unlimited
 	// Responses is for responses whose handlers call Room, until they are written; nil: unlimited.
 	Responses *ResponseBudget
+	// Answers is for other large responses; nil: unlimited.
+	Answers *AnswerBudget
 	// Scheduler decides when a request begins; nil: at once.
 	Scheduler *fairshare.Scheduler
 	// Observe makes the Observer of a new connection. identity returns its present client. Nil: there is none.

@@ -1,20 +1,21 @@
 package wire
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"reflect"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 const (
 	// sizeOfItem is the approximate size of the fixed fields of an array's element, encoded or in memory.
 	sizeOfItem = 128
 	// sizeOfRest is the approximate size of the fields outside of arrays.
 	sizeOfRest = 512
-	// inMemory is about how many times as large as its encoding a response is in memory, if it consists of many small
-	// fields.
-	inMemory = 4
 )
 
 // sizeHint returns the approximate size of a response, encoded or in memory, whichever is more. It limits the waiting
 // answers of a connection and the size of one write. Frequent responses are estimated by counts and names, which costs
-// far less than encoding them. The others are encoded.
+// far less than a walk through their fields.
 func sizeHint(resp kmsg.Response) int {
 	switch r := resp.(type) {
 	case *kmsg.FetchResponse:
@@ -42,14 +43,38 @@ func sizeHint(resp kmsg.Response) int {
 	case *kmsg.SyncGroupResponse:
 		return sizeOfRest + len(r.MemberAssignment)
 	}
-	return sizeOfRest + inMemory*encodedSize(resp)
+	return sizeOfRest + int(referred(reflect.ValueOf(resp)))
 }
 
-func encodedSize(resp kmsg.Response) int {
-	buf := getBuffer(minBuffer)
-	defer putBuffer(buf)
-	*buf = resp.AppendTo((*buf)[:0])
-	return len(*buf)
+// referred returns the bytes that a part of a response refers to. Shared ones count each time, as in the encoding.
+func referred(v reflect.Value) (n int64) {
+	switch v.Kind() {
+	case reflect.String:
+		return int64(v.Len())
+	case reflect.Pointer:
+		if !v.IsNil() {
+			return int64(v.Type().Elem().Size()) + referred(v.Elem())
+		}
+	case reflect.Slice:
+		n = int64(v.Len()) * int64(v.Type().Elem().Size())
+		if kind := v.Type().Elem().Kind(); kind == reflect.Struct || kind == reflect.String {
+			for i := range v.Len() {
+				n += referred(v.Index(i))
+			}
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			n += referred(v.Field(i))
+		}
+	case reflect.Map: // of tagged fields
+		if v.Len() > 0 {
+			for _, value := range v.Seq2() {
+				n += referred(value)
+			}
+		}
+	default:
+	}
+	return n
 }
 
 // sum adds up the sizes of all elements. size returns the size of an element without its fixed fields.

@@ -12,7 +12,7 @@ func (s *Server) closeStalledReceivers(now time.Time) {
 		return c.writing.Load()
 	}
 	s.closeStalled(now, &s.receiversChecked, since, "closed connections that take no response",
-		"no memory for other responses", s.opt.Responses.common.limit+s.opt.Responses.reserve.limit)
+		"no memory for other responses", s.opt.Responses.limit())
 }
 
 // closeStalledSenders closes connections whose clients do not send the rest of a request. It is called while others

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// BlockBytes is the unit of direct writes. No device in use has larger sectors.
+// BlockBytes is the unit of direct writes. On the rare devices with larger sectors, writes go through the page cache.
 const BlockBytes = 4096
 
 // ErrNotDirect reports that a file does not support direct writes.

@@ -50,9 +50,34 @@ func reopenDirect(f File) (*os.File, error) {
 	return openDirect(fmt.Sprint("/proc/self/fd/", f.Fd()), os.O_RDONLY)
 }
 
-// readBlocks reads whole blocks at off, and fewer bytes only at the end of the file. An os.File would then read again
-// from an offset between two blocks.
-func readBlocks(f *os.File, b []byte, off int64) (n int, err error) {
+// readBlocks reads whole blocks at off, and fewer bytes only at the end of the file. If the device has larger sectors,
+// it reads the sectors around them.
+func readBlocks(f *os.File, b []byte, off int64) (int, error) {
+	n, err := pread(f, b, off)
+	if !errors.Is(err, unix.EINVAL) {
+		return n, err
+	}
+	var st unix.Statx_t
+	if unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st) != nil || st.Dio_offset_align == 0 {
+		return n, err
+	}
+	return readSectors(func(b []byte, off int64) (int, error) { return pread(f, b, off) }, int(st.Dio_offset_align), b, off)
+}
+
+// readSectors fills b with a read of whole sectors.
+func readSectors(read func([]byte, int64) (int, error), sector int, b []byte, off int64) (int, error) {
+	skip := int(off % int64(sector))
+	size := (skip + len(b) + sector - 1) / sector * sector
+	whole := Blocks(size)[:size]
+	n, err := read(whole, off-int64(skip))
+	if n <= skip {
+		return 0, err
+	}
+	return copy(b, whole[skip:n]), err
+}
+
+// pread reads once. At the end of the file, an os.File would read again from an offset between two blocks.
+func pread(f *os.File, b []byte, off int64) (n int, err error) {
 	for {
 		n, err = unix.Pread(int(f.Fd()), b, off)
 		if !errors.Is(err, unix.EINTR) {

@@ -23,6 +23,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/server/broker"
 	"chronik/test/lib/harness/inproc"
@@ -52,7 +53,8 @@ func (size agingSize) run(t *testing.T) {
 	runtime.MemProfileRate = 0
 
 	inproc.Run(t, startAging, func(r *inproc.Env) {
-		s := newAgingSite(r)
+		store := buckettest.NewMem()
+		s := newAgingSite(r, store, store)
 		s.round(1, 1)
 		fresh := s.footprint()
 
@@ -106,22 +108,24 @@ type agingSite struct {
 	*inproc.Cluster
 	r     *inproc.Env
 	store *buckettest.Mem
-	years atomic.Int64
+	// skipped is the time by which the date is ahead of the timers.
+	skipped atomic.Int64
 
 	created                          int
 	lasting                          agingTopic
 	groupCoordinator, txnCoordinator int
 }
 
-func newAgingSite(r *inproc.Env) *agingSite {
-	s := &agingSite{r: r, store: buckettest.NewMem(), Cluster: r.NewCluster("site", 3, map[string]string{
+// newAgingSite starts nodes that reach the store through a bucket.
+func newAgingSite(r *inproc.Env, store *buckettest.Mem, through bucket.Bucket) *agingSite {
+	s := &agingSite{r: r, store: store, Cluster: r.NewCluster("site", 3, map[string]string{
 		"object_store.url": "file:///store", "cluster.balance_leaders": "false", "cluster.min_insync_replicas": "1",
 		"group.initial_rebalance_delay": "0s", "group.streams.initial.rebalance.delay.ms": "0",
 		"raftlog.file_bytes": "64KiB", "raftlog.max_bytes": "1MiB",
 		// These times do not follow the date.
 		"txn.id_retention": "1m", "snapshot.interval": "30s", "object_store.grace": "1m",
 	})}
-	s.Store, s.store.Date = s.store, s.date
+	s.Store, s.store.Date = through, s.date
 	for id := 1; id <= 3; id++ {
 		s.Node(id).Wall = s.date
 		s.Start(id)
@@ -143,7 +147,7 @@ func newAgingSite(r *inproc.Env) *agingSite {
 	return s
 }
 
-func (s *agingSite) date() time.Time { return time.Now().AddDate(int(s.years.Load()), 0, 0) }
+func (s *agingSite) date() time.Time { return time.Now().Add(time.Duration(s.skipped.Load())) }
 
 func (s *agingSite) coordinator(kind int8) (node int) {
 	s.r.Eventually(time.Minute, "a coordinator", func() error {
@@ -155,15 +159,19 @@ func (s *agingSite) coordinator(kind int8) (node int) {
 	return node
 }
 
-func (s *agingSite) round(waves, topicsInWave int) {
+func (s *agingSite) findLeaders() {
 	s.groupCoordinator, s.txnCoordinator = s.coordinator(0), s.coordinator(1)
 	s.lasting.leader = testkit.Must(s.Leader(s.lasting.name, 0))
+}
+
+func (s *agingSite) round(waves, topicsInWave int) {
+	s.findLeaders()
 	for range waves {
 		s.wave(topicsInWave)
 	}
 
 	time.Sleep(time.Minute) // the sessions end
-	s.years.Add(1)
+	s.skipped.Add(int64(365 * day))
 	time.Sleep(75 * time.Second) // all expires
 }
 
@@ -185,7 +193,7 @@ func (s *agingSite) footprint() map[string]int64 {
 	maps.Copy(f, s.restart())
 
 	// A search of the object store follows each start. The first one notes the deleted topics, and this one removes them.
-	s.years.Add(1)
+	s.skipped.Add(int64(365 * day))
 	s.restart()
 	time.Sleep(15 * time.Minute) // the old recovery points follow
 	f["objects"] = int64(len(s.store.Names("")))

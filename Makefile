@@ -90,7 +90,7 @@ SEQUENTIAL := schema|avro|jsonschema|protobuf|nextgen|sharestate|assign|groupcon
 # Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
 RACE := go test -race -vet=off -timeout 30m -parallel $$(getconf _NPROCESSORS_ONLN)
 race.node = $(RACE) -tags integration ./internal/server/broker
-race.quick = $(RACE) $$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
+race.quick = $(RACE) $$(go list $(or $(PACKAGES),./internal/...) | grep -vE '/($(SEQUENTIAL))$$')
 race.all = $(RACE) -tags integration ./internal/...
 race: ## the race detector on the quick tests with goroutines (WHAT=node: on those of the node; WHAT=all: on all in internal)
 	$(call variant,quick)

@@ -4,7 +4,7 @@ cd "$(dirname "$0")/.." || exit
 . test/tools/steps.sh full
 
 # Other steps run these tests.
-elsewhere='Dockerfile|Arm64|Crowd|Overload|MillionRecords|Past|AllDisksLost|ClusterDoesNotAge|PatchesCompile'
+elsewhere='Dockerfile|Arm64|Crowd|Overload|MillionRecords|Past|AllDisksLost|ClusterDoesNotAge|SteadyLoadKeepsItsCosts|PatchesCompile'
 
 # These steps have real timeouts, and mostly wait.
 timed() {
@@ -31,10 +31,11 @@ computing() {
   step crash make crash
   step race make race WHAT=all
   step mutation make mutation ARGS='-limit 15m'
+  step seeds make sim WHAT=ci
   step new-seeds make sim WHAT=new MINUTES=20
   step corruption make sim WHAT=new ARGS='-- -always corruption'
-  step aging env CHRONIK_FULL=1 go test -tags integration -v -timeout 8h -run '^TestFull_ClusterDoesNotAge$' \
-    ./internal/server/integration
+  step aging env CHRONIK_FULL=1 go test -tags integration -v -timeout 8h \
+    -run '^TestFull_(ClusterDoesNotAge|SteadyLoadKeepsItsCosts)$' ./internal/server/integration
 }
 
 step nginx unpack nginx nginx # for the test of single sign-on

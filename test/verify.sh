@@ -23,9 +23,7 @@ timed() {
   step sectors make chaos WHAT=sectors
   step clusters "${real[@]}" -skip '^TestRecoveryStorm$' ./test/suites/cluster/{objstore,nodes,clients,mirror,transfer}
   step guides "${real[@]}" ./test/suites/production
-  step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -run '^TestLong' $(packages_with '^func TestLong[A-Z]')
   step fuzz env SAMPLE=4 SEED="$commit" make fuzz ARGS=10s
-  step mutation make mutation ARGS="-layers packages -sample 2 -seed $commit"
   step upgrades "${real[@]}" ./test/suites/cluster/upgrade
   step storms "${real[@]}" ./test/suites/chaos
   step recovery "${real[@]}" -run '^TestRecoveryStorm$' ./test/suites/cluster/nodes
@@ -36,18 +34,23 @@ timed() {
   step hosts go test -vet=off -tags integration ./test/lib/harness/hosts
 }
 
-# These steps only compute. The one that can use all cores comes last, because it may end alone.
+# These steps only compute. The commit chooses a part of the seeds and of the tests for the race detector, and 'make full'
+# has all. The step that can use all cores comes last, because it may end alone.
 computing() {
-  local node_tests
-  node_tests=$(grep -ho '^func Test[A-Za-z0-9_]*' internal/server/broker/*_test.go | cut -c 6- | share_of 3 | paste -sd '|' -)
+  local node_tests packages
+  node_tests=$(grep -ho '^func Test[A-Za-z0-9_]*' internal/server/broker/*_test.go | cut -c 6- | share_of 6 | paste -sd '|' -)
+  packages=$(go list ./internal/... | share_of 4 | paste -sd ' ' -)
 
   step model test/tools/model/check.sh
   step systems make systems WHAT=vet
   step chart make chart
   step modules bash -c 'go test -C deploy/image . && go test -C test/tools/compare -vet=off .'
-  step sim make sim WHAT=ci
+  step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -timeout 1h -run '^TestLong' \
+    $(packages_with '^func TestLong[A-Z]')
+  step mutation make mutation ARGS="-layers packages -sample 2 -seed $commit -limit 30m"
+  step sim make sim WHAT=ci ARGS="-from $((1 + 0x${commit:0:4} % 4 * 20)) -n 20 -least 20"
   step race-node make race WHAT=node ARGS="-run '^($node_tests)\$\$'"
-  step race make race WHAT=quick
+  step race make race WHAT=quick PACKAGES="$packages"
 }
 
 step programs programs

@@ -218,9 +218,9 @@ func restoreStopped(e *env) string {
 func restoreRunning(e *env) string {
 	id := e.anyNode()
 	old := filepath.Join(e.t.TempDir(), "running")
-	// Its files were copied at different times.
+	// Its files were copied at different times. So the Raft log may also end before its file 'progress' says.
 	e.allowed = append(e.allowed, "quarantined replica", "halted replica", "found corruption", "stays corrupt",
-		"corrupt beyond repair")
+		"corrupt beyond repair", "raftlog has lost writes")
 	// cp fails on files that are deleted while it copies. The copy is the rest.
 	_ = exec.Command("cp", "-a", e.c.Node(id).Dir, old).Run()
 	d := e.between(0, time.Second)

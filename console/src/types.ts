@@ -628,6 +628,8 @@ export interface Compaction {
   /** `oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one. */
   oldest_dirty_seconds: number;
   running_seconds?: number;
+  /** `running_bytes` are those that the running pass has read and written. */
+  running_bytes?: number;
   /** consecutive */
   failures: number;
   retry_seconds?: number;
@@ -926,6 +928,8 @@ export interface DeletedUser {
 export interface Digest {
   from: number;
   to: number;
+  /** `next` is the offset after the last batch, if that reaches beyond `to`. */
+  next?: number;
   records: number;
   batches: number;
   sha256: string;
@@ -1905,6 +1909,8 @@ export interface ObjectStore {
   absent_nodes?: number[];
   /** `groups_behind` is the number of Raft groups that the node leads and whose latest checkpoint is not in the store. */
   groups_behind: number;
+  /** `uploading_bytes` are those that the running uploads of the node have yet to send. */
+  uploading_bytes?: number;
   /** `clock_ahead_seconds` is the node's clock minus the store's. It is 0 until the node has measured it. */
   clock_ahead_seconds?: number;
   /** `drills` has the results that drills have reported to this node. */
@@ -2010,6 +2016,8 @@ export interface PartitionCompaction {
   /** `oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one. */
   oldest_dirty_seconds: number;
   running_seconds?: number;
+  /** `running_bytes` are those that the running pass has read and written. */
+  running_bytes?: number;
   /** consecutive */
   failures: number;
   retry_seconds?: number;
@@ -2046,6 +2054,8 @@ export interface PartitionStorage {
   local_start_offset: number;
   /** `cold_bytes` are only in the object store. */
   cold_bytes: number;
+  /** `remote_end_offset` is the offset at which these records end. */
+  remote_end_offset?: number;
   /** `waiting` has the segments that should be remote already. Only the leader reports it. */
   waiting?: Waiting;
   /** `copying` is set while segments are copied from another topic or cluster. Only the leader reports it. */
@@ -2439,6 +2449,8 @@ export interface ReplicaBackfill {
 export interface ReplicaTier {
   /** `cold_bytes` are only in the object store. */
   cold_bytes: number;
+  /** `remote_end_offset` is the offset at which these records end. */
+  remote_end_offset?: number;
   /** `waiting` has the segments that should be remote already. Only the leader reports it. */
   waiting?: Waiting;
   /** `copying` is set while segments are copied from another topic or cluster. Only the leader reports it. */

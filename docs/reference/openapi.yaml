@@ -5541,6 +5541,10 @@ components:
           description: '`oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one.'
           type: number
         running_seconds: {type: number}
+        running_bytes:
+          description: '`running_bytes` are those that the running pass has read and written.'
+          type: integer
+          format: int64
         failures:
           description: consecutive
           type: integer
@@ -5959,6 +5963,10 @@ components:
       properties:
         from: {type: integer, format: int64}
         to: {type: integer, format: int64}
+        next:
+          description: '`next` is the offset after the last batch, if that reaches beyond `to`.'
+          type: integer
+          format: int64
         records: {type: integer, format: int64}
         batches: {type: integer, format: int64}
         sha256: {type: string}
@@ -7409,6 +7417,10 @@ components:
           description: '`groups_behind` is the number of Raft groups that the node leads and whose latest checkpoint is not in the store.'
           type: integer
           format: int64
+        uploading_bytes:
+          description: '`uploading_bytes` are those that the running uploads of the node have yet to send.'
+          type: integer
+          format: int64
         clock_ahead_seconds:
           description: '`clock_ahead_seconds` is the node''s clock minus the store''s. It is 0 until the node has measured it.'
           type: integer
@@ -7565,6 +7577,10 @@ components:
           description: '`oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one.'
           type: number
         running_seconds: {type: number}
+        running_bytes:
+          description: '`running_bytes` are those that the running pass has read and written.'
+          type: integer
+          format: int64
         failures:
           description: consecutive
           type: integer
@@ -7612,6 +7628,10 @@ components:
           format: int64
         cold_bytes:
           description: '`cold_bytes` are only in the object store.'
+          type: integer
+          format: int64
+        remote_end_offset:
+          description: '`remote_end_offset` is the offset at which these records end.'
           type: integer
           format: int64
         waiting:
@@ -8196,6 +8216,10 @@ components:
       properties:
         cold_bytes:
           description: '`cold_bytes` are only in the object store.'
+          type: integer
+          format: int64
+        remote_end_offset:
+          description: '`remote_end_offset` is the offset at which these records end.'
           type: integer
           format: int64
         waiting:

@@ -92,7 +92,8 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 		return fmt.Sprintf("verified %s of %s", ui.Size(v.done.Load()), ui.Size(v.total.Load()))
 	})
 	for _, t := range topics {
-		if err = v.topic(c.Context(), t); err != nil {
+		err = v.topic(c.Context(), t)
+		if err != nil {
 			break
 		}
 	}

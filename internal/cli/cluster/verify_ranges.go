@@ -239,13 +239,15 @@ func (c *comparison) compare(ctx context.Context, rows []VerifyRow, mayRepeat bo
 
 		pair := fmt.Sprintf("%s-%d: nodes %d and %d", c.topic, c.number, common.Node, r.Node)
 		if unconfirmed == nil {
-			c.named, c.differ = append(c.named, r.Node), append(c.differ, fmt.Errorf("%s differ from offset %d", pair, at))
+			c.named = append(c.named, r.Node)
+			c.differ = append(c.differ, fmt.Errorf("%s differ from offset %d", pair, at))
 			continue
 		}
 		r.NotCompared = true
 		common.NotCompared = common.NotCompared || votes[common.SHA256] == 1
-		c.missed = append(c.missed, hint.With(
-			fmt.Errorf("%s had other bytes at offset %d, but may have been in different states: %w", pair, at, unconfirmed),
+		err = fmt.Errorf("%s had other bytes at offset %d, but may have been in different states: %w",
+			pair, at, unconfirmed)
+		c.missed = append(c.missed, hint.With(err,
 			"verify again when both have applied the last compaction, as a user with Alter on the cluster"))
 	}
 	return nil

@@ -47,7 +47,9 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 					return err
 				}
 			}
-			stop := ui.ShowProgress(c.ErrOrStderr(), func() string { return compactionProgress(c.Context(), cl, args[0]) })
+			stop := ui.ShowProgress(c.ErrOrStderr(), func() string {
+				return compactionProgress(c.Context(), cl, args[0])
+			})
 			all, err := compactTopic(c.Context(), cl, args[0], wait)
 			stop()
 			if len(all) > 0 {

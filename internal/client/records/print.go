@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/printable"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/search"
@@ -205,9 +206,12 @@ func textOrBytes(b []byte) (*string, []byte) {
 	return new(string(b)), nil
 }
 
+// maxExport bounds the text of a page. Decoding and columns may make it many times as large as its records.
+const maxExport = 2 * maxKept
+
 // export returns an answer with the text of the matches, as CSV if there is a table and otherwise as lines of JSON.
 // The query must have had Whole.
-func (p *Page) export(ctx context.Context, q *Query) *adminapi.Records {
+func (p *Page) export(ctx context.Context, q *Query) (*adminapi.Records, error) {
 	out := p.Summary
 	table := q.Table
 
@@ -216,7 +220,11 @@ func (p *Page) export(ctx context.Context, q *Query) *adminapi.Records {
 		b = table.AppendHeader(b)
 	}
 	printer := Printer{Table: table, Decoder: q.Decoder}
-	for _, r := range p.Matches {
+	for i, r := range p.Matches {
+		if len(b) > maxExport {
+			return nil, api.Errorf(api.ErrInput, "the text of these records has more than %d MiB: set limit to %d or "+
+				"less, or use 'chronik consume'", maxExport>>20, i)
+		}
 		b = printer.Append(ctx, b, r.Whole, r.Transaction)
 		warning := "The CSV has records of " + r.Transaction.Describe() + ". Only JSON marks them."
 		if table != nil && r.Transaction != adminapi.OutcomeCommitted && !slices.Contains(out.Warnings, warning) {
@@ -232,5 +240,5 @@ func (p *Page) export(ctx context.Context, q *Query) *adminapi.Records {
 
 	out.Text = string(b)
 	out.Exported = len(p.Matches)
-	return &out
+	return &out, nil
 }

@@ -2,12 +2,15 @@ package records
 
 import (
 	"bytes"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/search"
@@ -21,7 +24,7 @@ func TestExport(t *testing.T) {
 		}
 		aborted := adminapi.Record{Transaction: adminapi.OutcomeAborted}
 		page := &Page{Matches: []Match{{Record: aborted, Whole: whole}, {Whole: whole}}}
-		return page.export(t.Context(), &Query{Table: table})
+		return testkit.Must(page.export(t.Context(), &Query{Table: table}))
 	}
 	got := export(testkit.Must(search.NewTable([]string{"key", "value", "header.h"})))
 	if want := "\ufeffkey,value,header.h\r\n" + strings.Repeat("'=k,'=v,'=h\r\n", 2); got.Text != want {
@@ -53,4 +56,13 @@ func FuzzParseRecord(f *testing.F) {
 			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)
 		}
 	})
+}
+
+func TestExportIsBounded(t *testing.T) {
+	page := &Page{Matches: slices.Repeat([]Match{{Whole: &kgo.Record{Value: bytes.Repeat([]byte("v"), 1<<20)}}}, 16)}
+	table := testkit.Must(search.NewTable(slices.Repeat([]string{"value"}, 10)))
+	_, err := page.export(t.Context(), &Query{Table: table})
+	if !errors.Is(err, api.ErrInput) || !strings.Contains(err.Error(), "set limit to 4 or less") {
+		t.Errorf("error %v", err)
+	}
 }

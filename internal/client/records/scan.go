@@ -149,7 +149,7 @@ func (c *Client) Search(ctx context.Context, q *Query) (*adminapi.Records, error
 		return nil, err
 	}
 	if q.Whole {
-		return page.export(ctx, q), nil
+		return page.export(ctx, q)
 	}
 
 	out := page.Summary

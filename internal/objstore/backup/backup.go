@@ -152,7 +152,9 @@ func (b *Service) policy() scheduler.Policy {
 	grace := func() time.Duration { return b.opt.Metadata.Image().ClusterSettings().StoreGrace } // a claim keeps it
 	return scheduler.Policy{
 		Keep: s.BackupKeep, Count: s.BackupCount, Interval: s.UploadInterval,
-		Write: layout.WriteOptions{Grace: grace, Pages: func() bool { return b.opt.Features.Supports(feature.ManifestPages) }},
+		Write: layout.WriteOptions{
+			Grace: grace, Pages: func() bool { return b.opt.Features.Supports(feature.ManifestPages) },
+		},
 	}
 }
 

@@ -121,7 +121,7 @@ func CheckDir(dir string) error {
 const startMark = " "
 
 // From returns the argument of List for the objects in dir whose names, without dir, sort after a text. A store may
-// also list the others. With versioning, S3 keeps a marker for each deleted name, and a listing passes all in its range.
+// also list the others. With versioning, S3 keeps a marker for each deleted name, and a listing passes them all.
 func From(dir, after string) string { return dir + startMark + after }
 
 // SplitFrom is the inverse of From. after is "" for a plain directory.

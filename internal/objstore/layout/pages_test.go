@@ -51,8 +51,9 @@ func TestLaterBackupsReferToPages(t *testing.T) {
 		r.addFiles(1)
 		puts := r.b.Calls(buckettest.OpPut)
 		up := r.put(20 + round)
-		if puts = r.b.Calls(buckettest.OpPut) - puts; up.Ref.ManifestBytes > whole/3 || puts > 4 {
-			t.Fatalf("round %d: %d objects, and a manifest of %d bytes for one of %d", round, puts, up.Ref.ManifestBytes, whole)
+		puts = r.b.Calls(buckettest.OpPut) - puts
+		if up.Ref.ManifestBytes > whole/3 || puts > 4 {
+			t.Fatalf("round %d: %d objects, %d bytes of %d", round, puts, up.Ref.ManifestBytes, whole)
 		}
 
 		m, own := r.restores(), r.cl.Newest().Manifest
@@ -96,6 +97,7 @@ func TestBadPageIsReplaced(t *testing.T) {
 			if !found.Unverified[copies[0].Sum] || found.Unverified[copies[1].Sum] {
 				t.Errorf("with one bad copy: %+v", found)
 			}
+			testkit.NoErr(t, r.cl.Refresh(t.Context()))
 			r.cl.Avoid(map[Sum]bool{copies[0].Sum: true})
 			if up := r.put(15); up.BytesSent > r.checkpointBytes() || sizesOf(r.restores())[copies[0].Sum] != 0 {
 				t.Errorf("the repair: %+v", up)
@@ -106,7 +108,8 @@ func TestBadPageIsReplaced(t *testing.T) {
 				page = r.c.ObjectName(testGroup, o.Sum)
 				harm(r.b, page)
 			}
-			if _, err := r.c.Manifest(t.Context(), r.cl.Base()); !IsCorruption(err) || !strings.Contains(err.Error(), page) {
+			_, err := r.c.Manifest(t.Context(), r.cl.Base())
+			if !IsCorruption(err) || !strings.Contains(err.Error(), page) {
 				t.Errorf("with two bad copies: %v", err)
 			}
 			if topics := testkit.Must(r.c.Topics(t.Context())); len(topics) != 1 {
@@ -144,7 +147,8 @@ type slowFor struct {
 }
 
 func (s *slowFor) ReadPinned(ctx context.Context, file string, b []byte, off int64) error {
-	if s.reads--; s.reads < 0 {
+	s.reads--
+	if s.reads < 0 {
 		return ErrReleased
 	}
 	time.Sleep(time.Second)

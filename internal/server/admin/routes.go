@@ -64,6 +64,9 @@ func (a *nodeAPI) router() http.Handler {
 	for _, row := range a.node.allRoutes() {
 		op := adminapi.OperationOf(row.request)
 		serve := func(w http.ResponseWriter, r *http.Request) { row.serve(a, w, r) }
+		if isLarge(row.request) {
+			serve = inTurns(serve)
+		}
 		protected := a.protect(op.Needs, refuseUnknown(op, serve))
 		if op.Changes {
 			protected = a.protectChange(row.request, refuseUnknown(op, serve))

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -140,6 +141,50 @@ func TestSlowAnswers(t *testing.T) {
 		if err := <-served; err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// counting is a node that counts its lists of replicas.
+type counting struct {
+	fake
+	lists atomic.Int32
+}
+
+func (c *counting) Replicas() api.Replicas {
+	c.lists.Add(1)
+	return api.Replicas{Version: strings.Repeat("x", 100_000)}
+}
+
+// Clients that do not take a large answer keep only a few in memory, and delay no other route.
+func TestLargeAnswersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &counting{fake: fake{t}}
+		s, l := newServer(node), &pipes{come: make(chan net.Conn)}
+		go func() { _ = s.Serve(l) }()
+		ask := func(path string) net.Conn {
+			mine, theirs := net.Pipe()
+			l.come <- theirs
+			testkit.Must(mine.Write([]byte("GET " + path + " HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")))
+			return mine
+		}
+		isAnswered := func(c net.Conn) bool {
+			return bytes.HasPrefix(testkit.Must(io.ReadAll(c)), []byte("HTTP/1.1 200"))
+		}
+
+		var waiting []net.Conn
+		for range 3 * largeAtOnce {
+			waiting = append(waiting, ask("/v1/replicas"))
+			synctest.Wait()
+		}
+		if n := node.lists.Load(); n != largeAtOnce || !isAnswered(ask("/v1/cluster")) {
+			t.Errorf("%d lists are in memory", n)
+		}
+		for i, c := range waiting {
+			if !isAnswered(c) {
+				t.Errorf("request %d has failed", i)
+			}
+		}
+		testkit.NoErr(t, s.Close(t.Context()))
 	})
 }
 

@@ -445,9 +445,8 @@ func TestCompactByRequest(t *testing.T) {
 		got.Partitions[0].Last == nil {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	s := partsOf(b)
 	for p, want := range []int64{1, 5} {
-		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).RaftGroup).Digest(t.Context(), -1, -1)
+		d, err := b.Source().Digest(t.Context(), "t", int32(p), -1, -1)
 		if err != nil || d.Records != want || d.To != 5 {
 			t.Errorf("partition %d: %+v, %v, want %d records", p, d, err, want)
 		}

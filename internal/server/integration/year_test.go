@@ -88,7 +88,8 @@ func newYearSite(r *inproc.Env) *yearSite {
 		for setting, value := range settings {
 			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: setting, Value: &value})
 		}
-		req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
+		req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000}
+		req.Topics = append(req.Topics, topic)
 		s.succeeds(testkit.Must(s.Request(1, req)).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
 	}
 	return s
@@ -214,9 +215,9 @@ func (v *versionedStore) work() map[string]int64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return map[string]int64{
-		"delete markers that listings of tokens pass": v.passed,
-		"reads of the store":                          int64(v.Calls(buckettest.OpRead)),
-		"listings of the store":                       int64(v.Calls(buckettest.OpList)),
-		"writes to the store":                         int64(v.Calls(buckettest.OpPut) + v.Calls(buckettest.OpPutIfAbsent)),
+		"passed delete markers": v.passed,
+		"reads of the store":    int64(v.Calls(buckettest.OpRead)),
+		"listings of the store": int64(v.Calls(buckettest.OpList)),
+		"writes to the store":   int64(v.Calls(buckettest.OpPut) + v.Calls(buckettest.OpPutIfAbsent)),
 	}
 }

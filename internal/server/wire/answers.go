@@ -47,7 +47,7 @@ func (m *AnswerBudget) stageOf(size int64) (stage *answerStage) {
 	return stage
 }
 
-// checkRequest refuses a request for whose decoded form, or for the plain answers to whose elements, there is no memory.
+// checkRequest refuses a request if its decoded form and a plain answer to each element need too much memory.
 func (m *AnswerBudget) checkRequest(cost bodyCost) error {
 	if m == nil || int64(cost.bytes+cost.elements*answerPerElement) <= m.limit {
 		return nil
@@ -59,7 +59,7 @@ func (m *AnswerBudget) checkRequest(cost bodyCost) error {
 // ErrLargeResponse is the error of Fits.
 var ErrLargeResponse = errors.New("the response is too large")
 
-// Fits counts the parts of a response, which is being built. parts is a slice that only grows. Fits may wait for memory.
+// Fits counts the parts of a response that is being built, and may wait for memory. parts is a slice that only grows.
 // After an error, the handler answers all further parts with that error.
 func (r *Request) Fits(parts any) error {
 	p := r.p

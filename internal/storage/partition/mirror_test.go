@@ -434,7 +434,10 @@ func TestMirrorInAGroup(t *testing.T) {
 			t.Fatalf("epoch %d, %+v: %v", epoch, want, err)
 		}
 		for _, n := range nodes {
-			eventually(t, "equal records", func() bool { d, _ := n.partition().Digest(t.Context(), -1, -1); return d == want })
+			eventually(t, "equal records", func() bool {
+				d, _ := n.partition().Digest(t.Context(), -1, -1)
+				return d == want
+			})
 		}
 	})
 }

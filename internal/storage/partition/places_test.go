@@ -335,7 +335,10 @@ func TestPlacesInAMirror(t *testing.T) {
 		want := testkit.Must(p.Digest(t.Context(), -1, -1))
 		g.restartAll()
 		for _, n := range nodes {
-			eventually(t, "equal records", func() bool { d, _ := n.partition().Digest(t.Context(), -1, -1); return d == want })
+			eventually(t, "equal records", func() bool {
+				d, _ := n.partition().Digest(t.Context(), -1, -1)
+				return d == want
+			})
 			must(t, n.partition().Scrub(t.Context(), nil))
 		}
 	})

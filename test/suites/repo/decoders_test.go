@@ -19,6 +19,7 @@ var notFuzzed = map[string]string{
 	"bench.parsedSize":            "config.ParseSize does the work, and has a target",
 	"bench.parseSize":             "config.ParseSize does the work, and has a target",
 	"bench.splitPage":             "reads docs/benchmarks.md, which belongs to the caller",
+	"bucket.SplitFrom":            "it only cuts a text of the caller at a space",
 	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseDirectoryID covers the function that it calls",
 	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
 	"schema.DecodeSerialized":     "FuzzParseProto of package protobuf reaches it",

@@ -17,11 +17,16 @@ import (
 
 // Limits of the bodies of requests. Each connection may have a small one in memory.
 const (
-	smallBody      = 32 << 10
+	smallBody = 32 << 10
+	// Only one body above largeBody is in memory. A schema has half that size at most, unless its topic allows more.
+	largeBody      = 2 << 20
 	maxBody        = 16 << 20
 	maxLargeBodies = 8
 	bodyWithin     = 30 * time.Second
 )
+
+// maxLists is the number of lists of all schemas or subjects that a node has in memory for its clients.
+const maxLists = 2
 
 // Serve implements admin.Registry.
 func (l *Link) Serve(w http.ResponseWriter, r *http.Request, c *acl.Client) {
@@ -46,6 +51,14 @@ func (l *Link) Serve(w http.ResponseWriter, r *http.Request, c *acl.Client) {
 		return
 	}
 	req.Body = body
+	if route == "GET /schemas" || route == "GET /subjects" {
+		select {
+		case l.lists <- struct{}{}:
+			defer func() { <-l.lists }()
+		case <-r.Context().Done():
+			return
+		}
+	}
 	l.write(w, r, route, l.Ask(r.Context(), req))
 }
 
@@ -94,12 +107,22 @@ func (l *Link) readBody(w http.ResponseWriter, r *http.Request) (body []byte, re
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(bodyWithin)) // a test's recorder has no deadline
 	var b bytes.Buffer
-	n, err := b.ReadFrom(io.LimitReader(r.Body, smallBody))
-	if err == nil && n == smallBody {
+	_, err = b.ReadFrom(io.LimitReader(r.Body, smallBody))
+	for _, size := range []struct {
+		from, to int64
+		tokens   chan struct{}
+	}{{smallBody, largeBody, l.largeBodies}, {largeBody, maxBody + 1, l.hugeBody}} {
+		if err != nil || int64(b.Len()) < size.from {
+			break
+		}
 		select {
-		case l.largeBodies <- struct{}{}:
-			release = func() { <-l.largeBodies }
-			_, err = b.ReadFrom(io.LimitReader(r.Body, maxBody-smallBody+1))
+		case size.tokens <- struct{}{}:
+			before := release
+			release = func() {
+				<-size.tokens
+				before()
+			}
+			_, err = b.ReadFrom(io.LimitReader(r.Body, size.to-size.from))
 		case <-time.After(answerWithin):
 			return nil, release, registry.NoLeader.Errorf("too many large requests wait at this node")
 		}

@@ -52,13 +52,17 @@ type Link struct {
 	// empty answers while the topic does not exist.
 	empty *registry.Registry
 	// largeBodies has a token for each large request that is in memory.
-	largeBodies chan struct{}
-	requests    *prometheus.CounterVec
+	// One above largeBody also has that of hugeBody. lists has one for each long list.
+	largeBodies, hugeBody, lists chan struct{}
+	requests                     *prometheus.CounterVec
 }
 
 // New returns a Link.
 func New(opt Options) *Link {
-	l := &Link{opt: opt, largeBodies: make(chan struct{}, maxLargeBodies)}
+	l := &Link{
+		opt: opt, largeBodies: make(chan struct{}, maxLargeBodies), hugeBody: make(chan struct{}, 1),
+		lists: make(chan struct{}, maxLists),
+	}
 	l.empty = registry.Empty(l.RegistryOptions())
 	l.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "chronik_registry_requests_total",

@@ -189,6 +189,9 @@ func TestLargeBodies(t *testing.T) {
 			n.expect("PUT", "/config", strings.Repeat(" ", smallBody), `400 {"error_code":400`)
 		}
 		n.expect("PUT", "/config", strings.Repeat(" ", maxBody+1), `413 {"error_code":413`)
+		n.hugeBody <- struct{}{}
+		n.expect("PUT", "/config", strings.Repeat(" ", largeBody-1), `400 {"error_code":400`)
+		n.expect("PUT", "/config", strings.Repeat(" ", largeBody), `500 {"error_code":50004`)
 		for range maxLargeBodies {
 			n.largeBodies <- struct{}{}
 		}

@@ -73,7 +73,8 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 	if err != nil {
 		return err
 	}
-	if len(names) == 0 {
+	isAll := len(names) == 0
+	if isAll {
 		for _, t := range cl.Topics {
 			names = append(names, t.Topic)
 		}
@@ -92,7 +93,11 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 		return fmt.Sprintf("verified %s of %s", ui.Size(v.done.Load()), ui.Size(v.total.Load()))
 	})
 	for _, t := range topics {
+		rows, missed := len(v.rows), len(v.missed)
 		err = v.topic(c.Context(), t)
+		if isAll && (err != nil || len(v.missed) > missed) && isDeleted(c.Context(), b, t.Topic) {
+			v.rows, v.missed, err = v.rows[:rows], v.missed[:missed], nil
+		}
 		if err != nil {
 			break
 		}
@@ -113,6 +118,12 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 		}
 	}
 	return v.verdict()
+}
+
+// isDeleted reports whether the cluster answers, and no longer has a topic.
+func isDeleted(ctx context.Context, b *connect.Bootstrap, topic string) bool {
+	cl, err := b.Cluster(ctx)
+	return err == nil && cl.Topic(topic) == nil
 }
 
 const (

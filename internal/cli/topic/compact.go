@@ -22,9 +22,9 @@ import (
 
 const topicCompactLong = "Compact the partitions of a topic now, also if few of their records are new. The topic " +
 	"needs cleanup.policy=compact.\n\n" +
-	"With `--wait`, the command ends with 0 only when all records that the topic had at its start are compacted. It " +
-	"waits 10 s for an open transaction, and fails if that or min.compaction.lag.ms holds records back. The nodes " +
-	"go on after such a failure, and after an interrupt. " + ui.ConsentLong
+	"With `--wait`, the command ends with 0 only when all records that the topic had at its start are compacted on " +
+	"all replicas. It waits 10 s for an open transaction, and fails if that or min.compaction.lag.ms holds records " +
+	"back. An interrupt does not stop the compaction. " + ui.ConsentLong
 
 func newCompact(b *connect.Bootstrap) *cobra.Command {
 	var wait, dry bool
@@ -116,7 +116,7 @@ func compactTopic(
 		ctx, cancel = context.WithTimeout(ctx, connect.AdminTimeout)
 		defer cancel()
 	}
-	answers, errs := connect.PostEach(ctx, cl, adminapi.CompactTopic{Topic: topic, Wait: wait})
+	answers, errs := askLeaders(ctx, cl, adminapi.CompactTopic{Topic: topic, Wait: wait}, len(t.Partitions))
 	var all []api.PartitionCompaction
 	var failed []error
 	for i, n := range cl.Nodes {
@@ -131,18 +131,28 @@ func compactTopic(
 		}
 		failed = append(failed, err)
 	}
+	missing := len(t.Partitions) - len(all)
+	if missing <= 0 {
+		failed = nil // these nodes lead no partition
+	}
 	slices.SortFunc(all, func(a, b api.PartitionCompaction) int { return int(a.Partition - b.Partition) })
 	for _, p := range all {
 		if p.Reason != "" {
 			failed = append(failed, fmt.Errorf("partition %d: %s", p.Partition, p.Reason))
 		}
 	}
-	if missing := len(t.Partitions) - len(all); missing > 0 {
+	if missing > 0 {
 		failed = append(failed, fmt.Errorf("no leader answers for %s", ui.Counted(missing, "partition")))
 	}
 	if len(failed) > 0 {
 		return all, hint.With(kafkaerr.Join(failed),
-			"the nodes go on by themselves; 'chronik topic describe "+topic+"' shows the progress and open transactions")
+			"run it again when that has ended; 'chronik topic describe "+topic+"' shows open transactions")
+	}
+	if !wait {
+		return all, nil
+	}
+	if err := awaitFollowers(ctx, cl, t, followerPatience); err != nil {
+		return all, hint.With(err, "the leaders have compacted all records; 'chronik status' shows the other nodes")
 	}
 	return all, nil
 }

@@ -103,7 +103,7 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 		case err != nil || len(r.RaftGroups) == 0:
 			return all, err
 		case !slices.ContainsFunc(r.RaftGroups, b.exists):
-			return all, fmt.Errorf("the topic of group %d was deleted meanwhile", r.RaftGroups[0])
+			return all, errors.New("the topic was deleted meanwhile")
 		case time.Since(began) >= leaderWithin:
 			return all, errors.Join(fmt.Errorf("no leader of %s has answered", b.groupName(r.RaftGroups[0])), silent)
 		case !task.Sleep(ctx, leaderPause):

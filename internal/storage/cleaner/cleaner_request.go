@@ -84,7 +84,7 @@ func heldBack(d partition.Dirty) string {
 	case partition.OpenTransaction:
 		why = fmt.Sprintf("a transaction is open since offset %d", d.LastStable)
 	case partition.YoungRecords:
-		why = "min.compaction.lag.ms protects some of them"
+		why = "their segment has a record that is younger than min.compaction.lag.ms"
 	case partition.PendingRollback:
 		why = "the rollback of a mirror has not copied them to the source"
 	case partition.NoObstacle:

@@ -8,6 +8,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
+	"chronik/internal/storage/partition"
 )
 
 // View describes a partition; nil if this node does not lead it or its topic is not compacted.
@@ -53,7 +54,7 @@ func (c *Cleaner) View(group ident.RaftGroupID) *api.Compaction {
 	case p.held && !p.isRequested() && p.last == nil:
 		v.State, v.Reason = api.CompactionWaiting,
 			"compaction is paused until 'chronik cluster resume-retention', and until the topic's restore has ended"
-	case p.asked || d.Bytes > 0:
+	case p.asked || d.Bytes > 0 || d.Obstacle != partition.NoObstacle:
 		v.State = api.CompactionDirty
 	}
 	return v

@@ -299,7 +299,7 @@ func TestRestoreOfANewerRelease(t *testing.T) {
 	newer := 0
 	for _, name := range b.Names("") {
 		if m := bytes.Clone(b.Bytes(name)); !slices.Contains(before, name) && bytes.HasPrefix(m, []byte("chronarc")) {
-			m[8]++ // the version, behind the magic
+			m[8] = 100 // the version, behind the magic
 			noErr(t, b.Put(t.Context(), name, m))
 			newer++
 		}

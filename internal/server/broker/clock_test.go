@@ -103,7 +103,7 @@ func (c *clocks) agree(but string) {
 				if p == nil {
 					return fmt.Errorf("node %d has none", i)
 				}
-				d, err := p.Digest(t.Context(), -1, -1)
+				d, err := p.Digest(context.Background(), -1, -1)
 				if err != nil {
 					return err
 				}

@@ -489,7 +489,7 @@ func equal(c *trio, g ident.RaftGroupID, records int) error {
 		if p == nil {
 			continue
 		}
-		d, err := p.Digest(t.Context(), 0, p.HighWatermark())
+		d, err := p.Digest(context.Background(), 0, p.HighWatermark())
 		if err != nil {
 			return err
 		}

@@ -151,7 +151,7 @@ func (s *sectorSite) wantHealed(replaced int) {
 	}
 	for _, node := range s.Running() {
 		s.records(node, len(s.values))
-		_, err := s.partition(node).Digest(t.Context(), -1, -1)
+		_, err := s.partition(node).Digest(context.Background(), -1, -1)
 		testkit.NoErr(s.t, err)
 	}
 	s.wantReplaced(replaced)

@@ -326,8 +326,8 @@ func (h *life) wantBytes(sm *StateMachine, entries []raftlog.Entry) {
 	twice := open(h.t, vfs.NewCrashableMem(), "p", nil, nil)
 	_, err := twice.Apply(toApply(entries...))
 	h.must(err)
-	want := testkit.Must(New(&fakeReplica{}, twice).Digest(t.Context(), -1, -1))
-	got, err := New(&fakeReplica{}, sm).Digest(t.Context(), -1, -1)
+	want := testkit.Must(New(&fakeReplica{}, twice).Digest(background(), -1, -1))
+	got, err := New(&fakeReplica{}, sm).Digest(background(), -1, -1)
 	h.must(errors.Join(err, twice.Close()))
 	if got != want || !slices.Equal(sm.log.Segments(), twice.log.Segments()) {
 		h.fatalf("the segments have %+v, want %+v", got, want)

@@ -128,7 +128,8 @@
 //   - R1: The leader names a voter in the client's rack that is Healthy and in the ISR, has an address for this client,
 //     and whose release knows these rules. The offset must be in the leader's range. A leader in this rack names none.
 //   - R2: A client that comes back within a minute and with the same offset is served by the leader for 5 minutes.
-//     Otherwise a client that cannot reach the follower would get no records.
+//     Otherwise a client that cannot reach the follower would get no records. That time ends if the leader finds
+//     the follower away, too.
 //   - R3: A node that cannot serve the client names the leader in place of an error, unless the client's leader epoch
 //     is old. After an error, some clients stay with the follower, and others reset their position.
 //   - R4: A follower serves only while it has a leader, and unless its last ReadIndex took more than 5 s. It sends one

@@ -119,7 +119,11 @@ func (f *fetch) referToFollower(fp *fetchPart) bool {
 		return false
 	}
 	node := f.nearest(fp.mp)
-	if node == 0 || !f.conn.referrals.add(fp.mp.RaftGroup, fp.ask.offset, time.Now()) {
+	if node == 0 {
+		delete(f.conn.referrals.byGroup, fp.mp.RaftGroup) // the client is not to blame for a follower that is away
+		return false
+	}
+	if !f.conn.referrals.add(fp.mp.RaftGroup, fp.ask.offset, time.Now()) {
 		return false
 	}
 	fp.p.SentReaders(node) // rule R8

@@ -174,6 +174,17 @@ func TestRuleR1DependsOnTheClient(t *testing.T) {
 	}
 }
 
+// The client may notice the death of a follower before the leader does.
+func TestRuleR2ClientReturnsToARestartedFollower(t *testing.T) {
+	c := newRacked(t, "rack-2")
+	c.want("at first", fetchOf("orders", 0, 0), "node 2")
+	c.want("after its death", fetchOf("orders", 0, 0), "records")
+	c.f.down = map[ident.NodeID]bool{2: true}
+	c.want("while it is away", fetchOf("orders", 0, 1), "records")
+	c.f.down = nil
+	c.want("after its restart", fetchOf("orders", 0, 2), "node 2")
+}
+
 func TestRuleR2ClientThatComesBackStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newRacked(t, "rack-2")

@@ -32,7 +32,7 @@ const cacheBytes = 64 << 20
 // buffers has the code that keeps the newest entries of live replicas, or the size of its largest batch.
 var buffers = []string{
 	"raft/raftlog.", "raft/raftgroup.(*applySide).", "raft/raftgroup.(*raftSide).", "raft/transport.", "base/vfs.Blocks",
-	waitsOf,
+	"raft/raftgroup/pending.", waitsOf,
 }
 
 // waitsOf marks the timers and wait queues of a function. The runtime keeps them for a while after their use.

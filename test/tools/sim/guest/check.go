@@ -42,7 +42,7 @@ type checker struct {
 	steps  int
 	quorum atomic.Int32 // a partition's record is on so many disks when it is acknowledged
 	atRisk atomic.Int32 // the node that has a long fault, and may take no snapshot; -1: none
-	filled atomic.Int32 // has a bit for each node whose disk was full
+	filled atomic.Int32 // has a bit for each node whose disk was full, or that has got a snapshot since one was
 }
 
 // logStart is where a replica's log begins.

@@ -274,6 +274,19 @@ func TestAbortedRecordBeforeAnOpenTransaction(t *testing.T) {
 	wantRecords(t, p, map[int64]string{1: "a=2", 3: "b=1"})
 }
 
+// TestAbortedRecordGoesAlone: a pass removes aborted records also if no record supersedes another (rule S9).
+func TestAbortedRecordGoesAlone(t *testing.T) {
+	p, _ := newPartition(t)
+	must(t, appendTo(t, p, txnBatchOf(t, 5, "a=aborted"), AppendOptions{Acks: -1, TxnRef: txnOf(1)}).Err)
+	p.Mark([]txnmarker.Marker{{TxnRef: txnOf(1), ProducerID: 5}}, func(err error) { must(t, err) })
+	mustAppend(t, p, batchOf(t, "b=1"))
+	must(t, p.Seal(t.Context()))
+	compact(t, p, CompactOptions{})
+	if d, err := p.Digest(t.Context(), -1, -1); err != nil || d.Records != 1 {
+		t.Errorf("%d records are left: %v", d.Records, err)
+	}
+}
+
 // TestFullTableOfKeys: a pass with too little memory for all keys covers a part. The next ones go on from there.
 func TestFullTableOfKeys(t *testing.T) {
 	p, _ := newPartition(t)

@@ -1013,6 +1013,58 @@ export interface Epochs {
   target: number;
 }
 
+/** ErasedPartition has the erased records of a partition. */
+export interface ErasedPartition {
+  topic: string;
+  partition: number;
+  records: number;
+  done: boolean;
+}
+
+/** Erasure is the receipt of an erasure, or the result of its dry run. It has no key. */
+export interface Erasure {
+  id?: string;
+  dry_run?: boolean;
+  /** `origin` is the id in the cluster from which the erasure was imported. */
+  origin?: string;
+  at: string;
+  principal: string;
+  reference?: string;
+  /** `topics` includes the clones, but not the dead-letter topics. */
+  topics: string[] | null;
+  /** `topic_ids` has their ids in a dry run. */
+  topic_ids?: string[];
+  /** `keys` is the number of different keys. It is 0 if one record is erased, whose offset `offset` then has. */
+  keys: number;
+  offset?: number;
+  /** `records` counts those that the leaders have found so far. */
+  records: number;
+  /** `state` is `done` when no place is pending, and `backups` when only the object store is. Otherwise it is `pending`. */
+  state: string;
+  /** `partitions` has those with erased records, and those that are not done. A list of erasures leaves it out. */
+  partitions?: ErasedPartition[];
+  places: ErasurePlace[] | null;
+  /** `left_bytes` is about how much the leaders have yet to read, and `total_bytes` how much that was at the beginning. */
+  left_bytes?: number;
+  total_bytes?: number;
+}
+
+/** ErasurePlace is a place that has had the records, or may have had them. */
+export interface ErasurePlace {
+  place: string;
+  /** `state` is `done`, `pending` or `not reached`. */
+  state: string;
+  /** `at` is when the place was checked and found done. */
+  at?: string;
+  /** `detail` is the cause of a pending place, or the next step for one that is not reached. */
+  detail?: string;
+}
+
+/** Erasures lists erasures, the newest first. */
+export interface Erasures {
+  erasures: Erasure[] | null;
+}
+
 /** ExtendedTopic is a topic with its new number of partitions. */
 export interface ExtendedTopic {
   topic: string;
@@ -3302,6 +3354,8 @@ export interface User {
   superuser: boolean;
   /** for which the user has a password */
   mechanisms: string[] | null;
+  /** `old_password_until` is the end of a replaced password that is still valid. */
+  old_password_until?: string;
 }
 
 /** UserList has the users that the user may see. */
@@ -3487,6 +3541,10 @@ export interface Queries {
   GetLogLevel: { node?: number | string };
   /** POST /v1/debug/log-level */
   SetLogLevel: { level?: string; node?: number | string; seconds?: number | string };
+  /** POST /v1/erasures */
+  EraseRecords: { topic?: string | string[]; dry_run?: boolean; offset?: number | string; partition?: number | string; reference?: string; topic_id?: string | string[] };
+  /** GET /v1/erasures */
+  ListErasures: { topic?: string };
   /** GET /v1/groups */
   ListGroups: { lag?: boolean; topic?: string };
   /** GET /v1/groups/describe */
@@ -3572,7 +3630,7 @@ export interface Queries {
   /** POST /v1/users */
   CreateUser: { user?: string; dry_run?: boolean; superuser?: boolean };
   /** POST /v1/users/{user}/password */
-  SetPassword: { dry_run?: boolean };
+  SetPassword: { dry_run?: boolean; keep_old_seconds?: number | string };
   /** POST /v1/users/{user}/delete */
   DeleteUser: { dry_run?: boolean };
   /** POST /v1/acls */

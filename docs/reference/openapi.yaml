@@ -96,6 +96,8 @@ tags:
     description: docs/reference/topic-settings.md lists their settings.
   - name: Records
     description: Find records and send single ones. Applications use Kafka's protocol instead.
+  - name: Erasures
+    description: Remove the records of a customer from all copies. docs/operate/erasure.md has the steps.
   - name: Groups
     description: Consumer groups and share groups. docs/reference/group-settings.md lists their settings.
   - name: Transactions
@@ -1718,6 +1720,100 @@ paths:
           description: An error of the registry, or the status 409 and a text without `registry.listen`.
           content: {application/vnd.schemaregistry.v1+json: {}, text/plain: {}}
         5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/erasures:
+    post:
+      tags: [Erasures]
+      operationId: postErasures
+      summary: Erases the records of some keys from topics, or one record
+      description: |-
+        It responds when the erasure has begun, and a dry run when it has counted the records. The keys are in the body, so that no log has them: `{"keys": ["c-7"], "keys_base64": ["AAAABw=="]}`.
+
+        Permission: Read and Delete on each topic.
+      parameters:
+        - name: topic
+          in: query
+          description: The name of the topic.
+          required: true
+          schema: {type: array, items: {type: string}}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: offset
+          in: query
+          description: The offset of the one record.
+          schema: {type: integer, minimum: 0}
+        - name: partition
+          in: query
+          description: The partition of the one record.
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
+        - name: reference
+          in: query
+          description: Your own name for the request, such as the number of a ticket. It is stored and logged.
+          schema: {type: string}
+        - name: topic_id
+          in: query
+          description: The `topic_ids` of a dry run. The request is refused if it would concern another topic now.
+          schema: {type: array, items: {type: string}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ErasedKeys'}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Erasure'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+    get:
+      tags: [Erasures]
+      operationId: getErasures
+      summary: Lists the erasures of the last 90 days
+      description: 'Permission: Describe on one of an erasure''s topics.'
+      parameters:
+        - name: topic
+          in: query
+          description: Only the erasures of this topic.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Erasures'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/erasures/{erasure}:
+    get:
+      tags: [Erasures]
+      operationId: getErasuresErasure
+      summary: Returns the receipt of an erasure
+      description: |-
+        It asks all nodes.
+
+        Permission: Describe on one of its topics.
+      parameters:
+        - name: erasure
+          in: path
+          description: The id of the erasure.
+          required: true
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Erasure'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
@@ -4201,6 +4297,10 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: keep_old_seconds
+          in: query
+          description: How long the old password stays valid. Without it, all old passwords end at once.
+          schema: {type: integer, minimum: 0, maximum: 7776000}
         - name: previewed
           in: query
           description: The body is the response of this request's dry run. The node refuses with 412 if the request would do anything that this preview does not show.
@@ -6081,6 +6181,86 @@ components:
           description: '`target` is the epoch of the group for which the target assignment was computed.'
           type: integer
           format: int32
+    ErasedKeys:
+      description: ErasedKeys is the body of an EraseRecords.
+      type: object
+      properties:
+        keys: {type: array, items: {type: string}}
+        keys_base64: {type: array, items: {type: [string, "null"], contentEncoding: base64}}
+    ErasedPartition:
+      description: ErasedPartition has the erased records of a partition.
+      type: object
+      required: [topic, partition, records, done]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        records: {type: integer, format: int64}
+        done: {type: boolean}
+    Erasure:
+      description: Erasure is the receipt of an erasure, or the result of its dry run. It has no key.
+      type: object
+      required: [at, principal, topics, keys, records, state, places]
+      properties:
+        id: {type: string}
+        dry_run: {type: boolean}
+        origin:
+          description: '`origin` is the id in the cluster from which the erasure was imported.'
+          type: string
+        at: {type: string, format: date-time}
+        principal: {type: string}
+        reference: {type: string}
+        topics:
+          description: '`topics` includes the clones, but not the dead-letter topics.'
+          type: [array, "null"]
+          items: {type: string}
+        topic_ids:
+          description: '`topic_ids` has their ids in a dry run.'
+          type: array
+          items: {type: string}
+        keys:
+          description: '`keys` is the number of different keys. It is 0 if one record is erased, whose offset `offset` then has.'
+          type: integer
+          format: int64
+        offset: {type: integer, format: int64}
+        records:
+          description: '`records` counts those that the leaders have found so far.'
+          type: integer
+          format: int64
+        state:
+          description: '`state` is `done` when no place is pending, and `backups` when only the object store is. Otherwise it is `pending`.'
+          type: string
+        partitions:
+          description: '`partitions` has those with erased records, and those that are not done. A list of erasures leaves it out.'
+          type: array
+          items: {$ref: '#/components/schemas/ErasedPartition'}
+        places: {type: [array, "null"], items: {$ref: '#/components/schemas/ErasurePlace'}}
+        left_bytes:
+          description: '`left_bytes` is about how much the leaders have yet to read, and `total_bytes` how much that was at the beginning.'
+          type: integer
+          format: int64
+        total_bytes: {type: integer, format: int64}
+    ErasurePlace:
+      description: ErasurePlace is a place that has had the records, or may have had them.
+      type: object
+      required: [place, state]
+      properties:
+        place: {type: string}
+        state:
+          description: '`state` is `done`, `pending` or `not reached`.'
+          type: string
+        at:
+          description: '`at` is when the place was checked and found done.'
+          type: string
+          format: date-time
+        detail:
+          description: '`detail` is the cause of a pending place, or the next step for one that is not reached.'
+          type: string
+    Erasures:
+      description: Erasures lists erasures, the newest first.
+      type: object
+      required: [erasures]
+      properties:
+        erasures: {type: [array, "null"], items: {$ref: '#/components/schemas/Erasure'}}
     ExtendedTopic:
       description: ExtendedTopic is a topic with its new number of partitions.
       type: object
@@ -9438,6 +9618,10 @@ components:
           description: for which the user has a password
           type: [array, "null"]
           items: {type: string}
+        old_password_until:
+          description: '`old_password_until` is the end of a replaced password that is still valid.'
+          type: string
+          format: date-time
     UserList:
       description: UserList has the users that the user may see.
       type: object

@@ -246,9 +246,10 @@ var actions = []action{
 
 // withoutRow has the other operations and commands that change a cluster, with the reason why they need no row.
 var withoutRow = map[string]string{
-	"SendRecord": "TestSendWithATicketWritesOnce binds and repeats it",
-	"produce":    "it has no preview, and TestUnknownOutcomeIsNoRefusal loses its answers",
-	"consume":    "it commits what it has printed",
+	"SendRecord":   "TestSendWithATicketWritesOnce binds and repeats it",
+	"produce":      "it has no preview, and TestUnknownOutcomeIsNoRefusal loses its answers",
+	"EraseRecords": "its body has the keys, and TestErase binds it to its dry run", "topic erase": "it sends EraseRecords",
+	"consume": "it commits what it has printed",
 
 	"CompareBatch": "it reports a fact", "Complain": "it reports a fact",
 	"verify": "it sends CompareBatch", "probe": "it sends Complain, and writes only to its own topic",
@@ -269,8 +270,8 @@ const setsItsArguments = "it sets the value in its arguments, whatever the prese
 // for those below it.
 var harmless = []string{
 	"dev", "demo", "start", "format", "advertise", "profile", "config", "completion", "version", "bench", "export",
-	"status", "health", "ready", "clients", "security", "topic list", "topic describe", "txn list", "txn describe",
-	"group list", "group describe", "group settings", "group dead-letters",
+	"status", "health", "ready", "clients", "security", "topic list", "topic describe", "topic erasures",
+	"txn list", "txn describe", "group list", "group describe", "group settings", "group dead-letters",
 	"schema check", "schema list", "schema describe", "schema verify",
 	"cluster may-stop", "cluster settings", "cluster upgrade status", "backup list", "backup status",
 	"snapshot list", "snapshot describe", "snapshot download", "mirror status", "mirror verify", "mirror check",

@@ -222,7 +222,15 @@ function UsersAndAcls() {
   const userColumns: Column<User>[] = [
     { title: "User", cell: (u) => visible(u.user), order: (u) => u.user, width: "name" },
     { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "permissions by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
-    { title: "Mechanisms", cell: (u) => items(u.mechanisms).join(", ") || "–" },
+    {
+      title: "Mechanisms",
+      cell: (u) => (
+        <>
+          {items(u.mechanisms).join(", ") || "–"}
+          {u.old_password_until && <div class="quiet">The old password is valid until {dateAndClock(new Date(u.old_password_until))}.</div>}
+        </>
+      ),
+    },
     disconnect,
     { title: "Account", cell: ({ user }) => <UserActions user={user} ask={(action) => setChanged({ user, action })} /> },
   ];

@@ -18,6 +18,7 @@ import { SettingsView, span } from "./settings";
 import { TakeSnapshots } from "./snapshots";
 import { Fields, formats } from "./subject-parts";
 import { AddPartitions, Removals } from "./topic-actions";
+import { ErasuresView } from "./topic-erasures";
 import { StorageView } from "./topic-storage";
 
 const number = (n: number) => (n < 0 ? "unknown" : count(n));
@@ -52,6 +53,7 @@ const views: [string, string][] = [
   ["schemas", "Schemas"],
   ["partitions", "Partitions"],
   ["storage", "Storage"],
+  ["erasures", "Erasures"],
   ["settings", "Settings"],
 ];
 
@@ -84,6 +86,7 @@ export function TopicPage({ topic, view }: { topic: string; view: string }) {
       {data && view === "schemas" && <Schemas topic={topic} />}
       {data && view === "partitions" && <Partitions topic={data} onDone={reload} />}
       {data && view === "storage" && <StorageView topic={topic} />}
+      {data && view === "erasures" && <ErasuresView topic={topic} />}
       {data && view === "settings" && <SettingsView topic={data} onDone={reload} />}
       {data && view === "settings" && !data.internal && <Removals topic={data} onDone={reload} />}
     </>

@@ -119,6 +119,7 @@ type FailingJob struct {
 const (
 	JobFails        = "job_fails"        // a job without a kind of its own
 	BackupUncleaned = "backup_uncleaned" // old backups are not removed
+	EraseOverdue    = "erase_overdue"    // removed records are still on a disk
 )
 
 // ClientProblem is a problem that one node has with what clients create.

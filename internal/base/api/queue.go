@@ -110,3 +110,6 @@ const (
 	// records.
 	DeadLetterHeaderTopicID = "__chronik.topic.id"
 )
+
+// RetryHeaderOffset is the header in which a redriven record has its former offset.
+const RetryHeaderOffset = "__chronik.retry.offset"

@@ -53,8 +53,10 @@ type Node struct {
 	MaxProducerIDs int
 	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
 	ScrubInterval time.Duration
-	EmptyDir      EmptyDir
-	Container     bool // the node runs in the container image
+	// EraseWithin is the time in which a removed record leaves all files of the node.
+	EraseWithin time.Duration
+	EmptyDir    EmptyDir
+	Container   bool // the node runs in the container image
 }
 
 // Kafka is the section kafka.

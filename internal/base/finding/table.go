@@ -96,6 +96,8 @@ var (
 	JobFails = row(api.JobFails, "A background job keeps failing. A minor one is a note.", note, warning,
 		runbook("a-background-job-fails"),
 		advice("the node keeps trying; its log has the whole error"))
+	EraseOverdue = row(api.EraseOverdue, "Removed records may have stayed on a disk for longer than `node.erase_within`.",
+		warning, advice("repair the cause that the text names; the node then removes them by itself"))
 	HandlerPanic = row("handler_panic", "The handler of a request has panicked.", warning,
 		advice("this is a bug in Chronik: report it with the file of 'chronik debug bundle', which has the stack"))
 )

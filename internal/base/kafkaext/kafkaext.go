@@ -1,5 +1,5 @@
 // Package kafkaext declares what Chronik adds to Kafka's protocol: three requests and two tagged fields for redrives,
-// and one request for deletions.
+// one request for deletions, one for erasures, and two tagged fields for passwords.
 //
 // A node serves the requests on its Kafka listeners, and announces them in ApiVersions. So they have the
 // authentication, the ACLs and the versioning of any other request, and a client sees whether a node knows them. All
@@ -21,9 +21,10 @@ const (
 	Redrive              kmsg.Key = 24_001
 	CopyRedriveState     kmsg.Key = 24_002
 	CheckDeletion        kmsg.Key = 24_003
+	DescribeErasures     kmsg.Key = 24_004
 
 	// MaxKey is the highest one.
-	MaxKey = CheckDeletion
+	MaxKey = DescribeErasures
 )
 
 // NotesSuffix follows the name of a share group in that of the consumer group with its redrive state. ACLs name that
@@ -37,6 +38,24 @@ const (
 	// TicketTag marks an offset that belongs to a running redrive. It is no position of a reader.
 	TicketTag = api.DetailTag + 2
 )
+
+// Tagged fields for the rotation of a password.
+const (
+	// SaltTag has the salt of a credential in the response to DescribeUserScramCredentials.
+	SaltTag = api.DetailTag + 3
+	// OldUntilTag has the end of the last old password of a user there, in Unix milliseconds as decimal text.
+	OldUntilTag = api.DetailTag + 4
+)
+
+// Tag returns the value of a tagged field, or nil.
+func Tag(tags *kmsg.Tags, want uint32) (found []byte) {
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == want {
+			found = value
+		}
+	})
+	return found
+}
 
 // HasTag reports whether a tagged field is present.
 func HasTag(tags *kmsg.Tags, want uint32) (found bool) {
@@ -52,6 +71,7 @@ var requests = map[kmsg.Key]struct {
 	Redrive:              {"Redrive", func() kmsg.Request { return &RedriveRequest{} }},
 	CopyRedriveState:     {"CopyRedriveState", func() kmsg.Request { return &CopyRedriveStateRequest{} }},
 	CheckDeletion:        {"CheckDeletion", func() kmsg.Request { return &CheckDeletionRequest{} }},
+	DescribeErasures:     {"DescribeErasures", func() kmsg.Request { return &DescribeErasuresRequest{} }},
 }
 
 // RequestForKey is kmsg.RequestForKey with the requests of this package.

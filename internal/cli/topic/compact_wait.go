@@ -17,7 +17,8 @@ import (
 const (
 	// followerPatience is how long a follower may apply nothing before 'topic compact --wait' gives it up.
 	followerPatience = time.Minute
-	followerPoll     = 100 * time.Millisecond
+	// Each look asks all nodes for all their replicas.
+	firstFollowerPoll, longestFollowerPoll = 50 * time.Millisecond, 2 * time.Second
 )
 
 // askLeaders sends a request to all nodes. It does not wait for the others once all partitions have an answer.
@@ -48,6 +49,7 @@ func askLeaders(
 func awaitFollowers(ctx context.Context, cl *api.Cluster, t *api.Topic, patience time.Duration) error {
 	want := map[int32]uint64{}
 	var before uint64
+	var pause time.Duration
 	for moved, isFirst := time.Now(), true; ; isFirst = false {
 		answers, errs := connect.AskEach(ctx, cl, adminapi.ListReplicas{})
 		var sum uint64
@@ -68,21 +70,32 @@ func awaitFollowers(ctx context.Context, cl *api.Cluster, t *api.Topic, patience
 
 		var silent, lagging []error
 		for i, n := range cl.Nodes {
-			lags := func(r api.Replica) bool { return r.Topic == t.Topic && r.AppliedIndex < want[r.Partition] }
-			if errs[i] != nil && hasReplica(t, n.ID) {
+			missing := partitionsOn(t, n.ID) // a node that starts or rebuilds does not list its replica yet
+			for _, r := range answers[i].Replicas {
+				if r.Topic == t.Topic && r.AppliedIndex >= want[r.Partition] {
+					delete(missing, r.Partition)
+				}
+			}
+			if errs[i] != nil && len(missing) > 0 {
 				silent = append(silent, fmt.Errorf("node %d may have old values until it returns: %w", n.ID, errs[i]))
-			} else if slices.ContainsFunc(answers[i].Replicas, lags) {
+			} else if len(missing) > 0 {
 				lagging = append(lagging, fmt.Errorf("node %d lags, and may still have old values", n.ID))
 			}
 		}
-		if len(lagging) == 0 || time.Since(moved) >= patience || !task.Sleep(ctx, followerPoll) {
+		pause = task.NextBackoff(pause, firstFollowerPoll, longestFollowerPoll)
+		if len(lagging) == 0 || time.Since(moved) >= patience || !task.Sleep(ctx, pause) {
 			return kafkaerr.Join(slices.Concat(silent, lagging))
 		}
 	}
 }
 
-func hasReplica(t *api.Topic, node int32) bool {
-	return slices.ContainsFunc(t.Partitions, func(p api.Partition) bool {
-		return slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return r.Node == node })
-	})
+// partitionsOn returns the partitions of a topic with a replica on a node.
+func partitionsOn(t *api.Topic, node int32) map[int32]bool {
+	own := map[int32]bool{}
+	for _, p := range t.Partitions {
+		if slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return r.Node == node && !r.Lost }) {
+			own[p.Partition] = true
+		}
+	}
+	return own
 }

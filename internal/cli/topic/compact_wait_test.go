@@ -57,6 +57,13 @@ func TestCompactionIncludesTheFollowers(t *testing.T) {
 		t.Errorf("the follower has applied %d: %v", follower.applied.Load(), err)
 	}
 
+	cl.Topics[0].Partitions = append(cl.Topics[0].Partitions,
+		api.Partition{Partition: 1, Replicas: []api.PartitionReplica{{Node: 2}}})
+	if err := awaitFollowers(t.Context(), cl, cl.Topic("t"), 0); err == nil {
+		t.Error("a replica that its node does not list counts as compacted")
+	}
+	cl.Topics[0].Partitions = cl.Topics[0].Partitions[:1]
+
 	servers[1].Close()
 	all, err := compactTopic(t.Context(), cl, "t", true)
 	if len(all) != 1 || err == nil || !strings.HasPrefix(err.Error(), "node 2 may have old values until it returns") {

@@ -23,7 +23,8 @@ func Command() *cobra.Command {
 	c.AddCommand(newCreate(&b), newList(&b),
 		b.ResolveTopicIDs(newDescribe(&b)), b.ResolveTopicIDs(newAlter(&b)), b.ResolveTopicIDs(newCompact(&b)),
 		AcceptIDs(newClone(&b)),
-		b.ResolveTopicIDs(newEmpty(&b)), b.ResolveTopicIDs(newDeleteRecords(&b)), b.ResolveTopicIDs(newDelete(&b)))
+		b.ResolveTopicIDs(newEmpty(&b)), b.ResolveTopicIDs(newDeleteRecords(&b)), b.ResolveTopicIDs(newDelete(&b)),
+		b.ResolveTopicIDs(newErase(&b)), newErasures(&b))
 	return c
 }
 

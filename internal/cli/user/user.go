@@ -4,7 +4,10 @@ package user
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -69,30 +72,51 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
+const userPasswordLong = "Set a new password. Open connections stay open.\n\n" +
+	"The old password ends at once. With `--keep-old 1h`, both are valid for that time, so that you can deploy the " +
+	"application again without a failed connection. To end an old password early, set the present one again " +
+	"with `--password-file`."
+
 func newPassword(b *connect.Bootstrap) *cobra.Command {
 	var p password
 	var out loginOutput
+	var keepOld time.Duration
 	c := &cobra.Command{
-		Use: "password NAME", Short: "set a new password; open connections stay open", Args: cobra.ExactArgs(1),
-		PreRunE: func(c *cobra.Command, _ []string) error { return out.check(c) },
+		Use: "password NAME", Short: "set a new password; open connections stay open", Long: userPasswordLong,
+		Args: cobra.ExactArgs(1),
+		PreRunE: func(c *cobra.Command, _ []string) error {
+			if keepOld != 0 && (keepOld < time.Second || keepOld > acl.MaxKeepOld) {
+				return fmt.Errorf("--keep-old: want 1s to %dd", acl.MaxKeepOld/(24*time.Hour))
+			}
+			return out.check(c)
+		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := p.read(c); err != nil {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				if err := cl.CheckNewPassword(ctx, args[0]); err != nil {
-					return err
-				}
-				login, err := out.login(ctx, b, cl, args[0], &p)
+				u, err := cl.CheckNewPassword(ctx, args[0], keepOld > 0)
 				if err != nil {
 					return err
 				}
-				return out.deliver(c, "changed the password of "+args[0], login, func() error {
-					return cl.SetPassword(ctx, args[0], p.text, p.iterations)
-				})
+				login, err := out.login(ctx, b, cl, u.User, &p)
+				if err != nil {
+					return err
+				}
+				text := "changed the password of " + u.User
+				if keepOld == 0 {
+					return out.deliver(c, text, login, func() error { return cl.SetPassword(ctx, u.User, p.text, p.iterations) })
+				}
+
+				if !slices.Contains(u.Mechanisms, login.Mechanism) {
+					login.Mechanism = u.Mechanisms[0]
+				}
+				text += "; the old one is valid until " + time.Now().Add(keepOld).UTC().Format(time.RFC3339)
+				return out.deliver(c, text, login, func() error { return cl.RotatePassword(ctx, u.User, p.text, keepOld) })
 			})
 		},
 	}
+	ui.DurationVar(c.Flags(), &keepOld, "keep-old", 0, "keep the old password valid for this long")
 	p.register(c)
 	out.register(c)
 	return c
@@ -134,9 +158,12 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 	return (&connect.ListCommand[adminapi.User]{
 		Short:  "list users",
 		Ask:    (*operate.Cluster).Users,
-		Header: []string{"USER", "SUPERUSER", "PASSWORD FOR"},
+		Header: []string{"USER", "SUPERUSER", "PASSWORD FOR", "OLD PASSWORD UNTIL"},
 		Row: func(u *adminapi.User) []string {
-			return []string{u.User, ui.Either(u.Superuser, "yes", "no"), ui.OrDash(strings.Join(u.Mechanisms, ","))}
+			return []string{
+				u.User, ui.Either(u.Superuser, "yes", "no"), ui.OrDash(strings.Join(u.Mechanisms, ",")),
+				ui.Either(u.OldPasswordUntil.IsZero(), "-", u.OldPasswordUntil.Format(time.RFC3339)),
+			}
 		},
 	}).Command(b)
 }

@@ -49,6 +49,10 @@ var Declared = []AnyRequest{
 	EmptyTopic{},
 	DeleteTopic{},
 
+	EraseRecords{},
+	ListErasures{},
+	GetErasure{},
+
 	SearchRecords{},
 	SendRecord{},
 	SendRecordAgain{},

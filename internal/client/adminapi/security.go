@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"io"
+	"time"
 
 	"chronik/internal/base/api"
 )
@@ -112,8 +113,10 @@ type CreateUser struct {
 type SetPassword struct {
 	Op[api.NewPassword] `route:"POST /v1/users/{user}/password" needs:"acls"`
 
-	User   string `path:"user"`
-	DryRun bool   `query:"dry_run"`
+	User string `path:"user"`
+	// How long the old password stays valid. Without it, all old passwords end at once.
+	KeepOldSeconds int64 `query:"keep_old_seconds" max:"7776000"`
+	DryRun         bool  `query:"dry_run"`
 }
 
 // DeleteUser deletes a user with the ACLs that allow it something, and closes its connections.
@@ -191,4 +194,6 @@ type User struct {
 	User       string   `json:"user"`
 	Superuser  bool     `json:"superuser"`
 	Mechanisms []string `json:"mechanisms"` // for which the user has a password
+	// OldPasswordUntil is the end of a replaced password that is still valid.
+	OldPasswordUntil time.Time `json:"old_password_until,omitzero"`
 }

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
 )
 
@@ -21,14 +22,7 @@ import (
 const maxLocks = 1000
 
 // detailOf returns the field api.DetailTag of a response, or nil.
-func detailOf(tags *kmsg.Tags) (detail []byte) {
-	tags.Each(func(tag uint32, value []byte) {
-		if tag == api.DetailTag {
-			detail = value
-		}
-	})
-	return detail
-}
+func detailOf(tags *kmsg.Tags) []byte { return kafkaext.Tag(tags, api.DetailTag) }
 
 // queue returns the jobs of a share group in a partition. It returns nil if the group has no start offset there.
 func (p groupPosition) queue() *api.PartitionQueue {

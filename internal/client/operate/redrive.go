@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/task"
@@ -20,7 +21,7 @@ import (
 // The headers of a redriven record: the group in which it has failed, its former offset, and its dead-letter record.
 const (
 	HeaderRetryGroup      = "__chronik.retry.group"
-	HeaderRetryOffset     = "__chronik.retry.offset"
+	HeaderRetryOffset     = api.RetryHeaderOffset
 	HeaderRetryDeadLetter = "__chronik.retry.letter"
 )
 

@@ -6,23 +6,24 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/acl"
-	"chronik/internal/security/sasl"
 )
 
 // Users lists the users by name. The superusers are in a setting of the cluster.
 func (c *Cluster) Users(ctx context.Context) ([]adminapi.User, error) {
-	described, err := c.adm.DescribeUserSCRAMs(ctx)
-	if err := cmp.Or(err, described.Error()); err != nil {
+	described, err := c.describePasswords(ctx)
+	if err != nil {
 		if errors.Is(err, kerr.SecurityDisabled) { // Kafka's text is misleading
 			return nil, fmt.Errorf("list users: only superusers can do so while the ACL mode is off: %w", err)
 		}
@@ -35,8 +36,11 @@ func (c *Cluster) Users(ctx context.Context) ([]adminapi.User, error) {
 	users := []adminapi.User{}
 	for _, u := range described {
 		row := adminapi.User{User: u.User, Mechanisms: []string{}}
-		for _, info := range u.CredInfos {
-			row.Mechanisms = append(row.Mechanisms, info.Mechanism.String())
+		for _, info := range u.CredentialInfos {
+			row.Mechanisms = append(row.Mechanisms, kadm.ScramMechanism(info.Mechanism).String())
+		}
+		if until, err := strconv.ParseInt(string(kafkaext.Tag(&u.UnknownTags, kafkaext.OldUntilTag)), 10, 64); err == nil {
+			row.OldPasswordUntil = time.UnixMilli(until).UTC()
 		}
 		users = append(users, row)
 	}
@@ -134,13 +138,18 @@ func newUserWarnings(name string, acls []acl.ACL) (warnings []string) {
 	return warnings
 }
 
-// CheckNewPassword returns an error unless the user exists, and the client may give it a password.
-func (c *Cluster) CheckNewPassword(ctx context.Context, name string) error {
+// CheckNewPassword returns a user that the client may give a password. With keepsOld, it must have one.
+func (c *Cluster) CheckNewPassword(ctx context.Context, name string, keepsOld bool) (*adminapi.User, error) {
 	u, err := c.User(ctx, name)
-	if err != nil || !u.Superuser {
-		return err
+	switch {
+	case err != nil:
+		return nil, err
+	case keepsOld && len(u.Mechanisms) == 0:
+		return nil, api.Errorf(api.ErrConflict, "user %s has no password that could stay valid", name)
+	case u.Superuser:
+		return u, c.alterSuperuser(ctx, name, true, true) // only a superuser may do either
 	}
-	return c.alterSuperuser(ctx, name, true, true) // only a superuser may do either
+	return u, nil
 }
 
 // CreateUser creates a user whose name has passed CheckNewUser.
@@ -226,54 +235,4 @@ func (c *Cluster) alterSuperuser(ctx context.Context, name string, super, dryRun
 	}
 	answers, err := alter(ctx, []kadm.AlterConfig{change})
 	return cmp.Or(err, alterError(Superusers, answers))
-}
-
-// scramMechanisms are the mechanisms for which a user gets a password: clients differ in which one they use.
-var scramMechanisms = map[kadm.ScramMechanism]string{
-	kadm.ScramSha256: sasl.ScramSHA256, kadm.ScramSha512: sasl.ScramSHA512,
-}
-
-// SetPassword gives a user a password, and creates the user if it does not exist.
-func (c *Cluster) SetPassword(ctx context.Context, name, password string, iterations int) error {
-	var change []kadm.UpsertSCRAM
-	for m, mechanism := range scramMechanisms {
-		salted, salt, err := sasl.SaltPassword(mechanism, password, iterations)
-		if err != nil {
-			return err
-		}
-		change = append(change, kadm.UpsertSCRAM{
-			User: name, Mechanism: m, Iterations: int32(iterations), Salt: salt, SaltedPassword: salted,
-		})
-	}
-	answers, err := c.adm.AlterUserSCRAMs(ctx, nil, change)
-	if r := answers[name]; err == nil && r.Err != nil {
-		return kafkaerr.Wrap("user "+name, r.Err, r.ErrMessage)
-	}
-	return err
-}
-
-// deletePasswords removes the passwords of a user. It is no error if there are none. The note names nodes on which
-// connections of the user may be open.
-func (c *Cluster) deletePasswords(ctx context.Context, name string) (note string, err error) {
-	described, err := c.adm.DescribeUserSCRAMs(ctx, name)
-	err = cmp.Or(err, described.Error())
-	switch {
-	case errors.Is(err, kerr.ResourceNotFound):
-		return "", nil
-	case err != nil:
-		return "", fmt.Errorf("user %s: %w", name, err)
-	}
-	var change []kadm.DeleteSCRAM
-	for _, info := range described[name].CredInfos { // a mechanism that the user lacks would fail the whole change
-		change = append(change, kadm.DeleteSCRAM{User: name, Mechanism: info.Mechanism})
-	}
-	answers, err := c.adm.AlterUserSCRAMs(ctx, change, nil)
-	if err != nil {
-		return "", err
-	}
-	r := answers[name]
-	if r.Err != nil {
-		return "", kafkaerr.Wrap("user "+name, r.Err, r.ErrMessage)
-	}
-	return r.ErrMessage, nil
 }

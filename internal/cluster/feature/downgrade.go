@@ -22,6 +22,12 @@ type Metadata interface {
 	DropDecommissioned()
 	// DropSchemaIDFloor forgets the highest schema id of deleted topics of the registry.
 	DropSchemaIDFloor()
+	// HasErased reports whether the cluster has ever had an erasure.
+	HasErased() bool
+	// DropCloneSources forgets from which topics the clones were made.
+	DropCloneSources()
+	// DropOldPasswords ends the passwords that have been replaced.
+	DropOldPasswords()
 	// HasMovedFolder reports whether the cluster has left the folder with its id in the object store.
 	HasMovedFolder() bool
 	// DropFence removes the fencing token.
@@ -81,6 +87,16 @@ var dropWantedReplicas = downgrade{undo: Metadata.DropWantedReplicas}
 var dropDecommissioned = downgrade{undo: Metadata.DropDecommissioned}
 
 var dropSchemaIDFloor = downgrade{undo: Metadata.DropSchemaIDFloor}
+
+var refuseErasures = downgrade{undo: Metadata.DropCloneSources, check: func(m Metadata, release string) error {
+	if m.HasErased() {
+		return fmt.Errorf("records have been erased, and release %s can neither open these partitions nor keep the "+
+			"records from coming back", release)
+	}
+	return nil
+}}
+
+var dropOldPasswords = downgrade{undo: Metadata.DropOldPasswords}
 
 var dropFence = downgrade{undo: Metadata.DropFence, check: func(m Metadata, release string) error {
 	if m.HasMovedFolder() {

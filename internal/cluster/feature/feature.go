@@ -72,6 +72,10 @@ var (
 	SchemaIDFloor = row("schema-id-floor", V011, dropSchemaIDFloor)
 	// ManifestPages: the manifest of a large backup has pages. Such backups stay when the cluster version falls.
 	ManifestPages = row("manifest-pages", V011, nothingToUndo)
+	// Erasure has the erasures, the sources of clones, and the entries and the state with which partitions erase records.
+	Erasure = row("erasure", V011, refuseErasures)
+	// OldPasswords stay valid for a while after a rotation.
+	OldPasswords = row("old-passwords", V011, dropOldPasswords)
 )
 
 // Feature is a format or a message that earlier releases do not know. Only the table makes one.

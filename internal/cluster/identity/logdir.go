@@ -289,6 +289,27 @@ func (s *DataDir) FormerLogs() (map[string]ident.DirectoryID, error) {
 	return logs, err
 }
 
+// SetAside returns the paths of old data that only an operator removes: moved logs, and what a recovery has replaced.
+// It includes a directory that it cannot list.
+func (s *DataDir) SetAside() (paths []string) {
+	for _, dir := range []string{s.dir, s.get().Raftlog.Dir} {
+		if dir == "" {
+			continue
+		}
+		names, err := vfs.List(s.fs, dir)
+		if err != nil {
+			paths = append(paths, dir)
+		}
+		for _, name := range names {
+			if strings.HasSuffix(name, movedSuffix) || strings.Contains(name, BeforeSuffix) {
+				paths = append(paths, path.Join(dir, name))
+			}
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
 // mountPoint returns the highest directory above dir, or dir itself, that is on the same disk.
 func mountPoint(fsys vfs.FS, dir string) string {
 	device := func(name string) any {

@@ -22,6 +22,8 @@ import (
 //	{"cluster_settings":{"index":9,"values":{…}}}  the settings that are equal on all nodes
 //	{"decommissioned":[4]}                         node ids that cannot register
 //	{"schema_id_floor":7}                          below each new schema id
+//	{"erased":true}                                the cluster has had an erasure
+//	{"erasure":{…}}                                the oldest first
 //	{"broker":{…}}                                 by node id
 //	{"removed":{"store":"…","node":3}}             by directory id
 //	{"configs":{"node":0,"values":{…}}}            by node id, 0 = all brokers
@@ -88,6 +90,7 @@ type topicLine struct {
 	Hold      *Hold             `json:"hold,omitempty"`
 	Closed    ident.Index       `json:"closed,omitempty"`
 	CreatedAt ident.Index       `json:"created_at"`
+	Source    TopicID           `json:"source,omitzero"`
 }
 
 type raftGroupLine struct {
@@ -114,6 +117,8 @@ type imageLine struct {
 	ClusterSettings *storedSettings `json:"cluster_settings,omitempty"`
 	Decommissioned  []ident.NodeID  `json:"decommissioned,omitempty"`
 	SchemaIDFloor   int32           `json:"schema_id_floor,omitempty"`
+	Erased          bool            `json:"erased,omitempty"`
+	Erasure         *Erasure        `json:"erasure,omitempty"`
 
 	Original  *Original      `json:"original,omitempty"`
 	Broker    *Broker        `json:"broker,omitempty"`
@@ -152,7 +157,7 @@ func (i *Image) version() int {
 	return peerVersion
 }
 
-// clusterLines returns the lines that follow the header. An Image has each of them once at most.
+// clusterLines returns the lines that follow the header.
 func (i *Image) clusterLines() (lines []imageLine) {
 	if i.ClusterVersion.Version != 0 {
 		lines = append(lines, imageLine{Cluster: &i.ClusterVersion})
@@ -168,6 +173,12 @@ func (i *Image) clusterLines() (lines []imageLine) {
 	}
 	if i.SchemaIDFloor > 0 {
 		lines = append(lines, imageLine{SchemaIDFloor: i.SchemaIDFloor})
+	}
+	if i.Erasures != nil {
+		lines = append(lines, imageLine{Erased: true})
+	}
+	for _, e := range i.Erasures.All() {
+		lines = append(lines, imageLine{Erasure: e})
 	}
 	return lines
 }
@@ -229,7 +240,7 @@ func (i *Image) encode(enc *json.Encoder) error {
 		i.tree.topics.Scan(func(_ string, t *Topic) bool {
 			return line(imageLine{Topic: &topicLine{
 				t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Mirroring, t.Origin, t.Hold, t.Closed,
-				t.CreatedAt,
+				t.CreatedAt, t.Source,
 			}})
 		})
 	}
@@ -315,6 +326,8 @@ func (d *imageReader) line(n int, b []byte) error {
 		d.work.img.Decommissioned = l.Decommissioned
 	case l.SchemaIDFloor > 0:
 		d.work.img.SchemaIDFloor = l.SchemaIDFloor
+	case l.Erased || l.Erasure != nil:
+		return d.erasure(l.Erasure)
 	case l.Broker != nil:
 		if l.Broker.Node <= 0 || d.work.img.Broker(l.Broker.Node) != nil {
 			return fmt.Errorf("broker %d", l.Broker.Node)
@@ -391,6 +404,17 @@ func (d *imageReader) header(b []byte) error {
 	return nil
 }
 
+// erasure adds an erasure, or with nil only notes that there was one.
+func (d *imageReader) erasure(e *Erasure) error {
+	all := d.work.img.Erasures.All()
+	if e == nil {
+		d.work.img.Erasures = &Erasures{all}
+		return nil
+	}
+	d.work.img.Erasures = &Erasures{append(all, e)}
+	return e.check()
+}
+
 func (d *imageReader) topic(l *topicLine) error {
 	if l.ID.IsZero() || d.work.img.Topic(l.Name) != nil || d.work.img.TopicByID(l.ID) != nil {
 		return fmt.Errorf("topic %q named twice or without an id", l.Name)
@@ -407,7 +431,7 @@ func (d *imageReader) topic(l *topicLine) error {
 	d.counts[l.ID] = l.Count
 	d.work.putTopic(&Topic{
 		ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, Mirroring: l.Mirroring, Origin: l.Origin,
-		Hold: l.Hold, Closed: l.Closed, CreatedAt: l.CreatedAt,
+		Hold: l.Hold, Closed: l.Closed, CreatedAt: l.CreatedAt, Source: l.Source,
 	})
 	d.work.img.tree.normalized.Set(normalize(l.Name), strings.Clone(l.Name))
 	return nil

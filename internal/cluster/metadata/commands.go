@@ -62,6 +62,12 @@ var commands = table(
 	silent((*work).closeTopic, feature.Base, onlyNodes),
 	silent((*work).reopenTopic, feature.Base, onlyNodes),
 
+	silent((*work).startErasure, feature.Erasure, changes((*StartErasure).needs)),
+	silent((*work).importErasure, feature.Erasure, onlyNodes),
+	silent((*work).noteErased, feature.Erasure, onlyNodes),
+	each((*work).confirmErasures, feature.Erasure, onlyNodes),
+	silent((*work).expireErasures, feature.Erasure, onlyNodes),
+
 	each((*work).updateReplicas, feature.Base, onlyNodes),
 )
 
@@ -142,6 +148,9 @@ func FeatureOf(c Command) feature.Feature {
 			return feature.Fencing
 		}
 	case *AlterUsers:
+		if c.keepsOldPasswords() {
+			return feature.OldPasswords
+		}
 		if c.DropACLs {
 			return feature.DropACLs
 		}

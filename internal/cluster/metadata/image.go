@@ -97,6 +97,8 @@ type Image struct {
 	Decommissioned []ident.NodeID
 	// SchemaIDFloor is below each new schema id. It is the highest id that a deleted topic of the registry has had.
 	SchemaIDFloor int32
+	// Erasures is nil until the first erasure, and never again.
+	Erasures *Erasures
 
 	// NextRaftGroup is the lowest group id never given. Only rises.
 	NextRaftGroup ident.RaftGroupID
@@ -145,6 +147,8 @@ type Topic struct {
 	Mirroring *Mirroring
 	// Origin is nil unless the topic was restored or cloned, and its segments are still being copied. It never changes.
 	Origin *Origin
+	// Source is the topic from which this one was restored or cloned. It is zero if that was before release 0.11.
+	Source TopicID
 	// Hold is nil unless a restore or recovery has brought the topic back, and no operator has released it. It never
 	// changes.
 	Hold *Hold
@@ -297,9 +301,14 @@ func (p *Partition) Key() string {
 	case ident.KindTxn:
 		return fmt.Sprintf("txn-%d", p.Partition)
 	case ident.KindPartition:
-		return fmt.Sprintf("%x-%d", p.TopicID[:], p.Partition)
+		return PartitionKey(p.TopicID, p.Partition)
 	}
 	panic(unknownKind(p))
+}
+
+// PartitionKey is the Key of a topic's partition.
+func PartitionKey(topic TopicID, partition int32) string {
+	return fmt.Sprintf("%x-%d", topic[:], partition)
 }
 
 // Name is the group's name for people: "orders-0", "__consumer_offsets-3", "__meta".

@@ -85,6 +85,7 @@ func (i *Image) Recovered(r Recovery) *Image {
 		n.Generation = max(p.Generation, r.Generations[p.RaftGroup]) + 1
 		w.setPartition(n)
 	}
+	w.repeatErasures()
 	return w.done()
 }
 

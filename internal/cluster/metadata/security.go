@@ -98,6 +98,8 @@ type User struct {
 	// Verifiers check the user's password, by SCRAM mechanism: "SCRAM-SHA-256", "SCRAM-SHA-512". They are empty if the
 	// user has only certificates or tokens.
 	Verifiers map[string]Verifier `json:"verifiers,omitempty"`
+	// Old has the replaced passwords that were to stay valid for a while. Each change of the password removes ended ones.
+	Old []OldPassword `json:"old,omitempty"`
 }
 
 // Verifier checks a password without containing it (RFC 5802).

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
@@ -192,6 +193,15 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 	}
 	for i, nodes := range pl.addWitnesses(all) {
 		w.newGroup(t.newPartition(int32(i), n.FirstTerm, wanted), nodes) // at most MaxPartitions
+	}
+
+	w.inheritErasures(t, t.ID) // a mirror's topic may have been here before, and a clone may have imported some
+	switch {
+	case n.Origin != nil && w.img.ClusterVersion.Version.Supports(feature.Erasure):
+		t.Source = n.Origin.Topic
+		w.inheritErasures(t, t.Source)
+	case old != nil && old.Mirroring != nil && t.Mirroring != nil && old.Mirroring.SourceID == t.Mirroring.SourceID:
+		w.inheritErasures(t, old.ID) // the mirror copies the same log again
 	}
 	return t, nil
 }

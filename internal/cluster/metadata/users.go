@@ -91,6 +91,8 @@ type UserChange struct {
 	Set       map[string]Verifier `json:"set,omitempty"`
 	// Remove are the mechanisms whose verifiers are removed. A user without verifiers and permissions is deleted.
 	Remove []string `json:"remove,omitempty"`
+	// KeepOldMs is how long the password that Set replaces stays valid. Without it, all old passwords end.
+	KeepOldMs int64 `json:"keep_old_ms,omitempty"`
 	// Imported: the verifiers come from another cluster. It is for the proposer's audit log, and is not in the entry.
 	Imported bool `json:"-"`
 }
@@ -141,7 +143,7 @@ func (w *work) alterUsers(c *AlterUsers) (*AlterUsersResult, *Error) {
 	}
 	res := &AlterUsersResult{Errs: map[int]*Error{}}
 	for i := range c.Users {
-		if err := u.alter(&c.Users[i]); err != nil {
+		if err := u.alter(&c.Users[i], c.At); err != nil {
 			res.Errs[i] = err
 		}
 	}
@@ -182,12 +184,15 @@ func (s *Security) Superusers() int {
 }
 
 // alter changes one user. The last superuser stays and can log in: otherwise no client could change users any more.
-func (u *userChanges) alter(c *UserChange) *Error {
+func (u *userChanges) alter(c *UserChange, at int64) *Error {
 	if err := checkUserName(c.Name); err != nil {
 		return err
 	}
 	old := u.users[c.Name]
 	next, err := c.result(old)
+	if err == nil && next != nil {
+		next.Old, err = c.oldPasswords(old, at)
+	}
 	if err != nil {
 		return err
 	}

@@ -163,6 +163,12 @@ func (pr *Promoter) lastLook(
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
 	configs, layout, err := pr.follower.ReadSettings(ctx, ready)
+	if err == nil {
+		err = pr.follower.FollowErasures(ctx)
+	}
+	if err != nil {
+		configs = nil
+	}
 	img, hindrance := pr.link.Opt.Metadata.Image(), map[string][]string{}
 	for _, name := range ready {
 		switch t := img.Topic(name); {

@@ -307,7 +307,8 @@ func readCommitted(
 	ctx context.Context, p *partition.Partition, from int64, f func(res *partition.ReadResult) error,
 ) error {
 	res, err := link.ReadWaiting(ctx, p, func() (partition.ReadResult, error) {
-		return p.ReadCommitted(from, batchBytes)
+		// Each leader must give the same sequences to the same records (rule M28).
+		return p.Fetch(partition.Query{Offset: from, MaxBytes: batchBytes, Committed: true, WithErased: true})
 	})
 	defer bytepool.Put(res.Buffer)
 	if err != nil {

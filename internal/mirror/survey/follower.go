@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -33,13 +34,14 @@ func NewFollower(l *link.Link) *Follower { return &Follower{link: l} }
 
 const notFollowing = "new topics and settings do not follow"
 
-// Follow takes the source's new topics, and from time to time their settings.
+// Follow takes the source's new topics and erasures, and from time to time their settings.
 func (f *Follower) Follow(ctx context.Context, mirror *metadata.Mirror) {
 	err := f.FollowTopics(ctx, nil)
 	if err == nil && time.Since(f.settingsAt) >= link.SettingsEvery {
 		f.settingsAt = time.Now()
 		err = f.followSettings(ctx)
 	}
+	err = cmp.Or(err, f.FollowErasures(ctx))
 
 	f.mu.Lock()
 	previous := f.failure.Record(err)

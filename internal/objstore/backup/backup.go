@@ -13,6 +13,7 @@
 //	deleted.go      removes deleted topics from the object store, and the past of a topic on request
 //	drills.go       keeps the last results of drills
 //	reports.go      has backups repaired after a failed drill or verification
+//	erasures.go     confirms that the store has lost erased records, and imports the erasures of earlier folders
 //	past.go         lists the recovery points
 package backup
 
@@ -39,6 +40,7 @@ import (
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
+	"chronik/internal/storage/partition"
 	"chronik/internal/storage/replicas"
 )
 
@@ -136,6 +138,7 @@ func (b *Service) openFolder() error {
 		Node:          b.opt.Node,
 		RaftGroups:    groups{b},
 		Policy:        b.policy,
+		Removes:       partition.Removes,
 		Wall:          b.opt.Wall,
 		MaxConcurrent: b.opt.Config.Snapshot.MaxConcurrent,
 		Memory:        b.storeMemory(cl.ID()),
@@ -165,7 +168,7 @@ func (b *Service) Run(ctx context.Context) {
 		return
 	}
 	watchFence := func(ctx context.Context) { b.opt.Fence.Run(ctx, func() bool { return b.manager.Load().IsShared() }) }
-	task.Run(ctx, watchFence, b.followFolder, b.storeLateNotes, b.followReports)
+	task.Run(ctx, watchFence, b.followFolder, b.storeLateNotes, b.followReports, b.importErasures)
 }
 
 // followFolder runs the work that belongs to a folder, and begins it again when the cluster moves to another one.
@@ -173,7 +176,7 @@ func (b *Service) followFolder(ctx context.Context) {
 	for {
 		m := b.manager.Load()
 		inFolder, moved := context.WithCancel(ctx)
-		task.Run(inFolder, m.Run, b.removeDeleted, b.noteParent, func(ctx context.Context) {
+		task.Run(inFolder, m.Run, b.removeDeleted, b.noteParent, b.watchErasures, func(ctx context.Context) {
 			defer moved()
 			_, _ = b.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool { // it fails only when ctx ends
 				return img.Folder() != m.Cluster().ID()

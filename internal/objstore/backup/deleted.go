@@ -89,16 +89,17 @@ func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Fo
 		return t.Forgotten, err
 	case !t.Deleted:
 		t.FreedBytes, err = b.ForgetPast(ctx, t.groups)
-		return t.Forgotten, err
-	}
-	for _, g := range t.groups {
-		freed, err := m.Cluster().RemoveRaftGroup(ctx, g)
-		t.FreedBytes += freed
-		if err != nil {
-			return t.Forgotten, err
+	default:
+		for i := 0; i < len(t.groups) && err == nil; i++ {
+			var freed int64
+			freed, err = m.Cluster().RemoveRaftGroup(ctx, t.groups[i])
+			t.FreedBytes += freed
 		}
 	}
-	return t.Forgotten, nil
+	if err == nil {
+		_ = b.confirmErasures(ctx, m.Cluster(), newSuspects()) // a job repeats this, and reports an error
+	}
+	return t.Forgotten, err
 }
 
 // findElsewhere adds to t the other clusters in the object store that have backups of the topic. A cluster removes

@@ -39,6 +39,9 @@ type Options struct {
 	Keep   time.Duration
 	Count  int
 	Leader Leader
+	// Removes, if set, reports whether the older blob may have records that the newer one has lost. Such a backup does
+	// not stay for Count.
+	Removes func(older, newer []byte) bool
 }
 
 // Result is the result of a cleaning pass.
@@ -67,6 +70,9 @@ type pass struct {
 	// other backups that were read. If one that stays cannot be read, needed is incomplete.
 	current, needed names
 	incomplete      bool
+	// newest is the newest complete backup, and newestBlob its state once that was read.
+	newest     *layout.Manifest
+	newestBlob []byte
 	// unread has the backups that stay and were not read. drop has the manifests that go.
 	unread, drop []layout.Ref
 }

@@ -25,6 +25,8 @@
 //     upload runs during a pass. A manifest that cannot be read keeps all lists waiting.
 //   - W9. A folder gets on a list only after twice the hour of rule S21. Then no later state names it. An earlier state
 //     may, so the pass reads the states of the remaining backups below the list's index.
+//   - W10. The newest backups of a partition stay at any age only if no record was removed since. Otherwise a quiet
+//     topic would keep its removed records for ever.
 //
 // A pass cannot see the backups that are written after its listing. They lose nothing either: such a backup names
 // only new objects, and those of a base or a draft. An upload ends within hours of its confirmation, a draft is used

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
@@ -57,15 +58,32 @@ func (p *pass) removeRest(ctx context.Context) error {
 			return err
 		}
 	}
+	written := map[int64]time.Time{} // of the state's folders, by base offset
+	for _, folder := range p.state.Folders {
+		if base, at, ok := describeFolder(folder, p.Segments[layout.SegmentsDir+folder]); ok {
+			written[base] = at
+		}
+	}
 	for name := range p.garbage(func(folder string, objects []bucket.Object) bool {
-		// No entry can name the folder of a segment that has left the log (rule S22).
-		digits, _, _ := strings.Cut(strings.TrimPrefix(folder, layout.SegmentsDir), "-")
-		base, err := strconv.ParseInt(digits, 10, 64)
-		return (err == nil && base < p.state.FirstOffset) || p.hasSettled(folder, objects)
+		// No entry can name the folder of a segment that has left the log (rule S22), or one that a rewrite has replaced.
+		base, at, ok := describeFolder(folder, objects)
+		return (ok && (base < p.state.FirstOffset || at.Before(written[base]))) || p.hasSettled(folder, objects)
 	}) {
 		if err := p.removeGarbage(ctx, name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// describeFolder returns the base offset of a remote segment, and the date of its last object.
+func describeFolder(name string, objects []bucket.Object) (base int64, written time.Time, ok bool) {
+	for _, o := range objects {
+		if o.Modified.After(written) {
+			written = o.Modified
+		}
+	}
+	digits, _, _ := strings.Cut(strings.TrimPrefix(name, layout.SegmentsDir), "-")
+	base, err := strconv.ParseInt(digits, 10, 64)
+	return base, written, err == nil
 }

@@ -1,6 +1,7 @@
 package cleaner
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -30,6 +31,13 @@ func (p *pass) thin(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if isNewest && next >= 0 {
+			precedes, err := p.precedesRemoval(ctx, m, p.Backups[next])
+			if err != nil {
+				return err
+			}
+			isNewest = !precedes
+		}
 		stays := isNewest
 		if m == nil {
 			// A corrupt manifest goes in the end, because it keeps all garbage lists from being worked off.
@@ -56,12 +64,33 @@ func (p *pass) thin(ctx context.Context) error {
 			if r.Index != last.Index { // otherwise it is the same state again
 				whole++
 			}
-			last = r
+			last, p.newest = r, cmp.Or(p.newest, m)
 			p.out.Newest = max(p.out.Newest, r.Index)
 		}
 	}
 	p.out.Listed = true
 	return nil
+}
+
+// precedesRemoval reports whether a backup may have records that the newest complete one has lost. m is nil if it is
+// corrupt. A busy group replaces its newest backups anyway, so a backup with a young successor is not read.
+func (p *pass) precedesRemoval(ctx context.Context, m *layout.Manifest, successor layout.Ref) (bool, error) {
+	if p.Removes == nil || m == nil || p.newest == nil || p.age(successor.Modified) <= time.Hour {
+		return false, nil
+	}
+	var err error
+	if p.newestBlob == nil {
+		if p.newestBlob, err = p.cl.Cluster.State(ctx, p.newest); layout.IsCorruption(err) {
+			return false, nil // the older ones may be needed
+		} else if err != nil {
+			return false, err
+		}
+	}
+	blob, err := p.cl.Cluster.State(ctx, m)
+	if layout.IsCorruption(err) {
+		return true, nil
+	}
+	return err == nil && p.Removes(blob, p.newestBlob), err
 }
 
 // read returns a manifest, nil if it is corrupt. It records the time of the backup.

@@ -143,7 +143,7 @@ func findEnd(ctx context.Context, folder *layout.Cluster, g ident.RaftGroupID) (
 		var m *layout.Manifest
 		var img *metadata.Image
 		if m, err = folder.Manifest(ctx, refs[mid]); err == nil {
-			img, err = imageOf(ctx, folder, m)
+			img, err = folder.Image(ctx, m)
 		}
 		switch {
 		case layout.IsLoss(err):

@@ -32,6 +32,8 @@ type plan struct {
 	out    api.Cloned
 	// states has the state of each partition of the source.
 	states []partition.State
+	// foreign has the erasures of the source's folder, if that is not the cluster's own.
+	foreign *metadata.Erasures
 	// replaced is the topic whose place the new one takes, and aside the plan for its records. Both may be nil.
 	replaced *metadata.Topic
 	aside    *plan
@@ -125,6 +127,9 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 		return nil, err
 	}
 	if err := p.inspect(ctx); err != nil {
+		return nil, err
+	}
+	if err := p.findErasures(ctx); err != nil {
 		return nil, err
 	}
 	if req.Last && !p.current {

@@ -1,7 +1,6 @@
 package clone
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -159,7 +158,7 @@ const noTopic = ""
 func (s *source) readRecoveryPoint(ctx context.Context, cv *layout.Cover, name string) (missing []string, err error) {
 	m, err := cv.Backup(ctx, ident.MetaRaftGroup)
 	if err == nil && m != nil {
-		s.img, err = imageOf(ctx, s.folder, m)
+		s.img, err = s.folder.Image(ctx, m)
 	}
 	if layout.IsLoss(err) || (err == nil && m == nil) {
 		return []string{metadata.MetaTopic}, nil
@@ -194,14 +193,6 @@ type groupError struct {
 
 func (e *groupError) Error() string { return e.name + ": " + e.err.Error() }
 func (e *groupError) Unwrap() error { return e.err }
-
-func imageOf(ctx context.Context, folder *layout.Cluster, m *layout.Manifest) (*metadata.Image, error) {
-	blob, err := folder.State(ctx, m)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", metadata.MetaTopic, err)
-	}
-	return metadata.ReadImage(bytes.NewReader(blob))
-}
 
 func stillCopied(topic string) error {
 	return hint.With(api.Errorf(api.ErrRefused, "the older records of %s are still being copied to it", topic),

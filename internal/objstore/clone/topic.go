@@ -150,6 +150,9 @@ func (p *plan) create(ctx context.Context) (*metadata.Topic, error) {
 			return nil, refusal(err)
 		}
 	}
+	if err := p.importErasures(ctx); err != nil {
+		return nil, err
+	}
 	wanted := p.wanted
 	_, shares := byKind(p.groups)
 	_, err := p.opt.askShards(ctx, offsetsRequest{Step: copyProgress, Topic: wanted.Name, Groups: shares})

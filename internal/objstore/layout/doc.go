@@ -39,10 +39,10 @@
 // The leader remembers the newest manifest, its base. Data files only grow, and all replicas have the same bytes. So an
 // upload refers to the base's chunks without reading them. If the last chunk of a file has grown, its beginning is
 // compared with the base's hash and only the rest is sent. A chunk that would have more than 16 extents is sent as a
-// whole, so that reading stays cheap. New bytes are packed into objects of up to 16 MiB. A new leader compares the last
-// chunk of the newest files at once, until 8 were equal, and that of each file whose size has changed. The other files
-// and chunks follow little by little, 8 with each upload. This only finds corruption. That the base is of the leader's
-// own history is the concern of package fence.
+// whole, so that reading stays cheap. An object has up to 16 MiB of one data file, and perhaps the checkpoint. A new
+// leader compares the last chunk of the newest files at once, until 8 were equal, and that of each file whose size has
+// changed. The other files and chunks follow little by little, 8 with each upload. This only finds corruption. That the
+// base is of the leader's own history is the concern of package fence.
 //
 // An upload that outlasts its capture stores a draft. The next upload, also that of the next leader, refers to the
 // draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8. A leader
@@ -63,6 +63,6 @@
 //
 // # Non-goals
 //
-// An object stays whole as long as a part of it is needed; nothing is repacked. The state machine gives the blob of a
+// An object stays whole as long as its file is needed; nothing is repacked. The state machine gives the blob of a
 // checkpoint its meaning. No node waits for another one at a recovery point, and no transaction is paused.
 package layout

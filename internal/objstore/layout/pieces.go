@@ -1,5 +1,11 @@
 package layout
 
+import (
+	"maps"
+
+	"chronik/internal/raft/checkpoint"
+)
+
 // This file finds the bytes that the store has already, and makes a manifest of them.
 
 // filling is the number of the object that is being filled, until it has a name.
@@ -20,6 +26,28 @@ func newEarlier(m *Manifest, lost map[Sum]bool) earlier {
 	for i := range m.Files {
 		e.files[m.Files[i].Name] = &m.Files[i]
 	}
+	return e
+}
+
+// avoidingRemoved returns e without the objects that have bytes of a file which is not among files any more. So no new
+// backup keeps removed records. Releases before 0.11 have packed several files into an object.
+func (e earlier) avoidingRemoved(files []checkpoint.DataFile) earlier {
+	removed := maps.Clone(e.files)
+	for _, f := range files {
+		delete(removed, f.Name)
+	}
+	if len(removed) == 0 {
+		return e
+	}
+
+	lost := map[Sum]bool{}
+	maps.Copy(lost, e.lost)
+	for _, f := range removed {
+		for _, extent := range f.Extents {
+			lost[e.m.Objects[extent.Object].Sum] = true
+		}
+	}
+	e.lost = lost
 	return e
 }
 

@@ -96,7 +96,7 @@ func (cl *Claim) Upload(ctx context.Context, info Info, files []checkpoint.DataF
 	defer cl.left.Store(0)
 	u := &upload{
 		builder: newBuilder(info), cl: cl, src: src, compare: compareChunks, saved: time.Now(),
-		base: newEarlier(cl.base, cl.lost), draft: newEarlier(cl.draft, nil),
+		base: newEarlier(cl.base, cl.lost).avoidingRemoved(files), draft: newEarlier(cl.draft, nil).avoidingRemoved(files),
 	}
 	if err := u.run(ctx, files); err != nil {
 		cl.unsteady(info.Index) // the manifest may exist in spite of the error
@@ -252,7 +252,9 @@ func (u *upload) readChunk(
 	if differs || (p.n < n && len(p.extents) >= maxPieces) {
 		p = piece{}
 	}
-	if len(u.pack)+n-p.n > u.cl.Options.ObjectBytes {
+	// An object has bytes of only one data file, so that it goes when that file does.
+	hasOther := file > 0 && len(u.hole) > 0 && u.hole[0].file != file
+	if (hasOther && n > p.n) || len(u.pack)+n-p.n > u.cl.Options.ObjectBytes {
 		if err := u.flush(ctx); err != nil {
 			return false, err
 		}

@@ -253,6 +253,9 @@ func (b *builder) install(cluster string, meta *salvage.Loaded, conf map[ident.R
 		NextReplica: b.least, Generations: conf,
 		Ancestors: b.rep.Ancestors,
 	}).WithHolds(b.restoreInfo())
+	if b.rep.BackupAt.IsZero() { // a recovery from a disk
+		img = img.WithErasuresRepeated(cluster)
+	}
 	if err := b.saveMeta(meta, img); err != nil {
 		return err
 	}

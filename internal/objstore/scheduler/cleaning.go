@@ -89,6 +89,9 @@ func (s *Scheduler) cleanGroup(ctx context.Context, g *group) {
 	if g.led.Kind == ident.KindMetadata || g.led.Kind == ident.KindOffsets {
 		opt.Keep = max(opt.Keep, leastKeep)
 	}
+	if g.led.Kind == ident.KindPartition {
+		opt.Removes = s.opt.Removes
+	}
 	var got cleaner.Result
 	err := s.marks.checkWritable(limited)
 	if err == nil {

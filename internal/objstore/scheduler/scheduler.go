@@ -89,6 +89,8 @@ type Options struct {
 	RaftGroups RaftGroups
 	// Fence keeps other histories of the cluster out of the folder [none].
 	Fence Fence
+	// Removes is that of cleaner.Options, for partitions [no backup precedes a removal].
+	Removes func(older, newer []byte) bool
 	// Policy returns the policy in force, which may change at any time [all defaults].
 	Policy func() Policy
 	// MaxConcurrent uploads of a recovery point run at a time, and as many on request and as many cleaning passes [2].

@@ -121,6 +121,20 @@ func (u *uploads) await(ctx context.Context, g ident.RaftGroupID) error {
 	return nil
 }
 
+// begun lets await wait for an upload that is not one of the lines, until the result is called.
+func (u *uploads) begun(g ident.RaftGroupID) (end func()) {
+	up := &upload{done: make(chan struct{})}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.running[up] = g
+	return func() {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		delete(u.running, up)
+		close(up.done)
+	}
+}
+
 // update takes the result of a search, and begins uploads unless the store is unusable. The uploads of partitions that
 // are missing in all are cancelled.
 func (u *uploads) update(ctx context.Context, all []overdue, unusable error) {
@@ -273,6 +287,7 @@ func (u *uploads) ended(l *line, up *upload) (failed bool) {
 // overtaken reports whether an upload has ended because the partition has changed meanwhile.
 func overtaken(err error) bool {
 	return errors.Is(err, errEarlierFailed) || errors.Is(err, partition.ErrSegmentsChanged) ||
+		errors.Is(err, partition.ErrCompacting) ||
 		errors.Is(err, partition.ErrNotLeader) || errors.Is(err, partition.ErrLeadershipLost)
 }
 

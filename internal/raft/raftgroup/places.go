@@ -66,18 +66,13 @@ func (r *shared) vacatePlaces(ctx context.Context) error {
 
 // withLog begins an operation of the log, behind an append that the raft worker is planning now, and waits for it.
 func (r *shared) withLog(ctx context.Context, begin func(view *raftlog.View, done func(error))) error {
-	result := make(chan error, 1)
-	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-		if r.view == nil {
-			result <- nil
-			return
-		}
-		begin(r.view, func(err error) { result <- err })
+	return await(ctx, func(result chan<- error) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+			if r.view == nil {
+				result <- nil
+				return
+			}
+			begin(r.view, func(err error) { result <- err })
+		})
 	})
-	select {
-	case err := <-result:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

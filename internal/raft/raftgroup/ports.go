@@ -138,6 +138,7 @@ func (p installerPort) SendStatus(o *raftwire.Outbox, code raftwire.Code, index 
 
 func (p installerPort) SetReceiving(receiving bool) {
 	r, state := p.r, StateRunning
+	r.receiving.Store(receiving)
 	if receiving {
 		state = StateReceiving
 		r.stopBackfill(ErrInstalling)

@@ -182,7 +182,7 @@ func (r *raftCore) planPlaces(a *raftlog.Append) {
 	}
 
 	places := r.placer.Plan(a.Entries, ident.Index(r.applied.Load()))
-	if len(places) == 0 || time.Now().Before(r.placesFrom) {
+	if len(places) == 0 || time.Now().Before(r.placesFrom) || r.placesPaused.Load() > 0 {
 		return
 	}
 

@@ -51,6 +51,9 @@ type shared struct {
 	dir *checkpoint.ReplicaDir
 	// sharesFiles: the node has another replica of the group. A transfer may have linked a file of one for the other.
 	sharesFiles atomic.Bool
+	// placesPaused counts the calls of WithoutPlaces. receiving: a snapshot is on its way.
+	placesPaused atomic.Int32
+	receiving    atomic.Bool
 	// askedSealIn is the generation in which this replica has last sent SealWanted.
 	askedSealIn atomic.Uint64
 	// earlier are the replicas of the group that the node had when it opened this one.
@@ -169,6 +172,7 @@ type raftCore struct {
 	repair      repairstate.Machine
 	repairJobs  repairJobs
 	pressure    logPressure
+	purge       purgeRequest
 	catchingUp  catchingUp
 	unpublished unpublished
 

@@ -66,7 +66,7 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 	}
 
 	// A follower that returns could not apply an entry whose file is gone, and would be replaced.
-	in.Yield = max(keptFor, ident.Index(r.namesGoneFile.Load()))
+	in.Yield = max(keptFor, ident.Index(r.namesGoneFile.Load()), r.purge.yield)
 	switch {
 	case urgent:
 		in.KeepEntries = 0
@@ -90,7 +90,7 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 		in.Pinned = r.keptForCatchUp(&in)
 	}
 
-	to := trimTo(in)
+	to := max(trimTo(in), min(r.purge.force, in.Checkpoint, in.Applied))
 	if to < r.storage.First() {
 		return
 	}

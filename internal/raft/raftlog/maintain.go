@@ -31,7 +31,7 @@ func (l *Log) maintain() {
 	if l.spaceAsked.Swap(false) && l.w.err == nil {
 		l.w.savesUntil = time.Now().Add(savesFor)
 		l.w.pressedAt = [2]uint64{} // ask for trims again
-		l.removeSpares()
+		l.removeSpares(savedSpares)
 	}
 	l.reportFlaws()
 	if l.w.err == nil {
@@ -144,11 +144,11 @@ const (
 // savesSpace reports whether FreeSpace was called a moment ago.
 func (w *writer) savesSpace() bool { return !w.savesUntil.IsZero() && time.Now().Before(w.savesUntil) }
 
-// removeSpares removes files that are kept for reuse, except savedSpares. If a crash brings them back, the next Open
-// finds them.
-func (l *Log) removeSpares() {
+// removeSpares removes files that are kept for reuse, except some. If a crash brings them back, the next Open finds
+// them.
+func (l *Log) removeSpares(except int) {
 	w := &l.w
-	for len(w.spare) > savedSpares {
+	for len(w.spare) > except {
 		path := w.spare[len(w.spare)-1]
 		if err := l.remove(path); err != nil {
 			l.fail("remove "+path, err)

@@ -8,7 +8,8 @@ import (
 	"chronik/internal/base/invariant"
 )
 
-// A file with corruption or without parity is retired: its live records are relocated, and it is removed.
+// A file with corruption, without parity or from before a purge is retired: its live records are relocated, and it is
+// removed.
 // Nothing is repaired in place, so each step is an ordinary relocation, and a crash loses nothing (rule X6).
 
 // retirePause is the time after which a postponed retirement goes on.
@@ -21,7 +22,7 @@ var errTorn = errors.New("the last write is torn")
 func (f *logFile) noteFlaw(err error) { f.flaw.CompareAndSwap(nil, &err) }
 
 func (w *writer) mustRetire(f *logFile) bool {
-	return f.flaw.Load() != nil || (w.parity && !f.hasStripes())
+	return f.flaw.Load() != nil || f.number < w.purgedBelow || (w.parity && !f.hasStripes())
 }
 
 // UseParity lets the log write files of version 4, and retire all others. Until then, new files have parity only if the

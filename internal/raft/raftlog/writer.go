@@ -53,6 +53,9 @@ type writer struct {
 	savesUntil time.Time
 	// retiresAfter is the end of a retirePause.
 	retiresAfter time.Time
+	// purgedBelow is the number of the first file after the last call of Purge.
+	// others counts the frames that may end the life of an entry.
+	purgedBelow, others uint64
 	// mayWait: Open has succeeded and the wait can be ended, so a full disk makes the loop wait (awaitRoom).
 	mayWait bool
 }
@@ -299,6 +302,9 @@ func (l *Log) put(f *frame) error {
 		w.enterStripe(f.size)
 	}
 	w.lsn++
+	if f.kind != kindRelocate && f.kind != kindNode {
+		w.others++
+	}
 	f.lsn, f.durable = w.lsn, l.durable.Load()
 	f.off = w.position()
 	w.active.outside += outside

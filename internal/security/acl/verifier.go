@@ -3,6 +3,7 @@ package acl
 import (
 	"errors"
 	"fmt"
+	"time"
 )
 
 // Limits of a user's SCRAM verifier. The metadata's Apply checks them, so all nodes must have the same ones.
@@ -17,6 +18,9 @@ const (
 // because it tells their verifiers from those of Kafka's tools (rule A42). The clients for Java, librdkafka and franz-go
 // choose longer salts.
 const OwnSaltBytes = 16
+
+// MaxKeepOld is the longest time for which a rotation keeps the old password valid.
+const MaxKeepOld = 90 * 24 * time.Hour
 
 // keyBytes has the length of the keys of a verifier by mechanism.
 var keyBytes = map[string]int{"SCRAM-SHA-256": 32, "SCRAM-SHA-512": 64}

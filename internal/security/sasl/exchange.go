@@ -15,6 +15,8 @@ import (
 type Users interface {
 	// Verifier returns the verifier of a user for a SCRAM mechanism.
 	Verifier(mechanism, user string) (v Verifier, ok bool)
+	// Old returns the verifiers of the user's old passwords that are still valid. All have the salt of the present one.
+	Old(mechanism, user string) []Verifier
 	// Exists reports whether there is such a user. It may have no verifier.
 	Exists(user string) bool
 	// Secret is random and the same on all nodes. The salts of unknown names are computed from it.

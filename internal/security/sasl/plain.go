@@ -3,10 +3,12 @@ package sasl
 import (
 	"bytes"
 	"context"
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"hash/maphash"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,12 +60,19 @@ func (p *Passwords) Check(ctx context.Context, users Users, addr, user, password
 			v = unknown(users, mechanism, user)
 		}
 	}
-	// With a new password, the stored key and so the hash is another one.
-	id := [sha256.Size]byte(mac(sha256.New, p.key, string(v.StoredKey)+password))
+	// When a password ends, the keys and so the hash are other ones.
+	var keys [][]byte
+	for _, valid := range append(users.Old(mechanism, user), v) {
+		keys = append(keys, valid.StoredKey)
+	}
+	id := [sha256.Size]byte(mac(sha256.New, mac(sha256.New, p.key, string(slices.Concat(keys...))), password))
 	if p.remembers(id) {
 		return nil
 	}
-	right, err := p.check(ctx, addr, func() bool { return v.matches(mechanism, password) })
+	right, err := p.check(ctx, addr, func() bool {
+		key := v.storedKeyOf(mechanism, password)
+		return slices.ContainsFunc(keys, func(valid []byte) bool { return hmac.Equal(key, valid) })
+	})
 	switch {
 	case err != nil:
 		return err

@@ -24,6 +24,7 @@ import (
 type users struct {
 	secret string
 	of     map[string]Verifier // by "mechanism name"
+	old    map[string][]Verifier
 }
 
 func (u *users) Secret() []byte { return []byte(u.secret) }
@@ -31,6 +32,10 @@ func (u *users) Secret() []byte { return []byte(u.secret) }
 func (u *users) Verifier(mechanism, user string) (Verifier, bool) {
 	v, ok := u.of[mechanism+" "+user]
 	return v, ok
+}
+
+func (u *users) Old(mechanism, user string) []Verifier {
+	return slices.Clone(u.old[mechanism+" "+user])
 }
 
 func (u *users) Exists(user string) bool {
@@ -92,6 +97,24 @@ func scramClient(mechanism, name, password string) sasl.Mechanism {
 		return auth.AsSha256Mechanism()
 	}
 	return auth.AsSha512Mechanism()
+}
+
+func TestOldPasswordIsValidUntilItEnds(t *testing.T) {
+	const key = ScramSHA256 + " ada"
+	u, passwords := usersWith(t, ScramSHA256, "ada", "new"), NewPasswords()
+	v := u.of[key]
+	salted := testkit.Must(SaltPasswordWith(ScramSHA256, "old", v.Salt, v.Iterations))
+	old := testkit.Must(FromSalted(ScramSHA256, salted, v.Salt, v.Iterations))
+	for _, valid := range [][]Verifier{{old}, nil} {
+		u.old = map[string][]Verifier{key: valid}
+		for password, want := range map[string]bool{"new": true, "old": valid != nil, "other": false} {
+			_, err := login(t, NewScram(ScramSHA256, u), scramClient(ScramSHA256, "ada", password))
+			plainErr := passwords.Check(t.Context(), u, "client", "ada", password)
+			if (err == nil) != want || (plainErr == nil) != want {
+				t.Errorf("%q with %d old passwords: SCRAM %v, PLAIN %v", password, len(valid), err, plainErr)
+			}
+		}
+	}
 }
 
 func TestScram(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -138,14 +139,15 @@ func (s *scram) final(msg string) ([]byte, error) {
 	}
 	h := hashes[s.mechanism]
 	s.auth += "," + unsigned
-	right := proves(h, s.verifier, s.auth, proof)
+	valid := append(s.users.Old(s.mechanism, s.user), s.verifier)
+	right := slices.IndexFunc(valid, func(v Verifier) bool { return proves(h, v, s.auth, proof) })
 	switch {
 	case !s.known:
 		return nil, whyNoVerifier(s.users, s.user)
-	case !right:
+	case right < 0:
 		return nil, errWrongPassword
 	}
-	return []byte("v=" + base64.StdEncoding.EncodeToString(mac(h, s.verifier.ServerKey, s.auth))), nil
+	return []byte("v=" + base64.StdEncoding.EncodeToString(mac(h, valid[right].ServerKey, s.auth))), nil
 }
 
 // proves reports whether the proof was made with the key that belongs to the verifier.

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/sha512"
-	"crypto/subtle"
 	"errors"
 	"fmt"
 	"hash"
@@ -57,7 +56,7 @@ func SaltPassword(mechanism, password string, iterations int) (salted, salt []by
 	}
 	salt = make([]byte, acl.OwnSaltBytes)
 	_, _ = rand.Read(salt) // never fails
-	salted, err = saltPassword(mechanism, password, salt, iterations)
+	salted, err = SaltPasswordWith(mechanism, password, salt, iterations)
 	return salted, salt, err
 }
 
@@ -75,16 +74,19 @@ func FromSalted(mechanism string, salted, salt []byte, iterations int) (Verifier
 	}, nil
 }
 
-// Chronik extends AlterUserScramCredentials for imports, which have no salted passwords. These bits are added to the
-// number of a mechanism. Kafka and older nodes know no such number, so they refuse the change.
+// Chronik extends AlterUserScramCredentials for imports and rotations. These bits are added to the number of a
+// mechanism. Kafka and older nodes know no such number, so they refuse the change.
 const (
 	// KeysBit: the field of the salted password has the stored key and then the server key.
 	KeysBit = 0x40
 	// NewUserBit: the change is refused if the user exists.
 	NewUserBit = 0x20
+	// KeepOldBit: the salted password follows a uint64 with the milliseconds for which the old password stays valid.
+	KeepOldBit = 0x10
 )
 
-func saltPassword(mechanism, password string, salt []byte, iterations int) ([]byte, error) {
+// SaltPasswordWith is SaltPassword with a given salt.
+func SaltPasswordWith(mechanism, password string, salt []byte, iterations int) ([]byte, error) {
 	h, ok := hashes[mechanism]
 	if !ok {
 		return nil, fmt.Errorf("%q has no verifiers, only %s and %s have", mechanism, ScramSHA256, ScramSHA512)
@@ -95,14 +97,14 @@ func saltPassword(mechanism, password string, salt []byte, iterations int) ([]by
 	return pbkdf2.Key(h, password, salt, iterations, h().Size())
 }
 
-// matches reports whether v is the verifier of the password. It takes as long as the iterations of v.
-func (v Verifier) matches(mechanism, password string) bool {
-	salted, err := saltPassword(mechanism, password, v.Salt, v.Iterations)
+// storedKeyOf returns the stored key of a password with the salt of v, or nil. It takes as long as the iterations of v.
+func (v Verifier) storedKeyOf(mechanism, password string) []byte {
+	salted, err := SaltPasswordWith(mechanism, password, v.Salt, v.Iterations)
 	if err != nil {
-		return false
+		return nil
 	}
-	again, err := FromSalted(mechanism, salted, v.Salt, v.Iterations)
-	return err == nil && subtle.ConstantTimeCompare(again.StoredKey, v.StoredKey) == 1
+	again, _ := FromSalted(mechanism, salted, v.Salt, v.Iterations) // the mechanism is known
+	return again.StoredKey
 }
 
 func mac(h func() hash.Hash, key []byte, text string) []byte {

@@ -1,6 +1,7 @@
 package sasl
 
 import (
+	"bytes"
 	"encoding/base64"
 	"testing"
 )
@@ -33,7 +34,8 @@ func TestVerifierMatchesOnePassword(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !v.matches(mechanism, "Pässword") || v.matches(mechanism, "Password") || v.matches(mechanism, "") {
+		matches := func(password string) bool { return bytes.Equal(v.storedKeyOf(mechanism, password), v.StoredKey) }
+		if !matches("Pässword") || matches("Password") || matches("") {
 			t.Errorf("%s: wrong result", mechanism)
 		}
 	}

@@ -153,7 +153,7 @@ func (a *nodeAPI) auditChange(r *http.Request, op *adminapi.Operation, result *r
 		Reason: result.reason, Frequent: op.Frequent,
 	}
 	change.Resource, change.Name = resourceOf(r)
-	if op.Frequent { // its parameters differ each time
+	if op.Frequent || op.HasBody() { // its parameters differ each time, or may repeat a part of the body
 		change.Text = r.Method + " " + r.URL.EscapedPath()
 	}
 

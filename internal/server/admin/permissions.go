@@ -56,6 +56,7 @@ func kafkaSteps(r adminapi.GetPermissions) map[string][]kafkaStep {
 		"AddPartitions":       {topic(kmsg.CreatePartitions)},
 		"EmptyTopic":          {topic(kmsg.DeleteRecords), topic(kmsg.DescribeConfigs)},
 		"DeleteTopic":         {topic(kmsg.DeleteTopics)},
+		"EraseRecords":        {topic(kmsg.Fetch), topic(kmsg.DeleteRecords)},
 		"CloneTopic":          clone,
 		"RestoreTopic":        clone,
 		"RestoreTopicExactly": clone,

@@ -156,8 +156,10 @@ const maxRecordBody = 4 << 20
 // withRecordBody limits the size of a request's body and the time for it. A slow client would keep its token otherwise.
 func withRecordBody(inner Route) Route {
 	return Route{inner.request, func(a *nodeAPI, w http.ResponseWriter, r *http.Request) {
-		// a test's recorder has no deadline
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(operateTimeout))
+		if r.Body != http.NoBody { // the end of a body lifts the deadline
+			// a test's recorder has no deadline
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(operateTimeout))
+		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxRecordBody)
 		inner.serve(a, w, r)
 	}}

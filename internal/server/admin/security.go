@@ -100,10 +100,13 @@ func createUser(ctx context.Context, c kafka, r adminapi.CreateUser) (api.Create
 
 func setPassword(ctx context.Context, c kafka, r adminapi.SetPassword) (api.NewPassword, error) {
 	answer := api.NewPassword{User: r.User, DryRun: r.DryRun}
-	if err := c.CheckNewPassword(ctx, r.User); err != nil || r.DryRun {
+	if _, err := c.CheckNewPassword(ctx, r.User, r.KeepOldSeconds > 0); err != nil || r.DryRun {
 		return answer, err
 	}
 	answer.Password = rand.Text()
+	if r.KeepOldSeconds > 0 {
+		return answer, c.RotatePassword(ctx, r.User, answer.Password, seconds(r.KeepOldSeconds))
+	}
 	return answer, c.SetPassword(ctx, r.User, answer.Password, sasl.GeneratedIterations)
 }
 

@@ -141,6 +141,18 @@ func (u users) Verifier(mechanism, user string) (sasl.Verifier, bool) {
 	return sasl.Verifier{}, false
 }
 
+// Old implements sasl.Users.
+func (u users) Old(mechanism, user string) (valid []sasl.Verifier) {
+	if one := u.s.Users[user]; one != nil {
+		for _, old := range one.OldPasswords(time.Now()) {
+			if v, ok := old.Verifiers[mechanism]; ok {
+				valid = append(valid, sasl.Verifier(v))
+			}
+		}
+	}
+	return valid
+}
+
 // login is one login of a client.
 type login struct {
 	*Logins

@@ -40,7 +40,7 @@ type session struct {
 
 // isValid reports whether the session has time left, and its user still has the same password.
 func (s *session) isValid(users *metadata.Security, now time.Time) bool {
-	return now.Before(s.until) && (s.verifiers == "" || s.verifiers == verifiersOf(users, s.user))
+	return now.Before(s.until) && (s.verifiers == "" || s.verifiers == verifiersOf(users, s.user, now))
 }
 
 // sessionHash is the hash of a session's key.
@@ -124,13 +124,16 @@ func (s *sessions) endAllOf(user string, users *metadata.Security, now time.Time
 	return ended
 }
 
-// verifiersOf returns a text that changes with each new password of a user. It is never empty.
-func verifiersOf(users *metadata.Security, name string) string {
+// verifiersOf returns a text that changes whenever a password of a user begins or ends. It is never empty.
+func verifiersOf(users *metadata.Security, name string, now time.Time) string {
 	u := users.Users[name]
 	if u == nil {
 		return "no user"
 	}
 	keys := slices.Concat(u.Verifiers[sasl.ScramSHA256].StoredKey, u.Verifiers[sasl.ScramSHA512].StoredKey)
+	for _, old := range u.OldPasswords(now) {
+		keys = fmt.Append(keys, old.Until)
+	}
 	return fmt.Sprintf("%x", sha256.Sum256(keys))
 }
 
@@ -142,7 +145,7 @@ func (c *Clients) OpenSession(ctx context.Context, by admin.Credentials) (string
 
 	one := session{began: time.Now()}
 	if by.Basic { // before the check, so that a password that is replaced during it gives no valid session
-		one.verifiers = verifiersOf(c.opt.Metadata.Image().Security(), by.User)
+		one.verifiers = verifiersOf(c.opt.Metadata.Image().Security(), by.User, one.began)
 	}
 	by.CertUser, by.Session = "", ""
 	client, err := c.Login(ctx, by)

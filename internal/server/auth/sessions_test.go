@@ -30,7 +30,7 @@ func TestSessionEnds(t *testing.T) {
 	open := func(user, verifiers string) string {
 		return s.add(session{user: user, began: began, until: began.Add(time.Hour), verifiers: verifiers})
 	}
-	password, token := open("anna", verifiersOf(users, "anna")), open("bob", "")
+	password, token := open("anna", verifiersOf(users, "anna", time.Time{})), open("bob", "")
 	closed, disconnected := open("bob", ""), open("carl", "")
 	s.end(sha256.Sum256([]byte(closed)))
 	s.endAllOf("carl", &metadata.Security{}, time.Now())

@@ -68,7 +68,8 @@ func addServices(
 	groups := addGroups(n, cl, meta, served, shares)
 	redrives := addRedrives(n)
 	tiers := addTiers(n, cl, objects, store, served, raft, access, backups, upkeep)
-	addPartitions(n, self, limits, store, served, schemas, producers, tiers, readThrough, snapshots)
+	erasures := addErasures(n, self, limits, objects, store, served, raft, access, upkeep, tiers)
+	addPartitions(n, self, limits, store, served, schemas, producers, tiers, readThrough, snapshots, erasures)
 
 	// Clients and operators.
 	leaders := &leaderView{meta, raft.host, cl, store.losses}

@@ -9,6 +9,7 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/tiering/remotecache"
 	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/erasure"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
@@ -17,6 +18,7 @@ import (
 func addPartitions(
 	n *node, self peers.Self, limits *hostLimits, store *storage, served *replicaSet, schemas *schemaService,
 	producers *producerService, tiers *tierService, readThrough *remotecache.Cache, snapshots *snapshotTransfers,
+	erasures *erasure.Rules,
 ) {
 	// While a node starts, its Image may be old. Therefore the producers that exist when the node begins to serve
 	// clients count as older than a replica, too. producersAtStart is above their ids.
@@ -35,6 +37,7 @@ func addPartitions(
 			Own:       own,
 			Older:     func() int64 { return own.From + max(producersAtOpen, producersAtStart.Load()) },
 			Awaits:    hasOrigin(self.Metadata, spec.Group),
+			Erasures:  erasures.Of(spec.Group),
 			Compacts:  func() bool { return compacts(&self, spec.Topic) },
 			Log:       store.raftlog.Replica(spec.Replica),
 			Pinned:    snapshots.server.Holds,

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"path"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -11,6 +10,7 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/erasure"
 	"chronik/internal/storage/repair"
 )
 
@@ -22,10 +22,10 @@ func addRepairs(
 	repairs := repair.New(repair.Options{
 		Self: self, DirectoryID: store.dataDir.ID(), Host: raft.host, Backups: backups.Copies,
 		Work: n.process.scheduler.repairs, Receiver: snapshots.receiver, DiskReserve: store.disk.Reserve(),
-		FS: limits.fs, ReplicasDir: store.replicasDir(), ReplayDir: path.Join(n.cfg.Node.DataDir, "replay"),
+		FS: limits.fs, ReplicasDir: store.replicasDir(), ReplayDir: store.replayDir(),
 		Raftlog: store.raftlog, FormerLogs: store.dataDir.FormerLogs, KeyBytes: int64(n.cfg.Log.Cleaner.DedupeBuffer),
 		SealForWitness: raft.backfills.sealForWitness, HasLoss: store.losses.Concerns,
-		SurveyLosses: lossSurvey(&self, store.losses),
+		SurveyLosses: lossSurvey(&self, store.losses), Erasures: erasure.NewRules(self.Metadata, self.Wall).Of,
 	})
 	raft.repairs.bind(repairs)
 	repairs.AddMethods(n.methods)

@@ -12,7 +12,7 @@ import (
 // scheduling has the node's scheduler, and all kinds of background work that give way to clients.
 type scheduling struct {
 	*fairshare.Scheduler
-	snapshots, repairs, mirrors, clones, compaction, scrub, remoteReads *fairshare.Work
+	snapshots, repairs, mirrors, clones, compaction, erasure, scrub, remoteReads *fairshare.Work
 }
 
 func newScheduling(cfg *config.Config) *scheduling {
@@ -26,6 +26,7 @@ func newScheduling(cfg *config.Config) *scheduling {
 		mirrors:     s.Background(fairshare.Kind{Name: "mirrors", Floor: floor}),
 		clones:      s.Background(fairshare.Kind{Name: "clones", Floor: floor}),
 		compaction:  s.Background(fairshare.Kind{Name: "compaction", Floor: floor, Endless: true}),
+		erasure:     s.Background(fairshare.Kind{Name: "erasure", Floor: floor}),
 		scrub:       s.Background(fairshare.Kind{Name: "scrub", Floor: floor, Endless: true}),
 		remoteReads: s.Background(fairshare.Kind{Name: "remote reads", Floor: floor, Endless: true, ForClients: true}),
 	}

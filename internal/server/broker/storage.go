@@ -244,6 +244,8 @@ func (s *storage) renewDataDir() error {
 
 func (s *storage) replicasDir() string { return path.Join(s.cfg.Node.DataDir, "replicas") }
 
+func (s *storage) replayDir() string { return path.Join(s.cfg.Node.DataDir, "replay") }
+
 // freeDiskBytes returns how many more bytes the data directory can take before the node is short of space.
 func (s *storage) freeDiskBytes() int64 {
 	_, free := s.disk.Size()

@@ -112,7 +112,7 @@ func (q *queue) fail(n int) {
 func (q *queue) giveUp(jobs ...*kgo.Record) {
 	var deadLetters []*kgo.Record
 	for _, job := range jobs {
-		r := &kgo.Record{Topic: "dlq.jobs", Value: job.Value}
+		r := &kgo.Record{Topic: "dlq.jobs", Key: job.Key, Value: job.Value}
 		for name, value := range map[string]any{
 			"group": "workers", "topic": "jobs", "partition": job.Partition, "offset": job.Offset,
 		} {

@@ -191,6 +191,7 @@ func (c *produce) partition(rules *writeRules, req *kmsg.ProduceRequestTopicPart
 	w := checkedBatch{batch, mp, p, rules.appendOptions(mp, c.req.Acks, produceTimeout(c.req.TimeoutMillis))}
 	w.opt.Admitter = c
 	w.opt.Light = c.from.Light()
+	w.opt.MayCopy = batch.BaseSequence() == 0 // a redrive has a new producer for each batch
 	if batch.IsTransactional() {
 		return c.addToTxn(txnBatch{w, *rules, slot})
 	}

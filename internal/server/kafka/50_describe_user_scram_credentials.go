@@ -4,10 +4,13 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
 )
@@ -38,7 +41,7 @@ func describeUserSCRAMCredentials(
 	if len(req.Users) == 0 {
 		for _, name := range slices.Sorted(maps.Keys(users)) {
 			if len(users[name].Verifiers) > 0 {
-				resp.Results = append(resp.Results, describedUser(users[name]))
+				resp.Results = append(resp.Results, h.describedUser(users[name]))
 			}
 		}
 		return resp
@@ -60,7 +63,7 @@ func describeUserSCRAMCredentials(
 		case known == nil || len(known.Verifiers) == 0:
 			err = failf(kerr.ResourceNotFound, "there is no user %s with a password", u.Name)
 		default:
-			result = describedUser(known)
+			result = h.describedUser(known)
 		}
 		result.ErrorCode, result.ErrorMessage = h.code(r.Key, err), message(err)
 		resp.Results = append(resp.Results, result)
@@ -82,15 +85,27 @@ func (h *securityRequests) refusedUsers(
 	return refused
 }
 
-func describedUser(u *metadata.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {
+// describedUser adds the salts once all nodes can keep an old password. Each client learns them when it logs in.
+func (h *securityRequests) describedUser(u *metadata.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {
 	result := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: u.Name}
 	for _, number := range slices.Sorted(maps.Keys(scramMechanisms)) {
-		if v, ok := u.Verifier(scramMechanisms[number]); ok {
-			result.CredentialInfos = append(result.CredentialInfos,
-				kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{
-					Mechanism: number, Iterations: int32(v.Iterations), // at most acl.MaxIterations
-				})
+		v, ok := u.Verifier(scramMechanisms[number])
+		if !ok {
+			continue
 		}
+		info := kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{
+			Mechanism: number, Iterations: int32(v.Iterations), // at most acl.MaxIterations
+		}
+		if h.cluster.Image().ClusterVersion.Version.Supports(feature.OldPasswords) {
+			info.UnknownTags.Set(kafkaext.SaltTag, v.Salt)
+		}
+		result.CredentialInfos = append(result.CredentialInfos, info)
+	}
+
+	var until int64
+	for _, old := range u.OldPasswords(h.wall()) {
+		until = max(until, old.Until)
+		result.UnknownTags.Set(kafkaext.OldUntilTag, strconv.AppendInt(nil, until, 10))
 	}
 	return result
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -143,11 +145,18 @@ func (c *userChange) remove(number int8) {
 }
 
 func (c *userChange) set(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) {
-	mechanism := scramMechanisms[u.Mechanism&^(sasl.KeysBit|sasl.NewUserBit)]
+	mechanism := scramMechanisms[u.Mechanism&^(sasl.KeysBit|sasl.NewUserBit|sasl.KeepOldBit)]
 	if !c.begin(mechanism) {
 		return
 	}
 	c.New = c.New || u.Mechanism&sasl.NewUserBit != 0
+	if u.Mechanism&sasl.KeepOldBit != 0 {
+		r := kbin.Reader{Src: u.SaltedPassword}
+		if c.KeepOldMs, u.SaltedPassword = r.Int64(), r.Src; c.KeepOldMs <= 0 || c.KeepOldMs > acl.MaxKeepOld.Milliseconds() {
+			c.err = failf(kerr.InvalidRequest, "an old password stays valid for at most %d days", acl.MaxKeepOld/(24*time.Hour))
+			return
+		}
+	}
 	v, err := sasl.FromSalted(mechanism, u.SaltedPassword, u.Salt, int(u.Iterations))
 	if u.Mechanism&sasl.KeysBit != 0 {
 		half := len(u.SaltedPassword) / 2

@@ -93,6 +93,7 @@ func init() {
 		answer(redriveDeadLetters, 0, needs{group: acl.Read, topic: acl.Read}),
 		answer(copyRedriveState, 0, needs{group: acl.Read, topic: acl.Read}),
 		answer(checkDeletion, 0, needs{group: acl.Delete, topic: acl.Delete}),
+		answer(describeErasures, 0, needs{topic: acl.Read}),
 	})
 	for i := range apis {
 		apis[i].slot = i

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -192,6 +193,9 @@ func describeUserChange(u *metadata.UserChange, old *metadata.User) (api kmsg.Ke
 		text = "imported the password of user "
 	case old == nil:
 		text = "created user "
+	case u.KeepOldMs > 0:
+		return kmsg.AlterUserSCRAMCredentials, fmt.Sprintf("changed the password of user %s; the old one stays valid for %v",
+			u.Name, time.Duration(u.KeepOldMs)*time.Millisecond)
 	default:
 		text = "changed the password of user "
 	}

@@ -44,6 +44,7 @@ var errorTable = []struct {
 	{partition.ErrInvalidTxnState, kerr.InvalidTxnState},
 	{partition.ErrLateBatch, kerr.InvalidTxnState},
 	{partition.ErrMirror, kerr.PolicyViolation},
+	{partition.ErrErased, kerr.InvalidRecord},
 	{partition.ErrConcurrentTransactions, kerr.NotEnoughReplicas}, // as after ErrBusy
 	{partition.ErrNotEnoughReplicasAfterAppend, kerr.NotEnoughReplicasAfterAppend},
 	{partition.ErrNotEnoughReplicas, kerr.NotEnoughReplicas},

@@ -51,6 +51,7 @@ func (h *Handler) AppendBatch(ctx context.Context, g ident.RaftGroupID, records 
 
 	result := make(chan error, 1)
 	b := &checkedBatch{batch, mp, p, rules.appendOptions(mp, -1, ownWriteTimeout)}
+	b.opt.MayCopy = true
 	w.appendBatch(b, &rules, func(res partition.AppendResult) { result <- res.Err })
 	select {
 	case err := <-result:

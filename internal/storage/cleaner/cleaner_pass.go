@@ -166,7 +166,7 @@ func (p *cleaning) record(err error, now time.Time, pause time.Duration) (failed
 		p.failures, p.err, p.retry = 0, nil, time.Time{}
 		return false
 	case errors.Is(err, context.Canceled) || errors.Is(err, partition.ErrNotLeader) ||
-		errors.Is(err, partition.ErrSegmentsChanged) ||
+		errors.Is(err, partition.ErrSegmentsChanged) || errors.Is(err, partition.ErrCompacting) ||
 		errors.Is(err, segment.ErrClosed) || errors.Is(err, partition.ErrMissing):
 		p.retry = now.Add(pause)
 		return false

@@ -197,7 +197,7 @@ const (
 // would free nothing until that one is full.
 func segmentLimits(set topicconfig.Values) (bytes, ms int64) {
 	bytes, ms = set.SegmentBytes, set.SegmentMs
-	if !set.Delete || set.Compact {
+	if !set.Delete {
 		return bytes, ms
 	}
 	if set.RetentionBytes >= 0 {

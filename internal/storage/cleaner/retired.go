@@ -1,10 +1,12 @@
 package cleaner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -66,6 +68,36 @@ func (u *Upkeep) RemoveRetired(ctx context.Context, img *metadata.Image) error {
 		u.opt.Log.Info("removed the directory of a retired replica", "replica", uint64(id), "dir", name)
 	}
 	return errors.Join(errs...)
+}
+
+// RemoveFormerLogs removes the raftlogs of earlier directory ids, unless a repair or a recovery may need them.
+func (u *Upkeep) RemoveFormerLogs(ctx context.Context, dirs []string) error {
+	if err := cmp.Or(u.opt.ReadMetadata(ctx), u.opt.Gate.Err()); err != nil {
+		return err
+	}
+	img := u.opt.Metadata.Image()
+	for p := range img.RaftGroups() {
+		if slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.Joining || r.Incomplete || r.Lost }) {
+			return fmt.Errorf("%s is not rebuilt yet", p.Name())
+		}
+		if t := img.TopicByID(p.TopicID); t != nil && t.Hold != nil {
+			return fmt.Errorf("the retention of %s is paused", t.Name)
+		}
+	}
+	noted, err := u.opt.SurveyLosses(ctx)
+	if len(noted) > 0 {
+		return errors.New("writes may be lost")
+	}
+
+	for _, dir := range dirs {
+		if err == nil {
+			err = vfs.RemoveLargeDir(u.opt.FS, dir)
+		}
+	}
+	if err == nil {
+		u.opt.Log.Info("removed the former raftlogs", "dirs", dirs)
+	}
+	return err
 }
 
 // awaitsRecords reports whether this node's replica of a group does not have all records yet. A restored disk may then

@@ -48,7 +48,8 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		begun         bool
 		closed        ident.Index
 		back          rollbackCopy
-	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun, s.closed, s.back}
+		erased        Token
+	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun, s.closed, s.back, s.erased}
 	if len(entries) > 1 && slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }) {
 		invariant.Check(false, "partition in %s: an entry that replaces segments came with others", s.dir)
 	}
@@ -86,6 +87,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		s.begun = before.begun
 		s.closed = before.closed
 		s.back = before.back
+		s.erased = before.erased
 		s.log.SetLimits(s.cfg.SegmentBytes, s.cfg.SegmentMs)
 		s.producers.restoreMaxAge(s.cfg.ProducerMaxAgeMs)
 		return nil, err
@@ -183,6 +185,10 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 		return s.applyForgotten(d.payload)
 	case KindRollbackCopy:
 		return s.applyRollbackCopy(d.payload, o)
+	case KindRewritten:
+		return s.applyRewritten(d.payload, o)
+	case KindErased:
+		return s.applyErased(d.payload)
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}

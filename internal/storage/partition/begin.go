@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
@@ -27,6 +28,8 @@ type State struct {
 	OpenTransactions int
 	// Closed is the result of the function Closed.
 	Closed ident.Index
+	// Erased is the last erasure whose records are gone.
+	Erased Token
 }
 
 // ReadState decodes the blob of a partition's backup.
@@ -35,7 +38,21 @@ func ReadState(blob []byte) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	return State{s.segments, s.start, s.next, s.open.Len(), s.closed}, nil
+	return State{s.segments, s.start, s.next, s.open.Len(), s.closed, s.erased}, nil
+}
+
+// Removes reports whether the blob of an older backup may have records that a newer one has lost. After an erasure, it
+// may even if no segment has changed, because the erasure is done only when the oldest backup has its token.
+func Removes(older, newer []byte) bool {
+	was, err := decodeState(older)
+	now, failure := decodeState(newer)
+	if err != nil || failure != nil {
+		return false
+	}
+	return was.erased != now.erased || slices.ContainsFunc(was.segments, func(i segment.Info) bool {
+		same, _ := segmentAt(now.segments, i.BaseOffset)
+		return same.Size == 0 || same.Name() != i.Name()
+	})
 }
 
 // waitsForOrigin reports whether the partition must begin with the state of another one, and has not done so yet.
@@ -79,7 +96,7 @@ func (p *Partition) Begin(ctx context.Context, blob []byte) error {
 // count 0, which Offload never uses.
 func (s *state) forClone(term int32, date int64) *state {
 	c := newState()
-	c.start, c.next, c.epochs = s.start, s.next, s.epochs
+	c.start, c.next, c.epochs, c.erased = s.start, s.next, s.epochs, s.erased
 	c.transactional, c.sealed, c.begun = s.transactional, len(s.segments) > 0, true
 	stable := s.next
 	s.open.Scan(func(first, id int64) bool {
@@ -130,7 +147,7 @@ func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start 
 	if err := s.log.Tiers().StageBegin(st.segments, st.start, st.next); err != nil {
 		return err
 	}
-	*start, s.epochs, s.begun = st.start, st.epochs, true
+	*start, s.epochs, s.erased, s.begun = st.start, st.epochs, st.erased, true
 	s.transactional = s.transactional || st.transactional
 	for _, id := range ordered.Values(st.open) {
 		p, _ := st.producers.Get(id)

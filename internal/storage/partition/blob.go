@@ -25,6 +25,7 @@ const (
 	blobClosed        = 6
 	blobRollbackCopy  = 7
 	blobShortLived    = 8
+	blobErased        = 9
 )
 
 // blobShortLivedBit is set in the number of batches of a short-lived producer.
@@ -39,6 +40,7 @@ const (
 	flagBegun        // from version 5 on
 	flagClosed       // from version 6 on
 	flagRollbackCopy // from version 8 on. Version 7 has a rollback copy without it
+	flagErased       // from version 9 on
 )
 
 const (
@@ -77,12 +79,15 @@ type state struct {
 	begun  bool
 	closed ident.Index
 	back   rollbackCopy
+	erased Token
 }
 
 // version returns the lowest version of a blob that can hold the state.
 func (s *state) version() byte {
 	passed := func(i segment.Info) bool { return i.Term != 0 || i.Count != 0 || i.Clean != 0 }
 	switch {
+	case s.erased != 0:
+		return blobErased
 	case s.hasShortLived():
 		return blobShortLived
 	case s.back.Version != 0:
@@ -232,9 +237,16 @@ func (s *state) appendMarks(b []byte, version byte) []byte {
 		flags |= flagRollbackCopy
 	}
 	if s.closed != 0 {
-		b = binary.BigEndian.AppendUint64(append(b, flags|flagClosed), uint64(s.closed))
-	} else {
-		b = append(b, flags)
+		flags |= flagClosed
+	}
+	if s.erased != 0 {
+		flags |= flagErased
+	}
+	b = append(b, flags)
+	for _, optional := range []uint64{uint64(s.closed), uint64(s.erased)} {
+		if optional != 0 {
+			b = binary.BigEndian.AppendUint64(b, optional)
+		}
 	}
 	b = binary.BigEndian.AppendUint32(b, uint32(len(s.marks)))
 	for _, m := range s.marks {
@@ -260,6 +272,9 @@ func (s *state) decodeMarks(r *blobReader, version int) error {
 	if version >= blobShortLived {
 		known |= flagRollbackCopy
 	}
+	if version >= blobErased {
+		known |= flagErased
+	}
 	r.hasRollbackCopy = version == blobRollbackCopy || flags&flagRollbackCopy != 0
 	if version == blobMirror || flags&flagFormerMirror != 0 {
 		s.origin = formerMirror
@@ -274,6 +289,9 @@ func (s *state) decodeMarks(r *blobReader, version int) error {
 	s.begun = flags&flagBegun != 0
 	if flags&flagClosed != 0 {
 		s.closed = ident.Index(r.i64())
+	}
+	if flags&flagErased != 0 {
+		s.erased = Token(r.i64())
 	}
 	last := cleanMark{0, math.MinInt64}
 	for range r.count(blobMarkSize) {
@@ -328,8 +346,8 @@ func (r *blobReader) count(size int) int {
 func decodeState(b []byte) (*state, error) {
 	r := &blobReader{b: b}
 	version := r.u8()
-	if version < blobPlain || version > blobShortLived {
-		if err := codec.CheckVersion(version, blobShortLived); err != nil {
+	if version < blobPlain || version > blobErased {
+		if err := codec.CheckVersion(version, blobErased); err != nil {
 			return nil, fmt.Errorf("%w: blob, byte 0: %w", ErrCorrupt, err)
 		}
 	}

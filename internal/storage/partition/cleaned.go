@@ -110,12 +110,18 @@ var _ raftgroup.Separator = (*StateMachine)(nil)
 
 // Alone implements raftgroup.Separator. A change of the list of segments needs all earlier batches in their files.
 func (s *StateMachine) Alone(data []byte) bool {
-	return len(data) > 0 && slices.Contains([]Kind{KindCleaned, KindOffloaded, KindBegun, KindLoaded}, Kind(data[0]))
+	alone := []Kind{KindCleaned, KindOffloaded, KindBegun, KindLoaded, KindRewritten}
+	return len(data) > 0 && slices.Contains(alone, Kind(data[0]))
 }
 
 // FileOf implements raftgroup.Separator.
 func (*StateMachine) FileOf(data []byte) string {
 	e, err := decodeEntry(data)
+	if err == nil && e.kind == KindRewritten {
+		if r, err := decodeRewritten(e.payload); err == nil && !r.out.Info.IsRemote() {
+			return r.out.Info.Name()
+		}
+	}
 	if err != nil || (e.kind != KindCleaned && e.kind != KindLoaded) {
 		return ""
 	}
@@ -158,26 +164,26 @@ func preparedFile(out segment.Output) raftgroup.PreparedFile {
 }
 
 // removePrepared removes the prepared files that no later entry can name. base is the directory of the replica, and
-// segments are those of a durable checkpoint.
-func removePrepared(fs vfs.FS, base string, segments []segment.Info) {
+// segments and the log start are those of a durable checkpoint.
+func removePrepared(fs vfs.FS, base string, segments []segment.Info, start int64) {
 	names, err := checkpoint.Prepared(fs, base)
 	if err != nil {
 		return // the next checkpoint tries again
 	}
 	for _, name := range names {
-		if file, ok := segment.ParseName(name); ok && useless(file, segments) {
+		if file, ok := segment.ParseName(name); ok && useless(file, segments, start) {
 			_ = checkpoint.RemovePrepared(fs, base, name)
 		}
 	}
 }
 
 // useless reports whether no entry after a checkpoint can replace segments by this file. Such an entry needs a segment
-// that begins with the file, and that compaction has not written later.
-func useless(file segment.Info, segments []segment.Info) bool {
+// that begins with the file. Outputs are named in the order of their numbers, so no segment may have a later one.
+func useless(file segment.Info, segments []segment.Info, start int64) bool {
+	isLater := func(i segment.Info) bool { return i.Term > file.Term || (i.Term == file.Term && i.Count >= file.Count) }
 	k := sort.Search(len(segments), func(k int) bool { return segments[k].NextOffset > file.BaseOffset })
 	if k == len(segments) {
-		return false // its inputs are younger than the checkpoint
+		return file.BaseOffset < start // otherwise its inputs are younger than the checkpoint
 	}
-	at := segments[k]
-	return at.BaseOffset != file.BaseOffset || at.Term > file.Term || (at.Term == file.Term && at.Count >= file.Count)
+	return segments[k].BaseOffset != file.BaseOffset || slices.ContainsFunc(segments, isLater)
 }

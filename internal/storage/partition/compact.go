@@ -46,10 +46,10 @@ type CompactResult struct {
 // were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, ErrRemote, ErrMissing, that of
 // ctx, and those of files.
 func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResult, error) {
-	if !p.compacting.CompareAndSwap(false, true) {
+	if !p.takeTurn() {
 		return CompactResult{}, ErrCompacting
 	}
-	defer p.compacting.Store(false)
+	defer p.endTurn()
 	lead := p.leading()
 	if lead == nil {
 		return CompactResult{}, ErrNotLeader
@@ -65,7 +65,7 @@ func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResul
 	return c.res, err
 }
 
-// ErrCompacting means that a pass runs already.
+// ErrCompacting means that a pass runs already, or that an erasure rewrites a segment.
 var ErrCompacting = errors.New("the partition is being compacted")
 
 // pass is one run of compaction.
@@ -263,7 +263,7 @@ func (c *pass) propose(ctx context.Context, entry cleaned) error {
 	if now := c.p.leading(); now == nil || now.epoch != c.lead.epoch {
 		return ErrNotLeader // the numbers of outputs count in one term
 	}
-	return c.p.command(ctx, c.kind, entry.encode())
+	return c.p.commandOf(ctx, c.lead, c.kind, entry.encode())
 }
 
 // Seal makes the next record begin a new segment on all replicas, so that a pass can cover all records.

@@ -22,6 +22,8 @@
 //	 16: the partition is closed for records, or open again
 //	 17: like 1, with flags: the producer may have been forgotten, or is short-lived
 //	 18: silent producers leave the table
+//	 19: a segment is rewritten without some records
+//	 20: the records of an erasure are gone
 //
 // Apply appends the batches of committed entries to the segments that consumers read. It uses only the entry and its
 // own state (correctness rules 1 to 3): the time is the largest leader time of all entries, settings come in Config
@@ -53,6 +55,13 @@
 // Tombstones stay until all older values are gone, and then for delete.retention.ms. The state has time marks for this
 // (marks.go), and knows which tombstones are gone. So a new leader does not read the partition again to look for them.
 // A pass that is due only for tombstones surveys nothing, and so leaves no new mark. age.go says how old records are.
+//
+// # Erasure
+//
+// The leader searches the log for the records of a Filter, and rewrites each segment that has some (erase.go). All
+// other batches keep their bytes. It hands the file out like an output of compaction, or uploads it to a new folder.
+// A last entry stores the filter's token in the state. Until then, each read leaves these records out (filter.go).
+// The same rewrite removes the records below the log start from the first segment. Package erasure decides when.
 //
 // # Mirrors
 //
@@ -159,6 +168,14 @@
 //     replica for a later offload, and remove the file (rule S29).
 //   - S32: If a later segment is remote, the entry of a load changes only the name. A replica that has offloaded that
 //     segment ahead of its turn then ends like the others.
+//
+// # Rules of erasure
+//
+//   - S33: The entry of a rewrite changes only its segment. So a replica that has dropped that segment ahead of its
+//     turn ends like the others.
+//   - S34: The leader proposes no offload until it knows the outcome of a rewrite. Otherwise a replica with a full disk
+//     could offload the old segment ahead of its turn, while the others replace it.
+//   - S35: A rewrite keeps aborted records, markers, producers and sequences. So it need not wait for a transaction.
 //
 // # Rules of mirrors
 //

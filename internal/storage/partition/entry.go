@@ -37,6 +37,8 @@ const (
 	KindClosed       Kind = 16 // the partition is closed for records, or open again
 	KindFlagged      Kind = 17 // flags, and one record batch without a transaction
 	KindForgotten    Kind = 18 // silent producers leave the table
+	KindRewritten    Kind = 19 // a segment is replaced by one without erased records, and those below the log start
+	KindErased       Kind = 20 // the token of an erasure, 8 bytes: its records and those of earlier ones are gone
 )
 
 // entryHeader is the size of the kind and the leader's time before each payload.
@@ -228,7 +230,7 @@ func decodeConfig(payload []byte) (Config, error) {
 	return c.complete(), nil
 }
 
-// decodeOffset decodes the payload of a KindLogStart or a KindSwept.
+// decodeOffset decodes the payload of a KindLogStart, a KindSwept or a KindErased.
 func decodeOffset(payload []byte) (int64, error) {
 	if len(payload) != 8 {
 		return 0, fmt.Errorf("%w: entry with an offset of %d bytes", ErrCorrupt, len(payload))

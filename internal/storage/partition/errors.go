@@ -43,6 +43,8 @@ var (
 	ErrConcurrentTransactions = errors.New("another transaction of the producer is open")
 	// ErrMirror: a client cannot write to a mirror, or remove its records.
 	ErrMirror = errors.New("the partition is a mirror")
+	// ErrErased: a batch has a dead-letter record or a redriven one, whose original has just been erased.
+	ErrErased = errors.New("the original of a record has been erased")
 	// ErrNoMirror: the partition is not a mirror, or its mirror has ended.
 	ErrNoMirror = errors.New("the partition is not a mirror")
 	// ErrMirrorEnd: the log of a mirror does not end where an entry requires it.

@@ -53,16 +53,33 @@ type Partition struct {
 	traffic atomic.Uint64
 	gate    Gate // nil: all batches pass
 
-	compacting atomic.Bool
+	// turn has a token while the leader compacts, or proposes another change of the sealed segments.
+	turn chan struct{}
 	// covered is the end of the log that the last pass has covered completely.
 	covered atomic.Int64
+	// erasedBelow is the log start at the last EraseBelowStart.
+	erasedBelow atomic.Int64
 	// future has the result of FutureRecord.
 	future atomic.Pointer[sighting]
 	seen   sightings
 }
 
 // New returns the serving side of a replica whose state machine is sm.
-func New(replica Replica, sm *StateMachine) *Partition { return &Partition{replica: replica, sm: sm} }
+func New(replica Replica, sm *StateMachine) *Partition {
+	return &Partition{replica: replica, sm: sm, turn: make(chan struct{}, 1)}
+}
+
+// takeTurn returns false if other work has the turn.
+func (p *Partition) takeTurn() bool {
+	select {
+	case p.turn <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (p *Partition) endTurn() { <-p.turn }
 
 // AppendOptions define when an append is complete.
 type AppendOptions struct {
@@ -83,6 +100,8 @@ type AppendOptions struct {
 	RaftGroup ident.RaftGroupID
 	// Light is raftgroup.ProposeOptions.Light.
 	Light bool
+	// MayCopy is for a batch that may have dead-letter records or redriven ones. Append refuses copies of erased records.
+	MayCopy bool
 }
 
 // AppendResult is the result of an append.
@@ -124,7 +143,8 @@ func (w *appendWaiter) Applied(_ ident.Index, _ ident.Term, res raftgroup.Result
 // (ErrLeadershipLost), ErrBusy, ErrNoRoom, ErrTimeout, ErrNotEnoughReplicas,
 // ErrNotEnoughReplicasAfterAppend, ErrDuplicateSequence (with the offset),
 // ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrLateBatch, ErrConcurrentTransactions,
-// ErrMirror, ErrStorage, record's ErrCorrupt for bytes that are not exactly one batch, and ErrTooLarge above MaxBatch.
+// ErrMirror, ErrErased, ErrStorage, record's ErrCorrupt for bytes that are not exactly one batch, and ErrTooLarge above
+// MaxBatch.
 // Append does not check the batch's checksum: the raftlog of each replica does, before it stores the entry (Checksum).
 // The result can also have the errors of a Gate and of an Admitter.
 func (p *Partition) Append(batch []byte, opt AppendOptions, done func(AppendResult)) {
@@ -155,6 +175,9 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 	case h.IsTransactional() == opt.TxnRef.IsZero():
 		fail(fmt.Errorf("%w: transactional is %v, the transaction %v", ErrInvalidTxnState, h.IsTransactional(),
 			opt.TxnRef))
+		return
+	case opt.MayCopy && p.sm.erasures.Recent().hasCopy(h):
+		fail(ErrErased)
 		return
 	}
 	lead := p.leading()

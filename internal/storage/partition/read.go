@@ -24,6 +24,8 @@ type Query struct {
 	InFile bool
 	// CopyBytes is that of segment.Query.
 	CopyBytes int
+	// WithErased also returns the records that an erasure has yet to remove.
+	WithErased bool
 }
 
 // ReadResult is the result of a read. The watermarks are also valid with an error.
@@ -88,7 +90,13 @@ func (p *Partition) Fetch(q Query) (res ReadResult, err error) {
 		if q.Committed {
 			of.Limit, of.Aborted = v.stable, v.transactional
 		}
+		pending := p.sm.erasures.After(v.erased)
+		hides := !q.WithErased && pending.reaches(q.Offset, v.next)
+		of.InFile = of.InFile && !hides
 		res.Batches, err = v.log.Read(of)
+		if hides && err == nil {
+			err = pending.hide(&res.Batches)
+		}
 		p.traffic.Add(uint64(res.Len()))
 		if res.Extent != nil { // its client may never ask again
 			res.Extent.OnError = func(err error) { _ = p.report(fromSegment(err)) }

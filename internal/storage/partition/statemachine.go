@@ -51,6 +51,8 @@ type Opener struct {
 	Peers func(wake func()) segment.Store
 	// Awaits reports whether the topic is a clone whose partitions may not have begun; nil: no. Apply does not use it.
 	Awaits func() bool
+	// Erasures has those of the partition; nil: there are none. Apply does not use it.
+	Erasures Erasures
 	// Repairs, AwaitsRepair and LazyDir are those of segment.Options.
 	Repairs, AwaitsRepair, LazyDir bool
 	// Producers, if set, is the sum of the sizes of the producer tables of all open replicas.
@@ -71,6 +73,7 @@ func (o Opener) Open(
 		raftLog:  o.Log,
 		pinned:   o.Pinned,
 		awaits:   o.Awaits,
+		erasures: o.Erasures,
 		repairs:  o.Repairs,
 		lazyDir:  o.LazyDir,
 
@@ -95,6 +98,9 @@ func (o Opener) Open(
 	}
 	if s.older == nil {
 		s.older = func() int64 { return 0 }
+	}
+	if s.erasures == nil {
+		s.erasures = noErasures{}
 	}
 	if s.compacts == nil {
 		s.compacts = func() bool { return false }
@@ -154,6 +160,7 @@ type StateMachine struct {
 	store    segment.Store          // nil: none
 	peers    segment.Store          // nil: none
 	awaits   func() bool            // nil: never
+	erasures Erasures
 
 	repairs, awaitsRepair, lazyDir bool
 	planner                        planner
@@ -179,6 +186,7 @@ type StateMachine struct {
 	begun         bool        // with the state of another partition
 	closed        ident.Index // see Closed
 	back          rollbackCopy
+	erased        Token
 
 	arrivals arrivals
 	txnRefs  txnRefs
@@ -211,6 +219,7 @@ type view struct {
 	begun           bool
 	closed          ident.Index
 	back            rollbackCopy
+	erased          Token
 	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
 	end   segment.End
 	index ident.Index
@@ -261,6 +270,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	s.begun = st.begun
 	s.closed = st.closed
 	s.back = st.back
+	s.erased = st.erased
 	s.loadProducers(st)
 	s.publish()
 	return nil
@@ -308,6 +318,7 @@ func (s *StateMachine) publish() {
 		begun:         s.begun,
 		closed:        s.closed,
 		back:          s.back,
+		erased:        s.erased,
 		end:           s.log.End(),
 		index:         s.index,
 	})
@@ -372,6 +383,7 @@ func (s *StateMachine) Capture() (raftgroup.Capture, error) {
 		begun:         s.begun,
 		closed:        s.closed,
 		back:          s.back,
+		erased:        s.erased,
 	}}, nil
 }
 
@@ -407,7 +419,7 @@ func (c *capture) Published() {
 		return // all files stay until the next checkpoint
 	}
 	c.pin.Published()
-	removePrepared(c.fs, c.fs.PathDir(c.dir), c.pin.Files())
+	removePrepared(c.fs, c.fs.PathDir(c.dir), c.pin.Files(), c.pin.StartOffset)
 	if c.dropsList { // from now on, an absent file is corruption again
 		_ = vfs.RemoveIfExists(c.fs, c.fs.PathJoin(c.dir, checkpoint.MissingName)) // the next checkpoint tries again
 	}

@@ -129,11 +129,15 @@ func (p *Partition) nameFolder(ctx context.Context, lead *role, i segment.Info) 
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("folder %s: %w", i.FolderName(), err)
 	}
-	// No entry of compaction may come in between, because replicas with a full disk apply this one ahead of its turn.
-	if !p.compacting.CompareAndSwap(false, true) {
+	// No entry that replaces the segment may come in between, because replicas with a full disk apply this one ahead of
+	// its turn.
+	if !p.takeTurn() {
 		return ErrCompacting
 	}
-	defer p.compacting.Store(false)
+	defer p.endTurn()
+	if now, _ := segmentAt(p.Segments(), i.BaseOffset); now.Name() != i.Name() {
+		return fmt.Errorf("%w: %s", ErrSegmentsChanged, i.Name())
+	}
 	return p.commandOf(ctx, lead, KindOffloaded, encodeOffloaded(i))
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 )
 
 // AppendGap appends empty batches for the offsets from from up to to. epoch is their leader epoch.
@@ -49,7 +50,7 @@ func AppendCopy(dst []byte, b Batch, from int64) ([]byte, error) {
 	if from == b.BaseOffset() && int64(b.NumRecords()) > int64(b.LastOffsetDelta()) {
 		return append(dst, b.b...), nil
 	}
-	rest, err := b.recordsFrom(from)
+	rest, err := b.recordsFrom(from, nil)
 	if err != nil {
 		return nil, fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 	}
@@ -70,13 +71,14 @@ func AppendCopy(dst []byte, b Batch, from int64) ([]byte, error) {
 
 // remainder has the records of a batch from an offset on.
 type remainder struct {
-	records []byte // uncompressed, with deltas from that offset; nil if the batch begins there
+	records []byte // uncompressed, with deltas from that offset; nil if these are all records of the batch
 	n       int32
 	next    int64 // the offset after the last one
 	maxTime int64
 }
 
-func (b Batch) recordsFrom(from int64) (remainder, error) {
+// recordsFrom also leaves out the records at the offsets of without, which ascend.
+func (b Batch) recordsFrom(from int64, without []int64) (remainder, error) {
 	rest := remainder{next: from, maxTime: math.MinInt64}
 	d := decoder{b: b.b[HeaderSize:]}
 	if b.Codec() != None && b.NumRecords() > 0 {
@@ -95,11 +97,11 @@ func (b Batch) recordsFrom(from int64) (remainder, error) {
 		last = r.OffsetDelta
 		timeDelta := r.Timestamp
 		b.locate(&r)
-		if r.Offset < from {
+		if _, goes := slices.BinarySearch(without, r.Offset); goes || r.Offset < from {
 			continue
 		}
 		rest.n, rest.next, rest.maxTime = rest.n+1, r.Offset+1, max(rest.maxTime, b.dateOf(r.Timestamp))
-		if from > b.BaseOffset() {
+		if from > b.BaseOffset() || len(without) > 0 {
 			rest.records = appendRecord(rest.records, timeDelta, r.Offset-from, fields)
 		}
 	}

@@ -49,6 +49,8 @@ type Options struct {
 	Raftlog                *raftlog.Log
 	// FormerLogs returns the directories of the raftlogs of the node's earlier identities, and whose they are.
 	FormerLogs func() (map[string]ident.DirectoryID, error)
+	// Erasures returns those of a partition, with which a replay rewrites segments again.
+	Erasures func(ident.RaftGroupID) partition.Erasures
 	// KeyBytes is the memory that compaction has for keys.
 	KeyBytes int64
 	// SealForWitness seals the active segment of a partition that this node leads, if it is too large for a witness.

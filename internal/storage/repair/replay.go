@@ -50,7 +50,9 @@ func (s *Service) replayInto(ctx context.Context, dir string, m *salvage.Remains
 
 	l, err := m.Load(salvage.LoadOptions{
 		FS: s.opt.FS, Dir: dir, Bring: s.bring, Step: step,
-		Open: partition.Opener{Repairs: true, Crowded: func() bool { return s.checkRoom(dir, 0) != nil }}.Open,
+		Open: partition.Opener{
+			Repairs: true, Crowded: func() bool { return s.checkRoom(dir, 0) != nil }, Erasures: s.opt.Erasures(m.Spec.Group),
+		}.Open,
 		Rebuild: func(f *raftgroup.MissingFile) (bool, error) {
 			err := s.rebuild(ctx, f)
 			if errors.Is(err, partition.ErrNotRebuilt) || errors.Is(err, partition.ErrMissing) || isUnusable(err) {

@@ -10,7 +10,8 @@
 //
 // A file's content ends at its length, which is kept in memory and in the replica's checkpoint. Bytes behind it are
 // remains of a crash or of a failed write, and are overwritten, or they are blocks of later batches that the Raft log
-// has written to their places (place.go). A file is never cut, and only a repair writes below the length.
+// has written to their places (place.go). A purge overwrites the remains with zeros (tails.go). A file is never cut,
+// and only a repair writes below the length.
 //
 // # Ownership
 //

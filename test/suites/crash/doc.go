@@ -7,8 +7,8 @@
 //	    ──▶ durable step    ──▶ cut ──▶ start them: everything acknowledged is there
 //
 // A walk does both at every change of a disk, named point and acknowledgement of a scenario: a node's life,
-// the founding of a cluster, a rejoin with a backfill, compaction, large batches whose blocks go straight to their
-// segments, a tiered topic with a clone, and a replica that becomes a witness and a replica again.
+// the founding of a cluster, a rejoin with a backfill, compaction, an erasure, large batches whose blocks go straight
+// to their segments, a tiered topic with a clone, and a replica that becomes a witness and a replica again.
 // Tests that cut the power at chosen points would miss the steps that their author did not think of.
 // 0, 50 or 100 % of the unsynced data survives a cut. The product reads every different
 // result, and one of each kind is started again as a node. A rename is one change; of other new names any subset may

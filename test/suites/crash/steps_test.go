@@ -30,6 +30,7 @@ var stories = map[string]func(*testing.T, func(*disk)) *walk{
 	"life":       lifeStory,
 	"rejoin":     rejoinStory,
 	"compaction": compactionStory,
+	"erasure":    erasureStory,
 	"placed":     placedStory,
 	"tiers":      tiersStory,
 	"witness":    witnessStory,

@@ -129,6 +129,7 @@ parameters:
   "{topic}": The name of the topic.
   "{node}": The id of the node.
   "{user}": The name of the user.
+  "{erasure}": The id of the erasure.
   "{mirror}": The name of the mirror.
   "{subject}": The name of the subject.
   "{version}": The number of the version, or `latest`.
@@ -173,6 +174,9 @@ sections:
   - name: Records
     file: records.go
     description: Find records and send single ones. Applications use Kafka's protocol instead.
+  - name: Erasures
+    file: erasures.go
+    description: Remove the records of a customer from all copies. docs/operate/erasure.md has the steps.
   - name: Groups
     file: groups.go
     description: Consumer groups and share groups. docs/reference/group-settings.md lists their settings.
@@ -217,6 +221,8 @@ extras:
     refusal: search.WhereError
   SendRecord:
     body: records.givenRecord
+  EraseRecords:
+    body: adminapi.ErasedKeys
   ExplainToken:
     body: adminapi.GivenToken
   ReadRegistry:

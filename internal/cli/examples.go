@@ -37,6 +37,7 @@ chronik consume orders --newest-first --where 'key = c-7' --max 10
 chronik consume orders --group billing --max 1
 chronik topic describe orders
 chronik topic compact prices --wait
+chronik topic erasures --topic orders
 chronik topic alter orders --partitions 6 --config retention.ms=7d
 chronik topic alter orders --replication-factor 3
 chronik verify orders

@@ -49,7 +49,7 @@ var helpGroups = map[string][]struct{ title, names string }{
 	},
 	"topic": {
 		{"Topics", "create list describe alter clone delete"},
-		{"Records", "delete-records empty compact"},
+		{"Records", "delete-records empty compact erase erasures"},
 	},
 	"user": {
 		{"Users", "create list password alter delete import"},

@@ -89,11 +89,11 @@ var notInOutage = map[string][]string{
 	},
 	"it acts on what it names, and fails without an answer": {
 		"topic create", "topic clone", "topic compact", "produce", "group alter", "group skip", "group redrive",
-		"group dismiss", "schema", "cluster", "snapshot create", "user", "acl", "quota",
+		"topic erase", "group dismiss", "schema", "cluster", "snapshot create", "user", "acl", "quota",
 	},
 	"it reads the object store":              {"backup", "snapshot"},
 	"it asks only the node on this machine":  {"ready", "advertise"},
-	"it shows a node's copy of the metadata": {"group settings"},
+	"it shows a node's copy of the metadata": {"group settings", "topic erasures"},
 	"this test lacks its set-up":             {"mirror", "probe", "debug bundle"},
 }
 
@@ -128,10 +128,11 @@ var routesNotInOutage = map[string][]string{
 		"/v1/digest", "/v1/security", "/v1/denied", "/v1/pending-groups", "/v1/snapshots", "/v1/login", "/v1/login/oidc",
 		"/v1/permissions", "/v1/topic-settings",
 	},
-	"it shows a node's copy of the metadata": {"/v1/cluster", "/v1/cluster/moves", "/v1/groups/settings"},
+	"it shows a node's copy of the metadata": {"/v1/cluster", "/v1/cluster/moves", "/v1/groups/settings", "/v1/erasures"},
 	"it reads the object store":              {"/v1/snapshots/moments", "/v1/backup/topics"},
 	"it fails without an answer about what it names": {
 		"/v1/cluster/nodes/{node}/maintenance", "/v1/subjects/{subject}/versions/{version}/fields", "/v1/acls",
+		"/v1/erasures/{erasure}",
 	},
 	"its command has a row":      {"/v1/health", "/v1/status", "/v1/cluster/may-stop", "/v1/groups/dead-letters"},
 	"this test lacks its set-up": {"/v1/mirrors", "/v1/mirrors/{mirror}", "/v1/groups/delayed"},

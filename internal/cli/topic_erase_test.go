@@ -35,6 +35,7 @@ func TestErase(t *testing.T) {
 	o.withCustomers()
 	o.says("topic erase people --key c-7 --key c-7 --dry-run", "2 records of 1 key")
 	o.says("topic erase people --key c-77 --dry-run")
+	o.shows("topic erase people --key c-8 --key c-8 --key c-77 --key c-9 --dry-run", "positions: 3.")
 	for _, line := range []string{
 		"people", "people --key c-7 --partition 0", "people --offset 1", "people orders --partition 0 --offset 1",
 		"people --key c-7 --key-format hex", "people --key c-7 --key-format avro", "people --key=",
@@ -75,7 +76,7 @@ func TestEraseNeedsReadAndDelete(t *testing.T) {
 	o.shows("acl create --user anna --consume people")
 	o.shows("acl create --user anna --cluster --operation Describe --operation DescribeConfigs")
 	anna := &operator{t: t, kafka: o.kafka, login: strings.Replace(o.login, "admin.", "anna.", 1)}
-	anna.check("topic erase people --key c-7", 1, []string{"Read and Delete"})
+	anna.check("topic erase people --key c-7", 1, []string{"Delete and Read"})
 
 	o.shows("topic create secrets")
 	o.shows("topic erase secrets --key c-7 --reference hidden")

@@ -6,6 +6,7 @@
 - node.max_replicas
 - node.max_producer_ids
 - node.scrub_interval
+- node.erase_within
 - node.require_format
 - node.container
 - kafka.listen

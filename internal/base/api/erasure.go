@@ -39,8 +39,10 @@ type Erasure struct {
 	// Keys is the number of different keys. It is 0 if one record is erased, whose offset Offset then has.
 	Keys   int    `json:"keys"`
 	Offset *int64 `json:"offset,omitempty"`
-	// Records counts those that the leaders have found so far.
+	// Records counts those that the leaders have found so far, in the topics that you may describe.
 	Records int64 `json:"records"`
+	// Unmatched has, in a dry run, the positions of the keys without a record. The first key has 1.
+	Unmatched []int `json:"unmatched_keys,omitempty"`
 	// State is `done` when no place is pending, and `backups` when only the object store is. Otherwise it is `pending`.
 	State string `json:"state"`
 	// Partitions has those with erased records, and those that are not done. A list of erasures leaves it out.

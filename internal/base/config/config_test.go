@@ -43,7 +43,7 @@ func TestDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &Config{
-		Node: Node{ID: 1, DataDir: "data", ScrubInterval: 7 * 24 * time.Hour},
+		Node: Node{ID: 1, DataDir: "data", ScrubInterval: 7 * 24 * time.Hour, EraseWithin: 24 * time.Hour},
 		Kafka: Kafka{
 			Listen: "127.0.0.1:9092", Advertised: "127.0.0.1:9092", MaxFetchSessions: 1000,
 			YieldBytesPerSecond: 64 << 20,

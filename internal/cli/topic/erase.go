@@ -18,8 +18,8 @@ import (
 
 const eraseLong = `Erase all records of some keys from topics, or one record. This cannot be undone.
 
-Consumers no longer get the records when the command returns. The nodes then remove them from their disks, also from
-dead-letter topics and from the clones that it lists. Offsets and all other records stay as they are, and so do records
+Consumers no longer get the records when the command returns. Soon afterwards they have left all disks, also in
+dead-letter topics and in the clones that it lists. Offsets and all other records stay as they are, and so do records
 that are produced later. The command prints a receipt, and 'chronik topic erasures ID' prints it again.
 
 A key must be equal byte for byte. --dry-run counts the records. Chronik stores and logs no key, but your shell may:
@@ -119,6 +119,7 @@ func (f *erasing) run(c *cobra.Command, b *connect.Bootstrap, topics []string) e
 		if err := printErasedPartitions(c.ErrOrStderr(), &plan); err != nil {
 			return err
 		}
+		warnOfKeys(c.ErrOrStderr(), &plan)
 	}
 	if err := f.consent.Get(c, question); err != nil {
 		return err

@@ -103,7 +103,7 @@ func (k *erasedKeys) eachLine(in io.Reader, add func(string) error) error {
 			continue
 		case k.format == "text" && (key != line || strings.ContainsFunc(key, isInvisible)):
 			err = hint.With(errors.New("the key has whitespace at an end, or an invisible character"),
-				"remove it; if it is part of the key, use --key or --key-format base64")
+				"correct the line; if the key is right, use --key or --key-format base64")
 		default:
 			err = add(key)
 		}

@@ -127,10 +127,7 @@ func progressText(e *api.Erasure) string {
 }
 
 func printReceipt(c *cobra.Command, asJSON bool, e *api.Erasure) error {
-	if e.Records == 0 && e.Keys > 0 && (e.DryRun || e.State != api.ErasurePending) {
-		defer ui.Warn(c.ErrOrStderr(), "no record has one of these keys. A key must be equal byte for byte: "+
-			"'chronik consume --json' shows keys, and a binary one as key_base64")
-	}
+	defer warnOfKeys(c.ErrOrStderr(), e)
 	w := c.OutOrStdout()
 	switch {
 	case asJSON:
@@ -156,6 +153,21 @@ func printReceipt(c *cobra.Command, asJSON bool, e *api.Erasure) error {
 	}
 	_, _ = fmt.Fprintln(w)
 	return ui.Table(w, []string{"PLACE", "STATE", "TIME, CAUSE OR NEXT STEP"}, rows)
+}
+
+// warnOfKeys names the keys without a record, as far as they are known.
+func warnOfKeys(w io.Writer, e *api.Erasure) {
+	const advice = ". A key must be equal byte for byte: 'chronik consume --json' shows keys, and a binary one as key_base64"
+	var positions []string
+	for _, k := range e.Unmatched {
+		positions = append(positions, fmt.Sprint(k))
+	}
+	switch {
+	case e.Records == 0 && e.Keys > 0 && (e.DryRun || e.State != api.ErasurePending):
+		ui.Warn(w, "no record has one of these keys"+advice)
+	case len(positions) > 0:
+		ui.Warn(w, "no record has the keys at these positions: "+ui.SomeOf(positions)+advice)
+	}
 }
 
 var stateTexts = map[string]string{

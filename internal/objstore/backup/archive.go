@@ -144,8 +144,8 @@ func (a groups) RemoteState(ctx context.Context, l scheduler.Led) (cleaner.Remot
 	if p == nil {
 		return cleaner.RemoteState{}, fmt.Errorf("%s: %w", l.Name, scheduler.ErrNotLed)
 	}
-	segments := p.Segments()
-	st := cleaner.RemoteState{Folders: foldersOf(segments), Index: r.Status().LastIndex}
+	hasHadRecords, segments := p.HighWatermark() > 0, p.Segments()
+	st := cleaner.RemoteState{Folders: foldersOf(segments), Index: r.Status().LastIndex, HasHadRecords: hasHadRecords}
 	if len(segments) > 0 {
 		st.FirstOffset = segments[0].BaseOffset
 	}

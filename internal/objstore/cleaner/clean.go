@@ -21,6 +21,8 @@ type RemoteState struct {
 	Index ident.Index
 	// FirstOffset is the base offset of the first segment, remote or local.
 	FirstOffset int64
+	// HasHadRecords: no later entry begins the partition as a clone.
+	HasHadRecords bool
 }
 
 // Leader is the leader of the group whose folder is cleaned.

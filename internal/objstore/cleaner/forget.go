@@ -66,8 +66,10 @@ func (p *pass) removeRest(ctx context.Context) error {
 	}
 	for name := range p.garbage(func(folder string, objects []bucket.Object) bool {
 		// No entry can name the folder of a segment that has left the log (rule S22), or one that a rewrite has replaced.
+		// Only the first entry of a clone names folders with the count 0.
 		base, at, ok := describeFolder(folder, objects)
-		return (ok && (base < p.state.FirstOffset || at.Before(written[base]))) || p.hasSettled(folder, objects)
+		wasLoaded := p.state.HasHadRecords && strings.HasSuffix(folder, ".0")
+		return (ok && (base < p.state.FirstOffset || at.Before(written[base]) || wasLoaded)) || p.hasSettled(folder, objects)
 	}) {
 		if err := p.removeGarbage(ctx, name); err != nil {
 			return err

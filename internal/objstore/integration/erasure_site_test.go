@@ -52,8 +52,8 @@ func (s *shop) batches(client *kgo.Client, topic string, patterns ...string) {
 	s.t.Helper()
 	for _, pattern := range patterns {
 		results := make(chan error, len(pattern))
-		for _, letter := range pattern {
-			key := strings.Replace(string(letter), "x", customer, 1)
+		for _, name := range pattern {
+			key := strings.Replace(string(name), "x", customer, 1)
 			r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(strings.Repeat("the data of "+key, 20))}
 			client.Produce(s.t.Context(), r, func(_ *kgo.Record, err error) { results <- err })
 		}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -226,10 +227,10 @@ func TestNodesBringNothingBack(t *testing.T) {
 		time.Sleep(time.Minute)
 		e := testkit.Must(s.receipt(id))
 		states := ""
-		for _, p := range e.Places[:5] {
+		for _, p := range e.Places[:4] {
 			states += p.State + " "
 		}
-		if e.State != api.ErasurePending || states != "done done done pending pending " ||
+		if e.State != api.ErasurePending || states != "done done done pending " ||
 			!strings.Contains(e.Places[3].Detail, "does not answer") {
 			s.t.Fatalf("without node 3: %+v", e)
 		}
@@ -265,7 +266,13 @@ func TestCopiesBringNothingBack(t *testing.T) {
 		s.copy("orders/restore?at=" + before)
 		s.wantContent("orders", want)
 		s.awaitCopied("orders")
-		s.awaitErased(e.ID)
+		time.Sleep(time.Minute)
+		for _, id := range regexp.MustCompile(`id (\S+)\)`).FindAllStringSubmatch(s.awaitErased(e.ID).Places[2].Detail, -1) {
+			testkit.NoErr(s.t, s.Post(1, "/v1/snapshots/forget?topic="+id[1], nil))
+		}
+		if left := s.objectsWith(customer); len(left) > 0 || s.awaitErased(e.ID).State != api.ErasureDone {
+			s.t.Errorf("after the steps of the receipt, these objects have the customer: %q", left)
+		}
 
 		// A new record of the customer has an offset that the erasure covers in a shorter copy.
 		s.batches(s.producer(), "later", "x")

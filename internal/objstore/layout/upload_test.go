@@ -25,7 +25,7 @@ func TestUploadSendsOnlyNewBytes(t *testing.T) {
 	r.append("0.idx", testkit.Noise(2, 100))
 	up := r.put(10)
 	if want := int64(3*mib+1000+100) + r.checkpointBytes(); up.BytesSent != want || up.BytesReused != 0 ||
-		up.ObjectsSent != 1 {
+		up.ObjectsSent != 2 { // one for each data file
 		t.Fatalf("first upload: %+v, want %d bytes sent", up, want)
 	}
 	index := ident.Index(10)
@@ -60,7 +60,7 @@ func TestLargeStatesAreCutIntoObjects(t *testing.T) {
 		r.append(fmt.Sprintf("%d.log", i), testkit.Noise(uint64(i), 3*mib+mib/2))
 	}
 	up := r.put(10)
-	if up.ObjectsSent != 4 { // a chunk is not cut
+	if up.ObjectsSent != 6 { // a chunk is not cut, and no object has bytes of two data files
 		t.Fatalf("%d objects", up.ObjectsSent)
 	}
 	m, fs, _ := r.fetch()

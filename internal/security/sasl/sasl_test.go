@@ -137,7 +137,7 @@ func TestScram(t *testing.T) {
 func TestNonces(t *testing.T) {
 	u := usersWith(t, ScramSHA256, "admin", "right")
 	v := u.of[ScramSHA256+" admin"]
-	salted, err := saltPassword(ScramSHA256, "right", v.Salt, v.Iterations)
+	salted, err := SaltPasswordWith(ScramSHA256, "right", v.Salt, v.Iterations)
 	if err != nil {
 		t.Fatal(err)
 	}

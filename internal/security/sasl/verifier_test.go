@@ -12,7 +12,7 @@ func TestKnownVerifier(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	salted, err := saltPassword(ScramSHA256, "pencil", salt, 4096)
+	salted, err := SaltPasswordWith(ScramSHA256, "pencil", salt, 4096)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,6 +38,7 @@ var unmapped = map[string]string{
 	"partition.ErrMirrorEnd":         "only a mirror proposes the entries that get it",
 	"partition.ErrSourceEpoch":       "only a mirror proposes the entries that get it",
 	"group.ErrGroupIsLocal":          "only a mirror proposes the entries that get it",
+	"partition.ErrNotYet":            "only passes of an erasure return it",
 	"partition.ErrRemote":            "only passes of compaction return it",
 	"partition.ErrNotRebuilt":        "only the rebuild of a lost output returns it",
 	"partition.ErrBegun":             "only a clone proposes the entry that gets it",

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/big"
 	"slices"
 	"sync"
 	"time"
@@ -53,7 +54,9 @@ type leaderAnswer struct {
 	Key     []byte `json:"key,omitempty"`
 	Content []byte `json:"content,omitempty"`
 	Records int64  `json:"records,omitempty"`
-	Error   string `json:"error,omitempty"`
+	// Matched has a bit for each key with a record, by its position in the erasure.
+	Matched *big.Int `json:"matched,omitempty"`
+	Error   string   `json:"error,omitempty"`
 }
 
 // askLeaders returns an answer for each of the groups.
@@ -211,7 +214,7 @@ func readRecord(ctx context.Context, p *partition.Partition, offset int64, fn fu
 
 // count makes the dry run of an erasure.
 func (s *Service) count(
-	ctx context.Context, img *metadata.Image, c *acl.Client, e *metadata.Erasure,
+	ctx context.Context, img *metadata.Image, c *acl.Client, e *metadata.Erasure, keys [][]byte,
 ) (api.Erasure, error) {
 	answers, err := s.askLeaders(ctx, methodCount, e, groupsOf(e, true))
 	if err != nil {
@@ -226,6 +229,17 @@ func (s *Service) count(
 	out := s.summary(img, c, e)
 	out.ID, out.DryRun, out.State = "", true, api.ErasurePending
 	out.Partitions, out.Places = s.partitions(img, c, e), s.unreached(img, c, e)
+	matched, at := new(big.Int), positionsOf(e)
+	for _, a := range answers {
+		if a.Matched != nil {
+			matched.Or(matched, a.Matched)
+		}
+	}
+	for k, key := range keys {
+		if matched.Bit(at[metadata.Fingerprint(e.Secret, key)]) == 0 {
+			out.Unmatched = append(out.Unmatched, k+1)
+		}
+	}
 	for _, name := range out.Topics {
 		out.TopicIDs = append(out.TopicIDs, img.Topic(name).ID.String())
 	}
@@ -235,7 +249,17 @@ func (s *Service) count(
 	return out, nil
 }
 
+// positionsOf returns the position of each fingerprint of an erasure, which may be nil.
+func positionsOf(e *metadata.Erasure) map[[metadata.FingerprintBytes]byte]int {
+	at := map[[metadata.FingerprintBytes]byte]int{}
+	for key := range slices.Chunk(cmp.Or(e, &metadata.Erasure{}).Keys, metadata.FingerprintBytes) {
+		at[[metadata.FingerprintBytes]byte(key)] = len(at)
+	}
+	return at
+}
+
 func (s *Service) serveCount(ctx context.Context, req leaderRequest) (leaderAnswers, error) {
+	at := positionsOf(req.Erasure)
 	return s.eachLed(req, passesAtOnce, func(g ident.RaftGroupID, p *partition.Partition) (a leaderAnswer, _ error) {
 		mp := s.opt.Metadata.Image().Partition(g)
 		if mp == nil || req.Erasure.Topic(mp.TopicID).Partition(mp.Partition) == nil {
@@ -248,8 +272,16 @@ func (s *Service) serveCount(ctx context.Context, req leaderRequest) (leaderAnsw
 			return a, ctx.Err()
 		}
 		f := s.opt.Rules.filterOf([]*metadata.Erasure{req.Erasure}, mp)
+		match, matched := f.Match, new(big.Int)
+		f.Match = func(r record.Record, epoch int32) int {
+			k := match(r, epoch)
+			if k >= 0 {
+				matched.SetBit(matched, at[metadata.Fingerprint(req.Erasure.Secret, r.Key)], 1)
+			}
+			return k
+		}
 		found, err := p.Find(ctx, f, s.eraseOptions(g, nil).Wait)
-		a.Records = found.Records[0]
+		a.Records, a.Matched = found.Records[0], matched
 		return a, cmp.Or(err, found.Unreadable)
 	}), nil
 }

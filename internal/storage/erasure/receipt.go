@@ -119,9 +119,12 @@ func (s *Service) sees(c *acl.Client, topic string) bool {
 // summary describes an erasure from the metadata alone.
 func (s *Service) summary(img *metadata.Image, c *acl.Client, e *metadata.Erasure) api.Erasure {
 	out := api.Erasure{
-		ID: e.ID, Origin: e.Origin, At: date(e.At), Principal: e.Principal, Reference: e.Reference, Records: e.Records(),
+		ID: e.ID, Origin: e.Origin, At: date(e.At), Principal: e.Principal, Reference: e.Reference,
 		Topics: slices.DeleteFunc(topicsOf(e), func(name string) bool { return !s.sees(c, name) }),
 		State:  api.ErasureDone, Places: s.places(img, c, e, nil),
+	}
+	for _, p := range s.partitions(img, c, e) {
+		out.Records += p.Records
 	}
 	if e.Record != nil {
 		out.Offset = &e.Record.Offset
@@ -179,10 +182,32 @@ func (s *Service) places(
 	}
 
 	if s.opt.HasStore {
-		all = append(all, place("object store", e.BackupsAt, "older backups and remote segments stay until they expire; "+
-			"'chronik backup forget TOPIC' removes them now, with the topic's recovery points"))
+		all = append(all, place("object store", e.BackupsAt, "older backups stay until they expire; "+
+			"'chronik backup forget' removes them now, with the recovery points, for "+s.topicsInStore(img, c, e)))
 	}
 	return all
+}
+
+// topicsInStore names the topics whose backups may have the records. A deleted topic may have the name of a later one.
+func (s *Service) topicsInStore(img *metadata.Image, c *acl.Client, e *metadata.Erasure) string {
+	const most = 20
+	var names []string
+	others := 0
+	for _, t := range e.Topics {
+		switch {
+		case !slices.ContainsFunc(t.Partitions, func(p metadata.ErasedPartition) bool { return p.RaftGroup != 0 }):
+		case len(names) == most || !s.sees(c, t.Name):
+			others++
+		case img.TopicByID(t.ID) == nil:
+			names = append(names, fmt.Sprintf("%s (deleted, id %s)", t.Name, t.ID))
+		default:
+			names = append(names, fmt.Sprintf("%s (id %s)", t.Name, t.ID))
+		}
+	}
+	if others > 0 {
+		names = append(names, fmt.Sprintf("further topics (%d)", others))
+	}
+	return strings.Join(names, ", ")
 }
 
 func (s *Service) whyNotRewritten(
@@ -225,6 +250,7 @@ func (s *Service) unreached(img *metadata.Image, c *acl.Client, e *metadata.Eras
 		}
 		add("the clone "+name, "a user with Read and Delete on it must erase there")
 	}
+	all = slices.Compact(all)
 	var sources []string
 	for _, t := range e.Topics {
 		if live := img.TopicByID(t.ID); live != nil && live.Mirroring != nil && !t.DeadLetters && e.Origin == "" {

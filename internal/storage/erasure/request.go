@@ -45,7 +45,7 @@ func (s *Service) Erase(ctx context.Context, c *acl.Client, req api.EraseRequest
 		return api.Erasure{}, err
 	}
 	if req.DryRun {
-		return s.count(ctx, img, c, e)
+		return s.count(ctx, img, c, e, req.Keys)
 	}
 
 	cmd, err := metadata.NewForClient(img.Storable(c.Principal()), c.Addr, &metadata.StartErasure{Erasure: e})
@@ -154,7 +154,7 @@ func (s *Service) erasable(
 	t := img.Topic(name)
 	switch {
 	case !s.opt.Rights.May(c, acl.Read, acl.Topic, name) || !s.opt.Rights.May(c, acl.Delete, acl.Topic, name):
-		return nil, api.Errorf(api.ErrForbidden, "%s needs the operations Read and Delete on topic %s", c.Principal(), name)
+		return nil, api.Errorf(api.ErrForbidden, "%s needs both Delete and Read on topic %s", c.Principal(), name)
 	case name == schemasTopic || name == metadata.OffsetsTopic || name == metadata.TxnTopic || (t != nil && t.Internal):
 		return nil, api.Errorf(api.ErrRefused, "%s is an internal topic", name)
 	case t == nil:

@@ -131,14 +131,7 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 		// also if the disk is crowded: without markers, no partition's last stable offset moves (rule T17)
 		return s.applyMarkers(d.payload, epochOf(e.Term))
 	case KindConfig:
-		cfg, err := decodeConfig(d.payload)
-		if err != nil {
-			return err
-		}
-		s.cfg = cfg
-		s.log.SetLimits(cfg.SegmentBytes, cfg.SegmentMs)
-		s.producers.setMaxAge(cfg.ProducerMaxAgeMs, s.maxTime)
-		return nil
+		return s.applyConfig(d.payload)
 	case KindCleaned:
 		c, err := decodeCleaned(d.payload)
 		if err != nil {
@@ -192,6 +185,17 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}
+}
+
+func (s *StateMachine) applyConfig(payload []byte) error {
+	cfg, err := decodeConfig(payload)
+	if err != nil {
+		return err
+	}
+	s.cfg = cfg
+	s.log.SetLimits(cfg.SegmentBytes, cfg.SegmentMs)
+	s.producers.setMaxAge(cfg.ProducerMaxAgeMs, s.maxTime)
+	return nil
 }
 
 // applyLogStart moves the log start forward. Beyond the end of the log, it has no effect.

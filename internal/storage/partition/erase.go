@@ -283,7 +283,7 @@ func (r *rewriter) run(ctx context.Context, v *view, i segment.Info) error {
 		return fmt.Errorf("%w: %s", ErrSegmentsChanged, i.Name())
 	}
 	if !r.o.HasRoom(i.Size) {
-		return fmt.Errorf("the disk of its leader has no room to rewrite a segment of %d bytes", i.Size)
+		return fmt.Errorf("the disk of its leader has no free space to rewrite a segment of %d bytes", i.Size)
 	}
 	entry := rewritten{start: v.start, cleaned: cleaned{inputs: []segment.Info{i}, clean: i.Clean}}
 	if r.filter != nil {

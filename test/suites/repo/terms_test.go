@@ -58,7 +58,7 @@ var standardTerms = []struct {
 var reservedWords = map[string]*regexp.Regexp{
 	"doubt": regexp.MustCompile(`^internal/raft/`),
 	"unsure": regexp.MustCompile(`^internal/(raft|base/api|cluster/(losses|membership)|objstore/restore|` +
-		`server/(broker|health|observe))/|^test/tools/sim/`),
+		`server/(broker|health|observe)|storage/erasure)/|^test/tools/sim/`),
 }
 
 func TestReservedWords(t *testing.T) {

@@ -254,6 +254,7 @@ bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
 	go test -tags integration -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
 bench.degraded = $(bench.peers) -part degraded
 bench.disk = $(BENCH) -run '^TestDisk$$'
+bench.erase = $(BENCH) -run '^TestErase$$'
 bench.fairness = $(bench.peers) -part fairness
 bench.fixture = test/suites/bench/fixture.sh && $(BENCH) -run '^TestFixture$$'
 bench.floods = $(BENCH) -run '^TestFloods$$'
@@ -282,7 +283,7 @@ bench.times = CHRONIK_TEST_TIMES=1 $(TEST) -p 1 -parallel 1 -timeout 2h ./intern
 	$(addprefix ./test/suites/,chaos console secure cluster/nodes cluster/clients cluster/objstore cluster/mirror)
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'
-bench: ## measure (WHAT=all|console|counting|degraded|disk|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|replay|replicas|scale|schemas|search|secure|segments|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
+bench: ## measure (WHAT=all|console|counting|degraded|disk|erase|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|replay|replicas|scale|schemas|search|secure|segments|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

@@ -27,6 +27,6 @@ for size in 32768 65536 131072; do
   step "batch-$size" overview $size -only none -batch $size -seconds 3 -warm 2 \
     -set chronik:raftlog.write_once_bytes=16KiB -build twice -set twice:raftlog.write_once_bytes=0
 done
-for what in fixture lag zones validation jobs replay; do step $what make bench WHAT=$what; done
+for what in erase fixture lag zones validation jobs replay; do step $what make bench WHAT=$what; done
 step tier make bench WHAT=tier ARGS='-bytes 1600MB'
 report

@@ -9,6 +9,7 @@
 //	secure   the cost of ACLs and of TLS for clients
 //	schemas  the schema registry: reads, registrations, a change of its leader, memory
 //	search   the search for records of the web console, and the latency of a producer beside it
+//	erase    the erasure of keys, beside a consumer's read of their topic
 //	jobs     share groups: a million delayed jobs, and the cost of order by key
 //	lag      the cost of the lag of 1,000 groups on 100 partitions
 //	tier     tiered storage: remote reads, local disks, a new replica, a clone

@@ -147,6 +147,10 @@ func search(c *harness.Cluster, topic string, query url.Values) (bytes int64) {
 
 // latencies sends records at a fixed rate while during runs, and returns the time to the acknowledgement of each.
 func latencies(t *testing.T, cl *kgo.Client, during func()) []time.Duration {
+	return latenciesOf(t, cl, inJSON(0), during)
+}
+
+func latenciesOf(t *testing.T, cl *kgo.Client, value []byte, during func()) []time.Duration {
 	var all []time.Duration
 	done := make(chan struct{})
 	var sender, waiting sync.WaitGroup
@@ -161,7 +165,7 @@ func latencies(t *testing.T, cl *kgo.Client, during func()) []time.Duration {
 			}
 			sent := due // a late start counts as well
 			waiting.Add(1)
-			cl.Produce(t.Context(), &kgo.Record{Value: inJSON(0)}, func(_ *kgo.Record, err error) {
+			cl.Produce(t.Context(), &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
 				defer waiting.Done()
 				if err != nil {
 					t.Error(err)

@@ -374,6 +374,10 @@ func (c *checker) end() {
 		l.keys.end()
 		c.w.await("digests of "+keys, convergence, func() error { return c.digest(keys, 0) })
 	}
+	if l.erasure != nil {
+		l.erasure.end()
+		c.w.await("digests of "+people, convergence, func() error { return c.digest(people, 0) })
+	}
 	if c.w.access != nil {
 		c.w.access.end()
 	}

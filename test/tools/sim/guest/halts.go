@@ -46,8 +46,8 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "replica has missed passes of compaction") {
 		h.n.w.count("replicas seen halted behind compaction", 1)
 	}
-	if filled := &h.n.w.check.filled; strings.HasPrefix(r.Message, "Installing snapshot") && filled.Load() != 0 {
-		filled.Or(1 << h.n.id) // the sender may have removed records ahead of their entry
+	if c := h.n.w.check; c != nil && strings.HasPrefix(r.Message, "Installing snapshot") && c.filled.Load() != 0 {
+		c.filled.Or(1 << h.n.id) // the sender may have removed records ahead of their entry
 	}
 	if strings.HasPrefix(r.Message, "lost contact with node") {
 		h.n.w.count(lostContacts, 1)

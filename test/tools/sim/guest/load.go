@@ -68,11 +68,12 @@ type load struct {
 	shares    *shares  // nil: the run has no share group
 	streams   *streams // nil: the run has no Streams group
 	growth    *growth  // nil: no topic of the run grows
+	erasure   *erasure // nil: the run erases nothing
 }
 
 func newLoad(w *world) *load {
 	l := newPlainLoad(w)
-	l.txns, l.keys = newTransactions(w), newCompaction(w)
+	l.txns, l.keys, l.erasure = newTransactions(w), newCompaction(w), newErasure(w)
 	l.consumers, l.shares, l.growth, l.streams = newConsumers(w), newShares(w), newGrowth(w), newStreams(w)
 	return l
 }
@@ -132,6 +133,9 @@ func (l *load) prepare() bool {
 		return false
 	}
 	if l.txns != nil && !l.create(copies, partitions, nil) {
+		return false
+	}
+	if l.erasure != nil && !l.create(people, 1, nil) {
 		return false
 	}
 	return l.keys == nil || l.create(keys, 1, compacted)
@@ -199,6 +203,9 @@ func (l *load) start() {
 	}
 	if l.txns != nil {
 		l.txns.start(l.ctx)
+	}
+	if l.erasure != nil {
+		l.erasure.wg.Go(func() { l.erasure.write(l.ctx) })
 	}
 	if l.keys != nil {
 		l.keys.start(l.ctx)
@@ -327,6 +334,9 @@ func (l *load) finish() {
 		l.wg.Wait()
 		if l.txns != nil {
 			l.txns.wg.Wait()
+		}
+		if l.erasure != nil {
+			l.erasure.wg.Wait()
 		}
 		if l.keys != nil {
 			l.keys.wg.Wait()

@@ -30,7 +30,7 @@ func main() {
 			"no-dead-letters, streams, clone, cleaning, growth, risk, store-risk, drill, old-peers, "+
 			"budgets, crowded, memory, operator, overload, degraded, full-load, layout, backfill, compaction, transactions, "+
 			"signals, corruption, restarts, copies, witness-leads, undone, other-sizes, stays-full, "+
-			"full-witness, few-files")
+			"full-witness, few-files, erasure")
 	flag.IntVar(&opt.storedMiB, "stored", 24, "MiB of old records in the part restarts")
 	flag.Func("plan", "rounds of the operator, such as retry+kill,restore+flip", func(text string) (err error) {
 		opt.plan, err = operator.ParsePlan(text)

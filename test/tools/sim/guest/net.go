@@ -118,16 +118,16 @@ func (l *listener) Addr() net.Addr { return address(l.addr) }
 
 // dial connects a place with the listener at addr.
 func (n *network) dial(ctx context.Context, from int, addr string) (net.Conn, error) {
-	return n.connect(ctx, from, addr, address(addr))
+	return n.connect(ctx, from, addr, address(addr), fmt.Sprintf("%d->%s", from, addr))
 }
 
 // dialLocal connects a client that the node at addr takes for one on its local socket.
 func (n *network) dialLocal(ctx context.Context, addr string) (net.Conn, error) {
-	return n.connect(ctx, 0, addr, &net.UnixAddr{Name: addr, Net: "unix"})
+	return n.connect(ctx, 0, addr, &net.UnixAddr{Name: addr, Net: "unix"}, "0->"+addr)
 }
 
-// connect connects a place with the listener at addr. The accepted connection has the address local.
-func (n *network) connect(ctx context.Context, from int, addr string, local net.Addr) (net.Conn, error) {
+// connect connects a place with the listener at addr. The accepted connection has the addresses local and remote.
+func (n *network) connect(ctx context.Context, from int, addr string, local net.Addr, remote string) (net.Conn, error) {
 	refused := func(err error) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: address(addr), Err: err}
 	}
@@ -147,7 +147,7 @@ func (n *network) connect(ctx context.Context, from int, addr string, local net.
 	}
 	out, in := newStream(n, way{from, l.node}), newStream(n, way{l.node, from})
 	out.maxSegment = transport.MaxSegment(ctx)
-	mine := &conn{n: n, read: in, write: out, local: address(fmt.Sprintf("%d->%s", from, addr)), remote: address(addr)}
+	mine := &conn{n: n, read: in, write: out, local: address(remote), remote: address(addr)}
 	theirs := &conn{n: n, read: out, write: in, local: local, remote: mine.local}
 	select {
 	case l.queue <- theirs:

@@ -128,11 +128,11 @@ func TestMissedBoundIsAProblem(t *testing.T) {
 // TestIdleNodePurgesWithoutWriting: the cost of the bound does not grow with the stored data.
 func TestIdleNodePurgesWithoutWriting(t *testing.T) {
 	withPrivateShop(t, 1, shortBound, func(s *shop) {
-		var segmentWrites atomic.Int64
+		var writes atomic.Int64
 		s.Stop(1)
 		s.Node(1).FS = testkit.Watch(s.Disk(1), func(op testkit.Op) error {
-			if op.Writes() && strings.Contains(op.Path, "/replicas/") {
-				segmentWrites.Add(1)
+			if op.Writes() && (strings.Contains(op.Path, "/replicas/") || strings.HasSuffix(op.Path, ".log")) {
+				writes.Add(1)
 			}
 			return nil
 		})
@@ -141,10 +141,10 @@ func TestIdleNodePurgesWithoutWriting(t *testing.T) {
 		s.create("orders", 3)
 		s.plant("orders")
 		time.Sleep(3 * eraseWithin)
-		segmentWrites.Store(0)
+		writes.Store(0)
 		time.Sleep(3 * eraseWithin)
-		if n := segmentWrites.Load(); n > 0 {
-			s.t.Errorf("%d changes of the replicas' files", n)
+		if n := writes.Load(); n > 0 {
+			s.t.Errorf("%d changes of the replicas' files and the Raft log", n)
 		}
 	})
 }

@@ -38,17 +38,11 @@ func TestErase(t *testing.T) {
 
 	load := c.Client(kgo.DefaultProduceTopic("load"), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
-	fmt.Println("| step | time | p99 of the producer | written by a node, without the producer's records |")
-	fmt.Println("|---|---:|---:|---:|")
-	perSecond := 0.0
+	fmt.Println("| step | time | p99 of the producer |\n|---|---:|---:|")
 	measure := func(name string, step func()) {
-		before, began := written(c), time.Now()
+		began := time.Now()
 		all := latenciesOf(t, load, testkit.Noise(2, loadRecordBytes), step)
-		took, bytes := time.Since(began).Seconds(), written(c)-before
-		if perSecond == 0 {
-			perSecond = bytes / took
-		}
-		fmt.Printf("| %s | %.1f s | %.1f ms | %.0f MB |\n", name, took, p99(all), (bytes-perSecond*took)/1e6)
+		fmt.Printf("| %s | %.1f s | %.0f ms |\n", name, time.Since(began).Seconds(), p99(all))
 	}
 	erase := func(first, keys int) func() {
 		return func() {
@@ -63,11 +57,15 @@ func TestErase(t *testing.T) {
 		}
 	}
 
+	before := written(c)
+	erase(0, 1)()
+	defer fmt.Printf("\nWithout the producer, a node has written %.0f MB for one key.\n", (written(c)-before)/1e6)
+
 	measure("nothing", func() { time.Sleep(10 * time.Second) })
 	measure("a consumer reads the topic", func() {
 		reader := c.Client(kgo.ConsumeTopics("people"))
 		defer reader.Close()
-		for left := records; left > 0; {
+		for left := records - 1; left > 0; {
 			fetches := reader.PollFetches(t.Context())
 			testkit.NoErr(t, fetches.Err())
 			left -= fetches.NumRecords()

@@ -1037,8 +1037,10 @@ export interface Erasure {
   /** `keys` is the number of different keys. It is 0 if one record is erased, whose offset `offset` then has. */
   keys: number;
   offset?: number;
-  /** `records` counts those that the leaders have found so far. */
+  /** `records` counts those that the leaders have found so far, in the topics that you may describe. */
   records: number;
+  /** `unmatched_keys` has, in a dry run, the positions of the keys without a record. The first key has 1. */
+  unmatched_keys?: number[];
   /** `state` is `done` when no place is pending, and `backups` when only the object store is. Otherwise it is `pending`. */
   state: string;
   /** `partitions` has those with erased records, and those that are not done. A list of erasures leaves it out. */

@@ -6223,9 +6223,13 @@ components:
           format: int64
         offset: {type: integer, format: int64}
         records:
-          description: '`records` counts those that the leaders have found so far.'
+          description: '`records` counts those that the leaders have found so far, in the topics that you may describe.'
           type: integer
           format: int64
+        unmatched_keys:
+          description: '`unmatched_keys` has, in a dry run, the positions of the keys without a record. The first key has 1.'
+          type: array
+          items: {type: integer, format: int64}
         state:
           description: '`state` is `done` when no place is pending, and `backups` when only the object store is. Otherwise it is `pending`.'
           type: string

@@ -293,8 +293,8 @@ var settings = slices.Concat([]setting{
 		"rebuild each second beside producers in any case. It has no effect, because that rebuild is never throttled.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.YieldPartitionsPerSecond) }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
-		"The number of backups of each partition that are kept in the object store, however old they are. "+
-			"`object_store.keep` keeps more.",
+		"The number of backups of each partition that are kept in the object store, however old they are, unless they have "+
+			"removed records. `object_store.keep` keeps more.",
 		func(c *Config) intPtr { return ref(&c.file.BackupCount) }).ofCluster(higher),
 
 	textSetting("object_store.url", "", "The object store for backups and tiered topics: `file:///dir`, "+

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -289,8 +290,8 @@ func (s *DataDir) FormerLogs() (map[string]ident.DirectoryID, error) {
 	return logs, err
 }
 
-// SetAside returns the paths of old data that only an operator removes: moved logs, and what a recovery has replaced.
-// It includes a directory that it cannot list.
+// SetAside returns the paths of old data that only an operator removes: moved logs, and what a recovery has replaced,
+// with the logs that belong to it. It includes a directory that it cannot list.
 func (s *DataDir) SetAside() (paths []string) {
 	for _, dir := range []string{s.dir, s.get().Raftlog.Dir} {
 		if dir == "" {
@@ -306,8 +307,26 @@ func (s *DataDir) SetAside() (paths []string) {
 			}
 		}
 	}
+	if slices.ContainsFunc(paths, func(name string) bool { return strings.Contains(name, BeforeSuffix) }) {
+		logs, _ := LostLogs(s.fs, s.dir) // the loop has reported an error
+		paths = slices.AppendSeq(paths, maps.Keys(logs))
+	}
 	slices.Sort(paths)
 	return paths
+}
+
+// RemoveLog removes a former log. Its owner goes last, so that FormerLogs still finds what a failure has left.
+func RemoveLog(fsys vfs.FS, dir string) error {
+	names, err := vfs.List(fsys, dir)
+	for _, name := range names {
+		if err == nil && !strings.HasPrefix(name, ownerName) {
+			err = vfs.RemoveLargeDir(fsys, path.Join(dir, name))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return fsys.RemoveAll(dir)
 }
 
 // mountPoint returns the highest directory above dir, or dir itself, that is on the same disk.

@@ -163,7 +163,7 @@ func (pr *Promoter) lastLook(
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
 	configs, layout, err := pr.follower.ReadSettings(ctx, ready)
-	if err == nil {
+	if err == nil && len(ready) > 0 {
 		err = pr.follower.FollowErasures(ctx)
 	}
 	if err != nil {

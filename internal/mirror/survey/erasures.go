@@ -11,14 +11,22 @@ import (
 )
 
 // FollowErasures imports the erasures of a Chronik source, whose offsets and epochs are those of the copy (rule I4).
-func (f *Follower) FollowErasures(ctx context.Context) error {
+func (f *Follower) FollowErasures(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 4*link.AskTimeout)
+	defer cancel()
+	for more := true; more && err == nil; {
+		more, err = f.importErasures(ctx)
+	}
+	return err
+}
+
+// importErasures imports those of one response. It reports whether there were any.
+func (f *Follower) importErasures(ctx context.Context) (imported bool, _ error) {
 	l := f.link
 	req := &kafkaext.DescribeErasuresRequest{Topics: l.Topics((*metadata.Mirroring).Live)}
 	if len(req.Topics) == 0 || !l.Src.Serves(kafkaext.DescribeErasures) {
-		return nil
+		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 4*link.AskTimeout)
-	defer cancel()
 	img := l.Opt.Metadata.Image()
 	idHere := func(t *metadata.ErasedTopic) metadata.TopicID {
 		own := img.Topic(t.Name)
@@ -38,12 +46,12 @@ func (f *Follower) FollowErasures(ctx context.Context) error {
 
 	resp, err := l.Src.Request(ctx, req)
 	if err != nil {
-		return fmt.Errorf("the erasures of the source: %w", err)
+		return false, fmt.Errorf("the erasures of the source: %w", err)
 	}
 	for _, b := range resp.(*kafkaext.DescribeErasuresResponse).Erasures {
 		var e metadata.Erasure
 		if err := json.Unmarshal(b, &e); err != nil {
-			return fmt.Errorf("an erasure of the source: %w", err)
+			return false, fmt.Errorf("an erasure of the source: %w", err)
 		}
 		own := e.RenewedFor(idHere)
 		if own == nil {
@@ -51,8 +59,9 @@ func (f *Follower) FollowErasures(ctx context.Context) error {
 		}
 		own.At = l.Opt.Wall().UnixMilli() // the disks and backups here have had the records until now
 		if _, err := l.Opt.Submit(ctx, &metadata.ImportErasure{Erasure: own}); err != nil {
-			return fmt.Errorf("erasure %s of the source: %w", own.Origin, err)
+			return false, fmt.Errorf("erasure %s of the source: %w", own.Origin, err)
 		}
+		imported = true
 	}
-	return nil
+	return imported, nil
 }

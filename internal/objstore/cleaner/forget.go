@@ -71,6 +71,9 @@ func (p *pass) removeRest(ctx context.Context) error {
 		wasLoaded := p.state.HasHadRecords && strings.HasSuffix(folder, ".0")
 		return (ok && (base < p.state.FirstOffset || at.Before(written[base]) || wasLoaded)) || p.hasSettled(folder, objects)
 	}) {
+		if strings.HasPrefix(name, layout.SegmentsDir) { // a capture that waits for its upload may name it
+			p.cl.RaiseFloor(p.state.Index)
+		}
 		if err := p.removeGarbage(ctx, name); err != nil {
 			return err
 		}

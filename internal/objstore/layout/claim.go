@@ -325,3 +325,10 @@ func (c *Cluster) HighestTerm(ctx context.Context, g ident.RaftGroupID) (highest
 	})
 	return highest, err
 }
+
+// RaiseFloor lets no state below an index be uploaded any more.
+func (cl *Claim) RaiseFloor(floor ident.Index) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	cl.floor = max(cl.floor, floor)
+}

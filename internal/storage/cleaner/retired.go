@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/losses"
 	"chronik/internal/cluster/metadata"
 )
@@ -91,7 +92,7 @@ func (u *Upkeep) RemoveFormerLogs(ctx context.Context, dirs []string) error {
 
 	for _, dir := range dirs {
 		if err == nil {
-			err = vfs.RemoveLargeDir(u.opt.FS, dir)
+			err = identity.RemoveLog(u.opt.FS, dir)
 		}
 	}
 	if err == nil {

@@ -242,6 +242,9 @@ func (p *purge) finish(ctx context.Context, patience time.Time) map[string]error
 
 func (s *Service) removeFormerLogs(ctx context.Context) error {
 	logs, err := s.opt.FormerLogs()
+	for _, dir := range s.opt.SetAside() {
+		delete(logs, dir)
+	}
 	if err != nil || len(logs) == 0 {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -239,6 +240,9 @@ func (s *Service) replayNext(ctx context.Context) bool {
 
 	began := time.Now()
 	result, last, err := s.replay(ctx, f)
+	if _, logErr := s.opt.FS.Stat(f.logDir); f.logDir != "" && errors.Is(logErr, fs.ErrNotExist) {
+		result, err = replayed{}, nil // a purge has removed the log since it was listed
+	}
 	if err != nil {
 		err = fmt.Errorf("a former replica on this disk cannot be replayed: %w", err)
 	}

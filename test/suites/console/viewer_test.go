@@ -92,6 +92,7 @@ var changes = map[string]string{
 	"/v1/groups/settings":               "group=constructor&config=share.auto.offset.reset=earliest",
 	"/v1/transactions/abort":            "transactional_id=open",
 	"/v1/quotas":                        "user=viewer&produce=1MB",
+	"/v1/erasures":                      "topic=orders&partition=0&offset=0",
 	"/v1/users":                         "user=new",
 	"/v1/acls":                          "user=viewer&right=All:Cluster",
 	"/v1/acls/remove":                   "user=viewer&right=Read:Topic:*",

@@ -51,7 +51,8 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),
 	durationSetting("node.erase_within", "24h", 10*time.Second, maxDuration,
 		"In this time, a record that retention, compaction or a deletion has removed "+
-			"[leaves all files](../operate/erasure.md#when-removed-records-are-gone) of the node. Give all nodes the same value.",
+			"[leaves all files](../operate/erasure.md#when-removed-records-are-gone) of the node. "+
+			"Give all nodes the same value.",
 		func(c *Config) *time.Duration { return &c.Node.EraseWithin }),
 	requireFormatSetting(),
 	boolSetting("node.container", "false", "The container image sets this. A node without `kafka.advertised` and "+

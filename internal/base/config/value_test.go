@@ -45,7 +45,8 @@ func TestQuotes(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := *c
-	want.Node = Node{ID: 3, DataDir: "/data", Rack: "r1", ScrubInterval: c.Node.ScrubInterval, EraseWithin: c.Node.EraseWithin}
+	want.Node = Node{ID: 3, DataDir: "/data", Rack: "r1", ScrubInterval: c.Node.ScrubInterval}
+	want.Node.EraseWithin = c.Node.EraseWithin
 	want.Kafka.Advertised, want.Snapshot.Interval = "broker-1:9092", 90*time.Second
 	want.file.AutoCreateTopics, want.ObjectStore.URL, want.Log.Level = false, "", "debug"
 	if !reflect.DeepEqual(c, &want) || len(c.Cluster.Peers) != 2 {

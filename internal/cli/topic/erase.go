@@ -56,7 +56,8 @@ func newErase(b *connect.Bootstrap) *cobra.Command {
 	f.keys.register(c)
 	c.Flags().Int32VarP(&f.partition, "partition", "p", 0, "the partition of the one record")
 	c.Flags().Int64Var(&f.offset, "offset", 0, "the offset of the one record")
-	c.Flags().StringVar(&f.reference, "reference", "", "your name for the request, such as a ticket; it is stored and logged")
+	c.Flags().StringVar(&f.reference, "reference", "",
+		"your name for the request, such as a ticket; it is stored and logged")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "make all checks, count the records, and erase nothing")
 	c.Flags().BoolVar(&f.wait, "wait", false, waitUsage)
 	f.out.Register(c)

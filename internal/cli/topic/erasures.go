@@ -157,7 +157,8 @@ func printReceipt(c *cobra.Command, asJSON bool, e *api.Erasure) error {
 
 // warnOfKeys names the keys without a record, as far as they are known.
 func warnOfKeys(w io.Writer, e *api.Erasure) {
-	const advice = ". A key must be equal byte for byte: 'chronik consume --json' shows keys, and a binary one as key_base64"
+	const advice = ". A key must be equal byte for byte: 'chronik consume --json' shows keys, " +
+		"and a binary one as key_base64"
 	var positions []string
 	for _, k := range e.Unmatched {
 		positions = append(positions, fmt.Sprint(k))

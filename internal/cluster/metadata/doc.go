@@ -1,6 +1,6 @@
 // Package metadata is the state machine of the metadata group, __meta: nodes and their data directories, topics,
-// partitions and their replicas, settings, producer ids, users, ACLs, quotas, revoked certificates, mirrors, erasures and
-// the id of the object store. Every node has a replica of it and reads from its own Image.
+// partitions and their replicas, settings, producer ids, users, ACLs, quotas, revoked certificates, mirrors, erasures
+// and the id of the object store. Every node has a replica of it and reads from its own Image.
 //
 //	proposer ──Command──▶ raftgroup ──entry──▶ StateMachine.Apply ──▶ Image N+1
 //	                                                                    │

@@ -93,7 +93,7 @@ type PurgedNode struct {
 	At          int64             `json:"at"`
 }
 
-// Fingerprint returns the fingerprint of some texts. It does not show them, but whoever has the secret can test a guess.
+// Fingerprint returns the fingerprint of some texts. It hides them, but whoever has the secret can test a guess.
 func Fingerprint(secret []byte, texts ...[]byte) [FingerprintBytes]byte {
 	b := append(make([]byte, 0, 256), secret...)
 	for _, text := range texts {

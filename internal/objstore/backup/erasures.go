@@ -217,7 +217,9 @@ func (b *Service) importFrom(ctx context.Context, f earlierFolder) error {
 	}
 	own, since := b.opt.Metadata.Image().Erasures, b.opt.Wall().Add(-metadata.ErasuresStay).UnixMilli()
 	for _, e := range found.All() {
-		isNew := slices.ContainsFunc(e.Topics, func(t metadata.ErasedTopic) bool { return !t.ID.IsZero() && !own.Has(e, t.ID) })
+		isNew := slices.ContainsFunc(e.Topics, func(t metadata.ErasedTopic) bool {
+			return !t.ID.IsZero() && !own.Has(e, t.ID)
+		})
 		if !isNew || e.At > f.until || e.At < since {
 			continue
 		}

@@ -9,8 +9,8 @@ import (
 	"chronik/internal/cluster/metadata"
 )
 
-// This file keeps erased records out of a copy (rule I4). A new topic inherits the erasures that the metadata has for its
-// source.
+// This file keeps erased records out of a copy (rule I4). A new topic inherits the erasures that the metadata has
+// for its source.
 
 // findErasures reads those of a source in another folder. It refuses a copy that the command would write anew from
 // backups with erased records.

@@ -122,7 +122,9 @@ func (t *Tiers) limits(img *metadata.Image) map[ident.RaftGroupID]limited {
 }
 
 // Replace writes the folder of a remote segment that takes the place of another one, and then calls name.
-func (t *Tiers) Replace(ctx context.Context, g ident.RaftGroupID, i segment.Info, r io.Reader, name func() error) error {
+func (t *Tiers) Replace(
+	ctx context.Context, g ident.RaftGroupID, i segment.Info, r io.Reader, name func() error,
+) error {
 	defer t.uploads.begun(g)() // before the folder is chosen, so that a move to another one waits
 	if img := t.opt.Metadata.Image(); len(img.Tiers.Ancestors) > 0 || img.IsStaging() {
 		return fmt.Errorf("%w: its remote segments are still those of another folder", partition.ErrNotYet)

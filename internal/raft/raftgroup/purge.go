@@ -41,8 +41,8 @@ func (r *Replica) AwaitCheckpoint(ctx context.Context) error {
 	})
 }
 
-// TrimTo takes a checkpoint and trims the log up to an index, durably. It then removes the dropped files that only these
-// entries have kept. Followers and snapshots that need the entries hold them until patience, and not longer.
+// TrimTo takes a checkpoint and trims the log up to an index, durably. It then removes the dropped files that only
+// these entries have kept. Followers and snapshots that need the entries hold them until patience, and not longer.
 func (r *Replica) TrimTo(ctx context.Context, index ident.Index, patience time.Time) error {
 	for r.Status().FirstIndex <= index {
 		late, st := time.Now().After(patience), r.Status()

@@ -35,8 +35,8 @@
 //   - I2: A partition stores the token of the last erasure that it has applied. All later ones are pending, and all of
 //     them if the token is unknown. So an old state of any origin is filtered and rewritten, and no other code needs to
 //     know where it came from. A number would not do: an old copy of the metadata gives the same number out again.
-//   - I3: An erasure ends at each partition's end offset and last leader epoch. A restore or a clone uses offsets again,
-//     but with higher epochs. Otherwise a customer who comes back would be erased again.
+//   - I3: An erasure ends at each partition's end offset and last leader epoch. A restore or a clone uses offsets
+//     again, but with higher epochs. Otherwise a customer who comes back would be erased again.
 //   - I4: Erasures never go back. They outlive their topic, a restore takes the newest ones, and a clone inherits those
 //     of its source. A new history imports those of its old folder, and a mirror those of its source. An import goes to
 //     the end of the list with a new token, so that no known token covers it.

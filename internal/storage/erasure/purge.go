@@ -66,7 +66,7 @@ func (s *Service) purgeRegularly(ctx context.Context) {
 	})
 }
 
-// purgeAll is one purge. purgedAt is the position of the raftlog after the last one, so that an idle node writes nothing.
+// purgeAll is one purge. purgedAt is the position of the raftlog after the last one, so an idle node writes nothing.
 func (s *Service) purgeAll(ctx context.Context, purgedAt *uint64) error {
 	failure := s.eraseBelowStarts(ctx)
 	p, err := s.look(func(string) bool { return true })

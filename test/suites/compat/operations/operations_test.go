@@ -29,6 +29,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var operations = map[string]func(*scene){
 	"skip": skip, "recreate": recreate, "second-topic": migrateSecondTopic, "share-group": migrateShareGroup,
 	"partitions": addPartitions, "tombstones": sendTombstones, "reset": reset, "restore": restore,
+	"erase-committed": erase("read_committed"), "erase-uncommitted": erase("read_uncommitted"),
 }
 
 func TestNoRecordIsMissed(t *testing.T) {

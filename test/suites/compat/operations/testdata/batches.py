@@ -58,8 +58,14 @@ def commit(consumer, batch):
 
 def consume():
     reader, consumer = read_input(), Consumer(settings | {"enable.auto.commit": False})
-    consumer.subscribe(topics)
     batch = []
+
+    def drop(_, revoked):
+        """The next owner starts at the committed offset, and so gets the unprocessed records again."""
+        places = {(p.topic, p.partition) for p in revoked}
+        batch[:] = [m for m in batch if (m.topic(), m.partition()) not in places]
+
+    consumer.subscribe(topics, on_revoke=drop)
     while reader.is_alive():
         message = consumer.poll(POLL)
         if message is not None and message.value() == b"poison":

@@ -61,8 +61,15 @@ public class Batches {
         stopAtEndOfInput();
         settings.put("enable.auto.commit", "false");
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
-            consumer.subscribe(topics);
             List<ConsumerRecord<String, String>> batch = new ArrayList<>();
+            consumer.subscribe(topics, new ConsumerRebalanceListener() {
+                /** The next owner starts at the committed offset, and so gets the unprocessed records again. */
+                public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
+                    batch.removeIf(r -> revoked.contains(new TopicPartition(r.topic(), r.partition())));
+                }
+
+                public void onPartitionsAssigned(Collection<TopicPartition> assigned) {}
+            });
             while (!stopped.get()) {
                 ConsumerRecords<String, String> polled = consumer.poll(POLL);
                 for (var r : polled) {

@@ -264,6 +264,12 @@ bench.lag = $(BENCH) -run '^TestLag$$' -seconds 30
 bench.peers = go build -C test/tools/compare -o $(CURDIR)/bin/compare . && bin/compare
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
 bench.recovery = $(bench.peers) -part recovery
+LAST_RELEASE = $(shell sed -n 's/^const LastRelease = "\(.*\)"/\1/p' test/lib/harness/release.go)
+bench.release = rm -rf tmp/bench-release && mkdir -p tmp/bench-release/.source && \
+	git archive $(LAST_RELEASE) | tar -x -C tmp/bench-release/.source && \
+	go build -C tmp/bench-release/.source -buildvcs=false -o $(CURDIR)/bin/chronik-release ./cmd/chronik && \
+	rm -r tmp/bench-release/.source && \
+	$(bench.peers) -peers chronik -build release=bin/chronik-release -results tmp/bench-release -least 0.9
 bench.replay = $(BENCH) -run '^TestReplay$$'
 bench.replicas = $(bench.peers) -part replicas -away 2s
 bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
@@ -283,7 +289,7 @@ bench.times = CHRONIK_TEST_TIMES=1 $(TEST) -p 1 -parallel 1 -timeout 2h ./intern
 	$(addprefix ./test/suites/,chaos console secure cluster/nodes cluster/clients cluster/objstore cluster/mirror)
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'
-bench: ## measure (WHAT=all|console|counting|degraded|disk|erase|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|replay|replicas|scale|schemas|search|secure|segments|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
+bench: ## measure (WHAT=all|console|counting|degraded|disk|erase|fairness|fixture|floods|guard|jobs|lag|peers|reads|recovery|release|replay|replicas|scale|schemas|search|secure|segments|size|snapshot|stages|tier|times|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

@@ -150,8 +150,9 @@ func command(ctx context.Context) (err error) {
 	flag.Int64Var(&b.fill, "bytes", 1_000_000_000, "bytes of data for cold reads and restarts")
 	flag.IntVar(&b.port, "base-port", 28092, "ports from here to 310 above are used")
 	flag.StringVar(&b.profile, "profile", "", "write CPU profiles of Chronik's nodes here, and traces at fixed rates")
-	results := flag.String("results", "tmp/bench-peers", "where results are kept")
+	kept := flag.String("results", "tmp/bench-peers", "where results are kept")
 	docs := flag.String("docs", "", "the manual's directory: also renew its charts, and the tables of all pages")
+	least := flag.Float64("least", 0, "workloads: fail if one is worse in each round, with a median ratio below this")
 	render := flag.Bool("render", false, "measure nothing, only print the tables of the results that are kept")
 	running := flag.String("bootstrap", "", "measure only the transactions of the running cluster at this address")
 	flag.StringVar(&b.builds[0].program, "program", "", "measure this file as chronik, and not a build of the tree")
@@ -182,9 +183,16 @@ func command(ctx context.Context) (err error) {
 		return b.transactionsOf(ctx, *running)
 	}
 	if !*render {
-		err = b.run(ctx, *which, *who, *data, *results)
+		err = b.run(ctx, *which, *who, *data, *kept)
 	}
-	return errors.Join(err, publish(*results, *docs))
+	if err = errors.Join(err, publish(*kept, *docs)); err != nil || *least == 0 {
+		return err
+	}
+	measured, err := openResults(*kept, workloadsPart)
+	if err != nil {
+		return err
+	}
+	return summarize([]*results{measured}).checkLosses(*least)
 }
 
 // onlyBuilds reports whether builds of Chronik take turns without Kafka. That is done often, so it must be quick.

@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -126,6 +127,21 @@ func (s *summarizer) addTrials(title string, own, other *row) {
 	}
 	s.lines = append(s.lines, l)
 	s.shown.Rows = append(s.shown.Rows, own, other)
+}
+
+// checkLosses names the lines in which Chronik is worse in each round, and whose median is below least. With five rounds,
+// noise alone rarely does both.
+func (s summary) checkLosses(least float64) error {
+	if len(s.lines) == 0 {
+		return errors.New("no workload was compared")
+	}
+	var losses []error
+	for _, l := range s.lines {
+		if ratio := median(l.ratios); ratio < least && slices.Max(l.ratios) < 1 {
+			losses = append(losses, fmt.Errorf("%s: the ratio to %s is %s", l.title, s.other, ratioText(ratio)))
+		}
+	}
+	return errors.Join(losses...)
 }
 
 func ratioText(ratio float64) string {

@@ -105,3 +105,17 @@ func TestReadmeGetsAllItsLinesOrNone(t *testing.T) {
 		t.Errorf("the README gets\n%s", table)
 	}
 }
+
+func TestOnlyALastingLossFails(t *testing.T) {
+	s := summary{other: "release", lines: []line{
+		{title: "noisy", ratios: []float64{0.5, 0.8, 1.1}},
+		{title: "a little slower", ratios: []float64{0.85, 0.95, 0.99}},
+		{title: "slower", ratios: []float64{0.7, 0.8, 0.99}},
+	}}
+	if err := s.checkLosses(0.9); err == nil || err.Error() != "slower: the ratio to release is 0.80" {
+		t.Errorf("got %v", err)
+	}
+	if (summary{}).checkLosses(0.9) == nil {
+		t.Error("a run without results passes")
+	}
+}

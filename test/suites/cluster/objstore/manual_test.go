@@ -31,13 +31,11 @@ import (
 	"chronik/test/lib/harness"
 )
 
-// manualCommands returns the commands of the pages about the object store and the runbooks. Those for transactions run
-// in test/suites/cluster/nodes, and those for drills in drill_test.go.
+// manualCommands returns the commands of the pages about the object store. Those for drills run in drill_test.go.
 func manualCommands(t *testing.T) (lines []string) {
 	t.Helper()
 	for _, name := range []string{
-		"operate/backups.md", "operate/object-stores.md", "operate/runbooks.md",
-		"reference/backups.md", "reference/node-recovery.md",
+		"operate/backups.md", "operate/object-stores.md", "reference/backups.md", "reference/node-recovery.md",
 	} {
 		page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", name))
 		if err != nil {
@@ -49,9 +47,7 @@ func manualCommands(t *testing.T) (lines []string) {
 			}
 		}
 	}
-	return slices.DeleteFunc(lines, func(line string) bool {
-		return strings.HasPrefix(line, "txn ") || strings.HasPrefix(line, "backup drill")
-	})
+	return slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "backup drill") })
 }
 
 // isPointInTime reports whether a command belongs to the section "Point-in-time recovery", which has its own test.
@@ -227,13 +223,13 @@ func TestManual(t *testing.T) {
 	m.first = cl.ClusterID
 	at := layout.RecoveryPointText(awaitRecoveryPoint(t, c))
 	m.actual = strings.NewReplacer("14:45", at,
-		"file:///mnt/backups/chronik", url, "kafka-1.example.com:9292", c.Node(1).Admin,
+		"file:///mnt/backups/chronik", url,
 		"/var/lib/chronik", c.Node(1).Dir, "Y3WDi-i6wKumcbLpvu18Eg", m.first)
 	slices.SortStableFunc(m.left, func(a, b string) int { return len(a) - len(b) })
 
 	m.says(m.take("backup now"))
 	m.inspectBackup()
-	m.run("status -o wide", "backup ")
+	m.prints("status -o wide --admin "+c.Node(1).Admin, "backup ")
 	m.run("topic alter")
 	m.run("topic describe", "remote.storage.enable=true")
 	m.says(m.take("topic clone"))
@@ -245,8 +241,8 @@ func TestManual(t *testing.T) {
 	m.loseAllDisks()
 	m.forget()
 	c.Kill(1)
-	m.says(m.take("cluster recover --data-dir /var/lib/chronik --dry-run"), conclusion)
-	m.says(m.take("cluster recover"), conclusion)
+	m.says("cluster recover --data-dir "+c.Node(1).Dir+" --dry-run", conclusion)
+	m.says("cluster recover --data-dir "+c.Node(1).Dir, conclusion)
 	if len(m.left) > 0 {
 		t.Errorf("no test runs these commands of the manual: %q", m.left)
 	}

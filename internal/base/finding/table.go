@@ -97,7 +97,8 @@ var (
 		runbook("a-background-job-fails"),
 		advice("the node keeps trying; its log has the whole error"))
 	EraseOverdue = row(api.EraseOverdue, "Removed records may have stayed on a disk for longer than `node.erase_within`.",
-		warning, advice("repair the cause that the text names; the node then removes them by itself"))
+		warning, runbook("removed-records-stay-on-a-disk"),
+		advice("keep all files; see docs/operate/runbooks.md#removed-records-stay-on-a-disk"))
 	HandlerPanic = row("handler_panic", "The handler of a request has panicked.", warning,
 		advice("this is a bug in Chronik: report it with the file of 'chronik debug bundle', which has the stack"))
 )

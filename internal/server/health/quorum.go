@@ -183,7 +183,7 @@ func (v *View) absenceAdvice(absent absences) []string {
 	case replaced:
 		return []string{
 			"start the nodes that are down with their disks, and wipe none: a node with a new disk has no vote here yet",
-			"if another disk is lost for good, see docs/operate/runbooks.md",
+			"if another disk is lost for good, see docs/operate/runbooks.md#a-majority-of-the-disks-is-lost",
 		}
 	case len(v.Nodes) > 2 && len(v.Missing) == len(v.Nodes)-1:
 		// That comes before the loss of the disks, whose runbook gives up data.

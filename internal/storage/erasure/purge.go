@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
@@ -46,6 +47,7 @@ func (s *Service) purgeRegularly(ctx context.Context) {
 	s.opt.Jobs.Run(ctx, jobs.Job{
 		Name: "purge", Delay: s.grace(), Pause: func() time.Duration { return pause }, MaxRetry: every / 4,
 		Failure: "removed records may have stayed on the disk for longer than node.erase_within", Kind: api.EraseOverdue,
+		Advice: finding.EraseOverdue.Advice[0],
 		Do: func(ctx context.Context) error {
 			began := time.Now()
 			err := s.purgeAll(ctx, &purgedAt)

@@ -42,6 +42,7 @@ var notWalked = map[string]string{
 	"storage/segment/part.go sync":                 "storage/segment: TestBackfillPowerCutInLargeSegment",
 	"storage/segment/continuation.go keepOmitted":  "storage/segment: TestOmittedSegmentKeepsItsHead",
 	"storage/segment/continuation.go removeOthers": "storage/segment: TestOldStagedFilesGoFirst",
+	"storage/segment/tails.go":                     "storage/segment: TestClearedTailSurvivesAPowerCut",
 	"storage/segment/mender.go":                    "storage/segment: TestRepairPowerCut",
 	"storage/segment/append.go closeNew":           "storage/segment: TestBurstOfSegmentsKeepsFewFilesOpen",
 	"raft/snapshot/transfer.go run":                "raftgroup creates a replica's directory before",

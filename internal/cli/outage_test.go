@@ -197,6 +197,19 @@ func outageScene(t *testing.T) (*inproc.Cluster, *operator) {
 }
 
 // walkOutage asks all rows at the same time, because many wait for some seconds.
+// readsHealthyPartitions saves the records of the topic single, as the runbook for lost partitions does.
+func (o *operator) readsHealthyPartitions(c *inproc.Cluster) {
+	for p := range int32(3) {
+		_, lost := c.Leader("single", p)
+		for _, flags := range []string{"--from-beginning", "--from 1h --before 2100-01-01T00:00:00Z", "--last 1"} {
+			line := fmt.Sprintf("consume single --partition %d --exit-at-end --json %s", p, flags)
+			if out, code := o.run(line, ""); (code == 0 && strings.Contains(out, `"offset":0`)) != (lost == nil) {
+				o.t.Errorf("%s: exit code %d, while the partition has the error %v:\n%s", line, code, lost, out)
+			}
+		}
+	}
+}
+
 func (o *operator) walkOutage(hasMajority bool) {
 	file := filepath.Join(o.t.TempDir(), "cluster.yaml")
 	testkit.NoErr(o.t, os.WriteFile(file, []byte("topics:\n  orders:\n    partitions: 2\n"), 0o600))
@@ -262,6 +275,7 @@ func TestOutage(t *testing.T) {
 		t.Errorf("all coordinators have a leader, and the lists have the errors %v", codes)
 	}
 	o.walkOutage(true)
+	o.readsHealthyPartitions(c)
 
 	c.Stop(2)
 	o.await("node 1 has lost its leaderships", func() bool {

@@ -197,14 +197,27 @@ func somePartitionsAreLost(s *scene) {
 	}
 
 	s.see("status -o wide", 0)
-	s.do("cp -a")
+	s.refuseEarlierCopy(3)
+	s.do("cp -aT")
 	s.do("--staging")
 	stop := s.startCopy()
 	s.do("chronik consume")
 	stop()
 	s.Eventually(30*time.Second, "node 3 serves", func() error { return s.Ready(3) })
 	s.do("topic delete")
+	s.do("topic create")
 	s.wantRecords("clicks", 0, 10)
+}
+
+// refuseEarlierCopy checks that the next block fails, and leaves the node running, if its target exists.
+func (s *scene) refuseEarlierCopy(id int) {
+	earlier := filepath.Join(s.hostPath(id, "spare"), "copy")
+	noErr(s.t, os.Mkdir(earlier, 0o700))
+	out, err := s.command(s.t.Context(), s.blocks[0]).CombinedOutput()
+	if err == nil || !s.Node(id).Alive() {
+		s.t.Fatalf("the block should fail, and leave node %d running: %v\n%s", id, err, out)
+	}
+	noErr(s.t, os.Remove(earlier)) // this fails if something was copied there
 }
 
 // startCopy runs the block that starts a staging cluster in a second terminal. stop is the operator's Ctrl-C.

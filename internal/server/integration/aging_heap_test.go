@@ -22,6 +22,7 @@ var caches = []string{
 	"coordinator/group.(*connections).",       // maxConnections
 	"coordinator/share/shareview.(*jobTimes)", // maxTimes
 	"server/traffic.(*topics).",               // pruneEvery
+	"coordinator/group/consumerlag.(*losses)", // maxLosses
 	// The lag of the last hour, for maxHistories groups. Their names are parts of the keys of offsets.
 	"coordinator/group/consumerlag.push", "coordinator/group/consumerlag.(*lags).", "coordinator/group.offsetKey.encode",
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -60,6 +61,8 @@ func newCostSite(r *inproc.Env, m *costMeter, topic costTopic, stored int) *cost
 		"snapshot.keep_entries": "10", "snapshot.hold_bytes": "0",
 		// The scrubber checks all data, and the test says when a backup is made.
 		"node.scrub_interval": "0s", "object_store.upload_interval": "365d",
+		// The purge rewrites the segment with the log start, which may have all data.
+		"node.erase_within": "365d",
 	})
 	if topic.tiered {
 		s.addStore()
@@ -343,6 +346,7 @@ func (s *costSite) produceSinceCheckpoint() {
 func (s *costSite) produce(bytes int) {
 	for i := range bytes / (16 * recordBytes) {
 		s.transact(i%2 == 0, 15, 1)
+		synctest.Wait() // a follower that falls behind gets a backfill, which ends the segment
 	}
 }
 

@@ -95,16 +95,22 @@ func newYearSite(r *inproc.Env) *yearSite {
 	return s
 }
 
-// month returns the peaks of what the cluster holds, and the sums of what it does.
+// month returns the medians of what the cluster holds at the end of a week, and the sums of what it does. A peak says
+// less: the store is cleaned only weekly here, so a segment that expires just after a pass stays for a further week.
 func (s *yearSite) month() map[string]int64 {
 	costs, before := map[string]int64{}, s.versioned.work()
+	weeks := map[string][]int64{}
 	for n := range daysInMonth {
 		s.day(n)
 		if n%7 == 6 {
 			for name, now := range s.holdings() {
-				costs[name] = max(costs[name], now)
+				weeks[name] = append(weeks[name], now)
 			}
 		}
+	}
+	for name, held := range weeks {
+		slices.Sort(held)
+		costs[name] = held[len(held)/2]
 	}
 	for name, sum := range s.versioned.work() {
 		costs[name] = sum - before[name]

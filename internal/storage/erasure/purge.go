@@ -31,6 +31,9 @@ const (
 	purgesWithin = 3
 	// longestGrace is the most time that a purge leaves to followers, snapshots and backups. It outlasts a restart.
 	longestGrace = 5 * time.Minute
+	// The first purge follows a start after this part of node.erase_within, 5 minutes by default, so that a node which
+	// often restarts purges, too.
+	firstPurgeAfter = 288
 	// replicasAtOnce is the number of replicas that are purged at the same time.
 	replicasAtOnce = 8
 	// filesPoll is the time between two looks for files that should go.
@@ -45,7 +48,8 @@ func (s *Service) purgeRegularly(ctx context.Context) {
 	var pause, backoff time.Duration
 	var purgedAt uint64
 	s.opt.Jobs.Run(ctx, jobs.Job{
-		Name: "purge", Delay: s.grace(), Pause: func() time.Duration { return pause }, MaxRetry: every / 4,
+		Name: "purge", Delay: max(s.grace(), s.opt.Within/firstPurgeAfter), MaxRetry: every / 4,
+		Pause:   func() time.Duration { return pause },
 		Failure: "removed records may have stayed on the disk for longer than node.erase_within", Kind: api.EraseOverdue,
 		Advice: finding.EraseOverdue.Advice[0],
 		Do: func(ctx context.Context) error {

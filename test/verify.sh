@@ -48,7 +48,8 @@ computing() {
   step long env CHRONIK_TEST_LONG=1 go test -vet=off -tags integration -timeout 1h -run '^TestLong' \
     $(packages_with '^func TestLong[A-Z]')
   step mutation make mutation ARGS="-layers packages -sample 2 -seed $commit -limit 30m"
-  step sim make sim WHAT=ci ARGS="-from $((1 + 0x${commit:0:4} % 4 * 20)) -n 20 -least 20"
+  # A quarter of the fixed seeds. Only all of them have each rare event, so 'make full' checks that.
+  step sim make sim WHAT=ci ARGS="-from $((1 + 0x${commit:0:4} % 4 * 20)) -n 20 -least 0"
   step race-node make race WHAT=node ARGS="-run '^($node_tests)\$\$'"
   step race make race WHAT=quick PACKAGES="$packages"
 }

@@ -125,6 +125,49 @@ func TestMissedBoundIsAProblem(t *testing.T) {
 	})
 }
 
+// TestRestartsDoNotExtendTheBound: no run of the node lasts until its first regular purge ends.
+func TestRestartsDoNotExtendTheBound(t *testing.T) {
+	withPrivateShop(t, 1, shortBound, func(s *shop) {
+		s.create("orders", 1)
+		s.batches(s.producer(), "orders", "xa")
+		s.deleteRecords("orders", 1)
+		for end := time.Now().Add(eraseWithin); time.Now().Before(end); time.Sleep(eraseWithin / 15) {
+			s.Stop(1)
+			s.Start(1)
+			s.AwaitReady()
+		}
+		if files := s.FilesWith(customer); len(files) > 0 {
+			s.t.Errorf("these files have the customer: %q", files)
+		}
+	})
+}
+
+// TestMovingLogStartCostsOneRewriteInEachPurge: Kafka Streams deletes the records that it has read every 30 s.
+func TestMovingLogStartCostsOneRewriteInEachPurge(t *testing.T) {
+	withPrivateShop(t, 1, shortBound, func(s *shop) {
+		var rewrites atomic.Int64
+		s.Stop(1)
+		s.Node(1).FS = testkit.Watch(s.Disk(1), func(op testkit.Op) error {
+			if op.Kind == "create" && strings.Contains(op.Path, "/prepared/") && strings.Contains(op.Path, ".seg") {
+				rewrites.Add(1)
+			}
+			return nil
+		})
+		s.Start(1)
+		s.AwaitReady()
+		s.create("orders", 1)
+		producer := s.producer()
+		for k := range 30 {
+			s.batches(producer, "orders", "ab")
+			s.deleteRecords("orders", int64(2*k+1))
+			time.Sleep(eraseWithin / 30)
+		}
+		if n := rewrites.Load(); n == 0 || n > 3 {
+			s.t.Errorf("%d rewrites within the bound", n)
+		}
+	})
+}
+
 // TestIdleNodePurgesWithoutWriting: the cost of the bound does not grow with the stored data.
 func TestIdleNodePurgesWithoutWriting(t *testing.T) {
 	withPrivateShop(t, 1, shortBound, func(s *shop) {

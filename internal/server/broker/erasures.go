@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"path"
 
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/admin"
@@ -17,6 +18,7 @@ func addErasures(
 	erasures := erasure.New(erasure.Options{
 		Self: self, Within: n.cfg.Node.EraseWithin, FS: limits.fs, DirectoryID: store.dataDir.ID(),
 		ReplicasDir: store.replicasDir(), ReplayDir: store.replayDir(), SetAside: store.dataDir.SetAside,
+		UnpurgedFile:  path.Join(n.cfg.Node.DataDir, "unpurged"),
 		RemoveRetired: func(ctx context.Context) error { return upkeep.upkeep.RemoveRetired(ctx, self.Metadata.Image()) },
 		FormerLogs:    store.dataDir.FormerLogs, RemoveFormerLogs: upkeep.upkeep.RemoveFormerLogs,
 		HasLoss: store.losses.Concerns, HasRoom: func(bytes int64) bool { return store.freeDiskBytes() >= bytes },

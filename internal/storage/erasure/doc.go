@@ -1,6 +1,7 @@
 // Package erasure makes removed records leave the disks, and erases keys or single records on request.
 //
 //	purge.go    each node: the files that still have removed records go, within node.erase_within
+//	schedule.go each node: decides when a purge runs, also across restarts
 //	request.go  any node: checks a request, and stores it in the metadata; leaders.go asks the partitions
 //	rules.go    each node: turns the stored erasures into the filter of a partition
 //	rewrite.go  each leader: rewrites the segments with erased records
@@ -17,8 +18,9 @@
 //  4. It checks that the noted files and the directories of former replicas are gone, and removes former raftlogs.
 //  5. It has the raftlog write its live records to new files, and remove all others.
 //
-// A purge begins after each start, and then three times within the bound. Before step 1, a leader rewrites a first
-// segment that has records below the log start. Its followers remove the old file in their own next purge.
+// A purge begins after each start, and then three times within the bound. A node that keeps stopping before a purge
+// ends shortens its waits. Before step 1, a leader rewrites a first segment that has records below the log start. Its
+// followers remove the old file in their own next purge.
 //
 // # An erasure
 //

@@ -12,10 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/base/api"
-	"chronik/internal/base/finding"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/feature"
@@ -26,63 +23,23 @@ import (
 )
 
 const (
-	// purgesWithin is the number of purges in node.erase_within. A record below the log start needs two of them: one of
-	// its leader, and then one of each node.
-	purgesWithin = 3
-	// longestGrace is the most time that a purge leaves to followers, snapshots and backups. It outlasts a restart.
-	longestGrace = 5 * time.Minute
-	// The first purge follows a start after this part of node.erase_within, 5 minutes by default, so that a node which
-	// often restarts purges, too.
-	firstPurgeAfter = 288
 	// replicasAtOnce is the number of replicas that are purged at the same time.
 	replicasAtOnce = 8
 	// filesPoll is the time between two looks for files that should go.
 	filesPoll = 100 * time.Millisecond
 )
 
-func (s *Service) grace() time.Duration { return min(s.opt.Within/20, longestGrace) }
-
-// purgeRegularly purges until ctx ends. A failure counts only when the bound is missed.
-func (s *Service) purgeRegularly(ctx context.Context) {
-	every, clean := s.opt.Within/purgesWithin, time.Now() // what was removed before clean is gone
-	var pause, backoff time.Duration
-	var purgedAt uint64
-	s.opt.Jobs.Run(ctx, jobs.Job{
-		Name: "purge", Delay: max(s.grace(), s.opt.Within/firstPurgeAfter), MaxRetry: every / 4,
-		Pause:   func() time.Duration { return pause },
-		Failure: "removed records may have stayed on the disk for longer than node.erase_within", Kind: api.EraseOverdue,
-		Advice: finding.EraseOverdue.Advice[0],
-		Do: func(ctx context.Context) error {
-			began := time.Now()
-			err := s.purgeAll(ctx, &purgedAt)
-			if err == nil {
-				clean, backoff, pause = began, 0, max(every-time.Since(began), s.grace())
-				return nil
-			}
-			backoff = task.NextBackoff(backoff, s.grace(), every/4)
-			pause = backoff
-			if time.Since(clean) > s.opt.Within {
-				return err
-			}
-			if ctx.Err() == nil {
-				s.opt.Log.Info("the purge of removed records is incomplete, and will be repeated", "err", err)
-			}
-			return nil
-		},
-	})
-}
-
 // purgeAll is one purge. purgedAt is the position of the raftlog after the last one, so an idle node writes nothing.
-func (s *Service) purgeAll(ctx context.Context, purgedAt *uint64) error {
+func (s *Service) purgeAll(ctx context.Context, grace time.Duration, purgedAt *uint64) error {
 	failure := s.eraseBelowStarts(ctx)
 	p, err := s.look(func(string) bool { return true })
 	if err != nil {
 		return err
 	}
-	if !task.Sleep(ctx, s.grace()) {
+	if !task.Sleep(ctx, grace) {
 		return context.Cause(ctx)
 	}
-	problems := p.finish(ctx, time.Now().Add(s.grace()))
+	problems := p.finish(ctx, time.Now().Add(grace))
 	if len(problems) > 0 {
 		failure = problems[slices.Min(slices.Collect(maps.Keys(problems)))]
 	}

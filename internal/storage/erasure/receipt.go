@@ -268,6 +268,8 @@ func (s *Service) unreached(img *metadata.Image, c *acl.Client, e *metadata.Eras
 	add("volume snapshots, and disks that have left the cluster", "delete or destroy those from before the erasure")
 	if s.opt.HasStore {
 		add("backups of deleted topics and of other clusters", "'chronik backup forget' removes them")
+		add("records that were removed before release 0.11, in backups", "they may share an object with records "+
+			"that are still needed; 'chronik backup forget' removes the topic's earlier backups")
 		add("old versions of objects", "with versioning, Object Lock or soft delete, the bucket's own rules must expire them")
 	}
 	return all

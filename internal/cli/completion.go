@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/connect"
+	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -93,14 +94,15 @@ var settingValues = map[string][]string{
 	"share.isolation.level":   {"read_uncommitted", "read_committed"},
 }
 
-// addCompletions gives c the completions that it does not bring itself.
+// addCompletions gives c the completions that it does not bring itself. Only a shell's request needs them, and cobra
+// keeps each flag that has one for the life of the process.
 func addCompletions(c *cobra.Command) {
 	if c.ValidArgs == nil && c.ValidArgsFunction == nil {
 		c.ValidArgsFunction = completeArgument
 	}
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if complete := flagCompletion(c, f); complete != nil {
-			_ = c.RegisterFlagCompletionFunc(f.Name, complete) // fails if the flag has one already
+			_ = c.RegisterFlagCompletionFunc(f.Name, complete) // the flag exists, and has no other function
 		}
 	})
 }
@@ -160,6 +162,14 @@ func flagCompletion(c *cobra.Command, f *pflag.Flag) cobra.CompletionFunc {
 	}
 
 	switch name, noun := f.Name, nounOf(c); {
+	case f.Annotations[schema.FlagValues] != nil:
+		return completeValues(f.Annotations[schema.FlagValues])
+	case name == "profile" && c.PersistentFlags().Lookup(name) != nil:
+		return connect.CompleteProfiles
+	case name == "request" && noun == "dev":
+		return completeValues(devcluster.RequestNames())
+	case name == "error" && noun == "dev":
+		return completeValues(devcluster.ErrorNames())
 	case name == "output":
 		return completeValues(ui.OutputFormats(f))
 	case name == "topic" || name == "copy-to" || (noun == "acl" && (name == "produce" || name == "consume")):

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"chronik/internal/base/api"
@@ -39,13 +40,25 @@ func newOperator(t *testing.T) *operator {
 	return o
 }
 
+var (
+	sharedRoot = sync.OnceValue(newRoot)
+	searching  sync.Mutex // a search changes the commands
+)
+
+func takesBootstrap(args []string) bool {
+	searching.Lock()
+	defer searching.Unlock()
+	c, _, err := sharedRoot().Find(args)
+	return err == nil && c.Flag("bootstrap") != nil
+}
+
 // args splits a command line. It adds the node's address if the command takes one and the line names no cluster.
 func (o *operator) args(line string) []string {
 	args := strings.Fields(line)
 	if o.kafka == "" || slices.Contains(args, "--local") || slices.Contains(args, "--bootstrap") {
 		return args
 	}
-	if c, _, err := newRoot().Find(args); err == nil && c.Flag("bootstrap") != nil {
+	if takesBootstrap(args) {
 		args = append(args, "--bootstrap", o.kafka)
 	}
 	if o.login != "" {

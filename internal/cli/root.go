@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -44,6 +45,9 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 		return 1
 	}
 	root, out := newRoot(), &ui.Output{W: w}
+	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
+		walk(root, addCompletions)
+	}
 	errw = ui.Escaping(errw)
 	root.SetArgs(args)
 	root.SetIn(in)
@@ -137,7 +141,6 @@ func prepare(root *cobra.Command) {
 	walk(root, ui.AddOutputFlag)
 	addExamples(root)
 	root.SetHelpFunc(printHelp)
-	walk(root, addCompletions)
 	wrapUsage(root)
 	walk(root, refuseEmptyFlags)
 	refuseOn(runtime.GOOS, root)

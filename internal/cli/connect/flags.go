@@ -25,7 +25,6 @@ func (b *Bootstrap) Register(c *cobra.Command) {
 	RegisterTargetFlags(c.PersistentFlags(), &b.Addrs, &b.file)
 	c.PersistentFlags().String("profile", "",
 		"the profile with the cluster's addresses and credentials; default: CHRONIK_PROFILE, then the current one")
-	_ = c.RegisterFlagCompletionFunc("profile", CompleteProfiles) // it fails only for an unknown flag
 }
 
 // RegisterLocal also registers --local, for commands that need no leader of a partition: only one node answers.

@@ -76,19 +76,8 @@ func actionCommand(f *devFlags, a devcluster.Action) *cobra.Command {
 			c.Flags().AddFlag(flag)
 		}
 	}
-	if slices.Contains(a.Params, "request") {
-		completeFlag(c, "request", devcluster.RequestNames)
-		completeFlag(c, "error", devcluster.ErrorNames)
-	}
 	r.Register(c)
 	return c
-}
-
-func completeFlag(c *cobra.Command, flag string, values func() []string) {
-	complete := func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return values(), cobra.ShellCompDirectiveNoFileComp
-	}
-	_ = c.RegisterFlagCompletionFunc(flag, complete) // the flag exists, and has no other function
 }
 
 // completeNode completes the id of a node of the dev cluster.

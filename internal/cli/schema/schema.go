@@ -233,10 +233,11 @@ func CompleteSubjects(c *cobra.Command, args []string, _ string) ([]cobra.Comple
 	return ui.Completions(names), cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeFlag gives a flag its values. It is for flags whose name has other values in other commands.
+// FlagValues is the annotation with the values of a flag whose name has other values in other commands.
+const FlagValues = "values"
+
 func completeFlag(c *cobra.Command, name string, values []string) {
-	// It fails only for an unknown flag.
-	_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+	_ = c.Flags().SetAnnotation(name, FlagValues, values) // it fails only for an unknown flag
 }
 
 // bullets returns sentences of a registry as an indented list.

@@ -210,11 +210,16 @@ func (t *keyTable) supersedes(key []byte, offset int64) bool {
 }
 
 // supersedesAny reports whether a later record supersedes one of those from offset from to offset to, which lie in the
-// range.
+// range. It skips the pages without a mark, because a gap may have billions of offsets.
 func (t *keyTable) supersedesAny(from, to int64) bool {
-	for offset := from; offset < to; offset++ {
-		if t.supersedes(nil, offset) {
+	for at, end := from-t.base, min(to-t.base, int64(len(t.old))*oldPage); at < end; {
+		switch {
+		case t.old[at/oldPage] == nil:
+			at += oldPage - at%oldPage
+		case t.supersedes(nil, t.base+at):
 			return true
+		default:
+			at++
 		}
 	}
 	return false

@@ -126,3 +126,19 @@ func BenchmarkKeyHash(b *testing.B) {
 		h.sum(key[:])
 	}
 }
+
+func TestKeyTableFindsAMarkBehindAGap(t *testing.T) {
+	const base, far = 1 << 40, 1<<40 + 1<<31 + 5
+	tab := newKeyTable(base, 1<<20)
+	for _, offset := range []int64{far, far + 1} {
+		tab.put(tab.hashOf([]byte("key")), offset)
+	}
+	for _, c := range []struct {
+		from, to int64
+		want     bool
+	}{{base, far, false}, {base + 7, far + 1, true}, {far, far + 1, true}, {far + 1, far + 1<<30, false}} {
+		if got := tab.supersedesAny(c.from, c.to); got != c.want {
+			t.Errorf("from %d to %d: %v", c.from-base, c.to-base, got)
+		}
+	}
+}

@@ -140,7 +140,8 @@ type recordRow struct {
 	Partition int32      `json:"partition"`
 	Offset    int64      `json:"offset"`
 	Timestamp *time.Time `json:"timestamp"`
-	// TimestampMS is there only if Timestamp is null, because a year has more than four digits.
+	// TimestampMS is there only if Timestamp is null, because the record has none (-1), or its year has more than four
+	// digits.
 	TimestampMS *int64  `json:"timestamp_ms,omitempty"`
 	Key         *string `json:"key"`
 	KeyBase64   []byte  `json:"key_base64,omitempty"`
@@ -174,7 +175,7 @@ func appendJSON(b []byte, rec *kgo.Record, parts decodedParts, outcome adminapi.
 	row := recordRow{Topic: rec.Topic, Partition: rec.Partition, Offset: rec.Offset, Tombstone: rec.Value == nil}
 	row.decodedParts = parts
 	row.Transaction = outcome
-	if t := rec.Timestamp.UTC(); t.Year() >= 0 && t.Year() <= 9999 {
+	if t := rec.Timestamp.UTC(); t.UnixMilli() != -1 && t.Year() >= 0 && t.Year() <= 9999 {
 		row.Timestamp = &t
 	} else {
 		row.TimestampMS = new(t.UnixMilli())

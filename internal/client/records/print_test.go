@@ -39,6 +39,13 @@ func TestExport(t *testing.T) {
 	}
 }
 
+func TestRecordWithoutATimestampHasNoDate(t *testing.T) {
+	line := appendJSON(nil, &kgo.Record{Timestamp: time.UnixMilli(-1)}, decodedParts{}, adminapi.OutcomeCommitted)
+	if !bytes.Contains(line, []byte(`"timestamp":null,"timestamp_ms":-1,`)) {
+		t.Errorf("the line is %s", line)
+	}
+}
+
 // FuzzParseRecord reads objects with any content.
 func FuzzParseRecord(f *testing.F) {
 	testkit.AddCorpus(f)

@@ -196,7 +196,6 @@ func outageScene(t *testing.T) (*inproc.Cluster, *operator) {
 	return c, o
 }
 
-// walkOutage asks all rows at the same time, because many wait for some seconds.
 // readsHealthyPartitions saves the records of the topic single, as the runbook for lost partitions does.
 func (o *operator) readsHealthyPartitions(c *inproc.Cluster) {
 	for p := range int32(3) {
@@ -210,6 +209,25 @@ func (o *operator) readsHealthyPartitions(c *inproc.Cluster) {
 	}
 }
 
+// changesAHealthyPartition tries the commands that change one partition of the topic single.
+func (o *operator) changesAHealthyPartition(c *inproc.Cluster) {
+	p := int32(0)
+	if _, lost := c.Leader("single", p); lost != nil {
+		p = 1
+	}
+	for _, line := range []string{
+		"produce single --partition %d",
+		"group reset billing --topic single --partition %d --to 1h",
+		"topic erase single --partition %d --offset 0 --dry-run",
+		"topic delete-records single --partition %d --before earliest --dry-run",
+	} {
+		if out, code := o.run(fmt.Sprintf(line, p), "a\n"); code != 0 {
+			o.t.Errorf("%s: exit code %d:\n%s", line, code, out)
+		}
+	}
+}
+
+// walkOutage asks all rows at the same time, because many wait for some seconds.
 func (o *operator) walkOutage(hasMajority bool) {
 	file := filepath.Join(o.t.TempDir(), "cluster.yaml")
 	testkit.NoErr(o.t, os.WriteFile(file, []byte("topics:\n  orders:\n    partitions: 2\n"), 0o600))
@@ -276,6 +294,7 @@ func TestOutage(t *testing.T) {
 	}
 	o.walkOutage(true)
 	o.readsHealthyPartitions(c)
+	o.changesAHealthyPartition(c)
 
 	c.Stop(2)
 	o.await("node 1 has lost its leaderships", func() bool {

@@ -237,7 +237,7 @@ type span struct{ from, to int64 }
 
 // spans returns the range to read from each partition: from its start, the committed offset or --offset, up to
 // its present end. The range of a partition may be empty.
-func (f *consumeFlags) spans(ctx context.Context, adm offsetLister, topic string) (map[int32]span, error) {
+func (f *consumeFlags) spans(ctx context.Context, adm records.OffsetLister, topic string) (map[int32]span, error) {
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
 	starts, startErr := adm.ListStartOffsets(ctx, topic)
@@ -454,9 +454,16 @@ func (f *consumeFlags) plan(c *cobra.Command, topics []string) (*plan, error) {
 	return p, nil
 }
 
+func (f *consumeFlags) offsetLister(adm *kadm.Client) records.OffsetLister {
+	if f.partition < 0 {
+		return records.OffsetLister{Client: adm}
+	}
+	return records.OffsetLister{Client: adm, Partitions: []int32{f.partition}}
+}
+
 // ranges returns the spans of a topic, narrowed by --before and --last.
 func (f *consumeFlags) ranges(ctx context.Context, cl *kgo.Client, topic string) (map[int32]span, error) {
-	adm := offsetLister{kadm.NewClient(cl), f.partition}
+	adm := f.offsetLister(kadm.NewClient(cl))
 	all, err := f.spans(ctx, adm, topic)
 	if err != nil {
 		return nil, err
@@ -613,7 +620,7 @@ func (r *reading) explainSilence(ctx context.Context) {
 func (r *reading) dropUnavailable(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
-	starts, err := offsetLister{r.adm, r.partition}.ListStartOffsets(ctx, r.topics...)
+	starts, err := r.offsetLister(r.adm).ListStartOffsets(ctx, r.topics...)
 	if err := cmp.Or(err, starts.Error()); err != nil {
 		return fmt.Errorf("topic %s: %w", strings.Join(r.topics, ", "), err)
 	}

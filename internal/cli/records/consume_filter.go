@@ -112,7 +112,7 @@ func (s *selection) check(c *cobra.Command) (err error) {
 }
 
 // start moves the beginning of each range to the position of --from. The ranges begin at the first readable records.
-func (s *selection) start(ctx context.Context, adm offsetLister, topic string, all map[int32]span) (err error) {
+func (s *selection) start(ctx context.Context, adm records.OffsetLister, topic string, all map[int32]span) (err error) {
 	var since kadm.ListedOffsets
 	if !s.from.Time.IsZero() {
 		since, err = adm.ListOffsetsAfterMilli(ctx, s.from.Millis(), topic)

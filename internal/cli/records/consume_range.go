@@ -26,7 +26,9 @@ func parsePosition(flag, text string) (param.Position, error) {
 }
 
 // stopBefore moves the end of each range back to the position of --before.
-func (s *selection) stopBefore(ctx context.Context, adm offsetLister, topic string, all map[int32]span) (err error) {
+func (s *selection) stopBefore(
+	ctx context.Context, adm records.OffsetLister, topic string, all map[int32]span,
+) (err error) {
 	if s.before == nil {
 		return nil
 	}

@@ -21,7 +21,7 @@ const outcomeTimeout = 15 * time.Second
 
 // ends returns the offsets up to which the command can read now. It warns if --exit-at-end stops before the last record
 // because of an open transaction.
-func (f *consumeFlags) ends(ctx context.Context, adm offsetLister, topic string) (kadm.ListedOffsets, error) {
+func (f *consumeFlags) ends(ctx context.Context, adm records.OffsetLister, topic string) (kadm.ListedOffsets, error) {
 	// The ends come first. Otherwise records that arrive between the two answers would count as hidden.
 	ends, err := adm.ListEndOffsets(ctx, topic)
 	if err := cmp.Or(err, ends.Error()); err != nil || f.isolation != "read_committed" {

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/client/records"
 )
 
 // Reset sets the committed offsets of a consumer group on a topic, or the start offsets of a share group.
@@ -137,7 +138,7 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]admina
 	if len(topics) == 0 {
 		return nil, api.Errorf(api.ErrConflict, "group %s has no offsets on any topic", r.Group)
 	}
-	limits, err := c.limitsOf(ctx, r.To, topics)
+	limits, err := c.limitsOf(ctx, r, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -175,14 +176,15 @@ type resetLimits struct {
 	topics              kadm.TopicDetails
 }
 
-func (c *Cluster) limitsOf(ctx context.Context, to param.Position, topics []string) (*resetLimits, error) {
-	details, topicErr := c.adm.ListTopicsWithInternal(ctx, topics...)
-	starts, startErr := c.adm.ListStartOffsets(ctx, topics...)
-	ends, endErr := c.adm.ListEndOffsets(ctx, topics...)
+func (c *Cluster) limitsOf(ctx context.Context, r *Reset, topics []string) (*resetLimits, error) {
+	adm := records.OffsetLister{Client: c.adm, Partitions: r.Partitions}
+	details, topicErr := adm.ListTopicsWithInternal(ctx, topics...)
+	starts, startErr := adm.ListStartOffsets(ctx, topics...)
+	ends, endErr := adm.ListEndOffsets(ctx, topics...)
 	err := cmp.Or(topicErr, startErr, endErr, starts.Error(), ends.Error())
 	since := kadm.ListedOffsets{}
-	if err == nil && !to.Time.IsZero() {
-		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Millis(), topics...)
+	if err == nil && !r.To.Time.IsZero() {
+		since, err = adm.ListOffsetsAfterMilli(ctx, r.To.Millis(), topics...)
 		err = cmp.Or(err, since.Error())
 	}
 	if err != nil {

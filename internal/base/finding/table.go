@@ -72,7 +72,7 @@ var (
 		runbook(rejoin),
 		advice("wait; ask 'chronik cluster may-stop' before a restart, and add --destroy before you replace a disk"))
 	NodeUnknown = row("node_unknown", "A node runs, but does not report its state.", warning, runbook(common),
-		advice("its admin.advertised, or admin.listen, must be reachable from here"))
+		advice("check that this machine reaches the node's admin.advertised, or its admin.listen if that is not set"))
 	NodeFlapping = row("node_flapping", "A node has had repeated outages, and leads again late.", note,
 		advice("check its network, and its log for crashes; a clean restart of the node ends the wait"))
 	DiskNearlyFull = row("disk_nearly_full", "A node will soon refuse records.", warning, unnoticed,
@@ -85,7 +85,7 @@ var (
 		advice("'chronik cluster speed-up --cancel' ends that"))
 	Saturated  = row("saturated", "The requests of clients are queued.", note, noticed, runbook("a-node-is-saturated"))
 	Overloaded = row("overloaded", "A node is short of CPU, and does its work late.", note,
-		advice("do not restart it; if this lasts, see docs/operate/runbooks.md#the-cluster-is-overloaded"))
+		advice("do not restart the node; if this lasts, see docs/operate/runbooks.md#the-cluster-is-overloaded"))
 	WorkWaits = row("work_waits", "Elections and wake-ups are queued on a node.", note)
 	OpenFiles = row("open_files", "A node has run out of file descriptors.", warning,
 		advice("reads, writes and new connections may wait; raise the limit (ulimit -n, or LimitNOFILE of systemd), "+
@@ -96,9 +96,9 @@ var (
 	JobFails = row(api.JobFails, "A background job keeps failing. A minor one is a note.", note, warning,
 		runbook("a-background-job-fails"),
 		advice("the node keeps trying; its log has the whole error"))
-	EraseOverdue = row(api.EraseOverdue, "Removed records may have stayed on a disk for longer than `node.erase_within`.",
+	EraseOverdue = row(api.EraseOverdue, "Removed records may have stayed on a disk for longer than node.erase_within.",
 		warning, runbook("removed-records-stay-on-a-disk"),
-		advice("keep all files; see docs/operate/runbooks.md#removed-records-stay-on-a-disk"))
+		advice("delete no file by hand; see docs/operate/runbooks.md#removed-records-stay-on-a-disk"))
 	HandlerPanic = row("handler_panic", "The handler of a request has panicked.", warning,
 		advice("this is a bug in Chronik: report it with the file of 'chronik debug bundle', which has the stack"))
 )
@@ -110,28 +110,30 @@ var (
 	Draining = row("draining", "A node is being drained, or is empty.", note,
 		advice("'chronik cluster drain {NODE}' shows the progress, and with --cancel the node takes replicas again"))
 	StopWaits = row("stop_waits", "The stop hook of a node waits until the stop is safe.", warning, unnoticed,
-		advice("remove that cause soon: when the hook's time is up (stopWaitSeconds in the Helm chart), the node is "+
-			"stopped anyway"))
+		advice("repair soon what the hook waits for: when its time is up (stopWaitSeconds in the Helm chart), the node "+
+			"is stopped anyway"))
 	WouldNotReturn = row(api.WouldNotReturn, "A node would not return after a restart.", warning, unnoticed,
-		advice("correct that while it runs: see docs/operate/runbooks.md#a-node-would-not-return"))
+		advice("do not stop the node before you have corrected that: see "+
+			"docs/operate/runbooks.md#a-node-would-not-return"))
 	WouldFound = row(api.WouldFound, "A node would found a second cluster on an empty disk.", note,
 		advice("remove node.require_format=false or name all nodes in its cluster.peers, and restart it"))
 	Intruder = row("intruder", "A copy of a node has tried to connect, and was refused.", note,
 		page("copies.md#a-copy-has-started"),
-		advice("stop it; see docs/operate/copies.md#a-copy-has-started"))
+		advice("stop the copy; see docs/operate/copies.md#a-copy-has-started"))
 	Unconfirmed = row("unconfirmed", "The cluster may be a copy or put back, so it deletes nothing and makes no "+
 		"backups. After 15 minutes it is a warning.", note, warning, ofBackup,
 		page("copies.md#a-cluster-waits-for-a-confirmation"))
 	ReleaseTooOld = row("release_too_old", "The newer nodes refuse a node of an old release.", warning,
 		page("upgrades.md"))
 	DifferentVersions = row("different_version", "The nodes have different versions.", note,
-		advice("finish the upgrade"))
+		advice("install the same release on the other nodes: see docs/operate/upgrades.md"))
 	UpgradeHeld = row("upgrade_held", "The upgrade is held at older formats.", note,
 		advice("'chronik cluster upgrade status' says whether the nodes can be downgraded"))
 	DifferentSettings = row("different_settings", "The file of a node differs from a cluster setting in force.", note,
-		advice("restart the nodes with the same value in all files; a missing line does not bring the default back"))
+		advice("put the same value into the configuration of each node, and restart the nodes one at a time; to return "+
+			"to the default, write its value, because a missing line keeps the value in force"))
 	UnknownVariable = row("unknown_variable", "A node ignores a variable that looks like a setting.", note,
-		advice("correct or remove it before the next start"))
+		advice("correct or remove the variable before the node's next start"))
 	AdminAddress = row("admin_address", "Nodes share an admin address, or other machines do not reach it.", note,
 		advice("set admin.listen or admin.advertised on each node to an address that the others reach, in a private "+
 			"network"))
@@ -202,14 +204,15 @@ var (
 			"gone"))
 	RackSpread  = row("rack_spread", "Partitions are not spread evenly over the zones.", note)
 	LeaderRacks = row("leader_racks", "Partitions have no replica in the racks of leader.racks.", note,
-		advice("other racks lead them; name more racks, or give the topics a replica in each rack"))
+		advice("nodes in other racks lead these partitions; add racks to leader.racks, or give the topics a replica in "+
+			"each rack"))
 	CompactionFails = row("compaction_fails", "The compaction of partitions fails repeatedly.", warning, unnoticed,
 		advice("these partitions grow until a pass succeeds; 'chronik topic describe' shows the next attempt"))
 	FutureRecord = row("future_record", "Retention waits for records with future times.", note,
 		advice("correct the producer's clock; retention.bytes and 'chronik topic delete-records' still remove records"))
 	Held = row("held", "Retention is paused after a restore or recovery.", note,
-		advice("their records and committed offsets stay, and the disks fill, until 'chronik cluster "+
-			"resume-retention'; with --dry-run it shows how many records go then"))
+		advice("records and committed offsets do not expire, so the disks fill; 'chronik cluster resume-retention "+
+			"--dry-run' counts the records that would go; if you need none of them, run it without that flag"))
 )
 
 // Backups and tiered storage.
@@ -223,7 +226,7 @@ var (
 		"The object store has another history of this cluster. It is a warning if a restore would not choose this one.",
 		note, warning, unnoticed, ofBackup, runbook("the-backup-has-several-histories"))
 	BackupDrill = row("backup_drill", "The last drill has failed, and the backup was checked since.", note,
-		advice("no repair of the backup is left to do; run 'chronik backup drill' again"))
+		advice("the backup needs no repair any more; run 'chronik backup drill' again"))
 	BackupRepaired = row("backup_repaired", "Parts of the backup had to be uploaded again.", note, ofBackup,
 		advice("no lifecycle rule of the bucket may archive or expire objects; 'chronik backup verify --all' checks "+
 			"the earlier recovery points"))
@@ -246,7 +249,8 @@ var (
 	MirrorStopped = row("mirror_stopped", "The mirroring of topics has stopped.", warning,
 		advice("'chronik mirror status {MIRROR}' shows the reasons and the next commands"))
 	MirrorWaits = row("mirror_waits", "Partitions get nothing from their source.", warning,
-		advice("it continues by itself; if the source is lost, 'chronik mirror failover' lets clients write here"))
+		advice("the mirror continues by itself when the source answers; if the source is lost, 'chronik mirror "+
+			"failover' lets clients write here"))
 	MirrorForwards = row(api.MirrorForwards, "Forwarded writes fail in the source.", warning,
 		advice("check the source, and the permission Write of the mirror's user there"))
 	MirrorGroups = row(api.MirrorGroups, "Consumer groups of a mirror may skip records, or get none.", warning,
@@ -296,7 +300,8 @@ var (
 	GroupThrottled = row("group_throttled", "A quota slows the consumers of a group that has lag.", note,
 		runbook("a-group-falls-behind"), advice(QuotaAdvice))
 	OutOfBounds = row("out_of_bounds", "A bound applies in place of a group's setting.", note,
-		advice("move the bound on all nodes, or correct the value with 'chronik group alter'"))
+		advice("change the limit in the configuration of all nodes, or correct the group's value with 'chronik group "+
+			"alter'"))
 	SeriesDropped = row("dropped_series", "The metrics of a node leave out some groups.", note,
 		advice("'chronik group list' shows the groups; delete those that are not used any more"))
 	JobsHeldBack = row("jobs_held_back",
@@ -317,6 +322,6 @@ var (
 		advice("stop all instances of the application, and wait until the group is Empty, before you start one with a "+
 			"new topology; or give the new one another application.id"))
 	StreamsTopicIsNew = row("streams_topic_is_new", "A Streams group with offsets has got a new internal topic.", note,
-		advice("that is right after a reset or for a new store; otherwise state is lost, so stop the application, "+
-			"reset it with kafka-streams-application-reset, and delete each state.dir"))
+		advice("this is expected after a reset of the application, or for a new state store; otherwise state is lost, "+
+			"so stop the application, reset it with kafka-streams-application-reset, and delete each state.dir"))
 )

@@ -132,8 +132,8 @@ func (v *View) lastCopyProblems() (out []api.Problem) {
 
 	return slices.Concat(
 		ifAny(finding.NoCompleteCopy.In(gone...).
-			Advise("the replicas fetch what another one or the backup has, and the job backfill names the other "+
-				"offsets; keep all disks, and see docs/operate/runbooks.md#no-replica-is-complete").
+			Advise("keep all disks: the replicas fetch the records that another replica or the backup has, and the "+
+				"failure of the job backfill names the missing offsets; see docs/operate/runbooks.md#no-replica-is-complete").
 			Text(listed(gone, "without a complete replica, so consumers of old records may wait"))),
 		ifAny(offline.as(finding.NoCompleteCopy).With(nodesText(offline.nodes)).
 			Text(listed(offline.groups, "without a complete replica online, so consumers of old records may wait"))),

@@ -100,7 +100,7 @@ func correctAdvice(problems []api.Problem, refused []api.RefusedCertificate) {
 			return slices.Contains(p.Nodes, r.Node) || slices.Contains(p.Nodes, r.By)
 		})
 		if wrong && runs {
-			problems[i].Advise("it runs, but a TLS certificate is refused: see there")
+			problems[i].Advise("the node runs, but a TLS certificate is refused: follow the advice for that problem")
 		}
 	}
 }

@@ -24,7 +24,7 @@ func settingNotes(answers []Answer) (all []api.Problem) {
 		differences := byName[name]
 		advice := finding.DifferentSettings.Advice[0]
 		if lagging := othersThan(answers, differences); len(lagging) > 0 && !differences[0].Missing {
-			advice = "a new value also needs its line on " + nodesText(lagging) + "; " + advice
+			advice = "the new value is missing on " + nodesText(lagging) + "; " + advice
 		}
 		if i := slices.IndexFunc(differences, func(d api.SettingDifference) bool { return d.Conflict != "" }); i >= 0 {
 			advice = fmt.Sprintf("the value of %s in force does not allow the new one; change both in all files",

@@ -151,8 +151,8 @@ func (v *View) cloneProblems(t troubled) []caused {
 	}
 	if len(ancestors) > 0 {
 		p.Advice = "keep the folder " + strings.Join(ancestors, " and the folder ") +
-			" in the object store at least as long as this is reported. Only there are the recovery points and the " +
-			"deleted topics from before the restore"
+			" in the object store at least as long as this is reported: it has the only copy of the recovery points " +
+			"and the deleted topics from before the restore"
 	}
 	return because(t.reason, p)
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // MemFS is a file system in memory. Its CrashClone is the disk after a power loss.
@@ -139,6 +140,7 @@ func (m *MemFS) change(op, name string, fn func(dir *memNode, last string) error
 // Create implements FS.
 func (m *MemFS) Create(name string) (File, error) {
 	f := &memFile{fs: m, node: &memNode{inode: &memInode{}}, reads: true, writes: true}
+	f.node.changed = time.Now()
 	err := m.change("create", name, func(dir *memNode, last string) error {
 		dir.children[last], f.name = f.node, last
 		return nil

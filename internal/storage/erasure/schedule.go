@@ -64,17 +64,14 @@ func (s *Service) purgeRegularly(ctx context.Context) {
 }
 
 // unpurgedFor returns the time since the first start that no complete purge has followed. If that is this start, it
-// stores the date. If it cannot tell, it returns a time that makes the node hurry.
+// creates the file. If it cannot tell, it returns a time that makes the node hurry.
 func (s *Service) unpurgedFor() time.Duration {
-	now, unknown := s.opt.Wall(), s.opt.Within/hurryAfter
-	text, err := vfs.ReadFile(s.opt.FS, s.opt.UnpurgedFile, int64(len(time.RFC3339)))
-	if errors.Is(err, fs.ErrNotExist) {
-		text = now.UTC().AppendFormat(nil, time.RFC3339)
-		err = vfs.WriteFileSync(s.opt.FS, s.opt.UnpurgedFile, text)
+	st, err := s.opt.FS.Stat(s.opt.UnpurgedFile)
+	switch {
+	case err == nil && time.Since(st.ModTime()) >= 0:
+		return time.Since(st.ModTime())
+	case errors.Is(err, fs.ErrNotExist) && vfs.WriteFileSync(s.opt.FS, s.opt.UnpurgedFile, nil) == nil:
+		return 0
 	}
-	since, malformed := time.Parse(time.RFC3339, string(text))
-	if err != nil || malformed != nil || since.After(now) {
-		return unknown
-	}
-	return now.Sub(since)
+	return s.opt.Within / hurryAfter
 }

@@ -28,7 +28,7 @@ type Options struct {
 	DirectoryID ident.DirectoryID
 	// ReplicasDir has the directories of the replicas, and ReplayDir the temporary ones of repairs.
 	ReplicasDir, ReplayDir string
-	// UnpurgedFile has the date of the first start that no complete purge has followed.
+	// UnpurgedFile is empty. Its date is that of the first start that no complete purge has followed.
 	UnpurgedFile string
 	// SetAside returns the paths of the old data that only an operator removes.
 	SetAside func() []string

@@ -80,7 +80,7 @@ func TestCompletion(t *testing.T) {
 		"__complete group alter g --config ":                "share.auto.offset.reset=\n",
 		"__complete mirror forward old ":                    "on\noff\n",
 		"__complete schema register s --format ":            "protobuf\n",
-		"__complete dev fail-next --request ":                    "Produce\n",
+		"__complete dev fail-next --request ":               "Produce\n",
 		"__completeNoDesc produce t --acks ":                "all\n",
 		"__complete acl mode ":                              "audit\n",
 		"__complete cert revoke a.pem ":                     ":0\n",

@@ -411,10 +411,10 @@ func TestRuleV6IncompleteLeaderHandsOverToACompleteVoter(t *testing.T) {
 		time.Sleep(3 * leavePause)
 
 		complete := c.leader()
-		complete.replica().TransferLeadership(next.replica().ID())
 		if got := complete.replica().Status().Term; complete == first || complete == next || got != term+1 {
 			t.Errorf("node %d leads, %d terms later", complete.id, got-term)
 		}
+		complete.replica().TransferLeadership(next.replica().ID())
 		time.Sleep(3 * leavePause)
 		if c.leader() != complete {
 			t.Error("an incomplete replica keeps the leadership that it was given")

@@ -135,7 +135,8 @@ func TestIncident(t *testing.T) {
 	p.goTo("topics")
 	p.awaitRows("Topics", "^empty 1 under-replicated .* orders 3 under-replicated")
 	p.goTo("groups")
-	p.awaitRows("Consumer groups", "billing Empty 5 .* 0 orders lag 4 empty lag 1 ")
+	// After a minute without members, the group has a mark.
+	p.awaitRows("Consumer groups", "billing (stopped for [0-9 mins]+)?Empty 5 .* 0 orders lag 4 empty lag 1 ")
 	p.goTo("groups/billing")
 	p.awaitRows("Topics", "^empty 1 0 1 .* orders 3 0 4 ")
 

@@ -136,6 +136,11 @@ func TestForgetEndsAnErasureInTheStore(t *testing.T) {
 		if left := s.objectsWith(customer); len(left) > 0 {
 			s.t.Errorf("the receipt says done, but these objects have the customer: %q", left)
 		}
+		if places := testkit.Must(s.receipt(id)).Places; !slices.ContainsFunc(places, func(p api.ErasurePlace) bool {
+			return p.State == api.ErasureNotReached && strings.Contains(p.Place, "removed before release 0.11")
+		}) {
+			s.t.Errorf("the receipt does not name the objects that it cannot check: %+v", places)
+		}
 		s.wantContent("orders", want)
 	})
 }

@@ -98,7 +98,7 @@ var (
 		advice("the node keeps trying; its log has the whole error"))
 	EraseOverdue = row(api.EraseOverdue, "Removed records may have stayed on a disk for longer than node.erase_within.",
 		warning, runbook("removed-records-stay-on-a-disk"),
-		advice("delete no file by hand; see docs/operate/runbooks.md#removed-records-stay-on-a-disk"))
+		advice("leave the node's files alone; see docs/operate/runbooks.md#removed-records-stay-on-a-disk"))
 	HandlerPanic = row("handler_panic", "The handler of a request has panicked.", warning,
 		advice("this is a bug in Chronik: report it with the file of 'chronik debug bundle', which has the stack"))
 )

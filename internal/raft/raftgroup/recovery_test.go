@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -40,6 +41,7 @@ func inCrowdedCluster(t *testing.T, test func(c *cluster)) {
 			}
 			must(t, c.nodes[ident.NodeID(i+1)].host.Create(specs))
 		}
+		synctest.Wait() // until node 2 is connected to node 1, it takes itself for the first choice
 		for _, nd := range c.nodes {
 			startAll(nd.host)
 		}

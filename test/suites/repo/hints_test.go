@@ -22,7 +22,7 @@ var reviewedTexts = map[string][]string{
 	"it names no records": {
 		"or remove raftlog.dir", "is a title, remove it", "or remove it first if it is lost",
 		"or remove it from the cluster", "delete it ('chronik group delete')", "or remove them in the source",
-		"remove it with 'openssl pkey'", "or remove it before the next start", "remove other files from it",
+		"remove it with 'openssl pkey'", "remove other files from it",
 		"or remove other files that count against it", "cannot read them: delete them first",
 	},
 	"it describes a command or a state, or it warns": {

@@ -454,13 +454,6 @@ func (f *consumeFlags) plan(c *cobra.Command, topics []string) (*plan, error) {
 	return p, nil
 }
 
-func (f *consumeFlags) offsetLister(adm *kadm.Client) records.OffsetLister {
-	if f.partition < 0 {
-		return records.OffsetLister{Client: adm}
-	}
-	return records.OffsetLister{Client: adm, Partitions: []int32{f.partition}}
-}
-
 // ranges returns the spans of a topic, narrowed by --before and --last.
 func (f *consumeFlags) ranges(ctx context.Context, cl *kgo.Client, topic string) (map[int32]span, error) {
 	adm := f.offsetLister(kadm.NewClient(cl))

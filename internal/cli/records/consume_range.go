@@ -89,3 +89,10 @@ func (f *consumeFlags) startAtLast(ctx context.Context, cl *kgo.Client, topic st
 	}
 	return nil
 }
+
+func (f *consumeFlags) offsetLister(adm *kadm.Client) records.OffsetLister {
+	if f.partition < 0 {
+		return records.OffsetLister{Client: adm}
+	}
+	return records.OffsetLister{Client: adm, Partitions: []int32{f.partition}}
+}

@@ -214,7 +214,7 @@ func (l *Log) lastPiece() *piece {
 	st := &l.stage
 	if len(st.pieces) == 0 {
 		seg := l.active()
-		view := indexer{published: *seg.pub.Load()}
+		view := indexer{published: *seg.pub.Load(), corruptTo: seg.corruptTo.Load()}
 		if view.indexOnDisk {
 			invariant.Check(false, "segment %s: a batch is staged before Reindex", l.dir)
 		}

@@ -176,6 +176,54 @@ func TestShortFileWithoutACopyKeepsTheRest(t *testing.T) {
 	mustRepair(t, l, o, o.Segments[2].Name(), nil)
 }
 
+// Bytes without a copy must not hide records that are acknowledged after they were found.
+func TestAppendsBehindLostBytesAreReadable(t *testing.T) {
+	for _, whileOpen := range []bool{false, true} {
+		o := filled(t)
+		l := mustOpen(t, o)
+		l.Seal(0)
+		for range 10 {
+			mustAppend(t, l, build(t, 1, 20, 1), 1)
+		}
+		o = checkpoint(t, l, o)
+		s := o.Segments[len(o.Segments)-1]
+		half := content(t, o, s.Name())[:s.Size/2]
+		if whileOpen {
+			f := testkit.Must(o.FS.OpenReadWrite(o.FS.PathJoin(o.Dir, s.Name())))
+			testkit.Must(f.WriteAt(make([]byte, s.Size/2), s.Size/2))
+			testkit.NoErr(t, f.Close())
+			testkit.Must(l.Repair(t.Context(), withCopies()))
+		} else {
+			closeLog(t, l)
+			replace(t, o, s.Name(), half)
+			o.Repairs = true
+			l = mustOpen(t, o)
+		}
+
+		b := build(t, 1, 20, 1)
+		offset := mustAppend(t, l, b, 1)
+		for range 2 {
+			if got, err := l.readBytes(offset, 1<<20, math.MaxInt64); err != nil || !bytes.Equal(got, stamped(b, offset, 1)) {
+				t.Fatalf("found while open: %v: the new batch cannot be read: %v", whileOpen, err)
+			}
+			want := []Offsets{{s.BaseOffset + 5, s.NextOffset}}
+			if done := testkit.Must(l.Repair(t.Context(), withCopies())); !slices.Equal(done.Unreadable, want) {
+				t.Errorf("found while open: %v: %v are named, want %v", whileOpen, done.Unreadable, want)
+			}
+			o = checkpoint(t, l, o)
+			closeLog(t, l)
+			o.Repairs = true
+			l = mustOpen(t, o)
+		}
+
+		l.DropBefore(s.NextOffset)
+		if done := testkit.Must(l.Repair(t.Context(), withCopies())); len(done.Unreadable) > 0 {
+			t.Errorf("found while open: %v: %v stay corrupt after their deletion", whileOpen, done.Unreadable)
+		}
+		closeLog(t, l)
+	}
+}
+
 // The open handles have the only copy.
 func TestFileIsRemovedUnderARunningLog(t *testing.T) {
 	for _, isActive := range []bool{false, true} {

@@ -229,7 +229,17 @@ func writeIndexFile(fs vfs.FS, path string, base int64, p *published) error {
 // indexer adds batches to a growing view of a segment.
 type indexer struct {
 	published
-	interval int64 // 0: indexInterval. An index with another one has no sums
+	interval  int64 // 0: indexInterval. An index with another one has no sums
+	corruptTo int64 // that of the segment
+}
+
+// needsEntry reports whether the next batch gets an entry.
+func (x *indexer) needsEntry() bool {
+	if len(x.index.entries) == 0 {
+		return true
+	}
+	last := x.index.entries[len(x.index.entries)-1].pos
+	return last < x.corruptTo || x.size-last >= max(x.interval, indexInterval)
 }
 
 // add takes in a batch at the end of the view. base is its offset. A control batch has all its bytes, others may have
@@ -239,7 +249,7 @@ func (x *indexer) add(b record.Batch, base int64) {
 	if sum.to != x.size { // the batches before this one have no sums
 		sum = sums{from: x.size}
 	}
-	if n := len(x.index.entries); n == 0 || x.size-x.index.entries[n-1].pos >= max(x.interval, indexInterval) {
+	if x.needsEntry() {
 		x.index.entries = append(x.index.entries, entry{offset: base, pos: x.size, maxBefore: x.maxTime, sumBefore: sum.last})
 	}
 	if x.interval == 0 {

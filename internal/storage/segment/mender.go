@@ -231,6 +231,7 @@ func (m *mender) giveUp(ctx context.Context, at, next boundary) (boundary, error
 	}
 	err := m.flush()
 	m.leave(at, next)
+	m.s.corruptTo.Store(max(m.s.corruptTo.Load(), next.pos))
 	return next, err
 }
 

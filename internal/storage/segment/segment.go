@@ -45,6 +45,9 @@ type segment struct {
 	wrongSums atomic.Bool
 	// suspect: a reader has met corruption since the last repair began.
 	suspect atomic.Bool
+	// corruptTo is the end of the last bytes that a reader may not get past. The next batch gets an index entry, unless
+	// there is one behind them. Otherwise they would hide records that are acknowledged later.
+	corruptTo atomic.Int64
 	// bad has the unreadable blocks of its file.
 	bad vfs.BadBlocks
 	// lostBlocks: the file may lack blocks that the Raft log has written behind the length, so Flush writes them again.

@@ -32,6 +32,7 @@ func (l *Log) openCorrupt(s *segment, o *Options, corruption error) error {
 		p.index.entries = []entry{{offset: s.base, maxBefore: math.MinInt64}}
 	}
 	s.indexed.Store(indexed)
+	s.corruptTo.Store(p.size)
 	s.pub.Store(&p)
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"unicode/utf8"
 
 	"chronik/internal/base/api"
+	"chronik/internal/storage/record"
 )
 
 // maxWhereDepth limits the brackets and the uses of "not" around a condition.
@@ -309,7 +310,10 @@ func (p *parser) comparison(s *subject, operator string) func(*candidate) bool {
 	switch {
 	case s.kind == ofTime && o.isTime:
 		wanted := orders[operator]
-		return func(c *candidate) bool { return slices.Contains(wanted, o.compareTime(time.UnixMilli(c.Timestamp))) }
+		return func(c *candidate) bool {
+			dated := c.Timestamp != record.NoTimestamp
+			return dated && slices.Contains(wanted, o.compareTime(time.UnixMilli(c.Timestamp)))
+		}
 	case s.kind >= ofPartition:
 		if !o.isNumber && s.kind == ofTime {
 			p.fail(from, p.at, "time > 2026-12-24T18:00:00Z or time > now-30m", "this is no time")

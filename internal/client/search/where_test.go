@@ -85,6 +85,10 @@ func TestWhere(t *testing.T) {
 		finds(t, Conditions{Where: "status = PAID", Key: []byte("other")}, &anOrder) {
 		t.Error("a tombstone is not found, or another condition does not count")
 	}
+	undated := &record.Record{Timestamp: record.NoTimestamp}
+	if finds(t, Conditions{Where: "time < now"}, undated) || !finds(t, Conditions{Where: "not time >= 1970-01-01"}, undated) {
+		t.Error("a record without a timestamp has a time")
+	}
 	if !testkit.Must(ParseConditions(Conditions{Where: "a matches b"})).hasRegex {
 		t.Error("a search with a regular expression does not look at the clock after each record")
 	}

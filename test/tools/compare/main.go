@@ -188,11 +188,11 @@ func command(ctx context.Context) (err error) {
 	if err = errors.Join(err, publish(*kept, *docs)); err != nil || *least == 0 {
 		return err
 	}
-	measured, err := openResults(*kept, workloadsPart)
+	measured, err := summaryOf(*kept, workloadsPart)
 	if err != nil {
 		return err
 	}
-	return summarize([]*results{measured}).checkLosses(*least)
+	return measured.checkLosses(*least)
 }
 
 // onlyBuilds reports whether builds of Chronik take turns without Kafka. That is done often, so it must be quick.

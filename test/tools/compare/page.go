@@ -22,15 +22,17 @@ const (
 const (
 	chartFile = "workloads.svg"
 	// These marks of tables are not the name of a part.
-	summaryMark, readmeMark, diskMark = "summary", "figures", "disk"
+	summaryMark, readmeMark      = "summary", "figures"
+	faultsMark, readmeFaultsMark = "faults", "figures of faults"
+	diskMark                     = "disk"
 )
 
 // pageOf returns the page of a table. The manual has those by which a user decides.
 func pageOf(mark string) string {
 	switch mark {
-	case readmeMark:
+	case readmeMark, readmeFaultsMark:
 		return readmePage
-	case summaryMark, replicasPart:
+	case summaryMark, faultsMark, replicasPart:
 		return manualPage
 	}
 	return figuresPage
@@ -44,34 +46,44 @@ func publish(kept, docs string) error {
 		return err
 	}
 	fmt.Print(text)
-	return errors.Join(publishSummary(kept, docs), publishDisk(kept, docs),
+	return errors.Join(publishSummary(kept, docs), publishFaults(kept, docs), publishDisk(kept, docs),
 		publishPart(kept, "", retentionPart, overTime), // no page has such a table
 		publishRecovery(kept, docs), publishPart(kept, docs, degradedPart, degradedTables),
 		publishPart(kept, docs, replicasPart, replicasTable), publishFairness(kept, docs), publishStages(kept, docs))
 }
 
-func publishSummary(kept, docs string) error {
+// summaryOf summarizes the results that are kept of these parts.
+func summaryOf(kept string, parts ...string) (summary, error) {
 	var all []*results
-	for _, part := range []string{workloadsPart, fairnessPart, recoveryPart, replicasPart, degradedPart} {
+	for _, part := range parts {
 		r, err := openResults(kept, part)
 		if err != nil {
-			return err
+			return summary{}, err
 		}
 		all = append(all, r)
 	}
-	s := summarize(all)
-	if len(s.lines) == 0 {
-		return nil
-	}
-	if len(all[0].Rows) == 0 {
-		docs = "" // the run of another part alone must not take the workloads from the manual
-	}
+	return summarize(all), nil
+}
 
-	err := errors.Join(publishTable(docs, summaryMark, s.table()), publishChart(kept, docs, chartFile, s.chart()))
-	if table := s.readmeTable(); table != "" {
-		err = errors.Join(err, publishTable(docs, readmeMark, table))
+func publishSummary(kept, docs string) error {
+	s, err := summaryOf(kept, workloadsPart)
+	if err != nil || len(s.lines) == 0 {
+		return err
 	}
-	return err
+	return errors.Join(publishTable(docs, summaryMark, s.table()), publishChart(kept, docs, chartFile, s.chart()),
+		publishTable(docs, readmeMark, s.readmeTable(loadsInReadme)))
+}
+
+func publishFaults(kept, docs string) error {
+	s, err := summaryOf(kept, recoveryPart, replicasPart, degradedPart)
+	if err != nil || len(s.lines) == 0 {
+		return err
+	}
+	if len(s.lines)+len(s.skipped) < len(trialLines) {
+		docs = "" // the run of one part must not take the lines of the others from the manual
+	}
+	return errors.Join(publishTable(docs, faultsMark, s.table()),
+		publishTable(docs, readmeFaultsMark, s.readmeTable(faultsInReadme)))
 }
 
 func publishDisk(kept, docs string) error {
@@ -130,7 +142,7 @@ func publishStages(kept, docs string) error {
 
 func publishTable(docs, mark, table string) error {
 	fmt.Print("\n", table)
-	if docs == "" {
+	if docs == "" || table == "" {
 		return nil
 	}
 	return renew(filepath.Join(docs, pageOf(mark)), mark, table)

@@ -17,6 +17,8 @@ type summary struct {
 	lines      []line
 	conditions string
 	skipped    []string
+	// atItsBest is set if lines have the best turn of the other peer.
+	atItsBest bool
 }
 
 // line is one metric that both have. Its ratios are above 1 where Chronik is better, whatever the unit.
@@ -61,10 +63,11 @@ var trialLines = []struct {
 	{"two replicas: stored bytes for a produced byte", replicasPart, "2 replicas", storedRatio},
 }
 
-// inReadme has the titles of the lines that the README shows, in its order.
-var inReadme = []string{
-	javaDefaults, waitingProducers, largeBatches, readOnce, delivery + ": p99", killedTitle, awayTitle,
-}
+// These are the titles of the lines that the README's two tables show, in their order.
+var (
+	loadsInReadme  = []string{javaDefaults, waitingProducers, largeBatches, readOnce, delivery + ": p99"}
+	faultsInReadme = []string{killedTitle, awayTitle}
+)
 
 // summarizer collects the lines of a summary.
 type summarizer struct {
@@ -88,9 +91,6 @@ func summarize(all []*results) summary {
 			}
 			s.addTurns(title, find(all, workloadsPart, w.name, metric))
 		}
-	}
-	for _, load := range heavyLoads {
-		s.addTurns("a quiet producer "+load.name+": p99", find(all, fairnessPart, load.name, quietP99))
 	}
 	for _, l := range trialLines {
 		of := func(peer string) *row { return find(all, l.part, l.column+", "+heading(peer), l.quantity.title) }
@@ -119,6 +119,7 @@ func (s *summarizer) addTurns(title string, r *row) {
 	l := line{title: title, own: cell(r.median("chronik"))}
 	if slices.Contains(others, s.other) {
 		l.other, l.ratios = cell(r.best(s.other)), besideBest(s.other)
+		s.atItsBest = true
 	} else {
 		l.other = cell(r.median(s.other))
 		for _, ratio := range r.ratios(s.other) {
@@ -176,11 +177,15 @@ func ratioText(ratio float64) string {
 	return number(ratio)
 }
 
+func (s summary) hasSyncingPeers() bool {
+	return slices.ContainsFunc(s.lines, func(l line) bool { return len(l.besideSyncs) > 0 })
+}
+
 // table has the lines of the chart, in its order.
 func (s summary) table() string {
 	var w strings.Builder
 	head, rule := "| | Chronik | "+heading(s.other)+" | ratio | range |", "|---|---:|---:|---:|---:|"
-	withSyncs := slices.ContainsFunc(s.lines, func(l line) bool { return len(l.besideSyncs) > 0 })
+	withSyncs := s.hasSyncingPeers()
 	if withSyncs {
 		head += " the best peer that syncs | ratio |"
 		rule += "---:|---:|"
@@ -200,8 +205,8 @@ func (s summary) table() string {
 		fmt.Fprintf(&w, "| %s |\n", strings.Join(cells, " | "))
 	}
 	w.WriteString("\nA ratio above 1 says how many times Chronik is better. It is the median of the rounds' ratios.\n")
-	if slices.Contains(others, s.other) {
-		w.WriteString("For throughput and latency, Chronik has the median of its turns, and each peer its best turn.\n")
+	if s.atItsBest {
+		w.WriteString("Chronik has the median of its turns, and each peer its best turn.\n")
 	}
 	w.WriteString(s.conditions)
 	writeSkipped(&w, s.skipped)
@@ -209,15 +214,21 @@ func (s summary) table() string {
 }
 
 // readmeTable is empty until each of its lines is measured beside Kafka.
-func (s summary) readmeTable() string {
-	table := "| | Chronik | Kafka, without syncs | the best peer that syncs |\n|---|---:|---:|---:|\n"
-	for _, title := range inReadme {
+func (s summary) readmeTable(titles []string) string {
+	table := "| | Chronik | Kafka |\n|---|---:|---:|\n"
+	if s.hasSyncingPeers() {
+		table = "| | Chronik | Kafka, which does not sync | the best peer that syncs |\n|---|---:|---:|---:|\n"
+	}
+	for _, title := range titles {
 		i := slices.IndexFunc(s.lines, func(l line) bool { return l.title == title })
 		if i < 0 || s.other != "kafka" {
 			return ""
 		}
-		l := s.lines[i]
-		table += fmt.Sprintf("| %s | %s | %s | %s |\n", title, l.own, l.other, l.syncing)
+		cells := []string{title, s.lines[i].own, s.lines[i].other}
+		if s.hasSyncingPeers() {
+			cells = append(cells, s.lines[i].syncing)
+		}
+		table += "| " + strings.Join(cells, " | ") + " |\n"
 	}
 	return table
 }

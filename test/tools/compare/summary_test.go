@@ -44,7 +44,7 @@ func TestTableAndChartHaveTheSameSortedRatios(t *testing.T) {
 	text := string(testkit.Must(os.ReadFile(page)))
 	rest := text
 	for _, want := range []string{
-		"above\n", "| 1.00 s | 10.0 s | **10.0** |  |  |  |",
+		"above\n",
 		"| 10.0 ms | 40.0 ms | **4.00** |  | 100 ms (Kafka) | **10.0** |",
 		"| 10.0 MB/s | 40.0 MB/s | **0.25** |  |  |  |", "NOT WARM", "below\n",
 	} {
@@ -61,10 +61,10 @@ func TestTableAndChartHaveTheSameSortedRatios(t *testing.T) {
 		Texts []string `xml:"text"`
 	}
 	testkit.NoErr(t, xml.Unmarshal(testkit.Must(os.ReadFile(filepath.Join(docs, "images", chartFile))), &chart))
-	if len(chart.Bars) != 4 || chart.Bars[2].Class != "ahead" || chart.Bars[3].Class != "behind" {
+	if len(chart.Bars) != 3 || chart.Bars[1].Class != "ahead" || chart.Bars[2].Class != "behind" {
 		t.Errorf("the background and the bars are %v", chart.Bars)
 	}
-	ratios := []string{"10.0", "4.00", "0.25"}
+	ratios := []string{"4.00", "0.25"}
 	got := slices.DeleteFunc(chart.Texts, func(s string) bool { return !slices.Contains(ratios, s) })
 	if !slices.Equal(got, ratios) {
 		t.Errorf("the chart has the ratios %v", got)
@@ -116,7 +116,7 @@ func TestSummaryNamesAFailedTrial(t *testing.T) {
 
 func TestReadmeGetsAllItsLinesOrNone(t *testing.T) {
 	turns, trials := someResults(t, t.TempDir())
-	if table := summarize([]*results{turns, trials}).readmeTable(); table != "" {
+	if table := summarize([]*results{trials}).readmeTable(faultsInReadme); table != "" {
 		t.Errorf("with one of its lines, the README gets\n%s", table)
 	}
 
@@ -128,8 +128,21 @@ func TestReadmeGetsAllItsLinesOrNone(t *testing.T) {
 		turns.add(delivery, deliveryP99, "ms", peer, 1, v)
 		trials.add("10 GB in 3 partitions, "+heading(peer), awayTime.title, "s", peer, 1, v)
 	}
-	if table := summarize([]*results{turns, trials}).readmeTable(); strings.Count(table, "\n") != 2+len(inReadme) {
-		t.Errorf("the README gets\n%s", table)
+	loads := summarize([]*results{turns}).readmeTable(loadsInReadme)
+	faults := summarize([]*results{trials}).readmeTable(faultsInReadme)
+	if !strings.Contains(loads, "| "+largeBatches+" | 1.00 MB/s | 2.00 MB/s |  |\n") ||
+		!strings.Contains(faults, "| "+killedTitle+" | 1.00 s | 10.0 s |\n") {
+		t.Errorf("the README gets\n%s\n%s", loads, faults)
+	}
+}
+
+func TestSomeFaultsDoNotReplaceAll(t *testing.T) {
+	kept, docs := t.TempDir(), t.TempDir()
+	someResults(t, kept)
+	page, text := filepath.Join(docs, manualPage), "<!-- faults -->\nall lines\n<!-- end of faults -->\n"
+	testkit.NoErr(t, errors.Join(os.WriteFile(page, []byte(text), 0o644), publishFaults(kept, docs)))
+	if got := string(testkit.Must(os.ReadFile(page))); got != text {
+		t.Errorf("the page is\n%s", got)
 	}
 }
 

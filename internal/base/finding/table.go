@@ -77,10 +77,11 @@ var (
 	NodeFlapping = row("node_flapping", "A node has had repeated outages, so it gets its leaderships back late.", note,
 		advice("check its network, and its log for crashes; after a clean restart it gets its leaderships back"))
 	DiskNearlyFull = row("disk_nearly_full", "A node will soon refuse records.", warning, unnoticed,
-		state("short of disk space"), runbook("a-disk-is-full"))
+		state("short of disk space"), runbook("a-disk-is-full"),
+		advice("enlarge the disk, or free space on it; see docs/operate/runbooks.md#a-disk-is-full"))
 	DiskCorruption = row("disk_damage", "A node has found corrupt data recently.", note,
 		advice("check the disk; 'chronik verify' compares the replicas"))
-	Throttled = row("throttled", "A node gains on its leaders only as fast as a limit allows.", note,
+	Throttled = row("throttled", "A node gains on its leaders only as fast as a limit allows.", note, progress,
 		advice("raise or remove that limit if it is not needed any more"))
 	SpeedUp = row("speed_up", "Replicas catch up at full speed, so producers may wait longer.", note,
 		advice("'chronik cluster speed-up --cancel' ends that"))
@@ -169,7 +170,8 @@ var (
 		advice("bring {NODES} back in sync, or lower min.insync.replicas if it exceeds a majority"))
 	LostWrites = row(api.LostWrites, "Acknowledged writes may be lost, and no operator has accepted that.", failure,
 		symptom("acknowledged writes may be lost"), advice("wipe no node",
-			"see docs/operate/runbooks.md#acknowledged-writes-may-be-lost, and then run 'chronik cluster accept-loss'"))
+			"follow docs/operate/runbooks.md#acknowledged-writes-may-be-lost, which says when to run "+
+				"'chronik cluster accept-loss'"))
 	TooFewReplicas = row("too_few_replicas", "Replicas are on nodes that are down, or are being replaced.", warning,
 		unnoticed,
 		advice("stop no other node until they are complete"))

@@ -17,8 +17,8 @@ func Rebuild(dir string, hasPeers bool) string {
 		return "keep " + dir + ": cluster.peers names no other node, so this may be the only copy of the data. " +
 			"To recover it, see " + rebuildSection
 	}
-	return "first verify that the other nodes have all data: 'chronik health' must name no stopped partition there. " +
-		"Only then " + MoveAside("the contents of "+dir) + " and start the node, which rebuilds its replicas. " +
+	return "first ask the other nodes whether they have all data, with 'chronik cluster may-stop NODE --destroy'. " +
+		"Only if it agrees, " + MoveAside("the contents of "+dir) + " and start the node, which rebuilds its replicas. " +
 		"If they have no majority, keep all directories: 'chronik cluster recover' needs only one. See " + rebuildSection
 }
 

@@ -10,7 +10,7 @@ func TestRebuild(t *testing.T) {
 		t.Errorf("without peers: %s", alone)
 	}
 	advice := Rebuild("/data", true)
-	verify, move := strings.Index(advice, "chronik health"), strings.Index(advice, "/data aside")
+	verify, move := strings.Index(advice, "may-stop NODE --destroy"), strings.Index(advice, "/data aside")
 	if verify < 0 || move < verify {
 		t.Errorf("with peers: %s", advice)
 	}

@@ -47,7 +47,7 @@ var hints = []struct {
 		kerr.KafkaStorageError,
 		"a disk is full or failing, or old records wait for a backfill or a repair: 'chronik health' says which",
 	},
-	{kerr.LeaderNotAvailable, "does a majority of the nodes run? 'chronik status' shows them"},
+	{kerr.LeaderNotAvailable, "'chronik health' says why the partition has no leader"},
 	{kerr.CoordinatorNotAvailable, "'chronik status' shows which part of __consumer_offsets has no leader"},
 	{kerr.SaslAuthenticationFailed, newPasswordHint},
 	{kerr.TopicAuthorizationFailed, deniedHint},

@@ -95,7 +95,8 @@ func Decide(s Situation) Action {
 		return awaitInit(missing)
 	}
 	if len(missing) > 0 {
-		return wait(missing, "founding needs every configured peer: waiting for nodes %v", missing)
+		return wait(missing, "this node is empty, and asks all configured peers for their cluster: waiting for nodes %v",
+			missing)
 	}
 	if n := s.HeardMember(""); n != 0 {
 		return wait([]ident.NodeID{n}, "node %d of cluster %s has connected, so this node founds none: waiting for a "+

@@ -220,7 +220,7 @@ func (w *GainWatch) problem(node int32) *api.Problem {
 			causes = append(causes, t.text())
 		}
 	}
-	advice := "no throttle is known to slow the node, so check its disk and its network"
+	advice := "no throttle is known to slow the node, so check the free space and the speed of its disk, and its network"
 	if len(causes) > 0 {
 		text += "; its transfers are throttled by " + names(causes)
 		advice = "lift the throttle, or slow down the producers"

@@ -75,14 +75,14 @@ var (
 	NodeUnknown = row("node_unknown", "A node runs, but does not report its state.", warning, runbook(common),
 		advice("check that this machine reaches the node's admin.advertised, or its admin.listen if that is not set"))
 	NodeFlapping = row("node_flapping", "A node has had repeated outages, so it gets its leaderships back late.", note,
-		advice("check its network, and its log for crashes; after a clean restart it gets its leaderships back"))
+		advice("check its network, and its log for crashes; to end the delay early, restart the node cleanly"))
 	DiskNearlyFull = row("disk_nearly_full", "A node will soon refuse records.", warning, unnoticed,
 		state("short of disk space"), runbook("a-disk-is-full"),
 		advice("enlarge the disk, or free space on it; see docs/operate/runbooks.md#a-disk-is-full"))
 	DiskCorruption = row("disk_damage", "A node has found corrupt data recently.", note,
 		advice("check the disk; 'chronik verify' compares the replicas"))
 	Throttled = row("throttled", "A node gains on its leaders only as fast as a limit allows.", note, progress,
-		advice("raise or remove that limit if it is not needed any more"))
+		advice("raise or remove the named setting if it is not needed any more"))
 	SpeedUp = row("speed_up", "Replicas catch up at full speed, so producers may wait longer.", note,
 		advice("'chronik cluster speed-up --cancel' ends that"))
 	Saturated  = row("saturated", "The requests of clients are queued.", note, noticed, runbook("a-node-is-saturated"))
@@ -176,7 +176,7 @@ var (
 		unnoticed,
 		advice("stop no other node until they are complete"))
 	Receiving = row("receiving", "Replicas still receive their data.", warning, unnoticed, runbook(rejoin),
-		advice("wait; stop no other node until it is complete"))
+		advice("wait; stop no other node until these replicas are complete"))
 	Behind = row("behind", "Replicas lag.", warning, unnoticed, runbook(rejoin),
 		advice("wait; if the lag grows, the node's disk or network is too slow: see 'chronik status -o wide'"))
 	OneCompleteCopy = row("one_complete_copy", "The old records of partitions are online on one node only.", warning,
@@ -267,16 +267,17 @@ var (
 	MirrorGroups = row(api.MirrorGroups, "Consumer groups of a mirror may skip records, or get none.", warning,
 		advice("stop a group that began without its offsets, and set them to those in the source with 'chronik group "+
 			"reset'; move a group that still reads in the source to this cluster; give the mirror's user the "+
-			"permission Describe for a group that waits, or whose offsets do not follow; if offsets wait for a paused "+
-			"topic, resume it, and if they wait for a transaction, let its producer end it in the source. 'chronik "+
-			"mirror status' shows all groups, and 'chronik mirror alter --groups' leaves groups out"))
+			"permission Describe in the source for a group that waits, or whose offsets are not copied; if offsets wait "+
+			"for a paused topic, resume it, and if they wait for a transaction, let its producer end it in the source. "+
+			"'chronik mirror status' shows all groups, and 'chronik mirror alter --groups' leaves groups out"))
 	MirrorLate = row(api.MirrorLate, "The source has got records after the cutover.", warning,
 		advice("move the producers that still write there; 'chronik mirror status' counts these records. This warning "+
 			"ends ten minutes after the last one"))
 	MirrorRollbackCopy = row(api.MirrorRollbackCopy, "Records or offsets do not arrive in the source.", warning,
-		advice("a revert may fail until this is solved; 'chronik mirror status' shows the next commands. Only if "+
-			"you need no rollback, end the copy with 'chronik mirror promote --keep-source 0'. If the clients have "+
-			"moved back to the source, follow docs/migrate/from-kafka.md#if-chronik-comes-back"))
+		advice("a rollback to the source cluster may fail until this is solved; 'chronik mirror status' shows the "+
+			"next commands. Only if you need no rollback, stop copying records to the source with 'chronik mirror "+
+			"promote --keep-source 0'. If the clients have moved back to the source, follow "+
+			"docs/migrate/from-kafka.md#if-chronik-comes-back"))
 	MirrorSource = row(api.MirrorSource, "Permissions or settings in the source do not fit.", warning,
 		advice("docs/reference/permissions.md#mirrors lists the permissions in the source; 'chronik mirror alter' "+
 			"leaves topics and groups out"))

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -354,8 +355,13 @@ func TestNodeServesAsSoonAsItsMetadataReplicaIsReplaced(t *testing.T) {
 		began := time.Now()
 		s.Start(3)
 		s.serving(3)
-		if took := time.Since(began); took > 4*time.Second || s.logged("asked for a replacement") == 0 {
-			s.t.Errorf("the node serves after %v, with %d replacements", took, s.logged("asked for a replacement"))
+		took := time.Since(began)
+		synctest.Wait()
+		// The leader's first heartbeat starts both the repair and a snapshot. Rarely the snapshot is installed first,
+		// and then the replica needs no replacement.
+		healed := s.logged("asked for a replacement") + s.logged("repaired replica")
+		if took > 4*time.Second || healed == 0 {
+			s.t.Errorf("the node serves after %v, with %d replacements or repairs", took, healed)
 		}
 	})
 }

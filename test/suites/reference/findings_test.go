@@ -44,7 +44,8 @@ The other warnings cost only redundancy or headroom.
 
 ## Causes and effects
 
-A cause is shown together with its effects on the same nodes. If two causes explain a finding, it goes to the one that is higher in this table.
+A cause is shown together with its effects on the same nodes. If two causes explain a finding, it goes to the one that
+is higher in this table.
 
 | cause | effects |
 |---|---|
